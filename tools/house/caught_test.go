@@ -223,24 +223,29 @@ func TestDeadLinksAreCaught(t *testing.T) {
 
 func TestDesignsThatDisagreeAreCaught(t *testing.T) {
 	tree := snippet(t, "tools/house/x_test.go", "package house\nfunc TestImports() {}\n")
-	if err := tree.Add("tools/house/x.go", []byte("package house\n")); err != nil {
-		t.Fatal(err)
+	for _, name := range []string{"tools/house/x.go", "tools/internal/house/x.go"} {
+		if err := tree.Add(name, []byte("package house\n")); err != nil {
+			t.Fatal(err)
+		}
 	}
-	const packages = "| package | owns |\n| --- | --- |\n"
-	const house = packages + "| tools/house | rules |\n"
-	const kept = "\n| invariant | why it matters | kept by |\n| --- | --- | --- |\n| a | b | "
-	for _, c := range []struct{ design, want string }{
-		{house + kept + "tools/house: TestImports (always); the simulator |\n", ""},
-		{house + kept + "client/sqlstore/example: TestCrashAtEachStep |\n", ""},
-		{packages + "| tools | rules |\n" + kept + "x |\n", "does not say what tools/house owns"},
-		{packages + "| tools/house, tools/home | rules |\n" + kept + "x |\n", "tools/home, which is not there"},
-		{house, "no table of invariants"},
-		{house + kept + "tools/house: TestImport |\n", "TestImport of tools/house"},
-		{house + kept + "the simulator; core: TestImports |\n", "TestImports of core"},
-		{house + kept + "TestImports |\n", "in which package"},
-		{house + kept + "scenarios/none.txt |\n", "scenarios/none.txt, which is not there"},
+	const packages = "| Package | Responsibility |\n| --- | --- |\n"
+	const row = "\n| Invariant | Prevents | Checked by |\n| --- | --- | --- |\n| a | b | "
+	for _, c := range []struct {
+		check      func(*Tree, string) ([]Breach, error)
+		page, want string
+	}{
+		{Design, packages + "| tools/house | rules |\n", ""},
+		{Design, packages + "| tools | rules |\n", "no row for tools/house"},
+		{Design, packages + "| tools/house, tools/home | rules |\n", "tools/home, which does not exist"},
+		{Invariants, row + "tools/house: TestImports (always); the simulator |\n", ""},
+		{Invariants, row + "client/sqlstore/example: TestCrashAtEachStep |\n", ""},
+		{Invariants, packages, "no table of invariants"},
+		{Invariants, row + "x |\n" + row + "tools/house: TestImport |\n", "TestImport does not exist in tools/house"},
+		{Invariants, row + "the simulator; core: TestImports |\n", "TestImports does not exist in core"},
+		{Invariants, row + "TestImports |\n", "name the package"},
+		{Invariants, row + "scenarios/none.txt |\n", "scenarios/none.txt does not exist"},
 	} {
-		got, err := Design(tree, c.design)
+		got, err := c.check(tree, c.page)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,29 +15,37 @@ var (
 	scenarioName = regexp.MustCompile(`\bscenarios/\w+\.txt`)
 )
 
-// Design holds DESIGN.md to the tree: its file map names each package, and nothing
-// that is not there; the tests and scenarios that keep its invariants exist.
+// Design checks the package map in DESIGN.md: it lists every package except nested
+// internal ones, and every directory that it lists exists.
 func Design(t *Tree, design string) ([]Breach, error) {
 	var breaches []Breach
 	breach := func(what string) { breaches = append(breaches, Breach{"DESIGN.md", what}) }
 	mapped := map[string]bool{}
-	for _, row := range table(design, "| package | owns |") {
+	for _, row := range tableRows(design, "Package") {
 		for _, folder := range strings.Split(row[0], ", ") {
 			mapped[folder] = true
 			if _, err := os.Stat(filepath.Join(t.Root, folder)); err != nil {
-				breach("its file map has " + folder + ", which is not there")
+				breach("the package map lists " + folder + ", which does not exist")
 			}
 		}
 	}
 	for _, f := range t.Files {
-		if pkg := f.Package(); !f.Test && !f.Generated && !mapped[pkg] {
+		pkg := f.Package()
+		if !f.Test && !f.Generated && !mapped[pkg] && !strings.Contains(pkg+"/", "/internal/") {
 			mapped[pkg] = true
-			breach("its file map does not say what " + pkg + " owns")
+			breach("the package map has no row for " + pkg)
 		}
 	}
-	invariants := table(design, "| invariant | why it matters | kept by |")
+	return breaches, nil
+}
+
+// Invariants checks that the tests and scenarios named in docs/invariants.md exist.
+func Invariants(t *Tree, page string) ([]Breach, error) {
+	var breaches []Breach
+	breach := func(what string) { breaches = append(breaches, Breach{"docs/invariants.md", what}) }
+	invariants := tableRows(page, "Invariant")
 	if len(invariants) == 0 {
-		breach("it has no table of invariants")
+		breach("the page has no table of invariants")
 	}
 	for _, row := range invariants {
 		for _, keeper := range strings.Split(row[len(row)-1], ";") {
@@ -47,7 +55,7 @@ func Design(t *Tree, design string) ([]Breach, error) {
 			}
 			pkg := packageName.FindStringSubmatch(keeper)
 			if pkg == nil {
-				breach("say in which package these tests are:" + keeper)
+				breach("name the package of these tests:" + keeper)
 				continue
 			}
 			there, err := functions(t, pkg[1])
@@ -56,34 +64,36 @@ func Design(t *Tree, design string) ([]Breach, error) {
 			}
 			for _, name := range names {
 				if !slices.Contains(there, name) {
-					breach("an invariant is kept by " + name + " of " + pkg[1] + ", which is not there")
+					breach(name + " does not exist in " + pkg[1])
 				}
 			}
 		}
 	}
-	for _, name := range scenarioName.FindAllString(design, -1) {
+	for _, name := range scenarioName.FindAllString(page, -1) {
 		if _, err := os.Stat(filepath.Join(t.Root, name)); err != nil {
-			breach("it names " + name + ", which is not there")
+			breach(name + " does not exist")
 		}
 	}
 	return breaches, nil
 }
 
-// table gives the rows of a Markdown table, in cells, by its head.
-func table(text, head string) (rows [][]string) {
-	_, rest, _ := strings.Cut(text, head+"\n")
-	for i, line := range strings.Split(rest, "\n") {
-		if !strings.HasPrefix(line, "|") {
-			break
-		}
-		if i == 0 {
-			continue // the line under the head
-		}
+// tableRows returns the body rows, split into cells, of every Markdown table whose
+// first column has the given title.
+func tableRows(text, title string) (rows [][]string) {
+	inside := false
+	for line := range strings.SplitSeq(text, "\n") {
 		cells := strings.Split(strings.Trim(line, "| "), "|")
-		for j := range cells {
-			cells[j] = strings.TrimSpace(cells[j])
+		for i := range cells {
+			cells[i] = strings.TrimSpace(cells[i])
 		}
-		rows = append(rows, cells)
+		switch {
+		case !strings.HasPrefix(line, "|"):
+			inside = false
+		case strings.EqualFold(cells[0], title):
+			inside = true
+		case inside && cells[0] != "---":
+			rows = append(rows, cells)
+		}
 	}
 	return rows
 }

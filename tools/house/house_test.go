@@ -120,12 +120,17 @@ func TestWords(t *testing.T) {
 
 func TestDocs(t *testing.T) { report(t, Docs(loaded(t))) }
 
-func TestDesign(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(loaded(t).Root, "DESIGN.md"))
+func TestDesign(t *testing.T) { checkPage(t, "DESIGN.md", Design) }
+
+func TestInvariants(t *testing.T) { checkPage(t, "docs/invariants.md", Invariants) }
+
+func checkPage(t *testing.T, name string, check func(*Tree, string) ([]Breach, error)) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(loaded(t).Root, name))
 	if err != nil {
 		t.Fatal(err)
 	}
-	breaches, err := Design(loaded(t), string(text))
+	breaches, err := check(loaded(t), string(text))
 	if err != nil {
 		t.Fatal(err)
 	}

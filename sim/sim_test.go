@@ -16,7 +16,7 @@ var (
 	share   = flag.Uint64("seeds", 5, "run seeds 1 to this")
 )
 
-// understood are seeds that failed once; CHANGELOG.md says of each what it was.
+// understood are seeds that failed once; they are kept as regression tests.
 var understood = []uint64{5, 23, 197, 210, 219, 1077, 5085,
 	1171, 2603, 130796, 130903,
 	100024, 102030, 102088, 103034, 104157, 596, 718, 1127, 1329, 1514, 1920, 20002, 19, 710052, 22, 33, 1710, 2665, 307,

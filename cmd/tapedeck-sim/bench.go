@@ -13,9 +13,9 @@ import (
 // benchCommand prints what the simulator costs. It counts processor time, so that
 // what else the machine does matters little.
 type benchCommand struct {
-	Seeds   string        `default:"1..60" placeholder:"FROM..TO" help:"Default seeds to run, one after the other."`
-	Light   time.Duration `default:"30m" help:"Virtual time of the light load."`
-	Profile string        `type:"path" placeholder:"FILE" help:"Write a profile of the processor's time."`
+	Seeds   string        `default:"1..60" placeholder:"FROM..TO" help:"Range of seeds to run sequentially."`
+	Light   time.Duration `default:"30m" help:"Virtual duration of the light-load run."`
+	Profile string        `type:"path" placeholder:"FILE" help:"Write a CPU profile to this file."`
 }
 
 // Run implements the command.

@@ -57,7 +57,7 @@ func numberOf(row string) int {
 func joined(page, some string) (string, error) {
 	old, fresh := parts(page), parts(some)
 	if len(old) != len(fresh) || len(old) < 4 {
-		return "", errors.New("the file is no board of this build: write it with all bugs")
+		return "", errors.New("the report has an unexpected format; regenerate it without --only")
 	}
 	renewed := map[int]bool{}
 	for _, row := range fresh[0].rows {

@@ -16,12 +16,12 @@ import (
 
 // bugsCommand plants each bug and sweeps until it is caught.
 type bugsCommand struct {
-	Only    []int  `help:"Numbers of the bugs to plant; all by default."`
-	Most    int    `default:"500" help:"Seeds to try at most."`
-	Starts  int    `default:"1" help:"Sweeps per bug, from different seeds; the board shows the median."`
-	Workers int    `help:"Bugs at a time; the number of cores by default."`
-	Write   string `type:"path" help:"Write the board into this file: all, or with --only or --replay a part."`
-	Replay  bool   `help:"Sweep no seeds: replay the scenarios that show the bugs, and what the bugs shrank to."`
+	Only    []int  `help:"Numbers of the bugs to inject (default: all)."`
+	Most    int    `default:"500" help:"Maximum number of seeds per sweep."`
+	Starts  int    `default:"1" help:"Sweeps per bug, each from a different first seed; the median is reported."`
+	Workers int    `help:"Number of bugs tested in parallel (default: number of cores)."`
+	Write   string `type:"path" help:"Write the report to this file. With --only or --replay, update part of it."`
+	Replay  bool   `help:"Replay each bug's scenarios instead of running seeds."`
 }
 
 // bug is one file of scenarios/bugs: a change of the product's text, made at
@@ -96,14 +96,15 @@ func parseBug(path, content string) (b bug, err error) {
 		case isField && key == "file":
 			file = value
 		default:
-			return b, fmt.Errorf("%s:%d: %q does not belong here", path, i+1, line)
+			return b, fmt.Errorf("%s:%d: unexpected line %q", path, i+1, line)
 		}
 	}
 	planted := len(b.by) > 0 && len(b.edits) > 0
 	nothing := len(b.by) == 0 && len(b.edits) == 0 && len(b.shown) == 0
 	if section != "" || b.number == 0 || b.name == "" || b.seen == "" || planted == (b.cannot != "") ||
 		!planted && !nothing {
-		return b, fmt.Errorf("%s: needs number, name, seen in, caught by, file, text and by; or cannot exist because",
+		return b, fmt.Errorf("%s: a bug file requires the fields 'number', 'name' and 'seen in', and either 'cannot exist "+
+			"because' or 'caught by', 'file', 'text' and 'by'",
 			path)
 	}
 	return b, nil
@@ -114,7 +115,7 @@ func moduleRoot() (string, error) {
 	b, err := exec.Command("go", "env", "GOMOD").Output()
 	path := strings.TrimSpace(string(b))
 	if err != nil || path == "" || path == os.DevNull {
-		return "", errors.New("not inside the source tree: bugs are planted by building it")
+		return "", errors.New("run this command inside the Tapedeck source tree: bugs are injected at build time")
 	}
 	return filepath.Dir(path), nil
 }
@@ -122,7 +123,7 @@ func moduleRoot() (string, error) {
 // Run implements the command.
 func (c *bugsCommand) Run(out *output) error {
 	if c.Write != "" && len(c.Only) > 0 && c.Replay {
-		return errors.New("--replay --write renews all scenarios; leave --only out, or look at what is printed")
+		return errors.New("--replay --write updates all scenarios and cannot be combined with --only")
 	}
 	return inTree(func(root, temp string) error { return c.run(out, root, temp) })
 }
@@ -184,7 +185,7 @@ func (c *bugsCommand) run(out *output, root, temp string) error {
 	if len(c.Only) > 0 { // the others' rows stay what they are
 		old, err := os.ReadFile(c.Write)
 		if err != nil {
-			return fmt.Errorf("--only renews a board that is there: %w", err)
+			return fmt.Errorf("--only --write requires an existing report: %w", err)
 		}
 		if page, err = joined(string(old), page); err != nil {
 			return fmt.Errorf("%s: %w", c.Write, err)
@@ -247,7 +248,7 @@ func readBugs(root string, only []int) (bugs []bug, err error) {
 			return nil, err
 		}
 		if other := numbers[b.number]; other != "" {
-			return nil, fmt.Errorf("%s has the number of %s", path, other)
+			return nil, fmt.Errorf("%s has the same bug number as %s", path, other)
 		}
 		numbers[b.number] = path
 		if _, err := b.apply(root); err != nil {
@@ -288,7 +289,8 @@ func (b *bug) apply(root string) (map[string]string, error) {
 			text = string(raw)
 		}
 		if n := strings.Count(text, e.text); n != 1 {
-			return nil, fmt.Errorf("%s: its text is found %d times in %s, not once; bring the bug up to date", b.path, n,
+			return nil, fmt.Errorf("%s: the text to replace occurs %d times in %s, expected once; update the bug file",
+				b.path, n,
 				e.file)
 		}
 		changed[path] = strings.Replace(text, e.text, e.by, 1)

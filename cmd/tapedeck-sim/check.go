@@ -20,10 +20,10 @@ const checkMemory = 900 << 20
 
 // checkCommand judges a history, whatever system it is of.
 type checkCommand struct {
-	File    string `arg:"" type:"path" help:"A history as JSON lines (docs/histories.md); - for standard input."`
-	Picture string `type:"path" help:"Write porcupine's picture of what is not linearizable into this HTML file."`
-	Window  int    `default:"200" help:"Operations that the search for a linear order takes at once."`
-	Steps   int    `default:"200000" help:"Steps of the search per window; a window that needs more is undecided."`
+	File    string `arg:"" type:"path" help:"History in JSON Lines (docs/histories.md); - for standard input."`
+	Picture string `type:"path" help:"If the history is not linearizable, write an HTML visualization to this file."`
+	Window  int    `default:"200" help:"Operations per window of the linearizability search."`
+	Steps   int    `default:"200000" help:"Search steps per window; a window that needs more is undecided."`
 }
 
 // Run implements the command.
@@ -97,10 +97,10 @@ func printReport(out *output, history *checker.History, report checker.Report) {
 
 // drawCommand writes a history to try check on.
 type drawCommand struct {
-	File       string `arg:"" type:"path" help:"The file to write."`
-	Operations int    `default:"1000000" help:"How many operations, about."`
-	Partitions int    `default:"16" help:"How many partitions the topic has."`
-	Seed       uint64 `default:"7" help:"What it is drawn from."`
+	File       string `arg:"" type:"path" help:"Output file."`
+	Operations int    `default:"1000000" help:"Approximate number of operations."`
+	Partitions int    `default:"16" help:"Number of partitions."`
+	Seed       uint64 `default:"7" help:"Random seed."`
 }
 
 // Run implements the command.

@@ -66,7 +66,7 @@ func (c *engineFlag) run(seed uint64, see sim.View) (o sim.Options, r sim.Result
 func runTo(o sim.Options, done func() error, see sim.View) (r sim.Result) {
 	r = sim.Watch(o, see)
 	if err := done(); err != nil && r.Exit == sim.Passed {
-		r.Exit, r.Why = sim.Crashed, "the journal engine's scratch folder stays: "+err.Error()
+		r.Exit, r.Why = sim.Crashed, "cannot remove the journal's temporary directory: "+err.Error()
 	}
 	return r
 }

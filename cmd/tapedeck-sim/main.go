@@ -28,14 +28,14 @@ const (
 
 // cli is the command line.
 type cli struct {
-	Run      runCommand      `cmd:"" help:"Run one seed and print what happened."`
+	Run      runCommand      `cmd:"" help:"Run one seed and print the result."`
 	Sweep    sweepCommand    `cmd:"" help:"Run a range of seeds."`
 	Scenario scenarioCommand `cmd:"" help:"Replay scenario files."`
-	Bugs     bugsCommand     `cmd:"" help:"Plant each known bug and print how soon it is caught."`
-	Shrink   shrinkCommand   `cmd:"" help:"Make a failing seed into a scenario that a person can read."`
-	Bench    benchCommand    `cmd:"" help:"Print what seeds and a light load cost in processor time."`
-	Check    checkCommand    `cmd:"" help:"Judge a history of clients' calls, of whatever system."`
-	Draw     drawCommand     `cmd:"" help:"Write a correct history, to try check on."`
+	Bugs     bugsCommand     `cmd:"" help:"Inject each known bug and report how many seeds it takes to detect."`
+	Shrink   shrinkCommand   `cmd:"" help:"Reduce a failing seed to a short scenario file."`
+	Bench    benchCommand    `cmd:"" help:"Measure the simulator's CPU cost."`
+	Check    checkCommand    `cmd:"" help:"Check a history of client operations from any system."`
+	Draw     drawCommand     `cmd:"" help:"Generate a valid history as sample input for check."`
 }
 
 // output is where a command writes, and its exit code when it is done.
@@ -71,11 +71,8 @@ func main() {
 		debug.SetGCPercent(1600)
 	}
 	var c cli
-	parser := kong.Must(&c, kong.Name("tapedeck-sim"), kong.UsageOnError(),
-		kong.Vars{"events_help": "Print every event between two moments, such as 12s..12.5s; --html looks closely there.",
-			"journal_help": "The nodes' journal engine: simulated, or own or tidwall over scratch folders; " +
-				"seed: tidwall for seeds that end in 07, 27, 47, 67 or 87, own for those 10 later, simulated for the others."},
-		kong.Description("Tapedeck's simulator: a whole cluster in virtual time, broken by a seed, and judged."))
+	parser := kong.Must(&c, kong.Name("tapedeck-sim"), kong.UsageOnError(), helpTexts,
+		kong.Description("Runs a Tapedeck cluster in virtual time, injects seeded faults and checks the result."))
 	ctx, err := parser.Parse(asMeant(os.Args[1:]))
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "tapedeck-sim:", err)

@@ -18,12 +18,12 @@ import (
 // runCommand runs one seed, or one tape.
 type runCommand struct {
 	engineFlag
-	Seed uint64 `xor:"what" required:"" help:"The seed."`
-	Tape string `xor:"what" required:"" type:"path" help:"A tape of decisions (docs/scenarios.md); - reads it."`
+	Seed uint64 `xor:"what" required:"" help:"Seed to run."`
+	Tape string `xor:"what" required:"" type:"path" help:"${run_tape_help}"`
 	viewFlags
-	Quiet   bool   `help:"Print the verdict only."`
-	History string `type:"path" help:"Write what the clients called and got into this file, as JSON lines."`
-	Picture string `type:"path" help:"Write porcupine's picture of what is not linearizable into this HTML file."`
+	Quiet   bool   `help:"Omit the options and probe counts."`
+	History string `type:"path" help:"Write the client operations and their results to this file as JSON Lines."`
+	Picture string `type:"path" help:"If the history is not linearizable, write an HTML visualization to this file."`
 }
 
 // Run implements the command.

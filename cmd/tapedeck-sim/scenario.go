@@ -13,7 +13,7 @@ import (
 // scenarioCommand replays files.
 type scenarioCommand struct {
 	Files   []string `arg:"" type:"existingfile" help:"Scenario files."`
-	Rewrite bool     `help:"Write the output seen into the files."`
+	Rewrite bool     `help:"Replace the expected output in the files with the actual output."`
 	viewFlags
 }
 
@@ -21,7 +21,7 @@ type scenarioCommand struct {
 // safety, unless its own check says otherwise.
 func (c *scenarioCommand) Run(out *output) error {
 	if c.HTML != "" && len(c.Files) > 1 {
-		return errors.New("--html shows one run: name one file")
+		return errors.New("--html requires exactly one scenario file")
 	}
 	for _, file := range c.Files {
 		text, err := os.ReadFile(file)

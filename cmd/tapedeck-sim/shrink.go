@@ -15,14 +15,14 @@ import (
 
 // shrinkCommand makes a failing seed into a scenario that a person can read.
 type shrinkCommand struct {
-	Seed  uint64 `help:"The failing seed; with --bug, the first that catches it if there is none."`
-	Bug   string `help:"A planted bug, by number or file name: the simulator is built with it first."`
-	Out   string `type:"path" help:"The scenario file to write; with --bug, beside the bug's own if none is named."`
-	HTML  string `type:"path" placeholder:"FILE" help:"Write the smallest run as one HTML page, too."`
-	Tries int    `default:"400" help:"Runs to try at most."`
-	Most  int    `default:"500" help:"Seeds to look for the bug in at most."`
-	Steps bool   `help:"Print each change that held."`
-	Title string `hidden:"" help:"The scenario's first line."`
+	Seed  uint64 `help:"Failing seed (default with --bug: the first seed that detects the bug)."`
+	Bug   string `help:"Build the simulator with this bug from scenarios/bugs, by number or file name."`
+	Out   string `type:"path" help:"Output file (default: stdout, or next to the bug's file with --bug)."`
+	HTML  string `type:"path" placeholder:"FILE" help:"Also write the reduced run as an HTML page."`
+	Tries int    `default:"400" help:"Maximum number of runs."`
+	Most  int    `default:"500" help:"With --bug, maximum number of seeds to search."`
+	Steps bool   `help:"Print each reduction that preserves the failure."`
+	Title string `hidden:"" help:"First line of the scenario file."`
 }
 
 // Run implements the command.
@@ -31,7 +31,7 @@ func (c *shrinkCommand) Run(out *output) error {
 	case c.Bug != "":
 		return c.withBug(out)
 	case c.Seed == 0:
-		return errors.New("give --seed, or --bug to look for one")
+		return errors.New("pass --seed, or --bug to search for a failing seed")
 	}
 	o := sim.FromSeed(c.Seed)
 	first := sim.Run(o, nil)
@@ -41,7 +41,7 @@ func (c *shrinkCommand) Run(out *output) error {
 	plan := sim.Plan(o, first.Strikes)
 	result := sim.Run(plan, nil)
 	if result.Finding() != first.Finding() {
-		return fmt.Errorf("seed %d comes to %q, with its faults spelled out to %q: it cannot be shrunk", c.Seed,
+		return fmt.Errorf("cannot shrink seed %d: its result is %q, but replaying its faults gives %q", c.Seed,
 			first.Finding(), result.Finding())
 	}
 	s := &sim.Shrinker{Tries: c.Tries, Finding: first.Finding(), Best: plan, Result: result}
@@ -74,7 +74,7 @@ func (c *shrinkCommand) page(out *output, o sim.Options) error {
 		return err
 	}
 	r := sim.Watch(o, see)
-	return flags.show(out, page.Run{Title: fmt.Sprintf("Tapedeck, seed %d, made smaller", c.Seed), Options: o.String(),
+	return flags.show(out, page.Run{Title: fmt.Sprintf("Tapedeck, seed %d, reduced", c.Seed), Options: o.String(),
 		Film: see.Film, Exit: r.Exit, Why: r.Why, Broken: r.Broken, Report: r.Report, History: r.History})
 }
 
@@ -83,9 +83,9 @@ func (c *shrinkCommand) text(s *sim.Shrinker, before sim.Size) string {
 	var b strings.Builder
 	title := c.Title
 	if title == "" {
-		title = fmt.Sprintf("Seed %d, made smaller.", c.Seed)
+		title = fmt.Sprintf("Seed %d, reduced.", c.Seed)
 	}
-	fmt.Fprintf(&b, "# %s\n# Claim: this is how little it takes.\n", title)
+	fmt.Fprintf(&b, "# %s\n# Claim: these commands reproduce the failure.\n", title)
 	fmt.Fprintf(&b, "# found:  %s\n", s.Result.Why)
 	fmt.Fprintf(&b, "# before: %s\n# after:  %s\n", before, sim.SizeOf(s.Best, &s.Result))
 	for _, line := range s.Best.Scenario() {
@@ -121,7 +121,7 @@ func (c *shrinkCommand) shrinkBug(out *output, root, temp string) error {
 		c.Out = strings.TrimSuffix(b.path, ".txt") + ".shrunk.txt"
 	}
 	args := []string{"shrink", fmt.Sprintf("--seed=%d", c.Seed), "--out", c.Out, fmt.Sprintf("--tries=%d", c.Tries),
-		"--title", fmt.Sprintf("Bug %d, %s (%s), made smaller; without the bug the verdict is passed.", b.number, b.name,
+		"--title", fmt.Sprintf("Bug %d, %s (%s), reduced; without the bug the verdict is passed.", b.number, b.name,
 			b.seen)}
 	if c.Steps {
 		args = append(args, "--steps")

@@ -18,12 +18,12 @@ import (
 // sweepCommand runs a range of seeds.
 type sweepCommand struct {
 	engineFlag
-	Seeds   string `required:"" placeholder:"FROM..TO" help:"Seeds to run, both ends included."`
-	Workers int    `help:"Runs at a time; the number of cores by default."`
-	Corpus  string `type:"path" help:"A folder to keep failing seeds in."`
+	Seeds   string `required:"" placeholder:"FROM..TO" help:"Range of seeds to run, inclusive."`
+	Workers int    `help:"Number of parallel runs (default: number of cores)."`
+	Corpus  string `type:"path" help:"Directory in which to record failing seeds."`
 	First   bool   `help:"Stop at the first seed that fails."`
-	Probes  bool   `help:"Print how often each probe was hit."`
-	NoCold  bool   `help:"Fail, as undecided, if some probe was never hit: what it stands for was not tested."`
+	Probes  bool   `help:"Print the hit count of each coverage probe."`
+	NoCold  bool   `help:"Exit as undecided if any coverage probe was never hit."`
 }
 
 // tally is what a sweep adds up.

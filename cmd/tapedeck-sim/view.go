@@ -15,8 +15,8 @@ import (
 
 // viewFlags say how a run is shown.
 type viewFlags struct {
-	Trace  bool   `help:"Print a line per interesting event: seconds, who, what, details."`
-	HTML   string `type:"path" placeholder:"FILE" help:"Write the run as one HTML page that needs no network."`
+	Trace  bool   `help:"Print one line per significant event: time, actor, event and details."`
+	HTML   string `type:"path" placeholder:"FILE" help:"Write the run as a self-contained HTML page."`
 	Events string `placeholder:"FROM..TO" help:"${events_help}"`
 }
 
@@ -26,7 +26,7 @@ func (c *viewFlags) view(out *output) (sim.View, error) {
 	if folder := filepath.Dir(c.HTML); c.HTML != "" {
 		// A run may take long: what cannot be written is known before it.
 		if st, err := os.Stat(folder); err != nil || !st.IsDir() {
-			return see, fmt.Errorf("--html: %s is no folder; make it first", folder)
+			return see, fmt.Errorf("--html: directory %s does not exist", folder)
 		}
 	}
 	if c.Trace {

@@ -43,7 +43,7 @@ func newWatch(w io.Writer) *watch {
 			case now := <-tick.C:
 				a.look(w, now)
 				if held := heldMemory(); held > sweepMemory {
-					fmt.Fprintf(w, "stopped   the runs hold %d MiB, the limit is %d; one of these fills the memory: seeds %s\n",
+					fmt.Fprintf(w, "stopped   heap of %d MiB exceeds the limit of %d MiB; running seeds: %s\n",
 						held>>20, sweepMemory>>20, a.seeds())
 					os.Exit(sim.Undecided)
 				}

@@ -32,7 +32,7 @@ func (b *byteSize) UnmarshalText(text []byte) error {
 	}
 	n, err := strconv.ParseUint(strings.TrimSpace(number), 10, 64)
 	if err != nil || n > 1<<62/unit {
-		return fmt.Errorf("%q is no size; write it like 256MiB or 1GB", text)
+		return fmt.Errorf("invalid size %q; use a form such as 256MiB or 1GB", text)
 	}
 	*b = byteSize(n * unit)
 	return nil
@@ -48,7 +48,7 @@ func (m *messageSize) UnmarshalText(text []byte) error {
 		return err
 	}
 	if b > math.MaxUint32 {
-		return fmt.Errorf("%q is more than any message may have (%s)", text, size(model.MaxMessageBytes))
+		return fmt.Errorf("%q exceeds the maximum message size of %s", text, size(model.MaxMessageBytes))
 	}
 	*m = messageSize(b)
 	return nil

@@ -14,41 +14,41 @@ import (
 )
 
 type benchCommands struct {
-	Publish  benchPublishCmd  `cmd:"" help:"Publish, and say how fast and how late messages are acknowledged."`
-	Consume  benchConsumeCmd  `cmd:"" help:"Fill a topic and read all of it, acknowledged, again and again."`
-	E2e      benchE2eCmd      `cmd:"" name:"e2e" help:"Publish and read at once, and time messages from end to end."`
-	Failover benchFailoverCmd `cmd:"" help:"Publish while leaders are killed, and read back what was acknowledged."`
+	Publish  benchPublishCmd  `cmd:"" help:"Measure publish throughput and acknowledgment latency."`
+	Consume  benchConsumeCmd  `cmd:"" help:"Fill a topic, then measure consume throughput with acknowledgments."`
+	E2e      benchE2eCmd      `cmd:"" name:"e2e" help:"Publish and consume concurrently; measure end-to-end latency."`
+	Failover benchFailoverCmd `cmd:"" help:"Publish while leaders are killed, then verify acknowledged messages."`
 }
 
 // benchFlags are every load's.
 type benchFlags struct {
-	Server  []string      `help:"Nodes to ask, as host:port or URL." default:"http://127.0.0.1:7070" placeholder:"ADDRESS"`
-	Timeout time.Duration `help:"How long to wait for an answer." default:"10s"`
-	Name    string        `help:"What the line is called." placeholder:"TEXT"`
-	JSON    string        `name:"json" env:"TAPEDECK_BENCH_JSON" help:"Write the figures to this file." placeholder:"FILE"`
-	Plot    string        `help:"Draw them as a page in this file." placeholder:"FILE.html"`
+	Server  []string      `help:"${server_help}" default:"http://127.0.0.1:7070" placeholder:"ADDRESS"`
+	Timeout time.Duration `help:"Timeout for each request." default:"10s"`
+	Name    string        `help:"Label of the result in the report." placeholder:"TEXT"`
+	JSON    string        `name:"json" env:"TAPEDECK_BENCH_JSON" help:"Write JSON results to a file." placeholder:"FILE"`
+	Plot    string        `help:"Write an HTML page with charts to this file." placeholder:"FILE.html"`
 	Profile string        `help:"Write this process's CPU profile to this file." placeholder:"FILE"`
 
-	Topic      string `help:"Topic to use; without it one is made, and removed at the end." placeholder:"NAME"`
-	Partitions uint32 `help:"Of a topic that is made." default:"1"`
-	Replicas   uint32 `help:"Of a topic that is made." default:"3"`
+	Topic      string `help:"Topic to use (default: a temporary topic)." placeholder:"NAME"`
+	Partitions uint32 `help:"Number of partitions, if the topic is created." default:"1"`
+	Replicas   uint32 `help:"Replication factor, if the topic is created." default:"3"`
 
-	MessageSize   int           `help:"Bytes of a message's payload." default:"1024"`
-	BatchBytes    int           `help:"Size at which a batch leaves; 0: the client's default."`
-	BatchMessages int           `help:"Messages with which a batch leaves; 0: the client's default."`
-	Linger        time.Duration `help:"How long a batch waits; 0s: the client's default; negative: not." least:"-1h"`
-	InFlight      int           `help:"Requests under way per partition and producer; 0: the client's default."`
-	Window        int           `help:"Messages without a result, all publishers together." default:"4096"`
-	Compression   string        `help:"none, zstd or s2." enum:"none,zstd,s2" default:"none"`
-	Publishers    int           `help:"How many hand messages over." default:"1"`
-	Producers     int           `help:"Producers of the client that they share." default:"1"`
-	Keys          int           `help:"Different keys; 0: messages without a key."`
-	Zipf          float64       `help:"Draw keys unevenly, with this exponent above 1." placeholder:"S"`
-	Rate          float64       `help:"Messages per second, whatever becomes of them; 0: as fast as possible."`
+	MessageSize   int           `help:"Payload size in bytes." default:"1024"`
+	BatchBytes    int           `help:"Send a batch when it reaches this size (0: client default)."`
+	BatchMessages int           `help:"Send a batch when it has this many messages (0: client default)."`
+	Linger        time.Duration `help:"Time to fill a batch (0: client default; negative: do not wait)." least:"-1h"`
+	InFlight      int           `help:"In-flight requests per partition and producer (0: client default)."`
+	Window        int           `help:"Maximum unacknowledged messages across all publishers." default:"4096"`
+	Compression   string        `help:"Compression: none, zstd or s2." enum:"none,zstd,s2" default:"none"`
+	Publishers    int           `help:"Number of publishing goroutines." default:"1"`
+	Producers     int           `help:"Number of producers shared by the publishers." default:"1"`
+	Keys          int           `help:"Number of distinct keys (0: no keys)."`
+	Zipf          float64       `help:"Pick keys from a Zipf distribution with this exponent (above 1)." placeholder:"S"`
+	Rate          float64       `help:"Open-loop publish rate in messages per second (0: unlimited)."`
 
-	Warmup   time.Duration `help:"Not counted." default:"2s"`
-	Duration time.Duration `help:"Of a round." default:"5s"`
-	Rounds   int           `help:"The result is their median." default:"5"`
+	Warmup   time.Duration `help:"Warm-up time, excluded from the results." default:"2s"`
+	Duration time.Duration `help:"Duration of each round." default:"5s"`
+	Rounds   int           `help:"Number of rounds; the median is reported." default:"5"`
 }
 
 func (f *benchFlags) load() bench.Load {
@@ -116,10 +116,10 @@ func (b *benchPublishCmd) Run(ctx context.Context, std *stdio) error {
 
 // readerFlags say how a subscription is read.
 type readerFlags struct {
-	Members     int           `help:"Of the subscription." default:"1"`
-	Concurrency int           `help:"Handlers of each member." default:"1"`
-	Buffer      int           `help:"Messages a member holds; 0: the client's default."`
-	AckInterval time.Duration `help:"How long acks are gathered; 0: the client's default."`
+	Members     int           `help:"Number of subscription members." default:"1"`
+	Concurrency int           `help:"Concurrent handlers per member." default:"1"`
+	Buffer      int           `help:"Messages buffered per member (0: client default)."`
+	AckInterval time.Duration `help:"Interval at which acknowledgments are sent (0: client default)."`
 }
 
 func (f *readerFlags) readers() bench.Readers {
@@ -131,7 +131,7 @@ func (f *readerFlags) readers() bench.Readers {
 type benchConsumeCmd struct {
 	benchFlags
 	readerFlags
-	Messages int `help:"The topic is filled until it holds as many." default:"200000"`
+	Messages int `help:"Fill the topic to this many messages." default:"200000"`
 }
 
 // Run reads.
@@ -155,10 +155,10 @@ func (b *benchE2eCmd) Run(ctx context.Context, std *stdio) error {
 
 type benchFailoverCmd struct {
 	benchFlags
-	Times   int           `help:"How often a leader is lost." default:"5"`
-	Settle  time.Duration `help:"From a loss to the return, and from that to the next loss." default:"3s"`
+	Times   int           `help:"Number of times to kill a leader." default:"5"`
+	Settle  time.Duration `help:"Pause after each kill and each restart." default:"3s"`
 	Kill    string        `help:"Shell command that kills the node named by $$NODE." required:"" placeholder:"COMMAND"`
-	Restore string        `help:"Shell command that starts it again." required:"" placeholder:"COMMAND"`
+	Restore string        `help:"Shell command that restarts that node." required:"" placeholder:"COMMAND"`
 }
 
 // Run publishes and has leaders killed.

@@ -11,13 +11,13 @@ import (
 )
 
 type clusterCommands struct {
-	Status clusterStatusCmd `cmd:"" default:"withargs" help:"Show nodes, and who leads what, as the node asked knows it."`
-	Wait   clusterWaitCmd   `cmd:"" help:"Wait until every node is there and no copy of anything is missing."`
+	Status clusterStatusCmd `cmd:"" default:"withargs" help:"Show nodes and leaders, as seen by the contacted node."`
+	Wait   clusterWaitCmd   `cmd:"" help:"Wait until all nodes are reachable and all replicas are in sync."`
 }
 
 type clusterStatusCmd struct {
 	clientFlags
-	Groups bool `help:"Show every raft group, too."`
+	Groups bool `help:"Also list every Raft group."`
 }
 
 // Run shows the cluster.
@@ -64,7 +64,7 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 		p.facts("groups without a known leader", without)
 	}
 	if elsewhere > 0 {
-		p.facts("groups on other nodes only, not asked about yet", elsewhere)
+		p.facts("groups on other nodes, leader not looked up", elsewhere)
 	}
 	if !c.Groups {
 		return nil

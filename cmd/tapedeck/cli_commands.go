@@ -10,23 +10,23 @@ import (
 
 // clientCommands are the commands that speak to a running cluster.
 type clientCommands struct {
-	Topic        topicCommands        `cmd:"" help:"Create, look at, change and delete topics."`
+	Topic        topicCommands        `cmd:"" help:"Create, describe, update and delete topics."`
 	Pub          pubCmd               `cmd:"" help:"Publish lines from standard input."`
-	Sub          subCmd               `cmd:"" help:"Read a subscription: print messages and acknowledge them."`
-	Fetch        fetchCmd             `cmd:"" help:"Read a partition from an offset on, without a subscription."`
-	Subscription subscriptionCommands `cmd:"" help:"Create, look at, change, rewind and delete subscriptions."`
-	Dlq          dlqCommands          `cmd:"" name:"dlq" help:"Look at dead letters, and send them back."`
-	Cluster      clusterCommands      `cmd:"" help:"Look at the cluster."`
-	Partition    partitionCommands    `cmd:"" help:"Move partitions between nodes, or their leadership."`
+	Sub          subCmd               `cmd:"" help:"Print and acknowledge the messages of a subscription."`
+	Fetch        fetchCmd             `cmd:"" help:"Read a partition from an offset, without a subscription."`
+	Subscription subscriptionCommands `cmd:"" help:"Create, describe, update, seek and delete subscriptions."`
+	Dlq          dlqCommands          `cmd:"" name:"dlq" help:"Inspect and republish dead letters."`
+	Cluster      clusterCommands      `cmd:"" help:"Inspect and manage the cluster."`
+	Partition    partitionCommands    `cmd:"" help:"Move partition replicas and transfer leadership."`
 	Node         nodeCommands         `cmd:"" help:"List, drain, remove and rebuild nodes."`
-	Bench        benchCommands        `cmd:"" help:"Load a running cluster and say how fast it is."`
+	Bench        benchCommands        `cmd:"" help:"Benchmark a running cluster."`
 }
 
 // clientFlags are every client command's.
 type clientFlags struct {
-	Server  []string      `help:"Nodes to ask, as host:port or URL." default:"http://127.0.0.1:7070" placeholder:"ADDRESS"`
-	JSON    bool          `name:"json" help:"Print JSON for scripts."`
-	Timeout time.Duration `help:"How long to wait for an answer." default:"10s" least:"1ms"`
+	Server  []string      `help:"${server_help}" default:"http://127.0.0.1:7070" placeholder:"ADDRESS"`
+	JSON    bool          `name:"json" help:"Print JSON, one value per line."`
+	Timeout time.Duration `help:"Timeout for each request." default:"10s" least:"1ms"`
 }
 
 // connect makes the client. It is closed by the process's end.

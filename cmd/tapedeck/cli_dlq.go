@@ -32,15 +32,15 @@ const (
 const redriver = "redrive"
 
 type dlqCommands struct {
-	List    dlqListCmd    `cmd:"" help:"List dead letters: why they are there, and if redrive has passed them."`
+	List    dlqListCmd    `cmd:"" help:"List dead letters with their origin, reason and redrive state."`
 	Show    dlqShowCmd    `cmd:"" help:"Show one dead letter."`
 	Redrive dlqRedriveCmd `cmd:"" help:"${redrive_help}"`
 }
 
 type dlqListCmd struct {
 	clientFlags
-	Topic string `arg:"" help:"The dead-letter topic."`
-	Max   int    `help:"How many to list at most." default:"1000" least:"1"`
+	Topic string `arg:"" help:"Dead-letter topic."`
+	Max   int    `help:"Maximum number of messages to list." default:"1000" least:"1"`
 }
 
 // Run lists dead letters, partition by partition.
@@ -116,12 +116,12 @@ func (c *dlqListCmd) passed(ctx context.Context, cl *client.Client) (map[uint32]
 	if errors.As(err, &e) && e.Code == connect.CodeNotFound {
 		return nil, nil // nobody has sent any back
 	} else if err != nil {
-		return nil, fmt.Errorf("see how far redrive is: %w", err)
+		return nil, fmt.Errorf("get redrive progress: %w", err)
 	}
 	passed := map[uint32]uint64{}
 	for _, x := range s.GetPartitions() {
 		if x.GetError() != nil {
-			return nil, fmt.Errorf("see how far %s is in partition %d: %s; try again", ref, x.GetPartition(),
+			return nil, fmt.Errorf("get progress of %s in partition %d: %s; try again", ref, x.GetPartition(),
 				x.GetError().GetMessage())
 		}
 		passed[x.GetPartition()] = x.GetCursor()
@@ -161,8 +161,8 @@ func eachLetter(ctx context.Context, cl *client.Client, topic string, partition 
 
 type dlqShowCmd struct {
 	clientFlags
-	Topic string   `arg:"" help:"The dead-letter topic."`
-	At    []string `arg:"" name:"partition/offset" help:"Which message; PARTITION OFFSET is understood, too."`
+	Topic string   `arg:"" help:"Dead-letter topic."`
+	At    []string `arg:"" name:"partition/offset" help:"Message position, as PARTITION/OFFSET or PARTITION OFFSET."`
 }
 
 // letterPlace reads where a message is.
@@ -171,7 +171,7 @@ func letterPlace(at string) (partition uint32, offset uint64, err error) {
 	p, err1 := strconv.ParseUint(first, 10, 32)
 	offset, err2 := strconv.ParseUint(second, 10, 64)
 	if err1 != nil || err2 != nil {
-		return 0, 0, fmt.Errorf("%q is no place of a message; write PARTITION/OFFSET, such as 0/17", at)
+		return 0, 0, fmt.Errorf("invalid message position %q; use PARTITION/OFFSET, such as 0/17", at)
 	}
 	return uint32(p), offset, nil
 }
@@ -218,10 +218,10 @@ func (c *dlqShowCmd) Run(ctx context.Context, std *stdio) error {
 
 type dlqRedriveCmd struct {
 	clientFlags
-	Topic string        `arg:"" help:"The dead-letter topic."`
-	At    []string      `arg:"" optional:"" name:"partition/offset" help:"Send these alone, passed before or not."`
-	Max   int           `help:"End after so many; 0: all there are now."`
-	Wait  time.Duration `help:"End when nothing came for so long." default:"5s" least:"1ms"`
+	Topic string        `arg:"" help:"Dead-letter topic."`
+	At    []string      `arg:"" optional:"" name:"partition/offset" help:"${dlq_redrive_at_help}"`
+	Max   int           `help:"Stop after this many messages (0: all current messages)."`
+	Wait  time.Duration `help:"Stop when no message arrives for this long." default:"5s" least:"1ms"`
 }
 
 // Run sends dead letters back, each at least once: how far it got is remembered by a
@@ -237,7 +237,7 @@ func (c *dlqRedriveCmd) Run(ctx context.Context, std *stdio) error {
 			err = c.all(ctx, std, r)
 		}
 		if err != nil {
-			err = fmt.Errorf("%s sent back, then: %w", count(r.sent, "message"), err)
+			err = fmt.Errorf("%s republished, then: %w", count(r.sent, "message"), err)
 		}
 		if err = errors.Join(err, r.notSent()); err != nil {
 			return err
@@ -275,7 +275,7 @@ func (r *redrive) forget(ctx context.Context, ref string) error {
 		err = r.cl.DeleteSubscription(ctx, ref)
 	}
 	if err != nil {
-		return fmt.Errorf("delete subscription %s, which is of no use yet: %w", ref, err)
+		return fmt.Errorf("delete unused subscription %s: %w", ref, err)
 	}
 	return nil
 }
@@ -322,7 +322,7 @@ func (r *redrive) take(ctx context.Context, m *client.Message) error {
 	return err
 }
 
-var errNoOrigin = errors.New("no attribute says which topic it came from: no subscription moved it here")
+var errNoOrigin = errors.New("not a dead letter (no source topic attribute)")
 
 // sendBack publishes a dead letter as it was.
 func (r *redrive) sendBack(ctx context.Context, m *client.Message) error {
@@ -356,7 +356,7 @@ func (r *redrive) notSent() error {
 			fmt.Fprintf(&text, " and %d more", more)
 		}
 	}
-	return fmt.Errorf("%s sent back, %d cannot be and stayed in %s:%s\n"+
-		"  once the cause is mended, such as by tapedeck topic create NAME, send them with: "+
-		"tapedeck dlq redrive %s PARTITION/OFFSET ...", count(r.sent, "message"), n, r.topic, text.String(), r.topic)
+	return fmt.Errorf("%s republished, %d skipped and left in %s:%s\n"+
+		"  fix the cause (for example with tapedeck topic create NAME), then run: tapedeck dlq redrive %s "+
+		"PARTITION/OFFSET ...", count(r.sent, "message"), n, r.topic, text.String(), r.topic)
 }

@@ -42,9 +42,9 @@ func TestDeadLettersAndBack(t *testing.T) {
 	s.fails("topic create orders --partitions 3", "partitions is 1, not 3", "tapedeck topic update NAME")
 	s.fails("topic delete orders", "orders/mail", "--force")
 	s.fails("topic create jöbs", `"jöbs" has 'ö' at position 1`)
-	s.fails("pub orders --partition 9", `--partition: is 9; topic "orders" has 1, counted from 0`)
+	s.fails("pub orders --partition 9", `--partition: 9 is out of range; the partition count of topic "orders" is 1`)
 	s.ok("ann:bad\nbob:good\n", "pub orders --key-separator : --attribute till=4")
-	s.ok("", "fetch orders --max 1", "there is more; --offset 1 goes on")
+	s.ok("", "fetch orders --max 1", "continue with --offset 1")
 
 	var pulled struct {
 		Generation string
@@ -98,8 +98,8 @@ func TestALetterWithoutATopicIsPassedOver(t *testing.T) {
 	s.ok(strings.Repeat("x", 2000)+"\n", "pub dead"+letter+"there")
 	s.ok("fifth\n", "pub dead"+letter+"there")
 
-	s.fails("dlq redrive dead", "2 messages sent back, 3 cannot be and stayed in dead",
-		`topic "gone" does not exist: 0/0`, "no subscription moved it here: 0/2", ": 0/3\n",
+	s.fails("dlq redrive dead", "2 messages republished, 3 skipped and left in dead",
+		`topic "gone" does not exist: 0/0`, "(no source topic attribute): 0/2", ": 0/3\n",
 		"tapedeck dlq redrive dead PARTITION/OFFSET")
 	s.ok("", "sub there/check --create --max 2", "second", "fifth")
 	s.ok("", "dlq list dead", "no topic", "passed")
@@ -118,6 +118,6 @@ func TestARedriveOfNothingLeavesNothing(t *testing.T) {
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("", "dlq redrive orders", "sent 0 messages back")
 	s.ok("one\n", "pub orders")
-	s.fails("dlq redrive orders", "no subscription moved it here: 0/0")
+	s.fails("dlq redrive orders", "(no source topic attribute): 0/0")
 	s.ok("", "topic delete orders", "deleted")
 }

@@ -10,11 +10,11 @@ import (
 
 type fetchCmd struct {
 	clientFlags
-	Topic     string        `arg:"" help:"The topic to read."`
-	Partition uint32        `help:"The partition to read." default:"0" env:"-"`
-	Offset    uint64        `help:"The first offset to read." default:"0"`
-	Max       int           `help:"How many messages to print at most." default:"100" least:"1"`
-	Wait      time.Duration `help:"How long to wait for a first message."`
+	Topic     string        `arg:"" help:"Topic to read."`
+	Partition uint32        `help:"Partition to read." default:"0" env:"-"`
+	Offset    uint64        `help:"First offset to read." default:"0"`
+	Max       int           `help:"Maximum number of messages to print." default:"100" least:"1"`
+	Wait      time.Duration `help:"Time to wait for the first message (default: do not wait)."`
 }
 
 // Run prints messages until there are no more, or enough.
@@ -38,7 +38,7 @@ func (c *fetchCmd) Run(ctx context.Context, std *stdio) error {
 				}
 			}
 			if left -= len(r.Messages); left <= 0 && r.Next < r.HighWatermark {
-				fmt.Fprintf(std.Err, "there is more; --offset %d goes on, --max takes more at once\n", r.Next)
+				fmt.Fprintf(std.Err, "more messages are available; continue with --offset %d or raise --max\n", r.Next)
 			}
 			if len(r.Messages) == 0 || r.Next >= r.HighWatermark {
 				return nil

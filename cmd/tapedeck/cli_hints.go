@@ -18,8 +18,8 @@ func (f *clientFlags) explain(err error) error {
 		return err
 	}
 	if e.Reason == client.ReasonNotSent {
-		return fmt.Errorf("no node answers at %s (%w)\n  start a cluster with: tapedeck dev\n"+
-			"  or name a node of a running one with --server or TAPEDECK_SERVER", strings.Join(f.Server, ", "), err)
+		return fmt.Errorf("cannot reach a node at %s (%w)\n  start a local cluster with: tapedeck dev\n"+
+			"  or set --server or TAPEDECK_SERVER to the address of a running node", strings.Join(f.Server, ", "), err)
 	}
 	if hint := hintFor(e); hint != "" {
 		return fmt.Errorf("%w\n  %s", err, hint)
@@ -31,26 +31,26 @@ func (f *clientFlags) explain(err error) error {
 func hintFor(e *client.Error) string {
 	switch {
 	case strings.Contains(e.Message, "server gave HTTP response to HTTPS client"):
-		return "nodes speak plain HTTP: write --server http://HOST:PORT; https is for a proxy in front of them"
+		return "nodes serve plain HTTP: use --server http://HOST:PORT; https requires a TLS proxy"
 	case e.Reason == client.ReasonNoLeader:
-		return "see which nodes are there with: tapedeck cluster status"
+		return "check the nodes with: tapedeck cluster status"
 	case e.Reason == client.ReasonUnknownOutcome:
-		return "a leader may be gone: see which nodes are there with: tapedeck cluster status"
+		return "the leader may have failed; check the nodes with: tapedeck cluster status"
 	case e.Reason == client.ReasonFenced:
-		return "somebody else goes on under this name; choose another"
+		return "another client is using this name; choose a different one"
 	case e.Reason == client.ReasonOffsetTooOld, e.Reason == client.ReasonOffsetTooNew:
 		return readableOffsets(e.Start, e.End)
 	case strings.Contains(e.Message, "or pass force"):
 		return "on the command line: --force"
 	case e.Code == connect.CodeAlreadyExists && strings.HasPrefix(e.Message, "topic "):
-		return "see how it is with: tapedeck topic get NAME; change it with: tapedeck topic update NAME"
+		return "show its settings with: tapedeck topic get NAME; change it with: tapedeck topic update NAME"
 	case e.Code == connect.CodeAlreadyExists && strings.HasPrefix(e.Message, "subscription "):
-		return "see how it is with: tapedeck subscription get TOPIC/NAME; " +
-			"what tapedeck subscription update has no flag for takes deleting it and creating it again"
+		return "show its settings with: tapedeck subscription get TOPIC/NAME; to change a setting that tapedeck " +
+			"subscription update does not offer, delete and recreate it"
 	case e.Code == connect.CodeNotFound:
 		return missingHint(e.Message)
 	case e.Code == connect.CodeDeadlineExceeded:
-		return "wait longer with --timeout, or see which nodes are there with: tapedeck cluster status"
+		return "increase --timeout, or check the nodes with: tapedeck cluster status"
 	case e.RetryAfter > 0:
 		return fmt.Sprintf("try again in %v", e.RetryAfter)
 	}
@@ -80,10 +80,10 @@ func missingHint(message string) string {
 	}
 	switch found[1] {
 	case "topic":
-		return "see what is there with: tapedeck topic list; create one with: tapedeck topic create NAME"
+		return "list topics with: tapedeck topic list; create one with: tapedeck topic create NAME"
 	case "subscription":
-		return "see what is there with: tapedeck subscription list; " +
+		return "list subscriptions with: tapedeck subscription list; " +
 			"create one with: tapedeck subscription create TOPIC/NAME"
 	}
-	return "see what is there with: tapedeck node list"
+	return "list nodes with: tapedeck node list"
 }

@@ -60,11 +60,11 @@ func lossesOf(s *tapedeckv1.GetClusterResponse, node string) []string {
 	}
 	var out []string
 	if len(only) > 0 {
-		out = append(out, "only this folder holds "+someOf(only)+".")
+		out = append(out, "this directory has the only replica of "+someOf(only)+".")
 	}
 	if len(few) > 0 {
-		out = append(out, "other copies of "+someOf(few)+" are on nodes that do not answer, or are being made just now: "+
-			"start those nodes, or wait (tapedeck cluster status --groups), or messages may be lost.")
+		out = append(out, "other replicas of "+someOf(few)+" are unreachable or still being rebuilt. Messages may be lost "+
+			"unless you start those nodes or wait (tapedeck cluster status --groups).")
 	}
 	return out
 }

@@ -14,20 +14,20 @@ import (
 
 type partitionCommands struct {
 	Move     partitionMoveCmd     `cmd:"" help:"Move one replica of a partition to another node."`
-	Transfer partitionTransferCmd `cmd:"" help:"Hand a partition's leadership to another of its replicas."`
+	Transfer partitionTransferCmd `cmd:"" help:"Transfer a partition's leadership to another replica."`
 }
 
 type nodeCommands struct {
-	List    nodeListCmd    `cmd:"" help:"List nodes with what they hold and lead."`
-	Drain   nodeDrainCmd   `cmd:"" help:"Move everything away from a node, which then can be removed."`
-	Remove  nodeRemoveCmd  `cmd:"" help:"Take a drained node out of the cluster."`
-	Rebuild nodeRebuildCmd `cmd:"" help:"Make a node's replicas anew; with --data, those of a refused folder."`
+	List    nodeListCmd    `cmd:"" help:"List nodes with their replica and leader counts."`
+	Drain   nodeDrainCmd   `cmd:"" help:"Move all replicas off a node so that it can be removed."`
+	Remove  nodeRemoveCmd  `cmd:"" help:"Remove a drained node from the cluster."`
+	Rebuild nodeRebuildCmd `cmd:"" help:"Rebuild a node's replicas from its peers. Use --data if it cannot start."`
 }
 
 // waitFlags are those of commands that begin what takes its time.
 type waitFlags struct {
-	NoWait bool          `help:"Do not wait until it is done."`
-	Within time.Duration `help:"How long to wait until it is done." default:"10m" least:"1ms"`
+	NoWait bool          `help:"Return without waiting for the operation to finish."`
+	Within time.Duration `help:"Maximum time to wait for the operation to finish." default:"10m" least:"1ms"`
 }
 
 // watchEvery spaces the looks at a change under way.
@@ -55,8 +55,8 @@ func (f *waitFlags) besides(ctx context.Context, cl *client.Client, node string,
 		other.Close()
 	}
 	f.NoWait = true
-	fmt.Fprintf(std.Err, "node %s itself is asked, which cannot tell when this is done, and no other is reached "+
-		"from here: see node list with another --server\n", node)
+	fmt.Fprintf(std.Err, "not waiting: node %s cannot report its own progress and no other node is reachable; run "+
+		"tapedeck node list with another --server\n", node)
 	return cl
 }
 
@@ -80,7 +80,7 @@ func (f *waitFlags) until(ctx context.Context, cl *client.Client, what string,
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("%s is still under way; look at it with: tapedeck cluster status --groups", what)
+			return fmt.Errorf("%s is still in progress; check it with: tapedeck cluster status --groups", what)
 		}
 	}
 }
@@ -88,10 +88,10 @@ func (f *waitFlags) until(ctx context.Context, cl *client.Client, what string,
 type partitionMoveCmd struct {
 	clientFlags
 	waitFlags
-	Topic     string `arg:"" help:"The topic."`
-	Partition uint32 `arg:"" help:"The partition's number."`
-	From      string `help:"Node whose replica goes." required:"" placeholder:"NODE" env:"-"`
-	To        string `help:"Node that gets one." required:"" placeholder:"NODE" env:"-"`
+	Topic     string `arg:"" help:"Topic name."`
+	Partition uint32 `arg:"" help:"Partition number."`
+	From      string `help:"Node to move the replica from." required:"" placeholder:"NODE" env:"-"`
+	To        string `help:"Node to move the replica to." required:"" placeholder:"NODE" env:"-"`
 }
 
 // Run moves the replica.
@@ -141,9 +141,9 @@ func on(g *tapedeckv1.GroupInfo, node string) bool {
 
 type partitionTransferCmd struct {
 	clientFlags
-	Topic     string `arg:"" help:"The topic."`
-	Partition uint32 `arg:"" help:"The partition's number."`
-	To        string `help:"Node whose replica is to lead." required:"" placeholder:"NODE" env:"-"`
+	Topic     string `arg:"" help:"Topic name."`
+	Partition uint32 `arg:"" help:"Partition number."`
+	To        string `help:"Node that becomes the leader." required:"" placeholder:"NODE" env:"-"`
 }
 
 // Run asks the leader to hand over.
@@ -230,8 +230,8 @@ func nodeLines(s *tapedeckv1.GetClusterResponse) []nodeLine {
 type nodeDrainCmd struct {
 	clientFlags
 	waitFlags
-	Node string `arg:"" help:"The node."`
-	Undo bool   `help:"Let replicas come to the node again."`
+	Node string `arg:"" help:"Node ID."`
+	Undo bool   `help:"Stop draining and allow replicas on the node again."`
 }
 
 // Run drains the node.
@@ -262,7 +262,7 @@ func (c *nodeDrainCmd) Run(ctx context.Context, std *stdio) error {
 type nodeRemoveCmd struct {
 	clientFlags
 	waitFlags
-	Node string `arg:"" help:"The node."`
+	Node string `arg:"" help:"Node ID."`
 }
 
 // Run removes the node.
@@ -280,14 +280,14 @@ func (c *nodeRemoveCmd) Run(ctx context.Context, std *stdio) error {
 			return err
 		}
 		return p.value(map[string]any{"node": c.Node}, "node %s: %s", c.Node,
-			c.done("being removed", "removed; its process stops by itself: delete its data"))
+			c.done("being removed", "removed; its process exits automatically and its data can be deleted"))
 	})
 }
 
 type nodeRebuildCmd struct {
 	clientFlags
 	waitFlags
-	Node string `arg:"" optional:"" help:"The node, if it is running."`
+	Node string `arg:"" optional:"" help:"Node ID, if the node is running."`
 	asideFlags
 }
 
@@ -295,7 +295,7 @@ type nodeRebuildCmd struct {
 func (c *nodeRebuildCmd) Run(ctx context.Context, std *stdio) error {
 	switch {
 	case (c.Node == "") == (c.Data == ""):
-		return errors.New("name a running node, or give --data with the folder of one that does not start")
+		return errors.New("pass either the ID of a running node or --data with the directory of a stopped node")
 	case c.Data != "":
 		return c.setAside(ctx, std, func(n model.NodeID) []string { return c.losses(ctx, string(n)) })
 	}

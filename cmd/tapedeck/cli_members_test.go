@@ -60,8 +60,8 @@ func TestClusterWaitMissesANodeAndItsCopies(t *testing.T) {
 	s.ok("", "topic create orders")
 	s.ok("", "cluster wait", "complete: 3 nodes")
 	c.kill(c.nodes[2])
-	s.fails("cluster wait --within 1s", "no answer from n3")
-	s.fails("cluster wait --within 1s", "without all copies", "orders/0")
+	s.fails("cluster wait --within 1s", "no response from n3")
+	s.fails("cluster wait --within 1s", "under-replicated", "orders/0")
 	s.ok("", "topic get orders", "at risk")
 	s.ok("", "node list", "NOT REACHABLE")
 }
@@ -96,6 +96,6 @@ func TestClusterWaitMissesWhatIsLost(t *testing.T) {
 	c = start()
 	defer func() { _ = c.stop(time.Second) }()
 	shell{t, c.nodes[0].URL()}.fails("cluster wait --within 2s",
-		"nothing is known of the cluster yet at n1, n2", "without all copies")
-	shell{t, c.nodes[2].URL()}.fails("cluster wait --within 2s", "without all copies")
+		"no cluster metadata yet on n1, n2", "under-replicated")
+	shell{t, c.nodes[2].URL()}.fails("cluster wait --within 2s", "under-replicated")
 }

@@ -37,11 +37,11 @@ func (p *printer) proto(m proto.Message, text func() error) error {
 	}
 	raw, err := protojson.MarshalOptions{EmitDefaultValues: true}.Marshal(m)
 	if err != nil {
-		return fmt.Errorf("encode the answer: %w", err)
+		return fmt.Errorf("encode the response: %w", err)
 	}
 	var line bytes.Buffer
 	if err := json.Compact(&line, raw); err != nil {
-		return fmt.Errorf("encode the answer: %w", err)
+		return fmt.Errorf("encode the response: %w", err)
 	}
 	line.WriteByte('\n')
 	_, err = p.out.Write(line.Bytes())

@@ -16,12 +16,12 @@ import (
 
 type pubCmd struct {
 	clientFlags
-	Topic        string            `arg:"" help:"The topic to publish to."`
-	KeySeparator string            `help:"What ends a key at a line's start, such as :" placeholder:"TEXT" xor:"key"`
-	Key          string            `help:"One key for all lines." xor:"key"`
-	Partition    *uint32           `help:"Publish to this partition, whatever the key." placeholder:"N" env:"-"`
-	Attribute    map[string]string `help:"Attributes of every message." placeholder:"NAME=VALUE"`
-	Compression  string            `help:"How batches are packed: none, zstd or s2." enum:"none,zstd,s2" default:"none"`
+	Topic        string            `arg:"" help:"Topic to publish to."`
+	KeySeparator string            `help:"${key_separator_help}" placeholder:"TEXT" xor:"key"`
+	Key          string            `help:"Key for every message." xor:"key"`
+	Partition    *uint32           `help:"Publish to this partition, regardless of the key." placeholder:"N" env:"-"`
+	Attribute    map[string]string `help:"Attribute to set on every message; repeatable." placeholder:"NAME=VALUE"`
+	Compression  string            `help:"Compression: none, zstd or s2." enum:"none,zstd,s2" default:"none"`
 }
 
 // published is a result in JSON.
@@ -54,7 +54,7 @@ func (c *pubCmd) Run(ctx context.Context, std *stdio) error {
 		defer cancel()
 		err = errors.Join(err, producer.Close(rest), t.first())
 		if err != nil && delivery > c.Timeout {
-			err = fmt.Errorf("%w; what was read is given %v at least, whatever --timeout says", err, delivery)
+			err = fmt.Errorf("%w; delivery is retried for %v even if --timeout is shorter", err, delivery)
 		}
 		if err != nil {
 			return fmt.Errorf("%s published, then: %w", count(t.stored(), "message"), err)
@@ -73,7 +73,8 @@ func (c *pubCmd) partitionIsThere(ctx context.Context, cl *client.Client) error 
 	}
 	t, err := topicOf(ctx, cl, c.Topic)
 	if err == nil && t != nil && *c.Partition >= t.GetPartitions() {
-		err = fmt.Errorf("--partition: is %d; topic %q has %d, counted from 0", *c.Partition, c.Topic, t.GetPartitions())
+		err = fmt.Errorf("--partition: %d is out of range; the partition count of topic %q is %d",
+			*c.Partition, c.Topic, t.GetPartitions())
 	}
 	return err
 }
@@ -144,7 +145,7 @@ func (c *pubCmd) publishLines(ctx context.Context, in io.Reader, producer *clien
 		}
 	}
 	if errors.Is(lines.Err(), bufio.ErrTooLong) {
-		return fmt.Errorf("a line is longer than a message may be (%d bytes)", model.MaxMessageBytes)
+		return fmt.Errorf("a line exceeds the maximum message size of %d bytes", model.MaxMessageBytes)
 	}
 	return lines.Err()
 }

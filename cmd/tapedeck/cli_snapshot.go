@@ -10,15 +10,15 @@ import (
 )
 
 type snapshotCommands struct {
-	Create snapshotCreateCmd `cmd:"" help:"Keep the cursors as they are under a name."`
-	List   snapshotListCmd   `cmd:"" help:"List what is kept."`
-	Delete snapshotDeleteCmd `cmd:"" help:"Forget a snapshot."`
+	Create snapshotCreateCmd `cmd:"" help:"Save a subscription's current cursors under a name."`
+	List   snapshotListCmd   `cmd:"" help:"List a subscription's snapshots."`
+	Delete snapshotDeleteCmd `cmd:"" help:"Delete a snapshot."`
 }
 
 type snapshotCreateCmd struct {
 	clientFlags
-	Ref  string `arg:"" name:"topic/name" help:"The subscription."`
-	Name string `arg:"" help:"The snapshot's name."`
+	Ref  string `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
+	Name string `arg:"" help:"Snapshot name."`
 }
 
 // Run keeps the cursors.
@@ -45,7 +45,7 @@ func placesOf(s *tapedeckv1.Snapshot) string {
 
 type snapshotListCmd struct {
 	clientFlags
-	Ref string `arg:"" name:"topic/name" help:"The subscription."`
+	Ref string `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
 }
 
 // Run lists the snapshots.
@@ -67,8 +67,8 @@ func (c *snapshotListCmd) Run(ctx context.Context, std *stdio) error {
 
 type snapshotDeleteCmd struct {
 	clientFlags
-	Ref  string `arg:"" name:"topic/name" help:"The subscription."`
-	Name string `arg:"" help:"The snapshot's name."`
+	Ref  string `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
+	Name string `arg:"" help:"Snapshot name."`
 }
 
 // Run forgets the snapshot.

@@ -16,13 +16,13 @@ import (
 
 type subCmd struct {
 	clientFlags
-	Ref    string        `arg:"" name:"topic/name" help:"The subscription to read."`
-	Follow bool          `short:"f" help:"Go on with messages to come, until interrupted."`
-	Seek   string        `help:"First move the cursors: ${seek_help}" placeholder:"TARGET"`
-	Max    int           `help:"End after so many messages; 0: no limit. What a pipe holds for head is acked, too."`
-	Create bool          `help:"Create the subscription, from the earliest message on, if there is none."`
-	Member string        `help:"Name of this reader, for one process at a time; by default one is drawn."`
-	Wait   time.Duration `help:"Without --follow: end when nothing came for so long." default:"5s" least:"1ms"`
+	Ref    string        `arg:"" name:"topic/name" help:"Subscription to read, as TOPIC/NAME."`
+	Follow bool          `short:"f" help:"Keep waiting for new messages until interrupted."`
+	Seek   string        `help:"Seek before reading: ${seek_help}" placeholder:"TARGET"`
+	Max    int           `help:"${sub_max_help}"`
+	Create bool          `help:"Create the subscription at the earliest message if it does not exist."`
+	Member string        `help:"Member ID; only one process can use it at a time (default: random)."`
+	Wait   time.Duration `help:"Without --follow, stop after being idle for this long." default:"5s" least:"1ms"`
 }
 
 // Run prints messages and acknowledges them.
@@ -54,7 +54,7 @@ func (c *subCmd) options(std *stdio) []client.SubscriberOption {
 			fmt.Fprintf(std.Err, "partition %d: offsets %d to %d were deleted by retention before they were read\n",
 				partition, from, to-1)
 		}),
-		client.WithTrouble(func(err error) { fmt.Fprintln(std.Err, "trying again:", err) }),
+		client.WithTrouble(func(err error) { fmt.Fprintln(std.Err, "retrying:", err) }),
 	}
 	if c.Member != "" {
 		options = append(options, client.WithMember(c.Member, false))

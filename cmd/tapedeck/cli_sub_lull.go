@@ -61,7 +61,7 @@ func (l *lull) await(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:
-			return fmt.Errorf("see if messages are left: %w", err)
+			return fmt.Errorf("check for remaining messages: %w", err)
 		case h.messages == 0 && !waited:
 			return h.stuck
 		case h.messages == 0: // what was held is this reader's now, and on its way
@@ -70,11 +70,11 @@ func (l *lull) await(ctx context.Context) error {
 			continue
 		case !waited:
 			until = time.Now().Add(h.timeout)
-			fmt.Fprintf(l.std.Err, "%s held by %s; waiting for the session timeout, %v, in case of members that are gone\n",
+			fmt.Fprintf(l.std.Err, "%s held by %s; waiting for the session timeout (%v) in case a member has failed\n",
 				count(h.messages, "unread message"), h.by, h.timeout)
 		case !time.Now().Before(until):
-			return fmt.Errorf("%s left, held by %s beyond the session timeout, %v: somebody still reads there\n"+
-				"  stop that reader, or leave them to it", count(h.messages, "message"), h.by, h.timeout)
+			return fmt.Errorf("%s left, held by %s beyond the session timeout (%v): another consumer is active\n"+
+				"  stop that consumer, or let it process them", count(h.messages, "message"), h.by, h.timeout)
 		}
 		timer.Reset(min(l.cmd.Wait, time.Until(until)))
 	}
@@ -104,7 +104,7 @@ func stuck(s *tapedeckv1.GetSubscriptionResponse, ends map[uint32]uint64) error 
 	for _, x := range s.GetPartitions() {
 		end, wanted := ends[x.GetPartition()]
 		if wanted && x.GetError() != nil && (end == 0 || x.GetCursor() < end) { // 0: it could not be told
-			all = append(all, fmt.Errorf("partition %d is not read to its end: %s", x.GetPartition(),
+			all = append(all, fmt.Errorf("cannot read partition %d to its end: %s", x.GetPartition(),
 				x.GetError().GetMessage()))
 		}
 	}
@@ -138,7 +138,7 @@ func heldByOthers(s *tapedeckv1.GetSubscriptionResponse, me string, ends map[uin
 				continue
 			}
 			h.messages += min(x.GetLag(), end-x.GetCursor())
-			by[cmp.Or(x.GetOwner(), "nobody yet")] = true
+			by[cmp.Or(x.GetOwner(), "no assigned member")] = true
 		}
 	}
 	h.by = strings.Join(slices.Sorted(maps.Keys(by)), ", ")

@@ -61,7 +61,7 @@ func TestSubNamesWhoHoldsTheRest(t *testing.T) {
 		})
 	}()
 	<-has
-	s.fails("sub orders/mail --wait 200ms", "2 messages left, held by slow", "stop that reader")
+	s.fails("sub orders/mail --wait 200ms", "2 messages left, held by slow", "stop that consumer")
 	stop()
 	<-ended
 	s.ok("", "sub orders/mail --wait 200ms", "one", "two")

@@ -20,32 +20,32 @@ import (
 )
 
 type subscriptionCommands struct {
-	Create   subscriptionCreateCmd `cmd:"" help:"Create a subscription. The same again succeeds."`
-	Get      subscriptionGetCmd    `cmd:"" help:"Show where a subscription is."`
-	Describe subscriptionGetCmd    `cmd:"" help:"The same as get."`
+	Create   subscriptionCreateCmd `cmd:"" help:"Create a subscription. Succeeds if an identical one exists."`
+	Get      subscriptionGetCmd    `cmd:"" help:"Show a subscription's settings, cursors, lag and members."`
+	Describe subscriptionGetCmd    `cmd:"" help:"Alias for get."`
 	List     subscriptionListCmd   `cmd:"" help:"List subscriptions."`
 	Update   subscriptionUpdateCmd `cmd:"" help:"Change a subscription's settings."`
-	Delete   subscriptionDeleteCmd `cmd:"" help:"Delete a subscription and its cursors for good."`
-	Seek     subscriptionSeekCmd   `cmd:"" help:"Move a subscription's cursors: replay, or skip."`
-	Snapshot snapshotCommands      `cmd:"" help:"Keep cursors by name, to seek back to."`
+	Delete   subscriptionDeleteCmd `cmd:"" help:"Permanently delete a subscription and its cursors."`
+	Seek     subscriptionSeekCmd   `cmd:"" help:"Move a subscription's cursors to replay or skip messages."`
+	Snapshot snapshotCommands      `cmd:"" help:"Save cursor positions under a name to seek to later."`
 }
 
 type subscriptionCreateCmd struct {
 	clientFlags
-	Ref            string        `arg:"" name:"topic/name" help:"The topic, and the new subscription's name."`
+	Ref            string        `arg:"" name:"topic/name" help:"Subscription to create, as TOPIC/NAME."`
 	From           string        `help:"${from_help}" default:"earliest"`
-	Mode           string        `help:"ordered, or shared: members compete." enum:"ordered,shared" default:"ordered"`
-	KeyOrdered     bool          `help:"With --mode shared: messages of one key to one member at a time, in order."`
-	MemberLimit    uint32        `help:"Unacknowledged messages of a member at most; 0: 10000." placeholder:"N"`
-	Limit          uint32        `help:"Unacknowledged messages of all members at most; 0: no limit." placeholder:"N"`
-	AckDeadline    time.Duration `help:"How long a message may be unacknowledged; 0: 30s."`
-	SessionTimeout time.Duration `help:"After how long a silent member loses what it holds; 0: 10s."`
-	MaxAttempts    uint32        `help:"Deliveries before a message is a dead letter; 0: any." placeholder:"N"`
-	DeadLetter     string        `name:"dead-letter-topic" help:"The topic it goes to." placeholder:"TOPIC"`
-	MinBackoff     time.Duration `help:"How long a message that was given back waits at first; 0: 100ms."`
-	MaxBackoff     time.Duration `help:"How long it waits at most; 0: 1m."`
+	Mode           string        `help:"${mode_help}" enum:"ordered,shared" default:"ordered"`
+	KeyOrdered     bool          `help:"With --mode shared, deliver each key in order to one member at a time."`
+	MemberLimit    uint32        `help:"Maximum unacknowledged messages per member (0: 10000)." placeholder:"N"`
+	Limit          uint32        `help:"Maximum unacknowledged messages in total (0: no limit)." placeholder:"N"`
+	AckDeadline    time.Duration `help:"Time before an unacknowledged message is redelivered (default: 30s)."`
+	SessionTimeout time.Duration `help:"Time before an unresponsive member is removed (default: 10s)."`
+	MaxAttempts    uint32        `help:"Delivery attempts before dead-lettering (0: no limit)." placeholder:"N"`
+	DeadLetter     string        `name:"dead-letter-topic" help:"Topic for dead letters." placeholder:"TOPIC"`
+	MinBackoff     time.Duration `help:"Initial redelivery delay after a nack (default: 100ms)."`
+	MaxBackoff     time.Duration `help:"Maximum redelivery delay (default: 1m)."`
 	Filter         string        `help:"${filter_help}" placeholder:"TEXT" everything:"true"`
-	Expire         time.Duration `help:"Delete it when nobody used it for so long, such as 30d; 0: never."`
+	Expire         time.Duration `help:"Delete the subscription if unused for this long, such as 30d (0: never)."`
 }
 
 // Run creates the subscription.
@@ -86,7 +86,8 @@ func createRequest(ref, from string) (*tapedeckv1.CreateSubscriptionRequest, err
 	default:
 		at, ok := parseMoment(from, time.Now())
 		if !ok {
-			return nil, fmt.Errorf("--from: %q is neither earliest, latest, a moment such as %s, nor a while such as 10m",
+			return nil, fmt.Errorf("--from: invalid position %q; use earliest, latest, a time such as %s, or a duration such "+
+				"as 10m",
 				from, time.Now().Format(time.RFC3339))
 		}
 		req.Start = &tapedeckv1.CreateSubscriptionRequest_Time{Time: timestamppb.New(at)}
@@ -109,7 +110,7 @@ func parseMoment(text string, now time.Time) (time.Time, bool) {
 
 type subscriptionGetCmd struct {
 	clientFlags
-	Ref string `arg:"" name:"topic/name" help:"The subscription."`
+	Ref string `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
 }
 
 // Run describes the subscription.
@@ -186,7 +187,7 @@ func modeName(m tapedeckv1.Mode) string {
 
 type subscriptionListCmd struct {
 	clientFlags
-	Topic string `arg:"" optional:"" help:"Only of this topic."`
+	Topic string `arg:"" optional:"" help:"List only this topic's subscriptions."`
 }
 
 // Run lists subscriptions.
@@ -209,17 +210,17 @@ func (c *subscriptionListCmd) Run(ctx context.Context, std *stdio) error {
 
 type subscriptionUpdateCmd struct {
 	clientFlags
-	Ref            string         `arg:"" name:"topic/name" help:"The subscription."`
-	AckDeadline    *time.Duration `help:"How long a message may be unacknowledged."`
-	SessionTimeout *time.Duration `help:"After how long a silent member loses its partitions."`
-	Filter         *string        `help:"Which messages are wanted; true: all." placeholder:"TEXT" everything:"true"`
-	MaxAttempts    *uint32        `help:"Deliveries before a message is a dead letter; 0: none is." placeholder:"N"`
-	DeadLetter     *string        `name:"dead-letter-topic" help:"The topic dead letters go to." placeholder:"TOPIC"`
-	MinBackoff     *time.Duration `help:"How long a message that was given back waits at first."`
-	MaxBackoff     *time.Duration `help:"How long it waits at most."`
-	MemberLimit    *uint32        `help:"Unacknowledged messages of a member at most; 0: 10000." placeholder:"N"`
-	Limit          *uint32        `help:"Unacknowledged messages of all members at most; 0: no limit." placeholder:"N"`
-	Expire         *time.Duration `help:"Delete it when nobody used it for so long, such as 30d; 0: never."`
+	Ref            string         `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
+	AckDeadline    *time.Duration `help:"Time before an unacknowledged message is redelivered."`
+	SessionTimeout *time.Duration `help:"Time before an unresponsive member is removed."`
+	Filter         *string        `help:"${new_filter_help}" placeholder:"TEXT" everything:"true"`
+	MaxAttempts    *uint32        `help:"Delivery attempts before dead-lettering (0: no limit)." placeholder:"N"`
+	DeadLetter     *string        `name:"dead-letter-topic" help:"Topic for dead letters." placeholder:"TOPIC"`
+	MinBackoff     *time.Duration `help:"Initial redelivery delay after a nack."`
+	MaxBackoff     *time.Duration `help:"Maximum redelivery delay."`
+	MemberLimit    *uint32        `help:"Maximum unacknowledged messages per member (0: 10000)." placeholder:"N"`
+	Limit          *uint32        `help:"Maximum unacknowledged messages in total (0: no limit)." placeholder:"N"`
+	Expire         *time.Duration `help:"Delete the subscription if unused for this long, such as 30d (0: never)."`
 }
 
 // Run changes what flags were given for.
@@ -232,7 +233,7 @@ func (c *subscriptionUpdateCmd) Run(ctx context.Context, std *stdio) error {
 			MinBackoff: given(c.MinBackoff), MaxBackoff: given(c.MaxBackoff), ExpireWhenUnusedIn: given(c.Expire),
 		}
 		if proto.Size(req) == 0 {
-			return errors.New("nothing changed: give a setting, such as --ack-deadline; " +
+			return errors.New("nothing changed: pass a setting, such as --ack-deadline; " +
 				"tapedeck help subscription update lists them")
 		}
 		req.Subscription = c.Ref
@@ -248,7 +249,7 @@ func (c *subscriptionUpdateCmd) Run(ctx context.Context, std *stdio) error {
 		}
 		return p.proto(resp, func() error {
 			if slices.ContainsFunc(all, c.same) {
-				return p.value(nil, "subscription %s: nothing changed, it was so already", c.Ref)
+				return p.value(nil, "subscription %s: nothing changed", c.Ref)
 			}
 			return p.value(nil, "subscription %s changed", c.Ref)
 		})
@@ -275,7 +276,7 @@ func (c *subscriptionUpdateCmd) same(s *tapedeckv1.Subscription) bool {
 
 type subscriptionDeleteCmd struct {
 	clientFlags
-	Ref string `arg:"" name:"topic/name" help:"The subscription."`
+	Ref string `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
 }
 
 // Run deletes the subscription.
@@ -290,17 +291,17 @@ func (c *subscriptionDeleteCmd) Run(ctx context.Context, std *stdio) error {
 
 type subscriptionSeekCmd struct {
 	clientFlags
-	Ref        string   `arg:"" name:"topic/name" help:"The subscription."`
+	Ref        string   `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
 	Target     string   `arg:"" optional:"" help:"${seek_help}"`
-	Snapshot   string   `help:"Where the cursors were when this snapshot was taken." placeholder:"NAME"`
-	Partitions []uint32 `help:"Only these partitions." placeholder:"N" env:"-"`
+	Snapshot   string   `help:"Seek to the cursors saved in this snapshot." placeholder:"NAME"`
+	Partitions []uint32 `help:"Seek only these partitions." placeholder:"N" env:"-"`
 }
 
 // Run moves the cursors.
 func (c *subscriptionSeekCmd) Run(ctx context.Context, std *stdio) error {
 	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
 		if (c.Target == "") == (c.Snapshot == "") {
-			return errors.New("give either where to seek to or --snapshot")
+			return errors.New("pass either a seek target or --snapshot")
 		}
 		var resp *tapedeckv1.SeekResponse
 		var err error
@@ -372,8 +373,8 @@ func parseOffsets(text string) (offsets []*tapedeckv1.SeekOffset, all uint64, er
 		n, err1 := strconv.ParseUint(partition, 10, 32)
 		o, err2 := strconv.ParseUint(offset, 10, 64)
 		if !ok || err1 != nil || err2 != nil {
-			return nil, 0, fmt.Errorf("%q is neither earliest, latest, a moment (%s), a while ago (10m), an offset (0) "+
-				"nor offsets by partition (0:17,1:5)", text, time.Now().Format(time.RFC3339))
+			return nil, 0, fmt.Errorf("invalid seek target %q; use earliest, latest, a time (%s), a duration before now "+
+				"(10m), an offset (0) or offsets by partition (0:17,1:5)", text, time.Now().Format(time.RFC3339))
 		}
 		offsets = append(offsets, &tapedeckv1.SeekOffset{Partition: uint32(n), Offset: o})
 	}

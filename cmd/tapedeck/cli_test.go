@@ -170,7 +170,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 	}
 	nobody := shell{t, l.Addr().String()}
 	_ = l.Close()
-	nobody.fails("topic list", "no node answers at "+nobody.server, "tapedeck dev", "TAPEDECK_SERVER")
+	nobody.fails("topic list", "cannot reach a node at "+nobody.server, "tapedeck dev", "TAPEDECK_SERVER")
 	nobody.fails("pub orders --timeout 1s", "tapedeck dev")
 	(shell{t, "ftp://x"}).fails("topic list", "--server", "http://host:port")
 
@@ -226,7 +226,7 @@ func TestTheClusterTellsLostLeadersFromThoseNeverAskedFor(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"without a known leader  1\n", "not asked about yet  2\n"} {
+	for _, want := range []string{"without a known leader  1\n", "leader not looked up  2\n"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in %s", want, out.String())
 		}

@@ -15,22 +15,22 @@ import (
 )
 
 type topicCommands struct {
-	Create topicCreateCmd `cmd:"" help:"Create a topic. The same again succeeds."`
-	Get    topicGetCmd    `cmd:"" help:"Describe a topic, its partitions and what it survives."`
+	Create topicCreateCmd `cmd:"" help:"Create a topic. Succeeds if it already exists with the same settings."`
+	Get    topicGetCmd    `cmd:"" help:"Show a topic's settings, durability and partitions."`
 	List   topicListCmd   `cmd:"" help:"List topics."`
 	Update topicUpdateCmd `cmd:"" help:"Change a topic's settings, or add partitions."`
-	Delete topicDeleteCmd `cmd:"" help:"Delete a topic and its messages for good."`
+	Delete topicDeleteCmd `cmd:"" help:"Permanently delete a topic and its messages."`
 }
 
 type topicCreateCmd struct {
 	clientFlags
-	Name            string        `arg:"" help:"1 to 128 of a-z 0-9 . _ -; one that begins with - goes behind --."`
+	Name            string        `arg:"" help:"${topic_name_help}"`
 	Partitions      uint32        `help:"Number of partitions." default:"1" least:"1"`
-	Replicas        uint32        `help:"Copies of each partition: 1, 3 or 5." default:"3" least:"1"`
-	Retention       time.Duration `help:"How long messages are kept, such as 12h or 30d; 0: 7 days."`
-	RetentionBytes  byteSize      `help:"Bytes kept per partition, such as 10GiB; 0: unbounded." placeholder:"SIZE"`
+	Replicas        uint32        `help:"Replication factor: 1, 3 or 5." default:"3" least:"1"`
+	Retention       time.Duration `help:"How long to retain messages, such as 12h or 30d (default: 7d)."`
+	RetentionBytes  byteSize      `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
 	MaxMessageBytes messageSize   `help:"${largest_help}" placeholder:"SIZE"`
-	Owner           string        `help:"Who to talk to about this topic."`
+	Owner           string        `help:"Contact for this topic (free text)."`
 }
 
 // Run creates the topic.
@@ -60,7 +60,7 @@ func optional(d time.Duration) *durationpb.Duration {
 
 type topicGetCmd struct {
 	clientFlags
-	Name string `arg:"" help:"The topic."`
+	Name string `arg:"" help:"Topic name."`
 }
 
 // Run describes the topic.
@@ -80,10 +80,13 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 		kept += fmt.Sprintf(", at most %s per partition", size(n))
 	}
 	d := t.GetDurability()
-	durability := fmt.Sprintf("%s at ack, survives the loss of %d, available without %d",
-		count(d.GetCopiesAtAck(), "copy"), d.GetLossesSurvived(), d.GetLossesWhileAvailable())
+	durability := fmt.Sprintf("acknowledged after fsync on %s; survives the loss of %s; available with %d down",
+		count(d.GetCopiesAtAck(), "replica"), count(d.GetLossesSurvived(), "node"), d.GetLossesWhileAvailable())
+	if t.GetReplicas() == 1 {
+		durability = "replication factor 1: losing a partition's node loses its data"
+	}
 	if d.GetAtRisk() {
-		durability += "; NOT RIGHT NOW: replicas are missing"
+		durability += "; AT RISK: replicas are missing"
 	}
 	p.facts("topic", t.GetName(), "owner", t.GetOwner(), "created", moment(t.GetCreateTime()), "kept", kept,
 		"copies", t.GetReplicas(), "durability", durability)
@@ -124,10 +127,10 @@ func (c *topicListCmd) Run(ctx context.Context, std *stdio) error {
 
 type topicUpdateCmd struct {
 	clientFlags
-	Name            string         `arg:"" help:"The topic."`
-	Partitions      *uint32        `help:"New number of partitions; it may only grow, and keys move." placeholder:"N"`
-	Retention       *time.Duration `help:"How long messages are kept."`
-	RetentionBytes  *byteSize      `help:"Bytes kept per partition, such as 10GiB; 0: unbounded." placeholder:"SIZE"`
+	Name            string         `arg:"" help:"Topic name."`
+	Partitions      *uint32        `help:"${new_partitions_help}" placeholder:"N"`
+	Retention       *time.Duration `help:"How long to retain messages, such as 12h or 30d."`
+	RetentionBytes  *byteSize      `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
 	MaxMessageBytes *messageSize   `help:"${largest_help}" placeholder:"SIZE"`
 }
 
@@ -142,7 +145,7 @@ func (c *topicUpdateCmd) Run(ctx context.Context, std *stdio) error {
 			req.RetentionTime = durationpb.New(*c.Retention)
 		}
 		if c.Partitions == nil && c.Retention == nil && c.RetentionBytes == nil && c.MaxMessageBytes == nil {
-			return errors.New("nothing changed: give --partitions, --retention, --retention-bytes or --max-message-bytes")
+			return errors.New("nothing changed: pass --partitions, --retention, --retention-bytes or --max-message-bytes")
 		}
 		// What it was is for the text alone: the change is made in any case.
 		before, err := topicOf(ctx, cl, c.Name)
@@ -155,11 +158,11 @@ func (c *topicUpdateCmd) Run(ctx context.Context, std *stdio) error {
 		}
 		return p.proto(resp, func() error {
 			if c.same(before) {
-				return p.value(nil, "topic %s: nothing changed, it was so already", c.Name)
+				return p.value(nil, "topic %s: nothing changed", c.Name)
 			}
 			if c.RetentionBytes != nil && *c.RetentionBytes > 0 {
-				return p.value(nil, "topic %s changed; whole segment files go, the oldest first, while a partition has more "+
-					"than %s: it may have more for a while", c.Name, size(uint64(*c.RetentionBytes)))
+				return p.value(nil, "topic %s changed; retention deletes whole segments, oldest first, so a partition can "+
+					"temporarily exceed %s", c.Name, size(uint64(*c.RetentionBytes)))
 			}
 			return p.value(nil, "topic %s changed", c.Name)
 		})
@@ -193,8 +196,8 @@ func holds[T comparable](flag *T, is T) bool { return flag == nil || *flag == is
 
 type topicDeleteCmd struct {
 	clientFlags
-	Name  string `arg:"" help:"The topic."`
-	Force bool   `help:"Delete its subscriptions, too."`
+	Name  string `arg:"" help:"Topic name."`
+	Force bool   `help:"Also delete the topic's subscriptions."`
 }
 
 // Run deletes the topic.

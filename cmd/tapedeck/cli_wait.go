@@ -15,7 +15,7 @@ import (
 // clusterWaitCmd is what an operator does between two nodes of an upgrade.
 type clusterWaitCmd struct {
 	clientFlags
-	Within time.Duration `help:"How long to wait." default:"10m" least:"1ms"`
+	Within time.Duration `help:"Maximum time to wait." default:"10m" least:"1ms"`
 }
 
 // lookWithin is how long a node has to say what it leads.
@@ -29,7 +29,7 @@ func (c *clusterWaitCmd) Run(ctx context.Context, std *stdio) error {
 		leaders := leaders{}
 		defer leaders.close()
 		var last *tapedeckv1.GetClusterResponse
-		lacks := "the nodes did not answer in that time"
+		lacks := "the nodes did not respond in time"
 		wait := waitFlags{Within: c.Within}
 		if err := wait.until(ctx, cl, "", func(s *tapedeckv1.GetClusterResponse) bool {
 			newest, lack := leaders.lacks(ctx, s)
@@ -84,10 +84,10 @@ func (l leaders) lacks(ctx context.Context, s *tapedeckv1.GetClusterResponse) (*
 	}
 	var out []string
 	if len(away) > 0 {
-		out = append(out, "no answer from "+strings.Join(away, ", "))
+		out = append(out, "no response from "+strings.Join(away, ", "))
 	}
 	if len(blank) > 0 {
-		out = append(out, "nothing is known of the cluster yet at "+strings.Join(blank, ", "))
+		out = append(out, "no cluster metadata yet on "+strings.Join(blank, ", "))
 	}
 	if n := len(incomplete); n > 0 {
 		slices.SortFunc(incomplete, func(a, b string) int { // topics first
@@ -98,7 +98,7 @@ func (l leaders) lacks(ctx context.Context, s *tapedeckv1.GetClusterResponse) (*
 		if len(names) > 5 {
 			some += ", …"
 		}
-		out = append(out, fmt.Sprintf("%d of %s without all copies: %s", n, count(len(s.GetGroups()), "group"), some))
+		out = append(out, fmt.Sprintf("%d of %s under-replicated: %s", n, count(len(s.GetGroups()), "group"), some))
 	}
 	return s, strings.Join(out, "; ")
 }

@@ -50,7 +50,7 @@ func checkNames(n *kong.Node, values map[string]any, where string) error {
 			continue
 		}
 		if !flags[name] {
-			return fmt.Errorf("configuration has %q, but there is no such flag or command", where+name)
+			return fmt.Errorf("configuration key %q is not a flag or a command", where+name)
 		}
 	}
 	return nil

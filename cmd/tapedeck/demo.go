@@ -23,7 +23,7 @@ import (
 
 // demoCmd shows the broker at work, and fails if anything is not as claimed.
 type demoCmd struct {
-	Verbose bool `help:"Show what the nodes log."`
+	Verbose bool `help:"Print the nodes' logs."`
 }
 
 const (
@@ -53,7 +53,7 @@ func (c *demoCmd) Run(ctx context.Context, std *stdio) (err error) {
 		return err
 	}
 	d := &demo{out: std.Out, published: map[string][]string{}}
-	d.say("Starting three nodes in this process, with their data in a temporary folder.")
+	d.say("Starting three nodes in this process, with their data in a temporary directory.")
 	if d.cluster, err = startCluster(addresses, clusterData{journal: journal.Own}, nil, log); err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (c *demoCmd) Run(ctx context.Context, std *stdio) (err error) {
 		return err
 	}
 	for _, n := range d.cluster.nodes {
-		d.note("%s serves at %s", n.ID(), n.URL())
+		d.note("%s listens on %s", n.ID(), n.URL())
 	}
 	var urls []string
 	for _, n := range d.cluster.nodes {
@@ -117,7 +117,7 @@ func (d *demo) use(n *localNode) {
 
 func (d *demo) create(ctx context.Context) error {
 	d.use(d.cluster.nodes[0])
-	d.say("Creating topic %s: 2 partitions with 3 replicas each; and two subscriptions on it.", demoTopic)
+	d.say("Creating topic %s (2 partitions, 3 replicas each) and two subscriptions.", demoTopic)
 	if _, err := d.admin.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{
 		Name: demoTopic, Partitions: 2, Replicas: 3,
 	}); err != nil {
@@ -138,7 +138,7 @@ func (d *demo) create(ctx context.Context) error {
 		d.note("partition %d: led by %s, replicas on %s",
 			p.GetPartition(), p.GetLeader(), strings.Join(p.GetReplicas(), ", "))
 	}
-	d.note("a message is acknowledged when %d disks have it; %d lost machine loses none",
+	d.note("a message is acknowledged once it is on %d disks, and survives the loss of %d node",
 		t.GetDurability().GetCopiesAtAck(), t.GetDurability().GetLossesSurvived())
 	return nil
 }
@@ -165,7 +165,7 @@ func (d *demo) publish(ctx context.Context, lines []string) error {
 }
 
 func (d *demo) publishFirst(ctx context.Context) error {
-	d.say("Publishing lines; what comes before the colon is the key, and keeps its order.")
+	d.say("Publishing messages. The text before the colon is the key; each key stays in order.")
 	d.early = 6
 	return d.publish(ctx, demoLines[:d.early])
 }
@@ -192,7 +192,7 @@ func (d *demo) read(ctx context.Context, subscription string, count int) ([]*tap
 		}
 		if len(next) == 0 {
 			if ctx.Err() != nil {
-				return nil, fmt.Errorf("%s: %d of %d messages came: %w", ref, len(got), count, ctx.Err())
+				return nil, fmt.Errorf("%s: %d of %d messages received: %w", ref, len(got), count, ctx.Err())
 			}
 			continue
 		}
@@ -210,7 +210,7 @@ func (d *demo) read(ctx context.Context, subscription string, count int) ([]*tap
 		}
 	}
 	if len(got) != count {
-		return nil, fmt.Errorf("%s: %d messages came where %d were expected", ref, len(got), count)
+		return nil, fmt.Errorf("%s: received %d messages, expected %d", ref, len(got), count)
 	}
 	return got, nil
 }
@@ -243,7 +243,7 @@ func (d *demo) ordered(got []*tapedeckv1.PulledMessage, skip map[string]int) err
 	for _, m := range got {
 		key := string(m.GetKey())
 		if at[key] >= len(d.published[key]) || d.published[key][at[key]] != string(m.GetPayload()) {
-			return fmt.Errorf("key %s: %q came where the order of publishing has another", key, m.GetPayload())
+			return fmt.Errorf("key %s: received %q out of order", key, m.GetPayload())
 		}
 		at[key]++
 	}
@@ -282,7 +282,7 @@ func (d *demo) publishMore(ctx context.Context) error {
 	}
 	// Any moment after the last stamp will do, and the clock is past it by now.
 	d.moment = last.Add(time.Nanosecond)
-	d.say("Noting the moment %s and publishing more.", d.moment.Format("15:04:05.000"))
+	d.say("Recording the time %s and publishing more.", d.moment.Format("15:04:05.000"))
 	if err := d.publish(ctx, demoLines[d.early:]); err != nil {
 		return err
 	}
@@ -293,7 +293,7 @@ func (d *demo) publishMore(ctx context.Context) error {
 }
 
 func (d *demo) rewind(ctx context.Context) error {
-	d.say("Rewinding kitchen to that moment and reading again; till is not disturbed.")
+	d.say("Rewinding kitchen to that time and reading again; till is not affected.")
 	if _, err := d.pubsub.Seek(ctx, &tapedeckv1.SeekRequest{
 		Subscription: demoTopic + "/kitchen", Target: &tapedeckv1.SeekRequest_Time{Time: timestamppb.New(d.moment)},
 	}); err != nil {
@@ -314,7 +314,7 @@ func (d *demo) rewind(ctx context.Context) error {
 	if err := d.lagIsZero(ctx, "kitchen"); err != nil {
 		return err
 	}
-	d.say("Rewinding kitchen to the very beginning.")
+	d.say("Rewinding kitchen to the earliest message.")
 	if _, err := d.pubsub.Seek(ctx, &tapedeckv1.SeekRequest{
 		Subscription: demoTopic + "/kitchen", Target: &tapedeckv1.SeekRequest_Earliest{},
 	}); err != nil {
@@ -332,7 +332,7 @@ func (d *demo) failover(ctx context.Context) error {
 		return fmt.Errorf("describe topic: %w", err)
 	}
 	leader := t.GetPartitions()[0].GetLeader()
-	d.say("Killing %s, which leads partition 0, and going on through another node.", leader)
+	d.say("Killing %s, which leads partition 0, and continuing through another node.", leader)
 	for _, n := range d.cluster.nodes {
 		if string(n.ID()) == leader {
 			d.cluster.kill(n)
@@ -354,7 +354,7 @@ func (d *demo) failover(ctx context.Context) error {
 }
 
 func (d *demo) finish(ctx context.Context) error {
-	d.say("Reading on from where each subscription had got to.")
+	d.say("Resuming each subscription from its cursor.")
 	if _, err := d.read(ctx, "kitchen", d.early-len(demoLines)); err != nil {
 		return err
 	}
@@ -366,6 +366,6 @@ func (d *demo) finish(ctx context.Context) error {
 			return err
 		}
 	}
-	d.say("Nothing was lost, and nothing came twice without being asked for.")
+	d.say("Nothing was lost, and no message was redelivered except by the replays.")
 	return nil
 }

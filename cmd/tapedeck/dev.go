@@ -25,7 +25,7 @@ type devCmd struct {
 	nodeFlags `set:"log_level=warn"`
 	Nodes     int    `help:"Number of nodes." default:"3" least:"1"`
 	Data      string `help:"${dev_data_help}" placeholder:"DIR"`
-	Listen    string `help:"Address of the first node; the others take the ports after it." default:"127.0.0.1:7070"`
+	Listen    string `help:"Address of the first node; the others use the next ports." default:"127.0.0.1:7070"`
 }
 
 // maxDevNodes bounds a cluster in one process.
@@ -47,8 +47,8 @@ func (c *devCmd) Run(ctx context.Context, std *stdio) error {
 		return fmt.Errorf("--listen: %w", err)
 	}
 	if left := c.leftOut(); len(left) > 0 {
-		fmt.Fprintf(std.Err, "%s also holds the data of %s, which --nodes %d does not start: they count as down; "+
-			"--nodes %d starts them\n", c.Data, strings.Join(left, ", "), c.Nodes, c.Nodes+len(left))
+		fmt.Fprintf(std.Err, "%s also contains data for %s, which --nodes %d leaves offline; use --nodes %d to start all "+
+			"nodes\n", c.Data, strings.Join(left, ", "), c.Nodes, c.Nodes+len(left))
 	}
 	origins := c.AllowedOrigin
 	if len(origins) == 0 {
@@ -76,7 +76,7 @@ func (c *devCmd) Run(ctx context.Context, std *stdio) error {
 			if !errors.As(n.Failure(), &refused) || !refused.Removed {
 				return errors.Join(fmt.Errorf("node %s stopped: %w", n.ID(), n.Failure()), cl.stop(c.DrainTimeout))
 			}
-			fmt.Fprintf(std.Err, "node %s was removed, and stopped\n", n.ID())
+			fmt.Fprintf(std.Err, "node %s was removed from the cluster and has stopped\n", n.ID())
 			cl.kill(n)
 		}
 	}
@@ -88,8 +88,8 @@ func (c *devCmd) fit() error {
 		return err
 	}
 	if kind, _, err := folderKind(c.Data); err != nil || kind == node.NodeFolder {
-		return cmp.Or(err, fmt.Errorf("--data: %s is the folder of one node, which serve starts; "+
-			"name another one, in which each node gets a folder", c.Data))
+		return cmp.Or(err, fmt.Errorf("--data: %s is the data directory of a single node; start it with tapedeck serve, "+
+			"or give dev another directory", c.Data))
 	}
 	for i := range c.Nodes {
 		if err := fitForNode(filepath.Join(c.Data, fmt.Sprintf("n%d", i+1))); err != nil {
@@ -119,7 +119,7 @@ func consecutive(first string, count int) ([]string, error) {
 	}
 	port, err := strconv.ParseUint(portText, 10, 16)
 	if err != nil || port > 0 && port+uint64(count) > 1<<16 {
-		return nil, fmt.Errorf("%q: the ports must be numbers up to 65535", first)
+		return nil, fmt.Errorf("%q: every node needs a numeric port of at most 65535", first)
 	}
 	out := make([]string, count)
 	for i := range out {
@@ -159,7 +159,7 @@ func startCluster(addresses []string, data clusterData, origins []string, log *s
 	dir := data.dir
 	if dir == "" {
 		if c.temp, err = temporary.make("tapedeck-"); err != nil {
-			return nil, fmt.Errorf("make a temporary folder: %w", err)
+			return nil, fmt.Errorf("create a temporary directory: %w", err)
 		}
 		dir = c.temp
 	}

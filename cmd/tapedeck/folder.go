@@ -19,8 +19,8 @@ import (
 
 // asideFlags are those of node rebuild for a node that is not running.
 type asideFlags struct {
-	Data string `help:"Data folder of a node that does not start: its content is set aside." placeholder:"DIR" env:"-"`
-	Yes  bool   `help:"Do not ask, unless something would be lost."`
+	Data string `help:"Move aside this data directory of a stopped node." placeholder:"DIR" env:"-"`
+	Yes  bool   `help:"Skip the confirmation, unless data could be lost."`
 }
 
 // setAside moves everything into DIR/refused-N. Nothing is deleted. losses says what
@@ -39,16 +39,16 @@ func (c *asideFlags) setAside(ctx context.Context, std *stdio, losses func(model
 		fmt.Fprintln(std.Out, "WARNING:", text)
 	}
 	if !c.Yes || len(found) > 0 {
-		fmt.Fprintf(std.Out, "The content of %s moves to a folder in it, and this node's replicas are made anew from\n"+
-			"its peers. Do this on one node at a time, while the others are up: what only this folder\n"+
-			"holds is not served any more. Type yes to go on: ", c.Data)
+		fmt.Fprintf(std.Out, "The contents of %s will be moved to a subdirectory, and this node's replicas will be\n"+
+			"rebuilt from its peers. Rebuild one node at a time, while the others are running. Data that exists\n"+
+			"only in this directory will no longer be served. Type yes to continue: ", c.Data)
 		err := interruptible(ctx, func() error {
 			line, _ := bufio.NewReader(std.In).ReadString('\n') // an end of input is a no
 			if strings.TrimSpace(line) != "yes" {
 				if len(found) > 0 {
-					return errors.New("see the warnings above; to do it all the same, type yes, for which --yes does not stand here")
+					return errors.New("--yes does not override the warnings above; type yes to continue anyway")
 				}
-				return errors.New("answer yes, or give --yes")
+				return errors.New("type yes or pass --yes")
 			}
 			return nil
 		})
@@ -59,13 +59,13 @@ func (c *asideFlags) setAside(ctx context.Context, std *stdio, losses func(model
 	to, err := node.SetAside(fs)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w; run the command again, it takes what is left", err)
+		return fmt.Errorf("%w; run the command again to move the remaining files", err)
 	case to == "":
-		fmt.Fprintln(std.Out, "The folder is empty already: start the node.")
+		fmt.Fprintln(std.Out, "The directory is already empty. Start the node.")
 	default:
-		fmt.Fprintf(std.Out, "All of it is in %s/%s now. Start the node: it rejoins by itself.\n"+
-			"Remove that folder once the node has caught up and nothing is missing (tapedeck topic get). To have it\n"+
-			"back: stop the node, move that folder elsewhere, and start the node with --data there.\n", c.Data, to)
+		fmt.Fprintf(std.Out, "The data was moved to %s/%s. Start the node; it rejoins automatically.\n"+
+			"Delete that directory once the node has caught up and no data is missing (tapedeck topic get).\n"+
+			"To undo: stop the node, move that directory elsewhere, and start the node with it as --data.\n", c.Data, to)
 	}
 	return nil
 }
@@ -73,7 +73,7 @@ func (c *asideFlags) setAside(ctx context.Context, std *stdio, losses func(model
 // openFolder opens a folder that must be there, and locks it.
 func openFolder(dir string, open func(string) (*osdisk.FS, error)) (*osdisk.FS, error) {
 	if st, err := os.Stat(dir); err != nil || !st.IsDir() {
-		return nil, fmt.Errorf("--data: %s is no folder", dir)
+		return nil, fmt.Errorf("--data: %s is not a directory", dir)
 	}
 	switch kind, foreign, err := folderKind(dir); {
 	case err != nil:
@@ -81,7 +81,7 @@ func openFolder(dir string, open func(string) (*osdisk.FS, error)) (*osdisk.FS, 
 	case kind == node.ForeignFolder:
 		return nil, noNodes(dir, foreign)
 	case kind == node.EmptyFolder && !osdisk.HasLock(dir):
-		return nil, fmt.Errorf("--data: %s is no node's folder: it is empty", dir)
+		return nil, fmt.Errorf("--data: %s is not a data directory: it is empty", dir)
 	}
 	return open(dir)
 }
@@ -93,7 +93,7 @@ func fitForNode(dir string) error {
 	}
 	kind, foreign, err := folderKind(dir)
 	if err == nil && kind == node.ForeignFolder {
-		err = fmt.Errorf("%w; give the node an empty folder, or a new one, which is made", noNodes(dir, foreign))
+		err = fmt.Errorf("%w; use an empty or new directory", noNodes(dir, foreign))
 	}
 	return err
 }
@@ -103,7 +103,7 @@ func noNodes(dir, foreign string) error {
 	if err := notOfSeveral(dir); err != nil {
 		return err
 	}
-	return fmt.Errorf("--data: %s is no node's folder: it holds %s and nothing of a node", dir, foreign)
+	return fmt.Errorf("--data: %s is not a data directory: it contains %s and no node files", dir, foreign)
 }
 
 // folderKind looks into a folder, which may be missing.
@@ -128,7 +128,7 @@ func notOfSeveral(dir string) error {
 	if len(nodes) == 0 {
 		return nil
 	}
-	return fmt.Errorf("--data: %s is no node's folder, but holds those of %s; name one of them, such as %s",
+	return fmt.Errorf("--data: %s contains the data directories of %s; pass one of them, such as %s",
 		dir, strings.Join(nodes, ", "), filepath.Join(dir, nodes[0]))
 }
 
@@ -146,8 +146,8 @@ func notSetAside(dir string) error {
 	if !node.IsAside(filepath.Base(whole)) || !isNodeFolder(of) && !osdisk.HasLock(of) {
 		return nil
 	}
-	return fmt.Errorf("--data: %s holds what was set aside from %s and is served no more: start the node with --data %s; "+
-		"remove %s once the node has caught up, or, if something was only in it, move it elsewhere and start the node there",
+	return fmt.Errorf("--data: %s is the backup that node rebuild made of %s; start the node with --data %s and delete "+
+		"%s once the node has caught up. To use the backup instead, move it elsewhere first",
 		dir, of, of, dir)
 }
 
@@ -182,22 +182,21 @@ func explainRefused(err error, dir string) error {
 		return err
 	}
 	if r.Removed {
-		return fmt.Errorf("%s\n  folder:   %s\n  what now: %s:\n            tapedeck node rebuild --data %s",
+		return fmt.Errorf("%s\n  path:     %s\n  action:   %s:\n            tapedeck node rebuild --data %s",
 			r.Cause, dir, r.Advice, dir)
 	}
 	if r.Foreign {
-		return fmt.Errorf("the data folder is another node's, so this node does not start\n"+
-			"  folder:   %s\n  cause:    %s\n  what now: %s", dir, r.Cause, r.Advice)
+		return fmt.Errorf("cannot start: the data directory belongs to another node\n  path:     %s\n  cause:    %s\n"+
+			"  action:   %s", dir, r.Cause, r.Advice)
 	}
-	return fmt.Errorf("the data folder is refused, so this node does not start\n"+
-		"  file:     %s/%s\n  position: byte %d\n  cause:    %s\n  what now: %s:\n"+
-		"            tapedeck node rebuild --data %s",
+	return fmt.Errorf("cannot start: the data directory failed validation\n  file:     %s/%s\n  position: byte %d\n"+
+		"  cause:    %s\n  action:   %s:\n            tapedeck node rebuild --data %s",
 		dir, r.File, r.Position, r.Cause, r.Advice, dir)
 }
 
 // verifyCmd checks a data folder offline.
 type verifyCmd struct {
-	Data string `help:"The stopped node's data folder." required:"" placeholder:"DIR"`
+	Data string `help:"Data directory of the stopped node." required:"" placeholder:"DIR"`
 }
 
 // Run prints what is wrong, each with file and position; then it fails.
@@ -212,24 +211,24 @@ func (c *verifyCmd) Run(_ context.Context, std *stdio) error {
 		return fmt.Errorf("check %s: %w", c.Data, err)
 	}
 	if r.Disk == 0 && len(r.Findings) == 0 {
-		fmt.Fprintln(std.Out, "The folder is empty.")
+		fmt.Fprintln(std.Out, "The directory is empty.")
 		return nil
 	}
 	fmt.Fprintf(std.Out, "disk %x, start %d; %s; %s in the segments of %s\n", r.Disk, r.Starts,
 		count(r.Records, "journal record"), count(r.Batches, "batch"), count(r.Groups, "partition"))
 	if r.Torn != nil {
-		fmt.Fprintf(std.Out, "the journal ends in a write that was cut short, at byte %d of journal/%s: nobody was told "+
-			"that it was done, and the next start cuts it\n", r.Torn.Position, r.Torn.File)
+		fmt.Fprintf(std.Out, "the journal ends with a torn write at byte %d of journal/%s; the write was never "+
+			"acknowledged and is truncated at the next start\n", r.Torn.Position, r.Torn.File)
 	}
 	for _, f := range r.Findings {
 		fmt.Fprintf(std.Out, "DAMAGED %s at byte %d: %s\n", f.File, f.Position, f.Cause)
 	}
 	if n := len(r.Findings); n > 0 {
 		if !r.Readable {
-			fmt.Fprintln(std.Out, "The segments were not checked: what is damaged says what they have to hold.")
+			fmt.Fprintln(std.Out, "The segments were not checked because the files that describe them are damaged.")
 		}
-		return fmt.Errorf("%s found that should not be; a start refuses the folder, or repairs single batches from other "+
-			"replicas; to have all of it made anew: tapedeck node rebuild --data %s", count(n, "thing"), c.Data)
+		return fmt.Errorf("%s found; at startup the node either repairs single batches from other replicas or rejects the "+
+			"directory; to rebuild all of its data, run: tapedeck node rebuild --data %s", count(n, "problem"), c.Data)
 	}
 	fmt.Fprintln(std.Out, "Nothing is wrong.")
 	return nil

@@ -202,7 +202,7 @@ func TestRebuildNeedsAStoppedNodeAndAFolder(t *testing.T) {
 		t.Fatalf("%d %s", code, said)
 	}
 	if code, said := tapedeck(t, "", "node", "rebuild", "--yes", "--data", filepath.Join(dir, "no")); code != 1 ||
-		!strings.Contains(said, "no folder") {
+		!strings.Contains(said, "not a directory") {
 		t.Fatalf("%d %s", code, said)
 	}
 }
@@ -231,18 +231,18 @@ func TestAFolderThatIsNoNodesIsLeftAlone(t *testing.T) {
 		args  []string
 		says  string
 	}{
-		{[]string{"letter.txt"}, serve, "it holds letter.txt and nothing of a node; give the node an empty folder"},
-		{[]string{"lost+found/", ".profile"}, serve, "it holds .profile"},
-		{[]string{"LOCK", "photos/IDENTITY.txt"}, serve, "it holds photos"},
-		{[]string{"n1/IDENTITY", "n2/IDENTITY"}, serve, "holds those of n1, n2"},
-		{[]string{"letter.txt"}, rebuild, "it holds letter.txt and nothing of a node"},
-		{[]string{"letter.txt"}, verify, "is no node's folder: it holds letter.txt"},
-		{[]string{"lost+found/"}, verify, "is no node's folder: it is empty"},
-		{[]string{}, verify, "is no node's folder: it is empty"},
-		{[]string{}, rebuild, "is no node's folder: it is empty"},
-		{[]string{"n1/IDENTITY"}, verify, "holds those of n1"},
-		{[]string{"IDENTITY"}, dev, "is the folder of one node"},
-		{[]string{"n1/letter.txt"}, dev, "it holds letter.txt"},
+		{[]string{"letter.txt"}, serve, "it contains letter.txt and no node files; use an empty or new directory"},
+		{[]string{"lost+found/", ".profile"}, serve, "it contains .profile"},
+		{[]string{"LOCK", "photos/IDENTITY.txt"}, serve, "it contains photos"},
+		{[]string{"n1/IDENTITY", "n2/IDENTITY"}, serve, "data directories of n1, n2"},
+		{[]string{"letter.txt"}, rebuild, "it contains letter.txt and no node files"},
+		{[]string{"letter.txt"}, verify, "is not a data directory: it contains letter.txt"},
+		{[]string{"lost+found/"}, verify, "is not a data directory: it is empty"},
+		{[]string{}, verify, "is not a data directory: it is empty"},
+		{[]string{}, rebuild, "is not a data directory: it is empty"},
+		{[]string{"n1/IDENTITY"}, verify, "data directories of n1"},
+		{[]string{"IDENTITY"}, dev, "data directory of a single node"},
+		{[]string{"n1/letter.txt"}, dev, "it contains letter.txt"},
 	} {
 		dir := t.TempDir()
 		for _, name := range c.files {

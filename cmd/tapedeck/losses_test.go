@@ -24,11 +24,11 @@ func TestWhatARebuildWouldLose(t *testing.T) {
 		group *tapedeckv1.GroupInfo
 		says  string // "": nothing
 	}{
-		{"its only copy", "", group(false, "n2"), "only this folder holds orders/1"},
+		{"its only copy", "", group(false, "n2"), "the only replica of orders/1"},
 		{"another's only copy", "", group(false, "n1"), ""},
 		{"one of three", "", group(false, "n1", "n2", "n3"), ""},
-		{"one of three, another is down", "n3", group(false, "n1", "n2", "n3"), "do not answer"},
-		{"one of three, another is being made", "", group(true, "n1", "n2", "n3"), "being made"},
+		{"one of three, another is down", "n3", group(false, "n1", "n2", "n3"), "unreachable"},
+		{"one of three, another is being made", "", group(true, "n1", "n2", "n3"), "being rebuilt"},
 		{"one of five, another is down", "n3", group(false, "n1", "n2", "n3", "n4", "n5"), ""},
 	} {
 		s := &tapedeckv1.GetClusterResponse{Self: "n1", Groups: []*tapedeckv1.GroupInfo{c.group}}

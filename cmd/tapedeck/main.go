@@ -28,17 +28,17 @@ import (
 // root is the command line. A command is a struct with flags and a method
 // Run(ctx context.Context, std *stdio) error; ctx ends at SIGINT or SIGTERM.
 type root struct {
-	Config kong.ConfigFlag `help:"YAML file with values for flags." placeholder:"FILE"`
+	Config kong.ConfigFlag `help:"YAML file that sets default values for flags." placeholder:"FILE"`
 
 	Serve  serveCmd  `cmd:"" help:"Run one node of a cluster."`
-	Dev    devCmd    `cmd:"" help:"Run a whole cluster in this process, to try things out."`
-	Verify verifyCmd `cmd:"" help:"Check the files of a node that is not running."`
-	Demo   demoCmd   `cmd:"" help:"Show publish, pull, ack, replay and failover on a cluster of its own."`
+	Dev    devCmd    `cmd:"" help:"Run a local development cluster in one process."`
+	Verify verifyCmd `cmd:"" help:"Check a stopped node's data directory for corruption."`
+	Demo   demoCmd   `cmd:"" help:"Demonstrate publish, pull, ack, replay and failover on a temporary cluster."`
 
 	clientCommands
 
-	Help    helpCmd    `cmd:"" help:"Show all commands, or the flags of one."`
-	Version versionCmd `cmd:"" help:"Say which version this is."`
+	Help    helpCmd    `cmd:"" help:"List all commands, or show the flags of one command."`
+	Version versionCmd `cmd:"" help:"Print the version."`
 }
 
 // stdio is what a command reads and writes, so that tests can take its place.
@@ -79,29 +79,7 @@ func parserOptions() []kong.Option {
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), spanMapper),
 		kong.Configuration(yamlResolver),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
-		kong.Vars{
-			"origin_help": "Web origins whose pages may call: https://host:port, " +
-				"or localhost for any port of this machine, or * for any.",
-			"bootstrap_help": "Found the cluster without asking the peers: only for its first start, " +
-				"and only when some of them are gone for good.",
-			"dev_data_help": "Folder to keep the data in; without it a temporary one is used and removed at the end.",
-			"filter_help": "Only messages whose attributes fit: " +
-				`attributes.region == "eu" && !has(attributes.test) || attributes.name.startsWith("a").`,
-			"seek_help": "earliest, latest, a moment (RFC 3339), a while ago (10m, 7d), an offset (0), " +
-				"or offsets by partition (0:17,1:5).",
-			"redrive_help": "Publish dead letters to their topic again: all its subscriptions get them, not only the one that " +
-				"gave them up. How far it got is kept in a subscription named redrive.",
-			"from_help":     "earliest, latest, a moment (RFC 3339) or a while ago (10m, 7d).",
-			"disk_low_help": "Room on the disk below which publishes are refused, 256MiB.",
-			"journal_help": "Who writes the journal's files: own (this program) or tidwall (a library, slower). " +
-				"A data folder may be opened by either after the other.",
-			"segment_help": "Size at which a partition's file is closed, 64MiB; retention takes whole files.",
-			"recent_help": "Memory for what was written last, 256MiB of all partitions together: consumers at the end read it " +
-				"from there, and replicas a little behind catch up from there.",
-			"disk_high_help": "Room from which on they are taken again, half as much more.",
-			"peers_help":     "Every node of the cluster, this one too.",
-			"largest_help":   "Size of the largest message, such as 512KiB, with key and attributes; 0: 1 MiB.",
-		},
+		helpTexts,
 	}
 }
 

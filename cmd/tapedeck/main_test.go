@@ -151,7 +151,7 @@ func TestWhatCannotWorkFailsWithItsReason(t *testing.T) {
 		{[]string{"dev", "--listen", "127.0.0.1:65535"}, 1, "65535"},
 		{[]string{"dev", "--listen", "nowhere"}, 1, "--listen"},
 		{[]string{"serve", "--id", "n1", "--data", t.TempDir(), "--listen", "127.0.0.1:0", "--peers", "n2=127.0.0.1:1"},
-			1, "this one too"},
+			1, "including this one"},
 		{[]string{"serve", "--id", "n1", "--data", t.TempDir(), "--listen", "127.0.0.1:0", "--peers", "n1=there"},
 			2, "HOST:PORT"},
 	} {
@@ -212,7 +212,7 @@ func TestDevGoesOnWithoutANodeThatWasRemoved(t *testing.T) {
 	}
 	s.ok("", "topic create orders")
 	cancel()
-	if got := <-exit; got != 0 || !strings.Contains(errs.String(), "node n4 was removed, and stopped") {
+	if got := <-exit; got != 0 || !strings.Contains(errs.String(), "node n4 was removed from the cluster") {
 		t.Errorf("exit code %d: %s", got, errs.String())
 	}
 	errs.Reset()

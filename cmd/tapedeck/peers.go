@@ -33,21 +33,21 @@ func (l *peerList) Decode(ctx *kong.DecodeContext) error {
 func (l *peerList) add(part string) error {
 	name, address, ok := strings.Cut(part, "=")
 	if !ok {
-		return fmt.Errorf("%q: write NAME=HOST:PORT", part)
+		return fmt.Errorf("%q: expected NAME=HOST:PORT", part)
 	}
 	if err := model.ValidateName(name, name); err != nil {
 		return err
 	}
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || host == "" || port == "" || port == "0" {
-		return fmt.Errorf("%q: write NAME=HOST:PORT, with what the other nodes reach it at", part)
+		return fmt.Errorf("%q: expected NAME=HOST:PORT with an address that the other nodes can reach", part)
 	}
 	for _, p := range *l {
 		switch {
 		case string(p.ID) == name && p.Address == address:
-			return fmt.Errorf("%s is named twice", name)
+			return fmt.Errorf("%s is listed twice", name)
 		case string(p.ID) == name:
-			return fmt.Errorf("%s is named twice, with %s and %s", name, p.Address, address)
+			return fmt.Errorf("%s is listed twice, with %s and %s", name, p.Address, address)
 		case p.Address == address:
 			return fmt.Errorf("%s and %s have the same address, %s", p.ID, name, address)
 		}
@@ -65,7 +65,8 @@ func (l peerList) find(id string) (model.Node, error) {
 		}
 		names[i] = string(p.ID)
 	}
-	return model.Node{}, fmt.Errorf("--peers names %s, and not --id %s: name every node of the cluster, this one too",
+	return model.Node{}, fmt.Errorf("--peers lists %s but not --id %s; list every node of the cluster, including this "+
+		"one",
 		strings.Join(names, ", "), id)
 }
 
@@ -89,6 +90,6 @@ func elsewhere(listen, peers string) string {
 	default:
 		return ""
 	}
-	return fmt.Sprintf("--listen is %s, but --peers tells the other nodes %s: unless something forwards the one to the "+
-		"other, they do not reach this node", listen, peers)
+	return fmt.Sprintf("--listen is %s, but --peers lists this node as %s; other nodes cannot reach it unless that "+
+		"address is forwarded", listen, peers)
 }

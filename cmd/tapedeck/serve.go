@@ -22,9 +22,9 @@ import (
 // nodeFlags are common to the commands that run nodes.
 type nodeFlags struct {
 	AllowedOrigin []string      `help:"${origin_help}" placeholder:"URL"`
-	LogLevel      string        `help:"debug, info, warn or error." enum:"debug,info,warn,error" default:"${log_level}"`
-	LogFormat     string        `help:"text or json." enum:"text,json" default:"text"`
-	DrainTimeout  time.Duration `help:"How long calls under way may take to end at a stop." default:"10s"`
+	LogLevel      string        `help:"${log_level_help}" enum:"debug,info,warn,error" default:"${log_level}"`
+	LogFormat     string        `help:"Log format: text or json." enum:"text,json" default:"text"`
+	DrainTimeout  time.Duration `help:"Time allowed for in-flight requests to finish at shutdown." default:"10s"`
 	Journal       string        `help:"${journal_help}" enum:"own,tidwall" default:"own"`
 }
 
@@ -44,12 +44,12 @@ func (f *nodeFlags) logger(w io.Writer) *slog.Logger {
 // serveCmd runs one node as a process.
 type serveCmd struct {
 	nodeFlags `set:"log_level=info"`
-	ID        string   `help:"This node's name." required:""`
-	Data      string   `help:"This node's data folder; made if it is not there." required:"" placeholder:"DIR"`
-	Listen    string   `help:"Address to serve clients and peers at." default:"127.0.0.1:7070"`
+	ID        string   `help:"ID of this node." required:""`
+	Data      string   `help:"Data directory; created if it does not exist." required:"" placeholder:"DIR"`
+	Listen    string   `help:"Address to listen on for clients and peers." default:"127.0.0.1:7070"`
 	Peers     peerList `help:"${peers_help}" required:"" placeholder:"n1=HOST:PORT,n2=…"`
 	Bootstrap bool     `help:"${bootstrap_help}"`
-	Pprof     string   `help:"Address to serve Go's profiles at." placeholder:"HOST:PORT"`
+	Pprof     string   `help:"Address for Go's pprof endpoints (default: disabled)." placeholder:"HOST:PORT"`
 	DiskLow   byteSize `help:"${disk_low_help}" default:"256MiB" placeholder:"SIZE"`
 	DiskHigh  byteSize `help:"${disk_high_help}" placeholder:"SIZE"`
 	Segment   byteSize `name:"segment-size" help:"${segment_help}" default:"64MiB" placeholder:"SIZE"`
@@ -157,7 +157,7 @@ func startNode(cfg live.Config, dir, engine string) (*localNode, error) {
 func (n *localNode) shutdown(ctx context.Context) error {
 	err := n.Stop(ctx)
 	if closeErr := n.fs.Close(); err == nil && closeErr != nil {
-		err = fmt.Errorf("unlock the data folder: %w", closeErr)
+		err = fmt.Errorf("unlock the data directory: %w", closeErr)
 	}
 	return err
 }

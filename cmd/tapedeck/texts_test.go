@@ -65,40 +65,40 @@ func TestVersion(t *testing.T) {
 
 func TestValuesThatMeanNothingAreRefused(t *testing.T) {
 	for args, want := range map[string]string{
-		"fetch orders --offset -1":                     "--offset: is -1; it must be 0 at least",
-		"fetch orders --offset=-1":                     "--offset: is -1; it must be 0 at least",
-		"sub orders/mail --max -1":                     "--max: is -1; it must be 0 at least",
-		"topic create o --partitions -1":               "--partitions: is -1; it must be 1 at least",
-		"topic create o --retention -5m":               "--retention: is -5m; it must be 0 at least",
-		"sub orders/mail --wait -5s":                   "--wait: is -5s; it must be 1ms at least",
+		"fetch orders --offset -1":                     "--offset: -1 is below the minimum of 0",
+		"fetch orders --offset=-1":                     "--offset: -1 is below the minimum of 0",
+		"sub orders/mail --max -1":                     "--max: -1 is below the minimum of 0",
+		"topic create o --partitions -1":               "--partitions: -1 is below the minimum of 1",
+		"topic create o --retention -5m":               "--retention: -5m is below the minimum of 0",
+		"sub orders/mail --wait -5s":                   "--wait: -5s is below the minimum of 1ms",
 		"topic create o --partitoins 3":                "did you mean \"--partitions\"?",
-		"topic create -x":                              "goes behind --, at the end: -- -x",
-		"topic create o --retention-bytes 1GX":         "write it like 256MiB or 1GB",
-		"topic create o --max-message-bytes 5GiB":      "more than any message may have",
-		"subscription create o/m --filter=":            "--filter: is empty; true takes everything",
-		"subscription update o/m --filter=":            "--filter: is empty; true takes everything",
-		"sub orders/mail --max=-1":                     "--max: is -1; it must be 0 at least",
-		"sub orders/mail --wait=-1s":                   "--wait: is -1s",
-		"sub orders/mail --wait=0s":                    "it must be 1ms at least",
+		"topic create -x":                              "last, after --: -- -x",
+		"topic create o --retention-bytes 1GX":         "such as 256MiB or 1GB",
+		"topic create o --max-message-bytes 5GiB":      "exceeds the maximum message size",
+		"subscription create o/m --filter=":            "--filter: empty value; use true to match all messages",
+		"subscription update o/m --filter=":            "--filter: empty value; use true to match all messages",
+		"sub orders/mail --max=-1":                     "--max: -1 is below the minimum of 0",
+		"sub orders/mail --wait=-1s":                   "--wait: -1s",
+		"sub orders/mail --wait=0s":                    "below the minimum of 1ms",
 		"sub orders/mail --timeout=0s":                 "--timeout",
-		"sub orders/mail --member=":                    "--member: is empty",
-		"fetch orders --max=0":                         "--max: is 0; it must be 1 at least",
+		"sub orders/mail --member=":                    "--member: empty value",
+		"fetch orders --max=0":                         "--max: 0 is below the minimum of 1",
 		"fetch orders --wait=-1ms":                     "--wait",
 		"dlq list orders.dead --max=0":                 "--max",
 		"dlq redrive orders.dead --wait=0s":            "--wait",
-		"topic create orders --retention=-1h":          "--retention: is -1h0m0s",
+		"topic create orders --retention=-1h":          "--retention: -1h0m0s",
 		"topic update orders --retention=-1h":          "--retention",
 		"subscription create o/m --ack-deadline=-1s":   "--ack-deadline",
 		"subscription update o/m --ack-deadline=-1s":   "--ack-deadline",
-		"topic create orders --partitions=0":           "--partitions: is 0; it must be 1 at least",
+		"topic create orders --partitions=0":           "--partitions: 0 is below the minimum of 1",
 		"topic create orders --replicas=0":             "--replicas",
 		"topic create orders --retention=soon":         "12h, 7d or 1d12h",
 		"node drain n1 --within=0s":                    "--within",
-		"dev --data=":                                  "--data: is empty; give a value, or leave the flag out",
+		"dev --data=":                                  "--data: empty value; pass a value or omit the flag",
 		"dev --drain-timeout=-1s":                      "--drain-timeout",
-		"verify /var/deck":                             "a folder is named by --data /var/deck",
-		"verify --data=":                               "--data: is empty",
-		"serve --id n1 --data d --peers n1=a:1,n1=b:2": "n1 is named twice",
+		"verify /var/deck":                             "pass the directory as --data /var/deck",
+		"verify --data=":                               "--data: empty value",
+		"serve --id n1 --data d --peers n1=a:1,n1=b:2": "n1 is listed twice",
 	} {
 		if out, code := printed(t, strings.Fields(args)...); code != 2 || !strings.Contains(out, want) {
 			t.Errorf("tapedeck %s: exit code %d, no %q in:\n%s", args, code, want, out)
@@ -135,8 +135,8 @@ func TestPeerLists(t *testing.T) {
 	for list, want := range map[string]string{
 		"n1=a:1,n2=b:2,n3=c:3": "",
 		"n1=a:1, n2=[::1]:2":   "",
-		"n1=a:1,n1=a:1":        "n1 is named twice",
-		"n1=a:1,n1=b:1":        "n1 is named twice, with a:1 and b:1",
+		"n1=a:1,n1=a:1":        "n1 is listed twice",
+		"n1=a:1,n1=b:1":        "n1 is listed twice, with a:1 and b:1",
 		"n1=a:1,n2=a:1":        "n1 and n2 have the same address, a:1",
 		"n1":                   "NAME=HOST:PORT",
 		"n1=a":                 "NAME=HOST:PORT",
@@ -159,7 +159,7 @@ func TestPeerLists(t *testing.T) {
 	if n, err := l.find("n2"); err != nil || n != (model.Node{ID: "n2", Address: "b:1"}) {
 		t.Errorf("found %v, %v", n, err)
 	}
-	if _, err := l.find("n3"); err == nil || !strings.Contains(err.Error(), "names n1, n2, and not --id n3") {
+	if _, err := l.find("n3"); err == nil || !strings.Contains(err.Error(), "lists n1, n2 but not --id n3") {
 		t.Errorf("%v", err)
 	}
 }
@@ -279,7 +279,7 @@ func TestAFolderOfSeveralNodesIsNoNodes(t *testing.T) {
 		{"node", "rebuild", "--yes", "--data", dir},
 		{"serve", "--id", "n1", "--data", dir, "--listen", "127.0.0.1:0", "--peers", "n1=127.0.0.1:1"},
 	} {
-		if out, code := printed(t, args...); code != 1 || !strings.Contains(out, "those of n1, n2") ||
+		if out, code := printed(t, args...); code != 1 || !strings.Contains(out, "directories of n1, n2") ||
 			!strings.Contains(out, filepath.Join(dir, "n1")) {
 			t.Errorf("%v: exit code %d:\n%s", args, code, out)
 		}
@@ -299,7 +299,7 @@ func TestAnUpdateThatChangesNothingSaysSo(t *testing.T) {
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1 --partitions 2 --retention 1h", "2 partitions, 1 copy each")
 	s.fails("topic update orders", "nothing changed", "--partitions")
-	s.ok("", "topic update orders --partitions 2 --retention 1h", "nothing changed, it was so already")
+	s.ok("", "topic update orders --partitions 2 --retention 1h", "nothing changed")
 	s.ok("", "topic update orders --partitions 3 --retention 1h", "topic orders changed")
 	s.ok("", "topic update orders --max-message-bytes 2048", "changed")
 	s.ok("", "topic update orders --max-message-bytes 2048", "nothing changed")
@@ -307,7 +307,7 @@ func TestAnUpdateThatChangesNothingSaysSo(t *testing.T) {
 	s.fails("topic update nothing --partitions 1", "does not exist")
 	s.ok("", "subscription create orders/mail --ack-deadline 1m")
 	s.fails("subscription update orders/mail", "nothing changed", "--ack-deadline")
-	s.ok("", "subscription update orders/mail --ack-deadline 1m", "nothing changed, it was so already")
+	s.ok("", "subscription update orders/mail --ack-deadline 1m", "nothing changed")
 	s.fails("subscription update orders/mail --max-attempts 3", "dead_letter_topic")
 	s.ok("", "topic create lost --replicas 1")
 	s.ok("", "subscription update orders/mail --max-attempts 3 --dead-letter-topic lost --limit 5", "changed")
@@ -318,5 +318,5 @@ func TestAnUpdateThatChangesNothingSaysSo(t *testing.T) {
 	s.ok("one\n", "pub orders", "published 1 message to")
 	s.fails("fetch orders --offset 9", "the next one gets offset")
 	s.fails("topic get order", `did you mean "orders"?`, "tapedeck topic list")
-	(shell{t, strings.Replace(s.server, "http:", "https:", 1)}).fails("topic list", "nodes speak plain HTTP")
+	(shell{t, strings.Replace(s.server, "http:", "https:", 1)}).fails("topic list", "nodes serve plain HTTP")
 }

@@ -20,23 +20,23 @@ import (
 // firstSteps is what a command line without a command prints.
 const firstSteps = `Tapedeck is a replicated publish/subscribe broker with replay.
 
-To see it at work, on a cluster of its own that is gone afterwards:
+Run a demonstration on a temporary cluster:
   tapedeck demo
 
-To try it out, with a cluster in one process:
-  tapedeck dev                                   in a shell of its own
+Start a local cluster and use it:
+  tapedeck dev                                   keep this running in another terminal
   tapedeck topic create orders
   echo 'ada:1 lamp' | tapedeck pub orders --key-separator :
-  tapedeck sub orders/mail --create              prints it
-  tapedeck sub orders/mail --seek earliest       prints it again
+  tapedeck sub orders/mail --create              print the message
+  tapedeck sub orders/mail --seek earliest       replay it
 
-All commands:          tapedeck help
-One command's flags:   tapedeck help pub
+List all commands:      tapedeck help
+Show a command's flags: tapedeck help pub
 `
 
 // helpCmd is never run: run takes help COMMAND for COMMAND --help.
 type helpCmd struct {
-	Command []string `arg:"" optional:"" help:"The command."`
+	Command []string `arg:"" optional:"" help:"Command to describe."`
 }
 
 // asMeant rewrites what people try: help COMMAND, and --version.
@@ -86,18 +86,18 @@ var (
 func misread(err error) error {
 	for _, kind := range []*regexp.Regexp{wrongNumber, lostSign} {
 		if x := kind.FindStringSubmatch(err.Error()); x != nil {
-			return fmt.Errorf("--%s: is %s; it must be %s at least", x[1], x[2], leastOf(flagsAt(err), x[1]))
+			return fmt.Errorf("--%s: %s is below the minimum of %s", x[1], x[2], leastOf(flagsAt(err), x[1]))
 		}
 	}
 	if x := tooMuch.FindStringSubmatch(err.Error()); x != nil && hasFlag(err, "data") {
-		return fmt.Errorf("%w; a folder is named by --data %s", err, x[1])
+		return fmt.Errorf("%w; pass the directory as --data %s", err, x[1])
 	}
 	if x := unknownFlag.FindStringSubmatch(err.Error()); x != nil {
 		name := strings.TrimSuffix(x[1], ",")
 		if strings.HasPrefix(name, "--") { // a slip; names with two are rare
 			return nearFlag(err, name)
 		}
-		return fmt.Errorf("%w; a name that begins with - goes behind --, at the end: -- %s", err, name)
+		return fmt.Errorf("%w; put a name that starts with - last, after --: -- %s", err, name)
 	}
 	return err
 }
@@ -175,11 +175,11 @@ func checkValues(ctx *kong.Context) error {
 	for _, p := range ctx.Path {
 		// What the environment sets to nothing is not set; here are only flags given.
 		if p.Flag != nil && isEmpty(p.Flag.Target) {
-			what := "give a value, or leave the flag out"
+			what := "pass a value or omit the flag"
 			if instead := p.Flag.Tag.Get("everything"); instead != "" {
-				what = instead + " takes everything"
+				what = "use " + instead + " to match all messages"
 			}
-			return fmt.Errorf("--%s: is empty; %s", p.Flag.Name, what)
+			return fmt.Errorf("--%s: empty value; %s", p.Flag.Name, what)
 		}
 	}
 	for _, f := range ctx.Flags() {
@@ -208,17 +208,17 @@ func atLeast(v reflect.Value, least string) error {
 	case v.Type() == reflect.TypeFor[time.Duration]():
 		low, _ := time.ParseDuration(least)
 		if d := time.Duration(v.Int()); d < low {
-			return fmt.Errorf("is %v; it must be %v at least", d, low)
+			return fmt.Errorf("%v is below the minimum of %v", d, low)
 		}
 	case v.CanUint():
 		low, _ := strconv.ParseUint(least, 10, 64)
 		if v.Uint() < low {
-			return fmt.Errorf("is %d; it must be %d at least", v.Uint(), low)
+			return fmt.Errorf("%d is below the minimum of %d", v.Uint(), low)
 		}
 	case v.CanInt():
 		low, _ := strconv.ParseInt(least, 10, 64)
 		if v.Int() < low {
-			return fmt.Errorf("is %d; it must be %d at least", v.Int(), low)
+			return fmt.Errorf("%d is below the minimum of %d", v.Int(), low)
 		}
 	}
 	return nil
@@ -230,7 +230,7 @@ func parseSpan(text string) (time.Duration, error) {
 	if !ok {
 		d, err := time.ParseDuration(text)
 		if err != nil {
-			return 0, fmt.Errorf("%q is no duration; write it as 500ms, 10s, 5m, 12h, 7d or 1d12h", text)
+			return 0, fmt.Errorf("invalid duration %q; use a form such as 500ms, 10s, 5m, 12h, 7d or 1d12h", text)
 		}
 		return d, nil
 	}
@@ -240,7 +240,7 @@ func parseSpan(text string) (time.Duration, error) {
 		least, err = time.ParseDuration(rest)
 	}
 	if err != nil || days < 0 || days > maxDays || least < 0 {
-		return 0, fmt.Errorf("%q is no duration; write it as 500ms, 10s, 5m, 12h, 7d or 1d12h", text)
+		return 0, fmt.Errorf("invalid duration %q; use a form such as 500ms, 10s, 5m, 12h, 7d or 1d12h", text)
 	}
 	return time.Duration(days)*24*time.Hour + least, nil
 }

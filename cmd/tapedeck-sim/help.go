@@ -1,0 +1,12 @@
+package main
+
+import "github.com/alecthomas/kong"
+
+// helpTexts holds the help that is too long for a struct tag. A tag refers to an entry as ${name}.
+var helpTexts = kong.Vars{
+	"events_help": "Print every event in a range of virtual time, such as 12s..12.5s. With --html, the " +
+		"page shows this range in detail.",
+	"journal_help": "Journal engine: simulated, own or tidwall (the last two write temporary files), or " +
+		"seed, which picks tidwall if the seed modulo 20 is 7, own if it is 17, and simulated otherwise.",
+	"run_tape_help": "File of recorded decisions to run (docs/scenarios.md); - for standard input.",
+}

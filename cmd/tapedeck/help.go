@@ -1,0 +1,44 @@
+package main
+
+import "github.com/alecthomas/kong"
+
+// helpTexts holds the help that is too long for a struct tag. A tag refers to an entry as ${name}.
+var helpTexts = kong.Vars{
+	"bootstrap_help": "Create the cluster without waiting for all peers. Use only on the cluster's first " +
+		"start, and only if some peers are permanently unavailable.",
+	"dev_data_help":       "Data directory (default: a temporary directory that is deleted on exit).",
+	"disk_high_help":      "Free disk space at which publishing resumes (default: 1.5 times --disk-low).",
+	"disk_low_help":       "Free disk space below which publishes are rejected (default: 256MiB).",
+	"dlq_redrive_at_help": "Republish only these messages, even if they were republished before.",
+	"filter_help": "Deliver only messages whose attributes match, for example attributes.region == " +
+		"\"eu\" && !has(attributes.test) || attributes.name.startsWith(\"a\").",
+	"from_help": "Start position: earliest, latest, a time (2026-12-24 10:00) or a duration before " +
+		"now (10m, 7d).",
+	"journal_help": "Write-ahead log engine: own (built in) or tidwall (a slower library). Each engine " +
+		"can open a data directory written by the other.",
+	"key_separator_help": "Split each line into key and payload at the first occurrence of this text.",
+	"largest_help": "Maximum message size including key and attributes, such as 512KiB (default for a " +
+		"new topic: 1MiB).",
+	"log_level_help": "Log level: debug, info, warn or error.",
+	"mode_help": "Delivery mode: ordered (each partition is assigned to one member) or shared " +
+		"(members compete for messages).",
+	"new_filter_help": "Attribute filter; true matches all messages.",
+	"new_partitions_help": "New number of partitions. It can only increase, and keys may then map to different " +
+		"partitions.",
+	"origin_help": "Origins allowed to call the API from a browser (CORS): https://host:port, " +
+		"localhost for any local port, or * for all.",
+	"peers_help": "All nodes of the cluster, including this one.",
+	"recent_help": "Cache for recently written messages, shared by all partitions (default: 256MiB). " +
+		"It serves consumers and replicas that are near the end of the log.",
+	"redrive_help": "Republish dead letters to their original topic. Every subscription of that topic " +
+		"receives them again. Progress is stored in a subscription named redrive.",
+	"seek_help": "earliest, latest, a time (2026-12-24 10:00), a duration before now (10m, 7d), an " +
+		"offset (0), or offsets by partition (0:17,1:5).",
+	"segment_help": "Size at which a partition starts a new segment file (default: 64MiB). Retention " +
+		"deletes whole segments.",
+	"server_help": "Node addresses, as host:port or URL (default: http://127.0.0.1:7070).",
+	"sub_max_help": "Stop after this many messages (0: no limit). Prefer this to piping into head: " +
+		"messages are acknowledged once written to stdout, even if the next program never reads them.",
+	"topic_name_help": "Topic name: 1 to 128 characters from a-z 0-9 . _ - (put a name that starts with - " +
+		"after --).",
+}

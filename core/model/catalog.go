@@ -50,6 +50,9 @@ type TopicSettings struct {
 	MaxMessageBytes    uint32 // 0: MaxMessageBytes
 }
 
+// RetentionForever is the retention time of a topic whose messages never expire by age.
+const RetentionForever time.Duration = math.MaxInt64
+
 // Mode is a subscription's way to share messages out.
 type Mode uint8
 

@@ -21,6 +21,9 @@ import (
 // ErrShort is the cause when input ends inside a field.
 var ErrShort = errors.New("input ends inside a field")
 
+// ErrNewer is the cause when input is intact, but in a format that only a later release can read.
+var ErrNewer = errors.New("needs a newer release")
+
 // Codec encodes into Buf, or decodes from it when Decoding.
 type Codec struct {
 	Buf      []byte
@@ -316,17 +319,15 @@ func Slice[T any](c *Codec, v *[]T, each func(*Codec, *T)) {
 func (c *Codec) VersionFrom(oldest, want uint8) uint8 {
 	v := want
 	Uint(c, &v)
-	if c.Decoding && c.Err == nil && (v < oldest || v > want) {
+	switch {
+	case !c.Decoding || c.Err != nil:
+	case v > want:
+		c.Fail(fmt.Errorf("format version %d %w; this release reads up to version %d", v, ErrNewer, want))
+	case v < oldest:
 		c.Fail(fmt.Errorf("version %d; this build reads versions %d to %d", v, oldest, want))
 	}
 	return v
 }
 
 // Version codes a leading version byte and refuses any other than want.
-func (c *Codec) Version(want uint8) {
-	v := want
-	Uint(c, &v)
-	if c.Decoding && c.Err == nil && v != want {
-		c.Fail(fmt.Errorf("version %d; this build reads version %d", v, want))
-	}
-}
+func (c *Codec) Version(want uint8) { c.VersionFrom(want, want) }

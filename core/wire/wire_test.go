@@ -107,7 +107,7 @@ func TestBadInput(t *testing.T) {
 		f    fields
 		want string
 	}{
-		{"version", []byte{4}, func(c *Codec) { c.Version(3) }, "this build reads version 3"},
+		{"version", []byte{4}, func(c *Codec) { c.Version(3) }, "needs a newer release"},
 		{"bool", []byte{2}, func(c *Codec) { var v bool; c.Bool(&v) }, "bool is 2"},
 		{"narrow unsigned", []byte{0x80, 2}, func(c *Codec) { var v uint8; Uint(c, &v) }, "256 does not fit"},
 		{"narrow signed", []byte{0xff, 0xff, 0xff, 0xff, 0x1f}, func(c *Codec) { var v int32; Int(c, &v) }, "does not fit"},

@@ -1,0 +1,132 @@
+package compat
+
+import (
+	"fmt"
+
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// Format identifies a set of numbers in stored or transmitted data: the versions of a
+// layout, or the kinds of a message.
+type Format uint8
+
+// Formats. Add new ones at the end.
+const (
+	Identity Format = iota
+	Manifest
+	Checkpoint
+	JournalFrame
+	RecordType
+	RecordFlags
+	RaftRecord
+	GroupDefinition
+	GroupKind
+	Founding
+	SegmentFooter
+	Batch
+	Packet
+	PacketItem
+	CallKind
+	MetaCommand
+	MetaSnapshot
+	PartitionCommand
+	PartitionCommandKind
+	PartitionSnapshot
+	CoordinatorCommand
+	CoordinatorCommandKind
+	CoordinatorSnapshot
+)
+
+// numbers is the closed interval [first, last] and the cluster version that introduced it.
+type numbers struct {
+	first, last uint32
+	since       Version
+}
+
+// table lists every number that this release can read. The intervals of a released
+// cluster version never change.
+var table = [...]struct {
+	name  string
+	known []numbers
+}{
+	Identity:        {"IDENTITY format", []numbers{{3, 3, V1}, {4, 4, V2}}},
+	Manifest:        {"MANIFEST format", []numbers{{1, 1, V1}}},
+	Checkpoint:      {"checkpoint format", []numbers{{2, 2, V1}}},
+	JournalFrame:    {"journal frame format", []numbers{{1, 1, V1}}},
+	RecordType:      {"journal record type", []numbers{{0, 8, V1}}},
+	RecordFlags:     {"journal record flag set", []numbers{{0, 1, V1}}},
+	RaftRecord:      {"raft record format", []numbers{{1, 1, V1}}},
+	GroupDefinition: {"group definition format", []numbers{{1, 1, V1}}},
+	GroupKind:       {"group kind", []numbers{{1, 3, V1}}},
+	Founding:        {"bootstrap record format", []numbers{{1, 1, V1}, {2, 2, V2}}},
+	SegmentFooter:   {"segment format", []numbers{{1, 1, V1}}},
+	// Clients parse stored batches, so no cluster version can make a new batch format safe.
+	Batch: {"batch format", []numbers{{1, 1, V1}}},
+
+	// Every cluster version has its own packet format; see package core/internal/upgrade.
+	Packet: {"packet format", []numbers{{5, 5, V1}, {6, 6, V2}}},
+	// Item 8 follows a hello in every version. Version 1 nodes ignore it.
+	PacketItem: {"packet item", []numbers{{1, 8, V1}}},
+	CallKind: {"call kind", []numbers{
+		{0, 7, V1},   // partitions
+		{32, 48, V1}, // coordinators
+		{64, 74, V1}, // metadata
+		{80, 87, V1}, // membership
+		{88, 88, V2}, // SetClusterVersion
+	}},
+
+	MetaCommand:  {"metadata command format", []numbers{{1, 1, V1}}},
+	MetaSnapshot: {"metadata snapshot format", []numbers{{3, 3, V1}, {4, 4, V2}}},
+
+	PartitionCommand:     {"partition command format", []numbers{{1, 1, V1}}},
+	PartitionCommandKind: {"partition command", []numbers{{1, 6, V1}}},
+	PartitionSnapshot:    {"partition snapshot format", []numbers{{1, 1, V1}}},
+
+	CoordinatorCommand:     {"coordinator command format", []numbers{{5, 5, V1}}},
+	CoordinatorCommandKind: {"coordinator command", []numbers{{1, 19, V1}}},
+	CoordinatorSnapshot:    {"coordinator snapshot format", []numbers{{7, 8, V1}}},
+}
+
+// String returns the format's name for error messages.
+func (f Format) String() string { return table[f].name }
+
+// Since returns the cluster version that introduced number n of the format. The error for
+// an unknown number wraps wire.ErrNewer, unless n is below all known numbers.
+func (f Format) Since(n uint32) (Version, error) {
+	known := table[f].known
+	for _, k := range known {
+		if k.first <= n && n <= k.last {
+			return k.since, nil
+		}
+	}
+	if n < known[0].first {
+		return 0, fmt.Errorf("%s %d is invalid", f, n)
+	}
+	return 0, fmt.Errorf("%s %d %w", f, n, wire.ErrNewer)
+}
+
+// Number returns the highest number of the format that cluster version v can read.
+// Version 0 counts as V1.
+func (f Format) Number(v Version) (n uint32) {
+	for _, k := range table[f].known {
+		if k.since <= max(v, V1) {
+			n = max(n, k.last)
+		}
+	}
+	return n
+}
+
+// Code encodes the format's number for cluster version v, or decodes a number and
+// ignores v. It returns the cluster version that introduced the number, which tells the
+// caller which fields follow.
+func (f Format) Code(c *wire.Codec, v Version) Version {
+	n := f.Number(v)
+	if wire.Uint(c, &n); c.Err != nil {
+		return 0
+	}
+	since, err := f.Since(n)
+	if err != nil {
+		c.Fail(err)
+	}
+	return since
+}

@@ -1,0 +1,55 @@
+// Package compat defines cluster versions and maps every stored or transmitted
+// format to the cluster version that introduced it.
+//
+// Callers keep these rules, which make rolling upgrades and rollbacks safe:
+//
+//   - A released layout never changes, and neither does the effect of a released
+//     command. A change takes a new number and a row in table.go.
+//   - The cluster version limits what a node originates, never what it accepts.
+//     A follower's catalog may be older than the entry that it applies.
+//   - A snapshot uses the lowest format that can hold its state, so its bytes
+//     depend only on the group's own log.
+//   - Intact data in an unknown format yields an error that wraps wire.ErrNewer.
+//     Such data is never skipped, truncated or repaired.
+package compat
+
+import "github.com/tapedeck/tapedeck/core/model"
+
+// Version is a cluster version: the set of formats and features that a cluster may use.
+type Version uint32
+
+// Cluster versions.
+const (
+	V1 Version = 1
+	V2 Version = 2
+)
+
+// Latest returns the highest cluster version that this release supports.
+func Latest() Version { return V2 }
+
+// Active returns the cluster version recorded in a catalog. It returns V1 for a nil
+// catalog and for one without a ClusterVersion method. A node's catalog can lag behind
+// the cluster, so use the result only to decide what to propose or send.
+func Active(c model.Catalog) Version {
+	if v, ok := c.(interface{ ClusterVersion() Version }); ok {
+		return v.ClusterVersion()
+	}
+	return V1
+}
+
+// Feature is something that a client can request only from a certain cluster version on.
+// The zero value is available in every version.
+type Feature struct {
+	Name  string
+	Since Version
+}
+
+// Check returns FAILED_PRECONDITION if the catalog's cluster version lacks the feature.
+func (f Feature) Check(c model.Catalog) *model.Error {
+	active := Active(c)
+	if active >= f.Since {
+		return nil
+	}
+	return model.Errorf(model.FailedPrecondition, "%s needs cluster version %d, but the cluster is at version %d; "+
+		"install this release on every node, then run: tapedeck cluster upgrade", f.Name, f.Since, active)
+}

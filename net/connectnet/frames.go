@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -120,20 +119,12 @@ func (p *peer) negotiate(conn net.Conn, address string) (*bufio.Reader, error) {
 		fromHeader: {string(p.net.cfg.Self)}, toHeader: {string(p.id)},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("ask for frames: %w", err)
+		return nil, fmt.Errorf("%w: %w", errNoResponse, err)
 	}
-	switch resp.StatusCode {
-	case http.StatusSwitchingProtocols:
-		return r, conn.SetDeadline(time.Time{})
-	case http.StatusForbidden, http.StatusConflict, http.StatusServiceUnavailable:
-		said, _ := io.ReadAll(io.LimitReader(resp.Body, refusalBytes))
-		code := connect.CodeUnavailable
-		if resp.StatusCode != http.StatusServiceUnavailable {
-			code = connect.CodeFailedPrecondition
-		}
-		return nil, connect.NewError(code, strings.TrimSpace(string(said)))
+	if resp.StatusCode != http.StatusSwitchingProtocols || resp.Header.Get("Upgrade") != framesProtocol {
+		return nil, p.upgradeError(resp)
 	}
-	return nil, fmt.Errorf("%w: it answers %s", errNoFrames, resp.Status)
+	return r, conn.SetDeadline(time.Time{})
 }
 
 // pongs reads the peer's answers until there are none in time.

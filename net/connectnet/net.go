@@ -17,7 +17,6 @@ package connectnet
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -306,10 +305,7 @@ func (p *peer) run() {
 				p.net.cfg.Log.Info("connected to a peer", "peer", p.id)
 			}
 		}
-		err := p.frames(opened)
-		if errors.Is(err, errNoFrames) {
-			err = p.connect(opened)
-		}
+		err := p.send(opened)
 		if p.ctx.Err() != nil {
 			return
 		}

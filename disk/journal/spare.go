@@ -78,5 +78,9 @@ func (e *Engine) reuse(path string) (bool, error) {
 	}
 	spare := e.spares[n-1]
 	e.spares = e.spares[:n-1]
+	var st unix.Stat_t
+	if err := unix.Stat(spare, &st); err != nil || st.Nlink > 1 {
+		return false, os.Remove(spare) // overwriting it would change a hard-linked backup
+	}
 	return true, os.Rename(spare, path)
 }

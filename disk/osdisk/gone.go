@@ -146,7 +146,7 @@ func (g *gone) shrink(file string, times time.Duration) bool {
 	if err != nil || unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil {
 		return true
 	}
-	for size := st.Size(); size > goneStep; {
+	for size := st.Size(); size > goneStep && unshared(f); {
 		began := time.Now()
 		size -= goneStep
 		if f.Truncate(size) != nil {
@@ -157,6 +157,13 @@ func (g *gone) shrink(file string, times time.Duration) bool {
 		}
 	}
 	return true
+}
+
+// unshared reports whether f is the only way to reach the file's content. Truncating a file
+// that has another hard link, or that another program has open, would damage a backup.
+func unshared(f *os.File) bool {
+	var st unix.Stat_t
+	return unix.Fstat(int(f.Fd()), &st) == nil && st.Nlink == 1 && !openElsewhere(f)
 }
 
 // close ends the work after the file at hand; the next start goes on.

@@ -11,7 +11,7 @@ import (
 )
 
 // TestSyncsTogether: whatever is synced at the same time is, each with its own
-// result, and a round that failed fails all who waited for it.
+// result, and an error of syncfs, which may concern another program's file, fails none.
 func TestSyncsTogether(t *testing.T) {
 	fs, err := Open(filepath.Join(t.TempDir(), "data"))
 	if err != nil {
@@ -56,8 +56,8 @@ func TestSyncsTogether(t *testing.T) {
 	}
 	_ = closed.Close()
 	fs.syncs.dir = closed // the system's call fails
-	if n := syncMany(); n != 100 {
-		t.Fatalf("%d syncs failed, want all 100", n)
+	if n := syncMany(); n != 0 {
+		t.Fatalf("%d syncs failed, want none", n)
 	}
 }
 
@@ -85,12 +85,9 @@ func TestAnotherDiskIsSyncedByItself(t *testing.T) {
 	if deviceOf(f.(*osFile).File) == deviceOf(fs.lock) {
 		t.Skip("there is one file system here")
 	}
-	closed, err := os.Create(filepath.Join(t.TempDir(), "closed"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = closed.Close()
-	fs.syncs.few, fs.syncs.dir = fewSyncs, closed // many are under way, and this disk's file system fails
+	fs.syncs.few = fewSyncs // many are under way, and this disk's syncfs never returns
+	fs.syncs.turn.Lock()
+	defer fs.syncs.turn.Unlock()
 	if err := errors.Join(f.Sync(), fs.SyncDir("segments")); err != nil {
 		t.Fatalf("the other disk was not asked: %v", err)
 	}

@@ -1,6 +1,7 @@
 package osdisk
 
 import (
+	"errors"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -26,17 +27,15 @@ func deviceOf(f *os.File) uint64 {
 	return st.Dev
 }
 
-// syncAll makes everything on the file system of f durable.
-func syncAll(f *os.File) error {
-	return os.NewSyscallError("syncfs", unix.Syncfs(int(f.Fd())))
-}
+// syncAll writes back the whole file system of f. It is only a hint; see syncs.
+func syncAll(f *os.File) { _ = unix.Syncfs(int(f.Fd())) }
 
-// written says what went wrong since the last sync when the system wrote a file
-// to the disk: before Linux 5.8 syncfs kept that to itself.
-func written(f *os.File) error {
-	err := unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE)
-	if err == unix.ESPIPE {
-		return nil // a folder
+// openElsewhere reports whether the file is known to be open through another descriptor.
+// The kernel grants a write lease only if it is not.
+func openElsewhere(f *os.File) bool {
+	_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_WRLCK)
+	if err == nil {
+		_, _ = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK)
 	}
-	return os.NewSyscallError("sync_file_range", err)
+	return errors.Is(err, unix.EAGAIN)
 }

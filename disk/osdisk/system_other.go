@@ -18,6 +18,6 @@ const unclean = unix.EBADMSG
 
 func deviceOf(*os.File) uint64 { return 0 }
 
-func syncAll(f *os.File) error { return f.Sync() }
+func syncAll(*os.File) {}
 
-func written(*os.File) error { return nil }
+func openElsewhere(*os.File) bool { return false }

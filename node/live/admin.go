@@ -47,15 +47,19 @@ func (n admin) GetTopic(ctx context.Context, req *tapedeckv1.GetTopicRequest) (*
 
 // ListTopics implements AdminService.
 func (n admin) ListTopics(
-	ctx context.Context, _ *tapedeckv1.ListTopicsRequest,
+	ctx context.Context, req *tapedeckv1.ListTopicsRequest,
 ) (*tapedeckv1.ListTopicsResponse, error) {
 	r, err := askFor[*call.ListTopicsResult](ctx, n.Node, &call.ListTopics{}, 0)
 	if err != nil {
 		return nil, err
 	}
-	out := &tapedeckv1.ListTopicsResponse{}
-	for i := range r.Topics {
-		out.Topics = append(out.Topics, fromTopic(&r.Topics[i]))
+	topics, next, failure := page(req, "topics", r.Topics, func(t *model.Topic) string { return t.Name })
+	if failure != nil {
+		return nil, n.wireError(failure)
+	}
+	out := &tapedeckv1.ListTopicsResponse{NextPageToken: next}
+	for i := range topics {
+		out.Topics = append(out.Topics, fromTopic(&topics[i]))
 	}
 	return out, nil
 }
@@ -146,9 +150,14 @@ func (n admin) ListSubscriptions(
 	if err != nil {
 		return nil, err
 	}
-	out := &tapedeckv1.ListSubscriptionsResponse{}
-	for i := range r.Subscriptions {
-		out.Subscriptions = append(out.Subscriptions, fromSubscription(&r.Subscriptions[i]))
+	subscriptions, next, failure := page(req, "subscriptions/"+req.GetTopic(), r.Subscriptions,
+		func(s *model.Subscription) string { return s.TopicName + keySeparator + s.Name })
+	if failure != nil {
+		return nil, n.wireError(failure)
+	}
+	out := &tapedeckv1.ListSubscriptionsResponse{NextPageToken: next}
+	for i := range subscriptions {
+		out.Subscriptions = append(out.Subscriptions, fromSubscription(&subscriptions[i]))
 	}
 	return out, nil
 }
@@ -225,7 +234,12 @@ func (n admin) ListSnapshots(
 	if err != nil {
 		return nil, err
 	}
-	return &tapedeckv1.ListSnapshotsResponse{Snapshots: fromSnapshots(r.Snapshots)}, nil
+	snapshots, next, failure := page(req, "snapshots/"+req.GetSubscription(), r.Snapshots,
+		func(s *call.CursorSnapshot) string { return s.Name })
+	if failure != nil {
+		return nil, n.wireError(failure)
+	}
+	return &tapedeckv1.ListSnapshotsResponse{Snapshots: fromSnapshots(snapshots), NextPageToken: next}, nil
 }
 
 // DeleteSnapshot implements AdminService.

@@ -167,6 +167,11 @@ var plainRequest = func() *http.Request {
 }()
 
 func (p *path) call(r *http.Request) (proto.Message, error) {
+	ctx, cancel, failure := withTimeout(r)
+	if failure != nil {
+		return nil, p.node.wireError(failure)
+	}
+	defer cancel()
 	req := p.input.New()
 	if p.body {
 		body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, readMaxBytes))
@@ -202,8 +207,11 @@ func (p *path) call(r *http.Request) (proto.Message, error) {
 		}
 		req.Set(b.field, protoreflect.ValueOfString(value))
 	}
+	if failure := bindQuery(req, r.URL.RawQuery); failure != nil {
+		return nil, p.node.wireError(failure)
+	}
 	res := p.output.New().Interface()
-	return res, p.client.CallUnary(r.Context(), p.spec, req.Interface(), res)
+	return res, p.client.CallUnary(ctx, p.spec, req.Interface(), res)
 }
 
 // rebuild makes an error that came through a client this node's own, or it would

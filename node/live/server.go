@@ -266,8 +266,8 @@ type health struct{ *Node }
 func (n health) Check(ctx context.Context, req *grpchealth.CheckRequest) (*grpchealth.CheckResponse, error) {
 	known := []string{"", tapedeckv1connect.AdminServiceName, tapedeckv1connect.PubSubServiceName}
 	if !slices.Contains(known, req.Service) {
-		// The caller gets NOT_FOUND without this text: the package speaks the older API.
-		return nil, fmt.Errorf("service %q is not served here", req.Service)
+		// grpchealth recognizes only errors of connect v1. A checker without services returns its NOT_FOUND.
+		return grpchealth.NewStaticChecker().Check(ctx, req)
 	}
 	if !n.serving(ctx) {
 		return &grpchealth.CheckResponse{Status: grpchealth.StatusNotServing}, nil

@@ -651,7 +651,11 @@ func (x *Durability) GetAtRisk() bool {
 }
 
 type ListTopicsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The maximum number of items to return, in name order. 0 returns all of them.
+	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// The next_page_token of the previous response; empty for the first page.
+	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -686,10 +690,26 @@ func (*ListTopicsRequest) Descriptor() ([]byte, []int) {
 	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{6}
 }
 
+func (x *ListTopicsRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListTopicsRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
 type ListTopicsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// By name.
-	Topics        []*Topic `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
+	Topics []*Topic `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
+	// The page_token of the next page. Absent on the last page.
+	NextPageToken *string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3,oneof" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -729,6 +749,13 @@ func (x *ListTopicsResponse) GetTopics() []*Topic {
 		return x.Topics
 	}
 	return nil
+}
+
+func (x *ListTopicsResponse) GetNextPageToken() string {
+	if x != nil && x.NextPageToken != nil {
+		return *x.NextPageToken
+	}
+	return ""
 }
 
 // Topic is a topic's definition.
@@ -1893,7 +1920,11 @@ func (x *SubscriptionPartition) GetRedeliveries() uint64 {
 type ListSubscriptionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty: of all topics.
-	Topic         string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The maximum number of items to return, in name order. 0 returns all of them.
+	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// The next_page_token of the previous response; empty for the first page.
+	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1935,10 +1966,26 @@ func (x *ListSubscriptionsRequest) GetTopic() string {
 	return ""
 }
 
+func (x *ListSubscriptionsRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListSubscriptionsRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
 type ListSubscriptionsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// By topic and name.
 	Subscriptions []*Subscription `protobuf:"bytes,1,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
+	// The page_token of the next page. Absent on the last page.
+	NextPageToken *string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3,oneof" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1978,6 +2025,13 @@ func (x *ListSubscriptionsResponse) GetSubscriptions() []*Subscription {
 		return x.Subscriptions
 	}
 	return nil
+}
+
+func (x *ListSubscriptionsResponse) GetNextPageToken() string {
+	if x != nil && x.NextPageToken != nil {
+		return *x.NextPageToken
+	}
+	return ""
 }
 
 // Subscription is a subscription's definition.
@@ -2567,8 +2621,12 @@ func (x *CreateSnapshotResponse) GetSnapshot() *Snapshot {
 }
 
 type ListSnapshotsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Subscription  string                 `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Subscription string                 `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	// The maximum number of items to return, in name order. 0 returns all of them.
+	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// The next_page_token of the previous response; empty for the first page.
+	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2610,9 +2668,25 @@ func (x *ListSnapshotsRequest) GetSubscription() string {
 	return ""
 }
 
+func (x *ListSnapshotsRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListSnapshotsRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
 type ListSnapshotsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Snapshots     []*Snapshot            `protobuf:"bytes,1,rep,name=snapshots,proto3" json:"snapshots,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Snapshots []*Snapshot            `protobuf:"bytes,1,rep,name=snapshots,proto3" json:"snapshots,omitempty"`
+	// The page_token of the next page. Absent on the last page.
+	NextPageToken *string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3,oneof" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2652,6 +2726,13 @@ func (x *ListSnapshotsResponse) GetSnapshots() []*Snapshot {
 		return x.Snapshots
 	}
 	return nil
+}
+
+func (x *ListSnapshotsResponse) GetNextPageToken() string {
+	if x != nil && x.NextPageToken != nil {
+		return *x.NextPageToken
+	}
+	return ""
 }
 
 // Snapshot is a subscription's cursors at one moment. What was acknowledged ahead
@@ -3691,10 +3772,15 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\rcopies_at_ack\x18\x01 \x01(\rR\vcopiesAtAck\x12'\n" +
 	"\x0flosses_survived\x18\x02 \x01(\rR\x0elossesSurvived\x124\n" +
 	"\x16losses_while_available\x18\x03 \x01(\rR\x14lossesWhileAvailable\x12\x17\n" +
-	"\aat_risk\x18\x04 \x01(\bR\x06atRisk\"\x13\n" +
-	"\x11ListTopicsRequest\"@\n" +
+	"\aat_risk\x18\x04 \x01(\bR\x06atRisk\"O\n" +
+	"\x11ListTopicsRequest\x12\x1b\n" +
+	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x02 \x01(\tR\tpageToken\"\x81\x01\n" +
 	"\x12ListTopicsResponse\x12*\n" +
-	"\x06topics\x18\x01 \x03(\v2\x12.tapedeck.v1.TopicR\x06topics\"\xa9\x03\n" +
+	"\x06topics\x18\x01 \x03(\v2\x12.tapedeck.v1.TopicR\x06topics\x12+\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tH\x00R\rnextPageToken\x88\x01\x01B\x12\n" +
+	"\x10_next_page_token\"\xa9\x03\n" +
 	"\x05Topic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1e\n" +
@@ -3818,11 +3904,16 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x0eretention_left\x18\t \x01(\v2\x19.google.protobuf.DurationR\rretentionLeft\x12(\n" +
 	"\x05error\x18\n" +
 	" \x01(\v2\x12.google.rpc.StatusR\x05error\x12\"\n" +
-	"\fredeliveries\x18\v \x01(\x04R\fredeliveries\"0\n" +
+	"\fredeliveries\x18\v \x01(\x04R\fredeliveries\"l\n" +
 	"\x18ListSubscriptionsRequest\x12\x14\n" +
-	"\x05topic\x18\x01 \x01(\tR\x05topic\"\\\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1b\n" +
+	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\x9d\x01\n" +
 	"\x19ListSubscriptionsResponse\x12?\n" +
-	"\rsubscriptions\x18\x01 \x03(\v2\x19.tapedeck.v1.SubscriptionR\rsubscriptions\"\xa5\a\n" +
+	"\rsubscriptions\x18\x01 \x03(\v2\x19.tapedeck.v1.SubscriptionR\rsubscriptions\x12+\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tH\x00R\rnextPageToken\x88\x01\x01B\x12\n" +
+	"\x10_next_page_token\"\xa5\a\n" +
 	"\fSubscription\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -3881,11 +3972,16 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"K\n" +
 	"\x16CreateSnapshotResponse\x121\n" +
-	"\bsnapshot\x18\x01 \x01(\v2\x15.tapedeck.v1.SnapshotR\bsnapshot\":\n" +
+	"\bsnapshot\x18\x01 \x01(\v2\x15.tapedeck.v1.SnapshotR\bsnapshot\"v\n" +
 	"\x14ListSnapshotsRequest\x12\"\n" +
-	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"L\n" +
+	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x1b\n" +
+	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\x8d\x01\n" +
 	"\x15ListSnapshotsResponse\x123\n" +
-	"\tsnapshots\x18\x01 \x03(\v2\x15.tapedeck.v1.SnapshotR\tsnapshots\"\x8e\x01\n" +
+	"\tsnapshots\x18\x01 \x03(\v2\x15.tapedeck.v1.SnapshotR\tsnapshots\x12+\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tH\x00R\rnextPageToken\x88\x01\x01B\x12\n" +
+	"\x10_next_page_token\"\x8e\x01\n" +
 	"\bSnapshot\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\vcreate_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -4169,6 +4265,7 @@ func file_tapedeck_v1_admin_proto_init() {
 		return
 	}
 	file_tapedeck_v1_types_proto_init()
+	file_tapedeck_v1_admin_proto_msgTypes[7].OneofWrappers = []any{}
 	file_tapedeck_v1_admin_proto_msgTypes[9].OneofWrappers = []any{}
 	file_tapedeck_v1_admin_proto_msgTypes[13].OneofWrappers = []any{
 		(*CreateSubscriptionRequest_Earliest)(nil),
@@ -4180,12 +4277,14 @@ func file_tapedeck_v1_admin_proto_init() {
 		(*GetSubscriptionResponse_Latest)(nil),
 		(*GetSubscriptionResponse_Time)(nil),
 	}
+	file_tapedeck_v1_admin_proto_msgTypes[20].OneofWrappers = []any{}
 	file_tapedeck_v1_admin_proto_msgTypes[21].OneofWrappers = []any{
 		(*Subscription_Earliest)(nil),
 		(*Subscription_Latest)(nil),
 		(*Subscription_Time)(nil),
 	}
 	file_tapedeck_v1_admin_proto_msgTypes[22].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[29].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

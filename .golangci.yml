@@ -3,7 +3,13 @@
 version: "2"
 
 run:
-  timeout: 5m
+  allow-serial-runners: true
+
+# make lint drops the findings in files of release 1, so the report must be complete.
+issues:
+  max-issues-per-linter: 0
+  max-same-issues: 0
+  uniq-by-line: false
 
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused
@@ -35,9 +41,6 @@ linters:
       checks: ["all", "-ST1000"] # tools/house looks after package comments
   exclusions:
     generated: strict
-    rules:
-      - path: _test\.go
-        linters: [errcheck]
 
 formatters:
   enable:

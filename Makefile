@@ -22,10 +22,11 @@ GO ?= go
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build run demo test unit race check check-million vet house wasm lint format \
+	compat compat-api compat-schema compat-names build-v1 test-integration \
 	sim sweep probes scenarios bugs shrink chaos bench bench-peers sqlstore stampede bench-sim bench-go bench-disk generate generate-check fuzz fuzz-tape clean
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 setup: ## install what is missing on Debian (as root): chromium for the browser's test
 	@sh tools/setup.sh
@@ -60,7 +61,7 @@ vet: ## go vet
 	$(GO) vet ./...
 
 format: ## fail if gofmt would change a file
-	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
+	@files=$$(gofmt -l .) && test -z "$$files" || { echo "$$files"; exit 1; }
 
 house: ## the rules about the tree itself (tools/house)
 	$(GO) test ./tools/house
@@ -68,9 +69,28 @@ house: ## the rules about the tree itself (tools/house)
 wasm: ## build what the simulator runs for a browser
 	GOOS=js GOARCH=wasm $(GO) build ./core/... ./node ./sim/... ./checker/...
 
-lint: ## golangci-lint, if it is installed; go vet otherwise
-	@if command -v golangci-lint >/dev/null; then golangci-lint run; else \
-		echo 'golangci-lint is not installed (https://golangci-lint.run); go vet only'; $(GO) vet ./...; fi
+lint: ## run the pinned golangci-lint on the Go files added since release 1; PATHS=client limits it
+	@commit=$$(sh tools/release.sh commit) && linter=$$(sh tools/tool.sh golangci-lint) && \
+		$(GO) run ./tools/lint "$$linter" "$$commit" $(PATHS)
+
+compat: compat-api compat-schema compat-names ## fail if a program written against release 1 would break
+
+compat-api: ## compare the exported Go API with release 1 (apidiff)
+	sh tools/release.sh api
+
+compat-schema: ## compare the protobuf schema with release 1 (buf breaking; needs npm)
+	sh tools/release.sh schema
+
+compat-names: ## check the released flags, routes, metrics and scenario commands (also part of make test)
+	$(GO) test -run '^TestReleased' ./cmd/tapedeck ./cmd/tapedeck-sim ./node/live ./scenarios
+
+build-v1: bin/tapedeck-v1 ## build release 1 from the git history as bin/tapedeck-v1
+
+bin/tapedeck-v1:
+	sh tools/release.sh build
+
+test-integration: setup build build-v1 ## run the slower tests and those that need other programs
+	@GO='$(GO)' sh tools/integration.sh
 
 sim: build ## run one seed of the simulator: SEED=1
 	bin/tapedeck-sim run --seed $(SEED)
@@ -97,7 +117,7 @@ bugs: build ## plant known bugs one by one and show that each is caught: STARTS=
 shrink: build ## make a failing seed into a scenario to read: SEED=1, or BUG=12 with that bug planted
 	bin/tapedeck-sim shrink $(if $(BUG),--bug $(BUG),--seed $(SEED)) --steps
 
-chaos: build ## break real processes under load and judge what clients saw: TIME=30s NODES=3 SCENARIO=random
+chaos: build $(if $(filter upgrade,$(SCENARIO)),build-v1) ## break real processes under load and judge what clients saw: TIME=30s NODES=3 SCENARIO=random
 	$(GO) run ./tools/chaos -bin bin/tapedeck -time $(TIME) -nodes $(NODES) -scenario $(SCENARIO)
 
 bench: build ## the standard table on three nodes of this machine, beside what it can do at all; QUICK=1 under a minute

@@ -1,0 +1,81 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func write(t *testing.T, name, text string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestOnlyAddedFilesAreLinted(t *testing.T) {
+	if _, err := exec.LookPath("git"); err != nil {
+		t.Skip("git is not installed")
+	}
+	t.Chdir(t.TempDir())
+	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
+	run := func(commands ...string) {
+		for _, command := range commands {
+			if _, err := git(strings.Fields("-c user.name=test -c user.email=test@example.com " + command)...); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	for _, name := range []string{"edited.go", "moved.go", "staged.go"} {
+		write(t, name, "// "+name)
+	}
+	run("init -q", "add .", "commit -qm release", "tag release", "mv moved.go rewritten.go", "commit -qm move")
+	for _, name := range []string{"edited.go", "rewritten.go", "moved.go", "dir/added_test.go", "notes.txt"} {
+		write(t, name, "new contents of "+name)
+	}
+	run("add .", "commit -qm edit", "mv staged.go dir/staged.go")
+	write(t, "untracked.go", "")
+	got, err := addedFiles("release", nil)
+	if want := []string{"dir/added_test.go", "moved.go", "untracked.go"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+}
+
+func TestEveryFileGetsAJob(t *testing.T) {
+	t.Chdir(t.TempDir())
+	files := []string{"a.go", "slow_test.go", "a_js.go", "generate.go", "nested/pkg/b.go"}
+	for i, tag := range []string{"go1.1", "integration", "js", "ignore", "go1.1"} {
+		write(t, files[i], "//go:build "+tag+"\n\npackage a\n")
+	}
+	write(t, "nested/go.mod", "")
+	jobs, err := plan(files)
+	var got []string
+	for _, j := range jobs {
+		got = append(got, fmt.Sprintf("%s %v js=%v alone=%v", j.module, j.files, j.goos == "js", j.standalone))
+	}
+	want := []string{
+		". [a.go slow_test.go] js=false alone=false", ". [a_js.go] js=true alone=false",
+		". [generate.go] js=false alone=true", "nested [nested/pkg/b.go] js=false alone=false",
+	}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}
+
+func TestOnlyCompileErrorsCountInExemptFiles(t *testing.T) {
+	j := job{files: []string{"new.go"}}
+	got, err := j.findings("/repo", []byte(`{"Issues": [
+		{"FromLinter": "errcheck", "Text": "a", "Pos": {"Filename": "/repo/old.go"}},
+		{"FromLinter": "errcheck", "Text": "b", "Pos": {"Filename": "/repo/new.go"}},
+		{"FromLinter": "typecheck", "Text": "c", "Pos": {"Filename": "/repo/old.go"}}]}`))
+	if want := []string{"new.go:0:0: b (errcheck)", "old.go:0:0: c (typecheck)"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}

@@ -1,0 +1,105 @@
+// Command lint runs golangci-lint on every Go file added after a given commit.
+// Files that the commit already had are exempt, even if they were edited or moved.
+//
+//	lint GOLANGCI-LINT COMMIT [PATH...]
+//
+// It runs in the repository's root. Paths limit it to some files or directories.
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+)
+
+func main() {
+	log.SetFlags(0)
+	log.SetPrefix("lint: ")
+	if len(os.Args) < 3 {
+		log.Fatal("usage: lint GOLANGCI-LINT COMMIT [PATH...]")
+	}
+	files, err := addedFiles(os.Args[2], os.Args[3:])
+	if err != nil {
+		log.Fatal(err)
+	}
+	jobs, err := plan(files)
+	if err != nil {
+		log.Fatal(err)
+	}
+	total := 0
+	for _, j := range jobs {
+		findings, err := j.run(os.Args[1])
+		if err != nil {
+			log.Fatal(err)
+		}
+		for _, finding := range findings {
+			fmt.Println(finding)
+		}
+		total += len(findings)
+	}
+	log.Printf("%d findings in %d files", total, len(files))
+	if total > 0 {
+		os.Exit(1)
+	}
+}
+
+// run lints the job's packages and returns the findings in the job's files.
+func (j *job) run(linter string) ([]string, error) {
+	root, err := os.Getwd()
+	if err != nil {
+		return nil, err
+	}
+	args := []string{
+		"run", "--config", filepath.Join(root, ".golangci.yml"), "--build-tags", j.tag, "--path-mode", "abs",
+		"--output.json.path", "stdout", "--show-stats=false", "--issues-exit-code", "0",
+	}
+	for _, file := range j.files {
+		if !j.standalone {
+			file = filepath.Dir(file)
+		}
+		if target := filepath.Join(root, file); !slices.Contains(args, target) {
+			args = append(args, target)
+		}
+	}
+	cmd := exec.Command(linter, args...)
+	cmd.Dir, cmd.Stderr = j.module, os.Stderr
+	cmd.Env = append(cmd.Environ(), "GOOS="+j.goos, "GOARCH="+j.goarch)
+	report, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("golangci-lint in %s for %s: %w", j.module, j.goos, err)
+	}
+	return j.findings(root, report)
+}
+
+// findings filters a JSON report. A compile error counts wherever it is, because
+// it stops all other linters.
+func (j *job) findings(root string, report []byte) (findings []string, err error) {
+	var parsed struct {
+		Issues []struct {
+			FromLinter, Text string
+			Pos              struct {
+				Filename     string
+				Line, Column int
+			}
+		}
+	}
+	if err := json.Unmarshal(report, &parsed); err != nil {
+		return nil, fmt.Errorf("read the report of golangci-lint: %w", err)
+	}
+	for _, issue := range parsed.Issues {
+		file, err := filepath.Rel(root, issue.Pos.Filename)
+		switch {
+		case issue.FromLinter == "typecheck" || slices.Contains(j.files, file):
+			findings = append(findings,
+				fmt.Sprintf("%s:%d:%d: %s (%s)", file, issue.Pos.Line, issue.Pos.Column, issue.Text, issue.FromLinter))
+		case err != nil || !filepath.IsLocal(file):
+			return nil, errors.New("golangci-lint reported a file outside this checkout: " + issue.Pos.Filename)
+		}
+	}
+	return findings, nil
+}

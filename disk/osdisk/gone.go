@@ -135,7 +135,7 @@ func (g *gone) takeBack(file string, files int) bool {
 }
 
 // shrink takes a file's content away, unless somebody still reads it: who has a file open
-// holds a lock of it, see FS.open, and keeps all of it until it is closed.
+// holds a lock of it, see fileCache, and keeps all of it until it is closed.
 func (g *gone) shrink(file string, times time.Duration) bool {
 	f, err := os.OpenFile(file, os.O_WRONLY, 0)
 	if err != nil {

@@ -27,13 +27,14 @@ type FS struct {
 
 	readOnly bool // as the file system is
 	syncs    *syncs
+	files    *fileCache
 	gone     *gone
 	plenty   uint64 // see plentyBytes
 }
 
 func newFS(dir string, lock *os.File, readOnly bool) *FS {
 	f := &FS{dir: dir, lock: lock, readOnly: readOnly, syncs: newSyncs(lock), plenty: plentyBytes}
-	f.gone = newGone(f.filling)
+	f.files, f.gone = newFileCache(f.syncs), newGone(f.filling)
 	return f
 }
 
@@ -152,14 +153,11 @@ func (f *FS) open(op, name string, flag int) (disk.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	file, err := os.OpenFile(p, flag, 0o640)
+	h, err := f.files.open(p, flag)
 	if err != nil {
-		return nil, full(err)
+		return nil, err
 	}
-	// Who takes removed files back can tell by this that they are still read. Without it
-	// a file system that has no such locks takes them back whole.
-	_ = unix.Flock(int(file.Fd()), unix.LOCK_SH|unix.LOCK_NB)
-	return &osFile{File: file, syncs: f.syncs}, nil
+	return h, nil
 }
 
 // Remove implements disk.FS.
@@ -168,10 +166,12 @@ func (f *FS) Remove(name string) error {
 	if err != nil {
 		return err
 	}
-	if !f.filling() && f.gone.put(f.dir, p) {
-		return nil
-	}
-	return os.Remove(p)
+	return f.files.remove(p, func() error {
+		if !f.filling() && f.gone.put(f.dir, p) {
+			return nil
+		}
+		return os.Remove(p)
+	})
 }
 
 // Rename implements disk.FS.
@@ -184,7 +184,7 @@ func (f *FS) Rename(from, to string) error {
 	if err != nil {
 		return err
 	}
-	return full(os.Rename(a, b))
+	return full(f.files.rename(a, b))
 }
 
 // MkdirAll implements disk.FS.
@@ -229,11 +229,7 @@ func (f *FS) SyncDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	d, err := os.Open(p)
-	if err != nil {
-		return full(err)
-	}
-	return full(errors.Join(f.syncs.sync(d), d.Close()))
+	return f.files.syncDir(p)
 }
 
 func syncFolder(path string) error {
@@ -263,7 +259,6 @@ const writeBackBytes = 64 << 10
 // osFile is a file whose errors say when the disk is full.
 type osFile struct {
 	*os.File
-	syncs *syncs
 	// [from, to) was written, without a gap, since the disk was last asked to take
 	// something. The writer's alone.
 	from, to int64
@@ -287,8 +282,6 @@ func (f *osFile) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func (f *osFile) Truncate(size int64) error { return full(f.File.Truncate(size)) }
-
-func (f *osFile) Sync() error { return full(f.syncs.sync(f.File)) }
 
 func (f *osFile) Size() (int64, error) {
 	st, err := f.Stat()

@@ -82,7 +82,7 @@ func TestAnotherDiskIsSyncedByItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if deviceOf(f.(*osFile).File) == deviceOf(fs.lock) {
+	if deviceOf(f.(*handle).file.File) == deviceOf(fs.lock) {
 		t.Skip("there is one file system here")
 	}
 	fs.syncs.few = fewSyncs // many are under way, and this disk's syncfs never returns

@@ -19,9 +19,12 @@ type Config struct {
 	Seed      uint64 // of this node's random choices
 	Timing    Timing
 	Limits    Limits
-	// Unpack reads packed batches, which dead letters are taken out of; nil: such
-	// a message waits where it is.
+	// Unpack decompresses batches for verification, filters and dead letters. If it is nil,
+	// compressed batches are stored unverified, pass every filter and are never dead-lettered.
 	Unpack batch.Unpack
+	// Workers is how many Compute effects the host runs at once. With 0, the shard emits
+	// none and does that work in its steps, without a budget.
+	Workers int
 	// Coordinators is the number of coordinator groups at founding.
 	Coordinators uint32
 	// Choice takes the rarer of two right ways now and then; nil: never.
@@ -67,6 +70,7 @@ type Limits struct {
 	MaxBatchBytes     int           // 8 MiB
 	MaxMembers        int           // per subscription, 1,000
 	MaxProducers      int           // remembered per partition, 10,000
+	StepBytes         int           // message bytes that one step handles before it postpones the rest, 16 MiB
 }
 
 // WithDefaults fills zero fields.
@@ -107,6 +111,7 @@ func (l Limits) withDefaults() Limits {
 	def(&l.SegmentQueueBytes, 64<<20)
 	def(&l.ScrubBytes, 4<<20)
 	def(&l.MaxBatchBytes, model.MaxRequestBytes)
+	def(&l.StepBytes, 16<<20)
 	def(&l.MaxMembers, 1000)
 	def(&l.MaxProducers, 10_000)
 	return l

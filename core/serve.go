@@ -117,6 +117,9 @@ func (s *Shard) replyRef(ref group.Ref, resp call.Response, err *model.Error) {
 		return
 	}
 	s.forgetRef(ref, o)
+	if r, ok := resp.(*call.ReadResult); ok && err == nil {
+		s.work.Charge(len(r.Run))
+	}
 	if l, ok := resp.(*call.Located); ok && err == nil {
 		l.Missing = s.missing(o.member)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/gateway"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -58,6 +59,7 @@ type Shard struct {
 	started    model.Mono
 
 	gate    *gateway.Gateway
+	work    *work.Queue
 	answers []answer
 	lastRef group.Ref
 	refs    map[group.Ref]origin
@@ -117,7 +119,8 @@ func New(cfg Config) *Shard {
 		groupAsks: map[uint64]groupAsk{}, copies: map[uint64]*member{}, leaving: map[model.GroupID]bool{}}
 	s.journal.markAt, s.livesAt = model.Never, model.Never
 	s.gate = gateway.New(gateway.Config{TryTimeout: cfg.Timing.TryTimeout, LeaderWait: cfg.Timing.LeaderWait,
-		MaxRequests: cfg.Limits.Requests, Choice: cfg.Choice, Probe: cfg.Probe}, gateHost{s})
+		MaxRequests: cfg.Limits.Requests, Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack}, gateHost{s})
+	s.work = work.NewQueue(cfg.Workers, cfg.Limits.StepBytes, func(id uint64, run func()) { s.emit(Compute{id, run}) })
 	for _, n := range cfg.Peers {
 		if n.ID != cfg.Self {
 			s.peers = append(s.peers, &peer{node: n})
@@ -136,6 +139,7 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 	clear(s.effects)
 	s.effects = s.effects[:0]
 	s.touched = s.touched[:0]
+	s.work.BeginStep()
 	if s.refused != "" {
 		return nil
 	}
@@ -164,6 +168,8 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 		s.readDone(&ev)
 	case RepairDone:
 		s.repairDone(&ev)
+	case ComputeDone:
+		s.work.Finish(ev.ID)
 	case Request:
 		s.gate.Request(ev.ID, ev.Call, ev.Deadline)
 	case Cancel:

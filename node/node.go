@@ -28,6 +28,8 @@ const (
 	// LaneSync is for syncs of groups' segments: of all at once, as a disk serves
 	// them best, and beside what LaneSegment appends.
 	LaneSync LaneKind = 4
+	// LaneCompute is for CPU-bound work: unordered, core.Config.Workers at a time.
+	LaneCompute LaneKind = 5
 )
 
 // Lane names a queue of work. Only LaneSegment and LaneSync use Group.
@@ -179,6 +181,11 @@ func (h *Host) effect(e core.Effect) {
 		h.read(e.ID, e.Group, func(s reader) ([]byte, error) { return s.Read(e.Offset, e.MaxBytes) })
 	case core.ReadAt:
 		h.read(e.ID, e.Group, func(s reader) ([]byte, error) { return s.ReadAt(e.At) })
+	case core.Compute:
+		h.env.Run(Lane{Kind: LaneCompute}, func() func() {
+			e.Run()
+			return func() { h.Step(core.ComputeDone{ID: e.ID}) }
+		})
 	case core.Peer:
 		if h.cfg.Peer != nil {
 			h.cfg.Peer(e.Node)

@@ -1,7 +1,7 @@
 // Package batch is the codec of batches: the unit a producer sends, a raft
 // entry carries, a segment stores and a consumer receives, the same bytes all
-// the way. The broker reads headers only; it never parses messages on the way
-// of a publish.
+// the way. The broker verifies the body once, at publish, and cuts a batch
+// (Slicer) only for a response that holds part of it.
 //
 // Layout, little-endian. The stamp is written by the leader, in place; the rest
 // is the producer's and never changes.
@@ -10,7 +10,7 @@
 //	 4 stampCRC   u32  crc32c of [8,32)
 //	 8 base       u64  offset of the first message
 //	16 appendTime i64  nanoseconds since the Unix epoch
-//	24 stampFlags u64  bit 0 stamped by a leader, bit 1 start, bit 2 untrusted time
+//	24 stampFlags u64  bit 0 stamped by a leader, bit 1 start, bit 2 untrusted time, bit 3 verified
 //	32 crc        u32  crc32c of [36,size)
 //	36 size       u32  bytes of the whole batch, stamp included
 //	40 version    u16  1
@@ -54,7 +54,7 @@ const (
 	Overhead = 18
 )
 
-// Compression says how a batch's body is packed. Only clients pack and unpack.
+// Compression says how a batch's body is packed. Only clients pack.
 type Compression uint16
 
 // Known compressions.
@@ -196,9 +196,12 @@ const (
 	// StampUntrusted says that the leader's wall clock could not be trusted: the
 	// append time is an earlier one plus its monotonic time.
 	StampUntrusted StampFlags = 1 << 2
+	// StampVerified says that a gateway found every message decodable. It is a hint that
+	// saves readers the check: apply ignores it, and any batch may lack it.
+	StampVerified StampFlags = 1 << 3
 )
 
-// StampFlags are zero until a leader stamped the batch.
+// StampFlags are zero, apart from StampVerified, until a leader stamped the batch.
 func (v View) StampFlags() StampFlags { return StampFlags(le.Uint64(v[24:])) }
 
 // Stamp writes offset and append time in place, without flags.

@@ -115,32 +115,17 @@ type Unpack func(c Compression, packed []byte, rawSize int) ([]byte, error)
 // Messages decodes all messages; they alias the batch, or what unpack returned.
 // unpack may be nil if the batch is not packed.
 func (v View) Messages(unpack Unpack) ([]Message, error) {
-	if err := v.checkTable(); err != nil {
+	body, err := v.rawBody(unpack)
+	if err != nil {
 		return nil, err
-	}
-	body := v.Body()
-	if c := v.Compression(); c != None {
-		if unpack == nil {
-			return nil, fmt.Errorf("batch is packed with %d and no unpacker is here", c)
-		}
-		var err error
-		if body, err = unpack(c, body, int(v.RawSize())); err != nil {
-			return nil, fmt.Errorf("unpack batch at offset %d: %w", v.Base(), err)
-		}
 	}
 	out := make([]Message, v.Count())
 	for i := range out {
 		_, n := v.Entry(i)
-		if uint64(n) > uint64(len(body)) {
-			return nil, fmt.Errorf("message %d of %d ends outside its batch", i, len(out))
-		}
 		if err := decodeMessage(body[:n:n], &out[i]); err != nil {
 			return nil, fmt.Errorf("message %d of %d: %w", i, len(out), err)
 		}
 		body = body[n:]
-	}
-	if len(body) != 0 {
-		return nil, fmt.Errorf("%d bytes after the last message", len(body))
 	}
 	return out, nil
 }

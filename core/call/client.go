@@ -48,6 +48,7 @@ type (
 		Batch     []byte // the gateway owns it from then on
 		Start     bool
 		NoForward bool // as in Publish
+		Verified  bool // the host has run batch.Parse and Verify on Batch
 	}
 	// PublishBatchResult gives the first message's offset.
 	PublishBatchResult struct {
@@ -100,7 +101,7 @@ type (
 		Wait         time.Duration
 		MaxInFlight  uint32 // messages out with the member at most; 0: the subscription's own limit
 		Follows      bool   // part of a stream, and not its first
-		Unpacked     bool   // MaxBytes is of messages as they were before they were packed
+		Unpacked     bool   // the client gets single messages, so batch framing does not count toward MaxBytes
 		// Started is when the consumer's process began, by its clock; 0: not told.
 		Started model.Wall
 	}

@@ -17,6 +17,7 @@ package gateway
 import (
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -62,4 +63,5 @@ type Config struct {
 	MaxRequests int           // client requests under way
 	Choice      choice.Func   // may be nil
 	Probe       probe.Func    // counts the points that are passed; may be nil
+	Unpack      batch.Unpack  // verifies compressed batches; nil: they are not verified
 }

@@ -3,7 +3,6 @@ package gateway
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"time"
@@ -64,20 +63,6 @@ func (g *Gateway) publish(rq *request, c *call.Publish) {
 		names = named{"partition", c.Partition}
 	}
 	g.opened(rq, c.Topic, names, c.Producer, c.Epoch, func(t *model.Topic) {
-		total := 0
-		for i := range c.Messages {
-			m := &c.Messages[i]
-			if err := m.Check(fmt.Sprintf("messages[%d]", i), maxMessage(t)); err != nil {
-				g.reply(rq, nil, err)
-				return
-			}
-			total += m.Size()
-		}
-		if total > model.MaxRequestBytes {
-			g.reply(rq, nil, model.Invalid("messages", "have %d bytes together; at most %d are allowed: send fewer at once",
-				total, model.MaxRequestBytes))
-			return
-		}
 		g.publishTo(rq, c, t, 0)
 	})
 }
@@ -85,30 +70,27 @@ func (g *Gateway) publish(rq *request, c *call.Publish) {
 // publishTo sends one batch per partition; round counts re-splits after the
 // number of partitions has changed meanwhile.
 func (g *Gateway) publishTo(rq *request, c *call.Publish, t *model.Topic, round int) {
-	parts, err := g.split(c, t)
-	if err != nil {
-		g.reply(rq, nil, err)
-		return
-	}
-	p := &publishing{g: g, rq: rq, c: c, results: make([]call.MessageResult, len(c.Messages)), round: round}
-	order := slices.Sorted(maps.Keys(parts))
-	p.left = len(order)
-	for _, part := range order {
-		p.send(t, part, parts[part])
-	}
+	g.encode(rq, c, t, nil, func(batches []encodedBatch, err *model.Error) {
+		if err != nil {
+			g.reply(rq, nil, err)
+			return
+		}
+		p := &publishing{g: g, rq: rq, c: c, results: make([]call.MessageResult, len(c.Messages)), round: round}
+		p.sendAll(t, batches)
+	})
 }
 
 // split gives each partition the places of its messages.
-func (g *Gateway) split(c *call.Publish, t *model.Topic) (map[model.Partition][]int, *model.Error) {
+func split(c *call.Publish, t *model.Topic, keyless model.Partition, places []int) (
+	map[model.Partition][]int, *model.Error) {
 	n := uint32(len(t.Partitions))
 	if c.HasPartition {
 		if err := (named{"partition", c.Partition}).within(t); err != nil {
 			return nil, err
 		}
 	}
-	keyless := g.keyless(t)
 	parts := map[model.Partition][]int{}
-	for i := range c.Messages {
+	for _, i := range places {
 		to := keyless
 		switch {
 		case c.HasPartition:
@@ -157,18 +139,14 @@ type publishing struct {
 	stale   []int
 }
 
-func (p *publishing) send(t *model.Topic, part model.Partition, places []int) {
-	msgs := make([]batch.Message, len(places))
-	keyed := false
-	for i, at := range places {
-		msgs[i] = p.c.Messages[at]
-		keyed = keyed || len(msgs[i].Key) > 0
+func (p *publishing) sendAll(t *model.Topic, batches []encodedBatch) {
+	p.left = len(batches)
+	for _, b := range batches {
+		p.send(t, b.partition, b.indexes, &call.Append{Batch: b.batch, Start: p.c.Start})
 	}
-	o := batch.Options{Producer: p.c.Producer, Epoch: p.c.Epoch, Sequence: p.c.Sequence}
-	if keyed && !p.c.HasPartition {
-		o.MapVersion = t.MapVersion
-	}
-	req := &call.Append{Batch: batch.Encode(msgs, o), Start: p.c.Start}
+}
+
+func (p *publishing) send(t *model.Topic, part model.Partition, places []int, req *call.Append) {
 	p.g.ask(p.rq, t.Partitions[part], req, 0, func(resp call.Response, err *model.Error) {
 		for i, at := range places {
 			r := call.MessageResult{Partition: part, Err: err}
@@ -206,13 +184,8 @@ func (p *publishing) finish() {
 func (p *publishing) again() {
 	p.g.cfg.Probe.Hit(probe.SplitAnew)
 	g, rq, places := p.g, p.rq, slices.Sorted(slices.Values(p.stale))
-	c := *p.c
-	c.Messages = make([]batch.Message, len(places))
-	for i, at := range places {
-		c.Messages[i] = p.c.Messages[at]
-	}
 	g.refresh(rq, func(err *model.Error) {
-		t, ok := g.h.Catalog().Topic(c.Topic)
+		t, ok := g.h.Catalog().Topic(p.c.Topic)
 		if err != nil || !ok {
 			p.stale = nil
 			p.finish()
@@ -222,29 +195,25 @@ func (p *publishing) again() {
 			g.publishTo(rq, p.c, t, p.round+1)
 			return
 		}
-		parts, err := g.split(&c, t)
-		if err != nil {
-			p.stale = nil
-			p.finish()
-			return
-		}
-		p.stale, p.round = nil, p.round+1
-		order := slices.Sorted(maps.Keys(parts))
-		p.left = len(order)
-		for _, part := range order {
-			mapped := make([]int, len(parts[part]))
-			for i, at := range parts[part] {
-				mapped[i] = places[at]
+		g.encode(rq, p.c, t, places, func(batches []encodedBatch, err *model.Error) {
+			if p.stale = nil; err != nil {
+				p.finish()
+				return
 			}
-			p.send(t, part, mapped)
-		}
+			p.round++
+			p.sendAll(t, batches)
+		})
 	})
 }
 
 // publishBatch appends a batch that a client has encoded.
 func (g *Gateway) publishBatch(rq *request, c *call.PublishBatch) {
 	rq.stay = c.NoForward
-	v, perr := batch.Parse(c.Batch)
+	parse := batch.Parse
+	if c.Verified {
+		parse = batch.ParseHeader
+	}
+	v, perr := parse(c.Batch)
 	if perr != nil || len(v) != len(c.Batch) {
 		g.reply(rq, nil, model.Invalid("batch", "is not one whole batch: %v", perr))
 		return
@@ -261,16 +230,17 @@ func (g *Gateway) publishBatch(rq *request, c *call.PublishBatch) {
 				return
 			}
 		}
-		v.Stamp(0, 0) // whatever a client wrote there is not a leader's stamp
-		g.ask(rq, t.Partitions[c.Partition], &call.Append{Batch: v, Start: c.Start}, 0,
-			func(resp call.Response, err *model.Error) {
-				if err != nil {
-					g.reply(rq, nil, err)
-					return
-				}
-				a := resp.(*call.Appended)
-				g.reply(rq, &call.PublishBatchResult{Base: a.Base, AppendTime: a.AppendTime, Duplicate: a.Duplicate}, nil)
-			})
+		g.verify(rq, c, t, func() {
+			g.ask(rq, t.Partitions[c.Partition], &call.Append{Batch: v, Start: c.Start}, 0,
+				func(resp call.Response, err *model.Error) {
+					if err != nil {
+						g.reply(rq, nil, err)
+						return
+					}
+					a := resp.(*call.Appended)
+					g.reply(rq, &call.PublishBatchResult{Base: a.Base, AppendTime: a.AppendTime, Duplicate: a.Duplicate}, nil)
+				})
+		})
 	})
 }
 
@@ -311,11 +281,9 @@ func (g *Gateway) fetch(rq *request, c *call.Fetch) {
 				return
 			}
 			out := &call.FetchResult{Offset: c.Offset, Next: c.Offset, HighWatermark: r.HighWatermark, LogStart: r.LogStart}
-			limit := c.MaxMessages
-			if c.Unpacked {
-				end, _ := unpacked(views, c.Offset, cmp.Or(limit, math.MaxUint32), req.MaxBytes)
-				limit = max(uint32(end-c.Offset), 1)
-			}
+			budget := newBudget(req.MaxBytes, c.Unpacked, false)
+			limit := cmp.Or(c.MaxMessages, math.MaxUint32)
+			limit = max(uint32(budget.take(views, c.Offset, c.Offset+model.Offset(limit), budget.limit)-c.Offset), 1)
 			out.Batches, out.Next = clip(views, c.Offset, limit)
 			// A replica that does not lead (any more) tells no bounds; but what it
 			// served is committed, so the end is there at least.
@@ -355,7 +323,7 @@ func (g *Gateway) openProducer(rq *request, c *call.OpenProducerCall) {
 				}, func([]call.Response) { g.reply(rq, r, nil) })
 			}
 			if len(c.Partitions) > 0 {
-				fence(t, c.Partitions)
+				fence(t, slices.Compact(slices.Sorted(slices.Values(c.Partitions))))
 				return
 			}
 			// All of them, those too that this node has not heard of yet.

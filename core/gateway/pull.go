@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
@@ -59,8 +60,10 @@ type pulling struct {
 	messages uint32 // still to be named to the coordinator
 	spare    uint32 // of them, more than wanted
 	wanted   uint32 // to be handed out at most; 0: all that is named
-	bytes    uint32
+	budget   responseBudget
 	anew     int // times that a delivery lacked its grant
+
+	undecodable bool // ranges holds only messages that cannot be decoded
 }
 
 func (g *Gateway) pull(rq *request, c *call.Pull) {
@@ -92,7 +95,7 @@ func (p *pulling) round() {
 	}
 	p.began = p.g.h.Now()
 	p.ranges, p.skips, p.filtered, p.reads, p.local, p.polling = nil, nil, nil, nil, false, false
-	p.messages, p.bytes, p.spare, p.wanted = p.c.MaxMessages, p.c.MaxBytes, 0, 0
+	p.messages, p.spare, p.wanted, p.undecodable = p.c.MaxMessages, 0, 0, false
 	req := &call.Grant{Target: p.g.targetOf(p.sub), Member: p.c.Member, Static: p.c.Static,
 		PullSequence: p.c.PullSequence, MaxMessages: p.c.MaxMessages, MaxInFlight: p.c.MaxInFlight,
 		Wait: p.slice(), Follows: p.c.Follows, Started: p.c.Started}
@@ -102,6 +105,7 @@ func (p *pulling) round() {
 			return
 		}
 		p.granted = resp.(*call.Granted)
+		p.budget = newBudget(p.c.MaxBytes, p.c.Unpacked, p.scattered())
 		if p.granted.Room > 0 {
 			p.messages = min(p.messages, p.granted.Room)
 		}
@@ -175,6 +179,7 @@ type walk struct {
 	acked []call.Range
 	reads int
 	room  uint32 // for unpacked messages, in bytes
+	taken bool   // a message of this partition was gathered
 }
 
 func (p *pulling) readOn(w *walk, req *call.Read, patience time.Duration) {
@@ -309,7 +314,7 @@ func (p *pulling) endRound() {
 	case !p.polling && p.looked < len(p.open) && (p.granted.Replay || !p.found()):
 		p.read(false)
 	case p.found():
-		p.deliver()
+		p.verifyAndDeliver()
 	case p.g.h.Now() >= p.until:
 		p.over()
 	case p.polling || p.granted.Replay:
@@ -334,14 +339,10 @@ func (p *pulling) take(w *walk, res *call.ReadResult) (at model.Offset, more boo
 	if !whole {
 		return 0, false
 	}
-	if !p.c.Unpacked { // else they were counted one by one
-		for _, v := range views {
-			p.bytes -= min(p.bytes, uint32(len(v)))
-		}
-	}
 	open := w.left.To == 0 || at < w.left.To
 	stopped := at > res.Next || len(res.Filtered) > 0 && at >= res.Next && at != res.HighWatermark
-	return at, open && (p.granted.Replay || stopped && p.messages > p.spare && p.bytes > 0)
+	inTime := p.g.h.Now() < p.began.Add(2*pullSlice) // the next round renews the session
+	return at, open && (p.granted.Replay || stopped && p.messages > p.spare && !p.budget.full() && inTime)
 }
 
 // takeParts takes what lies between acked and filtered messages, and moves at on
@@ -381,23 +382,15 @@ func (p *pulling) noteFiltered(w *walk, res *call.ReadResult, at model.Offset) {
 // takePart takes [*at, to) of what was read, as far as it is wanted, and moves at on.
 func (p *pulling) takePart(w *walk, views []batch.View, at *model.Offset, to model.Offset) bool {
 	limit := uint32(to - *at)
+	views = above(views, *at)
 	if !p.granted.Replay {
-		if p.messages == 0 || p.bytes == 0 && len(p.ranges) > 0 {
+		if limit = uint32(p.fit(w, views, *at, *at+model.Offset(min(limit, p.messages))) - *at); limit == 0 {
 			return false
-		}
-		limit = min(limit, p.messages)
-		if p.c.Unpacked {
-			if w.room == 0 {
-				return false
-			}
-			end, used := unpacked(views, *at, limit, min(w.room, p.bytes))
-			limit = uint32(end - *at)
-			w.room, p.bytes = w.room-min(w.room, used), p.bytes-min(p.bytes, used)
 		}
 	}
 	r := w.left
 	r.From = *at
-	part, end := clip(above(views, *at), *at, limit)
+	part, end := clip(views, *at, limit)
 	if r.To = end; r.To <= r.From || len(part) == 0 {
 		return false
 	}
@@ -405,24 +398,6 @@ func (p *pulling) takePart(w *walk, views []batch.View, at *model.Offset, to mod
 	p.ranges = append(p.ranges, call.PulledRange{Range: r, Batches: part})
 	*at = r.To
 	return *at == to
-}
-
-// unpacked says up to where messages from an offset on, at most limit, have no more
-// bytes in all than they may before they are packed, and how many. One always fits. A
-// caller that gets single messages may have a limit of its own for an answer, and packed
-// a message may be a hundredth of what it is.
-func unpacked(views []batch.View, from model.Offset, limit, bytes uint32) (end model.Offset, used uint32) {
-	end = from
-	for _, v := range views {
-		for o := max(v.Base(), from); o < min(v.Next(), from+model.Offset(limit)); o++ {
-			_, size := v.Entry(int(o - v.Base()))
-			if end > from && uint64(used)+uint64(size) > uint64(bytes) {
-				return end, used
-			}
-			end, used = o+1, used+size
-		}
-	}
-	return end, used
 }
 
 // deliver has the coordinator record what is about to go out, and hands out what
@@ -447,14 +422,15 @@ func (p *pulling) deliver() {
 		}
 		d := resp.(*call.Delivered)
 		p.skipped = mergeRanges(p.skipped, d.Skipped)
+		if p.nackUndecodable(d) {
+			return
+		}
 		out := &call.PullResult{Member: p.granted.Member, Generation: d.Generation, Delivery: d.Delivery,
 			Skipped: p.skipped}
+		i := 0
 		for _, r := range d.Ranges {
 			// It may be less than what was read: what was acked meanwhile stays here.
-			i := slices.IndexFunc(p.ranges, func(q call.PulledRange) bool {
-				return q.Partition == r.Partition && q.From <= r.From && r.To <= q.To
-			})
-			if i < 0 {
+			if i = containing(p.ranges, r, i); i < 0 {
 				// Left out, the next pull would take it for received.
 				p.g.reply(p.rq, nil, model.Errorf(model.Unavailable,
 					"what may be delivered is not what was read; pull again with the same pull_sequence"))
@@ -524,10 +500,19 @@ func appendKeys(keys []uint32, r *call.PulledRange) []uint32 {
 
 // above leaves out batches that end at or below an offset.
 func above(vs []batch.View, from model.Offset) []batch.View {
-	for len(vs) > 0 && vs[0].Next() <= from {
-		vs = vs[1:]
+	return vs[sort.Search(len(vs), func(i int) bool { return vs[i].Next() > from }):]
+}
+
+// containing returns the index of the range that contains r, or -1. It searches from a
+// hint on, because deliveries mostly keep the order of the ranges.
+func containing(ranges []call.PulledRange, r call.Range, hint int) int {
+	for n := range ranges {
+		i := (hint + n) % len(ranges)
+		if q := &ranges[i]; q.Partition == r.Partition && q.From <= r.From && r.To <= q.To {
+			return i
+		}
 	}
-	return vs
+	return -1
 }
 
 func mergeRanges(a, b []call.Range) []call.Range {

@@ -114,7 +114,7 @@ func (m *Machine) proposeBatch(h group.Host, ref group.Ref, v batch.View, start 
 		// Stamped before: a raft log may hold these very bytes.
 		v = v.Clone()
 	}
-	flags := batch.Stamped
+	flags := batch.Stamped | v.StampFlags()&batch.StampVerified
 	if start {
 		flags |= batch.StampStart
 	}

@@ -148,6 +148,9 @@ func (m *Machine) ReadIndexDone(h group.Host, ref group.Ref) {
 
 // serve answers a read of [logStart, next): from memory or from the segments.
 func (m *Machine) serve(h group.Host, r *reader) {
+	if m.postpone(h, r) {
+		return
+	}
 	if m.cfg.Choice.Rare(choice.ReadOneBatch) {
 		r.maxBytes = 1
 	}
@@ -197,7 +200,11 @@ func (m *Machine) give(h group.Host, r *reader, run []byte, next model.Offset) {
 		m.index(h, r)
 		return
 	}
-	m.finish(h, r, m.sift(r, m.result(run, next)), nil)
+	if r.filter != nil {
+		m.sift(h, r, m.result(run, next))
+		return
+	}
+	m.finish(h, r, m.result(run, next), nil)
 }
 
 // clip cuts a run of stored batches to those from the one that holds the offset

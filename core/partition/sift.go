@@ -3,47 +3,95 @@ package partition
 import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/filter"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// sift takes out of a read's answer what its filter does not want. Batches stay
-// whole, as they are signed; those without a wanted message go. What cannot be
-// taken apart is wanted: nothing is left out by mistake, and the reader will say
-// what is wrong with it.
-func (m *Machine) sift(r *reader, res *call.ReadResult) *call.ReadResult {
-	if r.filter == nil {
-		return res
+const (
+	// filterExpansion is how many times its byte limit a filtered read may decompress,
+	// up to maxReadBytes. The first batch always fits.
+	filterExpansion = 4
+	// maxFilteredRanges bounds ReadResult.Filtered. The read ends before the next range.
+	maxFilteredRanges = 4096
+)
+
+// postpone reports whether the read has to wait because the step has used its budget or
+// too much data waits for filtering. The read then starts over in a later step.
+func (m *Machine) postpone(h group.Host, r *reader) bool {
+	if !work.Exhausted(h) && (r.filter == nil || !work.Backlogged(h, work.Flow{Topic: m.cfg.Topic})) {
+		return false
 	}
-	views, err := batch.Split(res.Run)
-	if err != nil {
-		return res
+	m.submit(h, r, &work.Job{Done: func() { m.judge(h, r) }})
+	return true
+}
+
+func (m *Machine) submit(h group.Host, r *reader, j *work.Job) {
+	j.Flow, j.Canceled = work.Flow{Topic: m.cfg.Topic}, func() bool { return m.readers[r.ref] != r }
+	work.Submit(h, j)
+}
+
+// sift answers a read with what its filter wants. The filter runs outside the step.
+func (m *Machine) sift(h group.Host, r *reader, res *call.ReadResult) {
+	if m.postpone(h, r) {
+		return
 	}
-	kept := make([]byte, 0, len(res.Run))
-	for _, v := range views {
-		messages, err := v.Messages(m.cfg.Unpack)
-		if err != nil {
-			kept = append(kept, v...)
-			continue
+	var views []batch.View
+	size, limit := 0, min(filterExpansion*r.maxBytes, maxReadBytes)
+	for run := res.Run; len(run) > 0; {
+		v, err := batch.ParseHeader(run)
+		if err != nil || size > 0 && size+v.ExpandedSize() > limit {
+			break
 		}
+		views, size, run = append(views, v), size+v.ExpandedSize(), run[len(v):]
+	}
+	f, from, unpack := r.filter, r.offset, m.cfg.Unpack
+	m.submit(h, r, &work.Job{Bytes: size, Held: len(res.Run),
+		Run:  func() { applyFilter(res, views, from, f, unpack) },
+		Done: func() { m.finish(h, r, res, nil) },
+	})
+}
+
+// applyFilter sets Run, Filtered and Next. Batches stay whole; those without a wanted
+// message are dropped. A batch that cannot be decoded is wanted, so that nothing is left
+// out by mistake.
+func applyFilter(res *call.ReadResult, views []batch.View, from model.Offset, f *filter.Filter, unpack batch.Unpack) {
+	var kept []batch.View
+	keptBytes, scanned := 0, 0
+	res.Next = from
+	for _, v := range views {
 		wanted := false
-		for i := range messages {
-			o := v.Base() + model.Offset(i)
-			switch {
-			case o < r.offset:
-			case r.filter.Match(messages[i].Attributes):
-				wanted = true
-			default:
-				res.Filtered = leaveOut(res.Filtered, o)
+		err := v.ScanAttributes(unpack, int(res.Next-v.Base()), func(i int, attributes []batch.Attribute) bool {
+			if scanned >= maxReadBytes || len(res.Filtered) >= maxFilteredRanges {
+				return false
 			}
+			if f.Match(attributes) {
+				wanted = true
+			} else {
+				res.Filtered = leaveOut(res.Filtered, res.Next)
+			}
+			_, size := v.Entry(i)
+			scanned += int(size)
+			res.Next++
+			return true
+		})
+		if err != nil {
+			wanted, res.Next = true, v.Next()
 		}
 		if wanted {
-			kept = append(kept, v...)
+			kept, keptBytes = append(kept, v), keptBytes+len(v)
+		}
+		if res.Next < v.Next() {
+			break
 		}
 	}
-	if len(kept) < len(res.Run) {
-		res.Run = kept
+	if keptBytes < len(res.Run) {
+		res.Run = make([]byte, 0, keptBytes)
+		for _, v := range kept {
+			res.Run = append(res.Run, v...)
+		}
 	}
-	return res
 }
 
 // leaveOut adds an offset above all that are there.

@@ -196,11 +196,15 @@ func (m *Machine) AskDone(h group.Host, ask uint64, resp call.Response, err *mod
 		return
 	}
 	b := ls.burials[a.source]
+	if res, ok := resp.(*call.ReadResult); ok {
+		m.extract(h, ask, a, b.offset, res)
+		return
+	}
 	b.ask, b.trouble = 0, err
 	switch resp := resp.(type) {
 	case *call.ProducerOpened:
 		b.producer, b.epoch = resp.ID, resp.Epoch
-	case *call.ReadResult:
+	case *extracted:
 		b.trouble = m.beginLetter(h, st, a.source, b, resp)
 	case *call.Appended:
 		if st.partitions[a.source].letters.move != nil {
@@ -223,17 +227,14 @@ func (m *Machine) AskDone(h group.Host, ask uint64, resp call.Response, err *mod
 
 // beginLetter makes the copy of a message that was read and replicates its move.
 func (m *Machine) beginLetter(h group.Host, st *subscription, p model.Partition, b *burial,
-	res *call.ReadResult) *model.Error {
+	res *extracted) *model.Error {
 	part, t := &st.partitions[p], m.terms(h, st.id)
 	offset, condemned := part.condemned(&t)
 	to, ok := m.letterTopic(h, st)
-	if !condemned || !ok || part.letters.move != nil {
+	if !condemned || !ok || part.letters.move != nil || offset != res.offset {
 		return nil
 	}
-	msg, err := m.messageAt(res, offset)
-	if err != nil {
-		return err
-	}
+	msg := res.message
 	target := p % model.Partition(len(to.Partitions))
 	if len(msg.Key) > 0 {
 		target = batch.PartitionFor(msg.Key, uint32(len(to.Partitions)))
@@ -258,24 +259,6 @@ func (m *Machine) beginLetter(h group.Host, st *subscription, p model.Partition,
 		b.retryAt = h.Now().Add(proposeRetry)
 	}
 	return nil
-}
-
-// messageAt finds a message in what was read.
-func (m *Machine) messageAt(res *call.ReadResult, offset model.Offset) (batch.Message, *model.Error) {
-	views, err := batch.Split(res.Run)
-	for _, v := range views {
-		if err != nil || offset < v.Base() || offset >= v.Next() {
-			continue
-		}
-		var ms []batch.Message
-		if ms, err = v.Messages(m.config.Unpack); err == nil {
-			return ms[offset-v.Base()], nil
-		}
-	}
-	if err != nil {
-		return batch.Message{}, model.Errorf(model.DataLoss, "offset %d: %v", offset, err)
-	}
-	return batch.Message{}, model.Errorf(model.Unavailable, "offset %d cannot be read yet", offset)
 }
 
 func letterAttributes(h group.Host, st *subscription, p model.Partition, offset model.Offset, attempts uint32,

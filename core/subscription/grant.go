@@ -143,6 +143,9 @@ func (ls *leadSubscription) grant(
 		} else if uint64(to-r.From) < uint64(cmp.Or(req.MaxMessages, manyMessages)) {
 			r.To = to // else it is far: the delivery sees to it
 		}
+		if part := &st.partitions[p]; part.failedAt(r.From) < len(part.failed) {
+			resp.Room = math.MaxUint32 // no limit; it tells the gateway that the delivery may split ranges
+		}
 		resp.Acked, r.To = st.partitions[p].tell(resp.Acked, r, maxTold)
 		resp.Ranges = append(resp.Ranges, r)
 	}

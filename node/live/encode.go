@@ -58,21 +58,15 @@ type received struct {
 }
 
 // eachMessage calls f for the messages of [from, to) in batches.
-func eachMessage(batches []batch.View, from, to model.Offset, f func(m received)) *model.Error {
+func eachMessage(s *batch.Slicer, batches []batch.View, from, to model.Offset, f func(m received)) *model.Error {
 	for _, b := range batches {
-		if b.Next() <= from || b.Base() >= to {
-			continue
-		}
-		messages, err := b.Messages(unpack)
+		messages, err := s.Messages(b, from, to)
 		if err != nil {
-			return model.Errorf(model.DataLoss, "messages at offset %d cannot be decoded: %v", b.Base(), err)
+			return undecodable(b.Base(), err)
 		}
 		appended := wall(b.AppendTime())
 		for i := range messages {
-			offset := b.Base() + model.Offset(i)
-			if offset < from || offset >= to {
-				continue
-			}
+			offset := max(b.Base(), from) + model.Offset(i)
 			m := received{Message: &messages[i], offset: offset, eventTime: wall(messages[i].EventTime), appendTime: appended}
 			if n := len(messages[i].Attributes); n > 0 {
 				m.attributes = make(map[string]string, n)
@@ -90,17 +84,8 @@ func eachMessage(batches []batch.View, from, to model.Offset, f func(m received)
 // with another one could not be sent.
 func text(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
-// run lays batches end to end.
-func run(batches []batch.View) []byte {
-	size := 0
-	for _, b := range batches {
-		size += len(b)
-	}
-	out := make([]byte, 0, size)
-	for _, b := range batches {
-		out = append(out, b...)
-	}
-	return out
+func undecodable(offset model.Offset, err error) *model.Error {
+	return model.Errorf(model.DataLoss, "messages at offset %d cannot be decoded: %v", offset, err)
 }
 
 func (n *Node) fromPublish(r *call.PublishResult) *tapedeckv1.PublishResponse {
@@ -122,15 +107,20 @@ func fromFetch(req *tapedeckv1.FetchRequest, r *call.FetchResult) (*tapedeckv1.F
 	out := &tapedeckv1.FetchResponse{
 		NextOffset: uint64(r.Next), HighWatermark: uint64(r.HighWatermark), LogStart: uint64(r.LogStart),
 	}
+	slicer := &batch.Slicer{Unpack: unpack}
 	if req.GetRawBatches() {
 		if len(r.Batches) > 0 {
+			run, err := slicer.Run(r.Batches, r.Offset, r.Next)
+			if err != nil {
+				return nil, undecodable(r.Offset, err)
+			}
 			out.Ranges = []*tapedeckv1.BatchRange{{
-				Partition: req.GetPartition(), From: uint64(r.Offset), To: uint64(r.Next), Run: run(r.Batches),
+				Partition: req.GetPartition(), From: uint64(r.Offset), To: uint64(r.Next), Run: run,
 			}}
 		}
 		return out, nil
 	}
-	err := eachMessage(r.Batches, r.Offset, r.Next, func(m received) {
+	err := eachMessage(slicer, r.Batches, r.Offset, r.Next, func(m received) {
 		out.Messages = append(out.Messages, &tapedeckv1.FetchedMessage{
 			Partition: req.GetPartition(), Offset: uint64(m.offset), Key: m.Key, Payload: m.Payload,
 			Attributes: m.attributes, EventTime: m.eventTime, AppendTime: m.appendTime,
@@ -149,16 +139,21 @@ func fromPull(book *directory, raw bool, r *call.PullResult) (*tapedeckv1.PullRe
 			Partition: uint32(s.Partition), From: uint64(s.From), To: uint64(s.To),
 		})
 	}
+	slicer := &batch.Slicer{Unpack: unpack}
 	for i := range r.Ranges {
 		p := &r.Ranges[i]
 		if raw {
+			run, err := slicer.Run(p.Batches, p.From, p.To)
+			if err != nil {
+				return nil, undecodable(p.From, err)
+			}
 			out.Ranges = append(out.Ranges, &tapedeckv1.BatchRange{
 				Partition: uint32(p.Partition), From: uint64(p.From), To: uint64(p.To),
-				Attempt: p.Attempt, Delivery: r.Delivery, Run: run(p.Batches),
+				Attempt: p.Attempt, Delivery: r.Delivery, Run: run,
 			})
 			continue
 		}
-		err := eachMessage(p.Batches, p.From, p.To, func(m received) {
+		err := eachMessage(slicer, p.Batches, p.From, p.To, func(m received) {
 			attempt := uint32(1)
 			if m.offset == p.From {
 				attempt = max(1, p.Attempt)

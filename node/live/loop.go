@@ -69,6 +69,7 @@ type loop struct {
 	syncs   sync.WaitGroup
 	read    *pool
 	check   *pool
+	compute *pool
 	send    func(to model.NodeID, packet [][]byte, now bool)
 	fail    func(error) // called once or more, by who has the shard
 
@@ -101,6 +102,7 @@ func newLoop(h host, send func(model.NodeID, [][]byte, bool), fail func(error)) 
 	l.journal = &journalLane{box: newMailbox[*node.JournalWork]()}
 	l.segment = newKeyed(segmentWorkers, l.post)
 	l.read = newPool(readWorkers, l.post)
+	l.compute = newPool(computeWorkers, l.post)
 	l.check = newPool(1, l.post)
 	return l
 }
@@ -247,6 +249,7 @@ func (l *loop) closeLanes() {
 	l.segment.close()
 	l.syncs.Wait()
 	l.read.close()
+	l.compute.close()
 	l.check.close()
 	for _, r := range l.calls {
 		r.err = unknownOutcome()
@@ -297,6 +300,8 @@ func (l *loop) Run(on node.Lane, work node.Work) {
 		l.segment.put(on.Group, work)
 	case node.LaneRead:
 		l.read.put(work)
+	case node.LaneCompute:
+		l.compute.put(work)
 	case node.LaneSync:
 		l.syncs.Go(func() {
 			if then := work(); then != nil {

@@ -117,7 +117,7 @@ func Start(cfg Config) (*Node, error) {
 	h, err := node.Open(node.Config{
 		Core: core.Config{
 			Self: cfg.ID, Peers: cfg.Peers, Bootstrap: cfg.Bootstrap, Seed: randomID(),
-			Timing: cfg.Timing, Limits: cfg.Limits, Unpack: unpack,
+			Timing: cfg.Timing, Limits: cfg.Limits, Unpack: unpack, Workers: computeWorkers,
 		},
 		FS: meter.files(cfg.FS), Journal: meter.journal(cfg.Journal), NewDisk: model.DiskID(randomID()), Random: randomID(),
 		ReserveBytes: reserveBytes,

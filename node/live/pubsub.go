@@ -29,7 +29,7 @@ func (n pubsub) Publish(ctx context.Context, req *tapedeckv1.PublishRequest) (*t
 func (n pubsub) PublishBatch(
 	ctx context.Context, req *tapedeckv1.PublishBatchRequest,
 ) (*tapedeckv1.PublishBatchResponse, error) {
-	r, err := askFor[*call.PublishBatchResult](ctx, n.Node, toPublishBatch(req), 0)
+	r, err := askFor[*call.PublishBatchResult](ctx, n.Node, preverify(toPublishBatch(req)), 0)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (n pubsub) Fetch(ctx context.Context, req *tapedeckv1.FetchRequest) (*taped
 	if err != nil {
 		return nil, err
 	}
-	res, failure := fromFetch(req, r)
+	res, failure := fetchResponse(ctx, req, r)
 	if failure != nil {
 		return nil, n.wireError(failure)
 	}
@@ -79,7 +79,7 @@ func (n pubsub) Pull(ctx context.Context, req *tapedeckv1.PullRequest) (*tapedec
 	if err != nil {
 		return nil, err
 	}
-	res, failure := fromPull(n.book, req.GetRawBatches(), r)
+	res, failure := n.pullResponse(ctx, req.GetRawBatches(), r)
 	if failure != nil {
 		return nil, n.wireError(failure)
 	}

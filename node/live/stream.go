@@ -42,7 +42,7 @@ func (n pubsub) StreamPull(
 			return err
 		}
 		pull.Member, pull.Follows = r.Member, true
-		res, failure := fromPull(n.book, req.GetRawBatches(), r)
+		res, failure := n.pullResponse(ctx, req.GetRawBatches(), r)
 		if failure != nil {
 			return n.wireError(failure)
 		}

@@ -15,10 +15,11 @@ import (
 const maxRawBytes = 64 << 20
 
 var zstdDecoder = sync.OnceValues(func() (*zstd.Decoder, error) {
-	return zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxRawBytes), zstd.WithDecoderConcurrency(0))
+	return zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxRawBytes), zstd.WithDecoderConcurrency(0),
+		zstd.WithDecodeAllCapLimit(true)) // a body must not expand beyond what its header says
 })
 
-// unpack is for clients that do not speak the batch format.
+// unpack implements batch.Unpack.
 func unpack(c batch.Compression, packed []byte, rawSize int) ([]byte, error) {
 	if rawSize > maxRawBytes {
 		return nil, fmt.Errorf("%d bytes are more than %d", rawSize, maxRawBytes)
@@ -35,11 +36,9 @@ func unpack(c batch.Compression, packed []byte, rawSize int) ([]byte, error) {
 		}
 	case batch.S2:
 		size, err := s2.DecodedLen(packed)
-		if err != nil {
-			return nil, err
-		}
-		if size != rawSize {
-			return nil, fmt.Errorf("%d bytes come out, not %d", size, rawSize)
+		if err != nil || size != rawSize {
+			return nil, fmt.Errorf("the body is not an s2 block of %d bytes (use the block format, not the stream format)",
+				rawSize)
 		}
 		if raw, err = s2.Decode(make([]byte, rawSize), packed); err != nil {
 			return nil, err

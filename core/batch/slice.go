@@ -1,0 +1,147 @@
+package batch
+
+import (
+	"hash/crc32"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// Slicer cuts ranges of messages out of stamped batches. It keeps the body of the
+// last batch, so consecutive ranges of one batch decompress it once.
+type Slicer struct {
+	Unpack Unpack // may be nil if no batch is compressed
+
+	sent  *byte // the last batch of the previous Run
+	batch View
+	body  []byte // of batch, decompressed
+	index int    // the message that starts at body[pos]
+	pos   int
+}
+
+// Span returns the indexes [first, end) of the batch's messages with offsets in [from, to).
+func (v View) Span(from, to model.Offset) (first, end int) {
+	from, to = max(from, v.Base()), min(to, v.Next())
+	if from >= to {
+		return 0, 0
+	}
+	return int(from - v.Base()), int(to - v.Base())
+}
+
+// sliceSize is the size of an uncompressed batch of messages [first, end).
+func (v View) sliceSize(first, end int) int {
+	if end-first == int(v.Count()) {
+		return v.ExpandedSize()
+	}
+	size := HeaderSize
+	for i := first; i < end; i++ {
+		_, n := v.Entry(i)
+		size += TableEntry + int(n)
+	}
+	return size
+}
+
+// MaxWholeBytes is the expanded size up to which Run may return a compressed batch whole
+// although the receiver needs only a small part of it.
+const MaxWholeBytes = model.MaxRequestBytes
+
+// sendWhole reports whether the stored batch can stand in for a slice of the given size.
+// It must be no larger, and the receiver must not have to decompress it for every range.
+func (s *Slicer) sendWhole(v View, sliceSize int) bool {
+	return len(v) <= sliceSize &&
+		(v.ExpandedSize() <= 2*sliceSize || v.ExpandedSize() <= MaxWholeBytes && s.sent != &v[0])
+}
+
+// Run returns batches, laid end to end, that hold the messages [from, to). The result
+// is never larger than uncompressed batches of exactly those messages. It may alias
+// the input.
+func (s *Slicer) Run(batches []View, from, to model.Offset) ([]byte, error) {
+	if len(batches) == 0 {
+		return nil, nil
+	}
+	defer func() { s.sent = &batches[len(batches)-1][0] }()
+	total := 0
+	for _, v := range batches {
+		size := v.sliceSize(v.Span(from, to))
+		if s.sendWhole(v, size) {
+			if len(batches) == 1 {
+				return v, nil
+			}
+			size = len(v)
+		}
+		total += size
+	}
+	run := make([]byte, 0, total)
+	for _, v := range batches {
+		switch first, end := v.Span(from, to); {
+		case first == end:
+		case s.sendWhole(v, v.sliceSize(first, end)):
+			run = append(run, v...)
+		default:
+			var err error
+			if run, err = s.appendSlice(run, v, first, end); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return run, nil
+}
+
+// Messages decodes the batch's messages with offsets in [from, to). They do not keep
+// the rest of a decompressed body in memory.
+func (s *Slicer) Messages(v View, from, to model.Offset) ([]Message, error) {
+	first, end := v.Span(from, to)
+	switch end - first {
+	case 0:
+		return nil, nil
+	case int(v.Count()):
+		return v.Messages(s.Unpack)
+	}
+	slice, err := s.appendSlice(make([]byte, 0, v.sliceSize(first, end)), v, first, end)
+	if err != nil {
+		return nil, err
+	}
+	return View(slice).Messages(nil)
+}
+
+// appendSlice appends an uncompressed batch of messages [first, end). Each message
+// keeps its offset, append time and producer sequence.
+func (s *Slicer) appendSlice(dst []byte, v View, first, end int) ([]byte, error) {
+	if s.batch == nil || &s.batch[0] != &v[0] {
+		s.batch, s.body, s.index, s.pos = nil, nil, 0, 0
+		body, err := v.rawBody(s.Unpack)
+		if err != nil {
+			return nil, err
+		}
+		s.batch, s.body = v, body
+	}
+	from := s.seek(first)
+	body := s.body[from:s.seek(end)]
+
+	start := len(dst)
+	dst = append(dst, v[:HeaderSize]...)
+	dst = append(dst, v[HeaderSize+TableEntry*first:HeaderSize+TableEntry*end]...)
+	dst = append(dst, body...)
+	out := View(dst[start:])
+	le.PutUint32(out[36:], uint32(len(out)))
+	le.PutUint16(out[42:], uint16(None))
+	le.PutUint32(out[44:], uint32(end-first))
+	if v.Producer() != 0 {
+		le.PutUint64(out[64:], uint64(v.Sequence())+uint64(first))
+	}
+	le.PutUint32(out[76:], uint32(len(body)))
+	le.PutUint32(out[32:], crc32.Checksum(out[36:], castagnoli))
+	out.StampWith(v.Base()+model.Offset(first), v.AppendTime(), v.StampFlags())
+	return dst, nil
+}
+
+// seek returns the position of a message in the body.
+func (s *Slicer) seek(index int) int {
+	if index < s.index {
+		s.index, s.pos = 0, 0
+	}
+	for ; s.index < index; s.index++ {
+		_, n := s.batch.Entry(s.index)
+		s.pos += int(n)
+	}
+	return s.pos
+}

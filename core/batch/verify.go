@@ -1,0 +1,89 @@
+package batch
+
+import "fmt"
+
+// ExpandedSize is the size of the batch without compression.
+func (v View) ExpandedSize() int { return HeaderSize + TableEntry*int(v.Count()) + int(v.RawSize()) }
+
+// rawBody returns the decompressed body. The lengths in the table add up to its length.
+func (v View) rawBody(unpack Unpack) ([]byte, error) {
+	if err := v.checkTable(); err != nil {
+		return nil, err
+	}
+	c := v.Compression()
+	if c == None {
+		return v.Body(), nil
+	}
+	if unpack == nil {
+		return nil, fmt.Errorf("batch is packed with %d and no unpacker is here", c)
+	}
+	body, err := unpack(c, v.Body(), int(v.RawSize()))
+	if err != nil {
+		return nil, fmt.Errorf("unpack batch: %w", err)
+	}
+	if len(body) != int(v.RawSize()) {
+		return nil, fmt.Errorf("batch decompresses to %d bytes; its header says %d", len(body), v.RawSize())
+	}
+	return body, nil
+}
+
+// Verify returns an error if Messages would. It allocates only the decompressed body.
+func (v View) Verify(unpack Unpack) error {
+	_, err := v.verifiedBody(unpack)
+	return err
+}
+
+func (v View) verifiedBody(unpack Unpack) ([]byte, error) {
+	body, err := v.rawBody(unpack)
+	if err != nil {
+		return nil, err
+	}
+	rest := body
+	for i := range int(v.Count()) {
+		_, size := v.Entry(i)
+		c := cutter{rest[:size], true}
+		for n := c.skipToAttributes(); n > 0 && c.ok; n-- {
+			c.take(c.u16())
+			c.take(c.u16())
+		}
+		if !c.ok || len(c.b) != 0 {
+			return nil, fmt.Errorf("message %d of %d: its %d bytes are not a message", i, v.Count(), size)
+		}
+		rest = rest[size:]
+	}
+	return body, nil
+}
+
+// skipToAttributes skips event time, key and payload, and returns the attribute count.
+func (c *cutter) skipToAttributes() uint64 {
+	c.take(8)
+	c.take(c.u32())
+	c.take(c.u32())
+	return c.u16()
+}
+
+// ScanAttributes calls visit for each message from index first on, until it returns
+// false. The attribute slice is reused between calls. If any message cannot be decoded,
+// ScanAttributes returns an error without calling visit.
+func (v View) ScanAttributes(unpack Unpack, first int, visit func(i int, attributes []Attribute) bool) error {
+	body, err := v.verifiedBody(unpack)
+	if err != nil {
+		return err
+	}
+	var attributes []Attribute
+	for i := range int(v.Count()) {
+		_, size := v.Entry(i)
+		c := cutter{body[:size], true}
+		if body = body[size:]; i < first {
+			continue
+		}
+		attributes = attributes[:0]
+		for range c.skipToAttributes() {
+			attributes = append(attributes, Attribute{string(c.take(c.u16())), string(c.take(c.u16()))})
+		}
+		if !visit(i, attributes) {
+			break
+		}
+	}
+	return nil
+}

@@ -1,0 +1,120 @@
+package gateway
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/work"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// messageCost is the fixed cost of validating and routing a message, expressed in bytes.
+const messageCost = 128
+
+// encodedBatch is the part of a publish that goes to one partition.
+type encodedBatch struct {
+	partition model.Partition
+	indexes   []int // of its messages in the request
+	batch     batch.View
+}
+
+func (rq *request) ended() bool { return rq.done }
+
+// encode validates the messages with the given indexes (nil: all) and encodes one batch
+// per partition. Only small requests are encoded in the current step.
+func (g *Gateway) encode(rq *request, c *call.Publish, t *model.Topic, indexes []int,
+	then func([]encodedBatch, *model.Error)) {
+	size := messageCost * len(c.Messages)
+	for i := 0; i < len(c.Messages) && size < model.MaxRequestBytes; i++ {
+		size += c.Messages[i].Size()
+	}
+	var batches []encodedBatch
+	var err *model.Error
+	topic, keyless := *t, g.keyless(t)
+	work.Submit(g.h, &work.Job{
+		Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: size, Inline: size <= work.InlineBytes, Canceled: rq.ended,
+		Run:  func() { batches, err = encodeBatches(c, &topic, keyless, indexes) },
+		Done: func() { then(batches, err) },
+	})
+}
+
+func encodeBatches(c *call.Publish, t *model.Topic, keyless model.Partition, indexes []int) (
+	[]encodedBatch, *model.Error) {
+	if indexes == nil {
+		if err := checkMessages(c.Messages, maxMessage(t)); err != nil {
+			return nil, err
+		}
+		indexes = make([]int, len(c.Messages))
+		for i := range indexes {
+			indexes[i] = i
+		}
+	}
+	parts, err := split(c, t, keyless, indexes)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]encodedBatch, 0, len(parts))
+	for _, partition := range slices.Sorted(maps.Keys(parts)) {
+		o := batch.Options{Producer: c.Producer, Epoch: c.Epoch, Sequence: c.Sequence}
+		messages := make([]batch.Message, len(parts[partition]))
+		for i, at := range parts[partition] {
+			if messages[i] = c.Messages[at]; len(messages[i].Key) > 0 && !c.HasPartition {
+				o.MapVersion = t.MapVersion
+			}
+		}
+		v := batch.Encode(messages, o)
+		v.StampWith(0, 0, batch.StampVerified)
+		out = append(out, encodedBatch{partition, parts[partition], v})
+	}
+	return out, nil
+}
+
+func checkMessages(messages []batch.Message, maxBytes int) *model.Error {
+	total := 0
+	for i := range messages {
+		m := &messages[i]
+		if m.Check("", maxBytes) != nil { // formatting the field name costs more than the check
+			return m.Check(fmt.Sprintf("messages[%d]", i), maxBytes)
+		}
+		total += m.Size()
+	}
+	if total > model.MaxRequestBytes {
+		return model.Invalid("messages", "have %d bytes together; at most %d are allowed: send fewer at once",
+			total, model.MaxRequestBytes)
+	}
+	return nil
+}
+
+// verify calls then if consumers can decode a client's batch, and refuses the request
+// otherwise. It replaces the client's stamp.
+func (g *Gateway) verify(rq *request, c *call.PublishBatch, t *model.Topic, then func()) {
+	v := batch.View(c.Batch)
+	switch {
+	case c.Verified:
+		v.StampWith(0, 0, batch.StampVerified)
+		then()
+		return
+	case !g.canVerify(v):
+		v.Stamp(0, 0)
+		then()
+		return
+	}
+	var err error
+	unpack := g.cfg.Unpack
+	work.Submit(g.h, &work.Job{
+		Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: v.ExpandedSize(), Canceled: rq.ended,
+		Inline: v.Compression() == batch.None && len(v) <= work.InlineBytes,
+		Run:    func() { err = v.Verify(unpack) },
+		Done: func() {
+			if err != nil {
+				g.reply(rq, nil, model.Invalid("batch", "cannot be decoded: %v", err))
+				return
+			}
+			v.StampWith(0, 0, batch.StampVerified)
+			then()
+		},
+	})
+}

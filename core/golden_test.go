@@ -1,0 +1,95 @@
+package core
+
+import (
+	"testing"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/replica"
+	"github.com/tapedeck/tapedeck/core/wire"
+	"github.com/tapedeck/tapedeck/tools/fixtures"
+)
+
+func TestV1Formats(t *testing.T) {
+	fixtures.CheckFormats(t, "core", map[string]fixtures.Codec{
+		"checkpoint": fixtures.Wire[checkpointState],
+		"definition": fixtures.Wire[definition],
+		"lives":      fixtures.Wire[lives],
+		"packet":     recodePacket,
+	})
+}
+
+// goldenPacket is a packet with one item. The item's kind decides which fields are set.
+type goldenPacket struct {
+	header  header
+	kind    uint8
+	hello   hello
+	group   model.GroupID
+	raft    replica.Message
+	ask     uint64
+	err     *model.Error
+	body    []byte
+	life    life
+	version uint64
+}
+
+// Code spells out the version 1 layout of each item.
+func (p *goldenPacket) Code(c *wire.Codec) {
+	p.header.Code(c)
+	wire.Uint(c, &p.kind)
+	switch p.kind {
+	case itemHello:
+		p.hello.Code(c)
+	case itemRaft:
+		wire.Uint(c, &p.group)
+		p.raft.Code(c)
+	case itemRequest:
+		wire.Uint(c, &p.ask)
+		wire.Uint(c, &p.group)
+		c.Bytes(&p.body)
+	case itemResponse:
+		wire.Uint(c, &p.ask)
+		call.CodeError(c, &p.err)
+		c.Bytes(&p.body)
+	case itemCancel:
+		wire.Uint(c, &p.ask)
+	case itemSetBack:
+		p.life.Code(c)
+	case itemRemoved:
+		wire.Uint(c, &p.version)
+	}
+}
+
+// recodePacket decodes a packet and encodes it again. Items whose layout is part of a
+// Shard method are encoded by that method.
+func recodePacket(data []byte) (any, []byte, error) {
+	var p goldenPacket
+	var message call.Request
+	_, err := DecodePacket(data)
+	if err == nil {
+		body, _ := wire.Unseal(data)
+		err = wire.Decode(body, &p)
+	}
+	if err == nil && p.body != nil {
+		message, err = call.Decode(p.body)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	to := &peer{node: model.Node{ID: "n2"}, inc: p.header.to, out: wire.Codec{Buf: wire.Encode(&p.header)}}
+	s := New(Config{Self: "n1"})
+	s.peers = []*peer{to}
+	switch p.kind {
+	case itemRaft:
+		s.putRaft(to, p.group, p.raft.Message)
+	case itemRequest:
+		s.ask("n2", p.ask, p.group, message)
+	case itemResponse:
+		s.respond("n2", p.ask, message, p.err)
+	case itemCancel:
+		gateHost{s}.Withdraw("n2", p.ask)
+	default:
+		to.out.Buf = wire.Encode(&p)
+	}
+	return &p, to.out.Sealed().Join(), nil
+}

@@ -1,0 +1,15 @@
+package meta
+
+import (
+	"testing"
+
+	"github.com/tapedeck/tapedeck/tools/fixtures"
+)
+
+func TestV1Formats(t *testing.T) {
+	fixtures.CheckFormats(t, "core/meta", map[string]fixtures.Codec{
+		"founding": fixtures.Wire[Founding],
+		"command":  fixtures.Wire[command],
+		"snapshot": fixtures.Wire[state],
+	})
+}

@@ -1,0 +1,14 @@
+package subscription
+
+import (
+	"testing"
+
+	"github.com/tapedeck/tapedeck/tools/fixtures"
+)
+
+func TestV1Formats(t *testing.T) {
+	fixtures.CheckFormats(t, "core/subscription", map[string]fixtures.Codec{
+		"command":  fixtures.Wire[entry],
+		"snapshot": fixtures.Wire[snapshot],
+	})
+}

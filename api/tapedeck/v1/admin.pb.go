@@ -2886,7 +2886,12 @@ func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
 }
 
 type GetClusterRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Relay the request to this node and return its view. Release 1 ignores the
+	// field, so compare it with self in the response.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// Return only self, cluster_id and each node's id and disk. This needs no quorum.
+	IdentityOnly  bool `protobuf:"varint,2,opt,name=identity_only,json=identityOnly,proto3" json:"identity_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2921,6 +2926,20 @@ func (*GetClusterRequest) Descriptor() ([]byte, []int) {
 	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
+func (x *GetClusterRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *GetClusterRequest) GetIdentityOnly() bool {
+	if x != nil {
+		return x.IdentityOnly
+	}
+	return false
+}
+
 type GetClusterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The node that answers.
@@ -2929,7 +2948,10 @@ type GetClusterResponse struct {
 	// By name.
 	Nodes []*NodeInfo `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// By id.
-	Groups        []*GroupInfo `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
+	Groups []*GroupInfo `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
+	// 16 hexadecimal digits, fixed when the cluster is created. Empty until the
+	// node has joined. Send it in the Tapedeck-Cluster-Id header to have it checked.
+	ClusterId     string `protobuf:"bytes,5,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2992,11 +3014,18 @@ func (x *GetClusterResponse) GetGroups() []*GroupInfo {
 	return nil
 }
 
+func (x *GetClusterResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
 // NodeInfo is one node.
 type NodeInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Where it serves, host:port.
+	// The host:port for clients: the node's --advertise, or else peer_address.
 	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
 	// Names its data folder; 0: not known yet.
 	Disk      uint64 `protobuf:"varint,3,opt,name=disk,proto3" json:"disk,omitempty"`
@@ -3007,7 +3036,9 @@ type NodeInfo struct {
 	Leaving bool `protobuf:"varint,6,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	// Its disk is nearly full: partitions that it leads take no messages until
 	// there is room (DISK_FULL), nor do those of which most replicas say so.
-	DiskLow       bool `protobuf:"varint,7,opt,name=disk_low,json=diskLow,proto3" json:"disk_low,omitempty"`
+	DiskLow bool `protobuf:"varint,7,opt,name=disk_low,json=diskLow,proto3" json:"disk_low,omitempty"`
+	// The host:port that other nodes connect to.
+	PeerAddress   string `protobuf:"bytes,8,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3089,6 +3120,13 @@ func (x *NodeInfo) GetDiskLow() bool {
 		return x.DiskLow
 	}
 	return false
+}
+
+func (x *NodeInfo) GetPeerAddress() string {
+	if x != nil {
+		return x.PeerAddress
+	}
+	return ""
 }
 
 // GroupInfo is one raft group.
@@ -3990,14 +4028,18 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x15DeleteSnapshotRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x18\n" +
-	"\x16DeleteSnapshotResponse\"\x13\n" +
-	"\x11GetClusterRequest\"\xa6\x01\n" +
+	"\x16DeleteSnapshotResponse\"L\n" +
+	"\x11GetClusterRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
+	"\ridentity_only\x18\x02 \x01(\bR\fidentityOnly\"\xc5\x01\n" +
 	"\x12GetClusterResponse\x12\x12\n" +
 	"\x04self\x18\x01 \x01(\tR\x04self\x12\x1f\n" +
 	"\vmap_version\x18\x02 \x01(\x04R\n" +
 	"mapVersion\x12+\n" +
 	"\x05nodes\x18\x03 \x03(\v2\x15.tapedeck.v1.NodeInfoR\x05nodes\x12.\n" +
-	"\x06groups\x18\x04 \x03(\v2\x16.tapedeck.v1.GroupInfoR\x06groups\"\xb7\x01\n" +
+	"\x06groups\x18\x04 \x03(\v2\x16.tapedeck.v1.GroupInfoR\x06groups\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x05 \x01(\tR\tclusterId\"\xda\x01\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -4005,7 +4047,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\treachable\x18\x04 \x01(\bR\treachable\x12\x1a\n" +
 	"\bdraining\x18\x05 \x01(\bR\bdraining\x12\x18\n" +
 	"\aleaving\x18\x06 \x01(\bR\aleaving\x12\x19\n" +
-	"\bdisk_low\x18\a \x01(\bR\adiskLow\"\x95\x02\n" +
+	"\bdisk_low\x18\a \x01(\bR\adiskLow\x12!\n" +
+	"\fpeer_address\x18\b \x01(\tR\vpeerAddress\"\x95\x02\n" +
 	"\tGroupInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12*\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x16.tapedeck.v1.GroupKindR\x04kind\x12\x14\n" +

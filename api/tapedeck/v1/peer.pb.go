@@ -31,7 +31,9 @@ type StreamRequest struct {
 	// Who it means to talk to; in the first frame.
 	To string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
 	// In the order sent.
-	Packets       [][]byte `protobuf:"bytes,3,rep,name=packets,proto3" json:"packets,omitempty"`
+	Packets [][]byte `protobuf:"bytes,3,rep,name=packets,proto3" json:"packets,omitempty"`
+	// The sender's address for clients, if it differs from its peer address; in the first frame.
+	Advertise     string `protobuf:"bytes,4,opt,name=advertise,proto3" json:"advertise,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -87,6 +89,13 @@ func (x *StreamRequest) GetPackets() [][]byte {
 	return nil
 }
 
+func (x *StreamRequest) GetAdvertise() string {
+	if x != nil {
+		return x.Advertise
+	}
+	return ""
+}
+
 type StreamResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -127,11 +136,12 @@ var File_tapedeck_v1_peer_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x16tapedeck/v1/peer.proto\x12\vtapedeck.v1\"M\n" +
+	"\x16tapedeck/v1/peer.proto\x12\vtapedeck.v1\"k\n" +
 	"\rStreamRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x18\n" +
-	"\apackets\x18\x03 \x03(\fR\apackets\"\x10\n" +
+	"\apackets\x18\x03 \x03(\fR\apackets\x12\x1c\n" +
+	"\tadvertise\x18\x04 \x01(\tR\tadvertise\"\x10\n" +
 	"\x0eStreamResponse2R\n" +
 	"\vPeerService\x12C\n" +
 	"\x06Stream\x12\x1a.tapedeck.v1.StreamRequest\x1a\x1b.tapedeck.v1.StreamResponse(\x01B9Z7github.com/tapedeck/tapedeck/api/tapedeck/v1;tapedeckv1b\x06proto3"

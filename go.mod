@@ -3,6 +3,7 @@ module github.com/tapedeck/tapedeck
 go 1.26.0
 
 require (
+	connectrpc.com/connect v1.11.0
 	connectrpc.com/connect/v2 v2.0.2
 	connectrpc.com/cors v0.1.0
 	connectrpc.com/grpchealth v1.5.0
@@ -25,7 +26,6 @@ require (
 )
 
 require (
-	connectrpc.com/connect v1.11.0 // indirect
 	github.com/beorn7/perks v1.0.1 // indirect
 	github.com/kr/text v0.2.0 // indirect
 	github.com/munnerz/goautoneg v0.0.0-20191010083416-a7dc8b61c822 // indirect

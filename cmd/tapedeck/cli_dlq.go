@@ -18,12 +18,13 @@ import (
 
 // Attributes by which a dead letter says where it came from.
 const (
-	letterPrefix    = "tapedeck.dead-letter."
-	letterTopic     = letterPrefix + "topic"
-	letterPartition = letterPrefix + "partition"
-	letterOffset    = letterPrefix + "offset"
-	letterAttempts  = letterPrefix + "attempts"
-	letterReason    = letterPrefix + "reason"
+	letterPrefix      = "tapedeck.dead-letter."
+	letterTopic       = letterPrefix + "topic"
+	letterPartition   = letterPrefix + "partition"
+	letterOffset      = letterPrefix + "offset"
+	letterAttempts    = letterPrefix + "attempts"
+	letterReason      = letterPrefix + "reason"
+	letterDecodeError = letterPrefix + "decode-error"
 )
 
 // redriver is the subscription of a dead-letter topic that remembers how far redrive
@@ -306,7 +307,9 @@ func (r *redrive) these(ctx context.Context, places []string) error {
 // take sends a letter back or notes why it never can be; an error may pass.
 func (r *redrive) take(ctx context.Context, m *client.Message) error {
 	err := errNoOrigin
-	if m.Attributes[letterTopic] != "" {
+	if m.Attributes[letterDecodeError] != "" {
+		err = errFragment
+	} else if m.Attributes[letterTopic] != "" {
 		err = r.sendBack(ctx, m)
 	}
 	var e *client.Error
@@ -314,7 +317,7 @@ func (r *redrive) take(ctx context.Context, m *client.Message) error {
 	case err == nil:
 		r.sent++
 		return nil
-	case errors.Is(err, errNoOrigin),
+	case errors.Is(err, errNoOrigin), errors.Is(err, errFragment),
 		errors.As(err, &e) && (e.Code == connect.CodeNotFound || e.Code == connect.CodeInvalidArgument):
 		r.kept[err.Error()] = append(r.kept[err.Error()], fmt.Sprintf("%d/%d", m.Partition, m.Offset))
 		return nil
@@ -323,6 +326,8 @@ func (r *redrive) take(ctx context.Context, m *client.Message) error {
 }
 
 var errNoOrigin = errors.New("not a dead letter (no source topic attribute)")
+
+var errFragment = errors.New("part of a batch that cannot be decoded, not a message")
 
 // sendBack publishes a dead letter as it was.
 func (r *redrive) sendBack(ctx context.Context, m *client.Message) error {

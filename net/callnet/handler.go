@@ -43,6 +43,9 @@ type Handler struct {
 	// Take counts bytes of a request that have come in; its error refuses the call. What was taken
 	// is given back when the request is decoded, by a negative number.
 	Take func(bytes int) error
+	// Admit, if set, sees each request before it is decoded into msg; its error refuses the call.
+	// The overhead, the memory that decoding adds, is passed to Take and given back when the call ends.
+	Admit func(request []byte, msg any) (overhead int, err error)
 }
 
 // ServeHTTP implements http.Handler.
@@ -93,7 +96,7 @@ func (c *caller) serve() error {
 		return err
 	}
 	s := &answering{to: c}
-	defer s.release()
+	defer s.end()
 	s.read(size - name)
 	if s.lost != nil && !errors.Is(s.lost, os.ErrDeadlineExceeded) {
 		return s.lost // with the caller
@@ -139,12 +142,13 @@ func (c *caller) watch(giveUp func()) (unwatch func()) {
 
 // answering is a call as its handler sees it.
 type answering struct {
-	to      *caller
-	request *[]byte // nil: decoded
-	taken   int     // bytes of it that count
-	refused error   // why it cannot be decoded
-	sent    bool
-	lost    error // why there can be no other call
+	to       *caller
+	request  *[]byte // nil: decoded
+	taken    int     // bytes of it that count
+	overhead int     // as Admit said
+	refused  error   // why it cannot be decoded
+	sent     bool
+	lost     error // why there can be no other call
 }
 
 // read takes a request. One that is refused is read all the same: who writes would not
@@ -189,6 +193,23 @@ func (s *answering) release() {
 	}
 }
 
+func (s *answering) admit(msg any) error {
+	if s.to.Admit == nil {
+		return nil
+	}
+	overhead, err := s.to.Admit(*s.request, msg)
+	if err != nil || overhead == 0 {
+		return err
+	}
+	s.overhead = overhead
+	return s.to.Take(overhead)
+}
+
+func (s *answering) end() {
+	s.taken += s.overhead
+	s.release()
+}
+
 // SendHeaders implements connect.ServerStream.
 func (s *answering) SendHeaders() error { return nil }
 
@@ -201,6 +222,9 @@ func (s *answering) Receive(msg any) error {
 		return io.EOF
 	}
 	defer s.release()
+	if err := s.admit(msg); err != nil {
+		return err
+	}
 	if err := decode(*s.request, msg); err != nil {
 		return connect.NewError(connect.CodeInvalidArgument, "the request cannot be decoded").WithCause(err)
 	}

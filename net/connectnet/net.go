@@ -28,6 +28,7 @@ import (
 
 	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connecthttp"
+	"connectrpc.com/connect/v2/connectproto"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
@@ -153,6 +154,7 @@ func (n *Net) mountStream(mux *http.ServeMux) {
 	server := connect.NewServer()
 	tapedeckv1connect.RegisterPeerServiceHandler(server, receiver{n})
 	connecthttp.Mount(largeReads{CutReads(n.ctx, mux)}, server,
+		connecthttp.WithCodecs(boundedCodec{connectproto.NewBinaryCodec()}),
 		connecthttp.WithCompressors(), connecthttp.WithReadMaxBytes(ReadMaxBytes))
 }
 

@@ -43,6 +43,8 @@ type body struct {
 	over    bool // the last read failed, or found the end
 	unheard bool // nobody keeps what is read
 	bytes   int64
+	// overhead is the memory of the decoded request beyond its bytes. It counts until the request ends.
+	overhead int64
 }
 
 // bodyKey is where a request's context has its *body.
@@ -110,6 +112,7 @@ func (b *bodies) leave(x *body) {
 	defer b.mu.Unlock()
 	delete(b.open, x)
 	x.release()
+	b.taken.Add(-x.overhead)
 }
 
 // refuse fails the reads of all bodies that have not come, and of those to come.

@@ -190,7 +190,10 @@ func (p *path) call(r *http.Request) (proto.Message, error) {
 			return nil, connect.NewError(connect.CodeInvalidArgument, "the body cannot be read").WithCause(err)
 		}
 		if len(bytes.TrimSpace(body)) > 0 {
-			if err := jsonCodec().UnmarshalRead(r.Context(), bytes.NewReader(body), req.Interface()); err != nil {
+			if err := jsonCodec().UnmarshalRead(r.Context(), bytes.NewBuffer(body), req.Interface()); err != nil {
+				if refusal := p.node.admissionError(err); refusal != nil {
+					return nil, refusal
+				}
 				return nil, connect.Errorf(connect.CodeInvalidArgument, "the body: %v", err)
 			}
 		}

@@ -50,11 +50,14 @@ type compactJSON struct{ *connectproto.JSONCodec }
 // UnmarshalRead implements connect.Codec. An error says how to write what was
 // written in another way.
 func (c compactJSON) UnmarshalRead(ctx context.Context, src io.Reader, msg any) error {
-	text, err := io.ReadAll(src)
+	text, err := readAll(src)
+	if err == nil {
+		err = admitBody(ctx, text, msg, true)
+	}
 	if err != nil {
 		return err
 	}
-	if err = c.JSONCodec.UnmarshalRead(ctx, bytes.NewReader(text), msg); err == nil {
+	if err = c.JSONCodec.UnmarshalRead(ctx, bytes.NewBuffer(text), msg); err == nil {
 		return nil
 	}
 	explained := explainJSON(err, msg, text)
@@ -91,10 +94,10 @@ func jsonCodec() compactJSON {
 
 // options are the services': gzip is taken from clients but never sent, since
 // compressing every answer costs more than the wire.
-func options() []connecthttp.Option {
+func (n *Node) options() []connecthttp.Option {
 	return []connecthttp.Option{
-		connecthttp.WithCodecs(connectproto.NewBinaryCodec(), jsonCodec()),
-		connecthttp.WithCompressors(connectgzip.New()),
+		connecthttp.WithCodecs(binaryCodec{connectproto.NewBinaryCodec()}, jsonCodec()),
+		connecthttp.WithCompressors(chargedCompressor{connectgzip.New(), n}),
 		connecthttp.WithCompressMinBytes(noResponseCompression),
 		connecthttp.WithReadMaxBytes(readMaxBytes),
 	}
@@ -107,10 +110,10 @@ func (n *Node) newServer() *http.Server {
 	tapedeckv1connect.RegisterAdminServiceHandler(n.client, admin{n})
 	mux := http.NewServeMux()
 	n.mountPaths(countedMux{mux, n})
-	connecthttp.Mount(countedMux{mux, n}, n.client, options()...)
+	connecthttp.Mount(countedMux{mux, n}, n.client, n.options()...)
 	n.mountReflection(mux)
 	n.net.Mount(mux)
-	mux.Handle(grpchealth.NewHandler(health{n}))
+	mux.Handle(n.healthHandler())
 	mux.Handle("GET /metrics", n.metrics.handler(n.log))
 	mux.HandleFunc("GET /healthz", n.healthz)
 	mux.Handle(callnet.Path, n.frames())
@@ -133,7 +136,7 @@ func (n *Node) newServer() *http.Server {
 func (n *Node) frames() http.Handler {
 	return &callnet.Handler{
 		Server: n.client, Context: n.alive, MaxBytes: model.MaxRequestBytes, Idle: idleTimeout, Patience: bodyPatience,
-		Enter: n.gate.enter, Leave: n.gate.leave,
+		Enter: n.gate.enter, Leave: n.gate.leave, Admit: n.admitFrame,
 		Take: func(bytes int) error { return take(&n.taken, int64(bytes)) },
 	}
 }
@@ -148,7 +151,7 @@ func (n *Node) mountReflection(mux *http.ServeMux) {
 			grpchealth.HealthV1ServiceName, grpcreflect.ReflectV1ServiceName, grpcreflect.ReflectV1AlphaServiceName,
 		}
 	})))
-	connecthttp.Mount(connectnet.CutReads(n.alive, mux), server)
+	connecthttp.Mount(connectnet.CutReads(n.alive, mux), server, connecthttp.WithReadMaxBytes(maxAuxiliaryBytes))
 }
 
 // counted counts the requests of clients inside, answers' writing included, so
@@ -213,10 +216,10 @@ type taken struct {
 // Receive implements connect.ServerStream.
 func (t *taken) Receive(msg any) error {
 	if err := t.ServerStream.Receive(msg); err != nil {
-		switch {
-		case errors.Is(err, errTakenFull):
-			return t.node.wireError(takenFull())
-		case errors.Is(err, os.ErrDeadlineExceeded):
+		if refusal := t.node.admissionError(err); refusal != nil {
+			return refusal
+		}
+		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return t.node.late(err)
 		}
 		if connect.CodeOf(err) == connect.CodeResourceExhausted {
@@ -233,6 +236,9 @@ func (t *taken) Receive(msg any) error {
 	if size > model.MaxRequestBytes {
 		return t.node.wireError(model.Invalid("request",
 			"has %d bytes; at most %d are allowed: send it in parts", size, model.MaxRequestBytes))
+	}
+	if err := checkTexts(m, size); err != nil {
+		return t.node.wireError(err)
 	}
 	if t.body != nil {
 		t.body.release() // the message is counted in its place

@@ -27,8 +27,8 @@ func Against(ctx context.Context, c *client.Client, l, other Load, meter Meter) 
 		into.Join(one)
 	}
 	less := losses(beside.Rounds, r.Rounds, func(f *Figures) float64 { return f.PerSecond })
-	r.Notes = append(r.Notes, fmt.Sprintf("%d partitions take %.0f messages/s, %d take %.0f in the rounds before and "+
-		"after: %.0f %% of it (%.0f to %.0f %%)", l.Partitions, r.Median.PerSecond, other.Partitions,
+	r.Notes = append(r.Notes, fmt.Sprintf("%d partitions reach %.0f messages/s, %d reach %.0f in the rounds before and "+
+		"after: %.0f %% of that rate (%.0f to %.0f %%)", l.Partitions, r.Median.PerSecond, other.Partitions,
 		beside.Median.PerSecond, 100-Median(less), 100-slices.Max(less), 100-slices.Min(less)))
 	return r, nil
 }

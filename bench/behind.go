@@ -42,7 +42,7 @@ func Behind(ctx context.Context, c *client.Client, l Load, backlog int64, meter 
 	r.Summarize()
 	rate := losses(alone.Rounds, r.Rounds, func(f *Figures) float64 { return f.PerSecond })
 	work := losses(alone.Rounds, r.Rounds, func(f *Figures) float64 { return f.PerCoreSecond })
-	r.Notes = append(r.Notes, fmt.Sprintf("%.0f messages/s alone, %.0f beside a consumer that is %d messages behind "+
+	r.Notes = append(r.Notes, fmt.Sprintf("%.0f messages/s alone, %.0f with a consumer that is %d messages behind "+
 		"and reads %.0f/s: %.0f %% less than in the rounds before and after (%.0f to %.0f %%), "+
 		"%.0f %% less per core-second",
 		alone.Median.PerSecond, r.Median.PerSecond, backlog, Median(read),

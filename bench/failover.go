@@ -159,7 +159,7 @@ func (fo *Failover) verify(ctx context.Context, c *client.Client, a *arrivals, r
 			wrong++
 		}
 	}
-	r.Notes = append(r.Notes, fmt.Sprintf("%d acknowledged, %d lost, %d there twice, %d at another offset",
+	r.Notes = append(r.Notes, fmt.Sprintf("%d acknowledged, %d lost, %d duplicated, %d at another offset",
 		len(a.acked), lost, twice, wrong))
 	if lost+twice+wrong > 0 {
 		return fmt.Errorf("of %d acknowledged messages %d were lost, %d are there twice, %d at another offset",

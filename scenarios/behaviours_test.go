@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// docs/subscriptions.md has a row for each behaviour, no file in two rows, and
+// docs/subscription-behavior.md has a row for each behaviour, no file in two rows, and
 // each file is there; TestScenarios replays them.
 func TestBehavioursHaveScenarios(t *testing.T) {
-	page, err := os.ReadFile("../docs/subscriptions.md")
+	page, err := os.ReadFile("../docs/subscription-behavior.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -18,7 +18,7 @@ func TestBehavioursHaveScenarios(t *testing.T) {
 	rows := map[string]bool{}
 	for line := range strings.Lines(string(page)) {
 		line = strings.TrimSpace(line)
-		if !strings.HasPrefix(line, "| ") || strings.HasPrefix(line, "| --- ") || strings.HasSuffix(line, "shown by |") {
+		if !strings.HasPrefix(line, "| ") || strings.HasPrefix(line, "| --- ") || strings.HasSuffix(line, "Scenario |") {
 			continue
 		}
 		m := link.FindStringSubmatch(line)

@@ -65,7 +65,7 @@ func idle(ctx context.Context, o *options, dir string) (*bench.Result, error) {
 		Rounds: []bench.Figures{{Seconds: took, NodesCPU: to.CPU - from.CPU}}}
 	r.Summarize()
 	r.Notes = []string{fmt.Sprintf(
-		"%d partitions without load take %.1f %% of a core and %.0f KiB of memory each, per node",
+		"%d idle partitions use %.1f %% of a core in total and %.0f KiB of memory each, per node",
 		idlePartitions, 100*r.Median.NodesCPU/took/nodeCount, (after-before)/nodeCount/idlePartitions/1024)}
 	return r, nil
 }

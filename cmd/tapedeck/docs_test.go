@@ -82,7 +82,6 @@ func TestDocumentedSessions(t *testing.T) {
 		steps, shown  int // at least
 	}{
 		{"docs/curl.md", "", 14, 13},
-		{"README.md", "## With curl", 2, 1},
 	} {
 		t.Run(doc.file, func(t *testing.T) {
 			all := steps(t, doc.file, doc.heading)
@@ -110,10 +109,10 @@ func TestDocumentedSessions(t *testing.T) {
 	}
 }
 
-// TestTheReadmesProgram runs the Go program that the README shows, against the topic that
-// it has made before, while its `sub --follow` still runs.
-func TestTheReadmesProgram(t *testing.T) {
-	raw, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
+// TestGoClientExample runs the Go program that docs/go-client.md shows, against the
+// README's topic, while another subscription is being consumed.
+func TestGoClientExample(t *testing.T) {
+	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", "go-client.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,11 +158,11 @@ func TestTheReadmesProgram(t *testing.T) {
 // What the documents tell to type is understood, at least.
 func TestDocumentedCommandsAreUnderstood(t *testing.T) {
 	understood := 0
-	for _, file := range []string{"README.md", "docs/curl.md", "docs/filters.md"} {
+	for _, file := range []string{"README.md", "docs/cluster.md", "docs/topics.md", "docs/dead-letters.md"} {
 		for _, x := range steps(t, file, "") {
 			for line := range strings.Lines(strings.ReplaceAll(x.commands, "\\\n", "")) {
 				line, _, _ = strings.Cut(line, "#")
-				_, command, ok := strings.Cut("\n"+line[strings.LastIndex(line, "|")+1:], "tapedeck ")
+				command, ok := strings.CutPrefix(strings.TrimSpace(line[strings.LastIndex(line, "|")+1:]), "tapedeck ")
 				if !ok {
 					continue
 				}

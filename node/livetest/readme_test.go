@@ -42,9 +42,9 @@ func placeOrders(t *testing.T, cfg client.Config) {
 	}
 }
 
-// The README shows TestOrders as it is here.
+// docs/go-client.md shows TestOrders as it is here.
 func TestTheReadmesTest(t *testing.T) {
-	readme, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
+	readme, err := os.ReadFile(filepath.Join("..", "..", "docs", "go-client.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestTheReadmesTest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(readme), "\n### In your own tests\n")
+	_, section, _ := strings.Cut(string(readme), "\n## Testing with a real cluster\n")
 	_, shown, _ := strings.Cut(section, "```go\n")
 	shown, _, _ = strings.Cut(shown, "```\n")
 	if !strings.HasPrefix(shown, "func TestOrders(") || !strings.Contains(string(here), "\n"+shown+"\n") {

@@ -1,7 +1,6 @@
 package osdisk
 
 import (
-	"container/list"
 	"errors"
 	"os"
 	"strings"
@@ -65,11 +64,11 @@ type fileCache struct {
 	changed      sync.Cond // a descriptor may have become available
 	syncDone     sync.Cond // syncing has decreased
 	limit        int
-	used         int       // descriptors that are open or being opened
-	unlinked     int       // of those, the ones of removed files; they do not count against limit
-	syncing      int       // Sync and SyncDir calls in progress
-	flushing     int       // background fsyncs in progress
-	clean, dirty list.List // idle handles with a descriptor, least recently used first
+	used         int // descriptors that are open or being opened
+	unlinked     int // of those, the ones of removed files; they do not count against limit
+	syncing      int // Sync and SyncDir calls in progress
+	flushing     int // background fsyncs in progress
+	clean, dirty lru // idle handles with a descriptor, least recently used first
 	byPath       map[string][]*handle
 	evictions    uint64
 }
@@ -133,12 +132,13 @@ func (c *fileCache) openDescriptor(path string, flag int, wait bool) (*os.File, 
 
 // evict closes the least recently used clean descriptor, if there is one. The caller holds mu.
 func (c *fileCache) evict() bool {
-	if c.clean.Len() == 0 {
+	if c.clean.count == 0 {
 		return false
 	}
-	h := c.clean.Remove(c.clean.Front()).(*handle)
+	h := c.clean.oldest
+	h.idle.remove()
 	_ = h.file.Close() // fsync has reported any write error
-	h.file, h.idle = nil, nil
+	h.file = nil
 	c.used--
 	c.evictions++
 	return true
@@ -147,8 +147,8 @@ func (c *fileCache) evict() bool {
 // flushOldest starts fsyncs of idle dirty files until the headroom is covered. They run
 // concurrently so that they share the file system's commits. The caller holds mu.
 func (c *fileCache) flushOldest() {
-	for c.dirty.Len() > 0 && c.free()+c.clean.Len()+c.flushing < min(c.limit/4, maxHeadroom) {
-		h := c.dirty.Front().Value.(*handle)
+	for c.dirty.count > 0 && c.free()+c.clean.count+c.flushing < min(c.limit/4, maxHeadroom) {
+		h := c.dirty.oldest
 		h.use()
 		c.flushing++
 		go h.flush()

@@ -2,7 +2,6 @@ package osdisk
 
 import (
 	"cmp"
-	"container/list"
 	"io/fs"
 	"os"
 	"slices"
@@ -23,21 +22,18 @@ type handle struct {
 	opening        bool
 	closed         bool
 	pins           int
-	idle           *list.Element // in cache.clean or cache.dirty
-	writes, synced uint64        // completed writes, and how many of them an fsync has covered
-	syncErr        error         // the first failed fsync; every later Sync returns it
+	idle           lruLinks // in cache.clean or cache.dirty
+	writes, synced uint64   // completed writes, and how many of them an fsync has covered
+	syncErr        error    // the first failed fsync; every later Sync returns it
 }
 
 // use pins a handle that has a descriptor. The caller holds cache.mu.
 func (h *handle) use() {
 	h.pins++
-	if h.idle != nil {
-		h.idleList().Remove(h.idle)
-		h.idle = nil
-	}
+	h.idle.remove()
 }
 
-func (h *handle) idleList() *list.List {
+func (h *handle) idleList() *lru {
 	if h.synced < h.writes {
 		return &h.cache.dirty
 	}
@@ -83,7 +79,7 @@ func (h *handle) unpin() (err error) {
 			c.unlinked--
 		}
 	case h.path != "":
-		h.idle = h.idleList().PushBack(h)
+		h.idleList().push(h)
 	}
 	c.changed.Broadcast()
 	return err

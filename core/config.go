@@ -5,6 +5,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/choice"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -31,6 +32,9 @@ type Config struct {
 	Choice choice.Func
 	// Probe counts the points that are passed; nil: nobody does.
 	Probe probe.Func
+	// MaxVersion is the highest cluster version that the node supports; 0: compat.Latest.
+	// Tests and the simulator lower it to model an older release.
+	MaxVersion compat.Version
 }
 
 // Timing is the protocol's clock.
@@ -87,6 +91,7 @@ func (c Config) WithDefaults() Config {
 	def(&c.Timing.ScrubEvery, time.Hour)
 	c.Limits = c.Limits.withDefaults()
 	def(&c.Coordinators, 4)
+	def(&c.MaxVersion, compat.Latest())
 	return c
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -107,6 +108,8 @@ type Recovered struct {
 	Records []JournalRecord
 	// Loaded is what Load made of the above; Start loads by itself without it.
 	Loaded *Loaded
+	// Version is the last one that the host stored for a JournalAppend.
+	Version compat.Directory
 }
 
 // RecordType says what a journal record is about.
@@ -153,6 +156,8 @@ type (
 		Sequence uint64
 		Record   JournalRecord
 		Sync     bool
+		// Version must be durable before the record is written. It rarely changes.
+		Version compat.Directory
 	}
 	// JournalRoll starts a generation; in the journal's FIFO.
 	JournalRoll struct{ Generation uint64 }

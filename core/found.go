@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -34,6 +35,10 @@ func (s *Shard) helloed(p *peer, h *hello) {
 		}
 		return
 	}
+	if h.founding != nil && s.rejectNewer(p, s.supports(h.founding.Version)) {
+		return
+	}
+	p.versions.Merge(h.versions)
 	if h.answer {
 		s.sendHello(p, false)
 	} else {
@@ -50,6 +55,9 @@ func (s *Shard) helloed(p *peer, h *hello) {
 	p.empty, p.cluster, p.backs = h.founding == nil, 0, h.backs
 	if h.founding != nil {
 		p.cluster = h.founding.Cluster
+	}
+	if s.founding != nil && p.cluster == s.founding.Cluster && !s.rejectOlder(p) {
+		s.prepareUpgrade(p.versions.Prepared)
 	}
 	switch {
 	case s.founding == nil && h.join != nil && h.founding != nil:
@@ -182,13 +190,13 @@ func (s *Shard) maybeFound() {
 // clusterThere says that a configured peer is part of a cluster: this node, with an
 // empty folder, joins it, whatever it was told to do without peers.
 func (s *Shard) clusterThere() bool {
-	return slices.ContainsFunc(s.peers, func(p *peer) bool { return !p.later && p.cluster != 0 })
+	return slices.ContainsFunc(s.peers, func(p *peer) bool { return !p.later && (p.cluster != 0 || p.tooNew) })
 }
 
 // mayFound is what this node would found with the peers that are known to be
 // empty, and how many it lacks. Who is not configured here has to join.
 func (s *Shard) mayFound() (f *meta.Founding, missing int) {
-	f = &meta.Founding{Nodes: []model.Node{s.selfNode()}, Coordinators: s.cfg.Coordinators}
+	f = &meta.Founding{Nodes: []model.Node{s.selfNode()}, Coordinators: s.cfg.Coordinators, Version: s.cfg.MaxVersion}
 	for _, p := range s.peers {
 		switch {
 		case p.later:
@@ -196,12 +204,14 @@ func (s *Shard) mayFound() (f *meta.Founding, missing int) {
 			n := p.node
 			n.Disk = p.inc.Disk
 			f.Nodes = append(f.Nodes, n)
+			f.Version = min(f.Version, p.versions.Supported)
 		default:
 			missing++
 		}
 	}
 	slices.SortFunc(f.Nodes, func(a, b model.Node) int { return compare(a.ID, b.ID) })
-	f.Cluster = clusterID(f.Nodes)
+	// The version is part of the id, so nodes that agree on the id agree on the version.
+	f.Cluster = clusterID(f.Nodes) + uint64(max(f.Version, compat.V1)-compat.V1)
 	return f, missing
 }
 
@@ -233,8 +243,11 @@ func (s *Shard) foundThen(f *meta.Founding, then func()) {
 	if s.foundSeq != 0 {
 		return
 	}
+	s.upgrade.Prepare(f.Version)
+	s.useVersion(f.Version)
 	rec := JournalRecord{Type: RecordBootstrap, Payload: wire.Pieces{wire.Encode(f)}}
 	s.foundSeq = s.append(rec, true, nil, func() {
+		s.upgrade.Synced(f.Version)
 		s.founding = f
 		then()
 		s.begin()

@@ -72,7 +72,7 @@ func (s *Shard) append(rec JournalRecord, sync bool, m *member, then func()) uin
 			}
 		}
 	}
-	s.emit(JournalAppend{j.sequence, rec, sync})
+	s.emit(JournalAppend{j.sequence, rec, sync, s.upgrade.Directory()})
 	return j.sequence
 }
 

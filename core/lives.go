@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -144,6 +145,7 @@ func (s *Shard) tellSetBack(p *peer, to model.Incarnation) {
 	i, _ := s.lives.find(to.Disk)
 	var c wire.Codec
 	head := s.header(to)
+	head.version = compat.V1 // the copy may predate an upgrade
 	head.Code(&c)
 	item(&c, itemSetBack)
 	s.lives[i].Code(&c)

@@ -1,10 +1,13 @@
 package core
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
@@ -60,6 +63,9 @@ func (r *Recovered) Load(self model.NodeID, limits Limits) (*Loaded, []SegmentMa
 	var marks []SegmentMark
 	for _, id := range slices.Sorted(maps.Keys(l.groups)) {
 		g := l.groups[id]
+		if _, err := g.loader.ClusterVersion(id); errors.Is(err, wire.ErrNewer) {
+			return nil, nil, fmt.Errorf("group %d: %w", id, err)
+		}
 		if err := g.loader.Finish(); err != nil {
 			return nil, nil, fmt.Errorf("group %d: %w", id, err)
 		}
@@ -76,6 +82,9 @@ func (r *Recovered) Load(self model.NodeID, limits Limits) (*Loaded, []SegmentMa
 }
 
 func (l *Loaded) record(rec *JournalRecord) error {
+	if _, err := compat.RecordType.Since(uint32(rec.Type)); err != nil {
+		return err
+	}
 	g := l.groups[rec.Group]
 	switch rec.Type {
 	case RecordBootstrap:
@@ -158,6 +167,11 @@ func (s *Shard) start(rec *Recovered) {
 		s.journal.bytes += int64(rec.Records[i].Payload.Len()) + 96
 	}
 	s.founding, s.seen, s.lives = l.founding, l.seen, l.lives
+	var version compat.Directory // an interrupted bootstrap leaves a version that no longer applies
+	if l.founding != nil {
+		version = compat.Directory{Prepared: rec.Version.Prepared, InUse: max(rec.Version.InUse, l.founding.Version)}
+	}
+	s.upgrade = upgrade.New(s.cfg.MaxVersion, version)
 	s.journal.base, s.journal.durable = rec.Sequence, rec.Sequence
 	s.scrub.at = s.now.Mono.Add(s.cfg.Timing.ScrubEvery)
 	if s.founding != nil && l.groups[model.MetaGroup] == nil && !s.named(s.founding) {

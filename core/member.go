@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -62,6 +63,9 @@ func (d *definition) Code(c *wire.Codec) {
 	c.Version(1)
 	meta.CodeGroup(c, &d.group)
 	wire.Uint(c, &d.created)
+	if _, err := compat.GroupKind.Since(uint32(d.group.Kind)); c.Decoding && err != nil {
+		c.Fail(err)
+	}
 }
 
 func (s *Shard) newMachine(g model.Group) group.Machine {

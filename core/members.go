@@ -353,6 +353,9 @@ func (s *Shard) takeBack(p *peer) {
 // meta knows the folder already, with its replica of the meta group; else meta
 // is asked to take it in.
 func (s *Shard) letJoin(p *peer) {
+	if s.rejectOlder(p) {
+		return
+	}
 	cat := s.meta.Catalog()
 	g, _ := cat.Group(model.MetaGroup)
 	if r, ok := g.On(p.node.ID, p.inc.Disk); ok {
@@ -366,7 +369,7 @@ func (s *Shard) letJoin(p *peer) {
 
 // askJoin has meta take a peer in, or follow it to the folder that it has now.
 func (s *Shard) askJoin(p *peer) {
-	if s.now.Mono < p.joinAt {
+	if s.now.Mono < p.joinAt || s.rejectOlder(p) {
 		return
 	}
 	p.joinAt = s.now.Mono.Add(reportEvery)

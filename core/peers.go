@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -42,6 +45,9 @@ type peer struct {
 	out        wire.Codec        // the packet being put together
 	tells      []tell            // that wait, by the moment they are due; one of a group
 	beaten     uint64            // the last of this node's beats that it hears of
+
+	versions       upgrade.Advertisement // of the incarnation above
+	tooNew, tooOld bool                  // the version mismatch was logged
 }
 
 const (
@@ -59,6 +65,7 @@ const (
 	itemCancel   uint8 = 5
 	itemSetBack  uint8 = 6
 	itemRemoved  uint8 = 7
+	itemVersions uint8 = 8 // only directly after a hello
 )
 
 // header precedes a packet's items; a checksum follows them.
@@ -70,10 +77,12 @@ type header struct {
 	base, durable uint64
 	low           bool // the sender's disk is nearly full
 	stopping      bool // the sender is about to stop, or its disk hangs: others are to lead
+
+	version compat.Version // needed to read the packet's items
 }
 
 func (h *header) Code(c *wire.Codec) {
-	c.Version(5)
+	h.version = compat.Packet.Code(c, h.version)
 	wire.Uint(c, &h.from.Disk)
 	wire.Uint(c, &h.from.Boot)
 	wire.Uint(c, &h.to.Disk)
@@ -88,7 +97,7 @@ func (h *header) Code(c *wire.Codec) {
 // header is of a packet to the given incarnation.
 func (s *Shard) header(to model.Incarnation) header {
 	return header{from: s.self, to: to, wall: s.now.Wall, base: s.journal.base, durable: s.journal.durable,
-		low: s.diskLow, stopping: s.stopping || s.disk.hangs}
+		low: s.diskLow, stopping: s.stopping || s.disk.hangs, version: s.upgrade.Directory().InUse}
 }
 
 // hello introduces a node: its incarnation is in the header.
@@ -100,6 +109,8 @@ type hello struct {
 	founding *meta.Founding // nil: my folder is empty
 	join     *model.Group   // the meta group, for one that was let join,
 	version  uint64         // as of this version of the catalog
+
+	versions upgrade.Advertisement // zero: a version 1 release
 }
 
 func (h *hello) Code(c *wire.Codec) {
@@ -123,6 +134,11 @@ func (h *hello) Code(c *wire.Codec) {
 		}
 		meta.CodeGroup(c, h.join)
 		wire.Uint(c, &h.version)
+	}
+	// A version 1 node handles the hello and then stops at this unknown item.
+	if c.Decoding && len(c.Buf) > 0 && c.Buf[0] == itemVersions || h.versions.Supported > compat.V1 {
+		wire.Uint(c, new(itemVersions))
+		h.versions.Code(c)
 	}
 }
 
@@ -199,6 +215,7 @@ func (s *Shard) hello() {
 		due, next := !known && (!p.later || p.node.Address != "") || lost, helloInterval
 		if known && !lost {
 			due, next = s.now.Mono.Sub(p.heard) >= reachableFor/2, reachableFor/4
+			due = due || p.versions.Prepared < s.upgrade.Advertisement().Prepared
 		}
 		if due {
 			s.sendHello(p, true)
@@ -217,10 +234,11 @@ func (s *Shard) sendHello(p *peer, answer bool) { s.sendHelloWith(p, answer, nil
 func (s *Shard) sendHelloWith(p *peer, answer bool, join *model.Group) {
 	c := wire.Codec{}
 	head := s.header(model.Incarnation{})
+	head.version = compat.V1 // every release reads hellos
 	head.Code(&c)
 	item(&c, itemHello)
 	h := hello{answer: answer, peers: s.peersHash(), address: s.selfNode().Address, backs: s.backs,
-		founding: s.founding, join: join}
+		founding: s.founding, join: join, versions: s.upgrade.Advertisement()}
 	if join != nil {
 		h.version = s.meta.Catalog().Version()
 	}
@@ -257,10 +275,11 @@ func (s *Shard) packet(from model.NodeID, data []byte) {
 	s.in = wire.Codec{Buf: body, Decoding: true}
 	c := &s.in
 	var h header
-	if h.Code(c); c.Err != nil || h.from.Boot == 0 || h.from.Disk == 0 {
+	h.Code(c)
+	p := s.peer(from)
+	if s.rejectNewer(p, cmp.Or(c.Err, s.supports(h.version))) || c.Err != nil || h.from.Boot == 0 || h.from.Disk == 0 {
 		return
 	}
-	p := s.peer(from)
 	if p == nil {
 		if p = s.stranger(from); p == nil {
 			return
@@ -282,6 +301,10 @@ func (s *Shard) packet(from model.NodeID, data []byte) {
 		s.sendHello(p, false) // it speaks to a former life of this node
 		return
 	}
+	if s.founding != nil && !s.useVersion(h.version) {
+		s.sendHello(p, true) // the response shows whether this node's own cluster was upgraded
+		return
+	}
 	for len(c.Buf) > 0 {
 		kind := c.Buf[0]
 		c.Buf = c.Buf[1:]
@@ -290,6 +313,7 @@ func (s *Shard) packet(from model.NodeID, data []byte) {
 		}
 		s.item(p, kind, c)
 		if c.Err != nil {
+			s.rejectNewer(p, c.Err)
 			return
 		}
 	}
@@ -328,6 +352,7 @@ func (s *Shard) incarnation(p *peer, inc model.Incarnation) bool {
 		s.forgetAsks(p.node.ID)
 	}
 	p.inc, p.since, p.empty, p.cluster, p.backs, p.seen, p.tells = inc, s.now.Mono, false, 0, 0, window{}, nil
+	p.versions, p.tooNew, p.tooOld = upgrade.Advertisement{}, false, false
 	return true
 }
 
@@ -343,6 +368,9 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec) {
 		var m replica.Message
 		wire.Uint(c, &g)
 		if m.Code(c); c.Err == nil {
+			if _, err := m.ClusterVersion(g); s.rejectNewer(p, err) {
+				return
+			}
 			mb := s.byGroup[g]
 			if mb != nil && uint64(mb.r.Self()) == m.GetTo() && mb.r.From(m.GetFrom(), p.node.ID, p.inc.Disk) &&
 				!s.overfull(mb, m.Message) {
@@ -368,7 +396,7 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec) {
 			s.toldRemoved(p, version)
 		}
 	default:
-		c.Fail(fmt.Errorf("packet item %d is unknown to this build", kind))
+		c.Fail(fmt.Errorf("packet item %d %w", kind, wire.ErrNewer))
 	}
 }
 

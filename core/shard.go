@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/gateway"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -57,6 +58,10 @@ type Shard struct {
 	// When meta is told that this node serves elsewhere than the catalog says.
 	announceAt model.Mono
 	started    model.Mono
+
+	upgrade       upgrade.State
+	finalizeAt    model.Mono // the earliest next proposal of SetClusterVersion
+	packetsTooNew uint64     // dropped since the start
 
 	gate    *gateway.Gateway
 	work    *work.Queue
@@ -334,6 +339,7 @@ func (s *Shard) beat() {
 		}
 		s.balance(m)
 		s.carry(m)
+		s.finalizeUpgrade(m)
 		if s.cfg.Choice.Rare(choice.HandOver) {
 			s.handOver(m)
 		}

@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
 	"github.com/tapedeck/tapedeck/core/subscription"
@@ -82,6 +83,11 @@ type Load struct {
 	DiskLow                                 bool   // publishes are refused
 	DiskHangs                               bool   // it completes nothing: others are to lead
 	Behind                                  bool   // … since segments are not written fast enough
+
+	PacketsTooNew  uint64         // dropped since the start because they need a newer release
+	ClusterVersion compat.Version // as applied here; 0: the node has not joined a cluster
+	// The highest cluster version that this node supports, and the one that its data directory requires.
+	SupportedVersion, PreparedVersion compat.Version
 }
 
 // Load describes what waits.
@@ -91,6 +97,11 @@ func (s *Shard) Load() Load {
 		Unrepaired: s.damage.unrepaired, Scrubbed: s.scrub.bytes, PacketsDamaged: s.packetsDamaged,
 		DiskLow: s.diskLow, DiskHangs: s.disk.hangs, Behind: s.behind}
 	l.RecentBytes = s.RecentBytes()
+	l.PacketsTooNew = s.packetsTooNew
+	l.SupportedVersion, l.PreparedVersion = s.cfg.MaxVersion, s.upgrade.Advertisement().Prepared
+	if s.meta != nil {
+		l.ClusterVersion = compat.Active(s.Catalog())
+	}
 	for _, m := range s.members {
 		if m.r.Leading() {
 			l.Leading++
@@ -112,6 +123,10 @@ type PacketView struct {
 	Hellos   int
 	Requests int
 	Answers  int
+
+	Version     compat.Version // that the header declares
+	CallVersion compat.Version // that the requests and responses need
+	Prepared    compat.Version // that a hello advertises; 0: none
 }
 
 // RaftView is a raft message in a packet.
@@ -155,13 +170,18 @@ func DecodePacket(data []byte) (PacketView, error) {
 type Skimmer struct {
 	c     wire.Codec
 	heads []RaftHead
+	view  PacketView
 }
+
+// View describes the last packet, without its raft messages.
+func (k *Skimmer) View() PacketView { return k.view }
 
 // Packet reads over a packet as DecodePacket does, refuses what that refuses, and
 // returns what its raft messages say of themselves, valid until the next call.
 func (k *Skimmer) Packet(data []byte) ([]RaftHead, error) {
 	k.c, k.heads = unsealed(data), k.heads[:0]
-	_, err := scanPacket(&k.c, func(c *wire.Codec, g model.GroupID) {
+	var err error
+	k.view, err = scanPacket(&k.c, func(c *wire.Codec, g model.GroupID) {
 		k.heads = append(k.heads, RaftHead{g, replica.Skim(c)})
 	})
 	return k.heads, err
@@ -171,7 +191,7 @@ func (k *Skimmer) Packet(data []byte) ([]RaftHead, error) {
 func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID)) (PacketView, error) {
 	var h header
 	h.Code(c)
-	v := PacketView{From: h.from, To: h.to}
+	v := PacketView{From: h.from, To: h.to, Version: h.version}
 	for c.Err == nil && len(c.Buf) > 0 {
 		kind := c.Buf[0]
 		c.Buf = c.Buf[1:]
@@ -182,6 +202,7 @@ func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID)) (Packe
 			var h hello
 			h.Code(c)
 			v.Hellos++
+			v.Prepared = h.versions.Prepared
 		case itemRaft:
 			var g model.GroupID
 			wire.Uint(c, &g)
@@ -202,6 +223,10 @@ func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID)) (Packe
 			(&life{}).Code(c)
 		default:
 			c.Fail(fmt.Errorf("packet item %d is unknown", kind))
+		}
+		needed, err := compat.OfCall(body)
+		if v.CallVersion = max(v.CallVersion, needed); err != nil {
+			c.Fail(err)
 		}
 	}
 	if c.Err != nil {

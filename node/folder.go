@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk"
@@ -65,11 +66,16 @@ type identity struct {
 	// node is whose folder this is: under another name it would answer for
 	// replicas that are not its own.
 	node model.NodeID
+	// version is zero at cluster version 1.
+	version compat.Directory
 }
 
 // Code implements wire.Coder.
 func (i *identity) Code(c *wire.Codec) {
-	c.Version(3)
+	if compat.Identity.Code(c, i.version.Prepared) >= compat.V2 {
+		wire.Uint(c, &i.version.Prepared)
+		wire.Uint(c, &i.version.InUse)
+	}
 	wire.Uint(c, &i.Disk)
 	wire.Uint(c, &i.Boot)
 	c.Bool(&i.founded)
@@ -202,14 +208,11 @@ func Open(cfg Config) (*Host, error) {
 func open(cfg Config) (*Host, error) {
 	cfg.Core = cfg.Core.WithDefaults()
 	h := &Host{cfg: cfg, stores: map[model.GroupID]*store{}}
-	if err := h.letGoAtStart(); err != nil {
-		return nil, err
-	}
 	if err := h.identify(); err != nil {
 		return nil, err
 	}
 	h.ids = uint64(h.manifest.self.Disk) ^ h.manifest.self.Boot*0xd6e8feb86659fd93
-	h.recover.Incarnation = h.manifest.self
+	h.recover.Incarnation, h.recover.Version = h.manifest.self, h.identity.version
 	if err := h.readManifest(); err != nil {
 		return nil, err
 	}
@@ -245,6 +248,9 @@ func (h *Host) take(records []record.Record) error {
 	}
 	for i := range records {
 		r := &records[i]
+		if _, err := compat.RecordFlags.Since(uint32(r.Flags)); err != nil {
+			return record.Newer(journalDir, 0, err)
+		}
 		payload, err := h.whole(r, i < removed[r.Group])
 		if err != nil {
 			return err
@@ -277,8 +283,8 @@ func (h *Host) identify() error {
 			return err
 		}
 		id.Disk, id.node = h.cfg.NewDisk, h.cfg.Core.Self
-	} else if err := wire.Decode(content, &id); err != nil {
-		return &record.Refused{File: IdentityFile, Cause: err.Error(), Advice: "this build cannot read the folder"}
+	} else if err := decodeIdentity(content, &id, h.cfg.Core.MaxVersion); err != nil {
+		return err
 	}
 	if id.refused != "" {
 		return refusal(id.refused)
@@ -287,6 +293,9 @@ func (h *Host) identify() error {
 		return &record.Refused{File: IdentityFile, Cause: fmt.Sprintf("this is the data folder of node %s, not of %s",
 			id.node, h.cfg.Core.Self), Foreign: true, Advice: "nothing is wrong with it and nothing was changed: " +
 			"start the node with its own folder, or this folder with its own node's id"}
+	}
+	if err := h.letGoAtStart(); err != nil {
+		return err
 	}
 	id.Boot = id.NextBoot(h.cfg.Random)
 	h.identity, h.manifest.self = id, id.Incarnation
@@ -367,7 +376,7 @@ func (h *Host) readManifest() error {
 		return nil // lost, maybe: the journal tells, and until then no checkpoint goes
 	}
 	if err := wire.Decode(content, &h.manifest); err != nil {
-		return &record.Refused{File: manifestFile, Cause: err.Error(), Advice: "this build cannot read the folder"}
+		return undecodable(manifestFile, err, unreadableAdvice)
 	}
 	if err := h.readCheckpoint(); err != nil {
 		return err
@@ -415,7 +424,7 @@ func (h *Host) sweepCheckpoints() error {
 func (h *Host) openStores() error {
 	loaded, marks, err := h.recover.Load(h.cfg.Core.Self, h.cfg.Core.Limits)
 	if err != nil {
-		return &record.Refused{File: journalDir, Cause: err.Error(), Advice: wipeAdvice}
+		return undecodable(journalDir, err, wipeAdvice)
 	}
 	if err := h.checkFounded(loaded); err != nil {
 		return err
@@ -426,6 +435,9 @@ func (h *Host) openStores() error {
 	}
 	for _, m := range marks {
 		s, err := segment.Open(h.cfg.FS, segmentDir(m.Group), m.Start, m.End, h.named[m.Group])
+		if errors.Is(err, wire.ErrNewer) {
+			return record.Newer(segmentDir(m.Group), 0, err)
+		}
 		var damaged *segment.Damaged
 		if errors.As(err, &damaged) {
 			return &record.Refused{File: damaged.File, Position: damaged.Position, Cause: damaged.Cause, Advice: wipeAdvice}

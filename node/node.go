@@ -11,6 +11,7 @@ package node
 import (
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk"
@@ -168,7 +169,7 @@ func (h *Host) effect(e core.Effect) {
 	case core.JournalAppend:
 		h.journal(journalOp{record: record.Record{Type: uint8(e.Record.Type), Group: uint64(e.Record.Group),
 			Index: e.Record.Index, Term: e.Record.Term, Parts: e.Record.Payload}, sequence: e.Sequence, sync: e.Sync,
-			store: h.straightTo(&e.Record)})
+			store: h.straightTo(&e.Record), version: e.Version})
 	case core.JournalRoll:
 		h.journal(journalOp{roll: e.Generation})
 	case core.Refuse:
@@ -215,6 +216,7 @@ func (w *JournalWork) Bytes() int {
 type journalOp struct {
 	record     record.Record
 	store      *store // for batches that go straight there
+	version    compat.Directory
 	sequence   uint64
 	sync       bool
 	roll, drop uint64
@@ -261,6 +263,9 @@ func (h *Host) DoJournal(ws []*JournalWork) (then func()) {
 				case op.barrier != nil:
 					barrier, sync = op.barrier, true
 				default:
+					if err := h.recordVersion(op.version); err != nil {
+						return err
+					}
 					if _, err := h.log.Append(op.record); err != nil {
 						return err
 					}

@@ -104,7 +104,7 @@ func TestAFolderWithoutIdentityIsRefused(t *testing.T) {
 // A crash between the founding's sync and the identity's leaves a journal that
 // knows more than the identity: the next start sets that right.
 func TestACrashBetweenFoundingAndIdentity(t *testing.T) {
-	c := newCluster(t, 1, core.Limits{})
+	c := newClusterWith(t, 1, core.Config{MaxVersion: 1}) // later versions also write IDENTITY before the journal
 	d := simdisk.New()
 	n := c.nodes["n1"]
 	c.crash("n1")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/disk/record"
@@ -27,6 +28,7 @@ type Report struct {
 	Findings          []Finding
 	Torn              *record.Torn // the journal's end, cut at the next start; nothing is wrong with that
 	Founded, Readable bool         // Readable: the state could be put together, so segments were checked
+	Newer             bool         // the last finding is intact data that needs a newer release; the check stopped there
 }
 
 func (r *Report) say(file string, position int64, cause string, args ...any) {
@@ -39,6 +41,7 @@ func (r *Report) refused(err error) error {
 	if !errors.As(err, &x) {
 		return err
 	}
+	r.Newer = r.Newer || x.Newer
 	r.say(x.File, x.Position, "%s", x.Cause)
 	return nil
 }
@@ -64,9 +67,12 @@ func Verify(f disk.FS, e record.Engine) (*Report, error) {
 			return r, nil // an empty folder
 		}
 	default:
-		if err := wire.Decode(content, &h.identity); err != nil {
-			r.say(IdentityFile, 0, "%v", err)
+		if err := r.refused(decodeIdentity(content, &h.identity, compat.Latest())); err != nil {
+			return nil, err
 		}
+	}
+	if r.Newer {
+		return r, nil
 	}
 	if h.identity.refused != "" {
 		r.say(IdentityFile, 0, "the folder is not to be used: %s", h.identity.refused)
@@ -74,6 +80,9 @@ func Verify(f disk.FS, e record.Engine) (*Report, error) {
 	r.Disk, r.Starts, r.Founded = uint64(h.identity.Disk), h.identity.Starts(), h.identity.founded
 	if err := h.manifestOnly(r); err != nil {
 		return nil, err
+	}
+	if r.Newer {
+		return r, nil
 	}
 	if err := h.verifyJournal(r, e); err != nil {
 		return nil, err
@@ -87,8 +96,7 @@ func (h *Host) manifestOnly(r *Report) error {
 		return r.refused(err)
 	}
 	if err := wire.Decode(content, &h.manifest); err != nil {
-		r.say(manifestFile, 0, "%v", err)
-		return nil
+		return r.refused(undecodable(manifestFile, err, unreadableAdvice))
 	}
 	return r.refused(h.readCheckpoint())
 }
@@ -110,14 +118,16 @@ func (h *Host) verifySegments(r *Report) error {
 	h.recover.Incarnation = h.identity.Incarnation
 	loaded, marks, err := h.recover.Load("", core.Limits{})
 	if err != nil {
-		r.say(journalDir, 0, "%v", err)
-		return nil
+		return r.refused(undecodable(journalDir, err, wipeAdvice))
 	}
 	if r.Readable = true; h.identity.founded && !loaded.Founded() {
 		r.say(journalDir, 0, "holds nothing of the cluster that this folder is part of, as %s says", IdentityFile)
 	}
 	for _, m := range marks {
 		n, found, err := segment.Verify(h.cfg.FS, segmentDir(m.Group), m.Start, m.End)
+		if errors.Is(err, wire.ErrNewer) {
+			return r.refused(record.Newer(segmentDir(m.Group), 0, err))
+		}
 		if err != nil {
 			return err
 		}

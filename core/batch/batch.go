@@ -37,6 +37,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // Sizes and marks of the layout.
@@ -136,6 +137,10 @@ func ParseHeader(buf []byte) (View, error) {
 	}
 	size, count := uint64(le.Uint32(buf[36:])), uint64(le.Uint32(buf[44:]))
 	if got := le.Uint16(buf[40:]); got != version {
+		if got > version && size >= HeaderSize && size <= uint64(len(buf)) &&
+			crc32.Checksum(buf[36:size], castagnoli) == le.Uint32(buf[32:]) {
+			return nil, fmt.Errorf("batch version %d %w", got, wire.ErrNewer)
+		}
 		return nil, fmt.Errorf("batch version is %d; this build reads %d", got, version)
 	}
 	if count == 0 || size > uint64(len(buf)) || HeaderSize+count*TableEntry > size {

@@ -66,6 +66,7 @@ var makers = func() (m [256]func() message) {
 		func() message { return &RemoveNode{} }, func() message { return &RebuildNode{} },
 		func() message { return &MovePartition{} }, func() message { return &ReportChange{} },
 		func() message { return &TransferLeader{} }, func() message { return &ReportOut{} },
+		func() message { return &SetClusterVersion{} },
 	} {
 		k := f().Kind()
 		if m[k] != nil {
@@ -91,7 +92,7 @@ func Decode(buf []byte) (Request, error) {
 	}
 	f := makers[buf[0]]
 	if f == nil {
-		return nil, fmt.Errorf("call kind %d is unknown to this build", buf[0])
+		return nil, fmt.Errorf("call kind %d is unknown and %w", buf[0], wire.ErrNewer)
 	}
 	m := f()
 	if err := wire.Decode(buf[1:], m); err != nil {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -241,12 +242,16 @@ type (
 		MapVersion uint64
 		Nodes      []NodeStatus
 		Groups     []GroupStatus
+
+		ClusterVersion compat.Version // 0: the node has not joined a cluster
 	}
 	// NodeStatus is one node's.
 	NodeStatus struct {
 		model.Node
 		Reachable bool
 		DiskLow   bool // its disk is nearly full, as far as this node knows
+
+		SupportedVersion, PreparedVersion compat.Version // 0: unknown
 	}
 	// GroupStatus is one group's; the leader is as this node knows it.
 	GroupStatus struct {

@@ -53,3 +53,11 @@ func (f Feature) Check(c model.Catalog) *model.Error {
 	return model.Errorf(model.FailedPrecondition, "%s needs cluster version %d, but the cluster is at version %d; "+
 		"install this release on every node, then run: tapedeck cluster upgrade", f.Name, f.Since, active)
 }
+
+// Directory holds the versions recorded in a data directory. Zero counts as V1.
+type Directory struct {
+	// Prepared is the version that a release must support to open the directory.
+	Prepared Version
+	// InUse is the highest version whose formats the directory may hold. It is at most Prepared.
+	InUse Version
+}

@@ -4,12 +4,17 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // change asks meta for a change and waits until this node has applied it, so
 // that a client's next call here knows it.
 func (g *Gateway) change(rq *request, req call.Request, then func()) {
+	g.requireFeature(rq, call.FeatureOf(req), func() { g.sendChange(rq, req, then) })
+}
+
+func (g *Gateway) sendChange(rq *request, req call.Request, then func()) {
 	if c, ok := req.(call.Creation); ok {
 		req = c.KnownSince(g.h.Catalog().Version())
 	}
@@ -41,7 +46,7 @@ func (g *Gateway) admin(rq *request, c *call.Admin) {
 	switch c.Request.(type) {
 	case *call.CreateTopic, *call.UpdateTopic, *call.DeleteTopic, *call.UpdateSubscription, *call.DeleteSubscription,
 		*call.JoinNode, *call.DrainNode, *call.RemoveNode, *call.RebuildNode, *call.MovePartition, *call.ReportChange,
-		*call.ReportOut:
+		*call.ReportOut, *call.SetClusterVersion:
 		g.change(rq, c.Request, func() {
 			g.reply(rq, &call.Done{MapVersion: g.h.Catalog().Version()}, nil)
 		})
@@ -236,10 +241,11 @@ func (g *Gateway) getCluster(rq *request) {
 		g.reply(rq, out, nil)
 		return
 	}
-	out.MapVersion = cat.Version()
+	out.MapVersion, out.ClusterVersion = cat.Version(), compat.Active(cat)
 	for _, n := range cat.Nodes() {
+		supported, prepared := g.versions(n)
 		out.Nodes = append(out.Nodes, call.NodeStatus{Node: *n, Reachable: g.h.Up(n.ID) && g.h.Reachable(n.ID),
-			DiskLow: g.h.DiskLow(n.ID)})
+			DiskLow: g.h.DiskLow(n.ID), SupportedVersion: supported, PreparedVersion: prepared})
 	}
 	local := map[model.GroupID]call.GroupStatus{}
 	for _, st := range g.h.Status() {

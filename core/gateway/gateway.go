@@ -118,6 +118,8 @@ func (g *Gateway) dispatch(rq *request, c call.Client) {
 		g.listSnapshots(rq, c)
 	case *call.GetCluster:
 		g.getCluster(rq)
+	case *call.UpgradeCluster:
+		g.upgradeCluster(rq, c)
 	case *call.Nack:
 		g.nack(rq, c)
 	default:

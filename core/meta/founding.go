@@ -3,6 +3,7 @@ package meta
 import (
 	"fmt"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -34,16 +35,24 @@ type Founding struct {
 	Cluster      uint64       // the cluster's id, drawn at random
 	Nodes        []model.Node // by id, with their disks
 	Coordinators uint32       // number of coordinator groups, at least 1
-}
 
-const foundingVersion = 1
+	Version compat.Version // the first cluster version; 0 counts as V1
+}
 
 // Code implements wire.Coder.
 func (f *Founding) Code(c *wire.Codec) {
-	c.Version(foundingVersion)
+	if compat.Founding.Code(c, f.Version) >= compat.V2 {
+		codeClusterVersion(c, &f.Version)
+	}
 	wire.Uint(c, &f.Cluster)
 	wire.Slice(c, &f.Nodes, CodeNode)
 	wire.Uint(c, &f.Coordinators)
+}
+
+func codeClusterVersion(c *wire.Codec, v *compat.Version) {
+	if wire.Uint(c, v); c.Decoding && *v > compat.Latest() {
+		c.Fail(fmt.Errorf("cluster version %d %w", *v, wire.ErrNewer))
+	}
 }
 
 // CodeNode codes every field of a node.

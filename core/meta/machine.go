@@ -94,7 +94,7 @@ func changes(req call.Request) bool {
 	case *call.CreateTopic, *call.UpdateTopic, *call.DeleteTopic,
 		*call.CreateSubscription, *call.UpdateSubscription, *call.DeleteSubscription,
 		*call.ExpireSubscription, *call.OpenProducer, *call.JoinNode, *call.DrainNode, *call.RemoveNode, *call.RebuildNode,
-		*call.MovePartition, *call.ReportChange, *call.ReportOut:
+		*call.MovePartition, *call.ReportChange, *call.ReportOut, *call.SetClusterVersion:
 		return true
 	}
 	return false
@@ -149,7 +149,11 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 	}
 	m.state.version = e.Index
 	m.state.clock = max(m.state.clock, cmd.wall)
+	before := m.state.ClusterVersion()
 	resp, refusal := m.state.apply(req)
+	if after := m.state.ClusterVersion(); after > before {
+		group.Note(h, fmt.Sprintf("cluster version %d is active", after))
+	}
 	if !h.Leading() {
 		return
 	}

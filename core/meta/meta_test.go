@@ -30,7 +30,7 @@ var refusals = []struct {
 	{"too many partitions", &call.CreateTopic{Name: "x", Partitions: model.MaxPartitions + 1},
 		model.InvalidArgument, "at most 10000"},
 	{"retention too long", &call.CreateTopic{Name: "x", Settings: model.TopicSettings{RetentionTime: 31 * day}},
-		model.InvalidArgument, "retention_time"},
+		model.FailedPrecondition, "tapedeck cluster upgrade"},
 	{"local longer than all", &call.CreateTopic{Name: "x", Settings: model.TopicSettings{LocalRetentionTime: 8 * day}},
 		model.InvalidArgument, "local_retention_time"},
 	{"message too small", &call.CreateTopic{Name: "x", Settings: model.TopicSettings{MaxMessageBytes: 1023}},

@@ -5,15 +5,16 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-const snapshotVersion = 3
-
 // Code implements wire.Coder: the whole state in its sorted order.
 func (s *state) Code(c *wire.Codec) {
-	c.Version(snapshotVersion)
+	if compat.MetaSnapshot.Code(c, s.clusterVersion) >= compat.V2 {
+		codeClusterVersion(c, &s.clusterVersion)
+	}
 	wire.Uint(c, &s.cluster)
 	wire.Uint(c, &s.version)
 	wire.Int(c, &s.clock)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -17,6 +18,8 @@ type state struct {
 	version      uint64     // applied index
 	clock        model.Wall // the greatest moment an entry carried
 	coordinators uint32
+
+	clusterVersion compat.Version // 0 counts as V1
 
 	// The next id of each kind; ids below are taken or were.
 	nextGroup        model.GroupID
@@ -48,6 +51,7 @@ type indexes struct {
 func found(f Founding) *state {
 	s := &state{
 		cluster:          f.Cluster,
+		clusterVersion:   f.Version,
 		coordinators:     f.Coordinators,
 		nextGroup:        model.FirstPartitionGroup,
 		nextReplica:      f.firstReplica(),
@@ -87,6 +91,9 @@ func (s *state) reindex() {
 
 // Version implements model.Catalog.
 func (s *state) Version() uint64 { return s.version }
+
+// ClusterVersion is read by compat.Active.
+func (s *state) ClusterVersion() compat.Version { return max(s.clusterVersion, compat.V1) }
 
 // Topic implements model.Catalog.
 func (s *state) Topic(name string) (*model.Topic, bool) {

@@ -24,6 +24,9 @@ func (s *state) apply(req call.Request) (call.Response, *model.Error) {
 	if err := validate(req); err != nil {
 		return nil, err
 	}
+	if err := call.FeatureOf(req).Check(s); err != nil {
+		return nil, err
+	}
 	var err *model.Error
 	switch r := req.(type) {
 	case *call.CreateTopic:
@@ -56,6 +59,8 @@ func (s *state) apply(req call.Request) (call.Response, *model.Error) {
 		err = s.reportChange(r)
 	case *call.ReportOut:
 		s.reportOut(r)
+	case *call.SetClusterVersion:
+		s.clusterVersion = max(s.clusterVersion, r.Version)
 	default:
 		panic(fmt.Sprintf("meta: %T passed as a change", req))
 	}

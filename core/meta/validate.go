@@ -15,7 +15,6 @@ const (
 	minRetention = time.Second
 	// Below it a topic could not take what a dead letter says of itself.
 	minMessageBytes = 1 << 10
-	maxRetention    = 30 * 24 * time.Hour
 	minPatience     = time.Second // of ack deadline and session timeout
 	maxPatience     = 10 * time.Minute
 	maxBackoff      = time.Hour
@@ -70,11 +69,16 @@ func validateTopic(partitions uint32, s model.TopicSettings) *model.Error {
 		return model.Invalid("max_message_bytes", "is %d; it may be %d to %d: a message counts with its key and "+
 			"its attributes", s.MaxMessageBytes, minMessageBytes, model.MaxMessageBytes)
 	}
-	if err := within("retention_time", s.RetentionTime, minRetention, maxRetention); err != nil {
+	if err := validateRetention("retention_time", s.RetentionTime); err != nil {
 		return err
 	}
-	if err := within("local_retention_time", s.LocalRetentionTime, minRetention, maxRetention); err != nil {
-		return err
+	return validateRetention("local_retention_time", s.LocalRetentionTime)
+}
+
+// validateRetention checks the minimum. The maximum depends on the cluster version; see call.FeatureOf.
+func validateRetention(field string, d time.Duration) *model.Error {
+	if d != 0 && d < minRetention {
+		return model.Invalid(field, "%v is below the minimum of %v", d, minRetention)
 	}
 	return nil
 }

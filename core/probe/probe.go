@@ -124,13 +124,20 @@ const (
 	MemberTaken         Point = "pull refused, a later process has the member's name"
 )
 
+// Upgrades.
+const (
+	UpgradePreparing  Point = "node prepares for an upgrade"
+	UpgradeFinalizing Point = "metadata leader finalizes an upgrade"
+	OlderNodeRejected Point = "node with an older release rejected"
+)
+
 // Points are all of them.
 func Points() []Point {
 	return []Point{
 		LeaderLostUncommitted, LeaderLostReads, ReadsWithoutQuorum, ReadAheadOfApply,
 		TooMuchUncommitted, VoteWaits, LeaderForgotten, TailReplaced, SnapshotSent, SnapshotInstalled,
 		SnapshotLost, CheckpointDuringWrites, MembersChanged, ReplicaNeeded, ReplicaOut, JointLeftLate, LeadershipHandedOver,
-		RecentForgotten,
+		RecentForgotten, UpgradePreparing, UpgradeFinalizing, OlderNodeRejected,
 		CopyBegun, CopyRedirected, CopyTriedAgain, StoreEmptied, StoreCaughtUp, CheckpointWaits, DamageFound, DamageRepaired,
 		DamageNotRepaired, ScrubPassed, AppendsHeldBack,
 		FormerLife, PacketDamaged, OtherFolder, TwoFolders, SetBackTold, SetBackHeard, RemovalTold, RemovalHeard,

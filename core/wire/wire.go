@@ -131,10 +131,10 @@ func Decode(buf []byte, v Coder) error {
 	if c.Err == nil && len(c.Buf) != 0 {
 		c.Err = fmt.Errorf("%d bytes too many", len(c.Buf))
 	}
-	if c.Err != nil {
+	if c.Err != nil && !errors.Is(c.Err, ErrNewer) {
 		return fmt.Errorf("decode %T: %w", v, c.Err)
 	}
-	return nil
+	return c.Err
 }
 
 // Reserve makes room for n bytes more, so that encoding large fields one after

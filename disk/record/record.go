@@ -41,6 +41,8 @@
 //  4. Otherwise the tail is cut, file and folder are made durable, and a second
 //     read must find what the first one kept.
 //  5. A journal that ends below the manifest's mark is refused.
+//  6. An intact frame of a newer format is refused wherever it is, and never cut. Future
+//     formats keep the positions of checksum, length, generation and version.
 //
 // New records never go behind a cut: opening starts a fresh part.
 //
@@ -101,6 +103,7 @@ type Refused struct {
 	Advice   string
 	Foreign  bool // nothing is damaged: the folder is another node's
 	Removed  bool // nothing is damaged: the node was removed from its cluster
+	Newer    bool // nothing is damaged: the data needs a newer release
 }
 
 func (r *Refused) Error() string {
@@ -118,6 +121,7 @@ func refuse(file string, position int, cause string, args ...any) *Refused {
 type frame struct {
 	Record
 	synced, id uint64
+	version    uint16
 }
 
 // Size is the length of the record's frame in bytes.
@@ -165,8 +169,8 @@ func decode(buf []byte) (f frame, size int, cause string) {
 	if got := crc32.Checksum(buf[4:size], castagnoli); got != le.Uint32(buf) {
 		return f, 0, fmt.Sprintf("a frame's checksum is %08x, its bytes give %08x", le.Uint32(buf), got)
 	}
-	if v := le.Uint16(buf[34:]); v != version {
-		return f, 0, fmt.Sprintf("a frame has version %d, this build reads %d", v, version)
+	if v := le.Uint16(buf[34:]); v < version {
+		return f, 0, fmt.Sprintf("frame format %d is invalid", v)
 	}
 	f = frame{
 		Record: Record{
@@ -174,7 +178,7 @@ func decode(buf []byte) (f frame, size int, cause string) {
 			Group: le.Uint64(buf[36:]), Index: le.Uint64(buf[44:]), Term: le.Uint64(buf[52:]),
 			Payload: buf[HeaderSize:size:size],
 		},
-		synced: le.Uint64(buf[16:]), id: le.Uint64(buf[generationAt:]),
+		synced: le.Uint64(buf[16:]), id: le.Uint64(buf[generationAt:]), version: le.Uint16(buf[34:]),
 	}
 	return f, size, ""
 }

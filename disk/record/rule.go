@@ -165,6 +165,8 @@ func (s *survey) frame(g Found, f File, data []byte, pos, frames int) (size int,
 	switch {
 	case cause != "":
 		return 0, cause, nil
+	case fr.checkFormat() != nil:
+		return 0, "", Newer(f.Name, int64(pos), fr.checkFormat())
 	case n != end-start:
 		return 0, fmt.Sprintf("a frame of %d bytes is wrapped in %d", n, end-start), nil
 	case fr.id != g.ID:
@@ -199,7 +201,10 @@ func (s *survey) judge(g Found, f File, data []byte, pos, frames int, lastFile b
 		return refuse(f.Name, pos, "%s, and later files follow, so this was durable", cause)
 	}
 	bad := s.last + 1
-	found, synced := lookAhead(data[pos:], g.ID)
+	found, synced, err := lookAhead(data[pos:], g.ID)
+	if err != nil {
+		return Newer(f.Name, int64(pos), err)
+	}
 	if frames == 0 {
 		// A start is durable before anything follows it, and before a manifest
 		// names its generation.
@@ -217,8 +222,8 @@ func (s *survey) judge(g Found, f File, data []byte, pos, frames int, lastFile b
 }
 
 // lookAhead searches every position for intact frames of a generation. It
-// returns how many there are and their greatest synced bound.
-func lookAhead(data []byte, id uint64) (found int, synced uint64) {
+// returns how many there are and their greatest synced bound, or an error if one has a newer format.
+func lookAhead(data []byte, id uint64) (found int, synced uint64, err error) {
 	mark := le.AppendUint64(nil, id)
 	for at := generationAt; at < len(data); at++ {
 		i := bytes.Index(data[at:], mark)
@@ -227,11 +232,14 @@ func lookAhead(data []byte, id uint64) (found int, synced uint64) {
 		}
 		at += i
 		if fr, _, cause := decode(data[at-generationAt:]); cause == "" {
+			if err := fr.checkFormat(); err != nil {
+				return 0, 0, err
+			}
 			found++
 			synced = max(synced, fr.synced)
 		}
 	}
-	return found, synced
+	return found, synced, nil
 }
 
 // apply carries out the verdict: cut, make durable what was read, read again.

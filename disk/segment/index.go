@@ -8,6 +8,7 @@ import (
 	"sort"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -160,8 +161,8 @@ func parseFooter(b []byte, base model.Offset, size int64) (footer, error) {
 	if got := crc32.Checksum(b[8:], castagnoli); got != le.Uint32(b[4:]) {
 		return f, fmt.Errorf("footer's checksum is %08x, its bytes give %08x", le.Uint32(b[4:]), got)
 	}
-	if v := le.Uint32(b[44:]); v != version {
-		return f, fmt.Errorf("segment has version %d, this build reads %d", v, version)
+	if _, err := compat.SegmentFooter.Since(le.Uint32(b[44:])); err != nil {
+		return f, err
 	}
 	f = footer{
 		base: model.Offset(le.Uint64(b[8:])), end: model.Offset(le.Uint64(b[16:])), bytes: int64(le.Uint64(b[24:])),

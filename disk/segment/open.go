@@ -11,6 +11,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk"
 )
 
@@ -187,6 +188,8 @@ func (o *opening) look(f *found, name string, stop model.Offset, last bool) erro
 	if f.rolled {
 		foot, err := readFooter(file, f.base, size)
 		switch {
+		case errors.Is(err, wire.ErrNewer):
+			return fmt.Errorf("segment file %s: %w", name, err)
 		case err == nil && foot.end <= stop:
 			p.end, p.bytes, p.maxTime, p.rolled = foot.end, foot.bytes, foot.maxTime, true
 			p.file = nil

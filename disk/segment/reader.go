@@ -6,6 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk"
 )
 
@@ -84,6 +85,9 @@ func (r *reader) next(position int64, base model.Offset) (batch.View, error) {
 		return nil, err
 	}
 	v, err := batch.Parse(buf)
+	if errors.Is(err, wire.ErrNewer) {
+		return nil, fmt.Errorf("segment file %s at byte %d: %w", r.name, position, err)
+	}
 	if err != nil {
 		return damaged(err)
 	}

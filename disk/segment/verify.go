@@ -7,6 +7,7 @@ import (
 	"path"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk"
 )
 
@@ -112,6 +113,9 @@ func (w *verifier) file(fsys disk.FS, f *found, name string, stop model.Offset) 
 // tail checks a rolled file's footer and indexes. limit is where its batches end.
 func (w *verifier) tail(file disk.File, f *found, name string, size int64) (limit int64, x index, err error) {
 	foot, err := readFooter(file, f.base, size)
+	if errors.Is(err, wire.ErrNewer) {
+		return 0, index{}, fmt.Errorf("segment file %s: %w", name, err)
+	}
 	if err != nil {
 		w.say(name, max(size-footerSize, 0), "%v", err)
 		return size, index{}, nil

@@ -1,0 +1,51 @@
+package call
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// UpgradeCluster raises the cluster version to the highest that the nodes support. It is
+// refused unless all nodes are reachable and support that version.
+type UpgradeCluster struct {
+	DryRun bool // run the checks and change nothing
+}
+
+func (*UpgradeCluster) client() {}
+
+// UpgradeClusterResult is the response to UpgradeCluster. From equals To if there was nothing to do.
+type UpgradeClusterResult struct{ From, To compat.Version }
+
+// SetClusterVersion is the metadata command that finalizes an upgrade. It never lowers the version.
+type SetClusterVersion struct{ Version compat.Version }
+
+// Kind implements Request.
+func (*SetClusterVersion) Kind() Kind { return 88 }
+
+// Code implements wire.Coder.
+func (m *SetClusterVersion) Code(c *wire.Codec) { wire.Uint(c, &m.Version) }
+
+// maxRetentionV1 is the longest retention that cluster version 1 accepts.
+const maxRetentionV1 = 30 * 24 * time.Hour
+
+// FeatureOf returns the newest feature that a metadata request uses. The gateway checks it
+// before it sends the request, and the metadata group checks it again in Apply.
+func FeatureOf(req Request) compat.Feature {
+	switch r := req.(type) {
+	case *CreateTopic:
+		return topicFeature(r.Settings)
+	case *UpdateTopic:
+		return topicFeature(r.Settings)
+	}
+	return compat.Feature{}
+}
+
+func topicFeature(s model.TopicSettings) compat.Feature {
+	if max(s.RetentionTime, s.LocalRetentionTime) > maxRetentionV1 {
+		return compat.Feature{Name: "retention longer than 30 days", Since: compat.V2}
+	}
+	return compat.Feature{}
+}

@@ -1,0 +1,106 @@
+package gateway
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// upgradeHost is a Host that takes part in cluster upgrades.
+type upgradeHost interface {
+	// Versions returns what a node advertised, or zeros if that is unknown.
+	Versions(n *model.Node) (supported, prepared compat.Version)
+	// PrepareUpgrade starts an upgrade, which then continues without the gateway.
+	PrepareUpgrade(v compat.Version)
+}
+
+func (g *Gateway) versions(n *model.Node) (supported, prepared compat.Version) {
+	if h, ok := g.h.(upgradeHost); ok {
+		return h.Versions(n)
+	}
+	return 0, 0
+}
+
+// requireFeature runs then if the cluster version has the feature. The local catalog may
+// be stale, so it is refreshed before the request is refused.
+func (g *Gateway) requireFeature(rq *request, f compat.Feature, then func()) {
+	if f.Check(g.h.Catalog()) == nil {
+		then()
+		return
+	}
+	fresh(g, rq, func(c model.Catalog) (struct{}, *model.Error) { return struct{}{}, f.Check(c) },
+		func(struct{}) { then() })
+}
+
+func (g *Gateway) upgradeCluster(rq *request, c *call.UpgradeCluster) {
+	h, ok := g.h.(upgradeHost)
+	if !ok {
+		g.reply(rq, nil, model.Errorf(model.Unimplemented, "this node cannot upgrade a cluster"))
+		return
+	}
+	fresh(g, rq, g.planUpgrade, func(plan *call.UpgradeClusterResult) {
+		if c.DryRun {
+			g.reply(rq, plan, nil)
+			return
+		}
+		h.PrepareUpgrade(plan.To)
+		g.awaitUpgrade(rq, plan)
+	})
+}
+
+// planUpgrade chooses the target version, or returns an error that names each blocking node.
+func (g *Gateway) planUpgrade(c model.Catalog) (*call.UpgradeClusterResult, *model.Error) {
+	plan := &call.UpgradeClusterResult{From: compat.Active(c), To: compat.Active(c)}
+	state := "no node was changed"
+	for _, n := range c.Nodes() {
+		supported, prepared := g.versions(n)
+		plan.To = max(plan.To, supported)
+		if prepared > plan.From {
+			state = "an earlier attempt prepared some nodes and finishes by itself once this is fixed"
+		}
+	}
+	var blockers []string
+	for _, n := range c.Nodes() {
+		switch supported, _ := g.versions(n); {
+		case supported == 0 || !g.h.Up(n.ID) || !g.h.Reachable(n.ID):
+			blockers = append(blockers, fmt.Sprintf("node %s is unreachable (start it or remove it)", n.ID))
+		case supported < plan.To:
+			blockers = append(blockers, fmt.Sprintf("node %s supports only version %d (install the newer release)",
+				n.ID, supported))
+		}
+	}
+	if plan.To > plan.From && len(blockers) > 0 {
+		return nil, model.Errorf(model.FailedPrecondition, "cannot upgrade to cluster version %d: %s; %s",
+			plan.To, strings.Join(blockers, ", "), state)
+	}
+	return plan, nil
+}
+
+// awaitUpgrade responds when the local catalog has reached the target version.
+func (g *Gateway) awaitUpgrade(rq *request, plan *call.UpgradeClusterResult) {
+	if compat.Active(g.h.Catalog()) >= plan.To {
+		g.reply(rq, plan, nil)
+		return
+	}
+	g.waitCatalog(rq, g.h.Catalog().Version()+1, func(err *model.Error) {
+		if err == nil {
+			g.awaitUpgrade(rq, plan)
+			return
+		}
+		var pending []string
+		for _, n := range g.h.Catalog().Nodes() {
+			if _, prepared := g.versions(n); prepared < plan.To {
+				pending = append(pending, "node "+string(n.ID))
+			}
+		}
+		if len(pending) == 0 {
+			pending = []string{"the metadata leader"}
+		}
+		g.reply(rq, nil, model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, noLeaderPause,
+			"the upgrade to cluster version %d has started and is waiting for %s; it continues in the background",
+			plan.To, strings.Join(pending, ", ")))
+	})
+}

@@ -1,0 +1,110 @@
+package core
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/probe"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// This file connects the protocol of core/internal/upgrade to peers, journal and metadata.
+
+// prepareUpgrade excludes releases older than v from the data directory and, after the
+// fsync, advertises that to all peers.
+func (s *Shard) prepareUpgrade(v compat.Version) {
+	if !s.upgrade.Prepare(v) {
+		return
+	}
+	s.cfg.Probe.Hit(probe.UpgradePreparing)
+	s.append(JournalRecord{Type: RecordMark}, true, nil, func() {
+		s.upgrade.Synced(v)
+		s.note("prepared for cluster version %d: older releases can no longer open this data directory", v)
+		for _, p := range s.peers {
+			s.sendHello(p, true)
+		}
+	})
+}
+
+// finalizeUpgrade has the metadata leader raise the cluster version once every node is prepared.
+func (s *Shard) finalizeUpgrade(m *member) {
+	target := s.upgrade.Advertisement().Prepared
+	if m.id != model.MetaGroup || !m.r.Leading() || target <= compat.Active(s.Catalog()) || s.now.Mono < s.finalizeAt {
+		return
+	}
+	for _, n := range s.Nodes() {
+		if _, prepared := (gateHost{s}).Versions(n); prepared < target {
+			return
+		}
+	}
+	s.finalizeAt = s.now.Mono.Add(reportEvery)
+	s.cfg.Probe.Hit(probe.UpgradeFinalizing)
+	s.useVersion(target)
+	s.askMeta(&call.SetClusterVersion{Version: target})
+}
+
+// useVersion reports whether the node may hold data of version v, and marks its packets
+// accordingly from now on.
+func (s *Shard) useVersion(v compat.Version) bool {
+	if v > s.upgrade.Directory().InUse {
+		s.flush() // unfinished packets have the older header
+	}
+	return s.upgrade.Use(v)
+}
+
+// supports returns an error if v is above the configured maximum.
+func (s *Shard) supports(v compat.Version) error {
+	if v > s.cfg.MaxVersion {
+		return fmt.Errorf("cluster version %d %w", v, wire.ErrNewer)
+	}
+	return nil
+}
+
+// rejectNewer reports whether err says that a peer's packet needs a newer release. It
+// counts every such packet and logs the first from each process.
+func (s *Shard) rejectNewer(p *peer, err error) bool {
+	if !errors.Is(err, wire.ErrNewer) {
+		return false
+	}
+	s.packetsTooNew++
+	if p != nil && !p.tooNew {
+		p.tooNew = true
+		s.note("dropping packets from node %s: %v; install the release that node %s runs", p.node.ID, err, p.node.ID)
+	}
+	return true
+}
+
+// rejectOlder reports whether a peer's release is too old for this cluster, and logs it once.
+func (s *Shard) rejectOlder(p *peer) bool {
+	needed := s.upgrade.Directory().Prepared
+	if max(p.versions.Supported, compat.V1) >= needed {
+		return false
+	}
+	if !p.tooOld {
+		p.tooOld = true
+		s.cfg.Probe.Hit(probe.OlderNodeRejected)
+		s.note("node %s needs a newer release: it supports cluster version %d, and this cluster requires version %d",
+			p.node.ID, p.versions.Supported, needed)
+	}
+	return true
+}
+
+// Versions returns what the node last advertised for the data directory that the catalog
+// lists, or zeros if that is unknown.
+func (h gateHost) Versions(n *model.Node) (supported, prepared compat.Version) {
+	a := h.s.upgrade.Advertisement()
+	if n.ID != h.s.cfg.Self {
+		p := h.s.peer(n.ID)
+		if p == nil || p.inc.Disk != n.Disk {
+			return 0, 0
+		}
+		a = p.versions
+	}
+	return a.Supported, a.Prepared
+}
+
+// PrepareUpgrade starts an upgrade for the gateway.
+func (h gateHost) PrepareUpgrade(v compat.Version) { h.s.prepareUpgrade(v) }

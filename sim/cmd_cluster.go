@@ -1,6 +1,10 @@
 package sim
 
-import "time"
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/compat"
+)
 
 func init() { handlers["cluster"] = (*scenario).cluster }
 
@@ -41,5 +45,6 @@ func calm(c *command) Options {
 	o.Limits.RecentBytes = int(c.num("recent", 0))
 	o.Limits.SegmentBytes = int64(c.num("segment", 0))
 	o.Limits.CheckpointBytes = int64(c.num("checkpoint", 0))
+	o.Operator.Upgrade.From = c.release(compat.Latest())
 	return o
 }

@@ -77,6 +77,7 @@ func (n *simNode) notStarted(err error) {
 	w := n.w
 	var refused *record.Refused
 	switch {
+	case n.rollbackRefused(err):
 	case errors.As(err, &refused) && refused.Removed: // meta knows it again, by a request of before
 		n.wipe()
 		n.startIn(w.harms.between(0, time.Second))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/core/replica"
@@ -195,6 +196,7 @@ func (v *invariants) log(n *simNode, r *replica.Replica, view *replica.View, loo
 			break
 		}
 		look.terms[i] = term
+		n.checkStored(r.EntryVersion(i))
 		v.judge(n, v.watch.Entry(view.Group, view.Replica, i, term, xxhash.Sum64(data)))
 	}
 	for i := view.Last + 1; i <= look.last; i++ {
@@ -232,7 +234,9 @@ func (v *invariants) leader(n *simNode, r *replica.Replica, view *replica.View) 
 // entries are equal, whether they applied them live or after a restart.
 func (v *invariants) machine(n *simNode, view *replica.View) {
 	if view.Applied%stateEvery == 0 {
-		hash := xxhash.Sum64(view.Machine.Snapshot())
+		snapshot := view.Machine.Snapshot()
+		n.checkStored(compat.OfSnapshot(view.Group, snapshot))
+		hash := xxhash.Sum64(snapshot)
 		v.judge(n, v.watch.Applied(view.Group, view.Replica, view.Applied, hash))
 	}
 	switch m := view.Machine.(type) {
@@ -275,6 +279,7 @@ func (v *invariants) sending(n *simNode, to model.NodeID, packet []byte) {
 		v.w.violate("packet", "%s sends %s a packet that does not decode: %v", n.id, to, err)
 		return
 	}
+	n.checkPacketVersion(v.skim.View(), packet, len(heads) > 0)
 	for _, m := range heads {
 		r := n.host.Shard().Replica(m.Group)
 		if r == nil || uint64(r.Self()) != m.From {

@@ -115,7 +115,9 @@ func (o *Options) operatorKnobs() []knob {
 		durationKnob("drain_for", &p.DrainFor), durationKnob("join", &p.Join), durationKnob("join_for", &p.JoinFor),
 		durationKnob("topic", &p.Topic), durationKnob("topic_for", &p.TopicFor),
 		durationKnob("partitions", &p.Partitions), durationKnob("retention", &p.Retention),
-		durationKnob("rebuild", &p.Rebuild)}
+		durationKnob("rebuild", &p.Rebuild), numberKnob("from_version", &p.Upgrade.From),
+		durationKnob("install", &p.Upgrade.Install), durationKnob("finalize", &p.Upgrade.Finalize),
+		numberKnob("interrupt", &p.Upgrade.Interrupt)}
 }
 
 // choiceKnobs are the sites of core/choice, with one in how many takes the rare way.

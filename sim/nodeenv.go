@@ -1,12 +1,14 @@
 package sim
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -33,6 +35,9 @@ type simNode struct {
 	engine record.Engine
 	host   *node.Host
 	rand   *stream // of this node's boots
+
+	release        compat.Version   // the highest cluster version that the next start supports
+	durableVersion compat.Directory // as last read from the disk in this boot
 
 	// book is whose address this boot was told: to others it cannot send.
 	book map[model.NodeID]bool
@@ -78,6 +83,7 @@ func newNode(w *World, index int, c clock) *simNode {
 	n := &simNode{w: w, index: index, id: w.ids[index], clock: c}
 	n.rand = w.stream("node " + string(n.id))
 	n.disk = simdisk.New()
+	n.release = cmp.Or(w.opts.Operator.Upgrade.From, compat.Latest())
 	return n
 }
 
@@ -117,7 +123,7 @@ func (n *simNode) start() {
 	n.journal, n.lanes, n.wake = journalLane{}, map[node.Lane]*lane{}, wake{}
 	n.pending = map[uint64]*request{}
 	n.clock.boot(w.loop.now, model.Mono(n.rand.Int64N(int64(time.Hour))))
-	n.fs = n.disk.FS()
+	n.fs, n.durableVersion = n.disk.FS(), compat.Directory{}
 	n.closeEngine()
 	n.engine = n.w.newEngine(n.fs)
 	host, err := node.Open(n.config())
@@ -139,7 +145,7 @@ func (n *simNode) config() node.Config {
 	n.book = map[model.NodeID]bool{}
 	cfg := core.Config{Self: n.id, Seed: n.rand.Uint64(), Timing: o.Timing, Limits: o.Limits,
 		Coordinators: o.Coordinators, Choice: n.w.choose,
-		Probe: n.passes}
+		MaxVersion: n.release, Probe: n.passes}
 	for _, id := range n.w.peersOf(n) {
 		cfg.Peers = append(cfg.Peers, model.Node{ID: id, Address: string(id) + ":7070"})
 		n.book[id] = true
@@ -153,6 +159,11 @@ func (n *simNode) config() node.Config {
 func (n *simNode) passes(p probe.Point) {
 	n.w.probe(string(p))
 	switch p {
+	case probe.UpgradePreparing:
+		n.w.interruptUpgrade(n)
+	case probe.UpgradeFinalizing:
+		n.checkFinalization()
+		n.w.interruptUpgrade(n)
 	case probe.NackProposed:
 		n.nackedAt = n.w.loop.now
 		n.w.nemesis.begins(n, takesBack)

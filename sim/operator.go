@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -23,6 +24,7 @@ type OperatorOptions struct {
 	Partitions      time.Duration // a topic gets one more partition
 	Retention       time.Duration // a topic's retention is changed
 	Rebuild         time.Duration // every replica of a node is replaced by a fresh one there
+	Upgrade         UpgradeOptions
 }
 
 // drawOperator draws what the operator does. Each kind is off in most seeds.
@@ -77,6 +79,9 @@ func (r *run) startOperator() *operator {
 		{"partitions", p.Partitions, 0, o.partitions},
 		{"retention", p.Retention, 0, o.retention},
 		{"rebuild", p.Rebuild, 0, o.rebuild},
+		{"install", p.Upgrade.Install, 0, o.install},
+		{"finalize", p.Upgrade.Finalize, 0, o.finalize},
+		{"gated feature", p.Upgrade.Install, 0, o.useGatedFeature},
 	} {
 		if h.every > 0 {
 			o.live(h, r.w.stream("operator "+h.name))
@@ -114,6 +119,7 @@ func (o *operator) live(h chore, s *stream) {
 // stop undoes what is not to stay. What is under way must come to its end.
 func (o *operator) stop() {
 	o.stopped = true
+	o.completeUpgrade()
 	for _, id := range slices.Clone(o.drained) {
 		o.undrain(id)
 	}
@@ -148,7 +154,7 @@ func (r *run) restless() string {
 			return string(n.id) + " does not mend its files: " + owed
 		}
 	}
-	return r.w.unsettled()
+	return cmp.Or(r.w.unsettled(), r.w.upgradeIncomplete())
 }
 
 // ask makes a call that may fail.

@@ -208,6 +208,7 @@ func draw(seed uint64, tape *reader) Options {
 	drawAmbush(tape.stream(seed, "options ambush"), &o)
 	drawRepeats(tape.stream(seed, "options repeats"), &o)
 	drawScattered(&o)
+	drawUpgrade(tape.stream(seed, "options upgrade"), &o)
 	hangs := tape.stream(seed, "options hanging disks")
 	o.Faults.HangDisk = often(hangs, 8*time.Second, 30*time.Second)
 	o.Faults.HangFor = hangs.between(500*time.Millisecond, 8*time.Second)

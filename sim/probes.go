@@ -31,6 +31,8 @@ var ownProbes = []string{
 	"operator creates a topic", "operator deletes a topic",
 	"operator deletes a subscription", "operator adds a partition", "operator changes retention",
 	"operator rebuilds a node",
+	probeNodeUpgraded, probeNodeRolledBack, probeRollbackRefused, probeUpgradeRefused, probeUpgradeInterrupted,
+	probeFeatureRefused, probeFeatureUsed,
 }
 
 // struckBy and struckWhile span what a fault may find: each fault on each phase of

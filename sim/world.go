@@ -39,6 +39,7 @@ type World struct {
 	choices  Choices  // live at the moment
 	chooser  *stream
 	founded  int // nodes that founded the cluster; the others joined
+	versions versions
 }
 
 // Violation is a broken invariant: which, where, when, and what was seen.
@@ -70,6 +71,7 @@ func newWorld(o Options, see View) *World {
 		founded: o.Nodes,
 	}
 	w.inv = newInvariants(w)
+	w.versions = newVersions(w)
 	w.trace.world, w.trace.film = w, see.Film
 	w.net = simnet.New(netOptions(o.Network), outside{w}, play.stream(o.Seed, "network").Rand)
 	clocks := play.stream(o.Seed, "clocks")

@@ -1,0 +1,99 @@
+package sim
+
+import (
+	"cmp"
+
+	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/replica"
+	"github.com/tapedeck/tapedeck/node"
+	"github.com/tapedeck/tapedeck/sim/simdisk"
+)
+
+// Invariants of cluster versions.
+const (
+	formatGated    = "no newer format before finalization"
+	featureGated   = "features follow the cluster version"
+	packetMarked   = "packets declare their version"
+	versionDurable = "directory version is durable first"
+	allPrepared    = "all nodes prepared before finalization"
+)
+
+// versions is what the simulator knows about the progress of an upgrade.
+type versions struct {
+	allowed      compat.Version // the highest that any node may write or send
+	requested    bool           // nodes may have prepared
+	acknowledged bool           // the operator was told that the upgrade is complete
+	advertised   map[model.DiskID]compat.Version
+	faults       *stream
+}
+
+func newVersions(w *World) versions {
+	from := cmp.Or(w.opts.Operator.Upgrade.From, compat.Latest())
+	return versions{allowed: from, requested: from == compat.Latest(),
+		advertised: map[model.DiskID]compat.Version{}, faults: w.stream("upgrade faults")}
+}
+
+// checkFinalization runs when the metadata leader starts to use the latest version.
+func (n *simNode) checkFinalization() {
+	for _, member := range n.host.Shard().Nodes() {
+		if member.ID != n.id && n.w.versions.advertised[member.Disk] < compat.Latest() {
+			n.w.violate(allPrepared, "%s finalizes the upgrade, but %s has not prepared", n.id, member.ID)
+		}
+	}
+	n.w.versions.allowed = compat.Latest()
+}
+
+// checkPacketVersion checks that an older release either understands a packet or drops all of it.
+func (n *simNode) checkPacketVersion(view core.PacketView, packet []byte, hasRaft bool) {
+	n.checkAllowed("a packet", view.Version, nil)
+	if view.Prepared > compat.V1 {
+		n.w.versions.advertised[view.From.Disk] = view.Prepared
+		n.checkDurable("advertises", compat.Directory{Prepared: view.Prepared})
+	}
+	needed := view.CallVersion
+	if hasRaft && view.Version < compat.Latest() {
+		decoded, _ := core.DecodePacket(packet) // the caller has checked that it decodes
+		for _, m := range decoded.Raft {
+			v, err := (&replica.Message{Message: m.Message}).ClusterVersion(m.Group)
+			n.checkAllowed("a raft message", v, err)
+			needed = max(needed, v)
+		}
+	}
+	if needed > view.Version {
+		n.w.violate(packetMarked, "%s sends data of version %d in a packet of version %d", n.id, needed, view.Version)
+	}
+}
+
+// checkStored takes the version of a durable entry or of an applied state.
+func (n *simNode) checkStored(v compat.Version, err error) {
+	n.checkAllowed("an entry or snapshot", v, err)
+	if v > compat.V1 {
+		n.checkDurable("stores data of", compat.Directory{Prepared: v, InUse: v})
+	}
+}
+
+func (n *simNode) checkAllowed(what string, v compat.Version, err error) {
+	if err != nil {
+		n.w.violate(formatGated, "%s has %s that is not in the table of core/compat: %v", n.id, what, err)
+	} else if v > n.w.versions.allowed {
+		n.w.violate(formatGated, "%s has %s of version %d at cluster version %d", n.id, what, v, n.w.versions.allowed)
+	}
+}
+
+// checkDurable checks that IDENTITY would hold at least the given versions after a power failure.
+func (n *simNode) checkDurable(action string, want compat.Directory) {
+	holds := func() bool { return n.durableVersion.Prepared >= want.Prepared && n.durableVersion.InUse >= want.InUse }
+	if holds() {
+		return
+	}
+	crashed := n.disk.Clone()
+	crashed.Heal()
+	crashed.Crash(simdisk.CrashMode{Keep: simdisk.KeepNone}, nil)
+	var err error
+	if n.durableVersion, err = node.VersionOf(crashed.FS()); !holds() {
+		n.w.violate(versionDurable, "%s %s version %d, but its IDENTITY file holds %+v (error: %v)",
+			n.id, action, want.Prepared, n.durableVersion, err)
+	}
+}

@@ -1,0 +1,67 @@
+package batch
+
+import (
+	"bytes"
+	"reflect"
+	"testing"
+
+	"github.com/klauspost/compress/s2"
+	"pgregory.net/rapid"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+func drawStamped(t *rapid.T, c Compression) View {
+	messages := make([]Message, rapid.IntRange(1, 20).Draw(t, "count"))
+	for i := range messages {
+		messages[i] = Message{Key: []byte{byte(i)}, Payload: make([]byte, rapid.IntRange(0, 300).Draw(t, "size")),
+			Attributes: []Attribute{{"a", "b"}}[:i%2]}
+	}
+	v := Encode(messages, Options{Producer: 1, Epoch: 1, Sequence: 100, Compression: c,
+		Pack: func(dst, raw []byte) []byte { return append(dst, s2.Encode(nil, raw)...) }})
+	v.StampWith(100, 7, Stamped)
+	return v
+}
+
+func TestSlicesHoldTheirRange(t *testing.T) {
+	decode := func(_ Compression, packed []byte, _ int) ([]byte, error) { return s2.Decode(nil, packed) }
+	rapid.Check(t, func(t *rapid.T) {
+		v := drawStamped(t, rapid.SampledFrom([]Compression{None, S2}).Draw(t, "compression"))
+		all, err := v.Messages(decode)
+		if err != nil {
+			t.Fatal(err)
+		}
+		calls, original := 0, v.Clone()
+		s := Slicer{Unpack: func(c Compression, b []byte, n int) ([]byte, error) { calls++; return decode(c, b, n) }}
+		for range 5 {
+			first := rapid.IntRange(0, len(all)-1).Draw(t, "first")
+			end := rapid.IntRange(first+1, len(all)).Draw(t, "end")
+			from, to := model.Offset(100+first), model.Offset(100+end)
+			run, err := s.Run([]View{v}, from, to)
+			if err != nil || len(run) > len(Encode(all[first:end], Options{})) {
+				t.Fatalf("%d bytes, error %v", len(run), err)
+			}
+			slice, err := Parse(run)
+			if err != nil || slice.AppendTime() != 7 || uint64(slice.Sequence()) != uint64(slice.Base()) {
+				t.Fatalf("header %x, error %v", run[:HeaderSize], err)
+			}
+			got, err := (&Slicer{Unpack: decode}).Messages(slice, from, to)
+			if err != nil || !reflect.DeepEqual(got, all[first:end]) {
+				t.Fatalf("messages %v, error %v", got, err)
+			}
+		}
+		if calls > 1 || !bytes.Equal(v, original) {
+			t.Fatalf("the batch changed or was decompressed %d times", calls)
+		}
+	})
+}
+
+func TestVerifyAgreesWithMessages(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		v := drawStamped(t, None)
+		v[rapid.IntRange(HeaderSize, len(v)-1).Draw(t, "position")] = rapid.Byte().Draw(t, "value")
+		if _, err := v.Messages(nil); (err == nil) != (v.Verify(nil) == nil) {
+			t.Fatalf("Messages: %v; Verify: %v", err, v.Verify(nil))
+		}
+	})
+}

@@ -70,6 +70,7 @@ type Limits struct {
 	StraightBytes     int           // size from which a batch is written to its segment at once, 64 KiB; negative: none
 	FreeLow, FreeHigh uint64        // bytes free below which publishes are refused, above which taken again
 	SegmentQueueBytes int64         // batches that wait to be written to segments, 64 MiB, then nothing new is taken
+	JournalQueueBytes int           // records that wait for the journal, 128 MiB, then nothing new is taken
 	ScrubBytes        int           // stored bytes read over for damage per second, 4 MiB
 	MaxBatchBytes     int           // 8 MiB
 	MaxMembers        int           // per subscription, 1,000
@@ -114,6 +115,7 @@ func (l Limits) withDefaults() Limits {
 	def(&l.FreeLow, 256<<20)
 	def(&l.FreeHigh, 384<<20)
 	def(&l.SegmentQueueBytes, 64<<20)
+	def(&l.JournalQueueBytes, journalQueueBytes)
 	def(&l.ScrubBytes, 4<<20)
 	def(&l.MaxBatchBytes, model.MaxRequestBytes)
 	def(&l.StepBytes, 16<<20)

@@ -25,7 +25,7 @@ type queued struct {
 }
 
 // A record under way holds its payload and, in its group, what is to be said once it is
-// durable: recordBytes more. Beyond journalQueueBytes of all of them groups take nothing
+// durable: recordBytes more. Beyond Limits.JournalQueueBytes of all of them groups take nothing
 // new that would have to be written: publishers are throttled, and raft sends again.
 const (
 	recordBytes       = 1 << 10
@@ -77,7 +77,7 @@ func (s *Shard) append(rec JournalRecord, sync bool, m *member, then func()) uin
 }
 
 // full says that too much waits for the disk.
-func (j *journalState) full() bool { return j.waiting > journalQueueBytes }
+func (j *journalState) full(l *Limits) bool { return j.waiting > l.JournalQueueBytes }
 
 func (s *Shard) journalAppend(rec JournalRecord, sync bool) uint64 {
 	return s.append(rec, sync, nil, nil)

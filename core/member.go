@@ -234,7 +234,9 @@ func (m *member) WallTrusted() bool { return m.s.wallTrusted() }
 func (m *member) WallShared() bool { return slices.ContainsFunc(m.s.peers, m.s.reachable) }
 
 // Propose implements group.Host.
-func (m *member) Propose(data []byte) bool { return !m.s.journal.full() && m.r.Propose(data) }
+func (m *member) Propose(data []byte) bool {
+	return !m.s.journal.full(&m.s.cfg.Limits) && m.r.Propose(data)
+}
 
 // Probe implements group.Prober.
 func (m *member) Probe(p probe.Point) { m.s.cfg.Probe.Hit(p) }

@@ -58,7 +58,7 @@ func (s *Shard) diskSpace(free uint64) {
 func (s *Shard) overfull(m *member, msg *pb.Message) bool {
 	entries := msg.GetType() == pb.MsgApp && len(msg.GetEntries()) > 0
 	full := entries && s.behind && m.g.group.Kind == model.GroupPartition ||
-		s.journal.full() && (entries || msg.GetType() == pb.MsgVote)
+		s.journal.full(&s.cfg.Limits) && (entries || msg.GetType() == pb.MsgVote)
 	if full {
 		s.cfg.Probe.Hit(probe.AppendsHeldBack)
 	}

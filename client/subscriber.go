@@ -58,8 +58,10 @@ func WithPullWait(d time.Duration) SubscriberOption {
 	return func(c *subscriberConfig) { c.session.Wait = d }
 }
 
-// WithConcurrency lets Run call its function from n goroutines: messages of one
-// partition still come one by one, in order. 1 by default.
+// WithConcurrency lets Run call its function from up to n goroutines, 1 by default. In
+// ordered mode the messages of a partition are handled one at a time, in order. In shared
+// mode any messages run concurrently, except those of one key in a key-ordered
+// subscription. WithBuffer also limits the number of concurrent calls.
 func WithConcurrency(n int) SubscriberOption {
 	return func(c *subscriberConfig) { c.concurrency = n }
 }
@@ -118,6 +120,9 @@ func (c *Client) Subscribe(ctx context.Context, subscription string, opts ...Sub
 	cfg.session.Shared = s.GetMode() == tapedeckv1.Mode_MODE_SHARED
 	cfg.session.KeyOrdered = cfg.session.Shared && s.GetKeyOrdered()
 	cfg.session.SessionTimeout = patienceOf(s)
+	if cfg.session.Shared {
+		cfg.session.Concurrency = cfg.concurrency
+	}
 	return &Subscriber{
 		c: c, topic: topic, cfg: cfg, wake: make(chan struct{}, 1), ready: make(chan struct{}, 1),
 		s: session.NewConsumer(cfg.session), cancels: map[uint64]context.CancelFunc{},
@@ -162,8 +167,9 @@ func (s *Subscriber) Messages(ctx context.Context) iter.Seq2[*Message, error] {
 }
 
 // Run calls f with each message and acks it when f returns nil. When f returns
-// an error, Run ends with it; the message is not acked and comes again, to this
-// or another member. Run returns nil when ctx ends. Running calls are waited for.
+// an error, Run nacks the message, which counts an attempt, and returns the error. An
+// error that f returns after its context has ended counts no attempt. Run returns nil
+// when ctx ends. Running calls are waited for.
 // After a Nack f gets nothing of what comes again with that message until it has come;
 // the same goes for what a seek, or another owner of the partition, has taken away, as
 // soon as this subscriber knows.
@@ -177,21 +183,18 @@ func (s *Subscriber) Run(ctx context.Context, f func(context.Context, *Message) 
 	work, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var workers sync.WaitGroup
-	lanes := make([]*lane, max(s.cfg.concurrency, 1))
-	for i := range lanes {
-		lanes[i] = newLane()
+	jobs := newScheduler()
+	for range max(s.cfg.concurrency, 1) {
 		workers.Go(func() {
-			for h, ok := lanes[i].next(); ok; h, ok = lanes[i].next() {
-				if err := s.play(work, h, f); err != nil {
+			for j, ok := jobs.next(orderKey{}); ok; j, ok = jobs.next(j.key) {
+				if err := s.play(work, j, f); err != nil {
 					stop(err)
 				}
 			}
 		})
 	}
-	err := s.deal(work, lanes)
-	for _, l := range lanes {
-		l.close()
-	}
+	err := s.schedule(work, jobs)
+	jobs.close()
 	workers.Wait()
 	s.end()
 	if cause := context.Cause(work); err == nil && cause != nil && ctx.Err() == nil {
@@ -200,9 +203,9 @@ func (s *Subscriber) Run(ctx context.Context, f func(context.Context, *Message) 
 	return err
 }
 
-// play calls f with the messages of a hand, one by one. What is left when ctx ends, or
+// play calls f with the messages of a job, one by one. What is left when ctx ends, or
 // after an error, is not acked, so it comes again.
-func (s *Subscriber) play(ctx context.Context, h hand, f func(context.Context, *Message) error) error {
+func (s *Subscriber) play(ctx context.Context, h job, f func(context.Context, *Message) error) error {
 	for i := range h.ds {
 		if ctx.Err() != nil {
 			return nil
@@ -212,6 +215,9 @@ func (s *Subscriber) play(ctx context.Context, h hand, f func(context.Context, *
 		}
 		m := s.message(&h.ds[i])
 		if err := f(ctx, m); err != nil {
+			if ctx.Err() == nil {
+				m.Nack(0)
+			}
 			return err
 		}
 		m.Ack()
@@ -320,7 +326,7 @@ func (r *receipt) extend(by time.Duration) {
 	r.s.settle()
 }
 
-// settle gives mu back, tells the lanes of recalls, and wakes the loop if there is
+// settle gives mu back, tells Run's goroutines of recalls, and wakes the loop if there is
 // something to do before the moment that it waits for: not at each ack.
 func (s *Subscriber) settle() {
 	s.recalls.Store(s.s.Recalls())

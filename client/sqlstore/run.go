@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -86,7 +87,27 @@ func (w *worker) run(ctx context.Context, opts []client.SubscriberOption) error 
 	if err := w.look(ctx); err != nil {
 		return err
 	}
-	return sub.Run(ctx, w.handle)
+	// Only the handler's own error counts an attempt. Any other error cancels the context
+	// first, so that an unreachable database does not dead-letter messages.
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var failed atomic.Pointer[client.Message]
+	handler := w.f
+	w.f = func(ctx context.Context, tx *sql.Tx, m *client.Message) error {
+		err := handler(ctx, tx, m)
+		if err != nil {
+			failed.CompareAndSwap(nil, m)
+		}
+		return err
+	}
+	err = sub.Run(ctx, func(ctx context.Context, m *client.Message) error {
+		err := w.handle(ctx, m)
+		if err != nil && ctx.Err() == nil && failed.Load() != m {
+			cancel(err)
+		}
+		return err
+	})
+	return cmp.Or(err, context.Cause(ctx))
 }
 
 // look asks whether the broker leaves messages out on purpose, and whether the

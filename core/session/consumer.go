@@ -44,6 +44,10 @@ type ConsumerConfig struct {
 	Seed           uint64        // of jitter
 
 	Unpack batch.Unpack // nil: packed batches are an error
+
+	// Concurrency is the number of messages that the driver processes at once. LowMark is
+	// raised to it, so that no handler is idle while the buffer has room.
+	Concurrency int
 }
 
 func (c ConsumerConfig) withDefaults() ConsumerConfig {
@@ -63,7 +67,7 @@ func (c ConsumerConfig) withDefaults() ConsumerConfig {
 	def(&c.MaxBackoff, 2*time.Second)
 	c.Wait = max(c.Wait, 0)
 	c.AckInterval = max(c.AckInterval, 0)
-	c.LowMark = min(c.LowMark, c.MaxBuffered)
+	c.LowMark = min(max(c.LowMark, c.Concurrency), c.MaxBuffered)
 	return c
 }
 
@@ -149,6 +153,7 @@ type track struct {
 	upTo       model.Offset
 	generated  model.Generation // of the pull that delivered the message below upTo
 	processing int
+	isolated   bool // since a redelivery, each range has held one message
 
 	deaf   int    // nacks queued or under way
 	deafTo uint64 // pulls up to this number may have been answered before a nack
@@ -241,6 +246,17 @@ func (c *Consumer) Processed(now model.Mono, d Delivery) {
 	if i := t.open(&d); i >= 0 {
 		t.handed[i].processed = true
 		c.advance(now, t)
+		c.flushIfIsolated(now, &d)
+	}
+}
+
+// flushIfIsolated acks at once a message that the broker may have delivered in isolation,
+// because the broker sends nothing more until it has the ack. In ordered mode the messages
+// after a redelivered one are isolated too, and arrive one at a time.
+func (c *Consumer) flushIfIsolated(now model.Mono, d *Delivery) {
+	t := c.tracks[d.Partition]
+	if c.cfg.Shared && d.Attempt > 1 && c.held == 0 || !c.cfg.Shared && t.isolated && len(t.handed) == 0 {
+		c.FlushAcks(now)
 	}
 }
 

@@ -114,6 +114,7 @@ func (c *Consumer) arrive(now model.Mono, p *call.PullResult, r *call.PulledRang
 		t.run, t.received = c.runs, r.From
 	}
 	t.generation = generation
+	t.isolated = len(ds) == 1 && (t.isolated || r.Attempt > 1)
 	t.received = max(t.received, r.To)
 	for i := range ds {
 		d := &ds[i]

@@ -1,0 +1,114 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/node/livetest"
+)
+
+// fillQueue creates a topic with one partition and the subscription "work", and
+// publishes count messages that cycle through 20 keys.
+func fillQueue(t *testing.T, c *client.Client, sub *tapedeckv1.CreateSubscriptionRequest, count int) string {
+	t.Helper()
+	createTopic(t, c, sub.GetTopic(), 1)
+	sub.Name = "work"
+	if _, err := c.CreateSubscription(t.Context(), sub); err != nil {
+		t.Fatal(err)
+	}
+	p, err := c.NewProducer(t.Context(), sub.GetTopic())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range count {
+		if err := p.PublishAsync(t.Context(), &client.Message{Key: fmt.Append(nil, i%20)}, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := p.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return sub.GetTopic() + "/work"
+}
+
+func TestHandlerErrorCountsAnAttempt(t *testing.T) {
+	t.Parallel()
+	c := newClient(t, livetest.Start(t, 3).Addresses()...)
+	failed := errors.New("handler failed")
+	for _, mode := range []tapedeckv1.Mode{tapedeckv1.Mode_MODE_ORDERED, tapedeckv1.Mode_MODE_SHARED} {
+		ref := fillQueue(t, c, &tapedeckv1.CreateSubscriptionRequest{Topic: fmt.Sprintf("jobs%d", mode), Mode: mode}, 1)
+		// The first run is canceled, which is not a failure of the message.
+		for i, want := range []struct {
+			attempt uint32
+			err     error
+		}{{1, nil}, {1, failed}, {2, failed}} {
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			s, err := c.Subscribe(ctx, ref)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var attempt uint32
+			err = s.Run(ctx, func(_ context.Context, m *client.Message) error {
+				if attempt = m.Attempt; want.err == nil {
+					cancel()
+				}
+				return failed
+			})
+			cancel()
+			if !errors.Is(err, want.err) || attempt != want.attempt {
+				t.Errorf("%v, run %d: attempt %d, error %v; want %d, %v", mode, i, attempt, err, want.attempt, want.err)
+			}
+		}
+	}
+}
+
+func TestSharedHandlersRunConcurrentlyOnOnePartition(t *testing.T) {
+	t.Parallel()
+	const concurrency, count = 20, 200
+	c := newClient(t, livetest.Start(t, 3).Addresses()...)
+	for i, tc := range []struct {
+		keyed  bool
+		buffer int
+	}{{false, 2000}, {true, 2000}, {false, concurrency}} {
+		ref := fillQueue(t, c, &tapedeckv1.CreateSubscriptionRequest{Topic: fmt.Sprintf("jobs%d", i),
+			Mode: tapedeckv1.Mode_MODE_SHARED, KeyOrdered: tc.keyed}, count)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		s, err := c.Subscribe(ctx, ref, client.WithConcurrency(concurrency), client.WithBuffer(tc.buffer))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var mu sync.Mutex
+		running, peak, done := 0, 0, map[uint64]bool{}
+		allRunning, release := context.WithCancel(ctx)
+		err = s.Run(ctx, func(_ context.Context, m *client.Message) error {
+			mu.Lock()
+			if tc.keyed && m.Offset >= 20 && !done[m.Offset-20] {
+				t.Errorf("offset %d started before offset %d of its key finished", m.Offset, m.Offset-20)
+			}
+			running++
+			if peak = max(peak, running); peak == concurrency {
+				release()
+			}
+			mu.Unlock()
+			<-allRunning.Done()
+			mu.Lock()
+			defer mu.Unlock()
+			running--
+			if done[m.Offset] = true; len(done) == count {
+				cancel()
+			}
+			return nil
+		})
+		release()
+		cancel()
+		if err != nil || peak != concurrency || len(done) != count {
+			t.Errorf("%+v: %d concurrent handlers, %d messages, error %v", tc, peak, len(done), err)
+		}
+	}
+}

@@ -83,8 +83,8 @@ var table = [...]struct {
 	PartitionSnapshot:    {"partition snapshot format", []numbers{{1, 1, V1}}},
 
 	CoordinatorCommand:     {"coordinator command format", []numbers{{5, 5, V1}}},
-	CoordinatorCommandKind: {"coordinator command", []numbers{{1, 19, V1}}},
-	CoordinatorSnapshot:    {"coordinator snapshot format", []numbers{{7, 8, V1}}},
+	CoordinatorCommandKind: {"coordinator command", []numbers{{1, 19, V1}, {20, 21, V2}}},
+	CoordinatorSnapshot:    {"coordinator snapshot format", []numbers{{7, 8, V1}, {9, 9, V2}}},
 }
 
 // String returns the format's name for error messages.

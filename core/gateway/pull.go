@@ -46,6 +46,7 @@ type pulling struct {
 	topic    *model.Topic
 	until    model.Mono // end of the client's wait
 	began    model.Mono // this round did
+	ends     model.Mono // this round's wait does
 	granted  *call.Granted
 	open     []call.Range // granted, and can be read
 	looked   int          // of them, by this round's looks
@@ -64,6 +65,7 @@ type pulling struct {
 	anew     int // times that a delivery lacked its grant
 
 	undecodable bool // ranges holds only messages that cannot be decoded
+	overtaken   int  // see maxOvertaken
 }
 
 func (g *Gateway) pull(rq *request, c *call.Pull) {
@@ -94,6 +96,7 @@ func (p *pulling) round() {
 		}
 	}
 	p.began = p.g.h.Now()
+	p.ends = p.began.Add(p.slice())
 	p.ranges, p.skips, p.filtered, p.reads, p.local, p.polling = nil, nil, nil, nil, false, false
 	p.messages, p.spare, p.wanted, p.undecodable = p.c.MaxMessages, 0, 0, false
 	req := &call.Grant{Target: p.g.targetOf(p.sub), Member: p.c.Member, Static: p.c.Static,
@@ -116,7 +119,7 @@ func (p *pulling) round() {
 		if !p.granted.Replay && p.g.cfg.Choice.Rare(choice.PullOne) {
 			p.messages = 1
 		}
-		if p.sub.Settings.Mode == model.ModeShared && !p.granted.Replay {
+		if p.competes() {
 			p.wanted, p.spare = p.messages, min(spareMessages, math.MaxUint32-p.messages)
 			p.messages += p.spare
 		}
@@ -162,7 +165,7 @@ func (p *pulling) read(wait bool) {
 	}
 	patience := time.Duration(0)
 	if wait {
-		patience = p.slice()
+		patience = p.pollWait()
 	}
 	p.reads = p.reads[:0]
 	for _, r := range look {
@@ -180,9 +183,12 @@ type walk struct {
 	reads int
 	room  uint32 // for unpacked messages, in bytes
 	taken bool   // a message of this partition was gathered
+
+	limited bool // limitRead shortened the latest read
 }
 
 func (p *pulling) readOn(w *walk, req *call.Read, patience time.Duration) {
+	req.MaxBytes = p.limitRead(w, req.MaxBytes)
 	w.reads++
 	group := p.topic.Partitions[w.left.Partition]
 	a := p.g.newAsk(p.rq, group, req, patience)
@@ -266,9 +272,10 @@ func (p *pulling) over() {
 			"what this pull gave before cannot be read at the moment; pull again with the same pull_sequence"))
 		return
 	}
-	if p.c.PullSequence != 0 {
+	if p.c.PullSequence != 0 || p.overtaken > 0 {
 		// The next pull confirms whatever is recorded for this one, which an earlier try
 		// of it may be given yet, or was given by who leads the coordinator by now.
+		// An overtaken pull holds a reservation, which the delivery releases.
 		p.deliver()
 		return
 	}
@@ -340,7 +347,7 @@ func (p *pulling) take(w *walk, res *call.ReadResult) (at model.Offset, more boo
 		return 0, false
 	}
 	open := w.left.To == 0 || at < w.left.To
-	stopped := at > res.Next || len(res.Filtered) > 0 && at >= res.Next && at != res.HighWatermark
+	stopped := at > res.Next || (w.limited || len(res.Filtered) > 0) && at >= res.Next && at != res.HighWatermark
 	inTime := p.g.h.Now() < p.began.Add(2*pullSlice) // the next round renews the session
 	return at, open && (p.granted.Replay || stopped && p.messages > p.spare && !p.budget.full() && inTime)
 }
@@ -442,6 +449,9 @@ func (p *pulling) deliver() {
 		out.Nearer = p.nearer()
 		if len(out.Ranges) == 0 && len(p.ranges) > 0 {
 			p.g.cfg.Probe.Hit(probe.PullOvertaken)
+			if p.retryOvertaken() {
+				return
+			}
 		}
 		if len(out.Ranges) == 0 && p.g.h.Now() < p.until {
 			p.again()

@@ -30,6 +30,10 @@ func (m *Machine) applied(h group.Host, p *proposal, out outcome) {
 		m.skipApplied(h, p, c.skip.id, out)
 	case *lapseCommand:
 		m.lapseApplied(h, p, c, out)
+	case *nackCommand:
+		m.applied(h, &proposal{c.nack, p.waits}, out)
+	case *extendCommand:
+		m.finish(h, p.waits[0], p.waits[0].said.resp, out.err)
 	case *leaseCommand:
 		m.leaseApplied(h, p, c, out)
 	case *returnCommand:
@@ -135,7 +139,9 @@ func (m *Machine) structural(h group.Host, id model.SubscriptionID, ls *leadSubs
 	// Ends go first, lest partitions go to who is about to leave. Joins go last:
 	// under a stream of them partitions must still find owners.
 	if leaves := m.leavesDue(h, st, ls); len(leaves) > 0 {
-		return &membersCommand{id: id, leaves: leaves, lapses: ls.deaths(st, leaves), died: ls.died(leaves)}
+		lapses, t := ls.deaths(st, leaves), m.terms(h, id)
+		ls.isolateAfter(st, lapses, &t)
+		return &membersCommand{id: id, leaves: leaves, lapses: lapses, died: ls.died(leaves)}
 	}
 	if !st.shared() { // else nobody owns a partition
 		if changes := m.assign(h, st, ls); len(changes) > 0 {

@@ -288,12 +288,14 @@ func (p *partition) fail(o model.Offset, limit int) bool {
 		return true
 	case i < len(p.failed) && p.failed[i].offset == o:
 		p.failed[i].attempts += min(1, math.MaxUint32-p.failed[i].attempts)
+		p.failed[i].notBefore, p.failed[i].until = 0, 0
 	case len(p.failed) >= limit:
 		return false
 	default:
 		p.failed = slices.Insert(p.failed, i, failure{offset: o, attempts: 1})
 	}
 	p.returned++
+	p.extension.to = min(p.extension.to, o)
 	return true
 }
 

@@ -34,6 +34,9 @@ var samples = []command{
 	&restoreCommand{id: 1, name: "a", only: []model.Partition{0, 3}},
 	&letteredCommand{id: 1, source: 1, topic: 3, target: 1, sequence: 0, lost: true},
 	&letterCommand{id: 1, source: 2, fence: 1, producer: 8, epoch: 2, move: move{9, 3, 12, 1, 0, []byte("batch"), false}},
+	&nackCommand{&lapseCommand{id: 1, lapses: []lapse{{0, 3, 7, 0, 10}}}, time.Second, time.Minute},
+	&nackCommand{&returnCommand{id: 1, items: []returned{{0, 1, 7, 2}}, count: true, limit: 10}, time.Second, time.Hour},
+	&extendCommand{id: 1, items: []returned{{0, 1, 7, 2}}, by: time.Minute},
 }
 
 func TestEntriesRoundTrip(t *testing.T) {

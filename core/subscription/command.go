@@ -36,6 +36,10 @@ const (
 
 	kindUse    kind = 18
 	kindExpire kind = 19
+
+	// Cluster version 2.
+	kindNack   kind = 20
+	kindExtend kind = 21
 )
 
 // command is what an entry does to the state.
@@ -229,6 +233,10 @@ func newCommand(k kind) command {
 		return &useCommand{}
 	case kindExpire:
 		return &expireCommand{}
+	case kindNack:
+		return &nackCommand{}
+	case kindExtend:
+		return &extendCommand{}
 	}
 	return nil
 }

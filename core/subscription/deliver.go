@@ -12,7 +12,7 @@ import (
 // that this replica still leads: a deposed leader would hand out again what the
 // new one saw acked. A committed skip shows it, a ReadIndex does otherwise.
 func (m *Machine) serveDeliver(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.Deliver) {
-	ls.given(st, req.Member, h.Now())
+	m.given(h, st, ls, req.Member)
 	if st.shared() {
 		m.serveLease(h, w, st, ls, req)
 		return
@@ -140,7 +140,7 @@ func (ls *leadSubscription) deliver(
 			continue
 		}
 		before := mem.out(part)
-		mem.delivered = max(mem.delivered, r.To)
+		mem.delivered, mem.deliveredAt = max(mem.delivered, r.To), now
 		mem.hold(r.To, now, t.ack)
 		room -= min(room, mem.out(part)-before)
 		for _, open := range part.open(r) {

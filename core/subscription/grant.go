@@ -50,7 +50,7 @@ func (m *Machine) serveGrant(h group.Host, w *wait, st *subscription, ls *leadSu
 	var err *model.Error
 	switch {
 	case st.shared():
-		resp, err = m.offer(h, st, ls, req, &t)
+		resp, err = m.offer(h, w, st, ls, &t)
 	case len(ls.ownedBy(st, req.Member)) == 0 && ls.busy == kindAssign:
 		m.park(w)
 		return

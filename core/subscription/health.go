@@ -1,6 +1,7 @@
 package subscription
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -23,11 +24,12 @@ func (ls *leadSubscription) moved(m model.MemberID, now model.Mono) {
 }
 
 // holding counts the messages that are out with a member.
-func (ls *leadSubscription) holding(st *subscription, mb *member) (n uint64) {
+func (m *Machine) holding(h group.Host, st *subscription, mb *member) (n uint64) {
 	if st.shared() {
-		n, _ = st.held(mb.joined)
-		return n
+		t := m.terms(h, st.id)
+		return m.backlog(h, st, &t).member(mb.joined).leased
 	}
+	ls := m.lead.subscription(st.id)
 	for _, p := range ls.ownedBy(st, mb.id) {
 		n += ls.at(st, p).out(&st.partitions[p])
 	}
@@ -35,20 +37,21 @@ func (ls *leadSubscription) holding(st *subscription, mb *member) (n uint64) {
 }
 
 // given notes that a member is about to get messages: what it holds is due from now on.
-func (ls *leadSubscription) given(st *subscription, m model.MemberID, now model.Mono) {
-	if s, mb := ls.sessions[m], st.member(m); s != nil && mb != nil && ls.holding(st, mb) == 0 {
-		s.acked = now
+func (m *Machine) given(h group.Host, st *subscription, ls *leadSubscription, id model.MemberID) {
+	if s, mb := ls.sessions[id], st.member(id); s != nil && mb != nil && m.holding(h, st, mb) == 0 {
+		s.acked = h.Now()
 	}
 }
 
 // stalledFor says for how long a member that lives has held others up: it holds
 // messages and acks none, or has partitions and does not pull. Up to an ack deadline
 // that is its right, and 0.
-func (ls *leadSubscription) stalledFor(st *subscription, mb *member, now model.Mono, ack time.Duration) time.Duration {
+func (m *Machine) stalledFor(h group.Host, st *subscription, mb *member, ack time.Duration) time.Duration {
+	ls, now := m.lead.subscription(st.id), h.Now()
 	s, since := ls.sessions[mb.id], now
 	switch {
 	case s == nil:
-	case ls.holding(st, mb) > 0:
+	case m.holding(h, st, mb) > 0:
 		since = s.acked
 	case len(ls.ownedBy(st, mb.id)) > 0:
 		since = s.pulled
@@ -68,18 +71,18 @@ func (m *Machine) finishDescribe(h group.Host, w *wait, st *subscription, ls *le
 	for i := range st.members {
 		mb := &st.members[i]
 		state := call.MemberState{ID: mb.id, Static: mb.static, Partitions: slices.Clone(ls.ownedBy(st, mb.id)),
-			Leased: ls.holding(st, mb), StalledFor: ls.stalledFor(st, mb, h.Now(), t.ack)}
+			Leased: m.holding(h, st, mb), StalledFor: m.stalledFor(h, st, mb, t.ack)}
 		if s := ls.sessions[mb.id]; s != nil {
 			state.IdleFor = int64(h.Now().Sub(s.heard))
 		}
 		resp.Members = append(resp.Members, state)
 	}
-	for i := range st.partitions {
+	for i, limit := range m.limits(h, st) {
 		p, part := model.Partition(i), &st.partitions[i]
 		mem := ls.at(st, p)
 		resp.Cursors = append(resp.Cursors, call.CursorState{Partition: p, Cursor: part.cursor,
 			Owner: part.owner, Fence: part.fence, Leased: mem.out(part) + part.leased(), Returned: part.returned,
-			Waits: m.waits(h, st, ls.burials[p])})
+			Waits: cmp.Or(m.waits(h, st, ls.burials[p]), m.explain(limit, part, &t))})
 	}
 	m.finish(h, w, resp, nil)
 }

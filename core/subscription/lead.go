@@ -29,6 +29,7 @@ type lead struct {
 	leases           []*wait // for the next lease entry
 	leasing          bool    // one is under way
 	lingering        int     // pulls that wait for something to get, of all subscriptions
+	applied          uint64  // entries applied during this leadership
 	since            model.Mono
 	clock            logtime.Clock // as all that is proposed will leave it
 	source           logtime.Source
@@ -64,6 +65,12 @@ type leadSubscription struct {
 	notedWaiting bool       // the operator was told that dead letters wait
 	ending       uint64     // the ask for its end that is under way; 0: none
 	endAt        model.Mono // no other before
+	emptyAt      model.Mono // when a pull was last granted nothing
+
+	// Shared mode; see dispatch.go.
+	backlog      *backlog
+	reservations []reservation
+	next         model.Partition // the next grant begins here
 }
 
 // session is a member's.
@@ -107,8 +114,8 @@ type partitionMemory struct {
 	revokedAt model.Mono
 	inherited bool // an earlier leader delivered who knows what of it
 
-	pausedFrom  model.Offset // held back from here on
-	pausedUntil model.Mono
+	read        readAhead  // shared mode
+	deliveredAt model.Mono // of the latest delivery
 
 	skipped bool       // skip is to be told
 	skip    call.Range // [From, To) lay below the log's start
@@ -178,6 +185,7 @@ func (ls *leadSubscription) syncSessions(st *subscription, now model.Mono) {
 		sessions[mb.id] = s
 	}
 	ls.sessions = sessions
+	ls.reservations = slices.DeleteFunc(ls.reservations, func(r reservation) bool { return st.session(r.session) == nil })
 }
 
 // ownedBy lists a member's partitions, ascending.
@@ -297,7 +305,7 @@ func (m *Machine) deadline(h group.Host, st *subscription, ls *leadSubscription)
 	if st != nil {
 		at = min(at, st.nextLapse())
 	}
-	at = min(at, ls.settleAt, ls.lingerEnd(h.Now()))
+	at = min(at, ls.settleAt, m.lingerEnd(h, st, ls))
 	if ls.inheriting {
 		at = min(at, m.lead.since.Add(t.ack))
 	}

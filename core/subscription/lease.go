@@ -61,7 +61,7 @@ func (t *terms) lower(inFlight uint32) {
 // backoff is how long a message that came back this often waits.
 func (t *terms) backoff(attempts uint32) time.Duration {
 	d := t.minBackoff
-	for ; attempts > 1 && d < t.maxBackoff; attempts-- {
+	for ; attempts > 1 && d > 0 && d < t.maxBackoff; attempts-- {
 		d *= 2
 	}
 	return min(d, t.maxBackoff)
@@ -140,7 +140,9 @@ func (m *Machine) lapse(h group.Host, st *subscription, ls *leadSubscription) {
 		m.lapseShared(h, st)
 		return
 	}
-	due := ls.lapses(st, h.Now())
+	m.honorExtensions(h, st, ls)
+	due, t := ls.lapses(st, h.Now()), m.terms(h, st.id)
+	ls.isolateAfter(st, due, &t)
 	if len(due) == 0 || m.propose(h, &lapseCommand{id: st.id, lapses: due}) {
 		return
 	}
@@ -159,7 +161,6 @@ func (m *Machine) lapseApplied(h group.Host, p *proposal, c *lapseCommand, out o
 		}
 		return
 	}
-	t := m.terms(h, c.id)
 	for i, l := range c.lapses {
 		part, nacked, err := &st.partitions[l.partition], len(p.waits) > 0, out.lapses[i]
 		if err != nil && err.Reason != model.ReasonThrottled || part.fence != l.fence {
@@ -176,12 +177,9 @@ func (m *Machine) lapseApplied(h group.Host, p *proposal, c *lapseCommand, out o
 			mem.backFrom = min(mem.backFrom, l.offset)
 		}
 		ls.void(st, l.partition, l.offset)
-		if nacked {
-			delay := cmp.Or(p.waits[0].req.(*call.NackCursors).Delay, t.backoff(part.attempts(l.offset)))
-			mem.pause(l.offset, h.Now().Add(delay), h.Now())
-		}
 	}
 	for _, w := range p.waits {
+		m.startDelays(h, w, c, &out, w.req.(*call.NackCursors).Delay)
 		for i, place := range w.places {
 			r := &w.results[place]
 			r.Cursor, r.Err = st.partitions[r.Partition].cursor, cmp.Or(r.Err, out.lapses[i])
@@ -189,15 +187,6 @@ func (m *Machine) lapseApplied(h group.Host, p *proposal, c *lapseCommand, out o
 		m.finish(h, w, &call.Acked{Results: w.results}, nil)
 	}
 	m.advance(h, c.id)
-}
-
-// pause holds back what lies at or above an offset. Of two pauses the lower
-// place and the later end count.
-func (mem *partitionMemory) pause(from model.Offset, until, now model.Mono) {
-	if mem.pausedUntil > now {
-		from, until = min(from, mem.pausedFrom), max(until, mem.pausedUntil)
-	}
-	mem.pausedFrom, mem.pausedUntil = from, until
 }
 
 // room is how many messages more a member may be given.
@@ -234,9 +223,7 @@ func (mem *partitionMemory) bound(
 	if start := max(from, mem.leased); uint64(noEnd-start) > room {
 		to = start + model.Offset(room)
 	}
-	if now < mem.pausedUntil {
-		to = min(to, mem.pausedFrom)
-	}
+	to = min(to, part.delayedFrom(now), part.isolationEnd(t))
 	if o, ok := part.condemned(t); ok {
 		to = min(to, max(o, from)) // nothing goes out beyond it until it is moved
 	}

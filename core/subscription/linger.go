@@ -25,26 +25,35 @@ func (m *Machine) linger(
 	h group.Host, w *wait, mb *member, ls *leadSubscription, resp *call.Granted, session time.Duration,
 ) bool {
 	req := w.req.(*call.Grant)
-	if req.Wait <= 0 || resp.Replay || len(resp.Ranges) > 0 {
+	if resp.Replay || len(resp.Ranges) > 0 {
 		return false
 	}
-	now := h.Now()
+	now, patience := h.Now(), req.Wait
+	if w.queued && patience <= 0 {
+		patience = reservationTimeout
+	}
+	if patience <= 0 || !m.mayLinger(w, now) {
+		ls.emptyAt = now
+		return false
+	}
 	if w.until == 0 {
-		if m.lead.lingering >= m.config.Waiting/2 {
-			return false
-		}
-		w.until, w.session = now.Add(min(req.Wait, session/3, maxLinger)), mb.joined
-	}
-	if now >= w.until {
-		return false
+		w.until, w.session = now.Add(min(patience, session/3, maxLinger)), mb.joined
 	}
 	m.hold(w)
 	ls.lingering = append(ls.lingering, w)
 	m.lead.lingering++
-	at := ls.lingerEnd(now)
+	at := min(w.until, m.nextChance(h, m.state.subscriptions[w.id], ls))
 	ls.nextDeadline = min(ls.nextDeadline, at)
 	m.note(h, at)
 	return true
+}
+
+// mayLinger reports whether a pull can start or continue to wait.
+func (m *Machine) mayLinger(w *wait, now model.Mono) bool {
+	if w.until == 0 {
+		return m.lead.lingering < m.config.Waiting/2
+	}
+	return now < w.until
 }
 
 // wake looks whether pulls that wait have something to get by now.
@@ -73,7 +82,7 @@ func (m *Machine) wake(h group.Host, id model.SubscriptionID) {
 
 // lingerEnd is when a pull that waits has to be looked at: when its wait ends, or
 // a pause does.
-func (ls *leadSubscription) lingerEnd(now model.Mono) model.Mono {
+func (m *Machine) lingerEnd(h group.Host, st *subscription, ls *leadSubscription) model.Mono {
 	at := model.Never
 	for _, w := range ls.lingering {
 		at = min(at, w.until)
@@ -81,9 +90,19 @@ func (ls *leadSubscription) lingerEnd(now model.Mono) model.Mono {
 	if at == model.Never {
 		return at
 	}
-	for p := range ls.partitions {
-		if end := ls.partitions[p].pausedUntil; end > now {
-			at = min(at, end)
+	return min(at, m.nextChance(h, st, ls))
+}
+
+// nextChance returns when a delay or a reservation next ends.
+func (m *Machine) nextChance(h group.Host, st *subscription, ls *leadSubscription) model.Mono {
+	if !st.shared() {
+		return st.nextRedelivery(h.Now())
+	}
+	t := m.terms(h, st.id)
+	at := m.backlog(h, st, &t).expires
+	for _, r := range ls.reservations {
+		if r.expires > h.Now() {
+			at = min(at, r.expires)
 		}
 	}
 	return at

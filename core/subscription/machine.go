@@ -71,6 +71,7 @@ type wait struct {
 	// session whose it is. Zero: it has not waited yet.
 	until   model.Mono
 	session uint64
+	queued  bool  // behind the reservations of other pulls
 	gone    bool  // cancelled or answered: whoever finds it drops it
 	said    *said // the answer, once this replica is sure that it still leads
 	// proposed: an entry that carries its effect may be committed.
@@ -98,7 +99,10 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 	m.weight.since += len(e.Data)
 	m.state.clock.Move(cmd.at, cmd.untrusted)
 	out := cmd.command.apply(&m.state)
-	if m.lead == nil || cmd.origin != m.lead.origin {
+	if m.lead == nil {
+		return
+	}
+	if m.lead.applied++; cmd.origin != m.lead.origin {
 		return
 	}
 	if p := m.lead.pending[cmd.sequence]; p != nil {
@@ -127,6 +131,7 @@ func (m *Machine) LeaderStart(h group.Host) {
 		m.lead.subscription(id).inherit(st, h.Now())
 		t := m.terms(h, id)
 		st.inheritShared(h.Now().Add(t.ack))
+		m.resumeTimers(h, st)
 	}
 	for _, id := range m.state.ids() {
 		m.settle(h, id)
@@ -245,20 +250,22 @@ func targetOf(req call.Request) *call.Target {
 func (m *Machine) resolve(h group.Host, t *call.Target) (*model.Subscription, *model.Error) {
 	catalog := h.Catalog()
 	def, ok := catalog.Subscription(t.Subscription)
-	stale := model.Reasoned(model.Unavailable, model.ReasonStaleMap, staleMapRetry,
-		"the coordinator knows the map of version %d, the request was made with %d; ask again",
-		catalog.Version(), t.MapVersion)
+	stale := func() *model.Error {
+		return model.Reasoned(model.Unavailable, model.ReasonStaleMap, staleMapRetry,
+			"the coordinator knows the map of version %d, the request was made with %d; ask again",
+			catalog.Version(), t.MapVersion)
+	}
 	if !ok {
 		if _, _, err := model.SplitRef("subscription", t.Subscription); err != nil {
 			return nil, err
 		}
 		if t.MapVersion > catalog.Version() {
-			return nil, stale
+			return nil, stale()
 		}
 		return nil, model.Errorf(model.NotFound, "there is no subscription %q", t.Subscription)
 	}
 	if def.Coordinator != m.config.Group || m.state.subscriptions[def.ID] == nil && catalog.Version() < m.state.dropped {
-		return nil, stale
+		return nil, stale()
 	}
 	return def, nil
 }

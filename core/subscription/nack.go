@@ -75,11 +75,10 @@ func (m *Machine) serveNack(h group.Host, w *wait, st *subscription, ls *leadSub
 	if c.nack.sequence != 0 {
 		group.Hit(h, probe.NackProposed)
 	}
-	m.proposeFor(h, c, w)
+	m.proposeNack(h, w, c, req.Delay)
 }
 
-// serveExtend sets the deadlines of what is out, in memory: a failover starts
-// them anew anyway. What an earlier leader gave has none here yet.
+// serveExtend sets the deadlines of what is out. What an earlier leader gave has none here yet.
 func (m *Machine) serveExtend(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.ExtendLeases) {
 	if req.Extension != 0 && (req.Extension < minAckDeadline || req.Extension > maxAckDeadline) {
 		m.finish(h, w, nil, model.Invalid("extension", "is %v; use %v to %v", req.Extension, minAckDeadline, maxAckDeadline))
@@ -98,7 +97,7 @@ func (m *Machine) serveExtend(h group.Host, w *wait, st *subscription, ls *leadS
 		m.serveProlong(h, w, st, req, h.Now().Add(t.ack))
 		return
 	}
-	resp := &call.Acked{}
+	resp, c := &call.Acked{}, &extendCommand{id: st.id, by: req.Extension}
 	acks := &call.AckCursors{Member: req.Member, Generation: req.Generation, Offsets: req.Offsets}
 	for _, want := range wantsOf(st, acks) {
 		result := call.AckResult{Partition: want.partition, Err: want.err}
@@ -106,10 +105,12 @@ func (m *Machine) serveExtend(h group.Host, w *wait, st *subscription, ls *leadS
 			result.Cursor = st.partitions[want.partition].cursor
 			result.Err = ls.extend(st, want, req, h.Now(), t.ack)
 		}
+		if result.Err == nil {
+			c.items = append(c.items, returned{want.partition, req.Generation, want.end() - 1, 0})
+		}
 		resp.Results = append(resp.Results, result)
 	}
-	m.confirm(h, w, resp, nil)
-	m.noteDeadline(h, st.id)
+	m.finishExtend(h, w, st, c, resp)
 }
 
 func (ls *leadSubscription) extend(

@@ -12,8 +12,12 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// snapshotVersion 7 had no state.dropped.
-const snapshotVersion = 8
+// snapshotVersion 7 had no state.dropped. timersVersion adds delays and lease extensions,
+// and is written only if there are any.
+const (
+	snapshotVersion = 8
+	timersVersion   = 9
+)
 
 // state is what the group replicates. Subscriptions are keyed by id: one
 // created again under its old name starts from nothing.
@@ -70,6 +74,9 @@ type partition struct {
 	// Shared mode: what is out, ascending, and the end of what was ever looked at.
 	slots    []slot
 	frontier model.Offset
+	// Ordered mode. isolateTo is the leader's note: messages below it are delivered one at a time.
+	extension extension
+	isolateTo model.Offset
 }
 
 // failure is how often a message was nacked, or its lease or its member's
@@ -77,7 +84,10 @@ type partition struct {
 type failure struct {
 	offset   model.Offset
 	attempts uint32
-	until    model.Mono // shared mode: held back so long, by the leader's note
+	// notBefore is when the delay of a nack ends, by the age clock, and until is the leader's
+	// note of it. Both are 0 if the last attempt ended without a nack.
+	notBefore model.Wall
+	until     model.Mono
 }
 
 // settle moves the cursor over what is acked there, and forgets what lies below.
@@ -87,6 +97,9 @@ func (p *partition) settle() {
 	p.dropAcked()
 	p.failed = slices.DeleteFunc(p.failed, func(f failure) bool { return p.isAcked(f.offset) })
 	p.settleSlots()
+	if !p.extended() {
+		p.extension = extension{}
+	}
 }
 
 // failedAt finds the first failure at or above an offset.
@@ -95,10 +108,18 @@ func (p *partition) failedAt(o model.Offset) int {
 	return i
 }
 
+// failure finds a message's failure; nil if it has none.
+func (p *partition) failure(o model.Offset) *failure {
+	if i := p.failedAt(o); i < len(p.failed) && p.failed[i].offset == o {
+		return &p.failed[i]
+	}
+	return nil
+}
+
 // attempts is how often a message came back.
 func (p *partition) attempts(o model.Offset) uint32 {
-	if i := p.failedAt(o); i < len(p.failed) && p.failed[i].offset == o {
-		return p.failed[i].attempts
+	if f := p.failure(o); f != nil {
+		return f.attempts
 	}
 	return 0
 }
@@ -137,7 +158,11 @@ type snapshot struct {
 
 // Code implements wire.Coder.
 func (v *snapshot) Code(c *wire.Codec) {
-	version := c.VersionFrom(7, snapshotVersion)
+	version := uint8(snapshotVersion)
+	if c.Decoding || slices.ContainsFunc(v.subscriptions, (*subscription).hasTimers) {
+		version = timersVersion
+	}
+	version = c.VersionFrom(7, version)
 	v.clock.Code(c)
 	if version > 7 {
 		wire.Uint(c, &v.dropped)
@@ -147,6 +172,9 @@ func (v *snapshot) Code(c *wire.Codec) {
 			*s = &subscription{}
 		}
 		(*s).code(c)
+		if version >= timersVersion {
+			(*s).codeTimers(c)
+		}
 	})
 }
 

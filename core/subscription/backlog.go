@@ -1,0 +1,174 @@
+package subscription
+
+import (
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// backlog summarizes the unacknowledged messages of a shared subscription. The leader
+// builds it at most once per applied entry, so the cost of checking a waiting pull does
+// not depend on the number of leases.
+type backlog struct {
+	applied  uint64     // lead.applied when it was built
+	attempts uint32     // the attempt limit that it was built for
+	expires  model.Mono // when the next redelivery delay ends
+
+	leased     uint64
+	members    map[uint64]*memberBacklog // by session number; only members with leases
+	partitions []partitionBacklog
+	suspects   map[place]bool // ready for their isolated last attempt
+}
+
+type memberBacklog struct {
+	leased   uint64
+	keyReady bool // a message is ready whose key this member holds
+	isolated bool // the member holds a suspect
+}
+
+type partitionBacklog struct {
+	// ready counts the messages below the edge that any member may take. With key order
+	// only the first message of each key counts.
+	ready uint64
+	// takers has, by slot, the session that may take the message: 0 for any, blocked for
+	// none. It is nil if every slot is leased.
+	takers []uint64
+}
+
+// member returns a session's summary, which is zero if it holds no lease.
+func (b *backlog) member(session uint64) memberBacklog {
+	if mb := b.members[session]; mb != nil {
+		return *mb
+	}
+	return memberBacklog{}
+}
+
+// room returns the number of messages that the in-flight limits leave to a session.
+func (b *backlog) room(session uint64, t *terms) uint64 {
+	return remaining(b.member(session).leased, b.leased, t.member, t.total)
+}
+
+// backlog returns the current summary of a shared subscription.
+func (m *Machine) backlog(h group.Host, st *subscription, t *terms) *backlog {
+	ls, now := m.lead.subscription(st.id), h.Now()
+	if b := ls.backlog; b != nil && b.applied == m.lead.applied && b.attempts == t.attempts && now < b.expires {
+		return b
+	}
+	b := &backlog{applied: m.lead.applied, attempts: t.attempts, expires: st.nextRedelivery(now),
+		members: map[uint64]*memberBacklog{}, partitions: make([]partitionBacklog, len(st.partitions)),
+		suspects: map[place]bool{}}
+	for i := range st.partitions {
+		part := &st.partitions[i]
+		switch leased := b.addLeases(part, t); {
+		case !st.keyed:
+			b.addUnordered(part, model.Partition(i), now, t)
+		case leased < len(part.slots):
+			b.addKeyed(part, model.Partition(i), now, t)
+		}
+	}
+	ls.backlog = b
+	return b
+}
+
+// addLeases counts a partition's leases by member and returns their number.
+func (b *backlog) addLeases(p *partition, t *terms) (leased int) {
+	var mb *memberBacklog
+	var session uint64
+	for i := range p.slots {
+		s := &p.slots[i]
+		if !s.out() {
+			continue
+		}
+		if s.session != session {
+			if session, mb = s.session, b.members[s.session]; mb == nil {
+				mb = &memberBacklog{}
+				b.members[session] = mb
+			}
+			mb.isolated = mb.isolated || p.failure(s.offset).suspect(t)
+		}
+		mb.leased++
+		leased++
+	}
+	b.leased += uint64(leased)
+	return leased
+}
+
+func (b *backlog) addUnordered(p *partition, n model.Partition, now model.Mono, t *terms) {
+	edge, ready := p.edge(), &b.partitions[n].ready
+	// Messages that came back without an attempt have neither a slot nor a failure.
+	untracked := uint64(edge-p.cursor) - p.acked.within(p.cursor, edge) - uint64(len(p.slots))
+	for i := range p.failed {
+		f := &p.failed[i]
+		if _, leased := p.slotAt(f.offset); leased {
+			continue
+		}
+		untracked--
+		if !p.withheld(f.offset, now, t) {
+			*ready++
+			if f.suspect(t) {
+				b.suspects[place{n, f.offset}] = true
+			}
+		}
+	}
+	*ready += min(untracked, p.windowRoom())
+}
+
+func (b *backlog) addKeyed(p *partition, n model.Partition, now model.Mono, t *terms) {
+	pb, takers := &b.partitions[n], keyHolders{}
+	pb.takers = make([]uint64, len(p.slots))
+	for i := range p.slots {
+		s := &p.slots[i]
+		taker, seen := takers[s.key]
+		pb.takers[i] = taker
+		switch {
+		case taker == blocked:
+		case s.out() || p.withheld(s.offset, now, t) || seen && p.failure(s.offset).suspect(t):
+			pb.takers[i] = blocked
+			takers.pass(s)
+		case taker != 0:
+			b.members[taker].keyReady = true
+		case p.failure(s.offset).suspect(t):
+			pb.ready++
+			b.suspects[place{n, s.offset}] = true
+			takers.note(s, blocked)
+		case !seen:
+			pb.ready++
+			takers.note(s, 0)
+		}
+	}
+}
+
+// withheld reports whether a message is delayed or is being dead-lettered.
+func (p *partition) withheld(o model.Offset, now model.Mono, t *terms) bool {
+	f := p.failure(o)
+	return f != nil && f.until > now || p.closed(o, t.attempts)
+}
+
+// windowRoom returns the number of further messages that a partition can track.
+func (p *partition) windowRoom() uint64 { return uint64(max(0, maxFailed-len(p.slots)-len(p.failed))) }
+
+// unavailable lists, in ascending order, the unacknowledged messages that a session
+// cannot take.
+func (pb *partitionBacklog) unavailable(p *partition, session uint64, now model.Mono, t *terms) (out intervals) {
+	for i := range p.slots {
+		if pb.takers == nil || pb.takers[i] != 0 && pb.takers[i] != session {
+			out.push(p.slots[i].offset)
+		}
+	}
+	var withheld intervals
+	for _, f := range p.failed {
+		if p.withheld(f.offset, now, t) {
+			withheld.push(f.offset)
+		}
+	}
+	out.addAll(withheld, 0)
+	return out
+}
+
+// push adds an offset that lies above all the intervals.
+func (s *intervals) push(o model.Offset) {
+	if n := len(*s); n > 0 && (*s)[n-1].to == o {
+		(*s)[n-1].to++
+		return
+	}
+	*s = append(*s, interval{o, o + 1})
+}

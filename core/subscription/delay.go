@@ -1,0 +1,265 @@
+package subscription
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// The leader times redelivery delays and leases on its monotonic clock. From cluster
+// version 2 on, the log also records when a delay or a long extension ends, by the log's
+// age clock, and a new leader resumes these timers. Other leases need no record, because a
+// new leader gives each a full ack deadline.
+
+// nackCommand applies a nack and records when its messages may be redelivered.
+type nackCommand struct {
+	nack                   command // *returnCommand in shared mode, *lapseCommand in ordered mode
+	minBackoff, maxBackoff time.Duration
+}
+
+// extendCommand records when leases end. In ordered mode an item covers the leases up to
+// and including its offset.
+type extendCommand struct {
+	id    model.SubscriptionID
+	items []returned
+	by    time.Duration // 0 removes the record
+}
+
+// extension is the recorded end of an ordered partition's leases below an offset.
+type extension struct {
+	fence model.Generation // it is void under another fence
+	to    model.Offset
+	ends  model.Wall // age clock
+}
+
+func (*nackCommand) kind() kind   { return kindNack }
+func (*extendCommand) kind() kind { return kindExtend }
+
+// Code implements wire.Coder.
+func (v *nackCommand) Code(c *wire.Codec) {
+	_, shared := v.nack.(*returnCommand)
+	if c.Bool(&shared); c.Decoding && shared {
+		v.nack = &returnCommand{}
+	} else if c.Decoding {
+		v.nack = &lapseCommand{}
+	}
+	v.nack.Code(c)
+	c.Duration(&v.minBackoff)
+	c.Duration(&v.maxBackoff)
+}
+
+// Code implements wire.Coder.
+func (v *extendCommand) Code(c *wire.Codec) {
+	wire.Uint(c, &v.id)
+	wire.Slice(c, &v.items, codeReturned)
+	c.Duration(&v.by)
+}
+
+func (v *nackCommand) apply(s *state) outcome {
+	out := v.nack.apply(s)
+	t := terms{minBackoff: v.minBackoff, maxBackoff: v.maxBackoff}
+	for _, f := range s.counted(v.nack, &out) {
+		f.notBefore = s.clock.Aged + model.Wall(t.backoff(f.attempts))
+	}
+	return out
+}
+
+// counted returns the failures for which a nack that was just applied counted an attempt.
+func (s *state) counted(nack command, out *outcome) (failures []*failure) {
+	for i, err := range out.lapses {
+		if err != nil {
+			continue
+		}
+		var f *failure
+		switch c := nack.(type) {
+		case *returnCommand:
+			f = s.subscriptions[c.id].partitions[c.items[i].partition].failure(c.items[i].offset)
+		case *lapseCommand:
+			if !out.ended[i] {
+				f = s.subscriptions[c.id].partitions[c.lapses[i].partition].failure(c.lapses[i].offset)
+			}
+		}
+		if f != nil {
+			failures = append(failures, f)
+		}
+	}
+	return failures
+}
+
+func (v *extendCommand) apply(s *state) outcome {
+	sub := s.subscriptions[v.id]
+	if sub == nil {
+		return outcome{err: gone(v.id)}
+	}
+	var ends model.Wall
+	if v.by > 0 {
+		ends = s.clock.Aged + model.Wall(v.by)
+	}
+	for _, item := range v.items {
+		if sub.inRange(item.partition) != nil {
+			continue
+		}
+		switch part := &sub.partitions[item.partition]; {
+		case sub.shared():
+			if i, err := sub.returned(&item); err == nil && i >= 0 {
+				part.slots[i].extended = ends
+			}
+		case item.generation < part.fence:
+		case part.extended() && item.offset+1 < part.extension.to:
+			part.extension.ends = max(part.extension.ends, ends) // one record serves both: late, never early
+		case ends == 0:
+			part.extension = extension{}
+		default:
+			part.extension = extension{part.fence, item.offset + 1, ends}
+		}
+	}
+	return outcome{}
+}
+
+// extended reports whether an ordered partition's recorded extension is in force.
+func (p *partition) extended() bool { return p.extension.fence == p.fence && p.extension.to > p.cursor }
+
+// nackTerms returns the subscription's terms with a nack's own delay as the backoff.
+func (m *Machine) nackTerms(h group.Host, id model.SubscriptionID, delay time.Duration) terms {
+	t := m.terms(h, id)
+	t.minBackoff, t.maxBackoff = cmp.Or(delay, t.minBackoff), cmp.Or(delay, t.maxBackoff)
+	return t
+}
+
+// proposeNack proposes a nack, with its delay if the cluster version allows that.
+func (m *Machine) proposeNack(h group.Host, w *wait, nack command, delay time.Duration) {
+	if compat.Active(h.Catalog()) >= compat.V2 {
+		t := m.nackTerms(h, w.id, delay)
+		nack = &nackCommand{nack, t.minBackoff, t.maxBackoff}
+	}
+	m.proposeFor(h, nack, w)
+}
+
+// startDelays starts the leader's timers for a nack that was just applied.
+func (m *Machine) startDelays(h group.Host, w *wait, nack command, out *outcome, delay time.Duration) {
+	t := m.nackTerms(h, w.id, delay)
+	for _, f := range m.state.counted(nack, out) {
+		f.until = h.Now().Add(t.backoff(f.attempts))
+	}
+}
+
+// finishExtend answers a request that extended the leases in c. It writes an entry only if
+// the extension exceeds the ack deadline or replaces one that did.
+func (m *Machine) finishExtend(h group.Host, w *wait, st *subscription, c *extendCommand, resp *call.Acked) {
+	if c.by <= m.terms(h, st.id).ack {
+		c.by = 0
+		c.items = slices.DeleteFunc(c.items, func(item returned) bool {
+			part := &st.partitions[item.partition]
+			if i, ok := part.slotAt(item.offset); ok {
+				return part.slots[i].extended == 0
+			}
+			return !part.extended()
+		})
+	}
+	if len(c.items) == 0 || compat.Active(h.Catalog()) < compat.V2 {
+		m.confirm(h, w, resp, nil)
+	} else {
+		w.said = &said{resp: resp}
+		m.hold(w)
+		m.proposeFor(h, c, w)
+	}
+	m.noteDeadline(h, st.id)
+}
+
+// untilAge converts a time of the age clock to this leader's monotonic clock.
+func (m *Machine) untilAge(h group.Host, at model.Wall) model.Mono {
+	clock := m.lead.clock
+	clock.Move(m.lead.source.Stamp(h, &clock))
+	return max(1, h.Now().Add(max(0, time.Duration(at-clock.Aged))))
+}
+
+// resumeTimers replaces the notes of an earlier leadership with the recorded timers.
+func (m *Machine) resumeTimers(h group.Host, st *subscription) {
+	for p := range st.partitions {
+		part := &st.partitions[p]
+		part.isolateTo = 0
+		for i := range part.slots {
+			if s := &part.slots[i]; s.extended != 0 {
+				s.deadline = max(s.deadline, m.untilAge(h, s.extended))
+			}
+		}
+		for i := range part.failed {
+			f := &part.failed[i]
+			if f.until = 0; f.notBefore != 0 {
+				f.until = m.untilAge(h, f.notBefore)
+			}
+		}
+	}
+}
+
+// honorExtensions postpones the due leases of an ordered subscription that were extended
+// before this leader knew of them.
+func (m *Machine) honorExtensions(h group.Host, st *subscription, ls *leadSubscription) {
+	for p := range st.partitions {
+		part := &st.partitions[p]
+		if !part.extended() {
+			continue
+		}
+		mem, from := ls.at(st, model.Partition(p)), part.cursor
+		for i := 0; mem.inherited && i < len(mem.leases) && from < part.extension.to; i++ {
+			l := &mem.leases[i]
+			if from = l.to; l.deadline <= h.Now() {
+				l.deadline = m.untilAge(h, part.extension.ends)
+			}
+		}
+	}
+}
+
+// delayedFrom returns the first offset whose redelivery delay has not ended, or noEnd.
+func (p *partition) delayedFrom(now model.Mono) model.Offset {
+	for i := range p.failed {
+		if p.failed[i].until > now {
+			return p.failed[i].offset
+		}
+	}
+	return noEnd
+}
+
+// nextRedelivery returns when the next redelivery delay ends.
+func (s *subscription) nextRedelivery(now model.Mono) model.Mono {
+	at := model.Never
+	for p := range s.partitions {
+		for _, f := range s.partitions[p].failed {
+			if f.until > now {
+				at = min(at, f.until)
+			}
+		}
+	}
+	return at
+}
+
+// hasTimers reports whether a snapshot of the subscription needs cluster version 2.
+func (s *subscription) hasTimers() bool {
+	return slices.ContainsFunc(s.partitions, func(p partition) bool {
+		return p.extension != extension{} ||
+			slices.ContainsFunc(p.failed, func(f failure) bool { return f.notBefore != 0 }) ||
+			slices.ContainsFunc(p.slots, func(s slot) bool { return s.extended != 0 })
+	})
+}
+
+// codeTimers codes the fields that follow a subscription in snapshot format 9.
+func (s *subscription) codeTimers(c *wire.Codec) {
+	for p := range s.partitions {
+		part := &s.partitions[p]
+		wire.Uint(c, &part.extension.fence)
+		wire.Uint(c, &part.extension.to)
+		wire.Int(c, &part.extension.ends)
+		for i := range part.failed {
+			wire.Int(c, &part.failed[i].notBefore)
+		}
+		for i := range part.slots {
+			wire.Int(c, &part.slots[i].extended)
+		}
+	}
+}

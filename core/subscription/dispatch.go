@@ -1,0 +1,115 @@
+package subscription
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// A pull reads messages before an entry leases them, so a read is wasted if other pulls
+// take the messages first. The leader therefore queues the pulls of a shared subscription
+// and admits only as many as the messages known to exist can satisfy. When none are known,
+// one pull watches the end of the log for all. Admission affects only cost: the lease
+// entry decides who gets a message, and a new leader starts without reservations.
+
+// reservationTimeout bounds how long a pull that failed, or that reads slowly, delays others.
+const reservationTimeout = 250 * time.Millisecond
+
+// reservation is an admitted pull whose lease entry has not been applied yet.
+type reservation struct {
+	session  uint64
+	messages uint64 // 0: the pull watches the end of the log
+	expires  model.Mono
+}
+
+// readAhead is what pulls have reported of a partition's log.
+type readAhead struct {
+	end      model.Offset // the log reaches at least this far
+	messages uint64       // in the latest read; concurrent pulls can share no more
+}
+
+// recordRead notes the ranges that a pull has read.
+func (ls *leadSubscription) recordRead(st *subscription, ranges []call.Range) {
+	for _, r := range ranges {
+		ls.at(st, r.Partition).read.messages = 0
+	}
+	for _, r := range ranges {
+		read := &ls.at(st, r.Partition).read
+		read.end = max(read.end, r.To)
+		read.messages += uint64(r.To - r.From)
+	}
+}
+
+// available estimates the messages of a partition that concurrent pulls can share.
+func (ls *leadSubscription) available(st *subscription, b *backlog, p model.Partition) uint64 {
+	part, read, n := &st.partitions[p], ls.at(st, p).read, b.partitions[p].ready
+	if edge := part.edge(); edge < read.end {
+		n += min(uint64(read.end-edge)-part.acked.within(edge, read.end), part.windowRoom())
+	}
+	return min(n, max(read.messages, 1))
+}
+
+// supply returns the estimate for all partitions, and whether any partition can deliver.
+func (ls *leadSubscription) supply(st *subscription, b *backlog, t *terms) (messages uint64, open bool) {
+	for i := range st.partitions {
+		messages += ls.available(st, b, model.Partition(i))
+		open = open || st.partitions[i].windowRoom() > 0
+	}
+	if t.total != 0 {
+		messages = min(messages, t.total-min(b.leased, t.total))
+	}
+	return messages, open || messages > 0
+}
+
+// admit reports whether a pull may read now, and reserves messages for it if so.
+func (m *Machine) admit(w *wait, st *subscription, b *backlog, now model.Mono, t *terms) bool {
+	req, ls := w.req.(*call.Grant), m.lead.subscription(st.id)
+	s := ls.sessions[req.Member]
+	ls.reservations = slices.DeleteFunc(ls.reservations, func(r reservation) bool {
+		return r.expires <= now || r.session == s.joined
+	})
+	if b.isolates(s.joined) {
+		return false
+	}
+	if b.member(s.joined).keyReady {
+		return true // no other member can take these messages
+	}
+	supply, open := ls.supply(st, b, t)
+	if !open {
+		return false
+	}
+	want, reserved := min(uint64(req.MaxMessages), b.room(s.joined, t)), uint64(0)
+	if len(b.suspects) > 0 {
+		want = min(want, 1)
+	}
+	for _, r := range ls.reservations {
+		reserved += r.messages
+	}
+	// A pull without a wait queues only behind reads that are about to finish. A pull that
+	// cannot queue any longer reads for itself, unless its gateway is likely to ask again
+	// and other pulls are taking every known message.
+	queues := m.mayLinger(w, now) && (req.Wait > 0 || reserved > 0)
+	asksAgain := req.Wait >= min(maxLinger, t.session/3) && reserved > 0
+	if len(ls.reservations) > 0 && reserved >= supply && (queues || asksAgain) {
+		w.queued = true
+		return false
+	}
+	r := reservation{s.joined, min(want, supply-min(reserved, supply)), now.Add(reservationTimeout)}
+	if s.overtaken && req.Wait <= 0 {
+		r.messages = max(r.messages, min(want, 1)) // the pulls that lost with it retry one by one
+	}
+	if r.messages == 0 {
+		if r.expires = min(r.expires, now.Add(req.Wait)); w.until != 0 {
+			r.expires = min(r.expires, w.until)
+		}
+	}
+	ls.reservations = append(ls.reservations, r)
+	return true
+}
+
+// release ends a session's reservation.
+func (ls *leadSubscription) release(session uint64) {
+	ls.reservations = slices.DeleteFunc(ls.reservations, func(r reservation) bool { return r.session == session })
+}

@@ -1,0 +1,97 @@
+package subscription
+
+import "github.com/tapedeck/tapedeck/core/model"
+
+// leasePlan trims one subscription's pulls in a lease entry to the messages that they may
+// take. Apply knows neither delays nor suspects, and a pull's read may be older than
+// either, so the leader enforces both here. Only one lease entry is in flight: a message
+// that is not leased now cannot be delayed or become a suspect before the entry applies.
+type leasePlan struct {
+	sub     *subscription
+	backlog *backlog
+	terms   terms
+	now     model.Mono
+
+	wanted   uint64          // by the pulls so far
+	sessions map[uint64]bool // of the pulls so far; true if the pull takes a suspect
+	assigned map[place]bool  // suspects that those pulls take
+}
+
+// add trims a pull. overtaken says that the member's previous read yielded nothing.
+func (l *leasePlan) add(p *leasePull, overtaken bool) {
+	mb := l.backlog.member(p.session)
+	isolated, again := l.sessions[p.session]
+	switch {
+	case isolated || mb.isolated:
+		p.spans = nil
+	case !again && mb.leased == 0 && l.assignSuspect(p):
+		l.sessions[p.session] = true
+	default:
+		// Concurrent pulls have mostly read the same messages, and earlier ones go first.
+		need := l.wanted + p.messages
+		// With key order, any number of messages may belong to keys that are not free.
+		if l.sub.keyed && (overtaken || l.wanted == 0 && l.backlog.leased > mb.leased) {
+			need += maxFailed
+		}
+		var spans []leaseSpan
+		for i := range p.spans {
+			spans = l.appendEligible(spans, &p.spans[i], &need)
+		}
+		p.spans, l.sessions[p.session] = spans, false
+		l.wanted += p.messages
+	}
+}
+
+// assignSuspect reduces a pull to the first unassigned suspect that it has read, if any.
+func (l *leasePlan) assignSuspect(p *leasePull) bool {
+	for _, span := range p.spans {
+		for o := span.from; o < span.to && len(l.assigned) < len(l.backlog.suspects); o++ {
+			if at := (place{span.partition, o}); l.backlog.suspects[at] && !l.assigned[at] {
+				l.assigned[at] = true
+				p.spans = []leaseSpan{span.slice(o, o+1)}
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// appendEligible appends the parts of a span that can be leased, up to *need messages.
+func (l *leasePlan) appendEligible(out []leaseSpan, span *leaseSpan, need *uint64) []leaseSpan {
+	part := &l.sub.partitions[span.partition]
+	full := !l.sub.keyed && part.windowRoom() == 0
+	var run interval
+	flush := func() {
+		if run.to != 0 {
+			out, run = append(out, span.slice(run.from, run.to)), interval{}
+		}
+	}
+	for o := part.acked.free(max(span.from, part.cursor)); o < span.to && *need > 0; o = part.acked.free(o + 1) {
+		f := part.failure(o)
+		if part.isLeased(o) || part.withheld(o, l.now, &l.terms) || f.suspect(&l.terms) || full && f == nil {
+			flush()
+			continue
+		}
+		if run.to == 0 {
+			run.from = o
+		}
+		run.to = o + 1
+		*need--
+	}
+	flush()
+	return out
+}
+
+func (p *partition) isLeased(o model.Offset) bool {
+	i, ok := p.slotAt(o)
+	return ok && p.slots[i].out()
+}
+
+// slice returns the part [from, to) of a span.
+func (s leaseSpan) slice(from, to model.Offset) leaseSpan {
+	if s.keys != nil {
+		s.keys = s.keys[from-s.from : to-s.from]
+	}
+	s.from, s.to = from, to
+	return s
+}

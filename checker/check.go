@@ -55,7 +55,7 @@ var order = []string{LostWrite, PhantomWrite, Gap, Inconsistent, Reordered, KeyM
 	FencedProducer, RefusedPublish, RetentionEarly, LogStartBack,
 	ReadOfFuture, WatermarkBack, NonMonotonic, SkippedMessage, UnseenMessage, Unwanted, TwoOwners, CursorBack,
 	AckAfterSeek, StaleAck, RefusedAck, Redelivered, SeekWrong, TwoHolders, KeyOrder, AttemptsWrong, LostMessage,
-	DeadLetterTwice, DeadLetterEarly, ExpiredEarly}
+	DeadLetterTwice, DeadLetterEarly, ExpiredEarly, RedeliveredEarly, NotIsolated}
 
 // noOp stands for "known from the final state, not from an operation".
 const noOp int32 = -1

@@ -153,6 +153,8 @@ type (
 		Offset       model.Offset     `json:"offset"`
 		Sequence     uint64           `json:"sequence,omitempty"` // made again under its number it is the same nack
 		Behind       bool             `json:"behind,omitempty"`   // the client lets go of what it holds behind it of its key
+		Delivery     uint64           `json:"delivery,omitempty"` // shared mode: the delivery that it ends
+		Delay        Moment           `json:"delay,omitempty"`    // no redelivery for this long after the call
 	}
 
 	// Seek moves a subscription's cursors.
@@ -233,6 +235,7 @@ type (
 		Attempts    uint32 `json:"attempts,omitempty"`     // after so many a message is a dead letter; 0: never
 		DeadLetters string `json:"dead_letters,omitempty"` // the topic, of this subscription alone
 		Lease       Moment `json:"lease,omitempty"`        // shorter than that no lease ends by itself
+		Isolates    bool   `json:"isolates,omitempty"`     // a message that was never nacked has its last attempt alone
 	}
 	// Delete removes a topic or a subscription; the other name is empty.
 	Delete struct {

@@ -64,6 +64,9 @@ const (
 	ExpiredEarly    = "subscription expired early"
 	NotLinearizable = "not linearizable"
 	BadHistory      = "bad history" // it cannot be judged at all
+
+	RedeliveredEarly = "redelivered early"
+	NotIsolated      = "last attempt not isolated"
 )
 
 // claims are the promises of the report's line, in order, each with the
@@ -82,7 +85,7 @@ var claims = []struct {
 	{"delivered", "delivered ok", []string{NonMonotonic, SkippedMessage, UnseenMessage, Unwanted, TwoOwners}},
 	{"cursors", "cursors ok", []string{CursorBack, AckAfterSeek, StaleAck, RefusedAck, Redelivered}},
 	{"seeks", "seeks ok", []string{SeekWrong}},
-	{"leases", "leases ok", []string{TwoHolders, KeyOrder, AttemptsWrong, LostMessage}},
+	{"leases", "leases ok", []string{TwoHolders, KeyOrder, AttemptsWrong, LostMessage, RedeliveredEarly, NotIsolated}},
 	{"dead letters", "dead letters ok", []string{DeadLetterTwice, DeadLetterEarly}},
 	{"expiry", "expiry ok", []string{ExpiredEarly}},
 	{"linearizable", "linearizable", []string{NotLinearizable}},

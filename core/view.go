@@ -88,6 +88,8 @@ type Load struct {
 	ClusterVersion compat.Version // as applied here; 0: the node has not joined a cluster
 	// The highest cluster version that this node supports, and the one that its data directory requires.
 	SupportedVersion, PreparedVersion compat.Version
+
+	Limited subscription.LimitCounts // partitions whose delivery a limit stops, of groups that lead here
 }
 
 // Load describes what waits.
@@ -107,6 +109,7 @@ func (s *Shard) Load() Load {
 			l.Leading++
 			if c, ok := m.r.Machine().(*subscription.Machine); ok {
 				l.DeadLetters += c.DeadLettersWaiting(m)
+				c.CountLimits(m, &l.Limited)
 			}
 		}
 		if m.copying != nil {

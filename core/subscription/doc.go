@@ -23,6 +23,10 @@
 //	grant.go, deliver.go, ack.go, nack.go, manage.go   one kind of request each
 //	shared.go   mode shared in the state: what is out with whom; share.go its entries
 //	compete.go, giveback.go   its pulls; its nacks, extensions and ends of leases
+//	dispatch.go  which shared pulls may read; backlog.go  the summary that decides it
+//	leaseplan.go  which messages a lease entry may name
+//	isolate.go  last attempts after a crash; delay.go  timers that survive a failover
+//	limits.go   which limit stops a partition
 //
 // # Duties
 //
@@ -69,7 +73,8 @@
 //
 //   - What is out is replicated state: a message has one holder at a time, by an
 //     entry that was applied before the pull is answered. So the limits hold over
-//     failovers; deadlines and pauses are the leader's, and begin anew.
+//     failovers. A new leader restarts ack deadlines, and from cluster version 2 on
+//     resumes nack delays and longer extensions.
 //   - A message is open until it is acked, save while it is out, waits after a
 //     nack, or is a dead letter. What came back is offered before what is new.
 //   - A nack or an extension names the current delivery. An ack counts whatever

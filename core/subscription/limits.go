@@ -47,12 +47,17 @@ func (c *LimitCounts) All(yield func(name string, partitions int) bool) {
 }
 
 // CountLimits adds this coordinator's partitions to counts if this replica leads.
+// Subscriptions without members are skipped.
 func (m *Machine) CountLimits(h group.Host, counts *LimitCounts) {
 	if m.lead == nil {
 		return
 	}
 	for _, id := range m.state.ids() {
-		for _, l := range m.limits(h, m.state.subscriptions[id]) {
+		st := m.state.subscriptions[id]
+		if len(st.members) == 0 {
+			continue
+		}
+		for _, l := range m.limits(h, st) {
 			if l != noLimit {
 				counts.partitions[l]++
 			}

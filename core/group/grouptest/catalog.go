@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -15,7 +16,12 @@ type Catalog struct {
 	subs   map[string]*model.Subscription
 	groups map[model.GroupID]*model.Group
 	nodes  map[model.NodeID]*model.Node
+
+	Cluster compat.Version // 0: version 1
 }
+
+// ClusterVersion returns the version that compat.Active reports.
+func (c *Catalog) ClusterVersion() compat.Version { return max(c.Cluster, compat.V1) }
 
 var _ model.Catalog = (*Catalog)(nil)
 

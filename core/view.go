@@ -88,8 +88,6 @@ type Load struct {
 	ClusterVersion compat.Version // as applied here; 0: the node has not joined a cluster
 	// The highest cluster version that this node supports, and the one that its data directory requires.
 	SupportedVersion, PreparedVersion compat.Version
-
-	Limited subscription.LimitCounts // partitions whose delivery a limit stops, of groups that lead here
 }
 
 // Load describes what waits.
@@ -109,7 +107,6 @@ func (s *Shard) Load() Load {
 			l.Leading++
 			if c, ok := m.r.Machine().(*subscription.Machine); ok {
 				l.DeadLetters += c.DeadLettersWaiting(m)
-				c.CountLimits(m, &l.Limited)
 			}
 		}
 		if m.copying != nil {
@@ -117,6 +114,17 @@ func (s *Shard) Load() Load {
 		}
 	}
 	return l
+}
+
+// DeliveryLimits counts the partitions in which a limit stops delivery, for the
+// coordinators that lead here.
+func (s *Shard) DeliveryLimits() (counts subscription.LimitCounts) {
+	for _, m := range s.members {
+		if c, ok := m.r.Machine().(*subscription.Machine); ok {
+			c.CountLimits(m, &counts)
+		}
+	}
+	return counts
 }
 
 // PacketView is what a packet says to an observer of the network.

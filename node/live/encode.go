@@ -310,8 +310,8 @@ func (n *Node) fromGetSubscription(
 			LogStart: uint64(p.LogStart), Lag: p.Lag, Leased: p.Leased, Owner: string(p.Owner), Error: n.wireStatus(p.Err),
 			Redeliveries: p.Returned,
 		}
-		if p.Err == nil && p.Waits != "" {
-			sp.Error = n.wireStatus(model.Errorf(model.FailedPrecondition, "%s", p.Waits))
+		if p.Err == nil {
+			sp.Error = n.wireStatus(deliveryError(p))
 		}
 		if p.OldestTime != 0 {
 			age := max(0, now.Sub(time.Unix(0, int64(p.OldestTime))))

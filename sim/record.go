@@ -232,7 +232,7 @@ func created(c *call.CreateSubscriptionCall) checker.Create {
 	s := &c.Settings
 	out := checker.Create{Subscription: c.Topic + "/" + c.Name, Start: target(c.Start.Kind), Time: c.Start.Time,
 		Shared: s.Mode == model.ModeShared, KeyOrdered: s.KeyOrdered, Attempts: s.MaxAttempts,
-		DeadLetters: s.DeadLetterTopic, Filtered: s.Filter != "", Tag: tagWanted(s.Filter)}
+		DeadLetters: s.DeadLetterTopic, Filtered: s.Filter != "", Tag: tagWanted(s.Filter), Isolates: true}
 	out.Lease = checker.Moment(min(cmp.Or(s.AckDeadline, model.DefaultAckDeadline),
 		cmp.Or(s.SessionTimeout, model.DefaultSessionTimeout))) * 9 / 10 // clocks differ by less than a tenth
 	return out
@@ -295,9 +295,13 @@ func (r *recorder) ackSingles(client checker.ClientID, c *call.Ack) answer {
 func (r *recorder) nack(client checker.ClientID, c *call.Nack) answer {
 	var ops []int
 	behind := c.Sequence != 0 // core/session numbers its nacks, and keeps the order of keys; members by hand do neither
-	for _, o := range c.Offsets {
-		ops = append(ops, r.begin(client, checker.Op{Nack: &checker.Nack{Subscription: c.Subscription, Member: c.Member,
-			Generation: c.Generation, Partition: o.Partition, Offset: o.Offset, Sequence: c.Sequence, Behind: behind}}))
+	for i, o := range c.Offsets {
+		n := &checker.Nack{Subscription: c.Subscription, Member: c.Member, Generation: c.Generation, Partition: o.Partition,
+			Offset: o.Offset, Sequence: c.Sequence, Behind: behind, Delay: r.w.guaranteedDelay(c.Delay)}
+		if i < len(c.Deliveries) {
+			n.Delivery = c.Deliveries[i]
+		}
+		ops = append(ops, r.begin(client, checker.Op{Nack: n}))
 	}
 	return func(_ call.ClientResult, err *model.Error) {
 		if len(ops) > 1 && err != nil {

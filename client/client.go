@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"connectrpc.com/connect/v2"
 
+	"github.com/tapedeck/tapedeck/client/internal/identity"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/session"
@@ -25,10 +27,13 @@ type Config struct {
 	// own to nodes that take them, in less time.
 	HTTP *http.Client
 	// NoDirect sends every request to Addresses and never straight to a
-	// partition's leader: for a cluster behind a proxy.
+	// partition's leader: for a cluster behind a proxy or port-forward.
 	NoDirect bool
 	// CallTimeout bounds a call whose context has no deadline, 10 s.
 	CallTimeout time.Duration
+	// ClusterID is the id of the cluster to use. By default the client uses the cluster
+	// of the first address that responds. In both cases it never switches to another.
+	ClusterID string
 }
 
 // Client speaks to one cluster. It is safe for concurrent use.
@@ -41,14 +46,20 @@ type Client struct {
 
 // New makes a client. It does not connect yet.
 func New(cfg Config) (*Client, error) {
-	framed := cfg.HTTP == nil && !cfg.NoDirect // a proxy may not let an upgrade through
-	if cfg.HTTP == nil {
-		cfg.HTTP = defaultHTTP()
+	cluster, err := identity.NewCluster(cfg.ClusterID)
+	if err != nil {
+		return nil, &Error{Code: connect.CodeInvalidArgument, Field: "ClusterID", Message: err.Error()}
 	}
+	return newClientOf(cfg, cluster, nil)
+}
+
+// newClientOf makes a client of a cluster. configured lists the base URLs that the
+// user gave; nil means cfg.Addresses.
+func newClientOf(cfg Config, cluster *identity.Cluster, configured []string) (*Client, error) {
 	if cfg.CallTimeout <= 0 {
 		cfg.CallTimeout = 10 * time.Second
 	}
-	n, err := newNodes(cfg.Addresses, cfg.HTTP, cfg.NoDirect, framed)
+	n, err := newNodes(cfg, cluster, configured)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +117,7 @@ func ask[T any](ctx context.Context, c *Client, r session.Route, f func(context.
 			return zero, last
 		}
 	}
-	return zero, last
+	return zero, cmp.Or(c.nodes.wrongCluster(), last)
 }
 
 // silence says who did not answer, and for how long.
@@ -125,7 +136,7 @@ func silence(asked []*node, d time.Duration) string {
 func unreachable(e *Error) bool {
 	var ce *connect.Error
 	if errors.As(e.cause, &ce) && ce.IsRemote() {
-		return false
+		return e.Reason == ReasonNotSent // rejected by another cluster
 	}
 	switch e.Code {
 	case connect.CodeUnavailable, connect.CodeDeadlineExceeded, connect.CodeUnknown, connect.CodeInternal:
@@ -195,7 +206,7 @@ func insist[T any](ctx context.Context, c *Client, r session.Route, f func(conte
 		switch err.Reason {
 		case ReasonNoLeader, ReasonStaleMap, ReasonThrottled, ReasonNotLeader:
 		default:
-			if !err.hung && !heals(err) {
+			if !err.hung && !err.unverified && !heals(err) {
 				return got, err
 			}
 		}

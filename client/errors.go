@@ -51,6 +51,7 @@ type Error struct {
 
 	leaderAddress string
 	hung          bool // the node hangs, and the call was watched for that
+	unverified    bool // the node could not report its cluster yet
 	cause         error
 }
 
@@ -122,6 +123,7 @@ func wrap(err error) *Error {
 	if errors.As(err, &dial) && dial.Op == "dial" {
 		e.Code, e.Reason, e.Message = connect.CodeUnavailable, ReasonNotSent, dial.Error()
 	}
+	e.classifyIdentity()
 	return e
 }
 

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,6 +19,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
+	"github.com/tapedeck/tapedeck/client/internal/identity"
 	"github.com/tapedeck/tapedeck/core/session"
 	"github.com/tapedeck/tapedeck/net/callnet"
 )
@@ -48,6 +50,9 @@ type node struct {
 	pubsub  tapedeckv1connect.PubSubServiceClient
 	admin   tapedeckv1connect.AdminServiceClient
 	frames  *callnet.Transport // nil: all calls go by HTTP
+
+	endpoint *identity.Endpoint
+
 	// Guarded by nodes.mu:
 	badTill  time.Time
 	heardAt  time.Time // its last answer
@@ -61,8 +66,11 @@ type nodes struct {
 	http   *http.Client
 	scheme string
 	shut   bool // only seeds are asked, never leaders directly
-	framed bool // calls have connections of their own, where a node takes them
 	quiet  time.Duration
+
+	cluster    *identity.Cluster
+	configured []string // base URLs that the user gave
+	ownHTTP    bool     // http is defaultHTTP
 
 	mu      sync.Mutex
 	seeds   []*node // as configured
@@ -80,19 +88,25 @@ type partitionKey struct {
 	partition uint32
 }
 
-func newNodes(addresses []string, hc *http.Client, noDirect, framed bool) (*nodes, error) {
-	if len(addresses) == 0 {
+func newNodes(cfg Config, cluster *identity.Cluster, configured []string) (*nodes, error) {
+	if len(cfg.Addresses) == 0 {
 		return nil, fmt.Errorf("no address: give at least one node's, such as http://127.0.0.1:7070")
 	}
-	n := &nodes{http: hc, shut: noDirect, framed: framed, quiet: quietFor, known: map[string]*node{},
-		leaders: map[partitionKey]*node{}, nearest: map[memberKey]*node{}}
-	for _, a := range addresses {
+	n := &nodes{http: cfg.HTTP, shut: cfg.NoDirect, quiet: quietFor, known: map[string]*node{},
+		leaders: map[partitionKey]*node{}, nearest: map[memberKey]*node{}, cluster: cluster, configured: configured}
+	if n.ownHTTP = n.http == nil; n.ownHTTP {
+		n.http = defaultHTTP()
+	}
+	for _, a := range cfg.Addresses {
 		base, scheme, err := baseURL(a)
 		if err != nil {
 			return nil, err
 		}
 		if n.scheme == "" {
 			n.scheme = scheme
+		}
+		if configured == nil {
+			n.configured = append(n.configured, base)
 		}
 		n.seeds = append(n.seeds, n.at(base))
 	}
@@ -137,20 +151,26 @@ func (n *nodes) at(base string) *node {
 	if known := n.known[base]; known != nil {
 		return known
 	}
-	plain := connecthttp.NewTransport(n.http, base,
+	endpoint := n.cluster.Endpoint(base, identity.Options{
+		Configured: slices.Contains(n.configured, base), HTTP: n.http, OwnTransport: n.ownHTTP,
+	})
+	plain := connecthttp.NewTransport(endpoint, base,
 		connecthttp.WithCompressors(), connecthttp.WithReadMaxBytes(maxResponseBytes))
-	made := &node{address: base, admin: tapedeckv1connect.NewAdminServiceClient(connect.NewClient(plain))}
-	if u, err := url.Parse(base); err == nil && n.framed && u.Scheme == "http" && u.Path == "" {
+	made := &node{address: base, endpoint: endpoint}
+	made.admin = tapedeckv1connect.NewAdminServiceClient(connect.NewClient(endpoint.Guard(plain)))
+	framed := n.ownHTTP && !n.shut // a proxy may not let an upgrade through
+	if u, err := url.Parse(base); err == nil && framed && u.Scheme == "http" && u.Path == "" {
 		port := u.Port()
 		if port == "" {
 			port = "80"
 		}
 		made.frames = &callnet.Transport{
 			Address: net.JoinHostPort(u.Hostname(), port), MaxBytes: maxResponseBytes, Other: plain,
+			Dial: endpoint.Dial, Header: endpoint.Header,
 		}
 		plain = made.frames
 	}
-	made.pubsub = tapedeckv1connect.NewPubSubServiceClient(connect.NewClient(plain))
+	made.pubsub = tapedeckv1connect.NewPubSubServiceClient(connect.NewClient(endpoint.Guard(plain)))
 	n.known[base] = made
 	if len(n.met) < maxMet {
 		n.met = append(n.met, made)
@@ -164,6 +184,7 @@ func (n *nodes) closeIdle() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, x := range n.known {
+		x.endpoint.CloseIdleConnections()
 		if x.frames != nil {
 			x.frames.CloseIdleConnections()
 		}
@@ -213,7 +234,7 @@ func (n *nodes) failed(x *node) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	x.silentAt = time.Now()
-	if x.badTill = x.silentAt.Add(passOver); x.heardAt.IsZero() {
+	if x.badTill = x.silentAt.Add(passOver); x.heardAt.IsZero() || x.endpoint.Mismatch() != nil {
 		x.badTill = x.silentAt.Add(passOverNew)
 	}
 	maps.DeleteFunc(n.leaders, func(_ partitionKey, leader *node) bool { return leader == x })

@@ -124,7 +124,9 @@ func TestAFailureDropsTheOtherConnections(t *testing.T) {
 	h := &callnet.Handler{Server: server, Context: t.Context(), MaxBytes: 1 << 20, Idle: time.Minute,
 		Patience: time.Minute, Enter: func() {}, Leave: func() {}, Take: func(int) error { return nil }}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		upgrades.Add(1)
+		if r.URL.Path == callnet.Path {
+			upgrades.Add(1)
+		}
 		h.ServeHTTP(w, r)
 	}))
 	t.Cleanup(s.Close)

@@ -28,6 +28,7 @@ type benchFlags struct {
 	JSON    string        `name:"json" env:"TAPEDECK_BENCH_JSON" help:"Write JSON results to a file." placeholder:"FILE"`
 	Plot    string        `help:"Write an HTML page with charts to this file." placeholder:"FILE.html"`
 	Profile string        `help:"Write this process's CPU profile to this file." placeholder:"FILE"`
+	routingFlags
 
 	Topic      string `help:"Topic to use (default: a temporary topic)." placeholder:"NAME"`
 	Partitions uint32 `help:"Number of partitions, if the topic is created." default:"1"`
@@ -63,12 +64,16 @@ func (f *benchFlags) load() bench.Load {
 // with runs one load and reports it.
 func (f *benchFlags) with(ctx context.Context, std *stdio, do func(*client.Client, bench.Load, bench.Meter) (
 	*bench.Result, error)) error {
-	flags := clientFlags{Server: f.Server, Timeout: f.Timeout}
+	flags := clientFlags{Server: f.Server, Timeout: f.Timeout, routingFlags: f.routingFlags}
 	c, err := flags.connect()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+	meter, err := reachableMeter(ctx, c, std)
+	if err != nil {
+		return flags.explain(err)
+	}
 	l := f.load()
 	if l.Topic == "" {
 		l.Topic = fmt.Sprintf("bench-%d", time.Now().UnixNano())
@@ -83,7 +88,7 @@ func (f *benchFlags) with(ctx context.Context, std *stdio, do func(*client.Clien
 		}
 		defer stop()
 	}
-	r, err := do(c, l, bench.MetricsMeter(c))
+	r, err := do(c, l, meter)
 	if r != nil && len(r.Rounds) > 0 {
 		if r.Name = f.Name; r.Name == "" {
 			r.Name = r.Kind

@@ -12,6 +12,7 @@ import (
 
 type clusterCommands struct {
 	Status clusterStatusCmd `cmd:"" default:"withargs" help:"Show nodes and leaders, as seen by the contacted node."`
+	ID     clusterIDCmd     `cmd:"" help:"Print the cluster ID."`
 	Wait   clusterWaitCmd   `cmd:"" help:"Wait until all nodes are reachable and all replicas are in sync."`
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -27,11 +28,17 @@ type clientFlags struct {
 	Server  []string      `help:"${server_help}" default:"http://127.0.0.1:7070" placeholder:"ADDRESS"`
 	JSON    bool          `name:"json" help:"Print JSON, one value per line."`
 	Timeout time.Duration `help:"Timeout for each request." default:"10s" least:"1ms"`
+	routingFlags
 }
 
 // connect makes the client. It is closed by the process's end.
 func (f *clientFlags) connect() (*client.Client, error) {
-	c, err := client.New(client.Config{Addresses: f.Server, CallTimeout: f.Timeout})
+	c, err := client.New(client.Config{
+		Addresses: f.Server, CallTimeout: f.Timeout, NoDirect: f.NoDirect, ClusterID: f.ClusterID,
+	})
+	if invalid, ok := errors.AsType[*client.Error](err); ok && invalid.Field == "ClusterID" {
+		return nil, fmt.Errorf("--cluster-id: %w", err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("--server: %w", err)
 	}

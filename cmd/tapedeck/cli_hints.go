@@ -32,6 +32,8 @@ func hintFor(e *client.Error) string {
 	switch {
 	case strings.Contains(e.Message, "server gave HTTP response to HTTPS client"):
 		return "nodes serve plain HTTP: use --server http://HOST:PORT; https requires a TLS proxy"
+	case e.Reason == client.ReasonWrongCluster:
+		return "check --server and --cluster-id; show the ID of a cluster with: tapedeck cluster id"
 	case e.Reason == client.ReasonNoLeader:
 		return "check the nodes with: tapedeck cluster status"
 	case e.Reason == client.ReasonUnknownOutcome:

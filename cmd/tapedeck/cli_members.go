@@ -37,22 +37,20 @@ const watchEvery = 200 * time.Millisecond
 // hears the end, and while its replica of the metadata is made anew it knows of nothing
 // under way. So if the node itself is asked, it names the others. Where these are not
 // reached from here nothing is waited for.
-func (f *waitFlags) besides(ctx context.Context, cl *client.Client, node string, std *stdio) *client.Client {
+func (f *waitFlags) besides(ctx context.Context, cl *client.Client, node string, std *stdio, view viewFunc,
+) clusterViewer {
 	s, err := cl.GetCluster(ctx)
 	if f.NoWait || err != nil || s.GetSelf() != node {
 		return cl
 	}
-	var others []string
+	others := nodeViews{client: cl, view: view}
 	for _, n := range s.GetNodes() {
 		if n.GetId() != node && n.GetReachable() {
-			others = append(others, n.GetAddress())
+			others.nodes = append(others.nodes, n)
 		}
 	}
-	if other, err := client.New(client.Config{Addresses: others, CallTimeout: besidesWithin}); err == nil {
-		if _, err := other.GetCluster(ctx); err == nil {
-			return other
-		}
-		other.Close()
+	if _, err := others.GetCluster(ctx); err == nil {
+		return others
 	}
 	f.NoWait = true
 	fmt.Fprintf(std.Err, "not waiting: node %s cannot report its own progress and no other node is reachable; run "+
@@ -60,11 +58,8 @@ func (f *waitFlags) besides(ctx context.Context, cl *client.Client, node string,
 	return cl
 }
 
-// besidesWithin is how long another node has to answer.
-const besidesWithin = 5 * time.Second
-
 // until waits until a look at the cluster says that all is done.
-func (f *waitFlags) until(ctx context.Context, cl *client.Client, what string,
+func (f *waitFlags) until(ctx context.Context, cl clusterViewer, what string,
 	done func(*tapedeckv1.GetClusterResponse) bool) error {
 	if f.NoWait {
 		return nil
@@ -76,6 +71,8 @@ func (f *waitFlags) until(ctx context.Context, cl *client.Client, what string,
 	for {
 		if s, err := cl.GetCluster(ctx); err == nil && done(s) {
 			return nil
+		} else if hasReason(err, client.ReasonWrongCluster) {
+			return err
 		}
 		select {
 		case <-tick.C:
@@ -268,7 +265,7 @@ type nodeRemoveCmd struct {
 // Run removes the node.
 func (c *nodeRemoveCmd) Run(ctx context.Context, std *stdio) error {
 	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		others := c.besides(ctx, cl, c.Node, std)
+		others := c.besides(ctx, cl, c.Node, std, directView) // a removed node stops relaying
 		if err := cl.RemoveNode(ctx, c.Node); err != nil {
 			return err
 		}
@@ -300,7 +297,7 @@ func (c *nodeRebuildCmd) Run(ctx context.Context, std *stdio) error {
 		return c.setAside(ctx, std, func(n model.NodeID) []string { return c.losses(ctx, string(n)) })
 	}
 	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		others := c.besides(ctx, cl, c.Node, std)
+		others := c.besides(ctx, cl, c.Node, std, relayedView)
 		if err := cl.RebuildNode(ctx, c.Node); err != nil {
 			return err
 		}

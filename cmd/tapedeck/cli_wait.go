@@ -3,10 +3,13 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	"connectrpc.com/connect/v2"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
@@ -18,26 +21,25 @@ type clusterWaitCmd struct {
 	Within time.Duration `help:"Maximum time to wait." default:"10m" least:"1ms"`
 }
 
-// lookWithin is how long a node has to say what it leads.
-const lookWithin = 2 * time.Second
-
 // Run waits.
 func (c *clusterWaitCmd) Run(ctx context.Context, std *stdio) error {
 	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
 		ctx, cancel := context.WithTimeout(ctx, c.Within)
 		defer cancel()
-		leaders := leaders{}
-		defer leaders.close()
 		var last *tapedeckv1.GetClusterResponse
 		lacks := "the nodes did not respond in time"
 		wait := waitFlags{Within: c.Within}
 		if err := wait.until(ctx, cl, "", func(s *tapedeckv1.GetClusterResponse) bool {
-			newest, lack := leaders.lacks(ctx, s)
-			if ctx.Err() == nil { // else not everybody had the time to answer
+			newest, lack := clusterLacks(ctx, cl, s)
+			// Near the deadline, a missing response says nothing about the node.
+			deadline, _ := ctx.Deadline()
+			if lack == "" || ctx.Err() == nil && (last == nil || time.Until(deadline) > watchEvery) {
 				last, lacks = newest, lack
 			}
 			return lack == ""
-		}); err != nil {
+		}); hasReason(err, client.ReasonWrongCluster) {
+			return err
+		} else if err != nil {
 			return fmt.Errorf("not complete after %v: %s", c.Within, lacks)
 		}
 		nodes, groups := len(last.GetNodes()), len(last.GetGroups())
@@ -46,25 +48,21 @@ func (c *clusterWaitCmd) Run(ctx context.Context, std *stdio) error {
 	})
 }
 
-// leaders are clients of single nodes, by address: only who leads a group knows what its
-// copies lack.
-type leaders map[string]*client.Client
-
-func (l leaders) close() {
-	for _, cl := range l {
-		cl.Close()
-	}
-}
-
-// lacks says what is missing from a cluster, "" is nothing, and how the node sees it that
+// clusterLacks says what is missing from a cluster, "" is nothing, and how the node sees it that
 // knows most. One that came back empty knows of no group, and a majority of such have lost
 // what there was: they answer, and yet nothing is complete.
-func (l leaders) lacks(ctx context.Context, s *tapedeckv1.GetClusterResponse) (*tapedeckv1.GetClusterResponse, string) {
+// Every node is asked, because only a group's leader knows whether its replicas are complete.
+func clusterLacks(ctx context.Context, cl *client.Client, s *tapedeckv1.GetClusterResponse,
+) (*tapedeckv1.GetClusterResponse, string) {
 	var away, blank, incomplete []string
+	var noRelay string
 	complete := map[uint64]bool{}
 	for _, n := range s.GetNodes() {
-		seen, err := l.ask(ctx, n.GetAddress())
-		if err != nil || seen.GetSelf() != n.GetId() {
+		seen, err := relayedView(ctx, cl, n)
+		if failure, ok := errors.AsType[*client.Error](err); ok && failure.Code == connect.CodeUnimplemented {
+			noRelay = " (" + failure.Message + ")"
+		}
+		if err != nil {
 			away = append(away, n.GetId())
 			continue
 		}
@@ -84,7 +82,7 @@ func (l leaders) lacks(ctx context.Context, s *tapedeckv1.GetClusterResponse) (*
 	}
 	var out []string
 	if len(away) > 0 {
-		out = append(out, "no response from "+strings.Join(away, ", "))
+		out = append(out, "no response from "+strings.Join(away, ", ")+noRelay)
 	}
 	if len(blank) > 0 {
 		out = append(out, "no cluster metadata yet on "+strings.Join(blank, ", "))
@@ -101,18 +99,4 @@ func (l leaders) lacks(ctx context.Context, s *tapedeckv1.GetClusterResponse) (*
 		out = append(out, fmt.Sprintf("%d of %s under-replicated: %s", n, count(len(s.GetGroups()), "group"), some))
 	}
 	return s, strings.Join(out, "; ")
-}
-
-func (l leaders) ask(ctx context.Context, address string) (*tapedeckv1.GetClusterResponse, error) {
-	cl := l[address]
-	if cl == nil {
-		var err error
-		if cl, err = client.New(client.Config{Addresses: []string{address}, NoDirect: true}); err != nil {
-			return nil, err
-		}
-		l[address] = cl
-	}
-	ctx, cancel := context.WithTimeout(ctx, lookWithin)
-	defer cancel()
-	return cl.GetCluster(ctx)
 }

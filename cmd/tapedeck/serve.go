@@ -16,6 +16,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/journal"
 	"github.com/tapedeck/tapedeck/disk/osdisk"
+	"github.com/tapedeck/tapedeck/net/connectnet"
 	"github.com/tapedeck/tapedeck/node/live"
 )
 
@@ -48,12 +49,21 @@ type serveCmd struct {
 	Data      string   `help:"Data directory; created if it does not exist." required:"" placeholder:"DIR"`
 	Listen    string   `help:"Address to listen on for clients and peers." default:"127.0.0.1:7070"`
 	Peers     peerList `help:"${peers_help}" required:"" placeholder:"n1=HOST:PORT,n2=…"`
+	Advertise string   `help:"Address given to clients (default: this node's address in --peers)." placeholder:"HOST:PORT"`
 	Bootstrap bool     `help:"${bootstrap_help}"`
 	Pprof     string   `help:"Address for Go's pprof endpoints (default: disabled)." placeholder:"HOST:PORT"`
 	DiskLow   byteSize `help:"${disk_low_help}" default:"256MiB" placeholder:"SIZE"`
 	DiskHigh  byteSize `help:"${disk_high_help}" placeholder:"SIZE"`
 	Segment   byteSize `name:"segment-size" help:"${segment_help}" default:"64MiB" placeholder:"SIZE"`
 	Recent    byteSize `name:"recent-memory" help:"${recent_help}" default:"256MiB" placeholder:"SIZE"`
+}
+
+// Validate is called by the flag parser.
+func (c *serveCmd) Validate() error {
+	if err := connectnet.ValidateAdvertise(c.Advertise); c.Advertise != "" && err != nil {
+		return fmt.Errorf("--advertise: %w", err)
+	}
+	return nil
 }
 
 // Run serves until ctx ends or the node fails.
@@ -95,7 +105,7 @@ func (c *serveCmd) Run(ctx context.Context, std *stdio) error {
 	}
 	n, err := startNode(live.Config{
 		ID: model.NodeID(c.ID), Peers: c.Peers, Bootstrap: c.Bootstrap, Listener: l,
-		AllowedOrigins: c.AllowedOrigin, Log: log,
+		AllowedOrigins: c.AllowedOrigin, Log: log, Advertise: c.Advertise,
 		Limits: core.Limits{
 			FreeLow: uint64(c.DiskLow), FreeHigh: uint64(c.DiskHigh), SegmentBytes: int64(c.Segment),
 			RecentBytes: int(c.Recent),

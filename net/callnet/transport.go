@@ -37,6 +37,10 @@ type Transport struct {
 	MaxBytes int    // of an answer
 	// Other is for streams, and for all calls while the node takes no upgrade.
 	Other connect.Transport
+	// Dial, if set, opens the connections.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Header, if set, returns extra headers for each upgrade request.
+	Header func() http.Header
 
 	mu       sync.Mutex
 	idle     []*conn // in the order of their last use
@@ -133,16 +137,23 @@ func (t *Transport) giveBack(c *conn) {
 }
 
 func (t *Transport) dial(ctx context.Context) (*conn, error) {
-	d := net.Dialer{Timeout: upgradePatience, KeepAlive: keepAlive}
-	raw, err := d.DialContext(ctx, "tcp", t.Address)
+	dial := t.Dial
+	if dial == nil {
+		dial = (&net.Dialer{Timeout: upgradePatience, KeepAlive: keepAlive}).DialContext
+	}
+	raw, err := dial(ctx, "tcp", t.Address)
 	if err != nil {
 		return nil, err
+	}
+	var header http.Header
+	if t.Header != nil {
+		header = t.Header()
 	}
 	short, cancel := context.WithTimeout(ctx, upgradePatience)
 	defer cancel()
 	unwatch := context.AfterFunc(short, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
 	c := &conn{Conn: raw, in: bufio.NewReaderSize(raw, readBytes)}
-	resp, err := upgrade.Ask(raw, c.in, "http://"+t.Address+Path, protocol, nil)
+	resp, err := upgrade.Ask(raw, c.in, "http://"+t.Address+Path, protocol, header)
 	if unwatch() && err == nil && resp.StatusCode == http.StatusSwitchingProtocols &&
 		resp.Header.Get("Upgrade") == protocol {
 		return c, nil

@@ -116,7 +116,7 @@ func (p *peer) negotiate(conn net.Conn, address string) (*bufio.Reader, error) {
 	}
 	r := bufio.NewReader(conn)
 	resp, err := upgrade.Ask(conn, r, "http://"+address+framesPath, framesProtocol, http.Header{
-		fromHeader: {string(p.net.cfg.Self)}, toHeader: {string(p.id)},
+		fromHeader: {string(p.net.cfg.Self)}, toHeader: {string(p.id)}, advertiseHeader: {p.net.cfg.Advertise},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoResponse, err)
@@ -186,6 +186,7 @@ func (r receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		http.Error(w, fmt.Sprintf("node %s is stopping", r.net.cfg.Self), http.StatusServiceUnavailable)
 		return
 	}
+	r.net.setAdvertised(from, req.Header.Get(advertiseHeader))
 	conn, err := upgrade.Accept(w, framesProtocol)
 	if err != nil {
 		r.net.cfg.Log.Debug("a peer's connection was not upgraded", "peer", from, "cause", err)

@@ -72,6 +72,8 @@ type Config struct {
 	// Down says that packets from or to the peer may have been lost.
 	Down func(peer model.NodeID)
 	Log  *slog.Logger
+	// Advertise is the client address announced to peers; it may be empty.
+	Advertise string
 }
 
 // Net is a running transport.
@@ -82,8 +84,9 @@ type Net struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 
-	mu    sync.RWMutex
-	peers map[model.NodeID]*peer
+	mu         sync.RWMutex
+	peers      map[model.NodeID]*peer
+	advertised map[model.NodeID]string
 }
 
 var _ transport.Transport = (*Net)(nil)
@@ -97,6 +100,8 @@ func New(cfg Config) *Net {
 		cfg:    cfg,
 		client: &http.Client{Transport: wholeEnvelopes{&http.Transport{Protocols: protocols, HTTP2: HTTP2()}}},
 		peers:  map[model.NodeID]*peer{},
+
+		advertised: map[model.NodeID]string{},
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	for _, p := range cfg.Peers {
@@ -359,7 +364,7 @@ func (p *peer) connect(opened func()) error {
 		return fmt.Errorf("open stream: %w", err)
 	}
 	defer s.Close()
-	hello := &tapedeckv1.StreamRequest{From: string(p.net.cfg.Self), To: string(p.id)}
+	hello := &tapedeckv1.StreamRequest{From: string(p.net.cfg.Self), To: string(p.id), Advertise: p.net.cfg.Advertise}
 	if err := s.Send(hello); err != nil {
 		return fmt.Errorf("greet: %w", p.verdict(s, err))
 	}

@@ -28,6 +28,7 @@ func (r receiver) Stream(
 	if err != nil {
 		return nil, err
 	}
+	r.net.setAdvertised(from, hello.GetAdvertise())
 	defer r.net.cfg.Down(from)
 	err = r.receive(s, from)
 	switch {

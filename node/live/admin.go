@@ -190,8 +190,14 @@ func (n admin) DeleteSubscription(
 
 // GetCluster implements AdminService.
 func (n admin) GetCluster(
-	ctx context.Context, _ *tapedeckv1.GetClusterRequest,
+	ctx context.Context, req *tapedeckv1.GetClusterRequest,
 ) (*tapedeckv1.GetClusterResponse, error) {
+	switch {
+	case req.GetNode() != "" && req.GetNode() != string(n.cfg.ID):
+		return n.relayGetCluster(ctx, req)
+	case req.GetIdentityOnly():
+		return n.identify(ctx)
+	}
 	r, err := askFor[*call.GetClusterResult](ctx, n.Node, &call.GetCluster{}, 0)
 	if err != nil {
 		return nil, err
@@ -211,7 +217,7 @@ func (n admin) GetCluster(
 		}
 		break
 	}
-	return fromCluster(r, topics), nil
+	return n.forClients(ctx, fromCluster(r, topics)), nil
 }
 
 // CreateSnapshot implements AdminService.

@@ -1,6 +1,7 @@
 package live
 
 import (
+	"cmp"
 	"sync"
 
 	"github.com/tapedeck/tapedeck/core/model"
@@ -12,6 +13,8 @@ type directory struct {
 	mu    sync.RWMutex
 	nodes map[model.NodeID]string
 	moved func(n model.Node) // called for what changes; nil until the network is up
+
+	advertised func(model.NodeID) string // nil until the network is up
 }
 
 func newDirectory(peers []model.Node) *directory {
@@ -34,8 +37,13 @@ func (d *directory) set(n model.Node) {
 	d.moved(n)
 }
 
-// address is where a node serves; empty when it is not known.
+// address is where clients reach a node; empty when it is not known.
 func (d *directory) address(id model.NodeID) string {
+	return cmp.Or(d.advertised(id), d.peerAddress(id))
+}
+
+// peerAddress is where other nodes reach a node; empty when it is not known.
+func (d *directory) peerAddress(id model.NodeID) string {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	return d.nodes[id]

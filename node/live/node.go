@@ -64,6 +64,9 @@ type Config struct {
 	// Timing and Limits of the shard; zero fields take the defaults.
 	Timing core.Timing
 	Limits core.Limits
+	// Advertise is the host:port that clients are told to use for this node. The
+	// default is its address in Peers.
+	Advertise string
 }
 
 // Node is a running node.
@@ -82,6 +85,8 @@ type Node struct {
 	bodies  bodies
 	taken   atomic.Int64 // bytes of the requests of calls inside
 	answers atomic.Int64 // bytes of large answers that are being written
+
+	cluster atomic.Pointer[string] // see clusterID
 
 	alive    context.Context // ends when what still serves must end
 	die      context.CancelFunc
@@ -112,6 +117,9 @@ func Start(cfg Config) (*Node, error) {
 	if !self {
 		return nil, fmt.Errorf("node %q is not among the peers: name every node of the cluster, this one too", cfg.ID)
 	}
+	if err := connectnet.ValidateAdvertise(cfg.Advertise); cfg.Advertise != "" && err != nil {
+		return nil, fmt.Errorf("advertised address: %w", err)
+	}
 	meter := newMetrics(cfg.ID)
 	book := newDirectory(cfg.Peers)
 	h, err := node.Open(node.Config{
@@ -141,11 +149,11 @@ func start(cfg Config, h host, meter *metrics, book *directory) *Node {
 	n.alive, n.die = context.WithCancel(context.Background())
 	n.loop = newLoop(h, n.send, n.fail)
 	n.net = connectnet.New(connectnet.Config{
-		Self: cfg.ID, Peers: cfg.Peers, Log: n.log,
+		Self: cfg.ID, Peers: cfg.Peers, Log: n.log, Advertise: cfg.Advertise,
 		Deliver: n.loop.deliver,
 		Down:    func(peer model.NodeID) { n.loop.event(core.PeerDown{Peer: peer}) },
 	})
-	book.moved = n.net.SetPeer
+	book.moved, book.advertised = n.net.SetPeer, n.net.Advertised
 	meter.watch(n)
 	n.server = n.newServer()
 	go n.loop.run()
@@ -211,6 +219,7 @@ func (n *Node) awaitReady() {
 	for quiet := time.Now(); !n.ends(); {
 		result, _ := n.ask(ctx, &call.GetCluster{}, 0)
 		r, ok := result.(*call.GetClusterResult)
+		n.clusterID(ctx) // loads the id for the response header
 		if ok && metaLeader(r) != "" {
 			close(n.ready)
 			n.comparePeers(ctx, r)
@@ -296,7 +305,7 @@ func (n *Node) Failure() error {
 func (n *Node) ID() model.NodeID { return n.cfg.ID }
 
 // URL is where the node serves: its listener's address or, if that is one for
-// all of the machine's, the one its peers know.
+// all of the machine's, the one that clients are told.
 func (n *Node) URL() string {
 	if at, ok := n.cfg.Listener.Addr().(*net.TCPAddr); ok && at.IP.IsUnspecified() {
 		return "http://" + n.book.address(n.cfg.ID)

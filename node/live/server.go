@@ -126,7 +126,7 @@ func (n *Node) newServer() *http.Server {
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
 	return &http.Server{
-		Handler: n.cors().Handler(n.served.named(mux)), Protocols: protocols, HTTP2: http2,
+		Handler: n.cors().Handler(n.checkCluster(n.served.named(mux))), Protocols: protocols, HTTP2: http2,
 		ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout,
 		ErrorLog: slog.NewLogLogger(n.log.Handler(), slog.LevelDebug),
 	}
@@ -315,8 +315,8 @@ func (n *Node) cors() *cors.Cors {
 	return cors.New(cors.Options{
 		AllowOriginFunc: n.originAllowed,
 		AllowedMethods:  append(connectcors.AllowedMethods(), http.MethodPatch, http.MethodDelete),
-		AllowedHeaders:  append(connectcors.AllowedHeaders(), "Authorization"),
-		ExposedHeaders:  connectcors.ExposedHeaders(),
+		AllowedHeaders:  append(connectcors.AllowedHeaders(), "Authorization", model.ClusterIDHeader),
+		ExposedHeaders:  append(connectcors.ExposedHeaders(), model.ClusterIDHeader),
 		MaxAge:          int(2 * time.Hour / time.Second),
 	})
 }

@@ -1,0 +1,17 @@
+// Package identity keeps a client's requests within one cluster.
+//
+// A [Cluster] holds what the client knows about its cluster, and an [Endpoint]
+// guards one address. There are two checks:
+//
+//  1. Before the first request on a connection, the client asks the node for its
+//     identity. This also works with release 1, which reports no cluster id but
+//     lists the random ids of its cluster's data directories.
+//  2. Every request carries the cluster id, and the node rejects a mismatch. This
+//     also covers proxies that route one connection to several nodes.
+//
+// Invariants:
+//   - Only the configuration or a configured address decides which cluster is
+//     meant, never an address that a response named.
+//   - Once decided, the cluster does not change.
+//   - A request that fails with an [*Error] had no effect.
+package identity

@@ -1,0 +1,97 @@
+package identity
+
+import (
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const idA, idB = "00000000000000aa", "00000000000000bb"
+
+func reportOf(id string, disks ...uint64) report {
+	r := report{id: id}
+	for _, disk := range disks {
+		r.nodes = append(r.nodes, &tapedeckv1.NodeInfo{Id: "n", Disk: disk})
+	}
+	return r
+}
+
+func TestAdmit(t *testing.T) {
+	opaque := report{opaque: true}
+	for name, c := range map[string]struct {
+		pin         string
+		first, next report // first comes from a configured address
+		configured  bool
+		want        string
+	}{
+		"same id":                    {"", reportOf(idA, 1), reportOf(idA, 2), false, "ok"},
+		"other id":                   {"", reportOf(idA, 1), reportOf(idB, 1), true, "mismatch"},
+		"old node, same cluster":     {"", reportOf(idA, 1, 2), reportOf("", 2, 3), false, "ok"},
+		"old node, other cluster":    {"", reportOf(idA, 1), reportOf("", 2), false, "mismatch"},
+		"old seed, same cluster":     {"", reportOf("", 1), reportOf(idA, 1), false, "ok"},
+		"old seed, other cluster":    {"", reportOf("", 1), reportOf(idB, 2), false, "mismatch"},
+		"old seed, stopping node":    {"", reportOf("", 1), reportOf(idA), false, "unknown"},
+		"wiped node":                 {"", reportOf(idA, 1), report{}, true, "unknown"},
+		"discovered node decides":    {"", opaque, reportOf(idB, 2), false, "unknown"},
+		"discovered server":          {"", reportOf(idA, 1), opaque, false, "unknown"},
+		"restrictive proxy":          {"", reportOf(idA, 1), opaque, true, "ok"},
+		"pinned, restrictive proxy":  {idA, opaque, opaque, true, "unknown"},
+		"pinned, other old cluster":  {idA, opaque, reportOf("", 1), true, "mismatch"},
+		"pinned, same old cluster":   {reportOf("", 1).foundingID(), opaque, reportOf("", 1), true, "ok"},
+		"pinned, refusal is ignored": {idA, reportOf(idB, 1), reportOf("", 1), true, "mismatch"},
+	} {
+		cluster, err := NewCluster(c.pin)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = cluster.admit("first", true, c.first)
+		got := "ok"
+		if refusal := cluster.admit("next", c.configured, c.next); refusal != nil {
+			got = map[bool]string{true: "mismatch", false: "unknown"}[refusal.Mismatch]
+		}
+		if got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestProxySwitchesToAnotherCluster(t *testing.T) {
+	for _, keepAlive := range []bool{true, false} {
+		var backend atomic.Pointer[string]
+		proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			id := *backend.Load()
+			w.Header().Set(model.ClusterIDHeader, id)
+			if want := r.Header.Get(model.ClusterIDHeader); want != "" && want != id {
+				w.WriteHeader(http.StatusBadRequest)
+			}
+		}))
+		t.Cleanup(proxy.Close)
+		proxy.Config.SetKeepAlivesEnabled(keepAlive)
+		cluster, err := NewCluster("")
+		if err != nil {
+			t.Fatal(err)
+		}
+		endpoint := cluster.Endpoint(proxy.URL,
+			Options{Configured: true, HTTP: &http.Client{Transport: http.DefaultTransport}, OwnTransport: true})
+		for _, id := range []string{idA, idB, idA} {
+			backend.Store(&id)
+			req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, proxy.URL, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			res, err := endpoint.Do(req)
+			if err == nil {
+				_ = res.Body.Close()
+			}
+			var refusal *Error
+			if id == idA && err != nil || id == idB && !errors.As(err, &refusal) {
+				t.Errorf("keep-alive %v, cluster %s: %v", keepAlive, id, err)
+			}
+		}
+	}
+}

@@ -1,0 +1,14 @@
+package model
+
+import "fmt"
+
+// ClusterIDHeader is the HTTP header, or gRPC metadata key, that carries a cluster
+// id. A response has the node's id. A request may have the id that the caller expects.
+const ClusterIDHeader = "Tapedeck-Cluster-Id"
+
+// ReasonWrongCluster means that the request reached a node of another cluster and
+// had no effect.
+const ReasonWrongCluster Reason = "WRONG_CLUSTER"
+
+// FormatClusterID returns the form of a cluster id that clients see.
+func FormatClusterID(id uint64) string { return fmt.Sprintf("%016x", id) }

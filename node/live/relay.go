@@ -1,0 +1,74 @@
+package live
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	relayTimeout  = 5 * time.Second
+	maxRelayBytes = 64 << 20
+)
+
+// relayHTTP connects to peer addresses only: it uses no proxy and follows no redirect.
+var relayHTTP = &http.Client{
+	Transport:     &http.Transport{DisableKeepAlives: true, MaxConnsPerHost: 16},
+	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+}
+
+// relayGetCluster returns a peer's view of the cluster. It uses the peer's client
+// API, which release 1 has too. The relayed request names no node, so it cannot loop.
+func (n *Node) relayGetCluster(ctx context.Context, req *tapedeckv1.GetClusterRequest,
+) (*tapedeckv1.GetClusterResponse, error) {
+	name := req.GetNode()
+	address := n.book.peerAddress(model.NodeID(name))
+	if address == "" {
+		return nil, n.wireError(model.Errorf(model.NotFound, "node %.255q is not in the cluster", name))
+	}
+	own, err := n.identify(ctx)
+	if err != nil {
+		return nil, err
+	}
+	timeout := relayTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)/10*9) // leaves time to report a silent peer
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	peer := tapedeckv1connect.NewAdminServiceClient(connect.NewClient(
+		connecthttp.NewTransport(relayHTTP, "http://"+address, connecthttp.WithReadMaxBytes(maxRelayBytes))))
+	view, err := peer.GetCluster(ctx, &tapedeckv1.GetClusterRequest{IdentityOnly: req.GetIdentityOnly()})
+	if err != nil {
+		return nil, n.wireError(model.Errorf(model.Unavailable, "no response from node %s: %v", name, err))
+	}
+	if view.GetSelf() != name || differentClusters(own, view) {
+		return nil, n.wireError(model.Errorf(model.Unavailable, "%s is not node %s of this cluster", address, name))
+	}
+	return view, nil
+}
+
+// differentClusters compares this node's identity with a peer's view. Release 1
+// reports no cluster id, but two clusters never share a data directory.
+func differentClusters(own, peer *tapedeckv1.GetClusterResponse) bool {
+	switch {
+	case own.GetClusterId() == "":
+		return false
+	case peer.GetClusterId() != "":
+		return peer.GetClusterId() != own.GetClusterId()
+	}
+	for _, node := range own.GetNodes() {
+		if slices.ContainsFunc(peer.GetNodes(), func(p *tapedeckv1.NodeInfo) bool { return p.GetDisk() == node.GetDisk() }) {
+			return false
+		}
+	}
+	return len(peer.GetGroups()) > 0 // a peer without groups has not joined any cluster
+}

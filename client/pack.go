@@ -53,14 +53,14 @@ func packer(c Compression) (batch.Compression, func(dst, raw []byte) []byte, err
 // unpack implements batch.Unpack.
 func unpack(c batch.Compression, packed []byte, rawSize int) ([]byte, error) {
 	if rawSize > maxRawBytes {
-		return nil, fmt.Errorf("it says it unpacks to %d bytes; at most %d are taken", rawSize, maxRawBytes)
+		return nil, fmt.Errorf("the batch decompresses to %d bytes; the maximum is %d", rawSize, maxRawBytes)
 	}
 	var raw []byte
 	switch c {
 	case batch.S2:
 		n, err := s2.DecodedLen(packed)
 		if err != nil || n != rawSize {
-			return nil, fmt.Errorf("s2 says %d bytes, the batch %d (%v)", n, rawSize, err)
+			return nil, fmt.Errorf("the s2 header declares %d bytes, but the batch declares %d (%v)", n, rawSize, err)
 		}
 		if raw, err = s2.Decode(make([]byte, 0, rawSize), packed); err != nil {
 			return nil, err
@@ -77,7 +77,7 @@ func unpack(c batch.Compression, packed []byte, rawSize int) ([]byte, error) {
 		return nil, fmt.Errorf("compression %d is unknown to this client", c)
 	}
 	if len(raw) != rawSize {
-		return nil, fmt.Errorf("unpacked to %d bytes, the batch says %d", len(raw), rawSize)
+		return nil, fmt.Errorf("decompressed to %d bytes, but the batch declares %d", len(raw), rawSize)
 	}
 	return raw, nil
 }

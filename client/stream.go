@@ -30,7 +30,7 @@ func (c *Client) StreamPull(ctx context.Context, r *tapedeckv1.StreamPullRequest
 		ctx, stop := context.WithCancel(ctx)
 		defer stop() // of a stream that the caller left
 		if r == nil {
-			yield(nil, missing("request", "which subscription to read"))
+			yield(nil, missing("request", "a request that names the subscription"))
 			return
 		}
 		req := proto.CloneOf(r)

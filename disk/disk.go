@@ -17,7 +17,7 @@ var ErrNoSpace = errors.New("no space left on the disk")
 
 // ErrUnreadable is wrapped by every call that failed because the disk does not give back
 // what was written, as of a bad sector. It may again once all of the page is written over.
-var ErrUnreadable = errors.New("the disk cannot read what it holds")
+var ErrUnreadable = errors.New("disk read error")
 
 // PageSize is how much is unreadable, or written over, together, at multiples of it.
 const PageSize = 4 << 10

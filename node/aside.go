@@ -54,7 +54,7 @@ func SetAside(f disk.FS) (string, error) {
 	}
 	to := asidePrefix + strconv.Itoa(n)
 	if err := f.MkdirAll(to); err != nil {
-		return "", fmt.Errorf("make the folder to move things to: %w", err)
+		return "", fmt.Errorf("create the destination directory: %w", err)
 	}
 	for _, name := range names {
 		if err := moveTree(f, name, path.Join(to, name)); err != nil {
@@ -65,7 +65,7 @@ func SetAside(f disk.FS) (string, error) {
 		}
 	}
 	if err := f.SyncDir("."); err != nil {
-		return "", fmt.Errorf("make the data folder durable: %w", err)
+		return "", fmt.Errorf("sync the data directory: %w", err)
 	}
 	return to, nil
 }
@@ -74,7 +74,7 @@ func SetAside(f disk.FS) (string, error) {
 func asideNames(f disk.FS) (names []string, n int, err error) {
 	files, err := f.ReadDir(".")
 	if err != nil {
-		return nil, 0, fmt.Errorf("look into the data folder: %w", err)
+		return nil, 0, fmt.Errorf("list the data directory: %w", err)
 	}
 	n = 1
 	identity := false

@@ -70,7 +70,7 @@ func writeCheckpoint(f disk.FS, next, old manifest, state []byte) error {
 		return nil
 	}
 	if err := f.Remove(checkpointFile(old.checkpoint)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove the checkpoint before the last: %w", err)
+		return fmt.Errorf("remove the previous checkpoint: %w", err)
 	}
 	return nil
 }

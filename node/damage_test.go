@@ -126,7 +126,7 @@ func TestADamagedIndexIsMadeAnew(t *testing.T) {
 	name := c.segmentsOf("n2", ".segment")[0]
 	want := read(t, d, name)
 	c.flip("n2", name, int64(len(want)-64-10)*8) // in the time index, before the footer
-	c.until("the damage to be told", func() bool { return c.noted("an index of its segments was damaged") })
+	c.until("the damage to be told", func() bool { return c.noted("rebuilt a corrupt segment index") })
 	checkpoints := c.load("n2").Checkpoints
 	c.until("the file to be mended", func() bool { return bytes.Equal(read(t, d, name), want) })
 	if n := c.load("n2").Checkpoints; n != checkpoints {

@@ -37,11 +37,11 @@ const (
 	mountDir        = "lost+found" // in a folder where a file system is mounted; never touched
 )
 
-const wipeAdvice = "what was acknowledged may be missing here, so nothing was changed: move this data folder's " +
-	"content aside and let the node rejoin empty; its peers hold the data, but for topics of one copy"
+const wipeAdvice = "acknowledged data may be missing, so nothing was changed: move this data directory's contents " +
+	"aside and let the node rejoin empty; its peers hold the data, except for topics with one replica"
 
-const removedAdvice = "nothing is wrong with it and nothing was changed: move this data folder's content aside if " +
-	"the node is to join again, empty"
+const removedAdvice = "the data directory is intact and nothing was changed: to rejoin as an empty node, " +
+	"move its contents aside"
 
 // refusal is why a folder is never to be used again.
 func refusal(cause string) *record.Refused {
@@ -133,7 +133,7 @@ func writeFile(f disk.FS, name string, content []byte) error {
 	if err := f.SyncDir("."); err != nil {
 		// Which of the two is there after a crash nobody knows: even without space this
 		// is not to be tried again, so the cause is not passed on as one.
-		return fmt.Errorf("replace %s: make its folder durable: %v", name, err)
+		return fmt.Errorf("replace %s: sync its directory: %v", name, err)
 	}
 	return nil
 }
@@ -172,9 +172,9 @@ func readFile(f disk.FS, name string) ([]byte, error) {
 	}
 	switch {
 	case len(head) < frameHeader || binary.LittleEndian.Uint32(head) != frameMagic:
-		return nil, refuse("does not begin like a file of this broker")
+		return nil, refuse("is not a Tapedeck file")
 	case int64(binary.LittleEndian.Uint32(head[8:])) != size-frameHeader:
-		return nil, refuse("has another length than it says")
+		return nil, refuse("does not match the length in its header")
 	}
 	frame := make([]byte, size)
 	if err := read(frame); err != nil {
@@ -290,9 +290,9 @@ func (h *Host) identify() error {
 		return refusal(id.refused)
 	}
 	if id.node != h.cfg.Core.Self {
-		return &record.Refused{File: IdentityFile, Cause: fmt.Sprintf("this is the data folder of node %s, not of %s",
-			id.node, h.cfg.Core.Self), Foreign: true, Advice: "nothing is wrong with it and nothing was changed: " +
-			"start the node with its own folder, or this folder with its own node's id"}
+		return &record.Refused{File: IdentityFile, Cause: fmt.Sprintf("this data directory belongs to node %s, not %s",
+			id.node, h.cfg.Core.Self), Foreign: true, Advice: "the directory is intact and nothing was changed: " +
+			"check --id and --data"}
 	}
 	if err := h.letGoAtStart(); err != nil {
 		return err
@@ -308,8 +308,8 @@ func (h *Host) checkFounded(loaded *core.Loaded) error {
 	case loaded.Founded() == h.identity.founded:
 		return nil
 	case h.identity.founded:
-		return &record.Refused{File: journalDir, Cause: "holds nothing of the cluster that this folder is part of, " +
-			"as " + IdentityFile + " says: files were removed", Advice: wipeAdvice}
+		return &record.Refused{File: journalDir, Cause: "has no cluster state, " +
+			"although " + IdentityFile + " shows that the node joined a cluster: files were removed", Advice: wipeAdvice}
 	}
 	return h.setFounded() // a crash came between the two
 }
@@ -355,12 +355,12 @@ func KindOf(names []string) (kind FolderKind, foreign string) {
 func (h *Host) mustBeEmpty() error {
 	files, err := h.cfg.FS.ReadDir(".")
 	if err != nil {
-		return fmt.Errorf("look into the data folder: %w", err)
+		return fmt.Errorf("list the data directory: %w", err)
 	}
 	for _, f := range files {
 		name := f.Name()
 		if holdsData(name) {
-			return &record.Refused{File: IdentityFile, Cause: "is missing, but the folder holds " + name,
+			return &record.Refused{File: IdentityFile, Cause: "is missing, but the directory contains " + name,
 				Advice: wipeAdvice}
 		}
 	}
@@ -431,7 +431,7 @@ func (h *Host) openStores() error {
 	}
 	h.recover.Loaded = loaded
 	if err := h.cfg.FS.MkdirAll(segmentsDir); err != nil {
-		return fmt.Errorf("make the segments folder: %w", err)
+		return fmt.Errorf("create the segments directory: %w", err)
 	}
 	for _, m := range marks {
 		s, err := segment.Open(h.cfg.FS, segmentDir(m.Group), m.Start, m.End, h.named[m.Group])

@@ -32,7 +32,7 @@ type reserve struct {
 func (h *Host) findReserve() error {
 	files, err := h.cfg.FS.ReadDir(".")
 	if err != nil {
-		return fmt.Errorf("look for the disk's reserve: %w", err)
+		return fmt.Errorf("check the disk space reserve: %w", err)
 	}
 	for _, f := range files {
 		switch {
@@ -41,7 +41,7 @@ func (h *Host) findReserve() error {
 			h.reserve.there = true
 		default:
 			if err := h.cfg.FS.Remove(reserveFile); err != nil {
-				return fmt.Errorf("remove a part of the disk's reserve: %w", err)
+				return fmt.Errorf("remove an incomplete disk space reserve: %w", err)
 			}
 		}
 	}
@@ -58,10 +58,10 @@ func (h *Host) letGoAtStart() error {
 		return nil // who cannot be asked is taken to have room: the writes will tell
 	}
 	if err := h.cfg.FS.Remove(reserveFile); err != nil {
-		return fmt.Errorf("let the disk's reserve go: %w", err)
+		return fmt.Errorf("release the disk space reserve: %w", err)
 	}
 	h.reserve.there = false
-	h.notice("the disk is nearly full: %d bytes held in reserve were let go", h.cfg.ReserveBytes)
+	h.notice("the disk is nearly full: released the reserve of %d bytes", h.cfg.ReserveBytes)
 	return nil
 }
 
@@ -102,7 +102,7 @@ func (h *Host) releaseReserve() {
 		return func() {
 			h.reserve.busy, h.reserve.there = false, err != nil
 			if err == nil {
-				h.notice("the disk is nearly full: %d bytes held in reserve were let go", h.cfg.ReserveBytes)
+				h.notice("the disk is nearly full: released the reserve of %d bytes", h.cfg.ReserveBytes)
 			}
 		}
 	})
@@ -122,7 +122,7 @@ func (h *Host) makeReserve() {
 		return func() {
 			h.reserve.busy, h.reserve.there = false, err == nil
 			if err != nil {
-				h.notice("the disk's reserve could not be made: %v", err)
+				h.notice("cannot create the disk space reserve: %v", err)
 			}
 		}
 	})
@@ -160,8 +160,9 @@ func noise(n int64) []byte {
 }
 
 // fullAdvice is what to do when a node stops, or does not start, for want of space.
-const fullAdvice = "free space on the disk or enlarge it, then start this node again; what was acknowledged is on a " +
-	"majority of its replicas, of a topic with one copy in this folder alone, which stays as it is"
+const fullAdvice = "free space on the disk or enlarge it, then start this node again; " +
+	"acknowledged messages are on a quorum of replicas, but keep this directory: it is the only copy of topics with " +
+	"one replica"
 
 // advised adds to an error of a full disk what to do.
 func advised(err error) error {

@@ -253,7 +253,7 @@ func TestASyncWithoutSpaceStopsTheNode(t *testing.T) {
 }
 
 const saysWhatToDo = "free space on the disk or enlarge it, then start this node again; " +
-	"what was acknowledged is on a majority of its replicas, of a topic with one copy in this folder alone"
+	"acknowledged messages are on a quorum of replicas, but keep this directory"
 
 func wantAdvice(t *testing.T, err error) {
 	t.Helper()

@@ -346,7 +346,7 @@ func (h *Host) noticeRebuilt(st *store) {
 	}
 	st.rebuilt, st.dirty = n, true
 	h.syncStore(st, func(error) {})
-	h.notice("group %d: an index of its segments was damaged; it was made anew from the batches", st.group)
+	h.notice("group %d: rebuilt a corrupt segment index", st.group)
 }
 
 // diskError puts an error of the disk into a client's terms.

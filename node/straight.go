@@ -33,7 +33,7 @@ func codeName(c *wire.Codec, n *name) {
 	head := n.place.Head[:]
 	c.Bytes(&head)
 	if c.Decoding && copy(n.place.Head[:], head) != len(n.place.Head) {
-		c.Fail(errors.New("the head of a named batch is short"))
+		c.Fail(errors.New("the header of a referenced batch is truncated"))
 	}
 }
 
@@ -136,8 +136,8 @@ func (h *Host) whole(r *record.Record, removed bool) ([]byte, error) {
 	c := wire.Codec{Buf: r.Payload, Decoding: true}
 	var names []name
 	if wire.Slice(&c, &names, codeName); c.Err != nil {
-		return nil, &record.Refused{File: journalDir, Cause: "a record names batches in a way that this build " +
-			"cannot read: " + c.Err.Error(), Advice: wipeAdvice}
+		return nil, &record.Refused{File: journalDir, Cause: "this build cannot read a record's batch " +
+			"references: " + c.Err.Error(), Advice: wipeAdvice}
 	}
 	size := len(c.Buf)
 	for i := range names {
@@ -152,7 +152,8 @@ func (h *Host) whole(r *record.Record, removed bool) ([]byte, error) {
 		n := &names[i]
 		before := int(n.at) - len(payload)
 		if before < 0 || before > len(rest) {
-			return nil, &record.Refused{File: journalDir, Cause: "a record names a batch outside of it", Advice: wipeAdvice}
+			return nil, &record.Refused{File: journalDir, Cause: "a record has a batch reference outside its bounds",
+				Advice: wipeAdvice}
 		}
 		payload, rest = append(payload, rest[:before]...), rest[before:]
 		v, err := h.fetch(r, n, removed)

@@ -75,7 +75,7 @@ func Verify(f disk.FS, e record.Engine) (*Report, error) {
 		return r, nil
 	}
 	if h.identity.refused != "" {
-		r.say(IdentityFile, 0, "the folder is not to be used: %s", h.identity.refused)
+		r.say(IdentityFile, 0, "the directory must not be used: %s", h.identity.refused)
 	}
 	r.Disk, r.Starts, r.Founded = uint64(h.identity.Disk), h.identity.Starts(), h.identity.founded
 	if err := h.manifestOnly(r); err != nil {
@@ -121,7 +121,7 @@ func (h *Host) verifySegments(r *Report) error {
 		return r.refused(undecodable(journalDir, err, wipeAdvice))
 	}
 	if r.Readable = true; h.identity.founded && !loaded.Founded() {
-		r.say(journalDir, 0, "holds nothing of the cluster that this folder is part of, as %s says", IdentityFile)
+		r.say(journalDir, 0, "has no cluster state, although %s shows that the node joined a cluster", IdentityFile)
 	}
 	for _, m := range marks {
 		n, found, err := segment.Verify(h.cfg.FS, segmentDir(m.Group), m.Start, m.End)

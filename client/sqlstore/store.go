@@ -18,12 +18,12 @@ var (
 	// since. Do not ack it; its new owner has it.
 	ErrFenced = errors.New("fenced: a later delivery of the partition has been seen")
 	// ErrReplaced: the rows are of an earlier subscription of the same name.
-	ErrReplaced = errors.New("the table holds rows of a subscription of this name that was deleted; " +
-		"Forget makes the new one begin at its own cursors")
+	ErrReplaced = errors.New("the table has rows of a deleted subscription with this name; " +
+		"call Forget to start at the new subscription's cursors")
 )
 
 // errAgain: the row changed between two statements; the whole is to be done again.
-var errAgain = errors.New("the row changed meanwhile")
+var errAgain = errors.New("the cursor row was changed concurrently")
 
 // tries bounds how often a transaction is begun anew because of errAgain.
 const tries = 5
@@ -88,7 +88,7 @@ func New(db *sql.DB, cfg Config) (*Store, error) {
 	case !ok || topic == "" || name == "":
 		return nil, fmt.Errorf("subscription %q: must be topic/name", cfg.Subscription)
 	case cfg.SubscriptionID == 0 || cfg.SubscriptionID > math.MaxInt64:
-		return nil, fmt.Errorf("subscription id %d: take it from GetSubscription", cfg.SubscriptionID)
+		return nil, fmt.Errorf("invalid subscription ID %d: use the ID from GetSubscription", cfg.SubscriptionID)
 	case !tableName.MatchString(cfg.Table):
 		return nil, fmt.Errorf("table %q: use letters, digits and _, with a schema before one dot", cfg.Table)
 	}
@@ -171,11 +171,11 @@ func (s *Store) Apply(ctx context.Context, m *client.Message, f Handler) (Outcom
 func (s *Store) apply(ctx context.Context, m *client.Message, f Handler, over bool) (Outcome, uint64, error) {
 	switch {
 	case m.Topic != s.topic:
-		return 0, 0, fmt.Errorf("the message is of topic %q and not of subscription %s", m.Topic, s.cfg.Subscription)
+		return 0, 0, fmt.Errorf("the message is from topic %q, not from subscription %s", m.Topic, s.cfg.Subscription)
 	case m.Generation == 0 || m.Generation > math.MaxInt64:
 		return 0, 0, fmt.Errorf("generation %d: the message was not delivered by a subscription", m.Generation)
 	case m.Offset >= math.MaxInt64:
-		return 0, 0, fmt.Errorf("offset %d is beyond what the table holds", m.Offset)
+		return 0, 0, fmt.Errorf("offset %d is too large for the cursor table", m.Offset)
 	}
 	for try := 1; ; try++ {
 		outcome, next, err := s.attempt(ctx, m, f, over)
@@ -221,13 +221,13 @@ func (s *Store) settle(ctx context.Context, tx *sql.Tx, m *client.Message, over 
 		if _, err := tx.ExecContext(ctx, s.insert, s.cfg.Subscription, int64(m.Partition), int64(s.cfg.SubscriptionID),
 			int64(m.Offset)+1, int64(m.Generation)); err != nil {
 			// Perhaps somebody else's row is there by now.
-			return 0, 0, fmt.Errorf("%w: begin the row of partition %d: %w", errAgain, m.Partition, err)
+			return 0, 0, fmt.Errorf("%w: insert the cursor row of partition %d: %w", errAgain, m.Partition, err)
 		}
 		return Applied, m.Offset + 1, nil
 	case at.id != int64(s.cfg.SubscriptionID):
 		return 0, 0, fmt.Errorf("subscription %s: %w", s.cfg.Subscription, ErrReplaced)
 	case at.generation > int64(m.Generation):
-		return 0, 0, fmt.Errorf("partition %d, offset %d of generation %d, the row is of %d: %w",
+		return 0, 0, fmt.Errorf("partition %d, offset %d has generation %d, but the cursor row has %d: %w",
 			m.Partition, m.Offset, m.Generation, at.generation, ErrFenced)
 	case at.next > int64(m.Offset):
 		return Repeated, uint64(at.next), s.claimRow(ctx, tx, m, at)
@@ -248,11 +248,11 @@ func (s *Store) moveRow(ctx context.Context, tx *sql.Tx, m *client.Message, from
 	r, err := tx.ExecContext(ctx, s.move, int64(m.Offset)+1, int64(m.Generation), s.cfg.Subscription,
 		int64(m.Partition), int64(s.cfg.SubscriptionID), from, int64(m.Generation))
 	if err != nil {
-		return false, fmt.Errorf("move the row of partition %d: %w", m.Partition, err)
+		return false, fmt.Errorf("update the cursor row of partition %d: %w", m.Partition, err)
 	}
 	n, err := r.RowsAffected()
 	if err != nil {
-		return false, fmt.Errorf("move the row of partition %d: %w", m.Partition, err)
+		return false, fmt.Errorf("update the cursor row of partition %d: %w", m.Partition, err)
 	}
 	return n == 1, nil
 }

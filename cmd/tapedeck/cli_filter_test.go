@@ -43,7 +43,7 @@ func TestFilters(t *testing.T) {
 	s.ok("", "subscription list", "ATTEMPTS", `attributes.region=="eu"`)
 	status, res := caller{t, s.server}.try("/tapedeck.v1.AdminService/UpdateSubscription",
 		`{"subscription":"orders/eu","filter":""}`)
-	if status != 400 || !strings.Contains(show(res), "true takes everything") {
+	if status != 400 || !strings.Contains(show(res), "use true to match all") {
 		t.Errorf("an empty filter: %d %s", status, show(res))
 	}
 	s.ok("", "subscription update orders/eu --filter true", "changed")

@@ -50,7 +50,8 @@ func TestAFileOfAbsurdLengthIsRefused(t *testing.T) {
 	if err := os.Truncate(filepath.Join(n.dir, node.IdentityFile), 1<<40); err != nil {
 		t.Skipf("no such file can be made here: %v", err)
 	}
-	if code, said := tapedeck(t, "", "verify", "--data", n.dir); code != 1 || !strings.Contains(said, "another length") {
+	if code, said := tapedeck(t, "", "verify", "--data", n.dir); code != 1 || !strings.Contains(said,
+		"length in its header") {
 		t.Fatalf("%d %s", code, said)
 	}
 }

@@ -89,10 +89,10 @@ func Parse(buf []byte) (View, error) {
 		return nil, err
 	}
 	if got := crc32.Checksum(v[36:], castagnoli); got != le.Uint32(v[32:]) {
-		return nil, fmt.Errorf("batch checksum is %08x, its bytes give %08x", le.Uint32(v[32:]), got)
+		return nil, fmt.Errorf("batch checksum mismatch: stored %08x, computed %08x", le.Uint32(v[32:]), got)
 	}
 	if got := crc32.Checksum(v[8:StampSize], castagnoli); got != le.Uint32(v[4:]) {
-		return nil, fmt.Errorf("batch stamp checksum is %08x, its bytes give %08x", le.Uint32(v[4:]), got)
+		return nil, fmt.Errorf("batch stamp checksum mismatch: stored %08x, computed %08x", le.Uint32(v[4:]), got)
 	}
 	if err := v.checkTable(); err != nil {
 		return nil, err
@@ -104,25 +104,25 @@ func Parse(buf []byte) (View, error) {
 // whoever unpacks it knows how much to expect.
 func (v View) checkTable() error {
 	if flags := le.Uint16(v[42:]); flags > uint16(S2) {
-		return fmt.Errorf("batch has flags %#x; this build knows compressions up to %d and nothing else", flags, S2)
+		return fmt.Errorf("batch has unsupported flags %#x; this build supports only compression types up to %d", flags, S2)
 	}
 	raw := v.RawSize()
 	if raw > MaxRawSize {
-		return fmt.Errorf("batch unpacks to %d bytes; at most %d are allowed", raw, MaxRawSize)
+		return fmt.Errorf("batch decompresses to %d bytes; at most %d are allowed", raw, MaxRawSize)
 	}
 	if v.Compression() == None && int(raw) != len(v.Body()) {
-		return fmt.Errorf("batch says its body has %d bytes; %d are there", raw, len(v.Body()))
+		return fmt.Errorf("batch declares a body of %d bytes but has %d", raw, len(v.Body()))
 	}
 	sum := uint64(0)
 	for i := range int(v.Count()) {
 		_, n := v.Entry(i)
 		if n < Overhead {
-			return fmt.Errorf("message %d says it has %d bytes; the smallest has %d", i, n, Overhead)
+			return fmt.Errorf("message %d declares %d bytes; the minimum is %d", i, n, Overhead)
 		}
 		sum += uint64(n)
 	}
 	if sum != uint64(raw) {
-		return fmt.Errorf("messages add up to %d bytes; the batch says %d", sum, raw)
+		return fmt.Errorf("messages add up to %d bytes, but the batch declares %d", sum, raw)
 	}
 	return nil
 }
@@ -130,7 +130,7 @@ func (v View) checkTable() error {
 // ParseHeader checks sizes only: for bytes whose checksum was checked before.
 func ParseHeader(buf []byte) (View, error) {
 	if len(buf) < HeaderSize {
-		return nil, fmt.Errorf("batch has %d bytes; a header takes %d", len(buf), HeaderSize)
+		return nil, fmt.Errorf("batch has %d bytes; a header needs %d", len(buf), HeaderSize)
 	}
 	if m := le.Uint32(buf); m != Magic {
 		return nil, fmt.Errorf("batch starts with %08x, not %08x", m, uint32(Magic))
@@ -144,7 +144,7 @@ func ParseHeader(buf []byte) (View, error) {
 		return nil, fmt.Errorf("batch version is %d; this build reads %d", got, version)
 	}
 	if count == 0 || size > uint64(len(buf)) || HeaderSize+count*TableEntry > size {
-		return nil, fmt.Errorf("batch of %d messages says it has %d bytes; %d are there", count, size, len(buf))
+		return nil, fmt.Errorf("batch of %d messages declares %d bytes but has %d", count, size, len(buf))
 	}
 	return View(buf[:size:size]), nil
 }

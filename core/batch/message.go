@@ -177,7 +177,7 @@ func decodeMessage(b []byte, m *Message) error {
 		c.ok = false
 	}
 	if !c.ok || len(c.b) != 0 {
-		return fmt.Errorf("its %d bytes are not a message", len(b))
+		return fmt.Errorf("invalid message encoding (%d bytes)", len(b))
 	}
 	return nil
 }
@@ -191,14 +191,15 @@ func (m *Message) Check(field string, maxBytes int) *model.Error {
 	case len(m.Attributes) > model.MaxAttributes:
 		return model.Invalid(field+".attributes", "has %d; at most %d are allowed", len(m.Attributes), model.MaxAttributes)
 	case m.Size()-Overhead > maxBytes:
-		return model.Invalid(field, "has %d bytes; this topic takes at most %d", m.Size()-Overhead, maxBytes)
+		return model.Invalid(field, "has %d bytes; this topic allows at most %d", m.Size()-Overhead, maxBytes)
 	}
 	for _, a := range m.Attributes {
 		if !utf8.ValidString(a.Name) || !utf8.ValidString(a.Value) {
-			return model.Invalid(field+".attributes", "%.40q is not UTF-8; bytes belong in the payload", a.Name+"="+a.Value)
+			return model.Invalid(field+".attributes", "%.40q is not UTF-8; put binary data in the payload", a.Name+"="+a.Value)
 		}
 		if len(a.Name) == 0 || len(a.Name) > 256 || len(a.Value) > 1<<15 {
-			return model.Invalid(field+".attributes", "%.40q: a name takes 1 to 256 bytes, a value at most %d", a.Name, 1<<15)
+			return model.Invalid(field+".attributes",
+				"%.40q: a name must have 1 to 256 bytes, and a value at most %d", a.Name, 1<<15)
 		}
 	}
 	return nil

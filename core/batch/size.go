@@ -11,14 +11,14 @@ import (
 // header has to be there; nothing else is checked.
 func SizeOf(buf []byte) (int, error) {
 	if len(buf) < HeaderSize {
-		return 0, fmt.Errorf("batch has %d bytes; a header takes %d", len(buf), HeaderSize)
+		return 0, fmt.Errorf("batch has %d bytes; a header needs %d", len(buf), HeaderSize)
 	}
 	if m := le.Uint32(buf); m != Magic {
 		return 0, fmt.Errorf("batch starts with %08x, not %08x", m, uint32(Magic))
 	}
 	size := le.Uint32(buf[36:])
 	if size < HeaderSize {
-		return 0, fmt.Errorf("batch says it has %d bytes; a header takes %d", size, HeaderSize)
+		return 0, fmt.Errorf("batch declares %d bytes; a header needs %d", size, HeaderSize)
 	}
 	return int(size), nil
 }
@@ -31,7 +31,7 @@ func HeadOf(buf []byte) (size int, checksum uint32, err error) {
 	}
 	count := uint64(le.Uint32(buf[44:]))
 	if le.Uint16(buf[40:]) != version || count == 0 || HeaderSize+count*TableEntry > uint64(size) {
-		return 0, 0, fmt.Errorf("no batch of version %d with %d messages has %d bytes", le.Uint16(buf[40:]), count, size)
+		return 0, 0, fmt.Errorf("invalid batch header: version %d, %d messages, %d bytes", le.Uint16(buf[40:]), count, size)
 	}
 	return size, le.Uint32(buf[32:]), nil
 }

@@ -15,7 +15,7 @@ func (v View) rawBody(unpack Unpack) ([]byte, error) {
 		return v.Body(), nil
 	}
 	if unpack == nil {
-		return nil, fmt.Errorf("batch is packed with %d and no unpacker is here", c)
+		return nil, fmt.Errorf("batch uses compression %d, but no decompressor is configured", c)
 	}
 	body, err := unpack(c, v.Body(), int(v.RawSize()))
 	if err != nil {

@@ -21,13 +21,14 @@ func Parse(text string) (*Filter, error) {
 	p := &parser{text: text}
 	switch {
 	case len(text) > MaxBytes:
-		return nil, &Error{MaxBytes + 1, fmt.Sprintf("a filter has at most %d bytes, this one %d", MaxBytes, len(text))}
+		return nil, &Error{MaxBytes + 1, fmt.Sprintf("a filter can have at most %d bytes; this one has %d",
+			MaxBytes, len(text))}
 	case !utf8.ValidString(text):
 		return nil, &Error{1, "the filter is not UTF-8"}
 	}
 	p.next()
 	if p.token.kind == end && p.err == nil {
-		return nil, &Error{1, "the filter is empty; true takes everything"}
+		return nil, &Error{1, "the filter is empty; use true to match all messages"}
 	}
 	root := p.or()
 	if p.err == nil && p.token.kind != end {
@@ -59,7 +60,7 @@ func (t token) String() string {
 	case end:
 		return "the end"
 	case text:
-		return "the text " + strconv.Quote(t.value)
+		return "the string " + strconv.Quote(t.value)
 	}
 	return strconv.Quote(t.value)
 }
@@ -115,18 +116,18 @@ func (p *parser) next() {
 		}
 	}
 	r, _ := utf8.DecodeRuneInString(rest)
-	p.fail("%q means nothing here%s", r, hint(r))
+	p.fail("unexpected %q%s", r, hint(r))
 }
 
 // hint helps out with what other languages write.
 func hint(r rune) string {
 	switch r {
 	case '=':
-		return "; equality is =="
+		return "; use == to compare"
 	case '&', '|':
-		return "; and is &&, or is ||"
+		return "; use && or ||"
 	case '`', '“', '”':
-		return "; texts are put in \" or '"
+		return "; quote strings with \" or '"
 	}
 	return ""
 }
@@ -156,18 +157,18 @@ func (p *parser) quoted(quote byte) {
 			r, err := strconv.ParseUint(p.text[i+2:i+6], 16, 16)
 			if err != nil || !utf8.ValidRune(rune(r)) {
 				p.token.at = i
-				p.fail("%q is no character; write four hexadecimal digits after \\u", p.text[i:i+6])
+				p.fail("%q is not a valid character; write four hexadecimal digits after \\u", p.text[i:i+6])
 				return
 			}
 			b.WriteRune(rune(r))
 			i += 5
 		default:
 			p.token.at = i
-			p.fail(`a text may have \\ \" \' \n \r \t \uXXXX, not this`)
+			p.fail("invalid escape; use \\\\ \\\" \\' \\n \\r \\t or \\uXXXX")
 			return
 		}
 	}
-	p.fail("the text that begins here has no end; close it with %c", quote)
+	p.fail("unterminated string; close it with %c", quote)
 }
 
 // accept takes a symbol or word if it is next.
@@ -188,7 +189,7 @@ func (p *parser) expect(value string) {
 // deeper guards whatever contains itself.
 func (p *parser) deeper() bool {
 	if p.depth++; p.depth > MaxDepth {
-		p.fail("more than %d parentheses or negations within each other", MaxDepth)
+		p.fail("more than %d nested parentheses or negations", MaxDepth)
 		return false
 	}
 	return true
@@ -255,21 +256,21 @@ func (p *parser) term(negated bool) node {
 		p.expect("(")
 		name, call := p.attribute()
 		if call != "" {
-			p.fail("has takes an attribute alone, such as has(attributes.region)")
+			p.fail("has takes a single attribute, such as has(attributes.region)")
 		}
 		p.expect(")")
 		return has{name}
 	case p.token.kind == word && p.token.value == "attributes":
 		return p.compare(negated)
 	}
-	p.fail("expected attributes, has, a text, ! or (, found %s", p.token)
+	p.fail("expected attributes, has, a string, ! or (, found %s", p.token)
 	return constant(false)
 }
 
 // operator takes one that binds less than a negation before it, as in CEL.
 func (p *parser) operator(negated bool, value string) {
 	if negated && p.token.value == value {
-		p.fail("! would bind closer than %s; put what it negates in parentheses: !(…)", value)
+		p.fail("! has higher precedence than %s; use parentheses: !(…)", value)
 	}
 	p.expect(value)
 }
@@ -283,7 +284,7 @@ func (p *parser) attribute() (name, function string) {
 		p.expect("]")
 	} else {
 		p.expect(".")
-		name = p.name("an attribute's name; one that is no plain word is written attributes[\"…\"]")
+		name = p.name("an attribute name (use attributes[\"…\"] for names that are not identifiers)")
 	}
 	if p.accept(".") {
 		function = p.name("startsWith, endsWith or contains")
@@ -303,7 +304,7 @@ func (p *parser) name(what string) string {
 
 func (p *parser) quotedText() string {
 	if p.token.kind != text {
-		p.fail("expected a text in \" or ', found %s", p.token)
+		p.fail("expected a quoted string, found %s", p.token)
 		return ""
 	}
 	value := p.token.value
@@ -321,7 +322,7 @@ func (p *parser) compare(negated bool) node {
 	case function != "":
 		how, known := functions[function]
 		if !known {
-			p.fail("there is no function %s; there are startsWith, endsWith and contains", function)
+			p.fail("unknown function %s; use startsWith, endsWith or contains", function)
 		}
 		n.how = how
 		p.expect("(")

@@ -27,7 +27,7 @@ func (g *Gateway) sendChange(rq *request, req call.Request, then func()) {
 		g.waitCatalog(rq, version, func(err *model.Error) {
 			if _, known := req.(*call.CreateSubscription); err != nil && known {
 				g.reply(rq, nil, model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, retryPause,
-					"the subscription was made, but this node has not caught up with it; ask for the same again"))
+					"the subscription was created, but this node has not caught up with it; retry the request"))
 				return
 			} else if err != nil {
 				g.reply(rq, &call.Done{MapVersion: version}, nil) // made it is, whatever this node knows
@@ -216,7 +216,7 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 		}
 		if int(cur.Partition) >= len(t.Partitions) {
 			done(nil, model.Reasoned(model.Unavailable, model.ReasonStaleMap, retryPause,
-				"partition %d is not known here yet", cur.Partition))
+				"this node does not know partition %d yet", cur.Partition))
 			continue
 		}
 		group := t.Partitions[cur.Partition]

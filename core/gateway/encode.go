@@ -82,7 +82,7 @@ func checkMessages(messages []batch.Message, maxBytes int) *model.Error {
 		total += m.Size()
 	}
 	if total > model.MaxRequestBytes {
-		return model.Invalid("messages", "have %d bytes together; at most %d are allowed: send fewer at once",
+		return model.Invalid("messages", "total %d bytes; at most %d are allowed: send fewer per request",
 			total, model.MaxRequestBytes)
 	}
 	return nil

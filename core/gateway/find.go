@@ -60,7 +60,8 @@ func (n named) within(t *model.Topic) *model.Error {
 	if int(n.highest) < len(t.Partitions) {
 		return nil
 	}
-	return model.Invalid(n.field, "is %d; topic %q has %d, counted from 0", n.highest, t.Name, len(t.Partitions))
+	return model.Invalid(n.field,
+		"%d does not exist; topic %q has a partition count of %d, numbered from 0", n.highest, t.Name, len(t.Partitions))
 }
 
 // partitionsOf says what lists of offsets name, in a field of the request.

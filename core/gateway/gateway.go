@@ -52,7 +52,7 @@ func New(cfg Config, h Host) *Gateway {
 func (g *Gateway) Request(id uint64, c call.Client, deadline model.Mono) {
 	if len(g.requests) >= call.Room(g.cfg.MaxRequests, c) {
 		g.h.Reply(id, nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, 50*time.Millisecond,
-			"%d requests are under way on this node; try again or ask another node", len(g.requests)))
+			"this node has %d requests in flight; retry later or use another node", len(g.requests)))
 		return
 	}
 	rq := &request{id: id, deadline: deadline, asks: map[uint64]*ask{}}
@@ -123,7 +123,7 @@ func (g *Gateway) dispatch(rq *request, c call.Client) {
 	case *call.Nack:
 		g.nack(rq, c)
 	default:
-		g.reply(rq, nil, model.Errorf(model.Unimplemented, "%T is not served by this version", c))
+		g.reply(rq, nil, model.Errorf(model.Unimplemented, "%T is not supported by this version", c))
 	}
 }
 
@@ -218,9 +218,9 @@ func (g *Gateway) wakeWaiters() {
 
 // behind says why what meta decided is not known here.
 func (g *Gateway) behind() *model.Error {
-	why := "it may be starting, or cut off"
+	why := "it may be starting or disconnected"
 	if g.h.DiskHangs() {
-		why = "its disk hangs; ask another node"
+		why = "its disk has stalled; use another node"
 	}
 	return model.Reasoned(model.Unavailable, model.ReasonNoLeader, noLeaderPause,
 		"this node has not caught up with the cluster's metadata: %s", why)

@@ -41,11 +41,10 @@ func (g *Gateway) opened(rq *request, topic string, n named, p model.ProducerID,
 		last, ok := c.Producer(p)
 		switch {
 		case !ok:
-			return nil, model.Invalid("producer.id", "is %d, which was never given: open a producer by name "+
-				"(OpenProducer), and use the id and the epoch that it answers", p)
+			return nil, model.Invalid("producer.id", "%d was never issued; use the ID and epoch returned by OpenProducer", p)
 		case e > last:
-			return nil, model.Invalid("producer.epoch", "is %d; producer %d has been given %d at most: use the epoch "+
-				"that OpenProducer answers", e, p, last)
+			return nil, model.Invalid("producer.epoch",
+				"%d was never issued; the latest epoch of producer %d is %d; use the epoch returned by OpenProducer", e, p, last)
 		}
 		return t, nil
 	}, then)
@@ -103,13 +102,13 @@ func split(c *call.Publish, t *model.Topic, keyless model.Partition, places []in
 	if c.Producer != 0 && !c.HasPartition && n > 1 {
 		for i := range c.Messages {
 			if len(c.Messages[i].Key) == 0 {
-				return nil, model.Invalid(fmt.Sprintf("messages[%d]", i), "has no key; with a producer name one "+
-					"partition, or one key: else a retry may go to another partition, where nobody knows it")
+				return nil, model.Invalid(fmt.Sprintf("messages[%d]", i),
+					"has no key; an idempotent publish needs a key or a partition, so that a retry reaches the same partition")
 			}
 		}
 	}
 	if c.Producer != 0 && len(parts) > 1 {
-		return nil, model.Invalid("messages", "fall into %d partitions; with a producer name one partition, or one key",
+		return nil, model.Invalid("messages", "span %d partitions; an idempotent publish must use one partition or one key",
 			len(parts))
 	}
 	return parts, nil
@@ -215,7 +214,7 @@ func (g *Gateway) publishBatch(rq *request, c *call.PublishBatch) {
 	}
 	v, perr := parse(c.Batch)
 	if perr != nil || len(v) != len(c.Batch) {
-		g.reply(rq, nil, model.Invalid("batch", "is not one whole batch: %v", perr))
+		g.reply(rq, nil, model.Invalid("batch", "is not exactly one valid batch: %v", perr))
 		return
 	}
 	if len(v) > model.MaxRequestBytes {
@@ -226,7 +225,7 @@ func (g *Gateway) publishBatch(rq *request, c *call.PublishBatch) {
 		for i := range int(v.Count()) {
 			if _, n := v.Entry(i); int(n)-batch.Overhead > maxMessage(t) {
 				g.reply(rq, nil, model.Invalid(fmt.Sprintf("batch.messages[%d]", i),
-					"has %d bytes; this topic takes at most %d", int(n)-batch.Overhead, maxMessage(t)))
+					"has %d bytes; this topic allows at most %d", int(n)-batch.Overhead, maxMessage(t)))
 				return
 			}
 		}

@@ -94,7 +94,7 @@ func (g *Gateway) try(a *ask) {
 	if leads && node != g.h.Self() && a.stays() {
 		g.cfg.Probe.Hit(probe.NotForwarded)
 		g.finish(a, nil, &model.Error{Code: model.FailedPrecondition, Reason: model.ReasonNotLeader, Leader: node,
-			Message: fmt.Sprintf("node %s leads here, and the request is not to be forwarded: send it there", node)})
+			Message: fmt.Sprintf("node %s is the leader and no_forward is set; send the request to that node", node)})
 		return
 	}
 	if !leads {
@@ -304,7 +304,7 @@ func (a *ask) judged(err *model.Error, probes probe.Func) *model.Error {
 	}
 	probes.Hit(probe.RefusedAfterUnknown)
 	return model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, retryPause,
-		"an earlier try may have taken effect; the last one was refused: %s", err.Error())
+		"an earlier attempt may have taken effect; the last attempt failed: %s", err.Error())
 }
 
 // changes says whether a call leaves something behind that its caller relies on.
@@ -344,7 +344,7 @@ func (g *Gateway) giveUp(a *ask) {
 	case a.open || a.inFlight && !readOnly(a.req):
 		g.cfg.Probe.Hit(probe.OutcomeUnknown)
 		g.finish(a, nil, model.Reasoned(model.DeadlineExceeded, model.ReasonUnknownOutcome, retryPause,
-			"no answer within the deadline; the call may have taken effect"))
+			"no response before the deadline; the request may have taken effect"))
 	case a.last != nil && a.last.Code == model.Unavailable: // STALE_MAP, or a leader that says why not
 		g.finish(a, nil, a.last)
 	default:
@@ -369,7 +369,7 @@ func (g *Gateway) noLeader(group model.GroupID, waited time.Duration) *model.Err
 		silent = fmt.Sprintf("; waited %v", waited.Round(time.Millisecond)) + silent
 	}
 	return model.Reasoned(model.Unavailable, model.ReasonNoLeader, noLeaderPause,
-		"%s has no leader that answers%s", what, silent)
+		"%s has no reachable leader%s", what, silent)
 }
 
 // mayLead says that a group can have a leader, as far as this node sees: one is known,

@@ -119,7 +119,7 @@ func TestADiskThatHangsDoesNotHoldUpWhoAsksForTheCatalog(t *testing.T) {
 	f.refused(1, model.ReasonNoLeader)
 	topic(2)
 	f.refused(2, model.ReasonNoLeader)
-	if text := f.replies[2].err.Message; !strings.Contains(text, "its disk hangs; ask another node") {
+	if text := f.replies[2].err.Message; !strings.Contains(text, "its disk has stalled; use another node") {
 		t.Error(text)
 	}
 	f.request(3, &call.Admin{Request: &call.CreateTopic{Name: "new", Partitions: 1}})

@@ -129,7 +129,7 @@ func (g *Gateway) seek(rq *request, c *call.Seek) {
 	switch sorted := slices.Sorted(slices.Values(parts)); {
 	case err != nil:
 	case c.To.Kind == model.StartOffsets && len(parts) == 0:
-		err = model.Invalid("offsets", "names no partition")
+		err = model.Invalid("offsets", "must name at least one partition")
 	case len(slices.Compact(sorted)) != len(parts):
 		err = model.Invalid(field, "names a partition twice")
 	}
@@ -204,7 +204,7 @@ func (g *Gateway) createSubscription(rq *request, c *call.CreateSubscriptionCall
 		return
 	}
 	if c.Start.Kind > model.StartTime {
-		g.reply(rq, nil, model.Invalid("start", "must be earliest, latest or a moment"))
+		g.reply(rq, nil, model.Invalid("start", "must be earliest, latest or a time"))
 		return
 	}
 	if err := model.ValidateName("topic", c.Topic); err != nil {
@@ -222,7 +222,7 @@ func (g *Gateway) createSubscription(rq *request, c *call.CreateSubscriptionCall
 			g.change(rq, req, func() {
 				s, ok := g.h.Catalog().Subscription(c.Topic + "/" + c.Name)
 				if !ok {
-					g.reply(rq, nil, model.Errorf(model.Aborted, "subscription %s/%s was deleted meanwhile", c.Topic, c.Name))
+					g.reply(rq, nil, model.Errorf(model.Aborted, "subscription %s/%s was deleted during the request", c.Topic, c.Name))
 					return
 				}
 				g.reply(rq, &call.CreateSubscriptionCallResult{Subscription: *s}, nil)

@@ -275,8 +275,8 @@ func LostText(c Catalog, g *Group) string {
 			nodes = append(nodes, string(r.Node))
 		}
 	}
-	return fmt.Sprintf("%s is lost: its replicas were in data folders that nodes %s have no more, and too few are left; "+
-		"start the node with its old folder (node rebuild keeps it as refused-N: move that out of the new one first), "+
+	return fmt.Sprintf("%s is lost: too few replicas remain because nodes %s no longer have their data directories; "+
+		"start the node with its old directory (node rebuild keeps it as refused-N; move that out of the new one first), "+
 		"or delete the topic", GroupText(c, g), strings.Join(nodes, ", "))
 }
 
@@ -286,7 +286,7 @@ func GroupText(c Catalog, g *Group) string {
 	case GroupMeta:
 		return "the cluster's metadata"
 	case GroupCoordinator:
-		return fmt.Sprintf("the subscriptions' coordinator %d", g.ID)
+		return fmt.Sprintf("subscription coordinator %d", g.ID)
 	}
 	if t, ok := c.TopicByID(g.Topic); ok {
 		return fmt.Sprintf("partition %d of topic %q", g.Partition, t.Name)

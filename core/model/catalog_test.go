@@ -46,7 +46,7 @@ func TestLostText(t *testing.T) {
 	c := lostCatalog{nodes: []*Node{{ID: "n1", Disk: 91}, {ID: "n2", Disk: 2}}}
 	got := LostText(c, &Group{Kind: GroupPartition, Topic: 1, Partition: 3,
 		Replicas: []Replica{{ID: 1, Node: "n1", Disk: 1}, {ID: 2, Node: "n2", Disk: 2}}})
-	for _, want := range []string{`partition 3 of topic "orders"`, "nodes n1 have", "delete the topic"} {
+	for _, want := range []string{`partition 3 of topic "orders"`, "nodes n1 no longer have", "delete the topic"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q lacks %q", got, want)
 		}

@@ -41,11 +41,11 @@ func (m *Machine) admitOne(h group.Host, ref group.Ref, req *call.Append, how ma
 		return nil
 	}
 	if l.broken {
-		h.Reply(ref, nil, unavailable("the leader is taking its bearings after an entry that was refused"))
+		h.Reply(ref, nil, unavailable("the leader is recovering from a rejected log entry"))
 		return nil
 	}
 	if l.waiting >= m.cfg.Limits.Waiting || m.cfg.Choice.Rare(choice.PublishThrottled) {
-		h.Reply(ref, nil, throttled(retrySoon, "too many publishes wait for this partition"))
+		h.Reply(ref, nil, throttled(retrySoon, "too many publishes are waiting for this partition"))
 		return nil
 	}
 	to := standing{}
@@ -83,7 +83,7 @@ func (m *Machine) lacks(v batch.View, start bool) bool {
 // good batch a gap.
 func (m *Machine) confirm(h group.Host, ref group.Ref, req *call.Append) {
 	if m.doubted+len(req.Batch) > maxEarlyBytes {
-		h.Reply(ref, nil, throttled(retrySoon, "too many batches came before what they follow"))
+		h.Reply(ref, nil, throttled(retrySoon, "too many batches arrived out of order"))
 		return
 	}
 	if r := (&reader{ref: ref, led: true, append: req}); m.take(h, r) {
@@ -174,7 +174,8 @@ func (m *Machine) checkMap(h group.Host, v batch.View) *model.Error {
 	}
 	group.Hit(h, probe.StaleMap)
 	return model.Reasoned(model.Unavailable, model.ReasonStaleMap, retrySoon,
-		"the batch was split by version %d of the partition count, now it is version %d; split it again",
+		"the batch was routed with partition map version %d, but the current version is %d; "+
+			"refresh the topic and route it again",
 		v.MapVersion(), t.MapVersion)
 }
 
@@ -191,20 +192,20 @@ func (m *Machine) dedupe(h group.Host, ref group.Ref, v batch.View, start bool) 
 		}
 		return true
 	case fitInvalid:
-		h.Reply(ref, nil, model.Invalid("producer", "epoch %d and sequence %d cannot be: epochs start at 1, "+
-			"and the sequence must not pass its end", v.Epoch(), v.Sequence()))
+		h.Reply(ref, nil, model.Invalid("producer",
+			"invalid epoch %d or sequence %d: epochs start at 1, and the sequence must not overflow", v.Epoch(), v.Sequence()))
 	case fitFenced:
 		group.Hit(h, probe.EpochFenced)
 		h.Reply(ref, nil, sequenceError(model.ReasonFenced, uint64(s.epoch),
-			"producer %d has epoch %d by now; epoch %d is fenced: open the producer again", id, s.epoch, v.Epoch()))
+			"producer %d is now at epoch %d; epoch %d is fenced: open the producer again", id, s.epoch, v.Epoch()))
 	case fitUnknown:
 		h.Reply(ref, nil, sequenceError(model.ReasonSequenceUnknown, 0,
-			"nothing is known of producer %d, epoch %d, which must start at 0 and not at %d; "+
-				"if it was here before, its memory expired: go on with start", id, v.Epoch(), v.Sequence()))
+			"producer %d, epoch %d is unknown to this partition, so its sequence must be 0, not %d; "+
+				"if its state has expired, set start to continue", id, v.Epoch(), v.Sequence()))
 	case fitGap:
 		group.Hit(h, probe.SequenceGap)
 		h.Reply(ref, nil, sequenceError(model.ReasonSequenceGap, uint64(s.next),
-			"sequence %d was to come, not %d; send what is missing first", s.next, v.Sequence()))
+			"expected sequence %d, got %d; send the missing messages first", s.next, v.Sequence()))
 	case fitPast:
 		m.repeat(h, ref, v, s)
 	}
@@ -222,7 +223,7 @@ func (m *Machine) crowded(h group.Host, ref group.Ref, id model.ProducerID) bool
 	if m.forgetSome(h) {
 		retry = retrySoon
 	}
-	h.Reply(ref, nil, throttled(retry, "this partition remembers as many producers as it may"))
+	h.Reply(ref, nil, throttled(retry, "this partition has reached its producer limit"))
 	return true
 }
 
@@ -255,12 +256,12 @@ func (m *Machine) repeat(h group.Host, ref group.Ref, v batch.View, s standing) 
 	if v.Sequence() < oldest {
 		group.Hit(h, probe.SequenceTooOld)
 		h.Reply(ref, nil, sequenceError(model.ReasonSequenceTooOld, uint64(s.next),
-			"sequence %d is older than what is remembered, from %d on; whether it was stored cannot be told",
+			"sequence %d is below the oldest remembered sequence %d; it may or may not have been stored",
 			v.Sequence(), oldest))
 		return
 	}
-	h.Reply(ref, nil, model.Invalid("producer.sequence", "%d with %d messages overlaps batches sent before; "+
-		"a retry must repeat a batch as it was, and the next sequence is %d", v.Sequence(), v.Count(), s.next))
+	h.Reply(ref, nil, model.Invalid("producer.sequence", "%d with %d messages overlaps earlier batches; "+
+		"a retry must repeat a batch unchanged, and the next sequence is %d", v.Sequence(), v.Count(), s.next))
 }
 
 // fence takes an OpenProducer's fence.
@@ -274,10 +275,10 @@ func (m *Machine) fence(h group.Host, ref group.Ref, req *call.Fence) {
 		h.Reply(ref, nil, model.Invalid("producer", "has id %d and epoch %d; both start at 1", id, req.Epoch))
 		return
 	case l.broken:
-		h.Reply(ref, nil, unavailable("the leader is taking its bearings after an entry that was refused"))
+		h.Reply(ref, nil, unavailable("the leader is recovering from a rejected log entry"))
 		return
 	case l.waiting >= m.cfg.Limits.Waiting:
-		h.Reply(ref, nil, throttled(retrySoon, "too many publishes wait for this partition"))
+		h.Reply(ref, nil, throttled(retrySoon, "too many publishes are waiting for this partition"))
 		return
 	}
 	if p := l.applied(&m.st, id); p != nil && p.epoch >= req.Epoch {

@@ -16,7 +16,7 @@ func (m *Machine) locate(h group.Host, ref group.Ref, req *call.Locate) {
 		h.Reply(ref, nil, h.NotLeader())
 		return
 	case req.Where.Kind > model.StartOffsets:
-		h.Reply(ref, nil, model.Invalid("start", "kind %d is not a place in a partition", req.Where.Kind))
+		h.Reply(ref, nil, model.Invalid("start", "kind %d is not a valid position", req.Where.Kind))
 		return
 	}
 	r := &reader{ref: ref, led: true, locate: req}
@@ -124,7 +124,7 @@ func (m *Machine) placed(h group.Host, r *reader, data []byte, err *model.Error)
 	case err != nil:
 		m.finish(h, r, nil, err)
 	case found == nil || found.Next() > m.st.next:
-		m.finish(h, r, nil, unavailable("the segments do not show this moment yet"))
+		m.finish(h, r, nil, unavailable("the messages for this time are not readable yet"))
 	case byTime:
 		m.located(h, r, found.Base(), found.AppendTime())
 	default:

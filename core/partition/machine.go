@@ -304,8 +304,8 @@ func (m *Machine) arm(h group.Host) {
 
 func unknownOutcome(why string) *model.Error {
 	return model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, retrySoon,
-		"%s; whether it was stored is unknown: a producer sends it again with the same sequence, which stores it once; "+
-			"without one it may be stored twice", why)
+		"%s; the batch may have been stored: an idempotent producer can retry with the same sequence, "+
+			"but other retries may create duplicates", why)
 }
 
 func throttled(retry time.Duration, why string) *model.Error {

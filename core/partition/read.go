@@ -89,7 +89,7 @@ func (m *Machine) read(h group.Host, ref group.Ref, req *call.Read) {
 // take makes room for a reader, or refuses it.
 func (m *Machine) take(h group.Host, r *reader) bool {
 	if len(m.readers) >= m.cfg.Limits.Waiting {
-		h.Reply(r.ref, nil, throttled(retrySoon, "too many readers wait for this partition"))
+		h.Reply(r.ref, nil, throttled(retrySoon, "too many reads are waiting for this partition"))
 		return false
 	}
 	m.readers[r.ref] = r
@@ -115,8 +115,8 @@ func (m *Machine) judge(h group.Host, r *reader) {
 	case !r.fresh:
 		m.index(h, r)
 	case r.offset > m.st.next:
-		m.finish(h, r, nil, m.outOfRange(model.ReasonOffsetTooNew, "offset %d is above the end; "+
-			"the partition holds [%d, %d)", r.offset))
+		m.finish(h, r, nil, m.outOfRange(model.ReasonOffsetTooNew,
+			"offset %d is beyond the end of the log; the partition holds [%d, %d)", r.offset))
 	default:
 		m.finish(h, r, m.result(nil, r.offset), nil)
 	}
@@ -188,7 +188,7 @@ func (m *Machine) ReadDone(h group.Host, id uint64, data []byte, err *model.Erro
 	}
 	run, next := clip(data, r.offset, m.st.next, r.maxBytes)
 	if len(run) == 0 {
-		m.finish(h, r, nil, unavailable("the segments do not show this offset yet"))
+		m.finish(h, r, nil, unavailable("this offset is not readable yet"))
 		return
 	}
 	m.give(h, r, run, next)
@@ -244,8 +244,8 @@ func (m *Machine) tooOld(h group.Host, r *reader) {
 		m.finish(h, r, nil, h.NotLeader())
 		return
 	}
-	m.finish(h, r, nil, m.outOfRange(model.ReasonOffsetTooOld, "offset %d is below the log's start; "+
-		"the partition holds [%d, %d)", r.offset))
+	m.finish(h, r, nil, m.outOfRange(model.ReasonOffsetTooOld,
+		"offset %d is before the start of the log; the partition holds [%d, %d)", r.offset))
 }
 
 func (m *Machine) outOfRange(reason model.Reason, format string, o model.Offset) *model.Error {

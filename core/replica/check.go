@@ -23,7 +23,7 @@ func (r *Replica) check(m *pb.Message) error {
 		// A leader names no more than what this replica has said is durable here.
 		if m.GetCommit() > r.log.last() {
 			return fmt.Errorf("entry %d was acknowledged and committed, but the log ends at %d: durable data was lost; "+
-				"wipe this node's data folder and let it be rebuilt", m.GetCommit(), r.log.last())
+				"wipe this node's data directory so that it is rebuilt", m.GetCommit(), r.log.last())
 		}
 		return nil
 	case pb.MsgHeartbeatResp:
@@ -31,7 +31,7 @@ func (r *Replica) check(m *pb.Message) error {
 	case pb.MsgAppResp, pb.MsgVote, pb.MsgVoteResp, pb.MsgPreVote, pb.MsgPreVoteResp, pb.MsgTimeoutNow:
 		return nil
 	}
-	return fmt.Errorf("messages of type %v have no business between nodes", m.GetType())
+	return fmt.Errorf("message type %v is not allowed between nodes", m.GetType())
 }
 
 // asked is up to which read this leader has asked whether it still leads. Raft
@@ -53,11 +53,11 @@ func (r *Replica) checkConfirmed(m *pb.Message) error {
 	case len(c) == 0:
 		return nil
 	case len(c) != readsBytes:
-		return fmt.Errorf("a confirmation of reads of %d bytes", len(c))
+		return fmt.Errorf("invalid read confirmation of %d bytes", len(c))
 	case m.GetTerm() < r.term:
 		return nil // raft passes over it
 	case m.GetTerm() != r.asked.term || binary.LittleEndian.Uint64(c) > r.asked.reads:
-		return fmt.Errorf("replica %d confirms reads up to %d in term %d, asked about were %d in term %d",
+		return fmt.Errorf("replica %d confirms reads up to %d in term %d, but the leader requested %d in term %d",
 			m.GetFrom(), binary.LittleEndian.Uint64(c), m.GetTerm(), r.asked.reads, r.asked.term)
 	}
 	return nil
@@ -116,16 +116,16 @@ func checkSnapshot(m *pb.Message) error {
 		len(slices.Compact(members)) != len(c.GetVoters())+len(c.GetLearners()),
 		len(slices.Compact(out)) != len(c.GetVotersOutgoing()),
 		len(slices.Compact(next)) != len(c.GetLearnersNext()):
-		return fmt.Errorf("a snapshot with a membership that cannot be: %v", c)
+		return fmt.Errorf("a snapshot with an invalid membership: %v", c)
 	}
 	for _, id := range c.GetLearners() {
 		if slices.Contains(out, id) {
-			return fmt.Errorf("a snapshot in which replica %d votes and learns", id)
+			return fmt.Errorf("a snapshot in which replica %d is both voter and learner", id)
 		}
 	}
 	for _, id := range next {
 		if !slices.Contains(out, id) || slices.Contains(c.GetVoters(), id) {
-			return fmt.Errorf("a snapshot in which replica %d is to learn and did not vote", id)
+			return fmt.Errorf("a snapshot that demotes replica %d, which is not a voter", id)
 		}
 	}
 	return nil

@@ -157,7 +157,7 @@ func (r *Replica) Step(m *pb.Message) {
 	if err != nil {
 		if !r.complained {
 			r.complained = true
-			r.s.Note(fmt.Sprintf("group %d refuses a message of replica %d: %v", r.cfg.Group.ID, m.GetFrom(), err))
+			r.s.Note(fmt.Sprintf("group %d rejected a message from replica %d: %v", r.cfg.Group.ID, m.GetFrom(), err))
 		}
 		return
 	}

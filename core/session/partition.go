@@ -231,7 +231,7 @@ func (p *Producer) refusedOrOpen(now model.Mono, q *partition, b *outgoing, err 
 		q.remove(b)
 		if how == open {
 			err = model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, 0,
-				"the request went without an answer, and without a producer it is not sent twice: %s", err.Error())
+				"the request got no response and is not retried because idempotence is off: %s", err.Error())
 		}
 		p.drop(q, b, err)
 		// SEQUENCE_TOO_OLD leaves no hole: the sequence was appended long ago.
@@ -245,7 +245,7 @@ func (p *Producer) refusedOrOpen(now model.Mono, q *partition, b *outgoing, err 
 		// there nobody can say any more.
 		q.remove(b)
 		p.drop(q, b, model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, 0,
-			"an attempt went without an answer, and by now the partition does not know this producer: %s", err.Error()))
+			"an attempt got no response, and the partition no longer knows this producer: %s", err.Error()))
 		q.resetting = true
 		return
 	}
@@ -311,7 +311,7 @@ func (p *Producer) settle(q *partition) {
 			// It came after the hole, or filled it: only the partition knows.
 			q.remove(b)
 			p.drop(q, b, model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, 0,
-				"a batch before it was given up, and this one may have been appended: %s", b.lastErr.Error()))
+				"an earlier batch failed, and this one may have been appended: %s", b.lastErr.Error()))
 			continue
 		}
 		if b.sent {

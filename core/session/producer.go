@@ -158,7 +158,8 @@ func (p *Producer) AddTo(now model.Mono, to model.Partition, m batch.Message, to
 }
 
 func noPartition(to model.Partition, count uint32) *model.Error {
-	return model.Invalid("partition", "%d does not exist; the topic has %d, from 0", to, count)
+	return model.Invalid("partition",
+		"%d does not exist; the topic has a partition count of %d, numbered from 0", to, count)
 }
 
 func (p *Producer) add(now model.Mono, m pending) *model.Error {
@@ -172,7 +173,7 @@ func (p *Producer) add(now model.Mono, m pending) *model.Error {
 	full := p.messages >= p.cfg.MaxPendingMessages || p.bytes+m.encoded > p.cfg.MaxPendingBytes
 	if full && p.messages > 0 {
 		return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, p.cfg.MinBackoff,
-			"%d messages of %d bytes wait for their outcome; add more when some are done", p.messages, p.bytes)
+			"%d messages (%d bytes) are pending; wait for some to complete", p.messages, p.bytes)
 	}
 	p.number++
 	m.since, m.number = now, p.number
@@ -407,7 +408,7 @@ func (p *Producer) Done(now model.Mono, id uint64, result call.ClientResult, err
 // answered makes a missing or foreign answer an error that proves nothing.
 func answered(err *model.Error) *model.Error {
 	if err == nil {
-		return model.Errorf(model.Internal, "the answer is not of the kind asked for")
+		return model.Errorf(model.Internal, "unexpected response type")
 	}
 	return err
 }
@@ -500,7 +501,7 @@ func (p *Producer) registered(now model.Mono, result call.ClientResult, err *mod
 		// More epochs went by than this producer asked for: somebody else opened
 		// the name, and this one was replaced.
 		p.fail(&model.Error{Code: model.FailedPrecondition, Reason: model.ReasonFenced, Expected: uint64(r.Epoch),
-			Message: "producer " + p.cfg.Name + " was opened by another; use a name of its own for each"})
+			Message: "producer " + p.cfg.Name + " was opened by another process; give each producer a unique name"})
 		return
 	}
 	if p.epoch == 0 {

@@ -129,7 +129,7 @@ func Decode(buf []byte, v Coder) error {
 	c := Codec{Buf: buf, Decoding: true}
 	v.Code(&c)
 	if c.Err == nil && len(c.Buf) != 0 {
-		c.Err = fmt.Errorf("%d bytes too many", len(c.Buf))
+		c.Err = fmt.Errorf("%d trailing bytes", len(c.Buf))
 	}
 	if c.Err != nil && !errors.Is(c.Err, ErrNewer) {
 		return fmt.Errorf("decode %T: %w", v, c.Err)

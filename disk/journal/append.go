@@ -75,7 +75,7 @@ func (j *journal) flush() error {
 	ended := j.file
 	j.file = j.fileName(began)
 	if _, err := os.Lstat(j.file); err != nil {
-		return j.fail(fmt.Errorf("the library did not begin a file where it was expected to: %w", err))
+		return j.fail(fmt.Errorf("tidwall/wal did not start a new file where expected: %w", err))
 	}
 	// The library syncs a file that it ends.
 	if err := j.e.synced(ended); err != nil {

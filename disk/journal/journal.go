@@ -126,7 +126,7 @@ func Named(name, dir string) (*Engine, error) {
 	case Tidwall:
 		return NewTidwall(dir), nil
 	}
-	return nil, fmt.Errorf("there is no journal engine %q; choose %s or %s", name, Own, Tidwall)
+	return nil, fmt.Errorf("unknown journal engine %q; choose %s or %s", name, Own, Tidwall)
 }
 
 // New is an engine over a folder, which need not exist yet. It writes the files
@@ -153,7 +153,7 @@ func (e *Engine) take() error {
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		_ = f.Close()
-		return fmt.Errorf("journal folder %s is in use by another process or node: %w", e.dir, err)
+		return fmt.Errorf("journal directory %s is in use by another process or node: %w", e.dir, err)
 	}
 	e.lock = f
 	return nil

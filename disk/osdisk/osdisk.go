@@ -56,25 +56,25 @@ func HasLock(dir string) bool {
 func Open(dir string) (*FS, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
-		return nil, fmt.Errorf("data folder %s: %w", dir, err)
+		return nil, fmt.Errorf("data directory %s: %w", dir, err)
 	}
 	if err := makeDurable(dir); err != nil {
-		return nil, fmt.Errorf("make data folder: %w", err)
+		return nil, fmt.Errorf("create data directory: %w", err)
 	}
 	lock, err := os.OpenFile(filepath.Join(dir, LockFile), os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
-		return nil, fmt.Errorf("open the data folder's lock: %w", err)
+		return nil, fmt.Errorf("open the data directory's lock: %w", err)
 	}
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		defer lock.Close()
 		if !errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fmt.Errorf("lock data folder %s: %w", dir, err)
+			return nil, fmt.Errorf("lock data directory %s: %w", dir, err)
 		}
 		by := ""
 		if pid, err := os.ReadFile(lock.Name()); err == nil && len(pid) > 0 {
 			by = " (process " + strings.TrimSpace(string(pid)) + ")"
 		}
-		return nil, fmt.Errorf("data folder %s is in use%s: stop that node, or give this one a folder of its own", dir, by)
+		return nil, fmt.Errorf("data directory %s is in use%s: stop that node, or use another directory", dir, by)
 	}
 	// For the message above only; nothing depends on it.
 	if err := lock.Truncate(0); err == nil {
@@ -92,11 +92,11 @@ func OpenToCheck(dir string) (*FS, error) {
 	}
 	dir, err = filepath.Abs(dir)
 	if err != nil {
-		return nil, fmt.Errorf("data folder %s: %w", dir, err)
+		return nil, fmt.Errorf("data directory %s: %w", dir, err)
 	}
 	lock, err := os.Open(dir) // stands for the lock, to be closed
 	if err != nil {
-		return nil, fmt.Errorf("open data folder: %w", err)
+		return nil, fmt.Errorf("open data directory: %w", err)
 	}
 	return newFS(dir, lock, true), nil
 }

@@ -148,7 +148,7 @@ func (l *Log) Append(r Record) (seq uint64, err error) {
 	}
 	if r.Type == TypeStart || r.length() > MaxPayload {
 		return 0, l.poison(fmt.Errorf(
-			"record of type %d and %d bytes cannot be framed: type 0 is reserved, %d bytes are the most",
+			"cannot encode a record of type %d and %d bytes: type 0 is reserved, and the maximum size is %d",
 			r.Type, r.length(), MaxPayload))
 	}
 	r.Sequence = l.last + 1

@@ -107,11 +107,12 @@ type Refused struct {
 }
 
 func (r *Refused) Error() string {
-	return fmt.Sprintf("data folder refused: %s at byte %d: %s; %s", r.File, r.Position, r.Cause, r.Advice)
+	return fmt.Sprintf("data directory refused: %s at byte %d: %s; %s", r.File, r.Position, r.Cause, r.Advice)
 }
 
-const advice = "records that were acknowledged may be damaged or lost here, so nothing was changed: " +
-	"move this data folder away and let the node rejoin empty; its peers hold the data, but for topics of one copy"
+const advice = "acknowledged records may be corrupt or missing, so nothing was changed: " +
+	"move this data directory away and let the node rejoin empty; its peers hold the data, " +
+	"except for topics with one replica"
 
 func refuse(file string, position int, cause string, args ...any) *Refused {
 	return &Refused{File: file, Position: int64(position), Cause: fmt.Sprintf(cause, args...), Advice: advice}
@@ -159,15 +160,15 @@ func header(f *[HeaderSize]byte, r *Record, synced, id uint64) {
 // that is not intact gives a cause.
 func decode(buf []byte) (f frame, size int, cause string) {
 	if len(buf) < HeaderSize {
-		return f, 0, fmt.Sprintf("a frame takes %d bytes, %d are there", HeaderSize, len(buf))
+		return f, 0, fmt.Sprintf("a frame needs %d bytes, but only %d remain", HeaderSize, len(buf))
 	}
 	n := le.Uint32(buf[4:])
 	if n > MaxPayload || int(n) > len(buf)-HeaderSize {
-		return f, 0, fmt.Sprintf("a frame says it has %d bytes of payload, %d are there", n, len(buf)-HeaderSize)
+		return f, 0, fmt.Sprintf("a frame declares %d bytes of payload, but only %d remain", n, len(buf)-HeaderSize)
 	}
 	size = HeaderSize + int(n)
 	if got := crc32.Checksum(buf[4:size], castagnoli); got != le.Uint32(buf) {
-		return f, 0, fmt.Sprintf("a frame's checksum is %08x, its bytes give %08x", le.Uint32(buf), got)
+		return f, 0, fmt.Sprintf("frame checksum mismatch: stored %08x, computed %08x", le.Uint32(buf), got)
 	}
 	if v := le.Uint16(buf[34:]); v < version {
 		return f, 0, fmt.Sprintf("frame format %d is invalid", v)

@@ -107,7 +107,7 @@ func TestManifestAndJournal(t *testing.T) {
 		{"generation under another's name", func(d *simdisk.Disk) {
 			f := d.Files()[2].Name
 			must(t, d.FS().Rename(f, strings.Replace(f, "3.", "4.", 1)))
-		}, 0, 0, 0, "the start says generation 3.0"},
+		}, 0, 0, 0, "the start frame declares generation 3.0"},
 		{"named one without start", func(d *simdisk.Disk) {
 			setBytes(t, d, d.Files()[1].Name, nil)
 		}, 2, 2, 0, "start is missing"},

@@ -48,12 +48,12 @@ func (s *survey) run() error {
 	if len(stray) > 0 {
 		return &Refused{
 			File: stray[0], Cause: fmt.Sprintf("%d files here do not belong to a journal", len(stray)),
-			Advice: "move them out of the journal's folder if you put them there; nothing was changed",
+			Advice: "move them out of the journal directory if you put them there; nothing was changed",
 		}
 	}
 	for i, g := range found {
 		if i > 0 && g.Compare(found[i-1].Generation) == 0 {
-			return refuse(GenerationName(g.Generation), 0, "is there twice, with two ids")
+			return refuse(GenerationName(g.Generation), 0, "exists twice, with different IDs")
 		}
 		if g.Number < s.from {
 			s.old = append(s.old, g)
@@ -159,7 +159,7 @@ func (s *survey) generation(i int) error {
 func (s *survey) frame(g Found, f File, data []byte, pos, frames int) (size int, cause string, err error) {
 	start, end, ok := s.e.Unwrap(data[pos:])
 	if !ok {
-		return 0, "no whole frame is here", nil
+		return 0, "incomplete frame", nil
 	}
 	fr, n, cause := decode(data[pos+start : pos+end])
 	switch {
@@ -173,11 +173,11 @@ func (s *survey) frame(g Found, f File, data []byte, pos, frames int) (size int,
 		return 0, fmt.Sprintf("a frame belongs to generation id %016x, not %016x", fr.id, g.ID), nil
 	}
 	if (frames == 0) != (fr.Type == TypeStart) {
-		return 0, "", refuse(f.Name, pos, "a generation's start must be its first frame and nothing else")
+		return 0, "", refuse(f.Name, pos, "a generation must have exactly one start frame, at its beginning")
 	}
 	if fr.Type == TypeStart {
 		if fr.Group != g.Number || fr.Index != uint64(g.Part) {
-			return 0, "", refuse(f.Name, pos, "the start says generation %d.%d", fr.Group, fr.Index)
+			return 0, "", refuse(f.Name, pos, "the start frame declares generation %d.%d", fr.Group, fr.Index)
 		}
 		if s.known && fr.Sequence != s.last {
 			return 0, "", refuse(f.Name, pos, "the generation follows record %d, but the one before ends at %d",
@@ -249,7 +249,7 @@ func (s *survey) apply() error {
 	}
 	if c := s.cut; c != nil {
 		if err := s.e.Cut(c.gen, c.file, int64(c.size)); err != nil {
-			return fmt.Errorf("cut journal file %s at byte %d: %w", c.file.Name, c.size, err)
+			return fmt.Errorf("truncate journal file %s at byte %d: %w", c.file.Name, c.size, err)
 		}
 	}
 	// What was read may never have been synced, and is about to be relied on.
@@ -280,7 +280,7 @@ func (s *survey) recount(c *cut) error {
 		pos += end
 	}
 	if frames != c.frames || len(data) != c.size {
-		return refuse(c.file.Name, c.size, "after the cut %d frames in %d bytes are there, not %d in %d",
+		return refuse(c.file.Name, c.size, "after truncation the file has %d frames in %d bytes; expected %d in %d",
 			frames, len(data), c.frames, c.size)
 	}
 	return nil

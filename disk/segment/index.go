@@ -104,11 +104,11 @@ func parseBlocks(buf []byte, kind uint16, entries int, limit int64) ([]entry, []
 		n := min(entries-len(out), blockEntries)
 		size := blockHead + n*entrySize
 		if len(buf) < size {
-			return nil, nil, fmt.Errorf("index block takes %d bytes, %d are there", size, len(buf))
+			return nil, nil, fmt.Errorf("index block needs %d bytes but has %d", size, len(buf))
 		}
 		b := buf[:size]
 		if got := crc32.Checksum(b[4:], castagnoli); got != le.Uint32(b) {
-			return nil, nil, fmt.Errorf("index block's checksum is %08x, its bytes give %08x", le.Uint32(b), got)
+			return nil, nil, fmt.Errorf("index block checksum mismatch: stored %08x, computed %08x", le.Uint32(b), got)
 		}
 		if le.Uint16(b[4:]) != kind || int(le.Uint16(b[6:])) != n {
 			return nil, nil, fmt.Errorf("index block has kind %d and %d entries, not kind %d and %d",
@@ -159,7 +159,7 @@ func parseFooter(b []byte, base model.Offset, size int64) (footer, error) {
 		return f, fmt.Errorf("the file does not end with a footer")
 	}
 	if got := crc32.Checksum(b[8:], castagnoli); got != le.Uint32(b[4:]) {
-		return f, fmt.Errorf("footer's checksum is %08x, its bytes give %08x", le.Uint32(b[4:]), got)
+		return f, fmt.Errorf("footer checksum mismatch: stored %08x, computed %08x", le.Uint32(b[4:]), got)
 	}
 	if _, err := compat.SegmentFooter.Since(le.Uint32(b[44:])); err != nil {
 		return f, err

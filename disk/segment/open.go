@@ -155,7 +155,7 @@ func (o *opening) examine(start, end model.Offset) error {
 		last = path.Join(o.dir, f.name())
 		if f.base != next {
 			return &Damaged{File: last, Cause: fmt.Sprintf(
-				"it begins with offset %d; %d is expected, so files are missing or too many", f.base, next)}
+				"it begins with offset %d instead of %d, so there are missing or extra files", f.base, next)}
 		}
 		stop := end
 		if i+1 < len(o.files) {
@@ -167,7 +167,7 @@ func (o *opening) examine(start, end model.Offset) error {
 		next = f.part.end
 	}
 	if next != end {
-		return &Damaged{File: last, Cause: fmt.Sprintf("batches of [%d, %d) are missing behind it", next, end)}
+		return &Damaged{File: last, Cause: fmt.Sprintf("batches of [%d, %d) are missing after it", next, end)}
 	}
 	return nil
 }
@@ -256,7 +256,7 @@ func (o *opening) repair() error {
 			continue
 		case shorten:
 			if err := f.part.file.Truncate(f.part.bytes); err != nil {
-				return fmt.Errorf("cut segment file %s at byte %d: %w", name, f.part.bytes, err)
+				return fmt.Errorf("truncate segment file %s at byte %d: %w", name, f.part.bytes, err)
 			}
 			f.part.dirty = true
 		case complete:
@@ -275,7 +275,7 @@ func (o *opening) repair() error {
 		}
 		if f.rolled {
 			if err := o.fs.Rename(name, o.path(f.part)); err != nil {
-				return fmt.Errorf("take up segment file %s again: %w", name, err)
+				return fmt.Errorf("reopen segment file %s: %w", name, err)
 			}
 			o.entries = true
 		}

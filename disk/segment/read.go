@@ -89,7 +89,7 @@ func (s *Store) run(v *view, from entry, maxBytes int, match func(batch.View) bo
 		}
 		position, base = position+int64(len(b)), b.Next()
 		if base >= v.end {
-			return nil, &Damaged{File: v.name, Position: position, Cause: "no batch is where the index says"}
+			return nil, &Damaged{File: v.name, Position: position, Cause: "no batch at the indexed position"}
 		}
 	}
 	first, end := position, position
@@ -114,7 +114,7 @@ func (s *Store) run(v *view, from entry, maxBytes int, match func(batch.View) bo
 // peek is the size of the batch at position, as its header says.
 func (r *reader) peek(position int64) (int, error) {
 	if r.limit-position < batch.HeaderSize {
-		return 0, errors.New("no batch is here")
+		return 0, errors.New("no batch at this position")
 	}
 	head, err := r.window(position, batch.HeaderSize)
 	if err != nil {

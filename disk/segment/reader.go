@@ -21,7 +21,7 @@ type Damaged struct {
 }
 
 func (d *Damaged) Error() string {
-	return fmt.Sprintf("segment file %s is damaged at byte %d: %s", d.File, d.Position, d.Cause)
+	return fmt.Sprintf("segment file %s is corrupt at byte %d: %s", d.File, d.Position, d.Cause)
 }
 
 // reader reads batches of one file through a window, and checks each.
@@ -61,7 +61,7 @@ func (r *reader) next(position int64, base model.Offset) (batch.View, error) {
 		return nil, &Damaged{r.name, position, err.Error(), base}
 	}
 	if r.limit-position < batch.HeaderSize {
-		return damaged(fmt.Errorf("a batch is expected, and %d bytes are there", r.limit-position))
+		return damaged(fmt.Errorf("expected a batch, but only %d bytes remain", r.limit-position))
 	}
 	head, err := r.window(position, batch.HeaderSize)
 	if errors.Is(err, disk.ErrUnreadable) {
@@ -75,7 +75,7 @@ func (r *reader) next(position int64, base model.Offset) (batch.View, error) {
 		return damaged(err)
 	}
 	if int64(size) > r.limit-position {
-		return damaged(fmt.Errorf("a batch says it has %d bytes, and %d are there", size, r.limit-position))
+		return damaged(fmt.Errorf("a batch declares %d bytes, but only %d remain", size, r.limit-position))
 	}
 	buf, err := r.window(position, size)
 	if errors.Is(err, disk.ErrUnreadable) {
@@ -155,7 +155,7 @@ func scan(r *reader, base, stop model.Offset, spacing int64) (extent, error) {
 		}
 		if v.Next() > stop {
 			return x, &Damaged{File: r.name, Position: x.bytes, Cause: fmt.Sprintf(
-				"a batch of [%d, %d) lies across %d, where one has to end", v.Base(), v.Next(), stop)}
+				"a batch of [%d, %d) crosses the boundary at offset %d", v.Base(), v.Next(), stop)}
 		}
 		x.index.add(v, x.bytes, spacing)
 		x.bytes += size

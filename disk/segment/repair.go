@@ -39,7 +39,7 @@ func (s *Store) Repair(b []byte) error {
 	defer s.give(p)
 	defer s.free()
 	if s.isGrowing(p.part) {
-		return fmt.Errorf("repair segment file %s: more is on its way to it; try again", p.name)
+		return fmt.Errorf("repair segment file %s: writes are pending; try again", p.name)
 	}
 	position, err := s.place(p, v.Base())
 	if err != nil {

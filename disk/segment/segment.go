@@ -182,7 +182,7 @@ func (s *Store) Append(b []byte) error {
 	}
 	if p == nil {
 		if p, err = s.begin(); err != nil {
-			return fmt.Errorf("begin a segment in %s: %w", s.dir, err)
+			return fmt.Errorf("create a segment in %s: %w", s.dir, err)
 		}
 	}
 	p.dirty = true
@@ -377,7 +377,7 @@ func (s *Store) BeginSync() (rest func() error, err error) {
 		}
 		for _, dir := range dirs {
 			if err := s.fs.SyncDir(dir); err != nil {
-				return fmt.Errorf("sync folder %s: %w", dir, err)
+				return fmt.Errorf("sync directory %s: %w", dir, err)
 			}
 		}
 		return nil
@@ -425,10 +425,10 @@ func (s *Store) Remove() error {
 		return nil
 	}
 	if err := s.fs.Remove(s.dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove segment folder: %w", err)
+		return fmt.Errorf("remove segment directory: %w", err)
 	}
 	if err := s.fs.SyncDir(path.Dir(s.dir)); err != nil {
-		return fmt.Errorf("remove segment folder %s: %w", s.dir, err)
+		return fmt.Errorf("remove segment directory %s: %w", s.dir, err)
 	}
 	return nil
 }

@@ -202,7 +202,7 @@ func (s *Store) SyncStraight() error {
 	}
 	for dir := s.dir; newFile && err == nil; dir = path.Dir(dir) {
 		if err = s.fs.SyncDir(dir); err != nil {
-			err = fmt.Errorf("sync folder %s: %w", dir, err)
+			err = fmt.Errorf("sync directory %s: %w", dir, err)
 		}
 		newFile = dir != "."
 	}
@@ -346,7 +346,7 @@ func leftName(base model.Offset, n int) string {
 func Fetch(fsys disk.FS, dir string, at Place) (b batch.View, name string, err error) {
 	names := []string{(&part{base: at.File}).name(), (&part{base: at.File, rolled: true}).name()}
 	cause := &Damaged{File: path.Join(dir, names[0]), Position: at.Position,
-		Cause: "the journal names a batch here, and there is no such file"}
+		Cause: "the journal references a batch in this file, which does not exist"}
 	for i := 0; i < len(names); i++ {
 		b, err := fetch(fsys, path.Join(dir, names[i]), at)
 		var damaged *Damaged
@@ -387,7 +387,8 @@ func fetch(fsys disk.FS, name string, at Place) (batch.View, error) {
 	r := &reader{file: file, name: name, limit: size}
 	v, err := r.next(at.Position, batch.View(at.Head[:]).Base())
 	if err == nil && !bytes.Equal(v[:batch.HeaderSize], at.Head[:]) {
-		return nil, &Damaged{File: name, Position: at.Position, Cause: "another batch is here than the journal names"}
+		return nil, &Damaged{File: name, Position: at.Position, Cause: "the batch differs from the one that the journal " +
+			"references"}
 	}
 	return v, err
 }

@@ -36,7 +36,7 @@ func Verify(fsys disk.FS, dir string, start, end model.Offset) (batches int, fou
 			next = f.base
 		}
 		if f.base != next {
-			w.say(last, 0, "it begins with offset %d; %d is expected, so files are missing or too many", f.base, next)
+			w.say(last, 0, "it begins with offset %d instead of %d, so there are missing or extra files", f.base, next)
 		}
 		stop := end
 		if i+1 < len(o.files) {

@@ -70,7 +70,7 @@ func giveBack(b *[]byte) {
 func frame(head []byte, msg any) (*[]byte, error) {
 	m, ok := msg.(proto.Message)
 	if !ok {
-		return nil, fmt.Errorf("%T is no protobuf message", msg)
+		return nil, fmt.Errorf("%T is not a protobuf message", msg)
 	}
 	b := borrow(len(head) + proto.Size(m))
 	out, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(append(*b, head...), m)
@@ -86,7 +86,7 @@ func frame(head []byte, msg any) (*[]byte, error) {
 func decode(b []byte, msg any) error {
 	m, ok := msg.(proto.Message)
 	if !ok {
-		return fmt.Errorf("%T is no protobuf message", msg)
+		return fmt.Errorf("%T is not a protobuf message", msg)
 	}
 	return proto.Unmarshal(b, m)
 }

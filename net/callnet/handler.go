@@ -50,7 +50,7 @@ type Handler struct {
 
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	if !upgrade.Wanted(w, req, protocol, "clients that do not call by HTTP") {
+	if !upgrade.Wanted(w, req, protocol, "direct RPC clients") {
 		return
 	}
 	conn, err := upgrade.Accept(w, protocol)
@@ -155,7 +155,7 @@ type answering struct {
 // see the answer.
 func (s *answering) read(size int64) {
 	if size > int64(s.to.MaxBytes) {
-		s.refuse(connect.Errorf(connect.CodeResourceExhausted, "at most %d bytes are taken", s.to.MaxBytes), size)
+		s.refuse(connect.Errorf(connect.CodeResourceExhausted, "at most %d bytes are allowed", s.to.MaxBytes), size)
 		return
 	}
 	s.request = borrow(int(min(size, firstBytes)))
@@ -239,7 +239,7 @@ func (s *answering) Send(msg any) error {
 func (s *answering) write(how byte, msg any) error {
 	b, err := frame([]byte{sizeBytes: how}, msg)
 	if err != nil {
-		return connect.NewError(connect.CodeInternal, "the answer cannot be encoded").WithCause(err)
+		return connect.NewError(connect.CodeInternal, "the response cannot be encoded").WithCause(err)
 	}
 	defer giveBack(b)
 	s.sent = true

@@ -67,5 +67,5 @@ func (p *peer) upgradeError(resp *http.Response) error {
 			return connect.NewError(connect.CodeUnavailable, text)
 		}
 	}
-	return fmt.Errorf("%w: it answers %s", errNoFrames, resp.Status)
+	return fmt.Errorf("%w: it responded with %s", errNoFrames, resp.Status)
 }

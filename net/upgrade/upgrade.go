@@ -19,7 +19,8 @@ func Wanted(w http.ResponseWriter, req *http.Request, protocol, who string) bool
 		return true
 	}
 	w.Header().Set("Upgrade", protocol)
-	http.Error(w, fmt.Sprintf("%s ask here for an upgrade to %s", who, protocol), http.StatusUpgradeRequired)
+	http.Error(w, fmt.Sprintf("this endpoint is for %s and requires an upgrade to %s",
+		who, protocol), http.StatusUpgradeRequired)
 	return false
 }
 
@@ -33,7 +34,7 @@ func Accept(w http.ResponseWriter, protocol string) (net.Conn, error) {
 	}
 	err = conn.SetDeadline(time.Time{})
 	if err == nil && early.Reader.Buffered() > 0 { // it would be lost with the server's reader
-		err = errors.New("it sent before it was let in")
+		err = errors.New("the client sent data before the upgrade completed")
 	}
 	if err == nil {
 		_, err = io.WriteString(conn,

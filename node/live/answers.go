@@ -28,7 +28,7 @@ func (n *Node) answering(size int) (written func(), err *model.Error) {
 	if n.answers.Add(int64(size)) > maxAnswerBytes {
 		n.answers.Add(-int64(size))
 		return nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, defaultRetry,
-			"%d MiB of answers wait for their readers already; slow down", maxAnswerBytes>>20)
+			"%d MiB of responses are waiting for clients to read them; retry later", maxAnswerBytes>>20)
 	}
 	return func() { n.answers.Add(-int64(size)) }, nil
 }

@@ -36,7 +36,7 @@ func TestAnswersThatWaitForReadersAreBounded(t *testing.T) {
 	plain := n.URL() + "/v1/subscriptions/t/s/pull"
 	n.answers.Store(maxAnswerBytes)
 	row := errorRow{code: connect.CodeResourceExhausted, reason: "THROTTLED", retry: defaultRetry}
-	row.from = &model.Error{Message: "512 MiB of answers wait for their readers already; slow down"}
+	row.from = &model.Error{Message: "512 MiB of responses are waiting for clients to read them; retry later"}
 	row.check(t, pull())
 	if status, body := post(t, plain, `{"member":"m"}`); status != http.StatusTooManyRequests {
 		t.Errorf("as JSON: %d %.200s", status, body)

@@ -51,7 +51,7 @@ type body struct {
 type bodyKey struct{}
 
 // errTakenFull ends the reading of a body for which there is no room.
-var errTakenFull = errors.New("too many bytes of requests")
+var errTakenFull = errors.New("the request memory limit is reached")
 
 // limited gives a handler's requests a time for their bodies.
 func (b *bodies) limited(h http.Handler) http.Handler {
@@ -200,5 +200,6 @@ func (n *Node) late(cause error) error {
 	if n.ends() {
 		return n.wireError(stopping())
 	}
-	return connect.Errorf(connect.CodeDeadlineExceeded, "the body did not come within %v", bodyPatience).WithCause(cause)
+	return connect.Errorf(connect.CodeDeadlineExceeded,
+		"the request body did not arrive within %v", bodyPatience).WithCause(cause)
 }

@@ -21,7 +21,7 @@ const (
 )
 
 func stopping() *model.Error {
-	return &model.Error{Code: model.Unavailable, RetryAfter: stopRetry, Message: "this node is stopping; go to another"}
+	return &model.Error{Code: model.Unavailable, RetryAfter: stopRetry, Message: "this node is stopping; use another node"}
 }
 
 func unknownOutcome() *model.Error {
@@ -31,7 +31,7 @@ func unknownOutcome() *model.Error {
 
 func throttled() *model.Error {
 	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, 100*time.Millisecond,
-		"this node has %d requests waiting; slow down", maxInboxRequests)
+		"this node has %d requests waiting; retry later", maxInboxRequests)
 }
 
 // changes says whether a call may have changed something when its outcome is not known.
@@ -83,10 +83,10 @@ func (n *Node) ask(ctx context.Context, c call.Client, wait time.Duration) (call
 	default:
 	}
 	if context.Cause(ctx) == context.Canceled {
-		return nil, model.Errorf(model.Canceled, "the caller gave up")
+		return nil, model.Errorf(model.Canceled, "the client canceled the request")
 	}
 	took := time.Since(now).Round(time.Millisecond)
-	err := model.Errorf(model.DeadlineExceeded, "the caller's time was up after %s", took)
+	err := model.Errorf(model.DeadlineExceeded, "the request timed out after %s", took)
 	if changes(c) {
 		err.Reason = model.ReasonUnknownOutcome
 	}

@@ -33,7 +33,7 @@ func moment(field string, t *timestamppb.Timestamp) (model.Wall, *model.Error) {
 		return 0, nil
 	}
 	if err := t.CheckValid(); err != nil {
-		return 0, model.Invalid(field, "is not a moment: %v", err)
+		return 0, model.Invalid(field, "is not a valid timestamp: %v", err)
 	}
 	if s := t.GetSeconds(); s < -1<<33 || s > 1<<33 {
 		return 0, model.Invalid(field, "%v is not between the years 1698 and 2242", t.AsTime())
@@ -275,7 +275,7 @@ func toCreateSubscription(req *tapedeckv1.CreateSubscriptionRequest) (*call.Crea
 func toUpdateTopic(req *tapedeckv1.UpdateTopicRequest) (*call.UpdateTopic, *model.Error) {
 	c := &call.UpdateTopic{Name: req.GetTopic(), Partitions: req.GetPartitions()}
 	if req.Partitions != nil && req.GetPartitions() == 0 {
-		return nil, model.Invalid("partitions", "is 0; a topic has at least one, and their number only grows")
+		return nil, model.Invalid("partitions", "must be at least 1, and can only increase")
 	}
 	s := &c.Settings
 	if s.RetentionBytes = req.GetRetentionBytes(); req.RetentionBytes != nil && s.RetentionBytes == 0 {
@@ -298,7 +298,8 @@ func toUpdateSubscription(req *tapedeckv1.UpdateSubscriptionRequest) (*call.Upda
 	s.MaxAttempts, s.DeadLetterTopic, s.Filter = req.GetMaxDeliveryAttempts(), req.GetDeadLetterTopic(), req.GetFilter()
 	s.MaxInFlightMember, s.MaxInFlight = req.GetMaxInFlightPerMember(), req.GetMaxInFlight()
 	if req.Filter != nil && s.Filter == "" {
-		return nil, model.Invalid("filter", "is empty; true takes everything, and left out it stays as it is")
+		return nil, model.Invalid("filter",
+			"is empty; use true to match all messages, or omit the field to keep the current filter")
 	}
 	// A 0 that is there takes away: nobody is limited any more, and without a limit of
 	// attempts nothing becomes a dead letter.

@@ -35,21 +35,21 @@ func newMetrics(id model.NodeID) *metrics {
 	m := &metrics{
 		registry: registry,
 		calls: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "tapedeck_requests_total", Help: "Client calls that ended.",
+			Name: "tapedeck_requests_total", Help: "Completed client requests.",
 		}, []string{"procedure", "code"}),
 		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "tapedeck_request_seconds", Help: "Time client calls took, long-polls included.",
+			Name: "tapedeck_request_seconds", Help: "Duration of client requests, including long-poll waits.",
 			Buckets: prometheus.ExponentialBuckets(0.0005, 2, 16),
 		}, []string{"procedure"}),
 		journalSyncs: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "tapedeck_journal_sync_seconds", Help: "Time the journal's syncs took; its count is that of syncs.",
+			Name: "tapedeck_journal_sync_seconds", Help: "Duration of journal fsyncs.",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16),
 		}, nil),
 		journalBytes: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "tapedeck_journal_bytes_total", Help: "Bytes appended to the journal.",
 		}),
 		fileBytes: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "tapedeck_file_bytes_total", Help: "Bytes written to all other files: segments, most of all.",
+			Name: "tapedeck_file_bytes_total", Help: "Bytes written to segments and other non-journal files.",
 		}),
 	}
 	m.syncSeconds = m.journalSyncs.WithLabelValues()
@@ -75,25 +75,25 @@ func (m *metrics) watch(n *Node) {
 	counter := func(name, help string, read func() float64) {
 		reg.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, read))
 	}
-	gauge("tapedeck_requests_bytes", "Bytes of the requests of calls under way.",
+	gauge("tapedeck_requests_bytes", "Bytes held by requests in flight.",
 		func() float64 { return float64(n.taken.Load()) })
-	gauge("tapedeck_answers_bytes", "Bytes of large answers that wait for their readers.",
+	gauge("tapedeck_answers_bytes", "Bytes of large responses that clients have not read yet.",
 		func() float64 { return float64(n.answers.Load()) })
-	gauge("tapedeck_shard_inbox_requests", "Requests that wait for the shard.",
+	gauge("tapedeck_shard_inbox_requests", "Requests queued for the core.",
 		func() float64 { return float64(n.loop.requests.Load()) })
-	gauge("tapedeck_shard_inbox_packet_bytes", "Bytes of peers' packets that wait for the shard.",
+	gauge("tapedeck_shard_inbox_packet_bytes", "Bytes of peer packets queued for the core.",
 		func() float64 { return float64(n.loop.packetBytes.Load()) })
-	gauge("tapedeck_shard_requests", "Requests under way in the shard.",
+	gauge("tapedeck_shard_requests", "Requests in progress in the core.",
 		func() float64 { return float64(n.loop.pending.Load()) })
-	counter("tapedeck_shard_steps_total", "Events the shard took up.",
+	counter("tapedeck_shard_steps_total", "Events processed by the core.",
 		func() float64 { return float64(n.loop.steps.Load()) })
-	counter("tapedeck_shard_packets_dropped_total", "Peers' packets dropped because too much was waiting.",
+	counter("tapedeck_shard_packets_dropped_total", "Peer packets dropped because the core's queue was full.",
 		func() float64 { return float64(n.loop.dropped.Load()) })
 	reg.MustRegister(watermarks{n.loop}, cursors{n.loop}, lags{n}, loads{n.loop})
 	reg.MustRegister(queues{n})
 }
 
-var queueHelp = prometheus.NewDesc("tapedeck_peer_queue_bytes", "Bytes that wait to be sent to a peer.",
+var queueHelp = prometheus.NewDesc("tapedeck_peer_queue_bytes", "Bytes queued for sending to a peer.",
 	[]string{"peer"}, nil)
 
 // queues describes what waits for each peer.
@@ -113,7 +113,7 @@ func (q queues) Collect(to chan<- prometheus.Metric) {
 const maxWatermarks = 1000
 
 var watermarkHelp = prometheus.NewDesc("tapedeck_high_watermark",
-	"Exclusive end of what can be read of a partition, as its replica here has applied it.",
+	"Offset after the last message applied by this node's replica of a partition.",
 	[]string{"topic", "partition"}, nil)
 
 // watermarks describes the partitions that have a replica here.
@@ -161,28 +161,27 @@ var loadMetrics = []struct {
 	kind prometheus.ValueType
 	read func(l *core.Load) float64
 }{
-	{prometheus.NewDesc("tapedeck_segment_damaged_total", "Stored batches found damaged.", nil, nil),
+	{prometheus.NewDesc("tapedeck_segment_damaged_total", "Corrupt batches found in segments.", nil, nil),
 		prometheus.CounterValue, func(l *core.Load) float64 { return float64(l.Damaged) }},
-	{prometheus.NewDesc("tapedeck_segment_repaired_total", "… which another replica's copy replaced.", nil, nil),
+	{prometheus.NewDesc("tapedeck_segment_repaired_total", "Corrupt batches repaired from another replica.", nil, nil),
 		prometheus.CounterValue, func(l *core.Load) float64 { return float64(l.Repaired) }},
-	{prometheus.NewDesc("tapedeck_segment_unrepaired_total", "… which no other replica could give.", nil, nil),
+	{prometheus.NewDesc("tapedeck_segment_unrepaired_total", "Corrupt batches that could not be repaired.", nil, nil),
 		prometheus.CounterValue, func(l *core.Load) float64 { return float64(l.Unrepaired) }},
-	{prometheus.NewDesc("tapedeck_scrubbed_bytes_total", "Stored bytes read over for damage.", nil, nil),
+	{prometheus.NewDesc("tapedeck_scrubbed_bytes_total", "Bytes verified by the background scrub.", nil, nil),
 		prometheus.CounterValue, func(l *core.Load) float64 { return float64(l.Scrubbed) }},
 	{prometheus.NewDesc("tapedeck_packets_damaged_total",
-		"Packets of other nodes that arrived damaged and were dropped.", nil, nil),
+		"Peer packets dropped because they were corrupt.", nil, nil),
 		prometheus.CounterValue, func(l *core.Load) float64 { return float64(l.PacketsDamaged) }},
 	{prometheus.NewDesc("tapedeck_recent_bytes",
-		"Memory taken by what was applied last, kept for readers at the log's end and followers a little behind.", nil, nil),
+		"Memory used to cache recent messages and raft entries.", nil, nil),
 		prometheus.GaugeValue, func(l *core.Load) float64 { return float64(l.RecentBytes) }},
 	{prometheus.NewDesc("tapedeck_dead_letters_waiting",
-		"Messages out of attempts whose dead-letter topic is gone or has not taken them for ten seconds, "+
-			"of subscriptions coordinated here.", nil, nil),
+		"Messages whose dead-letter topic is missing or has been unavailable for ten seconds.", nil, nil),
 		prometheus.GaugeValue, func(l *core.Load) float64 { return float64(l.DeadLetters) }},
-	{prometheus.NewDesc("tapedeck_disk_low", "1 while free space is so low that publishes are refused.", nil, nil),
+	{prometheus.NewDesc("tapedeck_disk_low", "1 while free disk space is too low to accept publishes.", nil, nil),
 		prometheus.GaugeValue, func(l *core.Load) float64 { return one(l.DiskLow) }},
 	{prometheus.NewDesc("tapedeck_disk_hangs",
-		"1 while the disk completes nothing of what it was given: other nodes lead until it does.", nil, nil),
+		"1 while the disk is stalled and the node avoids leadership.", nil, nil),
 		prometheus.GaugeValue, func(l *core.Load) float64 { return one(l.DiskHangs) }},
 }
 

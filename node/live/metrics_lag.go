@@ -23,16 +23,16 @@ const (
 // What it takes the partitions' leaders to know, of each subscription coordinated here.
 var (
 	lagHelp = prometheus.NewDesc("tapedeck_subscription_lag",
-		"Messages from the cursor to the high watermark, of subscriptions coordinated here.",
+		"Messages between the cursor and the high watermark.",
 		[]string{"subscription", "topic", "partition"}, nil)
 	oldestHelp = prometheus.NewDesc("tapedeck_subscription_oldest_unacked_seconds",
-		"Age of the oldest message that is not acknowledged; 0: there is none.",
+		"Age of the oldest unacknowledged message, or 0 if there is none.",
 		[]string{"subscription", "topic", "partition"}, nil)
 	returnedHelp = prometheus.NewDesc("tapedeck_subscription_redeliveries_total",
-		"Deliveries that ended by a nack, the ack deadline or the end of a session.",
+		"Deliveries ended by a nack, the ack deadline or session expiry.",
 		[]string{"subscription", "topic", "partition"}, nil)
 	stalledHelp = prometheus.NewDesc("tapedeck_subscription_stalled_members",
-		"Members that live, but for longer than the ack deadline have acked nothing of what they hold, or do not pull.",
+		"Live members that have not acked or pulled for longer than the ack deadline.",
 		[]string{"subscription"}, nil)
 )
 

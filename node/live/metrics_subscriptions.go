@@ -18,21 +18,21 @@ const maxCursors = 1000
 // tapedeck_high_watermark, which the nodes with a replica of the partition tell.
 var (
 	cursorHelp = prometheus.NewDesc("tapedeck_subscription_cursor",
-		"First offset of a partition that is not acknowledged, of subscriptions coordinated here.",
+		"First unacknowledged offset of a partition.",
 		[]string{"subscription", "topic", "partition"}, nil)
 	aheadHelp = prometheus.NewDesc("tapedeck_subscription_acked_ahead",
-		"Messages acknowledged ahead of the cursor, of subscriptions coordinated here.",
+		"Messages acknowledged beyond the cursor.",
 		[]string{"subscription", "topic", "partition"}, nil)
 	membersHelp = prometheus.NewDesc("tapedeck_subscription_members",
-		"Members of subscriptions coordinated here.", []string{"subscription"}, nil)
+		"Current members of a subscription.", []string{"subscription"}, nil)
 	ownedHelp = prometheus.NewDesc("tapedeck_subscription_owned_partitions",
-		"Partitions that some member has, of subscriptions in mode ordered coordinated here.",
+		"Partitions assigned to a member (ordered mode).",
 		[]string{"subscription"}, nil)
 	leasedHelp = prometheus.NewDesc("tapedeck_subscription_leased",
-		"Messages that are out with members, of subscriptions in mode shared coordinated here.",
+		"Messages in flight (shared mode).",
 		[]string{"subscription"}, nil)
 	heldHelp = prometheus.NewDesc("tapedeck_subscription_held_pulls",
-		"Pulls that wait at the coordinator for something to get, of subscriptions coordinated here.",
+		"Pulls waiting at the coordinator for acks, an assignment or the end of a backoff.",
 		[]string{"subscription"}, nil)
 )
 

@@ -144,7 +144,7 @@ func (p *path) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	var body bytes.Buffer
 	if err := jsonCodec().MarshalWrite(r.Context(), &body, res); err != nil {
-		http.Error(w, "the answer cannot be written as JSON: "+err.Error(), http.StatusInternalServerError)
+		http.Error(w, "the response cannot be encoded as JSON: "+err.Error(), http.StatusInternalServerError)
 		return
 	}
 	written, refusal := p.node.answering(body.Len())
@@ -185,7 +185,7 @@ func (p *path) call(r *http.Request) (proto.Message, error) {
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			return nil, p.node.late(err)
 		case errors.Is(err, io.ErrUnexpectedEOF):
-			return nil, connect.NewError(connect.CodeInvalidArgument, "the body ends too early").WithCause(err)
+			return nil, connect.NewError(connect.CodeInvalidArgument, "the request body is truncated").WithCause(err)
 		case err != nil:
 			return nil, connect.NewError(connect.CodeInvalidArgument, "the body cannot be read").WithCause(err)
 		}

@@ -35,13 +35,13 @@ func (s *served) elsewhere(mux *http.ServeMux) http.Handler {
 			w.Header().Set("Allow", strings.Join(verbs, ", "))
 			writeJSON(w, http.StatusMethodNotAllowed, served{
 				Code:    "unimplemented",
-				Message: fmt.Sprintf("%s is not served at %s; use %s", r.Method, r.URL.Path, strings.Join(verbs, " or ")),
+				Message: fmt.Sprintf("method %s is not allowed for %s; use %s", r.Method, r.URL.Path, strings.Join(verbs, " or ")),
 			})
 			return
 		}
 		writeJSON(w, http.StatusNotFound, served{
 			Code: "not_found", Paths: s.Paths, Procedures: s.Procedures,
-			Message: fmt.Sprintf("nothing is served at %s; there are these paths, and each procedure as a POST of JSON",
+			Message: fmt.Sprintf("no route for %s; use one of the listed paths, or POST JSON to a listed procedure",
 				r.URL.Path),
 		})
 	})
@@ -79,7 +79,7 @@ func forCalls(h, other http.Handler) http.Handler {
 func wantsJSON(w http.ResponseWriter) {
 	w.Header().Set("Accept-Post", "application/json")
 	writeJSON(w, http.StatusUnsupportedMediaType, served{
-		Code: "invalid_argument", Message: "send a POST of JSON with the header content-type: application/json",
+		Code: "invalid_argument", Message: "send a POST request with the header content-type: application/json",
 	})
 }
 

@@ -58,7 +58,7 @@ func (n pubsub) StreamPull(
 func (n pubsub) spent(ctx context.Context) *model.Error {
 	select {
 	case <-ctx.Done():
-		return model.Errorf(model.DeadlineExceeded, "the stream's time is up")
+		return model.Errorf(model.DeadlineExceeded, "the stream's deadline has passed")
 	case <-n.draining:
 		return stopping()
 	}

@@ -25,14 +25,14 @@ func TestWhatIsNotServedIsAnsweredWithWhatIs(t *testing.T) {
 		code, says       string
 		lists            bool
 	}{
-		{"GET", "/", "", 404, "not_found", "nothing is served at /", true},
+		{"GET", "/", "", 404, "not_found", "no route for /", true},
 		{"GET", "/v1/topcs", "", 404, "not_found", "/v1/topcs", true},
 		{"POST", "/v1/topics/orders/publsh", asJSON, 404, "not_found", "/v1/topics/orders/publsh", true},
 		{"POST", "/tapedeck.v1.PubSub/Publish", asJSON, 404, "not_found", "/tapedeck.v1.PubSub/Publish", true},
 		{"GET", "/tapedeck.v1.PubSubService/Nothing", "", 404, "not_found", "Nothing", true},
 		{"POST", "/tapedeck.v1.PubSubService/Nothing", asJSON, 501, "unimplemented", "Nothing", false},
-		{"GET", "/v1/topics/orders/publish", "", 405, "unimplemented", "GET is not served at /v1/topics/orders/publish; " +
-			"use POST", false},
+		{"GET", "/v1/topics/orders/publish", "", 405, "unimplemented",
+			"method GET is not allowed for /v1/topics/orders/publish; use POST", false},
 		{"POST", "/healthz", asJSON, 405, "unimplemented", "use GET", false},
 		{"PUT", "/v1/topics/orders", asJSON, 405, "unimplemented", "use GET or PATCH or DELETE", false},
 		{"POST", "/v1/topics/orders/publish", asForm, 415, "invalid_argument", "content-type: application/json", false},
@@ -115,17 +115,17 @@ func TestWhomANodeWaitsFor(t *testing.T) {
 		want   string
 	}{
 		{[]call.NodeStatus{node("n1", true), node("n2", false), node("n3", false)}, meta,
-			"waiting for n2 (n2:1), n3 (n3:1): start what is down, each with its own --data and the same --peers; " +
-				"of 3 voting nodes 2 must be up; now: 1"},
+			"waiting for n2 (n2:1), n3 (n3:1): start the missing nodes, each with its own --data and the same --peers; " +
+				"of 3 voting nodes, 2 must be up; currently up: 1"},
 		{[]call.NodeStatus{node("n1", true), node("n2", true), node("n3", false), node("n4", false)}, meta,
-			"waiting for n3 (n3:1), n4 (n4:1): start what is down, each with its own --data and the same --peers; " +
-				"of 3 voting nodes 2 must be up; now: 2"},
+			"waiting for n3 (n3:1), n4 (n4:1): start the missing nodes, each with its own --data and the same --peers; " +
+				"of 3 voting nodes, 2 must be up; currently up: 2"},
 		{[]call.NodeStatus{node("n1", true), node("n2", false)}, nil,
-			"waiting for n2 (n2:1): start what is down, each with its own --data and the same --peers; a cluster begins " +
-				"when all of its nodes have answered once, and one that has begun takes this node in when most of them answer"},
+			"waiting for n2 (n2:1): start the missing nodes, each with its own --data and the same --peers; " +
+				"a new cluster needs all of its nodes to start once, and joining an existing cluster needs a quorum"},
 		{[]call.NodeStatus{node("n1", true), node("n2", true), node("n3", true)}, meta,
-			"waiting for a leader: all nodes answer; if that lasts, most of them came back with empty data folders, " +
-				"or their --peers differ: tapedeck cluster wait says who knows nothing of the cluster"},
+			"waiting for a leader: all nodes respond; if this persists, most of them have empty data directories or their " +
+				"--peers differ: run tapedeck cluster wait to see which"},
 	} {
 		if got := waitingFor(&call.GetClusterResult{Self: "n1", Nodes: c.nodes, Groups: c.groups}); got != c.want {
 			t.Errorf("%q\nwant %q", got, c.want)
@@ -154,8 +154,8 @@ func TestPeersThatDifferFromTheClusterAreSaid(t *testing.T) {
 	if got := otherPeers([]model.Node{{ID: "n1"}, {ID: "n2"}, {ID: "n3"}}, r); got != "" {
 		t.Errorf("the same nodes: %q", got)
 	}
-	want := "n4 is configured and not part of the cluster; it joins when it is started; " +
-		"n2 (n2:1) is part of the cluster and not configured; it counts all the same"
+	want := "n4 is configured but not part of the cluster; it will join when it starts; " +
+		"n2 (n2:1) is not configured but is still part of the cluster"
 	if got := otherPeers([]model.Node{{ID: "n1"}, {ID: "n3"}, {ID: "n4"}}, r); got != want {
 		t.Errorf("%q\nwant %q", got, want)
 	}

@@ -22,7 +22,7 @@ var zstdDecoder = sync.OnceValues(func() (*zstd.Decoder, error) {
 // unpack implements batch.Unpack.
 func unpack(c batch.Compression, packed []byte, rawSize int) ([]byte, error) {
 	if rawSize > maxRawBytes {
-		return nil, fmt.Errorf("%d bytes are more than %d", rawSize, maxRawBytes)
+		return nil, fmt.Errorf("%d bytes exceed the limit of %d", rawSize, maxRawBytes)
 	}
 	var raw []byte
 	switch c {
@@ -47,7 +47,7 @@ func unpack(c batch.Compression, packed []byte, rawSize int) ([]byte, error) {
 		return nil, fmt.Errorf("compression %d is not known", c)
 	}
 	if len(raw) != rawSize {
-		return nil, fmt.Errorf("%d bytes come out, not %d", len(raw), rawSize)
+		return nil, fmt.Errorf("decompressed to %d bytes; expected %d", len(raw), rawSize)
 	}
 	return raw, nil
 }

@@ -26,19 +26,18 @@ func waitingFor(r *call.GetClusterResult) string {
 			missing = append(missing, fmt.Sprintf("%s (%s)", s.Node.ID, s.Node.Address))
 		}
 	}
-	need := "a cluster begins when all of its nodes have answered once, and one that has begun takes this node in " +
-		"when most of them answer"
+	need := "a new cluster needs all of its nodes to start once, and joining an existing cluster needs a quorum"
 	if up, needed, voters := voters(r); voters > 0 {
 		if len(missing) == 0 {
-			return "waiting for a leader: all nodes answer; if that lasts, most of them came back with empty data folders, " +
-				"or their --peers differ: tapedeck cluster wait says who knows nothing of the cluster"
+			return "waiting for a leader: all nodes respond; if this persists, most of them have empty data directories or " +
+				"their --peers differ: run tapedeck cluster wait to see which"
 		}
-		need = fmt.Sprintf("of %d voting nodes %d must be up; now: %d", voters, needed, up)
+		need = fmt.Sprintf("of %d voting nodes, %d must be up; currently up: %d", voters, needed, up)
 	}
 	if len(missing) == 0 {
-		return "waiting for a leader: all nodes answer; " + need
+		return "waiting for a leader: all nodes respond; " + need
 	}
-	return fmt.Sprintf("waiting for %s: start what is down, each with its own --data and the same --peers; %s",
+	return fmt.Sprintf("waiting for %s: start the missing nodes, each with its own --data and the same --peers; %s",
 		strings.Join(missing, ", "), need)
 }
 
@@ -54,7 +53,7 @@ func (n *Node) comparePeers(ctx context.Context, r *call.GetClusterResult) {
 	result, _ := n.ask(ctx, &call.GetCluster{}, 0)
 	if r, ok := result.(*call.GetClusterResult); ok {
 		if other := otherPeers(n.cfg.Peers, r); other != "" {
-			n.log.Info("the peers given differ from the cluster's nodes", "how", other)
+			n.log.Info("the configured peers differ from the cluster's nodes", "how", other)
 		}
 	}
 }
@@ -65,12 +64,12 @@ func otherPeers(configured []model.Node, r *call.GetClusterResult) string {
 	var said []string
 	for _, p := range configured {
 		if !slices.ContainsFunc(r.Nodes, func(s call.NodeStatus) bool { return s.Node.ID == p.ID }) {
-			said = append(said, fmt.Sprintf("%s is configured and not part of the cluster; it joins when it is started", p.ID))
+			said = append(said, fmt.Sprintf("%s is configured but not part of the cluster; it will join when it starts", p.ID))
 		}
 	}
 	for _, s := range r.Nodes {
 		if !slices.ContainsFunc(configured, func(p model.Node) bool { return p.ID == s.Node.ID }) {
-			said = append(said, fmt.Sprintf("%s (%s) is part of the cluster and not configured; it counts all the same",
+			said = append(said, fmt.Sprintf("%s (%s) is not configured but is still part of the cluster",
 				s.Node.ID, s.Node.Address))
 		}
 	}

@@ -158,7 +158,7 @@ func (c *Cluster) find(name string) (*node, error) {
 			return n, nil
 		}
 	}
-	return nil, fmt.Errorf("there is no node %q: they are n1 to n%d", name, len(c.nodes))
+	return nil, fmt.Errorf("unknown node %q: the nodes are n1 to n%d", name, len(c.nodes))
 }
 
 // announce takes a port for a new node, which those started from now on know.

@@ -31,7 +31,7 @@ type deposit struct {
 }
 
 // errOutage is what the handler fails with now and then, on purpose.
-var errOutage = errors.New("the light went out")
+var errOutage = errors.New("simulated crash")
 
 func main() {
 	server := flag.String("server", "", "address of a cluster; empty: a node is started in this process")

@@ -38,18 +38,28 @@ type finalLine struct {
 // Read reads a history file: operations, then the final state. Errors name the
 // line. What it returns has been validated.
 func Read(r io.Reader) (*History, Final, error) {
+	return ReadChecked(r, nil)
+}
+
+// LineCheck validates a line after it was parsed. op is nil for a line of the final state.
+// If knownFields is false, the line may have fields that the parser ignored. The arguments
+// are valid only during the call.
+type LineCheck func(text []byte, op *Op, knownFields bool) error
+
+// ReadChecked is like Read, and also fails at the first line that check rejects.
+func ReadChecked(r io.Reader, check LineCheck) (*History, Final, error) {
 	h, final := &History{}, Final{}
-	_, err := read(r, h, &final)
+	_, err := read(r, h, &final, check)
 	return h, final, err
 }
 
 // ReadFrom appends the operations of a history file; a final state in it is
 // passed over. It implements io.ReaderFrom.
 func (h *History) ReadFrom(r io.Reader) (int64, error) {
-	return read(r, h, &Final{})
+	return read(r, h, &Final{}, nil)
 }
 
-func read(r io.Reader, h *History, final *Final) (int64, error) {
+func read(r io.Reader, h *History, final *Final, check LineCheck) (int64, error) {
 	buffered := bufio.NewReaderSize(r, 1<<16)
 	var n int64
 	var long []byte
@@ -61,7 +71,7 @@ func read(r io.Reader, h *History, final *Final) (int64, error) {
 			return n, fmt.Errorf("history line %d: %w", number, err)
 		}
 		if len(bytes.TrimSpace(text)) > 0 {
-			if err := readOne(f, text, h, final); err != nil {
+			if err := readOne(f, text, h, final, check); err != nil {
 				return n, fmt.Errorf("history line %d: %w", number, err)
 			}
 		}
@@ -92,19 +102,38 @@ func readLine(r *bufio.Reader, long *[]byte) ([]byte, error) {
 	return *long, err
 }
 
-func readOne(f *fast, text []byte, h *History, final *Final) error {
+func readOne(f *fast, text []byte, h *History, final *Final, check LineCheck) (err error) {
+	n := len(h.Ops)
+	known := readFast(f, text, h, final) // the fast parser accepts no unknown field
+	if !known {
+		err = readGeneral(text, h, final)
+	}
+	switch {
+	case err != nil || check == nil:
+		return err
+	case len(h.Ops) > n:
+		return check(text, &h.Ops[n], known)
+	}
+	return check(text, nil, known)
+}
+
+func readFast(f *fast, text []byte, h *History, final *Final) bool {
 	if n := len(h.Ops); n < MaxOps {
 		h.Ops = append(h.Ops, Op{})
 		if f.operation(text, &h.Ops[n]) {
-			return nil
+			return true
 		}
 		h.Ops = h.Ops[:n]
 	}
 	var piece FinalLog
 	if f.log(text, &piece) {
 		final.Logs = append(final.Logs, piece)
-		return nil
+		return true
 	}
+	return false
+}
+
+func readGeneral(text []byte, h *History, final *Final) error {
 	l := line{Op: Op{Return: Open}}
 	if err := json.Unmarshal(text, &l); err != nil {
 		return err

@@ -70,7 +70,7 @@ func parseScenario(text string) (blocks []block, tail []string, err error) {
 			}
 			blocks = append(blocks, b)
 			b = block{}
-		case line == "" || strings.HasPrefix(line, "#"):
+		case line == "" || strings.HasPrefix(strings.TrimSpace(line), "#"):
 			if len(b.commands) > 0 {
 				return nil, nil, fmt.Errorf("line %d: the commands above it lack their %s", i+1, dashes)
 			}
@@ -112,15 +112,16 @@ func split(text string) (words []string, columns []int) {
 	column, inWord := 0, false
 	for i, r := range text {
 		column++
+		_, size := utf8.DecodeRuneInString(text[i:]) // 1 for an invalid byte
 		space := r == ' ' || r == '\t'
 		switch {
 		case space:
 			inWord = false
 		case inWord:
-			words[len(words)-1] += text[i : i+utf8.RuneLen(r)]
+			words[len(words)-1] += text[i : i+size]
 		default:
 			inWord = true
-			words, columns = append(words, text[i:i+utf8.RuneLen(r)]), append(columns, column)
+			words, columns = append(words, text[i:i+size]), append(columns, column)
 		}
 	}
 	return words, columns

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -236,14 +237,14 @@ func readBugs(root string, only []int) (bugs []bug, err error) {
 	}
 	numbers := map[int]string{} // each names one program that is built
 	for _, path := range files {
-		content, err := os.ReadFile(path)
+		content, err := input.ReadFile(path)
 		if err != nil {
 			return nil, err
 		}
 		if strings.HasSuffix(path, ".shrunk.txt") {
 			continue
 		}
-		b, err := parseBug(path, string(content))
+		b, err := parseBug(path, content)
 		if err != nil {
 			return nil, err
 		}

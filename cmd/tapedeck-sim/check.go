@@ -1,12 +1,12 @@
 package main
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/checker"
@@ -42,7 +42,10 @@ func (c *checkCommand) Run(out *output) error {
 		in = f
 	}
 	began := time.Now()
-	history, final, err := checker.Read(bufio.NewReaderSize(in, 1<<20))
+	history, final, ignored, err := readHistory(in)
+	if len(ignored) > 0 {
+		fmt.Fprintf(out.stderr, "warning: ignoring unknown fields %q\n", ignored)
+	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.File, err)
 	}
@@ -51,6 +54,10 @@ func (c *checkCommand) Run(out *output) error {
 	began = time.Now()
 	report, linear := checker.CheckAll(history, final, budget)
 	judged := time.Since(began)
+	applies := func(v checker.Verdict) bool { return v.Checked > 0 }
+	if report.Result() == checker.OK && !slices.ContainsFunc(report.Verdicts, applies) {
+		return fmt.Errorf("%s: no check applies to any of its operations; see docs/histories.md", c.File)
+	}
 	printReport(out, history, report)
 	fmt.Fprintf(out, "cost      %d operations; read in %.1f s, judged in %.1f s (%.1f core-seconds in all); "+
 		"%d MB of memory at most\n",

@@ -18,6 +18,10 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/buildinfo"
+	"github.com/tapedeck/tapedeck/cmd/internal/completion"
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -36,12 +40,30 @@ type cli struct {
 	Bench    benchCommand    `cmd:"" help:"Measure the simulator's CPU cost."`
 	Check    checkCommand    `cmd:"" help:"Check a history of client operations from any system."`
 	Draw     drawCommand     `cmd:"" help:"Generate a valid history as sample input for check."`
+
+	Completion completion.Command `cmd:"" help:"Print a shell completion script."`
+	Version    versionCommand     `cmd:"" help:"Print the version."`
+}
+
+func newParser(c *cli) *kong.Kong {
+	return kong.Must(c, append(input.Mappers(), kong.Name("tapedeck-sim"), kong.UsageOnError(), helpTexts,
+		kong.Description("Runs a Tapedeck cluster in virtual time, injects seeded faults and checks the result."))...)
+}
+
+type versionCommand struct{}
+
+// Run implements the command.
+func (versionCommand) Run(out *output) error {
+	info, _ := debug.ReadBuildInfo()
+	_, err := fmt.Fprintln(out, buildinfo.Describe("tapedeck-sim", info))
+	return err
 }
 
 // output is where a command writes, and its exit code when it is done.
 type output struct {
 	io.Writer
-	exit int
+	stderr io.Writer // for warnings and progress
+	exit   int
 }
 
 // worsen keeps the worst exit class.
@@ -70,16 +92,20 @@ func main() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(1600)
 	}
-	var c cli
-	parser := kong.Must(&c, kong.Name("tapedeck-sim"), kong.UsageOnError(), helpTexts,
-		kong.Description("Runs a Tapedeck cluster in virtual time, injects seeded faults and checks the result."))
+	parser := newParser(new(cli))
+	if completion.Respond(parser, os.Args[1:]) {
+		return
+	}
 	ctx, err := parser.Parse(asMeant(os.Args[1:]))
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "tapedeck-sim:", err)
 		os.Exit(usageExit)
 	}
-	out := &output{Writer: os.Stdout}
+	out := &output{}
+	out.Writer, out.stderr = progress.Streams()
+	stop := progress.Label(out.stderr, "tapedeck-sim "+ctx.Selected().Name)
 	err = ctx.Run(out)
+	stop()
 	removeScratch()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "tapedeck-sim:", err)
@@ -92,6 +118,9 @@ func main() {
 func asMeant(args []string) []string {
 	if len(args) > 0 && args[0] == "help" {
 		return append(slices.Clone(args[1:]), "--help")
+	}
+	if len(args) == 1 && args[0] == "--version" {
+		return []string{"version"}
 	}
 	return args
 }

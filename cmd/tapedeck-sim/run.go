@@ -4,13 +4,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/checker"
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/page"
 	"github.com/tapedeck/tapedeck/sim"
 )
@@ -74,15 +74,11 @@ func (c *runCommand) options() (sim.Options, error) {
 	if c.Tape == "" {
 		return sim.FromSeed(c.Seed), nil
 	}
-	read := func() ([]byte, error) { return os.ReadFile(c.Tape) }
-	if c.Tape == "-" {
-		read = func() ([]byte, error) { return io.ReadAll(os.Stdin) }
-	}
-	text, err := read()
+	text, err := input.ReadFile(c.Tape)
 	if err != nil {
 		return sim.Options{}, err
 	}
-	t, err := sim.ParseTape(string(text))
+	t, err := sim.ParseTape(text)
 	if err != nil {
 		return sim.Options{}, fmt.Errorf("%s: %w", c.Tape, err)
 	}

@@ -5,7 +5,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync/atomic"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/page"
 	"github.com/tapedeck/tapedeck/sim"
 )
@@ -23,8 +27,14 @@ func (c *scenarioCommand) Run(out *output) error {
 	if c.HTML != "" && len(c.Files) > 1 {
 		return errors.New("--html requires exactly one scenario file")
 	}
+	if c.Rewrite && slices.Contains(c.Files, "-") {
+		return errors.New("--rewrite cannot update standard input")
+	}
+	var started atomic.Int64
+	defer progress.Show(out.stderr, func() string { return fmt.Sprintf("file %d of %d", started.Load(), len(c.Files)) })()
 	for _, file := range c.Files {
-		text, err := os.ReadFile(file)
+		started.Add(1)
+		text, err := input.ReadFile(file)
 		if err != nil {
 			return err
 		}
@@ -32,17 +42,17 @@ func (c *scenarioCommand) Run(out *output) error {
 		if err != nil {
 			return err
 		}
-		r, err := sim.WatchScenario(string(text), see)
+		r, err := sim.WatchScenario(text, see)
 		if err != nil {
 			return fmt.Errorf("%s: %w", file, err)
 		}
-		if err := c.show(out, page.Run{Title: "Tapedeck, " + filepath.Base(file), Options: string(text), Film: see.Film,
+		if err := c.show(out, page.Run{Title: "Tapedeck, " + filepath.Base(file), Options: text, Film: see.Film,
 			Exit: r.Exit, Why: r.Why, Broken: r.Broken, Report: r.Report, History: r.History}); err != nil {
 			return err
 		}
 		switch {
 		case c.Rewrite:
-			if r.Rewritten != string(text) {
+			if r.Rewritten != text {
 				if err := os.WriteFile(file, []byte(r.Rewritten), 0o644); err != nil {
 					return err
 				}

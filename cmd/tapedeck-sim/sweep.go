@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -91,7 +92,12 @@ func (c *sweepCommand) sweep(out *output, from, to uint64) tally {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	next := from
-	seen := newWatch(os.Stderr)
+	defer progress.Show(out.stderr, func() string {
+		mu.Lock()
+		defer mu.Unlock()
+		return fmt.Sprintf("%d of %d seeds, %d failed", t.seeds, to-from+1, len(t.failed))
+	})()
+	seen := newWatch(out.stderr)
 	defer seen.end()
 	take := func() (uint64, bool) {
 		mu.Lock()

@@ -11,7 +11,7 @@ func TestSizesAreRead(t *testing.T) {
 			t.Errorf("%q is %d (%v), want %d", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "MiB", "-1", "1.5GiB", "9999999999TiB", "5 bananas"} {
+	for _, text := range []string{"", "MiB", "-1", "1,5GiB", "9999999999TiB", "5 bananas"} {
 		var got byteSize
 		if err := got.UnmarshalText([]byte(text)); err == nil {
 			t.Errorf("%q is %d", text, got)

@@ -8,12 +8,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect/v2"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 )
 
 // Attributes by which a dead letter says where it came from.
@@ -249,8 +251,8 @@ func (c *dlqRedriveCmd) Run(ctx context.Context, std *stdio) error {
 
 // all sends what the subscription has not passed yet.
 func (c *dlqRedriveCmd) all(ctx context.Context, std *stdio, r *redrive) error {
-	read := subCmd{Ref: c.Topic + "/" + redriver, Max: c.Max, Wait: c.Wait}
-	req, err := createRequest(read.Ref, "earliest")
+	read := subCmd{clientFlags: c.clientFlags, Ref: c.Topic + "/" + redriver, Max: c.Max, Wait: c.Wait}
+	req, err := createRequest(std, read.Ref, "earliest")
 	if err != nil {
 		return err
 	}
@@ -261,7 +263,12 @@ func (c *dlqRedriveCmd) all(ctx context.Context, std *stdio, r *redrive) error {
 		(!errors.As(err, &e) || e.Code != connect.CodeAlreadyExists) {
 		return err
 	}
-	err = read.each(ctx, r.cl, std, func(m *client.Message) error { return r.take(ctx, m) })
+	var seen atomic.Uint64
+	defer progress.Show(std.Err, func() string { return count(seen.Load(), "dead letter") + " read" })()
+	err = read.each(ctx, r.cl, std, func(m *client.Message) error {
+		seen.Add(1)
+		return r.take(ctx, m)
+	})
 	if first && r.sent == 0 {
 		err = errors.Join(err, r.forget(context.WithoutCancel(ctx), read.Ref))
 	}

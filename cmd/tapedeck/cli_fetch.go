@@ -10,6 +10,7 @@ import (
 
 type fetchCmd struct {
 	clientFlags
+	formatFlag
 	Topic     string        `arg:"" help:"Topic to read."`
 	Partition uint32        `help:"Partition to read." default:"0" env:"-"`
 	Offset    uint64        `help:"First offset to read." default:"0"`
@@ -19,7 +20,9 @@ type fetchCmd struct {
 
 // Run prints messages until there are no more, or enough.
 func (c *fetchCmd) Run(ctx context.Context, std *stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, _ *printer) error {
+		write, stop := c.messageWriter(std)
+		defer stop()
 		next := c.Offset
 		for left := c.Max; left > 0; {
 			wait := c.Wait
@@ -33,7 +36,7 @@ func (c *fetchCmd) Run(ctx context.Context, std *stdio) error {
 				return err
 			}
 			for _, m := range r.Messages[:min(left, len(r.Messages))] {
-				if err := p.message(m); err != nil {
+				if err := write(m); err != nil {
 					return err
 				}
 			}

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
 )
 
 // printer writes a command's result: tables and sentences for people, or JSON,
@@ -154,26 +155,17 @@ func ago(d *durationpb.Duration) string {
 	}
 	const day = 24 * time.Hour
 	v := d.AsDuration()
-	var days string
 	switch {
+	case v > input.MaxDuration:
+		return exactDuration(d)
 	case v >= day:
 		v = v.Round(time.Hour)
-		days, v = fmt.Sprintf("%dd", v/day), v%day
 	case v > time.Minute:
 		v = v.Round(time.Second)
 	default:
 		v = v.Round(time.Millisecond)
 	}
-	if days != "" && v == 0 {
-		return days
-	}
-	text := v.String()
-	for _, zero := range []string{"m0s", "h0m"} {
-		if strings.HasSuffix(text, zero) {
-			text = text[:len(text)-2]
-		}
-	}
-	return days + text
+	return input.FormatDuration(v)
 }
 
 func moment(t *timestamppb.Timestamp) string {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -11,12 +10,15 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 type pubCmd struct {
 	clientFlags
 	Topic        string            `arg:"" help:"Topic to publish to."`
+	File         string            `help:"Read this file instead of standard input." placeholder:"FILE" env:"-"`
+	Format       string            `help:"${input_format_help}" enum:"lines,raw,binary,jsonl" default:"lines" env:"-"`
 	KeySeparator string            `help:"${key_separator_help}" placeholder:"TEXT" xor:"key"`
 	Key          string            `help:"Key for every message." xor:"key"`
 	Partition    *uint32           `help:"Publish to this partition, regardless of the key." placeholder:"N" env:"-"`
@@ -33,6 +35,9 @@ type published struct {
 
 // Run publishes each line and waits for all to be stored.
 func (c *pubCmd) Run(ctx context.Context, std *stdio) error {
+	if err := c.resolveSeparator(); err != nil {
+		return err
+	}
 	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
 		if err := c.partitionIsThere(ctx, cl); err != nil {
 			return err
@@ -47,13 +52,16 @@ func (c *pubCmd) Run(ctx context.Context, std *stdio) error {
 			return err
 		}
 		t := &tally{p: p}
+		if c.File != "" && c.File != "-" || !progress.IsTerminal(std.In) {
+			defer progress.Show(std.Err, func() string { return count(t.stored(), "message") + " published" })()
+		}
 		err = interruptible(ctx, func() error { return c.publishLines(ctx, std.In, producer, t) })
 		// What was read is stored, even if no more is to be. What cannot be stored says why
 		// after the delivery timeout, so that is waited for.
 		rest, cancel := context.WithTimeout(context.WithoutCancel(ctx), delivery+time.Second)
 		defer cancel()
 		err = errors.Join(err, producer.Close(rest), t.first())
-		if err != nil && delivery > c.Timeout {
+		if t.first() != nil && delivery > c.Timeout {
 			err = fmt.Errorf("%w; delivery is retried for %v even if --timeout is shorter", err, delivery)
 		}
 		if err != nil {
@@ -127,42 +135,19 @@ func splitLines(data []byte, atEnd bool) (advance int, token []byte, err error) 
 }
 
 func (c *pubCmd) publishLines(ctx context.Context, in io.Reader, producer *client.Producer, t *tally) error {
-	lines := bufio.NewScanner(in)
-	lines.Split(splitLines)
-	lines.Buffer(make([]byte, 64<<10), model.MaxMessageBytes+model.MaxKeyBytes)
-	for n := 1; lines.Scan() && t.first() == nil; n++ {
-		m, err := c.message(bytes.Clone(lines.Bytes()), n)
-		if err != nil {
-			return err
+	err := c.readInput(in, func(m *client.Message) error {
+		switch {
+		case t.first() != nil:
+			return errStopReading
+		case c.Partition != nil:
+			return producer.PublishTo(ctx, *c.Partition, m, t.note)
 		}
-		if c.Partition != nil {
-			err = producer.PublishTo(ctx, *c.Partition, m, t.note)
-		} else {
-			err = producer.PublishAsync(ctx, m, t.note)
-		}
-		if err != nil {
-			return fmt.Errorf("line %d: %w", n, err)
-		}
+		return producer.PublishAsync(ctx, m, t.note)
+	})
+	if errors.Is(err, errStopReading) {
+		return nil // the caller reports t.first()
 	}
-	if errors.Is(lines.Err(), bufio.ErrTooLong) {
-		return fmt.Errorf("a line exceeds the maximum message size of %d bytes", model.MaxMessageBytes)
-	}
-	return lines.Err()
+	return err
 }
 
-func (c *pubCmd) message(line []byte, n int) (*client.Message, error) {
-	m := &client.Message{Payload: line, Attributes: c.Attribute}
-	if c.Key != "" {
-		m.Key = []byte(c.Key)
-	}
-	if c.KeySeparator == "" {
-		return m, nil
-	}
-	key, payload, ok := bytes.Cut(line, []byte(c.KeySeparator))
-	if !ok {
-		return nil, fmt.Errorf("line %d has no %q: with --key-separator each line is KEY%sVALUE",
-			n, c.KeySeparator, c.KeySeparator)
-	}
-	m.Key, m.Payload = key, payload
-	return m, nil
-}
+var errStopReading = errors.New("an earlier message failed")

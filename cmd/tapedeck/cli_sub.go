@@ -16,20 +16,21 @@ import (
 
 type subCmd struct {
 	clientFlags
+	formatFlag
 	Ref    string        `arg:"" name:"topic/name" help:"Subscription to read, as TOPIC/NAME."`
 	Follow bool          `short:"f" help:"Keep waiting for new messages until interrupted."`
 	Seek   string        `help:"Seek before reading: ${seek_help}" placeholder:"TARGET"`
 	Max    int           `help:"${sub_max_help}"`
 	Create bool          `help:"Create the subscription at the earliest message if it does not exist."`
 	Member string        `help:"Member ID; only one process can use it at a time (default: random)."`
-	Wait   time.Duration `help:"Without --follow, stop after being idle for this long." default:"5s" least:"1ms"`
+	Wait   time.Duration `help:"${sub_wait_help}" default:"5s" least:"1ms"`
 }
 
 // Run prints messages and acknowledges them.
 func (c *subCmd) Run(ctx context.Context, std *stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, _ *printer) error {
 		if c.Create {
-			req, err := createRequest(c.Ref, "earliest")
+			req, err := createRequest(std, c.Ref, "earliest")
 			if err != nil {
 				return err
 			}
@@ -40,21 +41,27 @@ func (c *subCmd) Run(ctx context.Context, std *stdio) error {
 			}
 		}
 		if c.Seek != "" {
-			if _, err := seek(ctx, cl, c.Ref, c.Seek, nil); err != nil {
+			to := subscriptionSeekCmd{Ref: c.Ref, Target: c.Seek}
+			if _, err := to.seek(ctx, cl, std); err != nil {
 				return err
 			}
 		}
-		return c.each(ctx, cl, std, p.message)
+		write, stop := c.messageWriter(std)
+		defer stop()
+		return c.each(ctx, cl, std, write)
 	})
 }
 
-func (c *subCmd) options(std *stdio) []client.SubscriberOption {
+func (c *subCmd) options(std *stdio, health *readHealth) []client.SubscriberOption {
 	options := []client.SubscriberOption{
 		client.WithSkipped(func(partition uint32, from, to uint64) {
 			fmt.Fprintf(std.Err, "partition %d: offsets %d to %d were deleted by retention before they were read\n",
 				partition, from, to-1)
 		}),
-		client.WithTrouble(func(err error) { fmt.Fprintln(std.Err, "retrying:", err) }),
+		client.WithTrouble(func(err error) {
+			fmt.Fprintln(std.Err, "retrying:", err)
+			health.pullFailed(err)
+		}),
 	}
 	if c.Member != "" {
 		options = append(options, client.WithMember(c.Member, false))
@@ -65,17 +72,18 @@ func (c *subCmd) options(std *stdio) []client.SubscriberOption {
 // each takes messages until the end that was asked for, and acknowledges those
 // that were done without an error.
 func (c *subCmd) each(ctx context.Context, cl *client.Client, std *stdio, do func(*client.Message) error) error {
-	s, err := cl.Subscribe(ctx, c.Ref, c.options(std)...)
-	if err != nil {
-		return err
-	}
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	asked := ctx
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+	health := &readHealth{subscription: c.Ref, timeout: c.Timeout, abort: stop}
+	s, err := cl.Subscribe(ctx, c.Ref, c.options(std, health)...)
+	if err != nil {
+		return err
+	}
 	ends := map[uint32]uint64{}
-	l := &lull{cmd: c, cl: cl, me: s.Member(), std: std, came: make(chan struct{}, 1)}
+	l := &lull{cmd: c, cl: cl, me: s.Member(), std: std, health: health, came: make(chan struct{}, 1)}
 	var left error // why messages are left that never came
 	if !c.Follow {
 		if ends, err = c.ends(ctx, cl); err != nil || len(ends) == 0 {
@@ -92,6 +100,7 @@ func (c *subCmd) each(ctx context.Context, cl *client.Client, std *stdio, do fun
 		if err != nil {
 			return err
 		}
+		health.received()
 		l.busy.Store(true)
 		err := do(m)
 		l.busy.Store(false)
@@ -115,7 +124,7 @@ func (c *subCmd) each(ctx context.Context, cl *client.Client, std *stdio, do fun
 	if watch.Wait(); left == nil && !c.Follow && asked.Err() != nil {
 		return errInterrupted // who asked for all has not got it
 	}
-	return left
+	return errors.Join(left, health.err())
 }
 
 // ends are the partitions with unread messages, and where these end now.

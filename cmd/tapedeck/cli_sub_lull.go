@@ -25,6 +25,8 @@ type lull struct {
 	std  *stdio
 	came chan struct{} // a message did
 	busy atomic.Bool   // one is being worked on, however long that takes
+
+	health *readHealth
 }
 
 // heard begins the wait anew.
@@ -62,8 +64,14 @@ func (l *lull) await(ctx context.Context) error {
 			return nil
 		case err != nil:
 			return fmt.Errorf("check for remaining messages: %w", err)
-		case h.messages == 0 && !waited:
+		case h.messages == 0 && !waited && (h.stuck != nil || h.backlog == 0):
 			return h.stuck
+		case h.messages == 0 && !waited:
+			if err := l.health.checkStalled(h.backlog); err != nil {
+				return err
+			}
+			timer.Reset(watchEvery)
+			continue
 		case h.messages == 0: // what was held is this reader's now, and on its way
 			until = time.Time{}
 			timer.Reset(l.cmd.Wait)
@@ -93,7 +101,7 @@ func (l *lull) held(ctx context.Context) (holding, error) {
 		return holding{}, err
 	}
 	h := heldByOthers(s, l.me, l.ends)
-	h.stuck = stuck(s, l.ends)
+	h.stuck, h.backlog = stuck(s, l.ends), backlog(s, l.ends)
 	return h, nil
 }
 
@@ -114,6 +122,7 @@ func stuck(s *tapedeckv1.GetSubscriptionResponse, ends map[uint32]uint64) error 
 // holding is what other members hold of what is to be read.
 type holding struct {
 	messages uint64
+	backlog  uint64        // messages left to read, held or not
 	by       string        // the members
 	timeout  time.Duration // after which one that is gone holds nothing
 	stuck    error         // why what nobody holds does not come; nil: there is none
@@ -132,9 +141,10 @@ func heldByOthers(s *tapedeckv1.GetSubscriptionResponse, me string, ends map[uin
 			}
 		}
 	} else {
+		alone := len(s.GetMembers()) == 0 || len(s.GetMembers()) == 1 && s.GetMembers()[0].GetId() == me
 		for _, x := range s.GetPartitions() {
 			end := ends[x.GetPartition()]
-			if x.GetOwner() == me || x.GetCursor() >= end || x.GetLag() == 0 {
+			if x.GetOwner() == me || x.GetOwner() == "" && alone || x.GetCursor() >= end || x.GetLag() == 0 {
 				continue
 			}
 			h.messages += min(x.GetLag(), end-x.GetCursor())

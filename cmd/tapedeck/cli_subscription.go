@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/emptypb"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
@@ -51,7 +49,7 @@ type subscriptionCreateCmd struct {
 // Run creates the subscription.
 func (c *subscriptionCreateCmd) Run(ctx context.Context, std *stdio) error {
 	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		req, err := createRequest(c.Ref, c.From)
+		req, err := createRequest(std, c.Ref, c.From)
 		if err != nil {
 			return err
 		}
@@ -72,7 +70,7 @@ func (c *subscriptionCreateCmd) Run(ctx context.Context, std *stdio) error {
 	})
 }
 
-func createRequest(ref, from string) (*tapedeckv1.CreateSubscriptionRequest, error) {
+func createRequest(std *stdio, ref, from string) (*tapedeckv1.CreateSubscriptionRequest, error) {
 	topic, name, ok := strings.Cut(ref, "/")
 	if !ok {
 		return nil, fmt.Errorf("%q is not of the form TOPIC/NAME", ref)
@@ -84,28 +82,15 @@ func createRequest(ref, from string) (*tapedeckv1.CreateSubscriptionRequest, err
 	case "latest":
 		req.Start = &tapedeckv1.CreateSubscriptionRequest_Latest{Latest: &emptypb.Empty{}}
 	default:
-		at, ok := parseMoment(from, time.Now())
+		at, ok := parseTime(std, from)
 		if !ok {
 			return nil, fmt.Errorf("--from: invalid position %q; use earliest, latest, a time such as %s, or a duration such "+
 				"as 10m",
 				from, time.Now().Format(time.RFC3339))
 		}
-		req.Start = &tapedeckv1.CreateSubscriptionRequest_Time{Time: timestamppb.New(at)}
+		req.Start = &tapedeckv1.CreateSubscriptionRequest_Time{Time: at}
 	}
 	return req, nil
-}
-
-// parseMoment reads a moment, a day, or how long ago.
-func parseMoment(text string, now time.Time) (time.Time, bool) {
-	if d, err := parseSpan(text); err == nil && d > 0 {
-		return now.Add(-d), true
-	}
-	for _, layout := range []string{time.RFC3339Nano, time.DateTime, "2006-01-02T15:04:05", time.DateOnly} {
-		if at, err := time.ParseInLocation(layout, text, time.Local); err == nil {
-			return at, true
-		}
-	}
-	return time.Time{}, false
 }
 
 type subscriptionGetCmd struct {
@@ -210,6 +195,7 @@ func (c *subscriptionListCmd) Run(ctx context.Context, std *stdio) error {
 
 type subscriptionUpdateCmd struct {
 	clientFlags
+	settingsUpdate
 	Ref            string         `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
 	AckDeadline    *time.Duration `help:"Time before an unacknowledged message is redelivered."`
 	SessionTimeout *time.Duration `help:"Time before an unresponsive member is removed."`
@@ -237,22 +223,9 @@ func (c *subscriptionUpdateCmd) Run(ctx context.Context, std *stdio) error {
 				"tapedeck help subscription update lists them")
 		}
 		req.Subscription = c.Ref
-		// What it was is for the text alone: the change is made in any case.
-		topic, _, _ := strings.Cut(c.Ref, "/")
-		all, err := cl.ListSubscriptions(ctx, topic)
-		if err != nil {
-			return err
-		}
-		resp, err := cl.UpdateSubscription(ctx, req)
-		if err != nil {
-			return err
-		}
-		return p.proto(resp, func() error {
-			if slices.ContainsFunc(all, c.same) {
-				return p.value(nil, "subscription %s: nothing changed", c.Ref)
-			}
-			return p.value(nil, "subscription %s changed", c.Ref)
-		})
+		return c.apply(std, p, "subscription "+c.Ref,
+			func() ([]setting, error) { return subscriptionSettings(ctx, cl, c.Ref) },
+			func() (proto.Message, error) { return cl.UpdateSubscription(ctx, req) })
 	})
 }
 
@@ -262,16 +235,6 @@ func given(d *time.Duration) *durationpb.Duration {
 		return nil
 	}
 	return durationpb.New(*d)
-}
-
-// same says that this is the subscription, and has all that is asked for.
-func (c *subscriptionUpdateCmd) same(s *tapedeckv1.Subscription) bool {
-	return s.GetTopic()+"/"+s.GetName() == c.Ref && holds(c.AckDeadline, s.GetAckDeadline().AsDuration()) &&
-		holds(c.SessionTimeout, s.GetSessionTimeout().AsDuration()) && holds(c.Filter, s.GetFilter()) &&
-		holds(c.MaxAttempts, s.GetMaxDeliveryAttempts()) && holds(c.DeadLetter, s.GetDeadLetterTopic()) &&
-		holds(c.MinBackoff, s.GetMinBackoff().AsDuration()) && holds(c.MaxBackoff, s.GetMaxBackoff().AsDuration()) &&
-		holds(c.MemberLimit, s.GetMaxInFlightPerMember()) && holds(c.Limit, s.GetMaxInFlight()) &&
-		holds(c.Expire, s.GetExpireWhenUnusedIn().AsDuration())
 }
 
 type subscriptionDeleteCmd struct {
@@ -303,14 +266,7 @@ func (c *subscriptionSeekCmd) Run(ctx context.Context, std *stdio) error {
 		if (c.Target == "") == (c.Snapshot == "") {
 			return errors.New("pass either a seek target or --snapshot")
 		}
-		var resp *tapedeckv1.SeekResponse
-		var err error
-		if c.Snapshot != "" {
-			resp, err = cl.Seek(ctx, &tapedeckv1.SeekRequest{Subscription: c.Ref, Partitions: c.Partitions,
-				Target: &tapedeckv1.SeekRequest_Snapshot{Snapshot: c.Snapshot}})
-		} else {
-			resp, err = seek(ctx, cl, c.Ref, c.Target, c.Partitions)
-		}
+		resp, err := c.seek(ctx, cl, std)
 		if err != nil {
 			return err
 		}
@@ -324,52 +280,13 @@ func (c *subscriptionSeekCmd) Run(ctx context.Context, std *stdio) error {
 	})
 }
 
-// seek moves a subscription's cursors to what a person wrote.
-func seek(ctx context.Context, cl *client.Client, ref, target string, only []uint32) (*tapedeckv1.SeekResponse, error) {
-	req := &tapedeckv1.SeekRequest{Subscription: ref, Partitions: only}
-	switch target {
-	case "earliest":
-		req.Target = &tapedeckv1.SeekRequest_Earliest{Earliest: &emptypb.Empty{}}
-		return cl.Seek(ctx, req)
-	case "latest":
-		req.Target = &tapedeckv1.SeekRequest_Latest{Latest: &emptypb.Empty{}}
-		return cl.Seek(ctx, req)
-	}
-	if at, ok := parseMoment(target, time.Now()); ok {
-		req.Target = &tapedeckv1.SeekRequest_Time{Time: timestamppb.New(at)}
-		return cl.Seek(ctx, req)
-	}
-	offsets, all, err := parseOffsets(target)
-	if err != nil {
-		return nil, err
-	}
-	if len(offsets) == 0 {
-		// One offset for all partitions, or for those named.
-		if len(only) == 0 {
-			s, err := cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: ref})
-			if err != nil {
-				return nil, err
-			}
-			for _, x := range s.GetPartitions() {
-				only = append(only, x.GetPartition())
-			}
-		}
-		for _, n := range only {
-			offsets = append(offsets, &tapedeckv1.SeekOffset{Partition: n, Offset: all})
-		}
-	}
-	req.Partitions = nil
-	req.Target = &tapedeckv1.SeekRequest_Offsets{Offsets: &tapedeckv1.SeekOffsets{Offsets: offsets}}
-	return cl.Seek(ctx, req)
-}
-
 // parseOffsets reads OFFSET, or PARTITION:OFFSET,…
 func parseOffsets(text string) (offsets []*tapedeckv1.SeekOffset, all uint64, err error) {
 	if all, err = strconv.ParseUint(text, 10, 64); err == nil {
 		return nil, all, nil
 	}
 	for part := range strings.SplitSeq(text, ",") {
-		partition, offset, ok := strings.Cut(part, ":")
+		partition, offset, ok := strings.Cut(strings.TrimSpace(part), ":")
 		n, err1 := strconv.ParseUint(partition, 10, 32)
 		o, err2 := strconv.ParseUint(offset, 10, 64)
 		if !ok || err1 != nil || err2 != nil {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
 )
 
 // shell runs commands the way main does.
@@ -63,11 +64,13 @@ func (s shell) fails(args string, wants ...string) {
 	}
 }
 
-// lines are the lines printed, without order between partitions.
+// lines are the messages printed, without order between partitions.
 func lines(out string) map[string]bool {
 	set := map[string]bool{}
 	for l := range strings.Lines(out) {
-		set[strings.TrimSpace(l)] = true
+		if strings.Contains(l, "\t") {
+			set[strings.TrimSpace(l)] = true
+		}
 	}
 	return set
 }
@@ -202,11 +205,11 @@ func TestDurationsAreWrittenAsFlagsTakeThem(t *testing.T) {
 		if got := ago(durationpb.New(d)); got != text {
 			t.Errorf("%v is written as %s", d, got)
 		}
-		if back, err := parseSpan(text); err != nil || back != d {
+		if back, err := input.ParseDuration(text); err != nil || back != d {
 			t.Errorf("%s is read as %v, %v", text, back, err)
 		}
 	}
-	if got := ago(durationpb.New(24*time.Hour - time.Millisecond)); got != "24h" {
+	if got := ago(durationpb.New(24*time.Hour - time.Millisecond)); got != "1d" {
 		t.Errorf("nearly a day is written as %s", got)
 	}
 }

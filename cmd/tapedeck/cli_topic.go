@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
@@ -15,11 +16,12 @@ import (
 )
 
 type topicCommands struct {
-	Create topicCreateCmd `cmd:"" help:"Create a topic. Succeeds if it already exists with the same settings."`
-	Get    topicGetCmd    `cmd:"" help:"Show a topic's settings, durability and partitions."`
-	List   topicListCmd   `cmd:"" help:"List topics."`
-	Update topicUpdateCmd `cmd:"" help:"Change a topic's settings, or add partitions."`
-	Delete topicDeleteCmd `cmd:"" help:"Permanently delete a topic and its messages."`
+	Create   topicCreateCmd `cmd:"" help:"Create a topic. Succeeds if it already exists with the same settings."`
+	Get      topicGetCmd    `cmd:"" help:"Show a topic's settings, durability and partitions."`
+	Describe topicGetCmd    `cmd:"" help:"Alias for get."`
+	List     topicListCmd   `cmd:"" help:"List topics."`
+	Update   topicUpdateCmd `cmd:"" help:"Change a topic's settings, or add partitions."`
+	Delete   topicDeleteCmd `cmd:"" help:"Permanently delete a topic and its messages."`
 }
 
 type topicCreateCmd struct {
@@ -27,7 +29,7 @@ type topicCreateCmd struct {
 	Name            string        `arg:"" help:"${topic_name_help}"`
 	Partitions      uint32        `help:"Number of partitions." default:"1" least:"1"`
 	Replicas        uint32        `help:"Replication factor: 1, 3 or 5." default:"3" least:"1"`
-	Retention       time.Duration `help:"How long to retain messages, such as 12h or 30d (default: 7d)."`
+	Retention       time.Duration `help:"${retention_help}" forever:""`
 	RetentionBytes  byteSize      `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
 	MaxMessageBytes messageSize   `help:"${largest_help}" placeholder:"SIZE"`
 	Owner           string        `help:"Contact for this topic (free text)."`
@@ -75,7 +77,7 @@ func (c *topicGetCmd) Run(ctx context.Context, std *stdio) error {
 }
 
 func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
-	kept := ago(t.GetRetentionTime())
+	kept := exactDuration(t.GetRetentionTime())
 	if n := t.GetRetentionBytes(); n > 0 {
 		kept += fmt.Sprintf(", at most %s per partition", size(n))
 	}
@@ -117,7 +119,7 @@ func (c *topicListCmd) Run(ctx context.Context, std *stdio) error {
 		return p.proto(&tapedeckv1.ListTopicsResponse{Topics: topics}, func() error {
 			rows := make([][]any, 0, len(topics))
 			for _, t := range topics {
-				rows = append(rows, []any{t.GetName(), t.GetPartitions(), t.GetReplicas(), ago(t.GetRetentionTime()),
+				rows = append(rows, []any{t.GetName(), t.GetPartitions(), t.GetReplicas(), exactDuration(t.GetRetentionTime()),
 					moment(t.GetCreateTime()), t.GetOwner()})
 			}
 			return p.table("TOPIC PARTITIONS COPIES KEPT CREATED OWNER", rows)
@@ -127,9 +129,10 @@ func (c *topicListCmd) Run(ctx context.Context, std *stdio) error {
 
 type topicUpdateCmd struct {
 	clientFlags
+	settingsUpdate
 	Name            string         `arg:"" help:"Topic name."`
 	Partitions      *uint32        `help:"${new_partitions_help}" placeholder:"N"`
-	Retention       *time.Duration `help:"How long to retain messages, such as 12h or 30d."`
+	Retention       *time.Duration `help:"How long to retain messages, such as 12h, 30d or forever." forever:""`
 	RetentionBytes  *byteSize      `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
 	MaxMessageBytes *messageSize   `help:"${largest_help}" placeholder:"SIZE"`
 }
@@ -144,28 +147,19 @@ func (c *topicUpdateCmd) Run(ctx context.Context, std *stdio) error {
 		if c.Retention != nil {
 			req.RetentionTime = durationpb.New(*c.Retention)
 		}
-		if c.Partitions == nil && c.Retention == nil && c.RetentionBytes == nil && c.MaxMessageBytes == nil {
+		if len(c.requested) == 0 {
 			return errors.New("nothing changed: pass --partitions, --retention, --retention-bytes or --max-message-bytes")
 		}
-		// What it was is for the text alone: the change is made in any case.
-		before, err := topicOf(ctx, cl, c.Name)
-		if err != nil {
-			return err
+		err := c.apply(std, p, "topic "+c.Name,
+			func() ([]setting, error) { return topicSettings(ctx, cl, c.Name) },
+			func() (proto.Message, error) { return cl.UpdateTopic(ctx, req) })
+		if err == nil && c.Retention != nil && *c.Retention == 0 {
+			std.notef("--retention 0 keeps the current value; use --retention forever to remove the time limit")
 		}
-		resp, err := cl.UpdateTopic(ctx, req)
-		if err != nil {
-			return err
+		if err == nil && req.GetRetentionBytes() > 0 {
+			std.notef("retention deletes whole segments, oldest first, so a partition can temporarily exceed its size limit")
 		}
-		return p.proto(resp, func() error {
-			if c.same(before) {
-				return p.value(nil, "topic %s: nothing changed", c.Name)
-			}
-			if c.RetentionBytes != nil && *c.RetentionBytes > 0 {
-				return p.value(nil, "topic %s changed; retention deletes whole segments, oldest first, so a partition can "+
-					"temporarily exceed %s", c.Name, size(uint64(*c.RetentionBytes)))
-			}
-			return p.value(nil, "topic %s changed", c.Name)
-		})
+		return err
 	})
 }
 
@@ -178,21 +172,6 @@ func topicOf(ctx context.Context, cl *client.Client, name string) (*tapedeckv1.T
 	}
 	return all[i], nil
 }
-
-// same says that a topic has all that is asked for.
-func (c *topicUpdateCmd) same(t *tapedeckv1.Topic) bool {
-	largest := t.GetMaxMessageBytes()
-	if c.MaxMessageBytes != nil && *c.MaxMessageBytes == 0 {
-		largest = 0 // the default, whatever that is
-	}
-	return t != nil && holds(c.Partitions, t.GetPartitions()) &&
-		holds(c.Retention, t.GetRetentionTime().AsDuration()) &&
-		holds(c.RetentionBytes, byteSize(t.GetRetentionBytes())) &&
-		holds(c.MaxMessageBytes, messageSize(largest))
-}
-
-// holds says that a flag was not given, or asks for what is so.
-func holds[T comparable](flag *T, is T) bool { return flag == nil || *flag == is }
 
 type topicDeleteCmd struct {
 	clientFlags

@@ -4,53 +4,122 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/alecthomas/kong"
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // yamlResolver reads flags from a YAML file: a map of flag names to values; a
 // map under a command's name holds values for that command and those below it, and wins
 // over the same name outside. A name that no flag has is an error.
 func yamlResolver(r io.Reader) (kong.Resolver, error) {
-	values := map[string]any{}
-	if err := yaml.NewDecoder(r).Decode(&values); err != nil && !errors.Is(err, io.EOF) {
-		name := ""
-		if f, ok := r.(*os.File); ok {
-			name = " " + f.Name()
-		}
-		return nil, fmt.Errorf("read configuration%s: %w", name, err)
+	y := &yamlValues{name: "configuration"}
+	if f, ok := r.(*os.File); ok {
+		y.name += " " + f.Name()
 	}
-	return &yamlValues{values}, nil
+	return y, y.wrap(y.read(r))
 }
 
-type yamlValues struct{ values map[string]any }
+// yamlValues keeps syntax nodes, because decoding them would turn 007 into 7.
+type yamlValues struct {
+	name   string // for errors
+	values map[string]yaml.Node
+}
+
+func (y *yamlValues) wrap(err error) error {
+	if err != nil {
+		return fmt.Errorf("%s: %w", y.name, err)
+	}
+	return nil
+}
+
+func (y *yamlValues) read(r io.Reader) error {
+	text, err := input.ReadAll(r)
+	for decoder := yaml.NewDecoder(strings.NewReader(text)); err == nil; {
+		var document yaml.Node
+		if err = decoder.Decode(&document); err != nil || isNull(*document.Content[0]) {
+			continue
+		}
+		if y.values != nil {
+			return fmt.Errorf("line %d: more than one YAML document", document.Line)
+		}
+		y.values, err = mapping(*document.Content[0])
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+// isNull also holds for the zero node, which stands for a missing key.
+func isNull(n yaml.Node) bool { return n.ShortTag() == "!!null" }
+
+func resolveAlias(n yaml.Node) yaml.Node {
+	if n.Kind == yaml.AliasNode {
+		return *n.Alias
+	}
+	return n
+}
+
+// mapping returns the entries of a mapping, with merge keys and aliases resolved.
+func mapping(n yaml.Node) (entries map[string]yaml.Node, err error) {
+	if n.Kind != yaml.MappingNode {
+		return nil, fmt.Errorf("line %d: expected a mapping of the form name: value", n.Line)
+	}
+	err = n.Decode(&entries)
+	for name, v := range entries {
+		entries[name] = resolveAlias(v)
+	}
+	return entries, err
+}
+
+// section returns the subcommand of n that an entry configures, or nil if the entry sets a
+// flag. Some names, such as topic, are both a command and a flag.
+func section(n *kong.Node, name string, v yaml.Node) *kong.Node {
+	for _, c := range n.Children {
+		if c.Name == name && (v.Kind == yaml.MappingNode || isNull(v)) {
+			return c
+		}
+	}
+	return nil
+}
 
 // Validate implements kong.Resolver.
 func (y *yamlValues) Validate(app *kong.Application) error {
-	return checkNames(app.Node, y.values, "")
+	return y.wrap(checkNames(app.Node, y.values, ""))
 }
 
 // checkNames holds the names in values to the commands of a node, and to the flags of
 // any command below it.
-func checkNames(n *kong.Node, values map[string]any, where string) error {
-	flags, commands := map[string]bool{}, map[string]*kong.Node{}
+func checkNames(n *kong.Node, values map[string]yaml.Node, where string) error {
+	flags := map[string]bool{}
 	collectFlags(n, flags)
-	for _, c := range n.Children {
-		commands[c.Name] = c
-	}
-	for name, v := range values {
-		if sub, ok := v.(map[string]any); ok && commands[name] != nil {
-			if err := checkNames(commands[name], sub, where+name+"."); err != nil {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		v := values[name]
+		switch command := section(n, name, v); {
+		case command == nil && !flags[name]:
+			hint := ""
+			if near := model.Closest(name, slices.Sorted(maps.Keys(flags))); near != "" {
+				hint = fmt.Sprintf("; did you mean %q?", near)
+			}
+			return fmt.Errorf("line %d: %q is not a flag or a command section%s", v.Line, where+name, hint)
+		case command != nil && !isNull(v):
+			sub, err := mapping(v)
+			if err == nil {
+				err = checkNames(command, sub, where+name+".")
+			}
+			if err != nil {
 				return err
 			}
-			continue
-		}
-		if !flags[name] {
-			return fmt.Errorf("configuration key %q is not a flag or a command", where+name)
 		}
 	}
 	return nil
@@ -66,62 +135,104 @@ func collectFlags(n *kong.Node, into map[string]bool) {
 }
 
 // Resolve implements kong.Resolver.
-func (y *yamlValues) Resolve(_ *kong.Context, parent *kong.Path, flag *kong.Flag) (any, error) {
+func (y *yamlValues) Resolve(ctx *kong.Context, parent *kong.Path, flag *kong.Flag) (any, error) {
 	// Kong asks after it has read the environment, which wins over the file.
 	for _, name := range flag.Envs {
 		if _, set := os.LookupEnv(name); set {
 			return nil, nil
 		}
 	}
+	var v yaml.Node
 	values := y.values
-	v := values[flag.Name]
-	if len(flag.Envs) == 0 {
-		v = nil // it says what one call is about, and its name means other things elsewhere
+	// A flag with its own env tag has a name that means something else in other commands.
+	if !flag.Tag.Has("env") && section(ctx.Model.Node, flag.Name, values[flag.Name]) == nil {
+		v = values[flag.Name]
 	}
 	for _, command := range commandsTo(parent) {
-		sub, ok := values[command].(map[string]any)
-		if !ok {
-			break
-		}
-		if inner, there := sub[flag.Name]; there {
+		values, _ = mapping(values[command.Name]) // Validate reports invalid sections
+		if inner, there := values[flag.Name]; there && section(command, flag.Name, inner) == nil {
 			v = inner
 		}
-		values = sub
 	}
-	if v == nil {
+	if isNull(v) {
 		return nil, nil
 	}
-	return flatten(v), nil
+	value, err := flagValue(flag, v)
+	return value, y.wrap(err)
 }
 
-// commandsTo names the commands that lead to a flag, such as topic and create.
-func commandsTo(parent *kong.Path) (names []string) {
+// commandsTo lists the commands that lead to a flag, such as topic and create.
+func commandsTo(parent *kong.Path) (commands []*kong.Node) {
 	if parent == nil {
 		return nil
 	}
 	for n := parent.Command; n != nil && n.Type == kong.CommandNode; n = n.Parent {
-		names = append(names, n.Name)
+		commands = append(commands, n)
 	}
-	slices.Reverse(names)
-	return names
+	slices.Reverse(commands)
+	return commands
 }
 
-// flatten writes lists and maps the way flags take them.
-func flatten(v any) any {
-	switch v := v.(type) {
-	case []any:
-		parts := make([]string, len(v))
-		for i := range v {
-			parts[i] = fmt.Sprint(v[i])
-		}
-		return strings.Join(parts, ",")
-	case map[string]any:
-		parts := make([]string, 0, len(v))
-		for name, value := range v {
-			parts = append(parts, fmt.Sprintf("%s=%v", name, value))
-		}
-		return strings.Join(parts, ",")
-	default:
-		return fmt.Sprint(v)
+// flagValue converts a node to a form that the flag's decoder accepts.
+func flagValue(flag *kong.Flag, n yaml.Node) (any, error) {
+	if n.Kind == yaml.ScalarNode {
+		return scalarValue(flag.Target.Type(), n), nil
 	}
+	items, err := flatten(n)
+	switch {
+	case err != nil:
+		return nil, err
+	case flag.IsMap():
+		entries := map[string]any{}
+		for _, item := range items {
+			name, value, found := strings.Cut(item, "=")
+			if !found {
+				return nil, fmt.Errorf("line %d: %q is not of the form name=value", n.Line, item)
+			}
+			entries[name] = value
+		}
+		return entries, nil
+	case flag.Target.Kind() == reflect.Slice,
+		flag.Name == "seek" && n.Kind == yaml.SequenceNode: // seek: [0:17, 1:5]
+		return strings.Join(items, ","), nil
+	}
+	return nil, notScalar(n)
+}
+
+func notScalar(n yaml.Node) error {
+	return fmt.Errorf("line %d: expected a single value; quote text that starts with [ or {", n.Line)
+}
+
+// scalarValue returns the text as typed, except that numeric flags also accept YAML's
+// notations 1e6, 1_000 and 0x10.
+func scalarValue(t reflect.Type, n yaml.Node) string {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	var number float64
+	zero := reflect.Zero(t)
+	if (zero.CanInt() || zero.CanUint()) && strings.Trim(n.Value, "0123456789") != "" && n.Decode(&number) == nil {
+		return strconv.FormatFloat(number, 'f', -1, 64)
+	}
+	return n.Value
+}
+
+// flatten returns the items of a list, or the entries of a mapping as name=value.
+func flatten(n yaml.Node) (items []string, err error) {
+	add := func(prefix string, v yaml.Node) {
+		if items = append(items, prefix+v.Value); v.Kind != yaml.ScalarNode {
+			err = notScalar(v)
+		}
+	}
+	if n.Kind == yaml.SequenceNode {
+		for _, v := range n.Content {
+			add("", resolveAlias(*v))
+		}
+		return items, err
+	}
+	entries, err := mapping(n)
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		add(name+"=", entries[name])
+	}
+	return items, err
 }

@@ -12,11 +12,14 @@ var helpTexts = kong.Vars{
 	"dlq_redrive_at_help": "Republish only these messages, even if they were republished before.",
 	"filter_help": "Deliver only messages whose attributes match, for example attributes.region == " +
 		"\"eu\" && !has(attributes.test) || attributes.name.startsWith(\"a\").",
-	"from_help": "Start position: earliest, latest, a time (2026-12-24 10:00) or a duration before " +
-		"now (10m, 7d).",
+	"from_help": "Start position: earliest, latest, now, a time (\"2026-12-24 10:00\") or a duration " +
+		"before now (10m, -1h, 7d).",
+	"input_format_help": "Input format: lines (text, one message per line), raw (one message per line, bytes " +
+		"unchanged), binary (the whole input is one message) or jsonl (the output of sub --json).",
 	"journal_help": "Write-ahead log engine: own (built in) or tidwall (a slower library). Each engine " +
 		"can open a data directory written by the other.",
-	"key_separator_help": "Split each line into key and payload at the first occurrence of this text.",
+	"key_separator_help": "Split each line into key and payload at the first occurrence of this text. Escapes " +
+		"such as '\\t' and '\\x1f' are expanded.",
 	"largest_help": "Maximum message size including key and attributes, such as 512KiB (default for a " +
 		"new topic: 1MiB).",
 	"log_level_help": "Log level: debug, info, warn or error.",
@@ -27,18 +30,24 @@ var helpTexts = kong.Vars{
 		"partitions.",
 	"origin_help": "Origins allowed to call the API from a browser (CORS): https://host:port, " +
 		"localhost for any local port, or * for all.",
+	"output_format_help": "Output format: text (position, key and payload), payload (payloads only, one per " +
+		"line), raw (like payload, but never quoted on a terminal), binary (payloads with no separator) or jsonl " +
+		"(same as --json).",
 	"peers_help": "All nodes of the cluster, including this one.",
 	"recent_help": "Cache for recently written messages, shared by all partitions (default: 256MiB). " +
 		"It serves consumers and replicas that are near the end of the log.",
 	"redrive_help": "Republish dead letters to their original topic. Every subscription of that topic " +
 		"receives them again. Progress is stored in a subscription named redrive.",
-	"seek_help": "earliest, latest, a time (2026-12-24 10:00), a duration before now (10m, 7d), an " +
-		"offset (0), or offsets by partition (0:17,1:5).",
+	"retention_help": "How long to retain messages, such as 12h, 30d or forever (default: 7d).",
+	"seek_help": "earliest, latest, now, a time (\"2026-12-24 10:00\"), a duration before now (10m, " +
+		"-1h, 7d), an offset (0), or offsets by partition (0:17,1:5).",
 	"segment_help": "Size at which a partition starts a new segment file (default: 64MiB). Retention " +
 		"deletes whole segments.",
 	"server_help": "Node addresses, as host:port or URL (default: http://127.0.0.1:7070).",
 	"sub_max_help": "Stop after this many messages (0: no limit). Prefer this to piping into head: " +
 		"messages are acknowledged once written to stdout, even if the next program never reads them.",
+	"sub_wait_help": "Without --follow, idle time after which sub checks whether it has read the whole " +
+		"backlog.",
 	"topic_name_help": "Topic name: 1 to 128 characters from a-z 0-9 . _ - (put a name that starts with - " +
 		"after --).",
 }

@@ -15,13 +15,14 @@ import (
 	"io/fs"
 	"os"
 	"os/signal"
-	"reflect"
 	"slices"
 	"syscall"
-	"time"
 
 	"github.com/alecthomas/kong"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/completion"
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/node/live/timers"
 )
 
@@ -37,8 +38,9 @@ type root struct {
 
 	clientCommands
 
-	Help    helpCmd    `cmd:"" help:"List all commands, or show the flags of one command."`
-	Version versionCmd `cmd:"" help:"Print the version."`
+	Help       helpCmd            `cmd:"" help:"List all commands, or show the flags of one command."`
+	Completion completion.Command `cmd:"" help:"Print a shell completion script."`
+	Version    versionCmd         `cmd:"" help:"Print the version."`
 }
 
 // stdio is what a command reads and writes, so that tests can take its place.
@@ -46,6 +48,9 @@ type stdio struct {
 	In       io.Reader
 	Out, Err io.Writer
 }
+
+// notef prints a line to standard error, where it does not disturb scripts.
+func (s *stdio) notef(format string, args ...any) { fmt.Fprintf(s.Err, format+"\n", args...) }
 
 // wakesOften says of a command line that it runs nodes, or a load.
 func wakesOften(args []string) bool {
@@ -67,20 +72,20 @@ func main() {
 		temporary.removeAll()
 		os.Exit(1)
 	})
-	os.Exit(run(ctx, os.Args[1:], &stdio{os.Stdin, os.Stdout, os.Stderr}))
+	stdout, stderr := progress.Streams()
+	os.Exit(run(ctx, os.Args[1:], &stdio{os.Stdin, stdout, stderr}))
 }
 
 // parserOptions are the command line's, but for where it writes and exits.
 func parserOptions() []kong.Option {
-	return []kong.Option{
+	return append(input.Mappers(),
 		kong.Name("tapedeck"),
 		kong.Description("A replicated publish/subscribe broker with replay."),
 		kong.DefaultEnvars("TAPEDECK"),
-		kong.TypeMapper(reflect.TypeFor[time.Duration](), spanMapper),
 		kong.Configuration(yamlResolver),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
 		helpTexts,
-	}
+	)
 }
 
 // exitNobodyReads is the exit code that a shell shows for SIGPIPE's victims.
@@ -102,11 +107,14 @@ func run(ctx context.Context, args []string, std *stdio) int {
 		return 0
 	}
 	exit := -1
-	parser, err := kong.New(&r, append(parserOptions(), kong.Writers(std.Out, std.Err),
+	parser, err := kong.New(&r, append(parserOptions(), kong.Writers(progress.Unwrap(std.Out), std.Err),
 		kong.Exit(func(code int) { exit = code }))...)
 	if err != nil {
 		fmt.Fprintln(std.Err, "tapedeck:", err)
 		return 2
+	}
+	if completion.Respond(parser, args) {
+		return 0
 	}
 	kctx, err := parser.Parse(asMeant(args))
 	if exit >= 0 { // --help

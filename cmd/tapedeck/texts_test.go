@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/buildinfo"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -51,14 +52,14 @@ func TestWhatPeopleTryFirst(t *testing.T) {
 func TestVersion(t *testing.T) {
 	info := &debug.BuildInfo{GoVersion: "go1.9", Settings: []debug.BuildSetting{
 		{Key: "vcs.revision", Value: "0123456789abcdef"}, {Key: "vcs.modified", Value: "true"}}}
-	if got := version(info); got != "tapedeck (devel) commit 0123456789ab with changes go1.9" {
+	if got := buildinfo.Describe("tapedeck", info); got != "tapedeck (devel) commit 0123456789ab with changes go1.9" {
 		t.Errorf("%q", got)
 	}
 	info.Main.Version, info.Settings = "v1.2.3", nil
-	if got := version(info); got != "tapedeck v1.2.3 go1.9" {
+	if got := buildinfo.Describe("tapedeck", info); got != "tapedeck v1.2.3 go1.9" {
 		t.Errorf("%q", got)
 	}
-	if got := version(nil); got == "" {
+	if got := buildinfo.Describe("tapedeck", nil); got == "" {
 		t.Error("nothing is said of a program without a version")
 	}
 }
@@ -86,7 +87,7 @@ func TestValuesThatMeanNothingAreRefused(t *testing.T) {
 		"fetch orders --wait=-1ms":                     "--wait",
 		"dlq list orders.dead --max=0":                 "--max",
 		"dlq redrive orders.dead --wait=0s":            "--wait",
-		"topic create orders --retention=-1h":          "--retention: -1h0m0s",
+		"topic create orders --retention=-1h":          "--retention: -1h is below",
 		"topic update orders --retention=-1h":          "--retention",
 		"subscription create o/m --ack-deadline=-1s":   "--ack-deadline",
 		"subscription update o/m --ack-deadline=-1s":   "--ack-deadline",
@@ -233,26 +234,6 @@ func TestHints(t *testing.T) {
 				t.Errorf("%q: %v", command, err)
 			}
 		}
-	}
-}
-
-func TestDurationsKnowDays(t *testing.T) {
-	for text, want := range map[string]time.Duration{
-		"7d": 168 * time.Hour, "1d12h": 36 * time.Hour, "0d": 0, "1.5h": 90 * time.Minute, "-1s": -time.Second,
-		"d": -1, "1.5d": -1, "-1d": -1, "1d-1h": -1, "1h1d": -1, "7 d": -1, "1000000d": -1, "soon": -1, "10": -1,
-	} {
-		got, err := parseSpan(text)
-		if want == -1 && (err == nil || !strings.Contains(err.Error(), "12h, 7d or 1d12h")) ||
-			want != -1 && (err != nil || got != want) {
-			t.Errorf("%q: %v, %v", text, got, err)
-		}
-	}
-	r, err := parsed(t, "topic", "update", "orders", "--retention", "2d")
-	if err != nil || *r.Topic.Update.Retention != 48*time.Hour {
-		t.Errorf("%v, %v", r.Topic.Update.Retention, err)
-	}
-	if at, ok := parseMoment("1d", time.Unix(200_000, 0)); !ok || at.Unix() != 200_000-86_400 {
-		t.Errorf("a day ago is %v", at)
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/buildinfo"
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -47,7 +49,27 @@ func asMeant(args []string) []string {
 	case len(args) == 1 && args[0] == "--version":
 		return []string{"version"}
 	}
-	return flagsLast(args)
+	return negativeValues(flagsLast(args))
+}
+
+var negative = regexp.MustCompile(`^-\.?\d`)
+
+// negativeValues keeps the parser from reading a value such as -1h as a short flag.
+func negativeValues(args []string) (out []string) {
+	for i, arg := range args {
+		_, isTime := input.ParseTime(arg, time.Now())
+		switch last := len(out) - 1; {
+		case arg == "--":
+			return append(out, args[i:]...)
+		case i == 0 || !negative.MatchString(arg):
+		case strings.HasPrefix(out[last], "--") && !strings.Contains(out[last], "=") && out[last] != "--json":
+			out, arg = out[:last], out[last]+"="+arg
+		case isTime && slices.Contains(out, "subscription") && slices.Contains(out, "seek"):
+			arg = "now" + arg
+		}
+		out = append(out, arg)
+	}
+	return out
 }
 
 // flagsLast moves a client's flags from before the command to behind it, where
@@ -77,17 +99,14 @@ func flagsLast(args []string) []string {
 // The parser's errors that need more words.
 var (
 	wrongNumber = regexp.MustCompile(`^--([a-z-]+): expected .*u?int.* but got "(-\d+)"`)
-	lostSign    = regexp.MustCompile(`perhaps try --([a-z-]+)="?(-\d[^"]*)"?\?`)
 	unknownFlag = regexp.MustCompile(`^unknown flag (-\S*)`)
 	tooMuch     = regexp.MustCompile(`^unexpected argument (\S+)$`)
 )
 
 // misread says what a command line that was not understood should have been.
 func misread(err error) error {
-	for _, kind := range []*regexp.Regexp{wrongNumber, lostSign} {
-		if x := kind.FindStringSubmatch(err.Error()); x != nil {
-			return fmt.Errorf("--%s: %s is below the minimum of %s", x[1], x[2], leastOf(flagsAt(err), x[1]))
-		}
+	if x := wrongNumber.FindStringSubmatch(err.Error()); x != nil {
+		return fmt.Errorf("--%s: %s is below the minimum of %s", x[1], x[2], leastOf(flagsAt(err), x[1]))
 	}
 	if x := tooMuch.FindStringSubmatch(err.Error()); x != nil && hasFlag(err, "data") {
 		return fmt.Errorf("%w; pass the directory as --data %s", err, x[1])
@@ -143,29 +162,8 @@ type versionCmd struct{}
 // Run prints what was built.
 func (versionCmd) Run(_ context.Context, std *stdio) error {
 	info, _ := debug.ReadBuildInfo()
-	_, err := fmt.Fprintln(std.Out, version(info))
+	_, err := fmt.Fprintln(std.Out, buildinfo.Describe("tapedeck", info))
 	return err
-}
-
-// version says which source and which Go made this program.
-func version(info *debug.BuildInfo) string {
-	if info == nil {
-		return "tapedeck, built without a version"
-	}
-	text := "tapedeck " + info.Main.Version
-	if info.Main.Version == "" {
-		text = "tapedeck (devel)"
-	}
-	changed := ""
-	for _, s := range info.Settings {
-		switch {
-		case s.Key == "vcs.revision" && s.Value != "":
-			text += " commit " + s.Value[:min(len(s.Value), 12)]
-		case s.Key == "vcs.modified" && s.Value == "true":
-			changed = " with changes"
-		}
-	}
-	return text + changed + " " + info.GoVersion
 }
 
 // checkValues holds the command line's values to what can be meant: what was given
@@ -208,7 +206,7 @@ func atLeast(v reflect.Value, least string) error {
 	case v.Type() == reflect.TypeFor[time.Duration]():
 		low, _ := time.ParseDuration(least)
 		if d := time.Duration(v.Int()); d < low {
-			return fmt.Errorf("%v is below the minimum of %v", d, low)
+			return fmt.Errorf("%v is below the minimum of %v", input.FormatDuration(d), input.FormatDuration(low))
 		}
 	case v.CanUint():
 		low, _ := strconv.ParseUint(least, 10, 64)
@@ -223,44 +221,6 @@ func atLeast(v reflect.Value, least string) error {
 	}
 	return nil
 }
-
-// parseSpan reads a duration; days are understood, too: 7d, 1d12h.
-func parseSpan(text string) (time.Duration, error) {
-	number, rest, ok := strings.Cut(text, "d")
-	if !ok {
-		d, err := time.ParseDuration(text)
-		if err != nil {
-			return 0, fmt.Errorf("invalid duration %q; use a form such as 500ms, 10s, 5m, 12h, 7d or 1d12h", text)
-		}
-		return d, nil
-	}
-	days, err := strconv.ParseInt(number, 10, 32)
-	least := time.Duration(0)
-	if rest != "" && err == nil {
-		least, err = time.ParseDuration(rest)
-	}
-	if err != nil || days < 0 || days > maxDays || least < 0 {
-		return 0, fmt.Errorf("invalid duration %q; use a form such as 500ms, 10s, 5m, 12h, 7d or 1d12h", text)
-	}
-	return time.Duration(days)*24*time.Hour + least, nil
-}
-
-// maxDays is what a duration holds, with room for the hours.
-const maxDays = 100_000
-
-// spanMapper reads the flags that are durations.
-var spanMapper = kong.MapperFunc(func(ctx *kong.DecodeContext, target reflect.Value) error {
-	var text string
-	if err := ctx.Scan.PopValueInto("duration", &text); err != nil {
-		return err
-	}
-	d, err := parseSpan(text)
-	if err != nil {
-		return err
-	}
-	target.SetInt(int64(d))
-	return nil
-})
 
 // count is a number of things in words: 1 message, 2 messages.
 func count[N int | uint32 | uint64](n N, thing string) string {

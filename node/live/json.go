@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -66,17 +65,28 @@ func explainJSON(err error, msg any, text []byte) error {
 		}
 	}
 	if x := jsonUnknown.FindStringSubmatch(what); x != nil {
-		names := fieldNames(d, nil)
+		d = enclosingMessage(d, text[:byteOffset(text, found[2], found[3])])
+		names := fieldNames(d)
 		if near := model.Closest(x[1], names); near != "" {
 			return fmt.Errorf("%s %s; did you mean %q?", what, place, near)
 		}
-		return fmt.Errorf("%s %s; %s has %s", what, place, d.Name(), strings.Join(names[:d.Fields().Len()], ", "))
+		return fmt.Errorf("%s %s; %s has %s", what, place, d.Name(), strings.Join(names, ", "))
 	}
 	return errors.New(what + " " + place)
 }
 
 // wrongType says which field of good JSON has a value that it cannot have.
 func wrongType(d protoreflect.MessageDescriptor, text []byte, line, character, what string) error {
+	at := byteOffset(text, line, character)
+	what = strings.TrimPrefix(what, "unexpected token ") + " is of the wrong type"
+	if x := jsonBefore.FindSubmatch(text[:at]); x != nil {
+		what = fmt.Sprintf("field %s: %s", x[1], what)
+	}
+	return fmt.Errorf("%s, at line %s, character %s of a %s", what, line, character, d.Name())
+}
+
+// byteOffset converts a position in an error of protojson to an index into text.
+func byteOffset(text []byte, line, character string) int {
 	rest, at := text, 0
 	row, _ := strconv.Atoi(line)
 	column, _ := strconv.Atoi(character)
@@ -88,28 +98,15 @@ func wrongType(d protoreflect.MessageDescriptor, text []byte, line, character, w
 		_, size := utf8.DecodeRune(rest)
 		rest, at = rest[size:], at+size
 	}
-	what = strings.TrimPrefix(what, "unexpected token ") + " is of the wrong type"
-	if x := jsonBefore.FindSubmatch(text[:at]); x != nil {
-		what = fmt.Sprintf("field %s: %s", x[1], what)
-	}
-	return fmt.Errorf("%s, at line %s, character %s of a %s", what, line, character, d.Name())
+	return at
 }
 
-// fieldNames are a message's fields, and after them those of the messages in it.
-func fieldNames(d protoreflect.MessageDescriptor, seen []protoreflect.FullName) (names []string) {
-	if slices.Contains(seen, d.FullName()) {
-		return nil
-	}
-	seen = append(seen, d.FullName())
-	var inner []string
+// fieldNames are a message's fields.
+func fieldNames(d protoreflect.MessageDescriptor) (names []string) {
 	for i := range d.Fields().Len() {
-		f := d.Fields().Get(i)
-		names = append(names, f.JSONName())
-		if f.Message() != nil {
-			inner = append(inner, fieldNames(f.Message(), seen)...)
-		}
+		names = append(names, d.Fields().Get(i).JSONName())
 	}
-	return append(names, inner...)
+	return names
 }
 
 // enumNames are the values that a field of a message, or of one inside it, may have.

@@ -1,0 +1,121 @@
+// Package reference generates the command sections of docs/cli.md from a kong model.
+package reference
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+)
+
+const regenerate = "go test -p 1 ./cmd/tapedeck ./cmd/tapedeck-sim -run TestReference -update"
+
+// Check returns an error if the application's section of the page is out of date. With
+// update it rewrites the section instead. Flags in the list common are described once,
+// not under each command that has all of them.
+func Check(page string, app *kong.Application, common []*kong.Flag, update bool) error {
+	text, err := os.ReadFile(page)
+	if err != nil {
+		return err
+	}
+	begin, end := fmt.Sprintf("<!-- begin generated: %s -->\n", app.Name), "<!-- end generated -->\n"
+	before, rest, _ := strings.Cut(string(text), begin)
+	got, after, found := strings.Cut(rest, end)
+	want := render(app, common)
+	switch {
+	case !found:
+		return fmt.Errorf("%s needs the lines %q and %q", page, begin, end)
+	case got == want:
+		return nil
+	case update:
+		return os.WriteFile(page, []byte(before+begin+want+end+after), 0o644)
+	}
+	return fmt.Errorf("%s is out of date; in the repository root, run: %s", page, regenerate)
+}
+
+func render(app *kong.Application, common []*kong.Flag) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "## %s\n\n%s\n\n| Command | Description |\n| --- | --- |\n", app.Name, app.Help)
+	for _, cmd := range app.Leaves(true) {
+		fmt.Fprintf(&b, "| [`%s`](#%s) | %s |\n", cmd.Path(), strings.ReplaceAll(cmd.FullPath(), " ", "-"), escape(cmd.Help))
+	}
+	b.WriteString("\nEvery command accepts these flags:\n" + table(flagRows(app.Flags)))
+	shared := flagRows(common)
+	if len(shared) > 0 {
+		b.WriteString("\n### Client flags\n" + table(shared))
+	}
+	for _, cmd := range app.Leaves(true) {
+		fmt.Fprintf(&b, "\n### %s\n\n%s\n\n    %s %s\n", cmd.FullPath(), escape(cmd.Help), app.Name, cmd.Summary())
+		var rows []string
+		for _, arg := range cmd.Positional {
+			rows = append(rows, row(arg.Summary(), arg))
+		}
+		rows = append(rows, flagRows(cmd.Flags)...)
+		own := slices.DeleteFunc(slices.Clone(rows), func(r string) bool { return slices.Contains(shared, r) })
+		if len(shared) > 0 && len(own)+len(shared) == len(rows) {
+			b.WriteString(table(own) + "\nAccepts the [client flags](#client-flags).\n")
+		} else {
+			b.WriteString(table(rows))
+		}
+	}
+	return b.String() + "\n"
+}
+
+func table(rows []string) string {
+	if len(rows) == 0 {
+		return ""
+	}
+	return "\n| Option | Description |\n| --- | --- |\n" + strings.Join(rows, "")
+}
+
+func flagRows(flags []*kong.Flag) (rows []string) {
+	for _, f := range flags {
+		name := "--" + f.Name
+		if f.Short != 0 {
+			name = fmt.Sprintf("-%c, %s", f.Short, name)
+		}
+		if !f.IsBool() {
+			name += " " + cmp.Or(f.PlaceHolder, placeholder(f))
+		}
+		if !f.Hidden {
+			rows = append(rows, row(name, f.Value))
+		}
+	}
+	return rows
+}
+
+func placeholder(f *kong.Flag) string {
+	t := f.Target.Type()
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	switch {
+	case f.Tag.Type == "path":
+		return "PATH"
+	case t == reflect.TypeFor[time.Duration]():
+		return "DURATION"
+	case t.Kind() == reflect.String:
+		return "TEXT"
+	case t.Kind() == reflect.Slice:
+		return "LIST"
+	}
+	return "N"
+}
+
+func row(name string, v *kong.Value) string {
+	text := escape(v.Help)
+	if v.Default != "" && !strings.Contains(text, "(default: "+v.Default+")") {
+		text += " Default: `" + v.Default + "`."
+	}
+	for _, env := range v.Tag.Envs {
+		text += " Environment: `" + env + "`."
+	}
+	return fmt.Sprintf("| `%s` | %s |\n", name, text)
+}
+
+var escape = strings.NewReplacer(`\`, `\\`, "|", `\|`, "*", `\*`, "<", `\<`).Replace

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"flag"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/cmd/internal/reference"
+)
+
+var updateReference = flag.Bool("update", false, "regenerate docs/cli.md")
+
+func TestReference(t *testing.T) {
+	if err := reference.Check("../../docs/cli.md", newParser(new(cli)).Model, nil, *updateReference); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestVersion(t *testing.T) {
+	for _, arg := range []string{"version", "--version"} {
+		ctx, err := newParser(new(cli)).Parse(asMeant([]string{arg}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var b strings.Builder
+		if err := ctx.Run(&output{Writer: &b}); err != nil || !strings.HasPrefix(b.String(), "tapedeck-sim ") ||
+			!strings.Contains(b.String(), runtime.Version()) {
+			t.Errorf("%s: %q, %v", arg, &b, err)
+		}
+	}
+}
+
+func TestFlagValues(t *testing.T) {
+	var c cli
+	if _, err := newParser(&c).Parse([]string{"bench", "--light", "1.5d"}); err != nil || c.Bench.Light != 36*time.Hour {
+		t.Errorf("--light: %v, %v", c.Bench.Light, err)
+	}
+	if _, err := newParser(&c).Parse([]string{"run", "--seed", "010"}); err != nil || c.Run.Seed != 10 {
+		t.Errorf("--seed: %v, %v", c.Run.Seed, err)
+	}
+	if from, until, err := parseSpan("1min..1d"); err != nil || from != time.Minute || until != 24*time.Hour {
+		t.Errorf("--events: %v..%v, %v", from, until, err)
+	}
+}

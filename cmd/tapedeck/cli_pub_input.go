@@ -1,0 +1,223 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	maxLineBytes     = model.MaxMessageBytes + model.MaxKeyBytes
+	maxJSONLineBytes = 7 * maxLineBytes // JSON escapes a control character as six bytes
+)
+
+var errTooLarge = fmt.Errorf("exceeds the maximum message size of %d bytes", model.MaxMessageBytes)
+
+// resolveSeparator validates --key-separator and expands escapes such as \t in it.
+func (c *pubCmd) resolveSeparator() error {
+	if c.KeySeparator != "" && c.Format != "lines" && c.Format != "raw" {
+		return errors.New("--key-separator requires --format lines or raw")
+	}
+	if expanded, err := strconv.Unquote(`"` + c.KeySeparator + `"`); err == nil {
+		c.KeySeparator = expanded
+	}
+	return nil
+}
+
+// readInput calls emit for each message of --file or stdin. A regular file is parsed once
+// beforehand, so that a format error does not leave it half published.
+func (c *pubCmd) readInput(stdin io.Reader, emit func(*client.Message) error) error {
+	if c.File == "" || c.File == "-" {
+		return c.readMessages(stdin, emit)
+	}
+	f, err := os.Open(c.File)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }()
+	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+		if err := c.readMessages(f, func(*client.Message) error { return nil }); err != nil {
+			return fmt.Errorf("%s: %w", c.File, err)
+		}
+		if _, err := f.Seek(0, io.SeekStart); err != nil {
+			return err
+		}
+	}
+	return c.readMessages(f, emit)
+}
+
+func (c *pubCmd) readMessages(in io.Reader, emit func(*client.Message) error) error {
+	switch c.Format {
+	case "binary":
+		payload, err := io.ReadAll(io.LimitReader(in, model.MaxMessageBytes+1))
+		if err != nil {
+			return err
+		}
+		if len(payload) > model.MaxMessageBytes {
+			return fmt.Errorf("the input %w", errTooLarge)
+		}
+		return emit(c.newMessage(payload))
+	case "raw":
+		return eachLine(in, maxLineBytes, func(line []byte) error { return c.emitLine(line, emit) })
+	case "jsonl":
+		return eachTextLine(in, maxJSONLineBytes, func(line []byte) error {
+			if len(bytes.TrimSpace(line)) == 0 {
+				return nil
+			}
+			m, err := c.parseJSON(line)
+			if err != nil {
+				return err
+			}
+			return emit(m)
+		})
+	}
+	err := c.readLines(in, emit)
+	if errors.Is(err, input.ErrEncoding) {
+		return fmt.Errorf("%w (--format raw and --format binary publish bytes unchanged)", err)
+	}
+	return err
+}
+
+// readLines implements --format lines. Empty lines are held back until text follows, which
+// drops those at the end of a file. Input without any text is published as it is, so that
+// `echo | tapedeck pub` sends an empty message.
+func (c *pubCmd) readLines(in io.Reader, emit func(*client.Message) error) error {
+	empty, sawText := 0, false
+	flush := func() (err error) {
+		for ; empty > 0 && err == nil; empty-- {
+			err = emit(c.newMessage(nil))
+		}
+		return err
+	}
+	err := eachTextLine(in, maxLineBytes, func(line []byte) error {
+		switch {
+		case c.KeySeparator != "" && len(bytes.TrimSpace(line)) == 0 && !bytes.Contains(line, []byte(c.KeySeparator)):
+			return nil
+		case len(line) == 0:
+			empty++
+			return nil
+		}
+		sawText = true
+		if err := flush(); err != nil {
+			return err
+		}
+		return c.emitLine(line, emit)
+	})
+	if err != nil || sawText {
+		return err
+	}
+	return flush()
+}
+
+// eachLine calls do with each line of at most limit bytes, without its LF. The line is
+// valid only during the call.
+func eachLine(in io.Reader, limit int, do func(line []byte) error) error {
+	lines := bufio.NewScanner(in)
+	lines.Buffer(make([]byte, 64<<10), limit)
+	lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
+		return splitLines(data, atEOF && lines.Err() == nil) // a read error does not complete a line
+	})
+	n := 1
+	for ; lines.Scan(); n++ {
+		if err := do(lines.Bytes()); err != nil {
+			return fmt.Errorf("line %d: %w", n, err)
+		}
+	}
+	switch err := lines.Err(); {
+	case errors.Is(err, bufio.ErrTooLong):
+		return fmt.Errorf("line %d: %w", n, errTooLarge)
+	case err != nil:
+		return fmt.Errorf("line %d: %w", n, err)
+	}
+	return nil
+}
+
+// eachTextLine is eachLine for text. Any line can start with a byte order mark, because
+// files are often concatenated.
+func eachTextLine(in io.Reader, limit int, do func(line []byte) error) error {
+	in, err := input.Text(in)
+	if err != nil {
+		return err
+	}
+	return eachLine(in, limit, func(line []byte) error {
+		return do(bytes.TrimRight(bytes.TrimPrefix(line, []byte(input.BOM)), "\r"))
+	})
+}
+
+// newMessage returns a message with the key and attributes of the flags.
+func (c *pubCmd) newMessage(payload []byte) *client.Message {
+	return &client.Message{Key: []byte(c.Key), Payload: payload, Attributes: c.Attribute}
+}
+
+func (c *pubCmd) emitLine(line []byte, emit func(*client.Message) error) error {
+	m := c.newMessage(bytes.Clone(line))
+	if c.KeySeparator != "" {
+		var found bool
+		if m.Key, m.Payload, found = bytes.Cut(m.Payload, []byte(c.KeySeparator)); !found {
+			return fmt.Errorf("no %q; with --key-separator each line is a key, the separator and a payload", c.KeySeparator)
+		}
+	}
+	return emit(m)
+}
+
+// parseJSON is the inverse of lineOf. Fields that the broker assigns are ignored.
+func (c *pubCmd) parseJSON(line []byte) (*client.Message, error) {
+	var l letterLine
+	decoder := json.NewDecoder(bytes.NewReader(line))
+	decoder.DisallowUnknownFields()
+	err := decoder.Decode(&l)
+	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		err = fmt.Errorf("%s cannot be a JSON %s", cmp.Or(strings.TrimPrefix(e.Field, "messageLine."), "a line"), e.Value)
+	}
+	switch {
+	case !utf8.Valid(line):
+		return nil, errors.New("invalid UTF-8; use keyBase64 and payloadBase64 for binary data")
+	case err != nil:
+		return nil, fmt.Errorf(`%s; expected one object per line, such as {"key":"k","payload":"text",`+
+			`"attributes":{"name":"value"}} (--format lines publishes any line as a payload)`,
+			strings.TrimPrefix(err.Error(), "json: "))
+	case len(bytes.TrimSpace(line[decoder.InputOffset():])) > 0:
+		return nil, errors.New("unexpected text after the JSON object")
+	case (l.Payload == nil) == (l.PayloadBase64 == nil):
+		return nil, errors.New("exactly one of payload and payloadBase64 is required")
+	case l.Key != nil && l.KeyBase64 != nil:
+		return nil, errors.New("key and keyBase64 cannot be combined")
+	case l.EventTime != nil && !time.Unix(0, l.EventTime.UnixNano()).Equal(*l.EventTime):
+		return nil, errors.New("eventTime must be between the years 1678 and 2261")
+	}
+	m := c.newMessage(bytesOf(l.Payload, l.PayloadBase64))
+	if key := bytesOf(l.Key, l.KeyBase64); len(key) > 0 {
+		m.Key = key
+	}
+	if len(l.Attributes) > 0 {
+		m.Attributes = map[string]string{}
+		maps.Copy(m.Attributes, c.Attribute)
+		maps.Copy(m.Attributes, l.Attributes)
+	}
+	if l.EventTime != nil {
+		m.EventTime = *l.EventTime
+	}
+	return m, nil
+}
+
+// bytesOf is the inverse of textOrBytes.
+func bytesOf(text *string, raw []byte) []byte {
+	if text != nil {
+		return []byte(*text)
+	}
+	return raw
+}

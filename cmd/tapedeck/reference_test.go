@@ -1,0 +1,40 @@
+package main
+
+import (
+	"flag"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/tapedeck/tapedeck/cmd/internal/reference"
+)
+
+const referencePage = "../../docs/cli.md"
+
+var updateReference = flag.Bool("update", false, "regenerate docs/cli.md")
+
+func TestReference(t *testing.T) {
+	app := kong.Must(new(root), parserOptions()...).Model
+	common := kong.Must(new(clientFlags), append(parserOptions(), kong.NoDefaultHelp())...).Model.Flags
+	if err := reference.Check(referencePage, app, common, *updateReference); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestDocumentedConfiguration(t *testing.T) {
+	page, err := os.ReadFile(referencePage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, example, _ := strings.Cut(string(page), "```yaml\n")
+	example, _, _ = strings.Cut(example, "```")
+	t.Setenv("TAPEDECK_CONFIG", configFile(t, example))
+	if r, err := parsed(t, "serve"); err != nil || len(r.Serve.Peers) != 3 {
+		t.Errorf("serve: %+v, %v", r.Serve, err)
+	}
+	if r, err := parsed(t, "pub", "t"); err != nil || r.Pub.Key != "007" {
+		t.Errorf("pub: %+v, %v", r.Pub, err)
+	}
+}

@@ -28,7 +28,7 @@ func (r *run) startConsumer(ref string, number, life int) {
 	name := fmt.Sprintf("c%d.%s", number, ref)
 	cl := r.newClient(fmt.Sprintf("%s.%d", name, life))
 	cfg := session.ConsumerConfig{
-		Subscription: ref, Seed: cl.rand.Uint64(),
+		Subscription: ref, Seed: cl.rand.Uint64(), Unpack: decompress,
 		Member: model.MemberID(pick(cl.rand, fmt.Sprintf("c%d", number), "",
 			fmt.Sprintf("c%d.%d", number, life))),
 		MaxMessages: pick[uint32](cl.rand, 1, 5, 100), MaxBytes: pick[uint32](cl.rand, 500, 100_000),

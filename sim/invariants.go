@@ -30,6 +30,10 @@ type invariants struct {
 	window uint64
 	// recent is the memory that all replicas of a node may take for such entries.
 	recent int
+	// stepBytes is the work budget of one step.
+	stepBytes int
+	// maxBytes is the largest max_bytes used so far, by subscription and member.
+	maxBytes map[[2]string]uint32
 	// limits are the messages of a shared subscription that may be out.
 	limits map[string]outLimits
 	// ends is where the durable log of each replica ended when its node stopped.
@@ -66,6 +70,7 @@ type lastLook struct {
 func newInvariants(w *World) *invariants {
 	limits := core.Config{Limits: w.opts.Limits}.WithDefaults().Limits
 	return &invariants{w: w, window: uint64(limits.WindowEntries), recent: limits.RecentBytes,
+		stepBytes: limits.StepBytes, maxBytes: map[[2]string]uint32{},
 		watch: checker.NewInvariants(), leaders: map[leadership]bool{},
 		ends: map[logOf]logEnd{}, limits: map[string]outLimits{},
 		seen: make([]map[model.GroupID]*lastLook, w.opts.Nodes)}
@@ -98,6 +103,7 @@ func (v *invariants) after(n *simNode) {
 			v.replica(n, r)
 		}
 	}
+	v.checkStepWork(n)
 	if kept := shard.RecentBytes(); kept > v.recent {
 		v.w.violate("memory within bounds", "%s keeps %d bytes of what its replicas applied in memory; its limit is %d",
 			n.id, kept, v.recent)

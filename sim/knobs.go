@@ -72,7 +72,7 @@ func (o *Options) limitKnobs() []knob {
 		durationKnob("segment_age", &l.SegmentAge), numberKnob("free_low", &l.FreeLow),
 		numberKnob("free_high", &l.FreeHigh), numberKnob("segment_queue_bytes", &l.SegmentQueueBytes),
 		numberKnob("max_ahead", &l.MaxAhead), numberKnob("state_bytes", &l.StateBytes),
-		numberKnob("straight_bytes", &l.StraightBytes)}
+		numberKnob("straight_bytes", &l.StraightBytes), numberKnob("step_bytes", &l.StepBytes)}
 }
 
 func (o *Options) networkKnobs() []knob {
@@ -106,7 +106,7 @@ func (o *Options) loadKnobs() []knob {
 		numberKnob("latecomers", &l.Latecomers),
 		numberKnob("rivals", &l.Rivals), numberKnob("payload", &l.Payload), durationKnob("session", &l.Session),
 		numberKnob("restart", &l.Restart), numberKnob("filtered", &l.Filtered), numberKnob("wanted", &l.Wanted),
-		numberKnob("filter", &l.Filter), numberKnob("scattered", &l.Scattered)}
+		numberKnob("filter", &l.Filter), numberKnob("scattered", &l.Scattered), numberKnob("compressed", &l.Compressed)}
 }
 
 func (o *Options) operatorKnobs() []knob {

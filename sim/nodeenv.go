@@ -53,6 +53,8 @@ type simNode struct {
 	waiting  func()        // the write that the stall holds back
 	harm     harm
 
+	computing bool // work of the compute lane is running
+
 	journal journalLane
 	lanes   map[node.Lane]*lane
 	wake    wake
@@ -145,7 +147,7 @@ func (n *simNode) config() node.Config {
 	n.book = map[model.NodeID]bool{}
 	cfg := core.Config{Self: n.id, Seed: n.rand.Uint64(), Timing: o.Timing, Limits: o.Limits,
 		Coordinators: o.Coordinators, Choice: n.w.choose,
-		MaxVersion: n.release, Probe: n.passes}
+		MaxVersion: n.release, Unpack: n.unpack, Workers: computeWorkers, Probe: n.passes}
 	for _, id := range n.w.peersOf(n) {
 		cfg.Peers = append(cfg.Peers, model.Node{ID: id, Address: string(id) + ":7070"})
 		n.book[id] = true
@@ -390,7 +392,7 @@ func (n *simNode) Run(name node.Lane, work node.Work) {
 		at += n.slowed(n.w.disks.near(o.MinSync, o.MaxSync))
 		n.w.nemesis.begins(n, checkpoints)
 	}
-	if name.Kind != node.LaneRead {
+	if name.Kind != node.LaneRead && name.Kind != node.LaneCompute {
 		l := n.lanes[name]
 		if l == nil {
 			l = &lane{}
@@ -400,7 +402,10 @@ func (n *simNode) Run(name node.Lane, work node.Work) {
 		l.last = at
 	}
 	n.w.loop.at(at, n.live(func() {
-		if then := work(); then != nil {
+		n.computing = name.Kind == node.LaneCompute
+		then := work()
+		n.computing = false
+		if then != nil {
 			n.continueLater(kindLane, then)
 		}
 		if name.Kind == node.LaneCheckpoint {

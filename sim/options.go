@@ -132,6 +132,7 @@ type LoadOptions struct {
 	Wanted        int  // of so many messages a filter wants one; 0: messages have no tags
 	Filter        int  // how the filter is written
 	Scattered     int  // one in so many batches goes to any node, as through a balancer; 0: none
+	Compressed    int  // producers of a topic, the first, that compress; with any, another sends malformed batches
 }
 
 // String prints the options one concern a line.
@@ -208,6 +209,7 @@ func draw(seed uint64, tape *reader) Options {
 	drawAmbush(tape.stream(seed, "options ambush"), &o)
 	drawRepeats(tape.stream(seed, "options repeats"), &o)
 	drawScattered(&o)
+	drawExpansion(tape.stream(seed, "options expansion"), &o)
 	drawUpgrade(tape.stream(seed, "options upgrade"), &o)
 	hangs := tape.stream(seed, "options hanging disks")
 	o.Faults.HangDisk = often(hangs, 8*time.Second, 30*time.Second)

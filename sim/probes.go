@@ -17,7 +17,7 @@ var ownProbes = []string{
 	"leader elected", "retry deduplicated", "publish timed out", "rival fenced", "seek",
 	"seek to a snapshot", "state replayed", "visitor finds its subscription expired", "latecomer",
 	"worker forgets", "message comes again", "nack refused: FENCED", "ack refused: THROTTLED",
-	"ack refused: not delivered",
+	"ack refused: not delivered", "batch decompressed by a worker",
 	"ack refused: FENCED", "ack refused: UNKNOWN_OUTCOME",
 	"crash, unsynced=lose", "crash, unsynced=keep", "crash, unsynced=torn",
 	"crash after a checkpoint of this boot", "crash during a journal write",

@@ -27,6 +27,7 @@ func (r *run) startProducer(topic string, number int, every time.Duration) {
 	c := r.newClient(name)
 	s := session.NewProducer(session.ProducerConfig{
 		Topic: topic, Name: name, Seed: c.rand.Uint64(),
+		Compression: r.w.opts.Load.compression(number), Pack: compress,
 		Linger:           pick(c.rand, 0, c.rand.between(0, 20*time.Millisecond)-time.Nanosecond),
 		MaxBatchMessages: pick(c.rand, 1, 3, 100),
 		InFlight:         pick(c.rand, 1, 2, 8),

@@ -154,7 +154,7 @@ func (r *recorder) publishBatch(client checker.ClientID, c *call.PublishBatch) a
 	}
 	p := checker.Publish{Topic: c.Topic, Partition: c.Partition, Producer: v.Producer(), Epoch: v.Epoch(),
 		Sequence: v.Sequence()}
-	msgs, _ := v.Messages(nil)
+	msgs, _ := v.Messages(decompress)
 	for i := range msgs {
 		p.Messages = append(p.Messages,
 			checker.Published{Key: string(msgs[i].Key), Payload: payloadID(msgs[i].Payload), Tag: tagOf(&msgs[i])})
@@ -172,7 +172,7 @@ func (r *recorder) publishBatch(client checker.ClientID, c *call.PublishBatch) a
 func delivered(vs []batch.View, p model.Partition, from, to model.Offset, attempt uint32) []checker.Message {
 	var out []checker.Message
 	for _, v := range vs {
-		msgs, err := v.Messages(nil)
+		msgs, err := v.Messages(decompress)
 		if err != nil {
 			continue
 		}

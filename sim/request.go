@@ -21,6 +21,7 @@ type request struct {
 	node    *simNode
 	timeout time.Duration
 	publish bool
+	call    call.Client
 	done    answer // nil once the client knows, or has given up
 	seen    *Call  // in a film; nil: none
 }
@@ -32,6 +33,8 @@ func (w *World) call(n *simNode, client string, c call.Client, timeout time.Dura
 	r := &request{w: w, id: w.request, node: n, timeout: timeout, publish: publishes(c), done: done}
 	o := &w.opts.Network
 	c = copyCall(c)
+	r.call = c
+	w.inv.byteLimit(c) // records it
 	d, lost := w.links.near(o.ClientMinDelay, o.ClientMaxDelay), w.links.hit(o.ClientLossOfRequest)
 	w.trace.note(w.loop.now, n.index, kindClient, r.id)
 	if w.trace.film != nil {
@@ -107,6 +110,7 @@ func (r *request) reply(result call.ClientResult, err *model.Error) {
 	if lost {
 		return
 	}
+	r.w.inv.checkResponseSize(r.call, result)
 	result = copyResult(result)
 	r.w.loop.after(d, func() { r.finish(result, err) })
 }
@@ -161,26 +165,19 @@ func copyCall(c call.Client) call.Client {
 
 // copyResult copies the bytes that belong to the node, as the wire would.
 func copyResult(result call.ClientResult) call.ClientResult {
+	slicer := batch.Slicer{Unpack: decompress}
 	switch r := result.(type) {
 	case *call.FetchResult:
 		d := *r
-		d.Batches = copyBatches(r.Batches)
+		d.Batches = sliceBatches(&slicer, r.Batches, r.Offset, r.Next)
 		return &d
 	case *call.PullResult:
 		d := *r
 		d.Ranges = slices.Clone(r.Ranges)
-		for i := range d.Ranges {
-			d.Ranges[i].Batches = copyBatches(d.Ranges[i].Batches)
+		for i, g := range d.Ranges {
+			d.Ranges[i].Batches = sliceBatches(&slicer, g.Batches, g.From, g.To)
 		}
 		return &d
 	}
 	return result
-}
-
-func copyBatches(vs []batch.View) []batch.View {
-	out := make([]batch.View, len(vs))
-	for i, v := range vs {
-		out[i] = v.Clone()
-	}
-	return out
 }

@@ -301,6 +301,9 @@ func (r *run) startLoad() {
 			r.startRivals(t.Name, 2*every)
 			r.startLate(t.Name)
 		}
+		if l.Compressed > 0 {
+			r.startMalformed(t.Name)
+		}
 		for i := range l.Plain {
 			r.startPlain(t.Name, i+1, every)
 		}

@@ -50,7 +50,7 @@ func (s *scenario) openNow(c *command, q *call.OpenProducerCall) (*namedProducer
 // printMessages lists messages [from, to) of batches.
 func (s *scenario) printMessages(p model.Partition, vs []batch.View, from, to model.Offset, note string) {
 	for _, v := range vs {
-		msgs, err := v.Messages(nil)
+		msgs, err := v.Messages(decompress)
 		if err != nil {
 			s.print("damaged batch: %v", err)
 			continue

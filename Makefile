@@ -28,45 +28,45 @@ GO ?= go
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-setup: ## install what is missing on Debian (as root): chromium for the browser's test
+setup: ## install Chromium and a C compiler for the tests (Debian, as root)
 	@sh tools/setup.sh
 
-build: ## write bin/tapedeck and bin/tapedeck-sim
+build: ## build bin/tapedeck and bin/tapedeck-sim
 	$(GO) build -o bin/ ./cmd/tapedeck ./cmd/tapedeck-sim
 
-run: build ## a cluster of NODES=3 in one process at 127.0.0.1:7070 and the ports after it, in memory
+run: build ## run a temporary cluster of NODES=3 on 127.0.0.1:7070 and the following ports
 	bin/tapedeck dev --nodes $(NODES)
 
-demo: build ## start a cluster and show publish, pull, ack and replay on it
+demo: build ## start a cluster and demonstrate publish, pull, ack, replay and failover
 	bin/tapedeck demo
 
-test: setup vet race unit ## everything that must be green, in under ten minutes on two cores
+test: setup vet race unit ## run vet, all tests, the race detector and the simulator (under ten minutes on two cores)
 
-unit: build ## TEST_SEEDS seeds of the simulator, and every test
+unit: build ## run all Go tests and simulate TEST_SEEDS
 	bin/tapedeck-sim sweep --seeds $(TEST_SEEDS)
 	$(GO) test ./...
 
-race: ## core, node, client and segments under the race detector, and RACE_SEEDS seeds
+race: ## test core, node, client and segments and simulate RACE_SEEDS with the race detector
 	$(GO) test -race ./core/... ./node/... ./client/...
 	$(GO) test -race -run Straight ./disk/segment
 	$(GO) build -race -o bin/tapedeck-sim-race ./cmd/tapedeck-sim
 	bin/tapedeck-sim-race sweep --seeds $(RACE_SEEDS)
 
-stampede: ## all 50 members of 200 partitions restart: moves and standstill of each, beside an eager assignor
+stampede: ## measure rebalancing when 50 consumers of 200 partitions restart
 	$(GO) test ./core/subscription -run 'TestStampede$$' -count 1 -v
 
-check: vet format house ## what needs no running broker: vet, format, imports, purity, sizes, words, wasm
+check: vet format house ## run the static checks: vet, format and house
 
-vet: ## go vet
+vet: ## run go vet
 	$(GO) vet ./...
 
 format: ## fail if gofmt would change a file
 	@files=$$(gofmt -l .) && test -z "$$files" || { echo "$$files"; exit 1; }
 
-house: ## the rules about the tree itself (tools/house)
+house: ## check imports, purity, file sizes, documentation and cross-compilation (tools/house)
 	$(GO) test ./tools/house
 
-wasm: ## build what the simulator runs for a browser
+wasm: ## build the simulated packages for WebAssembly
 	GOOS=js GOARCH=wasm $(GO) build ./core/... ./node ./sim/... ./checker/...
 
 lint: ## run the pinned golangci-lint on the Go files added since release 1; PATHS=client limits it
@@ -98,37 +98,37 @@ sim: build ## run one seed of the simulator: SEED=1
 sweep: build ## run many seeds: SEEDS=1..2000
 	bin/tapedeck-sim sweep --seeds $(SEEDS)
 
-check-million: build ## judge a history of a million operations; prints time and memory
+check-million: build ## check a history of a million operations and print time and memory
 	@f=$$(mktemp) && bin/tapedeck-sim draw --operations 1000000 "$$f" && bin/tapedeck-sim check "$$f"; \
 		exit=$$?; rm -f "$$f"; exit $$exit
 
-probes: build ## fail if a point worth reaching stays cold over PROBE_SEEDS seeds
+probes: build ## fail if PROBE_SEEDS never reach one of the simulator's coverage points
 	bin/tapedeck-sim sweep --seeds $(PROBE_SEEDS) --no-cold
 
-sqlstore: ## crash a consumer with an SQLite database at each step: SQLSTORE_SEEDS=1000 (fetches the driver)
+sqlstore: ## test client/sqlstore with SQLSTORE_SEEDS=1000 crashes per step (downloads the SQLite driver)
 	cd client/sqlstore/example && $(GO) vet ./... && $(GO) test -timeout 30m ./... -args -seeds $(SQLSTORE_SEEDS)
 
 scenarios: ## replay the scenario files
 	$(GO) test ./scenarios
 
-bugs: build ## plant known bugs one by one and show that each is caught: STARTS=1; WRITE=1 writes docs/bugs.md; REPLAY=1 replays only what shows them
+bugs: build ## check that each planted bug is detected: STARTS=1; WRITE=1 updates docs/bugs.md; REPLAY=1 runs only their scenarios
 	bin/tapedeck-sim bugs --starts $(STARTS) $(if $(WRITE),--write docs/bugs.md) $(if $(REPLAY),--replay)
 
-shrink: build ## make a failing seed into a scenario to read: SEED=1, or BUG=12 with that bug planted
+shrink: build ## reduce a failing run to a short scenario: SEED=1, or BUG=12 for a planted bug
 	bin/tapedeck-sim shrink $(if $(BUG),--bug $(BUG),--seed $(SEED)) --steps
 
-chaos: build $(if $(filter upgrade,$(SCENARIO)),build-v1) ## break real processes under load and judge what clients saw: TIME=30s NODES=3 SCENARIO=random
+chaos: build $(if $(filter upgrade,$(SCENARIO)),build-v1) ## inject faults into real processes under load: TIME=30s NODES=3 SCENARIO=random
 	$(GO) run ./tools/chaos -bin bin/tapedeck -time $(TIME) -nodes $(NODES) -scenario $(SCENARIO)
 
-bench: build ## the standard table on three nodes of this machine, beside what it can do at all; QUICK=1 under a minute
+bench: build ## benchmark three local nodes against the hardware baseline; QUICK=1 takes under a minute
 	$(GO) build -o bin/ ./bench/physical ./bench/suite
 	bin/suite $(if $(QUICK),--quick) $(if $(wildcard bin/bench-peers),--peers bin/bench-peers) $(BENCH)
 
-bench-peers: ## the same with NATS JetStream in the same run, if its modules are to be had
+bench-peers: ## run bench and compare with NATS JetStream (downloads NATS)
 	@if cd bench/peers && $(GO) build -o ../../bin/bench-peers .; then cd ../.. && $(MAKE) bench; \
 		else echo 'NATS could not be built here (see above): the peers are skipped'; fi
 
-bench-sim: build ## what the simulator costs: events per core-second on default seeds, and the multiple on a light load
+bench-sim: build ## measure the simulator's speed
 	bin/tapedeck-sim bench
 
 bench-go: ## Go benchmarks of the hot paths, with allocations
@@ -137,16 +137,16 @@ bench-go: ## Go benchmarks of the hot paths, with allocations
 bench-disk: ## Go benchmarks of journal and segments on this disk
 	$(GO) test -run '^$$' -bench . -benchmem ./disk/...
 
-generate: ## write the code generated from api/ (needs npm)
+generate: ## generate Go code from the .proto files (needs npm)
 	sh tools/generate.sh
 
-generate-check: ## fail if the generated code is not what the schema gives (needs npm)
+generate-check: ## fail if the generated code is out of date (needs npm)
 	sh tools/generate.sh check
 
 fuzz: ## run each fuzz target for FUZZTIME=20s
 	@GO='$(GO)' sh tools/fuzz.sh $(FUZZTIME)
 
-fuzz-tape: ## search runs by tapes of decisions for TIME=30s, sweep blindly for as much CPU time, and compare
+fuzz-tape: ## compare coverage-guided and random simulation for TIME=30s each
 	$(GO) run ./tools/tapes -time $(TIME)
 
 clean: ## remove bin/

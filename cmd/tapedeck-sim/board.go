@@ -345,7 +345,7 @@ func printMatrix(b *strings.Builder, numbers []int, counts map[string]map[int]in
 	}
 }
 
-const shownHead = "\n## Scenarios that show them"
+const shownHead = "\n## Scenarios that detect the bugs"
 
 // writeShown lists the scenarios that tell a bug's story.
 func writeShown(b *strings.Builder, plantings []*planting) {

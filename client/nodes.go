@@ -51,6 +51,8 @@ type node struct {
 	admin   tapedeckv1connect.AdminServiceClient
 	frames  *callnet.Transport // nil: all calls go by HTTP
 
+	clusterService tapedeckv1connect.ClusterServiceClient
+
 	endpoint *identity.Endpoint
 
 	// Guarded by nodes.mu:
@@ -158,6 +160,7 @@ func (n *nodes) at(base string) *node {
 		connecthttp.WithCompressors(), connecthttp.WithReadMaxBytes(maxResponseBytes))
 	made := &node{address: base, endpoint: endpoint}
 	made.admin = tapedeckv1connect.NewAdminServiceClient(connect.NewClient(endpoint.Guard(plain)))
+	made.clusterService = tapedeckv1connect.NewClusterServiceClient(connect.NewClient(endpoint.Guard(plain)))
 	framed := n.ownHTTP && !n.shut // a proxy may not let an upgrade through
 	if u, err := url.Parse(base); err == nil && framed && u.Scheme == "http" && u.Path == "" {
 		port := u.Port()

@@ -14,6 +14,9 @@ type clusterCommands struct {
 	Status clusterStatusCmd `cmd:"" default:"withargs" help:"Show nodes and leaders, as seen by the contacted node."`
 	ID     clusterIDCmd     `cmd:"" help:"Print the cluster ID."`
 	Wait   clusterWaitCmd   `cmd:"" help:"Wait until all nodes are reachable and all replicas are in sync."`
+
+	Version clusterVersionCmd `cmd:"" help:"Show the cluster version and the versions that each node supports."`
+	Upgrade clusterUpgradeCmd `cmd:"" help:"Finalize an upgrade: enable the new features and end rollback."`
 }
 
 type clusterStatusCmd struct {

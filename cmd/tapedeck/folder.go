@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk/journal"
 	"github.com/tapedeck/tapedeck/disk/osdisk"
 	"github.com/tapedeck/tapedeck/disk/record"
@@ -34,6 +35,9 @@ func (c *asideFlags) setAside(ctx context.Context, std *stdio, losses func(model
 		return err
 	}
 	defer fs.Close()
+	if _, err := node.VersionOf(fs); errors.Is(err, wire.ErrNewer) {
+		return fmt.Errorf("%s is intact but %w; nothing was changed", c.Data, wire.ErrNewer)
+	}
 	found := losses(node.OwnerOf(fs))
 	for _, text := range found {
 		fmt.Fprintln(std.Out, "WARNING:", text)
@@ -185,6 +189,10 @@ func explainRefused(err error, dir string) error {
 		return fmt.Errorf("%s\n  path:     %s\n  action:   %s:\n            tapedeck node rebuild --data %s",
 			r.Cause, dir, r.Advice, dir)
 	}
+	if r.Newer {
+		return fmt.Errorf("cannot start: the data directory needs a newer release\n  file:     %s/%s\n  cause:    %s\n"+
+			"  action:   %s", dir, r.File, r.Cause, r.Advice)
+	}
 	if r.Foreign {
 		return fmt.Errorf("cannot start: the data directory belongs to another node\n  path:     %s\n  cause:    %s\n"+
 			"  action:   %s", dir, r.Cause, r.Advice)
@@ -209,6 +217,10 @@ func (c *verifyCmd) Run(_ context.Context, std *stdio) error {
 	r, err := node.Verify(fs, journal.New(filepath.Join(c.Data, "journal")))
 	if err != nil {
 		return fmt.Errorf("check %s: %w", c.Data, err)
+	}
+	if r.Newer {
+		f := r.Findings[len(r.Findings)-1]
+		return fmt.Errorf("cannot check %s/%s: %s", c.Data, f.File, f.Cause)
 	}
 	if r.Disk == 0 && len(r.Findings) == 0 {
 		fmt.Fprintln(std.Out, "The directory is empty.")

@@ -328,12 +328,14 @@ func (n *Node) fromGetSubscription(
 }
 
 func fromCluster(r *call.GetClusterResult, topics map[model.TopicID]string) *tapedeckv1.GetClusterResponse {
-	out := &tapedeckv1.GetClusterResponse{Self: string(r.Self), MapVersion: r.MapVersion}
+	out := &tapedeckv1.GetClusterResponse{Self: string(r.Self), MapVersion: r.MapVersion,
+		ClusterVersion: uint32(r.ClusterVersion)}
 	for i := range r.Nodes {
 		v := &r.Nodes[i]
 		out.Nodes = append(out.Nodes, &tapedeckv1.NodeInfo{
 			Id: string(v.ID), Address: v.Address, Disk: uint64(v.Disk), Reachable: v.Reachable,
 			Draining: v.Draining, Leaving: v.Leaving, DiskLow: v.DiskLow,
+			SupportedVersion: uint32(v.SupportedVersion), PreparedVersion: uint32(v.PreparedVersion),
 		})
 	}
 	for i := range r.Groups {

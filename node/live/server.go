@@ -108,6 +108,7 @@ func (n *Node) newServer() *http.Server {
 	n.client, n.served, n.bodies.taken = connect.NewServer(n.observe), new(served), &n.taken
 	tapedeckv1connect.RegisterPubSubServiceHandler(n.client, pubsub{n})
 	tapedeckv1connect.RegisterAdminServiceHandler(n.client, admin{n})
+	tapedeckv1connect.RegisterClusterServiceHandler(n.client, clusterService{n})
 	mux := http.NewServeMux()
 	n.mountPaths(countedMux{mux, n})
 	connecthttp.Mount(countedMux{mux, n}, n.client, n.options()...)
@@ -147,7 +148,7 @@ func (n *Node) mountReflection(mux *http.ServeMux) {
 	server := connect.NewServer()
 	grpcreflect.Register(server, grpcreflect.WithNamer(grpcreflect.NamerFunc(func() []string {
 		return []string{
-			tapedeckv1connect.AdminServiceName, tapedeckv1connect.PubSubServiceName,
+			tapedeckv1connect.AdminServiceName, tapedeckv1connect.PubSubServiceName, tapedeckv1connect.ClusterServiceName,
 			grpchealth.HealthV1ServiceName, grpcreflect.ReflectV1ServiceName, grpcreflect.ReflectV1AlphaServiceName,
 		}
 	})))
@@ -270,7 +271,8 @@ type health struct{ *Node }
 
 // Check implements grpchealth.Checker.
 func (n health) Check(ctx context.Context, req *grpchealth.CheckRequest) (*grpchealth.CheckResponse, error) {
-	known := []string{"", tapedeckv1connect.AdminServiceName, tapedeckv1connect.PubSubServiceName}
+	known := []string{"", tapedeckv1connect.AdminServiceName, tapedeckv1connect.PubSubServiceName,
+		tapedeckv1connect.ClusterServiceName}
 	if !slices.Contains(known, req.Service) {
 		// grpchealth recognizes only errors of connect v1. A checker without services returns its NOT_FOUND.
 		return grpchealth.NewStaticChecker().Check(ctx, req)

@@ -142,7 +142,8 @@ type CreateTopicRequest struct {
 	Partitions uint32 `protobuf:"varint,2,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	// Copies of each partition: 1, 3 or 5; 0: 3.
 	Replicas uint32 `protobuf:"varint,3,opt,name=replicas,proto3" json:"replicas,omitempty"`
-	// Absent: 7 days.
+	// Default: 7 days. More than 30 days needs cluster version 2. A value of
+	// 9223372037s or more means forever, and is reported as 9223372036.854775807s.
 	RetentionTime *durationpb.Duration `protobuf:"bytes,4,opt,name=retention_time,json=retentionTime,proto3" json:"retention_time,omitempty"`
 	// Per partition; 0: unbounded.
 	RetentionBytes     uint64               `protobuf:"varint,5,opt,name=retention_bytes,json=retentionBytes,proto3" json:"retention_bytes,omitempty"`
@@ -2951,9 +2952,12 @@ type GetClusterResponse struct {
 	Groups []*GroupInfo `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
 	// 16 hexadecimal digits, fixed when the cluster is created. Empty until the
 	// node has joined. Send it in the Tapedeck-Cluster-Id header to have it checked.
-	ClusterId     string `protobuf:"bytes,5,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ClusterId string `protobuf:"bytes,5,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// Determines the formats and features in use; see ClusterService. 0 until the
+	// node has joined, and from a release that supports only version 1.
+	ClusterVersion uint32 `protobuf:"varint,6,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *GetClusterResponse) Reset() {
@@ -3021,6 +3025,13 @@ func (x *GetClusterResponse) GetClusterId() string {
 	return ""
 }
 
+func (x *GetClusterResponse) GetClusterVersion() uint32 {
+	if x != nil {
+		return x.ClusterVersion
+	}
+	return 0
+}
+
 // NodeInfo is one node.
 type NodeInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3038,9 +3049,14 @@ type NodeInfo struct {
 	// there is room (DISK_FULL), nor do those of which most replicas say so.
 	DiskLow bool `protobuf:"varint,7,opt,name=disk_low,json=diskLow,proto3" json:"disk_low,omitempty"`
 	// The host:port that other nodes connect to.
-	PeerAddress   string `protobuf:"bytes,8,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	PeerAddress string `protobuf:"bytes,8,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
+	// The highest cluster version that the node's release supports; 0 if unknown.
+	SupportedVersion uint32 `protobuf:"varint,9,opt,name=supported_version,json=supportedVersion,proto3" json:"supported_version,omitempty"`
+	// The cluster version that a release must support to open the node's data
+	// directory; 0 if unknown.
+	PreparedVersion uint32 `protobuf:"varint,10,opt,name=prepared_version,json=preparedVersion,proto3" json:"prepared_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *NodeInfo) Reset() {
@@ -3127,6 +3143,20 @@ func (x *NodeInfo) GetPeerAddress() string {
 		return x.PeerAddress
 	}
 	return ""
+}
+
+func (x *NodeInfo) GetSupportedVersion() uint32 {
+	if x != nil {
+		return x.SupportedVersion
+	}
+	return 0
+}
+
+func (x *NodeInfo) GetPreparedVersion() uint32 {
+	if x != nil {
+		return x.PreparedVersion
+	}
+	return 0
 }
 
 // GroupInfo is one raft group.
@@ -4031,7 +4061,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x16DeleteSnapshotResponse\"L\n" +
 	"\x11GetClusterRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
-	"\ridentity_only\x18\x02 \x01(\bR\fidentityOnly\"\xc5\x01\n" +
+	"\ridentity_only\x18\x02 \x01(\bR\fidentityOnly\"\xee\x01\n" +
 	"\x12GetClusterResponse\x12\x12\n" +
 	"\x04self\x18\x01 \x01(\tR\x04self\x12\x1f\n" +
 	"\vmap_version\x18\x02 \x01(\x04R\n" +
@@ -4039,7 +4069,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x05nodes\x18\x03 \x03(\v2\x15.tapedeck.v1.NodeInfoR\x05nodes\x12.\n" +
 	"\x06groups\x18\x04 \x03(\v2\x16.tapedeck.v1.GroupInfoR\x06groups\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x05 \x01(\tR\tclusterId\"\xda\x01\n" +
+	"cluster_id\x18\x05 \x01(\tR\tclusterId\x12'\n" +
+	"\x0fcluster_version\x18\x06 \x01(\rR\x0eclusterVersion\"\xb2\x02\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -4048,7 +4079,10 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\bdraining\x18\x05 \x01(\bR\bdraining\x12\x18\n" +
 	"\aleaving\x18\x06 \x01(\bR\aleaving\x12\x19\n" +
 	"\bdisk_low\x18\a \x01(\bR\adiskLow\x12!\n" +
-	"\fpeer_address\x18\b \x01(\tR\vpeerAddress\"\x95\x02\n" +
+	"\fpeer_address\x18\b \x01(\tR\vpeerAddress\x12+\n" +
+	"\x11supported_version\x18\t \x01(\rR\x10supportedVersion\x12)\n" +
+	"\x10prepared_version\x18\n" +
+	" \x01(\rR\x0fpreparedVersion\"\x95\x02\n" +
 	"\tGroupInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12*\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x16.tapedeck.v1.GroupKindR\x04kind\x12\x14\n" +

@@ -1,0 +1,22 @@
+package client
+
+import (
+	"context"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/session"
+)
+
+// RetentionForever is the retention time of a topic whose messages never expire by age.
+// Like any retention above 30 days, it needs cluster version 2.
+const RetentionForever = model.RetentionForever
+
+// UpgradeCluster raises the cluster version to the highest that the nodes support. After
+// that, no node can roll back to an older release. The call is safe to repeat.
+func (c *Client) UpgradeCluster(ctx context.Context, r *tapedeckv1.UpgradeClusterRequest,
+) (*tapedeckv1.UpgradeClusterResponse, error) {
+	return do(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.UpgradeClusterResponse, error) {
+		return n.clusterService.UpgradeCluster(ctx, r)
+	})
+}

@@ -183,7 +183,7 @@ func (m *Machine) untilAge(h group.Host, at model.Wall) model.Mono {
 func (m *Machine) resumeTimers(h group.Host, st *subscription) {
 	for p := range st.partitions {
 		part := &st.partitions[p]
-		part.isolateTo = 0
+		part.suspectTo, part.isolateTo = 0, 0
 		for i := range part.slots {
 			if s := &part.slots[i]; s.extended != 0 {
 				s.deadline = max(s.deadline, m.untilAge(h, s.extended))

@@ -21,14 +21,18 @@ func (b *backlog) isolates(session uint64) bool {
 
 // isolateAfter handles deliveries of an ordered subscription that end without a nack. Only
 // the first message counts an attempt, although any leased one may be the cause. When the
-// first has one attempt left, all are delivered one at a time until one is dead-lettered.
+// first has one attempt left, or two and the same messages have failed together before,
+// all are delivered one at a time until one is dead-lettered.
 func (ls *leadSubscription) isolateAfter(st *subscription, lapses []lapse, t *terms) {
 	for _, l := range lapses {
-		switch part := &st.partitions[l.partition]; t.attempts {
-		case l.before + 2:
-			part.isolateTo = max(part.isolateTo, ls.at(st, l.partition).leased)
-		case l.before + 1:
-			part.isolateTo = 0
+		part := &st.partitions[l.partition]
+		again := l.offset < part.suspectTo
+		part.suspectTo = max(part.suspectTo, ls.at(st, l.partition).leased)
+		switch left := int64(t.attempts) - int64(l.before) - 1; {
+		case left <= 0:
+			part.suspectTo, part.isolateTo = 0, 0
+		case left == 1 || left == 2 && again:
+			part.isolateTo = part.suspectTo
 		}
 	}
 }

@@ -75,24 +75,27 @@ func TestStaleReadDoesNotBypassADelay(t *testing.T) {
 	b.wantGave(b.lease("b", 2, span(0, 0, 2)), got{1, 1})
 }
 
-// A worker prefetches all that it can get. It crashes before any ack if that includes the
+// A worker pulls once or several times. It crashes before any ack if it then holds the
 // poison message, which must be the only one to use up its attempts.
 func TestCrashExhaustsOnlyThePoisonMessage(t *testing.T) {
 	for name, settings := range map[string]model.SubscriptionSettings{
 		"ordered": {}, "shared": {Mode: model.ModeShared}, "keyed": {Mode: model.ModeShared, KeyOrdered: true},
 	} {
-		for _, poison := range []model.Offset{0, 57} {
-			t.Run(fmt.Sprint(name, poison), func(t *testing.T) {
+		for _, tc := range []struct {
+			poison model.Offset
+			pulls  int
+		}{{0, 3}, {57, 3}, {57, 1}} {
+			t.Run(fmt.Sprint(name, tc), func(t *testing.T) {
 				settings.MaxAttempts, settings.DeadLetterTopic = 3, "dead"
 				b := configured(t, 1, settings)
-				crashes := b.crashOn(poison)
+				crashes := b.crashOn(tc.poison, tc.pulls)
 				var exhausted []model.Offset
 				for _, f := range b.machine().state.subscriptions[b.nextID].partitions[0].failed {
 					if f.attempts >= 3 {
 						exhausted = append(exhausted, f.offset)
 					}
 				}
-				if !slices.Equal(exhausted, []model.Offset{poison}) || crashes > 5 {
+				if !slices.Equal(exhausted, []model.Offset{tc.poison}) || crashes > 5 {
 					t.Fatalf("after %d crashes these offsets have no attempt left: %v", crashes, exhausted)
 				}
 			})
@@ -101,10 +104,10 @@ func TestCrashExhaustsOnlyThePoisonMessage(t *testing.T) {
 }
 
 // crashOn consumes 100 messages until nothing is delivered and returns the number of crashes.
-func (b *bench) crashOn(poison model.Offset) (crashes int) {
+func (b *bench) crashOn(poison model.Offset, pulls int) (crashes int) {
 	for sequence := uint64(0); ; {
 		var held []model.Offset
-		for range 3 {
+		for range pulls {
 			sequence++
 			for _, g := range gave(b.draw("w", sequence, 100, 100, "x", "y", "z")) {
 				held = append(held, g.offset)

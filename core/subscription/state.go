@@ -72,11 +72,12 @@ type partition struct {
 	// returned counts the deliveries that ended without an ack, since the subscription began.
 	returned uint64
 	// Shared mode: what is out, ascending, and the end of what was ever looked at.
-	slots    []slot
-	frontier model.Offset
-	// Ordered mode. isolateTo is the leader's note: messages below it are delivered one at a time.
-	extension extension
-	isolateTo model.Offset
+	slots     []slot
+	frontier  model.Offset
+	extension extension // ordered mode
+	// The leader's notes in ordered mode: messages below suspectTo were in flight when a
+	// delivery ended without a nack, and those below isolateTo are delivered one at a time.
+	suspectTo, isolateTo model.Offset
 }
 
 // failure is how often a message was nacked, or its lease or its member's

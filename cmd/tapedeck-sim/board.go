@@ -12,7 +12,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -42,7 +44,7 @@ func first(start int) int { return start*startEvery + 1 }
 
 // plantAll plants the bugs, several at a time, each in processes of its own, and
 // hands each over when all before it are done.
-func (c *bugsCommand) plantAll(root, temp string, bugs []bug, done func(*planting)) {
+func (c *bugsCommand) plantAll(out *output, root, temp string, bugs []bug, done func(*planting)) {
 	workers := c.Workers
 	if workers <= 0 {
 		workers = runtime.GOMAXPROCS(0)
@@ -56,11 +58,14 @@ func (c *bugsCommand) plantAll(root, temp string, bugs []bug, done func(*plantin
 		next <- i
 	}
 	close(next)
+	var tested atomic.Int64
+	defer progress.Show(out.stderr, func() string { return fmt.Sprintf("%d of %d bugs", tested.Load(), len(bugs)) })()
 	var wg sync.WaitGroup
 	for range workers {
 		wg.Go(func() {
 			for i := range next {
 				results[i] <- c.plant(root, temp, bugs[i])
+				tested.Add(1)
 			}
 		})
 	}

@@ -156,7 +156,7 @@ func (c *bugsCommand) run(out *output, root, temp string) error {
 	var failed error
 	worst := make([]int, max(c.Starts, 1)) // seeds of each start that some bug took
 	fmt.Fprint(out, boardHead)
-	c.plantAll(root, temp, bugs, func(p *planting) {
+	c.plantAll(out, root, temp, bugs, func(p *planting) {
 		failed = errors.Join(failed, p.err)
 		if p.err != nil {
 			return
@@ -199,7 +199,7 @@ func (c *bugsCommand) run(out *output, root, temp string) error {
 func (c *bugsCommand) replay(out *output, root, temp string, bugs []bug) error {
 	var plantings []*planting
 	var failed error
-	c.plantAll(root, temp, bugs, func(p *planting) {
+	c.plantAll(out, root, temp, bugs, func(p *planting) {
 		failed = errors.Join(failed, p.err)
 		p.printReplays(out, true)
 		plantings = append(plantings, p)

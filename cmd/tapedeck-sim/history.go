@@ -38,6 +38,9 @@ func readHistory(r io.Reader) (h *checker.History, final checker.Final, ignored 
 		}
 		return nil
 	})
+	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
+		err = fmt.Errorf("%w; expected JSON Lines: one object per line, ending in LF or CRLF, with no enclosing array", err)
+	}
 	if err == nil && len(h.Ops) == 0 {
 		err = errors.New("the history contains no operations")
 	}

@@ -35,6 +35,7 @@ const (
 func TestCheckRejectsMisspelledAndEmptyHistories(t *testing.T) {
 	rename := func(from, to string) string { return strings.Replace(lostWrite, from, to, 1) }
 	for _, c := range [][2]string{
+		{"[\n" + lostWrite + "]", "no enclosing array"},
 		{"", "no operations"},
 		{"\n" + emptyLog, "no operations"},
 		{rename("messages", "message"), `line 1: unknown field "publish.message"; did you mean "messages"?`},

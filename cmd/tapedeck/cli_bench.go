@@ -11,6 +11,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/bench"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 )
 
 type benchCommands struct {
@@ -34,8 +35,8 @@ type benchFlags struct {
 	Partitions uint32 `help:"Number of partitions, if the topic is created." default:"1"`
 	Replicas   uint32 `help:"Replication factor, if the topic is created." default:"3"`
 
-	MessageSize   int           `help:"Payload size in bytes." default:"1024"`
-	BatchBytes    int           `help:"Send a batch when it reaches this size (0: client default)."`
+	MessageSize   byteSize      `help:"Payload size (default: 1024)." default:"1024" placeholder:"SIZE"`
+	BatchBytes    byteSize      `help:"Send a batch when it reaches this size (0: client default)." placeholder:"SIZE"`
 	BatchMessages int           `help:"Send a batch when it has this many messages (0: client default)."`
 	Linger        time.Duration `help:"Time to fill a batch (0: client default; negative: do not wait)." least:"-1h"`
 	InFlight      int           `help:"In-flight requests per partition and producer (0: client default)."`
@@ -54,8 +55,8 @@ type benchFlags struct {
 
 func (f *benchFlags) load() bench.Load {
 	return bench.Load{
-		Topic: f.Topic, Partitions: f.Partitions, Replicas: f.Replicas, MessageBytes: f.MessageSize,
-		BatchBytes: f.BatchBytes, BatchMessages: f.BatchMessages, Linger: f.Linger, InFlight: f.InFlight,
+		Topic: f.Topic, Partitions: f.Partitions, Replicas: f.Replicas, MessageBytes: int(f.MessageSize),
+		BatchBytes: int(f.BatchBytes), BatchMessages: f.BatchMessages, Linger: f.Linger, InFlight: f.InFlight,
 		Window: f.Window, Compression: f.Compression, Publishers: f.Publishers, Producers: f.Producers,
 		Keys: f.Keys, Zipf: f.Zipf, Rate: f.Rate, Warmup: f.Warmup, Duration: f.Duration, Rounds: f.Rounds,
 	}
@@ -88,6 +89,7 @@ func (f *benchFlags) with(ctx context.Context, std *stdio, do func(*client.Clien
 		}
 		defer stop()
 	}
+	defer progress.Label(std.Err, "running the benchmark")()
 	r, err := do(c, l, meter)
 	if r != nil && len(r.Rounds) > 0 {
 		if r.Name = f.Name; r.Name == "" {
@@ -180,7 +182,7 @@ func nodeCommand(std *stdio, command string) func(context.Context, string) error
 	return func(ctx context.Context, node string) error {
 		cmd := exec.CommandContext(ctx, "sh", "-c", command)
 		cmd.Env = append(os.Environ(), "NODE="+node)
-		cmd.Stdout, cmd.Stderr = std.Err, std.Err
+		cmd.Stdout, cmd.Stderr = progress.Unwrap(std.Err), progress.Unwrap(std.Err)
 		return cmd.Run()
 	}
 }

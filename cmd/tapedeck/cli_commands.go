@@ -12,7 +12,7 @@ import (
 // clientCommands are the commands that speak to a running cluster.
 type clientCommands struct {
 	Topic        topicCommands        `cmd:"" help:"Create, describe, update and delete topics."`
-	Pub          pubCmd               `cmd:"" help:"Publish lines from standard input."`
+	Pub          pubCmd               `cmd:"" help:"Publish messages from standard input or a file."`
 	Sub          subCmd               `cmd:"" help:"Print and acknowledge the messages of a subscription."`
 	Fetch        fetchCmd             `cmd:"" help:"Read a partition from an offset, without a subscription."`
 	Subscription subscriptionCommands `cmd:"" help:"Create, describe, update, seek and delete subscriptions."`

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -59,7 +61,7 @@ func (f *waitFlags) besides(ctx context.Context, cl *client.Client, node string,
 }
 
 // until waits until a look at the cluster says that all is done.
-func (f *waitFlags) until(ctx context.Context, cl clusterViewer, what string,
+func (f *waitFlags) until(ctx context.Context, std *stdio, cl clusterViewer, what string,
 	done func(*tapedeckv1.GetClusterResponse) bool) error {
 	if f.NoWait {
 		return nil
@@ -68,8 +70,17 @@ func (f *waitFlags) until(ctx context.Context, cl clusterViewer, what string,
 	defer cancel()
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
+	var changing atomic.Uint64
+	defer progress.Show(std.Err, func() string {
+		if n := changing.Load(); n > 0 {
+			return fmt.Sprintf("%s: replicas of %s are changing", what, count(n, "group"))
+		}
+		return what
+	})()
 	for {
-		if s, err := cl.GetCluster(ctx); err == nil && done(s) {
+		s, err := cl.GetCluster(ctx)
+		changing.Store(changingGroups(s))
+		if err == nil && done(s) {
 			return nil
 		} else if hasReason(err, client.ReasonWrongCluster) {
 			return err
@@ -80,6 +91,15 @@ func (f *waitFlags) until(ctx context.Context, cl clusterViewer, what string,
 			return fmt.Errorf("%s is still in progress; check it with: tapedeck cluster status --groups", what)
 		}
 	}
+}
+
+func changingGroups(s *tapedeckv1.GetClusterResponse) (n uint64) {
+	for _, g := range s.GetGroups() {
+		if g.GetChanging() {
+			n++
+		}
+	}
+	return n
 }
 
 type partitionMoveCmd struct {
@@ -100,7 +120,7 @@ func (c *partitionMoveCmd) Run(ctx context.Context, std *stdio) error {
 		if err != nil {
 			return err
 		}
-		err = c.until(ctx, cl, "the move", func(s *tapedeckv1.GetClusterResponse) bool {
+		err = c.until(ctx, std, cl, "moving the replica", func(s *tapedeckv1.GetClusterResponse) bool {
 			for _, g := range s.GetGroups() {
 				if g.GetTopic() == c.Topic && g.GetPartition() == c.Partition && g.GetKind() == partitionKind {
 					return !g.GetChanging() && !on(g, c.From) && on(g, c.To)
@@ -241,7 +261,7 @@ func (c *nodeDrainCmd) Run(ctx context.Context, std *stdio) error {
 			return p.value(map[string]any{"node": c.Node}, "node %s takes replicas again", c.Node)
 		}
 		// Of the meta group every node has a replica until it is removed.
-		err := c.until(ctx, cl, "draining "+c.Node, func(s *tapedeckv1.GetClusterResponse) bool {
+		err := c.until(ctx, std, cl, "draining "+c.Node, func(s *tapedeckv1.GetClusterResponse) bool {
 			for _, g := range s.GetGroups() {
 				if g.GetKind() != tapedeckv1.GroupKind_GROUP_KIND_META && on(g, c.Node) {
 					return false
@@ -269,7 +289,7 @@ func (c *nodeRemoveCmd) Run(ctx context.Context, std *stdio) error {
 		if err := cl.RemoveNode(ctx, c.Node); err != nil {
 			return err
 		}
-		err := c.until(ctx, others, "removing "+c.Node, func(s *tapedeckv1.GetClusterResponse) bool {
+		err := c.until(ctx, std, others, "removing "+c.Node, func(s *tapedeckv1.GetClusterResponse) bool {
 			return s.GetSelf() != c.Node &&
 				!slices.ContainsFunc(s.GetNodes(), func(n *tapedeckv1.NodeInfo) bool { return n.GetId() == c.Node })
 		})
@@ -305,7 +325,7 @@ func (c *nodeRebuildCmd) Run(ctx context.Context, std *stdio) error {
 		if err != nil {
 			return err
 		}
-		err = c.until(ctx, others, "rebuilding "+c.Node, func(s *tapedeckv1.GetClusterResponse) bool {
+		err = c.until(ctx, std, others, "rebuilding "+c.Node, func(s *tapedeckv1.GetClusterResponse) bool {
 			changing := func(g *tapedeckv1.GroupInfo) bool { return on(g, c.Node) && g.GetChanging() }
 			return s.GetSelf() != c.Node && s.GetMapVersion() >= now.GetMapVersion() &&
 				!slices.ContainsFunc(s.GetGroups(), changing)

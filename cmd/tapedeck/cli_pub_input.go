@@ -72,7 +72,7 @@ func (c *pubCmd) readMessages(in io.Reader, emit func(*client.Message) error) er
 		}
 		return emit(c.newMessage(payload))
 	case "raw":
-		return eachLine(in, maxLineBytes, func(line []byte) error { return c.emitLine(line, emit) })
+		return eachLine(in, maxLineBytes, splitLines, func(line []byte) error { return c.emitLine(line, emit) })
 	case "jsonl":
 		return eachTextLine(in, maxJSONLineBytes, func(line []byte) error {
 			if len(bytes.TrimSpace(line)) == 0 {
@@ -125,11 +125,11 @@ func (c *pubCmd) readLines(in io.Reader, emit func(*client.Message) error) error
 
 // eachLine calls do with each line of at most limit bytes, without its LF. The line is
 // valid only during the call.
-func eachLine(in io.Reader, limit int, do func(line []byte) error) error {
+func eachLine(in io.Reader, limit int, split bufio.SplitFunc, do func(line []byte) error) error {
 	lines := bufio.NewScanner(in)
 	lines.Buffer(make([]byte, 64<<10), limit)
 	lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-		return splitLines(data, atEOF && lines.Err() == nil) // a read error does not complete a line
+		return split(data, atEOF && lines.Err() == nil) // a read error does not complete a line
 	})
 	n := 1
 	for ; lines.Scan(); n++ {
@@ -153,7 +153,17 @@ func eachTextLine(in io.Reader, limit int, do func(line []byte) error) error {
 	if err != nil {
 		return err
 	}
-	return eachLine(in, limit, func(line []byte) error {
+	first := true
+	split := func(data []byte, atEOF bool) (int, []byte, error) {
+		if first && (atEOF || len(data) >= limit) && !bytes.ContainsRune(data, '\n') &&
+			bytes.ContainsRune(bytes.TrimRight(data, "\r"), '\r') {
+			return 0, nil, fmt.Errorf(`%w: its lines end in CR only; convert it with tr '\r' '\n'`, input.ErrEncoding)
+		}
+		advance, line, err := splitLines(data, atEOF)
+		first = first && advance == 0
+		return advance, line, err
+	}
+	return eachLine(in, limit, split, func(line []byte) error {
 		return do(bytes.TrimRight(bytes.TrimPrefix(line, []byte(input.BOM)), "\r"))
 	})
 }
@@ -176,7 +186,11 @@ func (c *pubCmd) emitLine(line []byte, emit func(*client.Message) error) error {
 
 // parseJSON is the inverse of lineOf. Fields that the broker assigns are ignored.
 func (c *pubCmd) parseJSON(line []byte) (*client.Message, error) {
-	var l letterLine
+	var l struct {
+		messageLine
+		EventTime string `json:"eventTime"`
+		Redrive   string `json:"redrive"`
+	}
 	decoder := json.NewDecoder(bytes.NewReader(line))
 	decoder.DisallowUnknownFields()
 	err := decoder.Decode(&l)
@@ -196,8 +210,6 @@ func (c *pubCmd) parseJSON(line []byte) (*client.Message, error) {
 		return nil, errors.New("exactly one of payload and payloadBase64 is required")
 	case l.Key != nil && l.KeyBase64 != nil:
 		return nil, errors.New("key and keyBase64 cannot be combined")
-	case l.EventTime != nil && !time.Unix(0, l.EventTime.UnixNano()).Equal(*l.EventTime):
-		return nil, errors.New("eventTime must be between the years 1678 and 2261")
 	}
 	m := c.newMessage(bytesOf(l.Payload, l.PayloadBase64))
 	if key := bytesOf(l.Key, l.KeyBase64); len(key) > 0 {
@@ -208,10 +220,23 @@ func (c *pubCmd) parseJSON(line []byte) (*client.Message, error) {
 		maps.Copy(m.Attributes, c.Attribute)
 		maps.Copy(m.Attributes, l.Attributes)
 	}
-	if l.EventTime != nil {
-		m.EventTime = *l.EventTime
+	if l.EventTime != "" {
+		m.EventTime, err = parseEventTime(l.EventTime)
 	}
-	return m, nil
+	return m, err
+}
+
+// parseEventTime accepts only times that do not depend on the local clock or zone.
+func parseEventTime(text string) (time.Time, error) {
+	t, ok := input.ParseTime(text, time.Time{})
+	elsewhere, _ := input.ParseTime(text, time.Unix(0, 0).In(time.FixedZone("", 1)))
+	switch {
+	case !ok || !t.Equal(elsewhere):
+		return t, fmt.Errorf("invalid eventTime %q; use a time with a zone, such as 2026-12-24T10:00:00Z", text)
+	case !time.Unix(0, t.UnixNano()).Equal(t):
+		return t, errors.New("eventTime must be between the years 1678 and 2261")
+	}
+	return t, nil
 }
 
 // bytesOf is the inverse of textOrBytes.

@@ -29,7 +29,7 @@ func (c *clusterWaitCmd) Run(ctx context.Context, std *stdio) error {
 		var last *tapedeckv1.GetClusterResponse
 		lacks := "the nodes did not respond in time"
 		wait := waitFlags{Within: c.Within}
-		if err := wait.until(ctx, cl, "", func(s *tapedeckv1.GetClusterResponse) bool {
+		if err := wait.until(ctx, std, cl, "waiting for all replicas", func(s *tapedeckv1.GetClusterResponse) bool {
 			newest, lack := clusterLacks(ctx, cl, s)
 			// Near the deadline, a missing response says nothing about the node.
 			deadline, _ := ctx.Deadline()

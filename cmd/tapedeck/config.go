@@ -57,6 +57,9 @@ func (y *yamlValues) read(r io.Reader) error {
 	if errors.Is(err, io.EOF) {
 		return nil
 	}
+	if strings.Contains(text, "\n\t") || strings.Contains(text, "\u00a0") {
+		return fmt.Errorf("%w (the file contains tabs or no-break spaces; YAML requires plain spaces)", err)
+	}
 	return err
 }
 

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk/journal"
@@ -214,6 +215,7 @@ func (c *verifyCmd) Run(_ context.Context, std *stdio) error {
 		return err
 	}
 	defer fs.Close()
+	defer progress.Label(std.Err, "verifying "+c.Data)()
 	r, err := node.Verify(fs, journal.New(filepath.Join(c.Data, "journal")))
 	if err != nil {
 		return fmt.Errorf("check %s: %w", c.Data, err)

@@ -89,10 +89,14 @@ func TestUpdateReportsStoredValues(t *testing.T) {
 }
 
 func TestRetentionForeverFlag(t *testing.T) {
-	r, err := parsed(t, "topic", "create", "t", "--retention", "forever")
-	if err != nil || r.Topic.Create.Retention != model.RetentionForever {
-		t.Errorf("create: %v, %v", r.Topic.Create.Retention, err)
-	}
+	s := singleNode(t)
+	s.ok("", "cluster upgrade")
+	s.ok("", "topic create archive --replicas 1 --retention forever")
+	s.ok("", "topic list", " forever ")
+	s.ok("", "topic describe archive", " forever\n")
+	s.ok("", "topic update t --retention forever", "retention: 30d -> forever")
+	s.ok("a\n", "pub t")
+	s.ok("", "subscription get t/s", " forever ")
 	if _, err := parsed(t, "sub", "t/s", "--wait", "forever"); err == nil {
 		t.Error("--wait accepted forever")
 	}
@@ -126,6 +130,7 @@ func TestPubReadsTextFiles(t *testing.T) {
 		{"BOM", keyed, "\ufeffk:1\nk:2\n", "k=1|k=2|"},
 		{"concatenated files", keyed, "\ufeffk:1\n\ufeffk:2", "k=1|k=2|"},
 		{"CRLF", "", "a\r\nb\r\n", "=a|=b|"},
+		{"CR within lines", "", "a\rb\nc\rd", "=a\rb|=c\rd|"},
 		{"UTF-16", keyed, utf16Text("k:1\nk:2\n"), "k=1|k=2|"},
 		{"blank lines with keys", keyed, "\nk:1\n \nk:2\n\r\n", "k=1|k=2|"},
 		{"blank lines", "", "a\n\n b \n\n\r\n", "=a|=|= b |"},
@@ -164,10 +169,12 @@ func TestPubRejectsAnInvalidFileBeforePublishing(t *testing.T) {
 		{jsonl, `{"payload":"a"}{"payload":"b"}`, "after the JSON object"},
 		{jsonl, "{\"payload\":\"\xe9\"}", "invalid UTF-8"},
 		{jsonl, `{"payload":"a","eventTime":"9999-01-01T00:00:00Z"}`, "eventTime"},
+		{jsonl, `{"payload":"a","eventTime":"2020-01-01 10:00"}`, "a time with a zone"},
 		{jsonl + " --key-separator :", "", "--key-separator requires"},
 	} {
 		s.fails("pub t "+c.flags+" --file "+configFile(t, `{"payload":"ok"}`+"\n"+c.line), c.want)
 	}
+	s.fails("pub t --file "+configFile(t, "a\rb\r"), "CR only", "--format raw")
 	if got := s.messages("t"); len(got) > 0 {
 		t.Errorf("%d messages were published", len(got))
 	}
@@ -175,7 +182,7 @@ func TestPubRejectsAnInvalidFileBeforePublishing(t *testing.T) {
 
 func TestMessageFormatsRoundTrip(t *testing.T) {
 	s := singleNode(t)
-	s.ok(`{"keyBase64":"/w==","payloadBase64":"/woA","attributes":{"v":"1.10"},"eventTime":"2020-01-02T03:04:05.6Z"}`+
+	s.ok(`{"keyBase64":"/w==","payloadBase64":"/woA","attributes":{"v":"1.10"},"eventTime":"2020-01-02 04:04:05.6+01"}`+
 		"\n"+`{"payload":"b\r"}`, "pub t --format jsonl --attribute v=2;region=eu")
 	s.ok("", "fetch t --format jsonl", `"keyBase64":"/w=="`, `{"region":"eu","v":"1.10"}`, `"v":"2"`, "03:04:05.6Z")
 	for format, want := range map[string]string{
@@ -211,7 +218,7 @@ func TestConfigKeepsTextAsTyped(t *testing.T) {
 		}
 	}
 	config := configFile(t, "from: 2026-12-24\nlimit: 010\nmember-limit: 1e3\njson: true\ntopic: {replicas: 1}\n"+
-		"server: [a:1, b:2]\nmessage-size: 1536\nbatch-bytes: 1_000\n")
+		"server: [a:1, b:2]\nmessage-size: 1.5Ki\nbatch-bytes: 1_000\n")
 	r, err := parsed(t, "--config", config, "subscription", "create", "t/s")
 	if c := r.Subscription.Create; err != nil || c.From != "2026-12-24" || c.Limit != 10 || c.MemberLimit != 1000 ||
 		!c.JSON || !slices.Equal(c.Server, []string{"a:1", "b:2"}) {
@@ -225,7 +232,7 @@ func TestConfigKeepsTextAsTyped(t *testing.T) {
 	for text, want := range map[string]string{
 		"key: [a, b]": "line 1: expected a single value", "key: a\nkey: b": "already defined",
 		"key: a\n---\nkey: b": "more than one YAML document", "\nkey_separator: a": `did you mean "key-separator"`,
-		"attribute: {a: {b: c}}": "expected a single value", "- a": "expected a mapping",
+		"attribute: {a: {b: c}}": "expected a single value", "- a": "expected a mapping", "pub:\n\tkey: a": "tabs",
 	} {
 		if _, err := parsed(t, "--config", configFile(t, text), "pub", "t"); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)

@@ -218,13 +218,13 @@ func (d *data) left(f *sim.Film) {
 			d.Left = append(d.Left, fmt.Sprintf("%d of %d %s", kept, seen, what))
 		}
 	}
-	note("packets of elections and snapshots", f.Rare.Seen, len(f.Rare.List))
+	note("election and snapshot packets", f.Rare.Seen, len(f.Rare.List))
 	note("other packets", f.Packets.Seen, len(f.Packets.List))
 	note("client calls", f.Calls.Seen, len(f.Calls.List))
 	note("marks", f.Marks.Seen, len(f.Marks.List))
-	note("times of leading", f.Leads.Seen, len(f.Leads.List))
+	note("leadership periods", f.Leads.Seen, len(f.Leads.List))
 	if f.Left > 0 {
-		d.Left = append(d.Left, "not all lines of high watermarks and cursors")
+		d.Left = append(d.Left, "only some high watermark and cursor lines")
 	}
 	if f.From > 0 || f.Until > 0 {
 		until := "the end"

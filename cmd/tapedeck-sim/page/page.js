@@ -544,7 +544,7 @@ document.addEventListener('keydown', ev => {
 $('title').textContent = D.title
 $('verdict').textContent = D.exit + (D.why ? ': ' + D.why : '') + (D.claims ? ' · ' + D.claims : '')
 $('verdict').classList.toggle('failed', !D.passed)
-$('left').textContent = D.left.length ? 'This page holds ' + D.left.join(', ') + '; the bars above count all packets.' : ''
+$('left').textContent = D.left.length ? 'This page shows ' + D.left.join(', ') + '; the bars above count all packets.' : ''
 $('options').textContent = D.options
 let k = 0
 for (const f of D.failures) {

@@ -72,7 +72,7 @@ func TestClusterWaitMissesWhatIsLost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	data := clusterData{t.TempDir(), journal.Own}
+	data := clusterData{dir: t.TempDir(), journal: journal.Own}
 	start := func() *cluster {
 		c, err := startCluster(addresses, data, nil, slog.New(slog.DiscardHandler))
 		if err != nil {

@@ -43,7 +43,8 @@ func startTestCluster(t *testing.T, nodes int, dir string) *cluster {
 
 func startTestClusterAt(t *testing.T, addresses []string, dir string) *cluster {
 	t.Helper()
-	c, err := startCluster(addresses, clusterData{dir, journal.Own}, []string{"localhost"}, slog.New(slog.DiscardHandler))
+	data := clusterData{dir: dir, journal: journal.Own}
+	c, err := startCluster(addresses, data, []string{"localhost"}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

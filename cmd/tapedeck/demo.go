@@ -41,7 +41,10 @@ var demoLines = []string{
 // Run starts a cluster of three on free ports in a temporary folder, walks
 // through the steps and stops it.
 func (c *demoCmd) Run(ctx context.Context, std *stdio) (err error) {
-	tuneMemory()
+	memory, err := limitMemory(0, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, demoTimeout)
 	defer cancel()
 	log := slog.New(slog.DiscardHandler)
@@ -54,7 +57,8 @@ func (c *demoCmd) Run(ctx context.Context, std *stdio) (err error) {
 	}
 	d := &demo{out: std.Out, published: map[string][]string{}}
 	d.say("Starting three nodes in this process, with their data in a temporary directory.")
-	if d.cluster, err = startCluster(addresses, clusterData{journal: journal.Own}, nil, log); err != nil {
+	data := clusterData{journal: journal.Own, memory: memory}
+	if d.cluster, err = startCluster(addresses, data, nil, log); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.cluster.stop(5*time.Second)) }()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/disk/osdisk"
 	"github.com/tapedeck/tapedeck/disk/record"
 	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/node/live"
@@ -33,7 +34,11 @@ const maxDevNodes = 9
 
 // Run serves until ctx ends or a node fails.
 func (c *devCmd) Run(ctx context.Context, std *stdio) error {
-	tuneMemory()
+	log := c.logger(std.Err)
+	memory, err := limitMemory(c.Memory, log)
+	if err != nil {
+		return err
+	}
 	if c.Nodes < 1 || c.Nodes > maxDevNodes {
 		return fmt.Errorf("--nodes: %d is not between 1 and %d", c.Nodes, maxDevNodes)
 	}
@@ -54,7 +59,7 @@ func (c *devCmd) Run(ctx context.Context, std *stdio) error {
 	if len(origins) == 0 {
 		origins = []string{"localhost"}
 	}
-	cl, err := startCluster(addresses, clusterData{c.Data, c.Journal}, origins, c.logger(std.Err))
+	cl, err := startCluster(addresses, clusterData{c.Data, c.Journal, memory}, origins, log)
 	if err != nil {
 		return err
 	}
@@ -146,6 +151,7 @@ type cluster struct {
 type clusterData struct {
 	dir     string // empty: a temporary folder
 	journal string
+	memory  int64 // bytes for all nodes together; 0: unlimited
 }
 
 // startCluster starts one node per address, with data in folders of data's.
@@ -178,6 +184,7 @@ func startCluster(addresses []string, data clusterData, origins []string, log *s
 	for i, l := range listeners {
 		n, err := startNode(live.Config{
 			ID: peers[i].ID, Peers: peers, Listener: l, AllowedOrigins: origins, Log: log,
+			Memory: data.memory / int64(len(peers)), OpenFiles: osdisk.DescriptorLimit() / len(peers),
 		}, filepath.Join(dir, string(peers[i].ID)), data.journal)
 		if err != nil {
 			closeAll(listeners[i:])

@@ -34,7 +34,10 @@ var helpTexts = kong.Vars{
 		"line), raw (like payload, but never quoted on a terminal), binary (payloads with no separator) or jsonl " +
 		"(same as --json).",
 	"peers_help": "All nodes of the cluster, including this one.",
-	"recent_help": "Cache for recently written messages, shared by all partitions (default: 256MiB). " +
+	"memory_help": "Memory limit of this process, at least 256MiB; queues and caches are sized to fit it " +
+		"(default: the cgroup limit, or the machine's memory).",
+	"recent_help": "Cache for recently written messages, shared by all partitions " +
+		"(default: 256MiB, reduced to an eighth of --memory if that is less). " +
 		"It serves consumers and replicas that are near the end of the log.",
 	"redrive_help": "Republish dead letters to their original topic. Every subscription of that topic " +
 		"receives them again. Progress is stored in a subscription named redrive.",

@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"os"
 	"path/filepath"
 	"runtime/debug"
 	"time"
@@ -27,6 +26,7 @@ type nodeFlags struct {
 	LogFormat     string        `help:"Log format: text or json." enum:"text,json" default:"text"`
 	DrainTimeout  time.Duration `help:"Time allowed for in-flight requests to finish at shutdown." default:"10s"`
 	Journal       string        `help:"${journal_help}" enum:"own,tidwall" default:"own"`
+	Memory        byteSize      `help:"${memory_help}" placeholder:"SIZE"`
 }
 
 // logger writes to w as the flags say.
@@ -68,8 +68,11 @@ func (c *serveCmd) Validate() error {
 
 // Run serves until ctx ends or the node fails.
 func (c *serveCmd) Run(ctx context.Context, std *stdio) error {
-	tuneMemory()
 	log := c.logger(std.Err)
+	memory, err := limitMemory(c.Memory, log)
+	if err != nil {
+		return err
+	}
 	if c.DiskHigh == 0 {
 		c.DiskHigh = c.DiskLow + c.DiskLow/2
 	}
@@ -105,10 +108,10 @@ func (c *serveCmd) Run(ctx context.Context, std *stdio) error {
 	}
 	n, err := startNode(live.Config{
 		ID: model.NodeID(c.ID), Peers: c.Peers, Bootstrap: c.Bootstrap, Listener: l,
-		AllowedOrigins: c.AllowedOrigin, Log: log, Advertise: c.Advertise,
+		AllowedOrigins: c.AllowedOrigin, Log: log, Memory: memory, Advertise: c.Advertise,
 		Limits: core.Limits{
 			FreeLow: uint64(c.DiskLow), FreeHigh: uint64(c.DiskHigh), SegmentBytes: int64(c.Segment),
-			RecentBytes: int(c.Recent),
+			RecentBytes: recentBytes(c.Recent, memory, log),
 		},
 	}, c.Data, c.Journal)
 	if err != nil {
@@ -176,27 +179,4 @@ func (n *localNode) shutdown(ctx context.Context) error {
 func (n *localNode) kill() {
 	n.Kill()
 	_ = n.fs.Close()
-}
-
-// tuneMemory lets the garbage collector run less often than by default, within
-// a bound: a broker's live heap is small beside what passes through. What the
-// environment sets wins.
-func tuneMemory() {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(400)
-	}
-	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(memoryLimit())
-	}
-}
-
-// memoryLimit is three quarters of the machine's memory, at least 512 MiB. It is
-// a soft limit: beyond it the collector works harder.
-func memoryLimit() int64 {
-	const least = 512 << 20
-	total, ok := machineMemory()
-	if !ok {
-		return 2 << 30
-	}
-	return max(least, total/4*3)
 }

@@ -69,15 +69,15 @@ func admitBody(ctx context.Context, data []byte, msg any, isJSON bool) error {
 		return err
 	}
 	inflated := max(0, int64(len(data))-x.bytes) // by gzip
-	overhead = min(overhead, maxTakenBytes/2)    // any valid request fits on an idle node
+	overhead = min(overhead, x.of.taken.limit/2) // any valid request fits on an idle node
 	x.bytes, x.overhead = x.bytes+inflated, x.overhead+overhead
-	return take(x.of.taken, inflated+overhead)
+	return x.of.taken.take(inflated+overhead, x.bytes+x.overhead)
 }
 
 // admitFrame is admitBody for calls on upgraded connections.
 func (n *Node) admitFrame(data []byte, msg any) (int, error) {
 	overhead, err := decodedOverhead(data, msg, false)
-	return int(min(overhead, maxTakenBytes/2)), err
+	return int(min(overhead, n.taken.limit/2)), err
 }
 
 // readAll is io.ReadAll without a copy if the transport has buffered the message.
@@ -128,7 +128,7 @@ type chargedReader struct {
 func (r *chargedReader) Read(p []byte) (int, error) {
 	n, err := r.ReadCloser.Read(p)
 	r.bytes += int64(n)
-	if full := take(&r.node.taken, int64(n)); full != nil {
+	if full := r.node.taken.take(int64(n), r.bytes); full != nil {
 		return n, full
 	}
 	return n, err
@@ -164,7 +164,7 @@ func (n *Node) healthHandler() (pattern string, h http.Handler) {
 // admissionError returns the response to an error of admitBody or admitFrame, or nil.
 func (n *Node) admissionError(err error) error {
 	if errors.Is(err, errTakenFull) {
-		return n.wireError(takenFull())
+		return n.wireError(n.takenFull())
 	}
 	if refusal, ok := errors.AsType[*model.Error](err); ok {
 		return n.wireError(refusal)

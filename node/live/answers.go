@@ -25,10 +25,11 @@ func (n *Node) answering(size int) (written func(), err *model.Error) {
 	if size < largeAnswer {
 		return func() {}, nil
 	}
-	if n.answers.Add(int64(size)) > maxAnswerBytes {
+	// A response larger than the budget is sent when it is the only one.
+	if n.answers.Add(int64(size)) > max(n.budgets.responseBytes, int64(size)) {
 		n.answers.Add(-int64(size))
 		return nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, defaultRetry,
-			"%d MiB of responses are waiting for clients to read them; retry later", maxAnswerBytes>>20)
+			"%d MiB of responses are waiting for clients to read them; retry later", n.budgets.responseBytes>>20)
 	}
 	return func() { n.answers.Add(-int64(size)) }, nil
 }

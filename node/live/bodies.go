@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -27,7 +26,7 @@ const maxUnheard = 64 << 20
 
 // bodies are the requests' bodies that are still coming.
 type bodies struct {
-	taken *atomic.Int64 // where their bytes count until the request is decoded
+	taken *requestBudget // where their bytes count until the request is decoded
 
 	mu      sync.Mutex
 	open    map[*body]bool
@@ -131,7 +130,7 @@ func (x *body) Read(p []byte) (int, error) {
 	x.over = x.over || err != nil
 	if !x.unheard {
 		x.bytes += int64(n)
-		if full := take(x.of.taken, int64(n)); full != nil && err == nil {
+		if full := x.of.taken.take(int64(n), x.bytes); full != nil && err == nil {
 			return n, full
 		}
 	}

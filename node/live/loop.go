@@ -84,6 +84,7 @@ type loop struct {
 	ended  chan struct{} // closed when run has returned
 
 	requests    atomic.Int64 // waiting in the inbox
+	packetLimit int64        // of packetBytes
 	packetBytes atomic.Int64 // waiting in the inbox
 	dropped     atomic.Int64 // packets refused by a full inbox
 	pending     atomic.Int64 // requests under way
@@ -93,7 +94,7 @@ type loop struct {
 func newLoop(h host, send func(model.NodeID, [][]byte, bool), fail func(error)) *loop {
 	l := &loop{
 		host: h, send: send, fail: fail,
-		inbox: newInbox(),
+		inbox: newInbox(), packetLimit: maxInboxPacketBytes,
 		began: time.Now().Add(-time.Second),
 		timer: time.NewTimer(time.Hour),
 		calls: map[uint64]*request{},
@@ -267,7 +268,8 @@ func (l *loop) closeLanes() {
 // deliver hands a packet in; it is dropped when too much is waiting.
 func (l *loop) deliver(from model.NodeID, packet []byte) {
 	size := int64(len(packet)) + packetOverhead
-	if l.packetBytes.Add(size) > maxInboxPacketBytes {
+	// A snapshot may be larger than the limit. It needs half of the limit to be free.
+	if l.packetBytes.Add(size)-size+min(size, l.packetLimit/2) > l.packetLimit {
 		l.packetBytes.Add(-size)
 		l.dropped.Add(1)
 		return

@@ -23,6 +23,7 @@ import (
 	"github.com/tapedeck/tapedeck/disk/record"
 	"github.com/tapedeck/tapedeck/net/connectnet"
 	"github.com/tapedeck/tapedeck/node"
+	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
 )
 
 // Times of a node's service.
@@ -64,6 +65,12 @@ type Config struct {
 	// Timing and Limits of the shard; zero fields take the defaults.
 	Timing core.Timing
 	Limits core.Limits
+	// Memory is the node's memory limit in bytes. Queues, caches and the defaults of Limits
+	// are sized to fit it. With 0 they take their largest sizes.
+	Memory int64
+	// OpenFiles is the number of file descriptors that the node may use. With 0 it may use
+	// all that the process may open.
+	OpenFiles int
 	// Advertise is the host:port that clients are told to use for this node. The
 	// default is its address in Peers.
 	Advertise string
@@ -83,8 +90,10 @@ type Node struct {
 	book    *directory
 	gate    gate
 	bodies  bodies
-	taken   atomic.Int64 // bytes of the requests of calls inside
-	answers atomic.Int64 // bytes of large answers that are being written
+	budgets budgets
+	conns   *connlimit.Limiter
+	taken   requestBudget // bytes of the requests of calls inside
+	answers atomic.Int64  // bytes of large answers that are being written
 
 	cluster atomic.Pointer[string] // see clusterID
 
@@ -120,12 +129,16 @@ func Start(cfg Config) (*Node, error) {
 	if err := connectnet.ValidateAdvertise(cfg.Advertise); cfg.Advertise != "" && err != nil {
 		return nil, fmt.Errorf("advertised address: %w", err)
 	}
+	budgets := newBudgets(cfg)
+	if files, ok := cfg.FS.(descriptorCache); ok {
+		files.SetMaxOpenFiles(budgets.storageFiles)
+	}
 	meter := newMetrics(cfg.ID)
 	book := newDirectory(cfg.Peers)
 	h, err := node.Open(node.Config{
 		Core: core.Config{
 			Self: cfg.ID, Peers: cfg.Peers, Bootstrap: cfg.Bootstrap, Seed: randomID(),
-			Timing: cfg.Timing, Limits: cfg.Limits, Unpack: unpack, Workers: computeWorkers,
+			Timing: cfg.Timing, Limits: budgets.core, Unpack: unpack, Workers: computeWorkers,
 		},
 		FS: meter.files(cfg.FS), Journal: meter.journal(cfg.Journal), NewDisk: model.DiskID(randomID()), Random: randomID(),
 		ReserveBytes: reserveBytes,
@@ -148,6 +161,9 @@ func start(cfg Config, h host, meter *metrics, book *directory) *Node {
 	}
 	n.alive, n.die = context.WithCancel(context.Background())
 	n.loop = newLoop(h, n.send, n.fail)
+	n.budgets = newBudgets(cfg)
+	n.taken.limit, n.loop.packetLimit = n.budgets.requestBytes, n.budgets.packetBytes
+	n.conns = connlimit.New(n.budgets.clientConns, n.budgets.reserveConns)
 	n.net = connectnet.New(connectnet.Config{
 		Self: cfg.ID, Peers: cfg.Peers, Log: n.log, Advertise: cfg.Advertise,
 		Deliver: n.loop.deliver,
@@ -155,6 +171,7 @@ func start(cfg Config, h host, meter *metrics, book *directory) *Node {
 	})
 	book.moved, book.advertised = n.net.SetPeer, n.net.Advertised
 	meter.watch(n)
+	meter.watchBudgets(n)
 	n.server = n.newServer()
 	go n.loop.run()
 	n.helpers.Go(n.serve)
@@ -192,7 +209,7 @@ func (n *Node) fail(err error) {
 }
 
 func (n *Node) serve() {
-	if err := n.server.Serve(n.cfg.Listener); !errors.Is(err, http.ErrServerClosed) {
+	if err := n.server.Serve(n.conns.Listen(n.cfg.Listener)); !errors.Is(err, http.ErrServerClosed) {
 		n.fail(fmt.Errorf("serve at %s: %w", n.cfg.Listener.Addr(), err))
 	}
 }

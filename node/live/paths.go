@@ -181,7 +181,7 @@ func (p *path) call(r *http.Request) (proto.Message, error) {
 			return nil, p.node.wireError(model.Invalid("request",
 				"is too long; at most %d bytes are allowed: send it in parts", model.MaxRequestBytes))
 		case errors.Is(err, errTakenFull):
-			return nil, p.node.wireError(takenFull())
+			return nil, p.node.wireError(p.node.takenFull())
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			return nil, p.node.late(err)
 		case errors.Is(err, io.ErrUnexpectedEOF):

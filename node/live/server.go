@@ -12,7 +12,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -127,7 +126,9 @@ func (n *Node) newServer() *http.Server {
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
 	return &http.Server{
-		Handler: n.cors().Handler(n.checkCluster(n.served.named(mux))), Protocols: protocols, HTTP2: http2,
+		Handler:   n.cors().Handler(n.checkCluster(n.limitConnections(n.served.named(mux)))),
+		Protocols: protocols, HTTP2: http2,
+		ConnContext: n.conns.ConnContext, ConnState: n.conns.ConnState,
 		ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout,
 		ErrorLog: slog.NewLogLogger(n.log.Handler(), slog.LevelDebug),
 	}
@@ -135,11 +136,10 @@ func (n *Node) newServer() *http.Server {
 
 // frames serves the same calls over connections of their own, under the same limits.
 func (n *Node) frames() http.Handler {
-	return &callnet.Handler{
+	return n.accountFrames(callnet.Handler{
 		Server: n.client, Context: n.alive, MaxBytes: model.MaxRequestBytes, Idle: idleTimeout, Patience: bodyPatience,
-		Enter: n.gate.enter, Leave: n.gate.leave, Admit: n.admitFrame,
-		Take: func(bytes int) error { return take(&n.taken, int64(bytes)) },
-	}
+		Admit: n.admitFrame,
+	})
 }
 
 // mountReflection serves gRPC's reflection of the services for clients. Its
@@ -245,23 +245,15 @@ func (t *taken) Receive(msg any) error {
 		t.body.release() // the message is counted in its place
 	}
 	t.bytes += int64(size)
-	if take(&t.node.taken, int64(size)) != nil {
-		return t.node.wireError(takenFull())
+	if t.node.taken.take(int64(size), int64(size)) != nil {
+		return t.node.wireError(t.node.takenFull())
 	}
 	return nil
 }
 
-// take counts bytes of requests, or, by a negative number, that they are gone.
-func take(taken *atomic.Int64, bytes int64) error {
-	if taken.Add(bytes) > maxTakenBytes && bytes > 0 {
-		return errTakenFull
-	}
-	return nil
-}
-
-func takenFull() *model.Error {
+func (n *Node) takenFull() *model.Error {
 	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, defaultRetry,
-		"this node works on %d MiB of requests already; slow down", maxTakenBytes>>20)
+		"this node works on %d MiB of requests already; slow down", n.taken.limit>>20)
 }
 
 func (t *taken) release() { t.node.taken.Add(-t.bytes) }

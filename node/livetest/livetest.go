@@ -220,6 +220,7 @@ func (n *node) start(peers []model.Node) (err error) {
 	n.running, err = live.Start(live.Config{
 		ID: n.self.ID, Peers: peers, FS: n.folder, Journal: journal.New(filepath.Join(n.dir, "journal")),
 		Listener: n.listener, Log: slog.New(slog.DiscardHandler),
+		OpenFiles: osdisk.DescriptorLimit() / (len(peers) + 1), // the test keeps one share
 	})
 	return err
 }

@@ -1,0 +1,127 @@
+package live
+
+import (
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
+	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+func TestBudgetsFitTheirLimits(t *testing.T) {
+	for memory := int64(256 << 20); memory < 1<<40; memory += memory / 2 {
+		b := newBudgets(Config{Memory: memory})
+		sum := b.requestBytes + b.responseBytes + b.packetBytes + b.core.SegmentQueueBytes +
+			int64(b.core.RecentBytes+b.core.JournalQueueBytes)
+		if sum > memory/2 || b.requestBytes/8*7 < readMaxBytes+b.requestBytes/2 {
+			t.Errorf("%d bytes of memory: %+v", memory, b)
+		}
+	}
+	for files := 64; files < 1<<21; files += files / 2 {
+		b := newBudgets(Config{OpenFiles: files, Peers: make([]model.Node, 3)})
+		if left := files - b.storageFiles - b.clientConns - b.reserveConns; left < 30 {
+			t.Errorf("%d descriptors leave %d for the journal and the runtime", files, left)
+		}
+	}
+	explicit := Config{Memory: 256 << 20, Limits: core.Limits{RecentBytes: 100 << 20}}
+	if got := newBudgets(explicit).core.RecentBytes; got != 100<<20 {
+		t.Errorf("an explicit limit became %d", got)
+	}
+}
+
+// startSmall starts a node with 512 MiB of memory and the fewest client connections.
+func startSmall(t *testing.T, h *fakeHost) *Node {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	peers := []model.Node{{ID: "n1", Address: l.Addr().String()}}
+	n := start(Config{
+		ID: "n1", Peers: peers, Listener: l, FS: roomyDisk{}, Log: slog.New(slog.DiscardHandler),
+		Memory: 512 << 20, OpenFiles: 50,
+	}, h, newMetrics("n1"), newDirectory(peers))
+	t.Cleanup(n.Kill)
+	if err := n.WaitReady(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+func TestLargeRequestsLeaveMemoryForSmallOnes(t *testing.T) {
+	byHTTPAndFrames(t, func(t *testing.T, dial func(*Node) *connect.Client) {
+		h, _ := answering(&call.PublishResult{})
+		n := startSmall(t, h)
+		n.taken.Store(28 << 20)
+		c := tapedeckv1connect.NewPubSubServiceClient(dial(n))
+		publish := func(size int) error {
+			_, err := c.Publish(t.Context(), &tapedeckv1.PublishRequest{
+				Topic: "a", Messages: []*tapedeckv1.Message{{Payload: make([]byte, size)}},
+			})
+			return err
+		}
+		if err := publish(100 << 10); err == nil || !strings.Contains(err.Error(), "32 MiB") {
+			t.Errorf("a large request: %v", err)
+		}
+		if err := publish(100); err != nil {
+			t.Errorf("a small request: %v", err)
+		}
+	})
+}
+
+func TestClientsCannotUseTheConnectionsOfPeersAndProbes(t *testing.T) {
+	arrived := make(chan struct{}, 100)
+	n := startSmall(t, &fakeHost{answer: func(r core.Request) (call.ClientResult, *model.Error) {
+		if _, ok := r.Call.(*call.ListSnapshots); ok { // the node makes other calls itself
+			arrived <- struct{}{}
+		}
+		return nil, nil
+	}})
+	list := func(c *connect.Client) error {
+		_, err := tapedeckv1connect.NewAdminServiceClient(c).ListSnapshots(t.Context(), &tapedeckv1.ListSnapshotsRequest{})
+		return err
+	}
+	var calls sync.WaitGroup
+	t.Cleanup(calls.Wait)
+	for range n.budgets.clientConns / 2 {
+		for _, c := range []*connect.Client{n.dial(), n.dialFrames(t)} {
+			calls.Go(func() { _ = list(c) })
+			<-arrived
+		}
+	}
+	for _, c := range []*connect.Client{n.dial(), n.dial(connecthttp.WithGRPC())} {
+		if err := list(c); connect.CodeOf(err) != connect.CodeResourceExhausted {
+			t.Errorf("one client too many: %v", err)
+		}
+	}
+	status, body := plainCall(t, n, "POST /v1/topics/a/publish "+strings.Repeat(" ", 4<<20))
+	if status != http.StatusTooManyRequests || !strings.Contains(body, "8 client connections") {
+		t.Errorf("a plain route: %d %s", status, body)
+	}
+	if status, body := plainCall(t, n, "GET /healthz"); status != http.StatusOK {
+		t.Errorf("health check: %d %s", status, body)
+	}
+	if _, body := plainCall(t, n, "GET /metrics"); !strings.Contains(body, `connections_refused_total{node="n1"} 3`) {
+		t.Error("the metrics do not count three refusals")
+	}
+	peer, err := net.Dial("tcp", n.cfg.Listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = peer.Close() }()
+	_, _ = io.WriteString(peer, "GET /tapedeck.v1.PeerService/Frames HTTP/1.1\r\nHost: n1\r\n"+
+		"Upgrade: tapedeck-frames/1\r\nTapedeck-From: n2\r\nTapedeck-To: n1\r\n\r\n")
+	if got, _ := io.ReadAll(io.LimitReader(peer, 12)); string(got) != "HTTP/1.1 101" {
+		t.Errorf("a peer got %q", got)
+	}
+}

@@ -24,6 +24,7 @@ type responseBudget struct {
 	decompressed int
 	lastBatch    *byte // the last batch counted in decompressed
 	refused      int   // cost of the message at which the last call of take stopped; 0: none
+	overflowed   bool  // some message did not fit into the response
 }
 
 // newBudget returns the budget of a response of decoded messages or of raw batches.
@@ -69,7 +70,7 @@ func (b *responseBudget) take(views []batch.View, from, to model.Offset, share i
 			_, size := v.Entry(i)
 			cost := framing + b.perMessage + int(size)
 			if b.used > 0 && b.used+cost > b.limit || at > from && b.used+cost > limit {
-				b.refused = cost
+				b.refused, b.overflowed = cost, b.overflowed || b.used+cost > b.limit
 				return at
 			}
 			b.used, at, framing = b.used+cost, at+1, 0
@@ -91,7 +92,7 @@ func (b *responseBudget) decompress(v batch.View) bool {
 		return true
 	}
 	if b.decompressed > 0 && b.decompressed+v.ExpandedSize() > maxDecompressBytes {
-		b.refused = b.limit
+		b.refused, b.overflowed = b.limit, true
 		return false
 	}
 	b.decompressed, b.lastBatch = b.decompressed+v.ExpandedSize(), &v[0]

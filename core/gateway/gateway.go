@@ -40,12 +40,14 @@ type Gateway struct {
 	leaders  map[model.GroupID]model.NodeID
 	mute     map[model.NodeID]model.Mono // when a node last owed an answer for too long; see muted
 	sticky   uint64                      // turns keyless messages around the partitions
+
+	batchSizes batchSizes
 }
 
 // New makes a gateway.
 func New(cfg Config, h Host) *Gateway {
 	return &Gateway{cfg: cfg, h: h, requests: map[uint64]*request{}, asks: map[uint64]*ask{},
-		leaders: map[model.GroupID]model.NodeID{}, mute: map[model.NodeID]model.Mono{}}
+		leaders: map[model.GroupID]model.NodeID{}, mute: map[model.NodeID]model.Mono{}, batchSizes: batchSizes{}}
 }
 
 // Request takes a client's request up.

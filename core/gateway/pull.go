@@ -156,7 +156,7 @@ func (p *pulling) read(wait bool) {
 	p.polling = wait
 	look := p.open[:min(len(p.open), maxPullPolls)]
 	if !wait {
-		look = p.open[p.looked:min(p.looked+maxPullPartitions, len(p.open))]
+		look = p.open[p.looked:min(p.looked+p.window(), len(p.open))]
 		p.looked += len(look)
 	}
 	if p.left = len(look); p.left == 0 {
@@ -318,7 +318,7 @@ func (p *pulling) found() bool { return len(p.ranges) > 0 || len(p.skips) > 0 ||
 
 func (p *pulling) endRound() {
 	switch {
-	case !p.polling && p.looked < len(p.open) && (p.granted.Replay || !p.found()):
+	case !p.polling && p.looked < len(p.open) && (p.granted.Replay || !p.found() || p.wantsNextWindow()):
 		p.read(false)
 	case p.found():
 		p.verifyAndDeliver()
@@ -336,6 +336,7 @@ func (p *pulling) endRound() {
 // stopped by acked or filtered messages, or what was given before has to be given
 // again in whole.
 func (p *pulling) take(w *walk, res *call.ReadResult) (at model.Offset, more bool) {
+	p.g.batchSizes.observe(p.topic.ID, res.Run)
 	views, err := batch.Split(res.Run)
 	if err != nil || len(views) == 0 && len(res.Filtered) == 0 {
 		return 0, false // a damaged answer brings nothing; the next round reads again

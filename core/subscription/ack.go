@@ -69,7 +69,7 @@ func wantsOf(st *subscription, req *call.AckCursors) (wants []want) {
 		at(o.Partition)
 	}
 	offsets := slices.Clone(req.Offsets) // ascending, adding costs nothing
-	slices.SortStableFunc(offsets, func(a, b call.PartitionOffset) int { return cmp.Compare(a.Offset, b.Offset) })
+	slices.SortFunc(offsets, func(a, b call.PartitionOffset) int { return cmp.Compare(a.Offset, b.Offset) })
 	for _, o := range offsets {
 		if w := at(o.Partition); o.Offset == math.MaxUint64 {
 			w.err = cmp.Or(w.err, model.Invalid("offsets", "%d is no offset", o.Offset))

@@ -151,7 +151,7 @@ func TestPageAndTable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"&lt;fast&gt;", "321", "Acknowledged after"} {
+	for _, want := range []string{"&lt;fast&gt;", "321", "Publish latency"} {
 		if !strings.Contains(string(page), want) {
 			t.Errorf("the page lacks %q", want)
 		}

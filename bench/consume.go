@@ -153,7 +153,7 @@ func newSubscription(ctx context.Context, c *client.Client, topic string, latest
 		req.Start = &tapedeckv1.CreateSubscriptionRequest_Latest{Latest: &emptypb.Empty{}}
 	}
 	if _, err := c.CreateSubscription(ctx, req); err != nil {
-		return "", fmt.Errorf("make a subscription: %w", err)
+		return "", fmt.Errorf("create a subscription: %w", err)
 	}
 	return topic + "/" + req.Name, nil
 }

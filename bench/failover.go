@@ -58,7 +58,7 @@ func (a *arrivals) take() time.Duration {
 // Each loss is a round; its gap is the longest time without an ack.
 func (fo Failover) Run(ctx context.Context, c *client.Client) (*Result, error) {
 	if fo.Kill == nil || fo.Restore == nil {
-		return nil, errors.New("say how a node is killed and how it is started again")
+		return nil, errors.New("specify how to kill and restart a node")
 	}
 	fo.Partitions, fo.Rounds = 1, 1
 	if fo.Duration == 0 {
@@ -162,7 +162,7 @@ func (fo *Failover) verify(ctx context.Context, c *client.Client, a *arrivals, r
 	r.Notes = append(r.Notes, fmt.Sprintf("%d acknowledged, %d lost, %d duplicated, %d at another offset",
 		len(a.acked), lost, twice, wrong))
 	if lost+twice+wrong > 0 {
-		return fmt.Errorf("of %d acknowledged messages %d were lost, %d are there twice, %d at another offset",
+		return fmt.Errorf("of %d acknowledged messages, %d were lost, %d duplicated and %d at another offset",
 			len(a.acked), lost, twice, wrong)
 	}
 	return nil

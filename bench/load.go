@@ -54,13 +54,13 @@ func (l *Load) check() error {
 	l.Window = max(l.Window, l.Publishers)
 	switch {
 	case l.Topic == "":
-		return errors.New("name a topic")
+		return errors.New("a topic is required")
 	case l.MessageBytes < 16:
 		return fmt.Errorf("a message of %d bytes is too small: at least 16 are needed to tell messages apart", l.MessageBytes)
 	case l.Window > maxWindow:
 		return fmt.Errorf("a window of %d messages is too large; at most %d", l.Window, maxWindow)
 	case l.Rounds < 1 || l.Duration <= 0:
-		return errors.New("at least one round of some duration is needed")
+		return errors.New("at least one round with a positive duration is required")
 	case l.Zipf != 0 && (l.Zipf <= 1 || l.Keys < 2):
 		return errors.New("a Zipf distribution needs an exponent above 1 and at least 2 keys")
 	case l.Rate < 0:
@@ -87,7 +87,7 @@ func (l *Load) producerOptions() ([]client.ProducerOption, error) {
 	case "s2":
 		opts = append(opts, client.WithCompression(client.S2))
 	default:
-		return nil, fmt.Errorf("compression %q is none of none, zstd, s2", l.Compression)
+		return nil, fmt.Errorf("compression %q is not one of none, zstd, s2", l.Compression)
 	}
 	pending := 2 * l.Window
 	return append(opts, client.WithPendingLimits(pending*(l.MessageBytes+256), pending)), nil
@@ -104,7 +104,7 @@ func MakeTopic(ctx context.Context, c *client.Client, topic string, partitions, 
 		RetentionTime: durationpb.New(24 * time.Hour),
 	})
 	if err != nil {
-		return 0, fmt.Errorf("make topic %s: %w", topic, err)
+		return 0, fmt.Errorf("create topic %s: %w", topic, err)
 	}
 	return partitions, nil
 }

@@ -71,7 +71,7 @@ func (c *chart) scale() {
 // WritePage writes the report as one HTML file.
 func (r *Report) WritePage(file string) error {
 	rates := chart{Title: "Messages per second (median; the line spans the rounds)"}
-	acks := chart{Title: "Acknowledged after, ms (median and 99th percentile)"}
+	acks := chart{Title: "Publish latency, ms (median and 99th percentile)"}
 	ends := chart{Title: "End to end, ms (median and 99th percentile)"}
 	gaps := chart{Title: "Time without an ack when a leader is killed, ms"}
 	latency := func(c *chart, name string, l *Latency) {

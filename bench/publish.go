@@ -279,7 +279,7 @@ func (g *generator) rounds(ctx context.Context, r *Result, meter Meter, more fun
 		r.Rounds = append(r.Rounds, f)
 		if t.messages == 0 {
 			return fmt.Errorf("no message was acknowledged within %v: %w", took.Round(time.Millisecond),
-				cmp.Or(t.err, errors.New("nothing was refused either")))
+				cmp.Or(t.err, errors.New("no errors were returned")))
 		}
 		if t.err != nil {
 			r.Notes = append(r.Notes, fmt.Sprintf("%d messages failed, the first: %v", t.errors, t.err))

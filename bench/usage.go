@@ -30,7 +30,7 @@ func MetricsMeter(c *client.Client) Meter {
 	return func(ctx context.Context) (Usage, error) {
 		cluster, err := c.GetCluster(ctx)
 		if err != nil {
-			return Usage{}, fmt.Errorf("ask for the nodes: %w", err)
+			return Usage{}, fmt.Errorf("list the nodes: %w", err)
 		}
 		var sum Usage
 		for _, n := range cluster.GetNodes() {

@@ -303,7 +303,7 @@ func (j *judge) readFinal() {
 			m := &f.Messages[k]
 			j.checked(Gap)
 			if m.Offset != next {
-				j.fail(Gap, nil, "%s: the final log has offset %d where %d was due", p.name, m.Offset, next)
+				j.fail(Gap, nil, "%s: the final log has offset %d where %d was expected", p.name, m.Offset, next)
 			}
 			next = m.Offset + 1
 			s := p.slot(m.Offset)
@@ -427,7 +427,7 @@ func (j *judge) readFetch(i int32, op *Op) {
 	for n := range f.Messages {
 		m := &f.Messages[n]
 		if j.checked(Gap); m.Offset != next {
-			j.fail(Gap, []int32{i}, "%s: a fetch at %d got offset %d where %d was due", p.name, f.Offset, m.Offset, next)
+			j.fail(Gap, []int32{i}, "%s: a fetch at %d got offset %d where %d was expected", p.name, f.Offset, m.Offset, next)
 		}
 		next = m.Offset + 1
 		if j.checked(ReadOfFuture); m.Offset >= f.HighWatermark {

@@ -35,7 +35,7 @@ func (j *judge) judgeCursor(s *sub, sp *subPart, e *epoch) {
 		switch {
 		case ev.kind == eventPull && !ev.repeat:
 			if j.checked(Redelivered); ev.low < highAck {
-				j.fail(Redelivered, []int32{acked, ev.op}, "%s of %s: offset %d was delivered after the ack up to %d was answered",
+				j.fail(Redelivered, []int32{acked, ev.op}, "%s of %s: offset %d was delivered after the ack up to %d succeeded",
 					sp.log.name, s.name, ev.low, highAck)
 			}
 		case ev.by != Open && (ev.kind == eventAck || ev.kind == eventDescribe):
@@ -163,7 +163,7 @@ func (j *judge) judgeRun(s *sub, sp *subPart, d *delivery, ev *subEvent) {
 		switch j.checked(SkippedMessage); {
 		case ev.low <= limit:
 		case j.guessed(s, sp.log, limit, ev.low):
-			j.undecided(SkippedMessage, "%s of %s: what lies in [%d, %d) was not told, nor was the final log",
+			j.undecided(SkippedMessage, "%s of %s: the history has neither the messages in [%d, %d) nor the final log",
 				sp.log.name, s.name, limit, ev.low)
 		default:
 			j.failSkipped(s, sp, ev, limit)
@@ -215,13 +215,13 @@ func (j *judge) failSkipped(s *sub, sp *subPart, ev *subEvent, limit model.Offse
 		}
 		if op.Ack.Next == ev.low {
 			j.fail(RefusedAck, []int32{i, ev.op},
-				"%s of %s: an ack up to %d was refused (%s), and deliveries went on from there",
+				"%s of %s: an ack up to %d was rejected (%s), but deliveries continued from there",
 				sp.log.name, s.name, ev.low, op.Reason)
 			return
 		}
 	}
 	j.fail(SkippedMessage, []int32{ev.op},
-		"%s of %s: offset %d was delivered, what lies in [%d, %d) was neither delivered nor acked",
+		"%s of %s: offset %d was delivered, but [%d, %d) was neither delivered nor acked",
 		sp.log.name, s.name, ev.low, limit, ev.low)
 }
 
@@ -296,11 +296,11 @@ func (j *judge) judgeUnseen(s *sub, sp *subPart, e *epoch) {
 		return
 	}
 	if log.final == nil {
-		j.undecided(UnseenMessage, "%s: its final log was not told", log.name)
+		j.undecided(UnseenMessage, "%s: the history has no final log", log.name)
 		return
 	}
 	if j.checked(UnseenMessage); e.lastTold && max(e.last, log.final.LogStart) < log.final.HighWatermark {
-		j.fail(UnseenMessage, nil, "%s of %s: said to be drained, but the cursor is %d and the high watermark %d",
+		j.fail(UnseenMessage, nil, "%s of %s: marked as drained, but the cursor is %d and the high watermark %d",
 			log.name, s.name, e.last, log.final.HighWatermark)
 	}
 	from, known := e.base, e.known

@@ -51,7 +51,8 @@ func (j *judge) judgeExpiry() {
 		}
 		j.checked(ExpiredEarly)
 		if used := j.h.Ops[l.used].Call; op.Return < used+l.unused {
-			j.fail(ExpiredEarly, []int32{l.used, int32(i)}, "%s: gone %d ms after it was used; it stays for %d ms", ref,
+			j.fail(ExpiredEarly, []int32{l.used, int32(i)},
+				"%s: expired %d ms after its last use; its expiry time is %d ms", ref,
 				(op.Return-used)/1_000_000, l.unused/1_000_000)
 		}
 	}

@@ -69,7 +69,7 @@ func (j *judge) judgeWanted(s *sub, i int32, p *Pull, m *Message) {
 	topic, _ := j.topic(s.topic)
 	sent := j.lookup(topic, m.Payload)
 	if sent != nil && sent.tag != j.intern(s.create.Tag) {
-		j.fail(Unwanted, []int32{sent.op, i}, "%s/%d of %s: offset %d was delivered to %s, the filter leaves it out",
+		j.fail(Unwanted, []int32{sent.op, i}, "%s/%d of %s: offset %d was delivered to %s but does not match the filter",
 			s.topic, m.Partition, s.name, m.Offset, p.Member)
 	}
 }

@@ -213,8 +213,8 @@ func (v *Invariants) Started(g model.GroupID, r model.ReplicaID, term uint64, vo
 	v.votes[key] = &voteState{term, vote}
 	delete(v.marks, key)
 	if before != nil && (term < before.term || term == before.term && before.vote != 0 && vote != before.vote) {
-		return violated(VoteKept, "group %d replica %d: it starts with term %d and a vote for %d; durable were term %d "+
-			"and a vote for %d", g, r, term, vote, before.term, before.vote)
+		return violated(VoteKept, "group %d replica %d: restarted with term %d and a vote for %d, "+
+			"but term %d and a vote for %d were durable", g, r, term, vote, before.term, before.vote)
 	}
 	return nil
 }
@@ -262,7 +262,8 @@ func (v *Invariants) voteLeaves(what string, g model.GroupID, r model.ReplicaID,
 	if s.term > term || (s.term == term && s.vote == to) {
 		return nil
 	}
-	return violated(VoteDurable, "group %d replica %d: %s for %d in term %d leaves, durable are term %d and a vote for %d",
+	return violated(VoteDurable,
+		"group %d replica %d: sent %s for %d in term %d, but only term %d and a vote for %d are durable",
 		g, r, what, to, term, s.term, s.vote)
 }
 

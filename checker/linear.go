@@ -127,7 +127,7 @@ func (r LinearReport) Visualize(w io.Writer, notes []Annotation) error {
 		}
 		return porcupine.Visualize(o.model, info, w)
 	}
-	return fmt.Errorf("there is no failure to picture")
+	return fmt.Errorf("there is no failure to draw")
 }
 
 // search spends a budget.
@@ -174,7 +174,8 @@ func limited(model porcupine.Model, limit int) (porcupine.Model, *counter) {
 func (s *search) check(o *Linear, m porcupine.Model, ops []porcupine.Operation) {
 	for i := range ops {
 		if op := &ops[i]; op.Return < op.Call {
-			o.fail(m, ops, fmt.Sprintf("%s: it had to be done by %d, when something later was seen, and was called at %d",
+			o.fail(m, ops, fmt.Sprintf("%s: it must have taken effect by %d, when a later state was observed, "+
+				"but was called at %d",
 				m.DescribeOperation(op.Input, nil), op.Return, op.Call))
 			op.Return = op.Call // for the picture
 		}
@@ -197,10 +198,10 @@ func (s *search) run(o *Linear, model porcupine.Model, ops []porcupine.Operation
 	case ok:
 	case c.spent:
 		o.Result = Undecided
-		o.Detail = fmt.Sprintf("a window of %d operations needs more than %d steps, of which %d are left in all",
+		o.Detail = fmt.Sprintf("a window of %d operations needs more than %d steps; %d remain in the total budget",
 			len(ops), s.budget.Steps, s.left)
 	default:
-		o.fail(model, ops, fmt.Sprintf("no order of %d operations explains their answers", len(ops)))
+		o.fail(model, ops, fmt.Sprintf("no order of %d operations explains their responses", len(ops)))
 	}
 }
 

@@ -34,7 +34,7 @@ const (
 )
 
 var nameTexts = [...]string{
-	"create", "create: ?", "delete", "delete: ?", "is there", "is not there", "is gone, or never was",
+	"create", "create: ?", "delete", "delete: ?", "exists", "does not exist", "was deleted or never existed",
 }
 
 // nameOp is one operation on a name.
@@ -175,7 +175,7 @@ func (j *judge) linearNames(search *search) (out []Linear) {
 		for _, op := range n.ops {
 			id := op.Input.(openOp).id
 			if owner, there := owners[id]; there && owner != n.name {
-				o.fail(openModel(openState{}), n.ops, fmt.Sprintf("id %d was given to %s, too", id, owner))
+				o.fail(openModel(openState{}), n.ops, fmt.Sprintf("id %d was also issued to %s", id, owner))
 			}
 			owners[id] = n.name
 		}

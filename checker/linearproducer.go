@@ -75,7 +75,7 @@ func producerModel(begin producerState) porcupine.Model {
 			case producerFence:
 				return fmt.Sprintf("fence below epoch %d", op.epoch)
 			case producerRetry:
-				return fmt.Sprintf("epoch %d sequence %d is there", op.epoch, op.sequence)
+				return fmt.Sprintf("epoch %d sequence %d is stored", op.epoch, op.sequence)
 			default:
 				return fmt.Sprintf("write epoch %d sequence %d", op.epoch, op.sequence)
 			}

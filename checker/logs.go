@@ -111,7 +111,7 @@ func (j *judge) judgeContents(p *part) {
 		if p.topic.published && (s.inFinal || s.seen) {
 			j.checked(PhantomWrite)
 			if sent == nil {
-				j.fail(PhantomWrite, []int32{s.op}, "%s: offset %d holds payload %d, which nobody published",
+				j.fail(PhantomWrite, []int32{s.op}, "%s: offset %d holds payload %d, which was never published",
 					p.name, s.offset, s.payload)
 			} else if sent.attempts == 0 {
 				j.fail(PhantomWrite, []int32{sent.op}, "%s: offset %d holds payload %d, whose publish was refused",
@@ -194,8 +194,8 @@ func (j *judge) judgeHomes() {
 				homes[at] = copyAt{p, p.list[i].offset}
 			}
 			if j.checked(KeyMoved); there && first.part != p {
-				j.fail(KeyMoved, []int32{m.op}, "offset %d of %s and offset %d of %s have one key, and the topic never had other "+
-					"partitions", first.offset, first.part.name, p.list[i].offset, p.name)
+				j.fail(KeyMoved, []int32{m.op}, "offset %d of %s and offset %d of %s have the same key, "+
+					"but the partition count never changed", first.offset, first.part.name, p.list[i].offset, p.name)
 			}
 		}
 	}
@@ -336,7 +336,7 @@ func (j *judge) judgeLost() {
 			continue
 		}
 		if p.final == nil {
-			j.undecided(LostWrite, "%s: its final log was not told", p.name)
+			j.undecided(LostWrite, "%s: the history has no final log", p.name)
 			continue
 		}
 		for n := range pub.Messages {

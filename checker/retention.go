@@ -72,7 +72,7 @@ func (j *judge) judgeStarts(p *part) {
 			continue
 		}
 		if j.checked(LogStartBack); b.start < high {
-			j.fail(LogStartBack, []int32{op, b.op}, "%s: the log was said to begin at %d or above, later at %d",
+			j.fail(LogStartBack, []int32{op, b.op}, "%s: the log start was reported as at least %d, and later as %d",
 				p.name, high, b.start)
 		}
 	}
@@ -106,8 +106,9 @@ func (j *judge) judgeRetention() {
 			}
 			y := youngest[n-1]
 			if called := j.firstCall(p, y); called >= 0 && b.by < called+p.topic.kept {
-				j.fail(RetentionEarly, []int32{p.list[y].op, b.op}, "%s: the log begins at %d, and offset %d was published "+
-					"%d ms before; it is kept for %d ms", p.name, b.start, p.list[y].offset, (b.by-called)/1_000_000,
+				j.fail(RetentionEarly, []int32{p.list[y].op, b.op}, "%s: the log starts at %d, "+
+					"but offset %d was published only %d ms earlier; retention is %d ms",
+					p.name, b.start, p.list[y].offset, (b.by-called)/1_000_000,
 					p.topic.kept/1_000_000)
 			}
 		}

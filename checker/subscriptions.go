@@ -174,7 +174,7 @@ func (j *judge) readRun(s *sub, i int32, op *Op, member int32, first Message, en
 		member: member, kind: eventPull, back: first.Attempt > 1}
 	if n := len(sp.events); n > 0 && sp.events[n-1].op == i && sp.events[n-1].kind == eventPull {
 		if j.checked(NonMonotonic); e.low < sp.events[n-1].high && !s.singly() {
-			j.fail(NonMonotonic, []int32{i}, "%s: one pull of %s gave offset %d after %d",
+			j.fail(NonMonotonic, []int32{i}, "%s: one pull of %s returned offset %d after %d",
 				sp.log.name, p.Member, e.low, sp.events[n-1].high-1)
 		}
 		e.repeat = sp.events[n-1].repeat
@@ -195,7 +195,7 @@ func (j *judge) readRun(s *sub, i int32, op *Op, member int32, first Message, en
 		s.owners[key] = owner{member, i}
 	}
 	if j.checked(TwoOwners); there && held.member != member {
-		j.fail(TwoOwners, []int32{held.op, i}, "%s of %s: two members were given it in generation %d",
+		j.fail(TwoOwners, []int32{held.op, i}, "%s of %s: delivered to two members in generation %d",
 			sp.log.name, s.name, p.Generation)
 	}
 }

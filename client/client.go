@@ -123,13 +123,13 @@ func ask[T any](ctx context.Context, c *Client, r session.Route, f func(context.
 // silence says who did not answer, and for how long.
 func silence(asked []*node, d time.Duration) string {
 	if len(asked) == 0 {
-		return "the time was over before any node was asked"
+		return "the deadline passed before the request was sent"
 	}
 	addresses := make([]string, len(asked))
 	for i, n := range asked {
 		addresses[i] = n.address
 	}
-	return fmt.Sprintf("no answer from %s within %v", strings.Join(addresses, ", "), d.Round(100*time.Millisecond))
+	return fmt.Sprintf("no response from %s within %v", strings.Join(addresses, ", "), d.Round(100*time.Millisecond))
 }
 
 // unreachable says that the node itself did not answer, or not in time.
@@ -166,7 +166,7 @@ func (c *Client) carry(ctx context.Context, s session.Send) (call.ClientResult, 
 		return result, nil
 	}
 	if ctx.Err() != nil && err.Reason == "" {
-		return nil, model.Errorf(model.DeadlineExceeded, "no answer within %v", s.Deadline)
+		return nil, model.Errorf(model.DeadlineExceeded, "no response within %v", s.Deadline)
 	}
 	return nil, err.model()
 }

@@ -170,7 +170,7 @@ func TestSilentNodesAreNamed(t *testing.T) {
 	_, err := c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: "orders"})
 	var e *Error
 	if !errors.As(err, &e) || e.Code != connect.CodeDeadlineExceeded ||
-		!strings.Contains(e.Message, "no answer from http://"+hung+" within ") {
+		!strings.Contains(e.Message, "no response from http://"+hung+" within ") {
 		t.Fatal(err)
 	}
 }

@@ -91,7 +91,7 @@ func fromModel(e *model.Error, maybe bool) *Error {
 
 // missing is the error of a call without one of its arguments.
 func missing(field, what string) *Error {
-	return fromModel(model.Invalid(field, "is nil; give %s", what), false)
+	return fromModel(model.Invalid(field, "is nil; pass %s", what), false)
 }
 
 // wrap makes an *Error of what a call returned; nil stays nil.

@@ -92,7 +92,7 @@ type partitionKey struct {
 
 func newNodes(cfg Config, cluster *identity.Cluster, configured []string) (*nodes, error) {
 	if len(cfg.Addresses) == 0 {
-		return nil, fmt.Errorf("no address: give at least one node's, such as http://127.0.0.1:7070")
+		return nil, fmt.Errorf("no address: specify at least one node, such as http://127.0.0.1:7070")
 	}
 	n := &nodes{http: cfg.HTTP, shut: cfg.NoDirect, quiet: quietFor, known: map[string]*node{},
 		leaders: map[partitionKey]*node{}, nearest: map[memberKey]*node{}, cluster: cluster, configured: configured}
@@ -334,7 +334,8 @@ func watched[T any](ctx context.Context, n *nodes, x *node, f func(context.Conte
 				return
 			}
 		}
-		give(&Error{Code: connect.CodeUnavailable, Message: x.address + " takes calls and answers none", hung: true})
+		give(&Error{Code: connect.CodeUnavailable, Message: x.address + " accepts connections but does not respond",
+			hung: true})
 	})
 	defer watch.Stop()
 	got, err := f(ctx)

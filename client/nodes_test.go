@@ -157,7 +157,7 @@ func TestACallWhoseTimeIsOverBlamesNobody(t *testing.T) {
 	ctx, cancel := context.WithDeadline(t.Context(), time.Unix(1, 0))
 	defer cancel()
 	_, err = c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: "t"})
-	if err == nil || !strings.Contains(err.Error(), "before any node was asked") {
+	if err == nil || !strings.Contains(err.Error(), "before the request was sent") {
 		t.Errorf("%v", err)
 	}
 	if x := c.nodes.seeds[0]; !x.silentAt.IsZero() {

@@ -187,7 +187,7 @@ func (p *Producer) awaitReady(ctx context.Context) error {
 				return fromModel(err, false)
 			}
 			e := wrap(ctx.Err())
-			e.Message = fmt.Sprintf("no node says where the partitions of topic %q are: most of the nodes may be down (%s)",
+			e.Message = fmt.Sprintf("cannot find the partitions of topic %q: the cluster may have no quorum (%s)",
 				p.topic, e.Message)
 			return e
 		}

@@ -175,7 +175,7 @@ func (s *Subscriber) Messages(ctx context.Context) iter.Seq2[*Message, error] {
 // soon as this subscriber knows.
 func (s *Subscriber) Run(ctx context.Context, f func(context.Context, *Message) error) error {
 	if f == nil {
-		return missing("f", "the function that is called with each message")
+		return missing("f", "a message handler")
 	}
 	if err := s.begin(ctx); err != nil {
 		return err

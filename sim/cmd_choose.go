@@ -14,7 +14,7 @@ func init() { handlers["choose"] = (*scenario).choose }
 func (s *scenario) choose(c *command) {
 	site := choice.Site(c.arg("site"))
 	if _, known := choice.Sites()[site]; !known {
-		c.fail("there is no site %q; there are %v", site, slices.Sorted(maps.Keys(choice.Sites())))
+		c.fail("unknown site %q; the sites are %v", site, slices.Sorted(maps.Keys(choice.Sites())))
 	}
 	if s.w.choices == nil {
 		s.w.choices = Choices{}

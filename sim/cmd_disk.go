@@ -14,6 +14,6 @@ func (s *scenario) disk(c *command) {
 	case "stalled":
 		n.stalled = true
 	default:
-		c.fail("%q is none of ok, slow, stalled", state)
+		c.fail("%q is not one of ok, slow, stalled", state)
 	}
 }

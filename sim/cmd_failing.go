@@ -7,7 +7,7 @@ func (s *scenario) failing(c *command) {
 	n := s.node(c, c.arg("node"))
 	op, ok := diskCalls[c.arg("call")]
 	if !ok {
-		c.fail("the call is none of sync, write, read")
+		c.fail("the call must be sync, write or read")
 	}
 	n.failing(op, c.str("where", ""))
 }

@@ -25,5 +25,5 @@ func (s *scenario) leader(c *command) {
 		n.resume()
 		s.w.run(500*time.Millisecond, nil)
 	}
-	c.fail("%s does not come to lead", target.id)
+	c.fail("%s did not become the leader", target.id)
 }

@@ -11,7 +11,7 @@ const maxRun = 1000 * time.Hour
 func (s *scenario) advance(c *command) {
 	d := c.parseDuration(c.arg("duration"))
 	if d > maxRun {
-		c.fail("is given %v; at most %v are allowed at a time", d, maxRun)
+		c.fail("%v exceeds the maximum of %v", d, maxRun)
 	}
 	s.w.run(d, nil)
 }

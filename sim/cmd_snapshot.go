@@ -19,7 +19,7 @@ func (s *scenario) snapshot(c *command) {
 	case "list":
 		q = &call.ListSnapshots{Subscription: ref}
 	default:
-		c.fail("%q is none of create, delete, list", what)
+		c.fail("%q is not one of create, delete, list", what)
 	}
 	result, err := s.askNow(s.client(c, "c1"), q, c.duration("timeout", 5*time.Second))
 	if err != nil {

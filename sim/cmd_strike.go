@@ -14,7 +14,7 @@ func init() { handlers["strike"] = (*scenario).strike }
 func (s *scenario) strike(c *command) {
 	k := Strike{Kind: c.arg("kind")}
 	if !slices.Contains(StrikeKinds(), k.Kind) {
-		c.fail("%q is none of %s", k.Kind, strings.Join(StrikeKinds(), ", "))
+		c.fail("%q is not one of %s", k.Kind, strings.Join(StrikeKinds(), ", "))
 	}
 	k.At, k.For, k.By = c.duration("at", 0), c.duration("for", 0), c.duration("by", 0)
 	k.Again, k.Stays = c.choice("again", "false", "true") == "true", c.choice("stays", "false", "true") == "true"
@@ -27,13 +27,13 @@ func (s *scenario) strike(c *command) {
 	}
 	k.Call = c.str("call", "")
 	if _, known := diskCalls[k.Call]; !known && k.Kind == strikeFail {
-		c.fail("call=%s is none of read, sync, write", k.Call)
+		c.fail("call=%s is not one of read, sync, write", k.Call)
 	}
 	if v := c.str("unsynced", ""); v != "" {
 		k.Unsynced = strings.Split(v, ",")
 		for _, u := range k.Unsynced {
 			if !slices.Contains([]string{string(loseUnsynced), string(keepUnsynced), string(tearUnsynced)}, u) {
-				c.fail("unsynced=%s is none of lose, keep, torn", u)
+				c.fail("unsynced=%s is not one of lose, keep, torn", u)
 			}
 		}
 	}

@@ -6,16 +6,16 @@ func init() { handlers["swarm"] = (*scenario).swarm }
 // description of a run with clients and faults of its own.
 func (s *scenario) swarm(c *command) {
 	if s.run != nil || s.plan != nil {
-		c.fail("is there already; a file has one cluster or one swarm, in its first line")
+		c.fail("must be the first command; a file has one cluster or one swarm")
 	}
 	if !c.has("seed") {
-		c.fail("lacks seed=; write one, so that the replay is the same everywhere")
+		c.fail("requires seed= so that the run is reproducible")
 	}
 	o := Calm(c.num("seed", 0))
 	o.Nodes, o.Coordinators = int(c.num("nodes", 3)), uint32(c.num("coordinators", 1))
 	o.Safety, o.Liveness = c.duration("safety", o.Safety), c.duration("liveness", o.Liveness)
 	if o.Nodes < 1 || o.Nodes > 9 {
-		c.fail("nodes=%d; from 1 to 9 are possible", o.Nodes)
+		c.fail("nodes=%d is outside the range 1 to 9", o.Nodes)
 	}
 	s.plan = &o
 }

@@ -9,7 +9,7 @@ func (s *scenario) verdict(c *command) {
 	}
 	for _, t := range s.plan.Topics {
 		if int(t.Replicas) > s.plan.Nodes || t.Replicas == 0 || t.Partitions == 0 {
-			c.fail("topic %s: its %d replicas need as many nodes, and it needs a partition", t.Name, t.Replicas)
+			c.fail("topic %s needs at least %d nodes for its replicas, and at least one partition", t.Name, t.Replicas)
 		}
 	}
 	r := Watch(*s.plan, s.see)

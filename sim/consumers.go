@@ -69,7 +69,8 @@ func (c *consumer) judgePull(q call.Client, err *model.Error) {
 		c.turned = 0
 	case err != nil && err.Field == "pull_sequence":
 		if c.turned++; c.turned > maxTurned {
-			c.run.w.violate("a run begun anew goes on", "%s was told %d times in a row to begin anew: %s", c.name, c.turned, err)
+			c.run.w.violate("a run begun anew goes on",
+				"%s had to restart its pull sequence %d times in a row: %s", c.name, c.turned, err)
 		}
 	}
 }

@@ -98,7 +98,7 @@ func (n *simNode) notStarted(err error) {
 			n.startIn(500 * time.Millisecond)
 		}
 	default:
-		w.violate("recovery", "%s refuses to start on a disk that lost nothing synced: %v", n.id, err)
+		w.violate("recovery", "%s refuses to start although its disk lost no synced data: %v", n.id, err)
 	}
 }
 
@@ -133,7 +133,7 @@ func (n *simNode) Fatal(err error) {
 			w.violate("recovery", "%s: %v", n.id, err)
 			return
 		}
-		w.violate("fatal", "%s stops on a disk that works: %v", n.id, err)
+		w.violate("fatal", "%s stopped although its disk is healthy: %v", n.id, err)
 		return
 	}
 	if n.harm.stopping {
@@ -168,7 +168,7 @@ func (n *simNode) removed() {
 	if newest != nil && slices.ContainsFunc(newest.Nodes(), func(m *model.Node) bool {
 		return m.ID == n.id && m.Disk == n.host.Disk()
 	}) {
-		w.violate("recovery", "%s stops as one that was removed, and is part of the cluster", n.id)
+		w.violate("recovery", "%s stopped as removed but is still part of the cluster", n.id)
 		return
 	}
 	n.harm.stopping = true
@@ -195,7 +195,7 @@ func (n *simNode) watchDisk() {
 
 // wipe takes the whole folder of a node that is down: it comes back empty.
 func (n *simNode) wipe() {
-	n.w.fault(n.id, kindNotice, "its folder is wiped")
+	n.w.fault(n.id, kindNotice, "data directory wiped")
 	n.disk, n.harm.damaged, n.harm.past = simdisk.New(), false, false
 	n.w.harmed++
 	n.w.probe("wiped")
@@ -255,7 +255,8 @@ func (w *World) members(n *simNode, id model.GroupID) {
 	}
 	slices.Sort(named)
 	if counted := slices.Sorted(slices.Values(r.Voters())); !slices.Equal(named, counted) && r.Group().Change.ID == 0 {
-		w.violate("members as meta names them", "group %d at rest: its leader on %s counts voters %v; named are %v",
+		w.violate("members as meta names them",
+			"group %d after recovery: its leader on %s has voters %v, but the catalog lists %v",
 			id, n.id, counted, named)
 	}
 }

@@ -49,7 +49,7 @@ func (n *simNode) closeEngine() {
 		return
 	}
 	if err := n.engine.Close(); err != nil {
-		n.w.violate("journal engine", "%s: its engine does not close: %v", n.id, err)
+		n.w.violate("journal engine", "%s: closing the journal engine failed: %v", n.id, err)
 	}
 }
 

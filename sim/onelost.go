@@ -65,7 +65,7 @@ func (r *run) losesOne() (stuck string) {
 	if n == nil {
 		return ""
 	}
-	r.w.fault(n.id, kindNotice, "lost at rest: %s", way.kind)
+	r.w.fault(n.id, kindNotice, "single failure after recovery: %s", way.kind)
 	r.probe("lost at rest: " + way.kind)
 	mend, within := r.w.nemesis.carryOut(&Strike{Kind: way.kind, Node: n.id}), r.goesOnIn(way.found)
 	for end := r.w.loop.now + within + 2*time.Second; stuck == "" && r.w.loop.now < end && r.w.broken == nil; {
@@ -121,7 +121,7 @@ func (l *oneLost) late(most time.Duration) string {
 			continue
 		}
 		if now-at > most && (late == "" || at <= oldest) {
-			text := fmt.Sprintf("stands still: %s got nothing of partition %d from offset %d on for %v", m.ref, m.partition,
+			text := fmt.Sprintf("stands still: %s received nothing from partition %d at offset %d for %v", m.ref, m.partition,
 				m.offset, now-at)
 			if at < oldest || late == "" || text < late {
 				late, oldest = text, at

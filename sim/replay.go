@@ -35,7 +35,7 @@ func (n *simNode) replay() {
 	host, err := node.Open(node.Config{Core: core.Config{Self: n.id, Timing: w.opts.Timing, Limits: w.opts.Limits},
 		FS: fs, Journal: w.newEngine(fs), NewDisk: 1, Random: 1})
 	if err != nil {
-		w.violate("live state equals replayed state", "%s: a copy of its folder does not open: %v", n.id, err)
+		w.violate("live state equals replayed state", "%s: a copy of its data directory does not open: %v", n.id, err)
 		return
 	}
 	defer host.Close()

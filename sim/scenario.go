@@ -130,17 +130,17 @@ func (s *scenario) execute(c *command) (err error) {
 		return fmt.Errorf("line %d, column %d: %q is not a command; did you mean %s?", c.line, c.column, c.name, near)
 	}
 	if !known {
-		return fmt.Errorf("line %d, column %d: %q is not a command; there are %s", c.line, c.column, c.name,
+		return fmt.Errorf("line %d, column %d: %q is not a command; the commands are %s", c.line, c.column, c.name,
 			strings.Join(Commands(), ", "))
 	}
 	switch {
 	case c.name == "cluster" || c.name == "swarm":
 	case s.plan != nil && !swarmCommand(c.name):
-		return c.errorf("does not go with a swarm")
+		return c.errorf("cannot be used in a swarm scenario")
 	case s.plan == nil && s.run == nil:
 		return c.errorf("needs a cluster first")
 	case s.plan == nil && c.name != "topic" && swarmCommand(c.name):
-		return c.errorf("goes with a swarm only")
+		return c.errorf("can be used only in a swarm scenario")
 	}
 	defer func() {
 		if p := recover(); p != nil {

@@ -28,11 +28,11 @@ func (s *scenario) place(c *command, word string) model.Start {
 	case isTime:
 		at, there := s.marks[mark]
 		if !there {
-			c.fail("there is no mark %q; set it by the command mark", mark)
+			c.fail("unknown mark %q; set it with the mark command", mark)
 		}
 		return model.Start{Kind: model.StartTime, Time: at}
 	}
-	c.fail("%q is none of earliest, latest, time:MARK", word)
+	c.fail("%q is not one of earliest, latest, time:MARK", word)
 	return model.Start{}
 }
 

@@ -72,7 +72,7 @@ func parseScenario(text string) (blocks []block, tail []string, err error) {
 			b = block{}
 		case line == "" || strings.HasPrefix(strings.TrimSpace(line), "#"):
 			if len(b.commands) > 0 {
-				return nil, nil, fmt.Errorf("line %d: the commands above it lack their %s", i+1, dashes)
+				return nil, nil, fmt.Errorf("line %d: missing %s after the commands above", i+1, dashes)
 			}
 			b.lead = append(b.lead, line)
 		default:
@@ -84,7 +84,7 @@ func parseScenario(text string) (blocks []block, tail []string, err error) {
 		}
 	}
 	if len(b.commands) > 0 {
-		return nil, nil, fmt.Errorf("line %d: the last commands lack their %s", len(lines), dashes)
+		return nil, nil, fmt.Errorf("line %d: missing %s after the last commands", len(lines), dashes)
 	}
 	return blocks, b.lead, nil
 }
@@ -140,7 +140,7 @@ func (c *command) fail(format string, args ...any) { panic(commandError{c.errorf
 // arg is the next positional argument, which must be there.
 func (c *command) arg(what string) string {
 	if c.taken >= len(c.args) {
-		c.fail("lacks its %s", what)
+		c.fail("missing argument: %s", what)
 	}
 	c.column = c.argsAt[c.taken]
 	c.taken++
@@ -201,7 +201,7 @@ func (c *command) parseDuration(v string) time.Duration {
 func (c *command) choice(name string, words ...string) string {
 	v := c.str(name, words[0])
 	if !slices.Contains(words, v) {
-		c.fail("%s=%s is none of %s", name, v, strings.Join(words, ", "))
+		c.fail("%s=%s is not one of %s", name, v, strings.Join(words, ", "))
 	}
 	return v
 }

@@ -92,7 +92,7 @@ func (m *nemesis) carryOut(k *Strike) (mend func()) {
 	case strikeSlow:
 		return m.slowDisk(n)
 	case strikeHang:
-		n.w.fault(n.id, kindNotice, "its disk hangs")
+		n.w.fault(n.id, kindNotice, "disk stalls")
 		n.stalled = true
 		return n.unstall
 	case strikeFreeze:

@@ -276,6 +276,6 @@ func (s *sender) pass(ctx context.Context) (time.Duration, error) {
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	case <-time.After(2 * time.Minute):
-		return 0, fmt.Errorf("not all messages came within two minutes")
+		return 0, fmt.Errorf("not all messages arrived within two minutes")
 	}
 }

@@ -86,7 +86,7 @@ func (c *cluster) start(ctx context.Context, i int) error {
 	go func() {
 		line, err := bufio.NewReader(out).ReadString('\n')
 		if err == nil && !strings.HasPrefix(line, "ready") {
-			err = fmt.Errorf("it said %q", line)
+			err = fmt.Errorf("it printed %q", line)
 		}
 		said <- err
 	}()
@@ -107,14 +107,14 @@ func (c *cluster) start(ctx context.Context, i int) error {
 func (c *cluster) kill(_ context.Context, node string) error {
 	i := c.index(node)
 	if i < 0 {
-		return fmt.Errorf("no node is called %q", node)
+		return fmt.Errorf("unknown node %q", node)
 	}
 	c.mu.Lock()
 	cmd := c.cmds[i]
 	c.cmds[i] = nil
 	c.mu.Unlock()
 	if cmd == nil {
-		return fmt.Errorf("node %s does not run", node)
+		return fmt.Errorf("node %s is not running", node)
 	}
 	err := cmd.Process.Kill()
 	_ = cmd.Wait() // it was killed

@@ -35,15 +35,15 @@ func main() {
 	bench.HoldGarbage()
 	var o options
 	flag.StringVar(&o.tapedeck, "tapedeck", "bin/tapedeck", "the broker's binary")
-	flag.StringVar(&o.physical, "physical", "bin/physical", "the physical reference's binary; empty: none")
-	flag.StringVar(&o.peers, "peers", "", "the binary that measures NATS; empty: none")
-	flag.StringVar(&o.dir, "dir", "", "folder for data, on the disk to measure; by default a temporary one")
-	flag.StringVar(&o.out, "out", "bench/out", "folder for the results")
-	flag.StringVar(&o.only, "only", "", "run only the lines whose names this regular expression matches")
-	flag.BoolVar(&o.quick, "quick", false, "fewer lines, and shorter: under a minute")
-	flag.StringVar(&o.write, "write", "", "write what came out to this Markdown file, too")
-	flag.BoolVar(&o.again, "again", false, "measure nothing: show what the last run left in -out")
-	flag.IntVar(&o.rounds, "rounds", 5, "the result is their median")
+	flag.StringVar(&o.physical, "physical", "bin/physical", "the physical baseline binary; empty skips it")
+	flag.StringVar(&o.peers, "peers", "", "the NATS benchmark binary; empty skips it")
+	flag.StringVar(&o.dir, "dir", "", "data directory on the disk to measure (default: a temporary directory)")
+	flag.StringVar(&o.out, "out", "bench/out", "directory for the results")
+	flag.StringVar(&o.only, "only", "", "run only workloads whose names match this regular expression")
+	flag.BoolVar(&o.quick, "quick", false, "run fewer and shorter workloads, in under a minute")
+	flag.StringVar(&o.write, "write", "", "also write the results to this Markdown file")
+	flag.BoolVar(&o.again, "again", false, "show the last results in -out without measuring")
+	flag.IntVar(&o.rounds, "rounds", 5, "number of rounds; the result is their median")
 	flag.Parse()
 	o.warmup, o.duration, o.losses = 2*time.Second, 5*time.Second, 20
 	if o.quick {
@@ -69,7 +69,7 @@ func run(ctx context.Context, o *options) error {
 	if o.again {
 		text, err := os.ReadFile(o.file())
 		if err != nil {
-			return fmt.Errorf("no run to show again: %w", err)
+			return fmt.Errorf("no previous results: %w", err)
 		}
 		var was outcome
 		if err := json.Unmarshal(text, &was); err != nil {
@@ -83,7 +83,7 @@ func run(ctx context.Context, o *options) error {
 	}
 	defer os.RemoveAll(dir)
 	if o.peers == "" {
-		fmt.Fprintln(os.Stderr, "NATS is left out: build it with make bench-peers")
+		fmt.Fprintln(os.Stderr, "skipping NATS: build it with make bench-peers")
 	}
 	report, rivals := bench.NewReport(), o.rivals(dir)
 	// What was measured until something failed is worth its minutes: it is shown all the same.

@@ -31,7 +31,7 @@ func Open(ctx context.Context, c *client.Client, db *sql.DB, cfg Config) (*Store
 		return nil, err
 	}
 	if r.GetMode() == tapedeckv1.Mode_MODE_SHARED {
-		return nil, fmt.Errorf("subscription %s is of mode shared: a row per partition needs mode ordered",
+		return nil, fmt.Errorf("subscription %s uses shared mode; sqlstore requires ordered mode",
 			cfg.Subscription)
 	}
 	cfg.SubscriptionID = r.GetSubscriptionId()

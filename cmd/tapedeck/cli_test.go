@@ -265,7 +265,7 @@ func TestPublishingWithoutAMajoritySaysWhatIsMissing(t *testing.T) {
 	c.kill(c.nodes[2])
 	out, code := s.run("lamp\n", "pub", "orders", "--timeout", "300ms")
 	// Which of these it is depends on what the node has noticed by then.
-	said := slices.ContainsFunc([]string{"NO_LEADER", "most of the nodes may be down", "UNKNOWN_OUTCOME"},
+	said := slices.ContainsFunc([]string{"NO_LEADER", "may have no quorum", "UNKNOWN_OUTCOME"},
 		func(part string) bool { return strings.Contains(out, part) })
 	if code != 1 || !said || !strings.Contains(out, "tapedeck cluster status") {
 		t.Errorf("exit code %d: %s", code, out)

@@ -237,7 +237,7 @@ func (s *asking) Receive(msg any) error {
 		return refusal(*b)
 	}
 	if err := decode(*b, msg); err != nil {
-		return connect.NewError(connect.CodeInternal, "the answer cannot be decoded").WithCause(err)
+		return connect.NewError(connect.CodeInternal, "the response cannot be decoded").WithCause(err)
 	}
 	return nil
 }
@@ -250,7 +250,7 @@ func (s *asking) answer() (how byte, b *[]byte, err error) {
 	size := int64(binary.LittleEndian.Uint32(head[:])) - (answerBytes - sizeBytes)
 	if size < 0 || size > int64(s.of.MaxBytes) {
 		return 0, nil, connect.Errorf(connect.CodeResourceExhausted,
-			"the answer has %d bytes; at most %d are taken", size, s.of.MaxBytes)
+			"the response has %d bytes; at most %d are allowed", size, s.of.MaxBytes)
 	}
 	b = borrow(int(size))
 	*b = (*b)[:size]

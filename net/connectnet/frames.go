@@ -46,7 +46,7 @@ const (
 
 // errNoFrames says that the peer, of an earlier release or behind a proxy, does
 // not let a connection be upgraded.
-var errNoFrames = errors.New("the peer takes no frames")
+var errNoFrames = errors.New("the peer does not accept connection upgrades")
 
 // frames opens a connection for frames and sends until it breaks. opened is
 // called once the peer has let the sender in.
@@ -134,7 +134,7 @@ func pongs(conn net.Conn, r *bufio.Reader) error {
 			return err
 		}
 		if _, err := r.ReadByte(); err != nil {
-			return fmt.Errorf("the peer is silent: %w", err)
+			return fmt.Errorf("the peer is not responding: %w", err)
 		}
 	}
 }
@@ -170,7 +170,7 @@ func length(packet [][]byte) (n int) {
 
 // ServeHTTP takes a peer's frames.
 func (r receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	if !upgrade.Wanted(w, req, framesProtocol, "nodes of a cluster") {
+	if !upgrade.Wanted(w, req, framesProtocol, "cluster nodes") {
 		return
 	}
 	from, err := r.admit(req.Header.Get(fromHeader), req.Header.Get(toHeader))
@@ -196,7 +196,7 @@ func (r receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	defer context.AfterFunc(r.net.ctx, func() { _ = conn.Close() })()
 	defer r.net.cfg.Down(from)
 	if err := r.readFrames(conn, from); err != nil {
-		r.net.cfg.Log.Debug("frames of a peer ended", "peer", from, "cause", err)
+		r.net.cfg.Log.Debug("peer connection ended", "peer", from, "cause", err)
 	}
 }
 
@@ -219,7 +219,7 @@ func (r receiver) readFrames(conn net.Conn, from model.NodeID) error {
 			continue
 		}
 		if size > ReadMaxBytes {
-			return fmt.Errorf("a frame of %d bytes; at most %d are taken", size, ReadMaxBytes)
+			return fmt.Errorf("a frame has %d bytes; at most %d are allowed", size, ReadMaxBytes)
 		}
 		packet := make([]byte, size)
 		if err := in.read(packet); err != nil {

@@ -323,7 +323,7 @@ func (p *peer) run() {
 		switch {
 		case refused(err) && err.Error() != told: // nothing else tells it from one that is down
 			told = err.Error()
-			p.net.cfg.Log.Warn("a peer refuses this node", "peer", p.id, "cause", err)
+			p.net.cfg.Log.Warn("a peer rejected this node", "peer", p.id, "cause", err)
 		case there && !up: // the connection broke, and there is no new one
 			there = false
 			p.net.cfg.Log.Info("a peer cannot be reached", "peer", p.id, "cause", err)
@@ -366,7 +366,7 @@ func (p *peer) connect(opened func()) error {
 	defer s.Close()
 	hello := &tapedeckv1.StreamRequest{From: string(p.net.cfg.Self), To: string(p.id), Advertise: p.net.cfg.Advertise}
 	if err := s.Send(hello); err != nil {
-		return fmt.Errorf("greet: %w", p.verdict(s, err))
+		return fmt.Errorf("handshake: %w", p.verdict(s, err))
 	}
 	// The answer comes only when the peer ends the stream.
 	ended := make(chan error, 1)

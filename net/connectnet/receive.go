@@ -22,7 +22,7 @@ func (r receiver) Stream(
 	hello, err := s.Receive()
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument,
-			"the stream ended before it said whose it is").WithCause(err)
+			"the stream ended before the handshake").WithCause(err)
 	}
 	from, err := r.admit(hello.GetFrom(), hello.GetTo())
 	if err != nil {
@@ -37,7 +37,7 @@ func (r receiver) Stream(
 	case r.net.ctx.Err() != nil:
 		return nil, connect.Errorf(connect.CodeUnavailable, "node %s is stopping", r.net.cfg.Self)
 	case ctx.Err() != nil:
-		return nil, connect.NewError(connect.CodeCanceled, "the peer left")
+		return nil, connect.NewError(connect.CodeCanceled, "the peer disconnected")
 	}
 	return nil, connect.NewError(connect.CodeUnavailable, "the stream broke").WithCause(err)
 }
@@ -47,12 +47,12 @@ func (r receiver) admit(sender, receiver string) (model.NodeID, error) {
 	from, to := model.NodeID(sender), model.NodeID(receiver)
 	if to != r.net.cfg.Self {
 		return "", connect.Errorf(connect.CodeFailedPrecondition,
-			"this is node %s, but %s takes its address for %s's: check --peers on both", r.net.cfg.Self, from, to)
+			"this is node %s, but %s expects node %s at this address: check --peers on both", r.net.cfg.Self, from, to)
 	}
 	// A node not heard of before may want to join; whether it may is the shard's
 	// decision.
 	if err := model.ValidateName("from", string(from)); err != nil || from == to {
-		return "", connect.Errorf(connect.CodePermissionDenied, "%q cannot be the name of a peer of node %s", from, to)
+		return "", connect.Errorf(connect.CodePermissionDenied, "%q is not a valid peer name for node %s", from, to)
 	}
 	return from, nil
 }

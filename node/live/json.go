@@ -34,10 +34,10 @@ func explainJSON(err error, msg any, text []byte) error {
 	found := jsonPlace.FindStringSubmatch(strings.ReplaceAll(err.Error(), "\u00a0", " "))
 	whole := json.Valid(text) && utf8.Valid(text)
 	if whole && jsonHalf.MatchString(err.Error()) {
-		return errors.New(`it has half a character: \ud800 to \udbff need one of \udc00 to \udfff behind them`)
+		return errors.New("unpaired surrogate: \\ud800 to \\udbff must be followed by \\udc00 to \\udfff")
 	}
 	if ok && found == nil && strings.Contains(err.Error(), "unexpected EOF") {
-		return errors.New("it ends too early: JSON is cut short")
+		return errors.New("unexpected end of JSON input")
 	}
 	if !ok || found == nil {
 		return err
@@ -48,7 +48,7 @@ func explainJSON(err error, msg any, text []byte) error {
 		return wrongType(d, text, found[2], found[3], what)
 	}
 	if found[1] != "" {
-		return fmt.Errorf("no JSON %s: %s", place, what)
+		return fmt.Errorf("invalid JSON %s: %s", place, what)
 	}
 	if x := jsonEnum.FindStringSubmatch(what); x != nil {
 		if names := enumNames(d, protoreflect.Name(x[1]), map[protoreflect.FullName]bool{}); len(names) > 0 {
@@ -61,7 +61,8 @@ func explainJSON(err error, msg any, text []byte) error {
 			for i := range o.Fields().Len() {
 				names = append(names, o.Fields().Get(i).JSONName())
 			}
-			return fmt.Errorf("%s %s is too much: only one of %s may be given", x[1], place, strings.Join(names, ", "))
+			return fmt.Errorf("%s %s conflicts with another field: only one of %s may be given",
+				x[1], place, strings.Join(names, ", "))
 		}
 	}
 	if x := jsonUnknown.FindStringSubmatch(what); x != nil {

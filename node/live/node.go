@@ -124,7 +124,7 @@ func Start(cfg Config) (*Node, error) {
 		self = self || p.ID == cfg.ID
 	}
 	if !self {
-		return nil, fmt.Errorf("node %q is not among the peers: name every node of the cluster, this one too", cfg.ID)
+		return nil, fmt.Errorf("node %q is not among the peers: list every node of the cluster, including this one", cfg.ID)
 	}
 	if err := connectnet.ValidateAdvertise(cfg.Advertise); cfg.Advertise != "" && err != nil {
 		return nil, fmt.Errorf("advertised address: %w", err)
@@ -204,7 +204,7 @@ func (n *Node) fail(err error) {
 	n.failOnce.Do(func() {
 		n.failure = err
 		close(n.failed)
-		n.log.Error("this node cannot go on", "error", err)
+		n.log.Error("stopping after a fatal error", "error", err)
 	})
 }
 
@@ -280,7 +280,7 @@ func (n *Node) watchDisk() {
 		case errors.Is(err, fs.ErrNotExist):
 			// Open files would take writes for a while yet, and nothing of them would be
 			// there after a restart: no copy that counts.
-			n.fail(fmt.Errorf("its data folder was removed: %w; start the node again, and it gets its replicas anew", err))
+			n.fail(fmt.Errorf("its data directory was removed: %w; restart the node to rebuild its replicas", err))
 			return
 		}
 		select {
@@ -301,7 +301,7 @@ func (n *Node) WaitReady(ctx context.Context) error {
 	case <-n.stopped:
 		return errors.New("the node was stopped")
 	case <-ctx.Done():
-		return fmt.Errorf("node %s does not know a leader yet: are most of its peers up? %w", n.cfg.ID, ctx.Err())
+		return fmt.Errorf("node %s does not know a leader yet; check that a quorum of nodes is up: %w", n.cfg.ID, ctx.Err())
 	}
 }
 
@@ -371,7 +371,7 @@ func (n *Node) handOver(ctx context.Context) {
 		case <-n.failed:
 			return
 		case <-ctx.Done():
-			n.log.Warn("others do not lead yet what this node leads; it stops all the same", "waited", core.HandOverTime)
+			n.log.Warn("stopping before all leaderships were transferred", "waited", core.HandOverTime)
 			return
 		}
 	}
@@ -401,7 +401,7 @@ func (n *Node) Stop(ctx context.Context) error {
 		select {
 		case <-n.gate.wait():
 		case <-ctx.Done():
-			n.log.Warn("calls were cut off by the stop", "calls", n.gate.inside())
+			n.log.Warn("shutdown interrupted requests in flight", "calls", n.gate.inside())
 			cut()
 		case <-n.failed:
 		}
@@ -431,13 +431,12 @@ const endPatience = 5 * time.Second
 
 func (n *Node) end() {
 	told := time.AfterFunc(endPatience, func() {
-		n.log.Warn("the disk has not completed what it was given before the stop; if it hangs, kill -9 loses nothing that " +
-			"was acknowledged by a majority")
+		n.log.Warn("shutdown is waiting for the disk; if it has stalled, kill -9 loses no acknowledged data")
 	})
 	defer told.Stop()
 	n.loop.closeLanes()
 	if err := n.host.Close(); err != nil && n.Failure() == nil {
-		n.stopErr = fmt.Errorf("close the data folder: %w", err)
+		n.stopErr = fmt.Errorf("close the data directory: %w", err)
 	}
 	close(n.stopped)
 	n.helpers.Wait()

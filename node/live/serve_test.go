@@ -441,7 +441,7 @@ func TestHealthAndMetrics(t *testing.T) {
 		t.Errorf("healthz: %s", body)
 	}
 	h.cutOff.Store(true)
-	if body := get("/healthz"); !strings.Contains(body, "knows no leader") {
+	if body := get("/healthz"); !strings.Contains(body, "knows no metadata leader") {
 		t.Errorf("cut off, healthz: %s", body)
 	}
 	if status, body := post(t, n.URL()+"/grpc.health.v1.Health/Check", "{}"); !strings.Contains(body, "NOT_SERVING") {

@@ -70,9 +70,9 @@ func (c compactJSON) UnmarshalRead(ctx context.Context, src io.Reader, msg any) 
 
 // jsonHints are by what is found in the library's error.
 var jsonHints = []struct{ sign, hint string }{
-	{"google.protobuf.Duration", `a duration is a number of seconds and an s, such as "1.5s" or "36000s"`},
-	{"google.protobuf.Timestamp", `a moment is written as "2026-01-31T12:00:00Z"`},
-	{"unexpected token", `durations, moments and bytes are texts: "1.5s", "2026-01-31T12:00:00Z", base64`},
+	{"google.protobuf.Duration", "write a duration in seconds with the suffix s, such as \"1.5s\" or \"36000s\""},
+	{"google.protobuf.Timestamp", "write a timestamp in RFC 3339 format, such as \"2026-01-31T12:00:00Z\""},
+	{"unexpected token", "durations, timestamps and bytes are JSON strings: \"1.5s\", \"2026-01-31T12:00:00Z\", base64"},
 	{"bytes field", "bytes are written in base64: echo -n TEXT | base64"},
 	{"illegal base64", "bytes are written in base64: echo -n TEXT | base64"},
 }
@@ -253,7 +253,7 @@ func (t *taken) Receive(msg any) error {
 
 func (n *Node) takenFull() *model.Error {
 	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, defaultRetry,
-		"this node works on %d MiB of requests already; slow down", n.taken.limit>>20)
+		"this node is already processing %d MiB of requests; retry later", n.taken.limit>>20)
 }
 
 func (t *taken) release() { t.node.taken.Add(-t.bytes) }
@@ -297,7 +297,7 @@ func (n *Node) serving(ctx context.Context) bool {
 
 func (n *Node) healthz(w http.ResponseWriter, r *http.Request) {
 	if !n.serving(r.Context()) {
-		http.Error(w, "not serving: this node knows no leader of the cluster, its disk hangs, or it is stopping",
+		http.Error(w, "not serving: this node knows no metadata leader, its disk has stalled, or it is stopping",
 			http.StatusServiceUnavailable)
 		return
 	}

@@ -64,7 +64,7 @@ func (n *nemesis) run(ctx context.Context) error {
 		total += f.weight
 	}
 	if total == 0 {
-		return errors.New("-faults names no kind of fault")
+		return errors.New("-faults contains no known fault kind")
 	}
 	for sleep(ctx, 500*time.Millisecond+time.Duration(n.rng.Int64N(int64(2500*time.Millisecond)))) {
 		at := n.rng.IntN(total)
@@ -169,7 +169,7 @@ func (n *nemesis) restore(ctx context.Context, x *node) error {
 	if err := n.l.awaitProgress(ctx, time.Minute); err != nil {
 		return err
 	}
-	n.say("%s started again: ready after %d ms, every partition takes publishes after %d ms", x.id,
+	n.say("%s restarted: ready after %d ms, all partitions accept publishes after %d ms", x.id,
 		ready.Milliseconds(), time.Since(began).Milliseconds())
 	return nil
 }
@@ -270,7 +270,7 @@ func (n *nemesis) replace(ctx context.Context, lost []*node, gone map[string]ide
 		r.bytes += folderBytes(filepath.Join(y.data, "segments"))
 	}
 	n.rebuilds = append(n.rebuilds, r)
-	n.say("whole again after %v: %s copied, %s/s", r.took.Round(10*time.Millisecond), size(r.bytes), size(r.speed()))
+	n.say("fully replicated after %v: %s copied, %s/s", r.took.Round(10*time.Millisecond), size(r.bytes), size(r.speed()))
 	return nil
 }
 
@@ -343,7 +343,7 @@ func (n *nemesis) flipOne(ctx context.Context) error {
 // set aside is there still when the node starts again.
 func (n *nemesis) setAside(ctx context.Context, x *node, p *process) error {
 	if !strings.Contains(p.lastWords(), "tapedeck node rebuild --data "+x.data) {
-		return fmt.Errorf("%s refuses without saying what to do: %s", x.id, p.lastWords())
+		return fmt.Errorf("%s refuses to start without recovery advice: %s", x.id, p.lastWords())
 	}
 	out, err := exec.CommandContext(ctx, n.c.bin, "node", "rebuild", "--data", x.data, "--yes").CombinedOutput()
 	if err != nil {

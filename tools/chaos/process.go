@@ -72,7 +72,7 @@ func (p *process) awaitReady(ctx context.Context) error {
 	case <-p.ready:
 		return nil
 	case <-p.ended:
-		return fmt.Errorf("it ended (%v): %s", p.err, p.lastWords())
+		return fmt.Errorf("the process exited (%v): %s", p.err, p.lastWords())
 	case <-ctx.Done():
 		return fmt.Errorf("not ready after %v: %w", time.Since(p.began).Round(time.Millisecond), context.Cause(ctx))
 	}
@@ -99,7 +99,7 @@ func (p *process) stop() error {
 		return fmt.Errorf("did not stop within %v of SIGTERM and was killed", stopPatience)
 	}
 	if p.err != nil {
-		return fmt.Errorf("ended after SIGTERM with %w: %s", p.err, p.lastWords())
+		return fmt.Errorf("exited after SIGTERM with %w: %s", p.err, p.lastWords())
 	}
 	return nil
 }

@@ -138,7 +138,7 @@ func (s *stage) bigReopen(ctx context.Context) error {
 		s.say("%s, %s on disk: ready after %v, first, last and middle message read after %v", how,
 			size(folderBytes(x.data)), ready.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
 		if ready > reopenBound {
-			return fmt.Errorf("reopening took %v; the bound is %v", ready, reopenBound)
+			return fmt.Errorf("reopening took %v; the limit is %v", ready, reopenBound)
 		}
 	}
 	fmt.Println("ok")
@@ -185,7 +185,7 @@ func fetchOne(ctx context.Context, x *node, offset uint64) error {
 		return fmt.Errorf("fetch offset %d: %w", offset, err)
 	}
 	if len(r.Messages) == 0 || r.Messages[0].Offset != offset {
-		return fmt.Errorf("a fetch of offset %d brought %d messages", offset, len(r.Messages))
+		return fmt.Errorf("a fetch of offset %d returned %d messages", offset, len(r.Messages))
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func (s *stage) random(ctx context.Context) error {
 		if undo, err := mountTmpfs(small, smallDisk); err == nil {
 			s.undo = append(s.undo, undo)
 		} else {
-			s.say("no disk is filled: %v", err)
+			s.say("skipping disk-full faults: %v", err)
 			small = ""
 		}
 	}
@@ -138,11 +138,11 @@ func print(l *load, n *nemesis, o *outcome) {
 	fmt.Printf("acknowledged %d · lost %d · duplicates %d · order violations %d\n",
 		o.acked, o.lost, o.duplicates, o.disorder)
 	if o.trimmed > 0 {
-		fmt.Printf("taken by retention since: %d\n", o.trimmed)
+		fmt.Printf("deleted by retention: %d\n", o.trimmed)
 	}
 	fmt.Printf("not acknowledged %d %v, delivered to subscribers %d, in the logs %d\n",
 		l.failed.Load(), l.failures, l.delivered.Load(), o.read)
-	fmt.Printf("errors answered: %v; calls noted: %d\n", l.rec.reasons, len(l.rec.history.Ops))
+	fmt.Printf("errors returned: %v; calls recorded: %d\n", l.rec.reasons, len(l.rec.history.Ops))
 	if len(n.failovers) > 0 {
 		fmt.Printf("killed leaders: %d, longest time without an acknowledged publish p50 %d ms, max %d ms\n",
 			len(n.failovers), percentile(n.failovers, 50).Milliseconds(), percentile(n.failovers, 100).Milliseconds())
@@ -193,7 +193,7 @@ func (s *stage) loseMachines(ctx context.Context, nodes, lost int) error {
 	if err := l.awaitProgress(ctx, 30*time.Second); err != nil {
 		return err
 	}
-	s.say("publishing goes on with %d of %d nodes", nodes-lost, nodes)
+	s.say("publishing continues with %d of %d nodes", nodes-lost, nodes)
 	sleep(ctx, 6*time.Second)
 	if err := s.atRisk(ctx, c.nodes[order[nodes-1]], true); err != nil {
 		return err
@@ -209,7 +209,7 @@ func (s *stage) loseMachines(ctx context.Context, nodes, lost int) error {
 		return err
 	}
 	for _, x := range gone {
-		s.say("%s is back: its replicas were %d, all %d are new ones", x.id, len(identities[x.id].replicas),
+		s.say("%s rejoined: it had %d replicas and now has %d new ones", x.id, len(identities[x.id].replicas),
 			len(identityOf(after, x.id).replicas))
 	}
 	if err := s.atRisk(ctx, c.nodes[order[nodes-1]], false); err != nil {
@@ -268,7 +268,7 @@ func (s *stage) killLeader(ctx context.Context) error {
 	}
 	err = s.end(ctx, l, n)
 	if worst := percentile(n.failovers, 100); worst > failoverBound {
-		err = errors.Join(err, fmt.Errorf("publishing paused for %v; the bound is %v", worst, failoverBound))
+		err = errors.Join(err, fmt.Errorf("publishing paused for %v; the limit is %v", worst, failoverBound))
 	}
 	return err
 }
@@ -304,7 +304,7 @@ func (s *stage) diskFull(ctx context.Context) error {
 		return err
 	}
 	before := l.delivered.Load()
-	s.say("publishes are refused with DISK_FULL; reading goes on")
+	s.say("publishes fail with DISK_FULL; reads continue")
 	reader := newRaw("", c.nodes[0].address)
 	if _, messages, err := reader.readLog(ctx, 0); err != nil {
 		return fmt.Errorf("reading from a full disk: %w", err)
@@ -324,7 +324,7 @@ func (s *stage) diskFull(ctx context.Context) error {
 	if err := l.awaitProgress(ctx, 90*time.Second); err != nil {
 		return err
 	}
-	s.say("publishing goes on after %v, without a restart; delivered meanwhile %d",
+	s.say("publishing resumed after %v without a restart; %d messages were delivered meanwhile",
 		time.Since(healing).Round(time.Millisecond), l.delivered.Load()-before)
 	return s.end(ctx, l, n)
 }
@@ -387,9 +387,9 @@ func (s *stage) flood(ctx context.Context) error {
 		worst = max(worst, peak[x.id])
 	}
 	if worst > floodLimit {
-		return fmt.Errorf("a node took %s; the limit is %s", size(worst), size(floodLimit))
+		return fmt.Errorf("a node used %s; the limit is %s", size(worst), size(floodLimit))
 	}
-	s.say("limit %s: kept", size(floodLimit))
+	s.say("memory stayed within %s", size(floodLimit))
 	return s.end(ctx, l, n)
 }
 

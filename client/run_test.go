@@ -4,6 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -110,5 +115,41 @@ func TestSharedHandlersRunConcurrentlyOnOnePartition(t *testing.T) {
 		if err != nil || peak != concurrency || len(done) != count {
 			t.Errorf("%+v: %d concurrent handlers, %d messages, error %v", tc, peak, len(done), err)
 		}
+	}
+}
+
+func TestLimitIsReportedInDescriptionAndMetrics(t *testing.T) {
+	t.Parallel()
+	addresses := livetest.Start(t, 3).Addresses()
+	c := newClient(t, addresses...)
+	ref := fillQueue(t, c, &tapedeckv1.CreateSubscriptionRequest{Topic: "jobs", Mode: tapedeckv1.Mode_MODE_SHARED,
+		MaxInFlight: 2}, 3)
+	body := func(resp *http.Response, err error) string {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		data, err := io.ReadAll(resp.Body)
+		if err := errors.Join(err, resp.Body.Close()); err != nil || resp.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %s (%v)", resp.Status, data, err)
+		}
+		return string(data)
+	}
+	for range 2 { // the second pull gets nothing
+		body(http.Post("http://"+addresses[0]+"/tapedeck.v1.PubSubService/Pull", "application/json", //nolint:bodyclose
+			strings.NewReader(`{"subscription": "jobs/work", "wait": "0s"}`)))
+	}
+	s, err := c.GetSubscription(t.Context(), &tapedeckv1.GetSubscriptionRequest{Subscription: ref})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if e := s.GetPartitions()[0].GetError(); !strings.HasPrefix(e.GetMessage(), "limit max_in_flight: ") {
+		t.Errorf("the partition's error is %v", e)
+	}
+	gauge := regexp.MustCompile(`tapedeck_delivery_limited_partitions\{limit="max_in_flight".*\} 1\n`)
+	if !slices.ContainsFunc(addresses, func(a string) bool {
+		return gauge.MatchString(body(http.Get("http://" + a + "/metrics"))) //nolint:bodyclose
+	}) {
+		t.Error("no node counts the partition")
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
+	"github.com/tapedeck/tapedeck/core/subscription"
 )
 
 // metrics are one node's. Names begin with tapedeck_; times are in seconds.
@@ -210,6 +211,7 @@ type loads struct{ loop *loop }
 
 // Describe implements prometheus.Collector.
 func (v loads) Describe(to chan<- *prometheus.Desc) {
+	to <- deliveryLimited
 	for _, m := range loadMetrics {
 		to <- m.desc
 	}
@@ -220,8 +222,12 @@ func (v loads) Collect(to chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	var l core.Load
-	if !v.loop.inspect(ctx, func() { l = v.loop.host.Shard().Load() }) {
+	var limits subscription.LimitCounts
+	if !v.loop.inspect(ctx, func() { l, limits = v.loop.host.Shard().Load(), v.loop.host.Shard().DeliveryLimits() }) {
 		return
+	}
+	for name, n := range limits.All {
+		to <- prometheus.MustNewConstMetric(deliveryLimited, prometheus.GaugeValue, float64(n), name)
 	}
 	for _, m := range loadMetrics {
 		to <- prometheus.MustNewConstMetric(m.desc, m.kind, m.read(&l))

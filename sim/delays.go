@@ -5,11 +5,26 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/checker"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // longNackDelay outlasts an election, so that delays span changes of the coordinator's leader.
-const longNackDelay = 5 * time.Second
+const longNackDelay = 12 * time.Second
+
+// maybePostpone sometimes nacks the message that just arrived with a long delay, in runs
+// where the checker can judge the delay.
+func (c *worker) maybePostpone() {
+	if c.run.healed || c.run.w.guaranteedDelay(longNackDelay) == 0 || c.rand.IntN(4) > 0 {
+		return
+	}
+	m := c.held[len(c.held)-1]
+	c.held = c.held[:len(c.held)-1]
+	offsets, deliveries := c.spell(m)
+	c.ask(&call.Nack{Subscription: c.ref, Member: m.member, Generation: m.generation, Offsets: offsets,
+		Deliveries: deliveries, Delay: longNackDelay}, 2*time.Second, func(call.ClientResult, *model.Error) {})
+}
 
 // guaranteedDelay returns the part of a nack's delay that must hold under any fault of this
 // run. A new leader resumes a delay by its wall clock, and only from cluster version 2 on.

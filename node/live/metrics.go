@@ -91,7 +91,7 @@ func (m *metrics) watch(n *Node) {
 	counter("tapedeck_shard_packets_dropped_total", "Peer packets dropped because the core's queue was full.",
 		func() float64 { return float64(n.loop.dropped.Load()) })
 	reg.MustRegister(watermarks{n.loop}, cursors{n.loop}, lags{n}, loads{n.loop})
-	reg.MustRegister(queues{n})
+	reg.MustRegister(queues{n}, computeCollector{n.loop})
 }
 
 var queueHelp = prometheus.NewDesc("tapedeck_peer_queue_bytes", "Bytes queued for sending to a peer.",

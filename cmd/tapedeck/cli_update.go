@@ -106,6 +106,10 @@ func subscriptionSettings(ctx context.Context, cl *client.Client, ref string) ([
 	if i := slices.IndexFunc(all, func(s *tapedeckv1.Subscription) bool { return s.GetName() == name }); i >= 0 {
 		s = all[i]
 	}
+	memberLimit := "default"
+	if n := s.GetMaxInFlightPerMember(); n > 0 {
+		memberLimit = fmt.Sprint(n)
+	}
 	return []setting{
 		{"ack-deadline", exactDuration(s.GetAckDeadline())},
 		{"session-timeout", exactDuration(s.GetSessionTimeout())},
@@ -114,7 +118,7 @@ func subscriptionSettings(ctx context.Context, cl *client.Client, ref string) ([
 		{"dead-letter-topic", orNone(s.GetDeadLetterTopic(), strconv.Quote)},
 		{"min-backoff", exactDuration(s.GetMinBackoff())},
 		{"max-backoff", exactDuration(s.GetMaxBackoff())},
-		{"member-limit", fmt.Sprint(s.GetMaxInFlightPerMember())},
+		{"member-limit", memberLimit},
 		{"limit", orNone(int(s.GetMaxInFlight()), strconv.Itoa)},
 		{"expire", orNone(s.GetExpireWhenUnusedIn().AsDuration(), input.FormatDuration)},
 	}, err

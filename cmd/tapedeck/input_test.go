@@ -250,19 +250,21 @@ func TestSubFailsWhenItCannotRead(t *testing.T) {
 	}
 	forward := httputil.NewSingleHostReverseProxy(node)
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// Without an upgraded connection or GetCluster, every pull is an HTTP request to this proxy.
-		if strings.Contains(r.URL.Path, "Pull") || strings.HasSuffix(r.URL.Path, "/GetCluster") ||
-			r.Header.Get("Upgrade") != "" {
+		switch {
+		case r.Header.Get("Upgrade") != "": // makes the client send each pull as an HTTP request
+			http.NotFound(w, r)
+		case strings.Contains(r.URL.Path, "Pull"):
 			http.Error(w, "", http.StatusServiceUnavailable)
-			return
+		default:
+			forward.ServeHTTP(w, r)
 		}
-		forward.ServeHTTP(w, r)
 	}))
 	t.Cleanup(proxy.Close)
 	for _, command := range []string{"sub t/s", "sub t/shared", "dlq redrive t"} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
-			shell{t, proxy.URL}.fails(command+" --wait 100ms --timeout 2s", "cannot read t/", "2 messages", "last error")
+			shell{t, proxy.URL}.fails(command+" --no-direct --wait 100ms --timeout 2s",
+				"cannot read t/", "2 messages", "last error")
 		})
 	}
 }

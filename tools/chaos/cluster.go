@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +40,7 @@ type node struct {
 	id      string
 	address string
 	data    string
+	bin     string         // binary for the next start; empty: the cluster's
 	client  *client.Client // asks this node alone
 
 	mu   sync.Mutex
@@ -133,7 +135,7 @@ func (n *node) launch() error {
 		host, port, _ := strings.Cut(n.address, ":")
 		args = append(args, "--pprof", host+":3"+port[1:])
 	}
-	p, err := startProcess(filepath.Join(n.c.dir, n.id+".log"), 1, n.c.env, n.c.bin, args...)
+	p, err := startProcess(filepath.Join(n.c.dir, n.id+".log"), 1, n.c.env, cmp.Or(n.bin, n.c.bin), args...)
 	if err != nil {
 		return err
 	}

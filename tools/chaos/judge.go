@@ -143,12 +143,16 @@ func (l *load) refs() []string {
 	if l.cfg.seeker {
 		refs = append(refs, seekRef)
 	}
+	if l.cfg.queue {
+		refs = append(refs, sharedRef, filteredRef)
+	}
 	return refs
 }
 
 // raw is a connection to one node that no history knows of.
 type raw struct {
 	id     string
+	topic  string
 	pubsub tapedeckv1connect.PubSubServiceClient
 	admin  tapedeckv1connect.AdminServiceClient
 }
@@ -156,7 +160,7 @@ type raw struct {
 func newRaw(id, address string) raw {
 	c := connect.NewClient(connecthttp.NewTransport(&http.Client{}, "http://"+address,
 		connecthttp.WithReadMaxBytes(64<<20)))
-	return raw{id, tapedeckv1connect.NewPubSubServiceClient(c), tapedeckv1connect.NewAdminServiceClient(c)}
+	return raw{id, topicName, tapedeckv1connect.NewPubSubServiceClient(c), tapedeckv1connect.NewAdminServiceClient(c)}
 }
 
 // stored is a message as read back.
@@ -205,6 +209,11 @@ func (l *load) readBack(ctx context.Context, o *outcome) (checker.Final, error) 
 		final.Subscriptions = append(final.Subscriptions, f)
 	}
 	l.count(o, &final, &logs)
+	if l.cfg.queue {
+		dead, err := l.readDeadLetters(ctx, o)
+		final.Logs = append(final.Logs, dead)
+		return final, err
+	}
 	return final, nil
 }
 
@@ -276,7 +285,7 @@ func (l *load) count(o *outcome, final *checker.Final, logs *[partitions][]store
 
 // readLog reads one partition's whole log through this node.
 func (r raw) readLog(ctx context.Context, p uint32) (log checker.FinalLog, messages []stored, err error) {
-	log = checker.FinalLog{Topic: topicName, Partition: model.Partition(p)}
+	log = checker.FinalLog{Topic: r.topic, Partition: model.Partition(p)}
 	at, end, err := r.bounds(ctx, p)
 	if err != nil {
 		return log, nil, err
@@ -284,7 +293,7 @@ func (r raw) readLog(ctx context.Context, p uint32) (log checker.FinalLog, messa
 	log.LogStart, log.HighWatermark = model.Offset(at), model.Offset(end)
 	var last error
 	for at < end {
-		res, err := r.pubsub.Fetch(ctx, &tapedeckv1.FetchRequest{Topic: topicName, Partition: p, Offset: at,
+		res, err := r.pubsub.Fetch(ctx, &tapedeckv1.FetchRequest{Topic: r.topic, Partition: p, Offset: at,
 			MaxBytes: 4 << 20, RawBatches: true})
 		if err != nil || res.GetNextOffset() <= at {
 			if last = err; !sleep(ctx, 100*time.Millisecond) {
@@ -317,7 +326,7 @@ func (r raw) readLog(ctx context.Context, p uint32) (log checker.FinalLog, messa
 // bounds are where a partition's log begins and ends.
 func (r raw) bounds(ctx context.Context, p uint32) (start, end uint64, err error) {
 	for {
-		t, err := r.admin.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topicName})
+		t, err := r.admin.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: r.topic})
 		if err == nil && t.GetPartitions()[p].GetError() == nil {
 			return t.GetPartitions()[p].GetLogStart(), t.GetPartitions()[p].GetHighWatermark(), nil
 		}

@@ -40,6 +40,7 @@ type loadConfig struct {
 	seeker    bool   // a third subscription is rewound now and then
 	reader    bool
 	restarts  bool // clients end and come back
+	queue     bool // add the shared and the filtered subscription of queue.go
 }
 
 var subscriptions = []string{topicName + "/billing", topicName + "/audit"}
@@ -128,6 +129,9 @@ func (l *load) define(ctx context.Context) error {
 			return fmt.Errorf("create the subscription %s: %w", ref, err)
 		}
 	}
+	if l.cfg.queue {
+		return l.defineQueue(ctx, c)
+	}
 	return nil
 }
 
@@ -147,6 +151,11 @@ func (l *load) start() {
 	if l.cfg.seeker {
 		l.readers.Go(func() { l.consume(reading, seekRef, 99) })
 		l.writers.Go(func() { l.seek(writing) })
+	}
+	if l.cfg.queue {
+		for i, ref := range []string{sharedRef, sharedRef, filteredRef} {
+			l.readers.Go(func() { l.consume(reading, ref, 100+i) })
+		}
 	}
 	if l.cfg.reader {
 		l.writers.Go(func() { l.read(writing) })
@@ -234,7 +243,11 @@ func (w *writer) one(ctx context.Context, p *client.Producer) bool {
 	l.mu.Lock()
 	l.sent[id] = sentMessage{}
 	l.mu.Unlock()
-	err := p.PublishAsync(ctx, &client.Message{Key: []byte(key), Payload: payload}, func(r client.Result, err error) {
+	m := &client.Message{Key: []byte(key), Payload: payload}
+	if l.cfg.queue {
+		m.Attributes = attributesFor(w.next)
+	}
+	err := p.PublishAsync(ctx, m, func(r client.Result, err error) {
 		if err != nil {
 			l.failed.Add(1)
 			l.note(reasonOf(err))
@@ -309,6 +322,9 @@ func (l *load) consumeLife(ctx context.Context, ref, member string, rng *rand.Ra
 	}
 	_ = s.Run(ctx, func(_ context.Context, m *client.Message) error {
 		l.delivered.Add(1)
+		if ref == sharedRef && shouldNack(m) {
+			m.Nack(0)
+		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if done := l.processed[ref]; done != nil {

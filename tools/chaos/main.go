@@ -37,6 +37,7 @@ type options struct {
 	rate     int
 	scenario string
 	bin      string
+	oldBin   string
 	keep     bool
 	tmpfs    bool
 	bytes    int64
@@ -53,6 +54,7 @@ func main() {
 	flag.IntVar(&o.rate, "rate", 1200, "messages published per second")
 	flag.StringVar(&o.scenario, "scenario", "random", "one of: "+strings.Join(scenarioNames(), ", "))
 	flag.StringVar(&o.bin, "bin", "", "the tapedeck to run; empty: it is built")
+	flag.StringVar(&o.oldBin, "old-bin", "bin/tapedeck-v1", "the version 1 binary for the upgrade scenario")
 	flag.BoolVar(&o.keep, "keep", false, "keep the folder of a run that passed, too")
 	flag.BoolVar(&o.tmpfs, "tmpfs", os.Geteuid() == 0, "put one node on a small file system and fill it (needs root)")
 	flag.Float64Var(&gib, "gib", 1, "size of the partition of the scenario big-reopen, in GiB")
@@ -94,11 +96,12 @@ var scenarios = map[string]func(*stage, context.Context) error{
 	"flood":        (*stage).flood,
 	"big-reopen":   (*stage).bigReopen,
 	"disk-full":    (*stage).diskFull,
+	"upgrade":      (*stage).upgrade,
 }
 
 func scenarioNames() []string {
 	return []string{"random", "two-of-five", "one-of-three", "kill-leader", "dev-restart", "flood", "big-reopen",
-		"disk-full"}
+		"disk-full", "upgrade"}
 }
 
 func run(ctx context.Context, o options) (err error) {

@@ -212,7 +212,8 @@ var notes = map[string]func(t *tap, body []byte) (ending, error){
 	"CreateSubscription": (*tap).createSubscription,
 	"Publish":            (*tap).never,
 	"StreamPull":         (*tap).never,
-	"Nack":               (*tap).never,
+	"Nack":               (*tap).nack,
+	"LeaveSubscription":  (*tap).leave,
 }
 
 func (t *tap) never([]byte) (ending, error) {
@@ -256,7 +257,7 @@ func (t *tap) publish(body []byte) (ending, error) {
 		Producer: v.Producer(), Epoch: v.Epoch(), Sequence: v.Sequence()}
 	for i := range messages {
 		p.Messages = append(p.Messages,
-			checker.Published{Key: string(messages[i].Key), Payload: payloadID(messages[i].Payload)})
+			checker.Published{Key: string(messages[i].Key), Payload: payloadID(messages[i].Payload), Tag: tagOf(&messages[i])})
 	}
 	return one(t, checker.Op{Publish: p}, func(op *checker.Op, res *tapedeckv1.PublishBatchResponse) {
 		op.Publish.Offset, op.Publish.Duplicate = model.Offset(res.GetBase()), res.GetDuplicate()
@@ -337,6 +338,9 @@ func (t *tap) pull(body []byte) (ending, error) {
 	return one(t, checker.Op{Pull: p}, func(op *checker.Op, res *tapedeckv1.PullResponse) {
 		op.Pull.Member, op.Pull.Generation = model.MemberID(res.GetMember()), model.Generation(res.GetGeneration())
 		t.ranged(&op.Pull.Messages, res.GetRanges(), true)
+		if ranges := res.GetRanges(); len(ranges) > 0 {
+			op.Pull.Delivery = ranges[0].GetDelivery()
+		}
 		for _, s := range res.GetSkipped() {
 			op.Pull.Skipped = append(op.Pull.Skipped, checker.Range{Partition: model.Partition(s.GetPartition()),
 				From: model.Offset(s.GetFrom()), To: model.Offset(s.GetTo())})

@@ -20,6 +20,7 @@ func (t *tap) ack(body []byte) (ending, error) {
 			Member: model.MemberID(req.GetMember()), Generation: model.Generation(req.GetGeneration()),
 			Partition: model.Partition(u.GetPartition()), Next: model.Offset(u.GetNextOffset())}})
 	}
+	ops = append(ops, individualAcks(&req)...)
 	count := len(ops)
 	first := t.r.invoke(t.id, ops)
 	return func(answer []byte, e *model.Error) {
@@ -132,6 +133,7 @@ func (t *tap) createSubscription(body []byte) (ending, error) {
 		return nil, err
 	}
 	c := &checker.Create{Subscription: req.GetTopic() + "/" + req.GetName(), Start: checker.TargetEarliest}
+	describeQueue(c, &req)
 	switch req.GetStart().(type) {
 	case *tapedeckv1.CreateSubscriptionRequest_Latest:
 		c.Start = checker.TargetLatest

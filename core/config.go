@@ -35,6 +35,8 @@ type Config struct {
 	// MaxVersion is the highest cluster version that the node supports; 0: compat.Latest.
 	// Tests and the simulator lower it to model an older release.
 	MaxVersion compat.Version
+	// ObjectStore says that the host has an object store and runs ObjectIO effects.
+	ObjectStore bool
 }
 
 // Timing is the protocol's clock.
@@ -49,6 +51,7 @@ type Timing struct {
 	Tell            time.Duration // 5 ms: how long a moved commit index waits for entries to go with; negative: not at all
 	ScrubEvery      time.Duration // 1 h between two readings of all that is stored
 	CheckpointAfter time.Duration // 60 s at most between checkpoints while there is something new
+	BackupEvery     time.Duration // 10 s between a changing group's manifests in the object store
 }
 
 // Limits bound memory and files. Zero fields take the default.
@@ -76,6 +79,10 @@ type Limits struct {
 	MaxMembers        int           // per subscription, 1,000
 	MaxProducers      int           // remembered per partition, 10,000
 	StepBytes         int           // message bytes that one step handles before it postpones the rest, 16 MiB
+	MaxSegments       int           // entries of a partition's segment list, 4,096, then adjacent ones are merged
+	ObjectCacheBytes  int           // downloads from the object store, 128 MiB
+	ObjectBlockBytes  int           // the smallest download, 256 KiB
+	ObjectPageEntries int           // objects that one page lists, 256
 }
 
 // WithDefaults fills zero fields.
@@ -90,6 +97,7 @@ func (c Config) WithDefaults() Config {
 	def(&c.Timing.CheckpointAfter, 60*time.Second)
 	def(&c.Timing.Tell, 5*time.Millisecond)
 	def(&c.Timing.ScrubEvery, time.Hour)
+	def(&c.Timing.BackupEvery, 10*time.Second)
 	c.Limits = c.Limits.withDefaults()
 	def(&c.Coordinators, 4)
 	def(&c.MaxVersion, compat.Latest())
@@ -120,6 +128,10 @@ func (l Limits) withDefaults() Limits {
 	def(&l.MaxBatchBytes, model.MaxRequestBytes)
 	def(&l.StepBytes, 16<<20)
 	def(&l.MaxMembers, 1000)
+	def(&l.MaxSegments, 4096)
+	def(&l.ObjectCacheBytes, 128<<20)
+	def(&l.ObjectBlockBytes, 256<<10)
+	def(&l.ObjectPageEntries, 256)
 	def(&l.MaxProducers, 10_000)
 	return l
 }

@@ -32,6 +32,7 @@ type copying struct {
 	at      model.Offset // copied so far, exclusive; written to the store
 	end     model.Offset // the snapshot's high watermark
 	rolls   []model.Offset
+	written int64  // bytes since the last roll; a merged entry of the segment list becomes several files
 	ask     uint64 // under way; 0: none
 	retryAt model.Mono
 	waiting bool   // for the journal or for the final sync
@@ -78,8 +79,8 @@ func (s *Shard) mayInstall(m *member, msg *pb.Message) bool {
 	for _, seg := range p.Segments() {
 		c.rolls = append(c.rolls, seg.Base)
 	}
-	if p.LogStart() > c.at {
-		s.resetStore(m, p.LogStart())
+	if p.LocalStart() > c.at {
+		s.resetStore(m, p.LocalStart())
 		return false
 	}
 	if c.ask == 0 && !c.waiting {
@@ -184,11 +185,13 @@ func (s *Shard) copied(ask uint64, from model.NodeID, resp call.Response, err *m
 		}
 		run = run[len(v):]
 		if v.Base() == c.at && v.Next() <= c.end {
-			if slices.Contains(c.rolls, v.Base()) {
+			if slices.Contains(c.rolls, v.Base()) || c.written >= s.cfg.Limits.SegmentBytes {
+				c.written = 0
 				s.emit(SegmentRoll{m.id, v.Base()})
 			}
 			s.emit(SegmentAppend{m.id, v})
 			c.at = v.Next()
+			c.written += int64(len(v))
 			m.storedTo = c.at
 			if s.cfg.Choice.Rare(choice.CopyEndsEarly) {
 				break
@@ -233,7 +236,7 @@ func markOf(g model.GroupID, p *partition.Machine, reset *model.Offset) SegmentM
 	if reset != nil {
 		return SegmentMark{g, *reset, max(*reset, p.HighWatermark())}
 	}
-	return SegmentMark{g, p.LogStart(), p.HighWatermark()}
+	return SegmentMark{g, p.LocalStart(), p.HighWatermark()}
 }
 
 // settleReset ends a reset that the state accounts for: the log's start comes up to it
@@ -242,7 +245,7 @@ func (m *member) settleReset() {
 	if m.resetAt == nil {
 		return
 	}
-	if p, ok := m.partition(); ok && p.LogStart() >= *m.resetAt {
+	if p, ok := m.partition(); ok && p.LocalStart() >= *m.resetAt {
 		m.resetAt = nil
 	}
 }

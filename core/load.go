@@ -143,7 +143,7 @@ func (g *loadedGroup) mark(limits Limits) (SegmentMark, error) {
 			return SegmentMark{}, err
 		}
 	}
-	if g.reset != nil && p.LogStart() >= *g.reset {
+	if g.reset != nil && p.LocalStart() >= *g.reset {
 		g.reset = nil // a snapshot that came since accounts for it
 	}
 	return markOf(g.definition.group.ID, p, g.reset), nil

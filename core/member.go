@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
@@ -33,7 +34,8 @@ type member struct {
 	notLeader string
 	copying   *copying
 	repair    *repairing
-	lost      *model.Offset // damaged, and not repaired when last tried
+	backup    *backup.Writer // while it leads
+	lost      *model.Offset  // damaged, and not repaired when last tried
 	// reportAt: no report of a change of members to meta before it.
 	reportAt model.Mono
 	// change is what was last looked at of changes of members, changeSeen since when.
@@ -93,7 +95,8 @@ func newPartition(g model.Group, c *Config) *partition.Machine {
 	l := c.Limits
 	return partition.New(partition.Config{Group: g.ID, Topic: g.Topic, Partition: g.Partition, Limits: partition.Limits{
 		HotBytes: l.HotBytes, Waiting: l.Waiting, MaxProducers: l.MaxProducers, SegmentBytes: l.SegmentBytes,
-		SegmentAge: l.SegmentAge, MaxBatchBytes: l.MaxBatchBytes}, Unpack: c.Unpack, Choice: c.Choice})
+		SegmentAge: l.SegmentAge, MaxBatchBytes: l.MaxBatchBytes, MaxSegments: l.MaxSegments},
+		Unpack: c.Unpack, Choice: c.Choice})
 }
 
 // replicaHere is this node's replica of a group, if it has one: the name and the

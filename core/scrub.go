@@ -34,7 +34,7 @@ func (s *Shard) scrubMore() {
 		if m.id > s.scrub.group {
 			s.scrub.group, s.scrub.offset = m.id, 0
 		}
-		s.scrub.offset = max(s.scrub.offset, p.LogStart())
+		s.scrub.offset = max(s.scrub.offset, p.LocalStart())
 		if s.scrub.offset >= p.HighWatermark() {
 			continue
 		}

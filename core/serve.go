@@ -63,6 +63,11 @@ func (s *Shard) deliver(o origin, g model.GroupID, req call.Request) {
 		s.transfer(o, m, t.To)
 		return
 	}
+	if _, ok := req.(*call.DescribeTier); ok {
+		resp, err := s.tiering.describe(m)
+		s.replyOrigin(o, resp, err)
+		return
+	}
 	if m.r.Transferring() || (s.stopping || s.disk.hangs) && m.r.Leading() && s.hasHeir(m) {
 		s.replyOrigin(o, nil, m.NotLeader()) // a moment later another leads
 		return

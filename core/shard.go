@@ -65,6 +65,7 @@ type Shard struct {
 
 	gate    *gateway.Gateway
 	work    *work.Queue
+	tiering tiering
 	answers []answer
 	lastRef group.Ref
 	refs    map[group.Ref]origin
@@ -125,7 +126,9 @@ func New(cfg Config) *Shard {
 	s.journal.markAt, s.livesAt = model.Never, model.Never
 	s.gate = gateway.New(gateway.Config{TryTimeout: cfg.Timing.TryTimeout, LeaderWait: cfg.Timing.LeaderWait,
 		MaxRequests: cfg.Limits.Requests, Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack,
-		ReadBytes: (cfg.Limits.StepBytes + 1) / 2}, gateHost{s})
+		ReadBytes:   (cfg.Limits.StepBytes + 1) / 2,
+		ObjectStore: cfg.ObjectStore}, gateHost{s})
+	s.tiering = newTiering(s)
 	s.work = work.NewQueue(cfg.Workers, cfg.Limits.StepBytes, func(id uint64, run func()) { s.emit(Compute{id, run}) })
 	for _, n := range cfg.Peers {
 		if n.ID != cfg.Self {
@@ -176,6 +179,8 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 		s.repairDone(&ev)
 	case ComputeDone:
 		s.work.Finish(ev.ID)
+	case ObjectDone:
+		s.tiering.service.Done(ev.ID, ev.Result, ev.Err)
 	case Request:
 		s.gate.Request(ev.ID, ev.Call, ev.Deadline)
 	case Cancel:
@@ -314,6 +319,7 @@ func (s *Shard) tick() {
 	if now >= s.scrub.at {
 		s.scrubMore()
 	}
+	s.tiering.tick()
 	s.gate.Tick()
 }
 
@@ -456,7 +462,7 @@ func (s *Shard) plan(m *member) {
 // wake asks for a Tick at the next moment that matters.
 func (s *Shard) wake() {
 	at := min(s.beatAt, s.helloAt, s.gate.Next(), s.journalNext(), s.livesAt, s.scrub.at, s.announceAt, s.tellAt,
-		s.disk.at)
+		s.disk.at, s.tiering.next())
 	for len(s.alarms) > 0 && (s.alarms[0].member.gone || s.alarms[0].member.alarm != s.alarms[0].at) {
 		heap.Pop(&s.alarms) // overtaken by a later plan
 	}

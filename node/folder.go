@@ -201,6 +201,7 @@ func readWhole(file disk.File, b []byte) error {
 // A start that finds no space on the disk fails with what to do, and an error
 // that wraps disk.ErrNoSpace.
 func Open(cfg Config) (*Host, error) {
+	cfg.Core.ObjectStore = cfg.ObjectStore != nil
 	h, err := open(cfg)
 	return h, advised(err)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk"
+	"github.com/tapedeck/tapedeck/disk/objectstore"
 	"github.com/tapedeck/tapedeck/disk/record"
 )
 
@@ -31,6 +32,8 @@ const (
 	LaneSync LaneKind = 4
 	// LaneCompute is for CPU-bound work: unordered, core.Config.Workers at a time.
 	LaneCompute LaneKind = 5
+	// LaneObject is for requests to the object store: unordered, and all at once.
+	LaneObject LaneKind = 6
 )
 
 // Lane names a queue of work. Only LaneSegment and LaneSync use Group.
@@ -83,6 +86,8 @@ type Config struct {
 	// Together does works beside each other and returns when all are done, with an error
 	// of theirs, if any; nil: one after the other, until one fails.
 	Together func(works []func() error) error
+	// ObjectStore holds tiered segments and backups; nil: none. Open sets Core.ObjectStore.
+	ObjectStore objectstore.Store
 }
 
 // Host hosts one shard.
@@ -187,6 +192,8 @@ func (h *Host) effect(e core.Effect) {
 			e.Run()
 			return func() { h.Step(core.ComputeDone{ID: e.ID}) }
 		})
+	case core.ObjectIO:
+		h.objectIO(e)
 	case core.Peer:
 		if h.cfg.Peer != nil {
 			h.cfg.Peer(e.Node)

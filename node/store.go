@@ -78,11 +78,13 @@ func (h *Host) segment(e core.Effect) {
 func (h *Host) dropSegments(marks []core.SegmentMark) {
 	for _, m := range marks {
 		st := h.stores[m.Group]
-		if st == nil || st.below == 0 || m.Start < st.below {
+		if st == nil || st.below == 0 {
 			continue
 		}
-		st.ops = append(st.ops, core.SegmentDrop{Group: m.Group, Before: st.below})
-		st.below = 0
+		st.ops = append(st.ops, core.SegmentDrop{Group: m.Group, Before: min(st.below, m.Start)})
+		if m.Start >= st.below {
+			st.below = 0
+		}
 		h.runStore(st)
 	}
 }

@@ -64,7 +64,8 @@ func TestTheLanguageIsDocumented(t *testing.T) {
 }
 
 // options are the commands that only set options, all by one handler.
-var options = []string{"choices", "clocks", "disks", "harm", "limits", "load", "network", "operator", "timing"}
+var options = []string{"choices", "clocks", "disks", "harm", "limits", "load", "network", "objects",
+	"operator", "timing"}
 
 // Each other command has a file of its own.
 func TestOneFileForEachCommand(t *testing.T) {

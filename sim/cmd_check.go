@@ -14,6 +14,7 @@ func (s *scenario) check(c *command) {
 	s.w.net.HealAll(s.w.ids)
 	s.w.choices = nil
 	s.w.healHarm()
+	s.w.objects.heal()
 	for _, n := range s.w.nodes {
 		n.slow = false
 		n.unstall()

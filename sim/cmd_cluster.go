@@ -45,6 +45,8 @@ func calm(c *command) Options {
 	o.Limits.RecentBytes = int(c.num("recent", 0))
 	o.Limits.SegmentBytes = int64(c.num("segment", 0))
 	o.Limits.CheckpointBytes = int64(c.num("checkpoint", 0))
+	o.Objects.Latency, o.Timing.BackupEvery = c.duration("store", 0), time.Second
+	o.Limits.ObjectPageEntries = int(c.num("page", 0))
 	o.Operator.Upgrade.From = c.release(compat.Latest())
 	return o
 }

@@ -20,7 +20,7 @@ func (s *scenario) topic(c *command) {
 func (s *scenario) makeTopic(c *command, name string) {
 	t := TopicOptions{Name: name, Partitions: uint32(c.num("partitions", 1)), Replicas: uint32(c.num("replicas", 3))}
 	s.demand(c, &call.Admin{Request: &call.CreateTopic{Name: name, Owner: "sim", Partitions: t.Partitions,
-		Settings: model.TopicSettings{Replicas: t.Replicas}}})
+		Settings: model.TopicSettings{Replicas: t.Replicas, LocalRetentionTime: c.duration("local", 0)}}})
 	s.counts[name] = t.Partitions
 	s.w.opts.Topics = append(s.w.opts.Topics, t)
 	s.learnGroups(c, name)

@@ -218,7 +218,7 @@ func (n *simNode) outlived(file string) bool {
 	}
 	for _, f := range n.disk.Files() {
 		base, next := strings.CutPrefix(f.Name, dir)
-		if begins, ok := fileBase(base); next && ok && base > name && begins <= m.LogStart() {
+		if begins, ok := fileBase(base); next && ok && base > name && begins <= m.LocalStart() {
 			n.w.probe("damage to what retention let go of")
 			return true
 		}

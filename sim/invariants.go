@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/core/replica"
@@ -246,7 +247,10 @@ func (v *invariants) machine(n *simNode, view *replica.View) {
 		v.judge(n, v.watch.Applied(view.Group, view.Replica, view.Applied, hash))
 	}
 	switch m := view.Machine.(type) {
+	case *meta.Machine:
+		v.w.objects.observeCatalog(m)
 	case *partition.Machine:
+		v.w.objects.checkPartition(n, view.Group, view.Applied, m)
 		v.judge(n, v.watch.HighWatermark(view.Group, view.Replica, m.HighWatermark()))
 	case *subscription.Machine:
 		m.Each(func(id model.SubscriptionID, s subscription.View) {

@@ -50,7 +50,7 @@ func (o *Options) knobs() []knobGroup {
 		{"disks", o.diskKnobs()}, {"clocks", o.clockKnobs()}, {"load", o.loadKnobs()},
 		{"harm", []knob{numberKnob("replay", &o.Harm.Replay), durationKnob("full", &o.Harm.Full),
 			durationKnob("fail_for", &o.Harm.FailFor)}},
-		{"operator", o.operatorKnobs()}, {"choices", o.choiceKnobs()},
+		{"operator", o.operatorKnobs()}, {"choices", o.choiceKnobs()}, {"objects", o.objectKnobs()},
 	}
 }
 

@@ -31,6 +31,7 @@ type habit struct {
 func (w *World) startNemesis() *nemesis {
 	m := &nemesis{w: w, began: w.loop.now, alone: w.stream("nemesis alone"), crowd: w.stream("nemesis crowd")}
 	w.nemesis = m
+	w.objects.startFaults()
 	if w.opts.Planned {
 		for i := range w.opts.Strikes {
 			m.w.loop.after(w.opts.Strikes[i].At, func() {
@@ -111,6 +112,7 @@ func (m *nemesis) stop() {
 	w.net.Loss, w.net.Duplicate, w.net.Reorder, w.net.Burst, w.net.Damage = 0, 0, 0, 0, 0
 	w.opts.Network.ClientLossOfRequest, w.opts.Network.ClientLossOfReply = 0, 0
 	w.opts.Disk.Stall = 0
+	w.objects.heal()
 	for _, n := range w.nodes {
 		n.slow = false
 		n.clock.thaw(w.loop.now)

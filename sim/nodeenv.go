@@ -152,7 +152,7 @@ func (n *simNode) config() node.Config {
 		cfg.Peers = append(cfg.Peers, model.Node{ID: id, Address: string(id) + ":7070"})
 		n.book[id] = true
 	}
-	return node.Config{Core: cfg, FS: n.fs, Journal: n.engine,
+	return node.Config{Core: cfg, FS: n.fs, Journal: n.engine, ObjectStore: n.w.objects.forNode(),
 		NewDisk: model.DiskID(n.rand.Uint64() | 1), Random: n.boot, Notice: n.notice,
 		Peer: func(p model.Node) { n.book[p.ID] = p.Address != "" }}
 }
@@ -385,6 +385,10 @@ func (n *simNode) slowed(d time.Duration) time.Duration {
 // Run implements node.Env: segments FIFO per group, checkpoints FIFO, reads as
 // they come.
 func (n *simNode) Run(name node.Lane, work node.Work) {
+	if name.Kind == node.LaneObject {
+		n.w.objects.request(n, work)
+		return
+	}
 	o := &n.w.opts.Disk
 	d := n.slowed(n.w.disks.near(o.MinWrite, o.MaxWrite))
 	at := n.w.loop.now + d

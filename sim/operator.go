@@ -364,7 +364,8 @@ func (o *operator) topic(s *stream) func() {
 	o.made++
 	t := fmt.Sprintf("extra%d", o.made)
 	q := &call.CreateTopic{Name: t, Owner: "sim", Partitions: pick[uint32](s, 1, 2),
-		Settings: model.TopicSettings{Replicas: o.r.w.opts.Topics[0].Replicas}}
+		Settings: model.TopicSettings{Replicas: o.r.w.opts.Topics[0].Replicas,
+			LocalRetentionTime: o.r.w.objects.localRetention(0)}}
 	if len(o.topics) > 2 {
 		return nil
 	}

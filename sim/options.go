@@ -28,6 +28,7 @@ type Options struct {
 	Work         []WorkOptions
 	Harm         HarmOptions
 	Operator     OperatorOptions
+	Objects      ObjectOptions
 	Choices      Choices
 	Journal      JournalOptions
 	Tape         *Tape // decisions that take the place of draws; nil: none. A scenario has none.
@@ -157,6 +158,7 @@ func (o Options) String() string {
 	}
 	fmt.Fprintf(&b, "harm      %s\n", fields(o.Harm))
 	fmt.Fprintf(&b, "operator  %s\n", fields(o.Operator))
+	fmt.Fprintf(&b, "objects   %s\n", fields(o.Objects))
 	fmt.Fprintf(&b, "choices   %v\n", o.Choices) // fmt sorts by site
 	fmt.Fprintf(&b, "journal   %s\n", cmp.Or(o.Journal.Name, "simulated"))
 	return b.String()
@@ -211,6 +213,7 @@ func draw(seed uint64, tape *reader) Options {
 	drawScattered(&o)
 	drawExpansion(tape.stream(seed, "options expansion"), &o)
 	drawUpgrade(tape.stream(seed, "options upgrade"), &o)
+	drawObjects(tape.stream(seed, "options objects"), &o)
 	hangs := tape.stream(seed, "options hanging disks")
 	o.Faults.HangDisk = often(hangs, 8*time.Second, 30*time.Second)
 	o.Faults.HangFor = hangs.between(500*time.Millisecond, 8*time.Second)

@@ -62,7 +62,7 @@ func struckName(fault, while string) string { return fault + " of " + while }
 
 // Probes are the names of all points worth reaching, in order of their names.
 func Probes() []string {
-	names := slices.Clone(ownProbes)
+	names := slices.Concat(ownProbes, objectProbes)
 	for _, p := range probe.Points() {
 		names = append(names, string(p))
 	}

@@ -111,6 +111,7 @@ func (r *request) reply(result call.ClientResult, err *model.Error) {
 		return
 	}
 	r.w.inv.checkResponseSize(r.call, result)
+	r.w.objects.checkResponse(r.call, result, err)
 	result = copyResult(result)
 	r.w.loop.after(d, func() { r.finish(result, err) })
 }

@@ -150,5 +150,6 @@ func (r *run) keeps() string {
 // holder is a partition, as far as keeps looks at it.
 type holder interface {
 	LogStart() model.Offset
+	LocalStart() model.Offset
 	HighWatermark() model.Offset
 }

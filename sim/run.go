@@ -268,7 +268,7 @@ func (r *run) setup() string {
 		r.counts[t.Name] = t.Partitions
 		qs = append(qs, &call.Admin{Request: &call.CreateTopic{Name: t.Name, Owner: "sim", Partitions: t.Partitions,
 			Settings: model.TopicSettings{Replicas: t.Replicas, RetentionTime: t.RetentionTime,
-				RetentionBytes: t.RetentionBytes}}})
+				RetentionBytes: t.RetentionBytes, LocalRetentionTime: r.w.objects.localRetention(t.RetentionTime)}}})
 		for i := range r.w.opts.Load.Subscriptions {
 			name := fmt.Sprintf("s%d", i+1)
 			r.refs = append(r.refs, t.Name+"/"+name)
@@ -376,6 +376,9 @@ func (r *run) liveness() string {
 		return stuck
 	}
 	if stuck := r.eventually(keepsFor, r.unused); stuck != "" {
+		return stuck
+	}
+	if stuck := r.eventually(within, r.w.objects.unfinished); stuck != "" {
 		return stuck
 	}
 	return r.eventually(within, r.w.diverging)

@@ -40,6 +40,7 @@ type World struct {
 	chooser  *stream
 	founded  int // nodes that founded the cluster; the others joined
 	versions versions
+	objects  *objects
 }
 
 // Violation is a broken invariant: which, where, when, and what was seen.
@@ -72,6 +73,7 @@ func newWorld(o Options, see View) *World {
 	}
 	w.inv = newInvariants(w)
 	w.versions = newVersions(w)
+	w.objects = newObjects(w)
 	w.trace.world, w.trace.film = w, see.Film
 	w.net = simnet.New(netOptions(o.Network), outside{w}, play.stream(o.Seed, "network").Rand)
 	clocks := play.stream(o.Seed, "clocks")

@@ -67,6 +67,8 @@ var makers = func() (m [256]func() message) {
 		func() message { return &MovePartition{} }, func() message { return &ReportChange{} },
 		func() message { return &TransferLeader{} }, func() message { return &ReportOut{} },
 		func() message { return &SetClusterVersion{} },
+		func() message { return &EnableTiering{} }, func() message { return &DescribeTier{} },
+		func() message { return &TierStatus{} },
 	} {
 		k := f().Kind()
 		if m[k] != nil {

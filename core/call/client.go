@@ -196,6 +196,7 @@ type (
 	GetTopicResult struct {
 		Topic      model.Topic
 		Partitions []PartitionStatus
+		Tiering    TopicTiering
 	}
 	// PartitionStatus is one partition's; Err tells why the rest is missing.
 	PartitionStatus struct {
@@ -207,6 +208,7 @@ type (
 		Bytes         uint64
 		AtRisk        bool // fewer live replicas than the topic asks for
 		Err           *model.Error
+		Tier          *TierStatus // nil if the cluster has no object store
 	}
 	// ListTopics lists definitions by name.
 	ListTopics struct{}

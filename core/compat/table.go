@@ -35,6 +35,7 @@ const (
 	CoordinatorCommand
 	CoordinatorCommandKind
 	CoordinatorSnapshot
+	TieredObject
 )
 
 // numbers is the closed interval [first, last] and the cluster version that introduced it.
@@ -73,18 +74,21 @@ var table = [...]struct {
 		{64, 74, V1}, // metadata
 		{80, 87, V1}, // membership
 		{88, 88, V2}, // SetClusterVersion
+		{96, 98, V2}, // tiered storage
 	}},
 
 	MetaCommand:  {"metadata command format", []numbers{{1, 1, V1}}},
 	MetaSnapshot: {"metadata snapshot format", []numbers{{3, 3, V1}, {4, 4, V2}}},
 
 	PartitionCommand:     {"partition command format", []numbers{{1, 1, V1}}},
-	PartitionCommandKind: {"partition command", []numbers{{1, 6, V1}}},
-	PartitionSnapshot:    {"partition snapshot format", []numbers{{1, 1, V1}}},
+	PartitionCommandKind: {"partition command", []numbers{{1, 6, V1}, {7, 11, V2}}},
+	PartitionSnapshot:    {"partition snapshot format", []numbers{{1, 1, V1}, {2, 2, V2}}},
 
 	CoordinatorCommand:     {"coordinator command format", []numbers{{5, 5, V1}}},
 	CoordinatorCommandKind: {"coordinator command", []numbers{{1, 19, V1}, {20, 21, V2}}},
 	CoordinatorSnapshot:    {"coordinator snapshot format", []numbers{{7, 8, V1}, {9, 9, V2}}},
+
+	TieredObject: {"object format", []numbers{{1, 1, V2}}},
 }
 
 // String returns the format's name for error messages.

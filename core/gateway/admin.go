@@ -11,7 +11,9 @@ import (
 // change asks meta for a change and waits until this node has applied it, so
 // that a client's next call here knows it.
 func (g *Gateway) change(rq *request, req call.Request, then func()) {
-	g.requireFeature(rq, call.FeatureOf(req), func() { g.sendChange(rq, req, then) })
+	g.requireFeature(rq, call.FeatureOf(req), func() {
+		g.enableTiering(rq, req, func() { g.sendChange(rq, req, then) })
+	})
 }
 
 func (g *Gateway) sendChange(rq *request, req call.Request, then func()) {
@@ -93,6 +95,7 @@ func (g *Gateway) getTopic(rq *request, c *call.GetTopic) {
 	}
 	fresh(g, rq, lookTopic(c.Name, named{}), func(t *model.Topic) {
 		out := &call.GetTopicResult{Topic: *t, Partitions: make([]call.PartitionStatus, len(t.Partitions))}
+		out.Tiering = g.topicTiering(t)
 		left := len(t.Partitions) + 1
 		done := func() {
 			if left--; left == 0 {
@@ -114,7 +117,7 @@ func (g *Gateway) getTopic(rq *request, c *call.GetTopic) {
 					st.AtRisk = st.AtRisk || len(l.Missing) > 0
 				}
 				st.Leader = g.leaders[id]
-				done()
+				g.describeTier(rq, id, st, done)
 			})
 		}
 		done()

@@ -65,4 +65,5 @@ type Config struct {
 	Probe       probe.Func    // counts the points that are passed; may be nil
 	Unpack      batch.Unpack  // verifies compressed batches; nil: they are not verified
 	ReadBytes   int           // what the concurrent reads of one pull should return in total; 0: no limit
+	ObjectStore bool          // the node has one
 }

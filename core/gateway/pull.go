@@ -66,6 +66,9 @@ type pulling struct {
 
 	undecodable bool // ranges holds only messages that cannot be decoded
 	overtaken   int  // see maxOvertaken
+
+	storeErr       *model.Error // of this round; see storeFailed
+	waitedForStore bool
 }
 
 func (g *Gateway) pull(rq *request, c *call.Pull) {
@@ -95,7 +98,7 @@ func (p *pulling) round() {
 			p.sub, p.topic = s, t
 		}
 	}
-	p.began = p.g.h.Now()
+	p.began, p.storeErr = p.g.h.Now(), nil
 	p.ends = p.began.Add(p.slice())
 	p.ranges, p.skips, p.filtered, p.reads, p.local, p.polling = nil, nil, nil, nil, false, false
 	p.messages, p.spare, p.wanted, p.undecodable = p.c.MaxMessages, 0, 0, false
@@ -192,6 +195,7 @@ func (p *pulling) readOn(w *walk, req *call.Read, patience time.Duration) {
 	w.reads++
 	group := p.topic.Partitions[w.left.Partition]
 	a := p.g.newAsk(p.rq, group, req, patience)
+	a.failFast = true
 	a.then = func(resp call.Response, err *model.Error) {
 		p.local = p.local || a.node == p.g.h.Self()
 		p.got(w, resp, err)
@@ -266,6 +270,10 @@ func (p *pulling) again() {
 
 // over answers a pull whose wait is over and that brought nothing.
 func (p *pulling) over() {
+	if p.storeErr != nil {
+		p.g.reply(p.rq, nil, p.storeErr)
+		return
+	}
 	if p.granted.Replay && len(p.granted.Ranges) > 0 {
 		// An empty answer would confirm what never arrived.
 		p.g.reply(p.rq, nil, model.Errorf(model.Unavailable,
@@ -297,6 +305,11 @@ func (p *pulling) got(w *walk, resp call.Response, err *model.Error) {
 	case err.Reason == model.ReasonOffsetTooOld && err.Start > w.left.From && w.reads == 1:
 		p.g.cfg.Probe.Hit(probe.PullSkips)
 		p.skips = append(p.skips, call.Range{Partition: w.left.Partition, From: w.left.From, To: err.Start})
+	case err.Reason == model.ReasonObjectLost:
+		p.g.reply(p.rq, nil, err)
+		return
+	case err.Reason == model.ReasonObjectStore:
+		p.storeFailed(err)
 	default:
 		// No leader, or a new one that does not know the end yet: the other
 		// partitions go on, this one comes again with the next round.
@@ -324,7 +337,7 @@ func (p *pulling) endRound() {
 		p.verifyAndDeliver()
 	case p.g.h.Now() >= p.until:
 		p.over()
-	case p.polling || p.granted.Replay:
+	case p.polling || p.granted.Replay || p.storeErr != nil:
 		p.again()
 	default:
 		p.read(true)

@@ -28,6 +28,7 @@ type ask struct {
 	open     bool // an earlier try's outcome is not known
 	node     model.NodeID
 	near     bool // the try is for the replica here, whoever leads
+	failFast bool // the caller retries after a failure of the object store
 	tries    int
 	pause    time.Duration // before the last try
 	last     *model.Error
@@ -254,6 +255,8 @@ func (g *Gateway) Answer(id uint64, from model.NodeID, resp call.Response, err *
 		g.retry(a, 0)
 	case err.Reason == call.ReasonGrantAnew:
 		g.finish(a, nil, err)
+	case a.failFast && err.Reason == model.ReasonObjectStore:
+		g.finish(a, nil, err)
 	case err.Code == model.Unavailable && repeatable(a.req) && err.Reason != model.ReasonStaleMap:
 		a.open = a.open || !readOnly(a.req)
 		g.cfg.Probe.Hit(probe.TriedAgain)
@@ -273,6 +276,8 @@ func fits(req call.Request, resp call.Response) (ok bool) {
 		_, ok = resp.(*call.ReadResult)
 	case *call.Locate:
 		_, ok = resp.(*call.Located)
+	case *call.DescribeTier:
+		_, ok = resp.(*call.TierStatus)
 	case *call.Grant:
 		_, ok = resp.(*call.Granted)
 	case *call.Deliver:
@@ -400,7 +405,7 @@ func (g *Gateway) silent(gr *model.Group) string {
 
 func readOnly(req call.Request) bool {
 	switch req.(type) {
-	case *call.Read, *call.Locate, *call.Describe, *call.ListCursors, *call.Barrier:
+	case *call.Read, *call.Locate, *call.Describe, *call.ListCursors, *call.Barrier, *call.DescribeTier:
 		return true
 	}
 	return false

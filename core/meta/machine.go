@@ -94,7 +94,7 @@ func changes(req call.Request) bool {
 	case *call.CreateTopic, *call.UpdateTopic, *call.DeleteTopic,
 		*call.CreateSubscription, *call.UpdateSubscription, *call.DeleteSubscription,
 		*call.ExpireSubscription, *call.OpenProducer, *call.JoinNode, *call.DrainNode, *call.RemoveNode, *call.RebuildNode,
-		*call.MovePartition, *call.ReportChange, *call.ReportOut, *call.SetClusterVersion:
+		*call.MovePartition, *call.ReportChange, *call.ReportOut, *call.SetClusterVersion, *call.EnableTiering:
 		return true
 	}
 	return false

@@ -14,6 +14,7 @@ import (
 func (s *state) Code(c *wire.Codec) {
 	if compat.MetaSnapshot.Code(c, s.clusterVersion) >= compat.V2 {
 		codeClusterVersion(c, &s.clusterVersion)
+		s.tiering.Code(c)
 	}
 	wire.Uint(c, &s.cluster)
 	wire.Uint(c, &s.version)

@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -20,6 +21,7 @@ type state struct {
 	coordinators uint32
 
 	clusterVersion compat.Version // 0 counts as V1
+	tiering        tier.Settings
 
 	// The next id of each kind; ids below are taken or were.
 	nextGroup        model.GroupID

@@ -59,6 +59,8 @@ func (s *state) apply(req call.Request) (call.Response, *model.Error) {
 		err = s.reportChange(r)
 	case *call.ReportOut:
 		s.reportOut(r)
+	case *call.EnableTiering:
+		s.enableTiering(r)
 	case *call.SetClusterVersion:
 		s.clusterVersion = max(s.clusterVersion, r.Version)
 	default:

@@ -47,6 +47,8 @@ const (
 	ReasonOffsetTooNew    Reason = "OFFSET_TOO_NEW"
 	ReasonUnknownOutcome  Reason = "UNKNOWN_OUTCOME"
 	ReasonStreamEnded     Reason = "STREAM_ENDED"
+	ReasonObjectStore     Reason = "OBJECT_STORE_UNAVAILABLE"
+	ReasonObjectLost      Reason = "OBJECT_LOST"
 )
 
 // Error is what a client gets instead of an answer. Every field beyond Code and

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -25,6 +26,13 @@ const (
 	cmdTrim      commandKind = 4 // move the log start to offset
 	cmdExpire    commandKind = 5 // forget producers not active for model.ProducerExpiry
 	cmdCrowded   commandKind = 6 // forget those not active since, if for model.CrowdedExpiry
+
+	// Cluster version 2.
+	cmdTiered      commandKind = 7  // add a verified object
+	cmdEvict       commandKind = 8  // move the local start to offset
+	cmdPage        commandKind = 9  // replace objects by the page that lists them
+	cmdTrimEvicted commandKind = 10 // move the log start within the evicted offsets
+	cmdMerge       commandKind = 11 // shorten the segment list
 )
 
 // command is every entry but a batch. at is its log time.
@@ -38,6 +46,10 @@ type command struct {
 	since    model.Wall // by the age clock
 	// untrusted: at was not the wall clock's, see logtime.
 	untrusted bool
+
+	ref   tier.Ref
+	cut   tier.Cut
+	parts uint32
 }
 
 // Code implements wire.Coder.
@@ -52,10 +64,16 @@ func (m *command) Code(c *wire.Codec) {
 		wire.Uint(c, &m.epoch)
 	case cmdConfigure:
 		codeSettings(c, &m.settings)
-	case cmdRoll, cmdTrim:
+	case cmdRoll, cmdTrim, cmdEvict:
 		wire.Uint(c, &m.offset)
 	case cmdCrowded:
 		wire.Int(c, &m.since)
+	case cmdTiered, cmdPage:
+		tier.CodeRef(c, &m.ref)
+	case cmdTrimEvicted:
+		m.cut.Code(c)
+	case cmdMerge:
+		wire.Uint(c, &m.parts)
 	case cmdExpire:
 	default:
 		c.Fail(fmt.Errorf("command kind %d is unknown to this build", m.kind))

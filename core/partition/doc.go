@@ -8,7 +8,8 @@
 //     what came before its predecessor (early.go), proposals of retention
 //     (retain.go);
 //   - answers to readers, from the newest batches kept in memory or from the
-//     stored segments (hot.go, read.go, locate.go).
+//     stored segments (hot.go, read.go, locate.go);
+//   - the decisions to upload, evict and read from the object store (tier_*.go).
 //
 // Duties. The leader dedupes, stamps offset and time, and proposes; apply
 // verifies and gives an offset only to a batch whose base is the next offset
@@ -27,7 +28,7 @@
 //   - Append time and log time never decrease along the log. Ages are reckoned
 //     by a clock of their own, which stands still after an entry whose time could
 //     not be trusted (logtime).
-//   - There is at least one segment; the first begins at the log start, the last
+//   - There is at least one segment; the first begins at the local start, the last
 //     is active; all others hold at least one batch.
 //   - Apply reads the entry and the state, nothing else. Retention is checked
 //     again at apply against the replicated settings, so a leader with an old

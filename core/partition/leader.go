@@ -42,6 +42,7 @@ type leader struct {
 	trimming bool     // a trim is under way
 	expiring bool     // an expiry is
 	tendAt   model.Mono
+	tier     tierWork
 
 	early      []early // wait for their predecessor, in order of arrival
 	earlyBytes int
@@ -89,6 +90,7 @@ func (l *leader) rebuild(s *state) {
 	l.trimming, l.expiring, l.broken = false, false, false
 	l.settings = s.settings
 	l.expired = math.MinInt64
+	l.tier.proposed = false
 }
 
 func (l *leader) live() []*proposal { return l.queue[l.head:] }
@@ -257,6 +259,7 @@ func (m *Machine) settle(h group.Host, data []byte, accepted bool) {
 	if !p.batch && !p.fence {
 		l.tendAt = min(l.tendAt, m.due(h))
 		m.wake(h, l.tendAt)
+		m.tierSettled(h, p.kind)
 	}
 }
 

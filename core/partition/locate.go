@@ -6,6 +6,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -34,6 +35,9 @@ func (m *Machine) place(h group.Host, r *reader) {
 	case model.StartOffsets:
 		offset = min(max(r.locate.Offset, offset), m.st.next)
 	case model.StartTime:
+		if m.placeEvictedTime(h, r) {
+			return
+		}
 		o, at, ok := m.placeTime(r.locate.Where.Time)
 		if ok {
 			m.located(h, r, o, at)
@@ -48,8 +52,12 @@ func (m *Machine) place(h group.Host, r *reader) {
 		m.located(h, r, offset, at)
 		return
 	}
-	m.store(r)
 	r.offset = offset
+	if offset < m.st.localStart() {
+		m.readEvicted(h, r, tier.AtOffset(offset))
+		return
+	}
+	m.store(r)
 	h.Read(r.storeID, offset, 1)
 }
 
@@ -94,6 +102,9 @@ func (m *Machine) timeOf(o model.Offset) (model.Wall, bool) {
 	if i := m.hot.find(o); i >= 0 {
 		return m.hot.live()[i].AppendTime(), true
 	}
+	if o < m.st.localStart() {
+		return m.st.remote.TimeOf(o)
+	}
 	g := m.st.segmentOf(o)
 	return g.FirstTime, o == g.Base || g.FirstTime == g.LastTime
 }
@@ -134,6 +145,6 @@ func (m *Machine) placed(h group.Host, r *reader, data []byte, err *model.Error)
 
 func (m *Machine) located(h group.Host, r *reader, o model.Offset, at model.Wall) {
 	m.finish(h, r, &call.Located{
-		Offset: o, HighWatermark: m.st.next, LogStart: m.st.logStart(), Bytes: m.st.bytes, OldestTime: at,
+		Offset: o, HighWatermark: m.st.next, LogStart: m.st.logStart(), Bytes: m.st.totalBytes(), OldestTime: at,
 	}, nil)
 }

@@ -26,6 +26,7 @@ type Limits struct {
 	SegmentBytes  int64         // size at which the leader rolls, 64 MiB
 	SegmentAge    time.Duration // log time since a segment's first batch at which it does, 1 h
 	MaxBatchBytes int           // of one append, 8 MiB
+	MaxSegments   int           // entries of the segment list, beyond which adjacent ones are merged, 4,096
 }
 
 // Config is one replica's.
@@ -41,6 +42,7 @@ type Config struct {
 func (l Limits) withDefaults() Limits {
 	set(&l.HotBytes, 4<<20)
 	set(&l.Waiting, 4096)
+	set(&l.MaxSegments, 4096)
 	set(&l.MaxProducers, 10_000)
 	set(&l.SegmentBytes, 64<<20)
 	set(&l.SegmentAge, time.Hour)
@@ -97,7 +99,7 @@ func (m *Machine) LastAppendTime() model.Wall { return m.st.lastAppend }
 func (m *Machine) LogTime() model.Wall { return m.st.clock.Time }
 
 // Bytes is the size of the batches in [LogStart, Next).
-func (m *Machine) Bytes() uint64 { return m.st.bytes }
+func (m *Machine) Bytes() uint64 { return m.st.totalBytes() }
 
 // Segments lists the segments, the active one last.
 func (m *Machine) Segments() []Segment { return slices.Clone(m.st.segments) }
@@ -170,6 +172,10 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 		m.st.producers.expire(minus(m.st.clock.Aged, model.ProducerExpiry))
 	case cmdCrowded:
 		m.st.producers.expire(min(c.since, minus(m.st.clock.Aged, model.CrowdedExpiry)))
+	case cmdMerge:
+		m.st.merge(c.parts)
+	default:
+		m.applyTier(h, &c)
 	}
 	m.settle(h, e.Data, true)
 }

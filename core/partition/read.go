@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/filter"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -34,6 +35,9 @@ type reader struct {
 	fresh    bool           // a ReadIndex was done for the present judgement
 	stage    stage
 	storeID  uint64
+
+	lost     *model.Error // from the object store, and not confirmed yet
+	logStart model.Offset // when the object store was asked
 }
 
 type stage uint8
@@ -159,6 +163,10 @@ func (m *Machine) serve(h group.Host, r *reader) {
 		m.give(h, r, run, next)
 		return
 	}
+	if r.offset < m.st.localStart() {
+		m.readEvicted(h, r, tier.AtOffset(r.offset))
+		return
+	}
 	group.Hit(h, probe.ReadStored)
 	m.lastRead++
 	r.stage, r.storeID = stageStored, m.lastRead
@@ -173,6 +181,13 @@ func (m *Machine) ReadDone(h group.Host, id uint64, data []byte, err *model.Erro
 		return
 	}
 	m.unstage(r)
+	if !m.retryEvicted(h, r) {
+		m.readDone(h, r, data, err)
+	}
+}
+
+// readDone takes batches from either tier.
+func (m *Machine) readDone(h group.Host, r *reader, data []byte, err *model.Error) {
 	if r.locate != nil {
 		m.placed(h, r, data, err)
 		return

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -118,7 +119,7 @@ func (m *Machine) rollAge() time.Duration {
 	if m.st.settings.version == 0 {
 		return m.cfg.Limits.SegmentAge
 	}
-	return min(m.cfg.Limits.SegmentAge, m.st.settings.retentionTime)
+	return min(m.cfg.Limits.SegmentAge, m.st.settings.retentionTime, cmp.Or(m.lead.tier.localRetention, math.MaxInt64))
 }
 
 // due is when tend is worth calling next: Never while nothing can grow old.

@@ -5,16 +5,19 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-const snapshotVersion = 1
-
 // Code implements wire.Coder. Equal states give equal bytes: producers are in
 // the order of their last activity, which is the log's.
 func (s *state) Code(c *wire.Codec) {
-	c.Version(snapshotVersion)
+	version := compat.V1
+	if !s.remote.Empty() {
+		version = compat.V2
+	}
+	version = compat.PartitionSnapshot.Code(c, version)
 	wire.Uint(c, &s.next)
 	wire.Int(c, &s.lastAppend)
 	s.clock.Code(c)
@@ -32,6 +35,9 @@ func (s *state) Code(c *wire.Codec) {
 		if err := s.adopt(list); err != nil {
 			c.Fail(err)
 		}
+	}
+	if version >= compat.V2 {
+		s.codeTier(c)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -35,12 +36,21 @@ type state struct {
 	segments   []Segment // never empty; the last is active
 	bytes      uint64    // of all segments
 	producers  producers
+
+	remote       tier.Log   // see tier_state.go
+	evictedBytes uint64     // of [logStart, localStart)
+	evictedTime  model.Wall // append time of the last evicted batch; 0 if there is none
 }
 
 func newState() state { return state{segments: []Segment{{}}} }
 
 // logStart is the first offset still there, or next when nothing is.
-func (s *state) logStart() model.Offset { return s.segments[0].Base }
+func (s *state) logStart() model.Offset {
+	if !s.remote.Empty() {
+		return s.remote.Start
+	}
+	return s.localStart()
+}
 
 func (s *state) active() *Segment { return &s.segments[len(s.segments)-1] }
 
@@ -114,10 +124,7 @@ func (s *state) trim(before model.Offset) bool {
 	if !ok {
 		return false
 	}
-	for _, g := range s.segments[:i] {
-		s.bytes -= g.Bytes
-	}
-	s.segments = slices.Delete(s.segments, 0, i)
+	s.trimSegments(i)
 	return true
 }
 
@@ -143,7 +150,7 @@ func (s *state) trimBound(aged model.Wall) model.Offset {
 	return bound
 }
 
-// segmentOf returns the segment that holds the offset, which must be in [logStart, next).
+// segmentOf returns the segment that holds the offset, which must be in [localStart, next).
 func (s *state) segmentOf(o model.Offset) *Segment {
 	i, ok := slices.BinarySearchFunc(s.segments, o,
 		func(g Segment, o model.Offset) int { return cmp.Compare(g.Base, o) })

@@ -131,9 +131,22 @@ const (
 	OlderNodeRejected Point = "node with an older release rejected"
 )
 
+// Tiered storage.
+const (
+	ObjectAdded    Point = "object added to a partition"
+	ObjectsPaged   Point = "objects moved to a page"
+	SegmentEvicted Point = "segment evicted"
+	SegmentsMerged Point = "segment list merged"
+	EvictedTrimmed Point = "evicted messages trimmed"
+	ReadEvicted    Point = "read from the object store"
+	SeekEvicted    Point = "time seek in the object store"
+	AgeEstimated   Point = "message age estimated without the object store"
+)
+
 // Points are all of them.
 func Points() []Point {
 	return []Point{
+		ObjectAdded, ObjectsPaged, SegmentEvicted, SegmentsMerged, EvictedTrimmed, ReadEvicted, SeekEvicted, AgeEstimated,
 		LeaderLostUncommitted, LeaderLostReads, ReadsWithoutQuorum, ReadAheadOfApply,
 		TooMuchUncommitted, VoteWaits, LeaderForgotten, TailReplaced, SnapshotSent, SnapshotInstalled,
 		SnapshotLost, CheckpointDuringWrites, MembersChanged, ReplicaNeeded, ReplicaOut, JointLeftLate, LeadershipHandedOver,

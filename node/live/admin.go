@@ -33,7 +33,7 @@ func (n admin) CreateTopic(
 	if err != nil {
 		return nil, err
 	}
-	return &tapedeckv1.CreateTopicResponse{MapVersion: version}, nil
+	return &tapedeckv1.CreateTopicResponse{MapVersion: version, Warnings: n.topicWarnings(ctx, c.Name, c.Settings)}, nil
 }
 
 // GetTopic implements AdminService.
@@ -42,7 +42,7 @@ func (n admin) GetTopic(ctx context.Context, req *tapedeckv1.GetTopicRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	return n.fromGetTopic(r), nil
+	return withTiering(n.fromGetTopic(r), r), nil
 }
 
 // ListTopics implements AdminService.
@@ -76,7 +76,7 @@ func (n admin) UpdateTopic(
 	if err != nil {
 		return nil, err
 	}
-	return &tapedeckv1.UpdateTopicResponse{MapVersion: version}, nil
+	return &tapedeckv1.UpdateTopicResponse{MapVersion: version, Warnings: n.topicWarnings(ctx, c.Name, c.Settings)}, nil
 }
 
 // DeleteTopic implements AdminService.

@@ -19,6 +19,8 @@ const (
 	memoryPerConnection = 128 << 10
 	// minDescriptors is the smallest descriptor budget of storage, clients and the reserve.
 	minDescriptors = 8
+	// objectStoreDescriptors covers the requests that a node sends to the object store at a time.
+	objectStoreDescriptors = 64
 )
 
 // budgets divide a node's memory and file descriptors among their uses. docs/limits.md lists them.
@@ -39,8 +41,8 @@ func newBudgets(cfg Config) budgets {
 		}
 		return min(max(cfg.Memory/divisor, least), most)
 	}
-	// The shares add up to 7/16. The rest is for copies made while decoding and encoding, for the
-	// state of partitions and subscriptions, and for garbage between collections.
+	// The shares add up to 7/16, or 9/16 with an object store. The rest is for copies made while decoding and
+	// encoding, for the state of partitions and subscriptions, and for garbage between collections.
 	b := budgets{
 		requestBytes:  share(16, minRequestBytes, maxTakenBytes),
 		responseBytes: share(16, minQueueBytes, maxAnswerBytes),
@@ -57,6 +59,10 @@ func newBudgets(cfg Config) budgets {
 	files := cmp.Or(cfg.OpenFiles, osdisk.DescriptorLimit())
 	// For the journal, locks, the listener, outgoing peer connections, DNS and the Go runtime.
 	fixed := max(files/16, 24+2*len(cfg.Peers))
+	if cfg.ObjectStore != nil {
+		l.ObjectCacheBytes = cmp.Or(l.ObjectCacheBytes, int(share(8, minQueueBytes, int64(most.ObjectCacheBytes))))
+		fixed += min(files/4, objectStoreDescriptors)
+	}
 	b.reserveConns = max(min(files/8, 2048), minDescriptors+2*len(cfg.Peers))
 	rest := files - fixed - b.reserveConns
 	b.storageFiles = max(rest/8*3, minDescriptors)

@@ -67,6 +67,7 @@ type loop struct {
 	journal *journalLane
 	segment *keyed
 	syncs   sync.WaitGroup
+	objects sync.WaitGroup // requests to the object store; closeLanes does not wait for them
 	read    *pool
 	check   *pool
 	compute *pool
@@ -304,6 +305,8 @@ func (l *loop) Run(on node.Lane, work node.Work) {
 		l.read.put(work)
 	case node.LaneCompute:
 		l.compute.put(work)
+	case node.LaneObject:
+		l.objects.Go(func() { l.post(work()) })
 	case node.LaneSync:
 		l.syncs.Go(func() {
 			if then := work(); then != nil {

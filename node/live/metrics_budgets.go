@@ -20,7 +20,7 @@ func (m *metrics) watchBudgets(n *Node) {
 	for name, bytes := range map[string]int64{
 		"total": n.cfg.Memory, "requests": b.requestBytes, "responses": b.responseBytes, "packets": b.packetBytes,
 		"recent": int64(b.core.RecentBytes), "journal_queue": int64(b.core.JournalQueueBytes),
-		"segment_queue": b.core.SegmentQueueBytes,
+		"segment_queue": b.core.SegmentQueueBytes, "object_cache": int64(b.core.ObjectCacheBytes),
 	} {
 		memory.WithLabelValues(name).Set(float64(bytes))
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk"
+	"github.com/tapedeck/tapedeck/disk/objectstore"
 	"github.com/tapedeck/tapedeck/disk/record"
 	"github.com/tapedeck/tapedeck/net/connectnet"
 	"github.com/tapedeck/tapedeck/node"
@@ -74,6 +75,8 @@ type Config struct {
 	// Advertise is the host:port that clients are told to use for this node. The
 	// default is its address in Peers.
 	Advertise string
+	// ObjectStore holds tiered segments and backups; nil: none. A node that has started closes it when it stops.
+	ObjectStore objectstore.Store
 }
 
 // Node is a running node.
@@ -142,6 +145,7 @@ func Start(cfg Config) (*Node, error) {
 		},
 		FS: meter.files(cfg.FS), Journal: meter.journal(cfg.Journal), NewDisk: model.DiskID(randomID()), Random: randomID(),
 		ReserveBytes: reserveBytes,
+		ObjectStore:  meter.objects(cfg),
 		Peer:         book.set,
 		Notice:       func(text string) { cfg.Log.Warn(text, "node", cfg.ID) },
 		Together:     together,
@@ -172,6 +176,7 @@ func start(cfg Config, h host, meter *metrics, book *directory) *Node {
 	book.moved, book.advertised = n.net.SetPeer, n.net.Advertised
 	meter.watch(n)
 	meter.watchBudgets(n)
+	meter.watchTiering(n)
 	n.server = n.newServer()
 	go n.loop.run()
 	n.helpers.Go(n.serve)
@@ -435,6 +440,10 @@ func (n *Node) end() {
 	})
 	defer told.Stop()
 	n.loop.closeLanes()
+	if n.cfg.ObjectStore != nil {
+		_ = n.cfg.ObjectStore.Close() // aborts requests; the next leader repeats them
+	}
+	n.loop.objects.Wait()
 	if err := n.host.Close(); err != nil && n.Failure() == nil {
 		n.stopErr = fmt.Errorf("close the data directory: %w", err)
 	}

@@ -146,7 +146,9 @@ type CreateTopicRequest struct {
 	// 9223372037s or more means forever, and is reported as 9223372036.854775807s.
 	RetentionTime *durationpb.Duration `protobuf:"bytes,4,opt,name=retention_time,json=retentionTime,proto3" json:"retention_time,omitempty"`
 	// Per partition; 0: unbounded.
-	RetentionBytes     uint64               `protobuf:"varint,5,opt,name=retention_bytes,json=retentionBytes,proto3" json:"retention_bytes,omitempty"`
+	RetentionBytes uint64 `protobuf:"varint,5,opt,name=retention_bytes,json=retentionBytes,proto3" json:"retention_bytes,omitempty"`
+	// How long messages stay on disk if they are also in the object store. At most
+	// retention_time; unset: one day. Without an object store the response has a warning.
 	LocalRetentionTime *durationpb.Duration `protobuf:"bytes,6,opt,name=local_retention_time,json=localRetentionTime,proto3" json:"local_retention_time,omitempty"`
 	// 1 KiB to 1 MiB; 0: 1 MiB. A message counts with its key and its attributes, each
 	// of these 4 bytes more than it has.
@@ -245,7 +247,9 @@ func (x *CreateTopicRequest) GetOwner() string {
 type CreateTopicResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The version of the cluster's map that knows the change.
-	MapVersion    uint64 `protobuf:"varint,1,opt,name=map_version,json=mapVersion,proto3" json:"map_version,omitempty"`
+	MapVersion uint64 `protobuf:"varint,1,opt,name=map_version,json=mapVersion,proto3" json:"map_version,omitempty"`
+	// Settings that were stored but have no effect at present, and why.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -285,6 +289,13 @@ func (x *CreateTopicResponse) GetMapVersion() uint64 {
 		return x.MapVersion
 	}
 	return 0
+}
+
+func (x *CreateTopicResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type GetTopicRequest struct {
@@ -346,7 +357,11 @@ type GetTopicResponse struct {
 	Partitions []*PartitionInfo `protobuf:"bytes,10,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	Durability *Durability      `protobuf:"bytes,11,opt,name=durability,proto3" json:"durability,omitempty"`
 	// Version of the partition count: batches split by key carry it.
-	MapVersion    uint32 `protobuf:"varint,12,opt,name=map_version,json=mapVersion,proto3" json:"map_version,omitempty"`
+	MapVersion uint32 `protobuf:"varint,12,opt,name=map_version,json=mapVersion,proto3" json:"map_version,omitempty"`
+	// Absent if the cluster does not use an object store.
+	Tiering *TopicTiering `protobuf:"bytes,13,opt,name=tiering,proto3" json:"tiering,omitempty"`
+	// Settings that were stored but have no effect at present, and why.
+	Warnings      []string `protobuf:"bytes,14,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -465,6 +480,20 @@ func (x *GetTopicResponse) GetMapVersion() uint32 {
 	return 0
 }
 
+func (x *GetTopicResponse) GetTiering() *TopicTiering {
+	if x != nil {
+		return x.Tiering
+	}
+	return nil
+}
+
+func (x *GetTopicResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // PartitionInfo is one partition as its leader describes it.
 type PartitionInfo struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -481,6 +510,8 @@ type PartitionInfo struct {
 	Error *status.Status `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
 	// Where the leader serves, host:port; empty: not known.
 	LeaderAddress string `protobuf:"bytes,9,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
+	// Absent if the cluster does not use an object store, or if error is set.
+	Tiering       *PartitionTiering `protobuf:"bytes,10,opt,name=tiering,proto3" json:"tiering,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -578,6 +609,157 @@ func (x *PartitionInfo) GetLeaderAddress() string {
 	return ""
 }
 
+func (x *PartitionInfo) GetTiering() *PartitionTiering {
+	if x != nil {
+		return x.Tiering
+	}
+	return nil
+}
+
+// TopicTiering describes a topic's use of the object store.
+type TopicTiering struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The local retention in effect, including the default. Absent: nothing is evicted.
+	LocalRetentionTime *durationpb.Duration `protobuf:"bytes,1,opt,name=local_retention_time,json=localRetentionTime,proto3" json:"local_retention_time,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
+}
+
+func (x *TopicTiering) Reset() {
+	*x = TopicTiering{}
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TopicTiering) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TopicTiering) ProtoMessage() {}
+
+func (x *TopicTiering) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TopicTiering.ProtoReflect.Descriptor instead.
+func (*TopicTiering) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *TopicTiering) GetLocalRetentionTime() *durationpb.Duration {
+	if x != nil {
+		return x.LocalRetentionTime
+	}
+	return nil
+}
+
+// PartitionTiering describes where a partition's messages are. The object store has the
+// offsets [log_start, tiered_end), and each replica has [local_start, high_watermark) on disk.
+type PartitionTiering struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	LocalStart uint64                 `protobuf:"varint,1,opt,name=local_start,json=localStart,proto3" json:"local_start,omitempty"`
+	TieredEnd  uint64                 `protobuf:"varint,2,opt,name=tiered_end,json=tieredEnd,proto3" json:"tiered_end,omitempty"`
+	// A restore would recover at least the offsets below this one. It is 0 until a new leader
+	// has written its first manifest.
+	BackupEnd   uint64 `protobuf:"varint,3,opt,name=backup_end,json=backupEnd,proto3" json:"backup_end,omitempty"`
+	LocalBytes  uint64 `protobuf:"varint,4,opt,name=local_bytes,json=localBytes,proto3" json:"local_bytes,omitempty"`
+	TieredBytes uint64 `protobuf:"varint,5,opt,name=tiered_bytes,json=tieredBytes,proto3" json:"tiered_bytes,omitempty"`
+	// The size of the closed segments that are not uploaded yet.
+	PendingBytes uint64 `protobuf:"varint,6,opt,name=pending_bytes,json=pendingBytes,proto3" json:"pending_bytes,omitempty"`
+	// Why the leader cannot use the object store; empty if it can.
+	Error         string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionTiering) Reset() {
+	*x = PartitionTiering{}
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionTiering) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionTiering) ProtoMessage() {}
+
+func (x *PartitionTiering) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionTiering.ProtoReflect.Descriptor instead.
+func (*PartitionTiering) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *PartitionTiering) GetLocalStart() uint64 {
+	if x != nil {
+		return x.LocalStart
+	}
+	return 0
+}
+
+func (x *PartitionTiering) GetTieredEnd() uint64 {
+	if x != nil {
+		return x.TieredEnd
+	}
+	return 0
+}
+
+func (x *PartitionTiering) GetBackupEnd() uint64 {
+	if x != nil {
+		return x.BackupEnd
+	}
+	return 0
+}
+
+func (x *PartitionTiering) GetLocalBytes() uint64 {
+	if x != nil {
+		return x.LocalBytes
+	}
+	return 0
+}
+
+func (x *PartitionTiering) GetTieredBytes() uint64 {
+	if x != nil {
+		return x.TieredBytes
+	}
+	return 0
+}
+
+func (x *PartitionTiering) GetPendingBytes() uint64 {
+	if x != nil {
+		return x.PendingBytes
+	}
+	return 0
+}
+
+func (x *PartitionTiering) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // Durability says what a topic survives.
 type Durability struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -595,7 +777,7 @@ type Durability struct {
 
 func (x *Durability) Reset() {
 	*x = Durability{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[5]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -607,7 +789,7 @@ func (x *Durability) String() string {
 func (*Durability) ProtoMessage() {}
 
 func (x *Durability) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[5]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -620,7 +802,7 @@ func (x *Durability) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Durability.ProtoReflect.Descriptor instead.
 func (*Durability) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{5}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Durability) GetCopiesAtAck() uint32 {
@@ -663,7 +845,7 @@ type ListTopicsRequest struct {
 
 func (x *ListTopicsRequest) Reset() {
 	*x = ListTopicsRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[6]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -675,7 +857,7 @@ func (x *ListTopicsRequest) String() string {
 func (*ListTopicsRequest) ProtoMessage() {}
 
 func (x *ListTopicsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[6]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -688,7 +870,7 @@ func (x *ListTopicsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTopicsRequest.ProtoReflect.Descriptor instead.
 func (*ListTopicsRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListTopicsRequest) GetPageSize() int32 {
@@ -717,7 +899,7 @@ type ListTopicsResponse struct {
 
 func (x *ListTopicsResponse) Reset() {
 	*x = ListTopicsResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[7]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -729,7 +911,7 @@ func (x *ListTopicsResponse) String() string {
 func (*ListTopicsResponse) ProtoMessage() {}
 
 func (x *ListTopicsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[7]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -742,7 +924,7 @@ func (x *ListTopicsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTopicsResponse.ProtoReflect.Descriptor instead.
 func (*ListTopicsResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListTopicsResponse) GetTopics() []*Topic {
@@ -778,7 +960,7 @@ type Topic struct {
 
 func (x *Topic) Reset() {
 	*x = Topic{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[8]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -790,7 +972,7 @@ func (x *Topic) String() string {
 func (*Topic) ProtoMessage() {}
 
 func (x *Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[8]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -803,7 +985,7 @@ func (x *Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Topic.ProtoReflect.Descriptor instead.
 func (*Topic) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Topic) GetName() string {
@@ -891,7 +1073,7 @@ type UpdateTopicRequest struct {
 
 func (x *UpdateTopicRequest) Reset() {
 	*x = UpdateTopicRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[9]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -903,7 +1085,7 @@ func (x *UpdateTopicRequest) String() string {
 func (*UpdateTopicRequest) ProtoMessage() {}
 
 func (x *UpdateTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[9]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -916,7 +1098,7 @@ func (x *UpdateTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTopicRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTopicRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UpdateTopicRequest) GetTopic() string {
@@ -962,15 +1144,17 @@ func (x *UpdateTopicRequest) GetMaxMessageBytes() uint32 {
 }
 
 type UpdateTopicResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	MapVersion    uint64                 `protobuf:"varint,1,opt,name=map_version,json=mapVersion,proto3" json:"map_version,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	MapVersion uint64                 `protobuf:"varint,1,opt,name=map_version,json=mapVersion,proto3" json:"map_version,omitempty"`
+	// Settings that were stored but have no effect at present, and why.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateTopicResponse) Reset() {
 	*x = UpdateTopicResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[10]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -982,7 +1166,7 @@ func (x *UpdateTopicResponse) String() string {
 func (*UpdateTopicResponse) ProtoMessage() {}
 
 func (x *UpdateTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[10]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -995,7 +1179,7 @@ func (x *UpdateTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTopicResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTopicResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UpdateTopicResponse) GetMapVersion() uint64 {
@@ -1003,6 +1187,13 @@ func (x *UpdateTopicResponse) GetMapVersion() uint64 {
 		return x.MapVersion
 	}
 	return 0
+}
+
+func (x *UpdateTopicResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type DeleteTopicRequest struct {
@@ -1017,7 +1208,7 @@ type DeleteTopicRequest struct {
 
 func (x *DeleteTopicRequest) Reset() {
 	*x = DeleteTopicRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[11]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1029,7 +1220,7 @@ func (x *DeleteTopicRequest) String() string {
 func (*DeleteTopicRequest) ProtoMessage() {}
 
 func (x *DeleteTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[11]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1042,7 +1233,7 @@ func (x *DeleteTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTopicRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTopicRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeleteTopicRequest) GetTopic() string {
@@ -1068,7 +1259,7 @@ type DeleteTopicResponse struct {
 
 func (x *DeleteTopicResponse) Reset() {
 	*x = DeleteTopicResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[12]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1080,7 +1271,7 @@ func (x *DeleteTopicResponse) String() string {
 func (*DeleteTopicResponse) ProtoMessage() {}
 
 func (x *DeleteTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[12]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1093,7 +1284,7 @@ func (x *DeleteTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTopicResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTopicResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteTopicResponse) GetMapVersion() uint64 {
@@ -1144,7 +1335,7 @@ type CreateSubscriptionRequest struct {
 
 func (x *CreateSubscriptionRequest) Reset() {
 	*x = CreateSubscriptionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[13]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1156,7 +1347,7 @@ func (x *CreateSubscriptionRequest) String() string {
 func (*CreateSubscriptionRequest) ProtoMessage() {}
 
 func (x *CreateSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[13]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1169,7 +1360,7 @@ func (x *CreateSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*CreateSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CreateSubscriptionRequest) GetTopic() string {
@@ -1335,7 +1526,7 @@ type CreateSubscriptionResponse struct {
 
 func (x *CreateSubscriptionResponse) Reset() {
 	*x = CreateSubscriptionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[14]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1347,7 +1538,7 @@ func (x *CreateSubscriptionResponse) String() string {
 func (*CreateSubscriptionResponse) ProtoMessage() {}
 
 func (x *CreateSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[14]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1360,7 +1551,7 @@ func (x *CreateSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*CreateSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CreateSubscriptionResponse) GetSubscriptionId() uint64 {
@@ -1379,7 +1570,7 @@ type GetSubscriptionRequest struct {
 
 func (x *GetSubscriptionRequest) Reset() {
 	*x = GetSubscriptionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[15]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1391,7 +1582,7 @@ func (x *GetSubscriptionRequest) String() string {
 func (*GetSubscriptionRequest) ProtoMessage() {}
 
 func (x *GetSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[15]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1404,7 +1595,7 @@ func (x *GetSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*GetSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetSubscriptionRequest) GetSubscription() string {
@@ -1457,7 +1648,7 @@ type GetSubscriptionResponse struct {
 
 func (x *GetSubscriptionResponse) Reset() {
 	*x = GetSubscriptionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[16]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1469,7 +1660,7 @@ func (x *GetSubscriptionResponse) String() string {
 func (*GetSubscriptionResponse) ProtoMessage() {}
 
 func (x *GetSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[16]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1482,7 +1673,7 @@ func (x *GetSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*GetSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetSubscriptionResponse) GetTopic() string {
@@ -1713,7 +1904,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[17]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1725,7 +1916,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[17]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1738,7 +1929,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *MemberInfo) GetId() string {
@@ -1813,7 +2004,7 @@ type SubscriptionPartition struct {
 
 func (x *SubscriptionPartition) Reset() {
 	*x = SubscriptionPartition{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[18]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1825,7 +2016,7 @@ func (x *SubscriptionPartition) String() string {
 func (*SubscriptionPartition) ProtoMessage() {}
 
 func (x *SubscriptionPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[18]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1838,7 +2029,7 @@ func (x *SubscriptionPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriptionPartition.ProtoReflect.Descriptor instead.
 func (*SubscriptionPartition) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SubscriptionPartition) GetPartition() uint32 {
@@ -1932,7 +2123,7 @@ type ListSubscriptionsRequest struct {
 
 func (x *ListSubscriptionsRequest) Reset() {
 	*x = ListSubscriptionsRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[19]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1944,7 +2135,7 @@ func (x *ListSubscriptionsRequest) String() string {
 func (*ListSubscriptionsRequest) ProtoMessage() {}
 
 func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[19]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1957,7 +2148,7 @@ func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsRequest.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListSubscriptionsRequest) GetTopic() string {
@@ -1993,7 +2184,7 @@ type ListSubscriptionsResponse struct {
 
 func (x *ListSubscriptionsResponse) Reset() {
 	*x = ListSubscriptionsResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[20]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2005,7 +2196,7 @@ func (x *ListSubscriptionsResponse) String() string {
 func (*ListSubscriptionsResponse) ProtoMessage() {}
 
 func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[20]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2018,7 +2209,7 @@ func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListSubscriptionsResponse) GetSubscriptions() []*Subscription {
@@ -2066,7 +2257,7 @@ type Subscription struct {
 
 func (x *Subscription) Reset() {
 	*x = Subscription{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[21]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2078,7 +2269,7 @@ func (x *Subscription) String() string {
 func (*Subscription) ProtoMessage() {}
 
 func (x *Subscription) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[21]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2091,7 +2282,7 @@ func (x *Subscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscription.ProtoReflect.Descriptor instead.
 func (*Subscription) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Subscription) GetTopic() string {
@@ -2286,7 +2477,7 @@ type UpdateSubscriptionRequest struct {
 
 func (x *UpdateSubscriptionRequest) Reset() {
 	*x = UpdateSubscriptionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[22]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2298,7 +2489,7 @@ func (x *UpdateSubscriptionRequest) String() string {
 func (*UpdateSubscriptionRequest) ProtoMessage() {}
 
 func (x *UpdateSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[22]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2311,7 +2502,7 @@ func (x *UpdateSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *UpdateSubscriptionRequest) GetSubscription() string {
@@ -2400,7 +2591,7 @@ type UpdateSubscriptionResponse struct {
 
 func (x *UpdateSubscriptionResponse) Reset() {
 	*x = UpdateSubscriptionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[23]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2603,7 @@ func (x *UpdateSubscriptionResponse) String() string {
 func (*UpdateSubscriptionResponse) ProtoMessage() {}
 
 func (x *UpdateSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[23]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2616,7 @@ func (x *UpdateSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UpdateSubscriptionResponse) GetMapVersion() uint64 {
@@ -2444,7 +2635,7 @@ type DeleteSubscriptionRequest struct {
 
 func (x *DeleteSubscriptionRequest) Reset() {
 	*x = DeleteSubscriptionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[24]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2456,7 +2647,7 @@ func (x *DeleteSubscriptionRequest) String() string {
 func (*DeleteSubscriptionRequest) ProtoMessage() {}
 
 func (x *DeleteSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[24]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2469,7 +2660,7 @@ func (x *DeleteSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteSubscriptionRequest) GetSubscription() string {
@@ -2488,7 +2679,7 @@ type DeleteSubscriptionResponse struct {
 
 func (x *DeleteSubscriptionResponse) Reset() {
 	*x = DeleteSubscriptionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2500,7 +2691,7 @@ func (x *DeleteSubscriptionResponse) String() string {
 func (*DeleteSubscriptionResponse) ProtoMessage() {}
 
 func (x *DeleteSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2513,7 +2704,7 @@ func (x *DeleteSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeleteSubscriptionResponse) GetMapVersion() uint64 {
@@ -2535,7 +2726,7 @@ type CreateSnapshotRequest struct {
 
 func (x *CreateSnapshotRequest) Reset() {
 	*x = CreateSnapshotRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2547,7 +2738,7 @@ func (x *CreateSnapshotRequest) String() string {
 func (*CreateSnapshotRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2560,7 +2751,7 @@ func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CreateSnapshotRequest) GetSubscription() string {
@@ -2586,7 +2777,7 @@ type CreateSnapshotResponse struct {
 
 func (x *CreateSnapshotResponse) Reset() {
 	*x = CreateSnapshotResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2598,7 +2789,7 @@ func (x *CreateSnapshotResponse) String() string {
 func (*CreateSnapshotResponse) ProtoMessage() {}
 
 func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2611,7 +2802,7 @@ func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CreateSnapshotResponse) GetSnapshot() *Snapshot {
@@ -2634,7 +2825,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2646,7 +2837,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2659,7 +2850,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListSnapshotsRequest) GetSubscription() string {
@@ -2694,7 +2885,7 @@ type ListSnapshotsResponse struct {
 
 func (x *ListSnapshotsResponse) Reset() {
 	*x = ListSnapshotsResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2706,7 +2897,7 @@ func (x *ListSnapshotsResponse) String() string {
 func (*ListSnapshotsResponse) ProtoMessage() {}
 
 func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2719,7 +2910,7 @@ func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListSnapshotsResponse) GetSnapshots() []*Snapshot {
@@ -2749,7 +2940,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2761,7 +2952,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2774,7 +2965,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Snapshot) GetName() string {
@@ -2808,7 +2999,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2820,7 +3011,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2833,7 +3024,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DeleteSnapshotRequest) GetSubscription() string {
@@ -2858,7 +3049,7 @@ type DeleteSnapshotResponse struct {
 
 func (x *DeleteSnapshotResponse) Reset() {
 	*x = DeleteSnapshotResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2870,7 +3061,7 @@ func (x *DeleteSnapshotResponse) String() string {
 func (*DeleteSnapshotResponse) ProtoMessage() {}
 
 func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2883,7 +3074,7 @@ func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 type GetClusterRequest struct {
@@ -2899,7 +3090,7 @@ type GetClusterRequest struct {
 
 func (x *GetClusterRequest) Reset() {
 	*x = GetClusterRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2911,7 +3102,7 @@ func (x *GetClusterRequest) String() string {
 func (*GetClusterRequest) ProtoMessage() {}
 
 func (x *GetClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2924,7 +3115,7 @@ func (x *GetClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterRequest.ProtoReflect.Descriptor instead.
 func (*GetClusterRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetClusterRequest) GetNode() string {
@@ -2962,7 +3153,7 @@ type GetClusterResponse struct {
 
 func (x *GetClusterResponse) Reset() {
 	*x = GetClusterResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2974,7 +3165,7 @@ func (x *GetClusterResponse) String() string {
 func (*GetClusterResponse) ProtoMessage() {}
 
 func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2987,7 +3178,7 @@ func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetClusterResponse) GetSelf() string {
@@ -3061,7 +3252,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3073,7 +3264,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3086,7 +3277,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -3182,7 +3373,7 @@ type GroupInfo struct {
 
 func (x *GroupInfo) Reset() {
 	*x = GroupInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3194,7 +3385,7 @@ func (x *GroupInfo) String() string {
 func (*GroupInfo) ProtoMessage() {}
 
 func (x *GroupInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3207,7 +3398,7 @@ func (x *GroupInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupInfo.ProtoReflect.Descriptor instead.
 func (*GroupInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GroupInfo) GetId() uint64 {
@@ -3286,7 +3477,7 @@ type ReplicaInfo struct {
 
 func (x *ReplicaInfo) Reset() {
 	*x = ReplicaInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3298,7 +3489,7 @@ func (x *ReplicaInfo) String() string {
 func (*ReplicaInfo) ProtoMessage() {}
 
 func (x *ReplicaInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3311,7 +3502,7 @@ func (x *ReplicaInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaInfo.ProtoReflect.Descriptor instead.
 func (*ReplicaInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReplicaInfo) GetId() uint64 {
@@ -3347,7 +3538,7 @@ type MovePartitionRequest struct {
 
 func (x *MovePartitionRequest) Reset() {
 	*x = MovePartitionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3359,7 +3550,7 @@ func (x *MovePartitionRequest) String() string {
 func (*MovePartitionRequest) ProtoMessage() {}
 
 func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3372,7 +3563,7 @@ func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionRequest.ProtoReflect.Descriptor instead.
 func (*MovePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *MovePartitionRequest) GetTopic() string {
@@ -3411,7 +3602,7 @@ type MovePartitionResponse struct {
 
 func (x *MovePartitionResponse) Reset() {
 	*x = MovePartitionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3423,7 +3614,7 @@ func (x *MovePartitionResponse) String() string {
 func (*MovePartitionResponse) ProtoMessage() {}
 
 func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3436,7 +3627,7 @@ func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionResponse.ProtoReflect.Descriptor instead.
 func (*MovePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 type TransferLeaderRequest struct {
@@ -3450,7 +3641,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3462,7 +3653,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3475,7 +3666,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TransferLeaderRequest) GetTopic() string {
@@ -3507,7 +3698,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3519,7 +3710,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3532,7 +3723,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 type DrainNodeRequest struct {
@@ -3546,7 +3737,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3558,7 +3749,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3571,7 +3762,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -3596,7 +3787,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3608,7 +3799,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3621,7 +3812,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 type RemoveNodeRequest struct {
@@ -3633,7 +3824,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3645,7 +3836,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3658,7 +3849,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -3676,7 +3867,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3688,7 +3879,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3701,7 +3892,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 type RebuildNodeRequest struct {
@@ -3713,7 +3904,7 @@ type RebuildNodeRequest struct {
 
 func (x *RebuildNodeRequest) Reset() {
 	*x = RebuildNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3725,7 +3916,7 @@ func (x *RebuildNodeRequest) String() string {
 func (*RebuildNodeRequest) ProtoMessage() {}
 
 func (x *RebuildNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3738,7 +3929,7 @@ func (x *RebuildNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildNodeRequest.ProtoReflect.Descriptor instead.
 func (*RebuildNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RebuildNodeRequest) GetNode() string {
@@ -3756,7 +3947,7 @@ type RebuildNodeResponse struct {
 
 func (x *RebuildNodeResponse) Reset() {
 	*x = RebuildNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3768,7 +3959,7 @@ func (x *RebuildNodeResponse) String() string {
 func (*RebuildNodeResponse) ProtoMessage() {}
 
 func (x *RebuildNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3781,7 +3972,7 @@ func (x *RebuildNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildNodeResponse.ProtoReflect.Descriptor instead.
 func (*RebuildNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 var File_tapedeck_v1_admin_proto protoreflect.FileDescriptor
@@ -3799,12 +3990,13 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x0fretention_bytes\x18\x05 \x01(\x04R\x0eretentionBytes\x12K\n" +
 	"\x14local_retention_time\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x12localRetentionTime\x12*\n" +
 	"\x11max_message_bytes\x18\a \x01(\rR\x0fmaxMessageBytes\x12\x14\n" +
-	"\x05owner\x18\b \x01(\tR\x05owner\"6\n" +
+	"\x05owner\x18\b \x01(\tR\x05owner\"R\n" +
 	"\x13CreateTopicResponse\x12\x1f\n" +
 	"\vmap_version\x18\x01 \x01(\x04R\n" +
-	"mapVersion\"'\n" +
+	"mapVersion\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"'\n" +
 	"\x0fGetTopicRequest\x12\x14\n" +
-	"\x05topic\x18\x01 \x01(\tR\x05topic\"\xaa\x04\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\"\xfb\x04\n" +
 	"\x10GetTopicResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1a\n" +
@@ -3824,7 +4016,9 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"durability\x18\v \x01(\v2\x17.tapedeck.v1.DurabilityR\n" +
 	"durability\x12\x1f\n" +
 	"\vmap_version\x18\f \x01(\rR\n" +
-	"mapVersion\"\xa5\x02\n" +
+	"mapVersion\x123\n" +
+	"\atiering\x18\r \x01(\v2\x19.tapedeck.v1.TopicTieringR\atiering\x12\x1a\n" +
+	"\bwarnings\x18\x0e \x03(\tR\bwarnings\"\xde\x02\n" +
 	"\rPartitionInfo\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x1a\n" +
@@ -3834,7 +4028,23 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12\x17\n" +
 	"\aat_risk\x18\a \x01(\bR\x06atRisk\x12(\n" +
 	"\x05error\x18\b \x01(\v2\x12.google.rpc.StatusR\x05error\x12%\n" +
-	"\x0eleader_address\x18\t \x01(\tR\rleaderAddress\"\xa8\x01\n" +
+	"\x0eleader_address\x18\t \x01(\tR\rleaderAddress\x127\n" +
+	"\atiering\x18\n" +
+	" \x01(\v2\x1d.tapedeck.v1.PartitionTieringR\atiering\"[\n" +
+	"\fTopicTiering\x12K\n" +
+	"\x14local_retention_time\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x12localRetentionTime\"\xf0\x01\n" +
+	"\x10PartitionTiering\x12\x1f\n" +
+	"\vlocal_start\x18\x01 \x01(\x04R\n" +
+	"localStart\x12\x1d\n" +
+	"\n" +
+	"tiered_end\x18\x02 \x01(\x04R\ttieredEnd\x12\x1d\n" +
+	"\n" +
+	"backup_end\x18\x03 \x01(\x04R\tbackupEnd\x12\x1f\n" +
+	"\vlocal_bytes\x18\x04 \x01(\x04R\n" +
+	"localBytes\x12!\n" +
+	"\ftiered_bytes\x18\x05 \x01(\x04R\vtieredBytes\x12#\n" +
+	"\rpending_bytes\x18\x06 \x01(\x04R\fpendingBytes\x12\x14\n" +
+	"\x05error\x18\a \x01(\tR\x05error\"\xa8\x01\n" +
 	"\n" +
 	"Durability\x12\"\n" +
 	"\rcopies_at_ack\x18\x01 \x01(\rR\vcopiesAtAck\x12'\n" +
@@ -3875,10 +4085,11 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x11max_message_bytes\x18\x06 \x01(\rH\x02R\x0fmaxMessageBytes\x88\x01\x01B\r\n" +
 	"\v_partitionsB\x12\n" +
 	"\x10_retention_bytesB\x14\n" +
-	"\x12_max_message_bytes\"6\n" +
+	"\x12_max_message_bytes\"R\n" +
 	"\x13UpdateTopicResponse\x12\x1f\n" +
 	"\vmap_version\x18\x01 \x01(\x04R\n" +
-	"mapVersion\"@\n" +
+	"mapVersion\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"@\n" +
 	"\x12DeleteTopicRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"6\n" +
@@ -4166,7 +4377,7 @@ func file_tapedeck_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_tapedeck_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tapedeck_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_tapedeck_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_tapedeck_v1_admin_proto_goTypes = []any{
 	(Mode)(0),                          // 0: tapedeck.v1.Mode
 	(GroupKind)(0),                     // 1: tapedeck.v1.GroupKind
@@ -4175,165 +4386,170 @@ var file_tapedeck_v1_admin_proto_goTypes = []any{
 	(*GetTopicRequest)(nil),            // 4: tapedeck.v1.GetTopicRequest
 	(*GetTopicResponse)(nil),           // 5: tapedeck.v1.GetTopicResponse
 	(*PartitionInfo)(nil),              // 6: tapedeck.v1.PartitionInfo
-	(*Durability)(nil),                 // 7: tapedeck.v1.Durability
-	(*ListTopicsRequest)(nil),          // 8: tapedeck.v1.ListTopicsRequest
-	(*ListTopicsResponse)(nil),         // 9: tapedeck.v1.ListTopicsResponse
-	(*Topic)(nil),                      // 10: tapedeck.v1.Topic
-	(*UpdateTopicRequest)(nil),         // 11: tapedeck.v1.UpdateTopicRequest
-	(*UpdateTopicResponse)(nil),        // 12: tapedeck.v1.UpdateTopicResponse
-	(*DeleteTopicRequest)(nil),         // 13: tapedeck.v1.DeleteTopicRequest
-	(*DeleteTopicResponse)(nil),        // 14: tapedeck.v1.DeleteTopicResponse
-	(*CreateSubscriptionRequest)(nil),  // 15: tapedeck.v1.CreateSubscriptionRequest
-	(*CreateSubscriptionResponse)(nil), // 16: tapedeck.v1.CreateSubscriptionResponse
-	(*GetSubscriptionRequest)(nil),     // 17: tapedeck.v1.GetSubscriptionRequest
-	(*GetSubscriptionResponse)(nil),    // 18: tapedeck.v1.GetSubscriptionResponse
-	(*MemberInfo)(nil),                 // 19: tapedeck.v1.MemberInfo
-	(*SubscriptionPartition)(nil),      // 20: tapedeck.v1.SubscriptionPartition
-	(*ListSubscriptionsRequest)(nil),   // 21: tapedeck.v1.ListSubscriptionsRequest
-	(*ListSubscriptionsResponse)(nil),  // 22: tapedeck.v1.ListSubscriptionsResponse
-	(*Subscription)(nil),               // 23: tapedeck.v1.Subscription
-	(*UpdateSubscriptionRequest)(nil),  // 24: tapedeck.v1.UpdateSubscriptionRequest
-	(*UpdateSubscriptionResponse)(nil), // 25: tapedeck.v1.UpdateSubscriptionResponse
-	(*DeleteSubscriptionRequest)(nil),  // 26: tapedeck.v1.DeleteSubscriptionRequest
-	(*DeleteSubscriptionResponse)(nil), // 27: tapedeck.v1.DeleteSubscriptionResponse
-	(*CreateSnapshotRequest)(nil),      // 28: tapedeck.v1.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),     // 29: tapedeck.v1.CreateSnapshotResponse
-	(*ListSnapshotsRequest)(nil),       // 30: tapedeck.v1.ListSnapshotsRequest
-	(*ListSnapshotsResponse)(nil),      // 31: tapedeck.v1.ListSnapshotsResponse
-	(*Snapshot)(nil),                   // 32: tapedeck.v1.Snapshot
-	(*DeleteSnapshotRequest)(nil),      // 33: tapedeck.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotResponse)(nil),     // 34: tapedeck.v1.DeleteSnapshotResponse
-	(*GetClusterRequest)(nil),          // 35: tapedeck.v1.GetClusterRequest
-	(*GetClusterResponse)(nil),         // 36: tapedeck.v1.GetClusterResponse
-	(*NodeInfo)(nil),                   // 37: tapedeck.v1.NodeInfo
-	(*GroupInfo)(nil),                  // 38: tapedeck.v1.GroupInfo
-	(*ReplicaInfo)(nil),                // 39: tapedeck.v1.ReplicaInfo
-	(*MovePartitionRequest)(nil),       // 40: tapedeck.v1.MovePartitionRequest
-	(*MovePartitionResponse)(nil),      // 41: tapedeck.v1.MovePartitionResponse
-	(*TransferLeaderRequest)(nil),      // 42: tapedeck.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),     // 43: tapedeck.v1.TransferLeaderResponse
-	(*DrainNodeRequest)(nil),           // 44: tapedeck.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),          // 45: tapedeck.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),          // 46: tapedeck.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 47: tapedeck.v1.RemoveNodeResponse
-	(*RebuildNodeRequest)(nil),         // 48: tapedeck.v1.RebuildNodeRequest
-	(*RebuildNodeResponse)(nil),        // 49: tapedeck.v1.RebuildNodeResponse
-	(*durationpb.Duration)(nil),        // 50: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 51: google.protobuf.Timestamp
-	(*status.Status)(nil),              // 52: google.rpc.Status
-	(*emptypb.Empty)(nil),              // 53: google.protobuf.Empty
-	(*SeekCursor)(nil),                 // 54: tapedeck.v1.SeekCursor
+	(*TopicTiering)(nil),               // 7: tapedeck.v1.TopicTiering
+	(*PartitionTiering)(nil),           // 8: tapedeck.v1.PartitionTiering
+	(*Durability)(nil),                 // 9: tapedeck.v1.Durability
+	(*ListTopicsRequest)(nil),          // 10: tapedeck.v1.ListTopicsRequest
+	(*ListTopicsResponse)(nil),         // 11: tapedeck.v1.ListTopicsResponse
+	(*Topic)(nil),                      // 12: tapedeck.v1.Topic
+	(*UpdateTopicRequest)(nil),         // 13: tapedeck.v1.UpdateTopicRequest
+	(*UpdateTopicResponse)(nil),        // 14: tapedeck.v1.UpdateTopicResponse
+	(*DeleteTopicRequest)(nil),         // 15: tapedeck.v1.DeleteTopicRequest
+	(*DeleteTopicResponse)(nil),        // 16: tapedeck.v1.DeleteTopicResponse
+	(*CreateSubscriptionRequest)(nil),  // 17: tapedeck.v1.CreateSubscriptionRequest
+	(*CreateSubscriptionResponse)(nil), // 18: tapedeck.v1.CreateSubscriptionResponse
+	(*GetSubscriptionRequest)(nil),     // 19: tapedeck.v1.GetSubscriptionRequest
+	(*GetSubscriptionResponse)(nil),    // 20: tapedeck.v1.GetSubscriptionResponse
+	(*MemberInfo)(nil),                 // 21: tapedeck.v1.MemberInfo
+	(*SubscriptionPartition)(nil),      // 22: tapedeck.v1.SubscriptionPartition
+	(*ListSubscriptionsRequest)(nil),   // 23: tapedeck.v1.ListSubscriptionsRequest
+	(*ListSubscriptionsResponse)(nil),  // 24: tapedeck.v1.ListSubscriptionsResponse
+	(*Subscription)(nil),               // 25: tapedeck.v1.Subscription
+	(*UpdateSubscriptionRequest)(nil),  // 26: tapedeck.v1.UpdateSubscriptionRequest
+	(*UpdateSubscriptionResponse)(nil), // 27: tapedeck.v1.UpdateSubscriptionResponse
+	(*DeleteSubscriptionRequest)(nil),  // 28: tapedeck.v1.DeleteSubscriptionRequest
+	(*DeleteSubscriptionResponse)(nil), // 29: tapedeck.v1.DeleteSubscriptionResponse
+	(*CreateSnapshotRequest)(nil),      // 30: tapedeck.v1.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),     // 31: tapedeck.v1.CreateSnapshotResponse
+	(*ListSnapshotsRequest)(nil),       // 32: tapedeck.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),      // 33: tapedeck.v1.ListSnapshotsResponse
+	(*Snapshot)(nil),                   // 34: tapedeck.v1.Snapshot
+	(*DeleteSnapshotRequest)(nil),      // 35: tapedeck.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotResponse)(nil),     // 36: tapedeck.v1.DeleteSnapshotResponse
+	(*GetClusterRequest)(nil),          // 37: tapedeck.v1.GetClusterRequest
+	(*GetClusterResponse)(nil),         // 38: tapedeck.v1.GetClusterResponse
+	(*NodeInfo)(nil),                   // 39: tapedeck.v1.NodeInfo
+	(*GroupInfo)(nil),                  // 40: tapedeck.v1.GroupInfo
+	(*ReplicaInfo)(nil),                // 41: tapedeck.v1.ReplicaInfo
+	(*MovePartitionRequest)(nil),       // 42: tapedeck.v1.MovePartitionRequest
+	(*MovePartitionResponse)(nil),      // 43: tapedeck.v1.MovePartitionResponse
+	(*TransferLeaderRequest)(nil),      // 44: tapedeck.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),     // 45: tapedeck.v1.TransferLeaderResponse
+	(*DrainNodeRequest)(nil),           // 46: tapedeck.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),          // 47: tapedeck.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),          // 48: tapedeck.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 49: tapedeck.v1.RemoveNodeResponse
+	(*RebuildNodeRequest)(nil),         // 50: tapedeck.v1.RebuildNodeRequest
+	(*RebuildNodeResponse)(nil),        // 51: tapedeck.v1.RebuildNodeResponse
+	(*durationpb.Duration)(nil),        // 52: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 53: google.protobuf.Timestamp
+	(*status.Status)(nil),              // 54: google.rpc.Status
+	(*emptypb.Empty)(nil),              // 55: google.protobuf.Empty
+	(*SeekCursor)(nil),                 // 56: tapedeck.v1.SeekCursor
 }
 var file_tapedeck_v1_admin_proto_depIdxs = []int32{
-	50, // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	50, // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
-	50, // 2: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
-	50, // 3: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
-	51, // 4: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
+	52, // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	52, // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	52, // 2: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
+	52, // 3: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
+	53, // 4: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
 	6,  // 5: tapedeck.v1.GetTopicResponse.partitions:type_name -> tapedeck.v1.PartitionInfo
-	7,  // 6: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
-	52, // 7: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
-	10, // 8: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
-	50, // 9: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
-	50, // 10: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
-	51, // 11: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
-	50, // 12: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	50, // 13: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
-	53, // 14: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
-	53, // 15: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
-	51, // 16: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
-	0,  // 17: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
-	50, // 18: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	50, // 19: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	50, // 20: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	50, // 21: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	50, // 22: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	53, // 23: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
-	53, // 24: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
-	51, // 25: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
-	0,  // 26: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
-	50, // 27: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
-	50, // 28: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
-	50, // 29: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
-	50, // 30: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
-	50, // 31: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
-	51, // 32: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
-	19, // 33: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
-	20, // 34: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
-	50, // 35: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
-	50, // 36: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
-	51, // 37: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
-	50, // 38: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
-	50, // 39: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
-	50, // 40: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
-	52, // 41: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
-	23, // 42: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
-	53, // 43: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
-	53, // 44: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
-	51, // 45: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
-	0,  // 46: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
-	50, // 47: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
-	50, // 48: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
-	50, // 49: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	50, // 50: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
-	50, // 51: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
-	51, // 52: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	50, // 53: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	50, // 54: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	50, // 55: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	50, // 56: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	50, // 57: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	32, // 58: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
-	32, // 59: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
-	51, // 60: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
-	54, // 61: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
-	37, // 62: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
-	38, // 63: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
-	1,  // 64: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	39, // 65: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	2,  // 66: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	4,  // 67: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	8,  // 68: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	11, // 69: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	13, // 70: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	15, // 71: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	17, // 72: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	21, // 73: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	24, // 74: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	26, // 75: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	28, // 76: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	30, // 77: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	33, // 78: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	35, // 79: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	40, // 80: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	42, // 81: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	44, // 82: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	46, // 83: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	48, // 84: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	3,  // 85: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	5,  // 86: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	9,  // 87: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	12, // 88: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	14, // 89: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	16, // 90: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	18, // 91: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	22, // 92: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	25, // 93: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	27, // 94: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	29, // 95: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	31, // 96: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	34, // 97: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	36, // 98: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	41, // 99: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	43, // 100: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	45, // 101: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	47, // 102: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	49, // 103: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	85, // [85:104] is the sub-list for method output_type
-	66, // [66:85] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	9,  // 6: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
+	7,  // 7: tapedeck.v1.GetTopicResponse.tiering:type_name -> tapedeck.v1.TopicTiering
+	54, // 8: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
+	8,  // 9: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
+	52, // 10: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
+	12, // 11: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
+	52, // 12: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
+	52, // 13: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
+	53, // 14: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
+	52, // 15: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	52, // 16: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	55, // 17: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
+	55, // 18: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
+	53, // 19: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
+	0,  // 20: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
+	52, // 21: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	52, // 22: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	52, // 23: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	52, // 24: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	52, // 25: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	55, // 26: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
+	55, // 27: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
+	53, // 28: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
+	0,  // 29: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
+	52, // 30: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
+	52, // 31: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
+	52, // 32: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
+	52, // 33: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
+	52, // 34: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
+	53, // 35: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
+	21, // 36: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
+	22, // 37: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
+	52, // 38: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
+	52, // 39: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
+	53, // 40: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
+	52, // 41: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
+	52, // 42: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
+	52, // 43: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
+	54, // 44: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
+	25, // 45: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
+	55, // 46: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
+	55, // 47: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
+	53, // 48: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
+	0,  // 49: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
+	52, // 50: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
+	52, // 51: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
+	52, // 52: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	52, // 53: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	52, // 54: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
+	53, // 55: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
+	52, // 56: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	52, // 57: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	52, // 58: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	52, // 59: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	52, // 60: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	34, // 61: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
+	34, // 62: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
+	53, // 63: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
+	56, // 64: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
+	39, // 65: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
+	40, // 66: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
+	1,  // 67: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	41, // 68: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	2,  // 69: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	4,  // 70: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	10, // 71: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	13, // 72: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	15, // 73: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	17, // 74: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	19, // 75: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	23, // 76: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	26, // 77: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	28, // 78: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	30, // 79: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	32, // 80: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	35, // 81: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	37, // 82: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	42, // 83: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	44, // 84: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	46, // 85: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	48, // 86: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	50, // 87: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	3,  // 88: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	5,  // 89: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	11, // 90: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	14, // 91: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	16, // 92: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	18, // 93: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	20, // 94: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	24, // 95: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	27, // 96: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	29, // 97: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	31, // 98: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	33, // 99: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	36, // 100: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	38, // 101: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	43, // 102: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	45, // 103: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	47, // 104: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	49, // 105: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	51, // 106: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	88, // [88:107] is the sub-list for method output_type
+	69, // [69:88] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }
@@ -4342,33 +4558,33 @@ func file_tapedeck_v1_admin_proto_init() {
 		return
 	}
 	file_tapedeck_v1_types_proto_init()
-	file_tapedeck_v1_admin_proto_msgTypes[7].OneofWrappers = []any{}
 	file_tapedeck_v1_admin_proto_msgTypes[9].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[13].OneofWrappers = []any{
+	file_tapedeck_v1_admin_proto_msgTypes[11].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[15].OneofWrappers = []any{
 		(*CreateSubscriptionRequest_Earliest)(nil),
 		(*CreateSubscriptionRequest_Latest)(nil),
 		(*CreateSubscriptionRequest_Time)(nil),
 	}
-	file_tapedeck_v1_admin_proto_msgTypes[16].OneofWrappers = []any{
+	file_tapedeck_v1_admin_proto_msgTypes[18].OneofWrappers = []any{
 		(*GetSubscriptionResponse_Earliest)(nil),
 		(*GetSubscriptionResponse_Latest)(nil),
 		(*GetSubscriptionResponse_Time)(nil),
 	}
-	file_tapedeck_v1_admin_proto_msgTypes[20].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[21].OneofWrappers = []any{
+	file_tapedeck_v1_admin_proto_msgTypes[22].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[23].OneofWrappers = []any{
 		(*Subscription_Earliest)(nil),
 		(*Subscription_Latest)(nil),
 		(*Subscription_Time)(nil),
 	}
-	file_tapedeck_v1_admin_proto_msgTypes[22].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[29].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[24].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[31].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_admin_proto_rawDesc), len(file_tapedeck_v1_admin_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   48,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

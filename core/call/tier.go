@@ -1,0 +1,60 @@
+package call
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// EnableTiering is the metadata command that records that the cluster has an object store.
+type EnableTiering struct {
+	Marked bool // the cluster's marker object exists
+}
+
+// DescribeTier asks a partition's leader for its TierStatus.
+type DescribeTier struct{}
+
+// TierStatus describes where a partition's messages are stored.
+type TierStatus struct {
+	LocalStart   model.Offset // the first offset on disk
+	TieredEnd    model.Offset // the first offset that is not in the object store
+	BackupEnd    model.Offset // the end of the leader's newest manifest
+	LocalBytes   uint64
+	TieredBytes  uint64
+	PendingBytes uint64 // of closed segments that are not uploaded yet
+	Problem      string // why the leader cannot use the store; empty if it can
+}
+
+// TopicTiering describes a topic's use of the object store.
+type TopicTiering struct {
+	Enabled        bool
+	LocalRetention time.Duration // in effect; 0: nothing is evicted
+	Warning        string        // why the topic's local retention has no effect
+}
+
+// Kind implements Request.
+func (*EnableTiering) Kind() Kind { return 96 }
+
+// Kind implements Request.
+func (*DescribeTier) Kind() Kind { return 97 }
+
+// Kind implements Response.
+func (*TierStatus) Kind() Kind { return 98 }
+
+// Code implements wire.Coder.
+func (m *EnableTiering) Code(c *wire.Codec) { c.Bool(&m.Marked) }
+
+// Code implements wire.Coder.
+func (*DescribeTier) Code(*wire.Codec) {}
+
+// Code implements wire.Coder.
+func (m *TierStatus) Code(c *wire.Codec) {
+	wire.Uint(c, &m.LocalStart)
+	wire.Uint(c, &m.TieredEnd)
+	wire.Uint(c, &m.BackupEnd)
+	wire.Uint(c, &m.LocalBytes)
+	wire.Uint(c, &m.TieredBytes)
+	wire.Uint(c, &m.PendingBytes)
+	wire.String(c, &m.Problem)
+}

@@ -1,0 +1,63 @@
+package gateway
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// storeWait is how long a pull waits for the object store, even if the client asked not to wait.
+const storeWait = 2 * time.Second
+
+// enableTiering runs then once the catalog records this node's object store, so that even a topic
+// created right after the start gets the default local retention.
+func (g *Gateway) enableTiering(rq *request, req call.Request, then func()) {
+	_, creates := req.(*call.CreateTopic)
+	if c := g.h.Catalog(); !creates || !g.cfg.ObjectStore || compat.Active(c) < compat.V2 || tier.SettingsOf(c).Enabled() {
+		then()
+		return
+	}
+	g.ask(rq, model.MetaGroup, &call.EnableTiering{}, 0, func(_ call.Response, err *model.Error) {
+		if err != nil {
+			g.reply(rq, nil, err)
+			return
+		}
+		then()
+	})
+}
+
+func (g *Gateway) topicTiering(t *model.Topic) call.TopicTiering {
+	settings := tier.SettingsOf(g.h.Catalog())
+	out := call.TopicTiering{Enabled: settings.Enabled(), LocalRetention: settings.LocalRetention(t)}
+	if t.Settings.LocalRetentionTime != 0 || out.LocalRetention != 0 {
+		out.Warning = tier.LocalRetentionWarning(g.h.Catalog(), g.cfg.ObjectStore)
+	}
+	return out
+}
+
+// describeTier adds the tier status to a partition whose leader has responded.
+func (g *Gateway) describeTier(rq *request, id model.GroupID, st *call.PartitionStatus, done func()) {
+	if st.Err != nil || !tier.SettingsOf(g.h.Catalog()).Enabled() {
+		done()
+		return
+	}
+	g.ask(rq, id, &call.DescribeTier{}, 0, func(resp call.Response, err *model.Error) {
+		if st.Err = err; err == nil {
+			st.Tier = resp.(*call.TierStatus)
+			st.HighWatermark = max(st.HighWatermark, st.Tier.TieredEnd) // which is newer
+		}
+		done()
+	})
+}
+
+// storeFailed notes that a partition could not be read from the object store. The pull goes on with
+// its other partitions, and returns the error if it would otherwise be empty.
+func (p *pulling) storeFailed(err *model.Error) {
+	if !p.waitedForStore {
+		p.until = max(p.until, p.g.h.Now().Add(p.g.readWait(p.rq, storeWait)))
+	}
+	p.storeErr, p.waitedForStore = err, true
+}

@@ -1,0 +1,51 @@
+package backup
+
+import (
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// manifest is the stored form of a group's backup.
+type manifest struct {
+	salt    uint32
+	written model.Wall
+	data    []byte // encoded by the group's state machine
+}
+
+// Code implements wire.Coder.
+func (m *manifest) Code(c *wire.Codec) {
+	tier.CodeHeader(c, &m.salt)
+	wire.Int(c, &m.written)
+	c.Bytes(&m.data)
+}
+
+func manifestPrefix(cluster uint64, g model.GroupID) string {
+	return tier.GroupPrefix(cluster, g) + "manifest/"
+}
+
+// write stores and verifies the manifest of a group at an applied index.
+func (m *manifest) write(s *tier.Service, g model.GroupID, index uint64, logStart model.Offset, done func(error)) {
+	data := wire.Encode(m)
+	s.Put(manifestPrefix(s.Cluster, g)+tier.Name(index, uint64(logStart), xxhash.Sum64(data)), data, done)
+}
+
+// step is an asynchronous operation.
+type step func(done func(error))
+
+// sequence runs steps in order until one fails.
+func sequence(steps []step, done func(error)) {
+	if len(steps) == 0 {
+		done(nil)
+		return
+	}
+	steps[0](func(err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		sequence(steps[1:], done)
+	})
+}

@@ -1,0 +1,26 @@
+// Package tier keeps a partition's older messages in an object store.
+//
+// Log is the replicated list of a partition's objects. Service is a node's access to the
+// store: it uploads and verifies objects, and reads them through a bounded cache. Service
+// decides every request and hands it to the host as a Job, so it never blocks.
+//
+// # Objects
+//
+//	CLUSTER/marker                                identifies the cluster's store
+//	CLUSTER/GROUP/data/BASE-END-HASH              batches | index | index length (u32)
+//	CLUSTER/GROUP/data/BASE-END-HASH.page         a list of Refs
+//	CLUSTER/GROUP/manifest/INDEX-LOGSTART-HASH    see package backup
+//
+// An index divides the batches into blocks and holds the hash of each. HASH is the xxh64
+// of the index, page or manifest, so a key determines the whole content of its object.
+//
+// # Invariants
+//
+//   - A Log covers its offsets without gaps or overlaps.
+//   - A Ref is reported only after its whole object was read back and verified.
+//   - No byte is returned before its hash was checked.
+//   - The cache, including downloads in progress, holds at most Config.CacheBytes, or one download.
+//
+// The caller passes the outcome of every Job to Done and calls Tick at Next. Callbacks may
+// run before the method that takes them returns.
+package tier

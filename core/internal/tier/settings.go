@@ -1,0 +1,74 @@
+package tier
+
+import (
+	"errors"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// DefaultLocalRetention applies to topics that are created after tiering was enabled.
+const DefaultLocalRetention = 24 * time.Hour
+
+// Feature gates tiered storage on the cluster version.
+var Feature = compat.Feature{Name: "tiered storage", Since: compat.V2}
+
+// ErrNotConfigured is the problem of a node that was started without a store.
+var ErrNotConfigured = errors.New("the node has no object store; start every node with --object-store URL")
+
+// LocalRetentionWarning returns why a local retention has no effect, or "" if it has.
+func LocalRetentionWarning(c model.Catalog, hasStore bool) string {
+	const prefix = "local retention has no effect and messages stay on disk: "
+	if !hasStore {
+		return prefix + ErrNotConfigured.Error()
+	}
+	if err := Feature.Check(c); err != nil {
+		return prefix + err.Message
+	}
+	return ""
+}
+
+// Settings are the cluster's tiering state in the catalog.
+type Settings struct {
+	// FirstTopic is the first topic created with an object store; 0: the cluster never had one.
+	FirstTopic model.TopicID
+	// Marked is set once the marker was written. A store without it is then the wrong store.
+	Marked bool
+	// Restoring is set while topics are being restored and must not be used.
+	Restoring bool
+	// Owned are the clusters that this one was restored from and whose objects it may delete.
+	Owned []uint64
+}
+
+// Code implements wire.Coder.
+func (s *Settings) Code(c *wire.Codec) {
+	wire.Uint(c, &s.FirstTopic)
+	c.Bool(&s.Marked)
+	c.Bool(&s.Restoring)
+	wire.Slice(c, &s.Owned, wire.Uint[uint64])
+}
+
+// SettingsOf returns the settings of a catalog, which may be nil.
+func SettingsOf(c model.Catalog) Settings {
+	if t, ok := c.(interface{ Tiering() Settings }); ok {
+		return t.Tiering()
+	}
+	return Settings{}
+}
+
+// Enabled reports whether the cluster uses an object store. It implies cluster version 2.
+func (s Settings) Enabled() bool { return s.FirstTopic != 0 }
+
+// LocalRetention returns how long uploaded messages stay on disk; 0: until retention removes them.
+// The default is not stored in the topic, where it would conflict with a shorter retention.
+func (s Settings) LocalRetention(t *model.Topic) time.Duration {
+	switch {
+	case !s.Enabled():
+		return 0
+	case t.Settings.LocalRetentionTime == 0 && t.ID >= s.FirstTopic:
+		return min(DefaultLocalRetention, t.Settings.RetentionTime)
+	}
+	return t.Settings.LocalRetentionTime
+}

@@ -1,0 +1,34 @@
+package meta
+
+import (
+	"cmp"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// Tiering is read by tier.SettingsOf.
+func (s *state) Tiering() tier.Settings { return s.tiering }
+
+func (s *state) enableTiering(r *call.EnableTiering) {
+	s.tiering.FirstTopic = cmp.Or(s.tiering.FirstTopic, s.nextTopic)
+	s.tiering.Marked = s.tiering.Marked || r.Marked
+}
+
+// NextGroup returns the id of the next partition. Lower ids are never assigned again.
+func (m *Machine) NextGroup() model.GroupID { return m.state.nextGroup }
+
+// BackupState returns the catalog's manifest, or nil if the cluster never had a topic. It is a
+// snapshot without producer names.
+func (m *Machine) BackupState() []byte {
+	if m.state.nextTopic == 1 {
+		return nil
+	}
+	s := *m.state
+	if last := s.lastProducer(); last > 0 {
+		s.producers = []producer{{epoch: model.Epoch(last)}}
+	}
+	return wire.Encode(&s)
+}

@@ -1,0 +1,210 @@
+package partition
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// uploadsAhead is how many consecutive objects a partition uploads at a time.
+const uploadsAhead = 4
+
+// tierWork is a leader's progress in tiered storage.
+type tierWork struct {
+	proposed       bool // one tiering command is in flight at a time
+	localRetention time.Duration
+	uploads        []*upload
+	page           upload
+	trim           tier.Task
+	cut            tier.Cut // the last result of FindCut
+}
+
+// upload is an object that is not in the replicated state yet.
+type upload struct {
+	tier.Task
+	ref      tier.Ref // only Base, End and LastAged until it is verified
+	verified bool
+}
+
+// serviceOf returns the node's access to the object store, or nil.
+func serviceOf(h group.Host) *tier.Service {
+	if t, ok := h.(interface{ Tier() *tier.Service }); ok {
+		return t.Tier()
+	}
+	return nil
+}
+
+// MaintainTier starts the uploads and proposes the tiering command that are due. The shard calls it periodically.
+func (m *Machine) MaintainTier(h group.Host) {
+	l, s := m.lead, serviceOf(h)
+	if l == nil || s == nil {
+		return
+	}
+	settings := tier.SettingsOf(h.Catalog())
+	topic, ok := h.Catalog().TopicByID(m.cfg.Topic)
+	if !ok || !settings.Marked {
+		return
+	}
+	if d := settings.LocalRetention(topic); d != l.tier.localRetention {
+		l.tier.localRetention = d
+		l.tendAt = min(l.tendAt, m.due(h))
+		m.wake(h, l.tendAt)
+	}
+	m.startUploads(h, s)
+	if l.tier.proposed {
+		return
+	}
+	m.startPage(h, s)
+	if c := m.nextTierCommand(h, s); c.kind != 0 {
+		l.tier.proposed = m.propose(h, nobody, c) != nil
+	}
+}
+
+// tierSettled follows the application of a command of this leader.
+func (m *Machine) tierSettled(h group.Host, kind commandKind) {
+	switch kind {
+	case cmdRoll:
+		m.proposeMerge(h)
+	case cmdPage:
+		m.lead.tier.page = upload{}
+		fallthrough
+	case cmdTiered, cmdEvict, cmdTrimEvicted:
+		m.lead.tier.proposed = false
+	}
+	m.MaintainTier(h)
+}
+
+// nextTierCommand returns the most urgent command, or one of kind 0.
+func (m *Machine) nextTierCommand(h group.Host, s *tier.Service) command {
+	l := m.lead
+	now := l.clock
+	if !m.st.remote.Empty() {
+		now.Move(l.source.Stamp(h, &l.clock))
+	}
+	if l.tier.page.verified {
+		return command{kind: cmdPage, ref: l.tier.page.ref}
+	}
+	if bound := m.evictionBound(now.Time); bound > m.st.localStart() && s.Ready() {
+		return command{kind: cmdEvict, offset: bound}
+	}
+	if h.WallTrusted() && m.cutDue(s, now.Aged) {
+		return command{kind: cmdTrimEvicted, cut: l.tier.cut}
+	}
+	if u := l.tier.uploadAt(m.st.tieredEnd()); u != nil && u.verified {
+		return command{kind: cmdTiered, ref: u.ref}
+	}
+	return command{}
+}
+
+// evictionBound returns the end of the segments that are uploaded and older than the local retention.
+func (m *Machine) evictionBound(now model.Wall) model.Offset {
+	segments, keep := m.st.segments, m.lead.tier.localRetention
+	for keep > 0 && len(segments) > 1 && segments[1].Base <= m.st.tieredEnd() && segments[0].LastTime <= minus(now, keep) {
+		segments = segments[1:]
+	}
+	return segments[0].Base
+}
+
+// cutDue reports whether retention allows the leader's cut. It looks for the next cut when the
+// log start has moved, so an idle partition reads no pages.
+func (m *Machine) cutDue(s *tier.Service, aged model.Wall) bool {
+	w := &m.lead.tier
+	if m.st.evictedBytes == 0 {
+		return false
+	}
+	if (w.cut.To == 0 || w.cut.From != m.st.logStart()) && w.trim.Due(s) {
+		w.trim.Running = true
+		allowed := func(c tier.Cut) bool { return m.st.mayCut(c, aged) }
+		s.FindCut(m.cfg.Group, m.st.remote, allowed, func(c tier.Cut, err error) {
+			w.cut = c
+			w.trim.Finish(s, m.cfg.Group, err)
+		})
+	}
+	return w.cut.To != 0 && m.st.mayCut(w.cut, aged)
+}
+
+func (w *tierWork) uploadAt(base model.Offset) *upload {
+	if i := slices.IndexFunc(w.uploads, func(u *upload) bool { return u.ref.Base == base }); i >= 0 {
+		return w.uploads[i]
+	}
+	return nil
+}
+
+func (m *Machine) startUploads(h group.Host, s *tier.Service) {
+	l, at, segments := m.lead, m.st.tieredEnd(), m.st.segments
+	l.tier.uploads = slices.DeleteFunc(l.tier.uploads, func(u *upload) bool { return u.ref.Base < at })
+	for n := 0; n < uploadsAhead && at < m.st.active().Base; n++ {
+		u := l.tier.uploadAt(at)
+		if u == nil {
+			next := sort.Search(len(segments), func(i int) bool { return segments[i].Base > at })
+			u = &upload{ref: tier.Ref{Base: at, End: segments[next].Base, LastAged: segments[next-1].LastAged}}
+			l.tier.uploads = append(l.tier.uploads, u)
+		}
+		if at = u.ref.End; u.verified || !u.Due(s) {
+			continue
+		}
+		u.Running = true
+		obsolete := func() bool { return m.lead != l || u.ref.Base < m.st.tieredEnd() }
+		s.Upload(tier.Upload{Group: m.cfg.Group, Base: u.ref.Base, End: u.ref.End, LastAged: u.ref.LastAged,
+			Salt: u.Salt, Canceled: obsolete}, func(ref tier.Ref, err error) {
+			if !obsolete() {
+				m.uploaded(h, u, ref, err)
+			}
+		})
+	}
+}
+
+func (m *Machine) startPage(h group.Host, s *tier.Service) {
+	l, u := m.lead, &m.lead.tier.page
+	if u.verified || !u.Due(s) {
+		return
+	}
+	refs := m.st.remote.FullPage(s.PageEntries)
+	if refs == nil {
+		u.Err = nil
+		return
+	}
+	u.Running = true
+	s.UploadPage(m.cfg.Group, refs, u.Salt, func(ref tier.Ref, err error) {
+		if m.lead == l {
+			m.uploaded(h, u, ref, err)
+		}
+	})
+}
+
+func (m *Machine) uploaded(h group.Host, u *upload, ref tier.Ref, err error) {
+	u.Finish(serviceOf(h), m.cfg.Group, err)
+	var local *tier.LocalError
+	switch {
+	case err == nil:
+		u.ref, u.verified = ref, true
+		m.MaintainTier(h)
+	case errors.As(u.Err, &local):
+		h.Read(0, local.Offset, 1) // an ordinary read repairs a damaged batch from another replica
+	}
+}
+
+// TierStatus describes the partition's tiers. It must be called on the leader.
+func (m *Machine) TierStatus() *call.TierStatus {
+	w := &m.lead.tier
+	status := &call.TierStatus{LocalStart: m.st.localStart(), TieredEnd: m.st.tieredEnd(),
+		LocalBytes: m.st.bytes, TieredBytes: m.st.remote.Bytes(), PendingBytes: m.PendingUploadBytes()}
+	err := w.page.Err
+	if m.st.evictedBytes > 0 {
+		err = cmp.Or(err, w.trim.Err)
+	}
+	if u := w.uploadAt(m.st.tieredEnd()); u != nil {
+		err = cmp.Or(u.Err, err)
+	}
+	if err != nil {
+		status.Problem = err.Error()
+	}
+	return status
+}

@@ -1,0 +1,188 @@
+package core
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/backup"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/meta"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/partition"
+	"github.com/tapedeck/tapedeck/disk/objectstore"
+)
+
+// This file connects core/internal/tier and core/internal/backup to the shard.
+
+// ObjectIO asks the host to call Run on another thread and to step ObjectDone with its results.
+// Run makes at most one request to the store, and touches no state of the shard. The local
+// function reads Group's segments as Read does. The shard bounds how many are outstanding.
+type ObjectIO struct {
+	ID    uint64
+	Group model.GroupID
+	Run   func(store objectstore.Store, local func(offset model.Offset, maxBytes int) ([]byte, error)) (any, error)
+}
+
+// ObjectDone answers ObjectIO.
+type ObjectDone struct {
+	ID     uint64
+	Result any
+	Err    error
+}
+
+func (ObjectIO) effect()  {}
+func (ObjectDone) event() {}
+
+// maxObjectBytes keeps objects far below the size limit of a single PUT, whatever the segment size.
+const maxObjectBytes = 256 << 20
+
+// tiering is the shard's use of the object store.
+type tiering struct {
+	s          *Shard
+	service    *tier.Service // nil without a store
+	writers    tier.Slots
+	maintainAt model.Mono
+	warned     bool // about the cluster version
+}
+
+func newTiering(s *Shard) tiering {
+	t := tiering{s: s, writers: tier.Slots{Free: backup.MaxWriters}}
+	if l := &s.cfg.Limits; s.cfg.ObjectStore {
+		t.service = tier.New(tier.Config{
+			CacheBytes: l.ObjectCacheBytes, BlockBytes: l.ObjectBlockBytes, PageEntries: max(l.ObjectPageEntries, 2),
+			ObjectBytes: min(l.SegmentBytes, maxObjectBytes), Interval: s.cfg.Timing.BackupEvery,
+			Now:   func() model.Mono { return s.now.Mono },
+			Start: func(id uint64, g model.GroupID, job tier.Job) { s.emit(ObjectIO{id, g, job}) },
+			Note:  func(text string) { s.note("%s", text) },
+		})
+	}
+	return t
+}
+
+func (t *tiering) next() model.Mono {
+	if t.service == nil {
+		return model.Never
+	}
+	return min(t.maintainAt, t.service.Next())
+}
+
+func (t *tiering) tick() {
+	s := t.s
+	if s.now.Mono < t.next() {
+		return
+	}
+	if t.service.Tick(); s.now.Mono < t.maintainAt {
+		return
+	}
+	t.maintainAt = s.now.Mono.Add(min(s.cfg.Timing.BackupEvery/4, 500*time.Millisecond))
+	if s.Replica(model.MetaGroup) == nil {
+		return
+	}
+	settings, leads := tier.SettingsOf(s.Catalog()), s.Replica(model.MetaGroup).Leading()
+	if compat.Active(s.Catalog()) < compat.V2 {
+		if leads && !t.warned {
+			t.warned = true
+			s.note("the object store is not used yet: %v", tier.Feature.Check(s.Catalog()))
+		}
+		return
+	}
+	if leads && !settings.Marked && t.service.Ready() {
+		s.askGroup(s.byGroup[model.MetaGroup], 0, model.MetaGroup, &call.EnableTiering{Marked: true})
+	}
+	t.service.Check(s.founding.Cluster, settings, leads)
+	for _, m := range s.members {
+		if m.Leading() && settings.Marked {
+			t.maintain(m)
+		} else {
+			m.backup = nil
+		}
+	}
+}
+
+func (t *tiering) maintain(m *member) {
+	if p, ok := m.partition(); ok {
+		p.MaintainTier(m)
+	}
+	if m.backup == nil {
+		m.backup = &backup.Writer{Service: t.service, Slots: &t.writers, ID: m.id, Group: m}
+	}
+	m.backup.Maintain()
+}
+
+// describe answers DescribeTier.
+func (t *tiering) describe(m *member) (call.Response, *model.Error) {
+	p, ok := m.partition()
+	if !ok || !m.Leading() {
+		return nil, m.NotLeader()
+	}
+	status, problem := p.TierStatus(), tier.ErrNotConfigured
+	if t.service != nil {
+		problem = t.service.Problem()
+	}
+	if m.backup != nil {
+		status.BackupEnd, problem = m.backup.Saved.End, cmp.Or(problem, m.backup.Task.Err)
+	}
+	if problem != nil {
+		status.Problem = problem.Error()
+	}
+	return status, nil
+}
+
+// Tier gives partitions access to the object store.
+func (m *member) Tier() *tier.Service { return m.s.tiering.service }
+
+// Applied implements backup.Group.
+func (m *member) Applied() uint64 { return m.r.Applied() }
+
+// BackupState implements backup.Group.
+func (m *member) BackupState() backup.State {
+	switch g := m.machine.(type) {
+	case *partition.Machine:
+		return backup.State{Data: g.BackupState(), Start: g.LogStart(), End: g.TieredEnd()}
+	case *meta.Machine:
+		return backup.State{Data: g.BackupState(), Groups: g.Catalog().Groups(), NextGroup: g.NextGroup()}
+	}
+	return backup.State{}
+}
+
+// TierStats describes a node's use of the object store. Counters run from the start.
+type TierStats struct {
+	Available              bool // the last health check succeeded
+	CacheBytes             int
+	CacheHits, CacheMisses uint64
+	UploadedBytes          uint64
+	PendingBytes           uint64 // of closed segments that wait for their upload, in partitions led here
+	BackupsBehind          int    // groups led here whose newest manifest is not current
+	Failures               uint64 // of uploads, manifests and deletions
+	LostReads              uint64 // reads that failed with DATA_LOSS
+}
+
+// Tier returns the current TierStats.
+func (s *Shard) Tier() TierStats {
+	t := s.tiering.service
+	if t == nil {
+		return TierStats{}
+	}
+	out := TierStats{Available: t.Ready(), CacheBytes: t.Stats.CacheBytes, CacheHits: t.Stats.CacheHits,
+		CacheMisses: t.Stats.CacheMisses, UploadedBytes: t.Stats.UploadedBytes, Failures: t.Stats.Failures,
+		LostReads: t.Stats.LostReads}
+	for _, m := range s.members {
+		if !m.Leading() {
+			continue
+		}
+		if p, ok := m.partition(); ok {
+			out.PendingBytes += p.PendingUploadBytes()
+		}
+		if m.backup == nil || m.backup.Covered != m.Applied() {
+			out.BackupsBehind++
+		}
+	}
+	return out
+}
+
+// LocalRetentionWarning returns why a local retention has no effect, or "" if it has.
+func (s *Shard) LocalRetentionWarning() string {
+	return tier.LocalRetentionWarning(s.Catalog(), s.cfg.ObjectStore)
+}

@@ -16,6 +16,14 @@ import (
 // maxRepairs is how often a batch is repaired for one read.
 const maxRepairs = 3
 
+// A segment read gets sharedReadBytes divided by the number of reads in progress, and at least
+// minReadBytes or one batch. Otherwise many readers would fill the memory, and queue for so long
+// that all of them time out.
+const (
+	sharedReadBytes = 16 << 20
+	minReadBytes    = 64 << 10
+)
+
 // storedRead is a read of segments under way, for the member's machine or, with
 // scrubs set, for the scrub.
 type storedRead struct {
@@ -48,6 +56,7 @@ type damageCount struct {
 
 func (s *Shard) read(r storedRead) {
 	s.lastRead++
+	r.maxBytes = min(r.maxBytes, max(sharedReadBytes/(len(s.reads)+1), minReadBytes))
 	s.reads[s.lastRead] = r
 	s.emitRead(s.lastRead, &r)
 }

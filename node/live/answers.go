@@ -1,6 +1,7 @@
 package live
 
 import (
+	"cmp"
 	"io"
 	"net/http"
 
@@ -32,6 +33,17 @@ func (n *Node) answering(size int) (written func(), err *model.Error) {
 			"%d MiB of responses are waiting for clients to read them; retry later", n.budgets.responseBytes>>20)
 	}
 	return func() { n.answers.Add(-int64(size)) }, nil
+}
+
+// readLimit reduces the max_bytes of a pull or fetch to a quarter of the free response budget.
+// When none is free, readers get responses that are too small to be refused.
+func (n *Node) readLimit(maxBytes uint32) uint32 {
+	const defaultMaxBytes = 1 << 20
+	limit := uint32(max((n.budgets.responseBytes-n.answers.Load())/4, largeAnswer/2))
+	if cmp.Or(maxBytes, defaultMaxBytes) > limit {
+		return limit
+	}
+	return maxBytes
 }
 
 // Send implements connect.ServerStream.

@@ -45,11 +45,33 @@ func expansion(raw bool, ranges []call.PulledRange) (size int) {
 	return size
 }
 
-// withSlot calls build once a slot for the given expansion is free.
-func withSlot[T any](ctx context.Context, size int, build func() (*T, *model.Error)) (*T, *model.Error) {
+// storedBytes is the size of the batches of ranges. Consecutive ranges may share a batch.
+func storedBytes(ranges []call.PulledRange) (size int) {
+	var last *byte
+	for _, r := range ranges {
+		for _, v := range r.Batches {
+			if last != &v[0] {
+				size, last = size+len(v), &v[0]
+			}
+		}
+	}
+	return size
+}
+
+// withSlot calls build once a slot for the expansion of ranges is free. Meanwhile their batches
+// count against the node's response budget.
+func withSlot[T any](
+	ctx context.Context, n *Node, raw bool, ranges []call.PulledRange, build func() (*T, *model.Error),
+) (*T, *model.Error) {
+	size := expansion(raw, ranges)
 	if size <= freeExpansion {
 		return build()
 	}
+	release, refusal := n.answering(storedBytes(ranges))
+	if refusal != nil {
+		return nil, refusal
+	}
+	defer release()
 	slots := smallSlots
 	if size > smallExpansion {
 		slots = largeSlots
@@ -65,15 +87,15 @@ func withSlot[T any](ctx context.Context, size int, build func() (*T, *model.Err
 
 func (n *Node) pullResponse(ctx context.Context, raw bool, r *call.PullResult) (
 	*tapedeckv1.PullResponse, *model.Error) {
-	return withSlot(ctx, expansion(raw, r.Ranges), func() (*tapedeckv1.PullResponse, *model.Error) {
+	return withSlot(ctx, n, raw, r.Ranges, func() (*tapedeckv1.PullResponse, *model.Error) {
 		return fromPull(n.book, raw, r)
 	})
 }
 
-func fetchResponse(ctx context.Context, req *tapedeckv1.FetchRequest, r *call.FetchResult) (
+func (n *Node) fetchResponse(ctx context.Context, req *tapedeckv1.FetchRequest, r *call.FetchResult) (
 	*tapedeckv1.FetchResponse, *model.Error) {
 	ranges := []call.PulledRange{{Range: call.Range{From: r.Offset, To: r.Next}, Batches: r.Batches}}
-	return withSlot(ctx, expansion(req.GetRawBatches(), ranges), func() (*tapedeckv1.FetchResponse, *model.Error) {
+	return withSlot(ctx, n, req.GetRawBatches(), ranges, func() (*tapedeckv1.FetchResponse, *model.Error) {
 		return fromFetch(req, r)
 	})
 }

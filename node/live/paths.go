@@ -142,17 +142,18 @@ func (p *path) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = connecthttp.NewErrorWriter().Write(w, plainRequest, err)
 		return
 	}
-	var body bytes.Buffer
-	if err := jsonCodec().MarshalWrite(r.Context(), &body, res); err != nil {
-		http.Error(w, "the response cannot be encoded as JSON: "+err.Error(), http.StatusInternalServerError)
-		return
-	}
-	written, refusal := p.node.answering(body.Len())
+	// The estimated size of the JSON counts before it is allocated.
+	written, refusal := p.node.answering(proto.Size(res) * 3 / 2)
 	if refusal != nil {
 		_ = connecthttp.NewErrorWriter().Write(w, plainRequest, p.node.wireError(refusal))
 		return
 	}
 	defer written()
+	var body bytes.Buffer
+	if err := jsonCodec().MarshalWrite(r.Context(), &body, res); err != nil {
+		http.Error(w, "the response cannot be encoded as JSON: "+err.Error(), http.StatusInternalServerError)
+		return
+	}
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = body.WriteTo(w)
 }

@@ -47,13 +47,13 @@ func (n pubsub) Fetch(ctx context.Context, req *tapedeckv1.FetchRequest) (*taped
 	wait = boundWait(ctx, wait)
 	r, err := askFor[*call.FetchResult](ctx, n.Node, &call.Fetch{
 		Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()), Offset: model.Offset(req.GetOffset()),
-		MaxMessages: req.GetMaxMessages(), MaxBytes: req.GetMaxBytes(), Wait: wait, NoForward: req.GetNoForward(),
-		Unpacked: !req.GetRawBatches(),
+		MaxMessages: req.GetMaxMessages(), MaxBytes: n.readLimit(req.GetMaxBytes()), Wait: wait,
+		NoForward: req.GetNoForward(), Unpacked: !req.GetRawBatches(),
 	}, wait)
 	if err != nil {
 		return nil, err
 	}
-	res, failure := fetchResponse(ctx, req, r)
+	res, failure := n.fetchResponse(ctx, req, r)
 	if failure != nil {
 		return nil, n.wireError(failure)
 	}
@@ -73,8 +73,8 @@ func (n pubsub) Pull(ctx context.Context, req *tapedeckv1.PullRequest) (*tapedec
 	wait = boundWait(ctx, wait)
 	r, err := askFor[*call.PullResult](ctx, n.Node, &call.Pull{
 		Subscription: req.GetSubscription(), Member: model.MemberID(req.GetMember()), Static: req.GetStatic(),
-		PullSequence: req.GetPullSequence(), MaxMessages: req.GetMaxMessages(), MaxBytes: req.GetMaxBytes(), Wait: wait,
-		Started: started, Unpacked: !req.GetRawBatches(),
+		PullSequence: req.GetPullSequence(), MaxMessages: req.GetMaxMessages(), MaxBytes: n.readLimit(req.GetMaxBytes()),
+		Wait: wait, Started: started, Unpacked: !req.GetRawBatches(),
 	}, wait)
 	if err != nil {
 		return nil, err

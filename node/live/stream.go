@@ -34,6 +34,7 @@ func (n pubsub) StreamPull(
 	}
 	for ; ; pull.PullSequence++ {
 		next := pull
+		next.MaxBytes = n.readLimit(pull.MaxBytes)
 		if next.Wait = boundWait(ctx, streamWait); next.Wait == 0 {
 			return n.wireError(n.spent(ctx))
 		}

@@ -47,7 +47,7 @@ func (s *Shard) mayInstall(m *member, msg *pb.Message) bool {
 	}
 	trial := s.blank(m.g.group)
 	if err := trial.Restore(msg.GetSnapshot().GetData()); err != nil {
-		s.note("group %d: a snapshot from the leader does not decode: %v", m.id, err)
+		s.note("group %d: cannot decode the leader's snapshot: %v", m.id, err)
 		return false
 	}
 	own, ok := m.partition()
@@ -180,7 +180,7 @@ func (s *Shard) copied(ask uint64, from model.NodeID, resp call.Response, err *m
 	for run := r.Run; len(run) > 0; {
 		v, perr := batch.Parse(run)
 		if perr != nil {
-			s.note("group %d: node %s sent a damaged batch at offset %d: %v", m.id, c.from, c.at, perr)
+			s.note("group %d: node %s sent a corrupt batch at offset %d: %v", m.id, c.from, c.at, perr)
 			break
 		}
 		run = run[len(v):]

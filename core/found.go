@@ -31,7 +31,7 @@ func (s *Shard) helloed(p *peer, h *hello) {
 	if err := h.check(); err != nil {
 		if !p.warned {
 			p.warned = true
-			s.note("node %s introduces itself wrongly: %v", p.node.ID, err)
+			s.note("node %s sent an invalid handshake: %v", p.node.ID, err)
 		}
 		return
 	}
@@ -50,7 +50,7 @@ func (s *Shard) helloed(p *peer, h *hello) {
 	}
 	if h.peers != s.peersHash() && !p.warned && !p.later && s.founding == nil && h.founding == nil {
 		p.warned = true
-		s.note("node %s is configured with other peers than this node: give every node the same list", p.node.ID)
+		s.note("node %s has a different peer list: use the same --peers on every node", p.node.ID)
 	}
 	p.empty, p.cluster, p.backs = h.founding == nil, 0, h.backs
 	if h.founding != nil {
@@ -72,7 +72,7 @@ func (s *Shard) helloed(p *peer, h *hello) {
 		s.maybeFound()
 	case h.founding != nil && h.founding.Cluster != s.founding.Cluster && !p.warned:
 		p.warned = true
-		s.note("node %s belongs to another cluster (%x, this is %x): its packets mean nothing here",
+		s.note("node %s belongs to another cluster (%x, this is %x): ignoring its packets",
 			p.node.ID, h.founding.Cluster, s.founding.Cluster)
 	case h.answer && h.founding != nil && h.founding.Cluster == s.founding.Cluster && s.meta != nil &&
 		!s.inCatalog(p.node.ID):
@@ -88,8 +88,8 @@ func (s *Shard) joinFounding(p *peer, f *meta.Founding) {
 	}
 	if !p.warned {
 		p.warned = true
-		s.note("this data folder is empty, and node %s belongs to cluster %x, which does not know it: "+
-			"this node joins with new replicas once the cluster takes it in", p.node.ID, f.Cluster)
+		s.note("the data directory is empty and node %s belongs to existing cluster %x: "+
+			"waiting to join it with new replicas", p.node.ID, f.Cluster)
 	}
 }
 
@@ -181,7 +181,7 @@ func (s *Shard) maybeFound() {
 		}
 	}
 	if err := f.Validate(); err != nil {
-		s.note("this cluster cannot be founded: %v", err)
+		s.note("cannot bootstrap the cluster: %v", err)
 		return
 	}
 	s.found(f)

@@ -133,7 +133,7 @@ func TestDifferentPeerListsAreComplainedOf(t *testing.T) {
 	r.nodes["n2"].start()
 	r.run(5 * time.Second)
 	all := strings.Join(append(r.nodes["n1"].notes, r.nodes["n2"].notes...), "\n")
-	if !strings.Contains(all, "is configured with other peers") {
+	if !strings.Contains(all, "has a different peer list") {
 		t.Fatalf("notes: %s", all)
 	}
 	if f := r.founded(); len(f) != 0 {

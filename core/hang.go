@@ -50,8 +50,8 @@ func (s *Shard) lookAtDisk() {
 	if d.looks++; d.looks >= diskHangsFrom && !d.hangs {
 		d.hangs = true
 		s.cfg.Probe.Hit(probe.DiskHangs)
-		s.note("the disk has completed nothing for %v: other nodes lead until it does; look at the system's log for "+
-			"its errors, and stop this node if the disk does not come back", diskHangsFrom*diskLookEvery)
+		s.note("the disk has been stalled for %v: transferring leadership to other nodes; "+
+			"check the system log for disk errors, and stop this node if the disk does not recover", diskHangsFrom*diskLookEvery)
 	}
 }
 
@@ -59,7 +59,7 @@ func (s *Shard) lookAtDisk() {
 func (s *Shard) diskGoesOn() {
 	if s.disk.looks = 0; s.disk.hangs {
 		s.disk.hangs = false
-		s.note("the disk works again")
+		s.note("the disk has recovered")
 	}
 }
 

@@ -39,7 +39,7 @@ func TestADiskThatHangsLeadsNothing(t *testing.T) {
 		t.Errorf("another one led after %v", waited)
 	}
 	r.publish(g.Replicas[1].Node, "orders", "m")
-	if !first.s.Load().DiskHangs || !strings.Contains(strings.Join(first.notes, "\n"), "the disk has completed nothing") {
+	if !first.s.Load().DiskHangs || !strings.Contains(strings.Join(first.notes, "\n"), "the disk has been stalled") {
 		t.Errorf("nobody was told: %q", first.notes)
 	}
 	for range 10 {

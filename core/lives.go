@@ -158,7 +158,7 @@ func (s *Shard) toldSetBack(p *peer, l *life) {
 		return
 	}
 	s.cfg.Probe.Hit(probe.SetBackHeard)
-	s.refused = fmt.Sprintf("node %s remembers a later state of this data folder: started %d times with %d journal "+
-		"records, here it began start %d with %d; an old copy was put in its place, and what was written since is missing",
+	s.refused = fmt.Sprintf("node %s has seen a later state of this data directory (boot %d with %d journal records; "+
+		"this is boot %d with %d): it was restored from an old copy, and later writes are missing",
 		p.node.ID, model.Incarnation{Boot: l.boot}.Starts(), l.durable, s.self.Starts(), s.journal.base)
 }

@@ -217,7 +217,7 @@ func (s *Shard) endMember(m *member) {
 	for _, ref := range slices.Sorted(maps.Keys(s.refs)) {
 		if s.refs[ref].member == m {
 			s.replyRef(ref, nil, model.Reasoned(model.FailedPrecondition, model.ReasonNotLeader, retryHint,
-				"node %s has no replica of group %d any more", s.cfg.Self, m.id))
+				"node %s no longer has a replica of group %d", s.cfg.Self, m.id))
 		}
 	}
 }

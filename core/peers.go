@@ -325,8 +325,8 @@ func (s *Shard) packetDamaged(from model.NodeID) {
 	s.cfg.Probe.Hit(probe.PacketDamaged)
 	if p := s.peer(from); p != nil && !p.damaged {
 		p.damaged = true
-		s.note("a packet of node %s arrived damaged and was dropped, as each such one will be (metric "+
-			"tapedeck_packets_damaged_total): look at the network between the two, and at their memory", from)
+		s.note("dropped a corrupt packet from node %s: check the network and both nodes' memory; "+
+			"further drops are only counted in tapedeck_packets_damaged_total", from)
 	}
 }
 
@@ -344,7 +344,7 @@ func (s *Shard) incarnation(p *peer, inc model.Incarnation) bool {
 		return false
 	case p.inc.Boot != 0 && p.inc.Disk != inc.Disk && p.registered == p.inc.Disk:
 		s.cfg.Probe.Hit(probe.OtherFolder)
-		s.note("node %s comes with another data folder (disk %x, was %x): it was wiped, and is not the replica it was",
+		s.note("node %s has a different data directory (disk %x, was %x): treating it as wiped",
 			p.node.ID, uint64(inc.Disk), uint64(p.inc.Disk))
 	}
 	if p.inc.Boot != 0 {

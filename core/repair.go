@@ -112,8 +112,8 @@ func (s *Shard) mayRepair(id uint64, r *storedRead, d *SegmentDamage) bool {
 			m.lost = &d.Offset
 			s.damage.unrepaired++
 			s.cfg.Probe.Hit(probe.DamageNotRepaired)
-			s.note("group %d: offset %d in segment file %s is damaged again after each of %d repairs: "+
-				"the disk does not keep what is written; replace it", m.id, d.Offset, d.File, maxRepairs)
+			s.note("group %d: offset %d in segment file %s is still corrupt after %d repairs: the disk is losing writes; "+
+				"replace it", m.id, d.Offset, d.File, maxRepairs)
 		}
 		return false
 	case m.repair != nil:
@@ -124,7 +124,7 @@ func (s *Shard) mayRepair(id uint64, r *storedRead, d *SegmentDamage) bool {
 	if !again {
 		s.damage.found++
 		s.cfg.Probe.Hit(probe.DamageFound)
-		s.note("group %d: segment file %s is damaged at byte %d, offset %d: %s", m.id, d.File, d.Position, d.Offset, d.Cause)
+		s.note("group %d: segment file %s is corrupt at byte %d, offset %d: %s", m.id, d.File, d.Position, d.Offset, d.Cause)
 	}
 	m.repair = &repairing{damage: *d, again: again, waiting: []uint64{id}, retryAt: model.Never}
 	s.askRepair(m)
@@ -138,8 +138,8 @@ func (s *Shard) askRepair(m *member) {
 	p.ask = 0
 	others := m.others()
 	if p.tried >= len(others) {
-		s.failRepair(m, model.Errorf(model.DataLoss, "offset %d of this partition is damaged on node %s (segment file %s, "+
-			"byte %d), and no other replica could give it", p.damage.Offset, s.cfg.Self, p.damage.File, p.damage.Position))
+		s.failRepair(m, model.Errorf(model.DataLoss, "offset %d of this partition is corrupt on node %s (segment file %s, "+
+			"byte %d), and no other replica could supply it", p.damage.Offset, s.cfg.Self, p.damage.File, p.damage.Position))
 		return
 	}
 	p.from = others[p.tried]

@@ -37,7 +37,7 @@ func TestADiskThatKeepsNoRepairIsGivenUp(t *testing.T) {
 	if l := lead.s.Load(); l.Reads != 0 || l.Unrepaired == 0 {
 		t.Fatalf("%+v", l)
 	}
-	if !strings.Contains(strings.Join(lead.notes, "\n"), "does not keep what is written") {
+	if !strings.Contains(strings.Join(lead.notes, "\n"), "is losing writes") {
 		t.Fatalf("nobody was told: %q", lead.notes)
 	}
 	lead.rots = false

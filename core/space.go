@@ -37,14 +37,13 @@ func (s *Shard) diskSpace(free uint64) {
 	switch {
 	case s.diskLow && !was:
 		s.cfg.Probe.Hit(probe.DiskLow)
-		s.note("the disk is nearly full, %s are free: messages to partitions that this node leads are refused "+
-			"until %s are (disk-low and disk-high say when); what other leaders send is still stored, "+
-			"and with no space left this node stops: "+
-			"free space, enlarge the disk, or shorten retention", sizeText(free), sizeText(s.cfg.Limits.FreeHigh))
+		s.note("the disk is nearly full (%s free): partitions led by this node reject publishes until free space reaches "+
+			"%s (see --disk-low and --disk-high); replication continues, and the node stops if space runs out: free space, "+
+			"enlarge the disk, or shorten retention", sizeText(free), sizeText(s.cfg.Limits.FreeHigh))
 		s.makeRoom()
 	case was && !s.diskLow:
 		s.cfg.Probe.Hit(probe.DiskRoom)
-		s.note("the disk has room again, %s are free: messages are taken", sizeText(free))
+		s.note("disk space has recovered (%s free): accepting publishes again", sizeText(free))
 	}
 }
 
@@ -89,7 +88,7 @@ func (s *Shard) lowDisk(n model.NodeID) bool {
 func (s *Shard) room(m *member) *model.Error {
 	if s.behind {
 		return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
-			"the disk of node %s does not keep up with writing segments", s.cfg.Self)
+			"the disk of node %s cannot keep up with segment writes", s.cfg.Self)
 	}
 	var low []string
 	replicas := m.r.Group().Replicas
@@ -106,6 +105,6 @@ func (s *Shard) room(m *member) *model.Error {
 	}
 	slices.Sort(low)
 	return model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, time.Second,
-		"the disk of node %s is nearly full: free space, or shorten retention; publishing resumes by itself",
+		"the disk of node %s is nearly full: free space, or shorten retention; publishing resumes automatically",
 		strings.Join(low, ", "))
 }

@@ -26,8 +26,8 @@ func TestAFullDiskDoesNotWaitForTheNextCheckpoint(t *testing.T) {
 	n.step(DiskSpace{Free: 50})
 	said := strings.Join(n.notes, "\n")
 	for _, part := range []string{
-		"50 bytes are free: messages to partitions that this node leads are refused until 200 bytes are",
-		"what other leaders send is still stored", "free space, enlarge the disk"} {
+		"(50 bytes free): partitions led by this node reject publishes until free space reaches 200 bytes",
+		"replication continues", "free space, enlarge the disk"} {
 		if !strings.Contains(said, part) {
 			t.Fatalf("%q is not in %q", part, said)
 		}

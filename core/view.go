@@ -157,7 +157,7 @@ func unsealed(data []byte) wire.Codec {
 	body, whole := wire.Unseal(data)
 	c := wire.Codec{Buf: body, Decoding: true}
 	if !whole {
-		c.Fail(errors.New("its checksum is another"))
+		c.Fail(errors.New("checksum mismatch"))
 	}
 	return c
 }

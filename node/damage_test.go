@@ -77,7 +77,7 @@ func TestTheScrubFindsAndRepairsDamage(t *testing.T) {
 				t.Fatalf("%s is not what it was after a repair of bit %d", name, bit)
 			}
 		}
-		if !c.noted("segment file " + name + " is damaged at byte 0") {
+		if !c.noted("segment file " + name + " is corrupt at byte 0") {
 			t.Fatal("nobody was told which file, and where")
 		}
 	}

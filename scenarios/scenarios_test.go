@@ -68,7 +68,7 @@ func TestMistakesAreRefused(t *testing.T) {
 	const head = "cluster seed=1\n----\n\n"
 	for text, want := range map[string]string{
 		"publish orders\n----\n":                         "line 1",
-		"cluster nodes=3\n----\n":                        "line 1, column 1: cluster: lacks seed=",
+		"cluster nodes=3\n----\n":                        "line 1, column 1: cluster: requires seed=",
 		head + "dance\n----\n":                           `line 4, column 1: "dance" is not a command`,
 		head + "run 2\n----\n":                           `line 4, column 5: run: "2" is not a duration with a unit`,
 		head + "run 2s 3s\n----\n":                       `line 4, column 8: run: does not take "3s"`,
@@ -78,7 +78,7 @@ func TestMistakesAreRefused(t *testing.T) {
 		head + "restart n1\n----\n":                      "line 4, column 9: restart: n1 is running",
 		head + "run 1s\n":                                "missing ----",
 		head + "----\n":                                  "line 4: ---- without a command",
-		head + "cluster seed=2\n----\n":                  "line 4, column 1: cluster: is there already",
+		head + "cluster seed=2\n----\n":                  "line 4, column 1: cluster: can appear only once",
 		head + "strike crash n1\n----\n":                 "line 4, column 1: strike: can be used only in a swarm",
 		"swarm seed=1\ncrash n1\n----\n":                 "line 2, column 1: crash: cannot be used in a swarm",
 		"swarm seed=1\nstrike quake n1\n----\n":          "line 2, column 8: strike: \"quake\" is not one of",

@@ -10,7 +10,7 @@ func init() { handlers["cluster"] = (*scenario).cluster }
 
 func (s *scenario) cluster(c *command) {
 	if s.run != nil || s.plan != nil {
-		c.fail("is there already; a file has one cluster")
+		c.fail("can appear only once in a file")
 	}
 	o := calm(c)
 	w := newWorld(o, s.see)
@@ -28,7 +28,7 @@ func (s *scenario) cluster(c *command) {
 func calm(c *command) Options {
 	ms := time.Millisecond
 	if !c.has("seed") {
-		c.fail("lacks seed=; write one, so that the replay is the same everywhere")
+		c.fail("requires seed= so that the run is reproducible")
 	}
 	o := Options{Seed: c.num("seed", 0), Nodes: int(c.num("nodes", 3)), Coordinators: uint32(c.num("coordinators", 1)),
 		Liveness: 60 * time.Second,
@@ -36,7 +36,7 @@ func calm(c *command) Options {
 		Disk:     DiskOptions{MinSync: ms, MaxSync: ms, MinWrite: ms / 10, MaxWrite: ms / 10},
 	}
 	if o.Nodes < 1 || o.Nodes > 9 {
-		c.fail("nodes=%d; from 1 to 9 are possible", o.Nodes)
+		c.fail("nodes=%d is outside the range 1 to 9", o.Nodes)
 	}
 	o.Limits.FreeLow = c.num("free", 1)
 	o.Limits.FreeHigh = 2 * o.Limits.FreeLow

@@ -65,7 +65,7 @@ func (m *nemesis) full(n *simNode, free uint64) func() {
 	}
 	return func() {
 		n.disk.Heal()
-		m.w.fault(n.id, kindNotice, "its disk has room again")
+		m.w.fault(n.id, kindNotice, "disk space restored")
 	}
 }
 
@@ -164,7 +164,7 @@ func (n *simNode) watchMending(folder *simdisk.Disk) {
 			return // rebuilt, or gone
 		case n.up && n.unsound(nil) == "":
 			n.harm.damaged = false
-			n.w.fault(n.id, kindNotice, "its damage is mended")
+			n.w.fault(n.id, kindNotice, "corruption repaired")
 			if n.host.Shard().Load().Repaired > 0 {
 				n.w.probe("damage mended by another replica")
 			} else {
@@ -373,7 +373,7 @@ func (m *nemesis) astray(n *simNode, k *Strike) func() {
 	n.crash(k.unsyncedAt(0))
 	own, other := n.disk, simdisk.New()
 	n.disk = other
-	m.w.fault(n.id, kindNotice, "it is started on another folder")
+	m.w.fault(n.id, kindNotice, "started on the wrong data directory")
 	m.w.harmed++
 	harmed := m.w.harmed
 	n.start()
@@ -386,7 +386,7 @@ func (m *nemesis) astray(n *simNode, k *Strike) func() {
 		}
 		n.disk, n.harm.damaged = own, false
 		n.w.harmed++
-		n.w.fault(n.id, kindNotice, "its own folder is back")
+		n.w.fault(n.id, kindNotice, "original data directory restored")
 		n.w.probe("own folder back")
 		n.start()
 	}
@@ -427,6 +427,6 @@ func (n *simNode) setBackTo(old *simdisk.Disk) {
 	old.Heal()
 	n.disk, n.harm.damaged, n.harm.past = old, true, true
 	n.w.harmed++
-	n.w.fault(n.id, kindNotice, "its folder is an old copy")
+	n.w.fault(n.id, kindNotice, "data directory replaced by an old copy")
 	n.w.probe("set back")
 }

@@ -106,7 +106,7 @@ func (v *invariants) after(n *simNode) {
 	}
 	v.checkStepWork(n)
 	if kept := shard.RecentBytes(); kept > v.recent {
-		v.w.violate("memory within bounds", "%s keeps %d bytes of what its replicas applied in memory; its limit is %d",
+		v.w.violate("memory within bounds", "%s caches %d bytes of applied entries; its limit is %d",
 			n.id, kept, v.recent)
 	}
 }
@@ -276,7 +276,7 @@ func (v *invariants) holding(n *simNode, s *subscription.View, limit outLimits) 
 		}
 	}
 	if limit.all > 0 && all > limit.all {
-		v.w.violate("in-flight limit", "%s: %d messages of %s are out; its limit is %d", n.id, all, s.Ref, limit.all)
+		v.w.violate("in-flight limit", "%s: %d messages of %s are in flight; its limit is %d", n.id, all, s.Ref, limit.all)
 	}
 }
 
@@ -308,8 +308,8 @@ func (v *invariants) sending(n *simNode, to model.NodeID, packet []byte) {
 			// the leader of its term hears it.
 			view := r.View()
 			if last := view.Last; m.Term == view.Term && m.Index > last {
-				v.w.violate("append durable before it is acknowledged", "%s acknowledges entry %d of group %d; durable is "+
-					"entry %d", n.id, m.Index, m.Group, last)
+				v.w.violate("append durable before it is acknowledged",
+					"%s acknowledged entry %d of group %d, but its log is durable only up to %d", n.id, m.Index, m.Group, last)
 			}
 		}
 	}

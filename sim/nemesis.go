@@ -330,10 +330,10 @@ func (m *nemesis) drawFreeze(s *stream) *Strike {
 // freeze stops a wall clock and returns what sets it right.
 func (w *World) freeze(n *simNode) func() {
 	n.clock.freeze(w.loop.now)
-	w.fault(n.id, kindClock, "wall clock stands still")
+	w.fault(n.id, kindClock, "wall clock frozen")
 	return func() {
 		n.clock.thaw(w.loop.now)
-		w.fault(n.id, kindClock, "wall clock is set right")
+		w.fault(n.id, kindClock, "wall clock corrected")
 	}
 }
 

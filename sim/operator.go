@@ -325,7 +325,7 @@ func (o *operator) comeBack(n *simNode) {
 		return
 	}
 	o.back[n.id], o.leaving = true, n
-	o.say("%s is started again, emptied", n.id)
+	o.say("%s restarts with an empty directory", n.id)
 	n.wipe()
 	w.engage(n)
 	w.loop.after(3*time.Second, func() {

@@ -46,7 +46,7 @@ func (w *World) call(n *simNode, client string, c call.Client, timeout time.Dura
 	w.loop.after(timeout, func() {
 		if r.done != nil {
 			r.finish(nil, model.Reasoned(model.DeadlineExceeded, model.ReasonUnknownOutcome, 0,
-				"no answer within %v", timeout))
+				"no response within %v", timeout))
 			r.cancel()
 		}
 	})

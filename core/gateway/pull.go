@@ -277,7 +277,7 @@ func (p *pulling) over() {
 	if p.granted.Replay && len(p.granted.Ranges) > 0 {
 		// An empty answer would confirm what never arrived.
 		p.g.reply(p.rq, nil, model.Errorf(model.Unavailable,
-			"what this pull gave before cannot be read at the moment; pull again with the same pull_sequence"))
+			"the messages of this repeated pull are temporarily unreadable; pull again with the same pull_sequence"))
 		return
 	}
 	if p.c.PullSequence != 0 || p.overtaken > 0 {
@@ -454,7 +454,7 @@ func (p *pulling) deliver() {
 			if i = containing(p.ranges, r, i); i < 0 {
 				// Left out, the next pull would take it for received.
 				p.g.reply(p.rq, nil, model.Errorf(model.Unavailable,
-					"what may be delivered is not what was read; pull again with the same pull_sequence"))
+					"the deliverable messages changed during the pull; pull again with the same pull_sequence"))
 				return
 			}
 			part, _ := clip(above(p.ranges[i].Batches, r.From), r.From, uint32(r.To-r.From))

@@ -90,7 +90,7 @@ func codeReplica(c *wire.Codec, r *model.Replica) {
 // Validate says what is wrong with a founding.
 func (f Founding) Validate() error {
 	if n := len(f.Nodes); n < 1 || n > MaxNodes {
-		return fmt.Errorf("a cluster is founded by 1 to %d nodes, not by %d", MaxNodes, n)
+		return fmt.Errorf("a new cluster needs 1 to %d nodes, not %d", MaxNodes, n)
 	}
 	if f.Coordinators < 1 || f.Coordinators > MaxCoordinators {
 		return fmt.Errorf("a cluster has 1 to %d coordinator groups, not %d", MaxCoordinators, f.Coordinators)

@@ -282,7 +282,7 @@ func (s *state) rebuildNode(r *call.RebuildNode) *model.Error {
 			continue
 		}
 		return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryAfter,
-			"group %d, of which node %q holds a replica, is changing its members already; try again later", g.ID, n.ID)
+			"group %d, which has a replica on node %q, is already changing membership; try again later", g.ID, n.ID)
 	}
 	for _, g := range s.groups {
 		for _, m := range g.Replicas {
@@ -301,7 +301,8 @@ func (s *state) movePartition(r *call.MovePartition) *model.Error {
 		return model.TopicNotFound(s, r.Topic)
 	}
 	if int(r.Partition) >= len(t.Partitions) {
-		return model.Invalid("partition", "is %d; topic %q has %d, counted from 0", r.Partition, t.Name, len(t.Partitions))
+		return model.Invalid("partition",
+			"%d does not exist; topic %q has a partition count of %d, numbered from 0", r.Partition, t.Name, len(t.Partitions))
 	}
 	g, _ := s.Group(t.Partitions[r.Partition])
 	to, ok := s.node(r.To)
@@ -309,13 +310,13 @@ func (s *state) movePartition(r *call.MovePartition) *model.Error {
 		return nodeNotFound(r.To)
 	}
 	if g.Change.ID != 0 {
-		return throttled("partition %d of topic %q is moving already", r.Partition, t.Name)
+		return throttled("partition %d of topic %q is already moving", r.Partition, t.Name)
 	}
 	if to.Draining || to.Leaving {
-		return model.Errorf(model.FailedPrecondition, "node %q takes no new replicas: it is being drained", to.ID)
+		return model.Errorf(model.FailedPrecondition, "node %q is being drained and accepts no new replicas", to.ID)
 	}
 	if holds(g, to.ID) {
-		return model.Errorf(model.FailedPrecondition, "node %q holds a replica of partition %d already", to.ID, r.Partition)
+		return model.Errorf(model.FailedPrecondition, "node %q already holds a replica of partition %d", to.ID, r.Partition)
 	}
 	if err := s.lost(g); err != nil {
 		return err

@@ -58,7 +58,7 @@ var refusals = []struct {
 	{"attempts alone", subscription(model.SubscriptionSettings{MaxAttempts: 3}),
 		model.InvalidArgument, "dead_letter_topic"},
 	{"dead letters to itself", subscription(model.SubscriptionSettings{MaxAttempts: 3, DeadLetterTopic: "orders"}),
-		model.InvalidArgument, "circle: orders → orders"},
+		model.InvalidArgument, "topics: orders → orders"},
 	{"dead letters to none", subscription(model.SubscriptionSettings{MaxAttempts: 3, DeadLetterTopic: "bill"}),
 		model.NotFound, `did you mean "bills"?`},
 	{"filter", subscription(model.SubscriptionSettings{Filter: "attributes.a = 'b'"}),

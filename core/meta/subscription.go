@@ -30,7 +30,7 @@ func (s *state) createSubscription(r *call.CreateSubscription) *model.Error {
 	}
 	if r.TopicID != 0 && r.TopicID != t.ID || len(r.StartsAt) > len(t.Partitions) {
 		return model.Reasoned(model.Unavailable, model.ReasonStaleMap, retryAfter,
-			"topic %q was deleted and made anew while the subscription's start was looked up; try again", r.Topic)
+			"topic %q was deleted and recreated while the subscription was being created; try again", r.Topic)
 	}
 	if len(s.subscriptions) >= maxSubscriptions {
 		return full("subscriptions", maxSubscriptions, "delete some")
@@ -96,12 +96,12 @@ func (s *state) updateSubscription(r *call.UpdateSubscription) *model.Error {
 	}
 	if m := r.Settings.Mode; m != model.ModeOrdered && m != old.Settings.Mode {
 		return model.Errorf(model.FailedPrecondition,
-			"mode: subscription %q is %s, which cannot be changed; make another subscription",
+			"mode: subscription %q is %s, which cannot be changed; create another subscription",
 			r.Subscription, describeMode(old.Settings.Mode))
 	}
 	if r.Settings.KeyOrdered && !old.Settings.KeyOrdered {
 		return model.Errorf(model.FailedPrecondition,
-			"key_ordered: cannot be changed; make another subscription beside %q", r.Subscription)
+			"key_ordered: cannot be changed for %q; create another subscription", r.Subscription)
 	}
 	d := *old
 	set, asked := &d.Settings, r.Settings
@@ -166,7 +166,7 @@ func (s *state) validateDeadLetters(topic string, settings model.SubscriptionSet
 		paths = paths[1:]
 		at := path[len(path)-1]
 		if at == topic {
-			return model.Invalid("dead_letter_topic", "messages would go round in a circle: %s",
+			return model.Invalid("dead_letter_topic", "would create a cycle of dead-letter topics: %s",
 				strings.Join(path, " → "))
 		}
 		if seen[at] {

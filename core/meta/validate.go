@@ -66,8 +66,8 @@ func validateTopic(partitions uint32, s model.TopicSettings) *model.Error {
 	case s.Replicas != 0 && s.Replicas != 1 && s.Replicas != 3 && s.Replicas != 5:
 		return model.Invalid("replicas", "is %d; use 1, 3 or 5", s.Replicas)
 	case s.MaxMessageBytes != 0 && s.MaxMessageBytes < minMessageBytes || s.MaxMessageBytes > model.MaxMessageBytes:
-		return model.Invalid("max_message_bytes", "is %d; it may be %d to %d: a message counts with its key and "+
-			"its attributes", s.MaxMessageBytes, minMessageBytes, model.MaxMessageBytes)
+		return model.Invalid("max_message_bytes", "%d is outside the range %d to %d (the size includes key and attributes)",
+			s.MaxMessageBytes, minMessageBytes, model.MaxMessageBytes)
 	}
 	if err := validateRetention("retention_time", s.RetentionTime); err != nil {
 		return err
@@ -95,7 +95,7 @@ func validateRetentions(s model.TopicSettings) *model.Error {
 // within refuses a duration outside [least, most]; zero means "not given".
 func within(field string, d, least, most time.Duration) *model.Error {
 	if d != 0 && (d < least || d > most) {
-		return model.Invalid(field, "is %v; use %v to %v, or nothing for the default", d, least, most)
+		return model.Invalid(field, "%v is outside the range %v to %v; omit it for the default", d, least, most)
 	}
 	return nil
 }
@@ -205,13 +205,13 @@ func validateTogether(s model.SubscriptionSettings) *model.Error {
 	switch {
 	case s.MaxAttempts > 0 && s.DeadLetterTopic == "":
 		return model.Invalid("max_delivery_attempts",
-			"needs a dead_letter_topic: a message that used its attempts up is never dropped")
+			"requires a dead_letter_topic for messages that exhaust their attempts")
 	case s.MaxAttempts == 0 && s.DeadLetterTopic != "":
-		return model.Invalid("dead_letter_topic", "needs max_delivery_attempts to say when messages go there")
+		return model.Invalid("dead_letter_topic", "requires max_delivery_attempts")
 	case s.MinBackoff > s.MaxBackoff && s.MaxBackoff != 0:
 		return model.Invalid("min_backoff", "is %v, more than the max_backoff of %v", s.MinBackoff, s.MaxBackoff)
 	case s.KeyOrdered && s.Mode != model.ModeShared:
-		return model.Invalid("key_ordered", "is for mode shared; mode ordered keeps the order of keys anyway")
+		return model.Invalid("key_ordered", "requires shared mode; ordered mode already preserves key order")
 	}
 	return nil
 }

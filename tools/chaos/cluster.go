@@ -235,7 +235,7 @@ func (c *cluster) dead() error {
 		p, want := n.proc, n.want
 		n.mu.Unlock()
 		if want && !p.alive() {
-			return fmt.Errorf("node %s ended by itself (%v): %s", n.id, p.err, p.lastWords())
+			return fmt.Errorf("node %s exited unexpectedly (%v): %s", n.id, p.err, p.lastWords())
 		}
 	}
 	return nil
@@ -291,7 +291,7 @@ func (c *cluster) awaitWhole(ctx context.Context, within time.Duration, gone map
 			return err
 		}
 		if !sleep(ctx, 100*time.Millisecond) {
-			return fmt.Errorf("the cluster is not whole after %v: %s", within, missing)
+			return fmt.Errorf("the cluster has not recovered after %v: %s", within, missing)
 		}
 	}
 }
@@ -301,30 +301,30 @@ func (c *cluster) missing(ctx context.Context, gone map[string]identity) string 
 	for _, n := range c.nodes {
 		s, err := n.client.GetCluster(ctx)
 		if err != nil {
-			return fmt.Sprintf("%s does not answer: %v", n.id, err)
+			return fmt.Sprintf("%s does not respond: %v", n.id, err)
 		}
 		if len(s.GetNodes()) != len(c.nodes) {
 			return fmt.Sprintf("%s knows %d nodes", n.id, len(s.GetNodes()))
 		}
 		for _, other := range s.GetNodes() {
 			if !other.GetReachable() && other.GetId() != n.id {
-				return fmt.Sprintf("%s does not reach %s", n.id, other.GetId())
+				return fmt.Sprintf("%s cannot reach %s", n.id, other.GetId())
 			}
 		}
 		for _, g := range s.GetGroups() {
 			if g.GetChanging() {
-				return fmt.Sprintf("%s says that group %d (%s/%d) changes its members",
+				return fmt.Sprintf("%s reports a membership change in group %d (%s/%d)",
 					n.id, g.GetId(), g.GetTopic(), g.GetPartition())
 			}
 		}
 		for id, old := range gone {
 			now := identityOf(s, id)
 			if now.disk == old.disk {
-				return fmt.Sprintf("%s knows %s by its old folder", n.id, id)
+				return fmt.Sprintf("%s still lists the old data directory of %s", n.id, id)
 			}
 			for r := range now.replicas {
 				if old.replicas[r] {
-					return fmt.Sprintf("%s counts on replica %d of %s, which is gone", n.id, r, id)
+					return fmt.Sprintf("%s still lists lost replica %d of %s", n.id, r, id)
 				}
 			}
 			if len(now.replicas) < len(old.replicas) {

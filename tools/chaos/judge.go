@@ -48,7 +48,7 @@ func (l *load) finish(ctx context.Context, folder string) (*outcome, error) {
 	o := &outcome{}
 	l.stopWriters()
 	if !within(flushPatience, l.writers.Wait) {
-		return nil, fmt.Errorf("the producers did not end within %v of healing", flushPatience)
+		return nil, fmt.Errorf("the producers did not finish within %v of healing", flushPatience)
 	}
 	if err := l.drain(ctx); err != nil {
 		o.problem("%v", err)
@@ -127,7 +127,7 @@ func (l *load) drain(ctx context.Context) error {
 				break
 			}
 			if !sleep(ctx, 100*time.Millisecond) {
-				return fmt.Errorf("%s is not read to its end %v after healing: %d messages are left (%v)",
+				return fmt.Errorf("%s is not drained %v after healing: %d messages are left (%v)",
 					ref, drainPatience, left, err)
 			}
 		}
@@ -276,7 +276,7 @@ func (l *load) count(o *outcome, final *checker.Final, logs *[partitions][]store
 		o.lost++
 	}
 	if o.unprocessed > 0 {
-		o.problem("%d messages were acked for a subscription, and no function had processed them", o.unprocessed)
+		o.problem("%d messages were acked without being processed by a handler", o.unprocessed)
 	}
 	if o.lost+o.duplicates+o.disorder > 0 {
 		o.problem("acknowledged and lost %d, duplicates %d, order violations %d", o.lost, o.duplicates, o.disorder)

@@ -48,18 +48,18 @@ type options struct {
 func main() {
 	var o options
 	var gib float64
-	flag.DurationVar(&o.time, "time", 30*time.Second, "how long to break things")
+	flag.DurationVar(&o.time, "time", 30*time.Second, "duration of fault injection")
 	flag.IntVar(&o.nodes, "nodes", 3, "number of nodes; with 5 the topic has 5 replicas")
-	flag.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano())%100_000, "seed of what happens when")
+	flag.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano())%100_000, "seed for the fault schedule")
 	flag.IntVar(&o.rate, "rate", 1200, "messages published per second")
 	flag.StringVar(&o.scenario, "scenario", "random", "one of: "+strings.Join(scenarioNames(), ", "))
-	flag.StringVar(&o.bin, "bin", "", "the tapedeck to run; empty: it is built")
+	flag.StringVar(&o.bin, "bin", "", "the tapedeck binary to run (default: build it)")
 	flag.StringVar(&o.oldBin, "old-bin", "bin/tapedeck-v1", "the version 1 binary for the upgrade scenario")
-	flag.BoolVar(&o.keep, "keep", false, "keep the folder of a run that passed, too")
+	flag.BoolVar(&o.keep, "keep", false, "keep the run's directory even if it passes")
 	flag.BoolVar(&o.tmpfs, "tmpfs", os.Geteuid() == 0, "put one node on a small file system and fill it (needs root)")
-	flag.Float64Var(&gib, "gib", 1, "size of the partition of the scenario big-reopen, in GiB")
+	flag.Float64Var(&gib, "gib", 1, "partition size for the big-reopen scenario, in GiB")
 	flag.BoolVar(&o.pprof, "pprof", false, "nodes serve Go's profiles at their port plus 10000")
-	flag.StringVar(&o.faults, "faults", "", "kinds of faults of a random run, such as kill,full; empty: all")
+	flag.StringVar(&o.faults, "faults", "", "fault kinds for the random scenario, such as kill,full (default: all)")
 	flag.Parse()
 	o.bytes = int64(gib * (1 << 30))
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
@@ -106,10 +106,10 @@ func scenarioNames() []string {
 
 func run(ctx context.Context, o options) (err error) {
 	if !slices.Contains(scenarioNames(), o.scenario) {
-		return fmt.Errorf("-scenario: there is no %q; it is one of %s", o.scenario, strings.Join(scenarioNames(), ", "))
+		return fmt.Errorf("-scenario: unknown scenario %q; use one of %s", o.scenario, strings.Join(scenarioNames(), ", "))
 	}
 	if o.nodes != 3 && o.nodes != 5 {
-		return errors.New("-nodes: 3 or 5")
+		return errors.New("-nodes must be 3 or 5")
 	}
 	s := &stage{options: o, rng: rand.New(rand.NewPCG(o.seed, 1)), began: time.Now()}
 	if s.dir, err = os.MkdirTemp("", "tapedeck-chaos-"); err != nil {
@@ -132,10 +132,10 @@ func run(ctx context.Context, o options) (err error) {
 		s.bin = filepath.Join(s.dir, "tapedeck")
 		build := exec.CommandContext(ctx, "go", "build", "-o", s.bin, "./cmd/tapedeck")
 		if out, err := build.CombinedOutput(); err != nil {
-			return fmt.Errorf("build tapedeck (run this in its folder): %w\n%s", err, out)
+			return fmt.Errorf("build tapedeck (run this from the repository root): %w\n%s", err, out)
 		}
 	}
-	fmt.Printf("scenario %s, seed %d, folder %s\n", o.scenario, o.seed, s.dir)
+	fmt.Printf("scenario %s, seed %d, directory %s\n", o.scenario, o.seed, s.dir)
 	if err = scenarios[o.scenario](s, ctx); ctx.Err() != nil {
 		err = errors.New("interrupted; everything is stopped and removed")
 	}

@@ -112,7 +112,7 @@ func (t *tap) RoundTrip(req *http.Request) (*http.Response, error) {
 		return t.next.RoundTrip(req)
 	}
 	if kind := req.Header.Get("Content-Type"); kind != "application/proto" {
-		t.r.complain("a %s of the type %s went by, which cannot be recorded", procedure, kind)
+		t.r.complain("cannot record a %s of type %s", procedure, kind)
 		return t.next.RoundTrip(req)
 	}
 	body, err := io.ReadAll(req.Body)
@@ -217,7 +217,7 @@ var notes = map[string]func(t *tap, body []byte) (ending, error){
 }
 
 func (t *tap) never([]byte) (ending, error) {
-	return nil, errors.New("no client here makes that call, and it is not recorded")
+	return nil, errors.New("the recorder does not support this call")
 }
 
 // one notes a call that is one operation.
@@ -230,7 +230,7 @@ func one[R any, M interface {
 		var res R
 		if e == nil {
 			if err := proto.Unmarshal(answer, M(&res)); err != nil {
-				t.r.complain("an answer cannot be read: %v", err)
+				t.r.complain("cannot decode a response: %v", err)
 				e = &model.Error{Code: model.Unknown}
 			}
 		}

@@ -19,6 +19,8 @@ const (
 	memoryPerConnection = 128 << 10
 	// minDescriptors is the smallest descriptor budget of storage, clients and the reserve.
 	minDescriptors = 8
+	// relayConnsPerPeer limits concurrent relayed requests. Further ones wait.
+	relayConnsPerPeer = 2
 	// objectStoreDescriptors covers the requests that a node sends to the object store at a time.
 	objectStoreDescriptors = 64
 )
@@ -58,7 +60,7 @@ func newBudgets(cfg Config) budgets {
 
 	files := cmp.Or(cfg.OpenFiles, osdisk.DescriptorLimit())
 	// For the journal, locks, the listener, outgoing peer connections, DNS and the Go runtime.
-	fixed := max(files/16, 24+2*len(cfg.Peers))
+	fixed := max(files/16, 24+(2+relayConnsPerPeer)*len(cfg.Peers))
 	if cfg.ObjectStore != nil {
 		l.ObjectCacheBytes = cmp.Or(l.ObjectCacheBytes, int(share(8, minQueueBytes, int64(most.ObjectCacheBytes))))
 		fixed += min(files/4, objectStoreDescriptors)

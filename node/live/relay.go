@@ -21,7 +21,7 @@ const (
 
 // relayHTTP connects to peer addresses only: it uses no proxy and follows no redirect.
 var relayHTTP = &http.Client{
-	Transport:     &http.Transport{DisableKeepAlives: true, MaxConnsPerHost: 16},
+	Transport:     &http.Transport{DisableKeepAlives: true, MaxConnsPerHost: relayConnsPerPeer},
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 }
 

@@ -339,7 +339,7 @@ func TestTwoReadersUnderOneName(t *testing.T) {
 	want(1)
 	second, stop := context.WithCancel(t.Context())
 	ended := read(second, 2)
-	for !strings.Contains(<-told, `another process, which began later, reads orders/mail as member "me"`) {
+	for !strings.Contains(<-told, `a newer process is consuming orders/mail as member "me"`) {
 	}
 	publishMany(t, c, "orders", 1)
 	want(2)

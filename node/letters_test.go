@@ -102,7 +102,7 @@ func TestADeletedDeadLetterTopicIsSaid(t *testing.T) {
 		}
 		return n
 	}
-	const says = "waits: dead-letter topic dead is gone, and offset 0 is out of attempts"
+	const says = "blocked: dead-letter topic dead does not exist, and offset 0 is out of attempts"
 	for _, id := range c.names {
 		s := must[*call.GetSubscriptionResult](t)(c.call(id, &call.GetSubscription{Subscription: ref}))
 		if p := s.Partitions[0]; p.Err != nil || p.Lag != 1 || !strings.HasPrefix(p.Waits, says) {

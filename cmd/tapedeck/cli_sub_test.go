@@ -80,7 +80,7 @@ func TestSubSaysWhatItCannotRead(t *testing.T) {
 	s.post("Nack", `{"subscription":"orders/mail","member":"m","generation":"`+pulled.Generation+
 		`","offsets":[{"partition":0,"offsets":["0"]}]}`, &struct{}{})
 	s.post("LeaveSubscription", `{"subscription":"orders/mail","member":"m"}`, &struct{}{})
-	s.fails("sub orders/mail --wait 200ms", "partition 0", "dead-letter topic dead is gone")
+	s.fails("sub orders/mail --wait 200ms", "partition 0", "dead-letter topic dead does not exist")
 	s.ok("", "topic create dead --replicas 1")
 	s.ok("", "sub orders/mail --wait 2s", "good")
 }

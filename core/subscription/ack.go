@@ -14,11 +14,11 @@ import (
 // is judged by apply. What apply has to see goes into the next Ack entry.
 func (m *Machine) serveAck(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.AckCursors) {
 	if len(req.UpTo)+len(req.Offsets) == 0 {
-		m.finish(h, w, nil, model.Invalid("up_to", "names no partition; name at least one to acknowledge"))
+		m.finish(h, w, nil, model.Invalid("up_to", "must name at least one partition to acknowledge"))
 		return
 	}
 	if st.shared() && len(req.UpTo) > 0 {
-		m.finish(h, w, nil, model.Invalid("up_to", "is for mode ordered; in mode shared name the offsets"))
+		m.finish(h, w, nil, model.Invalid("up_to", "requires ordered mode; in shared mode, use offsets"))
 		return
 	}
 	ls.moved(req.Member, h.Now())
@@ -72,7 +72,7 @@ func wantsOf(st *subscription, req *call.AckCursors) (wants []want) {
 	slices.SortFunc(offsets, func(a, b call.PartitionOffset) int { return cmp.Compare(a.Offset, b.Offset) })
 	for _, o := range offsets {
 		if w := at(o.Partition); o.Offset == math.MaxUint64 {
-			w.err = cmp.Or(w.err, model.Invalid("offsets", "%d is no offset", o.Offset))
+			w.err = cmp.Or(w.err, model.Invalid("offsets", "%d is not a valid offset", o.Offset))
 		} else {
 			w.ahead.add(interval{o.Offset, o.Offset + 1})
 		}
@@ -100,15 +100,15 @@ func (ls *leadSubscription) checkEnd(st *subscription, w want, ends map[model.Pa
 	case w.end() <= mem.delivered:
 		return nil
 	case !mem.inherited && w.next > mem.delivered:
-		return model.Invalid("up_to", "partition %d: next_offset %d is above %d, where deliveries ended; seek to skip "+
-			"messages", w.partition, w.next, mem.delivered)
+		return model.Invalid("up_to", "partition %d: next_offset %d is above %d, the end of the delivered messages; "+
+			"seek to skip messages", w.partition, w.next, mem.delivered)
 	case !mem.inherited:
 		return model.Invalid("offsets", "partition %d: offset %d was not delivered", w.partition, w.end()-1)
 	}
 	end, ok := ends[w.partition]
 	if !ok {
 		return model.Reasoned(model.FailedPrecondition, call.ReasonCheckEnd, 0,
-			"partition %d: offset %d is above what is known to be delivered; ask again with the log's end",
+			"partition %d: offset %d is beyond the known deliveries; retry with the log's end offset",
 			w.partition, w.end())
 	}
 	if w.next > end {

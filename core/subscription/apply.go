@@ -160,7 +160,8 @@ func (p *partition) ack(item ackItem, limit int) *model.Error {
 	if len(p.acked) > limit && len(p.acked) > len(before.acked) {
 		*p = before
 		return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, holesRetry,
-			"partition %d: %d ranges are acknowledged ahead of the cursor %d, the limit is %d; acknowledge what lies between",
+			"partition %d: %d ranges are acknowledged ahead of cursor %d, and the limit is %d; "+
+				"acknowledge earlier messages first",
 			item.partition, len(p.acked), p.cursor, limit)
 	}
 	return nil
@@ -183,17 +184,18 @@ func (s *subscription) inRange(p model.Partition) *model.Error {
 func (s *subscription) fenced(a *ack, p model.Partition) *model.Error {
 	err := s.fencedAt(a.generation, p)
 	if s.partitions[p].owner != a.member && !s.shared() {
-		err.Message = fmt.Sprintf("partition %d is not (any more) %q's; drop what was delivered and pull again", p, a.member)
+		err.Message = fmt.Sprintf("partition %d is not assigned to member %q; discard its messages and pull again",
+			p, a.member)
 	}
 	return err
 }
 
 func (s *subscription) fencedAt(g model.Generation, p model.Partition) *model.Error {
 	err := model.Reasoned(model.FailedPrecondition, model.ReasonFenced, 0,
-		"partition %d: generation %d is below the fence %d; drop what was delivered and pull again",
+		"partition %d: generation %d is below the fence %d; discard the delivered messages and pull again",
 		p, g, s.partitions[p].fence)
 	if g > s.generation {
-		err.Message = fmt.Sprintf("partition %d: generation %d was never given; the current one is %d", p, g, s.generation)
+		err.Message = fmt.Sprintf("partition %d: generation %d was never issued; the current one is %d", p, g, s.generation)
 	}
 	err.Expected = uint64(s.generation)
 	return err
@@ -301,7 +303,7 @@ func (p *partition) fail(o model.Offset, limit int) bool {
 
 func tooManyFailed(p model.Partition, limit uint32) *model.Error {
 	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, holesRetry,
-		"partition %d: %d messages came back and wait, the limit; acknowledge some of them first", p, limit)
+		"partition %d: the limit of %d messages awaiting redelivery is reached; acknowledge some of them first", p, limit)
 }
 
 func gone(id model.SubscriptionID) *model.Error {

@@ -251,7 +251,7 @@ func (m *Machine) beginLetter(h group.Host, st *subscription, p model.Partition,
 				batch.Options{Producer: l.producer, Epoch: l.epoch, Sequence: sequence})}}
 	b.size = len(c.move.batch)
 	if room := (letterRoom{}); !room.takes(m, m.lead.subscription(st.id), b.size) {
-		return model.Errorf(model.ResourceExhausted, "it waits for other dead letters to arrive")
+		return model.Errorf(model.ResourceExhausted, "other dead letters are still being published")
 	}
 	b.start = false
 	b.busy = m.propose(h, c)

@@ -113,7 +113,7 @@ func (m *Machine) finishDeliver(h group.Host, w *wait, st *subscription, ls *lea
 // confirms what is recorded, not what this one carries.
 func outOfTurn() *model.Error {
 	return model.Reasoned(model.Unavailable, call.ReasonGrantAnew, 0,
-		"this pull was overtaken by another one of its member; pull again with the same pull_sequence")
+		"another pull by this member superseded this one; pull again with the same pull_sequence")
 }
 
 // deliver takes the ranges that may go out into memory.

@@ -157,7 +157,7 @@ func (m *Machine) endAsked(h group.Host, id model.SubscriptionID, ls *leadSubscr
 func (m *Machine) expireApplied(h group.Host, c *expireCommand) {
 	if st := m.state.subscriptions[c.id]; st != nil && st.ending {
 		group.Hit(h, probe.SubscriptionExpired)
-		group.Note(h, fmt.Sprintf("subscription %s was not used for %v and expires", st.ref, c.unused))
+		group.Note(h, fmt.Sprintf("subscription %s is expiring after %v without use", st.ref, c.unused))
 	}
 	m.structuralApplied(h, c.id)
 }

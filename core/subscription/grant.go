@@ -79,7 +79,7 @@ func (s *session) takeOver(h group.Host, st *subscription, req *call.Grant) *mod
 	case req.Started < s.started:
 		group.Hit(h, probe.MemberTaken)
 		return model.Reasoned(model.FailedPrecondition, model.ReasonFenced, takenRetry,
-			"another process, which began later, reads %s as member %q: give each a name of its own, or stop one",
+			"a newer process is consuming %s as member %q: give each process a unique member name, or stop one",
 			st.ref, req.Member)
 	default:
 		if s.started != 0 {
@@ -99,7 +99,7 @@ func (m *Machine) wantJoin(st *subscription, ls *leadSubscription, mb *member, r
 	}
 	if mb == nil && len(st.members)+len(ls.joins) >= m.config.MaxMembers {
 		return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, fullRetry,
-			"subscription %s has %d members, its limit; let one leave first", st.ref, m.config.MaxMembers)
+			"subscription %s has reached its limit of %d members", st.ref, m.config.MaxMembers)
 	}
 	ls.joins = append(ls.joins, joining{req.Member, req.Static})
 	return nil

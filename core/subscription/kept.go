@@ -99,7 +99,7 @@ func (s *subscription) noSnapshot(name string) *model.Error {
 		names = append(names, s.kept[i].name)
 	}
 	if len(names) == 0 {
-		return model.Errorf(model.NotFound, "%s has no snapshot %q, nor any other", s.ref, name)
+		return model.Errorf(model.NotFound, "%s has no snapshot %q; it has no snapshots", s.ref, name)
 	}
 	return model.Errorf(model.NotFound, "%s has no snapshot %q; there are %s", s.ref, name, strings.Join(names, ", "))
 }
@@ -116,7 +116,7 @@ func (v *keepCommand) apply(s *state) outcome {
 			"%s has a snapshot %q already; delete it first, or take another name", sub.ref, v.name)}
 	case len(sub.kept) >= int(v.limit):
 		return outcome{err: model.Errorf(model.ResourceExhausted,
-			"%s has %d snapshots, its limit; delete one first", sub.ref, len(sub.kept))}
+			"%s has reached its limit of %d snapshots; delete one first", sub.ref, len(sub.kept))}
 	}
 	k := kept{name: v.name, created: v.created}
 	for p := range sub.partitions {

@@ -240,7 +240,7 @@ func (m *Machine) proposeFor(h group.Host, c command, waits ...*wait) bool {
 	}
 	for _, w := range waits {
 		m.finish(h, w, nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, proposeRetry,
-			"the coordinator takes no changes at the moment; ask again"))
+			"the coordinator is not accepting changes right now; try again"))
 	}
 	return false
 }

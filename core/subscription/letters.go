@@ -103,7 +103,7 @@ func (p *partition) checkLetters() error {
 	}
 	if mv := l.move; mv != nil {
 		if l.producer == 0 || l.sequence(mv.topic, mv.partition) != mv.sequence+1 {
-			return fmt.Errorf("the dead letter of offset %d has a sequence of nobody", mv.offset)
+			return fmt.Errorf("the dead letter of offset %d has a sequence but no producer", mv.offset)
 		}
 		if !mv.void && p.isAcked(mv.offset) {
 			return fmt.Errorf("the dead letter of offset %d is acked", mv.offset)

@@ -340,15 +340,15 @@ func TestDeadLettersThatWaitAreSaid(t *testing.T) {
 	pass(5)
 	wants(0, 0)
 	pass(20)
-	wants(1, 1, "offset 0 is out of attempts", "dead-letter topic dead has not taken it for ", "no leader")
+	wants(1, 1, "offset 0 is out of attempts", "dead-letter topic dead has not accepted it for ", "no leader")
 	c.down[deadGroup] = false
 	pass(2)
 	wants(0, 2)
 	c.Cat.DeleteTopic("dead")
 	c.exhaust(1, 1)
 	pass(2)
-	wants(1, 3, "waits: dead-letter topic dead is gone, and offset 1 is out of attempts; create it again, or update")
-	if !strings.Contains(c.Notes[2], "partition 0 waits: dead-letter topic dead is gone") {
+	wants(1, 3, "blocked: dead-letter topic dead does not exist, and offset 1 is out of attempts; recreate the topic")
+	if !strings.Contains(c.Notes[2], "partition 0 blocked: dead-letter topic dead does not exist") {
 		t.Fatalf("%q", c.Notes)
 	}
 	c.Cat.PutTopic(&model.Topic{ID: 3, Name: "dead", Partitions: []model.GroupID{deadGroup + 1}})

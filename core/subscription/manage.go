@@ -23,7 +23,7 @@ func (m *Machine) serveMove(h group.Host, w *wait, st *subscription, req *call.M
 		return
 	}
 	if len(req.To) == 0 {
-		m.finish(h, w, nil, model.Invalid("partitions", "name no partition to move"))
+		m.finish(h, w, nil, model.Invalid("partitions", "must name at least one partition"))
 		return
 	}
 	c := &seekCommand{id: st.id}
@@ -31,7 +31,7 @@ func (m *Machine) serveMove(h group.Host, w *wait, st *subscription, req *call.M
 	for _, to := range req.To {
 		err := st.inRange(to.Partition)
 		if err == nil && named[to.Partition] {
-			err = model.Invalid("partitions", "name partition %d twice", to.Partition)
+			err = model.Invalid("partitions", "partition %d is listed twice", to.Partition)
 		}
 		if err != nil {
 			m.confirm(h, w, nil, err)
@@ -87,7 +87,7 @@ func (m *Machine) serveHeartbeat(h group.Host, w *wait, st *subscription, ls *le
 
 func (s *subscription) sessionOver(m model.MemberID) *model.Error {
 	err := model.Reasoned(model.FailedPrecondition, model.ReasonFenced, 0,
-		"the session of member %q has ended; pull to begin another", m)
+		"the session of member %q has ended; pull to start a new one", m)
 	err.Expected = uint64(s.generation)
 	return err
 }

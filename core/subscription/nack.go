@@ -17,7 +17,7 @@ const maxDelay = time.Hour
 func (m *Machine) serveNack(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.NackCursors) {
 	switch {
 	case len(req.Offsets) == 0:
-		m.finish(h, w, nil, model.Invalid("offsets", "names no message to give back"))
+		m.finish(h, w, nil, model.Invalid("offsets", "must name at least one message to nack"))
 		return
 	case req.Delay < 0 || req.Delay > maxDelay:
 		m.finish(h, w, nil, model.Invalid("delay", "is %v; at most %v is allowed", req.Delay, maxDelay))
@@ -123,7 +123,7 @@ func (ls *leadSubscription) extend(
 	over := last >= mem.leased && last < mem.delivered && !st.partitions[w.partition].isAcked(last)
 	if over || mem.lapsing && mem.due(last, now) {
 		err := st.fencedAt(req.Generation, w.partition)
-		err.Message = "the lease has ended, and the message comes again; drop it"
+		err.Message = "the lease has expired and the message will be redelivered; discard it"
 		return err
 	}
 	from := model.Offset(0)

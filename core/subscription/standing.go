@@ -24,18 +24,18 @@ func (m *Machine) waits(h group.Host, st *subscription, b *burial) string {
 	}
 	name := def.Settings.DeadLetterTopic
 	if _, there := h.Catalog().Topic(name); !there {
-		return fmt.Sprintf("waits: dead-letter topic %s is gone, and offset %d is out of attempts; "+
-			"create it again, or update the subscription to name another", name, b.offset)
+		return fmt.Sprintf("blocked: dead-letter topic %s does not exist, and offset %d is out of attempts; "+
+			"recreate the topic, or set another on the subscription", name, b.offset)
 	}
 	since := h.Now().Sub(b.since)
 	if since < waitsAfter {
 		return ""
 	}
-	why := "no answer"
+	why := "no response"
 	if b.trouble != nil {
 		why = b.trouble.Message
 	}
-	return fmt.Sprintf("waits: offset %d is out of attempts, and dead-letter topic %s has not taken it for %v: %s",
+	return fmt.Sprintf("blocked: offset %d is out of attempts, and dead-letter topic %s has not accepted it for %v: %s",
 		b.offset, name, since.Round(time.Second), why)
 }
 
@@ -58,7 +58,7 @@ func (m *Machine) noteWaiting(h group.Host, st *subscription, ls *leadSubscripti
 	}
 	if ls.notedWaiting {
 		ls.notedWaiting = false
-		group.Note(h, fmt.Sprintf("subscription %s: no message waits for its dead-letter topic any more", st.ref))
+		group.Note(h, fmt.Sprintf("subscription %s: dead letters are no longer blocked", st.ref))
 	}
 }
 

@@ -46,6 +46,6 @@ func (m *Machine) aheadLimit(h group.Host) uint32 {
 
 func (m *Machine) tooFull() *model.Error {
 	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, holesRetry,
-		"the coordinator keeps %d bytes of what is acknowledged out of order and of cursors; acknowledge what lies between, "+
+		"the coordinator is full, with %d bytes of out-of-order acks and cursors; acknowledge earlier messages, "+
 			"or delete snapshots", m.weight.bytes)
 }

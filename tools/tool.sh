@@ -1,6 +1,6 @@
 #!/bin/sh
 # Prints the path of a pinned development tool, and installs it first if needed.
-#   tool.sh golangci-lint | apidiff
+#   tool.sh golangci-lint | apidiff | versitygw
 # Tools are kept by version in $TAPEDECK_TOOLS (default: ~/.cache/tapedeck/tools),
 # so checkouts share them and their dependencies stay out of go.mod.
 set -eu
@@ -8,13 +8,14 @@ set -eu
 case ${1-} in
 golangci-lint) package=github.com/golangci/golangci-lint/v2/cmd/golangci-lint version=v2.15.0 ;;
 apidiff) package=golang.org/x/exp/cmd/apidiff version=v0.0.0-20261121134650-e1094eeca1b5 ;;
+versitygw) package=github.com/versity/versitygw/cmd/versitygw version=v1.8.0 ;;
 *)
-	echo "usage: tool.sh golangci-lint | apidiff" >&2
+	echo "usage: tool.sh golangci-lint | apidiff | versitygw" >&2
 	exit 2
 	;;
 esac
 
-# Both tools read the compiler's export data, so they are built per Go version.
+# The linters read the compiler's export data, so tools are built per Go version.
 cd "$(dirname "$0")/.."
 toolchain=$(go env GOVERSION | cut -d' ' -f1)
 dir=${TAPEDECK_TOOLS:-${XDG_CACHE_HOME:-$HOME/.cache}/tapedeck/tools}/$1-$version-$toolchain

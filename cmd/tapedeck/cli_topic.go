@@ -30,6 +30,7 @@ type topicCreateCmd struct {
 	Partitions      uint32        `help:"Number of partitions." default:"1" least:"1"`
 	Replicas        uint32        `help:"Replication factor: 1, 3 or 5." default:"3" least:"1"`
 	Retention       time.Duration `help:"${retention_help}" forever:""`
+	LocalRetention  time.Duration `help:"${local_retention_help}" forever:""`
 	RetentionBytes  byteSize      `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
 	MaxMessageBytes messageSize   `help:"${largest_help}" placeholder:"SIZE"`
 	Owner           string        `help:"Contact for this topic (free text)."`
@@ -41,10 +42,12 @@ func (c *topicCreateCmd) Run(ctx context.Context, std *stdio) error {
 		resp, err := cl.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{
 			Name: c.Name, Partitions: c.Partitions, Replicas: c.Replicas, RetentionTime: optional(c.Retention),
 			RetentionBytes: uint64(c.RetentionBytes), MaxMessageBytes: uint32(c.MaxMessageBytes), Owner: c.Owner,
+			LocalRetentionTime: optional(c.LocalRetention),
 		})
 		if err != nil {
 			return err
 		}
+		std.warn(resp.GetWarnings())
 		return p.proto(resp, func() error {
 			return p.value(nil, "topic %s: %s, %s each", c.Name,
 				count(c.Partitions, "partition"), count(c.Replicas, "copy"))
@@ -72,6 +75,7 @@ func (c *topicGetCmd) Run(ctx context.Context, std *stdio) error {
 		if err != nil {
 			return err
 		}
+		std.warn(t.GetWarnings())
 		return p.proto(t, func() error { return describeTopic(p, t) })
 	})
 }
@@ -104,7 +108,10 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 		rows = append(rows, []any{x.GetPartition(), x.GetLeader(), strings.Join(x.GetReplicas(), ","),
 			x.GetLogStart(), x.GetHighWatermark(), size(x.GetBytes()), state})
 	}
-	return p.table("PARTITION LEADER REPLICAS START END SIZE STATE", rows)
+	if err := p.table("PARTITION LEADER REPLICAS START END SIZE STATE", rows); err != nil {
+		return err
+	}
+	return describeTiering(p, t)
 }
 
 type topicListCmd struct{ clientFlags }
@@ -133,6 +140,7 @@ type topicUpdateCmd struct {
 	Name            string         `arg:"" help:"Topic name."`
 	Partitions      *uint32        `help:"${new_partitions_help}" placeholder:"N"`
 	Retention       *time.Duration `help:"How long to retain messages, such as 12h, 30d or forever." forever:""`
+	LocalRetention  *time.Duration `help:"${local_retention_help}" forever:""`
 	RetentionBytes  *byteSize      `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
 	MaxMessageBytes *messageSize   `help:"${largest_help}" placeholder:"SIZE"`
 }
@@ -147,12 +155,20 @@ func (c *topicUpdateCmd) Run(ctx context.Context, std *stdio) error {
 		if c.Retention != nil {
 			req.RetentionTime = durationpb.New(*c.Retention)
 		}
+		if c.LocalRetention != nil {
+			req.LocalRetentionTime = durationpb.New(*c.LocalRetention)
+		}
 		if len(c.requested) == 0 {
-			return errors.New("nothing changed: pass --partitions, --retention, --retention-bytes or --max-message-bytes")
+			return errors.New("nothing changed: pass --partitions, --retention, --local-retention, " +
+				"--retention-bytes or --max-message-bytes")
 		}
 		err := c.apply(std, p, "topic "+c.Name,
 			func() ([]setting, error) { return topicSettings(ctx, cl, c.Name) },
-			func() (proto.Message, error) { return cl.UpdateTopic(ctx, req) })
+			func() (proto.Message, error) {
+				resp, err := cl.UpdateTopic(ctx, req)
+				std.warn(resp.GetWarnings())
+				return resp, err
+			})
 		if err == nil && c.Retention != nil && *c.Retention == 0 {
 			std.notef("--retention 0 keeps the current value; use --retention forever to remove the time limit")
 		}

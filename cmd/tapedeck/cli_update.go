@@ -91,9 +91,14 @@ func transition(before, after string) string {
 
 func topicSettings(ctx context.Context, cl *client.Client, name string) ([]setting, error) {
 	t, err := topicOf(ctx, cl, name)
+	local := "default"
+	if d := t.GetLocalRetentionTime(); d.AsDuration() > 0 {
+		local = exactDuration(d)
+	}
 	return []setting{
 		{"partitions", fmt.Sprint(t.GetPartitions())},
 		{"retention", exactDuration(t.GetRetentionTime())},
+		{"local-retention", local},
 		{"retention-bytes", orNone(t.GetRetentionBytes(), exactSize)},
 		{"max-message-bytes", exactSize(uint64(cmp.Or(t.GetMaxMessageBytes(), model.MaxMessageBytes)))},
 	}, err

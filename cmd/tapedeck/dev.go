@@ -59,7 +59,10 @@ func (c *devCmd) Run(ctx context.Context, std *stdio) error {
 	if len(origins) == 0 {
 		origins = []string{"localhost"}
 	}
-	cl, err := startCluster(addresses, clusterData{c.Data, c.Journal, memory}, origins, log)
+	if err := c.checkStorage(log); err != nil {
+		return err
+	}
+	cl, err := startCluster(addresses, clusterData{c.Data, c.Journal, memory, c.storageFlags}, origins, log)
 	if err != nil {
 		return err
 	}
@@ -152,6 +155,7 @@ type clusterData struct {
 	dir     string // empty: a temporary folder
 	journal string
 	memory  int64 // bytes for all nodes together; 0: unlimited
+	storage storageFlags
 }
 
 // startCluster starts one node per address, with data in folders of data's.
@@ -182,7 +186,7 @@ func startCluster(addresses []string, data clusterData, origins []string, log *s
 		peers = append(peers, model.Node{ID: model.NodeID(fmt.Sprintf("n%d", i+1)), Address: l.Addr().String()})
 	}
 	for i, l := range listeners {
-		n, err := startNode(live.Config{
+		n, err := data.storage.startNode(live.Config{
 			ID: peers[i].ID, Peers: peers, Listener: l, AllowedOrigins: origins, Log: log,
 			Memory: data.memory / int64(len(peers)), OpenFiles: osdisk.DescriptorLimit() / len(peers),
 		}, filepath.Join(dir, string(peers[i].ID)), data.journal)

@@ -22,12 +22,16 @@ var helpTexts = kong.Vars{
 		"such as '\\t' and '\\x1f' are expanded.",
 	"largest_help": "Maximum message size including key and attributes, such as 512KiB (default for a " +
 		"new topic: 1MiB).",
+	"local_retention_help": "How long messages stay on disk if they are also in the object store " +
+		"(default for a new topic: 1d).",
 	"log_level_help": "Log level: debug, info, warn or error.",
 	"mode_help": "Delivery mode: ordered (each partition is assigned to one member) or shared " +
 		"(members compete for messages).",
 	"new_filter_help": "Attribute filter; true matches all messages.",
 	"new_partitions_help": "New number of partitions. It can only increase, and keys may then map to different " +
 		"partitions.",
+	"object_store_help": "Store for tiered storage and backups, the same on all nodes: file://DIR or " +
+		"s3://BUCKET/PREFIX, optionally with ?endpoint=URL&region=NAME. S3 uses the standard AWS credential sources.",
 	"origin_help": "Origins allowed to call the API from a browser (CORS): https://host:port, " +
 		"localhost for any local port, or * for all.",
 	"output_format_help": "Output format: text (position, key and payload), payload (payloads only, one per " +
@@ -44,6 +48,8 @@ var helpTexts = kong.Vars{
 	"retention_help": "How long to retain messages, such as 12h, 30d or forever (default: 7d).",
 	"seek_help": "earliest, latest, now, a time (\"2026-12-24 10:00\"), a duration before now (10m, " +
 		"-1h, 7d), an offset (0), or offsets by partition (0:17,1:5).",
+	"segment_age_help": "Age at which a partition starts a new segment file. Only closed segments are uploaded, " +
+		"so a restore can lose this much.",
 	"segment_help": "Size at which a partition starts a new segment file (default: 64MiB). Retention " +
 		"deletes whole segments.",
 	"server_help": "Node addresses, as host:port or URL (default: http://127.0.0.1:7070).",

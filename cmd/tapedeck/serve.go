@@ -27,6 +27,7 @@ type nodeFlags struct {
 	DrainTimeout  time.Duration `help:"Time allowed for in-flight requests to finish at shutdown." default:"10s"`
 	Journal       string        `help:"${journal_help}" enum:"own,tidwall" default:"own"`
 	Memory        byteSize      `help:"${memory_help}" placeholder:"SIZE"`
+	storageFlags
 }
 
 // logger writes to w as the flags say.
@@ -54,7 +55,6 @@ type serveCmd struct {
 	Pprof     string   `help:"Address for Go's pprof endpoints (default: disabled)." placeholder:"HOST:PORT"`
 	DiskLow   byteSize `help:"${disk_low_help}" default:"256MiB" placeholder:"SIZE"`
 	DiskHigh  byteSize `help:"${disk_high_help}" placeholder:"SIZE"`
-	Segment   byteSize `name:"segment-size" help:"${segment_help}" default:"64MiB" placeholder:"SIZE"`
 	Recent    byteSize `name:"recent-memory" help:"${recent_help}" default:"256MiB" placeholder:"SIZE"`
 }
 
@@ -79,9 +79,6 @@ func (c *serveCmd) Run(ctx context.Context, std *stdio) error {
 	if c.DiskHigh < c.DiskLow {
 		return errors.New("--disk-high must not be below --disk-low")
 	}
-	if c.Segment < 1<<20 || c.Segment > 1<<30 {
-		return errors.New("--segment-size must be between 1MiB and 1GiB")
-	}
 	if c.Recent < 16<<20 || c.Recent > 1<<40 {
 		return errors.New("--recent-memory must be between 16MiB and 1TiB")
 	}
@@ -90,6 +87,9 @@ func (c *serveCmd) Run(ctx context.Context, std *stdio) error {
 	}
 	self, err := c.Peers.find(c.ID)
 	if err != nil {
+		return err
+	}
+	if err := c.checkStorage(log); err != nil {
 		return err
 	}
 	if doubt := elsewhere(c.Listen, self.Address); doubt != "" {
@@ -106,11 +106,11 @@ func (c *serveCmd) Run(ctx context.Context, std *stdio) error {
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
 	}
-	n, err := startNode(live.Config{
+	n, err := c.startNode(live.Config{
 		ID: model.NodeID(c.ID), Peers: c.Peers, Bootstrap: c.Bootstrap, Listener: l,
 		AllowedOrigins: c.AllowedOrigin, Log: log, Memory: memory, Advertise: c.Advertise,
 		Limits: core.Limits{
-			FreeLow: uint64(c.DiskLow), FreeHigh: uint64(c.DiskHigh), SegmentBytes: int64(c.Segment),
+			FreeLow: uint64(c.DiskLow), FreeHigh: uint64(c.DiskHigh),
 			RecentBytes: recentBytes(c.Recent, memory, log),
 		},
 	}, c.Data, c.Journal)

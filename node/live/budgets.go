@@ -63,13 +63,19 @@ func newBudgets(cfg Config) budgets {
 	fixed := max(files/16, 24+(2+relayConnsPerPeer)*len(cfg.Peers))
 	if cfg.ObjectStore != nil {
 		l.ObjectCacheBytes = cmp.Or(l.ObjectCacheBytes, int(share(8, minQueueBytes, int64(most.ObjectCacheBytes))))
-		fixed += min(files/4, objectStoreDescriptors)
+		fixed += cfg.ObjectStoreDescriptors()
 	}
 	b.reserveConns = max(min(files/8, 2048), minDescriptors+2*len(cfg.Peers))
 	rest := files - fixed - b.reserveConns
 	b.storageFiles = max(rest/8*3, minDescriptors)
 	b.clientConns = int(share(memoryPerConnection, minDescriptors, int64(max(rest-b.storageFiles, minDescriptors))))
 	return b
+}
+
+// ObjectStoreDescriptors returns the number of file descriptors that the node reserves for
+// ObjectStore. Open the store with this limit.
+func (cfg Config) ObjectStoreDescriptors() int {
+	return min(cmp.Or(cfg.OpenFiles, osdisk.DescriptorLimit())/4, objectStoreDescriptors)
 }
 
 // descriptorCache is a disk.FS that can limit its descriptors, as osdisk.FS does.

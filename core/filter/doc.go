@@ -1,5 +1,5 @@
 // Package filter is the language in which a subscription says which messages it
-// wants: a subset of CEL (the Common Expression Language), over attributes alone.
+// wants: a CEL-like language (after the Common Expression Language), over attributes alone.
 //
 //	attributes.region == "eu" && !has(attributes.test) || attributes.name.startsWith("a")
 //

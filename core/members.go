@@ -30,22 +30,31 @@ type groupAsk struct {
 	id     uint64
 	resp   call.ClientResult
 	err    *model.Error
+	then   func(call.Response, *model.Error) // if set, it takes the place of member and id
 }
 
 // askGroup asks for a group here; the answer comes after the machine's turn.
 func (s *Shard) askGroup(m *member, id uint64, g model.GroupID, req call.Request) {
+	s.startAsk(groupAsk{member: m, id: id}, g, req)
+}
+
+func (s *Shard) startAsk(a groupAsk, g model.GroupID, req call.Request) {
 	s.inner++
 	inner := s.inner | innerRequest
-	s.groupAsks[inner] = groupAsk{member: m, id: id}
+	s.groupAsks[inner] = a
 	s.gate.RequestGroup(inner, g, req, s.now.Mono.Add(s.cfg.Timing.LeaderWait))
 }
 
 func (a *groupAsk) done(s *Shard) {
+	resp, _ := a.resp.(call.Response)
+	if a.then != nil {
+		a.then(resp, a.err)
+		return
+	}
 	asker, ok := a.member.machine.(group.Asker)
 	if a.member.gone || !ok {
 		return
 	}
-	resp, _ := a.resp.(call.Response)
 	asker.AskDone(a.member, a.id, resp, a.err)
 	s.touch(a.member)
 }

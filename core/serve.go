@@ -68,6 +68,11 @@ func (s *Shard) deliver(o origin, g model.GroupID, req call.Request) {
 		s.replyOrigin(o, resp, err)
 		return
 	}
+	if r, ok := req.(*call.Restore); ok {
+		resp, err := s.tiering.restore(m, r)
+		s.replyOrigin(o, resp, err)
+		return
+	}
 	if m.r.Transferring() || (s.stopping || s.disk.hangs) && m.r.Leading() && s.hasHeir(m) {
 		s.replyOrigin(o, nil, m.NotLeader()) // a moment later another leads
 		return

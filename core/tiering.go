@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
+	"github.com/tapedeck/tapedeck/core/subscription"
 	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
@@ -32,8 +33,16 @@ type ObjectDone struct {
 	Err    error
 }
 
-func (ObjectIO) effect()  {}
-func (ObjectDone) event() {}
+// SegmentSkip makes a restored partition's files continue at offset To, unless they have reached
+// it. It is ordered like SegmentAppend.
+type SegmentSkip struct {
+	Group model.GroupID
+	To    model.Offset
+}
+
+func (SegmentSkip) effect() {}
+func (ObjectIO) effect()    {}
+func (ObjectDone) event()   {}
 
 // maxObjectBytes keeps objects far below the size limit of a single PUT, whatever the segment size.
 const maxObjectBytes = 256 << 20
@@ -43,6 +52,7 @@ type tiering struct {
 	s          *Shard
 	service    *tier.Service // nil without a store
 	writers    tier.Slots
+	restorer   *backup.Restorer // belongs to the metadata leader's Writer
 	maintainAt model.Mono
 	warned     bool // about the cluster version
 }
@@ -107,8 +117,32 @@ func (t *tiering) maintain(m *member) {
 	}
 	if m.backup == nil {
 		m.backup = &backup.Writer{Service: t.service, Slots: &t.writers, ID: m.id, Group: m}
+		if m.id == model.MetaGroup {
+			t.restorer = &backup.Restorer{Writer: m.backup, Ask: t.ask}
+		}
 	}
-	m.backup.Maintain()
+	if m.backup.Maintain(); m.id == model.MetaGroup {
+		t.restorer.Maintain()
+	}
+}
+
+func (t *tiering) ask(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
+	t.s.startAsk(groupAsk{then: then}, g, req)
+}
+
+// restore answers Restore.
+func (t *tiering) restore(m *member, req *call.Restore) (call.Response, *model.Error) {
+	switch {
+	case m.id != model.MetaGroup || !m.Leading():
+		return nil, m.NotLeader()
+	case t.service == nil:
+		return nil, model.Errorf(model.FailedPrecondition, "node %s cannot restore: %v", t.s.cfg.Self, tier.ErrNotConfigured)
+	case m.backup != nil:
+		return t.restorer.Handle(req)
+	case t.service.Problem() != nil:
+		return &call.RestoreStatus{Problem: t.service.Problem().Error()}, nil
+	}
+	return &call.RestoreStatus{}, nil
 }
 
 // describe answers DescribeTier.
@@ -133,6 +167,9 @@ func (t *tiering) describe(m *member) (call.Response, *model.Error) {
 // Tier gives partitions access to the object store.
 func (m *member) Tier() *tier.Service { return m.s.tiering.service }
 
+// SegmentSkip is called by a partition that imports a backup.
+func (m *member) SegmentSkip(to model.Offset) { m.s.emit(SegmentSkip{m.id, to}) }
+
 // Applied implements backup.Group.
 func (m *member) Applied() uint64 { return m.r.Applied() }
 
@@ -141,6 +178,8 @@ func (m *member) BackupState() backup.State {
 	switch g := m.machine.(type) {
 	case *partition.Machine:
 		return backup.State{Data: g.BackupState(), Start: g.LogStart(), End: g.TieredEnd()}
+	case *subscription.Machine:
+		return backup.State{Data: g.BackupState()}
 	case *meta.Machine:
 		return backup.State{Data: g.BackupState(), Groups: g.Catalog().Groups(), NextGroup: g.NextGroup()}
 	}

@@ -51,6 +51,8 @@ func (h *Host) segment(e core.Effect) {
 		g = e.Group
 	case core.SegmentReset:
 		g = e.Group
+	case core.SegmentSkip:
+		g = e.Group
 	case core.SegmentSync:
 		g = e.Group
 	case core.SegmentRepair:
@@ -215,6 +217,11 @@ func (st *store) do(op core.Effect) error {
 			return nil
 		}
 		return st.Roll(op.At)
+	case core.SegmentSkip:
+		if op.To <= st.End() {
+			return nil
+		}
+		return st.Reset(op.To)
 	case core.SegmentDrop:
 		return st.Drop(op.Before)
 	case core.SegmentReset:

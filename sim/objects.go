@@ -20,6 +20,9 @@ type ObjectOptions struct {
 	Corrupt           Rate          // of a read or upload
 	Stale             Rate          // of a listing
 	Interrupt         Rate          // of a request: its node crashes, pauses or is isolated right after it
+	// Disaster is when, after the start of the faults, the store is copied for a restore that follows the
+	// run; 0: no restore. If the faults end earlier, the store is copied at the end of the run.
+	Disaster time.Duration
 }
 
 // Probes of the object store, in addition to its faults.
@@ -35,6 +38,7 @@ const (
 
 var objectProbes = []string{probeStoreOutage, probeStoreSlow, probeStoreInterrupted, probeCacheFull,
 	probeObjectDeleted, probeTopicSwept, probeEvictedInCopy,
+	probeRestored, probeRestoredTwice, probeCursorClamped, probeSourceDeleted,
 	string(simstore.Failure), string(simstore.LostResponse), string(simstore.LatePut), string(simstore.LateDelete),
 	string(simstore.CorruptPut), string(simstore.ShortRead), string(simstore.CorruptRead), string(simstore.StaleListing)}
 
@@ -56,6 +60,7 @@ func drawObjects(s *stream, o *Options) {
 	o.Limits.ObjectPageEntries = pick(s, 2, 3, 8)
 	o.Limits.ObjectBlockBytes = pick(s, 200, 1<<10, 16<<10)
 	o.Limits.ObjectCacheBytes = pick(s, 16<<10, 128<<10, 4<<20)
+	o.Objects.Disaster = pick(s, 0, 0, s.between(time.Second, o.Safety), time.Hour)
 }
 
 func (o *Options) objectKnobs() []knob {
@@ -65,7 +70,8 @@ func (o *Options) objectKnobs() []knob {
 		numberKnob("fail", &b.Fail), numberKnob("corrupt", &b.Corrupt), numberKnob("stale", &b.Stale),
 		numberKnob("interrupt", &b.Interrupt), durationKnob("backup_every", &o.Timing.BackupEvery),
 		numberKnob("page_entries", &l.ObjectPageEntries), numberKnob("block_bytes", &l.ObjectBlockBytes),
-		numberKnob("cache_bytes", &l.ObjectCacheBytes), numberKnob("max_segments", &l.MaxSegments)}
+		numberKnob("cache_bytes", &l.ObjectCacheBytes), numberKnob("max_segments", &l.MaxSegments),
+		durationKnob("disaster", &b.Disaster)}
 }
 
 // objects is the world's object store.
@@ -82,10 +88,18 @@ type objects struct {
 	partitions map[model.GroupID]*tieredPartition
 	deleted    map[model.GroupID]bool
 	cluster    string // the first element of its keys
+	clusterID  uint64
+	groups     map[string]model.GroupID // by topic/partition
+	history    map[model.GroupID][]tieredPartition
+
+	atDisaster *simstore.Store // see ObjectOptions.Disaster
+	restored   bool            // the cluster starts from a backup
+	ownsSource bool            // the operator has allowed the deletion of the source's objects
 }
 
 func newObjects(w *World) *objects {
-	b := &objects{w: w, partitions: map[model.GroupID]*tieredPartition{}, deleted: map[model.GroupID]bool{}}
+	b := &objects{w: w, partitions: map[model.GroupID]*tieredPartition{}, deleted: map[model.GroupID]bool{},
+		groups: map[string]model.GroupID{}, history: map[model.GroupID][]tieredPartition{}}
 	if w.opts.Objects.Latency > 0 {
 		b.rand = w.stream("object store")
 		b.attach(simstore.New())
@@ -133,6 +147,13 @@ func (b *objects) hit(r Rate, probe string) bool {
 // startFaults turns random faults on until heal.
 func (b *objects) startFaults() {
 	w, o := b.w, &b.w.opts.Objects
+	if o.Disaster > 0 {
+		w.loop.after(o.Disaster, func() {
+			if b.faulty {
+				b.atDisaster = b.store.Clone()
+			}
+		})
+	}
 	if b.faulty = b.store != nil; !b.faulty || o.Outage == 0 {
 		return
 	}

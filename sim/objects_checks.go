@@ -66,6 +66,7 @@ func (b *objects) checkPartition(n *simNode, g model.GroupID, applied uint64, m 
 	if now == was {
 		return
 	}
+	b.history[g] = append(b.history[g], now)
 	if now.logStart < was.logStart || now.tieredEnd < was.tieredEnd ||
 		!slices.IsSorted([]model.Offset{now.logStart, now.localStart, now.tieredEnd, m.Next()}) {
 		b.w.violate(tiersOrdered, "%s group %d went from %+v to %+v with next offset %d", n.id, g, was, now, m.Next())
@@ -80,7 +81,7 @@ func (b *objects) checkPartition(n *simNode, g model.GroupID, applied uint64, m 
 			b.w.violate(uploadVerified, "%s group %d lists %s, which is missing or corrupt", n.id, g, key)
 		}
 	}
-	if now.logStart > was.logStart {
+	if imported := b.restored && was.tieredEnd == 0; now.logStart > was.logStart && !imported {
 		b.checkRetention(n, g, m)
 	}
 	copying := func(o *simNode) bool { return o.up && o.host.Shard().Load().Copies > 0 }
@@ -102,7 +103,12 @@ func (b *objects) checkRetention(n *simNode, g model.GroupID, m *partition.Machi
 
 // observeCatalog runs after a replica of the metadata has applied entries.
 func (b *objects) observeCatalog(m *meta.Machine) {
-	b.cluster = fmt.Sprintf("%016x", m.Cluster())
+	b.cluster, b.clusterID = fmt.Sprintf("%016x", m.Cluster()), m.Cluster()
+	for _, t := range m.Catalog().Topics() {
+		for p, g := range t.Partitions {
+			b.groups[t.Name+"/"+itoa(p)] = g
+		}
+	}
 	for g := model.FirstPartitionGroup; g < m.NextGroup(); g++ {
 		if _, ok := m.Catalog().Group(g); !ok {
 			b.deleted[g] = true
@@ -124,6 +130,15 @@ func (b *objects) newestManifest(g model.GroupID) (newest objectKey) {
 func (b *objects) checkDeletion(key string) {
 	k := parseObjectKey(key)
 	newest, p := b.newestManifest(k.group), cmp.Or(b.partitions[k.group], &tieredPartition{})
+	if k.cluster != b.cluster {
+		b.w.probe(probeSourceDeleted)
+		if !b.ownsSource || b.newestManifest(model.MetaGroup).group == 0 {
+			b.w.violate(objectsOutlive, "%s is deleted, but it belongs to another cluster", key)
+		}
+		if k.manifest {
+			k.first = 0 // any manifest that this cluster's leader wrote replaces it
+		}
+	}
 	switch {
 	case b.deleted[k.group]:
 		b.w.probe(probeTopicSwept)

@@ -381,7 +381,10 @@ func (r *run) liveness() string {
 	if stuck := r.eventually(within, r.w.objects.unfinished); stuck != "" {
 		return stuck
 	}
-	return r.eventually(within, r.w.diverging)
+	if stuck := r.eventually(within, r.w.diverging); stuck != "" {
+		return stuck
+	}
+	return r.restoreDrill()
 }
 
 // unpublished says which producer still waits, or failed without need.

@@ -20,6 +20,7 @@ type clientCommands struct {
 	Cluster      clusterCommands      `cmd:"" help:"Inspect and manage the cluster."`
 	Partition    partitionCommands    `cmd:"" help:"Move partition replicas and transfer leadership."`
 	Node         nodeCommands         `cmd:"" help:"List, drain, remove and rebuild nodes."`
+	Restore      restoreCmd           `cmd:"" help:"Restore a lost cluster from its object store into a new cluster."`
 	Bench        benchCommands        `cmd:"" help:"Benchmark a running cluster."`
 }
 

@@ -69,6 +69,10 @@ var makers = func() (m [256]func() message) {
 		func() message { return &SetClusterVersion{} },
 		func() message { return &EnableTiering{} }, func() message { return &DescribeTier{} },
 		func() message { return &TierStatus{} },
+		func() message { return &Restore{} }, func() message { return &RestoreStatus{} },
+		func() message { return &BeginRestore{} }, func() message { return &FinishRestore{} },
+		func() message { return &OwnSource{} }, func() message { return &ImportLog{} },
+		func() message { return &ImportCursors{} },
 	} {
 		k := f().Kind()
 		if m[k] != nil {

@@ -69,23 +69,23 @@ var table = [...]struct {
 	// Item 8 follows a hello in every version. Version 1 nodes ignore it.
 	PacketItem: {"packet item", []numbers{{1, 8, V1}}},
 	CallKind: {"call kind", []numbers{
-		{0, 7, V1},   // partitions
-		{32, 48, V1}, // coordinators
-		{64, 74, V1}, // metadata
-		{80, 87, V1}, // membership
-		{88, 88, V2}, // SetClusterVersion
-		{96, 98, V2}, // tiered storage
+		{0, 7, V1},    // partitions
+		{32, 48, V1},  // coordinators
+		{64, 74, V1},  // metadata
+		{80, 87, V1},  // membership
+		{88, 88, V2},  // SetClusterVersion
+		{96, 105, V2}, // tiered storage and restore
 	}},
 
 	MetaCommand:  {"metadata command format", []numbers{{1, 1, V1}}},
 	MetaSnapshot: {"metadata snapshot format", []numbers{{3, 3, V1}, {4, 4, V2}}},
 
 	PartitionCommand:     {"partition command format", []numbers{{1, 1, V1}}},
-	PartitionCommandKind: {"partition command", []numbers{{1, 6, V1}, {7, 11, V2}}},
+	PartitionCommandKind: {"partition command", []numbers{{1, 6, V1}, {7, 12, V2}}},
 	PartitionSnapshot:    {"partition snapshot format", []numbers{{1, 1, V1}, {2, 2, V2}}},
 
 	CoordinatorCommand:     {"coordinator command format", []numbers{{5, 5, V1}}},
-	CoordinatorCommandKind: {"coordinator command", []numbers{{1, 19, V1}, {20, 21, V2}}},
+	CoordinatorCommandKind: {"coordinator command", []numbers{{1, 19, V1}, {20, 22, V2}}},
 	CoordinatorSnapshot:    {"coordinator snapshot format", []numbers{{7, 8, V1}, {9, 9, V2}}},
 
 	TieredObject: {"object format", []numbers{{1, 1, V2}}},

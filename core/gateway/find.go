@@ -1,8 +1,10 @@
 package gateway
 
 import (
+	"cmp"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -91,7 +93,7 @@ func lookTopic(name string, n named) func(model.Catalog) (*model.Topic, *model.E
 		if !ok {
 			return nil, model.TopicNotFound(c, name)
 		}
-		return t, n.within(t)
+		return t, cmp.Or(tier.SettingsOf(c).CheckOpen(), n.within(t))
 	}
 }
 
@@ -112,7 +114,7 @@ func lookSubscription(ref string, n named) func(model.Catalog) (subscribed, *mod
 		if !ok {
 			return subscribed{}, model.SubscriptionNotFound(c, ref)
 		}
-		return subscribed{s, t}, n.within(t)
+		return subscribed{s, t}, cmp.Or(tier.SettingsOf(c).CheckOpen(), n.within(t))
 	}
 }
 

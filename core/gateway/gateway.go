@@ -120,6 +120,8 @@ func (g *Gateway) dispatch(rq *request, c call.Client) {
 		g.listSnapshots(rq, c)
 	case *call.GetCluster:
 		g.getCluster(rq)
+	case *call.Restore:
+		g.restoreCluster(rq, c)
 	case *call.UpgradeCluster:
 		g.upgradeCluster(rq, c)
 	case *call.Nack:

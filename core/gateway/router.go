@@ -284,7 +284,11 @@ func fits(req call.Request, resp call.Response) (ok bool) {
 		_, ok = resp.(*call.Delivered)
 	case *call.AckCursors, *call.NackCursors, *call.ExtendLeases:
 		_, ok = resp.(*call.Acked)
-	case *call.MoveCursors:
+	case *call.Restore:
+		_, ok = resp.(*call.RestoreStatus)
+	case *call.ImportLog:
+		_, ok = resp.(*call.ImportLog)
+	case *call.MoveCursors, *call.ImportCursors:
 		_, ok = resp.(*call.Moved)
 	case *call.KeepCursors, *call.ListCursors:
 		_, ok = resp.(*call.KeptCursors)

@@ -61,3 +61,9 @@ func (p *pulling) storeFailed(err *model.Error) {
 	}
 	p.storeErr, p.waitedForStore = err, true
 }
+
+func (g *Gateway) restoreCluster(rq *request, c *call.Restore) {
+	g.requireFeature(rq, tier.Feature, func() {
+		g.ask(rq, model.MetaGroup, c, 0, func(resp call.Response, err *model.Error) { g.reply(rq, resp, err) })
+	})
+}

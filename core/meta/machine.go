@@ -94,7 +94,8 @@ func changes(req call.Request) bool {
 	case *call.CreateTopic, *call.UpdateTopic, *call.DeleteTopic,
 		*call.CreateSubscription, *call.UpdateSubscription, *call.DeleteSubscription,
 		*call.ExpireSubscription, *call.OpenProducer, *call.JoinNode, *call.DrainNode, *call.RemoveNode, *call.RebuildNode,
-		*call.MovePartition, *call.ReportChange, *call.ReportOut, *call.SetClusterVersion, *call.EnableTiering:
+		*call.MovePartition, *call.ReportChange, *call.ReportOut, *call.SetClusterVersion, *call.EnableTiering,
+		*call.BeginRestore, *call.FinishRestore, *call.OwnSource:
 		return true
 	}
 	return false

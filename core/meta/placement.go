@@ -9,7 +9,10 @@ import (
 // those placed before it; of these the one that leads the fewest comes first.
 // Ties go by name, so equal states place alike. There must be nodes enough.
 func (s *state) place(topic model.TopicID, from, to, replicas uint32) []*model.Group {
-	load := s.load()
+	return s.placeWith(s.load(), topic, from, to, replicas)
+}
+
+func (s *state) placeWith(load *load, topic model.TopicID, from, to, replicas uint32) []*model.Group {
 	groups := make([]*model.Group, 0, to-from)
 	for p := from; p < to; p++ {
 		chosen := load.choose(int(replicas))

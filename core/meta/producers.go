@@ -37,7 +37,7 @@ func (s *state) lastProducer() model.ProducerID {
 // Producer implements model.Catalog. Of an id whose name is forgotten any epoch may
 // have been given.
 func (s *state) Producer(id model.ProducerID) (model.Epoch, bool) {
-	if id == 0 || id > s.lastProducer() {
+	if id <= s.origin.LastProducer || id > s.lastProducer() {
 		return 0, false
 	}
 	i, _ := slices.BinarySearchFunc(s.producers, id,

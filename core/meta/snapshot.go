@@ -15,6 +15,7 @@ func (s *state) Code(c *wire.Codec) {
 	if compat.MetaSnapshot.Code(c, s.clusterVersion) >= compat.V2 {
 		codeClusterVersion(c, &s.clusterVersion)
 		s.tiering.Code(c)
+		s.origin.Code(c)
 	}
 	wire.Uint(c, &s.cluster)
 	wire.Uint(c, &s.version)

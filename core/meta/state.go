@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -22,6 +23,7 @@ type state struct {
 
 	clusterVersion compat.Version // 0 counts as V1
 	tiering        tier.Settings
+	origin         backup.Origin
 
 	// The next id of each kind; ids below are taken or were.
 	nextGroup        model.GroupID

@@ -27,6 +27,7 @@ func (m *Machine) BackupState() []byte {
 		return nil
 	}
 	s := *m.state
+	s.origin.Report = call.RestoreStatus{}
 	if last := s.lastProducer(); last > 0 {
 		s.producers = []producer{{epoch: model.Epoch(last)}}
 	}

@@ -27,7 +27,10 @@ func (s *state) apply(req call.Request) (call.Response, *model.Error) {
 	if err := call.FeatureOf(req).Check(s); err != nil {
 		return nil, err
 	}
-	var err *model.Error
+	err := s.refuseDuringRestore(req)
+	if err != nil {
+		return nil, err
+	}
 	switch r := req.(type) {
 	case *call.CreateTopic:
 		err = s.createTopic(r)
@@ -61,6 +64,12 @@ func (s *state) apply(req call.Request) (call.Response, *model.Error) {
 		s.reportOut(r)
 	case *call.EnableTiering:
 		s.enableTiering(r)
+	case *call.BeginRestore:
+		err = s.beginRestore(r)
+	case *call.FinishRestore:
+		s.finishRestore(r)
+	case *call.OwnSource:
+		s.tiering.Owned = s.origin.Clusters
 	case *call.SetClusterVersion:
 		s.clusterVersion = max(s.clusterVersion, r.Version)
 	default:

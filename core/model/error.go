@@ -49,6 +49,7 @@ const (
 	ReasonStreamEnded     Reason = "STREAM_ENDED"
 	ReasonObjectStore     Reason = "OBJECT_STORE_UNAVAILABLE"
 	ReasonObjectLost      Reason = "OBJECT_LOST"
+	ReasonRestoring       Reason = "RESTORING"
 )
 
 // Error is what a client gets instead of an answer. Every field beyond Code and

@@ -33,6 +33,7 @@ const (
 	cmdPage        commandKind = 9  // replace objects by the page that lists them
 	cmdTrimEvicted commandKind = 10 // move the log start within the evicted offsets
 	cmdMerge       commandKind = 11 // shorten the segment list
+	cmdImport      commandKind = 12 // start an empty partition from a backup
 )
 
 // command is every entry but a batch. at is its log time.
@@ -47,9 +48,10 @@ type command struct {
 	// untrusted: at was not the wall clock's, see logtime.
 	untrusted bool
 
-	ref   tier.Ref
-	cut   tier.Cut
-	parts uint32
+	ref    tier.Ref
+	cut    tier.Cut
+	backup tier.Backup
+	parts  uint32
 }
 
 // Code implements wire.Coder.
@@ -72,6 +74,8 @@ func (m *command) Code(c *wire.Codec) {
 		tier.CodeRef(c, &m.ref)
 	case cmdTrimEvicted:
 		m.cut.Code(c)
+	case cmdImport:
+		m.backup.Code(c)
 	case cmdMerge:
 		wire.Uint(c, &m.parts)
 	case cmdExpire:

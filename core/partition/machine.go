@@ -172,6 +172,8 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 		m.st.producers.expire(minus(m.st.clock.Aged, model.ProducerExpiry))
 	case cmdCrowded:
 		m.st.producers.expire(min(c.since, minus(m.st.clock.Aged, model.CrowdedExpiry)))
+	case cmdImport:
+		m.applyImport(h, &c.backup)
 	case cmdMerge:
 		m.st.merge(c.parts)
 	default:
@@ -206,6 +208,8 @@ func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
 		m.fence(h, ref, req)
 	case *call.Read:
 		m.read(h, ref, req)
+	case *call.ImportLog:
+		m.importLog(h, ref, req)
 	case *call.Locate:
 		m.locate(h, ref, req)
 	default:

@@ -152,7 +152,7 @@ func FuzzCommand(f *testing.F) {
 		if isBatch(data) {
 			t.Fatal("a command can be taken for a batch")
 		}
-		if err := wire.Decode(wire.Encode(&c), &again); err != nil || c != again {
+		if err := wire.Decode(wire.Encode(&c), &again); err != nil || !reflect.DeepEqual(c, again) {
 			t.Fatalf("%+v became %+v: %v", c, again, err)
 		}
 	})

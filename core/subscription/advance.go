@@ -20,6 +20,8 @@ func (m *Machine) applied(h group.Host, p *proposal, out outcome) {
 	case *seekCommand:
 		out.moved = c.to
 		m.seekApplied(h, p, c.id, out)
+	case *importCommand:
+		m.seekApplied(h, p, c.ID, out)
 	case *restoreCommand:
 		m.seekApplied(h, p, c.id, out)
 	case *keepCommand, *forgetCommand:

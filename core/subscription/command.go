@@ -40,6 +40,7 @@ const (
 	// Cluster version 2.
 	kindNack   kind = 20
 	kindExtend kind = 21
+	kindImport kind = 22
 )
 
 // command is what an entry does to the state.
@@ -235,6 +236,8 @@ func newCommand(k kind) command {
 		return &expireCommand{}
 	case kindNack:
 		return &nackCommand{}
+	case kindImport:
+		return &importCommand{}
 	case kindExtend:
 		return &extendCommand{}
 	}

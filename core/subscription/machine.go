@@ -206,6 +206,9 @@ func (m *Machine) serve(h group.Host, w *wait) {
 		m.serveExtend(h, w, st, ls, req)
 	case *call.MoveCursors:
 		m.serveMove(h, w, st, req)
+	case *call.ImportCursors:
+		m.hold(w)
+		m.proposeFor(h, &importCommand{req.Saved}, w)
 	case *call.Leave:
 		m.serveLeave(h, w, st, ls, req)
 	case *call.Heartbeat:
@@ -231,6 +234,8 @@ func targetOf(req call.Request) *call.Target {
 	case *call.ExtendLeases:
 		return &req.Target
 	case *call.MoveCursors:
+		return &req.Target
+	case *call.ImportCursors:
 		return &req.Target
 	case *call.Leave:
 		return &req.Target

@@ -12,6 +12,7 @@ import (
 	_ "google.golang.org/genproto/googleapis/api/annotations"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -123,18 +124,366 @@ func (x *UpgradeClusterResponse) GetVersion() uint32 {
 	return 0
 }
 
+type RestoreClusterRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The URL of the store that holds the backup. If it is set and is not the node's object
+	// store, the call fails. The node never connects to this URL.
+	ObjectStore string `protobuf:"bytes,1,opt,name=object_store,json=objectStore,proto3" json:"object_store,omitempty"`
+	// The cluster to restore. It may be empty if the store has the backup of only one other cluster.
+	SourceClusterId string `protobuf:"bytes,2,opt,name=source_cluster_id,json=sourceClusterId,proto3" json:"source_cluster_id,omitempty"`
+	// Confirms that the source cluster is gone for good. This cluster then deletes the source's
+	// backup, and its objects as retention passes them. It can also be set in a later call.
+	TakeOwnership bool `protobuf:"varint,3,opt,name=take_ownership,json=takeOwnership,proto3" json:"take_ownership,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreClusterRequest) Reset() {
+	*x = RestoreClusterRequest{}
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreClusterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreClusterRequest) ProtoMessage() {}
+
+func (x *RestoreClusterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreClusterRequest.ProtoReflect.Descriptor instead.
+func (*RestoreClusterRequest) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_cluster_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RestoreClusterRequest) GetObjectStore() string {
+	if x != nil {
+		return x.ObjectStore
+	}
+	return ""
+}
+
+func (x *RestoreClusterRequest) GetSourceClusterId() string {
+	if x != nil {
+		return x.SourceClusterId
+	}
+	return ""
+}
+
+func (x *RestoreClusterRequest) GetTakeOwnership() bool {
+	if x != nil {
+		return x.TakeOwnership
+	}
+	return false
+}
+
+type RestoreClusterResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Done  bool                   `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
+	// While the restore is not done: the last error, which the cluster retries.
+	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// Empty until the backup was found.
+	SourceClusterId string `protobuf:"bytes,3,opt,name=source_cluster_id,json=sourceClusterId,proto3" json:"source_cluster_id,omitempty"`
+	// Whether this cluster has taken ownership. This and the following fields need done.
+	Owned bool `protobuf:"varint,4,opt,name=owned,proto3" json:"owned,omitempty"`
+	// When the source last saved its topics and subscriptions.
+	CatalogTime   *timestamppb.Timestamp  `protobuf:"bytes,5,opt,name=catalog_time,json=catalogTime,proto3" json:"catalog_time,omitempty"`
+	Partitions    []*RestoredPartition    `protobuf:"bytes,6,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	Subscriptions []*RestoredSubscription `protobuf:"bytes,7,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreClusterResponse) Reset() {
+	*x = RestoreClusterResponse{}
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreClusterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreClusterResponse) ProtoMessage() {}
+
+func (x *RestoreClusterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreClusterResponse.ProtoReflect.Descriptor instead.
+func (*RestoreClusterResponse) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_cluster_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *RestoreClusterResponse) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+func (x *RestoreClusterResponse) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *RestoreClusterResponse) GetSourceClusterId() string {
+	if x != nil {
+		return x.SourceClusterId
+	}
+	return ""
+}
+
+func (x *RestoreClusterResponse) GetOwned() bool {
+	if x != nil {
+		return x.Owned
+	}
+	return false
+}
+
+func (x *RestoreClusterResponse) GetCatalogTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CatalogTime
+	}
+	return nil
+}
+
+func (x *RestoreClusterResponse) GetPartitions() []*RestoredPartition {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *RestoreClusterResponse) GetSubscriptions() []*RestoredSubscription {
+	if x != nil {
+		return x.Subscriptions
+	}
+	return nil
+}
+
+// RestoredPartition says that the offsets [log_start, high_watermark) were recovered.
+type RestoredPartition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Topic         string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Partition     uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	LogStart      uint64                 `protobuf:"varint,3,opt,name=log_start,json=logStart,proto3" json:"log_start,omitempty"`
+	HighWatermark uint64                 `protobuf:"varint,4,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
+	// The append time of the last recovered message, if there is one.
+	LastAppendTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_append_time,json=lastAppendTime,proto3" json:"last_append_time,omitempty"`
+	// Names a corrupt manifest that was skipped.
+	Warning       string `protobuf:"bytes,6,opt,name=warning,proto3" json:"warning,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoredPartition) Reset() {
+	*x = RestoredPartition{}
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoredPartition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoredPartition) ProtoMessage() {}
+
+func (x *RestoredPartition) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoredPartition.ProtoReflect.Descriptor instead.
+func (*RestoredPartition) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RestoredPartition) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *RestoredPartition) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *RestoredPartition) GetLogStart() uint64 {
+	if x != nil {
+		return x.LogStart
+	}
+	return 0
+}
+
+func (x *RestoredPartition) GetHighWatermark() uint64 {
+	if x != nil {
+		return x.HighWatermark
+	}
+	return 0
+}
+
+func (x *RestoredPartition) GetLastAppendTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastAppendTime
+	}
+	return nil
+}
+
+func (x *RestoredPartition) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
+type RestoredSubscription struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As topic/name.
+	Subscription string `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	// When the source last saved the cursors. Absent: never, so they are at the subscription's start.
+	CursorTime *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=cursor_time,json=cursorTime,proto3" json:"cursor_time,omitempty"`
+	// The number of cursors that were beyond the recovered messages and were moved back to their end.
+	ClampedCursors uint32 `protobuf:"varint,3,opt,name=clamped_cursors,json=clampedCursors,proto3" json:"clamped_cursors,omitempty"`
+	// Names a corrupt manifest that was skipped.
+	Warning       string `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoredSubscription) Reset() {
+	*x = RestoredSubscription{}
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoredSubscription) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoredSubscription) ProtoMessage() {}
+
+func (x *RestoredSubscription) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoredSubscription.ProtoReflect.Descriptor instead.
+func (*RestoredSubscription) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_cluster_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RestoredSubscription) GetSubscription() string {
+	if x != nil {
+		return x.Subscription
+	}
+	return ""
+}
+
+func (x *RestoredSubscription) GetCursorTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CursorTime
+	}
+	return nil
+}
+
+func (x *RestoredSubscription) GetClampedCursors() uint32 {
+	if x != nil {
+		return x.ClampedCursors
+	}
+	return 0
+}
+
+func (x *RestoredSubscription) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
 var File_tapedeck_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x19tapedeck/v1/cluster.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\"0\n" +
+	"\x19tapedeck/v1/cluster.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"0\n" +
 	"\x15UpgradeClusterRequest\x12\x17\n" +
 	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"]\n" +
 	"\x16UpgradeClusterResponse\x12)\n" +
 	"\x10previous_version\x18\x01 \x01(\rR\x0fpreviousVersion\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\rR\aversion2\x8b\x01\n" +
+	"\aversion\x18\x02 \x01(\rR\aversion\"\x8d\x01\n" +
+	"\x15RestoreClusterRequest\x12!\n" +
+	"\fobject_store\x18\x01 \x01(\tR\vobjectStore\x12*\n" +
+	"\x11source_cluster_id\x18\x02 \x01(\tR\x0fsourceClusterId\x12%\n" +
+	"\x0etake_ownership\x18\x03 \x01(\bR\rtakeOwnership\"\xcc\x02\n" +
+	"\x16RestoreClusterResponse\x12\x12\n" +
+	"\x04done\x18\x01 \x01(\bR\x04done\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12*\n" +
+	"\x11source_cluster_id\x18\x03 \x01(\tR\x0fsourceClusterId\x12\x14\n" +
+	"\x05owned\x18\x04 \x01(\bR\x05owned\x12=\n" +
+	"\fcatalog_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\vcatalogTime\x12>\n" +
+	"\n" +
+	"partitions\x18\x06 \x03(\v2\x1e.tapedeck.v1.RestoredPartitionR\n" +
+	"partitions\x12G\n" +
+	"\rsubscriptions\x18\a \x03(\v2!.tapedeck.v1.RestoredSubscriptionR\rsubscriptions\"\xeb\x01\n" +
+	"\x11RestoredPartition\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x1b\n" +
+	"\tlog_start\x18\x03 \x01(\x04R\blogStart\x12%\n" +
+	"\x0ehigh_watermark\x18\x04 \x01(\x04R\rhighWatermark\x12D\n" +
+	"\x10last_append_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x0elastAppendTime\x12\x18\n" +
+	"\awarning\x18\x06 \x01(\tR\awarning\"\xba\x01\n" +
+	"\x14RestoredSubscription\x12\"\n" +
+	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12;\n" +
+	"\vcursor_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"cursorTime\x12'\n" +
+	"\x0fclamped_cursors\x18\x03 \x01(\rR\x0eclampedCursors\x12\x18\n" +
+	"\awarning\x18\x04 \x01(\tR\awarning2\x86\x02\n" +
 	"\x0eClusterService\x12y\n" +
-	"\x0eUpgradeCluster\x12\".tapedeck.v1.UpgradeClusterRequest\x1a#.tapedeck.v1.UpgradeClusterResponse\"\x1e\x82\xd3\xe4\x93\x02\x18:\x01*\"\x13/v1/cluster/upgradeB9Z7github.com/tapedeck/tapedeck/api/tapedeck/v1;tapedeckv1b\x06proto3"
+	"\x0eUpgradeCluster\x12\".tapedeck.v1.UpgradeClusterRequest\x1a#.tapedeck.v1.UpgradeClusterResponse\"\x1e\x82\xd3\xe4\x93\x02\x18:\x01*\"\x13/v1/cluster/upgrade\x12y\n" +
+	"\x0eRestoreCluster\x12\".tapedeck.v1.RestoreClusterRequest\x1a#.tapedeck.v1.RestoreClusterResponse\"\x1e\x82\xd3\xe4\x93\x02\x18:\x01*\"\x13/v1/cluster/restoreB9Z7github.com/tapedeck/tapedeck/api/tapedeck/v1;tapedeckv1b\x06proto3"
 
 var (
 	file_tapedeck_v1_cluster_proto_rawDescOnce sync.Once
@@ -148,19 +497,31 @@ func file_tapedeck_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_tapedeck_v1_cluster_proto_rawDescData
 }
 
-var file_tapedeck_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_tapedeck_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_tapedeck_v1_cluster_proto_goTypes = []any{
 	(*UpgradeClusterRequest)(nil),  // 0: tapedeck.v1.UpgradeClusterRequest
 	(*UpgradeClusterResponse)(nil), // 1: tapedeck.v1.UpgradeClusterResponse
+	(*RestoreClusterRequest)(nil),  // 2: tapedeck.v1.RestoreClusterRequest
+	(*RestoreClusterResponse)(nil), // 3: tapedeck.v1.RestoreClusterResponse
+	(*RestoredPartition)(nil),      // 4: tapedeck.v1.RestoredPartition
+	(*RestoredSubscription)(nil),   // 5: tapedeck.v1.RestoredSubscription
+	(*timestamppb.Timestamp)(nil),  // 6: google.protobuf.Timestamp
 }
 var file_tapedeck_v1_cluster_proto_depIdxs = []int32{
-	0, // 0: tapedeck.v1.ClusterService.UpgradeCluster:input_type -> tapedeck.v1.UpgradeClusterRequest
-	1, // 1: tapedeck.v1.ClusterService.UpgradeCluster:output_type -> tapedeck.v1.UpgradeClusterResponse
-	1, // [1:2] is the sub-list for method output_type
-	0, // [0:1] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	6, // 0: tapedeck.v1.RestoreClusterResponse.catalog_time:type_name -> google.protobuf.Timestamp
+	4, // 1: tapedeck.v1.RestoreClusterResponse.partitions:type_name -> tapedeck.v1.RestoredPartition
+	5, // 2: tapedeck.v1.RestoreClusterResponse.subscriptions:type_name -> tapedeck.v1.RestoredSubscription
+	6, // 3: tapedeck.v1.RestoredPartition.last_append_time:type_name -> google.protobuf.Timestamp
+	6, // 4: tapedeck.v1.RestoredSubscription.cursor_time:type_name -> google.protobuf.Timestamp
+	0, // 5: tapedeck.v1.ClusterService.UpgradeCluster:input_type -> tapedeck.v1.UpgradeClusterRequest
+	2, // 6: tapedeck.v1.ClusterService.RestoreCluster:input_type -> tapedeck.v1.RestoreClusterRequest
+	1, // 7: tapedeck.v1.ClusterService.UpgradeCluster:output_type -> tapedeck.v1.UpgradeClusterResponse
+	3, // 8: tapedeck.v1.ClusterService.RestoreCluster:output_type -> tapedeck.v1.RestoreClusterResponse
+	7, // [7:9] is the sub-list for method output_type
+	5, // [5:7] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_cluster_proto_init() }
@@ -174,7 +535,7 @@ func file_tapedeck_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_cluster_proto_rawDesc), len(file_tapedeck_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

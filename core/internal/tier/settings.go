@@ -72,3 +72,12 @@ func (s Settings) LocalRetention(t *model.Topic) time.Duration {
 	}
 	return t.Settings.LocalRetentionTime
 }
+
+// CheckOpen returns an error while clients must not use the cluster's topics.
+func (s Settings) CheckOpen() *model.Error {
+	if !s.Restoring {
+		return nil
+	}
+	return model.Reasoned(model.Unavailable, model.ReasonRestoring, time.Second,
+		"the cluster is being restored from a backup; try again later")
+}

@@ -29,6 +29,9 @@ const (
 	// ClusterServiceUpgradeClusterProcedure is the procedure name of the ClusterService's
 	// UpgradeCluster RPC.
 	ClusterServiceUpgradeClusterProcedure = "/tapedeck.v1.ClusterService/UpgradeCluster"
+	// ClusterServiceRestoreClusterProcedure is the procedure name of the ClusterService's
+	// RestoreCluster RPC.
+	ClusterServiceRestoreClusterProcedure = "/tapedeck.v1.ClusterService/RestoreCluster"
 )
 
 var (
@@ -37,6 +40,13 @@ var (
 			StreamType: connect.StreamTypeUnary,
 			Schema:     v1.File_tapedeck_v1_cluster_proto.Services().ByName("ClusterService").Methods().ByName("UpgradeCluster"),
 			Procedure:  ClusterServiceUpgradeClusterProcedure,
+		}
+	})
+	clusterServiceRestoreClusterSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     v1.File_tapedeck_v1_cluster_proto.Services().ByName("ClusterService").Methods().ByName("RestoreCluster"),
+			Procedure:  ClusterServiceRestoreClusterProcedure,
 		}
 	})
 )
@@ -49,6 +59,11 @@ type ClusterServiceClient interface {
 	// FAILED_PRECONDITION names the nodes that are unreachable or run an older release.
 	// After UNKNOWN_OUTCOME the upgrade may continue in the background.
 	UpgradeCluster(context.Context, *v1.UpgradeClusterRequest) (*v1.UpgradeClusterResponse, error)
+	// RestoreCluster rebuilds another cluster's topics, messages, subscriptions and cursors from
+	// this cluster's object store. This cluster must never have had a topic.
+	//
+	// The call responds at once. Repeat it until done is set; later calls return the same report.
+	RestoreCluster(context.Context, *v1.RestoreClusterRequest) (*v1.RestoreClusterResponse, error)
 }
 
 // NewClusterServiceClient constructs a client for the tapedeck.v1.ClusterService service. Multiple
@@ -65,6 +80,11 @@ type ClusterServiceHandler interface {
 	// FAILED_PRECONDITION names the nodes that are unreachable or run an older release.
 	// After UNKNOWN_OUTCOME the upgrade may continue in the background.
 	UpgradeCluster(context.Context, *v1.UpgradeClusterRequest) (*v1.UpgradeClusterResponse, error)
+	// RestoreCluster rebuilds another cluster's topics, messages, subscriptions and cursors from
+	// this cluster's object store. This cluster must never have had a topic.
+	//
+	// The call responds at once. Repeat it until done is set; later calls return the same report.
+	RestoreCluster(context.Context, *v1.RestoreClusterRequest) (*v1.RestoreClusterResponse, error)
 }
 
 // RegisterClusterServiceHandler registers svc as the tapedeck.v1.ClusterService implementation on
@@ -73,6 +93,7 @@ func RegisterClusterServiceHandler(server *connect.Server, svc ClusterServiceHan
 	adapter := clusterServiceHandler{svc: svc}
 	server.Register(
 		connect.Method{Spec: clusterServiceUpgradeClusterSpec(), Handler: adapter.upgradeCluster},
+		connect.Method{Spec: clusterServiceRestoreClusterSpec(), Handler: adapter.restoreCluster},
 	)
 }
 
@@ -81,6 +102,10 @@ type UnimplementedClusterServiceHandler struct{}
 
 func (UnimplementedClusterServiceHandler) UpgradeCluster(context.Context, *v1.UpgradeClusterRequest) (*v1.UpgradeClusterResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, "tapedeck.v1.ClusterService.UpgradeCluster is not implemented")
+}
+
+func (UnimplementedClusterServiceHandler) RestoreCluster(context.Context, *v1.RestoreClusterRequest) (*v1.RestoreClusterResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "tapedeck.v1.ClusterService.RestoreCluster is not implemented")
 }
 
 type clusterServiceClient struct {
@@ -95,6 +120,14 @@ func (c *clusterServiceClient) UpgradeCluster(ctx context.Context, req *v1.Upgra
 	return &res, nil
 }
 
+func (c *clusterServiceClient) RestoreCluster(ctx context.Context, req *v1.RestoreClusterRequest) (*v1.RestoreClusterResponse, error) {
+	var res v1.RestoreClusterResponse
+	if err := c.client.CallUnary(ctx, clusterServiceRestoreClusterSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
 type clusterServiceHandler struct{ svc ClusterServiceHandler }
 
 func (h clusterServiceHandler) upgradeCluster(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
@@ -103,6 +136,18 @@ func (h clusterServiceHandler) upgradeCluster(ctx context.Context, _ connect.Spe
 		return err
 	}
 	res, err := h.svc.UpgradeCluster(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h clusterServiceHandler) restoreCluster(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.RestoreClusterRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.RestoreCluster(ctx, &req)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,49 @@
+package partition
+
+import (
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// importLog serves ImportLog. The caller retries until the command has been applied.
+func (m *Machine) importLog(h group.Host, ref group.Ref, req *call.ImportLog) {
+	if m.lead == nil {
+		h.Reply(ref, nil, h.NotLeader())
+		return
+	}
+	if m.st.next > 0 || req.Manifest == nil {
+		h.Reply(ref, &call.ImportLog{Manifest: m.BackupState()}, nil)
+		return
+	}
+	c := command{kind: cmdImport}
+	if err := wire.Decode(req.Manifest, &c.backup); err != nil {
+		h.Reply(ref, nil, model.Invalid("manifest", "%v", err))
+		return
+	}
+	if m.propose(h, nobody, c) != nil {
+		m.lead.broken = true // the leader's view is rebuilt from the imported state
+	}
+	h.Reply(ref, nil, unavailable("the partition is being restored"))
+}
+
+// applyImport makes a backup the evicted part of an empty partition.
+func (m *Machine) applyImport(h group.Host, b *tier.Backup) {
+	s := &m.st
+	if s.next > 0 {
+		return
+	}
+	s.next, s.remote, s.evictedBytes = b.End, b.Log, b.Log.Bytes()
+	if !b.Log.Empty() {
+		// The age clock resumes at the last message, so an old backup does not expire on arrival.
+		last := b.Log.Refs[len(b.Log.Refs)-1]
+		s.lastAppend, s.evictedTime = last.LastTime, last.LastTime
+		s.clock.Time, s.clock.Aged = max(s.clock.Time, last.LastTime), last.LastAged
+	}
+	s.segments = []Segment{{Base: b.End, Created: s.clock.Time}}
+	if files, ok := h.(interface{ SegmentSkip(model.Offset) }); ok {
+		files.SegmentSkip(b.End)
+	}
+}

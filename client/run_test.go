@@ -136,7 +136,8 @@ func TestLimitIsReportedInDescriptionAndMetrics(t *testing.T) {
 		return string(data)
 	}
 	for range 2 { // the second pull gets nothing
-		body(http.Post("http://"+addresses[0]+"/tapedeck.v1.PubSubService/Pull", "application/json", //nolint:bodyclose
+		url := "http://" + addresses[0] + "/tapedeck.v1.PubSubService/Pull"
+		body(http.Post(url, "application/json", //nolint:bodyclose // body closes it
 			strings.NewReader(`{"subscription": "jobs/work", "wait": "0s"}`)))
 	}
 	s, err := c.GetSubscription(t.Context(), &tapedeckv1.GetSubscriptionRequest{Subscription: ref})
@@ -148,7 +149,7 @@ func TestLimitIsReportedInDescriptionAndMetrics(t *testing.T) {
 	}
 	gauge := regexp.MustCompile(`tapedeck_delivery_limited_partitions\{limit="max_in_flight".*\} 1\n`)
 	if !slices.ContainsFunc(addresses, func(a string) bool {
-		return gauge.MatchString(body(http.Get("http://" + a + "/metrics"))) //nolint:bodyclose
+		return gauge.MatchString(body(http.Get("http://" + a + "/metrics"))) //nolint:bodyclose // body closes it
 	}) {
 		t.Error("no node counts the partition")
 	}

@@ -87,12 +87,11 @@ func (m *Machine) admit(w *wait, st *subscription, b *backlog, now model.Mono, t
 	for _, r := range ls.reservations {
 		reserved += r.messages
 	}
-	// A pull without a wait queues only behind reads that are about to finish. A pull that
-	// cannot queue any longer reads for itself, unless its gateway is likely to ask again
-	// and other pulls are taking every known message.
+	// A pull without a wait queues only behind reads that are about to finish. A pull whose
+	// wait ends in the queue checks the log itself, unless other pulls are draining it.
 	queues := m.mayLinger(w, now) && (req.Wait > 0 || reserved > 0)
-	asksAgain := req.Wait >= min(maxLinger, t.session/3) && reserved > 0
-	if len(ls.reservations) > 0 && reserved >= supply && (queues || asksAgain) {
+	draining := w.until != 0 && now >= w.until && st.deliveries != s.queuedAfter
+	if len(ls.reservations) > 0 && reserved >= supply && (queues || draining) {
 		w.queued = true
 		return false
 	}
@@ -100,7 +99,7 @@ func (m *Machine) admit(w *wait, st *subscription, b *backlog, now model.Mono, t
 	if s.overtaken && req.Wait <= 0 {
 		r.messages = max(r.messages, min(want, 1)) // the pulls that lost with it retry one by one
 	}
-	if r.messages == 0 {
+	if r.messages == 0 && !draining { // the gateway does not report a read that finds nothing
 		if r.expires = min(r.expires, now.Add(req.Wait)); w.until != 0 {
 			r.expires = min(r.expires, w.until)
 		}

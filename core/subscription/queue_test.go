@@ -51,6 +51,19 @@ func TestPullsAreAdmittedForKnownMessages(t *testing.T) {
 	b.wantAdmitted(refs, 5)
 }
 
+func TestQueuedPullsDoNotAllReadWhenTheirWaitEnds(t *testing.T) {
+	b := sharedBench(t, 1, model.SubscriptionSettings{})
+	refs := b.queuePulls(8, 10)
+	b.Advance(900 * time.Millisecond) // admits w1 to w3, one per reservation timeout
+	b.lease("w3", 10, span(0, 0, 10))
+	b.Advance(100 * time.Millisecond)
+	for i, ref := range refs[6:] { // w5 replaces w4, whose wait is over too
+		if g := b.granted(ref); len(g.Ranges) > 0 {
+			t.Errorf("w%d reads %v beside w5", i+6, g.Ranges)
+		}
+	}
+}
+
 func TestPullsWaitWhileTheWindowIsFull(t *testing.T) {
 	b := sharedBench(t, 1, model.SubscriptionSettings{})
 	d := b.draw("a", 0, maxFailed, 2*maxFailed)

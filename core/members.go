@@ -79,8 +79,8 @@ func (s *Shard) carry(m *member) {
 		m.reportAt = s.now.Mono.Add(reportEvery)
 		s.cfg.Probe.Hit(probe.ReplicaNeeded)
 		if c.Add.ID != 0 {
-			s.note("group %d needs its replica on node %s, which is not made anew: too many others are away; "+
-				"rebuild the node again when they are back", m.id, c.Add.Node)
+			s.note("group %d: not rebuilding the replica on node %s because the quorum needs it; "+
+				"rebuild the node again when the other nodes are back", m.id, c.Add.Node)
 		}
 		s.askMeta(&call.ReportChange{Group: m.id, Change: c.ID, Cancel: true})
 		return

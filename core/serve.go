@@ -44,7 +44,7 @@ func (s *Shard) remoteResponse(p *peer, c *wire.Codec) {
 	if err == nil {
 		r, derr := call.Decode(body)
 		if derr != nil {
-			err = model.Errorf(model.Internal, "answer of node %s: %v", p.node.ID, derr)
+			err = model.Errorf(model.Internal, "response from node %s: %v", p.node.ID, derr)
 		}
 		resp = r
 	}
@@ -85,7 +85,7 @@ func (s *Shard) deliver(o origin, g model.GroupID, req call.Request) {
 	}
 	if len(s.refs) >= call.Room(4*s.cfg.Limits.Requests, req) {
 		s.replyOrigin(o, nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
-			"node %s has %d calls waiting", s.cfg.Self, len(s.refs)))
+			"node %s has %d requests waiting", s.cfg.Self, len(s.refs)))
 		return
 	}
 	s.lastRef++
@@ -114,7 +114,7 @@ func (s *Shard) transfer(o origin, m *member, to model.NodeID) {
 			s.replyOrigin(o, nil, nil)
 		default:
 			s.replyOrigin(o, nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
-				"the replica on node %s is not up to date, or publishes are under way; try again", to))
+				"the replica on node %s is not up to date, or publishes are in flight; try again", to))
 		}
 		return
 	}

@@ -221,7 +221,7 @@ func (w *World) unsettled() string {
 	for _, m := range cat.Nodes() {
 		folders[m.ID] = m.Disk
 		if n := w.node(m.ID); n == nil || n.harm.retired || n.host.Disk() != m.Disk {
-			return "meta knows another folder of " + string(m.ID)
+			return "the catalog lists another data directory for " + string(m.ID)
 		}
 	}
 	for _, g := range cat.Groups() {

@@ -472,7 +472,7 @@ func (w *World) diverging() string {
 				return fmt.Sprintf("replicas apart: group %d: %s has applied %d, %s %d", v.Group, old.node, old.applied,
 					n.id, s.applied)
 			case old.hash != s.hash:
-				w.violate("replicas differ", "group %d at applied index %d at rest: %s and %s have other states",
+				w.violate("replicas differ", "group %d at applied index %d after recovery: %s and %s have different states",
 					v.Group, s.applied, old.node, n.id)
 			}
 		}

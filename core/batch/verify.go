@@ -19,7 +19,7 @@ func (v View) rawBody(unpack Unpack) ([]byte, error) {
 	}
 	body, err := unpack(c, v.Body(), int(v.RawSize()))
 	if err != nil {
-		return nil, fmt.Errorf("unpack batch: %w", err)
+		return nil, fmt.Errorf("decompress batch: %w", err)
 	}
 	if len(body) != int(v.RawSize()) {
 		return nil, fmt.Errorf("batch decompresses to %d bytes; its header says %d", len(body), v.RawSize())

@@ -83,7 +83,7 @@ func decodeCommand(data []byte) (command, call.Request, error) {
 		return cmd, nil, err
 	}
 	if !changes(req) {
-		return cmd, nil, fmt.Errorf("%T is not a change of meta", req)
+		return cmd, nil, fmt.Errorf("%T is not a metadata change", req)
 	}
 	return cmd, req, nil
 }
@@ -106,13 +106,13 @@ func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
 	_, barrier := req.(*call.Barrier)
 	switch {
 	case !barrier && !changes(req):
-		h.Reply(ref, nil, model.Errorf(model.Internal, "meta does not serve calls of kind %d", req.Kind()))
+		h.Reply(ref, nil, model.Errorf(model.Internal, "the metadata group does not support requests of kind %d", req.Kind()))
 		return
 	case !h.Leading():
 		h.Reply(ref, nil, h.NotLeader())
 		return
 	case len(m.pending)+len(m.barriers) >= maxWaiting:
-		h.Reply(ref, nil, throttled("%d requests wait for meta already", maxWaiting))
+		h.Reply(ref, nil, throttled("%d metadata requests are already waiting", maxWaiting))
 		return
 	}
 	if barrier {
@@ -129,7 +129,7 @@ func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
 		cmd.wall = h.Wall()
 	}
 	if !h.Propose(wire.Encode(&cmd)) {
-		h.Reply(ref, nil, throttled("meta's log takes no more changes just now"))
+		h.Reply(ref, nil, throttled("the metadata log is not accepting changes right now"))
 		return
 	}
 	m.sequence++
@@ -182,7 +182,7 @@ func (m *Machine) takePending(h group.Host, sequence uint64) (group.Ref, bool) {
 
 func unknownOutcome() *model.Error {
 	return model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, retryAfter,
-		"meta's leader changed before the change was known to be made; look, or ask for the same again")
+		"the metadata leader changed, and the change may have taken effect; check the current state or retry")
 }
 
 // Snapshot implements group.Machine.

@@ -37,7 +37,7 @@ var refusals = []struct {
 		model.InvalidArgument, "max_message_bytes"},
 	{"message too big", &call.CreateTopic{Name: "x", Settings: model.TopicSettings{MaxMessageBytes: 1<<20 + 1}},
 		model.InvalidArgument, "max_message_bytes"},
-	{"other settings", &call.CreateTopic{Name: "orders", Partitions: 3},
+	{"different settings", &call.CreateTopic{Name: "orders", Partitions: 3},
 		model.AlreadyExists, "partitions is 2, not 3"},
 	{"other owner", &call.CreateTopic{Name: "orders", Partitions: 2, Owner: "me"},
 		model.AlreadyExists, `owner is "", not "me"`},
@@ -82,7 +82,7 @@ var refusals = []struct {
 	{"update to attempts alone", &call.UpdateSubscription{Subscription: "orders/mail",
 		Settings: model.SubscriptionSettings{MaxAttempts: 2}}, model.InvalidArgument, "dead_letter_topic"},
 	{"producer's name", &call.OpenProducer{}, model.InvalidArgument, "name"},
-	{"not meta's", &call.Leave{}, model.Internal, "does not serve"},
+	{"not meta's", &call.Leave{}, model.Internal, "does not support"},
 }
 
 func subscription(s model.SubscriptionSettings) *call.CreateSubscription {
@@ -259,7 +259,7 @@ func TestADeadLetterTopicIsDeletedByForceOnly(t *testing.T) {
 			t.Fatal("refused, and gone")
 		}
 	}
-	refused(`topic "dead" is the dead-letter topic of the subscription orders/mail; `, "name another first, or pass force")
+	refused(`topic "dead" is the dead-letter topic of the subscription orders/mail; `, "topic first, or pass force")
 	h.must(t, m, &call.CreateSubscription{Topic: "dead", Name: "look", StartsAt: []model.Offset{0}})
 	refused("has the subscription dead/look; delete", "; and it is the dead-letter topic of the subscription orders/mail")
 	h.must(t, m, &call.DeleteTopic{Name: "dead", Force: true})

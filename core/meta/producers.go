@@ -109,7 +109,7 @@ func (s *state) checkProducers() error {
 	last := model.ProducerID(0)
 	for i, p := range s.producers {
 		if at, ok := s.index.producer[p.name]; p.id <= last || ok && at != i {
-			return fmt.Errorf("producer %q has id %d after %d, or is there twice", p.name, p.id, last)
+			return fmt.Errorf("producer %q has id %d after %d, or is duplicated", p.name, p.id, last)
 		}
 		last = p.id
 	}

@@ -109,11 +109,11 @@ func (s *state) check() error {
 			return fmt.Errorf("subscription %q has id %d; the next is %d", d.Ref(), d.ID, s.nextSubscription)
 		}
 		if t, ok := s.Topic(d.TopicName); !ok || t.ID != d.Topic {
-			return fmt.Errorf("subscription %q is of a topic that is not there", d.Ref())
+			return fmt.Errorf("subscription %q refers to a missing topic", d.Ref())
 		}
 	}
 	if len(s.index.subscriptionByID) != len(s.subscriptions) {
-		return fmt.Errorf("a subscription's id is there twice")
+		return fmt.Errorf("duplicate subscription ID")
 	}
 	return s.checkProducers()
 }
@@ -122,7 +122,7 @@ func (s *state) checkGroups() error {
 	for c := range s.coordinators {
 		id := model.FirstCoordinatorGroup + model.GroupID(c)
 		if g, ok := s.Group(id); !ok || g.Kind != model.GroupCoordinator {
-			return fmt.Errorf("coordinator group %d is not there", id)
+			return fmt.Errorf("coordinator group %d is missing", id)
 		}
 	}
 	replicas := map[model.ReplicaID]bool{}
@@ -140,12 +140,12 @@ func (s *state) checkGroups() error {
 				return fmt.Errorf("group %d has replica %d; the next is %d", g.ID, r.ID, s.nextReplica)
 			}
 			if replicas[r.ID] {
-				return fmt.Errorf("replica %d is there twice", r.ID)
+				return fmt.Errorf("duplicate replica %d", r.ID)
 			}
 			replicas[r.ID] = true
 		}
 		if _, ok := s.index.topicByID[g.Topic]; g.Kind == model.GroupPartition && !ok {
-			return fmt.Errorf("group %d is of topic %d, which is not there", g.ID, g.Topic)
+			return fmt.Errorf("group %d refers to missing topic %d", g.ID, g.Topic)
 		}
 	}
 	return nil
@@ -167,7 +167,7 @@ func (s *state) checkTopics() error {
 		}
 	}
 	if len(s.index.topicByID) != len(s.topics) {
-		return fmt.Errorf("a topic's id is there twice")
+		return fmt.Errorf("duplicate topic ID")
 	}
 	return nil
 }

@@ -83,7 +83,7 @@ func (s *state) apply(req call.Request) (call.Response, *model.Error) {
 
 func full(what string, limit int, then string) *model.Error {
 	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryAfter,
-		"the cluster holds %d %s, its limit; %s", limit, what, then)
+		"the cluster has reached its limit of %d %s; %s", limit, what, then)
 }
 
 func (s *state) createTopic(r *call.CreateTopic) *model.Error {
@@ -119,7 +119,7 @@ func (s *state) late(known uint64) *model.Error {
 		return nil
 	}
 	return model.Reasoned(model.Unavailable, model.ReasonStaleMap, retryAfter,
-		"something was deleted since this was asked for; look whether it is still wanted, and ask again")
+		"a topic or subscription was deleted during this request; retry if you still want to create it")
 }
 
 // addPartitions raises a topic that nobody else holds yet to the given count.
@@ -186,7 +186,7 @@ func (d differences) err(what, name string) *model.Error {
 	if len(d) == 0 {
 		return nil
 	}
-	return model.Errorf(model.AlreadyExists, "%s %q exists with other settings: %s", what, name, strings.Join(d, ", "))
+	return model.Errorf(model.AlreadyExists, "%s %q exists with different settings: %s", what, name, strings.Join(d, ", "))
 }
 
 // sameTopic holds a topic to what a creation names. What it leaves out is not asked
@@ -218,7 +218,7 @@ func (s *state) updateTopic(r *call.UpdateTopic) *model.Error {
 	set := &t.Settings
 	if n := r.Settings.Replicas; n != 0 && n != set.Replicas {
 		return model.Errorf(model.Unimplemented,
-			"replicas: topic %q has %d, which cannot be changed; make a new topic", r.Name, set.Replicas)
+			"replicas: topic %q has %d, which cannot be changed; create a new topic", r.Name, set.Replicas)
 	}
 	update(&set.RetentionTime, r.Settings.RetentionTime)
 	update(&set.RetentionBytes, r.Settings.RetentionBytes)
@@ -287,8 +287,8 @@ func (s *state) heldBy(t *model.Topic, own []*model.Subscription) string {
 		}
 	}
 	if len(from) > 0 {
-		why = append(why, fmt.Sprintf("is the dead-letter topic of %s; update them to name another first, or pass force: "+
-			"what they may not deliver any more then waits until there is one", someNames(from)))
+		why = append(why, fmt.Sprintf("is the dead-letter topic of %s; set another dead-letter topic first, "+
+			"or pass force, which blocks their dead letters until one exists", someNames(from)))
 	}
 	return strings.Join(why, "; and it ")
 }

@@ -113,10 +113,10 @@ func (m *Machine) nextChance(h group.Host, st *subscription, ls *leadSubscriptio
 func endedStream(st *subscription, req *call.Grant, unknown bool) *model.Error {
 	if unknown {
 		return model.Reasoned(model.Aborted, model.ReasonStreamEnded, streamRetry,
-			"the coordinator of %s moved, or the session of member %q ended: open the stream again; what is not acked "+
-				"comes again from the cursor", st.ref, req.Member)
+			"the coordinator of %s moved, or the session of member %q ended: open the stream again; "+
+				"unacknowledged messages will be redelivered", st.ref, req.Member)
 	}
 	return model.Reasoned(model.FailedPrecondition, model.ReasonFenced, 0,
-		"another pull of member %q of %s took over from this stream: give each stream a member id of its own, "+
-			"or open this one again to take over", req.Member, st.ref)
+		"another pull by member %q of %s took over from this stream: give each stream a unique member name, "+
+			"or reopen this one", req.Member, st.ref)
 }

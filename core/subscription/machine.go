@@ -149,7 +149,7 @@ func (m *Machine) LeaderStop(h group.Host) {
 	for _, ref := range slices.Sorted(maps.Keys(l.waits)) {
 		if l.waits[ref].proposed {
 			h.Reply(ref, nil, model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, 0,
-				"the coordinator lost leadership before the outcome was known; safe to ask again"))
+				"the coordinator lost leadership before the outcome was known; it is safe to retry"))
 		} else {
 			h.Reply(ref, nil, h.NotLeader())
 		}
@@ -164,7 +164,7 @@ func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
 	}
 	if len(m.lead.waits) >= m.config.Waiting {
 		h.Reply(ref, nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, fullRetry,
-			"the coordinator holds %d requests, its limit; ask again later", len(m.lead.waits)))
+			"the coordinator has reached its limit of %d pending requests; try again later", len(m.lead.waits)))
 		return
 	}
 	w := &wait{ref: ref, req: req}
@@ -257,7 +257,7 @@ func (m *Machine) resolve(h group.Host, t *call.Target) (*model.Subscription, *m
 	def, ok := catalog.Subscription(t.Subscription)
 	stale := func() *model.Error {
 		return model.Reasoned(model.Unavailable, model.ReasonStaleMap, staleMapRetry,
-			"the coordinator knows the map of version %d, the request was made with %d; ask again",
+			"the coordinator has metadata version %d, but the request used version %d; try again",
 			catalog.Version(), t.MapVersion)
 	}
 	if !ok {

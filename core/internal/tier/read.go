@@ -50,7 +50,8 @@ func (s *Service) Read(q Query, done func([]byte, *model.Error)) {
 		}
 	})
 	if window := s.window(st); window > 0 {
-		ahead := readAhead{s: s, q: &q, bytes: window, objects: readAheadObjects, request: s.requestBytes(&q, st)}
+		ahead := readAhead{s: s, q: &q, bytes: window, objects: readAheadObjects, indexBytes: 2 * window,
+			request: s.requestBytes(&q, st)}
 		ahead.walk(q.Log.Refs)
 	}
 }

@@ -12,7 +12,7 @@ import (
 const (
 	requestBlocks    = 16  // the largest request, in units of Config.BlockBytes
 	readAheadBlocks  = 192 // the largest read-ahead window, in the same units
-	readAheadObjects = 16
+	readAheadObjects = 48
 	readAheadGrowth  = 8  // a stream's window is this many times what it has read
 	maxGroupStreams  = 16 // streams that are tracked per partition
 	streamLifetime   = 10 * time.Second
@@ -93,17 +93,21 @@ type readAhead struct {
 	q              *Query
 	bytes, objects int // left in the window
 	request        int // bytes per download
+	indexBytes     int // how far beyond the window indexes are read, so that blocks never wait for them
 }
 
 func (a *readAhead) walk(refs []Ref) {
-	for i := search(refs, a.q.From); i < len(refs) && refs[i].Base < a.q.Limit && a.bytes > 0 && a.objects > 0; i++ {
+	for i := search(refs, a.q.From); i < len(refs) && refs[i].Base < a.q.Limit; i++ {
+		if a.bytes <= -a.indexBytes || a.objects <= 0 {
+			return
+		}
 		r := &refs[i]
 		a.objects--
 		switch e := a.s.indexEntry(a.q.Group, r, true); {
 		case e == nil || e.err != nil:
-			a.bytes = 0
+			a.objects = 0
 		case e.index == nil:
-			a.bytes -= int(min(r.Bytes, uint64(a.bytes))) // a later read continues here
+			a.bytes -= int(min(r.Bytes, uint64(a.bytes+a.indexBytes))) // a later read continues here
 		case r.Level > 0:
 			a.walk(e.index.refs)
 		default:
@@ -113,13 +117,17 @@ func (a *readAhead) walk(refs []Ref) {
 }
 
 func (a *readAhead) blocks(r *Ref, x *index) {
-	for i := x.search(a.q.From); i < len(x.blocks) && a.bytes > 0; {
+	i := x.search(a.q.From)
+	for i < len(x.blocks) && a.bytes > 0 {
 		e := a.s.blockEntry(a.q.Group, r, x, i, a.request, true)
 		if e == nil {
-			a.bytes = 0
+			a.objects = 0
 			return
 		}
 		a.bytes -= e.size
 		i = e.first.block + len(e.blocks)
+	}
+	if i < len(x.blocks) {
+		a.bytes -= sizeOf(x.blocks[i:])
 	}
 }

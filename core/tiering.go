@@ -54,7 +54,8 @@ type tiering struct {
 	writers    tier.Slots
 	restorer   *backup.Restorer // belongs to the metadata leader's Writer
 	maintainAt model.Mono
-	warned     bool // about the cluster version
+	warned     bool   // that the store is unused or missing
+	checked    uint64 // the catalog version that warnIfMissing last saw
 }
 
 func newTiering(s *Shard) tiering {
@@ -80,6 +81,9 @@ func (t *tiering) next() model.Mono {
 
 func (t *tiering) tick() {
 	s := t.s
+	if t.service == nil && t.checked != s.version {
+		t.warnIfMissing()
+	}
 	if s.now.Mono < t.next() {
 		return
 	}
@@ -108,6 +112,13 @@ func (t *tiering) tick() {
 		} else {
 			m.backup = nil
 		}
+	}
+}
+
+func (t *tiering) warnIfMissing() {
+	if t.checked = t.s.version; !t.warned && tier.SettingsOf(t.s.Catalog()).Enabled() {
+		t.warned = true
+		t.s.note("the cluster uses tiered storage, but %v", tier.ErrNotConfigured)
 	}
 }
 

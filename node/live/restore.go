@@ -2,6 +2,7 @@ package live
 
 import (
 	"context"
+	"net/url"
 	"strconv"
 	"strings"
 
@@ -60,8 +61,11 @@ func (s clusterService) toRestore(req *tapedeckv1.RestoreClusterRequest) (*call.
 	return c, nil
 }
 
-// storeLocation strips the options and trailing slashes from a store's URL.
-func storeLocation(url string) string {
-	location, _, _ := strings.Cut(url, "?")
+// storeLocation returns a store's URL without options, escapes and trailing slashes.
+func storeLocation(store string) string {
+	location, _, _ := strings.Cut(store, "?")
+	if plain, err := url.PathUnescape(location); err == nil {
+		location = plain
+	}
 	return strings.TrimRight(location, "/")
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
-var errorCode = regexp.MustCompile(`^[A-Z][a-z][A-Za-z]{0,48}$`)
+var errorCode = regexp.MustCompile(`^X?[A-Z][a-z][A-Za-z]{0,48}$`)
 
 // classify converts an error of minio-go. It drops the server's message, which can echo the
 // request's headers.
@@ -43,7 +43,7 @@ func (s *Store) classify(err error) error {
 		return objectstore.ErrNotFound
 	case "NoSuchBucket", "InvalidBucketName":
 		return misconfigured("bucket %s does not exist", s.bucket)
-	case "InvalidAccessKeyId":
+	case "InvalidAccessKeyId", "XAdminUserNotFound": // the latter is from versitygw
 		return misconfigured("the server does not know the access key ID")
 	case "SignatureDoesNotMatch":
 		return misconfigured("the secret access key is wrong")

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -57,7 +58,13 @@ func (c *demoCmd) Run(ctx context.Context, std *stdio) (err error) {
 	}
 	d := &demo{out: std.Out, published: map[string][]string{}}
 	d.say("Starting three nodes in this process, with their data in a temporary directory.")
+	objects, err := temporary.make("tapedeck-objects-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, temporary.remove(objects)) }()
 	data := clusterData{journal: journal.Own, memory: memory}
+	data.storage.ObjectStore = "file://" + url.PathEscape(objects)
 	if d.cluster, err = startCluster(addresses, data, nil, log); err != nil {
 		return err
 	}
@@ -78,7 +85,8 @@ func (c *demoCmd) Run(ctx context.Context, std *stdio) (err error) {
 	}
 	defer cl.Close()
 	for _, step := range []func(context.Context) error{
-		d.create, d.openProducer(cl), d.publishFirst, d.readTwice, d.publishMore, d.rewind, d.failover, d.finish,
+		d.create, d.openProducer(cl), d.publishFirst, d.readTwice, d.publishMore, d.rewind, d.replayFromStore,
+		d.failover, d.finish,
 	} {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("the demonstration failed: %w", err)
@@ -319,12 +327,17 @@ func (d *demo) rewind(ctx context.Context) error {
 		return err
 	}
 	d.say("Rewinding kitchen to the earliest message.")
+	return d.replayAll(ctx)
+}
+
+func (d *demo) replayAll(ctx context.Context) error {
 	if _, err := d.pubsub.Seek(ctx, &tapedeckv1.SeekRequest{
 		Subscription: demoTopic + "/kitchen", Target: &tapedeckv1.SeekRequest_Earliest{},
 	}); err != nil {
 		return fmt.Errorf("seek: %w", err)
 	}
-	if got, err = d.read(ctx, "kitchen", len(demoLines)); err != nil {
+	got, err := d.read(ctx, "kitchen", len(demoLines))
+	if err != nil {
 		return err
 	}
 	return d.ordered(got, nil)

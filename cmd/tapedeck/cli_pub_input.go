@@ -189,6 +189,7 @@ func (c *pubCmd) parseJSON(line []byte) (*client.Message, error) {
 	var l struct {
 		messageLine
 		EventTime string `json:"eventTime"`
+		Topic     string `json:"topic"`
 		Redrive   string `json:"redrive"`
 	}
 	decoder := json.NewDecoder(bytes.NewReader(line))

@@ -34,6 +34,7 @@ type root struct {
 	Serve  serveCmd  `cmd:"" help:"Run one node of a cluster."`
 	Dev    devCmd    `cmd:"" help:"Run a local development cluster in one process."`
 	Verify verifyCmd `cmd:"" help:"Check a stopped node's data directory for corruption."`
+	Export exportCmd `cmd:"" help:"Print the messages in a stopped node's data directory, for pub --format jsonl."`
 	Demo   demoCmd   `cmd:"" help:"Demonstrate publish, pull, ack, replay and failover on a temporary cluster."`
 
 	clientCommands

@@ -19,3 +19,6 @@ func (l *Loader) Replay(m group.Machine, h group.Host, upto uint64) bool {
 	}
 	return true
 }
+
+// Indexes returns the commit index and the index of the last entry.
+func (l *Loader) Indexes() (committed, last uint64) { return l.hard.Commit, l.last() }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path"
 
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk"
@@ -17,18 +18,25 @@ import (
 // the index names.
 // Batches counts those that were read.
 func Verify(fsys disk.FS, dir string, start, end model.Offset) (batches int, found []*Damaged, err error) {
+	found, err = Scan(fsys, dir, start, end, func(batch.View) error { batches++; return nil })
+	return batches, found, err
+}
+
+// Scan is like Verify, and calls visit for each intact batch, in order. A batch is valid only
+// during the call. The first file may begin with batches below start.
+func Scan(fsys disk.FS, dir string, start, end model.Offset, visit func(batch.View) error) ([]*Damaged, error) {
 	infos, err := fsys.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return 0, nil, fmt.Errorf("verify segments: %w", err)
+		return nil, fmt.Errorf("verify segments: %w", err)
 	}
 	o := &opening{Store: &Store{fs: fsys, dir: dir, spacing: spacing, end: end}}
 	if err := o.sort(infos, start, end); err != nil {
-		return 0, nil, err
+		return nil, err
 	}
 	if start == end {
-		return 0, nil, nil
+		return nil, nil
 	}
-	w := &verifier{}
+	w := &verifier{visit: visit}
 	next, last := start, dir
 	for i, f := range o.files {
 		last = path.Join(dir, f.name())
@@ -43,19 +51,19 @@ func Verify(fsys disk.FS, dir string, start, end model.Offset) (batches int, fou
 			stop = o.files[i+1].base
 		}
 		if err := w.file(fsys, &f, last, stop); err != nil {
-			return w.batches, w.found, err
+			return w.found, err
 		}
 		next = stop
 	}
 	if len(o.files) == 0 {
 		w.say(last, 0, "batches of [%d, %d) are missing", start, end)
 	}
-	return w.batches, w.found, nil
+	return w.found, nil
 }
 
 type verifier struct {
-	found   []*Damaged
-	batches int
+	found []*Damaged
+	visit func(batch.View) error
 }
 
 func (w *verifier) say(file string, position int64, cause string, args ...any) {
@@ -85,7 +93,9 @@ func (w *verifier) file(fsys disk.FS, f *found, name string, stop model.Offset) 
 		var d *Damaged
 		switch {
 		case err == nil:
-			w.batches++
+			if err := w.visit(v); err != nil {
+				return err
+			}
 			at, position = v.Next(), position+int64(len(v))
 			continue
 		case !errors.As(err, &d):

@@ -19,6 +19,9 @@ var zstdDecoder = sync.OnceValues(func() (*zstd.Decoder, error) {
 		zstd.WithDecodeAllCapLimit(true)) // a body must not expand beyond what its header says
 })
 
+// DecodeBatch returns the messages of a batch in any compression that a node accepts.
+func DecodeBatch(v batch.View) ([]batch.Message, error) { return v.Messages(unpack) }
+
 // unpack implements batch.Unpack.
 func unpack(c batch.Compression, packed []byte, rawSize int) ([]byte, error) {
 	if rawSize > maxRawBytes {

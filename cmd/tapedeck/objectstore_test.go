@@ -1,0 +1,50 @@
+package main
+
+import (
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
+)
+
+func TestObjectStoreAtStartup(t *testing.T) {
+	s3test.Configure(t.Setenv)
+	failing := func(status int, code string) string {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, "<Error><Code>"+code+"</Code></Error>", status)
+		}))
+		t.Cleanup(server.Close)
+		return "s3://bucket?endpoint=" + server.URL
+	}
+	withSecret := strings.Replace(failing(500, "InternalError"), "//", "//id:"+s3test.SecretKey+"@", 1)
+	for url, want := range map[string]string{
+		failing(404, "NoSuchBucket"):          "bucket bucket does not exist",
+		failing(403, "SignatureDoesNotMatch"): "the secret access key is wrong",
+		"file://" + t.TempDir() + "/a/b":      "no such file or directory",
+		withSecret:                            "must not contain credentials",
+		"x" + withSecret:                      "expected file://DIR or s3://",
+	} {
+		code, out := tapedeck(t, "", "dev", "--listen", "127.0.0.1:0", "--object-store", url)
+		if code != 1 || !strings.Contains(out, want) || strings.Contains(out, s3test.SecretKey) {
+			t.Errorf("%s: exit code %d: %s", url, code, out)
+		}
+	}
+	var log strings.Builder
+	outage := storageFlags{ObjectStore: failing(503, "SlowDown"), Segment: 1 << 20, SegmentAge: time.Hour}
+	if err := outage.checkStorage(slog.New(slog.NewTextHandler(&log, nil))); err != nil {
+		t.Error(err)
+	}
+	expectText(t, log.String(), "starting anyway")
+}
+
+func TestLocalRetentionWithoutAStore(t *testing.T) {
+	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s.ok("", "topic create a --replicas 1 --local-retention 6h", "warning:")
+	s.ok("", "topic update a --local-retention 2d", "local-retention: 6h -> 2d", "warning:")
+	s.ok("", "topic get a", "warning:")
+	s.fails("topic update a --local-retention 8d", "retention")
+}

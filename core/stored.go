@@ -1,0 +1,78 @@
+package core
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/meta"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/partition"
+)
+
+// StoredPartition describes the messages of a partition in a stopped node's data directory.
+type StoredPartition struct {
+	LogStart, LocalStart model.Offset
+	// The node did not record whether the offsets in [Committed, End) were committed. They
+	// may still have been acknowledged, because the commit index is written later.
+	Committed, End model.Offset
+	Segments       SegmentMark  // the offsets in segment files
+	Journal        []batch.View // the batches after the checkpoint
+}
+
+// offlineHost implements the part of group.Host that Apply uses on a follower.
+type offlineHost struct {
+	group.Host
+	batches []batch.View
+}
+
+func (*offlineHost) Leading() bool            { return false }
+func (*offlineHost) SegmentRoll(model.Offset) {}
+func (*offlineHost) SegmentDrop(model.Offset) {}
+func (h *offlineHost) SegmentAppend(b []byte) { h.batches = append(h.batches, b) }
+
+// Topics returns the topics at the end of the metadata log, and those whose deletion is not
+// known to be committed.
+func (l *Loaded) Topics() (topics []*model.Topic, _ error) {
+	g := l.groups[model.MetaGroup]
+	if g == nil {
+		return nil, errors.New("the directory has no cluster metadata")
+	}
+	committed, last := g.loader.Indexes()
+	names := map[string]bool{}
+	for _, upto := range []uint64{last, committed} {
+		m, _, ok := l.Replay(model.MetaGroup, upto, Limits{}, &offlineHost{})
+		if !ok {
+			return nil, errors.New("cannot replay the cluster metadata")
+		}
+		for _, t := range m.(*meta.Machine).Catalog().Topics() {
+			if !names[t.Name] {
+				topics, names[t.Name] = append(topics, t), true
+			}
+		}
+	}
+	return topics, nil
+}
+
+// Partition replays a partition's log. It returns nil if the node has no replica of it.
+func (l *Loaded) Partition(id model.GroupID) (*StoredPartition, error) {
+	g := l.groups[id]
+	if g == nil {
+		return nil, nil
+	}
+	mark, err := g.mark(Limits{}.withDefaults())
+	if err != nil {
+		return nil, err
+	}
+	var host offlineHost
+	committed, last := g.loader.Indexes()
+	atCommit, _, _ := l.Replay(id, committed, Limits{}, &offlineHost{})
+	atEnd, _, _ := l.Replay(id, last, Limits{}, &host)
+	p, ok := atCommit.(*partition.Machine)
+	if !ok {
+		return nil, fmt.Errorf("cannot replay group %d as a partition", id)
+	}
+	return &StoredPartition{LogStart: p.LogStart(), LocalStart: p.LocalStart(), Committed: p.Next(),
+		End: atEnd.(*partition.Machine).Next(), Segments: mark, Journal: host.batches}, nil
+}

@@ -32,6 +32,7 @@ import (
 // options are the command line's.
 type options struct {
 	time     time.Duration
+	outage   time.Duration
 	nodes    int
 	seed     uint64
 	rate     int
@@ -57,7 +58,8 @@ func main() {
 	flag.StringVar(&o.oldBin, "old-bin", "bin/tapedeck-v1", "the version 1 binary for the upgrade scenario")
 	flag.BoolVar(&o.keep, "keep", false, "keep the run's directory even if it passes")
 	flag.BoolVar(&o.tmpfs, "tmpfs", os.Geteuid() == 0, "put one node on a small file system and fill it (needs root)")
-	flag.Float64Var(&gib, "gib", 1, "partition size for the big-reopen scenario, in GiB")
+	flag.Float64Var(&gib, "gib", 1, "data size of the scenarios big-reopen, tiering and bench-tiering, in GiB")
+	flag.DurationVar(&o.outage, "outage", time.Minute, "how long the tiering scenario stops the S3 server")
 	flag.BoolVar(&o.pprof, "pprof", false, "nodes serve Go's profiles at their port plus 10000")
 	flag.StringVar(&o.faults, "faults", "", "fault kinds for the random scenario, such as kill,full (default: all)")
 	flag.Parse()
@@ -97,11 +99,14 @@ var scenarios = map[string]func(*stage, context.Context) error{
 	"big-reopen":   (*stage).bigReopen,
 	"disk-full":    (*stage).diskFull,
 	"upgrade":      (*stage).upgrade,
+	"tiering":      (*stage).tiering,
+
+	"bench-tiering": (*stage).benchTiering,
 }
 
 func scenarioNames() []string {
 	return []string{"random", "two-of-five", "one-of-three", "kill-leader", "dev-restart", "flood", "big-reopen",
-		"disk-full", "upgrade"}
+		"disk-full", "upgrade", "tiering", "bench-tiering"}
 }
 
 func run(ctx context.Context, o options) (err error) {

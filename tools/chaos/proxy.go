@@ -1,0 +1,85 @@
+package main
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"regexp"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+var requestLine = regexp.MustCompile(`^(GET|HEAD|PUT|DELETE) /\S* HTTP/1\.1\r\n`)
+
+// slowProxy delays the HTTP/1.1 requests to a server. It forwards TCP streams, which the kernel
+// can splice, so that it takes little CPU time from a benchmark.
+type slowProxy struct {
+	net.Listener
+	target   string
+	delay    time.Duration
+	rate     int64        // bytes per second for all responses together; 0: unlimited
+	dataGets atomic.Int64 // GET requests for data objects and pages
+
+	mu       sync.Mutex
+	linkFree time.Time
+}
+
+func (s *stage) startProxy(target string, delay time.Duration, rate int64) (*slowProxy, error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, err
+	}
+	s.undo = append(s.undo, func() { _ = l.Close() })
+	p := &slowProxy{Listener: l, target: target, delay: delay, rate: rate}
+	go func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			go p.forwardRequests(conn)
+		}
+	}()
+	return p, nil
+}
+
+func (p *slowProxy) forwardRequests(client net.Conn) {
+	server, err := net.Dial("tcp", p.target)
+	if err != nil {
+		_ = client.Close()
+		return
+	}
+	defer func() { _ = server.Close() }()
+	go p.forwardResponses(client, server)
+	buf := make([]byte, 64<<10)
+	for {
+		n, err := client.Read(buf)
+		if err != nil {
+			return
+		}
+		// Go's client does not pipeline, so each request starts a read.
+		if line := requestLine.Find(buf[:n]); line != nil {
+			if bytes.HasPrefix(line, []byte("GET")) && bytes.Contains(line, []byte("/data/")) {
+				p.dataGets.Add(1)
+			}
+			time.Sleep(p.delay)
+		}
+		if _, err := server.Write(buf[:n]); err != nil {
+			return
+		}
+	}
+}
+
+func (p *slowProxy) forwardResponses(client, server net.Conn) {
+	const chunk = 512 << 10
+	defer func() { _ = client.Close() }()
+	for {
+		if _, err := io.CopyN(client, server, chunk); err != nil {
+			return
+		}
+		if p.rate > 0 {
+			p.mu.Lock()
+			wait := max(time.Until(p.linkFree), 0)
+			p.linkFree = time.Now().Add(wait + chunk*time.Second/time.Duration(p.rate))
+			p.mu.Unlock()
+			time.Sleep(wait)
+		}
+	}
+}

@@ -1,0 +1,215 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/disk/objectstore/s3store"
+)
+
+const (
+	benchRounds  = 3
+	requestDelay = 30 * time.Millisecond
+	fetchBytes   = 4 << 20
+	// The plain download uses this many parallel ranged requests of this size.
+	downloadWorkers   = 10
+	downloadPartBytes = 8 << 20
+)
+
+// tieringBench is the scenario "bench-tiering". docs/tiered-storage.md describes the method.
+type tieringBench struct {
+	*archive
+	tenth          uint64      // messages
+	starts         []time.Time // just before each tenth was published
+	url            string      // of the store that the nodes use
+	proxy          *slowProxy  // in that URL; nil: none
+	owner          *node       // has the only replica
+	direct         *client.Client
+	rates, results strings.Builder // rows of the two tables
+}
+
+func (s *stage) benchTiering(ctx context.Context) error {
+	a, err := s.newArchive(ctx, 1)
+	if err != nil {
+		return err
+	}
+	b := &tieringBench{archive: a, tenth: uint64(s.bytes/archiveMessageBytes/10) + 1}
+	compare := func(name string, delay time.Duration, rate int64) archiveStep {
+		return archiveStep{"replay: " + name, func(ctx context.Context) error { return b.compare(ctx, name, delay, rate) }}
+	}
+	if err := a.runSteps(ctx, []archiveStep{
+		{"start without a store", b.restart},
+		{"publish " + size(s.bytes), b.fill},
+		{"replay: local disk", b.measureLocal},
+		{"upload and evict", b.measureUpload},
+		{"time seeks", b.measureSeeks},
+		compare("Loopback", 0, 0),
+		compare("30 ms per request", requestDelay, 0),
+		compare("30 ms per request, 2 Gbit/s", requestDelay, 250e6),
+		{"memory", b.measureMemory},
+		{"live subscriber", b.measureLive},
+	}); err != nil {
+		return err
+	}
+	fmt.Printf("\n%s of 1 KiB messages in one partition; %d cores, %s.\n\n", size(s.bytes), runtime.NumCPU(),
+		runtime.Version())
+	fmt.Printf("| Store | Plain download, MB/s | Fetch, MB/s | Ratio | Subscriber, MB/s | Ratio |\n"+
+		"| --- | --- | --- | --- | --- | --- |\n%s\n| Measurement | Result |\n| --- | --- |\n%s", &b.rates, &b.results)
+	return nil
+}
+
+func (b *tieringBench) result(name, format string, args ...any) {
+	fmt.Fprintf(&b.results, "| %s | %s |\n", name, fmt.Sprintf(format, args...))
+}
+
+// rate converts the time for some tenths of the data to MB/s.
+func (b *tieringBench) rate(tenths uint64, d time.Duration) float64 {
+	return float64(tenths*b.tenth*archiveMessageBytes) / 1e6 / d.Seconds()
+}
+
+func (b *tieringBench) fill(ctx context.Context) error {
+	err := b.cli().runAll(ctx, "topic create archive --replicas 1 --local-retention 1h", "topic create live",
+		"subscription create archive/replay", "subscription create live/all")
+	for i := 0; i < 10 && err == nil; i++ {
+		sleep(ctx, 20*time.Millisecond)
+		b.starts = append(b.starts, time.Now())
+		sleep(ctx, 20*time.Millisecond)
+		err = b.publish(ctx, b.tenth)
+	}
+	if err == nil {
+		b.owner, err = b.leader(ctx)
+	}
+	if err == nil {
+		b.direct, err = client.New(client.Config{Addresses: []string{b.owner.address}})
+	}
+	return err
+}
+
+// useStore restarts the nodes with empty caches and this path to the S3 server.
+func (b *tieringBench) useStore(ctx context.Context, delay time.Duration, rate int64) (err error) {
+	b.url, b.proxy = b.s3.URL("bench"), nil
+	if delay > 0 {
+		if b.proxy, err = b.startProxy(b.s3.Address, delay, rate); err != nil {
+			return err
+		}
+		b.url = strings.Replace(b.url, b.s3.Address, b.proxy.Addr().String(), 1)
+	}
+	b.c.flags = []string{"--object-store", b.url}
+	if err := b.restart(ctx); err != nil {
+		return err
+	}
+	if err := b.cli().runAll(ctx, "topic update archive --local-retention 1s"); err != nil {
+		return err
+	}
+	return b.awaitEviction(ctx)
+}
+
+// reader reads the tenths [from, to) of the data and returns the time that it took.
+type reader func(ctx context.Context, from, to uint64) (time.Duration, error)
+
+// medianRates runs the readers in turn, each on a fifth of the data. A fifth is read again only
+// after all others, so it is no longer cached.
+func (b *tieringBench) medianRates(ctx context.Context, readers ...reader) (rates []float64, _ error) {
+	times := make([][]time.Duration, len(readers))
+	for i := range benchRounds * len(readers) {
+		from := uint64(i % 5 * 2)
+		d, err := readers[i%len(readers)](ctx, from, from+2)
+		if err != nil {
+			return nil, err
+		}
+		times[i%len(readers)] = append(times[i%len(readers)], d)
+	}
+	for _, t := range times {
+		rates = append(rates, b.rate(2, percentile(t, 50)))
+	}
+	return rates, nil
+}
+
+func (b *tieringBench) measureLocal(ctx context.Context) error {
+	r, err := b.medianRates(ctx, b.fetch, b.subscribe)
+	if err == nil {
+		fmt.Fprintf(&b.rates, "| None (segment files) | | %.0f | | %.0f | |\n", r[0], r[1])
+	}
+	return err
+}
+
+func (b *tieringBench) compare(ctx context.Context, name string, delay time.Duration, rate int64) error {
+	if err := b.useStore(ctx, delay, rate); err != nil {
+		return err
+	}
+	r, err := b.medianRates(ctx, b.download, b.fetch, b.subscribe)
+	if err == nil {
+		fmt.Fprintf(&b.rates, "| %s | %.0f | %.0f | %.2f | %.0f | %.2f |\n", name, r[0], r[1], r[1]/r[0], r[2], r[2]/r[0])
+	}
+	return err
+}
+
+func (b *tieringBench) fetch(ctx context.Context, from, to uint64) (time.Duration, error) {
+	began := time.Now()
+	for offset := from * b.tenth; offset < to*b.tenth; {
+		r, err := b.direct.Fetch(ctx, client.FetchRequest{Topic: archiveTopic, Offset: offset, MaxBytes: fetchBytes})
+		if err != nil {
+			return 0, err
+		}
+		offset += uint64(len(r.Messages))
+	}
+	return time.Since(began), nil
+}
+
+func (b *tieringBench) subscribe(ctx context.Context, from, to uint64) (time.Duration, error) {
+	return b.replay(ctx, from, to, func(*client.Message) error { return nil })
+}
+
+func (b *tieringBench) replay(ctx context.Context, from, to uint64, handle func(*client.Message) error,
+) (time.Duration, error) {
+	if err := b.seek(ctx, "archive/replay", b.starts[from]); err != nil {
+		return 0, err
+	}
+	began := time.Now()
+	err := b.consume(ctx, "archive/replay", offsets{from * b.tenth, to * b.tenth, 1}, handle, client.WithBuffer(10_000))
+	return time.Since(began), err
+}
+
+// download reads the same share of the data objects and discards it unchecked.
+func (b *tieringBench) download(_ context.Context, from, to uint64) (time.Duration, error) {
+	store, err := s3store.Open(b.url, downloadWorkers)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = store.Close() }()
+	objects, err := store.List("", "", 1<<20)
+	if err != nil {
+		return 0, err
+	}
+	type part struct {
+		key    string
+		offset int64
+	}
+	var parts []part
+	for _, o := range objects {
+		for offset := int64(0); offset < o.Size && strings.Contains(o.Key, "/data/"); offset += downloadPartBytes {
+			parts = append(parts, part{o.Key, offset})
+		}
+	}
+	parts = parts[len(parts)*int(from)/10 : len(parts)*int(to)/10]
+	var next atomic.Int64
+	var workers sync.WaitGroup
+	errs, began := make([]error, downloadWorkers), time.Now()
+	for w := range errs {
+		workers.Go(func() {
+			buf := make([]byte, downloadPartBytes)
+			for i := int(next.Add(1)); i <= len(parts) && errs[w] == nil; i = int(next.Add(1)) {
+				_, errs[w] = store.Get(parts[i-1].key, parts[i-1].offset, buf)
+			}
+		})
+	}
+	workers.Wait()
+	return time.Since(began), errors.Join(errs...)
+}

@@ -1,0 +1,153 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/client"
+)
+
+const (
+	liveMessages = 1500
+	liveInterval = 2 * time.Millisecond
+	pacedRate    = 50e6 // bytes per second
+)
+
+// stopOwner kills the partition's node and returns the CPU time that it has used.
+func (b *tieringBench) stopOwner() time.Duration {
+	b.owner.kill()
+	state := b.owner.process().cmd.ProcessState
+	return state.UserTime() + state.SystemTime()
+}
+
+func (b *tieringBench) measureUpload(ctx context.Context) error {
+	began := time.Now()
+	if err := b.useStore(ctx, 0, 0); err != nil {
+		return err
+	}
+	b.result("Upload and verification", "%.0f MB/s; %.0f MB per core-second of the node",
+		b.rate(10, time.Since(began)), b.rate(10, b.stopOwner()))
+	b.result("Stored bytes per payload byte", "%.3f",
+		float64(folderBytes(b.s3.Dir))/float64(b.end*archiveMessageBytes))
+	return nil
+}
+
+func (b *tieringBench) measureSeeks(ctx context.Context) error {
+	if err := b.useStore(ctx, requestDelay, 0); err != nil {
+		return err
+	}
+	var gets []int64
+	var times []time.Duration
+	for _, at := range b.starts[1:] {
+		before, began := b.proxy.dataGets.Load(), time.Now()
+		if err := b.seek(ctx, "archive/replay", at); err != nil {
+			return err
+		}
+		gets, times = append(gets, b.proxy.dataGets.Load()-before), append(times, time.Since(began))
+	}
+	b.result("Cold time seek, 30 ms per request", "at most %d GETs in %d seeks; median %d ms", slices.Max(gets),
+		len(gets), percentile(times, 50).Milliseconds())
+	return nil
+}
+
+func (b *tieringBench) measureMemory(ctx context.Context) error {
+	if err := b.useStore(ctx, 0, 0); err != nil {
+		return err
+	}
+	var peaks [10]int64
+	if _, err := b.replay(ctx, 0, 10, func(m *client.Message) error {
+		if i := m.Offset / b.tenth; m.Offset%4096 == 0 {
+			peaks[i] = max(peaks[i], residentBytes(b.owner.process().cmd.Process.Pid))
+		}
+		return checkPayload(m)
+	}); err != nil {
+		return err
+	}
+	peak := slices.Max(peaks[:])
+	b.result("Peak resident memory of the node", "%s after replaying %s, %s after %s; ratio %.2f", size(peaks[0]),
+		size(b.bytes/10), size(peak), size(b.bytes), float64(peak)/float64(peaks[0]))
+	b.result("Cost of a replay", "%.0f MB per core-second of the node", b.rate(10, b.stopOwner()))
+	return nil
+}
+
+func (b *tieringBench) measureLive(ctx context.Context) error {
+	if err := b.useStore(ctx, 0, 0); err != nil {
+		return err
+	}
+	var p99 [3][]time.Duration
+	for range benchRounds {
+		for i, rate := range []float64{0, pacedRate, 1e12} {
+			replaying, stop := context.WithCancel(ctx)
+			replayed := make(chan error, 1)
+			go func() { replayed <- b.replayUntilCanceled(replaying, rate) }()
+			latencies, err := b.liveLatencies(ctx)
+			stop()
+			if err := errors.Join(err, <-replayed); err != nil {
+				return err
+			}
+			p99[i] = append(p99[i], percentile(latencies, 99))
+		}
+	}
+	for i, name := range []string{"alone", "beside a replay at 50 MB/s", "beside a replay at full speed"} {
+		median := percentile(p99[i], 50).Seconds()
+		b.result("Live subscriber's p99 "+name, "%.1f ms; ratio %.2f", median*1000, median/percentile(p99[0], 50).Seconds())
+	}
+	return nil
+}
+
+// replayUntilCanceled replays at up to rate bytes per second.
+func (b *tieringBench) replayUntilCanceled(ctx context.Context, rate float64) (err error) {
+	for rate > 0 && err == nil {
+		began := time.Now()
+		_, err = b.replay(ctx, 0, 10, func(m *client.Message) error {
+			if m.Offset%256 == 0 {
+				time.Sleep(time.Duration(float64(m.Offset*archiveMessageBytes)/rate*1e9) - time.Since(began))
+			}
+			return nil
+		})
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// liveLatencies publishes on a fixed schedule, and measures from each message's scheduled time
+// to its delivery. It discards the first sixth as a warm-up.
+func (b *tieringBench) liveLatencies(ctx context.Context) (latencies []time.Duration, _ error) {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	s, err := b.client.Subscribe(ctx, "live/all")
+	if err != nil {
+		return nil, err
+	}
+	p, err := b.client.NewProducer(ctx, "live")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = p.Close(ctx) }()
+	report := func(_ client.Result, err error) {
+		if err != nil {
+			fail(err)
+		}
+	}
+	go func() {
+		for i, due := 0, time.Now(); i < liveMessages && sleep(ctx, time.Until(due)); i, due = i+1, due.Add(liveInterval) {
+			m := &client.Message{Payload: make([]byte, archiveMessageBytes), EventTime: due}
+			report(client.Result{}, p.PublishAsync(ctx, m, report))
+		}
+	}()
+	for m, err := range s.Messages(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		if latencies = append(latencies, time.Since(m.EventTime)); len(latencies) == liveMessages {
+			m.Ack()
+			return latencies[liveMessages/6:], nil
+		}
+	}
+	return nil, fmt.Errorf("received %d live messages: %w", len(latencies), context.Cause(ctx))
+}

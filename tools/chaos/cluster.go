@@ -32,6 +32,8 @@ type cluster struct {
 	// profiles are served by each node at its port plus 10000.
 	profiles bool
 	nodes    []*node
+	// openFiles limits the file descriptors of each node, unless it is 0.
+	openFiles int
 }
 
 // node is one member of the cluster, whichever process runs it at the moment.
@@ -135,7 +137,8 @@ func (n *node) launch() error {
 		host, port, _ := strings.Cut(n.address, ":")
 		args = append(args, "--pprof", host+":3"+port[1:])
 	}
-	p, err := startProcess(filepath.Join(n.c.dir, n.id+".log"), 1, n.c.env, cmp.Or(n.bin, n.c.bin), args...)
+	bin, args := withFileLimit(n.c.openFiles, cmp.Or(n.bin, n.c.bin), args)
+	p, err := startProcess(filepath.Join(n.c.dir, n.id+".log"), 1, n.c.env, bin, args...)
 	if err != nil {
 		return err
 	}

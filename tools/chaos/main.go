@@ -99,14 +99,16 @@ var scenarios = map[string]func(*stage, context.Context) error{
 	"big-reopen":   (*stage).bigReopen,
 	"disk-full":    (*stage).diskFull,
 	"upgrade":      (*stage).upgrade,
-	"tiering":      (*stage).tiering,
+
+	"noisy-neighbor": (*stage).noisyNeighbor,
+	"tiering":        (*stage).tiering,
 
 	"bench-tiering": (*stage).benchTiering,
 }
 
 func scenarioNames() []string {
 	return []string{"random", "two-of-five", "one-of-three", "kill-leader", "dev-restart", "flood", "big-reopen",
-		"disk-full", "upgrade", "tiering", "bench-tiering"}
+		"disk-full", "noisy-neighbor", "upgrade", "tiering", "bench-tiering"}
 }
 
 func run(ctx context.Context, o options) (err error) {

@@ -1,0 +1,198 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tapedeck/tapedeck/tools/chaos/internal/neighbor"
+)
+
+// Limits of each node in the noisy-neighbor scenario. The kernel enforces the file limit. The
+// memory limit is passed as --memory and compared with the peak RSS, which needs no privileges.
+const (
+	noisyMemoryMiB = 512
+	noisyOpenFiles = 1024
+	phaseTimeout   = 5 * time.Minute
+)
+
+// publishSample is one acknowledged publish of the steady load, in time since the load began.
+type publishSample struct{ sent, acked time.Duration }
+
+// noisyPhase holds the measurements of one part of a run.
+type noisyPhase struct {
+	name     string
+	from, to time.Duration // since the load began
+	// elections are the new Raft terms of the groups that existed when the phase began.
+	// Leadership transfers count too.
+	elections uint64
+	peakMiB   int64 // of any node process, since it started
+}
+
+type noisyRun struct {
+	*stage
+	steady *load
+	phases []noisyPhase
+}
+
+// noisyNeighbor runs demanding workloads on small nodes, beside a steady load whose history is checked.
+func (s *stage) noisyNeighbor(ctx context.Context) error {
+	if runtime.GOOS != "linux" {
+		return errors.New("this scenario reads /proc and needs Linux")
+	}
+	c, err := s.cluster(ctx, s.nodes, "--memory", fmt.Sprint(noisyMemoryMiB, "MiB"))
+	if err != nil {
+		return err
+	}
+	c.openFiles = noisyOpenFiles
+	l, err := s.begin(ctx, c, loadConfig{producers: 4, rate: max(s.rate/4, 1), size: 400, replicas: 3, consumers: 1})
+	if err != nil {
+		return err
+	}
+	neighbors, err := neighbor.New(c.addresses(), s.say)
+	if err != nil {
+		return err
+	}
+	defer neighbors.Close()
+	r := &noisyRun{stage: s, steady: l}
+	defer r.report()
+	var failures []error
+	for _, p := range []struct {
+		name string
+		run  func(context.Context) error
+	}{
+		{"quiet", func(ctx context.Context) error { sleep(ctx, s.time); return nil }},
+		{"noisy", neighbors.Run},
+		{"bulk", neighbors.Bulk},
+		{"connections", func(ctx context.Context) error { return neighbors.Connections(ctx, noisyOpenFiles*3/2) }},
+		{"restart", func(ctx context.Context) error { return errors.Join(r.restartAll(ctx), neighbors.Verify(ctx)) }},
+	} {
+		if err := r.measure(ctx, p.name, p.run); err != nil {
+			failures = append(failures, fmt.Errorf("phase %s: %w", p.name, err))
+		}
+		if err := errors.Join(c.dead(), ctx.Err()); err != nil {
+			return errors.Join(append(failures, err)...)
+		}
+	}
+	failures = append(failures, s.end(ctx, l, s.nemesis(l, c)))
+	if failed := l.failed.Load(); failed > 0 {
+		failures = append(failures, fmt.Errorf("%d publishes of the steady publisher failed", failed))
+	}
+	return errors.Join(failures...)
+}
+
+// measure runs one phase. It ends early if a node exits, and fails if one exceeds its memory.
+func (r *noisyRun) measure(ctx context.Context, name string, run func(context.Context) error) error {
+	r.say("phase %s", name)
+	before, err := r.terms(ctx)
+	if err != nil {
+		return err
+	}
+	phase := noisyPhase{name: name, from: time.Since(r.steady.began)}
+	running, cancel := context.WithTimeout(ctx, phaseTimeout+r.time)
+	defer cancel()
+	done := make(chan error, 1)
+	go func() {
+		done <- run(running)
+		cancel()
+	}()
+	for more := true; more && r.steady.cluster.dead() == nil; {
+		more = sleep(running, 50*time.Millisecond)
+		for _, n := range r.steady.cluster.nodes {
+			phase.peakMiB = max(phase.peakMiB, peakResidentMiB(n.process().cmd.Process.Pid))
+		}
+	}
+	cancel()
+	runErr := <-done
+	phase.to = time.Since(r.steady.began)
+	after, err := r.terms(ctx)
+	for group, term := range before {
+		phase.elections += max(after[group], term) - term
+	}
+	r.phases = append(r.phases, phase)
+	if phase.peakMiB == 0 || phase.peakMiB > noisyMemoryMiB {
+		err = errors.Join(err, fmt.Errorf("the peak RSS is %d MiB; want 1 to %d", phase.peakMiB, noisyMemoryMiB))
+	}
+	return errors.Join(runErr, err)
+}
+
+// terms returns the highest Raft term of each group. A busy node gets a few attempts to respond.
+func (r *noisyRun) terms(ctx context.Context) (map[uint64]uint64, error) {
+	terms := map[uint64]uint64{}
+	for _, n := range r.steady.cluster.nodes {
+		status, err := n.client.GetCluster(ctx)
+		for attempt := 0; err != nil && attempt < 5 && sleep(ctx, time.Second); attempt++ {
+			status, err = n.client.GetCluster(ctx)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read the terms of node %s: %w", n.id, err)
+		}
+		for _, g := range status.GetGroups() {
+			terms[g.GetId()] = max(terms[g.GetId()], g.GetTerm())
+		}
+	}
+	return terms, nil
+}
+
+func (r *noisyRun) restartAll(ctx context.Context) error {
+	for _, n := range r.steady.cluster.nodes {
+		if err := n.stop(); err != nil {
+			return err
+		}
+		if err := n.start(ctx); err != nil {
+			return err
+		}
+		if err := r.steady.cluster.awaitWhole(ctx, wholePatience, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// report prints each phase with the latency of the steady publishes that began in it.
+func (r *noisyRun) report() {
+	r.steady.mu.Lock()
+	defer r.steady.mu.Unlock()
+	fmt.Printf("\n%-12s %8s %10s %13s %10s %9s %9s %9s %10s\n",
+		"phase", "seconds", "elections", "peak RSS MiB", "publishes", "p50 ms", "p99 ms", "max ms", "p99/quiet")
+	var quiet float64
+	for i, p := range r.phases {
+		var ms []float64
+		for _, s := range r.steady.samples {
+			if p.from <= s.sent && s.sent < p.to {
+				ms = append(ms, (s.acked-s.sent).Seconds()*1000)
+			}
+		}
+		fmt.Printf("%-12s %8.1f %10d %13d %10d", p.name, (p.to - p.from).Seconds(), p.elections, p.peakMiB, len(ms))
+		if slices.Sort(ms); len(ms) > 0 {
+			p99 := ms[len(ms)*99/100]
+			if i == 0 {
+				quiet = p99
+			}
+			fmt.Printf(" %9.1f %9.1f %9.1f %10.1f", ms[len(ms)/2], p99, ms[len(ms)-1], p99/quiet)
+		}
+		fmt.Println()
+	}
+}
+
+// peakResidentMiB returns the kernel's high-water mark of a process's RSS, or 0 if it has ended.
+func peakResidentMiB(pid int) int64 {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, rest, _ := strings.Cut(string(status), "VmHWM:")
+	var kib int64
+	_, _ = fmt.Sscan(rest, &kib)
+	return (kib + 1023) >> 10
+}
+
+// withFileLimit returns a command that runs the given one under ulimit -n, unless limit is 0.
+func withFileLimit(limit int, name string, args []string) (string, []string) {
+	if limit == 0 {
+		return name, args
+	}
+	return "sh", append([]string{"-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, limit), name}, args...)
+}

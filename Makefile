@@ -23,7 +23,7 @@ GO ?= go
 .DEFAULT_GOAL := help
 .PHONY: help setup build run demo test unit race check check-million vet house wasm lint format \
 	compat compat-api compat-schema compat-names build-v1 test-integration \
-	sim sweep probes scenarios bugs shrink chaos bench bench-peers sqlstore stampede bench-sim bench-go bench-disk generate generate-check fuzz fuzz-tape clean
+	sim sweep probes scenarios bugs shrink chaos bench bench-peers bench-tiering sqlstore stampede bench-sim bench-go bench-disk generate generate-check fuzz fuzz-tape clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -37,7 +37,7 @@ build: ## build bin/tapedeck and bin/tapedeck-sim
 run: build ## run a temporary cluster of NODES=3 on 127.0.0.1:7070 and the following ports
 	bin/tapedeck dev --nodes $(NODES)
 
-demo: build ## start a cluster and demonstrate publish, pull, ack, replay and failover
+demo: build ## start a cluster and demonstrate publish, pull, ack, replay, tiered storage and failover
 	bin/tapedeck demo
 
 test: setup vet race unit ## run vet, all tests, the race detector and the simulator (under ten minutes on two cores)
@@ -117,8 +117,8 @@ bugs: build ## check that each planted bug is detected: STARTS=1; WRITE=1 update
 shrink: build ## reduce a failing run to a short scenario: SEED=1, or BUG=12 for a planted bug
 	bin/tapedeck-sim shrink $(if $(BUG),--bug $(BUG),--seed $(SEED)) --steps
 
-chaos: build $(if $(filter upgrade,$(SCENARIO)),build-v1) ## inject faults into real processes under load: TIME=30s NODES=3 SCENARIO=random
-	$(GO) run ./tools/chaos -bin bin/tapedeck -time $(TIME) -nodes $(NODES) -scenario $(SCENARIO)
+chaos: build $(if $(filter upgrade,$(SCENARIO)),build-v1) ## inject faults into real processes under load: TIME=30s NODES=3 SCENARIO=random CHAOS=flags
+	$(GO) run ./tools/chaos -bin bin/tapedeck -time $(TIME) -nodes $(NODES) -scenario $(SCENARIO) $(CHAOS)
 
 bench: build ## benchmark three local nodes against the hardware baseline; QUICK=1 takes under a minute
 	$(GO) build -o bin/ ./bench/physical ./bench/suite
@@ -127,6 +127,9 @@ bench: build ## benchmark three local nodes against the hardware baseline; QUICK
 bench-peers: ## run bench and compare with NATS JetStream (downloads NATS)
 	@if cd bench/peers && $(GO) build -o ../../bin/bench-peers .; then cd ../.. && $(MAKE) bench; \
 		else echo 'NATS could not be built here (see above): the peers are skipped'; fi
+
+bench-tiering: build ## benchmark replay from a local S3 server (builds versitygw on first use)
+	$(GO) run ./tools/chaos -bin bin/tapedeck -scenario bench-tiering -gib 2.5 $(CHAOS)
 
 bench-sim: build ## measure the simulator's speed
 	bin/tapedeck-sim bench

@@ -142,12 +142,14 @@ func (n *Neighbors) Connections(ctx context.Context, count int) error {
 	var served, throttled atomic.Int64
 	err := parallel(ctx, count, func(ctx context.Context, _ int) error {
 		_, err := n.rpc.Fetch(ctx, &tapedeckv1.FetchRequest{Topic: topic, Wait: durationpb.New(5 * time.Second)})
+		failure, ok := errors.AsType[*connect.Error](err)
 		switch code := connect.CodeOf(err); {
 		case err == nil:
 			served.Add(1)
 		case code == connect.CodeResourceExhausted:
 			throttled.Add(1)
-		case code != connect.CodeUnavailable: // the node closes connections that are slow to send a request
+		case ok && !failure.IsRemote(): // the node closes connections that are slow to send a request
+		case code != connect.CodeUnavailable:
 			return err
 		}
 		return nil

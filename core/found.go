@@ -88,7 +88,7 @@ func (s *Shard) joinFounding(p *peer, f *meta.Founding) {
 	}
 	if !p.warned {
 		p.warned = true
-		s.note("the data directory is empty and node %s belongs to existing cluster %x: "+
+		s.note("the data directory is empty and node %s belongs to existing cluster %016x: "+
 			"waiting to join it with new replicas", p.node.ID, f.Cluster)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 type subscriptionCommands struct {
@@ -123,8 +124,16 @@ func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) err
 	if s.GetKeyOrdered() {
 		mode += ", by key"
 	}
+	minBackoff := cmp.Or(s.GetMinBackoff().AsDuration(), model.DefaultMinBackoff)
+	maxBackoff := max(minBackoff, cmp.Or(s.GetMaxBackoff().AsDuration(), model.DefaultMaxBackoff))
+	limit := "none"
+	if s.GetMaxInFlight() > 0 {
+		limit = fmt.Sprint(s.GetMaxInFlight())
+	}
 	p.facts("subscription", s.GetTopic()+"/"+s.GetName(), "created", moment(s.GetCreateTime()), "mode", mode,
 		"ack deadline", ago(s.GetAckDeadline()), "session timeout", ago(s.GetSessionTimeout()),
+		"backoff", ago(durationpb.New(minBackoff))+" to "+ago(durationpb.New(maxBackoff)),
+		"limit", limit, "member limit", cmp.Or(s.GetMaxInFlightPerMember(), model.DefaultInFlight),
 		"max attempts", attempts(s.GetMaxDeliveryAttempts()), "dead-letter topic", cmp.Or(s.GetDeadLetterTopic(), "none"),
 		"filter", cmp.Or(s.GetFilter(), "none"), "expires", expires(s), "generation", s.GetGeneration(),
 		"members", len(s.GetMembers()), "lag", s.GetLag(), "oldest unacked", cmp.Or(ago(s.GetOldestUnackedAge()), "none"))

@@ -21,6 +21,10 @@ type clusterUpgradeCmd struct {
 func (c *clusterUpgradeCmd) Run(ctx context.Context, std *stdio) error {
 	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
 		r, err := cl.UpgradeCluster(ctx, &tapedeckv1.UpgradeClusterRequest{DryRun: c.DryRun})
+		if e, ok := errors.AsType[*client.Error](err); ok && e.Reason == client.ReasonUnknownOutcome {
+			// Not wrapped: the general hint for this reason would blame a leader.
+			return fmt.Errorf("%s\n  check the progress with: tapedeck cluster version", err.Error())
+		}
 		if err != nil {
 			return explainOldNode(ctx, cl, err)
 		}
@@ -61,8 +65,8 @@ func (c *clusterVersionCmd) Run(ctx context.Context, std *stdio) error {
 			return err
 		}
 		if s.GetClusterVersion() == 0 {
-			return fmt.Errorf("node %s reports no versions: it runs a release that supports only cluster version 1, "+
-				"or has not joined a cluster yet; give --server the address of an upgraded node", s.GetSelf())
+			return fmt.Errorf("node %s cannot report versions: it runs the first release "+
+				"or has not joined a cluster yet; set --server to an upgraded node", s.GetSelf())
 		}
 		s.Groups = nil
 		return p.proto(s, func() error {

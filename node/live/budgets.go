@@ -33,6 +33,8 @@ type budgets struct {
 	storageFiles int
 	clientConns  int
 	reserveConns int // incoming: peers, probes, and clients before their first request
+
+	tooFewFiles bool // the smallest descriptor budgets exceed the limit
 }
 
 func newBudgets(cfg Config) budgets {
@@ -67,6 +69,7 @@ func newBudgets(cfg Config) budgets {
 	}
 	b.reserveConns = max(min(files/8, 2048), minDescriptors+2*len(cfg.Peers))
 	rest := files - fixed - b.reserveConns
+	b.tooFewFiles = rest < 2*minDescriptors
 	b.storageFiles = max(rest/8*3, minDescriptors)
 	b.clientConns = int(share(memoryPerConnection, minDescriptors, int64(max(rest-b.storageFiles, minDescriptors))))
 	return b

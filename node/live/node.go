@@ -133,6 +133,9 @@ func Start(cfg Config) (*Node, error) {
 		return nil, fmt.Errorf("advertised address: %w", err)
 	}
 	budgets := newBudgets(cfg)
+	if budgets.tooFewFiles {
+		cfg.Log.Warn("the open file limit is too low, so the node can run out of file descriptors; raise ulimit -n")
+	}
 	if files, ok := cfg.FS.(descriptorCache); ok {
 		files.SetMaxOpenFiles(budgets.storageFiles)
 	}

@@ -116,7 +116,9 @@ func (g *Gateway) getTopic(rq *request, c *call.GetTopic) {
 					st.LogStart, st.HighWatermark, st.Bytes = l.LogStart, l.HighWatermark, l.Bytes
 					st.AtRisk = st.AtRisk || len(l.Missing) > 0
 				}
-				st.Leader = g.leaders[id]
+				if st.Leader = g.leaders[id]; st.Leader == "" && err == nil {
+					st.Leader, _ = g.h.Leader(id) // not cached, because the local replica knows it
+				}
 				g.describeTier(rq, id, st, done)
 			})
 		}

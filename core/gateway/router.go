@@ -222,7 +222,9 @@ func (g *Gateway) Answer(id uint64, from model.NodeID, resp call.Response, err *
 				}
 			}
 		}
-		if !a.near {
+		if n, ok := g.h.Leader(a.group); !a.near && ok && n == from {
+			delete(g.leaders, a.group) // a cached leader would hide the local replica's next one
+		} else if !a.near {
 			g.leaders[a.group] = from
 		}
 		g.finish(a, resp, nil)

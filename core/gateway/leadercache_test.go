@@ -1,0 +1,21 @@
+package gateway
+
+import (
+	"testing"
+
+	"github.com/tapedeck/tapedeck/core/call"
+)
+
+// A paused leader keeps its connections, so a request sent to it waits for a timeout.
+func TestRequestsFollowTheLocalReplicasNewLeader(t *testing.T) {
+	f := newFake(t)
+	f.request(1, one("k"))
+	first := f.next()
+	f.leaders[first.group] = first.to
+	f.answer(first, &call.Appended{})
+	f.leaders[first.group] = "c"
+	f.request(2, one("k"))
+	if to := f.next().to; to != "c" || first.to == "c" {
+		t.Fatalf("asked %s and then %s; want the new leader c second", first.to, to)
+	}
+}

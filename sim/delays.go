@@ -14,9 +14,10 @@ import (
 const longNackDelay = 12 * time.Second
 
 // maybePostpone sometimes nacks the message that just arrived with a long delay, in runs
-// where the checker can judge the delay.
+// whose clocks start close enough to judge it. The choice must not depend on the fault
+// options, which differ between a seed and its replay as a scenario.
 func (c *worker) maybePostpone() {
-	if c.run.healed || c.run.w.guaranteedDelay(longNackDelay) == 0 || c.rand.IntN(4) > 0 {
+	if c.run.healed || c.run.w.opts.Clock.MaxOffset > time.Second || c.rand.IntN(4) > 0 {
 		return
 	}
 	m := c.held[len(c.held)-1]

@@ -106,5 +106,17 @@ func (h gateHost) Versions(n *model.Node) (supported, prepared compat.Version) {
 	return a.Supported, a.Prepared
 }
 
+// Ping reports whether a node was heard after the given time, and otherwise sends it a hello.
+func (h gateHost) Ping(n model.NodeID, since model.Mono) bool {
+	p := h.s.peer(n)
+	if p == nil {
+		return n == h.s.cfg.Self
+	}
+	if p.heard <= since {
+		h.s.sendHello(p, true)
+	}
+	return p.heard > since
+}
+
 // PrepareUpgrade starts an upgrade for the gateway.
 func (h gateHost) PrepareUpgrade(v compat.Version) { h.s.prepareUpgrade(v) }

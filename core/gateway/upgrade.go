@@ -2,7 +2,10 @@ package gateway
 
 import (
 	"fmt"
+	"math"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
@@ -13,6 +16,8 @@ import (
 type upgradeHost interface {
 	// Versions returns what a node advertised, or zeros if that is unknown.
 	Versions(n *model.Node) (supported, prepared compat.Version)
+	// Ping reports whether a node was heard after the given time, and otherwise asks it to respond.
+	Ping(n model.NodeID, since model.Mono) bool
 	// PrepareUpgrade starts an upgrade, which then continues without the gateway.
 	PrepareUpgrade(v compat.Version)
 }
@@ -41,18 +46,42 @@ func (g *Gateway) upgradeCluster(rq *request, c *call.UpgradeCluster) {
 		g.reply(rq, nil, model.Errorf(model.Unimplemented, "this node cannot upgrade a cluster"))
 		return
 	}
-	fresh(g, rq, g.planUpgrade, func(plan *call.UpgradeClusterResult) {
-		if c.DryRun {
-			g.reply(rq, plan, nil)
-			return
-		}
-		h.PrepareUpgrade(plan.To)
-		g.awaitUpgrade(rq, plan)
+	g.pingNodes(rq, h, g.h.Now(), func(alive []model.NodeID) {
+		look := func(cat model.Catalog) (*call.UpgradeClusterResult, *model.Error) { return g.planUpgrade(cat, alive) }
+		fresh(g, rq, look, func(plan *call.UpgradeClusterResult) {
+			if c.DryRun {
+				g.reply(rq, plan, nil)
+				return
+			}
+			h.PrepareUpgrade(plan.To)
+			g.awaitUpgrade(rq, plan)
+		})
 	})
 }
 
+const pingInterval = 50 * time.Millisecond
+
+// pingNodes runs then with the nodes that respond within TryTimeout. A node that has just
+// hung still counts as reachable for seconds, and preparing the others cannot be undone.
+func (g *Gateway) pingNodes(rq *request, h upgradeHost, since model.Mono, then func(alive []model.NodeID)) {
+	var alive []model.NodeID
+	nodes := g.h.Catalog().Nodes()
+	for _, n := range nodes {
+		if h.Ping(n.ID, since) {
+			alive = append(alive, n.ID)
+		}
+	}
+	if len(alive) == len(nodes) || g.h.Now().Sub(since) >= g.cfg.TryTimeout || g.h.DiskHangs() {
+		then(alive)
+		return
+	}
+	// No catalog has this version, so the waiter is a timer.
+	g.waiters = append(g.waiters, waiter{rq: rq, version: math.MaxUint64, until: g.h.Now().Add(pingInterval),
+		then: func(*model.Error) { g.pingNodes(rq, h, since, then) }})
+}
+
 // planUpgrade chooses the target version, or returns an error that names each blocking node.
-func (g *Gateway) planUpgrade(c model.Catalog) (*call.UpgradeClusterResult, *model.Error) {
+func (g *Gateway) planUpgrade(c model.Catalog, alive []model.NodeID) (*call.UpgradeClusterResult, *model.Error) {
 	plan := &call.UpgradeClusterResult{From: compat.Active(c), To: compat.Active(c)}
 	state := "no node was changed"
 	for _, n := range c.Nodes() {
@@ -65,7 +94,7 @@ func (g *Gateway) planUpgrade(c model.Catalog) (*call.UpgradeClusterResult, *mod
 	var blockers []string
 	for _, n := range c.Nodes() {
 		switch supported, _ := g.versions(n); {
-		case supported == 0 || !g.h.Up(n.ID) || !g.h.Reachable(n.ID):
+		case supported == 0 || !g.h.Up(n.ID) || !slices.Contains(alive, n.ID):
 			blockers = append(blockers, fmt.Sprintf("node %s is unreachable (start it or remove it)", n.ID))
 		case supported < plan.To:
 			blockers = append(blockers, fmt.Sprintf("node %s supports only version %d (install the newer release)",

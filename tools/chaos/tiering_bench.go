@@ -1,10 +1,12 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -36,6 +38,7 @@ type tieringBench struct {
 }
 
 func (s *stage) benchTiering(ctx context.Context) error {
+	debug.SetGCPercent(800) // the client's heap is so small that every response would start a collection
 	a, err := s.newArchive(ctx, 1)
 	if err != nil {
 		return err
@@ -53,7 +56,8 @@ func (s *stage) benchTiering(ctx context.Context) error {
 		compare("Loopback", 0, 0),
 		compare("30 ms per request", requestDelay, 0),
 		compare("30 ms per request, 2 Gbit/s", requestDelay, 250e6),
-		{"memory", b.measureMemory},
+		{"memory", func(ctx context.Context) error { return b.measureMemory(ctx) }},
+		{"memory with a limit", func(ctx context.Context) error { return b.measureMemory(ctx, "--memory", "512MiB") }},
 		{"live subscriber", b.measureLive},
 	}); err != nil {
 		return err
@@ -93,7 +97,7 @@ func (b *tieringBench) fill(ctx context.Context) error {
 }
 
 // useStore restarts the nodes with empty caches and this path to the S3 server.
-func (b *tieringBench) useStore(ctx context.Context, delay time.Duration, rate int64) (err error) {
+func (b *tieringBench) useStore(ctx context.Context, delay time.Duration, rate int64, flags ...string) (err error) {
 	b.url, b.proxy = b.s3.URL("bench"), nil
 	if delay > 0 {
 		if b.proxy, err = b.startProxy(b.s3.Address, delay, rate); err != nil {
@@ -101,7 +105,7 @@ func (b *tieringBench) useStore(ctx context.Context, delay time.Duration, rate i
 		}
 		b.url = strings.Replace(b.url, b.s3.Address, b.proxy.Addr().String(), 1)
 	}
-	b.c.flags = []string{"--object-store", b.url}
+	b.c.flags = append([]string{"--object-store", b.url}, flags...)
 	if err := b.restart(ctx); err != nil {
 		return err
 	}
@@ -201,10 +205,11 @@ func (b *tieringBench) download(_ context.Context, from, to uint64) (time.Durati
 	parts = parts[len(parts)*int(from)/10 : len(parts)*int(to)/10]
 	var next atomic.Int64
 	var workers sync.WaitGroup
+	buffers := bytes.Repeat([]byte{1}, downloadWorkers*downloadPartBytes) // takes the page faults early
 	errs, began := make([]error, downloadWorkers), time.Now()
 	for w := range errs {
 		workers.Go(func() {
-			buf := make([]byte, downloadPartBytes)
+			buf := buffers[w*downloadPartBytes:][:downloadPartBytes]
 			for i := int(next.Add(1)); i <= len(parts) && errs[w] == nil; i = int(next.Add(1)) {
 				_, errs[w] = store.Get(parts[i-1].key, parts[i-1].offset, buf)
 			}

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
@@ -53,8 +55,8 @@ func (b *tieringBench) measureSeeks(ctx context.Context) error {
 	return nil
 }
 
-func (b *tieringBench) measureMemory(ctx context.Context) error {
-	if err := b.useStore(ctx, 0, 0); err != nil {
+func (b *tieringBench) measureMemory(ctx context.Context, flags ...string) error {
+	if err := b.useStore(ctx, 0, 0, flags...); err != nil {
 		return err
 	}
 	var peaks [10]int64
@@ -67,9 +69,12 @@ func (b *tieringBench) measureMemory(ctx context.Context) error {
 		return err
 	}
 	peak := slices.Max(peaks[:])
-	b.result("Peak resident memory of the node", "%s after replaying %s, %s after %s; ratio %.2f", size(peaks[0]),
-		size(b.bytes/10), size(peak), size(b.bytes), float64(peak)/float64(peaks[0]))
-	b.result("Cost of a replay", "%.0f MB per core-second of the node", b.rate(10, b.stopOwner()))
+	b.result("Peak resident memory of the node, "+cmp.Or(strings.Join(flags, " "), "default limit"),
+		"%d, %d and %d MiB after a tenth, half and all of a replay; ratio %.2f",
+		peaks[0]>>20, slices.Max(peaks[:5])>>20, peak>>20, float64(peak)/float64(peaks[0]))
+	if len(flags) == 0 {
+		b.result("Cost of a replay", "%.0f MB per core-second of the node", b.rate(10, b.stopOwner()))
+	}
 	return nil
 }
 

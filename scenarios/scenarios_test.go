@@ -76,6 +76,8 @@ func TestMistakesAreRefused(t *testing.T) {
 		head + "crash n1 unsynced=some\n----\n":          "line 4, column 10: crash: unsynced=some is not one of",
 		head + "crash n9\n----\n":                        `line 4, column 7: crash: there is no node "n9"`,
 		head + "restart n1\n----\n":                      "line 4, column 9: restart: n1 is running",
+		head + "run 1s\n# why\n----\n":                   "comments and blank lines go between blocks",
+		head + "mark \"a b\"\n----\n":                    "arguments cannot contain spaces",
 		head + "run 1s\n":                                "missing ----",
 		head + "----\n":                                  "line 4: ---- without a command",
 		head + "cluster seed=2\n----\n":                  "line 4, column 1: cluster: can appear only once",

@@ -72,7 +72,8 @@ func parseScenario(text string) (blocks []block, tail []string, err error) {
 			b = block{}
 		case line == "" || strings.HasPrefix(strings.TrimSpace(line), "#"):
 			if len(b.commands) > 0 {
-				return nil, nil, fmt.Errorf("line %d: missing %s after the commands above", i+1, dashes)
+				return nil, nil, fmt.Errorf("line %d: missing %s after the commands above; "+
+					"comments and blank lines go between blocks", i+1, dashes)
 			}
 			b.lead = append(b.lead, line)
 		default:
@@ -210,6 +211,9 @@ func (c *command) choice(name string, words ...string) string {
 func (c *command) leftOver() error {
 	if c.taken < len(c.args) {
 		c.column = c.argsAt[c.taken]
+		if strings.ContainsAny(c.text, `"'`) {
+			return c.errorf("does not take %q; arguments cannot contain spaces, even in quotes", c.args[c.taken])
+		}
 		return c.errorf("does not take %q", c.args[c.taken])
 	}
 	var unknown []string

@@ -8,5 +8,5 @@ var helpTexts = kong.Vars{
 		"page shows this range in detail.",
 	"journal_help": "Journal engine: simulated, own or tidwall (the last two write temporary files), or " +
 		"seed, which picks tidwall if the seed modulo 20 is 7, own if it is 17, and simulated otherwise.",
-	"run_tape_help": "File of recorded decisions to run (docs/scenarios.md); - for standard input.",
+	"run_tape_help": "File of recorded decisions to run (docs/simulator.md); - for standard input.",
 }

@@ -114,9 +114,12 @@ func main() {
 	os.Exit(out.exit)
 }
 
-// asMeant takes help COMMAND for COMMAND --help.
+// asMeant takes help COMMAND for COMMAND --help, and no arguments for --help.
 func asMeant(args []string) []string {
-	if len(args) > 0 && args[0] == "help" {
+	if len(args) == 0 {
+		return []string{"--help"}
+	}
+	if args[0] == "help" {
 		return append(slices.Clone(args[1:]), "--help")
 	}
 	if len(args) == 1 && args[0] == "--version" {

@@ -44,3 +44,9 @@ func TestFlagValues(t *testing.T) {
 		t.Errorf("--events: %v..%v, %v", from, until, err)
 	}
 }
+
+func TestNoArgumentsShowHelp(t *testing.T) {
+	if got := asMeant(nil); len(got) != 1 || got[0] != "--help" {
+		t.Errorf("asMeant(nil) = %q, want --help", got)
+	}
+}

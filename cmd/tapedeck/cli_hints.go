@@ -43,7 +43,7 @@ func hintFor(e *client.Error) string {
 	case e.Reason == client.ReasonOffsetTooOld, e.Reason == client.ReasonOffsetTooNew:
 		return readableOffsets(e.Start, e.End)
 	case strings.Contains(e.Message, "or pass force"):
-		return "on the command line: --force"
+		return "to delete it anyway, add --force"
 	case e.Code == connect.CodeAlreadyExists && strings.HasPrefix(e.Message, "topic "):
 		return "show its settings with: tapedeck topic get NAME; change it with: tapedeck topic update NAME"
 	case e.Code == connect.CodeAlreadyExists && strings.HasPrefix(e.Message, "subscription "):
@@ -56,7 +56,7 @@ func hintFor(e *client.Error) string {
 	case e.RetryAfter > 0:
 		return fmt.Sprintf("try again in %v", e.RetryAfter)
 	}
-	return ""
+	return flagHint(e.Message)
 }
 
 // readableOffsets says in words what [start, end) holds.

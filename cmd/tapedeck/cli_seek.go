@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -14,6 +15,9 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/input"
 )
+
+// timeOfDay matches a PARTITION:OFFSET target that may have been meant as a time.
+var timeOfDay = regexp.MustCompile(`^([01]\d|2[0-3]|[1-9]):[0-5]\d$`)
 
 // parseTime parses a time and prints how it was interpreted.
 func parseTime(std *stdio, text string) (*timestamppb.Timestamp, bool) {
@@ -63,6 +67,10 @@ func (c *subscriptionSeekCmd) request(std *stdio, partitions []uint32) (*tapedec
 	case isTime:
 		req.Target = &tapedeckv1.SeekRequest_Time{Time: at}
 	default:
+		if timeOfDay.MatchString(c.Target) {
+			std.notef("%s means PARTITION:OFFSET, not a time; a time needs a date, as in \"%s %05s\"",
+				c.Target, time.Now().Format(time.DateOnly), c.Target)
+		}
 		offsets, err := c.offsets(partitions)
 		if err != nil {
 			return nil, err

@@ -105,6 +105,12 @@ var (
 
 // misread says what a command line that was not understood should have been.
 func misread(err error) error {
+	if name := equivalent(err); name != "" {
+		return fmt.Errorf("%w, did you mean %q?", err, name)
+	}
+	if strings.HasPrefix(err.Error(), "unexpected argument ") && selectedCommand(err) == "pub" {
+		return fmt.Errorf("%w; pub reads messages from standard input or from --file FILE", err)
+	}
 	if x := wrongNumber.FindStringSubmatch(err.Error()); x != nil {
 		return fmt.Errorf("--%s: %s is below the minimum of %s", x[1], x[2], leastOf(flagsAt(err), x[1]))
 	}

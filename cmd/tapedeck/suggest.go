@@ -1,0 +1,59 @@
+package main
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/alecthomas/kong"
+)
+
+// Names from the Kafka and Pub/Sub tools, which are too different for a spelling suggestion.
+var (
+	equivalentCommands = map[string]string{
+		"publish": "pub", "produce": "pub", "consume": "sub", "subscribe": "sub", "pull": "sub",
+	}
+	equivalentFlags = map[string]string{
+		"--bootstrap-server":      "--server",
+		"--from-beginning":        "--seek earliest",
+		"--max-delivery-attempts": "--max-attempts",
+		"--max-messages":          "--max",
+		"--replication-factor":    "--replicas",
+	}
+)
+
+// equivalent returns the Tapedeck name for the command or flag that a parse error rejects, or "".
+func equivalent(err error) string {
+	if x := unknownFlag.FindStringSubmatch(err.Error()); x != nil && x[0] == err.Error() {
+		flag := equivalentFlags[x[1]]
+		if name, _, _ := strings.Cut(flag, " "); hasFlag(err, strings.TrimPrefix(name, "--")) {
+			return flag
+		}
+	}
+	if x := tooMuch.FindStringSubmatch(err.Error()); x != nil && selectedCommand(err) == "" {
+		return equivalentCommands[x[1]]
+	}
+	return ""
+}
+
+// selectedCommand returns the last command parsed before the error, or "".
+func selectedCommand(err error) string {
+	var e *kong.ParseError
+	if errors.As(err, &e) && e.Context != nil && e.Context.Selected() != nil {
+		return e.Context.Selected().Name
+	}
+	return ""
+}
+
+// flagHint translates a server error about API fields into command-line terms, or returns "".
+func flagHint(message string) string {
+	switch {
+	case strings.Contains(message, "requires a dead_letter_topic"),
+		strings.Contains(message, "requires max_delivery_attempts"):
+		return "pass --max-attempts and --dead-letter-topic together"
+	case strings.HasPrefix(message, "key_ordered: requires shared mode"):
+		return "add --mode shared, or omit --key-ordered"
+	case strings.HasSuffix(message, "is not of the form topic/name"):
+		return "list subscriptions with: tapedeck subscription list; read a topic with: tapedeck sub TOPIC/NAME --create"
+	}
+	return ""
+}

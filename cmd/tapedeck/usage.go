@@ -16,6 +16,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/cmd/internal/buildinfo"
 	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -168,7 +169,8 @@ type versionCmd struct{}
 // Run prints what was built.
 func (versionCmd) Run(_ context.Context, std *stdio) error {
 	info, _ := debug.ReadBuildInfo()
-	_, err := fmt.Fprintln(std.Out, buildinfo.Describe("tapedeck", info))
+	_, err := fmt.Fprintf(std.Out, "%s (supports cluster version %d)\n",
+		buildinfo.Describe("tapedeck", info), compat.Latest())
 	return err
 }
 

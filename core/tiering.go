@@ -150,10 +150,12 @@ func (t *tiering) restore(m *member, req *call.Restore) (call.Response, *model.E
 		return nil, model.Errorf(model.FailedPrecondition, "node %s cannot restore: %v", t.s.cfg.Self, tier.ErrNotConfigured)
 	case m.backup != nil:
 		return t.restorer.Handle(req)
-	case t.service.Problem() != nil:
-		return &call.RestoreStatus{Problem: t.service.Problem().Error()}, nil
 	}
-	return &call.RestoreStatus{}, nil
+	pending := &call.RestoreStatus{}
+	if err := t.service.Problem(); err != nil {
+		pending.Problem = err.Error()
+	}
+	return pending, nil
 }
 
 // describe answers DescribeTier.

@@ -212,8 +212,9 @@ func (b *objects) unfinished() string {
 		if !ok {
 			continue
 		}
+		// A restored log can be ahead of all clocks, because those of its source may have jumped.
 		if t, _ := cat.TopicByID(g.Topic); t.Settings.LocalRetentionTime > 0 && b.w.clocksAgree() &&
-			m.LocalStart() < m.Next() {
+			!b.restored && m.LocalStart() < m.Next() {
 			return fmt.Sprintf("tiering: group %d has not evicted [%d, %d)", g.ID, m.LocalStart(), m.Next())
 		}
 	}

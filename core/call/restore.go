@@ -83,7 +83,7 @@ type SavedSnapshot struct {
 // CursorBackup is the content of a coordinator's manifest.
 type CursorBackup []SavedCursors
 
-// Kinds of restore calls.
+// Kind implements Request or Response.
 func (*Restore) Kind() Kind       { return 99 }
 func (*RestoreStatus) Kind() Kind { return 100 }
 func (*BeginRestore) Kind() Kind  { return 101 }

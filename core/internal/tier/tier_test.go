@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	testGroup     model.GroupID = 1024
-	objectBatches               = 256
+	testGroup     = model.FirstPartitionGroup
+	objectBatches = 256
 )
 
 // harness runs a Service on a log in which batch i has offset i and time 10*i, and fills one block.

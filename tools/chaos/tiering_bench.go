@@ -38,6 +38,9 @@ type tieringBench struct {
 }
 
 func (s *stage) benchTiering(ctx context.Context) error {
+	if s.bytes < 1<<30 {
+		return errors.New("-gib must be at least 1; with less data, the replays would hit the node's cache")
+	}
 	debug.SetGCPercent(800) // the client's heap is so small that every response would start a collection
 	a, err := s.newArchive(ctx, 1)
 	if err != nil {

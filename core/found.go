@@ -43,6 +43,7 @@ func (s *Shard) helloed(p *peer, h *hello) {
 		s.sendHello(p, false)
 	} else {
 		p.toldStop = s.stopping
+		p.reads.confirm()
 	}
 	if h.address != "" && p.node.Address != h.address && p.later {
 		p.node.Address = h.address

@@ -46,6 +46,8 @@ type peer struct {
 	tells      []tell            // that wait, by the moment they are due; one of a group
 	beaten     uint64            // the last of this node's beats that it hears of
 
+	reads readWindow
+
 	versions       upgrade.Advertisement // of the incarnation above
 	tooNew, tooOld bool                  // the version mismatch was logged
 }

@@ -90,6 +90,7 @@ func (s *Shard) deliver(o origin, g model.GroupID, req call.Request) {
 	}
 	s.lastRef++
 	o.member = m
+	o.read, _ = req.(*call.Read)
 	s.refs[s.lastRef] = o
 	s.asked[askKey{o.node, o.ask}] = s.lastRef
 	m.machine.Handle(m, s.lastRef, req)
@@ -126,10 +127,13 @@ func (s *Shard) replyRef(ref group.Ref, resp call.Response, err *model.Error) {
 	if !ok {
 		return
 	}
-	s.forgetRef(ref, o)
 	if r, ok := resp.(*call.ReadResult); ok && err == nil {
 		s.work.Charge(len(r.Run))
+		if !s.admitRead(ref, o, len(r.Run)) {
+			return
+		}
 	}
+	s.forgetRef(ref, o)
 	if l, ok := resp.(*call.Located); ok && err == nil {
 		l.Missing = s.missing(o.member)
 	}

@@ -108,6 +108,7 @@ type origin struct {
 	node   model.NodeID // this node: the gateway's ask
 	ask    uint64
 	member *member
+	read   *call.Read // the request, if it is a read
 }
 
 type askKey struct {
@@ -310,6 +311,9 @@ func (s *Shard) tick() {
 	}
 	if now >= s.tellAt {
 		s.tellAll()
+	}
+	for _, p := range s.peers {
+		s.advanceReadWindow(p)
 	}
 	s.journalTick()
 	s.lookAtDisk()

@@ -1,0 +1,87 @@
+package core
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	// smallReadBytes is the response size below which a read never waits for the window.
+	smallReadBytes = 2 << 10
+	// confirmTimeout is how long a node waits for a peer's hello before it asks again.
+	confirmTimeout = 500 * time.Millisecond
+)
+
+// readWindow limits the read responses in flight to one peer to Limits.InflightBytes. They
+// share the peer's send queue with raft messages, and an overflow of that queue starts
+// elections in every group.
+//
+// Packets arrive in order and every release responds to a hello, so a hello's round trip
+// confirms the responses sent before it. A response that does not fit is discarded, which
+// frees its memory, and the read is repeated when its turn comes.
+type readWindow struct {
+	sent       int // bytes not confirmed yet
+	confirming int // the part of sent that the outstanding hello confirms
+	retryAt    model.Mono
+	waiting    []waitingRead // in order of arrival
+	repeating  []group.Ref   // have room reserved, by their MaxBytes
+}
+
+// waitingRead is refused at its deadline, well before its caller's timeout. Otherwise a long
+// queue would fill the window with responses that nobody waits for.
+type waitingRead struct {
+	ref      group.Ref
+	deadline model.Mono
+}
+
+// confirm handles the peer's response to a hello.
+func (w *readWindow) confirm() { w.sent, w.confirming = w.sent-w.confirming, 0 }
+
+// admitRead reports whether a response of the given size may be sent now. Otherwise it queues the read.
+func (s *Shard) admitRead(ref group.Ref, o origin, size int) bool {
+	p := s.peer(o.node)
+	if p == nil || o.read == nil {
+		return true
+	}
+	w := &p.reads
+	full := w.sent >= s.cfg.Limits.InflightBytes || len(w.waiting) > 0
+	if full && size >= smallReadBytes && !slices.Contains(w.repeating, ref) {
+		o.read.MaxBytes = uint32(size)
+		w.waiting = append(w.waiting, waitingRead{ref, s.now.Mono.Add(s.cfg.Timing.TryTimeout / 2)})
+		return false
+	}
+	w.sent += size
+	return true
+}
+
+// advanceReadWindow repeats the waiting reads that fit, and asks the peer for a confirmation.
+func (s *Shard) advanceReadWindow(p *peer) {
+	w, limit := &p.reads, s.cfg.Limits.InflightBytes
+	ended := func(ref group.Ref) bool { return s.refs[ref].read == nil }
+	w.repeating = slices.DeleteFunc(w.repeating, ended)
+	used := w.sent
+	for _, ref := range w.repeating {
+		used += int(s.refs[ref].read.MaxBytes)
+	}
+	for len(w.waiting) > 0 && s.now.Mono >= w.waiting[0].deadline {
+		s.replyRef(takeNext(&w.waiting, false).ref, nil, model.Reasoned(model.Unavailable, model.ReasonThrottled, retryHint,
+			"too many reads are being forwarded from node %s to node %s; retry later", p.node.ID, s.cfg.Self))
+	}
+	for len(w.waiting) > 0 && used < limit {
+		if ref := takeNext(&w.waiting, false).ref; !ended(ref) {
+			o := s.refs[ref]
+			used += int(o.read.MaxBytes)
+			w.repeating = append(w.repeating, ref)
+			o.member.machine.Handle(o.member, ref, o.read)
+			s.touch(o.member)
+		}
+	}
+	if w.sent > limit/4 && (w.confirming == 0 || s.now.Mono >= w.retryAt) {
+		w.confirming, w.retryAt = w.sent, s.now.Mono.Add(confirmTimeout)
+		s.flushPeer(p)
+		s.sendHello(p, true)
+	}
+}

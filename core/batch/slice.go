@@ -51,6 +51,16 @@ func (s *Slicer) sendWhole(v View, sliceSize int) bool {
 		(v.ExpandedSize() <= 2*sliceSize || v.ExpandedSize() <= MaxWholeBytes && s.sent != &v[0])
 }
 
+// SplitShared is Split, except that each view's capacity extends to the end of the run.
+// Slicer.Run can then join adjacent views without copying. Do not append to them.
+func SplitShared(run []byte) ([]View, error) {
+	views, err := Split(run)
+	for i, v := range views {
+		views[i], run = run[:len(v):len(run)], run[len(v):]
+	}
+	return views, err
+}
+
 // Run returns batches, laid end to end, that hold the messages [from, to). The result
 // is never larger than uncompressed batches of exactly those messages. It may alias
 // the input.
@@ -59,16 +69,19 @@ func (s *Slicer) Run(batches []View, from, to model.Offset) ([]byte, error) {
 		return nil, nil
 	}
 	defer func() { s.sent = &batches[len(batches)-1][0] }()
-	total := 0
+	total, adjacent := 0, true
 	for _, v := range batches {
 		size := v.sliceSize(v.Span(from, to))
-		if s.sendWhole(v, size) {
-			if len(batches) == 1 {
-				return v, nil
-			}
+		whole := s.sendWhole(v, size)
+		if whole {
 			size = len(v)
 		}
+		rest := batches[0][:cap(batches[0])]
+		adjacent = adjacent && whole && total+size <= len(rest) && &rest[total] == &v[0]
 		total += size
+	}
+	if adjacent {
+		return batches[0][:total:total], nil
 	}
 	run := make([]byte, 0, total)
 	for _, v := range batches {

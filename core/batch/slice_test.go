@@ -3,6 +3,7 @@ package batch
 import (
 	"bytes"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/klauspost/compress/s2"
@@ -54,6 +55,27 @@ func TestSlicesHoldTheirRange(t *testing.T) {
 			t.Fatalf("the batch changed or was decompressed %d times", calls)
 		}
 	})
+}
+
+func TestRunJoinsOnlyAdjacentBatchesInPlace(t *testing.T) {
+	var stored []byte
+	for offset := range model.Offset(3) {
+		v := Encode([]Message{{Payload: []byte{byte(offset)}}}, Options{})
+		v.StampWith(offset, 7, Stamped)
+		stored = append(stored, v...)
+	}
+	views, err := SplitShared(stored)
+	if err != nil {
+		t.Fatal(err)
+	}
+	run, err := new(Slicer).Run(views[:2], 0, 2)
+	if err != nil || &run[0] != &stored[0] || !bytes.Equal(run, slices.Concat(views[0], views[1])) {
+		t.Errorf("adjacent batches were copied or changed: %v", err)
+	}
+	run, err = new(Slicer).Run([]View{views[0], views[2]}, 0, 3)
+	if err != nil || !bytes.Equal(run, slices.Concat(views[0], views[2])) {
+		t.Errorf("batches with a gap were joined wrongly: %v", err)
+	}
 }
 
 func TestVerifyAgreesWithMessages(t *testing.T) {

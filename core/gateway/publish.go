@@ -274,7 +274,7 @@ func (g *Gateway) fetch(rq *request, c *call.Fetch) {
 				return
 			}
 			r := resp.(*call.ReadResult)
-			views, perr := batch.Split(r.Run)
+			views, perr := batch.SplitShared(r.Run)
 			if perr != nil {
 				g.reply(rq, nil, model.Errorf(model.DataLoss, "read partition %d at offset %d: %v", c.Partition, c.Offset, perr))
 				return

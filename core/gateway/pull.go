@@ -350,7 +350,7 @@ func (p *pulling) endRound() {
 // again in whole.
 func (p *pulling) take(w *walk, res *call.ReadResult) (at model.Offset, more bool) {
 	p.g.batchSizes.observe(p.topic.ID, res.Run)
-	views, err := batch.Split(res.Run)
+	views, err := batch.SplitShared(res.Run)
 	if err != nil || len(views) == 0 && len(res.Filtered) == 0 {
 		return 0, false // a damaged answer brings nothing; the next round reads again
 	}

@@ -86,7 +86,7 @@ func validateRetention(field string, d time.Duration) *model.Error {
 // validateRetentions looks at a topic's settings with the defaults filled in.
 func validateRetentions(s model.TopicSettings) *model.Error {
 	if s.LocalRetentionTime > s.RetentionTime {
-		return model.Invalid("local_retention_time", "is %v, more than the retention_time of %v",
+		return model.Invalid("local_retention_time", "%v exceeds the retention_time of %v",
 			s.LocalRetentionTime, s.RetentionTime)
 	}
 	return nil

@@ -309,7 +309,7 @@ func (c *Consumer) Leave(now model.Mono) {
 	if c.pull.id != 0 {
 		c.cancelAt = max(now, c.pulledAt.Add(arrivalTime))
 	}
-	if c.fatal != nil || (c.member == "" && c.pull.id == 0) {
+	if c.fatal != nil && c.fatal.Reason != model.ReasonObjectLost || (c.member == "" && c.pull.id == 0) {
 		c.left = true // there is no session to end
 	}
 	c.stay()

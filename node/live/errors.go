@@ -100,6 +100,6 @@ func (n *Node) wireStatus(e *model.Error) *status.Status {
 
 func (n *Node) logInternal(e *model.Error) {
 	if e.Code == model.Internal || e.Code == model.Unknown || e.Code == model.DataLoss {
-		n.log.Error("request failed with an internal error", "code", uint32(e.Code), "reason", e.Reason, "error", e.Message)
+		n.log.Error("request failed", "code", uint32(e.Code), "reason", e.Reason, "error", e.Message)
 	}
 }

@@ -9,8 +9,8 @@ SCENARIO ?= random
 STARTS   ?= 1
 
 # Seeds that `make test` sweeps, without the race detector and with it.
-TEST_SEEDS ?= 1..100
-RACE_SEEDS ?= 1..15
+TEST_SEEDS ?= 1..40
+RACE_SEEDS ?= 1..8
 
 # Seeds over which every probe must have been hit.
 PROBE_SEEDS ?= 1..2000

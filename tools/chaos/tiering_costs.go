@@ -114,7 +114,7 @@ func (b *tieringBench) replayUntilCanceled(ctx context.Context, rate float64) (e
 			return nil
 		})
 	}
-	if ctx.Err() != nil {
+	if errors.Is(ctx.Err(), context.Canceled) {
 		return nil
 	}
 	return err

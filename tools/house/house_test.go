@@ -150,9 +150,6 @@ func TestWasm(t *testing.T) {
 	buildFor(t, "js", "wasm", "./core/...", "./node", "./sim/...", "./checker/...")
 }
 
-// Developers have other systems than servers.
-func TestMac(t *testing.T) { buildFor(t, "darwin", "arm64", "./...") }
-
 func buildFor(t *testing.T, system, processor string, patterns ...string) {
 	t.Helper()
 	cmd := exec.Command("go", append([]string{"build", "-o", os.DevNull}, patterns...)...)

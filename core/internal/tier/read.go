@@ -58,7 +58,7 @@ func (s *Service) Read(q Query, done func([]byte, *model.Error)) {
 
 // Unavailable converts a temporary failure of the store to an error for clients.
 func Unavailable(err error) *model.Error {
-	return model.Reasoned(model.Unavailable, model.ReasonObjectStore, laterWait, "cannot read evicted messages: %v", err)
+	return model.Reasoned(model.Unavailable, model.ReasonObjectStore, laterWait, "read failed: %v", err)
 }
 
 // indexEntry returns the cache entry of a Ref's index and starts its download if necessary.

@@ -155,8 +155,10 @@ func (s *Store) Get(key string, offset int64, buf []byte) (n int, err error) {
 			return errors.New("the server ignored the requested range")
 		}
 		// io.ReadFull would not distinguish a short object from a broken connection.
-		for read := 0; n < len(buf) && err == nil; n += read {
+		for n < len(buf) && err == nil {
+			var read int
 			read, err = body.Read(buf[n:])
+			n += read
 		}
 		if errors.Is(err, io.EOF) {
 			return nil

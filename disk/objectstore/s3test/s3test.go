@@ -53,7 +53,7 @@ type Server struct {
 	Prepare func(*exec.Cmd) // optional; called before the process starts
 
 	process *os.Process
-	exited  chan error
+	exited  chan struct{}
 }
 
 // URL returns the store URL for a prefix in the bucket.
@@ -84,8 +84,11 @@ func (s *Server) Start() error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	s.process, s.exited = cmd.Process, make(chan error, 1)
-	go func() { s.exited <- cmd.Wait() }()
+	s.process, s.exited = cmd.Process, make(chan struct{}, 1)
+	go func() {
+		_ = cmd.Wait() // the server ends by being killed
+		s.exited <- struct{}{}
+	}()
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
 		select {
 		case <-s.exited:

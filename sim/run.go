@@ -349,9 +349,7 @@ func (r *run) liveness() string {
 	}
 	// A publish whose client gave up may still be on its way through a gateway:
 	// only when those are over does lag 0 stay what it was.
-	r.w.run(underway, nil)
-	r.w.run(openCalls, func() bool { return !r.w.publishing() })
-	r.w.run(underway, nil)
+	r.awaitPublishes()
 	c := r.newClient("final")
 	if stuck := r.eventually(within, r.undrained(c)); stuck != "" {
 		return stuck
@@ -359,6 +357,7 @@ func (r *run) liveness() string {
 	if stuck := r.losesOne(); stuck != "" {
 		return stuck
 	}
+	r.awaitPublishes() // a node that was paused handles its queued publishes only now
 	if stuck := r.eventually(within, r.undrained(c)); stuck != "" {
 		return stuck
 	}
@@ -385,6 +384,13 @@ func (r *run) liveness() string {
 		return stuck
 	}
 	return r.restoreDrill()
+}
+
+// awaitPublishes runs until no publish can still be committed.
+func (r *run) awaitPublishes() {
+	r.w.run(underway, nil)
+	r.w.run(openCalls, func() bool { return !r.w.publishing() })
+	r.w.run(underway, nil)
 }
 
 // unpublished says which producer still waits, or failed without need.

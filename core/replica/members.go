@@ -40,7 +40,17 @@ func (r *Replica) Carry(c model.Change, gone bool) Progress {
 	if gone && !slices.Contains(r.conf.GetVoters(), uint64(c.Add.ID)) && (c.Add.ID != 0 || r.Has(c.Remove)) {
 		return r.giveUp(c)
 	}
-	return r.carry(c, gone)
+	progress := r.carry(c, gone)
+	if progress != ChangeDone || r.confirmed == c.ID {
+		return progress
+	}
+	// Followers use the old membership until they learn that the change is committed, and
+	// its quorum may depend on this replica. Committing one more entry, an empty change,
+	// makes that commit index durable on a quorum.
+	if r.change(pb.ConfChangeRemoveNode, raft.None) {
+		r.confirmed = c.ID
+	}
+	return ChangePending
 }
 
 // giveUp takes a replica whose folder is no more out of the membership, if it is

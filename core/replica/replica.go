@@ -99,6 +99,7 @@ type Replica struct {
 	yieldUntil  model.Mono // no proposals until then, so that leadership can be handed over
 	parting     bool       // the last change proposed here takes out one of two voters
 	givenUp     uint64     // the change that was given up by an entry proposed here in this term
+	confirmed   uint64     // the change whose completion was confirmed by such an entry
 	// confIndex is of the last membership change that this leader's log took in this
 	// term; confUnderWay: one was proposed and is not in it yet.
 	confIndex    uint64
@@ -417,7 +418,7 @@ func (r *Replica) observe() {
 			r.stopLeading()
 		}
 		r.role, r.term = st.RaftState, st.GetTerm()
-		r.uncommitted, r.settled, r.confIndex, r.givenUp, r.yieldUntil = 0, 0, 0, 0, 0
+		r.uncommitted, r.settled, r.confIndex, r.givenUp, r.confirmed, r.yieldUntil = 0, 0, 0, 0, 0, 0
 		r.clock.rearm(r)
 	}
 	r.lead, r.handing = st.Lead, st.LeadTransferee != raft.None

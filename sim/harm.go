@@ -157,7 +157,7 @@ func (n *simNode) Fatal(err error) {
 // removed judges a node that was told that it is none any more, and stops it for good.
 func (n *simNode) removed() {
 	w := n.w
-	var newest model.Catalog // a follower may have applied what the leader has not
+	newest := w.stoppedCatalog // a follower may have applied what the leader has not
 	for _, o := range w.nodes {
 		if o.up {
 			if c := o.host.Shard().Catalog(); c != nil && (newest == nil || c.Version() > newest.Version()) {

@@ -187,6 +187,9 @@ func (n *simNode) crash(keep unsynced) {
 	w.trace.note(w.loop.now, n.index, kindCrash, n.boot)
 	w.fault(n.id, kindCrash, "unsynced=%s", keep)
 	n.w.inv.stopped(n)
+	if c := n.host.Shard().Catalog(); c != nil && (w.stoppedCatalog == nil || c.Version() > w.stoppedCatalog.Version()) {
+		w.stoppedCatalog = c
+	}
 	n.struck("crash")
 	w.probe("crash, unsynced=" + string(keep))
 	if n.host.Shard().Load().Checkpoints > 0 {

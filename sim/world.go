@@ -39,8 +39,10 @@ type World struct {
 	choices  Choices  // live at the moment
 	chooser  *stream
 	founded  int // nodes that founded the cluster; the others joined
-	versions versions
-	objects  *objects
+	// stoppedCatalog is the newest catalog that a node had applied when it stopped.
+	stoppedCatalog model.Catalog
+	versions       versions
+	objects        *objects
 }
 
 // Violation is a broken invariant: which, where, when, and what was seen.

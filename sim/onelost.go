@@ -67,13 +67,50 @@ func (r *run) losesOne() (stuck string) {
 	}
 	r.w.fault(n.id, kindNotice, "single failure after recovery: %s", way.kind)
 	r.probe("lost at rest: " + way.kind)
+	terms := r.w.highestTerms()
 	mend, within := r.w.nemesis.carryOut(&Strike{Kind: way.kind, Node: n.id}), r.goesOnIn(way.found)
 	for end := r.w.loop.now + within + 2*time.Second; stuck == "" && r.w.loop.now < end && r.w.broken == nil; {
 		r.w.run(100*time.Millisecond, nil)
-		stuck = l.late(within)
+		if stuck = l.late(within); stuck != "" {
+			extra := r.goesOnIn(way.found) + r.w.splitVoteTime(terms) - within
+			within, end = within+extra, end+extra
+			stuck = l.late(within)
+		}
 	}
 	mend()
 	return stuck
+}
+
+// highestTerms returns each group's highest term on the running nodes.
+func (w *World) highestTerms() map[model.GroupID]uint64 {
+	terms := map[model.GroupID]uint64{}
+	for _, n := range w.nodes {
+		if !n.up {
+			continue
+		}
+		for _, id := range n.host.Shard().Replicas() {
+			terms[id] = max(terms[id], n.host.Shard().Replica(id).View().Term)
+		}
+	}
+	return terms
+}
+
+// splitVoteTime returns how long repeated split votes since the given terms may have taken.
+// Random election timeouts make them rare but not impossible. goesOnIn already covers one,
+// and more than maxSplitVotes in one group count as a stall.
+func (w *World) splitVoteTime(before map[model.GroupID]uint64) time.Duration {
+	const maxSplitVotes = 4
+	elected := map[model.GroupID]int{}
+	for l := range w.inv.leaders { // order: it is a count
+		if l.term > before[l.group] {
+			elected[l.group]++
+		}
+	}
+	splits := 1
+	for id, term := range w.highestTerms() { // order: it is a maximum
+		splits = max(splits, int(term)-int(before[id])-elected[id])
+	}
+	return time.Duration(min(splits, maxSplitVotes)-1) * 2 * w.opts.Timing.Election
 }
 
 // flows waits until messages reach their consumers at once: partitions of members that left

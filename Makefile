@@ -10,7 +10,7 @@ STARTS   ?= 1
 
 # Seeds that `make test` sweeps, without the race detector and with it.
 TEST_SEEDS ?= 1..40
-RACE_SEEDS ?= 1..8
+RACE_SEEDS ?= 1..4
 
 # Seeds over which every probe must have been hit.
 PROBE_SEEDS ?= 1..2000

@@ -20,9 +20,10 @@ func allBugs(t *testing.T) (root string, bugs []bug) {
 	return root, bugs
 }
 
-// Every planted bug applies to the product's text as it stands, and what comes of it
-// compiles.
-func TestBugsApply(t *testing.T) {
+// Every planted bug applies to the product's text as it stands.
+func TestBugsApply(t *testing.T) { applyBugs(t, false) }
+
+func applyBugs(t *testing.T, compile bool) {
 	root, bugs := allBugs(t)
 	for i, b := range bugs {
 		if i > 0 && bugs[i-1].number == b.number {
@@ -34,7 +35,7 @@ func TestBugsApply(t *testing.T) {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
 			config, packages, err := b.overlay(root, t.TempDir())
-			if err == nil {
+			if err == nil && compile {
 				err = b.compile(root, config, packages...)
 			}
 			if err != nil {

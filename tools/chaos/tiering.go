@@ -13,6 +13,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
 )
 
@@ -178,7 +179,7 @@ func (r *tieringRun) checkOutage(ctx context.Context) error {
 	short, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if _, err := r.client.Fetch(short, client.FetchRequest{Topic: archiveTopic}); !strings.Contains(fmt.Sprint(err),
-		"object store") {
+		string(model.ReasonObjectStore)) {
 		return errors.Join(errors.New("a read of evicted messages did not report the outage"), err)
 	}
 	return checkPayload(local.Messages[0])

@@ -114,7 +114,8 @@ func TestRequestsThatAreStillComingCount(t *testing.T) {
 	const used = maxTakenBytes - 1<<20
 	n.taken.Store(used)
 	for _, path := range []string{"/v1/topics/o/publish", "/tapedeck.v1.PubSubService/Publish"} {
-		c, r := half(t, n, path, "application/json", 8<<20, bytes.Repeat([]byte(" "), 2<<20))
+		// The last byte exceeds the budget. Writing more would race with the refusal, which closes the connection.
+		c, r := half(t, n, path, "application/json", 8<<20, bytes.Repeat([]byte(" "), smallRequestBytes+1))
 		_ = c.SetReadDeadline(time.Now().Add(20 * time.Second))
 		res, err := http.ReadResponse(r, nil)
 		if err != nil {

@@ -265,6 +265,7 @@ func (p *Producer) publish(ctx context.Context, m *Message, then func(Result, er
 		p.release(token)
 		if err.Reason != model.ReasonThrottled {
 			p.mu.Unlock()
+			p.nudge() // a rejection can schedule a refresh of the topic
 			return fromModel(err, false)
 		}
 		changed := p.changed

@@ -162,6 +162,7 @@ func (p *Producer) MaxMessageBytes() int { return p.maxMessage }
 // AddTo is Add for a partition chosen by the caller.
 func (p *Producer) AddTo(now model.Mono, to model.Partition, m batch.Message, token uint64) *model.Error {
 	if p.known && uint32(to) >= p.partitions {
+		p.refreshAfter(now, rejectionRefresh)
 		return noPartition(to, p.partitions)
 	}
 	return p.add(now, pending{msg: m, token: token, named: true, to: to})
@@ -177,6 +178,7 @@ func (p *Producer) add(now model.Mono, m pending) *model.Error {
 		return p.fatal
 	}
 	if err := m.msg.Check("message", p.maxMessage); err != nil {
+		p.refreshAfter(now, rejectionRefresh)
 		return err
 	}
 	m.encoded = m.msg.Size()
@@ -189,8 +191,8 @@ func (p *Producer) add(now model.Mono, m pending) *model.Error {
 	m.since, m.number = now, p.number
 	p.messages++
 	p.bytes += m.encoded
-	if age := now.Sub(p.describe.at); p.known && (age > p.cfg.TopicRefresh || p.dark && age > darkRefresh) {
-		p.stale, p.sooner = true, true
+	if p.refreshAfter(now, p.cfg.TopicRefresh); p.dark {
+		p.refreshAfter(now, darkRefresh)
 	}
 	if p.messages == 1 {
 		p.sooner = true // a task that failed is wanted again
@@ -266,6 +268,16 @@ func (p *Producer) rotate() {
 
 // darkRefresh is the age at which a topic is read anew of which a partition had no leader.
 const darkRefresh = 10 * time.Second
+
+// rejectionRefresh applies when a message is rejected: the topic's size limit or partition count may have grown.
+const rejectionRefresh = time.Second
+
+// refreshAfter schedules a GetTopic request if the last response is older than age.
+func (p *Producer) refreshAfter(now model.Mono, age time.Duration) {
+	if p.known && now.Sub(p.describe.at) > age {
+		p.stale, p.sooner = true, true
+	}
+}
 
 func (p *Producer) partition(n model.Partition) *partition {
 	part := p.parts[n]

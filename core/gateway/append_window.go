@@ -11,7 +11,9 @@ import (
 // The gateway therefore limits the large appends in flight, and starts them in order of arrival.
 const (
 	appendWindowBytes = 16 << 20
-	largeAppendBytes  = 64 << 10
+	// One slow partition must leave room for the others.
+	partitionWindowBytes = appendWindowBytes / 2
+	largeAppendBytes     = 64 << 10
 	// Idempotent producers limit their own requests, and need them to stay in sequence.
 	largeIdempotentBytes = 2 << 20
 )
@@ -26,24 +28,14 @@ func (a *ask) largeSize() int {
 }
 
 // waitForWindow reports whether an ask must wait for others. If so, it schedules the next attempt.
-// Asks that are waiting for a leader or for an unresponsive node take no room.
 func (g *Gateway) waitForWindow(a *ask) bool {
-	used := a.largeSize()
-	if used == 0 {
+	if a.largeSize() == 0 {
 		return false
 	}
 	if !slices.Contains(g.largeAppends, a) {
 		g.largeAppends = append(g.largeAppends, a)
 	}
-	earlier, limit := true, max(appendWindowBytes, used)
-	for _, other := range g.largeAppends {
-		if earlier = earlier && other != a; other.inFlight && !g.muted(other.node) || earlier && other.queued {
-			if used += other.largeSize(); used > limit {
-				break
-			}
-		}
-	}
-	if used <= limit {
+	if slices.Contains(g.admissible(a), a) {
 		return false
 	}
 	a.queued = true
@@ -53,19 +45,43 @@ func (g *Gateway) waitForWindow(a *ask) bool {
 	return true
 }
 
+// admissible returns, in order of arrival, the appends that can start now: queued ones, and next if it is not nil.
+// Appends that are waiting for a leader or for an unresponsive node take no room.
+// One batch always fits an empty window.
+func (g *Gateway) admissible(next *ask) []*ask {
+	total, used := 0, map[model.GroupID]int{}
+	for _, a := range g.largeAppends {
+		if a.inFlight && !g.muted(a.node) {
+			total += a.largeSize()
+			used[a.group] += a.largeSize()
+		}
+	}
+	var asks []*ask
+	for _, a := range g.largeAppends {
+		if !a.queued && a != next {
+			continue
+		}
+		size := a.largeSize()
+		if used[a.group] += size; used[a.group] > max(partitionWindowBytes, size) {
+			continue
+		}
+		if total += size; total > max(appendWindowBytes, size) {
+			break
+		}
+		asks = append(asks, a)
+	}
+	return asks
+}
+
 // leaveWindow wakes the asks that can take the place of a.
 func (g *Gateway) leaveWindow(a *ask) {
-	freed := a.largeSize()
-	if freed == 0 {
+	if a.largeSize() == 0 {
 		return
 	}
 	g.largeAppends = slices.DeleteFunc(g.largeAppends, func(other *ask) bool { return other == a })
-	for _, other := range g.largeAppends {
-		if freed < 0 {
-			break
-		}
-		if other.queued && other.due > g.h.Now() {
-			other.due, freed = g.h.Now(), freed-other.largeSize()
+	for _, other := range g.admissible(nil) {
+		if other.due > g.h.Now() {
+			other.due = g.h.Now()
 			g.schedule(other)
 		}
 	}

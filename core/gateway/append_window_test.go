@@ -11,7 +11,11 @@ import (
 func TestLargeAppendsTakeTurns(t *testing.T) {
 	f, data := newFake(t), make([]byte, 11<<20)
 	send := func(id uint64, mib int, timeout time.Duration) {
-		f.g.RequestGroup(id, model.FirstPartitionGroup, &call.Append{Batch: data[:mib<<20+100]}, f.now.Add(timeout))
+		group := model.FirstPartitionGroup // the first three appends go to different partitions
+		if id < 4 {
+			group += model.GroupID(id - 1)
+		}
+		f.g.RequestGroup(id, group, &call.Append{Batch: data[:mib<<20+100]}, f.now.Add(timeout))
 	}
 	sent := func(mib int) try {
 		t.Helper()
@@ -50,4 +54,25 @@ func TestLargeAppendsTakeTurns(t *testing.T) {
 	send(7, 9, time.Minute)
 	f.pass(2 * time.Second)
 	sent(9)
+}
+
+func TestSlowPartitionLeavesRoomInWindow(t *testing.T) {
+	f, data := newFake(t), make([]byte, 3<<20)
+	send := func(id uint64, group model.GroupID) {
+		f.g.RequestGroup(id, group, &call.Append{Batch: data}, f.now.Add(time.Minute))
+	}
+	for id := range uint64(20) {
+		send(id+1, model.FirstPartitionGroup)
+	}
+	f.asks = nil // the partition does not respond
+	for id := range uint64(5) {
+		send(id+100, model.FirstPartitionGroup+1)
+	}
+	for range 5 {
+		f.answer(f.next(), &call.Appended{})
+		f.g.Tick()
+	}
+	if len(f.asks) > 0 || len(f.g.largeAppends) != 20 {
+		t.Errorf("%d more appends were sent, and %d remain; want 0 and 20", len(f.asks), len(f.g.largeAppends))
+	}
 }

@@ -25,6 +25,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -97,6 +98,8 @@ type Net struct {
 	ctx    context.Context // ends at Close
 	cancel context.CancelFunc
 	done   sync.WaitGroup
+
+	dropped atomic.Uint64
 
 	mu         sync.RWMutex
 	peers      map[model.NodeID]*peer
@@ -201,6 +204,9 @@ func (n *Net) Queued(to model.NodeID) int {
 	return p.bytes
 }
 
+// Dropped returns the number of packets that did not fit into a send queue.
+func (n *Net) Dropped() uint64 { return n.dropped.Load() }
+
 // Close ends all streams, both ways, and waits for the senders.
 func (n *Net) Close() {
 	n.mu.Lock()
@@ -258,6 +264,7 @@ func (p *peer) push(packet [][]byte) {
 	size := length(packet) + packetOverhead
 	// A few large batches fill the queue of a healthy peer. Down would start elections.
 	if size > largePacketBytes && size < QueueBytes/2 && p.bytes+size > QueueBytes-FrameBytes {
+		p.net.dropped.Add(1)
 		p.mu.Unlock()
 		p.net.cfg.Log.Debug("a large packet does not fit into the send queue", "peer", p.id, "bytes", size)
 		return
@@ -266,6 +273,7 @@ func (p *peer) push(packet [][]byte) {
 	// of the queue free, not all: where others wait all the time it would never go.
 	// One that the peer does not take would end the connection, for everybody.
 	if p.bytes+min(size, QueueBytes/2) > QueueBytes || length(packet) > ReadMaxBytes {
+		p.net.dropped.Add(1)
 		first := !p.dropping
 		p.dropping = true
 		p.mu.Unlock()

@@ -98,6 +98,8 @@ func (m *metrics) watch(n *Node) {
 		func() float64 { return float64(n.loop.steps.Load()) })
 	counter("tapedeck_shard_packets_dropped_total", "Peer packets dropped because the core's queue was full.",
 		func() float64 { return float64(n.loop.dropped.Load()) })
+	counter("tapedeck_peer_packets_dropped_total", "Outgoing packets dropped because a send queue was full.",
+		func() float64 { return float64(n.net.Dropped()) })
 	reg.MustRegister(watermarks{n.loop}, cursors{n.loop}, lags{n}, loads{n.loop})
 	reg.MustRegister(queues{n}, computeCollector{n.loop})
 	m.watchHealth(n, reg)

@@ -62,7 +62,11 @@ func (t *Tracer) Inject(ctx context.Context, m *client.Message) *client.Message 
 	for _, field := range t.cfg.Propagator.Fields() {
 		delete(out.Attributes, field)
 	}
-	if maps.Copy(out.Attributes, added); len(out.Attributes) > model.MaxAttributes {
+	limit := model.MaxAttributes
+	if len(m.Attributes) > limit {
+		limit = model.MaxLargeAttributes // only a topic with large messages accepts m
+	}
+	if maps.Copy(out.Attributes, added); len(out.Attributes) > limit {
 		trace.SpanFromContext(ctx).AddEvent("trace context omitted: too many message attributes")
 		return m
 	}

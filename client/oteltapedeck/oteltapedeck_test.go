@@ -108,3 +108,16 @@ func TestPlainClientDoesNotLinkOpenTelemetry(t *testing.T) {
 		t.Errorf("dependencies of the client:\n%s", deps)
 	}
 }
+
+func TestInjectKeepsMessagesValid(t *testing.T) {
+	ctx, _ := sdk.NewTracerProvider().Tracer("test").Start(t.Context(), "main")
+	for count, want := range map[int]int{63: 64, 64: 64, 65: 66, 99: 100, 100: 100} {
+		m := &client.Message{Attributes: map[string]string{}}
+		for i := range count {
+			m.Attributes[fmt.Sprint("a", i)] = ""
+		}
+		if got := len(oteltapedeck.New(oteltapedeck.Config{}).Inject(ctx, m).Attributes); got != want {
+			t.Errorf("%d attributes became %d, want %d", count, got, want)
+		}
+	}
+}

@@ -18,13 +18,19 @@ func (t *taken) checkSize(ctx context.Context, request any, size int) *model.Err
 	limit := model.MaxRequestBytes
 	if t.adapted {
 		limit = model.MaxLargeRequestBytes // the gateway applies the topic's limit
-	} else if r, ok := request.(interface{ GetTopic() string }); ok && size > limit {
-		result, err := t.node.ask(ctx, &call.Lookup{Topic: r.GetTopic()}, 0)
-		if err != nil && err.Code != model.NotFound {
-			return err
-		}
-		if found, ok := result.(*call.LookupResult); ok {
-			limit = model.RequestLimit(int(found.Topic.Settings.MaxMessageBytes))
+	} else if r, ok := request.(interface{ GetTopic() string }); ok {
+		// The local catalog may lag, so only a fresh read can refuse a request.
+		for _, fresh := range [...]bool{false, true} {
+			if size <= limit {
+				break
+			}
+			result, err := t.node.ask(ctx, &call.Lookup{Topic: r.GetTopic(), Fresh: fresh}, 0)
+			if err != nil && err.Code != model.NotFound {
+				return err
+			}
+			if found, ok := result.(*call.LookupResult); ok {
+				limit = model.RequestLimit(int(found.Topic.Settings.MaxMessageBytes))
+			}
 		}
 	}
 	if size > limit {

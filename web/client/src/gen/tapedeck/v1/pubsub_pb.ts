@@ -41,7 +41,7 @@ export type Message = Message$1<"tapedeck.v1.Message"> & {
   payload: Uint8Array;
 
   /**
-   * At most 64.
+   * At most 64, or 100 if the topic allows messages above 1 MiB.
    *
    * @generated from field: map<string, string> attributes = 3;
    */

@@ -19,7 +19,8 @@ mkdir -p bin "$temp/counters"
 $go build -cover -coverpkg=./core/...,./cmd/tapedeck-sim -o "$temp/sim" ./cmd/tapedeck-sim
 status=0
 GOCOVERDIR="$temp/counters" "$temp/sim" sweep --seeds "$seeds" "$@" || status=$?
-$go tool covdata textfmt -i "$temp/counters" -pkg "$module/core/..." -o $profile
+$go tool covdata textfmt -i "$temp/counters" -pkg "$module/core/..." -o "$temp/profile"
+grep -v '/audit\.go:' "$temp/profile" >$profile # checks that only the simulator runs
 
 # Sorted by file and line, each function is followed by its blocks.
 {

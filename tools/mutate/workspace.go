@@ -113,7 +113,9 @@ func (w *workspace) mutations(ctx context.Context, program string, directories [
 			return nil, err
 		}
 		for _, s := range sources {
-			all = append(all, s.mutations()...)
+			if path.Base(s.path) != "audit.go" { // checks that only the simulator runs
+				all = append(all, s.mutations()...)
+			}
 		}
 	}
 	return all, nil

@@ -77,6 +77,9 @@ func Run(parent *world.World) {
 	}()
 	selected.run(c)
 	c.eventually("replicas converge", func() bool { return c.Diverging() == "" })
+	for _, n := range c.Nodes {
+		c.resolves(n.LeftoverWork())
+	}
 }
 
 // violated is the panic that ends a contract at the first violation.
@@ -102,6 +105,7 @@ func (c *cluster) create() {
 	c.options.Seed = c.rand.Uint64()
 	c.World = world.New(c.options, world.View{Line: c.parent.Trace.Line})
 	c.Loop.Now, c.Probes = now, c.parent.Probes
+	c.Invariants.AuditEvery = 16 // contracts reach limits only briefly
 }
 
 // start starts a cluster with the topic "t". The functions adjust each node's settings.
@@ -143,6 +147,15 @@ func (c *cluster) wait(d time.Duration) { c.Run(d, nil) }
 func (c *cluster) eventually(what string, done func() bool) {
 	for start := c.Loop.Now; !done(); c.wait(max(20*time.Millisecond, (c.Loop.Now-start)/8)) {
 		c.require(c.Loop.Now < start+patience, "not within %v: %s", patience, what)
+	}
+}
+
+// resolves waits until problem returns "".
+func (c *cluster) resolves(problem func() string) {
+	start := c.Loop.Now
+	for p := problem(); p != ""; p = problem() {
+		c.require(c.Loop.Now < start+patience, "after %v: %s", patience, p)
+		c.wait(max(20*time.Millisecond, (c.Loop.Now-start)/8))
 	}
 }
 

@@ -40,6 +40,9 @@ type Invariants struct {
 	// ends is where the durable log of each replica ended when its node stopped.
 	ends map[logOf]logEnd
 	skim core.Skimmer
+	// AuditEvery is the number of steps between audits; 0: defaultAuditEvery.
+	AuditEvery int
+	steps      int // since the last audit
 }
 
 // OutLimits bound what one member has, and all together; 0: no limit.
@@ -105,6 +108,7 @@ func (v *Invariants) after(n *Node) {
 		}
 	}
 	v.checkStepWork(n)
+	v.sampleAudit(n)
 	if kept := shard.RecentBytes(); kept > v.recent {
 		v.w.Violate("memory within bounds", "%s caches %d bytes of applied entries; its limit is %d",
 			n.ID, kept, v.recent)

@@ -432,7 +432,11 @@ func (n *Node) doWork(t taskArgs) {
 
 // Reply implements node.Env.
 func (n *Node) Reply(id uint64, result call.ClientResult, err *model.Error) {
-	if r := n.pending[id]; r != nil && !n.Harm.stopping {
+	switch r := n.pending[id]; {
+	case !n.Up || n.Harm.stopping:
+	case r == nil:
+		n.World.Violate("one response per request", "%s responds to request %d, which has ended", n.ID, id)
+	default:
 		delete(n.pending, id)
 		r.reply(result, err)
 	}

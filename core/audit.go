@@ -1,0 +1,59 @@
+package core
+
+import (
+	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/internal/backup"
+)
+
+// AuditReport is the result of Shard.Audit.
+type AuditReport = audit.Report
+
+// Audit recomputes the shard's counters and indexes, checks its limits and lists its unfinished
+// work. Call it between steps. It takes time proportional to the shard's state.
+func (s *Shard) Audit() *AuditReport {
+	a := &audit.Report{}
+	s.gate.Audit(a)
+	s.work.Audit(a)
+	if s.tiering.service != nil {
+		s.tiering.service.Audit(a)
+	}
+	s.tiering.writers.Audit(a, "manifest writers", backup.MaxWriters)
+	s.auditGroups(a)
+	a.Equal("indexed calls", len(s.asked), len(s.refs))
+	a.AtMost("calls", len(s.refs), 4*s.cfg.Limits.Requests)
+	a.Equal("journal queue bytes", s.journal.waiting, audit.Sum(s.journal.queue, func(q queued) int { return q.bytes }))
+	a.Pending("calls", len(s.refs))
+	a.Pending("undelivered responses", len(s.answers)+len(s.askDone))
+	a.Pending("calls between groups", len(s.groupAsks))
+	a.Pending("segment reads", len(s.reads))
+	a.Pending("segment fsyncs", len(s.syncs))
+	a.Pending("copy requests", len(s.copies))
+	a.Pending("replica removals", len(s.leaving))
+	a.Pending("a checkpoint", audit.Count(s.journal.checkpoint != 0))
+	a.Pending("disk backpressure", audit.Count(s.behind, s.disk.hangs))
+	for _, p := range s.peers {
+		a.Require("a peer confirms only bytes that were sent", 0 <= p.reads.confirming && p.reads.confirming <= p.reads.sent)
+		a.Pending("forwarded reads", len(p.reads.waiting)+len(p.reads.repeating))
+	}
+	return a
+}
+
+func (s *Shard) auditGroups(a *audit.Report) {
+	var caching, candidates, cachedBytes int
+	for i, m := range s.members {
+		a.Require("replicas are indexed and sorted", s.byGroup[m.id] == m && !m.gone && (i == 0 || s.members[i-1].id < m.id))
+		m.r.Audit(a)
+		m.machine.(interface{ Audit(*audit.Report) }).Audit(a)
+		caching += audit.Count(m.recent.waiting)
+		candidates += audit.Count(m.runs)
+		cachedBytes += m.recent.bytes
+		a.Pending("copies and repairs", audit.Count(m.copying != nil, m.repair != nil, m.emptying))
+	}
+	a.Equal("indexed replicas", len(s.byGroup), len(s.members))
+	a.Equal("cached bytes", s.recent.bytes, cachedBytes)
+	a.Equal("replicas in the eviction queue", len(s.recent.turns), caching)
+	a.Equal("queued campaigns", audit.Sum(s.elections.waiting, func(m *member) int { return audit.Count(!m.gone) }),
+		candidates)
+	a.AtMost("campaigns", len(s.elections.under), maxCampaigns)
+	a.Pending("queued campaigns", len(s.elections.waiting))
+}

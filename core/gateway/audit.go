@@ -1,0 +1,25 @@
+package gateway
+
+import "github.com/tapedeck/tapedeck/core/internal/audit"
+
+// Audit checks that every call belongs to an open request and has a timer.
+func (g *Gateway) Audit(a *audit.Report) {
+	owned := 0
+	for _, rq := range g.requests { // order: see audit.Report
+		a.Require("finished requests are forgotten", !rq.done)
+		owned += len(rq.asks)
+	}
+	a.Equal("calls of open requests", len(g.asks), owned)
+	a.Equal("call timers", len(g.dues), len(g.asks))
+	for i, c := range g.dues {
+		a.Require("call timers form a heap", c.pos == i && g.dues[(i-1)/2].due <= c.due)
+		a.Require("calls are indexed", g.asks[c.id] == c && c.owner.asks[c.id] == c)
+	}
+	for _, w := range g.waiters {
+		a.Require("only open requests wait for the catalog", !w.rq.done)
+	}
+	for _, c := range g.largeAppends {
+		a.Require("only open calls use the append window", g.asks[c.id] == c)
+	}
+	a.Pending("requests", len(g.requests))
+}

@@ -1,0 +1,62 @@
+// Package audit collects the results of the core's consistency checks, which the simulator runs
+// between steps. Each package has its checks in a file named audit.go. They change no state.
+package audit
+
+import "fmt"
+
+// Report holds the findings for one node. They do not depend on the order of the checks, so a
+// check may range over a map.
+type Report struct {
+	// Inconsistent and Exceeded describe one finding each, or are empty.
+	Inconsistent, Exceeded string
+	// InProgress names the kinds of unfinished work, possibly more than once.
+	InProgress []string
+}
+
+func record(finding *string, text string) { *finding = max(*finding, text) }
+
+// Require checks a property of a data structure.
+func (r *Report) Require(property string, holds bool) {
+	if !holds {
+		record(&r.Inconsistent, "violated: "+property)
+	}
+}
+
+// Equal compares a maintained count with the value computed from the data.
+func (r *Report) Equal(what string, counted, actual int) {
+	if counted != actual {
+		record(&r.Inconsistent, fmt.Sprintf("%s: counted %d, found %d", what, counted, actual))
+	}
+}
+
+// AtMost checks a limit.
+func (r *Report) AtMost(what string, n, limit int) {
+	if n > limit {
+		record(&r.Exceeded, fmt.Sprintf("%s: %d exceeds the limit of %d", what, n, limit))
+	}
+}
+
+// Pending reports an amount that must return to zero in a healthy cluster without clients.
+func (r *Report) Pending(what string, n int) {
+	if n != 0 {
+		r.InProgress = append(r.InProgress, what)
+	}
+}
+
+// Sum adds up the sizes of the items.
+func Sum[T any](items []T, size func(T) int) (sum int) {
+	for _, item := range items {
+		sum += size(item)
+	}
+	return sum
+}
+
+// Count returns the number of flags that are set.
+func Count(flags ...bool) (n int) {
+	for _, set := range flags {
+		if set {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,39 @@
+package meta
+
+import (
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// Audit checks that the catalog's indexes and references agree with its lists.
+func (m *Machine) Audit(a *audit.Report) {
+	s := m.state
+	var partitions, aliases, partitionGroups int
+	for _, t := range s.topics {
+		a.Require("topics are indexed", s.index.topic[t.Name] == t && s.index.topicByID[t.ID] == t && t.ID < s.nextTopic)
+		partitions += len(t.Partitions)
+	}
+	for _, d := range s.subscriptions {
+		a.Require("subscriptions are indexed", s.index.subscription[d.Ref()] == d && s.index.subscriptionByID[d.ID] == d &&
+			(d.Alias == "" || s.index.alias[d.Alias] == d) && d.ID < s.nextSubscription)
+		t := s.index.topicByID[d.Topic]
+		a.Require("a subscription's topic retains its messages", t != nil && t.SubscriptionRetention >= d.Retention)
+		aliases += audit.Count(d.Alias != "")
+	}
+	for _, g := range s.groups {
+		a.Require("groups are indexed", s.index.group[g.ID] == g && g.ID < s.nextGroup)
+		partitionGroups += audit.Count(g.Kind == model.GroupPartition)
+		for i, r := range g.Replicas {
+			a.Require("replicas have distinct nodes and issued IDs", r.ID < s.nextReplica &&
+				!slices.ContainsFunc(g.Replicas[:i], func(o model.Replica) bool { return o.ID == r.ID || o.Node == r.Node }))
+		}
+	}
+	a.Equal("topic index entries", len(s.index.topic)+len(s.index.topicByID), 2*len(s.topics))
+	a.Equal("subscription index entries", len(s.index.subscription)+len(s.index.subscriptionByID), 2*len(s.subscriptions))
+	a.Equal("aliases", len(s.index.alias), aliases)
+	a.Equal("indexed groups", len(s.index.group), len(s.groups))
+	a.Equal("partitions", partitions, partitionGroups)
+	a.Pending("metadata requests", len(m.pending)+len(m.barriers))
+}

@@ -1,0 +1,75 @@
+package partition
+
+import (
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// Audit checks the partition's counters, indexes and limits.
+func (m *Machine) Audit(a *audit.Report) {
+	cached := m.hot.live()
+	a.Equal("bytes of cached batches", m.hot.bytes, audit.Sum(cached, func(v batch.View) int { return len(v) }))
+	if len(cached) > 1 {
+		a.AtMost("bytes of cached batches", m.hot.bytes, m.cfg.Limits.HotBytes)
+		a.Require("the cache ends at the high watermark", cached[len(cached)-1].Next() == m.st.next)
+	}
+	a.Equal("bytes of segments", int(m.st.bytes), audit.Sum(m.st.segments, func(s Segment) int { return int(s.Bytes) }))
+	m.auditReaders(a)
+	m.st.producers.audit(a)
+	if l := m.lead; l != nil {
+		l.audit(a)
+		a.AtMost("waiting publishes", l.waiting, m.cfg.Limits.Waiting)
+		a.Require("a leader without proposals is at the applied offset", len(l.live()) > 0 || l.next == m.st.next)
+	}
+}
+
+func (m *Machine) auditReaders(a *audit.Report) {
+	var parked, refusedBytes int
+	for _, r := range m.readers { // order: see audit.Report
+		parked += audit.Count(r.stage == stageParked)
+		if r.append != nil {
+			refusedBytes += len(r.append.Batch)
+		}
+	}
+	for _, r := range m.stored { // order: see audit.Report
+		a.Require("only open reads wait for the disk", m.readers[r.ref] == r)
+	}
+	a.Equal("reads at the high watermark", len(m.parked), parked)
+	a.Equal("bytes of batches to refuse", m.doubted, refusedBytes)
+	a.AtMost("bytes of batches to refuse", refusedBytes, maxEarlyBytes)
+	a.AtMost("reads of a partition", len(m.readers), m.cfg.Limits.Waiting)
+	a.Pending("partition reads", len(m.readers))
+}
+
+func (t *producers) audit(a *audit.Report) {
+	var previous *producer
+	linked := 0
+	for p := t.oldest; p != nil && linked <= len(t.byID); previous, p = p, p.newer {
+		a.Require("producers are linked by last use", p.older == previous && (previous == nil || previous.last <= p.last))
+		a.AtMost("batches tracked for a producer", len(p.ring), model.ProducerMemory)
+		linked++
+	}
+	a.Require("the producer list ends with the newest", t.newest == previous)
+	a.Equal("producers", len(t.byID), linked)
+}
+
+func (l *leader) audit(a *audit.Report) {
+	var waiting, idempotent, tracked, fresh int
+	for _, p := range l.live() {
+		waiting += audit.Sum(p.refs, func(ref group.Ref) int { return audit.Count(ref != nobody) })
+		idempotent += audit.Count(p.producer != 0)
+	}
+	for _, p := range l.ahead { // order: see audit.Report
+		a.Require("only producers with proposals are tracked", p.count >= max(1, len(p.batches)))
+		tracked, fresh = tracked+p.count, fresh+audit.Count(p.fresh)
+	}
+	a.Equal("waiting publishes", l.waiting, waiting)
+	a.Equal("proposals of producers", tracked, idempotent)
+	a.Equal("new producers", l.fresh, fresh)
+	a.Equal("bytes of early batches", l.earlyBytes, audit.Sum(l.early, func(e early) int { return len(e.view) }))
+	a.AtMost("early batches", len(l.early), maxAllEarly)
+	a.AtMost("bytes of early batches", l.earlyBytes, maxEarlyBytes)
+	a.Pending("partition proposals", len(l.live())+len(l.early)+audit.Count(l.broken, l.trimming, l.expiring))
+}

@@ -1,0 +1,18 @@
+package replica
+
+import "github.com/tapedeck/tapedeck/core/internal/audit"
+
+// Audit checks the accounting and the size of the in-memory log.
+func (r *Replica) Audit(a *audit.Report) {
+	log := r.log.entries
+	applied := min(int(r.applied+1-r.log.first), len(log))
+	appliedBytes := audit.Sum(log[:applied], entrySize)
+	a.Equal("bytes of applied entries", r.log.kept, appliedBytes)
+	a.Equal("bytes of the in-memory log", r.log.bytes, appliedBytes+audit.Sum(log[applied:], entrySize))
+	a.AtMost("bytes of applied entries", appliedBytes, r.cfg.WindowBytes)
+	a.Pending("proposals", len(r.proposals))
+	a.Pending("read barriers", len(r.reads.running)+len(r.reads.waiting))
+	if r.leading {
+		a.Pending("uncommitted bytes", r.uncommitted)
+	}
+}

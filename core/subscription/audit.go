@@ -1,0 +1,48 @@
+package subscription
+
+import "github.com/tapedeck/tapedeck/core/internal/audit"
+
+// Audit checks that the state would load from a snapshot, and that the leader's memory agrees with it.
+func (m *Machine) Audit(a *audit.Report) {
+	for _, st := range m.state.subscriptions { // order: see audit.Report
+		if err := st.check(); err != nil {
+			a.Require(st.ref+": "+err.Error(), false)
+		}
+	}
+	l := m.lead
+	if l == nil {
+		return
+	}
+	pulls := 0
+	for id, ls := range l.subscriptions { // order: see audit.Report
+		pulls += len(ls.lingering)
+		ls.audit(a, m.state.subscriptions[id])
+	}
+	for _, w := range l.waits { // order: see audit.Report
+		a.Require("a coordinator forgets finished requests", !w.gone)
+	}
+	a.Equal("waiting pulls", l.lingering, pulls)
+	a.AtMost("waiting pulls", pulls, m.config.Waiting/2)
+	a.AtMost("coordinator requests", len(l.waits), m.config.Waiting)
+	a.Require("acks and leases wait only for a proposal",
+		(l.acking || len(l.acks) == 0) && (l.leasing || len(l.leases) == 0))
+	a.Pending("coordinator requests", len(l.waits)+pulls)
+	a.Pending("coordinator proposals", len(l.pending)+audit.Count(l.acking, l.leasing))
+	a.Pending("calls by coordinators", len(l.asked))
+}
+
+func (ls *leadSubscription) audit(a *audit.Report, st *subscription) {
+	a.Pending("membership changes", len(ls.parked)+len(ls.joins)+len(ls.leaves)+audit.Count(ls.busy != 0))
+	a.Pending("dead letters", len(ls.burials))
+	if st == nil {
+		a.Pending("state of deleted subscriptions", 1)
+		return
+	}
+	a.Equal("sessions", len(ls.sessions), len(st.members))
+	for _, mb := range st.members {
+		a.Require("each member has its session", ls.sessions[mb.id] != nil && ls.sessions[mb.id].joined == mb.joined)
+	}
+	for _, r := range ls.reservations {
+		a.Require("reservations end with their session", st.session(r.session) != nil)
+	}
+}

@@ -178,9 +178,16 @@ func (c *cluster) member(subscription string) *member {
 func (m *member) pull() (got positions) {
 	m.request.PullSequence++
 	r := m.c.must(new(m.request)).(*call.PullResult)
+	if got = delivered(r); len(got) > 0 {
+		m.last = r
+	}
+	return got
+}
+
+func delivered(r *call.PullResult) (got positions) {
 	for _, g := range r.Ranges {
 		for o := g.From; o < g.To; o++ {
-			m.last, got = r, append(got, call.PartitionOffset{Partition: g.Partition, Offset: o})
+			got = append(got, call.PartitionOffset{Partition: g.Partition, Offset: o})
 		}
 	}
 	return got
@@ -201,6 +208,12 @@ func (m *member) ack(p positions) {
 		m.c.must(&call.Ack{Subscription: m.request.Subscription, Member: m.request.Member,
 			Generation: m.last.Generation, Offsets: p})
 	}
+}
+
+// nack returns a nack for positions of the last response.
+func (m *member) nack(p positions, delay time.Duration) *call.Nack {
+	return &call.Nack{Subscription: m.request.Subscription, Member: m.request.Member, Generation: m.last.Generation,
+		Offsets: p, Deliveries: m.deliveries(p), Delay: delay}
 }
 
 // deliveries returns the delivery IDs for positions of the last response.

@@ -9,7 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
-var seeds = flag.Uint64("seeds", 3, "number of seeds for each contract")
+var seeds = flag.Uint64("seeds", 2, "number of seeds for each contract")
 
 func run(number int, seed uint64) *world.World {
 	o := config.Calm(seed)

@@ -31,18 +31,7 @@ func overload(c *cluster) {
 	c.must(&call.LeaveSubscription{Subscription: sub, Member: "a"})
 	c.must(join("c"))
 	flood := func(q call.Client) (accepted int) {
-		var responses []*response
-		n := c.anyNode()
-		for range burst {
-			responses = append(responses, c.send(n, q))
-		}
-		for _, r := range responses {
-			if c.await(r).err == nil {
-				accepted++
-			} else {
-				c.failed(describe(q), r.err, model.ReasonThrottled)
-			}
-		}
+		accepted = c.burst(c.anyNode(), burst, model.ReasonThrottled, func(int) call.Client { return q })
 		c.require(accepted > 0 && accepted < burst, "limit %d let %d of %d %T pass", limit, accepted, burst, q)
 		c.wait(time.Second)
 		return accepted
@@ -98,9 +87,9 @@ func slowConsumers(c *cluster) {
 	c.equal("remaining deliveries", slow.drain(), span(limit+2, 20))
 }
 
-// largeInputs reaches limits that the seeds' small messages and topics do not.
+// largeInputs reaches limits that the seeds' small messages do not.
 func largeInputs(c *cluster) {
-	random.Pick(c.rand, c.manyMessages, c.largeBatches, c.manyPartitions, c.largeMessages)()
+	random.Pick(c.rand, c.largeBatches, c.largeMessages)()
 }
 
 func (c *cluster) manyMessages() {
@@ -123,6 +112,7 @@ func (c *cluster) manyMessages() {
 	c.update(settings{Filter: "has(attributes.odd)"})
 	c.must(&call.Seek{Subscription: sub})
 	c.require(slices.Equal(m.drain(), odd), "the filter did not deliver exactly every other message")
+	c.manyNacks(window)
 }
 
 // largeBatches publishes, at the same time, batches that expand to 3 MiB each.
@@ -145,10 +135,43 @@ func (c *cluster) manyPartitions() {
 	const partitions = 70
 	c.start(partitions)
 	c.subscribe("s", settings{Mode: c.anyMode()})
+	c.stallElections()
 	c.disrupt()
 	m := c.member(sub)
 	for _, p := range c.rand.Perm(partitions)[:3] {
 		c.must(publishTo(model.Partition(p), c.messages(1)...))
 		c.equal("deliveries", m.pull(), positions{{Partition: model.Partition(p)}})
 	}
+}
+
+// stallElections delays all packets until every group wants to campaign. Only 64 per node may.
+func (c *cluster) stallElections() {
+	eachLink := func(do func(from, to model.NodeID)) {
+		for _, from := range c.IDs {
+			for _, to := range c.IDs {
+				do(from, to)
+			}
+		}
+	}
+	eachLink(c.Net.Hold)
+	c.wait(5 * c.options.Timing.Election)
+	for _, n := range c.Nodes {
+		shard := n.Host.Shard()
+		campaigns := slices.DeleteFunc(shard.Replicas(), func(g model.GroupID) bool { return !shard.Replica(g).Campaigns() })
+		c.require(len(campaigns) <= 64, "%s runs %d campaigns at a time", n.ID, len(campaigns))
+	}
+	eachLink(c.Net.Release)
+	c.wait(c.options.Timing.Election)
+}
+
+// manyNacks nacks one message more than may wait for redelivery.
+func (c *cluster) manyNacks(limit int) {
+	c.subscribe("ordered", settings{MaxInFlightMember: uint32(2 * limit)})
+	m := c.member("t/ordered")
+	m.request.MaxMessages = uint32(limit + 1)
+	c.require(len(m.pullAll()) > limit, "too few deliveries")
+	excess := m.nack(span(0, limit+1), time.Hour)
+	excess.Sequence = 1
+	c.refused(model.ReasonThrottled, excess)
+	c.must(m.nack(span(0, limit), time.Hour))
 }

@@ -101,6 +101,7 @@ func producerOutcomes(c *cluster) {
 // until they are delivered again.
 func consumerRecalls(c *cluster) {
 	const count, timeout = 6, 2 * time.Second
+	c.recallAfterSeek()
 	c.start(1)
 	mode := c.anyMode()
 	shared := mode == model.ModeShared
@@ -146,4 +147,25 @@ func consumerRecalls(c *cluster) {
 	s.Leave(c.now())
 	c.drive(s, "the consumer leaves", s.Left)
 	c.equal("messages left for the next member", c.member(sub).drain(), span(count-1, count))
+}
+
+// recallAfterSeek has the first of a key's messages delivered again, without a failed attempt,
+// while the consumer holds them all. None of the old deliveries may be processed.
+func (c *cluster) recallAfterSeek() {
+	const count = 4
+	c.start(1)
+	c.subscribe("s", settings{Mode: model.ModeShared, KeyOrdered: true})
+	c.must(publishTo(0, slices.Repeat([]batch.Message{{Key: []byte("key")}}, count)...))
+	s := session.NewConsumer(session.ConsumerConfig{Subscription: sub, Shared: true, KeyOrdered: true,
+		Wait: time.Second / 10, MaxBuffered: 2 * count, LowMark: 2 * count})
+	s.SetSessionTimeout(10 * time.Minute) // no heartbeat reveals the seek
+	c.drive(s, "the first deliveries", func() bool { return s.Buffered() == count })
+	old := s.Take(count)
+	c.update(settings{MaxInFlight: 1})
+	c.must(&call.Seek{Subscription: sub})
+	c.drive(s, "a redelivery", func() bool { return s.Buffered() == 1 })
+	for _, d := range old {
+		c.require(!s.Begin(d), "offset %d may be processed before the redelivery of offset 0", d.Offset)
+	}
+	c.equal("messages held", s.Held(), 1)
 }

@@ -5,7 +5,7 @@ import (
 	"github.com/tapedeck/tapedeck/sim/simnet"
 )
 
-// Intercept delivers a forged packet before each real one. Call it before the nodes start.
+// Intercept delivers a forged packet, unless it is nil, before each real one. Call it before the nodes start.
 func (w *World) Intercept(forge func(from model.NodeID, packet []byte) (model.NodeID, []byte)) {
 	w.Net = simnet.New(netOptions(w.Opts.Network), interceptor{outside{w}, forge}, w.Stream("network").Rand)
 }
@@ -16,7 +16,8 @@ type interceptor struct {
 }
 
 func (i interceptor) Deliver(from, to model.NodeID, packet []byte) {
-	sender, forged := i.forge(from, packet)
-	i.outside.Deliver(sender, to, forged)
+	if sender, forged := i.forge(from, packet); forged != nil {
+		i.outside.Deliver(sender, to, forged)
+	}
 	i.outside.Deliver(from, to, packet)
 }

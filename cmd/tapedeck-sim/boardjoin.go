@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,7 +55,7 @@ func numberOf(row string) int {
 // joined is a page of all bugs with what a page of some says of those in its place.
 func joined(page, some string) (string, error) {
 	old, fresh := parts(page), parts(some)
-	if len(old) != len(fresh) || len(old) < 4 {
+	if len(old) != len(fresh) || len(old) < 3 {
 		return "", errors.New("the report has an unexpected format; regenerate it without --only")
 	}
 	renewed := map[int]bool{}
@@ -66,10 +65,6 @@ func joined(page, some string) (string, error) {
 	var b strings.Builder
 	for i := range old {
 		o, f := &old[i], &fresh[i]
-		if i == 1 {
-			joinMatrix(&b, o, f, renewed)
-			continue
-		}
 		rows := slices.DeleteFunc(o.rows, func(row string) bool { return renewed[numberOf(row)] })
 		rows = append(rows, f.rows...)
 		slices.SortStableFunc(rows, func(x, y string) int { return numberOf(x) - numberOf(y) })
@@ -82,31 +77,4 @@ func joined(page, some string) (string, error) {
 		b.WriteString(o.after)
 	}
 	return b.String(), nil
-}
-
-// joinMatrix does the same where bugs are columns.
-func joinMatrix(b *strings.Builder, old, fresh *part, renewed map[int]bool) {
-	counts, all := map[string]map[int]int{}, map[int]bool{}
-	take := func(p *part, want bool) {
-		columns := cells(p.head)
-		for i := range columns[1:] {
-			if n := numberOf(columns[i+1]); renewed[n] == want {
-				all[n] = true
-			}
-		}
-		for _, row := range p.rows {
-			c := cells(row)
-			for i := 1; i < len(c) && i < len(columns); i++ {
-				if n, k := numberOf(columns[i]), numberOf(c[i]); k > 0 && renewed[n] == want {
-					if counts[c[0]] == nil {
-						counts[c[0]] = map[int]int{}
-					}
-					counts[c[0]][n] = k
-				}
-			}
-		}
-	}
-	take(old, false)
-	take(fresh, true)
-	printMatrix(b, slices.Sorted(maps.Keys(all)), counts)
 }

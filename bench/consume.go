@@ -59,6 +59,9 @@ func Consume(ctx context.Context, c *client.Client, k Consumption, meter Meter) 
 	if err != nil {
 		return nil, err
 	}
+	if held == 0 {
+		return nil, fmt.Errorf("topic %s is empty; set the number of messages to at least 1", k.Topic)
+	}
 	r := &Result{Name: k.Topic, Kind: "consume", Settings: k}
 	if _, _, err := pass(ctx, c, &k, held); err != nil { // a warm-up
 		return r, err

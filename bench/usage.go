@@ -29,18 +29,23 @@ func MetricsMeter(c *client.Client) Meter {
 			return Usage{}, fmt.Errorf("list the nodes: %w", err)
 		}
 		var sum Usage
+		counted := map[float64]bool{}
 		for _, n := range cluster.GetNodes() {
-			u, err := scrape(ctx, c, n.GetAddress())
+			u, process, err := scrape(ctx, c, n.GetAddress())
 			if err != nil {
 				return Usage{}, fmt.Errorf("metrics of node %s: %w", n.GetId(), err)
 			}
+			if counted[process] {
+				u.CPU = 0
+			}
+			counted[process] = process != 0 // the first release does not report it
 			sum.CPU, sum.Written = sum.CPU+u.CPU, sum.Written+u.Written
 		}
 		return sum, nil
 	}
 }
 
-func scrape(ctx context.Context, c *client.Client, address string) (u Usage, err error) {
+func scrape(ctx context.Context, c *client.Client, address string) (u Usage, process float64, err error) {
 	text, err := c.Metrics(ctx, address)
 	for line := range strings.SplitSeq(text, "\n") {
 		name, value, ok := sample(line)
@@ -48,11 +53,13 @@ func scrape(ctx context.Context, c *client.Client, address string) (u Usage, err
 		case !ok:
 		case name == "process_cpu_seconds_total":
 			u.CPU = value
+		case name == "tapedeck_process_instance":
+			process = value
 		case name == "tapedeck_journal_bytes_total", name == "tapedeck_file_bytes_total":
 			u.Written += value
 		}
 	}
-	return u, err
+	return u, process, err
 }
 
 // sample takes a line of the text format apart; labels are left out.

@@ -97,6 +97,9 @@ func (f *benchFlags) with(ctx context.Context, std *stdio, do func(*client.Clien
 		}
 		report.Results = append(report.Results, r)
 		err = errors.Join(err, f.write(report, std.Out))
+		if r.Median.Ack != nil && r.Median.PerSecond < 0.95*f.Rate {
+			fmt.Fprintln(std.Err, "warning: the benchmark did not reach --rate, so latencies include queueing")
+		}
 	}
 	return flags.explain(err)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net/http"
 	"runtime"
 	"runtime/debug"
@@ -120,5 +121,12 @@ func (m *metrics) watchHealth(n *Node, reg prometheus.Registerer) {
 		Name: "tapedeck_build_info", Help: "Always 1; the labels identify the binary.", ConstLabels: labels,
 	})
 	build.Set(1)
-	reg.MustRegister(uncheckedCollector(n.collectHealth), m.diskFree, build)
+	process := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "tapedeck_process_instance", Help: "A random number that is equal for all nodes in one process.",
+	})
+	process.Set(processInstance)
+	reg.MustRegister(uncheckedCollector(n.collectHealth), m.diskFree, build, process)
 }
+
+// processInstance is random because process IDs repeat across containers.
+var processInstance = float64(1 + rand.Uint64N(1<<52))

@@ -87,11 +87,14 @@ func (o *options) plan() (plan []workload.Spec, err error) {
 	if o.rounds < 1 || o.kills < 1 || o.duration <= 0 {
 		return nil, errors.New("--rounds, --kills and --duration must be positive")
 	}
+	if flag.NArg() > 0 {
+		return nil, fmt.Errorf("unexpected argument %q", flag.Arg(0))
+	}
 	only, err := regexp.Compile(o.only)
 	if err != nil {
 		return nil, fmt.Errorf("--only: %w", err)
 	}
-	systems, err := regexp.Compile(o.systems)
+	systems, err := regexp.Compile("(?i)" + o.systems)
 	if err != nil {
 		return nil, fmt.Errorf("--systems: %w", err)
 	}
@@ -99,6 +102,11 @@ func (o *options) plan() (plan []workload.Spec, err error) {
 	available := map[string]bool{
 		workload.Tapedeck: true, workload.Baseline: o.baseline != "", workload.Physical: o.physical != "",
 		workload.NATSAlways: nats, workload.NATSDefault: nats, workload.KafkaFsync: kafka, workload.KafkaDefault: kafka,
+	}
+	for _, system := range workload.Systems {
+		if o.systems != "" && systems.MatchString(system) && !available[system] {
+			fmt.Fprintf(os.Stderr, "suite: skipping %s; see --peers, --kafka, --baseline and --physical\n", system)
+		}
 	}
 	var names []string
 	for _, w := range workload.All() {
@@ -115,7 +123,8 @@ func (o *options) plan() (plan []workload.Spec, err error) {
 		}
 	}
 	if len(plan) == 0 {
-		return nil, fmt.Errorf("--only and --systems select nothing; the workloads are %s", strings.Join(names, ", "))
+		return nil, fmt.Errorf("--only and --systems select nothing; the workloads are %s; the systems are %s",
+			strings.Join(names, ", "), strings.Join(workload.Systems, ", "))
 	}
 	return plan, nil
 }
@@ -177,5 +186,8 @@ func (o *options) show(r *outcome) error {
 		fmt.Print(t.plain())
 	}
 	fmt.Printf("written: %s and %s\n", o.file(), html)
+	if o.write != "" {
+		fmt.Printf("written: %s and its plot\n", o.write)
+	}
 	return nil
 }

@@ -47,7 +47,7 @@ func (o *outcome) label(system string) string {
 	}
 	return map[string]string{
 		workload.Tapedeck: "Tapedeck", workload.Baseline: "baseline", workload.Physical: "physical",
-		workload.NATSAlways: "NATS always", workload.NATSDefault: "NATS default",
+		workload.NATSAlways: "NATS fsync", workload.NATSDefault: "NATS default",
 		workload.KafkaFsync: "Kafka fsync", workload.KafkaDefault: "Kafka default",
 	}[system]
 }
@@ -73,6 +73,12 @@ func (o *outcome) add(system string, result *bench.Result) {
 }
 
 func (o *outcome) save(file string) error {
+	measured := func(w workload.Spec) bool {
+		return slices.ContainsFunc(workload.Systems, func(system string) bool { return o.find(system, w.Name) != nil })
+	}
+	if !slices.ContainsFunc(workload.All(), measured) {
+		return nil // keep the previous run's results
+	}
 	for _, x := range o.Results {
 		x.RatioPhysical = bench.Median(o.ratios(x.Name, workload.Physical, rate))
 		x.RatioNATSAlways = bench.Median(o.ratios(x.Name, workload.NATSAlways, rate))

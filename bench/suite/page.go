@@ -108,14 +108,15 @@ func (o *outcome) remarks() (remarks []string) {
 }
 
 func (o *outcome) comparison() table {
-	t := table{{"workload", "compared with", "messages/s", "ack p50", "ack p99", "end to end p50", "end to end p99",
-		"messages per core-second"}}
+	t := table{{"workload", "compared with", "its messages/s", "its ack p50 / p99 ms", "messages/s", "ack p50", "ack p99",
+		"end to end p50", "end to end p99", "messages per core-second"}}
 	for _, x := range o.Results {
 		for _, other := range workload.Systems[1:] {
-			if o.find(other, x.Name) == nil || x.Kind == workload.Idle {
+			theirs := o.find(other, x.Name)
+			if theirs == nil || x.Kind == workload.Idle {
 				continue
 			}
-			row := []string{x.Name, o.label(other)}
+			row := []string{x.Name, o.label(other), figure(theirs.Median.PerSecond, 0), percentiles(theirs.Median.Ack)}
 			for _, m := range []metric{rate, ackP50, ackP99, endToEndP50, endToEndP99, efficiency} {
 				row = append(row, spread(o.ratios(x.Name, other, m), 2))
 			}

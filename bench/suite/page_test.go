@@ -43,6 +43,9 @@ func TestPageFromSavedResults(t *testing.T) {
 	if err := sampleOutcome().save(o.file()); err != nil {
 		t.Fatal(err)
 	}
+	if err := (&outcome{Report: bench.NewReport()}).save(o.file()); err != nil { // must not replace the results
+		t.Fatal(err)
+	}
 	if err := run(o); err != nil {
 		t.Fatal(err)
 	}
@@ -54,10 +57,11 @@ func TestPageFromSavedResults(t *testing.T) {
 		"- filter: timeout",
 		"| one-partition | 2.0 × Kafka fsync | 2.00 (1.10–3.00) | met |",
 		"| one-partition | 0.9 × physical | 1.00 (0.90–1.10) | met |",
-		"| eight-partitions | 2.0 × Kafka fsync | - | too few rounds |",
+		"| eight-partitions | 2.0 × Kafka fsync | - | not enough data |",
 		"| eight-partitions | 1.0 × Kafka default | 0.50 (0.45–0.55) | **missed** |",
 		"| 25.0% (10–30) | **missed** |",
-		"| no worse than release 1 | 1 of 2 figures are worse | **missed** |",
+		"| no worse than release 1 | 1 of 2 figures regressed | **missed** |",
+		"| one-partition | messages/s | 0.88 (0.80–0.90) | worse, within the noise |",
 		"| Tapedeck | 1000 | 5000 | 1000 |",
 	} {
 		if !strings.Contains(string(page), want) {

@@ -9,9 +9,10 @@ import (
 )
 
 const (
-	met       = "met"
-	missed    = "**missed**"
-	undecided = "too few rounds"
+	met         = "met"
+	missed      = "**missed**"
+	undecided   = "not enough data"
+	withinNoise = "worse, within the noise"
 )
 
 func verdict(measured, ok bool) string {
@@ -47,7 +48,7 @@ func (o *outcome) targets() table {
 	atLeast("shared-50", 2, workload.NATSDefault)
 	atMost := func(name string, percent float64) {
 		share, text := o.shardShare(name, workload.Tapedeck)
-		t.add(name, fmt.Sprintf("at most %.0f%% of node CPU time holds the shard", percent), text,
+		t.add(name, fmt.Sprintf("at most %.0f%% of node CPU time in the event loop", percent), text,
 			verdict(share > 0, share <= percent))
 	}
 	atMost("shard-8", 15)
@@ -56,8 +57,8 @@ func (o *outcome) targets() table {
 	for _, row := range o.regressions()[1:] {
 		counts[row[len(row)-1]]++
 	}
-	t.add("see below", "no worse than "+o.label(workload.Baseline),
-		fmt.Sprintf("%d of %d figures are worse", counts[missed], counts[met]+counts[missed]),
+	t.add("all", "no worse than "+o.label(workload.Baseline),
+		fmt.Sprintf("%d of %d figures regressed", counts[missed], counts[met]+counts[withinNoise]+counts[missed]),
 		verdict(counts[undecided] == 0 || counts[missed] > 0, counts[missed] == 0))
 	return t
 }
@@ -79,7 +80,7 @@ func (o *outcome) shardShare(name, system string) (percent float64, text string)
 }
 
 func (o *outcome) shardTable() table {
-	t := table{{"workload", "system", "node CPU time holding the shard"}}
+	t := table{{"workload", "system", "node CPU time in the event loop"}}
 	for _, w := range workload.All() {
 		for _, system := range w.Systems {
 			if share, text := o.shardShare(w.Name, system); share > 0 {
@@ -94,34 +95,42 @@ func (o *outcome) shardTable() table {
 func (o *outcome) regressions() table {
 	t := table{{"workload", "figure", "ratio to " + o.label(workload.Baseline), "result"}}
 	for _, w := range workload.All() {
-		add := func(figure string, m metric, worse func(ours, theirs []float64) bool) {
+		add := func(figure string, m metric, compare func(ours, theirs []float64) string) {
 			ours, theirs := o.values(w.Name, workload.Tapedeck, m), o.values(w.Name, workload.Baseline, m)
-			measured := len(ours) > 1 && len(theirs) > 1 // one round does not show the noise
-			t.add(w.Name, figure, spread(o.ratios(w.Name, workload.Baseline, m), 2),
-				verdict(measured, measured && !worse(ours, theirs)))
+			result := undecided
+			if len(ours) > 1 && len(theirs) > 1 { // one round does not show the noise
+				result = compare(ours, theirs)
+			}
+			t.add(w.Name, figure, spread(o.ratios(w.Name, workload.Baseline, m), 2), result)
 		}
 		switch {
 		case w.Profile || !slices.Contains(w.Systems, workload.Baseline):
 		case w.Kind == workload.Idle:
-			add("CPU time", nodeCores, clearlyHigher)
+			add("CPU time", nodeCores, notHigher)
 		case w.Kind == workload.Failover:
-			add("publish pause", pause, clearlyHigher)
+			add("publish pause", pause, notHigher)
 		case w.Kind == workload.EndToEnd:
-			add("end-to-end p50", endToEndP50, clearlyHigher)
-			add("end-to-end p99", endToEndP99, clearlyHigher)
+			add("end-to-end p50", endToEndP50, notHigher)
+			add("end-to-end p99", endToEndP99, notHigher)
 		case w.Rate > 0:
-			add("ack p50", ackP50, clearlyHigher)
-			add("ack p99", ackP99, clearlyHigher)
+			add("ack p50", ackP50, notHigher)
+			add("ack p99", ackP99, notHigher)
 		default:
-			add("messages/s", rate, clearlyLower)
+			add("messages/s", rate, notLower)
 		}
 	}
 	return t
 }
 
-// clearlyHigher reports whether the ranges are disjoint and the median of a is over 5% higher.
-func clearlyHigher(a, b []float64) bool {
-	return slices.Min(a) > slices.Max(b) && bench.Median(a) > 1.05*bench.Median(b)
+// notHigher returns the verdict for the target that the median of a is at most 5% above that of b.
+func notHigher(a, b []float64) string {
+	switch {
+	case bench.Median(a) <= 1.05*bench.Median(b):
+		return met
+	case slices.Min(a) <= slices.Max(b):
+		return withinNoise
+	}
+	return missed
 }
 
-func clearlyLower(a, b []float64) bool { return clearlyHigher(b, a) }
+func notLower(a, b []float64) string { return notHigher(b, a) }

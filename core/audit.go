@@ -34,7 +34,10 @@ func (s *Shard) Audit() *AuditReport {
 	for _, p := range s.peers {
 		a.Require("a peer confirms only bytes that were sent", 0 <= p.reads.confirming && p.reads.confirming <= p.reads.sent)
 		a.Pending("forwarded reads", len(p.reads.waiting)+len(p.reads.repeating))
+		a.HeldCalls += len(p.reads.waiting)
 	}
+	// A gateway's retry would hide a call that a group dropped without a response.
+	a.Require("every open call waits in a queue", len(s.refs) <= a.HeldCalls)
 	return a
 }
 

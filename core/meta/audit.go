@@ -35,5 +35,6 @@ func (m *Machine) Audit(a *audit.Report) {
 	a.Equal("aliases", len(s.index.alias), aliases)
 	a.Equal("indexed groups", len(s.index.group), len(s.groups))
 	a.Equal("partitions", partitions, partitionGroups)
+	a.HeldCalls += len(m.pending) + len(m.barriers)
 	a.Pending("metadata requests", len(m.pending)+len(m.barriers))
 }

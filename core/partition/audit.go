@@ -16,6 +16,8 @@ func (m *Machine) Audit(a *audit.Report) {
 		a.Require("the cache ends at the high watermark", cached[len(cached)-1].Next() == m.st.next)
 	}
 	a.Equal("bytes of segments", int(m.st.bytes), audit.Sum(m.st.segments, func(s Segment) int { return int(s.Bytes) }))
+	appends, reads := m.Waiting()
+	a.HeldCalls += appends + reads
 	m.auditReaders(a)
 	m.st.producers.audit(a)
 	if l := m.lead; l != nil {

@@ -26,6 +26,7 @@ func (m *Machine) Audit(a *audit.Report) {
 	a.AtMost("coordinator requests", len(l.waits), m.config.Waiting)
 	a.Require("acks and leases wait only for a proposal",
 		(l.acking || len(l.acks) == 0) && (l.leasing || len(l.leases) == 0))
+	a.HeldCalls += len(l.waits)
 	a.Pending("coordinator requests", len(l.waits)+pulls)
 	a.Pending("coordinator proposals", len(l.pending)+audit.Count(l.acking, l.leasing))
 	a.Pending("calls by coordinators", len(l.asked))

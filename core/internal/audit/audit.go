@@ -11,6 +11,8 @@ type Report struct {
 	Inconsistent, Exceeded string
 	// InProgress names the kinds of unfinished work, possibly more than once.
 	InProgress []string
+	// HeldCalls counts the calls that wait in some queue, and will therefore get a response.
+	HeldCalls int
 }
 
 func record(finding *string, text string) { *finding = max(*finding, text) }

@@ -24,58 +24,70 @@ import (
 // contracts are numbered from 1 in scenario files, so new ones go at the end. The name is
 // reported as the violated invariant.
 var contracts = [config.Contracts]struct {
-	name  string
-	run   func(*cluster)
-	times int // per seed; 2 if the contract is cheap and depends on its random choices
+	name string
+	run  func(*cluster)
 }{
-	{"invalid requests change nothing", invalidRequests, 2},
-	{"updates change only the named settings", settingsUpdates, 2},
-	{"filters match their model", filters, 2},
-	{"producers are remembered until they expire", producerMemory, 2},
-	{"leases last as requested", leases, 2},
-	{"cursor snapshots are exact", cursorSnapshots, 2},
-	{"blocked dead letters wait", blockedDeadLetters, 2},
-	{"undecodable batches stay apart", undecodableBatches, 2},
-	{"overload is throttled", overload, 2},
-	{"slow consumers are isolated", slowConsumers, 2},
-	{"corruption is repaired or reported", corruption, 2},
-	{"store problems are reported", storeProblems, 2},
-	{"cluster status is accurate", clusterStatus, 2},
-	{"malformed packets have no effect", malformedPackets, 2},
-	{"the producer reports every outcome", producerOutcomes, 2},
-	{"the consumer withholds recalled messages", consumerRecalls, 2},
-	{"a member has one stream", streams, 2},
-	{"placement is even", placement, 2},
-	{"a misconfigured node does no harm", misconfiguredNode, 2},
-	{"a deleted subscription leaves nothing", deletionRaces, 2},
-	{"large inputs are served", largeInputs, 1},
-	{"tolerated losses lose nothing", permanentLosses, 2},
-	{"full disks refuse only publishes", fullDisks, 2},
-	{"an idle cluster is quiet", idleCluster, 2},
-	{"rebalancing is minimal", rebalancing, 2},
-	{"principals stay within their rules", accessControl, 2},
-	{"a subscription keeps its backlog", retainedBacklog, 2},
-	{"labels match their model", labels, 1},
-	{"the policy has exactly the valid changes", policyChanges, 1},
-	{"operators control rebalancing", rebalanceControl, 1},
-	{"descriptions match the state", descriptions, 2},
-	{"detached leases outlast their session", detachedLeases, 2},
-	{"racing requests get a response", stalledRaces, 2},
-	{"full queues lose nothing", fixedLimits, 1},
-	{"invalid peer messages are rejected", invalidPeerMessages, 1},
-	{"traffic is bounded", traffic, 1},
-	{"many messages are served", (*cluster).manyMessages, 1},
-	{"many partitions are served", (*cluster).manyPartitions, 1},
+	{"invalid requests change nothing", invalidRequests},
+	{"updates change only the named settings", settingsUpdates},
+	{"filters match their model", filters},
+	{"producers are remembered until they expire", producerMemory},
+	{"leases last as requested", leases},
+	{"cursor snapshots are exact", cursorSnapshots},
+	{"blocked dead letters wait", blockedDeadLetters},
+	{"undecodable batches stay apart", undecodableBatches},
+	{"overload is throttled", overload},
+	{"slow consumers are isolated", slowConsumers},
+	{"corruption is repaired or reported", corruption},
+	{"store problems are reported", storeProblems},
+	{"cluster status is accurate", clusterStatus},
+	{"malformed packets have no effect", malformedPackets},
+	{"the producer reports every outcome", producerOutcomes},
+	{"the consumer withholds recalled messages", consumerRecalls},
+	{"a member has one stream", streams},
+	{"placement is even", placement},
+	{"a misconfigured node does no harm", misconfiguredNode},
+	{"a deleted subscription leaves nothing", deletionRaces},
+	{"large inputs are served", largeInputs},
+	{"tolerated losses lose nothing", permanentLosses},
+	{"full disks refuse only publishes", fullDisks},
+	{"an idle cluster is quiet", idleCluster},
+	{"rebalancing is minimal", rebalancing},
+	{"principals stay within their rules", accessControl},
+	{"a subscription keeps its backlog", retainedBacklog},
+	{"labels match their model", labels},
+	{"the policy has exactly the valid changes", policyChanges},
+	{"operators control rebalancing", rebalanceControl},
+	{"descriptions match the state", descriptions},
+	{"detached leases outlast their session", detachedLeases},
+	{"racing requests get a response", stalledRaces},
+	{"full queues lose nothing", fixedLimits},
+	{"invalid peer messages are rejected", invalidPeerMessages},
+	{"traffic is bounded", traffic},
+	{"many messages are served", (*cluster).manyMessages},
+	{"many partitions are served", (*cluster).manyPartitions},
+	{"sessions and transfers end on time", sessionTimers},
+	{"disk errors lose nothing", diskErrors},
 }
 
-// Run runs the contract that the parent's options select, if any. It adds the contract's
-// trace, events and violation to the parent's.
+// Run runs the contract that the parent's options select, if any, and the one half the list
+// further on. It adds their traces, events and violation to the parent's.
 func Run(parent *world.World) {
-	if parent.Opts.Load.Contract == 0 || parent.Broken != nil {
+	if selected := parent.Opts.Load.Contract; selected != 0 {
+		runOne(parent, selected)
+		runOne(parent, selected+len(contracts)/2)
+	}
+}
+
+func runOne(parent *world.World, number int) {
+	if parent.Broken != nil {
 		return
 	}
-	selected := contracts[(parent.Opts.Load.Contract-1)%len(contracts)]
+	selected := contracts[(number-1)%len(contracts)]
 	c := &cluster{parent: parent, name: selected.name, rand: parent.Stream("contract")}
+	c.options = config.Calm(parent.Opts.Seed)
+	c.options.Timing = core.Timing{Heartbeat: 250 * time.Millisecond, Election: time.Second,
+		CheckpointAfter: random.Pick(c.rand, time.Second, time.Minute), BackupEvery: time.Second}
+	c.options.Harm.MixedSettings = parent.Opts.Harm.MixedSettings
 	parent.Trace.Say(parent.Loop.Now, "all", world.KindPhase, "new cluster for the contract %q", c.name)
 	defer func() {
 		if p := recover(); p != nil && p != (violated{}) {
@@ -83,18 +95,7 @@ func Run(parent *world.World) {
 		}
 		c.finish()
 	}()
-	for range selected.times {
-		c.check(selected.run)
-	}
-}
-
-// check runs a contract and requires that its cluster then becomes idle.
-func (c *cluster) check(contract func(*cluster)) {
-	c.options = config.Calm(c.parent.Opts.Seed)
-	c.options.Timing = core.Timing{Heartbeat: 250 * time.Millisecond, Election: time.Second,
-		CheckpointAfter: random.Pick(c.rand, time.Second, time.Minute), BackupEvery: time.Second}
-	c.options.Harm.MixedSettings = c.parent.Opts.Harm.MixedSettings
-	contract(c)
+	selected.run(c)
 	c.eventually("replicas converge", func() bool { return c.Diverging() == "" })
 	for _, n := range c.Nodes {
 		c.resolves(n.LeftoverWork())

@@ -9,13 +9,13 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
-var seeds = flag.Uint64("seeds", 2, "number of seeds for each contract")
+var seeds = flag.Uint64("seeds", 3, "number of seeds for each contract")
 
 func run(number int, seed uint64) *world.World {
 	o := config.Calm(seed)
-	o.Load.Contract, o.Harm.MixedSettings = number, random.Rate(seed%2*10_000)
+	o.Harm.MixedSettings = random.Rate(seed % 2 * 10_000)
 	w := world.New(o, world.View{})
-	Run(w)
+	runOne(w, number)
 	return w
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/node"
+	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
@@ -51,6 +52,24 @@ func corruption(c *cluster) {
 	c.equal("messages", c.read("t"), published)
 	file, _ := findInSegments(leader, published[offset].Payload)
 	c.require(file != "" && leader.Host.Shard().Load().Repaired == 1, "%s has not repaired its copy", leader.ID)
+	c.unreadCorruption()
+}
+
+// unreadCorruption damages a message that no client reads, so only the background scan can find it.
+func (c *cluster) unreadCorruption() {
+	c.start(2, func(n *node.Config) { n.Core.Timing.ScrubEvery = 2 * time.Second })
+	messages := c.messages(6)
+	for i, m := range messages {
+		c.must(publishTo(model.Partition(i%2), m))
+	}
+	c.wait(3 * time.Second)
+	n, payload := c.anyNode(), random.Pick(c.rand, messages...).Payload
+	file, position := findInSegments(n, payload)
+	c.require(n.Disk.FlipBit(file, 8*position) == nil, "%s has not stored the message", n.ID)
+	c.eventually("the background scan repairs the message", func() bool {
+		file, _ := findInSegments(n, payload)
+		return file != ""
+	})
 }
 
 func (c *cluster) startTiered() {

@@ -15,8 +15,13 @@ import (
 // overload sends a burst to a cluster with one small limit. The excess must be throttled and
 // have no effect, and the cluster must then accept requests again.
 func overload(c *cluster) {
+	for limit := range 4 {
+		c.overloadOne(limit)
+	}
+}
+
+func (c *cluster) overloadOne(limit int) {
 	const burst, small = 40, 8
-	limit := c.rand.IntN(4)
 	c.start(1, func(n *node.Config) {
 		l := &n.Core.Limits
 		l.MaxMembers, l.StraightBytes = 2, -1
@@ -173,5 +178,7 @@ func (c *cluster) manyNacks(limit int) {
 	excess := m.nack(span(0, limit+1), time.Hour)
 	excess.Sequence = 1
 	c.refused(model.ReasonThrottled, excess)
+	c.equal("messages returned by a refused nack",
+		c.must(&call.GetSubscription{Subscription: "t/ordered"}).(*call.GetSubscriptionResult).Partitions[0].Returned, 0)
 	c.must(m.nack(span(0, limit), time.Hour))
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/node"
-	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 	"github.com/tapedeck/tapedeck/sim/simstore"
 )
@@ -26,7 +25,11 @@ func (c *cluster) logged(text string) {
 // misconfiguredNode gives n3 a wrong peer list, an old release or a wrong object store. The
 // mistake must be reported, and correcting it must be enough.
 func misconfiguredNode(c *cluster) {
-	random.Pick(c.rand, c.wrongPeers, c.oldRelease, c.wrongStore, c.wrongStore)()
+	options := c.options
+	for _, run := range []func(){c.wrongPeers, c.oldRelease, c.wrongStore} {
+		c.options = options
+		run()
+	}
 }
 
 func onThirdNode(change func(*node.Config)) []func(*node.Config) {
@@ -62,7 +65,11 @@ func (c *cluster) wrongPeers() {
 
 func (c *cluster) oldRelease() {
 	c.options.Operator.Upgrade.From = compat.V1
-	c.start(1)
+	c.create()
+	c.Nodes[c.rand.IntN(2)].Release = compat.Latest()
+	c.startNodes()
+	c.equal("version of a cluster created by two releases", c.status(c.anyNode()).ClusterVersion, compat.V1)
+	c.admin(&call.CreateTopic{Name: "t"})
 	install := func(release compat.Version, nodes ...*world.Node) {
 		for _, n := range nodes {
 			n.Release = release

@@ -45,7 +45,7 @@ func permanentLosses(c *cluster) {
 	c.awaitStatus(true)
 }
 
-// fullDisks leaves little space on the leader's disk, and then on all disks.
+// fullDisks leaves little space on the leader's disk, then on the followers', and then on all disks.
 func fullDisks(c *cluster) {
 	const low = 1 << 20
 	c.options.Limits.FreeLow, c.options.Limits.FreeHigh, c.options.Harm.Full = low, 2*low, 1
@@ -55,6 +55,17 @@ func fullDisks(c *cluster) {
 	c.Node(leader).Disk.SetFree(low - 1)
 	c.eventually("a node with space leads", func() bool { return c.topic("t").Partitions[0].Leader != leader })
 	published := c.publish(2)
+	leader = c.topic("t").Partitions[0].Leader
+	for _, n := range c.Nodes {
+		if n.ID != leader {
+			n.Disk.SetFree(low - 1)
+		}
+	}
+	c.wait(3 * time.Second)
+	c.refused(model.ReasonDiskFull, publishTo(0, c.messages(1)...))
+	for _, n := range c.status(c.Node(leader)).Nodes {
+		c.equal(string(n.ID)+" is reported as full", n.DiskLow, n.ID != leader)
+	}
 	setFree := func(bytes uint64) {
 		for _, n := range c.Nodes {
 			n.Disk.SetFree(bytes)

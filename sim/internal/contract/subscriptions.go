@@ -18,9 +18,14 @@ import (
 
 // leases extends a lease beyond the ack deadline. It must end neither early nor much too late.
 func leases(c *cluster) {
+	c.extendLease(model.ModeOrdered)
+	c.extendLease(model.ModeShared)
+}
+
+func (c *cluster) extendLease(mode model.Mode) {
 	const deadline, extension = 2 * time.Second, 20 * time.Second
 	c.start(1)
-	c.subscribe("s", settings{Mode: c.anyMode(), AckDeadline: deadline})
+	c.subscribe("s", settings{Mode: mode, AckDeadline: deadline})
 	c.publish(1)
 	m := c.member(sub)
 	held := m.pull()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -70,7 +71,9 @@ func (n *Node) notStarted(err error) {
 
 // injected says that an error is one that the simulated disk was made to give.
 func injected(err error) bool {
-	return errors.Is(err, simdisk.ErrFault) || errors.Is(err, disk.ErrNoSpace)
+	// A node does not wrap the cause of a failed directory fsync, so that nothing retries it.
+	return errors.Is(err, simdisk.ErrFault) || strings.HasSuffix(err.Error(), simdisk.ErrFault.Error()) ||
+		errors.Is(err, disk.ErrNoSpace)
 }
 
 // StartIn starts the node after a while, if nobody did so meanwhile.

@@ -133,8 +133,7 @@ func (s *Shard) copyMore(m *member) {
 		return
 	}
 	if c.msg.GetSnapshot().GetMetadata().GetIndex() <= m.r.Applied() {
-		delete(s.copies, c.ask)
-		m.copying = nil // another leader still had the entries
+		s.endCopy(m) // another leader still had the entries
 		return
 	}
 	if s.behind {
@@ -229,9 +228,17 @@ func (s *Shard) segmentDone(ev SegmentDone) {
 		s.plan(m)
 		return
 	}
-	m.copying = nil
+	s.endCopy(m)
 	m.r.Install(c.msg)
 	s.touch(m)
+}
+
+// endCopy forgets a copy and its open request, whose response may never arrive.
+func (s *Shard) endCopy(m *member) {
+	if m.copying != nil {
+		delete(s.copies, m.copying.ask)
+		m.copying = nil
+	}
 }
 
 func (m *member) partition() (*partition.Machine, bool) {

@@ -208,6 +208,7 @@ func (s *Shard) endMember(m *member) {
 	m.gone = true
 	s.recent.end(m)
 	s.dropRepair(m)
+	s.endCopy(m)
 	delete(s.byGroup, m.id)
 	for i := range s.members {
 		if s.members[i] == m {

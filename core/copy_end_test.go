@@ -1,0 +1,36 @@
+package core
+
+import (
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// A request whose response is lost would otherwise keep the whole replica in memory.
+func TestEndedCopyForgetsItsRequest(t *testing.T) {
+	for name, end := range map[string]func(*Shard, *member){
+		"replica removed": (*Shard).endMember,
+		"redirected to a snapshot that is already copied": func(s *Shard, m *member) {
+			m.copying.end = m.copying.at
+			s.copyMore(m)
+			s.segmentDone(SegmentDone{ID: m.copying.sync})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, 3, Limits{})
+			r.startAll()
+			r.createTopic("orders", 1, 3)
+			r.publish("n1", "orders", "m")
+			s := r.nodes["n1"].s
+			m := s.byGroup[firstPartition]
+			m.copying = &copying{from: "n2", end: 10, msg: &pb.Message{Type: pb.MsgSnap.Enum(), Term: new(uint64(1)),
+				Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(m.r.Applied() + 10)}}}}
+			if s.copyMore(m); len(s.copies) != 1 {
+				t.Fatalf("the copy made %d requests, want 1", len(s.copies))
+			}
+			if end(s, m); len(s.copies) != 0 {
+				t.Error("the request outlives the copy")
+			}
+		})
+	}
+}

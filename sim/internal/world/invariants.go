@@ -227,6 +227,10 @@ func (v *Invariants) log(n *Node, r *replica.Replica, view *replica.View, look *
 
 // leader: one leader per term, and it has every entry committed in an earlier one.
 func (v *Invariants) leader(n *Node, r *replica.Replica, view *replica.View) {
+	if term, _, ok := r.Entry(view.Applied + 1); view.Leading && ok && term < view.Term {
+		v.w.Violate("a leader applies earlier terms first", "%s group %d serves requests in term %d before applying "+
+			"entry %d of term %d", n.ID, view.Group, view.Term, view.Applied+1, term)
+	}
 	k := leadership{view.Group, view.Term, view.Replica}
 	if v.leaders[k] {
 		return

@@ -2,7 +2,10 @@ package core
 
 import (
 	"testing"
+	"time"
 
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/wire"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
@@ -32,5 +35,30 @@ func TestEndedCopyForgetsItsRequest(t *testing.T) {
 				t.Error("the request outlives the copy")
 			}
 		})
+	}
+}
+
+// Copy requests bypass the window of recent request IDs, so a duplicate packet can deliver one twice.
+func TestDuplicateCopyRequestEndsWithItsSender(t *testing.T) {
+	r := newRig(t, 3, Limits{})
+	r.startAll()
+	r.createTopic("orders", 1, 3)
+	r.publish("n1", "orders", "m")
+	id, _ := r.nodes["n1"].s.Replica(firstPartition).LeaderNode()
+	s := r.nodes[id].s
+	sender := s.peers[0]
+
+	var request wire.Codec
+	wire.Uint(&request, new(uint64(copyAsk|1)))
+	wire.Uint(&request, new(firstPartition))
+	request.Bytes(new(call.Encode(nil, &call.Read{Offset: 1, MaxBytes: 100, Wait: time.Minute})))
+	for range 2 {
+		s.remoteRequest(sender, &wire.Codec{Buf: request.Buf, Decoding: true})
+	}
+	if len(s.refs) == 0 {
+		t.Fatal("the request is not waiting")
+	}
+	if s.forgetAsks(sender.node.ID); len(s.refs) > 0 {
+		t.Error("a request outlives its sender, whose next process reuses the ID")
 	}
 }

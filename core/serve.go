@@ -22,6 +22,9 @@ func (s *Shard) remoteRequest(p *peer, c *wire.Codec) {
 	if c.Err != nil || ask&copyAsk == 0 && !p.seen.take(ask) {
 		return
 	}
+	if _, open := s.asked[askKey{p.node.ID, ask}]; open {
+		return // a duplicate of a copy request that is still being served
+	}
 	req, err := call.Decode(body)
 	if err != nil {
 		s.respond(p.node.ID, ask, nil, model.Errorf(model.Unimplemented, "node %s: %v", s.cfg.Self, err))

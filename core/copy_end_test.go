@@ -4,9 +4,10 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/wire"
-	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // A request whose response is lost would otherwise keep the whole replica in memory.

@@ -1,7 +1,8 @@
 #!/bin/sh
 # Runs every fuzz target of the module, one after the other, for the given time
 # each: fuzz.sh 20s. A finding is written to testdata/fuzz beside the target and
-# is a test from then on.
+# is a test from then on. "context deadline exceeded" without a saved input is a race in
+# Go's fuzzer at the time limit; a count such as 100000x in place of the time avoids it.
 set -eu
 time=${1:?usage: fuzz.sh TIME}
 go=${GO:-go}

@@ -43,10 +43,15 @@ func (l *leasePlan) add(p *leasePull, overtaken bool) {
 }
 
 // assignSuspect reduces a pull to the first unassigned suspect that it has read, if any.
+// The message at the cursor goes first: at the limit of acked ranges, it may be the only one
+// whose ack is accepted.
 func (l *leasePlan) assignSuspect(p *leasePull) bool {
 	for _, span := range p.spans {
 		for o := span.from; o < span.to && len(l.assigned) < len(l.backlog.suspects); o++ {
 			if at := (place{span.partition, o}); l.backlog.suspects[at] && !l.assigned[at] {
+				if part := &l.sub.partitions[span.partition]; l.eligible(part, part.cursor) {
+					return false
+				}
 				l.assigned[at] = true
 				p.spans = []leaseSpan{span.slice(o, o+1)}
 				return true
@@ -59,7 +64,6 @@ func (l *leasePlan) assignSuspect(p *leasePull) bool {
 // appendEligible appends the parts of a span that can be leased, up to *need messages.
 func (l *leasePlan) appendEligible(out []leaseSpan, span *leaseSpan, need *uint64) []leaseSpan {
 	part := &l.sub.partitions[span.partition]
-	full := !l.sub.keyed && part.windowRoom() == 0
 	var run interval
 	flush := func() {
 		if run.to != 0 {
@@ -67,8 +71,7 @@ func (l *leasePlan) appendEligible(out []leaseSpan, span *leaseSpan, need *uint6
 		}
 	}
 	for o := part.acked.free(max(span.from, part.cursor)); o < span.to && *need > 0; o = part.acked.free(o + 1) {
-		f := part.failure(o)
-		if part.isLeased(o) || part.withheld(o, l.now, &l.terms) || f.suspect(&l.terms) || full && f == nil {
+		if !l.eligible(part, o) {
 			flush()
 			continue
 		}
@@ -80,6 +83,13 @@ func (l *leasePlan) appendEligible(out []leaseSpan, span *leaseSpan, need *uint6
 	}
 	flush()
 	return out
+}
+
+// eligible reports whether an unacknowledged message can be leased without isolation.
+func (l *leasePlan) eligible(part *partition, o model.Offset) bool {
+	f := part.failure(o)
+	fits := f != nil || l.sub.keyed || part.windowRoom() > 0
+	return fits && !part.isLeased(o) && !part.withheld(o, l.now, &l.terms) && !f.suspect(&l.terms)
 }
 
 func (p *partition) isLeased(o model.Offset) bool {

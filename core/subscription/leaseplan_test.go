@@ -1,0 +1,23 @@
+package subscription
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+func TestSuspectsDoNotOvertakeTheCursor(t *testing.T) {
+	for _, keyed := range []bool{false, true} {
+		t.Run(fmt.Sprint("keyed=", keyed), func(t *testing.T) {
+			b := configured(t, 1, model.SubscriptionSettings{
+				Mode: model.ModeShared, KeyOrdered: keyed, MaxAttempts: 2, DeadLetterTopic: "dead"})
+			b.giveBack("a", b.draw("a", 0, 3, 3, "x", "y", "z"), time.Second, 0)
+			b.Advance(model.DefaultSessionTimeout) // offsets 1 and 2 become suspects
+			b.Settle()
+			b.wantGave(b.draw("b", 0, 3, 3, "x", "y", "z"), got{0, 2})
+			b.wantGave(b.draw("c", 0, 3, 3, "x", "y", "z"), got{1, 2})
+		})
+	}
+}

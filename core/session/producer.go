@@ -191,7 +191,8 @@ func (p *Producer) add(now model.Mono, m pending) *model.Error {
 	m.since, m.number = now, p.number
 	p.messages++
 	p.bytes += m.encoded
-	if p.refreshAfter(now, p.cfg.TopicRefresh); p.dark {
+	p.refreshAfter(now, p.cfg.TopicRefresh)
+	if p.dark {
 		p.refreshAfter(now, darkRefresh)
 	}
 	if p.messages == 1 {

@@ -56,7 +56,7 @@ func diskErrors(c *cluster) {
 }
 
 // failOneOperation makes a later operation fail, and then stores its kind in the result. It
-// prefers the kinds that have failed least, or the journal would take nearly all failures.
+// prefers the kinds that have failed least; otherwise nearly all failures would hit the journal.
 func (c *cluster) failOneOperation(n *world.Node, failures map[string]int) *string {
 	failed := new(string)
 	ops := map[string]simdisk.Op{"write": simdisk.OpWrite, "sync": simdisk.OpSync, "syncdir": simdisk.OpSync}

@@ -389,8 +389,22 @@ func (g *Gateway) giveUp(a *ask) {
 		g.finish(a, nil, a.last)
 	default:
 		g.cfg.Probe.Hit(probe.NoLeader)
-		g.finish(a, nil, g.noLeader(a.group, g.h.Now().Sub(a.started)))
+		g.finish(a, nil, g.timeoutError(a))
 	}
+}
+
+// timeoutError distinguishes a slow replica from a missing leader. Both have the reason NO_LEADER,
+// which clients of every release retry.
+func (g *Gateway) timeoutError(a *ask) *model.Error {
+	waited := g.h.Now().Sub(a.started)
+	if cat := g.h.Catalog(); cat != nil && a.inFlight && a.last == nil {
+		if gr, ok := cat.Group(a.group); ok && g.silent(gr) == "" {
+			return model.Reasoned(model.Unavailable, model.ReasonNoLeader, noLeaderPause,
+				"the request for %s timed out after %v, waiting for node %s",
+				model.GroupText(cat, gr), waited.Round(time.Millisecond), a.node)
+		}
+	}
+	return g.noLeader(a.group, waited)
 }
 
 // noLeader says that nobody answers for a group, and if nobody ever will, why.

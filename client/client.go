@@ -230,7 +230,9 @@ func insist[T any](ctx context.Context, c *Client, r session.Route, f func(conte
 		defer cancel()
 	}
 	var refusal *Error
+	end, _ := ctx.Deadline()
 	for attempt := 1; ; attempt++ {
+		short := time.Until(end) < shortAttempt
 		got, err := ask(ctx, c, r, f)
 		if err == nil {
 			return got, nil
@@ -241,23 +243,32 @@ func insist[T any](ctx context.Context, c *Client, r session.Route, f func(conte
 			refusal.Maybe = err.Maybe
 			return got, refusal // says more than that the time is over
 		}
-		refusal = err
+		if refusal == nil || refusal.Reason == "" || !short || !timedOut(err) {
+			refusal = err
+		}
+		refusal.Maybe = err.Maybe
 		switch err.Reason {
 		case ReasonNoLeader, ReasonStaleMap, ReasonThrottled, ReasonNotLeader:
 		default:
 			if !again {
-				return got, err
+				return got, refusal
 			}
 		}
 		ceiling := min(time.Second, 20*time.Millisecond<<min(attempt, 6))
 		wait := err.RetryAfter + time.Duration(rand.Int64N(int64(ceiling)))
-		if end, _ := ctx.Deadline(); attempt >= 20 || time.Until(end) <= wait {
-			return got, err
-		}
-		if !sleep(ctx, wait) {
-			return got, err
+		if attempt >= 20 || time.Until(end) <= wait || !sleep(ctx, wait) {
+			return got, refusal
 		}
 	}
+}
+
+// A retry that has less time than shortAttempt can time out on a healthy leader.
+// Such a timeout does not replace the reason that an earlier attempt reported.
+const shortAttempt = time.Second
+
+// timedOut reports whether e can mean that the leader did not respond before the deadline.
+func timedOut(e *Error) bool {
+	return e.Reason == ReasonNoLeader || e.Reason == "" && e.Code == connect.CodeDeadlineExceeded
 }
 
 func sleep(ctx context.Context, d time.Duration) bool {

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"connectrpc.com/connect/v2"
 
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/session"
 )
 
@@ -54,5 +56,42 @@ func TestCanceledCallMayHaveTakenEffect(t *testing.T) {
 		if e := wrap(err); e.Code != connect.CodeCanceled || e.Maybe != inFlight {
 			t.Errorf("in flight %t: got %v with Maybe = %t", inFlight, e, e.Maybe)
 		}
+	}
+}
+
+func TestDeadlineDoesNotHideTheCause(t *testing.T) {
+	store := Error{Code: connect.CodeUnavailable, Reason: string(model.ReasonObjectStore)}
+	noLeader := Error{Code: connect.CodeUnavailable, Reason: ReasonNoLeader}
+	unknown := Error{Code: connect.CodeDeadlineExceeded, Reason: ReasonUnknownOutcome}
+	notFound := Error{Code: connect.CodeNotFound}
+	const short, long = 100 * time.Millisecond, 5 * time.Second
+	for name, tc := range map[string]struct {
+		first       Error
+		left        time.Duration // after the first attempt
+		later, want Error
+	}{
+		"no time to reach the leader": {store, short, noLeader, store},
+		"timeout at the node":         {store, short, Error{Code: connect.CodeDeadlineExceeded}, store},
+		"leader lost":                 {store, long, noLeader, noLeader},
+		"no earlier reason":           {Error{Code: connect.CodeUnavailable}, short, noLeader, noLeader},
+		"unknown outcome":             {store, short, unknown, unknown},
+		"permanent error":             {store, short, notFound, notFound},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				next, left := tc.first, tc.left
+				_, err := repeat(t.Context(), newClient(t, "127.0.0.1:0"), session.Route{},
+					func(ctx context.Context, _ *node) (int, error) {
+						deadline, _ := ctx.Deadline()
+						time.Sleep(time.Until(deadline) - left)
+						failure := next
+						next, left = tc.later, time.Nanosecond
+						return 0, &failure
+					})
+				if e := wrap(err); e.Code != tc.want.Code || e.Reason != tc.want.Reason {
+					t.Errorf("got %v; want %v", e, &tc.want)
+				}
+			})
+		})
 	}
 }

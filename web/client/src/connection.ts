@@ -26,6 +26,8 @@ export interface ClientOptions {
 }
 
 const clusterIdHeader = "Tapedeck-Cluster-Id";
+// A retry with less time can time out on a healthy leader. That does not replace an earlier attempt's reason.
+const shortAttemptMs = 1000;
 const idempotentMethod = /^(Get.*|List.*|WhoAmI|Fetch|Ack|ExtendLease|CreateTopic|CreateSubscription)$/;
 const loopbackHost = /^(localhost|127(\.\d+){3}|\[::1\])$/;
 // Error codes of Node.js that occur before a request is sent.
@@ -111,17 +113,24 @@ export class Connection {
     const deadline = performance.now() + timeoutMs;
     const attemptMs = idempotent ? this.attemptTimeoutMs + waitMs : timeoutMs;
     let outcomeUnknown = false;
+    let reported: TapedeckError | undefined;
     for (let failures = 1; !signal?.aborted; failures++) {
+      const remainingMs = Math.max(1, Math.ceil(deadline - performance.now()));
       try {
-        const remainingMs = Math.max(1, Math.ceil(deadline - performance.now()));
         return await attempt({ signal, timeoutMs: Math.min(attemptMs, remainingMs) }, outcomeUnknown);
       } catch (cause) {
         const error = TapedeckError.from(cause);
         outcomeUnknown ||= error.outcomeUnknown;
         if (signal?.aborted) break;
+        const timedOut = error.reason === "NO_LEADER" || (!error.reason && error.code === Code.DeadlineExceeded);
+        if (!reported?.reason || remainingMs >= shortAttemptMs || !timedOut) reported = error;
         const delayMs = backoffMs(failures, error.retryAfterMs);
         if (!error.retryable || (outcomeUnknown && !idempotent) || performance.now() + delayMs >= deadline) {
-          throw new TapedeckError(error.code, error.message, { ...error, cause: error.cause, outcomeUnknown });
+          throw new TapedeckError(reported.code, reported.message, {
+            ...reported,
+            cause: reported.cause,
+            outcomeUnknown,
+          });
         }
         await sleep(delayMs, signal);
       }

@@ -8,6 +8,8 @@ import { expect, test } from "@playwright/test";
 import { build, type Rolldown } from "vite";
 import { Cluster, range, root } from "../../testing/cluster.js";
 import { Mode } from "../src/api.js";
+import { Connection } from "../src/connection.js";
+import { TapedeckError } from "../src/errors.js";
 import { Client, Code, keyHash, partitionFor, type ClientOptions, type Delivery } from "../src/index.js";
 
 let cluster: Cluster;
@@ -38,6 +40,20 @@ async function setUp(count = 0, settings = {}, partitions = 1) {
   const state = () => client.admin.getSubscription({ subscription });
   const stored = async () => (await client.fetch(topic, { partition: 0, offset: 0n })).messages;
   return { topic, subscription, producer, state, stored };
+}
+
+for (const [name, later, want] of [
+  ["NO_LEADER", new TapedeckError(Code.Unavailable, "", { reason: "NO_LEADER" }), { reason: "DISK_FULL" }],
+  ["a timeout", new TapedeckError(Code.DeadlineExceeded, ""), { reason: "DISK_FULL", outcomeUnknown: true }],
+  ["a permanent error", new TapedeckError(Code.NotFound, ""), { code: Code.NotFound }],
+] as const) {
+  test(`reports the cause when retries near the deadline end in ${name}`, async () => {
+    const errors = [new TapedeckError(Code.ResourceExhausted, "", { reason: "DISK_FULL" })];
+    const call = new Connection({ servers: cluster.urls }).retry(() => Promise.reject(errors.pop() ?? later), {
+      timeoutMs: 999,
+    });
+    await expect(call).rejects.toMatchObject(want);
+  });
 }
 
 test("key hashes match the vectors shared with Go", () => {

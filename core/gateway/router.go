@@ -500,7 +500,7 @@ func (g *Gateway) lost(a *ask) {
 // PeerDown ends the tries under way at a node.
 func (g *Gateway) PeerDown(n model.NodeID) {
 	for _, a := range g.sortedAsks() {
-		if a.inFlight && a.node == n {
+		if g.asks[a.id] == a && a.inFlight && a.node == n { // an earlier one may have ended its request
 			g.lost(a)
 		}
 	}

@@ -188,8 +188,9 @@ func (s *Shard) flush() {
 	}
 }
 
-// typicalCallBytes holds most requests and responses that carry no messages.
-const typicalCallBytes = 64
+// callBuffer is reused to encode requests and responses. A packet copies a body that fits
+// into it; a larger body is in memory of its own, to which the packet may refer.
+type callBuffer [wire.SplitBytes - 1]byte
 
 func item(c *wire.Codec, kind uint8) { c.Buf = append(c.Buf, kind) }
 
@@ -252,7 +253,7 @@ func (s *Shard) hello() {
 func (s *Shard) sendHello(p *peer, answer bool) { s.sendHelloWith(p, answer, nil) }
 
 func (s *Shard) sendHelloWith(p *peer, answer bool, join *model.Group) {
-	c := wire.Codec{}
+	c := wire.NewSplit()
 	head := s.header(model.Incarnation{})
 	head.version = compat.V1 // every release reads hellos
 	head.Code(&c)
@@ -477,7 +478,7 @@ func (s *Shard) ask(to model.NodeID, ask uint64, g model.GroupID, req call.Reque
 		return
 	}
 	if c := s.to(s.peer(to)); c != nil {
-		body := call.Encode(make([]byte, 0, typicalCallBytes), req)
+		body := call.Encode(s.callBuf[:0], req)
 		item(c, itemRequest)
 		wire.Uint(c, &ask)
 		wire.Uint(c, &g)

@@ -204,7 +204,7 @@ func (s *Shard) respond(to model.NodeID, ask uint64, resp call.Response, err *mo
 		if resp == nil {
 			resp = &call.Empty{}
 		}
-		body = call.Encode(make([]byte, 0, typicalCallBytes), resp)
+		body = call.Encode(s.callBuf[:0], resp)
 	}
 	item(c, itemResponse)
 	wire.Uint(c, &ask)

@@ -54,6 +54,7 @@ type Shard struct {
 
 	peers   []*peer    // by name, without this node
 	in      wire.Codec // the packet being read; kept for its room
+	callBuf callBuffer
 	helloAt model.Mono
 	// When meta is told that this node serves elsewhere than the catalog says.
 	announceAt model.Mono

@@ -386,7 +386,7 @@ func (m *Machine) Tick(h group.Host) {
 		return
 	}
 	l.wakeAt = model.Never
-	for _, id := range slices.Sorted(maps.Keys(l.subscriptions)) {
+	for _, id := range sortedIDs(l.subscriptions) {
 		ls := l.subscriptions[id]
 		if st := m.state.subscriptions[id]; st != nil && ls.nextDeadline <= h.Now() {
 			m.lapse(h, st, ls)

@@ -135,9 +135,12 @@ func (p *partition) lapse(number model.Partition, o model.Offset) lapse {
 // isAcked says whether a message is done with.
 func (p *partition) isAcked(o model.Offset) bool { return o < p.cursor || p.acked.has(o) }
 
-func (s *state) ids() []model.SubscriptionID {
+func (s *state) ids() []model.SubscriptionID { return sortedIDs(s.subscriptions) }
+
+// sortedIDs allocates once, where slices.Sorted grows its result.
+func sortedIDs[V any](m map[model.SubscriptionID]V) []model.SubscriptionID {
 	// order: sorted below
-	ids := slices.AppendSeq(make([]model.SubscriptionID, 0, len(s.subscriptions)), maps.Keys(s.subscriptions))
+	ids := slices.AppendSeq(make([]model.SubscriptionID, 0, len(m)), maps.Keys(m))
 	slices.Sort(ids)
 	return ids
 }

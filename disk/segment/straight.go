@@ -373,7 +373,10 @@ func Fetch(fsys disk.FS, dir string, at Place) (b batch.View, name string, err e
 			return nil, "", fmt.Errorf("look for a batch: %w", err)
 		}
 		for _, info := range infos {
-			if base, _, ok := parseLeft(info.Name()); ok && base == at.File {
+			if !strings.HasPrefix(info.Name(), names[0][:nameDigits]) {
+				continue
+			}
+			if _, _, ok := parseLeft(info.Name()); ok {
 				names = append(names, info.Name())
 			}
 		}

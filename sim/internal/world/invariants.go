@@ -1,6 +1,8 @@
 package world
 
 import (
+	"slices"
+
 	"github.com/cespare/xxhash/v2"
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -298,7 +300,7 @@ func (v *Invariants) sending(n *Node, to model.NodeID, packet []byte) {
 		v.w.Violate("packet", "%s sends %s a packet that does not decode: %v", n.ID, to, err)
 		return
 	}
-	n.checkPacketVersion(v.skim.View(), packet, len(heads) > 0)
+	n.checkPacketVersion(v.skim.View(), packet, slices.ContainsFunc(heads, carriesData))
 	for _, m := range heads {
 		r := n.Host.Shard().Replica(m.Group)
 		if r == nil || uint64(r.Self()) != m.From {
@@ -323,6 +325,8 @@ func (v *Invariants) sending(n *Node, to model.NodeID, packet []byte) {
 		}
 	}
 }
+
+func carriesData(m core.RaftHead) bool { return m.Type == pb.MsgApp || m.Type == pb.MsgSnap }
 
 // durable brings the watch up to date with what the step under way found durable.
 func (v *Invariants) durable(n *Node, r *replica.Replica) {

@@ -47,14 +47,14 @@ func (n *Node) checkFinalization() {
 }
 
 // checkPacketVersion checks that an older release either understands a packet or drops all of it.
-func (n *Node) checkPacketVersion(view core.PacketView, packet []byte, hasRaft bool) {
+func (n *Node) checkPacketVersion(view core.PacketView, packet []byte, hasRaftData bool) {
 	n.checkAllowed("a packet", view.Version, nil)
 	if view.Prepared > compat.V1 {
 		n.World.Versions.advertised[view.From.Disk] = view.Prepared
 		n.checkDurable("advertises", compat.Directory{Prepared: view.Prepared})
 	}
 	needed := view.CallVersion
-	if hasRaft && view.Version < compat.Latest() {
+	if hasRaftData && view.Version < compat.Latest() {
 		decoded, _ := core.DecodePacket(packet) // the caller has checked that it decodes
 		for _, m := range decoded.Raft {
 			v, err := (&replica.Message{Message: m.Message}).ClusterVersion(m.Group)

@@ -49,7 +49,7 @@ type Consumption struct {
 
 // Consume fills a topic and reads all of it, acked, by a new subscription for
 // each pass. A pass is timed from the first message to the last ack's answer;
-// a round is as many passes as fit into its duration, at least one.
+// the warm-up and each round are as many passes as fit into their duration, at least one.
 func Consume(ctx context.Context, c *client.Client, k Consumption, meter Meter) (*Result, error) {
 	if err := k.check(); err != nil {
 		return nil, err
@@ -63,8 +63,10 @@ func Consume(ctx context.Context, c *client.Client, k Consumption, meter Meter) 
 		return nil, fmt.Errorf("topic %s is empty; set the number of messages to at least 1", k.Topic)
 	}
 	r := &Result{Name: k.Topic, Kind: "consume", Settings: k}
-	if _, _, err := pass(ctx, c, &k, held); err != nil { // a warm-up
-		return r, err
+	for began, first := time.Now(), true; first || time.Since(began) < k.Warmup; first = false {
+		if _, _, err := pass(ctx, c, &k, held); err != nil {
+			return r, err
+		}
 	}
 	for range k.Rounds {
 		var f Figures

@@ -254,13 +254,13 @@ func (g *generator) rounds(ctx context.Context, r *Result, meter Meter, more fun
 	}
 	for range g.load.Rounds {
 		CollectGarbage()
-		g.swap()
-		if more != nil {
-			more(&Figures{})
-		}
 		began, before, self, err := look(ctx, meter)
 		if err != nil {
 			return err
+		}
+		g.swap() // after look, which can take milliseconds
+		if more != nil {
+			more(&Figures{})
 		}
 		if err := g.wait(ctx, g.load.Duration); err != nil {
 			return err

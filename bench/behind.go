@@ -43,10 +43,10 @@ func Behind(ctx context.Context, c *client.Client, l Load, backlog int64, meter 
 	rate := losses(alone.Rounds, r.Rounds, func(f *Figures) float64 { return f.PerSecond })
 	work := losses(alone.Rounds, r.Rounds, func(f *Figures) float64 { return f.PerCoreSecond })
 	r.Notes = append(r.Notes, fmt.Sprintf("%.0f messages/s alone, %.0f with a consumer that is %d messages behind "+
-		"and reads %.0f/s: %.0f %% less than in the rounds before and after (%.0f to %.0f %%), "+
-		"%.0f %% less per core-second",
+		"and reads %.0f/s: compared with the rounds before and after, the rate changed by %+.0f%% "+
+		"(%+.0f%% to %+.0f%%) and messages per core-second by %+.0f%%",
 		alone.Median.PerSecond, r.Median.PerSecond, backlog, Median(read),
-		Median(rate), slices.Min(rate), slices.Max(rate), Median(work)))
+		-Median(rate), -slices.Max(rate), -slices.Min(rate), -Median(work)))
 	return r, nil
 }
 

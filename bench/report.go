@@ -89,16 +89,15 @@ func writeFile(file string, content []byte) error {
 // Table prints the medians.
 func (r *Report) Table(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "line\tmsgs/s\t(rounds)\tMB/s\tack p50\tp99\te2e p50\tp99\tmsgs/core-s\t"+
-		"written/acked\t÷ physical\t÷ NATS always\t")
+	fmt.Fprintln(w, "name\tmsgs/s\trange\tMB/s\tack p50 ms\tp99\te2e p50 ms\tp99\tmsgs/core-s\twritten/acked\t")
 	for _, x := range r.Results {
 		if x.Kind == "idle" {
 			continue // it has a note
 		}
 		m := &x.Median
-		fmt.Fprintf(w, "%s\t%.0f\t%s\t%.1f\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t\n", x.Name, m.PerSecond, x.spread(), m.MBps,
+		fmt.Fprintf(w, "%s\t%.0f\t%s\t%.1f\t%s\t%s\t%s\t%s\t%s\t%s\t\n", x.Name, m.PerSecond, x.spread(), m.MBps,
 			millis(m.Ack, p50), millis(m.Ack, p99), millis(m.EndToEnd, p50), millis(m.EndToEnd, p99),
-			number(m.PerCoreSecond, 0), number(m.WrittenPerAcked, 2), number(x.RatioPhysical, 2), number(x.RatioNATSAlways, 2))
+			number(m.PerCoreSecond, 0), number(m.WrittenPerAcked, 2))
 	}
 	if err := w.Flush(); err != nil {
 		return err

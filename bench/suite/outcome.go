@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -21,6 +22,7 @@ type outcome struct {
 	KafkaFsync   *bench.Report `json:"kafka_fsync,omitempty"`
 	KafkaDefault *bench.Report `json:"kafka_default,omitempty"`
 
+	Commit         string                `json:"commit,omitempty"`
 	Rounds         int                   `json:"rounds"`
 	Warmup         time.Duration         `json:"warmup_ns"`
 	Duration       time.Duration         `json:"duration_ns"`
@@ -31,6 +33,18 @@ type outcome struct {
 	IdleCPU        float64               `json:"idle_core_seconds"` // used by systems that were not being measured
 	IdleSeconds    float64               `json:"idle_seconds"`
 	Failures       []string              `json:"failures,omitempty"`
+}
+
+// buildCommit returns the commit from which the suite was built, or "" if the build does not record it.
+func buildCommit() string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, s := range info.Settings {
+			if s.Key == "vcs.revision" {
+				return fmt.Sprintf("%.7s", s.Value)
+			}
+		}
+	}
+	return ""
 }
 
 func (o *outcome) report(system string) **bench.Report {

@@ -13,7 +13,7 @@ import (
 
 func sampleOutcome() *outcome {
 	o := &outcome{Report: bench.NewReport(), BaselineBinary: "tapedeck-v1", Failures: []string{"filter: timeout"},
-		Shard: map[string][]shardCPU{"shard-8/tapedeck": {{1, 10}, {9, 30}}}}
+		Commit: "abc1234", Shard: map[string][]shardCPU{"shard-8/tapedeck": {{1, 10}, {9, 30}}}}
 	add := func(name, system string, p99 float64, rates ...float64) {
 		for _, rate := range rates {
 			latency := &bench.Latency{P99: p99}
@@ -55,6 +55,7 @@ func TestPageFromSavedResults(t *testing.T) {
 	}
 	for _, want := range []string{
 		"- filter: timeout",
+		", at commit abc1234; do not edit it.",
 		"| one-partition | 2.0 × Kafka fsync | 2.00 (1.10–3.00) | met |",
 		"| one-partition | 0.9 × physical | 1.00 (0.90–1.10) | met |",
 		"| eight-partitions | 2.0 × Kafka fsync | - | not enough data |",

@@ -33,6 +33,7 @@ func newScheduler(o *options, dir string) (*scheduler, error) {
 	kafka.warmup = o.kafkaWarmup
 	return &scheduler{options: o, dataDir: dir,
 		run: &outcome{Report: bench.NewReport(), Rounds: o.rounds, Warmup: o.warmup, Duration: o.duration,
+			Commit:         buildCommit(),
 			BaselineBinary: filepath.Base(o.baseline), BaselineClient: o.baselineClient != "", Shard: map[string][]shardCPU{}},
 		drivers: map[string]*driver{
 			workload.Tapedeck:     newDriver(workload.Tapedeck, self, o.tapedeck),

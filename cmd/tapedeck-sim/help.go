@@ -6,7 +6,7 @@ import "github.com/alecthomas/kong"
 var helpTexts = kong.Vars{
 	"events_help": "Print every event in a range of virtual time, such as 12s..12.5s. With --html, the " +
 		"page shows this range in detail.",
-	"journal_help": "Journal engine: simulated, own or tidwall (the last two write temporary files). " +
-		"By default, runs use simulated, and sweep repeats every tenth seed on own or tidwall.",
+	"journal_help": "Journal engine: seed, simulated, own or tidwall (the last two write temporary files). " +
+		"With seed, runs use simulated, and sweep repeats every tenth seed on own or tidwall.",
 	"run_tape_help": "File of recorded decisions to run (docs/simulator.md); - for standard input.",
 }

@@ -54,7 +54,7 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 		state := "reachable"
 		switch {
 		case n.GetId() == s.GetSelf():
-			state = "asked"
+			state = "reachable (this node)"
 		case !n.GetReachable():
 			state = "NOT REACHABLE"
 		}

@@ -28,7 +28,7 @@ var refusals = []struct {
 	{"five replicas on three nodes", &call.CreateTopic{Name: "x", Settings: model.TopicSettings{Replicas: 5}},
 		model.FailedPrecondition, "the cluster has 3 nodes; pass replicas 3"},
 	{"too many partitions", &call.CreateTopic{Name: "x", Partitions: model.MaxPartitions + 1},
-		model.InvalidArgument, "at most 10000"},
+		model.InvalidArgument, "maximum of 10000"},
 	{"retention too long", &call.CreateTopic{Name: "x", Settings: model.TopicSettings{RetentionTime: 31 * day}},
 		model.FailedPrecondition, "tapedeck cluster upgrade"},
 	{"local longer than all", &call.CreateTopic{Name: "x", Settings: model.TopicSettings{LocalRetentionTime: 8 * day}},

@@ -72,9 +72,9 @@ func validate(req call.Request) *model.Error {
 func validateTopic(partitions uint32, s model.TopicSettings) *model.Error {
 	switch {
 	case partitions > model.MaxPartitions:
-		return model.Invalid("partitions", "is %d; at most %d are allowed", partitions, model.MaxPartitions)
+		return model.Invalid("partitions", "%d exceeds the maximum of %d", partitions, model.MaxPartitions)
 	case s.Replicas != 0 && s.Replicas != 1 && s.Replicas != 3 && s.Replicas != 5:
-		return model.Invalid("replicas", "is %d; use 1, 3 or 5", s.Replicas)
+		return model.Invalid("replicas", "%d is not supported; use 1, 3 or 5", s.Replicas)
 	case s.MaxMessageBytes != 0 && s.MaxMessageBytes < minMessageBytes || s.MaxMessageBytes > model.MaxLargeMessageBytes:
 		return model.Invalid("max_message_bytes", "%d is outside the range %d to %d (the size includes key and attributes)",
 			s.MaxMessageBytes, minMessageBytes, model.MaxLargeMessageBytes)
@@ -196,7 +196,7 @@ func validateSettings(s model.SubscriptionSettings) *model.Error {
 		{"max_in_flight", s.MaxInFlight, maxInFlight},
 	} {
 		if n.value > n.most && n.value != model.Unlimited {
-			return model.Invalid(n.field, "is %d; at most %d is allowed", n.value, n.most)
+			return model.Invalid(n.field, "%d exceeds the maximum of %d", n.value, n.most)
 		}
 	}
 	if s.Filter != "" {
@@ -219,7 +219,7 @@ func validateTogether(s model.SubscriptionSettings) *model.Error {
 	case s.MaxAttempts == 0 && s.DeadLetterTopic != "":
 		return model.Invalid("dead_letter_topic", "requires max_delivery_attempts")
 	case s.MinBackoff > s.MaxBackoff && s.MaxBackoff != 0:
-		return model.Invalid("min_backoff", "is %v, more than the max_backoff of %v", s.MinBackoff, s.MaxBackoff)
+		return model.Invalid("min_backoff", "%v exceeds the max_backoff of %v", s.MinBackoff, s.MaxBackoff)
 	case s.KeyOrdered && s.Mode != model.ModeShared:
 		return model.Invalid("key_ordered", "requires shared mode; ordered mode already preserves key order")
 	}

@@ -279,7 +279,7 @@ func toUpdateTopic(req *tapedeckv1.UpdateTopicRequest) (*call.UpdateTopic, *mode
 	}
 	s := &c.Settings
 	if s.Replicas = req.GetReplicas(); req.Replicas != nil && s.Replicas == 0 {
-		return nil, model.Invalid("replicas", "is 0; use 1, 3 or 5")
+		return nil, model.Invalid("replicas", "0 is not supported; use 1, 3 or 5")
 	}
 	if s.RetentionBytes = req.GetRetentionBytes(); req.RetentionBytes != nil && s.RetentionBytes == 0 {
 		s.RetentionBytes = 1<<64 - 1 // lifts the bound

@@ -37,6 +37,11 @@ type Message struct {
 	generation, delivery uint64
 }
 
+// String formats the exported fields, for test failures.
+func (m Message) String() string {
+	return fmt.Sprintf("%d/%d key=%q payload=%q attempt=%d", m.Partition, m.Offset, m.Key, m.Payload, m.Attempt)
+}
+
 // Start starts a cluster, by default of the nodes n1, n2 and n3. The option "nodes=5" gives five.
 // The cluster is checked when the test ends.
 func Start(t testing.TB, seed uint64, options ...string) *Cluster {

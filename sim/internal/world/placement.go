@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -34,6 +35,32 @@ type Placement struct {
 	downSince        map[model.NodeID]time.Duration
 	causes           string                // all that justifies moves; brief outages do not
 	moves            map[model.GroupID]int // since causes last changed
+	requested        []call.MovePartition  // manual moves that were sent and have not been seen to start
+}
+
+// recordRequest remembers a manual move.
+func (p *Placement) recordRequest(c call.Client) {
+	if admin, ok := c.(*call.Admin); ok {
+		if move, ok := admin.Request.(*call.MovePartition); ok {
+			p.requested = append(p.requested, *move)
+		}
+	}
+}
+
+// takeManual reports whether an operator started the group's change. The pin alone does not show it:
+// one step can apply both a move and the request that removes its pin.
+func (p *Placement) takeManual(cat model.Catalog, g *model.Group, severalEntries bool) bool {
+	from, _ := g.Member(g.Change.Remove)
+	t, ok := cat.TopicByID(g.Topic)
+	if !ok {
+		return g.Pinned
+	}
+	i := slices.Index(p.requested,
+		call.MovePartition{Topic: t.Name, Partition: g.Partition, From: from.Node, To: g.Change.Add.Node})
+	if i >= 0 {
+		p.requested = slices.Delete(p.requested, i, i+1)
+	}
+	return g.Pinned || i >= 0 && severalEntries
 }
 
 func (n *Node) placement() core.Placement {
@@ -59,12 +86,13 @@ func (w *World) checkPlacement(cluster uint64, cat model.Catalog) {
 	if cat.Version() <= p.version || !w.Reconciles(cat) {
 		return
 	}
+	severalEntries := cat.Version() > p.version+1
 	p.version = cat.Version()
 	var causes []byte
 	for _, g := range cat.Groups() {
 		if old := p.groups[g.ID]; old != nil && old.Change != g.Change {
 			w.checkFinishedChange(old, g)
-			w.checkStartedChange(old, g)
+			w.checkStartedChange(old, g, p.takeManual(cat, g, severalEntries))
 		}
 		if p.groups[g.ID] = g; g.Pinned {
 			causes = fmt.Append(causes, g.Replicas)
@@ -102,7 +130,7 @@ func (p *Placement) reachable(r model.Replica) bool {
 	return p.nodes[r.Node] == nil || p.nodes[r.Node].Health == model.NodeUp
 }
 
-func (w *World) checkStartedChange(old, g *model.Group) {
+func (w *World) checkStartedChange(old, g *model.Group, manual bool) {
 	p, c := &w.Placement, g.Change
 	if c.Canceled {
 		w.Probe(probeMoveCanceled)
@@ -118,7 +146,7 @@ func (w *World) checkStartedChange(old, g *model.Group) {
 	case removes && c.Add.ID == 0 && !from.Learner:
 		w.Probe(probeGroupShrinks)
 	default:
-		if g.Kind != model.GroupMeta && !g.Pinned && from.Node != c.Add.Node && !p.reachable(c.Add) {
+		if g.Kind != model.GroupMeta && !manual && from.Node != c.Add.Node && !p.reachable(c.Add) {
 			w.Violate("reachable target", "group %d starts a move to %s, which is unreachable", g.ID, c.Add.Node)
 		}
 		return

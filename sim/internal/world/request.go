@@ -35,6 +35,7 @@ func (w *World) Call(n *Node, client string, c call.Client, timeout time.Duratio
 	c = copyCall(c)
 	r.call = c
 	w.Invariants.byteLimit(c) // records it
+	w.Placement.recordRequest(c)
 	d, lost := w.links.Near(o.ClientMinDelay, o.ClientMaxDelay), w.links.Hit(o.ClientLossOfRequest)
 	w.Trace.Note(w.Loop.Now, n.Index, KindClient, r.id)
 	if w.Trace.film != nil {

@@ -68,7 +68,7 @@ func (s *Shard) setAddress(p *peer, address string) {
 	}
 	p.node.Address = address
 	s.emit(Peer{p.node})
-	if p.later && p.inc.Boot == 0 {
+	if p.later && (p.inc.Boot == 0 || !s.Ready()) { // a node without peers has no hello timer
 		s.helloAt = s.now.Mono
 	}
 }

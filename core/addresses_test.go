@@ -3,6 +3,7 @@ package core
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -70,4 +71,33 @@ func TestPeersReportTheAddressOfANodeThatCannotReachTheLeader(t *testing.T) {
 	r.cfg.Peers[i].Address = "new"
 	r.nodes[moved].start()
 	r.until("the leader to learn the address", func() bool { return r.nodes[leader].s.Nodes()[i].Address == "new" })
+}
+
+// The response to a stranger's first hello is sent before its address is known, so it can be lost.
+func TestJoiningNodeGreetsAMemberThatSpokeFirst(t *testing.T) {
+	r := newRig(t, 2, Limits{})
+	r.startAll()
+	r.until("a founding", func() bool { return len(r.founded()) == 2 })
+	member := r.nodes["n1"].s
+	member.effects = nil
+	member.sendHello(member.peer("n2"), true)
+	greeting := Packet{From: "n1", Data: member.effects[0].(Send).Data.Join()}
+
+	joining := New(Config{Self: "n3", Join: true, Peers: []model.Node{{ID: "n3", Address: "n3"}}})
+	recovered := Recovered{Incarnation: model.Incarnation{Disk: 3, Boot: 1}}
+	var err error
+	if recovered.Loaded, _, err = recovered.Load("n3", Limits{}); err != nil {
+		t.Fatal(err)
+	}
+	joining.Step(r.instant(), Start{Recovered: recovered})
+	joining.Step(r.instant(), Tick{})
+	joining.Step(r.instant(), greeting)
+
+	r.now = r.now.Add(time.Second)
+	for _, effect := range joining.Step(r.instant(), Tick{}) {
+		if send, ok := effect.(Send); ok && send.To == "n1" {
+			return
+		}
+	}
+	t.Error("the joining node sends nothing to the only member that it knows")
 }

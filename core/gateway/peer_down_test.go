@@ -18,7 +18,7 @@ func TestPeerDownSkipsCallsOfARequestThatItEnded(t *testing.T) {
 				t.Error("a call completed after its request had ended")
 			})
 			f.g.PeerDown("b")
-			f.refused(1, model.ReasonUnknownOutcome)
+			_ = f.refused(1, model.ReasonUnknownOutcome)
 			f.idle()
 		})
 	}

@@ -3,6 +3,7 @@ package pubsub
 import (
 	"maps"
 	"regexp"
+	"unicode/utf8"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -19,15 +20,20 @@ const (
 	expireTimeLabel  = "pubsub.expire-time"
 )
 
-const maxLabels = 64
+const (
+	maxLabels     = 64
+	maxLabelRunes = 63
+)
 
+// The patterns do not limit the length: a counted repeat of Unicode classes compiles to megabytes.
 var (
-	labelKeyPattern   = regexp.MustCompile(`^[\p{Ll}\p{Lo}][\p{Ll}\p{Lo}\p{N}_-]{0,62}$`)
-	labelValuePattern = regexp.MustCompile(`^[\p{Ll}\p{Lo}\p{N}_-]{0,63}$`)
+	labelKeyPattern   = regexp.MustCompile(`^[\p{Ll}\p{Lo}][\p{Ll}\p{Lo}\p{N}_-]*$`)
+	labelValuePattern = regexp.MustCompile(`^[\p{Ll}\p{Lo}\p{N}_-]*$`)
 )
 
 func invalidLabel(key, value string) bool {
-	return !labelKeyPattern.MatchString(key) || !labelValuePattern.MatchString(value)
+	return !labelKeyPattern.MatchString(key) || !labelValuePattern.MatchString(value) ||
+		max(utf8.RuneCountInString(key), utf8.RuneCountInString(value)) > maxLabelRunes
 }
 
 // visibleLabels returns the labels that follow Google's rules.

@@ -133,8 +133,8 @@ sqlstore: ## test client/sqlstore with SQLSTORE_SEEDS=1000 crashes per step (dow
 scenarios: ## replay the scenario files
 	$(GO) test ./scenarios
 
-bugs: build ## check that each planted bug is detected: STARTS=1; WRITE=1 updates docs/bugs.md; REPLAY=1 runs only their scenarios
-	bin/tapedeck-sim bugs --starts $(STARTS) $(if $(WRITE),--write docs/bugs.md) $(if $(REPLAY),--replay)
+bugs: build ## check that each planted bug is detected: STARTS=1; WRITE=1 updates docs/internals/bugs.md; REPLAY=1 runs only their scenarios
+	bin/tapedeck-sim bugs --starts $(STARTS) $(if $(WRITE),--write docs/internals/bugs.md) $(if $(REPLAY),--replay)
 
 shrink: build ## reduce a failing run to a short scenario: SEED=1, or BUG=12 for a planted bug
 	bin/tapedeck-sim shrink $(if $(BUG),--bug $(BUG),--seed $(SEED)) --steps

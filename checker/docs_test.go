@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// docs/histories.md is what others write their recorders by: its example reads and
+// docs/reference/histories.md is what others write their recorders by: its example reads and
 // is right, and it names every verdict and every field.
 func TestHistoriesAreDocumented(t *testing.T) {
-	raw, err := os.ReadFile("../docs/histories.md")
+	raw, err := os.ReadFile("../docs/reference/histories.md")
 	if err != nil {
 		t.Fatal(err)
 	}

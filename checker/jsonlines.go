@@ -156,7 +156,7 @@ func readGeneral(text []byte, h *History, final *Final) error {
 	case l.Fault != nil:
 		final.Faults = append(final.Faults, *l.Fault)
 	case !isOp:
-		return fmt.Errorf("holds neither an operation nor a final state; see docs/histories.md for the format")
+		return fmt.Errorf("holds neither an operation nor a final state; see docs/reference/histories.md for the format")
 	case len(h.Ops) == MaxOps:
 		return fmt.Errorf("exceeds the limit of %d operations", MaxOps)
 	default:

@@ -40,14 +40,14 @@ func alertRules(t *testing.T) (rules []alertRule) {
 }
 
 func TestEveryAlertHasRunbookEntry(t *testing.T) {
-	rules, runbook := alertRules(t), readFile(t, "../docs/runbook.md")
+	rules, runbook := alertRules(t), readFile(t, "../docs/operations/runbook.md")
 	if entries := strings.Count(runbook, "\n### "); entries != len(rules) {
 		t.Errorf("%d runbook entries for %d alerts", entries, len(rules))
 	}
-	metrics := readFile(t, "../docs/metrics.md")
+	metrics := readFile(t, "../docs/reference/metrics.md")
 	for _, r := range rules {
 		if !strings.Contains(runbook, "\n### "+r.Alert+"\n") ||
-			r.Annotations.Runbook != "docs/runbook.md#"+strings.ToLower(r.Alert) {
+			r.Annotations.Runbook != "docs/operations/runbook.md#"+strings.ToLower(r.Alert) {
 			t.Errorf("%s does not link to its own runbook entry", r.Alert)
 		}
 		for _, name := range metricName.FindAllString(r.Expr, -1) {

@@ -1,5 +1,5 @@
 # Three nodes on one machine, with TLS and authentication, at 127.0.0.1:7070-7072.
-# Create ./secrets and the image first; see docs/deployment.md.
+# Create ./secrets and the image first; see docs/operations/deployment.md.
 name: tapedeck
 
 x-node: &node

@@ -52,7 +52,7 @@ func testDeb(t *testing.T) {
 		mkdir -p $R/var/lib/dpkg
 		` + dpkg + `-i *.deb
 		grep ^tapedeck: $R/etc/passwd
-		test -f $R/usr/share/tapedeck/alerts.yml -a -f $R/usr/share/doc/tapedeck/docs/runbook.md
+		test -f $R/usr/share/tapedeck/alerts.yml -a -f $R/usr/share/doc/tapedeck/docs/operations/runbook.md
 		tar -xf *.tar.gz
 		cmp tapedeck_*/tapedeck $R/usr/bin/tapedeck
 		$R/usr/bin/tapedeck-sim version`)

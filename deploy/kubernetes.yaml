@@ -1,4 +1,4 @@
-# Three nodes with TLS and authentication. Set the image and create the Secret first; see docs/deployment.md.
+# Three nodes with TLS and authentication. Set the image and create the Secret first; see docs/operations/deployment.md.
 apiVersion: v1
 kind: Service
 metadata:

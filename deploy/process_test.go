@@ -64,10 +64,10 @@ func (s shell) run(script string) string {
 
 // documented returns the first shell block under a heading of the deployment page.
 func documented(t *testing.T, heading string) string {
-	_, section, _ := strings.Cut(readFile(t, "../docs/deployment.md"), "# "+heading+"\n")
+	_, section, _ := strings.Cut(readFile(t, "../docs/operations/deployment.md"), "# "+heading+"\n")
 	_, block, ok := strings.Cut(section, "```sh\n")
 	if !ok {
-		t.Fatalf("docs/deployment.md has no commands under %q", heading)
+		t.Fatalf("docs/operations/deployment.md has no commands under %q", heading)
 	}
 	block, _, _ = strings.Cut(block, "```")
 	return block

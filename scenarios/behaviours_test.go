@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-// docs/subscription-behavior.md has a row for each behaviour, no file in two rows, and
+// docs/guides/subscription-behavior.md has a row for each behaviour, no file in two rows, and
 // each file is there; TestScenarios replays them.
 func TestBehavioursHaveScenarios(t *testing.T) {
-	page, err := os.ReadFile("../docs/subscription-behavior.md")
+	page, err := os.ReadFile("../docs/guides/subscription-behavior.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	link := regexp.MustCompile(`\[([a-z_]+)\]\(\.\./scenarios/([a-z_]+)\.txt\) \|$`)
+	link := regexp.MustCompile(`\[([a-z_]+)\]\(\.\./\.\./scenarios/([a-z_]+)\.txt\) \|$`)
 	rows := map[string]bool{}
 	for line := range strings.Lines(string(page)) {
 		line = strings.TrimSpace(line)

@@ -10,10 +10,10 @@ import (
 	"github.com/tapedeck/tapedeck/sim"
 )
 
-// docs/scenarios.md names every command and every argument that a handler reads,
+// docs/reference/scenarios.md names every command and every argument that a handler reads,
 // and its examples are replayed.
 func TestTheLanguageIsDocumented(t *testing.T) {
-	raw, err := os.ReadFile("../docs/scenarios.md")
+	raw, err := os.ReadFile("../docs/reference/scenarios.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ const checkMemory = 900 << 20
 
 // checkCommand judges a history, whatever system it is of.
 type checkCommand struct {
-	File    string `arg:"" type:"path" help:"History in JSON Lines (docs/histories.md); - for standard input."`
+	File    string `arg:"" type:"path" help:"History in JSON Lines (docs/reference/histories.md); - for standard input."`
 	Picture string `type:"path" help:"If the history is not linearizable, write an HTML visualization to this file."`
 	Window  int    `default:"200" help:"Operations per window of the linearizability search."`
 	Steps   int    `default:"200000" help:"Search steps per window; a window that needs more is undecided."`
@@ -56,7 +56,7 @@ func (c *checkCommand) Run(out *output) error {
 	judged := time.Since(began)
 	applies := func(v checker.Verdict) bool { return v.Checked > 0 }
 	if report.Result() == checker.OK && !slices.ContainsFunc(report.Verdicts, applies) {
-		return fmt.Errorf("%s: no check applies to any of its operations; see docs/histories.md", c.File)
+		return fmt.Errorf("%s: no check applies to any of its operations; see docs/reference/histories.md", c.File)
 	}
 	printReport(out, history, report)
 	fmt.Fprintf(out, "cost      %d operations; read in %.1f s, judged in %.1f s (%.1f core-seconds in all); "+

@@ -8,5 +8,5 @@ var helpTexts = kong.Vars{
 		"page shows this range in detail.",
 	"journal_help": "Journal engine: seed, simulated, own or tidwall (the last two write temporary files). " +
 		"With seed, runs use simulated, and sweep repeats every tenth seed on own or tidwall.",
-	"run_tape_help": "File of recorded decisions to run (docs/simulator.md); - for standard input.",
+	"run_tape_help": "File of recorded decisions to run (docs/internals/simulator.md); - for standard input.",
 }

@@ -10,10 +10,11 @@ import (
 	"github.com/tapedeck/tapedeck/cmd/internal/reference"
 )
 
-var updateReference = flag.Bool("update", false, "regenerate docs/cli.md")
+var updateReference = flag.Bool("update", false, "regenerate docs/reference/cli.md")
 
 func TestReference(t *testing.T) {
-	if err := reference.Check("../../docs/cli.md", newParser(new(cli)).Model, nil, *updateReference); err != nil {
+	const page = "../../docs/reference/cli.md"
+	if err := reference.Check(page, newParser(new(cli)).Model, nil, *updateReference); err != nil {
 		t.Error(err)
 	}
 }

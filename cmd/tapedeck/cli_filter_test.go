@@ -6,7 +6,7 @@ import (
 )
 
 // A filter over packed and plain batches, by the command line and by JSON, as
-// docs/filters.md shows it.
+// docs/guides/filters.md shows it.
 func TestFilters(t *testing.T) {
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")

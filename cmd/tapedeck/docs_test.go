@@ -81,7 +81,7 @@ func TestDocumentedSessions(t *testing.T) {
 		file, heading string
 		steps, shown  int // at least
 	}{
-		{"docs/curl.md", "", 14, 13},
+		{"docs/guides/curl.md", "", 14, 13},
 	} {
 		t.Run(doc.file, func(t *testing.T) {
 			all := steps(t, doc.file, doc.heading)
@@ -109,10 +109,10 @@ func TestDocumentedSessions(t *testing.T) {
 	}
 }
 
-// TestGoClientExample runs the Go program that docs/go-client.md shows, against the
+// TestGoClientExample runs the Go program that docs/guides/go-client.md shows, against the
 // README's topic, while another subscription is being consumed.
 func TestGoClientExample(t *testing.T) {
-	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", "go-client.md"))
+	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", "guides", "go-client.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,7 +158,9 @@ func TestGoClientExample(t *testing.T) {
 // What the documents tell to type is understood, at least.
 func TestDocumentedCommandsAreUnderstood(t *testing.T) {
 	understood := 0
-	for _, file := range []string{"README.md", "docs/cluster.md", "docs/topics.md", "docs/dead-letters.md"} {
+	for _, file := range []string{
+		"README.md", "docs/operations/cluster.md", "docs/guides/topics.md", "docs/guides/dead-letters.md",
+	} {
 		for _, x := range steps(t, file, "") {
 			for line := range strings.Lines(strings.ReplaceAll(x.commands, "\\\n", "")) {
 				line, _, _ = strings.Cut(line, "#")
@@ -192,7 +194,7 @@ func words(command string) (all []string) {
 
 // Every server that a document names to type is the one that dev starts.
 func TestDocumentsNameOneServer(t *testing.T) {
-	files, err := filepath.Glob(filepath.Join("..", "..", "docs", "*.md"))
+	files, err := filepath.Glob(filepath.Join("..", "..", "docs", "*", "*.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

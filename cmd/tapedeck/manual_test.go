@@ -99,14 +99,14 @@ func TestManualExamples(t *testing.T) {
 	}
 	// Later pages use the topic and subscriptions of earlier ones.
 	for _, page := range []string{"tutorial", "replay", "filters", "subscriptions"} {
-		t.Run(page, func(t *testing.T) { runExamples(t, manualPage(t, "docs/"+page+".md", ""), server) })
+		t.Run(page, func(t *testing.T) { runExamples(t, manualPage(t, "docs/guides/"+page+".md", ""), server) })
 	}
 	t.Run("metrics", func(t *testing.T) {
-		page := manualPage(t, "docs/metrics.md", "")
+		page := manualPage(t, "docs/reference/metrics.md", "")
 		for _, node := range cluster.nodes {
 			for _, name := range exportedMetrics(t, node.URL()) {
 				if !strings.Contains(page, "| `"+name+"` |") {
-					t.Errorf("docs/metrics.md has no row for %s", name)
+					t.Errorf("docs/reference/metrics.md has no row for %s", name)
 				}
 			}
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/tapedeck/tapedeck/cmd/internal/reference"
 )
 
-const referencePage = "../../docs/cli.md"
+const referencePage = "../../docs/reference/cli.md"
 
-var updateReference = flag.Bool("update", false, "regenerate docs/cli.md")
+var updateReference = flag.Bool("update", false, "regenerate docs/reference/cli.md")
 
 func TestReference(t *testing.T) {
 	app := kong.Must(new(root), parserOptions()...).Model

@@ -22,7 +22,7 @@ contents:
   - {src: deb/sysusers.conf, dst: /usr/lib/sysusers.d/tapedeck.conf, file_info: {mode: 0644}}
   - {src: deploy/monitoring/*, dst: /usr/share/tapedeck/}
   - {src: ./*.md, dst: /usr/share/doc/tapedeck/}
-  - {src: docs/*, dst: /usr/share/doc/tapedeck/docs/}
+  - {src: docs, dst: /usr/share/doc/tapedeck/docs, type: tree}
 scripts:
   postinstall: deb/postinst
   preremove: deb/prerm

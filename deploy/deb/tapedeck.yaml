@@ -1,5 +1,5 @@
 # Flags of `tapedeck serve`. As installed, this is a single node that only local clients can reach.
-# For a cluster, edit this file BEFORE the first start; see /usr/share/doc/tapedeck/docs/deployment.md.
+# For a cluster, edit this file BEFORE the first start; see /usr/share/doc/tapedeck/docs/operations/deployment.md.
 serve:
   id: n1
   data: /var/lib/tapedeck

@@ -1,4 +1,4 @@
-# Prometheus alert rules. Each cluster is one job. docs/runbook.md has an entry for each alert.
+# Prometheus alert rules. Each cluster is one job. docs/operations/runbook.md has an entry for each alert.
 groups:
   - name: tapedeck-availability
     rules:
@@ -8,84 +8,84 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}"
-          runbook: docs/runbook.md#tapedecknodedown
+          runbook: docs/operations/runbook.md#tapedecknodedown
       - alert: TapedeckPeerUnreachable
         expr: count by (job, peer) (tapedeck_peer_up == 0)
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} nodes cannot reach {{ $labels.peer }}"
-          runbook: docs/runbook.md#tapedeckpeerunreachable
+          runbook: docs/operations/runbook.md#tapedeckpeerunreachable
       - alert: TapedeckNoMetadataLeader
         expr: tapedeck_metadata_leader_known == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} knows no metadata leader"
-          runbook: docs/runbook.md#tapedecknometadataleader
+          runbook: docs/operations/runbook.md#tapedecknometadataleader
       - alert: TapedeckPartitionsLeaderless
         expr: sum by (job) (tapedeck_partitions_leaderless and on (job, instance) tapedeck_metadata_leader_known == 1) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions have no leader"
-          runbook: docs/runbook.md#tapedeckpartitionsleaderless
+          runbook: docs/operations/runbook.md#tapedeckpartitionsleaderless
       - alert: TapedeckPartitionsUnderReplicated
         expr: sum by (job) (tapedeck_partitions_under_replicated and on (job, instance) tapedeck_metadata_leader_known == 1) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partitions are under-replicated"
-          runbook: docs/runbook.md#tapedeckpartitionsunderreplicated
+          runbook: docs/operations/runbook.md#tapedeckpartitionsunderreplicated
       - alert: TapedeckCoordinatorLeaderless
         expr: sum by (job) (tapedeck_system_groups_leaderless{kind="coordinator"} and on (job, instance) tapedeck_metadata_leader_known == 1) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} subscription coordinators have no leader"
-          runbook: docs/runbook.md#tapedeckcoordinatorleaderless
+          runbook: docs/operations/runbook.md#tapedeckcoordinatorleaderless
       - alert: TapedeckSystemGroupsUnderReplicated
         expr: sum by (job, kind) (tapedeck_system_groups_under_replicated and on (job, instance) tapedeck_metadata_leader_known == 1) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} {{ $labels.kind }} groups are under-replicated"
-          runbook: docs/runbook.md#tapedecksystemgroupsunderreplicated
+          runbook: docs/operations/runbook.md#tapedecksystemgroupsunderreplicated
       - alert: TapedeckFrequentElections
         expr: sum by (job) (increase(tapedeck_elections_total[10m])) / sum by (job) (tapedeck_leaders) > 3
         for: 20m
         labels: {severity: warning}
         annotations:
           summary: "Leaders keep changing"
-          runbook: docs/runbook.md#tapedeckfrequentelections
+          runbook: docs/operations/runbook.md#tapedeckfrequentelections
       - alert: TapedeckRepairSuspended
         expr: max by (job) (tapedeck_repair_suspended) == 1
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "Automatic repair is suspended because many nodes are down"
-          runbook: docs/runbook.md#tapedeckrepairsuspended
+          runbook: docs/operations/runbook.md#tapedeckrepairsuspended
       - alert: TapedeckRebalanceBlocked
         expr: sum by (job) (tapedeck_rebalance_moves{state="blocked"}) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} replica moves are blocked"
-          runbook: docs/runbook.md#tapedeckrebalanceblocked
+          runbook: docs/operations/runbook.md#tapedeckrebalanceblocked
       - alert: TapedeckRebalancePaused
         expr: max by (job) (tapedeck_rebalance_paused) == 1
         for: 2h
         labels: {severity: warning}
         annotations:
           summary: "Rebalancing is still paused"
-          runbook: docs/runbook.md#tapedeckrebalancepaused
+          runbook: docs/operations/runbook.md#tapedeckrebalancepaused
       - alert: TapedeckMixedVersions
         expr: count by (job) (count by (job, version) (tapedeck_build_info)) > 1
         for: 2h
         labels: {severity: warning}
         annotations:
           summary: "Nodes run {{ $value }} different releases"
-          runbook: docs/runbook.md#tapedeckmixedversions
+          runbook: docs/operations/runbook.md#tapedeckmixedversions
   - name: tapedeck-storage
     rules:
       - alert: TapedeckDiskFillingUp
@@ -94,53 +94,53 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.node }} will be full within four hours"
-          runbook: docs/runbook.md#tapedeckdiskfillingup
+          runbook: docs/operations/runbook.md#tapedeckdiskfillingup
       - alert: TapedeckDiskLow
         expr: tapedeck_disk_low == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.node }} is nearly full"
-          runbook: docs/runbook.md#tapedeckdisklow
+          runbook: docs/operations/runbook.md#tapedeckdisklow
       - alert: TapedeckDiskStalled
         expr: tapedeck_disk_hangs == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.node }} has stalled"
-          runbook: docs/runbook.md#tapedeckdiskstalled
+          runbook: docs/operations/runbook.md#tapedeckdiskstalled
       - alert: TapedeckCorruptionFound
         expr: increase(tapedeck_segment_damaged_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} found corrupt data"
-          runbook: docs/runbook.md#tapedeckcorruptionfound
+          runbook: docs/operations/runbook.md#tapedeckcorruptionfound
       - alert: TapedeckCorruptionUnrepaired
         expr: increase(tapedeck_segment_unrepaired_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} could not repair corrupt data"
-          runbook: docs/runbook.md#tapedeckcorruptionunrepaired
+          runbook: docs/operations/runbook.md#tapedeckcorruptionunrepaired
       - alert: TapedeckObjectStoreDown
         expr: tapedeck_object_store_up == 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} cannot use the object store"
-          runbook: docs/runbook.md#tapedeckobjectstoredown
+          runbook: docs/operations/runbook.md#tapedeckobjectstoredown
       - alert: TapedeckUploadsBehind
         expr: tapedeck_tier_pending_bytes > 1e9
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} has {{ $value | humanize1024 }}B to upload"
-          runbook: docs/runbook.md#tapedeckuploadsbehind
+          runbook: docs/operations/runbook.md#tapedeckuploadsbehind
       - alert: TapedeckObjectLost
         expr: increase(tapedeck_tier_lost_reads_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} read a missing or corrupt object"
-          runbook: docs/runbook.md#tapedeckobjectlost
+          runbook: docs/operations/runbook.md#tapedeckobjectlost
   - name: tapedeck-clients
     rules:
       - alert: TapedeckBacklogNearRetention
@@ -149,41 +149,41 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.subscription }} has used {{ $value | humanizePercentage }} of its retention"
-          runbook: docs/runbook.md#tapedeckbacklognearretention
+          runbook: docs/operations/runbook.md#tapedeckbacklognearretention
       - alert: TapedeckConsumerStalled
         expr: max by (job, subscription) (tapedeck_subscription_stalled_members) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "A consumer of {{ $labels.subscription }} makes no progress"
-          runbook: docs/runbook.md#tapedeckconsumerstalled
+          runbook: docs/operations/runbook.md#tapedeckconsumerstalled
       - alert: TapedeckDeadLettersBlocked
         expr: sum by (job) (tapedeck_dead_letters_waiting) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} messages cannot be dead-lettered"
-          runbook: docs/runbook.md#tapedeckdeadlettersblocked
+          runbook: docs/operations/runbook.md#tapedeckdeadlettersblocked
       - alert: TapedeckDeliveryLimited
         expr: sum by (job, limit) (tapedeck_delivery_limited_partitions) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The limit {{ $labels.limit }} stops delivery"
-          runbook: docs/runbook.md#tapedeckdeliverylimited
+          runbook: docs/operations/runbook.md#tapedeckdeliverylimited
       - alert: TapedeckSubscriptionsUnmonitored
         expr: sum by (job) (tapedeck_subscriptions_omitted) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} subscriptions have no lag metrics"
-          runbook: docs/runbook.md#tapedecksubscriptionsunmonitored
+          runbook: docs/operations/runbook.md#tapedecksubscriptionsunmonitored
       - alert: TapedeckConnectionsRefused
         expr: increase(tapedeck_connections_refused_total[5m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} refuses client connections"
-          runbook: docs/runbook.md#tapedeckconnectionsrefused
+          runbook: docs/operations/runbook.md#tapedeckconnectionsrefused
   - name: tapedeck-security
     rules:
       - alert: TapedeckCertificateExpiring
@@ -192,32 +192,32 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.node }} expires within 14 days"
-          runbook: docs/runbook.md#tapedeckcertificateexpiring
+          runbook: docs/operations/runbook.md#tapedeckcertificateexpiring
       - alert: TapedeckCertificateReloadFailing
         expr: tapedeck_tls_reload_failing == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} cannot load its certificate files"
-          runbook: docs/runbook.md#tapedeckcertificatereloadfailing
+          runbook: docs/operations/runbook.md#tapedeckcertificatereloadfailing
       - alert: TapedeckAuthenticationInconsistent
         expr: tapedeck_auth_enabled == 0 and on (job) tapedeck_auth_enabled == 1
         for: 15m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} runs without authentication, unlike other nodes"
-          runbook: docs/runbook.md#tapedeckauthenticationinconsistent
+          runbook: docs/operations/runbook.md#tapedeckauthenticationinconsistent
       - alert: TapedeckPermissionsStale
         expr: tapedeck_auth_policy_age_seconds > 30
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} cannot confirm its permissions"
-          runbook: docs/runbook.md#tapedeckpermissionsstale
+          runbook: docs/operations/runbook.md#tapedeckpermissionsstale
       - alert: TapedeckRequestsDenied
         expr: sum by (job, reason) (rate(tapedeck_auth_refusals_total{reason=~"unauthenticated|denied"}[5m])) > 1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} requests per second are {{ $labels.reason }}"
-          runbook: docs/runbook.md#tapedeckrequestsdenied
+          runbook: docs/operations/runbook.md#tapedeckrequestsdenied

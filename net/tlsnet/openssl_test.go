@@ -27,7 +27,7 @@ issue signed-by-client alice 'subjectAltName=URI:tapedeck://node/n2' 30
 `
 
 func TestIntegrationOpenSSLCertificates(t *testing.T) {
-	documented := regexp.MustCompile("openssl req -x509[^`]+").FindString(read("../../docs/tls.md"))
+	documented := regexp.MustCompile("openssl req -x509[^`]+").FindString(read("../../docs/operations/tls.md"))
 	t.Chdir(t.TempDir())
 	if out, err := exec.Command("sh", "-ec", documented+moreCertificates).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -25,7 +25,7 @@ const (
 	objectStoreDescriptors = 64
 )
 
-// budgets divide a node's memory and file descriptors among their uses. docs/limits.md lists them.
+// budgets divide a node's memory and file descriptors among their uses. docs/reference/limits.md lists them.
 type budgets struct {
 	requestBytes, responseBytes, packetBytes int64
 	core                                     core.Limits

@@ -42,9 +42,9 @@ func placeOrders(t *testing.T, cfg client.Config) {
 	}
 }
 
-// docs/go-client.md shows TestOrders as it is here.
+// docs/guides/go-client.md shows TestOrders as it is here.
 func TestTheReadmesTest(t *testing.T) {
-	readme, err := os.ReadFile(filepath.Join("..", "..", "docs", "go-client.md"))
+	readme, err := os.ReadFile(filepath.Join("..", "..", "docs", "guides", "go-client.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

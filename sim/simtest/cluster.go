@@ -16,7 +16,7 @@ import (
 var ErrUnknownOutcome = errors.New("the outcome of the request is unknown")
 
 // Cluster is a simulated cluster that a test controls step by step. Each method executes a command
-// of the scenario language (docs/scenarios.md), and options are that command's name=value arguments.
+// of the scenario language (docs/reference/scenarios.md), and options are that command's name=value arguments.
 // Time advances only in Advance and while a request waits. An invalid command or a violated guarantee
 // ends the test. A Cluster must be used from the test's goroutine.
 type Cluster struct {

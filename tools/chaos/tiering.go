@@ -20,7 +20,7 @@ import (
 // backupDelay exceeds the interval at which cursors are saved to the store.
 const backupDelay = 12 * time.Second
 
-// tieringRun is the scenario "tiering", which docs/chaos.md describes.
+// tieringRun is the scenario "tiering", which docs/internals/chaos.md describes.
 type tieringRun struct {
 	*archive
 	quarter uint64    // messages per partition in a quarter of a round's data

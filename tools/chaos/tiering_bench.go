@@ -25,7 +25,7 @@ const (
 	downloadPartBytes = 8 << 20
 )
 
-// tieringBench is the scenario "bench-tiering". docs/tiered-storage.md describes the method.
+// tieringBench is the scenario "bench-tiering". docs/operations/tiered-storage.md describes the method.
 type tieringBench struct {
 	*archive
 	tenth          uint64      // messages

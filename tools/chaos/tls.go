@@ -13,7 +13,7 @@ import (
 	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
 )
 
-// tlsRun follows the procedures in docs/tls.md.
+// tlsRun follows the procedures in docs/operations/tls.md.
 type tlsRun struct {
 	*cluster
 	nextDir string // of the second CA

@@ -17,7 +17,7 @@ var (
 // Links checks that what the texts at the root and in docs link to in the tree is there.
 func Links(tree fs.FS) (found []Breach, err error) {
 	var texts []string
-	for _, pattern := range []string{"*.md", "docs/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
 		list, err := fs.Glob(tree, pattern)
 		if err != nil {
 			return nil, err

@@ -83,12 +83,12 @@ func clientEnvironment(t *testing.T, n *node) []string {
 
 // testExample runs a language's first code block in the manual, which publishes "hello" to "orders".
 func testExample(t *testing.T, extension, program string, args ...string) {
-	page, err := os.ReadFile("../../docs/pubsub.md")
+	page, err := os.ReadFile("../../docs/guides/pubsub.md")
 	check(t, err)
 	_, section, _ := strings.Cut(string(page), "## Client libraries\n")
 	_, code, found := strings.Cut(section, "```"+extension+"\n")
 	if !found {
-		t.Fatalf("docs/pubsub.md has no %s example", extension)
+		t.Fatalf("docs/guides/pubsub.md has no %s example", extension)
 	}
 	code, _, _ = strings.Cut(code, "```")
 	file := filepath.Join(t.TempDir(), "Example."+extension)

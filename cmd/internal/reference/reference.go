@@ -1,4 +1,4 @@
-// Package reference generates the command sections of docs/cli.md from a kong model.
+// Package reference generates the command sections of docs/reference/cli.md from a kong model.
 package reference
 
 import (

@@ -23,7 +23,7 @@ var (
 		"true" + strings.Repeat(" ", 4093)}
 )
 
-// expression is a filter and its meaning according to docs/filters.md.
+// expression is a filter and its meaning according to docs/guides/filters.md.
 type expression struct {
 	text    string
 	matches func(attributes map[string]string) bool

@@ -15,7 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
-// invalidRequests checks the limits of docs/limits.md: the error names the field, and the
+// invalidRequests checks the limits of docs/reference/limits.md: the error names the field, and the
 // request has no effect.
 func invalidRequests(c *cluster) {
 	c.start(2)

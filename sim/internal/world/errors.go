@@ -7,7 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// reasonCodes is the table of docs/errors.md.
+// reasonCodes is the table of docs/reference/errors.md.
 var reasonCodes = map[model.Reason][]model.Code{
 	"THROTTLED":                {model.ResourceExhausted},
 	"DISK_FULL":                {model.ResourceExhausted},

@@ -17,7 +17,7 @@ test.beforeAll(async () => {
   cwd = join(cluster.directory, "project");
   cpSync(join(import.meta.dirname, "project"), cwd, { recursive: true });
   writeFileSync(join(cwd, "package.json"), '{"type": "module"}');
-  const manual = readFileSync(join(root, "docs/typescript-client.md"), "utf8");
+  const manual = readFileSync(join(root, "docs/guides/typescript-client.md"), "utf8");
   writeFileSync(join(cwd, "manual.ts"), [...manual.matchAll(/```ts\n(.*?)```/gs)].map(([, code]) => code).join("\n"));
 
   const web = join(root, "web");

@@ -1,4 +1,4 @@
-// Records requests in the format of docs/histories.md. Payloads are decimal IDs.
+// Records requests in the format of docs/reference/histories.md. Payloads are decimal IDs.
 
 import { TapedeckError, type ClientOptions } from "@tapedeck/client";
 import type * as api from "@tapedeck/client/api";

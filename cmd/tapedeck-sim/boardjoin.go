@@ -2,10 +2,35 @@ package main
 
 import (
 	"errors"
+	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
 )
+
+// reportMarker separates a page's prose from the generated report below it.
+const reportMarker = "<!-- tapedeck-sim bugs --write replaces everything below this line. -->\n"
+
+// updateReport replaces the report in a file with update's result, and keeps the prose above reportMarker. A file
+// without the marker is all report. A partial update needs an existing file.
+func updateReport(file string, partial bool, update func(old string) (string, error)) error {
+	content, err := os.ReadFile(file)
+	if err != nil && partial {
+		return fmt.Errorf("--write with --only or --replay requires an existing report: %w", err)
+	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	prose, report := "", string(content)
+	if before, after, found := strings.Cut(report, reportMarker); found {
+		prose, report = before+reportMarker, after
+	}
+	if report, err = update(report); err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	return os.WriteFile(file, []byte(prose+report), 0o644)
+}
 
 // part is what a page says from one title to the next: text, one table, text.
 type part struct {

@@ -187,16 +187,12 @@ func (c *bugsCommand) run(out *output, root, temp string) error {
 		return nil
 	}
 	page := c.boardPage(plantings, rows, control)
-	if len(c.Only) > 0 { // the others' rows stay what they are
-		old, err := os.ReadFile(c.Write)
-		if err != nil {
-			return fmt.Errorf("--only --write requires an existing report: %w", err)
+	return updateReport(c.Write, len(c.Only) > 0, func(old string) (string, error) {
+		if len(c.Only) > 0 { // the others' rows stay what they are
+			return joined(old, page)
 		}
-		if page, err = joined(string(old), page); err != nil {
-			return fmt.Errorf("%s: %w", c.Write, err)
-		}
-	}
-	return os.WriteFile(c.Write, []byte(page), 0o644)
+		return page, nil
+	})
 }
 
 // replay plants each bug and replays its scenarios alone.
@@ -211,11 +207,7 @@ func (c *bugsCommand) replay(out *output, root, temp string, bugs []bug) error {
 	if failed != nil || c.Write == "" {
 		return failed
 	}
-	page, err := os.ReadFile(c.Write)
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(c.Write, []byte(renewed(string(page), plantings)), 0o644)
+	return updateReport(c.Write, true, func(old string) (string, error) { return renewed(old, plantings), nil })
 }
 
 // control sweeps the product as it is over the seeds that caught the bugs.

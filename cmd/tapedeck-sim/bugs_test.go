@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -182,6 +183,39 @@ func TestSomeBugsAreRenewed(t *testing.T) {
 	}
 	if _, err := joined("something else", old); err == nil {
 		t.Error("a file that is no board was taken for one")
+	}
+}
+
+// Full and partial updates of the manual's page keep its prose, which has tables of its own.
+func TestReportUpdatesKeepTheProse(t *testing.T) {
+	original, err := os.ReadFile("../../docs/internals/bugs.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	prose, _, found := strings.Cut(string(original), reportMarker)
+	if !found {
+		t.Fatal("the page has no marker, so --write would replace all of it")
+	}
+	c := bugsCommand{Starts: 1, Most: 9}
+	p := &planting{bug: bug{number: 999, name: "new", by: []string{"gap"}}, seeds: []int{3}, by: []string{"gap"}}
+	row, _ := p.row(c.Most)
+	report := c.boardPage([]*planting{p}, []string{row}, "control")
+	for partial, update := range map[bool]func(string) (string, error){
+		true:  func(old string) (string, error) { return joined(old, report) },
+		false: func(string) (string, error) { return report, nil },
+	} {
+		file := filepath.Join(t.TempDir(), "bugs.md")
+		if err := updateReport(file, partial, update); (err != nil) != partial {
+			t.Errorf("partial=%t, missing file: %v", partial, err)
+		}
+		if err := errors.Join(os.WriteFile(file, original, 0o600), updateReport(file, partial, update)); err != nil {
+			t.Fatal(err)
+		}
+		page, err := os.ReadFile(file)
+		got, kept := strings.CutPrefix(string(page), prose+reportMarker)
+		if err != nil || !kept || !strings.Contains(got, row) || strings.Contains(got, "\n| 1 | ") != partial {
+			t.Errorf("partial=%t: %v; the page is\n%s", partial, err, page)
+		}
 	}
 }
 

@@ -1,5 +1,5 @@
 // Command mutate measures how many mechanical changes to core, node and disk the simulator and
-// the tests detect. Run it in the module root; see docs/internals/mutation-testing.md.
+// the tests detect. Run it in the module root; see docs/internals/bugs.md.
 //
 // All sampled mutations are compiled into one build and switched on one at a time. A first pass
 // with none switched on must succeed, and records which seeds and tests each mutation can affect.

@@ -66,7 +66,7 @@ func parseFlags() *options {
 		"each workload's defaults: "+strings.Join(workload.Systems, ", "))
 	flag.BoolVar(&o.quick, "quick", false, "run fewer and shorter workloads")
 	flag.BoolVar(&o.profile, "profile", false, "save CPU profiles of Tapedeck's last publish or consume round in -out")
-	flag.StringVar(&o.write, "write", "", "also write the results to this Markdown file, and a plot beside it")
+	flag.StringVar(&o.write, "write", "", "also write a summary to this Markdown file, and a plot beside it")
 	flag.BoolVar(&o.again, "again", false, "show the last results in -out without measuring")
 	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds; the result is their median")
 	flag.IntVar(&o.kills, "kills", 4, "number of leaders that the failover workload kills")
@@ -171,11 +171,12 @@ func (o *options) file() string {
 // show writes a run's pages, and the table to people.
 func (o *options) show(r *outcome) error {
 	html := strings.TrimSuffix(o.file(), ".json") + ".html"
-	if err := r.WritePage(html); err != nil {
+	report := strings.TrimSuffix(o.file(), ".json") + ".md"
+	if err := errors.Join(r.WritePage(html), r.writeReport(report)); err != nil {
 		return err
 	}
 	if o.write != "" {
-		if err := r.writeMarkdown(o.write); err != nil {
+		if err := r.writeManualPage(o.write); err != nil {
 			return err
 		}
 	}
@@ -185,7 +186,7 @@ func (o *options) show(r *outcome) error {
 	for _, t := range []table{r.comparison(), r.shardTable()} {
 		fmt.Print(t.plain())
 	}
-	fmt.Printf("written: %s and %s\n", o.file(), html)
+	fmt.Printf("written: %s, %s and %s\n", o.file(), report, html)
 	if o.write != "" {
 		fmt.Printf("written: %s and its plot\n", o.write)
 	}

@@ -23,8 +23,17 @@ var notes string
 //go:embed page.tmpl
 var pageTemplate string
 
-// writeMarkdown writes the report to file, and its plot beside it.
-func (o *outcome) writeMarkdown(file string) error {
+//go:embed report.tmpl
+var reportTemplate string
+
+// pageWorkloads are the rows of the manual's table. The report has all workloads.
+var pageWorkloads = []string{
+	"one-at-a-time", "256-in-flight", "one-partition", "eight-partitions", "100-bytes", "1000-partitions",
+	"consume-memory", "consume-segments", "shared-1", "shared-50", "fan-out-100", "filter",
+}
+
+// writeManualPage writes the manual's performance page to file, and its plot beside it.
+func (o *outcome) writeManualPage(file string) error {
 	plot := strings.TrimSuffix(file, filepath.Ext(file)) + "-latency.svg"
 	disk := func(name string) string {
 		if x := o.find(workload.Physical, name); x != nil {
@@ -32,20 +41,37 @@ func (o *outcome) writeMarkdown(file string) error {
 		}
 		return ""
 	}
-	var page bytes.Buffer
-	layout := template.Must(template.New("page").Option("missingkey=error").Parse(pageTemplate))
-	err := layout.Execute(&page, map[string]any{
-		"Run": o, "Plot": filepath.Base(plot), "Baseline": o.label(workload.Baseline),
+	targets, targetsMet := o.targets()[1:], 0
+	for _, row := range targets {
+		if row[len(row)-1] == met {
+			targetsMet++
+		}
+	}
+	err := render(file, pageTemplate+"\n"+notes, map[string]any{
+		"Run": o, "Plot": filepath.Base(plot), "IdlePercent": 100 * o.IdleCPU / max(o.IdleSeconds, 1),
 		"SmallSync": disk("disk-4KiB-sync"), "LargeSync": disk("disk-1MiB-sync"),
-		"IdlePercent": 100 * o.IdleCPU / max(o.IdleSeconds, 1),
-		"Targets":     o.targets(), "Results": o.resultsTable(), "Remarks": o.remarks(), "Limits": o.limitsTable(),
+		"Peers": o.peersTable(), "OwnRemarks": o.remarks(workload.Tapedeck), "Limits": o.limitsTable(),
+		"TargetsMet": targetsMet, "TargetCount": len(targets),
+	})
+	return errors.Join(err, os.WriteFile(plot, []byte(o.plot()), 0o666))
+}
+
+// writeReport writes all results to file.
+func (o *outcome) writeReport(file string) error {
+	return render(file, reportTemplate, map[string]any{
+		"Run": o, "Baseline": o.label(workload.Baseline),
+		"Targets": o.targets(), "Results": o.resultsTable(), "Remarks": o.remarks(workload.Systems...),
 		"Comparison": o.comparison(), "Regressions": o.regressions(), "Shard": o.shardTable(),
 	})
-	if err != nil {
+}
+
+func render(file, text string, values map[string]any) error {
+	var page bytes.Buffer
+	layout := template.Must(template.New("page").Option("missingkey=error").Parse(text))
+	if err := layout.Execute(&page, values); err != nil {
 		return err
 	}
-	page.WriteString("\n" + notes)
-	return errors.Join(os.WriteFile(file, page.Bytes(), 0o666), os.WriteFile(plot, []byte(o.plot()), 0o666))
+	return os.WriteFile(file, page.Bytes(), 0o666)
 }
 
 // table is a header followed by rows.
@@ -89,10 +115,32 @@ func (o *outcome) resultsTable() table {
 	return t
 }
 
+// peersTable gives Tapedeck's figures, and the ratios of its rate to Kafka's and NATS's.
+func (o *outcome) peersTable() table {
+	peers := []string{workload.KafkaFsync, workload.KafkaDefault, workload.NATSAlways, workload.NATSDefault}
+	t := table{{"workload", "messages/s", "ack p50 / p99 ms", "messages per core-second", "bytes written per acked byte"}}
+	for _, peer := range peers {
+		t[0] = append(t[0], o.label(peer))
+	}
+	for _, name := range pageWorkloads {
+		x := o.find(workload.Tapedeck, name)
+		if x == nil {
+			continue
+		}
+		row := []string{name, spread(o.values(name, workload.Tapedeck, rate), 0), percentiles(x.Median.Ack),
+			figure(x.Median.PerCoreSecond, 0), figure(x.Median.WrittenPerAcked, 1)}
+		for _, peer := range peers {
+			row = append(row, spread(o.ratios(name, peer, rate), 2))
+		}
+		t.add(row...)
+	}
+	return t
+}
+
 // remarks are the results that do not fit in a table.
-func (o *outcome) remarks() (remarks []string) {
+func (o *outcome) remarks(systems ...string) (remarks []string) {
 	for _, w := range workload.All() {
-		for _, system := range workload.Systems {
+		for _, system := range systems {
 			x := o.find(system, w.Name)
 			if x == nil || len(x.Notes) == 0 {
 				continue

@@ -4,6 +4,7 @@ import (
 	"encoding/xml"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -49,13 +50,15 @@ func TestPageFromSavedResults(t *testing.T) {
 	if err := run(o); err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile(o.write)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{
+	wantText(t, o.write,
 		"- filter: timeout",
 		", at commit abc1234; do not edit it.",
+		"| one-partition | 100 (90–110) | 0.00 / 1.00 |  |  | 2.00 (1.10–3.00) | 0.50 (0.45–0.55) | - | - |",
+		"met 2 of the project's 11 ",
+		"| Tapedeck | 1000 | 5000 | 1000 |",
+	)
+	wantText(t, filepath.Join(dir, "full.md"),
+		"- filter: timeout",
 		"| one-partition | 2.0 × Kafka fsync | 2.00 (1.10–3.00) | met |",
 		"| one-partition | 0.9 × physical | 1.00 (0.90–1.10) | met |",
 		"| eight-partitions | 2.0 × Kafka fsync | - | not enough data |",
@@ -63,12 +66,7 @@ func TestPageFromSavedResults(t *testing.T) {
 		"| 25.0% (10–30) | **missed** |",
 		"| no worse than release 1 | 1 of 2 figures regressed | **missed** |",
 		"| one-partition | messages/s | 0.88 (0.80–0.90) | worse, within the noise |",
-		"| Tapedeck | 1000 | 5000 | 1000 |",
-	} {
-		if !strings.Contains(string(page), want) {
-			t.Errorf("the page lacks %q", want)
-		}
-	}
+	)
 	svg, err := os.ReadFile(filepath.Join(dir, "page-latency.svg"))
 	if err != nil {
 		t.Fatal(err)
@@ -79,6 +77,36 @@ func TestPageFromSavedResults(t *testing.T) {
 	if err := xml.Unmarshal(svg, &plot); err != nil || len(plot.Points) != 6 {
 		t.Errorf("the plot has %d points, want 3 in each panel: %v", len(plot.Points), err)
 	}
+}
+
+func wantText(t *testing.T, file string, texts ...string) {
+	t.Helper()
+	content, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range texts {
+		if !strings.Contains(string(content), text) {
+			t.Errorf("%s lacks %q", file, text)
+		}
+	}
+}
+
+// The manual's page must have the text and the rows that the next run would write.
+func TestManualMatchesTemplate(t *testing.T) {
+	want := []string{notes, (&outcome{}).peersTable().String()}
+	for _, name := range pageWorkloads {
+		want = append(want, "\n| "+name+" | ")
+		if !slices.ContainsFunc(workload.All(), func(w workload.Spec) bool { return w.Name == name }) {
+			t.Errorf("there is no workload %q", name)
+		}
+	}
+	for line := range strings.Lines(pageTemplate) {
+		if !strings.Contains(line, "{{") && !strings.HasPrefix(line, "These steps failed.") {
+			want = append(want, line)
+		}
+	}
+	wantText(t, "../../docs/reference/performance.md", want...)
 }
 
 func TestShardSamplesCountOnce(t *testing.T) {

@@ -1,18 +1,25 @@
-// Package client is the Go client of Tapedeck: producers, subscribers, reading
-// without a subscription, and administration.
+// Package client is the Go client of Tapedeck. Connect with [New], then:
 //
-// It owns connections, goroutines and the wall clock around core/session, whose
-// decisions it carries out and does not make.
+//   - create topics and subscriptions with [Client.CreateTopic] and [Client.CreateSubscription];
+//   - publish with [Client.NewProducer] and [Producer.Publish];
+//   - consume with [Client.Subscribe], and [Subscriber.Run] or [Subscriber.Messages];
+//   - retry a message with [Message.Nack], and replay with [Client.Seek];
+//   - read without a subscription with [Client.Fetch].
 //
-// Duties and invariants:
-//   - A producer gives every accepted message exactly one result. Messages of one
-//     key arrive in the order they were published, retries included. When its
-//     queue is full, publishing waits.
-//   - A subscriber acks a message after it was processed: after the callback came
-//     back without an error, or after the loop asked for the next one.
-//   - A request goes to the node that leads what it is about, as far as that is
-//     known, else to any; a node that cannot be reached is passed over for a while.
-//   - Every error of a call is an *Error.
+// The examples in example_tasks_test.go show a worker with retries and dead letters, replay, and
+// a secured cluster. To test an application, see [github.com/tapedeck/tapedeck/sim/apptest] for
+// faults in virtual time, and [github.com/tapedeck/tapedeck/node/livetest] for real nodes.
 //
-// Sizes are bytes, offsets count messages of a partition from 0.
+// # Guarantees
+//
+//   - A producer gives every accepted message exactly one result. Messages with the same key are
+//     stored in the order of publishing, even after retries. Publishing blocks while the queue is full.
+//   - A subscriber acks a message after processing: when the handler returns nil, or when the loop
+//     asks for the next message.
+//   - A request goes to the leader if it is known, and otherwise to any node. Unreachable nodes are
+//     skipped for a while.
+//   - Every error of a call is an [*Error].
+//
+// Sizes are in bytes, and offsets count a partition's messages from 0. The protocol logic is in
+// core/session; this package adds connections, goroutines and the wall clock.
 package client

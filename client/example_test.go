@@ -15,7 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/node/livetest"
 )
 
-// The way of a message: a topic, a subscription, a producer, a subscriber.
+// Create a topic and a subscription, publish, consume and fetch.
 func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -84,8 +84,7 @@ func Example() {
 	// true not_found
 }
 
-// A callback handles messages until it fails or the context ends; what it did
-// not handle comes again.
+// Run calls the handler until it fails or the context ends. Unhandled messages are redelivered.
 func ExampleSubscriber_Run() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -5,6 +5,36 @@
 // the seed ([Cluster.StartFaults]) or from the test ([Cluster.Crash] and others). At the end,
 // the checker verifies the history of all requests against the broker's guarantees.
 //
+// This test checks that a consumer ships every order, although nodes and the consumer crash:
+//
+//	func TestShipping(t *testing.T) {
+//		apptest.Run(t, apptest.Options{}, func(t *testing.T, c *apptest.Cluster) {
+//			var shipped sync.Map // survives application crashes, like a database
+//			c.CreateTopic("orders", 1, "ship")
+//			c.Go(func(ctx context.Context, cl *client.Client) error {
+//				s, err := cl.Subscribe(ctx, "orders/ship")
+//				if err != nil {
+//					return err
+//				}
+//				return s.Run(ctx, func(_ context.Context, m *client.Message) error {
+//					shipped.Store(string(m.Payload), true)
+//					return nil
+//				})
+//			})
+//			c.StartFaults(apptest.NodeCrash, apptest.LostAcks, apptest.AppCrash)
+//			for i := range 20 {
+//				c.Publish("orders", "", fmt.Sprint(i))
+//				time.Sleep(time.Second) // virtual time
+//			}
+//			c.AwaitAcked("orders/ship")
+//			for i := range 20 {
+//				if _, ok := shipped.Load(fmt.Sprint(i)); !ok {
+//					t.Errorf("order %d was not shipped", i)
+//				}
+//			}
+//		})
+//	}
+//
 // A seed fixes the fault schedule, but not the order of goroutines or the random numbers of
 // nodes and clients. A failing seed is therefore likely, but not certain, to fail again.
 // Package simtest is deterministic, but cannot run application code.

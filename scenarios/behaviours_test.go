@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// docs/guides/subscription-behavior.md has a row for each behaviour, no file in two rows, and
+// docs/internals/subscription-behavior.md has a row for each behaviour, no file in two rows, and
 // each file is there; TestScenarios replays them.
 func TestBehavioursHaveScenarios(t *testing.T) {
-	page, err := os.ReadFile("../docs/guides/subscription-behavior.md")
+	page, err := os.ReadFile("../docs/internals/subscription-behavior.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/tools/fixtures"
 )
 
-func TestV1Formats(t *testing.T) {
+func TestReleasedFormats(t *testing.T) {
 	fixtures.CheckFormats(t, "core", map[string]fixtures.Codec{
 		"checkpoint": fixtures.Wire[checkpointState],
 		"definition": fixtures.Wire[definition],

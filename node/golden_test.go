@@ -7,7 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/tools/fixtures"
 )
 
-func TestV1Formats(t *testing.T) {
+func TestReleasedFormats(t *testing.T) {
 	fixtures.CheckFormats(t, "node", map[string]fixtures.Codec{
 		"identity": fixtures.Wire[identity],
 		"manifest": fixtures.Wire[manifest],

@@ -7,7 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/tools/fixtures"
 )
 
-func TestV1Formats(t *testing.T) {
+func TestReleasedFormats(t *testing.T) {
 	fixtures.CheckFormats(t, "core/batch", map[string]fixtures.Codec{
 		"batch": func(data []byte) (any, []byte, error) {
 			v, err := Parse(data)

@@ -7,8 +7,9 @@ import (
 	"github.com/tapedeck/tapedeck/tools/fixtures"
 )
 
-func TestV1Formats(t *testing.T) {
+func TestReleasedFormats(t *testing.T) {
 	fixtures.CheckFormats(t, "core/call", map[string]fixtures.Codec{
+		"cursor backup": fixtures.Wire[CursorBackup],
 		"call": func(data []byte) (any, []byte, error) {
 			m, err := Decode(data)
 			if err != nil {

@@ -4,10 +4,11 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/tools/fixtures"
+	"github.com/tapedeck/tapedeck/tools/released"
 )
 
-// The version 1 rows of the table must list exactly the numbers that the release knew.
-func TestV1NumbersMatchTheGoldenSamples(t *testing.T) {
+// The rows of a released version must list exactly the numbers that its release knew.
+func TestReleasedNumbersMatchTheGoldenSamples(t *testing.T) {
 	formats := map[string]Format{
 		"Identity": Identity, "Manifest": Manifest, "Checkpoint": Checkpoint, "JournalFrame": JournalFrame,
 		"RecordType": RecordType, "RecordFlags": RecordFlags, "RaftRecord": RaftRecord,
@@ -17,29 +18,45 @@ func TestV1NumbersMatchTheGoldenSamples(t *testing.T) {
 		"PartitionCommand": PartitionCommand, "PartitionCommandKind": PartitionCommandKind,
 		"PartitionSnapshot": PartitionSnapshot, "CoordinatorCommand": CoordinatorCommand,
 		"CoordinatorCommandKind": CoordinatorCommandKind, "CoordinatorSnapshot": CoordinatorSnapshot,
+		"TieredObject": TieredObject,
 	}
 	type number struct {
 		format Format
 		n      uint32
 	}
-	// The release ignores the hello trailer and never writes it, so it has no sample.
-	covered := map[number]bool{{PacketItem, 8}: true}
-	for _, s := range fixtures.Samples(t) {
+	// Release 1 ignores the hello trailer and never writes it, so it has no sample.
+	since := map[number]Version{{PacketItem, 8}: V1}
+	for _, s := range fixtures.Samples(t) { // oldest first
 		for name, n := range s.Covers {
 			f, ok := formats[name]
-			if v, err := f.Since(n); !ok || v != V1 {
-				t.Errorf("version 1 has %s %d, but the table gives version %d, error %v", name, n, v, err)
+			if since[number{f, n}] == 0 {
+				since[number{f, n}] = Version(s.Release)
 			}
-			covered[number{f, n}] = true
+			if v, err := f.Since(n); !ok || v != since[number{f, n}] {
+				t.Errorf("version %d has %s %d, but the table gives version %d, error %v", s.Release, name, n, v, err)
+			}
 		}
 	}
 	for f, row := range table {
 		for _, k := range row.known {
-			for n := k.first; n <= k.last && k.since == V1; n++ {
-				if !covered[number{Format(f), n}] {
-					t.Errorf("%s %d has no version 1 sample; a new number belongs to a later version", row.name, n)
+			for n := k.first; n <= k.last && int(k.since) <= len(released.All()); n++ {
+				if since[number{Format(f), n}] == 0 {
+					t.Errorf("%s %d has no version %d sample; a new number belongs to a later version", row.name, n, k.since)
 				}
 			}
 		}
+	}
+}
+
+// The simulator takes every version below Latest for a release.
+func TestEveryEarlierVersionIsReleased(t *testing.T) {
+	all := released.All()
+	for i, r := range all {
+		if int(r.Version) != i+1 {
+			t.Errorf("line %d of releases.txt has version %d", i+1, r.Version)
+		}
+	}
+	if n := Version(len(all)); n != Latest() && n != Latest()-1 {
+		t.Errorf("releases.txt ends at version %d, but Latest is %d", n, Latest())
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/tapedeck/tapedeck/tools/fixtures"
 )
 
-func TestV1Formats(t *testing.T) {
+func TestReleasedFormats(t *testing.T) {
 	fixtures.CheckFormats(t, "core/meta", map[string]fixtures.Codec{
 		"founding": fixtures.Wire[Founding],
 		"command":  fixtures.Wire[command],

@@ -6,7 +6,7 @@ import (
 	"github.com/tapedeck/tapedeck/tools/fixtures"
 )
 
-func TestV1Formats(t *testing.T) {
+func TestReleasedFormats(t *testing.T) {
 	fixtures.CheckFormats(t, "core/partition", map[string]fixtures.Codec{
 		"command": fixtures.Wire[command],
 		"snapshot": func(data []byte) (any, []byte, error) {

@@ -6,7 +6,7 @@ import (
 	"github.com/tapedeck/tapedeck/tools/fixtures"
 )
 
-func TestV1Formats(t *testing.T) {
+func TestReleasedFormats(t *testing.T) {
 	fixtures.CheckFormats(t, "core/replica", map[string]fixtures.Codec{
 		"ready": fixtures.Wire[ready],
 		"base":  fixtures.Wire[base],

@@ -7,7 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/tools/fixtures"
 )
 
-func TestV1Formats(t *testing.T) {
+func TestReleasedFormats(t *testing.T) {
 	fixtures.CheckFormats(t, "disk/record", map[string]fixtures.Codec{
 		"frame": func(data []byte) (any, []byte, error) {
 			f, _, cause := decode(data)

@@ -6,7 +6,7 @@ import (
 	"github.com/tapedeck/tapedeck/tools/fixtures"
 )
 
-func TestV1Formats(t *testing.T) {
+func TestReleasedFormats(t *testing.T) {
 	fixtures.CheckFormats(t, "disk/segment", map[string]fixtures.Codec{
 		"index and footer": func(data []byte) (any, []byte, error) {
 			const base, batchBytes = 1000, 200_000

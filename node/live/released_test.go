@@ -3,7 +3,10 @@ package live_test
 import (
 	"encoding/json"
 	"io"
+	"io/fs"
 	"net/http"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -89,4 +92,25 @@ func TestReleasedMetrics(t *testing.T) {
 		}
 	}
 	released.Check(t, "metrics", current)
+}
+
+// These metrics have samples only with an object store, TLS, racks or heavy load, so the
+// test looks for their names in the source.
+func TestReleasedOptionalMetrics(t *testing.T) {
+	var current []string
+	name := regexp.MustCompile(`"(tapedeck_\w+)"`)
+	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		source, err := os.ReadFile(path)
+		for _, match := range name.FindAllSubmatch(source, -1) {
+			current = append(current, string(match[1]))
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	released.Check(t, "optional-metrics", current)
 }

@@ -1,14 +1,17 @@
-// Package released lists the names that release 1 exposes outside its Go API and
-// protobuf schema: command lines, routes, metrics and scenario commands. Tests
-// compare the current names with these lists, which needs no git history.
+// Package released lists the releases of Tapedeck and the names that each exposes outside
+// its Go API and protobuf schema: command lines, routes, metrics and scenario commands.
+// Tests compare the current names with these lists, which needs no git history.
 //
-// The lists were recorded from commit 40f2275 and must never be edited. Names
-// may be added to the product, but not removed or changed.
+// releases.txt has one line per release: its cluster version N and its commit. The lists
+// in vN were recorded from that commit and must never be edited. Names may be added to
+// the product, but not removed or changed.
 package released
 
 import (
 	"embed"
+	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 	"testing"
@@ -16,14 +19,52 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-//go:embed v1/*.txt
+//go:embed v*/*.txt
 var lists embed.FS
 
-// List returns the lines of the file v1/NAME.txt.
-func List(t testing.TB, name string) []string {
+//go:embed releases.txt
+var releases string
+
+// Release is a commit that later commits must stay compatible with.
+type Release struct {
+	Version uint32 // the highest cluster version that it supports
+	Commit  string
+}
+
+// Name is "v" and the version. It names the release's directories and its binary.
+func (r Release) Name() string { return fmt.Sprintf("v%d", r.Version) }
+
+// All returns the releases, oldest first.
+func All() (all []Release) {
+	for line := range strings.Lines(releases) {
+		var r Release
+		if _, err := fmt.Sscan(line, &r.Version, &r.Commit); err != nil {
+			panic(fmt.Sprintf("releases.txt: %q: %v", line, err))
+		}
+		all = append(all, r)
+	}
+	return all
+}
+
+// List returns the distinct lines of the file NAME.txt of all releases.
+func List(t testing.TB, name string) (lines []string) {
 	t.Helper()
-	text, err := lists.ReadFile("v1/" + name + ".txt")
-	if err != nil {
+	for _, r := range All() {
+		lines = append(lines, r.list(t, name)...)
+	}
+	if len(lines) == 0 {
+		t.Fatalf("no release has a list %q", name)
+	}
+	slices.Sort(lines)
+	return slices.Compact(lines)
+}
+
+func (r Release) list(t testing.TB, name string) []string {
+	t.Helper()
+	text, err := lists.ReadFile(r.Name() + "/" + name + ".txt")
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // a later release introduced the list
+	} else if err != nil {
 		t.Fatal(err)
 	}
 	return strings.Split(strings.TrimSpace(string(text)), "\n")
@@ -44,14 +85,17 @@ func Check(t testing.TB, name string, current []string) {
 // command requires a flag or argument that it did not require before.
 func CheckCommandLine(t testing.TB, app *kong.Application) {
 	t.Helper()
-	current, list := describe(app.Node, app.Name), List(t, app.Name)
-	for _, line := range current {
-		command, _, required := strings.Cut(line, requires)
-		if required && slices.Contains(list, command) && !slices.Contains(list, line) {
-			t.Errorf("%s, which the released command did not", line)
+	current := describe(app.Node, app.Name)
+	for _, r := range All() {
+		list := r.list(t, app.Name)
+		for _, line := range current {
+			command, _, required := strings.Cut(line, requires)
+			if required && slices.Contains(list, command) && !slices.Contains(list, line) {
+				t.Errorf("%s, which the command of release %d did not", line, r.Version)
+			}
 		}
 	}
-	for _, line := range list {
+	for _, line := range List(t, app.Name) {
 		if strings.Contains(line, requires) {
 			current = append(current, line) // dropping a requirement breaks no caller
 		}

@@ -22,10 +22,11 @@ type Version uint32
 const (
 	V1 Version = 1
 	V2 Version = 2
+	V3 Version = 3
 )
 
 // Latest returns the highest cluster version that this release supports.
-func Latest() Version { return V2 }
+func Latest() Version { return V3 }
 
 // Active returns the cluster version recorded in a catalog. It returns V1 for a nil
 // catalog and for one without a ClusterVersion method. A node's catalog can lag behind

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -42,6 +43,11 @@ func (s *state) beginRestore(r *call.BeginRestore) *model.Error {
 	source, err := restore(r.Catalog)
 	if err != nil {
 		return model.Errorf(model.FailedPrecondition, "cannot read the catalog of cluster %016x: %v", r.Source, err)
+	}
+	// Replicas that run an older release cannot read a newer catalog, so all must reject it.
+	feature := compat.Feature{Name: "restoring this backup", Since: source.ClusterVersion()}
+	if err := feature.Check(s); err != nil && feature.Since > compat.V2 {
+		return err
 	}
 	for _, t := range source.topics {
 		if s.enoughNodes(t.Settings.Replicas) != nil {

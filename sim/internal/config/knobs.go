@@ -119,7 +119,7 @@ func (o *Options) operatorKnobs() []Knob {
 		durationKnob("access", &p.Access), durationKnob("rebuild", &p.Rebuild), numberKnob("from_version", &p.Upgrade.From),
 		numberKnob("readdress", &p.Readdress), durationKnob("discover", &p.Discover),
 		durationKnob("install", &p.Upgrade.Install), durationKnob("finalize", &p.Upgrade.Finalize),
-		numberKnob("interrupt", &p.Upgrade.Interrupt)}
+		numberKnob("interrupt", &p.Upgrade.Interrupt), numberKnob("stepwise", &p.Upgrade.Stepwise)}
 }
 
 // choiceKnobs are the sites of core/choice, with one in how many takes the rare way.

@@ -60,15 +60,22 @@ type UpgradeOptions struct {
 	From      compat.Version // the release that nodes start with, including those added later
 	Install   time.Duration  // mean time between upgrades or rollbacks of one node; 0: never
 	Finalize  time.Duration  // mean time between `cluster upgrade` commands; 0: the cluster stays mixed
+	Stepwise  uint32         // 1: the operator finalizes each release before installing the next
 	Interrupt random.Rate    // of a step of the finalization: a fault follows within milliseconds
 }
 
-// drawUpgrade starts a third of the seeds on the oldest release.
+// drawUpgrade starts a third of the seeds on the oldest release and a sixth on a later, outdated one.
 func drawUpgrade(s *random.Stream, o *Options) {
 	u := UpgradeOptions{From: compat.V1, Install: s.Between(time.Second, 5*time.Second),
 		Finalize: random.Pick(s, 0, time.Second, time.Second, 4*time.Second), Interrupt: random.Pick[random.Rate](s, 0, 4000,
 			8000)}
-	if s.IntN(3) == 0 {
-		o.Operator.Upgrade = u
+	switch {
+	case s.IntN(3) == 0:
+		u.Stepwise = random.Pick[uint32](s, 0, 0, 1)
+	case s.IntN(4) == 0:
+		u.From = compat.V2 + compat.Version(s.IntN(int(compat.Latest()-compat.V2)))
+	default:
+		return
 	}
+	o.Operator.Upgrade = u
 }

@@ -64,11 +64,12 @@ func (c *cluster) wrongPeers() {
 }
 
 func (c *cluster) oldRelease() {
-	c.options.Operator.Upgrade.From = compat.V1
+	from := compat.V1 + compat.Version(c.rand.IntN(int(compat.Latest()-compat.V1)))
+	c.options.Operator.Upgrade.From = from
 	c.create()
 	c.Nodes[c.rand.IntN(2)].Release = compat.Latest()
 	c.startNodes()
-	c.equal("version of a cluster created by two releases", c.status(c.anyNode()).ClusterVersion, compat.V1)
+	c.equal("version of a cluster created by two releases", c.status(c.anyNode()).ClusterVersion, from)
 	c.admin(&call.CreateTopic{Name: "t"})
 	install := func(release compat.Version, nodes ...*world.Node) {
 		for _, n := range nodes {
@@ -80,11 +81,11 @@ func (c *cluster) oldRelease() {
 	install(compat.Latest(), c.Nodes[:2]...)
 	c.failed("upgrade", c.await(c.send(c.Nodes[0], &call.UpgradeCluster{})).err, model.FailedPrecondition)
 	install(compat.Latest(), c.Nodes[2])
-	want := &call.UpgradeClusterResult{From: compat.V1, To: compat.Latest()}
+	want := &call.UpgradeClusterResult{From: from, To: compat.Latest()}
 	c.equal("dry run", c.must(&call.UpgradeCluster{DryRun: true}), want)
 	c.wait(time.Second)
-	install(compat.V1, c.Nodes...)
-	c.equal("prepared version after a dry run", c.anyNode().Host.Shard().Load().PreparedVersion, compat.V1)
+	install(from, c.Nodes...)
+	c.equal("prepared version after a dry run", c.anyNode().Host.Shard().Load().PreparedVersion, from)
 	install(compat.Latest(), c.Nodes...)
 	c.equal("upgrade", c.must(&call.UpgradeCluster{}), want)
 }

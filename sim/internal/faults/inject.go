@@ -87,7 +87,7 @@ func (m *Nemesis) InterruptUpgrade(n *world.Node) {
 		}
 		w.Probe(world.ProbeUpgradeInterrupted)
 		if s.IntN(3) == 0 {
-			other.SwitchRelease(u.From, s)
+			other.SwitchRelease(w.OlderRelease(s), s)
 		} else if undo := m.CarryOut(&fault); undo != nil {
 			w.Loop.After(s.About(time.Second), func() {
 				if !m.stopped {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/choice"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/workload"
@@ -20,7 +19,7 @@ func (s *scenario) cluster(c *command) {
 		c.fail("can appear only once in a file")
 	}
 	o := calm(c)
-	o.Journal = s.journal
+	o.Journal, o.Operator.Upgrade.From = s.journal, c.release(s.version)
 	w := world.New(o, s.see)
 	s.Runner = workload.NewRunner(w)
 	for _, n := range w.Nodes {
@@ -57,7 +56,6 @@ func calm(c *command) config.Options {
 	o.Limits.ObjectPageEntries = int(c.num("page", 0))
 	o.Operator.Placement = config.PlacementOptions{RepairAfter: c.duration("repair_after", 0),
 		Racks: int(c.num("racks", 0)), CopyRate: c.num("copy_rate", 0)}
-	o.Operator.Upgrade.From = c.release(compat.Latest())
 	return o
 }
 

@@ -88,6 +88,19 @@ func (c *command) release(otherwise compat.Version) compat.Version {
 	return compat.Version(v)
 }
 
+// defaultRelease is the release of a cluster command without version=. The output of a file
+// that upgrades or switches releases must not change with each release, so it starts at version 2.
+func defaultRelease(blocks []block) compat.Version {
+	for _, b := range blocks {
+		for _, c := range b.commands {
+			if c.name == "upgrade" || c.name == "restart" && c.has("version") {
+				return compat.V2
+			}
+		}
+	}
+	return compat.Latest()
+}
+
 // tell makes a call of the operator and prints an error.
 func (s *scenario) tell(c *command, q call.Client) {
 	if _, err := s.askNow(s.client(c, "operator"), q, 5*time.Second); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/workload"
@@ -44,6 +45,7 @@ type scenario struct {
 	groups    map[string]model.GroupID // by name
 	see       world.View
 	journal   config.JournalOptions
+	version   compat.Version  // of a cluster command without version=
 	plan      *config.Options // of a swarm; nil: there is a cluster
 	hash      uint64          // of the plan's run
 	// What the plan's verdict or the last check came to, for Scenario.
@@ -63,6 +65,7 @@ func WatchScenario(text string, see world.View, journal config.JournalOptions) (
 		return res, fmt.Errorf("line 1: the first command must be cluster or swarm, with a seed")
 	}
 	s := newScenario(see, journal)
+	s.version = defaultRelease(blocks)
 	defer func() {
 		if s.Runner != nil {
 			s.World.CloseEngines()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/workload"
@@ -12,7 +13,8 @@ import (
 
 func newScenario(see world.View, journal config.JournalOptions) *scenario {
 	return &scenario{calls: map[string]*workload.Client{}, producers: map[string]*namedProducer{},
-		marks: map[string]model.Wall{}, groups: map[string]model.GroupID{}, see: see, journal: journal}
+		marks: map[string]model.Wall{}, groups: map[string]model.GroupID{}, see: see, journal: journal,
+		version: compat.Latest()}
 }
 
 // Session executes a scenario one command at a time.

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -13,11 +14,15 @@ import (
 // install restarts one node on another release: usually an upgrade, sometimes a rollback.
 func (o *operator) install(s *random.Stream) func() {
 	w := o.r.World
-	n, rollback := w.Nodes[s.IntN(len(w.Nodes))], s.IntN(4) == 0
-	if rollback {
-		n.SwitchRelease(w.Opts.Operator.Upgrade.From, s)
-	} else if old := w.Outdated(); len(old) > 0 {
-		old[s.IntN(len(old))].SwitchRelease(compat.Latest(), s)
+	target := compat.Latest()
+	if w.Opts.Operator.Upgrade.Stepwise > 0 {
+		target = min(target, w.Versions.Acknowledged+1)
+	}
+	old := slices.DeleteFunc(w.Outdated(), func(n *world.Node) bool { return n.Release >= target })
+	if n := w.Nodes[s.IntN(len(w.Nodes))]; s.IntN(4) == 0 {
+		n.SwitchRelease(w.OlderRelease(s), s)
+	} else if len(old) > 0 {
+		old[s.IntN(len(old))].SwitchRelease(target, s)
 	}
 	return nil
 }
@@ -25,14 +30,14 @@ func (o *operator) install(s *random.Stream) func() {
 // finalize runs `cluster upgrade`, whether or not the cluster is ready for it.
 func (o *operator) finalize(*random.Stream) func() {
 	v := &o.r.World.Versions
-	if v.Acknowledged {
+	if v.Acknowledged == compat.Latest() {
 		return nil
 	}
 	v.Requested = true
 	o.c.Ask(&call.UpgradeCluster{}, 3*time.Second, func(result call.ClientResult, err *model.Error) {
-		if err == nil && result.(*call.UpgradeClusterResult).To == compat.Latest() {
-			v.Acknowledged = true
-		} else if err != nil && err.Code == model.FailedPrecondition {
+		if err == nil {
+			v.Acknowledged = max(v.Acknowledged, result.(*call.UpgradeClusterResult).To)
+		} else if err.Code == model.FailedPrecondition {
 			o.r.World.Probe(world.ProbeUpgradeRefused)
 		}
 	})
@@ -43,7 +48,7 @@ func (o *operator) finalize(*random.Stream) func() {
 // upgrade is finalized, and must not be refused once the upgrade was acknowledged.
 func (o *operator) useGatedFeature(s *random.Stream) func() {
 	w := o.r.World
-	upgraded, feature := w.Versions.Acknowledged, "retention forever"
+	upgraded, feature := w.Versions.Acknowledged >= compat.V2, "retention forever"
 	update := &call.UpdateTopic{Name: w.Opts.Topics[0].Name,
 		Settings: model.TopicSettings{RetentionTime: model.RetentionForever}}
 	if w.Opts.Topics[0].RetentionTime != 0 {
@@ -76,7 +81,7 @@ func (o *operator) completeUpgrade() {
 	for _, n := range w.Outdated() {
 		n.SwitchRelease(compat.Latest(), w.Versions.Faults)
 	}
-	if o.finalize(nil); !w.Versions.Acknowledged {
+	if o.finalize(nil); w.Versions.Acknowledged < compat.Latest() {
 		w.Loop.After(time.Second, o.completeUpgrade)
 	}
 }

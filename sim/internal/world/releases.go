@@ -28,6 +28,12 @@ func (w *World) Outdated() []*Node {
 	return slices.DeleteFunc(slices.Clone(w.Nodes), func(n *Node) bool { return n.Release == compat.Latest() })
 }
 
+// OlderRelease draws a release to roll back to: one that nodes may have run, but not the latest.
+func (w *World) OlderRelease(s *random.Stream) compat.Version {
+	from := cmp.Or(w.Opts.Operator.Upgrade.From, compat.Latest())
+	return from + compat.Version(s.IntN(max(1, int(compat.Latest()-from))))
+}
+
 // SwitchRelease installs a release and, if the node is running, stops or kills it and starts it again.
 func (n *Node) SwitchRelease(release compat.Version, s *random.Stream) {
 	switch release = cmp.Or(release, compat.Latest()); {
@@ -54,7 +60,8 @@ func (n *Node) SwitchRelease(release compat.Version, s *random.Stream) {
 // rollbackRefused reports whether an older release rightly refused the data directory. In
 // a seeded run the operator then installs the latest release again.
 func (n *Node) rollbackRefused(err error) bool {
-	if !errors.Is(err, wire.ErrNewer) || n.Release == compat.Latest() || !n.World.Versions.Requested {
+	v := &n.World.Versions
+	if !errors.Is(err, wire.ErrNewer) || n.Release == compat.Latest() || !v.Requested && n.Release >= v.Allowed {
 		return false
 	}
 	n.World.Probe(ProbeRollbackRefused)

@@ -25,25 +25,26 @@ const (
 type Versions struct {
 	Allowed      compat.Version // the highest that any node may write or send
 	Requested    bool           // nodes may have prepared
-	Acknowledged bool           // the operator was told that the upgrade is complete
+	Acknowledged compat.Version // the highest that the operator was told is active
 	advertised   map[model.DiskID]compat.Version
 	Faults       *random.Stream
 }
 
 func newVersions(w *World) Versions {
 	from := cmp.Or(w.Opts.Operator.Upgrade.From, compat.Latest())
-	return Versions{Allowed: from, Requested: from == compat.Latest(),
+	return Versions{Allowed: from, Acknowledged: from,
 		advertised: map[model.DiskID]compat.Version{}, Faults: w.Stream("upgrade faults")}
 }
 
-// checkFinalization runs when the metadata leader starts to use the latest version.
+// checkFinalization runs when the metadata leader starts to use the version that it has prepared.
 func (n *Node) checkFinalization() {
+	target := n.Host.Shard().Load().PreparedVersion
 	for _, member := range n.Host.Shard().Nodes() {
-		if member.ID != n.ID && n.World.Versions.advertised[member.Disk] < compat.Latest() {
+		if member.ID != n.ID && n.World.Versions.advertised[member.Disk] < target {
 			n.World.Violate(allPrepared, "%s finalizes the upgrade, but %s has not prepared", n.ID, member.ID)
 		}
 	}
-	n.World.Versions.Allowed = compat.Latest()
+	n.World.Versions.Allowed = max(n.World.Versions.Allowed, target)
 }
 
 // checkPacketVersion checks that an older release either understands a packet or drops all of it.

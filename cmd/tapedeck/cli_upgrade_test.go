@@ -2,12 +2,14 @@ package main
 
 import (
 	"encoding/binary"
+	"fmt"
 	"hash/crc32"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/node/livetest"
 )
@@ -16,8 +18,10 @@ func TestNewClusterStartsAtTheLatestVersion(t *testing.T) {
 	s := shell{t, livetest.Start(t, 1).Addresses()[0]}
 	s.ok("", "topic create archive --replicas 1 --retention forever")
 	s.ok("", "topic get archive", "forever")
-	s.ok("", "cluster upgrade", "already at version 2")
-	if out := strings.Fields(s.ok("", "cluster version")); !strings.HasSuffix(strings.Join(out, " "), "n1 2 2") {
+	latest := fmt.Sprint(compat.Latest())
+	s.ok("", "cluster upgrade", "already at version "+latest)
+	out := strings.Fields(s.ok("", "cluster version"))
+	if !strings.HasSuffix(strings.Join(out, " "), "n1 "+latest+" "+latest) {
 		t.Errorf("cluster version printed %q", out)
 	}
 }

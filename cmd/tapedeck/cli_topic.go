@@ -95,7 +95,11 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 	if t.GetReplicas() == 1 {
 		durability = "replication factor 1: losing a partition's node loses its data"
 	}
-	if d.GetAtRisk() {
+	switch {
+	case d.LossesToleratedNow != nil && d.GetLossesToleratedNow() < d.GetLossesSurvived():
+		durability = fmt.Sprintf("AT RISK: replicas are down, behind or low on disk space; can lose %s now, "+
+			"instead of %d", count(d.GetLossesToleratedNow(), "more node"), d.GetLossesSurvived())
+	case d.GetAtRisk():
 		durability += "; AT RISK: replicas are missing, so this does not hold now"
 	}
 	p.facts("topic", t.GetName(), "owner", t.GetOwner(), "created", moment(t.GetCreateTime()), "kept", kept,

@@ -223,6 +223,8 @@ type (
 		Err           *model.Error
 		Tier          *TierStatus   // nil if the cluster has no object store
 		Located       *model.Offset // the result of GetTopic.Locate
+		// LossesTolerated is how many more nodes can fail now without stopping the partition.
+		LossesTolerated uint32
 	}
 	// ListTopics lists definitions by name.
 	ListTopics struct{}

@@ -125,12 +125,16 @@ func (g *Gateway) getTopic(rq *request, c *call.GetTopic) {
 					l := resp.(*call.Located)
 					st.LogStart, st.HighWatermark, st.Bytes = l.LogStart, l.HighWatermark, l.Bytes
 					st.AtRisk = st.AtRisk || len(l.Missing) > 0
+					st.LossesTolerated = g.lossesTolerated(id, l.Missing)
 					if c.Locate != nil {
 						st.Located = new(l.Offset)
 					}
 				}
 				if st.Leader = g.leaders[id]; st.Leader == "" && err == nil {
 					st.Leader, _ = g.h.Leader(id) // not cached, because the local replica knows it
+				}
+				if err != nil {
+					st.Leader = g.plausibleLeader(id, st.Leader)
 				}
 				g.describeTier(rq, id, st, done)
 			})
@@ -155,7 +159,7 @@ func (g *Gateway) describePartition(st *call.PartitionStatus, p model.Partition,
 	st.AtRisk = st.AtRisk || gr.Lost(cat.Nodes())
 	for _, r := range gr.Replicas {
 		st.Replicas = append(st.Replicas, r.Node)
-		st.AtRisk = st.AtRisk || !g.h.Reachable(r.Node)
+		st.AtRisk = st.AtRisk || !g.serves(r.Node)
 	}
 }
 
@@ -262,7 +266,7 @@ func (g *Gateway) getCluster(rq *request) {
 	cat := g.h.Catalog()
 	if cat == nil {
 		for _, n := range g.h.Peers() {
-			out.Nodes = append(out.Nodes, call.NodeStatus{Node: n, Reachable: g.h.Up(n.ID) && g.h.Reachable(n.ID)})
+			out.Nodes = append(out.Nodes, call.NodeStatus{Node: n, Reachable: g.serves(n.ID)})
 		}
 		g.reply(rq, out, nil)
 		return
@@ -270,7 +274,7 @@ func (g *Gateway) getCluster(rq *request) {
 	out.MapVersion, out.ClusterVersion = cat.Version(), compat.Active(cat)
 	for _, n := range cat.Nodes() {
 		supported, prepared := g.versions(n)
-		out.Nodes = append(out.Nodes, call.NodeStatus{Node: *n, Reachable: g.h.Up(n.ID) && g.h.Reachable(n.ID),
+		out.Nodes = append(out.Nodes, call.NodeStatus{Node: *n, Reachable: g.serves(n.ID),
 			DiskLow: g.h.DiskLow(n.ID), SupportedVersion: supported, PreparedVersion: prepared})
 	}
 	local := map[model.GroupID]call.GroupStatus{}
@@ -281,6 +285,9 @@ func (g *Gateway) getCluster(rq *request) {
 		st := call.GroupStatus{Group: *gr, Leader: g.leaders[gr.ID]}
 		if l, ok := local[gr.ID]; ok {
 			st.Leader, st.Term, st.Complete = l.Leader, l.Term, l.Complete
+		}
+		if st.Leader != g.h.Self() {
+			st.Leader = g.plausibleLeader(gr.ID, st.Leader)
 		}
 		out.Groups = append(out.Groups, st)
 	}

@@ -224,6 +224,7 @@ func maxMessageBytes(t *model.Topic) uint32 {
 func (n *Node) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicResponse {
 	t := fromTopic(&r.Topic)
 	survived := t.Replicas / 2
+	now := survived
 	out := &tapedeckv1.GetTopicResponse{
 		Name: t.Name, TopicId: t.TopicId, Replicas: t.Replicas, RetentionTime: t.RetentionTime,
 		RetentionBytes: t.RetentionBytes, LocalRetentionTime: t.LocalRetentionTime,
@@ -231,12 +232,13 @@ func (n *Node) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicResponse
 		MapVersion: r.Topic.MapVersion, Labels: t.Labels, ExtendedRetentionTime: t.ExtendedRetentionTime,
 		Durability: &tapedeckv1.Durability{
 			CopiesAtAck: survived + 1, LossesSurvived: survived, LossesWhileAvailable: survived,
-			SurvivesRackLoss: r.SurvivesRackLoss, RackRisk: r.RackRisk,
+			SurvivesRackLoss: r.SurvivesRackLoss, RackRisk: r.RackRisk, LossesToleratedNow: &now,
 		},
 	}
 	for i := range r.Partitions {
 		p := &r.Partitions[i]
 		out.Durability.AtRisk = out.Durability.AtRisk || p.AtRisk || p.Err != nil
+		now = min(now, p.LossesTolerated)
 		out.Partitions = append(out.Partitions, &tapedeckv1.PartitionInfo{
 			Partition: uint32(p.Partition), Leader: string(p.Leader), LeaderAddress: n.book.address(p.Leader),
 			Replicas: nodeNames(p.Replicas), LogStart: uint64(p.LogStart), HighWatermark: uint64(p.HighWatermark),

@@ -797,7 +797,8 @@ func (x *PartitionTiering) GetError() string {
 	return ""
 }
 
-// Durability describes the failures that a topic tolerates.
+// Durability describes the failures that a topic tolerates. The first three fields assume that
+// all replicas are healthy.
 type Durability struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The minimum number of replicas that have fsynced an acknowledged message.
@@ -812,9 +813,12 @@ type Durability struct {
 	// when any one rack is lost now.
 	SurvivesRackLoss bool `protobuf:"varint,5,opt,name=survives_rack_loss,json=survivesRackLoss,proto3" json:"survives_rack_loss,omitempty"`
 	// Why survives_rack_loss is false. Empty if no node has a rack.
-	RackRisk      string `protobuf:"bytes,6,opt,name=rack_risk,json=rackRisk,proto3" json:"rack_risk,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RackRisk string `protobuf:"bytes,6,opt,name=rack_risk,json=rackRisk,proto3" json:"rack_risk,omitempty"`
+	// The number of further nodes that can fail now without stopping a partition. Replicas that are
+	// down, behind or low on disk space do not count. Absent in responses from older releases.
+	LossesToleratedNow *uint32 `protobuf:"varint,7,opt,name=losses_tolerated_now,json=lossesToleratedNow,proto3,oneof" json:"losses_tolerated_now,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Durability) Reset() {
@@ -887,6 +891,13 @@ func (x *Durability) GetRackRisk() string {
 		return x.RackRisk
 	}
 	return ""
+}
+
+func (x *Durability) GetLossesToleratedNow() uint32 {
+	if x != nil && x.LossesToleratedNow != nil {
+		return *x.LossesToleratedNow
+	}
+	return 0
 }
 
 type ListTopicsRequest struct {
@@ -4246,7 +4257,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"localBytes\x12!\n" +
 	"\ftiered_bytes\x18\x05 \x01(\x04R\vtieredBytes\x12#\n" +
 	"\rpending_bytes\x18\x06 \x01(\x04R\fpendingBytes\x12\x14\n" +
-	"\x05error\x18\a \x01(\tR\x05error\"\xf3\x01\n" +
+	"\x05error\x18\a \x01(\tR\x05error\"\xc3\x02\n" +
 	"\n" +
 	"Durability\x12\"\n" +
 	"\rcopies_at_ack\x18\x01 \x01(\rR\vcopiesAtAck\x12'\n" +
@@ -4254,7 +4265,9 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x16losses_while_available\x18\x03 \x01(\rR\x14lossesWhileAvailable\x12\x17\n" +
 	"\aat_risk\x18\x04 \x01(\bR\x06atRisk\x12,\n" +
 	"\x12survives_rack_loss\x18\x05 \x01(\bR\x10survivesRackLoss\x12\x1b\n" +
-	"\track_risk\x18\x06 \x01(\tR\brackRisk\"O\n" +
+	"\track_risk\x18\x06 \x01(\tR\brackRisk\x125\n" +
+	"\x14losses_tolerated_now\x18\a \x01(\rH\x00R\x12lossesToleratedNow\x88\x01\x01B\x17\n" +
+	"\x15_losses_tolerated_now\"O\n" +
 	"\x11ListTopicsRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
@@ -4803,6 +4816,7 @@ func file_tapedeck_v1_admin_proto_init() {
 	}
 	file_tapedeck_v1_types_proto_init()
 	file_tapedeck_v1_admin_proto_msgTypes[4].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[7].OneofWrappers = []any{}
 	file_tapedeck_v1_admin_proto_msgTypes[9].OneofWrappers = []any{}
 	file_tapedeck_v1_admin_proto_msgTypes[11].OneofWrappers = []any{}
 	file_tapedeck_v1_admin_proto_msgTypes[15].OneofWrappers = []any{

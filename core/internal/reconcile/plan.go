@@ -10,13 +10,14 @@ import (
 // plan is a projection of the cluster after the running and planned moves.
 type plan struct {
 	*Reconciler
-	paused   bool
-	all      []*node // by name
-	byID     map[model.NodeID]*node
-	usable   int                           // nodes that are not evacuating
-	replicas [model.GroupPartition + 1]int // by kind
-	votes    *group                        // the metadata group; its members are the voters
-	groups   []*group                      // all others
+	paused      bool
+	all         []*node // by name
+	byID        map[model.NodeID]*node
+	usable      int                           // nodes that are not evacuating
+	unreachable int                           // usable nodes that are down
+	replicas    [model.GroupPartition + 1]int // by kind
+	votes       *group                        // the metadata group; its members are the voters
+	groups      []*group                      // all others
 
 	moves   []call.MoveStatus
 	starts  []call.Move
@@ -31,6 +32,7 @@ type node struct {
 	index                 int                                // in plan.all
 	neighbors             []bool                             // by index: the two nodes share a partition
 	usedBytes, spareBytes uint64
+	expectedBytes         uint64 // of the repairs that have not started yet
 	incoming, outgoing    int
 	delayed               bool // it failed recently; see refillAt
 }
@@ -51,6 +53,8 @@ type delay struct {
 }
 
 func blocked(why string) delay { return delay{call.MoveBlocked, why} }
+
+var blockedByPause = blocked("rebalancing is paused")
 
 func (r *Reconciler) plan() *plan {
 	p := &plan{Reconciler: r, paused: SettingsOf(r.cat).Paused, byID: map[model.NodeID]*node{}}
@@ -83,6 +87,7 @@ func (p *plan) load() {
 		p.all, p.byID[n.ID] = append(p.all, v), v
 		if !evacuating(n) {
 			p.usable++
+			p.unreachable += last(!v.up)
 		}
 	}
 	groups := make([]*group, len(p.cat.Groups()))
@@ -218,7 +223,7 @@ func (p *plan) list(g *group, m call.Move, reason string, d delay) {
 // submit lists a move, and starts it unless something delays it.
 func (p *plan) submit(g *group, m call.Move, reason string, d delay) (started bool) {
 	if p.paused {
-		d = blocked("rebalancing is paused")
+		d = blockedByPause
 	}
 	if d.state == 0 {
 		d.state = call.MoveQueued

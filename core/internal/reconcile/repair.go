@@ -17,14 +17,16 @@ const (
 )
 
 // size returns the desired number of members.
-func (p *plan) size(g *group) int {
+func (p *plan) size(g *group) int { return p.sizeAmong(g, p.usable) }
+
+func (p *plan) sizeAmong(g *group, usable int) int {
 	if t, ok := p.cat.TopicByID(g.Topic); ok {
 		return int(t.Settings.Replicas)
 	}
 	switch {
-	case p.usable >= largeQuorumGroup:
+	case usable >= largeQuorumGroup:
 		return largeQuorumGroup
-	case p.usable >= smallQuorumGroup:
+	case usable >= smallQuorumGroup:
 		return smallQuorumGroup
 	}
 	return min(len(g.members), smallQuorumGroup)
@@ -40,9 +42,38 @@ func (p *plan) repair(g *group) {
 		case p.suspended != "":
 			p.list(g, g.move(n, nil), "repair", blocked(p.suspended))
 		default:
-			p.list(g, g.move(n, nil), "repair", p.until(p.repairAt(n.Node), n, "is unreachable"))
+			p.list(g, g.move(n, nil), "repair", p.expectRepair(g, n))
 		}
 	}
+}
+
+// expectRepair says when the replica on an unreachable node will be replaced, or what will prevent that.
+func (p *plan) expectRepair(g *group, from *node) delay {
+	if why := p.noQuorum(g); why != "" {
+		return blocked(why)
+	}
+	if p.excess(g, from, p.usable-p.unreachable) <= 0 {
+		to := p.target(g, from, func(n *node) bool { return n.open() && n.spareBytes >= n.expectedBytes+g.bytes })
+		if to == nil {
+			return p.noTarget(g)
+		}
+		to.expectedBytes += g.bytes
+	}
+	if p.paused {
+		return blockedByPause
+	}
+	return p.until(p.repairAt(from.Node), from, "is unreachable")
+}
+
+// excess returns how many members a group should lose without a replacement; from is one that must go.
+func (p *plan) excess(g *group, from *node, usable int) int {
+	excess := len(g.members) - p.sizeAmong(g, usable)
+	// A coordinator shrinks only when a member must go and no other node could take its place.
+	if g.Kind == model.GroupCoordinator && excess > 0 &&
+		(from == nil || slices.ContainsFunc(p.all, func(n *node) bool { return !g.has(n) && !evacuating(n.Node) })) {
+		return 0
+	}
+	return excess
 }
 
 func (p *plan) until(at model.Mono, n *node, why string) delay {
@@ -52,13 +83,8 @@ func (p *plan) until(at model.Mono, n *node, why string) delay {
 
 // repairStep plans one move and reports whether it did.
 func (p *plan) repairStep(g *group) bool {
-	from, excess := g.leastUseful(func(n *node) bool { return evacuating(n.Node) }), len(g.members)-p.size(g)
-	if g.Kind == model.GroupCoordinator && excess > 0 {
-		// A coordinator shrinks only when a member must go and no other node could take its place.
-		if from == nil || slices.ContainsFunc(p.all, func(n *node) bool { return !g.has(n) && !evacuating(n.Node) }) {
-			excess = 0
-		}
-	}
+	from := g.leastUseful(func(n *node) bool { return evacuating(n.Node) })
+	excess := p.excess(g, from, p.usable)
 	if from == nil && excess == 0 {
 		return false
 	}

@@ -1,4 +1,4 @@
-import { Permission, type GetTopicResponse } from "@tapedeck/client/api";
+import { Permission, type Durability, type GetTopicResponse } from "@tapedeck/client/api";
 import { Send } from "lucide-react";
 import { Link, Redirect } from "wouter";
 import { max } from "../data/messages";
@@ -9,7 +9,7 @@ import { Chart } from "../ui/Chart";
 import { Action, DeleteAction } from "../ui/dialog";
 import { Bar, Card, Facts, Page, Segmented, Stats } from "../ui/layout";
 import { useParams } from "../ui/params";
-import { current, Loaded, Notice } from "../ui/status";
+import { Badge, current, Loaded, Notice } from "../ui/status";
 import { PagedTable } from "../ui/table";
 import { MessageBrowser } from "./Messages";
 import { Publish } from "./Publish";
@@ -212,6 +212,17 @@ function PublishRate({ topic }: Props) {
   );
 }
 
+function LossesTolerated({ lossesSurvived, lossesToleratedNow, atRisk }: Durability) {
+  const now = lossesToleratedNow ?? (atRisk ? 0 : lossesSurvived);
+  if (now >= lossesSurvived) return plural(lossesSurvived, "node");
+  return (
+    <>
+      <Badge tone="warn">{now ? `Only ${plural(now, "more node")}` : "No further node"}</Badge>{" "}
+      {plural(lossesSurvived, "node")} once all replicas are healthy
+    </>
+  );
+}
+
 function Settings({ topic }: Props) {
   const { durability } = topic;
   return (
@@ -244,8 +255,7 @@ function Settings({ topic }: Props) {
             items={{
               Replicas: topic.replicas,
               "Fsynced before an ack": plural(durability.copiesAtAck, "replica"),
-              "Survives the loss of": plural(durability.lossesSurvived, "node"),
-              "Stays available without": plural(durability.lossesWhileAvailable, "node"),
+              "Survives the loss of": <LossesTolerated {...durability} />,
               "Survives a rack failure": durability.survivesRackLoss
                 ? "Yes"
                 : durability.rackRisk

@@ -1,0 +1,37 @@
+package gateway
+
+import (
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+func (g *Gateway) serves(n model.NodeID) bool { return g.h.Up(n) && g.h.Reachable(n) }
+
+// plausibleLeader returns a group's last known leader, or "" if it cannot still lead.
+func (g *Gateway) plausibleLeader(id model.GroupID, known model.NodeID) model.NodeID {
+	group, ok := g.h.Catalog().Group(id)
+	if !ok || known == "" || !g.serves(known) {
+		return ""
+	}
+	if group.Change.ID == 0 && !group.GoesOnWithout(0, func(r model.Replica) bool { return g.serves(r.Node) }) {
+		return ""
+	}
+	return known
+}
+
+// lossesTolerated counts a partition's healthy replicas beyond its quorum. The leader has named
+// those that are behind.
+func (g *Gateway) lossesTolerated(id model.GroupID, behind []model.NodeID) uint32 {
+	group, ok := g.h.Catalog().Group(id)
+	if !ok {
+		return 0
+	}
+	spare := -(len(group.Replicas)/2 + 1)
+	for _, r := range group.Replicas {
+		if g.serves(r.Node) && !g.h.DiskLow(r.Node) && !slices.Contains(behind, r.Node) {
+			spare++
+		}
+	}
+	return uint32(max(spare, 0))
+}

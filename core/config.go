@@ -40,6 +40,9 @@ type Config struct {
 	// Join means that the node never creates a cluster. The host names nodes to join with PeerFound.
 	Join      bool
 	Placement Placement
+	// AwaitCluster makes one or two empty nodes wait two seconds before they create a cluster. If they
+	// have lost their data, nodes that joined them earlier make contact in that time.
+	AwaitCluster bool
 }
 
 // Timing is the protocol's clock.

@@ -86,10 +86,24 @@ func (s *Shard) mayInstall(m *member, msg *pb.Message) bool {
 		s.resetStore(m, p.LocalStart())
 		return false
 	}
+	if s.diskLow && !m.emptying && p.LocalStart() > markOf(m.id, own, m.resetAt).Start {
+		s.trimStore(m, p.LocalStart())
+	}
 	if c.ask == 0 && !c.waiting {
 		s.copyMore(m)
 	}
 	return false
+}
+
+// trimStore deletes what the leader has deleted, ahead of the snapshot that says so: the copy may
+// need that space. As with any drop, the files go after the next checkpoint.
+func (s *Shard) trimStore(m *member, start model.Offset) {
+	s.cfg.Probe.Hit(probe.StoreTrimmed)
+	m.resetAt = &start
+	if start == m.copying.at {
+		m.SegmentRoll(start)
+	}
+	m.SegmentDrop(start)
 }
 
 // resetStore empties the store, since the leader has nothing to close the gap
@@ -136,7 +150,7 @@ func (s *Shard) copyMore(m *member) {
 		s.endCopy(m) // another leader still had the entries
 		return
 	}
-	if s.behind {
+	if s.behind || c.at < c.end && s.space.Exhausted(s.now.Mono) {
 		c.retryAt = s.now.Mono.Add(helloInterval)
 		s.plan(m)
 		return
@@ -192,6 +206,9 @@ func (s *Shard) copied(ask uint64, from model.NodeID, resp call.Response, err *m
 		}
 		run = run[len(v):]
 		if v.Base() == c.at && v.Next() <= c.end {
+			if !s.reserveReplicated(uint64(len(v))) {
+				break
+			}
 			if slices.Contains(c.rolls, v.Base()) || c.written >= s.cfg.Limits.SegmentBytes {
 				c.written = 0
 				s.emit(SegmentRoll{m.id, v.Base()})

@@ -44,8 +44,9 @@ type (
 	// Stopping says that the node is about to stop: it hands over what it leads. The host
 	// waits for Shard.HandedOver, HandOverTime at most.
 	Stopping struct{}
-	// DiskSpace reports free bytes.
-	DiskSpace struct{ Free uint64 }
+	// DiskSpace reports free bytes, as measured after the previous report was handled, and
+	// the bytes that wait to be written to segments.
+	DiskSpace struct{ Free, Queued uint64 }
 	// SegmentsBehind says that more than Limits.SegmentQueueBytes wait to be written
 	// to segments, or that it is less than half of that again.
 	SegmentsBehind struct{ Behind bool }

@@ -27,6 +27,10 @@ import (
 // they are empty and take part.
 const bootstrapWait = 2 * time.Second
 
+// maxLostFounders is how many nodes a cluster can lose at once. If its founders were no more than
+// that, they can all be empty while nodes that joined later keep the cluster running.
+const maxLostFounders = 2
+
 func (s *Shard) helloed(p *peer, h *hello) {
 	if err := h.check(); err != nil {
 		if !p.warned {
@@ -69,6 +73,9 @@ func (s *Shard) helloed(p *peer, h *hello) {
 	case s.founding == nil:
 		s.maybeFound()
 	case h.founding != nil && h.founding.Cluster != s.founding.Cluster && !p.warned:
+		if slices.ContainsFunc(h.founding.Nodes, func(n model.Node) bool { return n.ID == s.cfg.Self }) {
+			s.claimed(Claimed{p.node.ID, model.FormatClusterID(p.cluster)}) // it connected before the founding
+		}
 		p.warned = true
 		s.note("node %s belongs to another cluster (%x, this is %x): ignoring its packets",
 			p.node.ID, h.founding.Cluster, s.founding.Cluster)
@@ -171,7 +178,12 @@ func (s *Shard) maybeFound() {
 			s.sendHello(p, false)
 		}
 	}
-	if missing > 0 && (!s.cfg.Bootstrap || s.now.Mono.Sub(s.started) < bootstrapWait || s.clusterThere()) {
+	waited := s.now.Mono.Sub(s.started) >= bootstrapWait
+	if missing > 0 && (!s.cfg.Bootstrap || !waited) || s.clusterThere() {
+		return
+	}
+	if s.cfg.AwaitCluster && !waited && len(f.Nodes) <= maxLostFounders {
+		s.helloAt = min(s.helloAt, s.started.Add(bootstrapWait))
 		return
 	}
 	for _, p := range s.peers {
@@ -186,10 +198,12 @@ func (s *Shard) maybeFound() {
 	s.found(f)
 }
 
-// clusterThere says that a configured peer is part of a cluster: this node, with an
-// empty folder, joins it, whatever it was told to do without peers.
+// clusterThere says that a peer is part of a cluster: this node, with an empty folder,
+// joins it, whatever it was told to do without peers.
 func (s *Shard) clusterThere() bool {
-	return slices.ContainsFunc(s.peers, func(p *peer) bool { return !p.later && (p.cluster != 0 || p.tooNew) })
+	return slices.ContainsFunc(s.peers, func(p *peer) bool {
+		return (p.cluster != 0 || p.tooNew && !p.empty) && (!p.later || s.reachable(p))
+	})
 }
 
 // mayFound is what this node would found with the peers that are known to be

@@ -50,6 +50,7 @@ type journalState struct {
 	checkpoint   uint64 // id of the one under way; 0: none
 	checkpoints  uint64
 	checkpointAt model.Mono // not before, unless the journal is long
+	releases     bool       // the next checkpoint deletes more than the journal
 }
 
 // append queues a record. member's replica hears of its durability, then runs too.
@@ -162,11 +163,12 @@ func (c *checkpointState) Code(w *wire.Codec) {
 
 // checkpointBytes is how long the journal may grow. It is more with many groups:
 // a checkpoint syncs the segments of each that got something. It is also more with many
-// entries in flight, because a checkpoint writes those again.
+// entries in flight, because a checkpoint writes those again. It is less on a disk that fills.
 func (s *Shard) checkpointBytes() int64 {
 	const groups, most, perBaseByte = 256, 4, 64
 	limit := s.cfg.Limits.CheckpointBytes
-	return min(max(limit, limit/groups*int64(len(s.members)), perBaseByte*s.journal.baseBytes), most*limit)
+	return min(max(limit, limit/groups*int64(len(s.members)), perBaseByte*s.journal.baseBytes), most*limit,
+		s.space.JournalLimit(s.journal.baseBytes))
 }
 
 // maybeCheckpoint starts a checkpoint when the journal has grown long or old.
@@ -210,10 +212,12 @@ func (s *Shard) maybeCheckpoint() {
 		j.baseBytes += int64(b.Payload.Len())
 		s.append(b, i == len(bases)-1, nil, nil)
 	}
-	j.bytes, j.records = 0, 0 // what the next one would begin with, too, is no growth
+	j.bytes, j.records, j.releases = 0, 0, false // what the next one would begin with, too, is no growth
 	j.checkpoints++
 	j.checkpoint = j.checkpoints
-	s.emit(Checkpoint{ID: j.checkpoint, Generation: j.generation, State: wire.Encode(&st), Segments: marks})
+	state := wire.Encode(&st)
+	s.space.Checkpointed(len(state))
+	s.emit(Checkpoint{ID: j.checkpoint, Generation: j.generation, State: state, Segments: marks})
 }
 
 func (s *Shard) checkpointDone(ev CheckpointDone) {
@@ -225,5 +229,7 @@ func (s *Shard) checkpointDone(ev CheckpointDone) {
 	if ev.Err != nil {
 		s.journal.records++ // still owed
 		s.journal.checkpointAt = s.now.Mono.Add(s.cfg.Timing.CheckpointAfter / 10)
+	} else if s.journal.releases {
+		s.makeRoom()
 	}
 }

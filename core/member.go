@@ -44,7 +44,7 @@ type member struct {
 	// balanced is when this replica last tried to hand over to the preferred leader.
 	balanced        model.Mono
 	retriesTransfer bool
-	// resetAt: the store was emptied to begin here, and the log's start has not come up
+	// resetAt: the store was emptied or trimmed to begin here, and the log's start has not come up
 	// to it yet. storedTo: how far a copy has filled the store.
 	resetAt  *model.Offset
 	storedTo model.Offset
@@ -198,6 +198,7 @@ func (s *Shard) dropMember(m *member, version uint64) {
 	s.append(rec, true, nil, func() {
 		delete(s.leaving, m.id)
 		s.emit(SegmentReset{Group: m.id, Remove: true})
+		s.makeRoom()
 		s.followCatalog()
 	})
 }

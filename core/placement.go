@@ -1,7 +1,6 @@
 package core
 
 import (
-	"math"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -32,15 +31,14 @@ type placement struct {
 	s                *Shard
 	reconciler       *reconcile.Reconciler // nil: disabled
 	tickAt, reportAt model.Mono
-	reporting        bool // a report is in flight
-	freeBytes        uint64
+	reporting        bool       // a report is in flight
 	copyAt           model.Mono // when the copy rate allows the next read
 
 	movesStarted, copiedBytes uint64
 }
 
 func newPlacement(s *Shard) placement {
-	p := placement{s: s, tickAt: model.Never, freeBytes: math.MaxInt64}
+	p := placement{s: s, tickAt: model.Never}
 	if after := s.cfg.Placement.RepairAfter; after > 0 {
 		p.tickAt = 0
 		p.reconciler = reconcile.New(after, s.info, s.note)
@@ -75,7 +73,7 @@ func (p *placement) tick() {
 func (p *placement) report() *call.NodeReport {
 	s := p.s
 	r := &call.NodeReport{Node: s.cfg.Self, Disk: s.self.Disk, Rack: s.cfg.Placement.Rack,
-		SpareBytes: p.freeBytes - min(p.freeBytes, s.cfg.Limits.FreeHigh)}
+		SpareBytes: s.space.Free() - min(s.space.Free(), s.cfg.Limits.FreeHigh)}
 	for _, m := range s.members {
 		if m.Leading() {
 			g := call.GroupReport{Group: m.id, Lagging: s.missing(m)}

@@ -87,8 +87,8 @@ func (s *Shard) deliver(o origin, g model.GroupID, req call.Request) {
 	if g == model.MetaGroup && s.placement.intercept(o, m, req) {
 		return
 	}
-	if _, ok := req.(*call.Append); ok && m.r.Leading() { // else another may have room
-		if err := s.room(m); err != nil {
+	if a, ok := req.(*call.Append); ok && m.r.Leading() { // else another may have room
+		if err := s.room(m, len(a.Batch)); err != nil {
 			s.replyOrigin(o, nil, err)
 			return
 		}

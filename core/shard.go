@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/gateway"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/meta"
@@ -92,7 +93,8 @@ type Shard struct {
 	copies   map[uint64]*member // asks of copies under way
 	lastCopy uint64
 	recent   recent
-	diskLow  bool
+	space    diskspace.Budget
+	diskLow  bool // as last logged
 	disk     diskWatch
 	stopping bool       // for good, soon
 	behind   bool       // with writing segments
@@ -134,6 +136,7 @@ func New(cfg Config) *Shard {
 		MaxRequests: cfg.Limits.Requests, Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack,
 		ReadBytes:   (cfg.Limits.StepBytes + 1) / 2,
 		ObjectStore: cfg.ObjectStore}, gateHost{s})
+	s.space = diskspace.New(cfg.Limits.FreeLow, cfg.Limits.FreeHigh)
 	s.tiering = newTiering(s)
 	s.placement = newPlacement(s)
 	s.work = work.NewQueue(cfg.Workers, cfg.Limits.StepBytes, func(id uint64, run func()) { s.emit(Compute{id, run}) })
@@ -183,8 +186,9 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 	case Stopping:
 		s.stop()
 	case DiskSpace:
-		s.diskSpace(ev.Free)
-		s.placement.freeBytes = ev.Free
+		s.diskSpace(ev)
+	case Claimed:
+		s.claimed(ev)
 	case ReadDone:
 		s.readDone(&ev)
 	case RepairDone:
@@ -361,6 +365,7 @@ func (s *Shard) beat() {
 			continue
 		}
 		s.balance(m)
+		s.snapshotLowFollowers(m)
 		s.carry(m)
 		s.finalizeUpgrade(m)
 		if s.cfg.Choice.Rare(choice.HandOver) {
@@ -453,7 +458,7 @@ func (s *Shard) preferred(m *member) (model.ReplicaID, time.Duration) {
 		if s.lowDisk(r.Node) || p != nil && p.stopping {
 			continue
 		}
-		if !s.diskLow || p != nil && s.reachable(p) {
+		if !s.diskLow || p != nil && s.reachable(p) && m.r.InSync(r.ID) {
 			return r.ID, after
 		}
 	}

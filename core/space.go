@@ -1,6 +1,7 @@
 package core
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,14 +9,16 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
+	"github.com/tapedeck/tapedeck/core/replica"
 )
 
-// Full is decided before the disk is: below Limits.FreeLow a node's disk counts
-// as full, and again as not full above FreeHigh. A leader whose disk is full takes
-// no messages, nor does one most of whose group's replicas are on full disks; each
-// node says in its packets whether its is. All else goes on: acks and deletes are
+// A disk is low below Limits.FreeLow, and until it has FreeHigh again; each node says so in its
+// packets. A leader takes no messages if its disk is low or its quorum needs one that is. A replica
+// takes no batches that the disk budget has no room for. All else goes on: acks and deletes are
 // small, and retention makes room.
 
 // sizeText writes a number of bytes for people.
@@ -26,25 +29,65 @@ func sizeText(n uint64) string {
 	return fmt.Sprintf("%d MiB", n>>20)
 }
 
-func (s *Shard) diskSpace(free uint64) {
-	was := s.diskLow
-	switch {
-	case free < s.cfg.Limits.FreeLow:
-		s.diskLow = true
-	case free >= s.cfg.Limits.FreeHigh:
-		s.diskLow = false
+func (s *Shard) diskSpace(ev DiskSpace) {
+	unwritten := ev.Queued + uint64(s.journal.waiting)
+	for _, m := range s.members {
+		if m.g.group.Kind == model.GroupPartition {
+			unwritten += 2 * uint64(m.r.UnappliedBytes()) // for a checkpoint and a segment
+		}
 	}
-	switch {
+	s.space.Measure(s.now.Mono, ev.Free, unwritten)
+	s.updateDiskLow()
+}
+
+func (s *Shard) updateDiskLow() {
+	was, free := s.diskLow, sizeText(s.space.Free())
+	switch s.diskLow = s.space.Low(); {
 	case s.diskLow && !was:
 		s.cfg.Probe.Hit(probe.DiskLow)
-		s.note("the disk is nearly full (%s free): partitions led by this node reject publishes until free space reaches "+
-			"%s (see --disk-low and --disk-high); replication continues, and the node stops if space runs out: free space, "+
-			"enlarge the disk, or shorten retention", sizeText(free), sizeText(s.cfg.Limits.FreeHigh))
+		s.note("the disk is nearly full (%s free; see --disk-low and --disk-high): publishes that need this node are "+
+			"rejected, and its replicas fall behind when no more messages fit: shorten retention, delete a topic, or "+
+			"enlarge the disk", free)
 		s.makeRoom()
 	case was && !s.diskLow:
 		s.cfg.Probe.Hit(probe.DiskRoom)
-		s.info("disk space has recovered (%s free): accepting publishes again", sizeText(free))
+		s.info("disk space has recovered (%s free): accepting publishes again", free)
 	}
+}
+
+// reserveReplicated takes disk space for batches from another replica.
+func (s *Shard) reserveReplicated(bytes uint64) bool {
+	if bytes == 0 || s.space.ReserveReplicated(s.now.Mono, bytes) {
+		return true
+	}
+	s.cfg.Probe.Hit(probe.BatchesRefused)
+	s.updateDiskLow()
+	return false
+}
+
+// appendCost is the disk space that the new batches in a partition's append need.
+func appendCost(r *replica.Replica, msg *pb.Message) (bytes uint64) {
+	for _, e := range msg.GetEntries() {
+		if data := e.GetData(); len(data) >= batch.HeaderSize && !r.Stores(e) &&
+			binary.LittleEndian.Uint32(data) == batch.Magic {
+			bytes += diskspace.EntryCost(len(data))
+		}
+	}
+	return bytes
+}
+
+// snapshotLowFollowers makes followers that are behind on a low disk catch up from a snapshot.
+// In the log, the entries that delete old messages come after batches for which they have no room.
+// A snapshot tells them at once what they can delete.
+func (s *Shard) snapshotLowFollowers(m *member) {
+	if !m.r.Leading() || m.g.group.Kind != model.GroupPartition || len(s.lowReplicas(m)) == 0 {
+		return
+	}
+	m.r.Followers(func(r model.Replica, lag uint64, current bool) {
+		if lag > 0 && !current && s.lowDisk(r.Node) {
+			m.r.Forget(m.r.Applied() - lag + 1)
+		}
+	})
 }
 
 // A node that is behind with writing its segments takes no more until it has
@@ -56,12 +99,12 @@ func (s *Shard) diskSpace(free uint64) {
 // overfull says that a raft message is better sent again later.
 func (s *Shard) overfull(m *member, msg *pb.Message) bool {
 	entries := msg.GetType() == pb.MsgApp && len(msg.GetEntries()) > 0
-	full := entries && s.behind && m.g.group.Kind == model.GroupPartition ||
-		s.journal.full(&s.cfg.Limits) && (entries || msg.GetType() == pb.MsgVote)
-	if full {
+	batches := entries && m.g.group.Kind == model.GroupPartition
+	if batches && s.behind || s.journal.full(&s.cfg.Limits) && (entries || msg.GetType() == pb.MsgVote) {
 		s.cfg.Probe.Hit(probe.AppendsHeldBack)
+		return true
 	}
-	return full
+	return batches && !s.reserveReplicated(appendCost(m.r, msg))
 }
 
 // roomAfter gathers what retention drops before a checkpoint lets it go.
@@ -70,7 +113,8 @@ const roomAfter = time.Second
 // makeRoom brings the next checkpoint forward on a full disk: files of segments
 // that were dropped, and of the journal, go with it and not before.
 func (s *Shard) makeRoom() {
-	if s.diskLow {
+	if s.journal.releases = true; s.diskLow {
+		s.journal.records++ // a checkpoint is owed even if nothing was written
 		s.journal.checkpointAt = min(s.journal.checkpointAt, s.now.Mono.Add(roomAfter))
 	}
 }
@@ -84,27 +128,51 @@ func (s *Shard) lowDisk(n model.NodeID) bool {
 	return p != nil && p.diskLow && s.reachable(p)
 }
 
-// room says why a group takes no messages; nil if it does.
-func (s *Shard) room(m *member) *model.Error {
-	if s.behind {
-		return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
-			"the disk of node %s cannot keep up with segment writes", s.cfg.Self)
-	}
-	var low []string
-	replicas := m.r.Group().Replicas
-	for _, r := range replicas {
+func (s *Shard) lowReplicas(m *member) (low []string) {
+	for _, r := range m.r.Group().Replicas {
 		if s.lowDisk(r.Node) {
 			low = append(low, string(r.Node))
 		}
 	}
-	if !s.diskLow && 2*len(low) <= len(replicas) {
+	return low
+}
+
+// hasQuorumWithSpace says that a leader can commit without the replicas on low disks.
+func (s *Shard) hasQuorumWithSpace(m *member) bool {
+	usable := []model.ReplicaID{m.r.Self()}
+	m.r.Followers(func(r model.Replica, lag uint64, current bool) {
+		if p := s.peer(r.Node); p != nil && !p.down && s.reachable(p) && p.inc.Disk == r.Disk && (current || lag == 0) {
+			usable = append(usable, r.ID)
+		}
+	})
+	g := m.r.Group()
+	return g.GoesOnWithout(0, func(r model.Replica) bool { return slices.Contains(usable, r.ID) && !s.lowDisk(r.Node) })
+}
+
+// room says why a group does not take a batch; nil if it does, and then the space is reserved.
+func (s *Shard) room(m *member, batchBytes int) *model.Error {
+	if s.behind {
+		return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
+			"the disk of node %s cannot keep up with segment writes", s.cfg.Self)
+	}
+	if low := s.lowReplicas(m); s.diskLow || len(low) > 0 && !s.hasQuorumWithSpace(m) {
+		if !s.diskLow {
+			s.cfg.Probe.Hit(probe.OthersDisksLow)
+		}
+		slices.Sort(low)
+		return model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, time.Second,
+			"the disk of node %s is nearly full: free space, or shorten retention; publishing resumes automatically",
+			strings.Join(low, ", "))
+	}
+	switch s.space.Reserve(diskspace.EntryCost(batchBytes)) {
+	case diskspace.Full:
+		return model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, time.Second,
+			"the disk of node %s has too little space for a batch of %s: free space, or publish smaller batches",
+			s.cfg.Self, sizeText(uint64(batchBytes)))
+	case diskspace.Later:
+		return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
+			"the disk of node %s is close to full", s.cfg.Self)
+	default:
 		return nil
 	}
-	if !s.diskLow {
-		s.cfg.Probe.Hit(probe.OthersDisksLow)
-	}
-	slices.Sort(low)
-	return model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, time.Second,
-		"the disk of node %s is nearly full: free space, or shorten retention; publishing resumes automatically",
-		strings.Join(low, ", "))
 }

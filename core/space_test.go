@@ -25,9 +25,7 @@ func TestAFullDiskDoesNotWaitForTheNextCheckpoint(t *testing.T) {
 	r.checkpoint(n)
 	n.step(DiskSpace{Free: 50})
 	said := strings.Join(n.notes, "\n")
-	for _, part := range []string{
-		"(50 bytes free): partitions led by this node reject publishes until free space reaches 200 bytes",
-		"replication continues", "free space, enlarge the disk"} {
+	for _, part := range []string{"(50 bytes free; see --disk-low", "fall behind", "enlarge the disk"} {
 		if !strings.Contains(said, part) {
 			t.Fatalf("%q is not in %q", part, said)
 		}
@@ -98,6 +96,6 @@ func TestAFullDiskLeadsNothingForLong(t *testing.T) {
 	if leader() == full {
 		t.Fatal("it leads again, with its disk still full")
 	}
-	full.step(DiskSpace{Free: 500})
+	full.step(DiskSpace{Free: 50_000})
 	r.until("it to lead again", func() bool { return leader() == full })
 }

@@ -295,6 +295,9 @@ func (h *Host) identify() error {
 			id.node, h.cfg.Core.Self), Foreign: true, Advice: "the directory is intact and nothing was changed: " +
 			"check --id and --data"}
 	}
+	if err := h.checkConflict(); err != nil {
+		return err
+	}
 	if err := h.letGoAtStart(); err != nil {
 		return err
 	}

@@ -9,6 +9,8 @@
 package node
 
 import (
+	"strings"
+
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
@@ -118,7 +120,11 @@ func (h *Host) Start(env Env) {
 	h.env = env
 	rec := h.recover
 	h.recover = core.Recovered{}
+	free, err := h.cfg.FS.Free()
 	h.Step(core.Start{Recovered: rec})
+	if err == nil { // before any batch arrives
+		h.Step(core.DiskSpace{Free: free})
+	}
 }
 
 // Tick is Step(core.Tick{}).
@@ -136,7 +142,9 @@ func (h *Host) Disk() model.DiskID { return h.manifest.self.Disk }
 // Step hands the shard an event and carries its effects out.
 func (h *Host) Step(ev core.Event) {
 	if d, ok := ev.(core.DiskSpace); ok {
-		h.diskSpace(d.Free)
+		if ev, ok = h.diskSpace(d.Free); !ok {
+			return
+		}
 	}
 	for _, e := range h.shard.Step(h.env.Now(), ev) {
 		h.effect(e)
@@ -315,6 +323,9 @@ func (h *Host) DoJournal(ws []*JournalWork) (then func()) {
 
 // refuse makes sure that this folder is never opened again, and ends this run.
 func (h *Host) refuse(cause string) error {
+	if strings.HasPrefix(cause, core.ConflictCause) {
+		return h.recordConflict(cause)
+	}
 	h.identity.refused = cause
 	if err := writeFile(h.cfg.FS, IdentityFile, wire.Encode(&h.identity)); err != nil {
 		return err

@@ -14,7 +14,8 @@ import (
 // journal's next file and the next manifest when others fill the disk: with them
 // acks, deletes and retention go on, and make room. The file goes when free space
 // falls below half of Limits.FreeLow, at the start, too, or a write finds no space, and
-// is made again when there is as much above FreeHigh.
+// is made again when there is as much above FreeHigh. The shard is never told of that
+// space, so messages cannot take it.
 
 const (
 	reserveFile = "RESERVE"
@@ -23,8 +24,9 @@ const (
 
 // reserve is the host's view of that file; the shard thread's.
 type reserve struct {
-	there bool // the file exists, whole
-	busy  bool // it is being made or removed
+	there   bool // the file exists, whole
+	busy    bool // it is being made or removed
+	changed bool // so the next report of free space may be out of date
 }
 
 // findReserve lets one go that is of another size: a crash came while it was made, and
@@ -65,21 +67,34 @@ func (h *Host) letGoAtStart() error {
 	return nil
 }
 
-// diskSpace looks after the reserve and lets writes that found no space try again.
-func (h *Host) diskSpace(free uint64) {
-	low, high := h.cfg.Core.Limits.FreeLow, h.cfg.Core.Limits.FreeHigh
+// diskSpace looks after the reserve and lets writes that found no space try again. It returns
+// the event for the shard, or false while the reserve's part in the measurement is unknown.
+func (h *Host) diskSpace(free uint64) (ev core.DiskSpace, ok bool) {
+	if free > 0 && h.reserve.busy {
+		return ev, false
+	}
+	if free > 0 && h.reserve.changed {
+		h.reserve.changed = false
+		if now, err := h.cfg.FS.Free(); err == nil {
+			free = now
+		}
+	}
+	ev = core.DiskSpace{Free: free, Queued: uint64(h.queued)}
+	if !h.reserve.there {
+		ev.Free -= min(free, uint64(h.cfg.ReserveBytes))
+	}
 	switch {
-	case free < low/2:
+	case free < h.cfg.Core.Limits.FreeLow/2:
 		h.releaseReserve()
-	case free >= high && free-high >= uint64(h.cfg.ReserveBytes):
+	case ev.Free >= h.cfg.Core.Limits.FreeHigh:
 		h.makeReserve()
 	}
-	if free == 0 {
-		return
+	if free > 0 {
+		for _, st := range h.sortedStores() {
+			h.runStore(st)
+		}
 	}
-	for _, st := range h.sortedStores() {
-		h.runStore(st)
-	}
+	return ev, true
 }
 
 // noSpace is what a write met: the shard hears of it before the next look at the
@@ -93,7 +108,7 @@ func (h *Host) releaseReserve() {
 	if !h.reserve.there || h.reserve.busy {
 		return
 	}
-	h.reserve.busy = true
+	h.reserve.busy, h.reserve.changed = true, true
 	h.env.Run(Lane{Kind: LaneCheckpoint}, func() func() {
 		err := h.cfg.FS.Remove(reserveFile)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -113,7 +128,7 @@ func (h *Host) makeReserve() {
 	if h.cfg.ReserveBytes == 0 || h.reserve.there || h.reserve.busy {
 		return
 	}
-	h.reserve.busy = true
+	h.reserve.busy, h.reserve.changed = true, true
 	h.env.Run(Lane{Kind: LaneCheckpoint}, func() func() {
 		err := fill(h.cfg.FS, reserveFile, h.cfg.ReserveBytes)
 		if err != nil {

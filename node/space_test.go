@@ -182,7 +182,7 @@ func TestASegmentThatFindsNoSpaceWaits(t *testing.T) {
 	n.full = false
 	c.look("n1")
 	want := w.next
-	for range 40 {
+	for range 80 {
 		if err := c.try("n1"); err != nil {
 			t.Fatal(err)
 		}
@@ -270,10 +270,12 @@ func TestAFullDiskThatStopsANodeSaysWhatToDo(t *testing.T) {
 	w.send("n1", 5)
 	var ended error
 	n.fatal = func(err error) { ended, n.host = err, nil; n.life++ }
-	n.disk.SetFree(0) // before the node looks
+	c.free("n1", 0)
+	c.pass(time.Second)
+	n.disk.SetFree(0) // another program takes the reserve's space too
 	c.seq++
-	n.host.Step(core.Request{ID: c.seq, Deadline: c.now.Add(30e9), Call: &call.Publish{Topic: "orders",
-		Messages: []batch.Message{{Key: []byte("k"), Payload: []byte("x")}}}})
+	n.host.Step(core.Request{ID: c.seq, Deadline: c.now.Add(30e9),
+		Call: &call.Admin{Request: &call.CreateTopic{Name: "more", Settings: model.TopicSettings{Replicas: 1}}}})
 	c.until("its end", func() bool { return ended != nil })
 	wantAdvice(t, ended)
 	c.crash("n1")

@@ -190,6 +190,9 @@ func explainRefused(err error, dir string) error {
 		return fmt.Errorf("%s\n  path:     %s\n  action:   %s:\n            tapedeck node rebuild --data %s",
 			r.Cause, dir, r.Advice, dir)
 	}
+	if r.Conflict {
+		return fmt.Errorf("%s\n  path:     %s\n  action:   %s", r.Cause, dir, r.Advice)
+	}
 	if r.Newer {
 		return fmt.Errorf("cannot start: the data directory needs a newer release\n  file:     %s/%s\n  cause:    %s\n"+
 			"  action:   %s", dir, r.File, r.Cause, r.Advice)

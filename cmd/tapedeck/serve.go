@@ -132,7 +132,7 @@ func (c *serveCmd) Run(ctx context.Context, std *stdio) error {
 		ID: model.NodeID(c.ID), Peers: c.peers(), Bootstrap: c.Bootstrap, Listener: l, TLS: c.tlsConfig(),
 		AllowedOrigins: c.AllowedOrigin, Log: log, Memory: memory, Advertise: c.Advertise, Auth: c.authConfig(),
 		Placement: c.placement(), DisableAuth: c.DisableAuth, Adapter: c.adapter(),
-		Join: c.Join, JoinClusterID: c.JoinClusterID,
+		Join: c.Join, JoinClusterID: c.JoinClusterID, AwaitCluster: !c.Bootstrap,
 		Limits: core.Limits{
 			FreeLow: uint64(c.DiskLow), FreeHigh: uint64(c.DiskHigh),
 			RecentBytes: recentBytes(c.Recent, memory, log),

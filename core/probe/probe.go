@@ -74,6 +74,8 @@ const (
 	DiskRoom        Point = "disk has room again"
 	DiskHangs       Point = "disk hangs, others are to lead"
 	LeaderYields    Point = "leadership handed over with entries under way"
+	BatchesRefused  Point = "replica refuses batches for lack of space"
+	StoreTrimmed    Point = "segments deleted ahead of a snapshot"
 	OthersDisksLow  Point = "publish refused for other replicas' disks"
 )
 
@@ -156,6 +158,7 @@ func Points() []Point {
 		FormerLife, PacketDamaged, OtherFolder, TwoFolders, SetBackTold, SetBackHeard, RemovalTold, RemovalHeard,
 		ReplicaDropped, MetaBeginsAgain,
 		NodeJoins, ClockNotTrusted, DiskLow, DiskRoom, DiskHangs, LeaderYields, OthersDisksLow,
+		BatchesRefused, StoreTrimmed,
 		RetryRemembered, RetryAfterFailover, RetryJoins, SequenceTooOld, SequenceGap, BatchWaits, BatchFollows,
 		BatchWaitedInVain, EpochFenced, StaleMap, TimeHeld, TimeUntrusted, ReadStored, ReadParked,
 		ReadOvertaken, SegmentRolledBySize, SegmentRolledByAge, Trimmed,

@@ -104,6 +104,7 @@ type Refused struct {
 	Foreign  bool // nothing is damaged: the folder is another node's
 	Removed  bool // nothing is damaged: the node was removed from its cluster
 	Newer    bool // nothing is damaged: the data needs a newer release
+	Conflict bool // nothing is damaged: another cluster lists the node as its member
 }
 
 func (r *Refused) Error() string {

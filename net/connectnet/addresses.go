@@ -3,6 +3,8 @@ package connectnet
 import (
 	"cmp"
 	"context"
+	"net/http"
+	"strconv"
 
 	"connectrpc.com/connect/v2"
 
@@ -12,6 +14,9 @@ import (
 // clusterHeader carries the sender's cluster id. Unlike the header for clients, a node that has not
 // joined a cluster yet ignores it.
 const clusterHeader = "Tapedeck-From-Cluster"
+
+// memberHeader is "true" if the sender's cluster lists the called node, at the called address.
+const memberHeader = "Tapedeck-To-Member"
 
 // SetAlternate gives a peer a second address. Whenever one of the two fails, the other is tried:
 // the first may be out of date, or it may be the only route, as through a proxy.
@@ -76,11 +81,24 @@ func (n *Net) clusterID() string {
 	return n.cfg.ClusterID(ctx)
 }
 
-// checkCluster refuses a node of another cluster, whose peer of the same name once had this address.
-func (n *Net) checkCluster(from model.NodeID, theirs string) error {
-	if own := n.clusterID(); theirs != "" && own != "" && own != theirs {
-		return connect.Errorf(connect.CodeFailedPrecondition,
-			"node %s belongs to another cluster (%s) than node %s (%.32q)", n.cfg.Self, own, from, theirs)
+func (n *Net) isMember(id model.NodeID, address string) string {
+	if n.cfg.IsMember == nil {
+		return ""
 	}
-	return nil
+	ctx, cancel := context.WithTimeout(n.ctx, pingAfter)
+	defer cancel()
+	return strconv.FormatBool(n.cfg.IsMember(ctx, id, address))
+}
+
+// checkCluster refuses a node of another cluster, whose peer of the same name once had this address.
+func (n *Net) checkCluster(from model.NodeID, h http.Header) error {
+	own, theirs := n.clusterID(), h.Get(clusterHeader)
+	if theirs == "" || own == "" || own == theirs {
+		return nil
+	}
+	if h.Get(memberHeader) == "true" && n.cfg.Claimed != nil {
+		n.cfg.Claimed(from, theirs)
+	}
+	return connect.Errorf(connect.CodeFailedPrecondition,
+		"node %s belongs to another cluster (%s) than node %s (%.32q)", n.cfg.Self, own, from, theirs)
 }

@@ -120,6 +120,7 @@ func (p *peer) negotiate(conn net.Conn, address string) (*bufio.Reader, error) {
 	resp, err := upgrade.Ask(conn, r, "http://"+address+framesPath, framesProtocol, http.Header{
 		fromHeader: {string(p.net.cfg.Self)}, toHeader: {string(p.id)}, advertiseHeader: {p.net.cfg.Advertise},
 		clusterHeader: {p.net.clusterID()}, clientAuthHeader: {string(p.net.clientAuth())},
+		memberHeader: {p.net.isMember(p.id, address)},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoResponse, err)
@@ -181,7 +182,7 @@ func (r receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	}
 	from, err := r.authenticate(req.Context(), req.Header.Get(fromHeader), req.Header.Get(toHeader))
 	if err == nil {
-		err = r.net.checkCluster(from, req.Header.Get(clusterHeader))
+		err = r.net.checkCluster(from, req.Header)
 	}
 	if err == nil {
 		err = r.net.checkClientAuth(req)

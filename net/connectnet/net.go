@@ -86,6 +86,10 @@ type Config struct {
 	TLS *tlsnet.Credentials
 	// ClusterID, if set, returns the node's cluster id, or "" while it has none.
 	ClusterID func(context.Context) string
+	// IsMember, if set, reports whether the node's cluster lists a peer at an address.
+	// Claimed, if set, is called when a node of another cluster says that of this node.
+	IsMember func(ctx context.Context, peer model.NodeID, address string) bool
+	Claimed  func(by model.NodeID, cluster string)
 	// ClientAuth, if set, is called for each handshake. While it returns AuthMissing, PeerRequiresAuth
 	// must be set, and is called for each peer that declares AuthRequired.
 	ClientAuth       func() ClientAuth

@@ -3,7 +3,9 @@ package live
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -25,6 +27,17 @@ func (n *Node) clusterID(ctx context.Context) string {
 		return *id
 	}
 	return ""
+}
+
+// isMember reports whether the catalog lists a peer at an address.
+func (n *Node) isMember(ctx context.Context, peer model.NodeID, address string) bool {
+	var listed atomic.Bool
+	n.loop.inspect(ctx, func() {
+		listed.Store(slices.ContainsFunc(n.host.Shard().Nodes(), func(m *model.Node) bool {
+			return m.ID == peer && m.Address == address
+		}))
+	})
+	return listed.Load()
 }
 
 // checkCluster adds the cluster id to responses and rejects requests that expect

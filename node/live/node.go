@@ -36,12 +36,10 @@ const (
 	readyPoll         = 25 * time.Millisecond
 	// reserveBytes are kept back on each data folder's disk for when it is full.
 	reserveBytes = 16 << 20
-	// diskPoll is how often free disk space is looked at, and nearPoll how often where
-	// less than nearBytes are free: a disk may take that in a second, and messages must
-	// be refused before it is full.
-	diskPoll  = time.Second
-	nearPoll  = 50 * time.Millisecond
-	nearBytes = 1 << 30
+	// Free disk space is measured more often the less there is: a disk that writes diskRate
+	// bytes per second would not reach the low threshold between two measurements.
+	minDiskPoll, maxDiskPoll = 50 * time.Millisecond, time.Second
+	diskRate                 = 8 << 30
 	// lastWrites is left for answers on their way when the last call has ended.
 	lastWrites = 100 * time.Millisecond
 )
@@ -54,6 +52,8 @@ type Config struct {
 	Peers []model.Node
 	// Bootstrap founds the cluster without asking the peers; see core.Config.
 	Bootstrap bool
+	// AwaitCluster delays the creation of a cluster of one or two nodes; see core.Config.
+	AwaitCluster bool
 	// Join lists addresses of a running cluster's nodes. Peers then needs only this node, which never
 	// creates a cluster. JoinClusterID, if set, is the only cluster to accept.
 	Join          []string
@@ -191,6 +191,7 @@ func Start(cfg Config) (*Node, error) {
 		Core: core.Config{
 			Self: cfg.ID, Peers: cfg.Peers, Bootstrap: cfg.Bootstrap, Seed: randomID(), Placement: cfg.Placement,
 			Timing: cfg.Timing, Limits: budgets.core, Unpack: unpack, Workers: computeWorkers, Join: len(cfg.Join) > 0,
+			AwaitCluster: cfg.AwaitCluster,
 		},
 		FS: meter.files(cfg.FS), Journal: meter.journal(cfg.Journal), NewDisk: model.DiskID(randomID()), Random: randomID(),
 		ReserveBytes: reserveBytes,
@@ -224,7 +225,9 @@ func start(cfg Config, h host, meter *metrics, book *directory) *Node {
 	n.net = connectnet.New(connectnet.Config{
 		Self: cfg.ID, Peers: cfg.Peers, Log: n.log, Advertise: cfg.Advertise, Dial: cfg.Dial, TLS: cfg.credentials,
 		Deliver: n.loop.deliver, ClusterID: n.clusterID, ClientAuth: n.clientAuth, PeerRequiresAuth: n.peerRequiresAuth,
-		Down: func(peer model.NodeID) { n.loop.event(core.PeerDown{Peer: peer}) },
+		IsMember: n.isMember,
+		Claimed:  func(by model.NodeID, cluster string) { n.loop.event(core.Claimed{By: by, Cluster: cluster}) },
+		Down:     func(peer model.NodeID) { n.loop.event(core.PeerDown{Peer: peer}) },
 	})
 	book.net = n.net
 	meter.watch(n)
@@ -334,15 +337,13 @@ func (n *Node) watchDisk() {
 	defer timer.Stop()
 	for !n.ends() {
 		free, err := n.cfg.FS.Free()
-		next := diskPoll
-		if free < nearBytes {
-			next = nearPoll
-		}
-		timer.Reset(next)
+		spare := min(free-min(free, n.cfg.Limits.FreeLow), diskRate)
+		timer.Reset(max(minDiskPoll, maxDiskPoll*time.Duration(spare)/diskRate))
 		switch {
 		case err == nil:
 			n.metrics.diskFree.WithLabelValues().Set(float64(free))
 			n.loop.event(core.DiskSpace{Free: free})
+			n.loop.inspect(n.alive, func() {}) // the next measurement must follow the event
 		case errors.Is(err, fs.ErrNotExist):
 			// Open files would take writes for a while yet, and nothing of them would be
 			// there after a restart: no copy that counts.

@@ -1,0 +1,10 @@
+// Package diskspace decides whether a node has room to store more messages.
+//
+// Free space is measured only at intervals, so a Budget also counts the writes that a measurement
+// may have missed. Messages never use the last half of the low threshold. That space is left for
+// the writes that let an operator make room: elections, acks, deletions and checkpoints.
+//
+// The caller's duties:
+//  1. Reserve space before accepting a batch, from a publisher or from another replica.
+//  2. Take each measurement after the previous one was passed to Measure.
+package diskspace

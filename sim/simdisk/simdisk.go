@@ -31,6 +31,7 @@ type Disk struct {
 	epoch    uint64 // counts crashes; handles of an older one are dead
 	limited  bool   // capacity counts
 	capacity uint64 // bytes
+	size     uint64 // bytes; see SetCapacity
 	used     uint64 // bytes in linked files
 	faults   []fault
 	stop     func(op, name string) bool // see Interrupt
@@ -96,14 +97,18 @@ func (d *Disk) FS() disk.FS { return &fileSystem{d, d.epoch} }
 // A write that does not fit is made in part and fails with disk.ErrNoSpace.
 func (d *Disk) SetFree(bytes uint64) { d.limited, d.capacity = true, d.used+bytes }
 
+// SetCapacity sets the disk's size in bytes; 0 means no limit. Unlike SetFree, it outlasts Heal.
+func (d *Disk) SetCapacity(bytes uint64) { d.size = bytes }
+
 func (d *Disk) free() uint64 {
-	switch {
-	case !d.limited:
-		return 1 << 62
-	case d.capacity < d.used:
-		return 0
+	free := uint64(1 << 62)
+	if d.limited {
+		free = d.capacity - min(d.capacity, d.used)
 	}
-	return d.capacity - d.used
+	if d.size > 0 {
+		free = min(free, d.size-min(d.size, d.used))
+	}
+	return free
 }
 
 // Fail makes the next so many calls of a kind on names with the prefix fail.

@@ -22,6 +22,9 @@ type HarmFields[R ~int] struct {
 	Astray, AstrayFor time.Duration // the node is started on another folder, an empty one, and later on its own again
 	Replay            R             // of a checkpoint: what it and the journal give is held to the live state
 	MixedSettings     R             // of a node's start: its limits and timing differ from the run's
+
+	Capacity  uint64        // bytes of the smallest disk, which only the operator enlarges; 0: no limit
+	StopDelay time.Duration // how long a process may last after a fatal error
 }
 
 // drawHarm draws which harm befalls the run. Each kind is off in most seeds.
@@ -43,6 +46,16 @@ func drawHarm(s *random.Stream, o *Options) {
 	if h.Full > 0 {
 		o.Limits.FreeLow = random.Pick[uint64](s, 4<<10, 64<<10)
 		o.Limits.FreeHigh = 2 * o.Limits.FreeLow
+	}
+}
+
+// drawPermanentFaults gives some seeds disks that the workload fills, and lets some lose a node for good.
+func drawPermanentFaults(s *random.Stream, o *Options) {
+	o.Harm.StopDelay = random.Pick(s, 0, 50*time.Millisecond, 2*time.Second)
+	o.Operator.Replace = random.Pick(s, 0, 0, 0, 0, 6*time.Second)
+	if capacity := random.Pick[uint64](s, 0, 0, 0, 0, 160<<10, 320<<10); capacity > 0 && o.Harm.Full == 0 {
+		o.Harm.Capacity, o.Operator.FreeSpace = capacity, s.Between(2*time.Second, 8*time.Second)
+		o.Limits.FreeLow, o.Limits.FreeHigh = 64<<10, 96<<10
 	}
 }
 

@@ -49,7 +49,8 @@ func (o *Options) Knobs() []KnobGroup {
 		{"timing", o.timingKnobs()}, {"limits", o.limitKnobs()}, {"network", o.networkKnobs()},
 		{"disks", o.diskKnobs()}, {"clocks", o.clockKnobs()}, {"load", o.LoadKnobs()},
 		{"harm", []Knob{numberKnob("replay", &o.Harm.Replay), durationKnob("full", &o.Harm.Full),
-			durationKnob("fail_for", &o.Harm.FailFor), numberKnob("mixed_settings", &o.Harm.MixedSettings)}},
+			durationKnob("fail_for", &o.Harm.FailFor), numberKnob("mixed_settings", &o.Harm.MixedSettings),
+			numberKnob("capacity", &o.Harm.Capacity), durationKnob("stop_delay", &o.Harm.StopDelay)}},
 		{"operator", o.operatorKnobs()}, {"choices", o.choiceKnobs()}, {"objects", o.objectKnobs()},
 		{"placement", o.Operator.Placement.knobs()},
 	}
@@ -118,6 +119,7 @@ func (o *Options) operatorKnobs() []Knob {
 		durationKnob("partitions", &p.Partitions), durationKnob("retention", &p.Retention),
 		durationKnob("access", &p.Access), durationKnob("rebuild", &p.Rebuild), numberKnob("from_version", &p.Upgrade.From),
 		numberKnob("readdress", &p.Readdress), durationKnob("discover", &p.Discover),
+		durationKnob("free_space", &p.FreeSpace), durationKnob("replace", &p.Replace),
 		durationKnob("install", &p.Upgrade.Install), durationKnob("finalize", &p.Upgrade.Finalize),
 		numberKnob("interrupt", &p.Upgrade.Interrupt), numberKnob("stepwise", &p.Upgrade.Stepwise)}
 }

@@ -26,6 +26,8 @@ type OperatorOptions struct {
 
 	Readdress uint64        // a node gets a new address at every nth start; 0: never
 	Discover  time.Duration // added nodes use --join, and hear of a member this often; 0: they use --peers
+	FreeSpace time.Duration // nodes that alert on a low disk get more space or a shorter retention
+	Replace   time.Duration // a node is lost for good, and another one is added for it
 }
 
 // drawOperator draws what the operator does. Each kind is off in most seeds.

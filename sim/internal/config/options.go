@@ -233,6 +233,7 @@ func draw(seed uint64, tape *random.Reader) Options {
 	drawVariations(tape.Stream(seed, "options variations"), &o)
 	drawPlacement(tape.Stream(seed, "options placement"), &o)
 	drawAddresses(tape.Stream(seed, "options addresses"), &o)
+	drawPermanentFaults(tape.Stream(seed, "options permanent faults"), &o)
 	hangs := tape.Stream(seed, "options hanging disks")
 	o.Faults.HangDisk = often(hangs, 8*time.Second, 30*time.Second)
 	o.Faults.HangFor = hangs.Between(500*time.Millisecond, 8*time.Second)

@@ -157,10 +157,12 @@ func clusterStatus(c *cluster) {
 	victim.Crash(config.LoseUnsynced)
 	c.awaitStatus(false)
 	c.wait(10 * time.Second) // gateways count a node as absent only after a period of silence
+	c.checkReports()
 	c.refused(model.FailedPrecondition, admin(&call.RebuildNode{Node: other}))
 	c.awaitHealth(2, 4, 1) // the groups are metadata, a coordinator and two partitions
 	c.Node(other).Crash(config.LoseUnsynced)
 	c.awaitHealth(2, 4, 4)
+	c.checkReports()
 	c.Node(other).Start()
 	victim.Wipe()
 	victim.Start()

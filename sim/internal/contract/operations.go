@@ -41,8 +41,10 @@ func permanentLosses(c *cluster) {
 	c.equal("messages", c.read("t"), published)
 	c.publish(1)
 	c.equal("deliveries", c.member(sub).drain(), span(2, 5))
+	c.checkReports()
 	c.startNodes()
 	c.awaitStatus(true)
+	c.wipedFounder()
 }
 
 // fullDisks leaves little space on the leader's disk, then on the followers', and then on all disks.
@@ -81,6 +83,8 @@ func fullDisks(c *cluster) {
 	setFree(3 * low)
 	published = append(published, c.publish(1)...)
 	c.equal("messages", c.read("t"), published)
+	c.options.Harm.Full = 0
+	c.finiteDisks()
 }
 
 // idleCluster checks that a cluster releases the space of expired messages, and then neither

@@ -74,7 +74,7 @@ func (m *Nemesis) full(n *world.Node, free uint64) func() {
 }
 
 func Fill(n *world.Node, free uint64) {
-	n.Harm.Watching = true
+	n.Harm.Watching, n.Harm.Filled = true, true
 	n.Disk.SetFree(free)
 	n.World.Fault(n.ID, world.KindNotice, "its disk has %d bytes left", free)
 	n.World.Probe("disk full")

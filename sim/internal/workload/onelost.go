@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/internal/reports"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
@@ -70,18 +71,32 @@ func (r *Runner) losesOne() (stuck string) {
 	}
 	r.World.Fault(n.ID, world.KindNotice, "single failure after recovery: %s", way.kind)
 	r.probe("lost at rest: " + way.kind)
-	terms := r.World.HighestTerms()
+	terms, moves := r.World.HighestTerms(), reports.Moves{}
 	mend, within := r.World.Nemesis.CarryOut(&config.Strike{Kind: way.kind, Node: n.ID}), r.goesOnIn(way.found)
 	for end := r.World.Loop.Now + within + 2*time.Second; stuck == "" && r.World.Loop.Now < end && r.World.Broken == nil; {
 		r.World.Run(100*time.Millisecond, nil)
+		moves.Observe(r.World)
 		if stuck = l.late(within); stuck != "" {
 			extra := r.goesOnIn(way.found) + r.World.SplitVoteTime(terms) - within
 			within, end = within+extra, end+extra
 			stuck = l.late(within)
 		}
 	}
+	if stuck == "" && way.kind != config.StrikeHang {
+		l.checkReports(n, s)
+	}
 	mend()
 	return stuck
+}
+
+// checkReports requires that the status and the alerts show the loss.
+func (l *oneLost) checkReports(lost *world.Node, s *random.Stream) {
+	w := l.r.World
+	others := slices.DeleteFunc(slices.Clone(w.Nodes), func(n *world.Node) bool { return !n.Up || n == lost })
+	observer := random.Pick(s, others...)
+	if wrong := l.r.Eventually(5*time.Second, func() string { return reports.Compare(w, observer, lost) }); wrong != "" {
+		w.Violate(reports.Invariant, "%s", wrong)
+	}
 }
 
 // flows waits until messages reach their consumers at once: partitions of members that left

@@ -31,6 +31,7 @@ type operator struct {
 	creating map[string]*bool
 	again    *random.Stream        // whether a removed node's name comes back
 	back     map[model.NodeID]bool // whose did
+	replaced bool                  // a node was lost for good
 	owed     []*bool               // calls that must succeed before the cluster can be at rest
 }
 
@@ -48,6 +49,8 @@ func (r *Runner) startOperator() *operator {
 		{"partitions", p.Partitions, 0, o.partitions},
 		{"retention", p.Retention, 0, o.retention},
 		{"rebuild", p.Rebuild, 0, o.rebuild},
+		{"free space", p.FreeSpace, 0, o.freeDiskSpace},
+		{"replace", p.Replace, 0, o.loseNode},
 		{"resize", p.Placement.Resize, 0, o.resize},
 		{"pause rebalancing", p.Placement.Pause, p.Placement.Pause / 4, o.pauseRebalancing},
 		{"access", p.Access, 0, o.addTenant},
@@ -92,6 +95,7 @@ func (o *operator) live(h chore, s *random.Stream) {
 // stop undoes what is not to stay. What is under way must come to its end.
 func (o *operator) stop() {
 	o.stopped = true
+	o.enlargeDisks()
 	o.completeUpgrade()
 	for _, id := range slices.Clone(o.drained) {
 		o.undrain(id)

@@ -94,3 +94,20 @@ func (n *Node) discoverPeers() {
 		n.discoverPeers()
 	}))
 }
+
+// refusedAsForeign models the handshake between nodes of two clusters. The connection is refused,
+// and the other node learns whether the caller lists it as a member.
+func (n *Node) refusedAsForeign(to *Node) bool {
+	if !n.Harm.Unchecked && !to.Harm.Unchecked || !to.Up || n.World.Net.IsCut(n.ID, to.ID) {
+		return false
+	}
+	own, joined := n.Host.Shard().ClusterID()
+	if other, ok := to.Host.Shard().ClusterID(); !joined || !ok || own == other {
+		return false
+	}
+	if slices.ContainsFunc(n.Host.Shard().Nodes(), func(m *model.Node) bool { return m.ID == to.ID }) {
+		claim := core.Claimed{By: n.ID, Cluster: model.FormatClusterID(own)}
+		n.World.Loop.After(time.Millisecond, to.live(func() { to.enter(kindLane, own, func() { to.Host.Step(claim) }) }))
+	}
+	return true
+}

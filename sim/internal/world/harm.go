@@ -37,14 +37,21 @@ type Harm struct {
 	stopping bool // it said Fatal: nothing it does counts any more
 	Retired  bool // it was removed from the cluster, and is stopped for good
 	Setback  *simdisk.Disk
+
+	Capacity  uint64 // bytes of the disk; 0: no limit
+	Filled    bool   // another program has used its space at some time
+	Unchecked bool   // it may be in a second cluster, to which the invariants do not apply
 }
 
 // notStarted judges a node that does not open its folder.
 func (n *Node) notStarted(err error) {
 	w := n.World
 	var refused *record.Refused
+	n.checkSpaceFailure(err)
 	switch {
 	case n.rollbackRefused(err):
+	case errors.As(err, &refused) && n.Harm.Unchecked:
+		w.Fault(n.ID, KindNotice, "refused: %v", err)
 	case errors.As(err, &refused) && refused.Removed: // meta knows it again, by a request of before
 		n.Wipe()
 		n.StartIn(w.Harms.Between(0, time.Second))
@@ -96,7 +103,9 @@ func (n *Node) Fatal(err error) {
 		return
 	}
 	var damaged *segment.Damaged
+	n.checkSpaceFailure(err)
 	expected := injected(err) || errors.Is(err, simdisk.ErrCrashed) && n.Harm.stopping ||
+		n.Harm.Unchecked && refused != nil ||
 		n.Harm.Damaged && (errors.As(err, &refused) || errors.As(err, &damaged))
 	if !expected {
 		if refused != nil {
@@ -113,7 +122,7 @@ func (n *Node) Fatal(err error) {
 	w.Probe("stopped by its disk")
 	n.Harm.stopping = true
 	boot := n.Boot
-	w.Loop.After(0, func() {
+	w.Loop.After(n.stopDelay(), func() {
 		if n.Boot != boot || !n.Up {
 			return
 		}
@@ -152,7 +161,7 @@ func (n *Node) removed() {
 
 // WatchDisk tells the shard of the free space, as the host does at intervals.
 func (n *Node) WatchDisk() {
-	if n.World.Opts.Harm.Full == 0 && !n.Harm.Watching {
+	if !n.watchesDisk() {
 		return
 	}
 	n.World.Loop.After(500*time.Millisecond, n.live(func() {

@@ -103,6 +103,9 @@ func (v *Invariants) judge(n *Node, broken *checker.Violation) {
 
 // after judges a node after a step.
 func (v *Invariants) after(n *Node) {
+	if n.Harm.Unchecked {
+		return
+	}
 	shard := n.Host.Shard()
 	for _, id := range shard.Touched() {
 		if r := shard.Replica(id); r != nil {

@@ -90,6 +90,7 @@ func newNode(w *World, index int, c Clock) *Node {
 	n := &Node{World: w, Index: index, ID: w.IDs[index], Clock: c}
 	n.rand = w.Stream("node " + string(n.ID))
 	n.Disk = simdisk.New()
+	n.drawCapacity()
 	n.Release = cmp.Or(w.Opts.Operator.Upgrade.From, compat.Latest())
 	return n
 }
@@ -132,6 +133,7 @@ func (n *Node) Start() {
 	n.journal, n.lanes, n.wake = journalLane{}, map[node.Lane]*lane{}, wake{}
 	n.pending = map[uint64]*request{}
 	n.Clock.boot(w.Loop.Now, model.Mono(n.rand.Int64N(int64(time.Hour))))
+	n.Disk.SetCapacity(n.Harm.Capacity)
 	n.fs, n.durableVersion = n.Disk.FS(), compat.Directory{}
 	n.closeEngine()
 	n.Engine = n.World.NewEngine(n.fs)
@@ -155,9 +157,9 @@ func (n *Node) config() node.Config {
 	cfg := core.Config{Self: n.ID, Seed: n.rand.Uint64(), Timing: o.Timing, Limits: o.Limits,
 		Coordinators: o.Coordinators, Choice: n.World.choose, Placement: n.placement(),
 		MaxVersion: n.Release, Unpack: n.unpack, Workers: computeWorkers, Probe: n.passes}
-	cfg.Peers, cfg.Join = n.configurePeers(), n.usesJoin()
+	cfg.Peers, cfg.Join, cfg.AwaitCluster = n.configurePeers(), n.usesJoin(), true
 	return node.Config{Core: cfg, FS: n.fs, Journal: n.Engine, ObjectStore: n.World.Objects.forNode(),
-		NewDisk: model.DiskID(n.rand.Uint64() | 1), Random: n.Boot, Notice: n.notice,
+		NewDisk: model.DiskID(n.rand.Uint64() | 1), Random: n.Boot, Notice: n.notice, ReserveBytes: n.reserveBytes(),
 		Peer: func(p model.Node) { n.book.learned[p.ID] = p.Address }}
 }
 
@@ -292,8 +294,10 @@ func (n *Node) Send(to model.NodeID, parts [][]byte) {
 	packet := wire.Pieces(parts).Join()
 	n.World.Trace.Note(n.World.Loop.Now, n.Index, kindSend, xxhash.Sum64(packet))
 	n.SentPackets, n.SentBytes = n.SentPackets+1, n.SentBytes+len(packet)
-	n.World.Invariants.sending(n, to, packet)
-	if n.canDial(to) && !n.Harm.stopping {
+	if !n.Harm.Unchecked {
+		n.World.Invariants.sending(n, to, packet)
+	}
+	if n.canDial(to) && !n.Harm.stopping && !n.refusedAsForeign(n.World.Node(to)) {
 		n.World.Net.Send(n.ID, to, packet)
 	}
 }
@@ -345,7 +349,8 @@ func (n *Node) writeJournal() {
 	if stalled {
 		d += o.StallFor
 	}
-	n.schedule(func(n *Node, _ taskArgs) { n.journalWritten() }, taskArgs{at: n.World.Loop.Now + n.slowed(d)})
+	n.schedule(func(n *Node, _ taskArgs) { n.journalWritten() },
+		taskArgs{at: n.World.Loop.Now + n.slowed(d), io: true})
 }
 
 // journalWritten completes the write under way and begins the next.
@@ -415,7 +420,7 @@ func (n *Node) Run(name node.Lane, work node.Work) {
 		at = max(l.last, at)
 		l.last = at
 	}
-	n.schedule((*Node).doWork, taskArgs{at: at, lane: name, work: work})
+	n.schedule((*Node).doWork, taskArgs{at: at, lane: name, work: work, io: true})
 }
 
 func (n *Node) doWork(t taskArgs) {

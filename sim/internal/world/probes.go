@@ -32,6 +32,7 @@ var ownProbes = []string{
 	"operator creates a topic", "operator deletes a topic", "operator detaches a topic",
 	"operator deletes a subscription", "operator adds a partition", "operator changes retention",
 	"operator rebuilds a node", probeAddressChanged, probeDiscovery,
+	ProbeDiskEnlarged, ProbeNodeReplaced,
 	probeMixedSettings, probeCrashInDiskWork, probeCrashInRecovery,
 	probeNodeUpgraded, probeNodeRolledBack, ProbeRollbackRefused, ProbeUpgradeRefused, ProbeUpgradeInterrupted,
 	ProbeFeatureRefused, ProbeFeatureUsed, ProbeAccessAllowed, ProbeAccessRevoked,

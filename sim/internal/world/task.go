@@ -23,6 +23,7 @@ type taskArgs struct {
 	then func()
 	lane node.Lane
 	work node.Work
+	io   bool // it runs beside the shard, so a fatal error does not stop it
 }
 
 // schedule calls do at args.at, later if the node is paused then, or never if it has crashed.
@@ -38,7 +39,13 @@ func (n *Node) schedule(do func(*Node, taskArgs), args taskArgs) {
 	n.World.Loop.At(args.at, t.fire)
 }
 
-func (t *task) due() { t.node.runInBoot(t.boot, t.run) }
+func (t *task) due() {
+	if n := t.node; t.io && n.Harm.stopping && n.Up && n.Boot == t.boot && n.World.Opts.Harm.StopDelay > 0 {
+		t.run()
+		return
+	}
+	t.node.runInBoot(t.boot, t.run)
+}
 
 func (t *task) execute() {
 	t.do(t.node, t.taskArgs)

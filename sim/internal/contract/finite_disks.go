@@ -1,0 +1,101 @@
+package contract
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/config"
+	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/internal/reports"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
+)
+
+// checkReports waits until the status and the alerts agree with the truth.
+func (c *cluster) checkReports() {
+	observer := c.anyNode()
+	c.resolves(func() string { return reports.Compare(c.World, observer) })
+}
+
+// finiteDisks lets a publisher fill disks of different sizes. Publishes must succeed for as long as
+// a quorum has space, and be refused after that. Then the operator makes room in one of the
+// documented ways, and every replica must catch up.
+func (c *cluster) finiteDisks() {
+	const low, small = 64 << 10, 256 << 10
+	c.options.Limits.FreeLow, c.options.Limits.FreeHigh = low, low*3/2
+	c.options.Limits.SegmentBytes, c.options.Harm.MixedSettings = 16<<10, 0
+	c.options.Limits.StraightBytes = random.Pick(c.rand, -1, 1<<10)
+	c.options.Limits.WindowBytes = random.Pick(c.rand, 16<<10, 0)
+	c.create()
+	order := c.rand.Perm(len(c.Nodes))
+	first, second := c.Nodes[order[0]], c.Nodes[order[1]]
+	first.SetCapacity(small)
+	second.SetCapacity(random.Pick[uint64](c.rand, 0, small, 2*small))
+	c.startNodes()
+	c.admin(&call.CreateTopic{Name: "t"})
+	c.settle()
+
+	stop := second.Harm.Capacity > 0 && c.coin()
+	refused := c.fill(3*small, func() {
+		if stop && first.Up && reports.Firing(first)[reports.DiskLow] {
+			first.Crash(config.LoseUnsynced)
+		}
+	})
+	c.equal("publishes were refused", refused, second.Harm.Capacity > 0)
+	c.checkReports()
+	c.startNodes()
+	if !refused && c.coin() {
+		c.restart(first)
+	}
+	c.makeRoom()
+	c.eventually("no disk is low", func() bool { return !reports.Firing(c.Nodes...)[reports.DiskLow] })
+	c.resolves(c.Diverging)
+	c.wait(time.Second)
+	c.publish(1)
+	c.awaitStatus(true)
+}
+
+// fill publishes up to a number of bytes, and reports whether it was refused for lack of space first.
+func (c *cluster) fill(bytes int, afterEach func()) (refused bool) {
+	size, pause := random.Pick(c.rand, 3<<10, 8<<10), random.Pick(c.rand, 100, 200)*int(time.Millisecond)
+	for sent := 0; sent < bytes; {
+		c.wait(time.Duration(pause))
+		err := c.try(publishTo(0, batch.Message{Payload: make([]byte, size)})).err
+		switch {
+		case err == nil:
+			sent += size
+			afterEach()
+		case err.Reason == model.ReasonDiskFull && c.lacksQuorumWithSpace():
+			return true
+		default: // also while the leadership moves off a low disk
+			c.require(err.Code == model.ResourceExhausted, "publishing on a disk that fills: %v", err)
+			c.require(c.Loop.Now < c.parent.Loop.Now+10*patience, "publishing does not resume: %v", err)
+		}
+	}
+	return false
+}
+
+func (c *cluster) lacksQuorumWithSpace() bool {
+	withSpace := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *world.Node) bool {
+		return !n.Up || reports.Firing(n)[reports.DiskLow]
+	})
+	return 2*len(withSpace) <= len(c.Nodes)
+}
+
+// makeRoom follows "A disk fills up" in the manual.
+func (c *cluster) makeRoom() {
+	switch c.rand.IntN(3) {
+	case 0:
+		c.admin(&call.DeleteTopic{Name: "t"})
+		c.admin(&call.CreateTopic{Name: "t"})
+		c.settle()
+	case 1:
+		c.admin(&call.UpdateTopic{Name: "t", Settings: model.TopicSettings{RetentionBytes: 32 << 10}})
+	default:
+		for _, n := range c.Nodes {
+			n.SetCapacity(0)
+		}
+	}
+}

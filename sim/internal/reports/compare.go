@@ -1,0 +1,156 @@
+package reports
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
+)
+
+// Invariant names a difference between a report and the truth.
+const Invariant = "reports match the truth"
+
+const requestTimeout = 6 * time.Second
+
+// truth is what the simulator knows without asking a node.
+type truth struct {
+	w       *world.World
+	serving []*world.Node
+}
+
+// Compare returns the first report that is wrong or too optimistic, or "". It asks one node for
+// the status. Nodes that are down count as absent, as do those in cutOff, which still run.
+func Compare(w *world.World, observer *world.Node, cutOff ...*world.Node) string {
+	t := truth{w, slices.DeleteFunc(slices.Clone(w.Nodes), func(n *world.Node) bool {
+		return !n.Up || slices.Contains(cutOff, n)
+	})}
+	result, err := t.ask(observer, &call.GetCluster{})
+	if err != nil {
+		return fmt.Sprintf("%s gives no status: %v", observer.ID, err)
+	}
+	status := result.(*call.GetClusterResult)
+	if wrong := cmp.Or(t.compareCluster(status), t.compareAlerts(status)); wrong != "" {
+		return wrong
+	}
+	if present, quorum := t.voters(&status.Groups[0].Group); present < quorum {
+		return "" // topics cannot be described without the metadata
+	}
+	for _, topic := range observer.Host.Shard().Catalog().Topics() {
+		result, err := t.ask(observer, &call.GetTopic{Name: topic.Name})
+		if err != nil {
+			return fmt.Sprintf("%s does not describe %s: %v", observer.ID, topic.Name, err)
+		}
+		if wrong := t.compareTopic(observer.Host.Shard().Catalog(), result.(*call.GetTopicResult)); wrong != "" {
+			return wrong
+		}
+	}
+	return ""
+}
+
+func (t truth) ask(n *world.Node, q call.Client) (result call.ClientResult, err *model.Error) {
+	err = model.Errorf(model.Unavailable, "no response")
+	done := false
+	t.w.Call(n, "operator", q, requestTimeout, func(r call.ClientResult, e *model.Error) {
+		result, err, done = r, e, true
+	})
+	t.w.Run(2*requestTimeout, func() bool { return done })
+	return result, err
+}
+
+func (t truth) serves(id model.NodeID) bool { return slices.Contains(t.serving, t.w.Node(id)) }
+
+// voters returns how many of a group's voters serve, and how many the group needs.
+func (t truth) voters(g *model.Group) (present, quorum int) {
+	for _, r := range g.Replicas {
+		if !r.Learner && t.serves(r.Node) && t.w.Node(r.Node).Host.Disk() == r.Disk {
+			present++
+		}
+	}
+	return present, world.Voters(g)/2 + 1
+}
+
+func (t truth) lowOnSpace(id model.NodeID) bool {
+	free, err := t.w.Node(id).Disk.FS().Free()
+	return err == nil && t.serves(id) && free < t.w.Opts.Limits.FreeLow
+}
+
+func (t truth) compareCluster(s *call.GetClusterResult) string {
+	if len(s.Groups) == 0 {
+		return fmt.Sprintf("%s is not part of the cluster", s.Self)
+	}
+	for _, n := range s.Nodes {
+		if n.Reachable != t.serves(n.ID) {
+			return fmt.Sprintf("%s reports %s with reachable=%t", s.Self, n.ID, n.Reachable)
+		}
+		if t.lowOnSpace(n.ID) && !n.DiskLow {
+			return fmt.Sprintf("%s does not report the low disk of %s", s.Self, n.ID)
+		}
+	}
+	for _, g := range s.Groups {
+		present, quorum := t.voters(&g.Group)
+		if g.Leader != "" && (!t.serves(g.Leader) || present < quorum) {
+			return fmt.Sprintf("%s names %s as the leader of group %d", s.Self, g.Leader, g.ID)
+		}
+		if g.Complete && present < world.Voters(&g.Group) {
+			return fmt.Sprintf("%s reports group %d as complete", s.Self, g.ID)
+		}
+	}
+	return ""
+}
+
+func (t truth) compareAlerts(s *call.GetClusterResult) string {
+	var expected []Alert
+	for _, n := range s.Nodes {
+		if !t.serves(n.ID) {
+			expected = append(expected, PeerUnreachable)
+		} else if t.lowOnSpace(n.ID) {
+			expected = append(expected, DiskLow)
+		}
+	}
+	firing := Firing(t.serving...)
+	for _, g := range s.Groups {
+		underReplicated, leaderless := alertsFor(g.Kind)
+		switch present, quorum := t.voters(&g.Group); {
+		case firing[NoMetadataLeader]: // it replaces the alerts on groups
+		case present < quorum:
+			expected = append(expected, leaderless)
+		case present < world.Voters(&g.Group):
+			expected = append(expected, underReplicated)
+		}
+	}
+	for _, a := range expected {
+		if !firing[a] {
+			return fmt.Sprintf("the condition of %s does not hold", a)
+		}
+	}
+	return ""
+}
+
+func (t truth) compareTopic(cat model.Catalog, r *call.GetTopicResult) string {
+	for i, p := range r.Partitions {
+		g, ok := cat.Group(r.Topic.Partitions[i])
+		if !ok {
+			continue
+		}
+		present, quorum := t.voters(g)
+		wrong := ""
+		switch {
+		case p.Leader != "" && !t.serves(p.Leader):
+			wrong = "is led by " + string(p.Leader)
+		case present < quorum && p.Err == nil:
+			wrong = "is available"
+		case present < world.Voters(g) && !p.AtRisk:
+			wrong = "is not at risk"
+		case int(p.LossesTolerated) > max(0, present-quorum) && g.Change.ID == 0:
+			wrong = fmt.Sprintf("tolerates %d more losses", p.LossesTolerated)
+		default:
+			continue
+		}
+		return fmt.Sprintf("the status says that %s/%d %s", r.Topic.Name, p.Partition, wrong)
+	}
+	return ""
+}

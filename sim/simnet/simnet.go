@@ -5,7 +5,8 @@
 // Invariants: a packet is delivered as the bytes it was sent as, unless it was drawn
 // to be damaged; without a drawn reordering a link delivers in the order sent; a cut
 // link delivers nothing sent before or while it is cut; a held one delivers nothing
-// until released, then everything, in order.
+// until released, then everything, in order. Control packets keep their own order, and
+// overtake the others on a link with limited bandwidth.
 //
 // Units: rates are chances in 10,000; times are virtual.
 package simnet
@@ -18,10 +19,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// maxInFlight bounds a link's queue, in bytes: more is dropped, as a full send
-// queue does.
-const maxInFlight = 16 << 20
-
 // slowness of a slow link: a millisecond's way takes as long as one around the world.
 const slowness = 50
 
@@ -33,6 +30,7 @@ type Options struct {
 	Reorder            int // of a packet: later ones may overtake it
 	Burst              int // of a packet: a delay of ten times the usual
 	Damage             int // of a packet: one bit of it arrives as another
+	Bandwidth          int // bytes per second in each direction of each link; 0: unlimited
 }
 
 // Outside is what the network needs of the world.
@@ -54,15 +52,17 @@ type link struct {
 	holding bool
 	slow    bool // everything takes slowness times as long
 	held    []flight
-	last    time.Duration // delivery of the last in-order packet
-	bytes   int           // in flight
-	epoch   uint64        // raised by a cut or a reset: what is in flight is lost
+	data    connection
+	control connection
+	rate    int    // bytes per second; 0: Options.Bandwidth
+	epoch   uint64 // raised by a cut or a reset: what is in flight is lost
 }
 
 // flight is a packet under way.
 type flight struct {
 	data []byte
 	sent time.Duration
+	conn *connection
 }
 
 // arrival is the end of a packet's way. It is used again: most events are one.
@@ -117,17 +117,27 @@ func (n *Net) delay() time.Duration {
 // Send delivers the packet later, or never. The bytes are the network's from now on.
 func (n *Net) Send(from, to model.NodeID, data []byte) {
 	l := n.link(from, to)
+	n.send(l, &l.data, data)
+}
+
+// SendControl is Send on the link's second connection, which does not wait for the first.
+func (n *Net) SendControl(from, to model.NodeID, data []byte) {
+	l := n.link(from, to)
+	n.send(l, &l.control, data)
+}
+
+func (n *Net) send(l *link, conn *connection, data []byte) {
 	n.Stats.Sent++
 	// Every packet draws the same number of times, whatever becomes of it.
 	delay, lost, twice := n.delay(), n.hit(n.Loss), n.hit(n.Duplicate)
 	loose, burst, again := n.hit(n.Reorder), n.hit(n.Burst), n.delay()
-	if l.cut || lost || l.bytes+len(data) > maxInFlight {
-		n.lost(l, flight{data, n.out.Now()})
+	if l.cut || lost || !n.admit(l, conn, len(data)) {
+		n.lost(l, flight{data, n.out.Now(), conn})
 		return
 	}
-	p := flight{n.damaged(data), n.out.Now()}
+	p := flight{n.damaged(data), n.out.Now(), conn}
 	if l.holding {
-		l.bytes += len(data)
+		conn.bytes += len(data)
 		l.held = append(l.held, p)
 		return
 	}
@@ -137,18 +147,18 @@ func (n *Net) Send(from, to model.NodeID, data []byte) {
 	case burst:
 		delay *= 10
 	}
-	at := n.out.Now() + delay
+	at := n.transmit(l, conn, len(data)) + delay
 	if loose {
 		n.Stats.Reordered++
 		at += again
 	} else {
-		at = max(at, l.last)
-		l.last = at
+		at = max(at, conn.last)
+		conn.last = at
 	}
 	n.deliverAt(l, p, at)
 	if twice {
 		n.Stats.Duplicated++
-		n.deliverAt(l, flight{bytes.Clone(data), p.sent}, at+again)
+		n.deliverAt(l, flight{bytes.Clone(data), p.sent, conn}, at+again)
 	}
 }
 
@@ -173,7 +183,7 @@ func (n *Net) lost(l *link, p flight) {
 }
 
 func (n *Net) deliverAt(l *link, p flight, at time.Duration) {
-	l.bytes += len(p.data)
+	p.conn.bytes += len(p.data)
 	var a *arrival
 	if last := len(n.free) - 1; last >= 0 {
 		a, n.free = n.free[last], n.free[:last]
@@ -189,12 +199,12 @@ func (a *arrival) arrive() {
 	n, l, p, epoch := a.net, a.link, a.flight, a.epoch
 	a.flight = flight{}
 	n.free = append(n.free, a)
-	l.bytes -= len(p.data)
+	p.conn.bytes -= len(p.data)
 	switch {
 	case l.epoch != epoch:
 		n.lost(l, p)
 	case l.holding:
-		l.bytes += len(p.data)
+		p.conn.bytes += len(p.data)
 		l.held = append(l.held, p)
 	default:
 		n.Stats.Delivered++
@@ -209,8 +219,10 @@ func (a *arrival) arrive() {
 func (n *Net) drop(k linkName) {
 	l := n.link(k.from, k.to)
 	l.epoch++
+	l.data.discard(n.out.Now())
+	l.control.discard(n.out.Now())
 	for _, p := range l.held {
-		l.bytes -= len(p.data)
+		p.conn.bytes -= len(p.data)
 		if n.Watch != nil {
 			n.Watch(k.from, k.to, p.data, p.sent, true)
 		}
@@ -281,8 +293,8 @@ func (n *Net) Release(from, to model.NodeID) {
 	held := l.held
 	l.held = nil
 	for _, p := range held {
-		l.bytes -= len(p.data)
-		n.deliverAt(l, p, max(l.last, n.out.Now()))
+		p.conn.bytes -= len(p.data)
+		n.deliverAt(l, p, max(p.conn.last, n.transmit(l, p.conn, len(p.data))))
 	}
 }
 
@@ -306,7 +318,11 @@ func (n *Net) NodeDown(id model.NodeID, peers []model.NodeID) {
 			continue
 		}
 		n.drop(linkName{p, id})
-		d := max(2*n.delay(), n.link(id, p).last-n.out.Now())
+		l := n.link(id, p)
+		if l.data.busyUntil > n.out.Now() { // the send queue was in the node's memory
+			n.drop(l.linkName)
+		}
+		d := max(2*n.delay(), max(l.data.last, l.control.last)-n.out.Now())
 		n.out.After(d, func() { n.out.Down(p, id) })
 	}
 }

@@ -83,7 +83,7 @@ func (o *Options) networkKnobs() []Knob {
 		numberKnob("loss", &n.Loss), numberKnob("duplicate", &n.Duplicate), numberKnob("reorder", &n.Reorder),
 		numberKnob("burst", &n.Burst), numberKnob("damage", &n.Damage), durationKnob("client_min_delay", &n.ClientMinDelay),
 		durationKnob("client_max_delay", &n.ClientMaxDelay), numberKnob("client_loss_of_request", &n.ClientLossOfRequest),
-		numberKnob("client_loss_of_reply", &n.ClientLossOfReply)}
+		numberKnob("client_loss_of_reply", &n.ClientLossOfReply), numberKnob("bandwidth", &n.Bandwidth)}
 }
 
 func (o *Options) diskKnobs() []Knob {

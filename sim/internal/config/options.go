@@ -70,6 +70,7 @@ type NetworkFields[R ~int] struct {
 	Damage                                 R // of a packet: a bit of it is flipped on its way
 	ClientMinDelay, ClientMaxDelay         time.Duration
 	ClientLossOfRequest, ClientLossOfReply R
+	Bandwidth                              int // between nodes, in bytes per second and direction; 0: unlimited
 }
 
 // DiskOptions are how long disk work takes, and what a crash does to unsynced data.
@@ -234,6 +235,7 @@ func draw(seed uint64, tape *random.Reader) Options {
 	drawPlacement(tape.Stream(seed, "options placement"), &o)
 	drawAddresses(tape.Stream(seed, "options addresses"), &o)
 	drawPermanentFaults(tape.Stream(seed, "options permanent faults"), &o)
+	o.Network.Bandwidth = random.Pick(tape.Stream(seed, "options bandwidth"), 0, 0, 0, 256<<10, 1<<20, 25<<20)
 	hangs := tape.Stream(seed, "options hanging disks")
 	o.Faults.HangDisk = often(hangs, 8*time.Second, 30*time.Second)
 	o.Faults.HangFor = hangs.Between(500*time.Millisecond, 8*time.Second)

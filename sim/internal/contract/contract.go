@@ -67,6 +67,7 @@ var contracts = [config.Contracts]struct {
 	{"many partitions are served", (*cluster).manyPartitions},
 	{"sessions and transfers end on time", sessionTimers},
 	{"disk errors lose nothing", diskErrors},
+	{"slow links only slow down", slowLinks},
 }
 
 // Run runs the contract that the parent's options select, if any, and the one half the list

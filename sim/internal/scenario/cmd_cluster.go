@@ -197,3 +197,12 @@ func (s *scenario) terms(c *command) {
 		}
 	}
 }
+
+// elections prints the number of raft terms that began since it last ran. The first use prints nothing.
+func (s *scenario) elections(*command) {
+	terms := s.World.Terms()
+	if s.termsSeen != 0 {
+		s.print("%d elections", terms-s.termsSeen)
+	}
+	s.termsSeen = terms
+}

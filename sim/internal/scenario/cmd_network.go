@@ -55,3 +55,15 @@ func (s *scenario) heal(c *command) {
 		s.World.HealOneWay(p[0], p[1])
 	}
 }
+
+// bandwidth mbit=N [from= to= [both=true]] limits links; all of them if none is named. 0 lifts the limit.
+func (s *scenario) bandwidth(c *command) {
+	rate := int(c.num("mbit", 0)) * 1_000_000 / 8
+	if !c.has("from") {
+		s.World.Net.Bandwidth = rate
+		return
+	}
+	for _, p := range s.pairs(c) {
+		s.World.Net.Limit(p[0], p[1], rate)
+	}
+}

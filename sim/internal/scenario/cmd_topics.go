@@ -89,8 +89,8 @@ func (s *scenario) open(c *command) {
 }
 
 // publish TOPIC [key=] [payload=] [attributes=NAME:VALUE,…] [partition=] [producer= [epoch=] sequence=]
-// [count=] [quiet=true] [at=n1] [timeout=2s] prints partition@offset, or why not. Without a
-// payload it gets one of its own; a retry names the payload again.
+// [count=] [size=] [quiet=true] [at=n1] [timeout=2s] prints partition@offset, or why not. Without a
+// payload it gets one of its own; a retry names the payload again. size pads it to that many bytes.
 func (s *scenario) publish(c *command) {
 	topic := c.arg("topic")
 	cl := s.client(c, "c1")
@@ -104,6 +104,7 @@ func (s *scenario) publish(c *command) {
 		if i > 0 {
 			m.Payload = fmt.Appendf(nil, "%s.%d", payload, i)
 		}
+		m.Payload = append(m.Payload, make([]byte, max(0, int(c.num("size", 0))-len(m.Payload)))...)
 		if key != "" {
 			m.Key = []byte(key)
 		}

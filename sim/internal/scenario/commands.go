@@ -25,15 +25,16 @@ type handler struct {
 // handlers is the table of commands. In addition, each group of options is a swarm command.
 var handlers = map[string]handler{
 	// cmd_cluster.go
-	"cluster": {opening, (*scenario).cluster},
-	"run":     {inCluster, (*scenario).advance},
-	"mark":    {inCluster, (*scenario).mark},
-	"choose":  {inCluster, (*scenario).choose},
-	"check":   {inCluster, (*scenario).check},
-	"settle":  {inCluster, (*scenario).settle},
-	"await":   {inCluster, (*scenario).await},
-	"leader":  {inCluster, (*scenario).leader},
-	"terms":   {inCluster, (*scenario).terms},
+	"cluster":   {opening, (*scenario).cluster},
+	"run":       {inCluster, (*scenario).advance},
+	"mark":      {inCluster, (*scenario).mark},
+	"choose":    {inCluster, (*scenario).choose},
+	"check":     {inCluster, (*scenario).check},
+	"settle":    {inCluster, (*scenario).settle},
+	"await":     {inCluster, (*scenario).await},
+	"leader":    {inCluster, (*scenario).leader},
+	"terms":     {inCluster, (*scenario).terms},
+	"elections": {inCluster, (*scenario).elections},
 
 	// cmd_nodes.go
 	"crash":   {inCluster, (*scenario).crash},
@@ -45,13 +46,14 @@ var handlers = map[string]handler{
 	"clock":   {inCluster, (*scenario).clock},
 
 	// cmd_network.go
-	"cut":     {inCluster, (*scenario).cut},
-	"isolate": {inCluster, (*scenario).isolate},
-	"bridge":  {inCluster, (*scenario).bridge},
-	"slow":    {inCluster, (*scenario).slow},
-	"hold":    {inCluster, (*scenario).hold},
-	"release": {inCluster, (*scenario).release},
-	"heal":    {inCluster, (*scenario).heal},
+	"cut":       {inCluster, (*scenario).cut},
+	"isolate":   {inCluster, (*scenario).isolate},
+	"bridge":    {inCluster, (*scenario).bridge},
+	"slow":      {inCluster, (*scenario).slow},
+	"bandwidth": {inCluster, (*scenario).bandwidth},
+	"hold":      {inCluster, (*scenario).hold},
+	"release":   {inCluster, (*scenario).release},
+	"heal":      {inCluster, (*scenario).heal},
 
 	// cmd_disks.go
 	"disk":    {inCluster, (*scenario).disk},

@@ -35,6 +35,8 @@ type Scenario struct {
 
 // scenario is a replay under way.
 type scenario struct {
+	termsSeen int // by the last elections command
+
 	*workload.Runner
 	out       []string
 	exit      int

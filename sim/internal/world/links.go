@@ -32,3 +32,19 @@ func (w *World) HealBoth(a, b model.NodeID) {
 	w.HealOneWay(a, b)
 	w.HealOneWay(b, a)
 }
+
+// Terms returns the sum of all groups' highest terms on running nodes. Every election raises it.
+func (w *World) Terms() (sum int) {
+	highest := map[model.GroupID]int{}
+	for _, n := range w.Nodes {
+		if !n.Up {
+			continue
+		}
+		for _, g := range n.Host.Shard().Replicas() {
+			more := max(0, int(n.Host.Shard().Replica(g).View().Term)-highest[g])
+			highest[g] += more
+			sum += more
+		}
+	}
+	return sum
+}

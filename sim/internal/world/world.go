@@ -104,7 +104,8 @@ func (w *World) Stream(name string) *random.Stream { return w.tape.Stream(w.Opts
 
 func netOptions(o config.NetworkOptions) simnet.Options {
 	return simnet.Options{MinDelay: o.MinDelay, MaxDelay: o.MaxDelay, Loss: int(o.Loss),
-		Duplicate: int(o.Duplicate), Reorder: int(o.Reorder), Burst: int(o.Burst), Damage: int(o.Damage)}
+		Duplicate: int(o.Duplicate), Reorder: int(o.Reorder), Burst: int(o.Burst), Damage: int(o.Damage),
+		Bandwidth: o.Bandwidth}
 }
 
 // Fault traces something that breaks or mends, and keeps it for the picture.

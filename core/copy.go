@@ -34,6 +34,7 @@ type copying struct {
 	rolls   []model.Offset
 	written int64  // bytes since the last roll; a merged entry of the segment list becomes several files
 	ask     uint64 // under way; 0: none
+	mark    uint64 // of ask; see inTransit
 	retryAt model.Mono
 	waiting bool   // for the journal or for the final sync
 	sync    uint64 // the final sync under way; 0: none
@@ -68,6 +69,7 @@ func (s *Shard) mayInstall(m *member, msg *pb.Message) bool {
 		s.cfg.Probe.Hit(probe.CopyBegun)
 	case c.from != node:
 		s.cfg.Probe.Hit(probe.CopyRedirected)
+		c.mark = 0 // it was a position on another link
 	}
 	if c == nil {
 		c = &copying{at: own.HighWatermark(), backlogEnd: p.HighWatermark()}
@@ -150,6 +152,11 @@ func (s *Shard) copyMore(m *member) {
 		s.endCopy(m) // another leader still had the entries
 		return
 	}
+	if c.ask != 0 && c.at < c.end && s.inTransit(c.from, &c.mark) {
+		c.retryAt = s.now.Mono.Add(helloInterval)
+		s.plan(m)
+		return
+	}
 	if s.behind || c.at < c.end && s.space.Exhausted(s.now.Mono) {
 		c.retryAt = s.now.Mono.Add(helloInterval)
 		s.plan(m)
@@ -171,7 +178,7 @@ func (s *Shard) copyMore(m *member) {
 	}
 	delete(s.copies, c.ask) // one that got no answer in time
 	s.lastCopy++
-	c.ask = s.lastCopy | copyAsk
+	c.ask, c.mark = s.lastCopy|copyAsk, 0
 	c.retryAt = s.now.Mono.Add(s.cfg.Timing.TryTimeout)
 	s.copies[c.ask] = m
 	s.ask(c.from, c.ask, m.id, &call.Read{Offset: c.at, MaxBytes: s.placement.copySize(m)})

@@ -153,6 +153,8 @@ type (
 	Send struct {
 		To   model.NodeID
 		Data wire.Pieces
+		// Control packets, such as heartbeats, should not wait behind the others.
+		Control bool
 	}
 	// JournalAppend adds a record. Sequences count from 1 per boot, without
 	// gaps. Sync asks for JournalDone up to it; without it the record may wait

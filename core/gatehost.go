@@ -55,7 +55,8 @@ func (h gateHost) Withdraw(to model.NodeID, ask uint64) {
 		h.s.withdrawn(askKey{to, ask})
 		return
 	}
-	if c := h.s.to(h.s.peer(to)); c != nil {
+	p := h.s.peer(to)
+	if c := h.s.to(p, p.requestLane(controlLane)); c != nil {
 		item(c, itemCancel)
 		wire.Uint(c, &ask)
 	}
@@ -111,4 +112,12 @@ func (h gateHost) Status() []call.GroupStatus {
 		out = append(out, st)
 	}
 	return out
+}
+
+// InTransit lets the gateway wait for a slow link.
+func (h gateHost) InTransit(n model.NodeID, mark *uint64) bool { return h.s.inTransit(n, mark) }
+
+// Responsive lets the gateway wait for a slow leader.
+func (h gateHost) Responsive(n model.NodeID) bool {
+	return n == h.s.cfg.Self || h.s.responsive(h.s.peer(n))
 }

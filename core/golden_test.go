@@ -76,7 +76,10 @@ func recodePacket(data []byte) (any, []byte, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	to := &peer{node: model.Node{ID: "n2"}, inc: p.header.to, out: wire.Codec{Buf: wire.Encode(&p.header)}}
+	to := &peer{node: model.Node{ID: "n2"}, inc: p.header.to}
+	for on := range lanes {
+		to.link.out[on].Buf = wire.Encode(&p.header)
+	}
 	s := New(Config{Self: "n1"})
 	s.peers = []*peer{to}
 	switch p.kind {
@@ -89,7 +92,10 @@ func recodePacket(data []byte) (any, []byte, error) {
 	case itemCancel:
 		gateHost{s}.Withdraw("n2", p.ask)
 	default:
-		to.out.Buf = wire.Encode(&p)
+		to.link.out[dataLane].Buf = wire.Encode(&p)
 	}
-	return &p, to.out.Sealed().Join(), nil
+	if to.link.out[controlLane].Len() > len(wire.Encode(&p.header)) {
+		return &p, to.link.out[controlLane].Sealed().Join(), nil
+	}
+	return &p, to.link.out[dataLane].Sealed().Join(), nil
 }

@@ -47,16 +47,22 @@ func (s *Shard) lookAtDisk() {
 		d.durable, d.looks = j.durable, 0
 		return
 	}
-	if d.looks++; d.looks >= diskHangsFrom && !d.hangs {
+	limit := diskHangsFrom
+	if s.overloaded() {
+		limit *= overloadDiskFactor
+	}
+	if d.looks++; d.looks >= limit && !d.hangs {
 		d.hangs = true
 		s.cfg.Probe.Hit(probe.DiskHangs)
 		s.logError("the disk has been stalled for %v: transferring leadership to other nodes; "+
-			"check the system log for disk errors, and stop this node if the disk does not recover", diskHangsFrom*diskLookEvery)
+			"check the system log for disk errors, and stop this node if the disk does not recover",
+			time.Duration(d.looks)*diskLookEvery)
 	}
 }
 
 // diskGoesOn is called when records became durable.
 func (s *Shard) diskGoesOn() {
+	s.observeDelay(time.Duration(s.disk.looks) * diskLookEvery)
 	if s.disk.looks = 0; s.disk.hangs {
 		s.disk.hangs = false
 		s.info("the disk has recovered")

@@ -149,7 +149,7 @@ func (s *Shard) tellSetBack(p *peer, to model.Incarnation) {
 	head.Code(&c)
 	item(&c, itemSetBack)
 	s.lives[i].Code(&c)
-	s.emit(Send{p.node.ID, c.Sealed()})
+	s.emit(Send{To: p.node.ID, Data: c.Sealed(), Control: true})
 }
 
 // toldSetBack ends this node: it has promised what it no longer knows of.

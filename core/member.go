@@ -118,7 +118,7 @@ func (s *Shard) addMember(d definition, l *replica.Loader) error {
 		WindowEntries: lim.WindowEntries, WindowBytes: lim.WindowBytes,
 		InflightMessages: lim.InflightMessages, InflightBytes: lim.InflightBytes,
 		UncommittedBytes: lim.UncommittedBytes, SplitBytes: lim.StraightBytes, Choice: s.cfg.Choice,
-		Probe: s.cfg.Probe}, l, m.machine, raftServices{m}, m)
+		Probe: s.cfg.Probe, InTransit: s.inTransit, Grace: s.grace}, l, m.machine, raftServices{m}, m)
 	if err != nil {
 		return err
 	}

@@ -38,17 +38,17 @@ type peer struct {
 	joinAt     model.Mono        // meta is not asked again to let it join before
 	down       bool              // its stream was lost and nothing was heard since
 	toldAt     model.Mono        // it is not told again before that its folder is an old copy
-	seen       window            // ids of requests taken from this incarnation
+	seen       [lanes]window     // ids of requests taken from this incarnation
 	warned     bool              // its configuration was complained of
 	damaged    bool              // a packet that arrived damaged was told of
 	diskLow    bool              // it said so last
 	stopping   bool              // the same
 	toldStop   bool              // it answered since this node is stopping
 	wall       model.Wall        // its wall clock when last heard
-	out        wire.Codec        // the packet being put together
 	tells      []tell            // that wait, by the moment they are due; one of a group
 	beaten     uint64            // the last of this node's beats that it hears of
 
+	link  peerLink
 	reads readWindow
 
 	absent  bool       // the catalog lists it as unreachable
@@ -160,31 +160,38 @@ func (s *Shard) peer(n model.NodeID) *peer {
 
 // to returns the packet being put together for a peer whose incarnation is
 // known, or nil: what would be sent to an unknown one is lost like on a cut link.
-func (s *Shard) to(p *peer) *wire.Codec {
+func (s *Shard) to(p *peer, on lane) *wire.Codec {
 	if p == nil || p.inc.Boot == 0 {
 		return nil
 	}
-	if n := p.out.Len(); n >= packetBytes || n > 0 && s.cfg.Choice.Rare(choice.PacketEnds) {
-		s.flushPeer(p)
+	out := &p.link.out[on]
+	if n := out.Len(); n >= packetBytes || n > 0 && s.cfg.Choice.Rare(choice.PacketEnds) {
+		s.sendPacket(p, on)
 	}
-	if p.out.Len() == 0 {
-		p.out = wire.NewSplit()
+	if out.Len() == 0 {
+		*out = wire.NewSplit()
 		h := s.header(p.inc)
-		h.Code(&p.out)
+		h.Code(out)
 	}
-	return &p.out
+	return out
 }
 
-func (s *Shard) flushPeer(p *peer) {
-	if p.out.Len() > 0 {
-		s.emit(Send{p.node.ID, sealPacket(&p.out)})
-		p.out = wire.Codec{}
+func (s *Shard) sendPacket(p *peer, on lane) {
+	out := &p.link.out[on]
+	if out.Len() == 0 {
+		return
 	}
+	if on == dataLane {
+		p.link.backlog.Add(out.Len())
+		s.countTraffic(out.Len())
+	}
+	s.emit(Send{To: p.node.ID, Data: sealPacket(out), Control: on == controlLane})
+	*out = wire.Codec{}
 }
 
 func (s *Shard) flush() {
 	for _, p := range s.peers {
-		s.flushPeer(p)
+		s.flushLink(p)
 	}
 }
 
@@ -205,7 +212,7 @@ func (s *Shard) sendRaft(g model.GroupID, to model.Replica, m *pb.Message) {
 }
 
 func (s *Shard) putRaft(p *peer, g model.GroupID, m *pb.Message) {
-	if c := s.to(p); c != nil {
+	if c := s.to(p, raftLane(m)); c != nil {
 		item(c, itemRaft)
 		wire.Uint(c, &g)
 		(&replica.Message{Message: m}).Code(c)
@@ -270,7 +277,7 @@ func (s *Shard) sendHelloWith(p *peer, answer bool, join *model.Group) {
 		h.founding.Nodes = []model.Node{s.selfNode()}
 	}
 	h.Code(&c)
-	s.emit(Send{p.node.ID, c.Sealed()})
+	s.emit(Send{To: p.node.ID, Data: c.Sealed(), Control: true})
 }
 
 // peersHash is of the configured names: nodes that disagree must not found together.
@@ -324,8 +331,11 @@ func (s *Shard) verifiedPacket(from model.NodeID, body []byte) {
 		return
 	}
 	s.remember(&h)
+	s.observePacket(p, len(body))
 	p.heard, p.known, p.down = s.now.Mono, true, false
-	p.wall, p.diskLow, p.stopping = h.wall, h.low, h.stopping
+	if !s.outdatedStatus(p, &h) {
+		p.wall, p.diskLow, p.stopping, p.link.statusAt = h.wall, h.low, h.stopping, s.now.Mono
+	}
 	s.takeBack(p)
 	s.relayAddress(p)
 	if h.to != s.self && h.to != (model.Incarnation{}) {
@@ -383,7 +393,8 @@ func (s *Shard) incarnation(p *peer, inc model.Incarnation) bool {
 		s.peerDown(p.node.ID) // whatever was under way there died with it
 		s.forgetAsks(p.node.ID)
 	}
-	p.inc, p.since, p.empty, p.cluster, p.backs, p.seen, p.tells = inc, s.now.Mono, false, 0, 0, window{}, nil
+	p.inc, p.since, p.empty, p.cluster, p.backs, p.seen, p.tells = inc, s.now.Mono, false, 0, 0, [lanes]window{}, nil
+	p.link.statusAt, p.link.pingedAt = 0, 0
 	p.versions, p.tooNew, p.tooOld = upgrade.Advertisement{}, false, false
 	return true
 }
@@ -435,6 +446,7 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec) {
 func (s *Shard) peerDown(n model.NodeID) {
 	if p := s.peer(n); p != nil {
 		p.down = true
+		p.link.Reset()
 		s.helloAt = min(s.helloAt, s.now.Mono.Add(helloInterval))
 	}
 	for _, m := range s.members {
@@ -477,8 +489,13 @@ func (s *Shard) ask(to model.NodeID, ask uint64, g model.GroupID, req call.Reque
 		s.deliver(origin{node: to, ask: ask}, g, req)
 		return
 	}
-	if c := s.to(s.peer(to)); c != nil {
-		body := call.Encode(s.callBuf[:0], req)
+	p := s.peer(to)
+	if a, ok := req.(*call.Append); ok && s.congested(p, len(a.Batch)) {
+		s.answered(ask, to, nil, s.linkThrottled(to))
+		return
+	}
+	body := call.Encode(s.callBuf[:0], req)
+	if c := s.to(p, p.requestLane(callLane(ask, req, len(body)))); c != nil {
 		item(c, itemRequest)
 		wire.Uint(c, &ask)
 		wire.Uint(c, &g)

@@ -2,32 +2,21 @@ package core
 
 import (
 	"slices"
-	"time"
 
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/link"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-const (
-	// smallReadBytes is the response size below which a read never waits for the window.
-	smallReadBytes = 2 << 10
-	// confirmTimeout is how long a node waits for a peer's hello before it asks again.
-	confirmTimeout = 500 * time.Millisecond
-)
-
 // readWindow limits the read responses in flight to one peer to Limits.InflightBytes. They
-// share the peer's send queue with raft messages, and an overflow of that queue starts
-// elections in every group.
+// share the peer's data queue with raft's entries, which an overflow of that queue would drop.
 //
-// Packets arrive in order and every release responds to a hello, so a hello's round trip
-// confirms the responses sent before it. A response that does not fit is discarded, which
-// frees its memory, and the read is repeated when its turn comes.
+// A response that does not fit is discarded, which frees its memory, and the read is repeated
+// when its turn comes. Responses below controlBytes never wait.
 type readWindow struct {
-	sent       int // bytes not confirmed yet
-	confirming int // the part of sent that the outstanding hello confirms
-	retryAt    model.Mono
-	waiting    []waitingRead // in order of arrival
-	repeating  []group.Ref   // have room reserved, by their MaxBytes
+	sent      link.Window
+	waiting   []waitingRead // in order of arrival
+	repeating []group.Ref   // have room reserved, by their MaxBytes
 }
 
 // waitingRead is refused at its deadline, well before its caller's timeout. Otherwise a long
@@ -37,9 +26,6 @@ type waitingRead struct {
 	deadline model.Mono
 }
 
-// confirm handles the peer's response to a hello.
-func (w *readWindow) confirm() { w.sent, w.confirming = w.sent-w.confirming, 0 }
-
 // admitRead reports whether a response of the given size may be sent now. Otherwise it queues the read.
 func (s *Shard) admitRead(ref group.Ref, o origin, size int) bool {
 	p := s.peer(o.node)
@@ -47,22 +33,23 @@ func (s *Shard) admitRead(ref group.Ref, o origin, size int) bool {
 		return true
 	}
 	w := &p.reads
-	full := w.sent >= s.cfg.Limits.InflightBytes || len(w.waiting) > 0
-	if full && size >= smallReadBytes && !slices.Contains(w.repeating, ref) {
+	full := w.sent.Bytes() >= s.cfg.Limits.InflightBytes || len(w.waiting) > 0
+	if full && size >= controlBytes && !slices.Contains(w.repeating, ref) {
 		o.read.MaxBytes = uint32(size)
 		w.waiting = append(w.waiting, waitingRead{ref, s.now.Mono.Add(s.cfg.Timing.TryTimeout / 2)})
 		return false
 	}
-	w.sent += size
+	w.sent.Add(size)
 	return true
 }
 
-// advanceReadWindow repeats the waiting reads that fit, and asks the peer for a confirmation.
+// advanceReadWindow repeats the waiting reads that fit.
 func (s *Shard) advanceReadWindow(p *peer) {
 	w, limit := &p.reads, s.cfg.Limits.InflightBytes
 	ended := func(ref group.Ref) bool { return s.refs[ref].read == nil }
 	w.repeating = slices.DeleteFunc(w.repeating, ended)
-	used := w.sent
+	w.sent.Advance(&p.link.Link, limit/4)
+	used := w.sent.Bytes()
 	for _, ref := range w.repeating {
 		used += int(s.refs[ref].read.MaxBytes)
 	}
@@ -78,10 +65,5 @@ func (s *Shard) advanceReadWindow(p *peer) {
 			o.member.machine.Handle(o.member, ref, o.read)
 			s.touch(o.member)
 		}
-	}
-	if w.sent > limit/4 && (w.confirming == 0 || s.now.Mono >= w.retryAt) {
-		w.confirming, w.retryAt = w.sent, s.now.Mono.Add(confirmTimeout)
-		s.flushPeer(p)
-		s.sendHello(p, true)
 	}
 }

@@ -45,6 +45,7 @@ type repairing struct {
 	tried   int    // other replicas asked so far
 	ask     uint64 // under way
 	from    model.NodeID
+	mark    uint64     // of ask; see inTransit
 	retryAt model.Mono // then the next replica is asked
 	waiting []uint64   // ids of effects
 }
@@ -134,6 +135,11 @@ func (s *Shard) mayRepair(id uint64, r *storedRead, d *SegmentDamage) bool {
 // askRepair asks the next replica for the batch, or gives up.
 func (s *Shard) askRepair(m *member) {
 	p := m.repair
+	if s.copies[p.ask] != nil && s.inTransit(p.from, &p.mark) {
+		p.retryAt = s.now.Mono.Add(helloInterval)
+		s.plan(m)
+		return
+	}
 	delete(s.copies, p.ask) // one that got no answer in time
 	p.ask = 0
 	others := m.others()
@@ -145,7 +151,7 @@ func (s *Shard) askRepair(m *member) {
 	p.from = others[p.tried]
 	p.tried++
 	s.lastCopy++
-	p.ask = s.lastCopy | copyAsk
+	p.ask, p.mark = s.lastCopy|copyAsk, 0
 	p.retryAt = s.now.Mono.Add(s.cfg.Timing.TryTimeout)
 	s.copies[p.ask] = m
 	s.ask(p.from, p.ask, m.id, &call.Read{Offset: p.damage.Offset, MaxBytes: 1})

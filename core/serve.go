@@ -1,10 +1,12 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/link"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -19,13 +21,16 @@ func (s *Shard) remoteRequest(p *peer, c *wire.Codec) {
 	wire.Uint(c, &ask)
 	wire.Uint(c, &g)
 	c.Bytes(&body)
-	if c.Err != nil || ask&copyAsk == 0 && !p.seen.take(ask) {
+	if c.Err != nil {
+		return
+	}
+	req, err := call.Decode(body)
+	if ask&copyAsk == 0 && !p.seen[callLane(ask, req, len(body))].take(ask) {
 		return
 	}
 	if _, open := s.asked[askKey{p.node.ID, ask}]; open {
 		return // a duplicate of a copy request that is still being served
 	}
-	req, err := call.Decode(body)
 	if err != nil {
 		s.respond(p.node.ID, ask, nil, model.Errorf(model.Unimplemented, "node %s: %v", s.cfg.Self, err))
 		return
@@ -41,6 +46,10 @@ func (s *Shard) remoteResponse(p *peer, c *wire.Codec) {
 	call.CodeError(c, &err)
 	c.Bytes(&body)
 	if c.Err != nil {
+		return
+	}
+	if ask&probeAsk == probeAsk {
+		p.link.Confirm(link.Mark(ask &^ probeAsk))
 		return
 	}
 	var resp call.Response
@@ -88,7 +97,7 @@ func (s *Shard) deliver(o origin, g model.GroupID, req call.Request) {
 		return
 	}
 	if a, ok := req.(*call.Append); ok && m.r.Leading() { // else another may have room
-		if err := s.room(m, len(a.Batch)); err != nil {
+		if err := cmp.Or(s.room(m, len(a.Batch)), s.linkRoom(m, len(a.Batch))); err != nil {
 			s.replyOrigin(o, nil, err)
 			return
 		}
@@ -195,16 +204,16 @@ func (s *Shard) replyOrigin(o origin, resp call.Response, err *model.Error) {
 }
 
 func (s *Shard) respond(to model.NodeID, ask uint64, resp call.Response, err *model.Error) {
-	c := s.to(s.peer(to))
-	if c == nil {
-		return
-	}
 	var body []byte
 	if err == nil {
 		if resp == nil {
 			resp = &call.Empty{}
 		}
 		body = call.Encode(s.callBuf[:0], resp)
+	}
+	c := s.to(s.peer(to), callLane(ask, resp, len(body)))
+	if c == nil {
+		return
 	}
 	item(c, itemResponse)
 	wire.Uint(c, &ask)

@@ -76,6 +76,7 @@ type Shard struct {
 	asked   map[askKey]group.Ref
 
 	placement placement
+	overload  overload
 
 	lives   lives
 	livesAt model.Mono // when they go to the journal
@@ -167,6 +168,7 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 		s.start(&ev.Recovered)
 	case Tick:
 		s.heard = now.Mono.Add(-ev.Behind)
+		s.observeDelay(ev.Behind)
 	case Packet:
 		s.packet(ev.From, ev.Data)
 	case VerifiedPacket:
@@ -347,6 +349,7 @@ func (s *Shard) tick() {
 // to one peer share a packet. A node that is late beats once for all the intervals that
 // have passed, and again only when it has read what was answered.
 func (s *Shard) beat() {
+	s.observeDelay(s.now.Mono.Sub(s.beatAt))
 	s.late = 1 + uint64(s.now.Mono.Sub(s.beatAt)/s.cfg.Timing.Heartbeat)
 	s.beatAt = model.Never
 	s.beats += s.late
@@ -423,6 +426,9 @@ const maxHandOvers = 8
 // balance hands leadership to the replica that placement prefers, once that is
 // caught up and nothing is under way here.
 func (s *Shard) balance(m *member) {
+	if s.overloaded() && !s.diskLow {
+		return
+	}
 	preferred, after := s.preferred(m)
 	if s.handOvers < maxHandOvers && m.r.Leading() && preferred != m.r.Self() &&
 		s.now.Mono.Sub(max(m.r.LeadsSince(), m.balanced)) >= after {

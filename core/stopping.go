@@ -20,7 +20,7 @@ const HandOverTime = 2 * time.Second
 func (s *Shard) stop() {
 	s.stopping = true
 	for _, p := range s.peers {
-		p.toldStop = false
+		p.toldStop, p.link.stopMark = false, p.link.Mark()
 		s.sendHello(p, true)
 	}
 	for _, m := range s.members {
@@ -66,7 +66,8 @@ func (s *Shard) toHeir(m *member, first int, hand func(model.ReplicaID) bool) {
 // every group that others could lead, and what they ask they ask elsewhere.
 func (s *Shard) HandedOver() bool {
 	for _, p := range s.peers {
-		if p.inc.Boot != 0 && !p.down && !p.toldStop && s.reachable(p) {
+		told := p.toldStop && p.link.Drained(p.link.stopMark)
+		if p.inc.Boot != 0 && !p.down && !told && s.reachable(p) {
 			return false // what it sent before it knew may be on its way
 		}
 	}

@@ -68,6 +68,11 @@ type Env interface {
 	Fatal(err error)
 }
 
+// ControlSender is an Env whose network lets control packets, such as heartbeats, overtake data.
+type ControlSender interface {
+	SendControl(to model.NodeID, packet [][]byte)
+}
+
 // Config is what opening a data folder takes.
 type Config struct {
 	Core core.Config
@@ -178,7 +183,11 @@ func (h *Host) effect(e core.Effect) {
 	case core.Wake:
 		h.env.Wake(e.At)
 	case core.Send:
-		h.env.Send(e.To, e.Data)
+		if env, ok := h.env.(ControlSender); ok && e.Control {
+			env.SendControl(e.To, e.Data)
+		} else {
+			h.env.Send(e.To, e.Data)
+		}
 	case core.Reply:
 		h.env.Reply(e.ID, e.Result, e.Err)
 	case core.JournalAppend:

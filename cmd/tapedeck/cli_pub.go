@@ -11,6 +11,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -53,7 +54,7 @@ func (c *pubCmd) Run(ctx context.Context, std *stdio) error {
 		if err != nil {
 			return err
 		}
-		t := &tally{p: p}
+		t := &tally{p: p, window: newReadAhead(delivery / 4)}
 		if c.File != "" && c.File != "-" || !progress.IsTerminal(std.In) {
 			defer progress.Show(std.Err, func() string { return count(t.stored(), "message") + " published" })()
 		}
@@ -91,10 +92,11 @@ func (c *pubCmd) partitionIsThere(ctx context.Context, cl *client.Client) error 
 
 // tally counts what was stored and keeps the first error.
 type tally struct {
-	p     *printer
-	mu    sync.Mutex
-	count int
-	err   error
+	p      *printer
+	window *readAhead
+	mu     sync.Mutex
+	count  int
+	err    error
 }
 
 func (t *tally) note(r client.Result, err error) {
@@ -139,13 +141,20 @@ func splitLines(data []byte, atEnd bool) (advance int, token []byte, err error) 
 func (c *pubCmd) publishLines(ctx context.Context, in io.Reader, producer *client.Producer, t *tally) error {
 	c.maxBytes = max(producer.MaxMessageBytes(), model.MaxMessageBytes)
 	err := c.readInput(in, func(m *client.Message) error {
+		size := len(m.Payload) + len(m.Key) + batch.Overhead
+		t.window.acquire(size)
+		began := time.Now()
+		done := func(r client.Result, err error) {
+			t.note(r, err)
+			t.window.release(size, time.Since(began))
+		}
 		switch {
 		case t.first() != nil:
 			return errStopReading
 		case c.Partition != nil:
-			return producer.PublishTo(ctx, *c.Partition, m, t.note)
+			return producer.PublishTo(ctx, *c.Partition, m, done)
 		}
-		return producer.PublishAsync(ctx, m, t.note)
+		return producer.PublishAsync(ctx, m, done)
 	})
 	if errors.Is(err, errStopReading) {
 		return nil // the caller reports t.first()

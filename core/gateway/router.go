@@ -24,6 +24,7 @@ type ask struct {
 	deadline model.Mono
 	asked    model.Mono // when the try under way began
 	due      model.Mono // end of the try under way, or moment of the next
+	mark     uint64     // of the try under way; see onlySlow
 	inFlight bool
 	queued   bool // see waitForWindow
 	open     bool // an earlier try's outcome is not known
@@ -124,7 +125,7 @@ func (g *Gateway) try(a *ask) {
 		// told from this one's.
 		g.rename(a)
 	}
-	a.node, a.inFlight, a.asked = node, true, g.h.Now()
+	a.node, a.inFlight, a.asked, a.mark = node, true, g.h.Now(), 0
 	a.due = min(a.asked.Add(a.wait+g.cfg.TryTimeout), a.deadline)
 	g.schedule(a)
 	g.h.Ask(node, a.id, a.group, a.req)
@@ -465,6 +466,11 @@ func readOnly(req call.Request) bool {
 func (g *Gateway) expire(a *ask) {
 	if !a.inFlight {
 		g.try(a)
+		return
+	}
+	if g.onlySlow(a) {
+		a.due = min(g.h.Now().Add(slowLinkRecheck), a.deadline)
+		g.schedule(a)
 		return
 	}
 	g.unanswered(a)

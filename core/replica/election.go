@@ -37,7 +37,7 @@ func (c *clock) rearm(r *Replica) {
 // settled group's heartbeats are rare. One that is no leader any more is found out
 // at vouchedTo.
 func (c *clock) vouch(r *Replica, heard model.Mono) {
-	if at := min(heard.Add(r.cfg.Election), c.vouchedTo); at > c.forgetAt {
+	if at := min(heard.Add(r.cfg.Election), c.vouchedTo).Add(r.grace(r.lead)); at > c.forgetAt {
 		c.campaignAt = c.campaignAt.Add(at.Sub(c.forgetAt))
 		c.forgetAt = at
 	}
@@ -124,13 +124,14 @@ func (r *Replica) Beat() {
 	if r.role != raft.StateLeader {
 		return
 	}
+	r.excuseSilence()
 	r.rn.Tick()
 	r.beats++
-	r.retrySnapshots(func(_ uint64, pr *tracker.Progress) bool {
+	r.retrySnapshots(func(id uint64, pr *tracker.Progress) bool {
 		// One that is installed, and behind which the log begins by now, is followed by the
 		// next at once: the later it comes, the more there is to copy, and the further the
 		// log is when that is done.
-		return r.beats%26 == 0 || pr.Match >= pr.PendingSnapshot
+		return pr.Match >= pr.PendingSnapshot || !r.inTransit(id) && r.beats%26 == 0
 	})
 	if r.beats%sampleBeats == 0 {
 		r.past, r.seen = r.seen, r.applied

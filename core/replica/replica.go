@@ -33,6 +33,11 @@ type Config struct {
 	SplitBytes       int // from which an entry is a piece of its own in what goes to the journal; 0: wire.SplitBytes
 	Choice           choice.Func
 	Probe            probe.Func // may be nil
+	// InTransit reports whether data sent to a node may still arrive over a slow link. The first
+	// call for a transfer sets *mark, which starts at 0. If it is nil, late data counts as lost.
+	InTransit func(node model.NodeID, mark *uint64) bool
+	// Grace returns how much longer than Election a node may be silent at the moment. It may be nil.
+	Grace func(node model.NodeID) time.Duration
 }
 
 // Services is what a replica asks of its shard.
@@ -74,7 +79,8 @@ type Replica struct {
 	rn      *raft.RawNode
 	log     window
 	peers   map[uint64]model.Replica
-	sent    map[uint64]sentTo // the last append to each
+	sent    map[uint64]sentTo     // the last append to each
+	heard   map[uint64]model.Mono // the last message from each
 	asked   asked
 
 	applied, appliedTerm uint64
@@ -116,6 +122,7 @@ type Replica struct {
 // New makes a replica from its durable state. host is what the machine sees.
 func New(cfg Config, l *Loader, m group.Machine, s Services, host group.Host) (*Replica, error) {
 	r := &Replica{cfg: cfg, s: s, host: host, machine: m, peers: map[uint64]model.Replica{}, sent: map[uint64]sentTo{},
+		heard:   map[uint64]model.Mono{},
 		applied: l.applied, appliedTerm: l.appliedTerm, conf: l.conf, hard: l.hard, durable: l.hard}
 	r.SetGroup(cfg.Group)
 	if l.machine != nil {
@@ -164,6 +171,7 @@ func (r *Replica) Step(m *pb.Message) {
 		}
 		return
 	}
+	r.heard[m.GetFrom()] = r.s.Now()
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
 		if m.GetTerm() >= r.term {

@@ -86,6 +86,8 @@ type Delivery struct {
 
 // Consumer is one member of a subscription.
 type Consumer struct {
+	pullTimeout pullTimeout
+
 	cfg     ConsumerConfig
 	backoff backoff
 	lastID  uint64
@@ -344,7 +346,8 @@ func (c *Consumer) Poll(now model.Mono) []Send {
 		c.pulls++
 		c.claims.back = nil
 		c.pulledAt, c.lastBeat = now, now
-		sends = append(sends, c.send(c.pull.id, c.cfg.Wait, &call.Pull{
+		timeout := c.pullTimeout.begin(now, c.cfg.Wait, c.cfg.TryTimeout)
+		sends = append(sends, c.send(c.pull.id, timeout, &call.Pull{
 			Subscription: c.cfg.Subscription, Member: c.member, Static: c.cfg.Static, PullSequence: c.sequence,
 			MaxMessages: min(c.cfg.MaxMessages, uint32(c.cfg.MaxBuffered-c.held)), MaxBytes: c.cfg.MaxBytes,
 			Wait: c.cfg.Wait, Started: c.cfg.Started,
@@ -355,22 +358,22 @@ func (c *Consumer) Poll(now model.Mono) []Send {
 		c.lastBeat = now
 		r := &call.ExtendLease{Subscription: c.cfg.Subscription, Member: c.member, Generation: c.latest()}
 		r.Offsets, r.Deliveries = c.leased()
-		sends = append(sends, c.send(c.beat.id, 0, r))
+		sends = append(sends, c.send(c.beat.id, c.cfg.TryTimeout, r))
 	}
 	if c.cancelAt <= now {
 		c.cancels, c.cancelAt = append(c.cancels, c.pull.id), model.Never
 	}
 	if c.leaveReady() <= now {
 		c.leave.id = c.nextID()
-		sends = append(sends, c.send(c.leave.id, 0, &call.LeaveSubscription{
+		sends = append(sends, c.send(c.leave.id, c.cfg.TryTimeout, &call.LeaveSubscription{
 			Subscription: c.cfg.Subscription, Member: c.member,
 		}))
 	}
 	return sends
 }
 
-func (c *Consumer) send(id uint64, wait time.Duration, r call.Client) Send {
-	return Send{ID: id, Call: r, Deadline: wait + c.cfg.TryTimeout,
+func (c *Consumer) send(id uint64, timeout time.Duration, r call.Client) Send {
+	return Send{ID: id, Call: r, Deadline: timeout,
 		Route: Route{Subscription: c.cfg.Subscription, Member: c.member}}
 }
 
@@ -507,6 +510,7 @@ func (c *Consumer) beaten(now model.Mono, err *model.Error) {
 }
 
 func (c *Consumer) pulled(now model.Mono, result call.ClientResult, err *model.Error) {
+	c.pullTimeout.end(now, err != nil)
 	if c.leaving {
 		c.pull.id, c.cancelAt = 0, model.Never
 		if r, ok := result.(*call.PullResult); ok && err == nil {

@@ -201,7 +201,7 @@ func (p *Producer) send(now model.Mono, q *partition, b *outgoing) Send {
 	p.flights[b.id] = flight{q, b}
 	left := b.since.Add(p.cfg.DeliveryTimeout).Sub(now)
 	return Send{
-		ID: b.id, Deadline: min(p.cfg.TryTimeout, left),
+		ID: b.id, Deadline: min(p.cfg.TryTimeout+p.uploadTime(), left),
 		Call:  &call.PublishBatch{Topic: p.cfg.Topic, Partition: q.number, Batch: batch.Encode(messages, o), Start: b.start},
 		Route: Route{Topic: p.cfg.Topic, Partition: q.number, HasPartition: true},
 	}

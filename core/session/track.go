@@ -216,7 +216,7 @@ func (c *Consumer) sendAck(now model.Mono) Send {
 	if c.cfg.Shared {
 		c.ack.id = c.nextID()
 		c.lastBeat, c.unacked, c.ackDue = now, 0, model.Never
-		return c.send(c.ack.id, 0, c.sendSharedAck())
+		return c.send(c.ack.id, c.cfg.TryTimeout, c.sendSharedAck())
 	}
 	var generation model.Generation
 	for _, t := range c.order {
@@ -239,7 +239,7 @@ func (c *Consumer) sendAck(now model.Mono) Send {
 	c.ack.id = c.nextID()
 	c.lastBeat = now
 	c.unacked, c.ackDue = 0, model.Never
-	return c.send(c.ack.id, 0, r)
+	return c.send(c.ack.id, c.cfg.TryTimeout, r)
 }
 
 // acked handles an ack's answer, partition by partition.

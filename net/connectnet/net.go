@@ -2,7 +2,8 @@
 // upgraded at a node's one listener (see frames.go), or over Connect streams to a
 // peer that does not take those.
 //
-// It owns one long-lived connection per direction: the sender dials. Each peer
+// It owns one long-lived connection per direction, and a second one for control
+// packets (see control.go): the sender dials. Each connection
 // has a bounded send queue; what waits there goes out together, up to FrameBytes
 // at a time, a larger packet by itself. A full queue drops the
 // packet, and so does a peer that cannot be reached: whoever sends must be able
@@ -12,7 +13,8 @@
 //   - packets of one stream arrive in the order sent; a packet is never changed
 //     nor repeated by this package;
 //   - whenever packets to or from a peer may have been lost, Down is called for
-//     it, after the last packet delivered before the loss.
+//     it, after the last packet delivered before the loss. The exception is data that
+//     does not fit into the queue: the peer is slow, and Down would start elections.
 package connectnet
 
 import (
@@ -151,6 +153,7 @@ func (n *Net) SetPeer(p model.Node) {
 	q := &peer{net: n, id: p.ID, wake: make(chan struct{}, 1), address: p.Address, primary: p.Address}
 	q.ctx, q.end = context.WithCancel(n.ctx)
 	q.client = q.newStreamClient()
+	q.control = &peer{net: n, id: p.ID, wake: make(chan struct{}, 1), client: q.newStreamClient()}
 	n.peers[p.ID] = q
 	n.done.Go(q.run)
 }
@@ -203,9 +206,7 @@ func (n *Net) Queued(to model.NodeID) int {
 	if p == nil {
 		return 0
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.bytes
+	return p.queued() + p.control.queued()
 }
 
 // Dropped returns the number of packets that did not fit into a send queue.
@@ -228,6 +229,9 @@ type peer struct {
 	wake chan struct{} // has one element while the queue may hold something
 
 	client *http.Client
+
+	control *peer       // the sender of control packets; nil in that sender itself
+	open    atomic.Bool // of the sender of control packets: it is connected
 
 	mu       sync.Mutex
 	address  string             // of the current attempt: primary or alternate
@@ -283,6 +287,8 @@ func (p *peer) push(packet [][]byte) {
 		p.mu.Unlock()
 		if first {
 			p.net.cfg.Log.Warn("send queue is full: packets are dropped", "peer", p.id, "bytes", QueueBytes)
+		}
+		if first && p.sharesQueue() {
 			p.net.cfg.Down(p.id)
 		}
 		return
@@ -340,15 +346,18 @@ func (p *peer) run() {
 	backoff, there, told := backoffMin, false, ""
 	var warnedTLS time.Time
 	for p.ctx.Err() == nil {
-		began, up := time.Now(), false
+		began, up, stopControl := time.Now(), false, func() {}
 		opened := func() {
 			up = true
-			if address := p.markConnected(); !there {
+			address := p.markConnected()
+			stopControl = p.startControl(address)
+			if !there {
 				there = true
 				p.net.cfg.Log.Info("connected to a peer", "peer", p.id, "address", address)
 			}
 		}
 		err := p.send(opened)
+		stopControl()
 		if p.ctx.Err() != nil {
 			return
 		}

@@ -62,12 +62,12 @@ func newBudgets(cfg Config) budgets {
 
 	files := cmp.Or(cfg.OpenFiles, osdisk.DescriptorLimit())
 	// For the journal, locks, the listener, outgoing peer connections, DNS and the Go runtime.
-	fixed := max(files/16, 24+(2+relayConnsPerPeer)*len(cfg.Peers))
+	fixed := max(files/16, 24+(3+relayConnsPerPeer)*len(cfg.Peers))
 	if cfg.ObjectStore != nil {
 		l.ObjectCacheBytes = cmp.Or(l.ObjectCacheBytes, int(share(8, minQueueBytes, int64(most.ObjectCacheBytes))))
 		fixed += cfg.ObjectStoreDescriptors()
 	}
-	b.reserveConns = max(min(files/8, 2048), minDescriptors+2*len(cfg.Peers))
+	b.reserveConns = max(min(files/8, 2048), minDescriptors+3*len(cfg.Peers))
 	rest := files - fixed - b.reserveConns
 	b.tooFewFiles = rest < 2*minDescriptors
 	b.storageFiles = max(rest/8*3, minDescriptors)

@@ -20,6 +20,8 @@ const (
 	maxInboxRequests    = 10_000
 	maxInboxPacketBytes = 64 << 20
 	packetOverhead      = 128 // counted for each packet: small ones take more than their bytes
+	// smallPacketBytes is the size up to which packets, such as heartbeats, may use the last eighth of the inbox.
+	smallPacketBytes = 64 << 10
 	// maxTurn is how many items are taken up before journal work is passed on.
 	maxTurn = 256
 )
@@ -58,8 +60,9 @@ type item struct {
 
 // outgoing is a packet on its way to a peer.
 type outgoing struct {
-	to     model.NodeID
-	packet [][]byte
+	to      model.NodeID
+	packet  [][]byte
+	control bool
 }
 
 // loop owns the shard: who has it, by the inbox, steps the host, and touches what is not
@@ -74,7 +77,7 @@ type loop struct {
 	read    *pool
 	check   *pool
 	compute *pool
-	send    func(to model.NodeID, packet [][]byte, now bool)
+	send    func(out outgoing, now bool)
 	fail    func(error) // called once or more, by who has the shard
 
 	began  time.Time
@@ -95,7 +98,7 @@ type loop struct {
 	steps       atomic.Int64
 }
 
-func newLoop(h host, send func(model.NodeID, [][]byte, bool), fail func(error)) *loop {
+func newLoop(h host, send func(outgoing, bool), fail func(error)) *loop {
 	l := &loop{
 		host: h, send: send, fail: fail,
 		inbox: newInbox(), packetLimit: maxInboxPacketBytes,
@@ -184,7 +187,7 @@ func (l *loop) await() bool {
 func (l *loop) flush() {
 	l.journal.flush()
 	for i := range l.out {
-		l.send(l.out[i].to, l.out[i].packet, true)
+		l.send(l.out[i], true)
 	}
 	clear(l.out)
 	l.out = l.out[:0]
@@ -270,8 +273,12 @@ func (l *loop) closeLanes() {
 // deliver hands a packet in; it is dropped when too much is waiting.
 func (l *loop) deliver(from model.NodeID, packet []byte) {
 	size := int64(len(packet)) + packetOverhead
+	limit := l.packetLimit
+	if size > smallPacketBytes {
+		limit -= limit / 8
+	}
 	// A snapshot may be larger than the limit. It needs half of the limit to be free.
-	if l.packetBytes.Add(size)-size+min(size, l.packetLimit/2) > l.packetLimit {
+	if l.packetBytes.Add(size)-size+min(size, l.packetLimit/2) > limit {
 		l.packetBytes.Add(-size)
 		l.dropped.Add(1)
 		return
@@ -336,12 +343,17 @@ func (l *loop) Wake(at model.Mono) {
 }
 
 // Send implements node.Env.
-func (l *loop) Send(to model.NodeID, packet [][]byte) {
+func (l *loop) Send(to model.NodeID, packet [][]byte) { l.transmit(outgoing{to, packet, false}) }
+
+// SendControl implements node.ControlSender.
+func (l *loop) SendControl(to model.NodeID, packet [][]byte) { l.transmit(outgoing{to, packet, true}) }
+
+func (l *loop) transmit(out outgoing) {
 	if l.alone {
-		l.out = append(l.out, outgoing{to, packet})
+		l.out = append(l.out, out)
 		return
 	}
-	l.send(to, packet, false)
+	l.send(out, false)
 }
 
 // Reply implements node.Env.

@@ -258,12 +258,15 @@ func randomID() uint64 {
 	}
 }
 
-func (n *Node) send(to model.NodeID, packet [][]byte, now bool) {
-	if now {
-		n.net.SendNow(to, packet)
-		return
+func (n *Node) send(out outgoing, now bool) {
+	switch {
+	case out.control:
+		n.net.SendControl(out.to, out.packet, now)
+	case now:
+		n.net.SendNow(out.to, out.packet)
+	default:
+		n.net.Send(out.to, out.packet)
 	}
-	n.net.Send(to, packet)
 }
 
 // fail stops stepping at once; whoever runs the node sees Failed and calls Kill.

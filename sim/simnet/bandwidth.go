@@ -28,10 +28,11 @@ func (c *connection) discard(now time.Duration) {
 // Limit sets the bandwidth of one direction in bytes per second; 0 restores Options.Bandwidth.
 func (n *Net) Limit(from, to model.NodeID, rate int) { n.link(from, to).rate = rate }
 
-// admit reports whether a packet fits into the connection's queue.
+// admit reports whether a packet fits into the connection's queue. Only the loss of
+// control packets is reported to the sender.
 func (n *Net) admit(l *link, c *connection, size int) bool {
 	full := c.bytes+min(size, queueBytes/2) > queueBytes
-	if full && !c.dropping {
+	if full && !c.dropping && c == &l.control {
 		n.out.After(0, func() { n.out.Down(l.from, l.to) })
 	}
 	c.dropping = full

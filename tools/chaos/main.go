@@ -42,6 +42,7 @@ type options struct {
 	keep     bool
 	tmpfs    bool
 	bytes    int64
+	mbit     int64
 	pprof    bool
 	faults   string
 	secure   bool
@@ -62,6 +63,7 @@ func main() {
 	flag.BoolVar(&o.tmpfs, "tmpfs", os.Geteuid() == 0, "put one node on a small file system and fill it (needs root)")
 	flag.Float64Var(&gib, "gib", 1, "data size of the scenarios big-reopen, tiering and bench-tiering, in GiB")
 	flag.DurationVar(&o.outage, "outage", time.Minute, "how long the tiering scenario stops the S3 server")
+	flag.Int64Var(&o.mbit, "mbit", 200, "bandwidth into each node in the slow-links scenario, in Mbit/s")
 	flag.BoolVar(&o.pprof, "pprof", false, "nodes serve Go's profiles at their port plus 10000")
 	flag.StringVar(&o.faults, "faults", "", "fault kinds for the random scenario, such as kill,full (default: all)")
 	flag.BoolVar(&o.secure, "secure", false, "run with TLS, tokens and permissions")
@@ -107,6 +109,7 @@ var scenarios = map[string]func(*stage, context.Context) error{
 	"noisy-neighbor": (*stage).noisyNeighbor,
 	"tiering":        (*stage).tiering,
 
+	"slow-links":  (*stage).slowLinks,
 	"one-of-four": (*stage).oneOfFour,
 	"grow":        (*stage).grow,
 	"lose-rack":   (*stage).loseRack,
@@ -120,7 +123,7 @@ var scenarios = map[string]func(*stage, context.Context) error{
 
 func scenarioNames() []string {
 	return []string{"random", "two-of-five", "one-of-three", "kill-leader", "dev-restart", "flood", "big-reopen",
-		"one-of-four", "grow", "lose-rack",
+		"one-of-four", "grow", "lose-rack", "slow-links",
 		"disk-full", "noisy-neighbor", "upgrade", "tiering", "bench-tiering",
 		"tls", "addresses", "bench-security"}
 }

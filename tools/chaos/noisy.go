@@ -91,7 +91,7 @@ func (s *stage) noisyNeighbor(ctx context.Context) error {
 // measure runs one phase. It ends early if a node exits, and fails if one exceeds its memory.
 func (r *noisyRun) measure(ctx context.Context, name string, run func(context.Context) error) error {
 	r.say("phase %s", name)
-	before, err := r.terms(ctx)
+	before, err := r.steady.cluster.terms(ctx)
 	if err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func (r *noisyRun) measure(ctx context.Context, name string, run func(context.Co
 	cancel()
 	runErr := <-done
 	phase.to = time.Since(r.steady.began)
-	after, err := r.terms(ctx)
+	after, err := r.steady.cluster.terms(ctx)
 	for group, term := range before {
 		phase.elections += max(after[group], term) - term
 	}
@@ -124,9 +124,9 @@ func (r *noisyRun) measure(ctx context.Context, name string, run func(context.Co
 }
 
 // terms returns the highest Raft term of each group. A busy node gets a few attempts to respond.
-func (r *noisyRun) terms(ctx context.Context) (map[uint64]uint64, error) {
+func (c *cluster) terms(ctx context.Context) (map[uint64]uint64, error) {
 	terms := map[uint64]uint64{}
-	for _, n := range r.steady.cluster.nodes {
+	for _, n := range c.nodes {
 		status, err := n.client.GetCluster(ctx)
 		for attempt := 0; err != nil && attempt < 5 && sleep(ctx, time.Second); attempt++ {
 			status, err = n.client.GetCluster(ctx)

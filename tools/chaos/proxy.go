@@ -21,6 +21,9 @@ type slowProxy struct {
 	rate     int64        // bytes per second for all responses together; 0: unlimited
 	dataGets atomic.Int64 // GET requests for data objects and pages
 
+	uploadRate atomic.Int64 // bytes per second towards the server, for all connections together; 0: unlimited
+	uploaded   atomic.Int64
+
 	mu       sync.Mutex
 	linkFree time.Time
 }
@@ -61,6 +64,8 @@ func (p *slowProxy) forwardRequests(client net.Conn) {
 			}
 			time.Sleep(p.delay)
 		}
+		p.uploaded.Add(int64(n))
+		p.pace(n, p.uploadRate.Load())
 		if _, err := server.Write(buf[:n]); err != nil {
 			return
 		}
@@ -74,12 +79,18 @@ func (p *slowProxy) forwardResponses(client, server net.Conn) {
 		if _, err := io.CopyN(client, server, chunk); err != nil {
 			return
 		}
-		if p.rate > 0 {
-			p.mu.Lock()
-			wait := max(time.Until(p.linkFree), 0)
-			p.linkFree = time.Now().Add(wait + chunk*time.Second/time.Duration(p.rate))
-			p.mu.Unlock()
-			time.Sleep(wait)
-		}
+		p.pace(chunk, p.rate)
 	}
+}
+
+// pace waits until the link is free, and occupies it for the given bytes.
+func (p *slowProxy) pace(bytes int, rate int64) {
+	if rate == 0 {
+		return
+	}
+	p.mu.Lock()
+	wait := max(time.Until(p.linkFree), 0)
+	p.linkFree = time.Now().Add(wait + time.Duration(bytes)*time.Second/time.Duration(rate))
+	p.mu.Unlock()
+	time.Sleep(wait)
 }

@@ -29,6 +29,7 @@ func slowLinks(c *cluster) {
 	c.bulkPublishes()
 	c.bulkReads()
 	c.bulkOverload()
+	c.bulkStalls()
 	c.equal("elections", c.Terms()-terms, 0)
 	c.bulkCatchUp()
 }
@@ -92,6 +93,22 @@ func (c *cluster) bulkOverload() {
 		})
 		c.require(accepted > 0, "all publishes were throttled")
 	})
+}
+
+// bulkStalls makes a node late under bulk traffic, as saturation does: first briefly, and then for
+// longer than the election timeout.
+func (c *cluster) bulkStalls() {
+	bandwidth, n := c.Net.Bandwidth, c.anyNode()
+	c.Net.Bandwidth = 0
+	for _, stall := range []time.Duration{c.options.Timing.Election * 3 / 4, c.options.Timing.Election * 5 / 2} {
+		c.once(publishTo(2, bulkMessage()))
+		c.wait(c.options.Timing.Heartbeat)
+		n.Pause()
+		c.wait(stall)
+		n.Resume()
+		c.wait(c.options.Timing.Election)
+	}
+	c.Net.Bandwidth = bandwidth
 }
 
 // bulkCatchUp restarts a node that has missed messages.

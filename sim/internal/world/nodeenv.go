@@ -290,7 +290,14 @@ func (n *Node) peerDown(peer model.NodeID) {
 func (n *Node) Now() model.Instant { return n.Clock.at(n.World.Loop.Now) }
 
 // Send implements node.Env.
-func (n *Node) Send(to model.NodeID, parts [][]byte) {
+func (n *Node) Send(to model.NodeID, parts [][]byte) { n.send(to, parts, n.World.Net.Send) }
+
+// SendControl implements node.ControlSender.
+func (n *Node) SendControl(to model.NodeID, parts [][]byte) {
+	n.send(to, parts, n.World.Net.SendControl)
+}
+
+func (n *Node) send(to model.NodeID, parts [][]byte, transmit func(from, to model.NodeID, data []byte)) {
 	packet := wire.Pieces(parts).Join()
 	n.World.Trace.Note(n.World.Loop.Now, n.Index, kindSend, xxhash.Sum64(packet))
 	n.SentPackets, n.SentBytes = n.SentPackets+1, n.SentBytes+len(packet)
@@ -298,7 +305,7 @@ func (n *Node) Send(to model.NodeID, parts [][]byte) {
 		n.World.Invariants.sending(n, to, packet)
 	}
 	if n.canDial(to) && !n.Harm.stopping && !n.refusedAsForeign(n.World.Node(to)) {
-		n.World.Net.Send(n.ID, to, packet)
+		transmit(n.ID, to, packet)
 	}
 }
 

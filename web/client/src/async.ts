@@ -32,3 +32,8 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
 export function backoffMs(failures: number, retryAfterMs = 0): number {
   return Math.random() * Math.min(2000, 10 * 2 ** failures) + Math.min(retryAfterMs, 60_000);
 }
+
+/** Reports whether an attempt used nearly all of its timeout. The broker gives up shortly before the client does. */
+export function ranOutOfTime(began: number, timeoutMs: number): boolean {
+  return performance.now() - began >= timeoutMs * 0.9;
+}

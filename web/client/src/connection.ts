@@ -1,7 +1,7 @@
 import { Code, ConnectError, createClient, type Interceptor, type Transport } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { AdminService, PubSubService } from "./api.js";
-import { backoffMs, sleep } from "./async.js";
+import { backoffMs, ranOutOfTime, sleep } from "./async.js";
 import { canceled, integer, invalid, TapedeckError } from "./errors.js";
 
 export interface ClientOptions {
@@ -111,11 +111,12 @@ export class Connection {
     { signal, waitMs = 0, timeoutMs = this.timeoutMs + waitMs, idempotent = true }: RetryOptions = {},
   ): Promise<T> {
     const deadline = performance.now() + timeoutMs;
-    const attemptMs = idempotent ? this.attemptTimeoutMs + waitMs : timeoutMs;
+    let attemptMs = idempotent ? this.attemptTimeoutMs + waitMs : timeoutMs;
     let outcomeUnknown = false;
     let reported: TapedeckError | undefined;
     for (let failures = 1; !signal?.aborted; failures++) {
       const remainingMs = Math.max(1, Math.ceil(deadline - performance.now()));
+      const began = performance.now();
       try {
         return await attempt({ signal, timeoutMs: Math.min(attemptMs, remainingMs) }, outcomeUnknown);
       } catch (cause) {
@@ -123,6 +124,8 @@ export class Connection {
         outcomeUnknown ||= error.outcomeUnknown;
         if (signal?.aborted) break;
         const timedOut = error.reason === "NO_LEADER" || (!error.reason && error.code === Code.DeadlineExceeded);
+        // On a slow link, the next attempt takes just as long.
+        if (ranOutOfTime(began, attemptMs)) attemptMs *= 2;
         if (!reported?.reason || remainingMs >= shortAttemptMs || !timedOut) reported = error;
         const delayMs = backoffMs(failures, error.retryAfterMs);
         if (!error.retryable || (outcomeUnknown && !idempotent) || performance.now() + delayMs >= deadline) {

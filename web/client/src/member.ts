@@ -4,7 +4,7 @@
 import { durationFromMs, durationMs, timestampNow } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
 import { Mode, type GetSubscriptionResponse, type PullResponse } from "./api.js";
-import { backoffMs, Condition, sleep } from "./async.js";
+import { backoffMs, Condition, ranOutOfTime, sleep } from "./async.js";
 import type { Connection } from "./connection.js";
 import { integer, invalid, TapedeckError } from "./errors.js";
 import { Leases, type Lease } from "./leases.js";
@@ -189,7 +189,7 @@ export class Member {
       rack: this.#connection.rack,
       wait: durationFromMs(pullWaitMs),
     };
-    const call = { signal, timeoutMs: pullWaitMs + this.#connection.attemptTimeoutMs };
+    let doublings = 0; // of the timeout, so that a large response gets through a slow link
     let pullSequence = 1n;
     let unproductive = 0;
     while (!signal.aborted) {
@@ -203,16 +203,19 @@ export class Member {
       const sentAt = (this.#pullSentAt = performance.now());
       const maxMessages = this.#maxMessages - this.leases.count;
       const maxBytes = Math.min(4 << 20, this.#maxBytes - this.leases.bytes);
+      const call = { signal, timeoutMs: pullWaitMs + this.#connection.attemptTimeoutMs * 2 ** doublings };
       let response;
       try {
         response = await this.#connection.pubsubOnce.pull({ ...request, pullSequence, maxMessages, maxBytes }, call);
       } catch (cause) {
         if (signal.aborted) return;
         const error = TapedeckError.from(cause);
+        if (ranOutOfTime(sentAt, call.timeoutMs)) doublings = Math.min(doublings + 1, 4);
         this.#pullFailed(error);
         await sleep(backoffMs(++unproductive, error.retryAfterMs), signal);
         continue;
       }
+      if (performance.now() - sentAt < call.timeoutMs / 4) doublings = Math.max(doublings - 1, 0);
       if (response.nearerAddress) this.#connection.prefer(response.nearerAddress);
       const before = this.leases.count;
       if (this.#receive(response, pullSequence, sentAt)) pullSequence++;

@@ -1,0 +1,152 @@
+package core
+
+import (
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/link"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// A node sends two ordered streams of packets to each peer. Entries, snapshots and large calls are
+// data. Everything else is control traffic, which the transport keeps from waiting behind data.
+// Timeouts that cover a transfer of data are extended for as long as the link is only slow.
+
+// lane selects one of the two streams.
+type lane int
+
+const (
+	dataLane lane = iota
+	controlLane
+	lanes
+)
+
+const (
+	// controlBytes is the size from which a request or response is data.
+	controlBytes = 2 << 10
+	// probeAsk marks the IDs of link probes. A probe is a request to group 0, which does not exist,
+	// so every release responds with an error at once.
+	probeAsk = copyAsk | 1<<61
+	// bulkAppendBytes is the size from which a batch is throttled before smaller ones.
+	bulkAppendBytes = 64 << 10
+)
+
+// peerLink is the traffic to one peer.
+type peerLink struct {
+	link.Link
+	out     [lanes]wire.Codec // the packets being assembled
+	backlog link.Window       // all data
+
+	pingedAt  model.Mono // of the oldest unanswered hello sent by responsive; 0: none
+	pingAgain model.Mono
+	statusAt  model.Mono // when the peer's status was last taken from a header
+	stopMark  link.Mark  // taken when this node began to stop
+}
+
+// raftLane keeps appends without entries behind those with entries, or the follower would reject them.
+func raftLane(m *pb.Message) lane {
+	if t := m.GetType(); t == pb.MsgApp || t == pb.MsgSnap {
+		return dataLane
+	}
+	return controlLane
+}
+
+// callLane is the lane of a request or response. Appends stay in order whatever their size.
+func callLane(ask uint64, c any, size int) lane {
+	if _, isAppend := c.(*call.Append); isAppend || size >= controlBytes || ask&copyAsk != 0 {
+		return dataLane
+	}
+	return controlLane
+}
+
+// requestLane returns the lane for a request. Releases up to cluster version 2 remember request IDs
+// in one window, and would drop a request that thousands of others have overtaken.
+func (p *peer) requestLane(preferred lane) lane {
+	if p == nil || p.versions.Supported <= compat.V2 {
+		return dataLane
+	}
+	return preferred
+}
+
+// outdatedStatus reports whether a packet was overtaken by the one that the peer's status is from.
+// A wall clock that was set back looks the same, but only until the next packet after a pause.
+func (s *Shard) outdatedStatus(p *peer, h *header) bool {
+	return h.wall < p.wall && p.link.statusAt > 0 && s.now.Mono.Sub(p.link.statusAt) < s.cfg.Timing.Election
+}
+
+// flushLink sends a peer's packets, and a probe after the data if one is due.
+func (s *Shard) flushLink(p *peer) {
+	l := &p.link
+	s.sendPacket(p, dataLane)
+	l.backlog.Advance(&l.Link, s.cfg.Limits.InflightBytes/4)
+	p.reads.sent.Advance(&l.Link, s.cfg.Limits.InflightBytes/4)
+	if p.down || !s.reachable(p) {
+		l.Reset()
+	}
+	if number, due := l.NextProbe(s.now.Mono); due {
+		s.ask(p.node.ID, probeAsk|uint64(number), 0, &call.Barrier{})
+		s.sendPacket(p, dataLane)
+	}
+	s.sendPacket(p, controlLane)
+}
+
+// responsive reports whether a peer answers on the control lane within the election timeout. It
+// sends the hellos that find this out, so a silent peer is noticed by repeated calls.
+func (s *Shard) responsive(p *peer) bool {
+	if p == nil || p.down || !s.reachable(p) {
+		return false
+	}
+	l, now := &p.link, s.now.Mono
+	if now >= l.pingAgain {
+		l.pingAgain = now.Add(s.cfg.Timing.Election / 2)
+		if l.pingedAt == 0 {
+			l.pingedAt = now
+		}
+		s.sendHello(p, true)
+	}
+	return l.pingedAt == 0 || now.Sub(l.pingedAt) < s.cfg.Timing.Election+s.grace(p.node.ID)
+}
+
+// inTransit reports whether data to or from a responsive node may still arrive. The first call for
+// a transfer, with *mark at 0, sets the position from which later data is not waited for.
+func (s *Shard) inTransit(node model.NodeID, mark *uint64) bool {
+	p := s.peer(node)
+	if p == nil {
+		return false
+	}
+	if *mark == 0 {
+		*mark = uint64(p.link.Mark())
+	}
+	return !p.link.Drained(link.Mark(*mark)) && s.responsive(p)
+}
+
+// congested reports whether the link to a peer has no room for a batch of the given size. Small
+// batches have more room, so that bulk publishers cannot lock out the others.
+func (s *Shard) congested(p *peer, size int) bool {
+	windows := 2
+	if size < bulkAppendBytes {
+		windows = 3
+	}
+	return p != nil && p.link.backlog.Bytes() >= windows*s.cfg.Limits.InflightBytes
+}
+
+// linkRoom throttles a batch if the group has no quorum without a congested link.
+func (s *Shard) linkRoom(m *member, size int) *model.Error {
+	g := m.r.Group()
+	for _, r := range g.Replicas {
+		if s.congested(s.peer(r.Node), size) && !g.GoesOnWithout(0, func(r model.Replica) bool {
+			p := s.peer(r.Node)
+			return p == nil || !p.down && s.reachable(p) && !s.congested(p, size)
+		}) {
+			return s.linkThrottled(r.Node)
+		}
+	}
+	return nil
+}
+
+func (s *Shard) linkThrottled(to model.NodeID) *model.Error {
+	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
+		"node %s sends data faster than node %s receives it; retry later", s.cfg.Self, to)
+}

@@ -1,0 +1,69 @@
+package core
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// A saturated node, or one with a saturated disk, responds late without having failed. Elections
+// would move its load to nodes that are just as busy, and add their own. A node that moves bulk
+// data and sees delays therefore waits longer for silent peers and for its disk, and starts no
+// leadership transfers for balance. A closed connection is still acted on at once.
+
+const (
+	// overloadGrace is added to the election timeout during overload.
+	overloadGrace = 3 * time.Second
+	// overloadDiskFactor multiplies the time after which a disk counts as stalled.
+	overloadDiskFactor = 5
+	// overloadMemory is how long bulk traffic, and a delay during it, count.
+	overloadMemory = 10 * time.Second
+)
+
+// overload detects delays that coincide with bulk traffic. A delay alone may be a pause or a
+// network fault, which must not slow down the next failover.
+type overload struct {
+	bytes     int // exchanged with peers in the second that ends at secondEnd
+	secondEnd model.Mono
+	busyUntil model.Mono
+	until     model.Mono
+}
+
+func (s *Shard) overloaded() bool { return s.now.Mono < s.overload.until }
+
+// countTraffic takes the size of a packet to or from a peer.
+func (s *Shard) countTraffic(bytes int) {
+	o, now := &s.overload, s.now.Mono
+	if now >= o.secondEnd {
+		o.bytes, o.secondEnd = 0, now.Add(time.Second)
+	}
+	if o.bytes += bytes; o.bytes >= s.cfg.Limits.InflightBytes {
+		o.busyUntil = now.Add(overloadMemory)
+	}
+}
+
+// observeDelay takes the time by which a timer, a peer's response or an fsync was late.
+func (s *Shard) observeDelay(late time.Duration) {
+	if late > s.cfg.Timing.Election/4 && s.now.Mono < s.overload.busyUntil {
+		s.overload.until = s.now.Mono.Add(overloadMemory)
+	}
+}
+
+// observePacket is called before a packet counts as contact with its sender.
+func (s *Shard) observePacket(p *peer, bytes int) {
+	s.countTraffic(bytes)
+	if expected := s.beatAt != model.Never && p.beaten == s.beats; expected && !p.down && s.reachable(p) {
+		s.observeDelay(s.now.Mono.Sub(p.heard) - s.cfg.Timing.Heartbeat)
+	}
+}
+
+// grace returns how much longer than the election timeout a node may be silent.
+func (s *Shard) grace(node model.NodeID) time.Duration {
+	if !s.overloaded() {
+		return 0
+	}
+	if p := s.peer(node); p == nil || p.down {
+		return 0
+	}
+	return overloadGrace
+}

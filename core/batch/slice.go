@@ -11,7 +11,6 @@ import (
 type Slicer struct {
 	Unpack Unpack // may be nil if no batch is compressed
 
-	sent  *byte // the last batch of the previous Run
 	batch View
 	body  []byte // of batch, decompressed
 	index int    // the message that starts at body[pos]
@@ -40,15 +39,13 @@ func (v View) sliceSize(first, end int) int {
 	return size
 }
 
-// MaxWholeBytes is the expanded size up to which Run may return a compressed batch whole
-// although the receiver needs only a small part of it.
+// MaxWholeBytes is the expanded size up to which a response counts a compressed batch with its stored size.
 const MaxWholeBytes = model.MaxRequestBytes
 
-// sendWhole reports whether the stored batch can stand in for a slice of the given size.
-// It must be no larger, and the receiver must not have to decompress it for every range.
-func (s *Slicer) sendWhole(v View, sliceSize int) bool {
-	return len(v) <= sliceSize &&
-		(v.ExpandedSize() <= 2*sliceSize || v.ExpandedSize() <= MaxWholeBytes && s.sent != &v[0])
+// sendWhole reports whether the stored batch can stand in for a slice of messages [first, end). It
+// must hold no others, because the receiver may not be allowed to read them, and be no larger.
+func (v View) sendWhole(first, end int) bool {
+	return end-first == int(v.Count()) && len(v) <= v.ExpandedSize()
 }
 
 // SplitShared is Split, except that each view's capacity extends to the end of the run.
@@ -61,18 +58,16 @@ func SplitShared(run []byte) ([]View, error) {
 	return views, err
 }
 
-// Run returns batches, laid end to end, that hold the messages [from, to). The result
-// is never larger than uncompressed batches of exactly those messages. It may alias
-// the input.
+// Run returns batches, laid end to end, that hold the messages [from, to) and no others.
+// The result is never larger than uncompressed batches of those messages. It may alias the input.
 func (s *Slicer) Run(batches []View, from, to model.Offset) ([]byte, error) {
 	if len(batches) == 0 {
 		return nil, nil
 	}
-	defer func() { s.sent = &batches[len(batches)-1][0] }()
 	total, adjacent := 0, true
 	for _, v := range batches {
-		size := v.sliceSize(v.Span(from, to))
-		whole := s.sendWhole(v, size)
+		first, end := v.Span(from, to)
+		size, whole := v.sliceSize(first, end), v.sendWhole(first, end)
 		if whole {
 			size = len(v)
 		}
@@ -87,7 +82,7 @@ func (s *Slicer) Run(batches []View, from, to model.Offset) ([]byte, error) {
 	for _, v := range batches {
 		switch first, end := v.Span(from, to); {
 		case first == end:
-		case s.sendWhole(v, v.sliceSize(first, end)):
+		case v.sendWhole(first, end):
 			run = append(run, v...)
 		default:
 			var err error

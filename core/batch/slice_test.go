@@ -46,6 +46,9 @@ func TestSlicesHoldTheirRange(t *testing.T) {
 			if err != nil || slice.AppendTime() != 7 || uint64(slice.Sequence()) != uint64(slice.Base()) {
 				t.Fatalf("header %x, error %v", run[:HeaderSize], err)
 			}
+			if slice.Base() != from || slice.Next() != to {
+				t.Fatalf("[%d, %d) is sent for [%d, %d)", slice.Base(), slice.Next(), from, to)
+			}
 			got, err := (&Slicer{Unpack: decode}).Messages(slice, from, to)
 			if err != nil || !reflect.DeepEqual(got, all[first:end]) {
 				t.Fatalf("messages %v, error %v", got, err)

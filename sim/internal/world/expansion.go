@@ -91,16 +91,9 @@ func (v *Invariants) byteLimit(c call.Client) uint32 {
 // checkResponseSize checks that the messages of a response, compressed or not, fit into
 // max_bytes, unless there is only one.
 func (v *Invariants) checkResponseSize(c call.Client, result call.ClientResult) {
-	var ranges []call.PulledRange
-	switch r := result.(type) {
-	case *call.FetchResult:
-		ranges = []call.PulledRange{{Range: call.Range{From: r.Offset, To: r.Next}, Batches: r.Batches}}
-	case *call.PullResult:
-		ranges = r.Ranges
-	}
 	var last *byte
 	size, count, left := 0, 0, 0 // a batch counts with its stored size at most
-	for _, r := range ranges {
+	for _, r := range rangesOf(result) {
 		for _, b := range r.Batches {
 			if last != &b[0] {
 				last, left = &b[0], len(b)
@@ -114,6 +107,29 @@ func (v *Invariants) checkResponseSize(c call.Client, result call.ClientResult) 
 	}
 	if count > 1 && size > int(v.byteLimit(c)) {
 		v.w.Violate(invariantResponseSize, "%d messages of %d bytes answer a request for %d", count, size, v.byteLimit(c))
+	}
+}
+
+func rangesOf(result call.ClientResult) []call.PulledRange {
+	switch r := result.(type) {
+	case *call.FetchResult:
+		return []call.PulledRange{{Range: call.Range{From: r.Offset, To: r.Next}, Batches: r.Batches}}
+	case *call.PullResult:
+		return r.Ranges
+	}
+	return nil
+}
+
+// checkSentBytes checks a response as it goes out. The history shows only the delivered ranges, so
+// the batches must hold nothing else: a filter may exclude the rest, and quotas do not count it.
+func (w *World) checkSentBytes(result call.ClientResult) {
+	for _, r := range rangesOf(result) {
+		for _, b := range r.Batches {
+			if b.Base() < r.From || b.Next() > r.To {
+				w.Violate("responses hold only delivered messages", "offsets [%d, %d) are sent to deliver [%d, %d)",
+					b.Base(), b.Next(), r.From, r.To)
+			}
+		}
 	}
 }
 

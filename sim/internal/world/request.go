@@ -113,6 +113,7 @@ func (r *request) reply(result call.ClientResult, err *model.Error) {
 	r.w.Invariants.checkResponseSize(r.call, result)
 	r.w.Objects.checkResponse(r.call, result, err)
 	result = copyResult(result)
+	r.w.checkSentBytes(result)
 	r.w.Loop.After(d, func() { r.finish(result, err) })
 }
 

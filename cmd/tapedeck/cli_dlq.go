@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,13 +87,18 @@ type letterLine struct {
 }
 
 // redriveStates says what redrive makes of a letter: "waiting" for it, "passed" by it,
-// or "no topic": where it came from is not there now.
+// "no topic": where it came from is not there now, or "no source": that topic sends no
+// dead letters here.
 func (c *dlqListCmd) redriveStates(ctx context.Context, cl *client.Client) (func(*client.Message) string, error) {
 	passed, err := c.passed(ctx, cl)
 	if err != nil {
 		return nil, err
 	}
 	topics, err := cl.ListTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	isSource, err := deadLetterSources(ctx, cl, c.Topic)
 	if err != nil {
 		return nil, err
 	}
@@ -104,6 +110,8 @@ func (c *dlqListCmd) redriveStates(ctx context.Context, cl *client.Client) (func
 		switch {
 		case !there[m.Attributes[letterTopic]] && !hidden(m.Attributes[letterTopic]):
 			return "no topic"
+		case !isSource(m.Attributes[letterTopic]):
+			return "no source"
 		case m.Offset < passed[m.Partition]:
 			return "passed"
 		}
@@ -223,6 +231,7 @@ type dlqRedriveCmd struct {
 	clientFlags
 	Topic string        `arg:"" help:"Dead-letter topic."`
 	At    []string      `arg:"" optional:"" name:"partition/offset" help:"${dlq_redrive_at_help}"`
+	To    string        `help:"Republish to this topic, whichever one a message names as its origin." placeholder:"TOPIC"`
 	Max   int           `help:"Stop after this many messages (0: all current messages)."`
 	Wait  time.Duration `help:"Stop when no message arrives for this long." default:"5s" least:"1ms"`
 }
@@ -232,8 +241,17 @@ type dlqRedriveCmd struct {
 // that cannot be sent back hold up nobody: they are passed over and named at the end.
 func (c *dlqRedriveCmd) Run(ctx context.Context, std *stdio) error {
 	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		r := &redrive{cl: cl, topic: c.Topic, producers: map[string]*client.Producer{}, kept: map[string][]string{}}
+		r := &redrive{cl: cl, topic: c.Topic, to: c.To, producers: map[string]*client.Producer{},
+			kept: map[string][]string{}}
 		var err error
+		if r.isSource, err = deadLetterSources(ctx, cl, c.Topic); err != nil {
+			return err
+		}
+		if c.To != "" { // a mistyped name must not make the redrive pass every letter
+			if r.producers[c.To], err = cl.NewProducer(ctx, c.To); err != nil {
+				return err
+			}
+		}
 		if len(c.At) > 0 {
 			err = r.these(ctx, c.At)
 		} else {
@@ -292,6 +310,8 @@ func (r *redrive) forget(ctx context.Context, ref string) error {
 type redrive struct {
 	cl        *client.Client
 	topic     string
+	to        string // the target that the operator named, if any
+	isSource  func(topic string) bool
 	producers map[string]*client.Producer // by topic
 	sent      int
 	kept      map[string][]string // places of letters that cannot be sent back, by cause
@@ -324,12 +344,12 @@ func (r *redrive) take(ctx context.Context, m *client.Message) error {
 	case err == nil:
 		r.sent++
 		return nil
-	case errors.Is(err, errNoOrigin), errors.Is(err, errFragment),
+	case errors.Is(err, errNoOrigin), errors.Is(err, errFragment), errors.Is(err, errNoSource),
 		errors.As(err, &e) && (e.Code == connect.CodeNotFound || e.Code == connect.CodeInvalidArgument):
 		r.kept[err.Error()] = append(r.kept[err.Error()], fmt.Sprintf("%d/%d", m.Partition, m.Offset))
 		return nil
 	case e != nil && e.Code == connect.CodePermissionDenied:
-		return fmt.Errorf("publish to %q: %w", m.Attributes[letterTopic], err)
+		return fmt.Errorf("publish to %q: %w", cmp.Or(r.to, m.Attributes[letterTopic]), err)
 	}
 	return err
 }
@@ -340,7 +360,10 @@ var errFragment = errors.New("part of a batch that cannot be decoded, not a mess
 
 // sendBack publishes a dead letter as it was.
 func (r *redrive) sendBack(ctx context.Context, m *client.Message) error {
-	topic := m.Attributes[letterTopic]
+	topic := cmp.Or(r.to, m.Attributes[letterTopic])
+	if r.to == "" && !r.isSource(topic) {
+		return fmt.Errorf("topic %.200q %w", topic, errNoSource)
+	}
 	if r.producers[topic] == nil {
 		p, err := r.cl.NewProducer(ctx, topic)
 		if err != nil {
@@ -371,6 +394,6 @@ func (r *redrive) notSent() error {
 		}
 	}
 	return fmt.Errorf("%s republished, %d skipped and left in %s:%s\n"+
-		"  fix the cause (for example with tapedeck topic create NAME), then run: tapedeck dlq redrive %s "+
-		"PARTITION/OFFSET ...", count(r.sent, "message"), n, r.topic, text.String(), r.topic)
+		"  fix the cause or choose a topic with --to, then run: tapedeck dlq redrive %s PARTITION/OFFSET ...",
+		count(r.sent, "message"), n, r.topic, text.String(), r.topic)
 }

@@ -91,6 +91,7 @@ func TestALetterWithoutATopicIsPassedOver(t *testing.T) {
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create dead --replicas 1")
 	s.ok("", "topic create there --replicas 1 --max-message-bytes 1024")
+	s.ok("", "subscription create there/s --max-attempts 1 --dead-letter-topic dead")
 	letter := " --attribute tapedeck.dead-letter.topic="
 	s.ok("first\n", "pub dead"+letter+"gone")
 	s.ok("second\n", "pub dead"+letter+"there")
@@ -99,16 +100,16 @@ func TestALetterWithoutATopicIsPassedOver(t *testing.T) {
 	s.ok("fifth\n", "pub dead"+letter+"there")
 
 	s.fails("dlq redrive dead", "2 messages republished, 3 skipped and left in dead",
-		`topic "gone" does not exist: 0/0`, "(no source topic attribute): 0/2", ": 0/3\n",
+		`topic "gone" has no subscription that sends dead letters here: 0/0`, "(no source topic attribute): 0/2", ": 0/3\n",
 		"tapedeck dlq redrive dead PARTITION/OFFSET")
 	s.ok("", "sub there/check --create --max 2", "second", "fifth")
 	s.ok("", "dlq list dead", "no topic", "passed")
 	s.ok("", "dlq redrive dead", "sent 0 messages back")
 
-	s.fails("dlq redrive dead 0/0", `topic "gone" does not exist`)
+	s.fails("dlq redrive dead 0/0 --to gone", `topic "gone" does not exist`)
 	s.fails("dlq redrive dead 0/9", "offsets 0 to 4")
 	s.ok("", "topic create gone --replicas 1")
-	s.ok("", "dlq redrive dead 0/0", "sent 1 message back")
+	s.ok("", "dlq redrive dead 0/0 --to gone", "sent 1 message back")
 	s.ok("", "sub gone/check --create --max 1", "first")
 }
 
@@ -120,4 +121,17 @@ func TestARedriveOfNothingLeavesNothing(t *testing.T) {
 	s.ok("one\n", "pub orders")
 	s.fails("dlq redrive orders", "(no source topic attribute): 0/0")
 	s.ok("", "topic delete orders", "deleted")
+}
+
+func TestRedriveDoesNotTrustAForgedOrigin(t *testing.T) {
+	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s.ok("", "topic create team.dead --replicas 1")
+	s.ok("", "topic create payroll --replicas 1")
+	s.ok("bonus\n", "pub team.dead --attribute tapedeck.dead-letter.topic=payroll")
+	s.ok("", "dlq list team.dead", "no source")
+	s.fails("dlq redrive team.dead", `topic "payroll" has no subscription`, "--to")
+	s.fails("dlq redrive team.dead 0/0", `topic "payroll" has no subscription`)
+	if out := s.ok("", "fetch payroll"); strings.Contains(out, "bonus") {
+		t.Fatalf("the forged dead letter was published:\n%s", out)
+	}
 }

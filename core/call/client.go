@@ -210,6 +210,8 @@ type (
 
 		SurvivesRackLoss bool
 		RackRisk         string // why not; empty if no node has a rack
+
+		DeadLetterSources []string // the topics whose subscriptions send dead letters here, sorted
 	}
 	// PartitionStatus is one partition's; Err tells why the rest is missing.
 	PartitionStatus struct {

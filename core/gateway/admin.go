@@ -102,6 +102,7 @@ func (g *Gateway) getTopic(rq *request, c *call.GetTopic) {
 		out := &call.GetTopicResult{Topic: *t, Partitions: make([]call.PartitionStatus, len(t.Partitions))}
 		out.Tiering = g.topicTiering(t)
 		out.SurvivesRackLoss, out.RackRisk = reconcile.RackRisk(g.h.Catalog(), t)
+		out.DeadLetterSources = deadLetterSources(g.h.Catalog(), t.Name)
 		left := len(t.Partitions) + 1
 		done := func() {
 			if left--; left == 0 {

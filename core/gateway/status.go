@@ -35,3 +35,13 @@ func (g *Gateway) lossesTolerated(id model.GroupID, behind []model.NodeID) uint3
 	}
 	return uint32(max(spare, 0))
 }
+
+func deadLetterSources(cat model.Catalog, topic string) (sources []string) {
+	for _, s := range cat.Subscriptions() {
+		if s.Settings.DeadLetterTopic == topic && s.DetachedTopic == "" {
+			sources = append(sources, s.TopicName)
+		}
+	}
+	slices.Sort(sources)
+	return slices.Compact(sources)
+}

@@ -230,6 +230,7 @@ func (n *Node) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicResponse
 		RetentionBytes: t.RetentionBytes, LocalRetentionTime: t.LocalRetentionTime,
 		MaxMessageBytes: t.MaxMessageBytes, Owner: t.Owner, CreateTime: t.CreateTime,
 		MapVersion: r.Topic.MapVersion, Labels: t.Labels, ExtendedRetentionTime: t.ExtendedRetentionTime,
+		DeadLetterSources: r.DeadLetterSources,
 		Durability: &tapedeckv1.Durability{
 			CopiesAtAck: survived + 1, LossesSurvived: survived, LossesWhileAvailable: survived,
 			SurvivesRackLoss: r.SurvivesRackLoss, RackRisk: r.RackRisk, LossesToleratedNow: &now,

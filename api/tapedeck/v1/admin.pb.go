@@ -375,8 +375,11 @@ type GetTopicResponse struct {
 	Labels map[string]string `protobuf:"bytes,15,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Set if a subscription makes the topic keep messages for longer than retention_time.
 	ExtendedRetentionTime *durationpb.Duration `protobuf:"bytes,16,opt,name=extended_retention_time,json=extendedRetentionTime,proto3" json:"extended_retention_time,omitempty"`
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	// The topics with a subscription that sends dead letters here, as far as the caller may see
+	// them. Publishers can forge a dead letter's attributes, so redrive only to these topics.
+	DeadLetterSources []string `protobuf:"bytes,17,rep,name=dead_letter_sources,json=deadLetterSources,proto3" json:"dead_letter_sources,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *GetTopicResponse) Reset() {
@@ -517,6 +520,13 @@ func (x *GetTopicResponse) GetLabels() map[string]string {
 func (x *GetTopicResponse) GetExtendedRetentionTime() *durationpb.Duration {
 	if x != nil {
 		return x.ExtendedRetentionTime
+	}
+	return nil
+}
+
+func (x *GetTopicResponse) GetDeadLetterSources() []string {
+	if x != nil {
+		return x.DeadLetterSources
 	}
 	return nil
 }
@@ -4202,7 +4212,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"W\n" +
 	"\x0fGetTopicRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xcc\x06\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xfc\x06\n" +
 	"\x10GetTopicResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1a\n" +
@@ -4226,7 +4236,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\atiering\x18\r \x01(\v2\x19.tapedeck.v1.TopicTieringR\atiering\x12\x1a\n" +
 	"\bwarnings\x18\x0e \x03(\tR\bwarnings\x12A\n" +
 	"\x06labels\x18\x0f \x03(\v2).tapedeck.v1.GetTopicResponse.LabelsEntryR\x06labels\x12Q\n" +
-	"\x17extended_retention_time\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x15extendedRetentionTime\x1a9\n" +
+	"\x17extended_retention_time\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x15extendedRetentionTime\x12.\n" +
+	"\x13dead_letter_sources\x18\x11 \x03(\tR\x11deadLetterSources\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9c\x03\n" +

@@ -21,8 +21,10 @@ func FilterResult(policy auth.Policy, caller auth.Caller, result call.ClientResu
 			return !rules.ShowSubscription(s.Ref())
 		})
 	case *call.GetTopicResult:
+		rules := policy.RulesOf(caller)
+		r.DeadLetterSources = slices.DeleteFunc(r.DeadLetterSources, func(t string) bool { return !rules.ShowTopic(t) })
 		for _, p := range r.Partitions {
-			if p.Tier != nil && p.Tier.Problem != "" && !policy.RulesOf(caller).Allow(auth.Monitor, "") {
+			if p.Tier != nil && p.Tier.Problem != "" && !rules.Allow(auth.Monitor, "") {
 				p.Tier.Problem = storeFailed
 			}
 		}

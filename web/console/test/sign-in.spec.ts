@@ -83,13 +83,33 @@ test("an empty list says that permissions may hide its entries", async ({ page }
 
 test("a denied redrive names the original topic", async ({ page }) => {
   await admin.admin.createTopic({ name: "failed", replicas: 1 });
-  const attributes = { "tapedeck.dead-letter.topic": "payroll" };
+  await admin.admin.createTopic({ name: "salaries", replicas: 1 });
+  await admin.admin.createSubscription({
+    topic: "salaries",
+    name: "s",
+    maxDeliveryAttempts: 1,
+    deadLetterTopic: "failed",
+  });
+  const attributes = { "tapedeck.dead-letter.topic": "salaries" };
   await (await admin.producer("failed")).publish({ payload: "bonus", attributes });
   await admin.auth.grantPermission({ rule: { principal: "ops", permission: Permission.CONSUME, resource: "*" } });
   await page.goto(`${cluster.urls[0]}/console/dead-letters/failed`);
   await signIn(page, (await createToken("ops", Permission.MANAGE, "failed/redrive")).secret);
   await button(page, "Redrive all").click();
   await button(page, "Redrive").click();
-  await expect(page.getByRole("alert")).toContainText("Cannot republish to payroll");
+  await expect(page.getByRole("alert")).toContainText("Cannot republish to salaries");
   expect(await admin.admin.getSubscription({ subscription: "failed/redrive" })).toMatchObject({ lag: 1n });
+});
+
+test("a redrive skips a message with a forged origin", async ({ page }) => {
+  await admin.admin.createTopic({ name: "team.dead", replicas: 1 });
+  await admin.admin.createTopic({ name: "bonuses", replicas: 1 });
+  const attributes = { "tapedeck.dead-letter.topic": "bonuses" };
+  await (await admin.producer("team.dead")).publish({ payload: "bonus", attributes });
+  await page.goto(`${cluster.urls[0]}/console/dead-letters/team.dead`);
+  await signIn(page, (await createToken("root", Permission.ADMIN, "")).secret);
+  await button(page, "Redrive all").click();
+  await button(page, "Redrive").click();
+  await expect(page.getByText("bonuses has no subscription that sends dead letters here")).toBeVisible();
+  expect((await admin.fetch("bonuses", { partition: 0, offset: 0n })).messages).toEqual([]);
 });

@@ -27,19 +27,26 @@ export function countWaiting(topic: GetTopicResponse, progress: GetSubscriptionR
   );
 }
 
-function original(letter: Message): { topic: string; message: OutgoingMessage } {
+/** Any publisher can set a letter's attributes, so its origin must be one of the topic's sources. */
+function original(letter: Message, sources: string[]): { topic: string; message: OutgoingMessage } {
   const topic = letterAttribute(letter, "topic");
   if (!topic) throw new TapedeckError(Code.InvalidArgument, "not a dead letter");
   if (letterAttribute(letter, "decode-error"))
     throw new TapedeckError(Code.InvalidArgument, "part of a batch that cannot be decoded");
+  if (!sources.includes(topic))
+    throw new TapedeckError(
+      Code.InvalidArgument,
+      `${topic} has no subscription that sends dead letters here, or your permissions hide it; ` +
+        "choose a topic with tapedeck dlq redrive --to",
+    );
   const attributes = Object.fromEntries(
     Object.entries(letter.attributes).filter(([name]) => !name.startsWith(attributePrefix)),
   );
   return { topic, message: { key: letter.key, payload: letter.payload, eventTime: letter.eventTime, attributes } };
 }
 
-export async function redriveOne(letter: Message) {
-  const { topic, message } = original(letter);
+export async function redriveOne(letter: Message, sources: string[]) {
+  const { topic, message } = original(letter, sources);
   return publishOne(topic, message);
 }
 
@@ -60,12 +67,13 @@ export async function redriveAll(
   onProgress: (report: RedriveReport) => void,
 ): Promise<RedriveReport> {
   const subscription = `${topic}/${progressName}`;
+  const { deadLetterSources } = await client.admin.getTopic({ topic });
   await nullOn(Code.AlreadyExists, client.admin.createSubscription({ topic, name: progressName }));
   const report: RedriveReport = { published: 0, skipped: 0, examples: [] };
   const producers = new Map<string, Promise<Producer>>();
   const republish = async (letter: Message) => {
     try {
-      const { topic, message } = original(letter);
+      const { topic, message } = original(letter, deadLetterSources);
       if (!producers.has(topic)) producers.set(topic, client.producer(topic, { deliveryTimeoutMs: 30_000 }));
       await (await producers.get(topic)!).publish(message);
       report.published++;

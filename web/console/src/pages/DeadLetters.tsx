@@ -150,7 +150,11 @@ export function DeadLetterTopicPage({ name }: { name: string }) {
         {(topic) => (
           <>
             <Problems topic={topic} />
-            <MessageBrowser topic={topic} columns={columns} actions={(letter) => <RedriveOne letter={letter} />} />
+            <MessageBrowser
+              topic={topic}
+              columns={columns}
+              actions={(letter) => <RedriveOne letter={letter} sources={topic.deadLetterSources} />}
+            />
           </>
         )}
       </Loaded>
@@ -184,12 +188,12 @@ function RedriveAll({
   );
 }
 
-function RedriveOne({ letter }: { letter: Message }) {
+function RedriveOne({ letter, sources }: { letter: Message; sources: string[] }) {
   const [, set] = useParams();
   const topic = letterAttribute(letter, "topic");
   if (!topic) return <Notice tone="info">This message is not a dead letter.</Notice>;
   const redrive = async () => {
-    const { partition, offset } = await redriveOne(letter);
+    const { partition, offset } = await redriveOne(letter, sources);
     set({ message: "" });
     return `Republished to ${topic}, partition ${partition}, offset ${offset}`;
   };

@@ -68,6 +68,11 @@ func verify(chain []*x509.Certificate, roots *x509.CertPool) (v verified, err er
 	} else {
 		// A CA may copy a requested URI into a client certificate, so the URI is not enough.
 		usages = append(usages, x509.ExtKeyUsageServerAuth)
+		for _, usage := range usages { // Verify takes a certificate without usages to have all of them
+			if !slices.Contains(leaf.ExtKeyUsage, usage) {
+				return verified{}, errors.New("incompatible key usage; nodes need serverAuth and clientAuth")
+			}
+		}
 	}
 	var paths [][]*x509.Certificate
 	for _, usage := range usages { // Verify accepts any one of several usages

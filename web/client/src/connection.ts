@@ -3,6 +3,7 @@ import { createConnectTransport } from "@connectrpc/connect-web";
 import { AdminService, PubSubService } from "./api.js";
 import { backoffMs, ranOutOfTime, sleep } from "./async.js";
 import { canceled, integer, invalid, TapedeckError } from "./errors.js";
+import { checkRequest } from "./request.js";
 
 export interface ClientOptions {
   /** URLs of one or more nodes of a cluster. The client uses one at a time, and the next after a failure. */
@@ -69,7 +70,8 @@ export class Connection {
   /** Retries unary requests when that is safe. */
   readonly retrying: Transport = {
     ...this.#once,
-    unary: (method, signal, timeoutMs, header, input, context) => {
+    unary: async (method, signal, timeoutMs, header, input, context) => {
+      checkRequest(method.input, input);
       const idempotent = idempotentMethod.test(method.name);
       const waitMs = Number((input as { wait?: { seconds?: bigint } }).wait?.seconds ?? 0) * 1000;
       return this.retry((call) => this.#once.unary(method, signal, call.timeoutMs, header, input, context), {

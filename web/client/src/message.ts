@@ -16,6 +16,8 @@ export type OutgoingMessage = {
   partition?: number;
 } & ({ payload?: string | Uint8Array; json?: never } | { json: unknown; payload?: never });
 
+const messageFields = ["key", "payload", "json", "attributes", "eventTime", "partition"];
+
 /** A stored message. */
 export class Message {
   readonly partition: number;
@@ -73,6 +75,10 @@ export function encodeMessage(message: OutgoingMessage, maxBytes: number): { wir
     throw invalid("message", "must be an object such as { payload }");
   if (message.json !== undefined && message.payload !== undefined)
     throw invalid("json", "cannot be combined with payload");
+  if (message.json === undefined && message.payload === undefined) {
+    const unknown = Object.keys(message).find((name) => !messageFields.includes(name));
+    if (unknown) throw invalid("payload", `is missing, and "${unknown}" is not a field; use { payload } or { json }`);
+  }
   const key = toBytes("key", message.key);
   const payload = toBytes("payload", message.json === undefined ? message.payload : JSON.stringify(message.json));
   const attributes = { ...message.attributes };

@@ -337,3 +337,17 @@ test("a page on another origin publishes and consumes while its node is killed",
   expect(seen).toEqual(range(10));
   expect((await state()).lag).toBe(0n);
 });
+
+test("values that JavaScript callers get wrong are named", async () => {
+  const { topic } = await setUp();
+  const producer = await client.producer(topic);
+  for (const message of [{ value: "x" }, { key: "k", data: new Uint8Array(1) }])
+    await expect(producer.publish(message as never)).rejects.toThrow(/payload: is missing/);
+  expect((await producer.publish({ key: "only a key" })).offset).toBe(0n);
+  await expect(client.admin.createSubscription({ topic, name: "t", ackDeadline: 60000 as never })).rejects.toThrow(
+    "ackDeadline: must be a duration such as { seconds: 60n }",
+  );
+  await expect(client.admin.getTopic({ topic, time: new Date() as never })).rejects.toThrow(
+    /time: must be a timestamp/,
+  );
+});

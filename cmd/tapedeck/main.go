@@ -23,6 +23,7 @@ import (
 	"github.com/tapedeck/tapedeck/cmd/internal/completion"
 	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	"github.com/tapedeck/tapedeck/internal/errtext"
 	"github.com/tapedeck/tapedeck/node/live/timers"
 )
 
@@ -140,7 +141,7 @@ func run(ctx context.Context, args []string, std *stdio) int {
 		if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 			err = errInterrupted
 		}
-		fmt.Fprintln(std.Err, "tapedeck:", err)
+		fmt.Fprintln(std.Err, "tapedeck:", errtext.Escape(err.Error(), "\n\t"))
 		return 1
 	}
 	return 0

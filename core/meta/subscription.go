@@ -2,6 +2,7 @@ package meta
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -65,7 +66,7 @@ func sameSubscription(d *model.Subscription, start model.Start, asked model.Subs
 	differs(&diff, "max_backoff", there.MaxBackoff, asked.MaxBackoff)
 	differs(&diff, "max_in_flight_per_member", there.MaxInFlightMember, asked.MaxInFlightMember)
 	differs(&diff, "max_in_flight", there.MaxInFlight, asked.MaxInFlight)
-	differs(&diff, "filter", there.Filter, asked.Filter)
+	differs(&diff, "filter", strconv.Quote(there.Filter), strconv.Quote(asked.Filter))
 	differs(&diff, "expire_when_unused_in", there.ExpireWhenUnusedIn, asked.ExpireWhenUnusedIn)
 	return diff.err("subscription", d.Ref())
 }

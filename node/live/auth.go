@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"strings"
 	"sync"
@@ -86,11 +87,12 @@ func sessionOf(ctx context.Context) *session {
 // withdrawn reports whether the session's token was removed from its file.
 func (s *session) withdrawn() bool { return s.file != nil && !s.file.Contains(s.hash) }
 
-// loadAuth validates Auth, reads its files and sets cfg.auth.
+// loadAuth validates Auth, reads its files, sets cfg.auth and keeps tokens out of cfg.Log.
 func (cfg *Config) loadAuth() error {
 	c := cfg.Auth
 	switch {
 	case c == nil:
+		cfg.Log = slog.New(audit.Redactor{}.Handler(cfg.Log.Handler()))
 		return nil
 	case cfg.DisableAuth:
 		return errors.New("--disable-auth cannot be combined with --admin-token-file or other authentication flags")
@@ -108,12 +110,21 @@ func (cfg *Config) loadAuth() error {
 	a.synced.Store(new(time.Now()))
 	// Monitor comes first, so that a token in both files gets the lower permission.
 	err := errors.Join(a.addFile(c.MonitorTokenFile, auth.Monitor), a.addFile(c.AdminTokenFile, auth.Admin))
+	redactor := audit.Redactor{Secrets: a.secrets}
+	cfg.Log = slog.New(redactor.Handler(cfg.Log.Handler()))
 	log := cfg.Log.With("node", cfg.ID)
 	if err == nil && c.OIDCIssuer+c.OIDCAudience+c.OIDCClaim != "" {
 		a.oidc, err = authn.NewOIDC(c.OIDCIssuer, c.OIDCAudience, c.OIDCClaim, log)
 	}
-	a.audit, cfg.auth = audit.New(log.Handler()), a
+	a.audit, cfg.auth = audit.New(log.Handler(), redactor), a
 	return err
+}
+
+func (a *authenticator) secrets() (all []string) {
+	for _, f := range a.files {
+		all = append(all, f.Secrets()...)
+	}
+	return all
 }
 
 func (a *authenticator) addFile(path string, p auth.Permission) error {

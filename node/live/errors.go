@@ -18,6 +18,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/errtext"
 )
 
 // ErrorDomain is ErrorInfo's domain in every error of a broker.
@@ -108,7 +109,7 @@ func (n *Node) metadata(e *model.Error) map[string]string {
 
 // wireError is an error as a failed call carries it.
 func (n *Node) wireError(e *model.Error) error {
-	n.logInternal(e)
+	e = n.forWire(e)
 	out := connect.NewError(connect.Code(e.Code), e.Message)
 	for _, d := range n.details(e) {
 		if detail, err := connectproto.NewErrorDetail(d); err == nil {
@@ -123,7 +124,7 @@ func (n *Node) wireStatus(e *model.Error) *status.Status {
 	if e == nil {
 		return nil
 	}
-	n.logInternal(e)
+	e = n.forWire(e)
 	out := &status.Status{Code: int32(e.Code), Message: e.Message}
 	for _, d := range n.details(e) {
 		if detail, err := anypb.New(d); err == nil {
@@ -133,8 +134,15 @@ func (n *Node) wireStatus(e *model.Error) *status.Status {
 	return out
 }
 
-func (n *Node) logInternal(e *model.Error) {
+// maxErrorBytes bounds the message of an error, which can quote a request.
+const maxErrorBytes = 4 << 10
+
+// forWire logs an error that shows a fault of the cluster, and returns a copy with a safe message.
+func (n *Node) forWire(e *model.Error) *model.Error {
+	e = new(*e)
+	e.Message = errtext.Escape(errtext.Shorten(e.Message, maxErrorBytes), "")
 	if e.Code == model.Internal || e.Code == model.Unknown || e.Code == model.DataLoss {
 		n.log.Error("request failed", "code", uint32(e.Code), "reason", e.Reason, "error", e.Message)
 	}
+	return e
 }

@@ -80,7 +80,7 @@ func explainJSON(err error, msg any, text []byte) error {
 func wrongType(d protoreflect.MessageDescriptor, text []byte, line, character, what string) error {
 	at := byteOffset(text, line, character)
 	what = strings.TrimPrefix(what, "unexpected token ") + " is of the wrong type"
-	if x := jsonBefore.FindSubmatch(text[:at]); x != nil {
+	if x := jsonBefore.FindSubmatch(text[max(0, at-maxJSONErrorBytes):at]); x != nil {
 		what = fmt.Sprintf("field %s: %s", x[1], what)
 	}
 	return fmt.Errorf("%s, at line %s, character %s of a %s", what, line, character, d.Name())

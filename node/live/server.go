@@ -26,9 +26,9 @@ import (
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/errtext"
 	"github.com/tapedeck/tapedeck/net/callnet"
 	"github.com/tapedeck/tapedeck/net/connectnet"
-	"github.com/tapedeck/tapedeck/node/live/internal/audit"
 	"github.com/tapedeck/tapedeck/node/live/internal/console"
 )
 
@@ -42,6 +42,8 @@ const maxStreams = 1000
 
 // noResponseCompression is a size that no response reaches.
 const noResponseCompression = 1 << 30
+
+const maxJSONErrorBytes = 400
 
 // compactJSON writes the same bytes for the same message: protobuf's own writer
 // puts spaces in at random.
@@ -60,6 +62,7 @@ func (c compactJSON) UnmarshalRead(ctx context.Context, src io.Reader, msg any) 
 	if err = c.JSONCodec.UnmarshalRead(ctx, bytes.NewBuffer(text), msg); err == nil {
 		return nil
 	}
+	err = errors.New(errtext.Escape(errtext.Shorten(err.Error(), maxJSONErrorBytes), "")) // it quotes the input
 	explained := explainJSON(err, msg, text)
 	for _, h := range jsonHints {
 		if strings.Contains(err.Error(), h.sign) {
@@ -204,7 +207,7 @@ func (n *Node) observe(next connect.ServerFunc) connect.ServerFunc {
 		defer func() {
 			n.metrics.observe(spec.Procedure, err, time.Since(began))
 			if err != nil {
-				n.log.Debug("call failed", "procedure", spec.Procedure, "error", audit.Redact(err.Error()))
+				n.log.Debug("call failed", "procedure", spec.Procedure, "error", err)
 				if info, ok := connect.CallInfoForServerContext(ctx); ok && info.Protocol == "connect" {
 					setRetryAfter(info.ResponseHeader(), err)
 				}

@@ -8,7 +8,6 @@ package audit
 import (
 	"context"
 	"log/slog"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -31,7 +30,10 @@ const (
 	maxSources = 100 // per event; further principals share one limit
 )
 
-const maxFieldBytes = 1 << 10
+const (
+	maxFieldBytes = 1 << 10
+	maxTokenBytes = 64 << 10
+)
 
 // Record is one entry of the audit log.
 type Record struct {
@@ -41,14 +43,17 @@ type Record struct {
 
 // Log is a rate-limited audit log. It is safe for concurrent use.
 type Log struct {
-	handler slog.Handler
+	handler  slog.Handler
+	redactor Redactor
 
 	mu     sync.Mutex
 	counts map[Event]map[string]int // by principal
 }
 
 // New returns a log that writes to a handler.
-func New(h slog.Handler) *Log { return &Log{handler: h, counts: map[Event]map[string]int{}} }
+func New(h slog.Handler, r Redactor) *Log {
+	return &Log{handler: h, redactor: r, counts: map[Event]map[string]int{}}
+}
 
 func (e Event) limit() int {
 	if e == Change {
@@ -71,12 +76,6 @@ func (l *Log) admit(event Event, principal string) bool {
 	return counts[principal] <= event.limit()
 }
 
-// secret matches a token that a user passed by mistake in place of a name or ID.
-var secret = regexp.MustCompile(`tdk_[A-Z2-7]+`)
-
-// Redact removes the tokens that the cluster issues from a text.
-func Redact(text string) string { return secret.ReplaceAllString(text, "REDACTED") }
-
 // Write logs a record unless its principal has reached the limit.
 func (l *Log) Write(r Record) {
 	if !l.admit(r.Event, r.Principal) {
@@ -85,8 +84,9 @@ func (l *Log) Write(r Record) {
 	args := []any{"event", string(r.Event)}
 	for _, f := range [][2]string{{"principal", r.Principal}, {"token_id", r.TokenID}, {"remote", r.Remote},
 		{"action", r.Action}, {"detail", r.Detail}, {"error", r.Error}} {
-		if value := f[1][:min(len(f[1]), maxFieldBytes)]; value != "" {
-			args = append(args, f[0], Redact(strings.ToValidUTF8(value, "?")))
+		// A token that is cut in two would no longer be recognized.
+		if value := l.redactor.Text(f[1][:min(len(f[1]), maxFieldBytes+maxTokenBytes)]); value != "" {
+			args = append(args, f[0], strings.ToValidUTF8(value[:min(len(value), maxFieldBytes)], "?"))
 		}
 	}
 	l.emit(args...)

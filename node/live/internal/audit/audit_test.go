@@ -9,7 +9,7 @@ import (
 
 func TestFloodIsBoundedAndHidesNoChange(t *testing.T) {
 	var out strings.Builder
-	l := New(slog.NewTextHandler(&out, nil))
+	l := New(slog.NewTextHandler(&out, nil), Redactor{})
 	const denials = 20_000
 	for i := range denials {
 		l.Write(Record{Event: Denied, Principal: strconv.Itoa(i / 20)})

@@ -18,11 +18,15 @@ const (
 	maxFileBytes  = 64 << 10
 )
 
-// TokenFile holds the hashes of the tokens in a file, one per line. It is safe for concurrent use.
+// TokenFile holds the tokens in a file, one per line. It is safe for concurrent use.
 type TokenFile struct {
 	Path   string
 	hashes atomic.Pointer[[]auth.Hash]
+	tokens atomic.Pointer[[]string]
 }
+
+// Secrets returns the tokens of the last successful Load, so that logs can omit them.
+func (f *TokenFile) Secrets() []string { return *f.tokens.Load() }
 
 // Contains reports whether the file had the token at the last successful Load.
 func (f *TokenFile) Contains(h auth.Hash) bool {
@@ -50,6 +54,7 @@ func (f *TokenFile) Load() (changed bool, err error) {
 	}
 	const advice = "create one with: openssl rand -hex 32"
 	var hashes []auth.Hash
+	var tokens []string
 	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
 		switch token := strings.TrimSpace(line); {
 		case token == "" || token[0] == '#':
@@ -57,12 +62,13 @@ func (f *TokenFile) Load() (changed bool, err error) {
 			return false, fmt.Errorf("%s:%d: a token needs at least %d ASCII characters without spaces; %s",
 				f.Path, i+1, minTokenBytes, advice)
 		default:
-			hashes = append(hashes, auth.HashOf(token))
+			hashes, tokens = append(hashes, auth.HashOf(token)), append(tokens, token)
 		}
 	}
 	if len(hashes) == 0 {
 		return false, fmt.Errorf("%s contains no token; %s", f.Path, advice)
 	}
+	f.tokens.Store(&tokens)
 	old := f.hashes.Swap(&hashes)
 	return old == nil || !slices.Equal(*old, hashes), nil
 }

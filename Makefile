@@ -23,11 +23,15 @@ SQLSTORE_SEEDS ?= 1000
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 DIST      ?= dist
 
+# The cluster versions of the releases. `make chaos SCENARIO=upgrade` starts from FROM.
+RELEASES := $(shell cut -d ' ' -f 1 tools/released/releases.txt)
+FROM     ?= $(lastword $(RELEASES))
+
 GO ?= go
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure check check-million vet house wasm lint format \
-	compat compat-api compat-schema compat-names build-v1 test-integration test-pubsub bench-pubsub \
+	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration test-pubsub bench-pubsub \
 	sim sim-scale sweep coverage mutate probes scenarios bugs shrink chaos bench bench-peers bench-tiering bench-security sqlstore stampede bench-sim bench-go bench-disk generate generate-check fuzz fuzz-tape clean
 
 help: ## list the targets
@@ -86,23 +90,25 @@ lint: ## run the pinned golangci-lint on the Go files added since release 1; PAT
 	@commit=$$(sh tools/release.sh commit) && linter=$$(sh tools/tool.sh golangci-lint) && \
 		$(GO) run ./tools/lint "$$linter" "$$commit" $(PATHS)
 
-compat: compat-api compat-schema compat-names ## fail if a program written against release 1 would break
+compat: compat-api compat-schema compat-names ## fail if a program written against any release would break
 
-compat-api: ## compare the exported Go API with release 1 (apidiff)
+compat-api: ## compare the exported Go API with every release (apidiff)
 	sh tools/release.sh api
 
-compat-schema: ## compare the protobuf schema with release 1 (buf breaking; needs npm)
+compat-schema: ## compare the protobuf schema with every release (buf breaking; needs npm)
 	sh tools/release.sh schema
 
 compat-names: ## check the released flags, routes, metrics and scenario commands (also part of make test)
 	$(GO) test -run '^TestReleased' ./cmd/tapedeck ./cmd/tapedeck-sim ./node/live ./scenarios
 
-build-v1: bin/tapedeck-v1 ## build release 1 from the git history as bin/tapedeck-v1
+build-releases: $(RELEASES:%=build-v%) ## build each release N from the git history as bin/tapedeck-vN; build-vN builds one
 
-bin/tapedeck-v1:
-	sh tools/release.sh build
+$(RELEASES:%=build-v%): build-v%: bin/tapedeck-v%
 
-test-integration: setup build build-v1 web-test ## run the slower tests and those that need other programs
+bin/tapedeck-v%:
+	sh tools/release.sh build $*
+
+test-integration: setup build build-releases web-test ## run the slower tests and those that need other programs
 	@GO='$(GO)' sh tools/integration.sh
 
 test-pubsub: build ## test and lint with Google's Pub/Sub clients in four languages (part of test-integration); RUN=Python limits it
@@ -142,8 +148,9 @@ shrink: build ## reduce a failing run to a short scenario: SEED=1, or BUG=12 for
 sim-scale: ## simulate the loss of a rack and report traffic and time to heal: SCALE_NODES=180
 	$(GO) test ./sim/internal/workload -run TestRackLoss -count 1 -v -timeout 1h -nodes $(or $(SCALE_NODES),180)
 
-chaos: build $(if $(filter upgrade,$(SCENARIO)),build-v1) ## inject faults into real processes under load: TIME=30s NODES=3 SCENARIO=random CHAOS=flags
-	$(GO) run ./tools/chaos -bin bin/tapedeck -time $(TIME) -nodes $(NODES) -scenario $(SCENARIO) $(CHAOS)
+chaos: build $(if $(filter upgrade,$(SCENARIO)),build-v$(FROM)) ## inject faults into real processes under load: TIME=30s NODES=3 SCENARIO=random CHAOS=flags
+	$(GO) run ./tools/chaos -bin bin/tapedeck -time $(TIME) -nodes $(NODES) -scenario $(SCENARIO) \
+		-old-bin bin/tapedeck-v$(FROM) $(CHAOS)
 
 bench: build ## benchmark three local nodes against the hardware baseline; QUICK=1 takes under a minute
 	$(GO) build -o bin/ ./bench/physical ./bench/suite

@@ -1,63 +1,81 @@
 #!/bin/sh
-# Works with release 1, which later commits must stay compatible with. It needs
-# the git history.
-#   release.sh commit   print the release's commit
-#   release.sh build    write bin/tapedeck-v1
-#   release.sh suite    write bin/suite-v1, today's benchmark suite with the release's client
-#   release.sh api      fail if the exported Go API changed incompatibly
-#   release.sh schema   fail if the protobuf schema changed incompatibly (needs npm)
+# Works with the releases in tools/released/releases.txt, which later commits must
+# stay compatible with. It needs the git history. N is a release's cluster version.
+#   release.sh commit [N]   print the release's commit (default: 1)
+#   release.sh build [N]    write bin/tapedeck-vN
+#   release.sh suite [N]    write bin/suite-vN, today's benchmark suite with the release's client
+#   release.sh api          fail if the exported Go API changed incompatibly since any release
+#   release.sh schema       the same for the protobuf schema (needs npm)
 set -eu
-commit=40f227501aeeb6dc3591a94f2495174346900ee4
 module=github.com/tapedeck/tapedeck
+version=${2-1}
 
 cd "$(dirname "$0")/.."
 root=$(pwd)
-git cat-file -e "$commit^{commit}" 2>/dev/null || {
-	echo "release: commit $commit is not here; use a full clone, or run git fetch --unshallow" >&2
-	exit 1
+list=tools/released/releases.txt
+versions=$(cut -d ' ' -f 1 "$list")
+tmp=$(mktemp -d)
+trap 'rm -rf "$tmp"' EXIT
+
+# resolve sets $commit to that of release $1.
+resolve() {
+	commit=$(awk -v version="$1" '$1 == version { print $2 }' "$list")
+	[ -n "$commit" ] || {
+		echo "release: $list has no release $1" >&2
+		exit 2
+	}
+	git cat-file -e "$commit^{commit}" 2>/dev/null || {
+		echo "release: commit $commit is not here; use a full clone, or run git fetch --unshallow" >&2
+		exit 1
+	}
 }
 
-# extract puts the release's source into $tmp/source.
+# extract puts the source of release $1 into $tmp/source.
 extract() {
-	tmp=$(mktemp -d)
-	trap 'rm -rf "$tmp"' EXIT
+	resolve "$1"
+	rm -rf "$tmp/source"
 	git archive --prefix=source/ --output="$tmp/source.tar" "$commit"
 	tar -xf "$tmp/source.tar" -C "$tmp"
 }
 
 case ${1-} in
 commit)
+	resolve "$version"
 	echo "$commit"
 	;;
 build)
-	extract
-	go build -C "$tmp/source" -buildvcs=false -o "$root/bin/tapedeck-v1" ./cmd/tapedeck
+	extract "$version"
+	go build -C "$tmp/source" -buildvcs=false -o "$root/bin/tapedeck-v$version" ./cmd/tapedeck
 	;;
 suite)
-	extract
+	extract "$version"
 	rm -r "$tmp/source/bench/suite"
 	cp -R bench/internal bench/suite "$tmp/source/bench"
-	go build -C "$tmp/source" -buildvcs=false -trimpath -o "$root/bin/suite-v1" ./bench/suite
+	go build -C "$tmp/source" -buildvcs=false -trimpath -o "$root/bin/suite-v$version" ./bench/suite
 	;;
 api)
 	apidiff=$(sh tools/tool.sh apidiff)
-	extract
-	(cd "$tmp/source" && "$apidiff" -m -w "$tmp/released.api" "$module")
 	"$apidiff" -m -w "$tmp/current.api" "$module"
-	# apidiff exits with 0 even if it reports changes.
-	"$apidiff" -m -incompatible "$tmp/released.api" "$tmp/current.api" >"$tmp/changes"
-	if [ -s "$tmp/changes" ]; then
-		echo "release: these changes break programs written against the released Go API:" >&2
-		cat "$tmp/changes" >&2
-		exit 1
-	fi
+	for version in $versions; do
+		extract "$version"
+		(cd "$tmp/source" && "$apidiff" -m -w "$tmp/released.api" "$module")
+		# apidiff exits with 0 even if it reports changes.
+		"$apidiff" -m -incompatible "$tmp/released.api" "$tmp/current.api" >"$tmp/changes"
+		if [ -s "$tmp/changes" ]; then
+			echo "release: these changes break programs written against the Go API of release $version:" >&2
+			cat "$tmp/changes" >&2
+			exit 1
+		fi
+	done
 	;;
 schema)
-	extract
-	sh tools/generate.sh breaking "$tmp/source/api"
+	for version in $versions; do
+		extract "$version"
+		sh tools/generate.sh breaking "$tmp/source/api"
+	done
 	;;
 *)
-	echo "usage: release.sh commit | build | suite | api | schema" >&2
+	echo "usage: release.sh commit [N] | build [N] | suite [N] | api | schema" >&2
 	exit 2
 	;;
 esac

@@ -34,6 +34,7 @@ type options struct {
 	time     time.Duration
 	outage   time.Duration
 	nodes    int
+	losses   int
 	seed     uint64
 	rate     int
 	scenario string
@@ -58,7 +59,9 @@ func main() {
 	flag.IntVar(&o.rate, "rate", 1200, "messages published per second")
 	flag.StringVar(&o.scenario, "scenario", "random", "one of: "+strings.Join(scenarioNames(), ", "))
 	flag.StringVar(&o.bin, "bin", "", "the tapedeck binary to run (default: build it)")
-	flag.StringVar(&o.oldBin, "old-bin", "bin/tapedeck-v1", "the version 1 binary for the upgrade scenario")
+	flag.StringVar(&o.oldBin, "old-bin", "bin/tapedeck-v1",
+		"released binaries for the upgrade scenario, oldest first and separated by commas")
+	flag.IntVar(&o.losses, "losses", 5, "number of power losses in the power-loss scenario")
 	flag.BoolVar(&o.keep, "keep", false, "keep the run's directory even if it passes")
 	flag.BoolVar(&o.tmpfs, "tmpfs", os.Geteuid() == 0, "put one node on a small file system and fill it (needs root)")
 	flag.Float64Var(&gib, "gib", 1, "data size of the scenarios big-reopen, tiering and bench-tiering, in GiB")
@@ -67,13 +70,15 @@ func main() {
 	flag.BoolVar(&o.pprof, "pprof", false, "nodes serve Go's profiles at their port plus 10000")
 	flag.StringVar(&o.faults, "faults", "", "fault kinds for the random scenario, such as kill,full (default: all)")
 	flag.BoolVar(&o.secure, "secure", false, "run with TLS, tokens and permissions")
-	flag.BoolVar(&o.tiered, "tiered", false, "run the random scenario with an object store and a short local retention")
+	flag.BoolVar(&o.tiered, "tiered", false, "give the random or upgrade scenario an object store and evict quickly")
 	flag.Parse()
 	o.bytes = int64(gib * (1 << 30))
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	err := run(ctx, o)
-	if err != nil {
+	if errors.Is(err, errSkipped) {
+		fmt.Println(err)
+	} else if err != nil {
 		fmt.Fprintln(os.Stderr, "chaos:", err)
 		os.Exit(1)
 	}
@@ -105,6 +110,7 @@ var scenarios = map[string]func(*stage, context.Context) error{
 	"big-reopen":   (*stage).bigReopen,
 	"disk-full":    (*stage).diskFull,
 	"upgrade":      (*stage).upgrade,
+	"power-loss":   (*stage).powerLoss,
 
 	"noisy-neighbor": (*stage).noisyNeighbor,
 	"tiering":        (*stage).tiering,
@@ -124,7 +130,7 @@ var scenarios = map[string]func(*stage, context.Context) error{
 func scenarioNames() []string {
 	return []string{"random", "two-of-five", "one-of-three", "kill-leader", "dev-restart", "flood", "big-reopen",
 		"one-of-four", "grow", "lose-rack", "slow-links",
-		"disk-full", "noisy-neighbor", "upgrade", "tiering", "bench-tiering",
+		"disk-full", "noisy-neighbor", "upgrade", "power-loss", "tiering", "bench-tiering",
 		"tls", "addresses", "bench-security"}
 }
 
@@ -136,10 +142,10 @@ func run(ctx context.Context, o options) (err error) {
 		return errors.New("-nodes must be 3 or 5")
 	}
 	if o.secure && (o.scenario == "upgrade" || o.scenario == "dev-restart") {
-		return errors.New("-secure: the first release and tapedeck dev have no TLS")
+		return errors.New("-secure: the scenarios upgrade and dev-restart run without TLS")
 	}
-	if o.tiered && o.scenario != "random" {
-		return errors.New("-tiered applies only to the random scenario")
+	if o.tiered && o.scenario != "random" && o.scenario != "upgrade" {
+		return errors.New("-tiered applies only to the scenarios random and upgrade")
 	}
 	s := &stage{options: o, rng: rand.New(rand.NewPCG(o.seed, 1)), began: time.Now()}
 	if s.dir, err = os.MkdirTemp("", "tapedeck-chaos-"); err != nil {
@@ -149,7 +155,7 @@ func run(ctx context.Context, o options) (err error) {
 		for _, undo := range slices.Backward(s.undo) {
 			undo()
 		}
-		if err == nil && !o.keep || ctx.Err() != nil {
+		if (err == nil || errors.Is(err, errSkipped)) && !o.keep || ctx.Err() != nil {
 			err = errors.Join(err, os.RemoveAll(s.dir))
 			return
 		}

@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/protobuf/types/known/durationpb"
-
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 )
 
@@ -41,10 +39,7 @@ func (s *stage) random(ctx context.Context) error {
 	}
 	cfg := loadConfig{producers: 4, rate: s.rate, size: 400, replicas: uint32(s.nodes), consumers: 2,
 		seeker: true, reader: true, restarts: true}
-	if s.tiered {
-		c.flags = append(c.flags, "--object-store", "file://"+filepath.Join(s.dir, "objects"))
-		cfg.localRetention = durationpb.New(tieredLocalRetention)
-	}
+	s.configureTiering(c, &cfg)
 	if small != "" {
 		c.nodes[len(c.nodes)-1].data = filepath.Join(small, "data")
 		// The small disk must hold what is not yet dropped.

@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/checker"
@@ -20,6 +23,14 @@ const (
 	evictionTimeout      = 2 * time.Minute
 	downloadedSeries     = `tapedeck_object_store_bytes_total{node=%q,operation="get"}`
 )
+
+// configureTiering applies -tiered to the nodes and the load.
+func (s *stage) configureTiering(c *cluster, cfg *loadConfig) {
+	if s.tiered {
+		c.flags = append(c.flags, "--object-store", "file://"+filepath.Join(s.dir, "objects"))
+		cfg.localRetention = durationpb.New(tieredLocalRetention)
+	}
+}
 
 // readBackFromStore is readBack for -tiered. It requires that all messages come from the object store.
 func (l *load) readBackFromStore(ctx context.Context, o *outcome) (final checker.Final, err error) {

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
@@ -19,6 +19,8 @@ import (
 type rollingUpgrade struct {
 	*nemesis
 	oldBin, newBin string
+	between        []string       // releases that n2 runs on its way from oldBin to newBin
+	versions       map[string]int // the cluster version that each binary supports
 }
 
 type upgradeStep struct {
@@ -27,32 +29,52 @@ type upgradeStep struct {
 	run  func(context.Context, *node) error
 }
 
-// upgrade takes three version 1 nodes to the current release under load.
+// upgrade takes three nodes from a release to the current code under load.
 func (s *stage) upgrade(ctx context.Context) error {
 	if s.nodes != 3 {
 		return errors.New("-nodes: the upgrade scenario runs 3 nodes")
 	}
-	if _, err := exec.LookPath(s.oldBin); err != nil {
-		return fmt.Errorf("-old-bin: %w; build it with: make build-v1", err)
+	old := strings.Split(s.oldBin, ",")
+	versions, err := supportedVersions(ctx, slices.Concat(old, []string{s.bin}))
+	if err != nil {
+		return fmt.Errorf("%w; build the releases with: make build-releases", err)
 	}
 	c, err := s.cluster(ctx, s.nodes, "--segment-size", "1MiB")
 	if err != nil {
 		return err
 	}
 	for _, n := range c.nodes {
-		n.bin = s.oldBin
+		n.bin = old[0]
 	}
 	cfg := s.steady(s.nodes, 2)
 	cfg.queue, cfg.seeker = true, true
+	s.configureTiering(c, &cfg)
 	l, err := s.begin(ctx, c, cfg)
 	if err != nil {
 		return err
 	}
-	u := &rollingUpgrade{s.nemesis(l, c), s.oldBin, s.bin}
+	u := &rollingUpgrade{s.nemesis(l, c), old[0], s.bin, old[1:], versions}
 	if err := u.withOldCLI(ctx, func(ctx context.Context) error { return u.runSteps(ctx, s.time) }); err != nil {
 		return errors.Join(err, c.dead())
 	}
 	return s.end(ctx, l, u.nemesis)
+}
+
+// supportedVersions asks each binary for its highest cluster version.
+func supportedVersions(ctx context.Context, bins []string) (map[string]int, error) {
+	versions := map[string]int{}
+	for _, bin := range bins {
+		out, err := cli{bin: bin}.run(ctx, "version", "")
+		version := 1 // which does not print it
+		if _, rest, ok := strings.Cut(out, "supports cluster version "); ok {
+			_, err = fmt.Sscanf(rest, "%d", &version)
+		}
+		if err != nil {
+			return nil, err
+		}
+		versions[bin] = version
+	}
+	return versions, nil
 }
 
 // runSteps runs the steps of the upgrade, spread over at least minTime.
@@ -61,8 +83,9 @@ func (u *rollingUpgrade) runSteps(ctx context.Context, minTime time.Duration) er
 	steps := []upgradeStep{
 		{"install the new release", n1, u.install},
 		{"transfer snapshots from old nodes to a new node", n1, u.transferSnapshots},
+		{"install the next releases", n2, u.installBetween},
+		{"transfer snapshots from newer nodes to an old node", n3, u.transferSnapshots},
 		{"install the new release", n2, u.install},
-		{"transfer snapshots from new nodes to an old node", n3, u.transferSnapshots},
 		{"install the new release", n3, u.install},
 		{"roll back a directory that the new release created", n1, u.rollBack},
 		{"install the new release again", n1, u.install},
@@ -120,10 +143,30 @@ func (u *rollingUpgrade) withOldCLI(ctx context.Context, run func(context.Contex
 }
 
 func (u *rollingUpgrade) install(ctx context.Context, n *node) error {
+	return u.switchTo(ctx, n, u.newBin)
+}
+
+// installBetween makes the cluster a mix of three releases, if there are that many.
+func (u *rollingUpgrade) installBetween(ctx context.Context, n *node) error {
+	if len(u.between) == 0 {
+		return u.install(ctx, n)
+	}
+	for _, bin := range u.between {
+		if err := u.switchTo(ctx, n, bin); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (u *rollingUpgrade) switchTo(ctx context.Context, n *node, bin string) error {
+	if n.bin == bin {
+		return nil
+	}
 	if err := n.stop(); err != nil {
 		return err
 	}
-	if err := u.startWith(ctx, n, u.newBin); err != nil {
+	if err := u.startWith(ctx, n, bin); err != nil {
 		return err
 	}
 	return u.checkGates(ctx)
@@ -214,34 +257,33 @@ func (u *rollingUpgrade) forceCheckpoint(ctx context.Context, n *node) error {
 	return errors.Join(fmt.Errorf("no checkpoint after %d messages", maxMessages), lastErr)
 }
 
-// checkGates checks that every new node refuses version 2 features, and that
-// finalization is refused through any node while an old node remains.
+// checkGates checks that finalization is refused through any node while an older node
+// remains, and that a cluster at version 1 refuses the features of version 2.
 func (u *rollingUpgrade) checkGates(ctx context.Context) error {
 	var blockers []string
 	for _, n := range u.c.nodes {
-		if n.bin == u.oldBin {
-			blockers = append(blockers, "node "+n.id+" supports only version 1")
+		if n.bin != u.newBin {
+			blockers = append(blockers, fmt.Sprintf("node %s supports only version %d", n.id, u.versions[n.bin]))
 		}
 	}
 	for _, n := range u.c.nodes {
 		c := cli{u.newBin, []*node{n}}
-		if n.bin == u.oldBin {
-			if err := c.expectRefusal(ctx, "cluster upgrade", "node "+n.id); err != nil {
-				return err
-			}
-			continue
-		}
-		err := errors.Join(
-			c.expectRefusal(ctx, "topic create archive --retention forever", "tapedeck cluster upgrade"),
-			c.expectRefusal(ctx, "topic update "+topicName+" --retention forever", "tapedeck cluster upgrade"))
-		if err == nil && len(blockers) > 0 {
+		var err error
+		if u.versions[n.bin] == 1 { // it has no such command
+			err = c.expectRefusal(ctx, "cluster upgrade", "node "+n.id)
+		} else if len(blockers) > 0 {
 			err = c.expectRefusal(ctx, "cluster upgrade", blockers...)
+		}
+		if u.versions[u.oldBin] == 1 && n.bin != u.oldBin {
+			err = errors.Join(err,
+				c.expectRefusal(ctx, "topic create archive --retention forever", "tapedeck cluster upgrade"),
+				c.expectRefusal(ctx, "topic update "+topicName+" --retention forever", "tapedeck cluster upgrade"))
 		}
 		if err != nil {
 			return fmt.Errorf("through %s: %w", n.id, err)
 		}
 	}
-	u.say("--retention forever is refused; old nodes that block finalization: %d", len(blockers))
+	u.say("older nodes that block finalization: %d", len(blockers))
 	return nil
 }
 
@@ -253,6 +295,8 @@ func (u *rollingUpgrade) finalize(ctx context.Context, n *node) error {
 		return err
 	}
 	for _, peer := range u.c.nodes {
+		err = errors.Join(err, cli{u.newBin, []*node{peer}}.expectOutput(ctx, "cluster upgrade",
+			fmt.Sprint("already at version ", u.versions[u.newBin])))
 		for _, topic := range []string{"archive", topicName} {
 			err = errors.Join(err, cli{u.newBin, []*node{peer}}.expectOutput(ctx, "topic get "+topic, "forever"),
 				cli{u.oldBin, []*node{peer}}.expectOutput(ctx, "topic get "+topic, topic))

@@ -3,15 +3,25 @@
 package main
 
 import (
+	"strings"
 	"testing"
-	"time"
+
+	"github.com/tapedeck/tapedeck/tools/released"
 )
 
-// `make test-integration` builds both binaries.
+// Each release is upgraded, with the later ones mixed in. `make test-integration` builds the binaries.
 func TestIntegrationRollingUpgrade(t *testing.T) {
-	err := run(t.Context(), options{scenario: "upgrade", nodes: 3, seed: 1, rate: 1200, time: 30 * time.Second,
-		bin: "../../bin/tapedeck", oldBin: "../../bin/tapedeck-v1"})
-	if err != nil {
-		t.Fatal(err)
+	var bins []string
+	for _, r := range released.All() {
+		bins = append(bins, "../../bin/tapedeck-"+r.Name())
+	}
+	for i, r := range released.All() {
+		t.Run(r.Name(), func(t *testing.T) {
+			err := run(t.Context(), options{scenario: "upgrade", nodes: 3, seed: 1, rate: 1200, tiered: r.Version > 1,
+				bin: "../../bin/tapedeck", oldBin: strings.Join(bins[i:], ",")})
+			if err != nil {
+				t.Fatal(err)
+			}
+		})
 	}
 }

@@ -1,0 +1,145 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+)
+
+// imageBytes is the size of each node's sparse image, well above the default --disk-low.
+const imageBytes = 2 << 30
+
+// errSkipped is wrapped by the error of a scenario that this machine cannot run.
+var errSkipped = errors.New("skipped")
+
+// image is an ext4 file system in a file.
+type image struct {
+	file, dir string
+	mounted   bool
+}
+
+// powerLoss cuts the power of all nodes at once, several times, under load.
+func (s *stage) powerLoss(ctx context.Context) error {
+	var images []*image
+	for i := range s.nodes {
+		dir := filepath.Join(s.dir, fmt.Sprint("disk", i+1))
+		m := &image{file: dir + ".img", dir: dir}
+		s.undo = append(s.undo, m.detach) // runs after the nodes are stopped
+		if err := m.create(ctx); err != nil {
+			return fmt.Errorf("%w: it needs Linux, mkfs.ext4 and permission to mount loop devices: %w", errSkipped, err)
+		}
+		images = append(images, m)
+	}
+	c, err := s.cluster(ctx, s.nodes, "--segment-size", "1MiB")
+	if err != nil {
+		return err
+	}
+	for i, n := range c.nodes {
+		n.data = filepath.Join(images[i].dir, "data")
+	}
+	cfg := s.steady(s.nodes, 2)
+	cfg.queue = true
+	l, err := s.begin(ctx, c, cfg)
+	if err != nil {
+		return err
+	}
+	n := s.nemesis(l, c)
+	for i := range s.losses {
+		sleep(ctx, time.Duration((0.5+s.rng.Float64())*float64(s.time)/float64(s.losses)))
+		if err := cutPower(ctx, c, images, fmt.Sprint("unsynced-", i)); err != nil {
+			return err
+		}
+		s.say("power loss %d of %d: every node lost its unsynced control file", i+1, s.losses)
+		if err := c.start(ctx); err != nil {
+			return err
+		}
+		if err := l.awaitProgress(ctx, time.Minute); err != nil {
+			return err
+		}
+	}
+	return s.end(ctx, l, n)
+}
+
+// cutPower discards what the nodes have not synced, kills them and mounts their images again. Each
+// image also gets an unsynced control file: if that survives, the run would prove nothing.
+func cutPower(ctx context.Context, c *cluster, images []*image, control string) error {
+	if err := c.dead(); err != nil {
+		return err
+	}
+	for _, n := range c.nodes {
+		n.pause() // a node without power cannot react to I/O errors
+	}
+	content := bytes.Repeat([]byte(control), 1000)
+	for _, m := range images {
+		if err := os.WriteFile(filepath.Join(m.dir, control), content, 0o600); err != nil {
+			return err
+		}
+		if err := shutDownFileSystem(m.dir); err != nil {
+			return err
+		}
+	}
+	c.stop()
+	for _, m := range images {
+		if err := m.remount(ctx); err != nil {
+			return err
+		}
+		left, err := os.ReadFile(filepath.Join(m.dir, control))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if bytes.Equal(left, content) {
+			return fmt.Errorf("an unsynced file survived on %s, so the shutdown was not a power loss", m.dir)
+		}
+	}
+	return nil
+}
+
+func (m *image) create(ctx context.Context) error {
+	err := errors.Join(os.Mkdir(m.dir, 0o750), os.WriteFile(m.file, nil, 0o600), os.Truncate(m.file, imageBytes))
+	if err == nil {
+		err = runProgram(ctx, "mkfs.ext4", "-q", m.file)
+	}
+	if err != nil {
+		return err
+	}
+	return m.mount(ctx)
+}
+
+// mount and umount finish even after an interrupt, so that mounted stays true to the facts.
+func (m *image) mount(ctx context.Context) error {
+	err := runProgram(context.WithoutCancel(ctx), "mount", "-t", "ext4", "-o", "loop", m.file, m.dir)
+	m.mounted = err == nil
+	return err
+}
+
+func (m *image) remount(ctx context.Context) error {
+	if err := runProgram(context.WithoutCancel(ctx), "umount", m.dir); err != nil {
+		return err
+	}
+	return m.mount(ctx)
+}
+
+// detach unmounts the image even if it is in use. That also releases its loop device.
+func (m *image) detach() {
+	if !m.mounted {
+		return
+	}
+	if err := runProgram(context.Background(), "umount", "--lazy", m.dir); err != nil {
+		fmt.Fprintln(os.Stderr, "chaos:", err)
+	}
+}
+
+func runProgram(ctx context.Context, name string, args ...string) error {
+	cmd := exec.CommandContext(ctx, name, args...)
+	cmd.SysProcAttr = childAttributes()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", cmd, err, bytes.TrimSpace(out))
+	}
+	return nil
+}

@@ -236,6 +236,7 @@ func (s *Shard) hello() {
 		if known && !lost {
 			due, next = s.now.Mono.Sub(p.heard) >= reachableFor/2, reachableFor/4
 			due = due || p.versions.Prepared < s.upgrade.Advertisement().Prepared
+			due = due || s.fitness.unfit || s.unfit(p.node.ID) // hellos can be lost or reordered
 		}
 		if due && p.absent && !lost {
 			// The metadata leader's heartbeats find it when it returns.
@@ -267,6 +268,7 @@ func (s *Shard) sendHelloWith(p *peer, answer bool, join *model.Group) {
 	item(&c, itemHello)
 	h := hello{answer: answer, peers: s.peersHash(), address: s.selfNode().Address, backs: s.backs,
 		founding: s.founding, join: join, versions: s.upgrade.Advertisement()}
+	h.versions.NoStore = s.fitness.noStore
 	if join != nil {
 		h.version = s.meta.Catalog().Version()
 	} else if s.placement.active() && p.cluster == s.founding.Cluster {

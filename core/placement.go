@@ -42,6 +42,7 @@ func newPlacement(s *Shard) placement {
 	if after := s.cfg.Placement.RepairAfter; after > 0 {
 		p.tickAt = 0
 		p.reconciler = reconcile.New(after, s.info, s.note)
+		p.reconciler.Unfit = s.avoids
 	}
 	return p
 }
@@ -101,7 +102,7 @@ func (p *placement) probe(n *model.Node) (up, full bool) {
 	} else if !peer.known {
 		return false, false
 	}
-	return !peer.down && !peer.stopping && s.heard.Sub(heard) < limit, peer.diskLow
+	return !peer.down && !peer.stopping && s.heard.Sub(heard) < limit, peer.diskLow || s.avoids(n.ID)
 }
 
 // propose needs no response: if the command is lost, the next plan repeats it.
@@ -139,6 +140,10 @@ func (p *placement) intercept(o origin, m *member, req call.Request) bool {
 		s.replyOrigin(o, new(p.reconciler.Status()), nil)
 		return true
 	case *call.CreateTopic, *call.UpdateTopic, *call.ResizeTopic, *call.MovePartition, *call.DrainNode, *call.WithOptions:
+		if move, ok := r.(*call.MovePartition); ok && s.avoids(move.To) {
+			s.replyOrigin(o, nil, refuseUnfit(move.To))
+			return true
+		}
 		// These depend on node states, so a failure since the last tick goes into the log first.
 		p.reconciler.Observe(s.now.Mono, s.Catalog())
 		p.propose(m, p.reconciler.UpdateNodes(p.probe))

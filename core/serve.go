@@ -133,6 +133,8 @@ func (s *Shard) transfer(o origin, m *member, to model.NodeID) {
 		switch {
 		case r.Node != to:
 			continue
+		case s.avoids(to):
+			s.replyOrigin(o, nil, refuseUnfit(to))
 		case r.ID == m.r.Self() || m.r.TransferTo(r.ID):
 			s.replyOrigin(o, nil, nil)
 		default:

@@ -97,6 +97,7 @@ type Shard struct {
 	space    diskspace.Budget
 	diskLow  bool // as last logged
 	disk     diskWatch
+	fitness  fitness
 	stopping bool       // for good, soon
 	behind   bool       // with writing segments
 	woken    model.Mono // last Wake emitted
@@ -341,6 +342,7 @@ func (s *Shard) tick() {
 		s.scrubMore()
 	}
 	s.tiering.tick()
+	s.fitness.tick(s)
 	s.placement.tick()
 	s.gate.Tick()
 }
@@ -448,9 +450,12 @@ func (s *Shard) balance(m *member) {
 // preferred is who should lead a group, and how long this replica leads before it hands
 // over. On a full disk it would take no messages while others could: they go first, and soon.
 func (s *Shard) preferred(m *member) (model.ReplicaID, time.Duration) {
+	if id, ok := s.fitSuccessor(m); ok {
+		return id, 0
+	}
 	g := m.r.Group()
 	if g.Kind != model.GroupPartition {
-		if p := s.peer(g.Replicas[0].Node); p != nil && p.stopping {
+		if p := s.peer(g.Replicas[0].Node); p != nil && p.stopping || s.unfit(g.Replicas[0].Node) {
 			return m.r.Self(), balanceAfter
 		}
 		return g.Replicas[0].ID, balanceAfter
@@ -461,7 +466,7 @@ func (s *Shard) preferred(m *member) (model.ReplicaID, time.Duration) {
 	}
 	for _, r := range g.Replicas {
 		p := s.peer(r.Node)
-		if s.lowDisk(r.Node) || p != nil && p.stopping {
+		if s.lowDisk(r.Node) || p != nil && p.stopping || s.unfit(r.Node) && !s.diskLow {
 			continue
 		}
 		if !s.diskLow || p != nil && s.reachable(p) && m.r.InSync(r.ID) {

@@ -55,9 +55,11 @@ func (s *Shard) bequeath(m *member) {
 // first given.
 func (s *Shard) toHeir(m *member, first int, hand func(model.ReplicaID) bool) {
 	replicas := m.r.Group().Replicas
-	for i := range replicas {
-		if r := &replicas[(first+i)%len(replicas)]; s.heir(r) && hand(r.ID) {
-			return
+	for _, unfit := range [2]bool{false, true} {
+		for i := range replicas {
+			if r := &replicas[(first+i)%len(replicas)]; s.heir(r) && s.unfit(r.Node) == unfit && hand(r.ID) {
+				return
+			}
 		}
 	}
 }

@@ -54,8 +54,7 @@ type tiering struct {
 	writers    tier.Slots
 	restorer   *backup.Restorer // belongs to the metadata leader's Writer
 	maintainAt model.Mono
-	warned     bool   // that the store is unused or missing
-	checked    uint64 // the catalog version that warnIfMissing last saw
+	warned     bool // that the store is unused
 }
 
 func newTiering(s *Shard) tiering {
@@ -82,9 +81,6 @@ func (t *tiering) next() model.Mono {
 
 func (t *tiering) tick() {
 	s := t.s
-	if t.service == nil && t.checked != s.version {
-		t.warnIfMissing()
-	}
 	if s.now.Mono < t.next() {
 		return
 	}
@@ -106,6 +102,9 @@ func (t *tiering) tick() {
 	if leads && !settings.Marked && t.service.Ready() {
 		s.askGroup(s.byGroup[model.MetaGroup], 0, model.MetaGroup, &call.EnableTiering{Marked: true})
 	}
+	if !leads && !settings.Enabled() && s.Ready() { // a metadata leader without a store then hands over
+		t.ask(model.MetaGroup, &call.EnableTiering{}, func(call.Response, *model.Error) {})
+	}
 	t.service.Check(s.founding.Cluster, settings, leads)
 	for _, m := range s.members {
 		if m.Leading() && settings.Marked {
@@ -113,13 +112,6 @@ func (t *tiering) tick() {
 		} else {
 			m.backup = nil
 		}
-	}
-}
-
-func (t *tiering) warnIfMissing() {
-	if t.checked = t.s.version; !t.warned && tier.SettingsOf(t.s.Catalog()).Enabled() {
-		t.warned = true
-		t.s.note("the cluster uses tiered storage, but %v", tier.ErrNotConfigured)
 	}
 }
 

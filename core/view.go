@@ -82,6 +82,7 @@ type Load struct {
 	PacketsDamaged                          uint64 // arrived so from other nodes, and were dropped; since the start
 	DiskLow                                 bool   // publishes are refused
 	DiskHangs                               bool   // it completes nothing: others are to lead
+	Unfit                                   bool   // it cannot use the cluster's object store, and avoids leadership
 	Behind                                  bool   // … since segments are not written fast enough
 
 	PacketsTooNew  uint64         // dropped since the start because they need a newer release
@@ -95,7 +96,7 @@ func (s *Shard) Load() Load {
 	l := Load{Groups: len(s.members), Calls: len(s.refs), Reads: len(s.reads), JournalQueue: len(s.journal.queue),
 		Checkpoints: s.journal.checkpoints, Damaged: s.damage.found, Repaired: s.damage.repaired,
 		Unrepaired: s.damage.unrepaired, Scrubbed: s.scrub.bytes, PacketsDamaged: s.packetsDamaged,
-		DiskLow: s.diskLow, DiskHangs: s.disk.hangs, Behind: s.behind}
+		DiskLow: s.diskLow, DiskHangs: s.disk.hangs, Unfit: s.fitness.unfit, Behind: s.behind}
 	l.RecentBytes = s.RecentBytes()
 	l.PacketsTooNew = s.packetsTooNew
 	l.SupportedVersion, l.PreparedVersion = s.cfg.MaxVersion, s.upgrade.Advertisement().Prepared

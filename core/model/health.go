@@ -19,7 +19,7 @@ func (h Health) String() string {
 type NodeState struct {
 	Rack     string // empty: unknown
 	Health   Health
-	Full     bool   // the disk is nearly full
+	Full     bool   // it takes no new replicas: the disk is nearly full, or it cannot use the object store
 	Failures uint8  // recent transitions to NodeFailed
 	Outages  uint32 // transitions to NodeUnreachable; a node whose catalog lags can miss the states between two
 }

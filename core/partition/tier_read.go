@@ -44,10 +44,10 @@ func (m *Machine) evictedFailed(h group.Host, r *reader, err *model.Error) {
 		offset := max(r.offset, m.st.logStart())
 		at, _ := m.timeOf(offset)
 		m.located(h, r, offset, at)
+	case m.lead == nil: // the leader may reach a store that this node does not
+		m.finish(h, r, nil, h.NotLeader())
 	case err.Code != model.DataLoss:
 		m.finish(h, r, nil, err)
-	case m.lead == nil:
-		m.finish(h, r, nil, h.NotLeader())
 	default:
 		// A newer leader may have trimmed the log and deleted the object. The read starts
 		// over after a quorum has confirmed this leader, and fails if the log start is the same.

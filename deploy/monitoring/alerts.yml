@@ -200,6 +200,13 @@ groups:
         annotations:
           summary: "{{ $labels.node }} cannot load its certificate files"
           runbook: docs/operations/runbook.md#tapedeckcertificatereloadfailing
+      - alert: TapedeckNodeUnfit
+        expr: tapedeck_node_unfit == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} lacks the cluster's object store and avoids leadership"
+          runbook: docs/operations/runbook.md#tapedecknodeunfit
       - alert: TapedeckAuthenticationInconsistent
         expr: tapedeck_auth_enabled == 0 and on (job) tapedeck_auth_enabled == 1
         for: 15m

@@ -61,6 +61,8 @@ TapedeckCertificateExpiring:
   - ['tapedeck_tls_certificate_expiry_timestamp_seconds', 9000000+0x200, 900000+0x200]
 TapedeckCertificateReloadFailing:
   - ['tapedeck_tls_reload_failing', 0+0x200, 1+0x200]
+TapedeckNodeUnfit:
+  - ['tapedeck_node_unfit', 0+0x200, 1+0x200]
 TapedeckAuthenticationInconsistent:
   - ['tapedeck_auth_enabled{node="n1"}', 0+0x200, 0+0x200]
   - ['tapedeck_auth_enabled{node="n2"}', 0+0x200, 1+0x200]

@@ -207,6 +207,9 @@ var loadMetrics = []struct {
 	{prometheus.NewDesc("tapedeck_disk_hangs",
 		"1 while the disk is stalled and the node avoids leadership.", nil, nil),
 		prometheus.GaugeValue, func(l *core.Load) float64 { return one(l.DiskHangs) }},
+	{prometheus.NewDesc("tapedeck_node_unfit",
+		"1 while the node cannot use the cluster's object store and avoids leadership.", nil, nil),
+		prometheus.GaugeValue, func(l *core.Load) float64 { return one(l.Unfit) }},
 }
 
 // one is 1 for yes.

@@ -41,6 +41,9 @@ func SettingsOf(c model.Catalog) Settings {
 
 // Reconciler holds one node's unreplicated observations.
 type Reconciler struct {
+	// Unfit, if set, reports whether a node is closed to replicas for lack of the object store.
+	Unfit func(model.NodeID) bool
+
 	repairAfter time.Duration
 	info, warn  func(format string, args ...any)
 

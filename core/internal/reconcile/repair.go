@@ -153,12 +153,19 @@ func (p *plan) target(g *group, from *node, accept func(*node) bool) *node {
 	})
 }
 
+func (p *plan) whyFull(n model.NodeID) string {
+	if p.Unfit != nil && p.Unfit(n) {
+		return "cannot use the object store"
+	}
+	return "has too little free disk space"
+}
+
 // noTarget names the nodes that could take a replica of the group, and why they do not.
 func (p *plan) noTarget(g *group) delay {
 	const maxNamed = 5
 	var reasons []string
 	for _, n := range p.all {
-		why := "has too little free disk space"
+		why := p.whyFull(n.ID)
 		switch {
 		case g.has(n) || len(reasons) == maxNamed:
 			continue
@@ -236,7 +243,7 @@ func (p *plan) obstacle(g *group, from, to *node) (why string, cancel bool) {
 		timedOut := from != to && !g.Pinned && p.now.Sub(to.since) >= p.settleTime()
 		return fmt.Sprintf("node %s is unreachable", to.ID), timedOut || evacuating(to.Node) || g.ChangesVote()
 	case to.Full && from != to && g.Kind == model.GroupPartition:
-		return fmt.Sprintf("node %s has too little free disk space", to.ID), true
+		return fmt.Sprintf("node %s %s", to.ID, p.whyFull(to.ID)), true
 	}
 	return p.noQuorum(g), false
 }

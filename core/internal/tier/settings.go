@@ -21,7 +21,7 @@ var ErrNotConfigured = errors.New("the node has no object store; start every nod
 // LocalRetentionWarning returns why a local retention has no effect, or "" if it has.
 func LocalRetentionWarning(c model.Catalog, hasStore bool) string {
 	const prefix = "local retention has no effect and messages stay on disk: "
-	if !hasStore {
+	if !hasStore && !SettingsOf(c).Enabled() { // otherwise other nodes lead and evict
 		return prefix + ErrNotConfigured.Error()
 	}
 	if err := Feature.Check(c); err != nil {

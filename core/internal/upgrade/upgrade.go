@@ -30,7 +30,10 @@ import (
 )
 
 // Advertisement is what a hello reports about its sender. The zero value means unknown.
-type Advertisement struct{ Supported, Prepared compat.Version }
+type Advertisement struct {
+	Supported, Prepared compat.Version
+	NoStore             bool // it has no object store that works; releases 1 and 2 never say so
+}
 
 // Code implements wire.Coder. The fields are length-prefixed and the decoder ignores
 // trailing ones, because all releases must be able to read each other's advertisements.
@@ -41,6 +44,9 @@ func (a *Advertisement) Code(c *wire.Codec) {
 	}
 	wire.Uint(&fields, &a.Supported)
 	wire.Uint(&fields, &a.Prepared)
+	if a.NoStore || c.Decoding && len(fields.Buf) > 0 {
+		fields.Bool(&a.NoStore)
+	}
 	if !c.Decoding {
 		c.Bytes(&fields.Buf)
 	}
@@ -54,6 +60,7 @@ func (a *Advertisement) Code(c *wire.Codec) {
 func (a *Advertisement) Merge(b Advertisement) {
 	a.Supported = max(a.Supported, b.Supported, compat.V1)
 	a.Prepared = max(a.Prepared, b.Prepared, compat.V1)
+	a.NoStore = b.NoStore // an outdated value lasts until the next hello
 }
 
 // State holds a node's versions. They never decrease.

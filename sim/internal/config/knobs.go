@@ -120,6 +120,7 @@ func (o *Options) operatorKnobs() []Knob {
 		durationKnob("access", &p.Access), durationKnob("rebuild", &p.Rebuild), numberKnob("from_version", &p.Upgrade.From),
 		numberKnob("readdress", &p.Readdress), durationKnob("discover", &p.Discover),
 		durationKnob("free_space", &p.FreeSpace), durationKnob("replace", &p.Replace),
+		numberKnob("wrong_store", &p.WrongStore),
 		durationKnob("install", &p.Upgrade.Install), durationKnob("finalize", &p.Upgrade.Finalize),
 		numberKnob("interrupt", &p.Upgrade.Interrupt), numberKnob("stepwise", &p.Upgrade.Stepwise)}
 }

@@ -28,6 +28,8 @@ type OperatorOptions struct {
 	Discover  time.Duration // added nodes use --join, and hear of a member this often; 0: they use --peers
 	FreeSpace time.Duration // nodes that alert on a low disk get more space or a shorter retention
 	Replace   time.Duration // a node is lost for good, and another one is added for it
+
+	WrongStore random.Rate // of a join or restart: --object-store is missing or wrong, on at most one node
 }
 
 // drawOperator draws what the operator does. Each kind is off in most seeds.
@@ -54,6 +56,10 @@ func drawOperator(s *random.Stream, o *Options) {
 func drawAddresses(s *random.Stream, o *Options) {
 	o.Operator.Readdress = random.Pick[uint64](s, 0, 0, 0, 0, 1, 2)
 	o.Operator.Discover = random.Pick(s, 0, 200*time.Millisecond)
+}
+
+func drawFlagMistakes(s *random.Stream, o *Options) {
+	o.Operator.WrongStore = random.Pick[random.Rate](s, 0, 0, 5000)
 }
 
 // UpgradeOptions describe mixed releases and upgrades. A release is modeled by the highest

@@ -236,6 +236,7 @@ func draw(seed uint64, tape *random.Reader) Options {
 	drawAddresses(tape.Stream(seed, "options addresses"), &o)
 	drawPermanentFaults(tape.Stream(seed, "options permanent faults"), &o)
 	o.Network.Bandwidth = random.Pick(tape.Stream(seed, "options bandwidth"), 0, 0, 0, 256<<10, 1<<20, 25<<20)
+	drawFlagMistakes(tape.Stream(seed, "options flags"), &o)
 	hangs := tape.Stream(seed, "options hanging disks")
 	o.Faults.HangDisk = often(hangs, 8*time.Second, 30*time.Second)
 	o.Faults.HangFor = hangs.Between(500*time.Millisecond, 8*time.Second)

@@ -100,13 +100,17 @@ func (c *cluster) wrongStore() {
 		}
 	})
 	c.restart(c.Nodes[2])
-	c.eventually("n3 leads", func() bool {
-		return c.try(&call.TransferPartition{Topic: "t", To: "n3"}).err == nil && c.topic("t").Partitions[0].Leader == "n3"
+	c.eventually("n3 is refused the leadership", func() bool {
+		err := c.try(&call.TransferPartition{Topic: "t", To: "n3"}).err
+		return err != nil && strings.Contains(err.Message, "--object-store")
 	})
 	published = append(published, c.publish(2)...)
 	c.logged("--object-store")
-	c.equal("a warning about local retention", c.Nodes[2].Host.Shard().LocalRetentionWarning() != "", missing)
-	c.failed("reading an evicted message", c.await(c.send(c.Nodes[2], &call.Fetch{Topic: "t"})).err, model.Unavailable)
+	c.require(c.Nodes[2].Host.Shard().Load().Unfit, "n3 does not report that it is unfit")
+	c.equal("the warning about local retention", c.Nodes[2].Host.Shard().LocalRetentionWarning(), "")
+	c.eventually("n3 serves an evicted message", func() bool {
+		return c.await(c.send(c.Nodes[2], &call.Fetch{Topic: "t"})).err == nil
+	})
 	c.wait(5 * time.Second)
 	c.equal("objects in the wrong store", len(wrong.Objects("")), 0)
 	c.Configure = nil

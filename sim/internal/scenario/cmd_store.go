@@ -101,3 +101,8 @@ func (s *scenario) restoreCluster(c *command) {
 		s.print("%s", stuck)
 	}
 }
+
+// flags NODE store=none|other|same sets a node's --object-store for its later starts.
+func (s *scenario) flags(c *command) {
+	s.World.FlagMistake.Set(model.NodeID(c.arg("node")), c.choice("store", "same", "none", "other"))
+}

@@ -102,6 +102,7 @@ var handlers = map[string]handler{
 
 	// cmd_store.go
 	"store":   {inCluster, (*scenario).store},
+	"flags":   {inCluster, (*scenario).flags},
 	"tiers":   {inCluster, (*scenario).tiers},
 	"destroy": {inCluster, (*scenario).destroy},
 	"restore": {inCluster, (*scenario).restoreCluster},

@@ -359,6 +359,9 @@ const (
 // liveness requires that everything succeeds on a healed cluster.
 func (r *Runner) liveness() string {
 	within := r.World.Opts.Liveness
+	if stuck := r.checkFlagMistake(); stuck != "" {
+		return stuck
+	}
 	if stuck := r.Eventually(within, r.restless); stuck != "" {
 		return stuck
 	}

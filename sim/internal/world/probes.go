@@ -33,6 +33,7 @@ var ownProbes = []string{
 	"operator deletes a subscription", "operator adds a partition", "operator changes retention",
 	"operator rebuilds a node", probeAddressChanged, probeDiscovery,
 	ProbeDiskEnlarged, ProbeNodeReplaced,
+	probeStoreOmitted, probeStoreWrong,
 	probeMixedSettings, probeCrashInDiskWork, probeCrashInRecovery,
 	probeNodeUpgraded, probeNodeRolledBack, ProbeRollbackRefused, ProbeUpgradeRefused, ProbeUpgradeInterrupted,
 	ProbeFeatureRefused, ProbeFeatureUsed, ProbeAccessAllowed, ProbeAccessRevoked,

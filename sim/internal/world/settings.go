@@ -16,6 +16,7 @@ func (n *Node) customize(c node.Config) node.Config {
 		n.World.Probe(probeMixedSettings)
 		c.Core = mixSettings(n.rand, c.Core.WithDefaults())
 	}
+	n.mistakeFlags(&c)
 	for _, configure := range n.World.Configure {
 		configure(&c)
 	}

@@ -49,6 +49,7 @@ type World struct {
 	Versions       Versions
 	Objects        *Objects
 	Placement      Placement
+	FlagMistake    FlagMistake
 	// Configure adjusts the settings of each node that starts.
 	Configure []func(*node.Config)
 }

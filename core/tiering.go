@@ -107,7 +107,7 @@ func (t *tiering) tick() {
 	}
 	t.service.Check(s.founding.Cluster, settings, leads)
 	for _, m := range s.members {
-		if m.Leading() && settings.Marked {
+		if m.Leading() {
 			t.maintain(m)
 		} else {
 			m.backup = nil
@@ -141,11 +141,11 @@ func (t *tiering) restore(m *member, req *call.Restore) (call.Response, *model.E
 		return nil, m.NotLeader()
 	case t.service == nil:
 		return nil, model.Errorf(model.FailedPrecondition, "node %s cannot restore: %v", t.s.cfg.Self, tier.ErrNotConfigured)
-	case m.backup != nil:
+	case m.backup != nil && tier.SettingsOf(m.Catalog()).Marked:
 		return t.restorer.Handle(req)
 	}
 	pending := &call.RestoreStatus{}
-	if err := t.service.Problem(); err != nil {
+	if err := cmp.Or(t.service.Problem(), t.service.WriteProblem()); err != nil {
 		pending.Problem = err.Error()
 	}
 	return pending, nil
@@ -162,7 +162,10 @@ func (t *tiering) describe(m *member) (call.Response, *model.Error) {
 		problem = t.service.Problem()
 	}
 	if m.backup != nil {
-		status.BackupEnd, problem = m.backup.Saved.End, cmp.Or(problem, m.backup.Task.Err)
+		status.BackupEnd, problem = m.backup.End, cmp.Or(problem, m.backup.Problem())
+	}
+	if problem == nil && status.Problem == "" {
+		problem = t.service.WriteProblem()
 	}
 	if problem != nil {
 		status.Problem = problem.Error()
@@ -179,6 +182,23 @@ func (m *member) SegmentSkip(to model.Offset) { m.s.emit(SegmentSkip{m.id, to}) 
 // Applied implements backup.Group.
 func (m *member) Applied() uint64 { return m.r.Applied() }
 
+// ClosedEnd implements backup.Group.
+func (m *member) ClosedEnd() model.Offset {
+	if p, ok := m.partition(); ok {
+		return p.ClosedEnd()
+	}
+	return 0
+}
+
+// Confirm implements backup.Group.
+func (m *member) Confirm(done func(leading bool)) {
+	if m.gone || !m.Leading() {
+		done(false)
+		return
+	}
+	m.r.Confirm(done)
+}
+
 // BackupState implements backup.Group.
 func (m *member) BackupState() backup.State {
 	switch g := m.machine.(type) {
@@ -194,7 +214,7 @@ func (m *member) BackupState() backup.State {
 
 // TierStats describes a node's use of the object store. Counters run from the start.
 type TierStats struct {
-	Available              bool // the last health check succeeded
+	Available              bool // the last health check and the last write succeeded
 	CacheBytes             int
 	CacheHits, CacheMisses uint64
 	UploadedBytes          uint64
@@ -202,6 +222,9 @@ type TierStats struct {
 	BackupsBehind          int    // groups led here whose newest manifest is not current
 	Failures               uint64 // of uploads, manifests and deletions
 	LostReads              uint64 // reads that failed with DATA_LOSS
+
+	// How long the oldest change that is not in the backup has waited, in the groups led here.
+	MessagesAge, CursorsAge, CatalogAge time.Duration
 }
 
 // Tier returns the current TierStats.
@@ -210,9 +233,9 @@ func (s *Shard) Tier() TierStats {
 	if t == nil {
 		return TierStats{}
 	}
-	out := TierStats{Available: t.Ready(), CacheBytes: t.Stats.CacheBytes, CacheHits: t.Stats.CacheHits,
-		CacheMisses: t.Stats.CacheMisses, UploadedBytes: t.Stats.UploadedBytes, Failures: t.Stats.Failures,
-		LostReads: t.Stats.LostReads}
+	out := TierStats{Available: t.Ready() && t.WriteProblem() == nil, CacheBytes: t.Stats.CacheBytes,
+		CacheHits: t.Stats.CacheHits, CacheMisses: t.Stats.CacheMisses, UploadedBytes: t.Stats.UploadedBytes,
+		Failures: t.Stats.Failures, LostReads: t.Stats.LostReads}
 	for _, m := range s.members {
 		if !m.Leading() {
 			continue
@@ -222,6 +245,15 @@ func (s *Shard) Tier() TierStats {
 		}
 		if m.backup == nil || m.backup.Covered != m.Applied() {
 			out.BackupsBehind++
+		}
+		switch {
+		case m.backup == nil:
+		case m.id == model.MetaGroup:
+			out.CatalogAge = m.backup.Age()
+		case m.id < model.FirstPartitionGroup:
+			out.CursorsAge = max(out.CursorsAge, m.backup.Age())
+		default:
+			out.MessagesAge = max(out.MessagesAge, m.backup.Age())
 		}
 	}
 	return out

@@ -76,7 +76,7 @@ var makers = func() (m [256]func() message) {
 		func() message { return &Restore{} }, func() message { return &RestoreStatus{} },
 		func() message { return &BeginRestore{} }, func() message { return &FinishRestore{} },
 		func() message { return &OwnSource{} }, func() message { return &ImportLog{} },
-		func() message { return &ImportCursors{} },
+		func() message { return &ImportCursors{} }, func() message { return &OwnAncestor{} },
 		func() message { return &NodeReport{} }, func() message { return &Reconcile{} },
 		func() message { return &UpdateRebalance{} }, func() message { return &GetRebalance{} },
 		func() message { return &RebalanceStatus{} }, func() message { return &ResizeTopic{} },

@@ -18,7 +18,7 @@ func (*Restore) client() {}
 type RestoreStatus struct {
 	Source        uint64
 	Done, Owned   bool
-	Problem       string     // the last error, which is being retried
+	Problem       string     // the last error, which is being retried; in a report, see Notes
 	Saved         model.Wall // when the source wrote its catalog
 	Partitions    []RestoredPartition
 	Subscriptions []RestoredSubscription
@@ -30,7 +30,7 @@ type RestoredPartition struct {
 	Partition  model.Partition
 	Start, End model.Offset
 	LastTime   model.Wall // append time of the last message; 0: none
-	Warning    string     // names a corrupt manifest that was skipped
+	Warning    string     // why the messages may not be the last ones that were saved
 }
 
 // RestoredSubscription describes a subscription's recovered cursors.
@@ -54,6 +54,9 @@ type FinishRestore struct{ Report RestoreStatus }
 
 // OwnSource is the metadata command that allows the deletion of the source's objects.
 type OwnSource struct{}
+
+// OwnAncestor is the metadata command that extends OwnSource to a cluster that the source was restored from.
+type OwnAncestor struct{ Cluster uint64 }
 
 // ImportLog gives an empty partition the objects of a manifest. The response is an ImportLog
 // with the partition's own manifest.
@@ -91,6 +94,7 @@ func (*FinishRestore) Kind() Kind { return 102 }
 func (*OwnSource) Kind() Kind     { return 103 }
 func (*ImportLog) Kind() Kind     { return 104 }
 func (*ImportCursors) Kind() Kind { return 105 }
+func (*OwnAncestor) Kind() Kind   { return 160 }
 
 // Code implements wire.Coder.
 func (m *Restore) Code(c *wire.Codec) {
@@ -134,6 +138,9 @@ func (m *FinishRestore) Code(c *wire.Codec) { m.Report.Code(c) }
 
 // Code implements wire.Coder.
 func (*OwnSource) Code(*wire.Codec) {}
+
+// Code implements wire.Coder.
+func (m *OwnAncestor) Code(c *wire.Codec) { wire.Uint(c, &m.Cluster) }
 
 // Code implements wire.Coder.
 func (m *ImportLog) Code(c *wire.Codec) { c.Bytes(&m.Manifest) }

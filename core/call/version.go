@@ -47,6 +47,8 @@ func FeatureOf(req Request) compat.Feature {
 		return compat.Feature{Name: "changing the replication factor", Since: compat.V2}
 	case *GetRebalance, *UpdateRebalance:
 		return compat.Feature{Name: "rebalancing", Since: compat.V2}
+	case *OwnAncestor:
+		return compat.Feature{Name: "taking ownership of an earlier source", Since: compat.V3}
 	case *UpdateTopic:
 		return topicFeature(r.Settings)
 	}

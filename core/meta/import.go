@@ -20,6 +20,21 @@ const (
 // Origin is read by package backup.
 func (s *state) Origin() *backup.Origin { return &s.origin }
 
+// DescribeSource is called by package backup. It returns the zero value for an invalid manifest.
+func (*state) DescribeSource(manifest []byte) backup.Source {
+	s, err := restore(manifest)
+	if err != nil {
+		return backup.Source{}
+	}
+	_, ancestors := s.origin.Report.Notes()
+	source := backup.Source{Complete: s.origin.Report.Done, Ancestors: append(ancestors, s.origin.Clusters...),
+		Coordinators: map[model.SubscriptionID]model.GroupID{}}
+	for _, d := range s.subscriptions {
+		source.Coordinators[d.ID] = d.Coordinator
+	}
+	return source
+}
+
 // refuseDuringRestore returns an error for the changes that have to wait for the end of a restore.
 func (s *state) refuseDuringRestore(req call.Request) *model.Error {
 	switch req.(type) {
@@ -96,4 +111,12 @@ func (s *state) finishRestore(r *call.FinishRestore) {
 		d.StartsAt, s.subscriptions[i] = nil, &d
 	}
 	s.reindex()
+}
+
+// ownAncestor has no effect until the source is owned, because the source needs its ancestors' objects.
+func (s *state) ownAncestor(cluster uint64) {
+	if len(s.tiering.Owned) > 0 && !slices.Contains(s.tiering.Owned, cluster) {
+		s.origin.Clusters = append(slices.Clone(s.origin.Clusters), cluster)
+		s.tiering.Owned = s.origin.Clusters
+	}
 }

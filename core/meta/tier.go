@@ -29,7 +29,12 @@ func (m *Machine) BackupState() []byte {
 	}
 	s := *m.state
 	s.policy = auth.Policy{} // a restore must not bring back revoked access
-	s.origin.Report = call.RestoreStatus{}
+	// No restore imports the report, so its place carries what DescribeSource returns.
+	_, ancestors := s.origin.Report.Notes()
+	s.origin.Report = call.RestoreStatus{Done: true}
+	for _, cluster := range ancestors {
+		s.origin.Report.AddAncestor(cluster)
+	}
 	if last := s.lastProducer(); last > 0 {
 		s.producers = []producer{{epoch: model.Epoch(last)}}
 	}

@@ -64,6 +64,8 @@ func (s *state) apply(req call.Request) (call.Response, *model.Error) {
 		s.finishRestore(r)
 	case *call.OwnSource:
 		s.tiering.Owned = s.origin.Clusters
+	case *call.OwnAncestor:
+		s.ownAncestor(r.Cluster)
 	case *call.SetClusterVersion:
 		s.clusterVersion = max(s.clusterVersion, r.Version)
 	default:

@@ -24,6 +24,8 @@ type tierWork struct {
 	page           upload
 	trim           tier.Task
 	cut            tier.Cut // the last result of FindCut
+	check          tier.Task
+	stored         bool // the store had the oldest segment on disk
 }
 
 // upload is an object that is not in the replicated state yet.
@@ -91,7 +93,7 @@ func (m *Machine) nextTierCommand(h group.Host, s *tier.Service) command {
 	if l.tier.page.verified {
 		return command{kind: cmdPage, ref: l.tier.page.ref}
 	}
-	if bound := m.evictionBound(now.Time); bound > m.st.localStart() && s.Ready() {
+	if bound := m.evictionBound(now.Time); bound > m.st.localStart() && s.Ready() && m.stillStored(s) {
 		return command{kind: cmdEvict, offset: bound}
 	}
 	if h.WallTrusted() && m.cutDue(s, now.Aged) {
@@ -110,6 +112,19 @@ func (m *Machine) evictionBound(now model.Wall) model.Offset {
 		segments = segments[1:]
 	}
 	return segments[0].Base
+}
+
+// stillStored reports whether the store has the oldest segment on disk, and checks that once per
+// leadership. After the data directories were set back to a copy, its object may have been deleted.
+func (m *Machine) stillStored(s *tier.Service) bool {
+	if w := &m.lead.tier; !w.stored && w.check.Due(s) {
+		w.check.Running = true
+		s.CheckFirst(m.cfg.Group, tier.Log{Refs: m.st.remote.Refs, Start: m.st.localStart()}, func(err error) {
+			w.stored = err == nil
+			w.check.Finish(s, m.cfg.Group, err)
+		})
+	}
+	return m.lead.tier.stored
 }
 
 // cutDue reports whether retention allows the leader's cut. It looks for the next cut when the
@@ -199,6 +214,9 @@ func (m *Machine) TierStatus() *call.TierStatus {
 	err := w.page.Err
 	if m.st.evictedBytes > 0 {
 		err = cmp.Or(err, w.trim.Err)
+	}
+	if m.st.localStart() < m.st.tieredEnd() {
+		err = cmp.Or(err, w.check.Err)
 	}
 	if u := w.uploadAt(m.st.tieredEnd()); u != nil {
 		err = cmp.Or(u.Err, err)

@@ -24,6 +24,9 @@ func (m *Machine) LocalStart() model.Offset { return m.st.localStart() }
 // TieredEnd returns the first offset that is not in the object store, which is at least LogStart.
 func (m *Machine) TieredEnd() model.Offset { return m.st.tieredEnd() }
 
+// ClosedEnd returns the first offset of the open segment.
+func (m *Machine) ClosedEnd() model.Offset { return m.st.active().Base }
+
 // PendingUploadBytes returns the size of the closed segments that are not in the object store.
 func (m *Machine) PendingUploadBytes() uint64 {
 	return m.st.totalBytes() - m.st.remote.Bytes() - m.st.active().Bytes

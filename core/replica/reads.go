@@ -15,11 +15,17 @@ import (
 // arrived cannot serve it.
 type reads struct {
 	round    uint64
-	running  []group.Ref // served by the round under way
-	waiting  []group.Ref // for the next
+	running  []read // served by the round under way
+	waiting  []read // for the next
 	deadline model.Mono
 	known    bool // the round's index is known; waiting for apply
 	index    uint64
+}
+
+// read is a request of the machine or, if done is set, a call of Confirm.
+type read struct {
+	ref  group.Ref
+	done func(leading bool)
 }
 
 func (q *reads) idle() bool { return len(q.running) == 0 }
@@ -30,7 +36,17 @@ func (r *Replica) ReadIndex(ref group.Ref) {
 		r.s.Reply(ref, r.host.NotLeader())
 		return
 	}
-	r.reads.waiting = append(r.reads.waiting, ref)
+	r.reads.waiting = append(r.reads.waiting, read{ref: ref})
+	r.s.Touched(r.cfg.Group.ID)
+}
+
+// Confirm is ReadIndex for callers other than the machine.
+func (r *Replica) Confirm(done func(leading bool)) {
+	if !r.leading {
+		done(false)
+		return
+	}
+	r.reads.waiting = append(r.reads.waiting, read{done: done})
 	r.s.Touched(r.cfg.Group.ID)
 }
 
@@ -48,8 +64,12 @@ func (q *reads) advance(r *Replica) {
 	if !q.idle() && q.known && r.applied >= q.index && r.leading {
 		done := q.running
 		q.running, q.known = nil, false
-		for _, ref := range done {
-			r.machine.ReadIndexDone(r.host, ref)
+		for _, x := range done {
+			if x.done != nil {
+				x.done(true)
+				continue
+			}
+			r.machine.ReadIndexDone(r.host, x.ref)
 		}
 	}
 	if q.idle() && len(q.waiting) > 0 && r.leading {
@@ -73,8 +93,12 @@ func (q *reads) fail(r *Replica) {
 	refs := append(q.running, q.waiting...)
 	q.running, q.waiting, q.known = nil, nil, false
 	q.round++
-	for _, ref := range refs {
-		r.s.Reply(ref, r.host.NotLeader())
-		r.machine.Cancel(r.host, ref)
+	for _, x := range refs {
+		if x.done != nil {
+			x.done(false)
+			continue
+		}
+		r.s.Reply(x.ref, r.host.NotLeader())
+		r.machine.Cancel(r.host, x.ref)
 	}
 }

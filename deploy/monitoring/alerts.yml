@@ -128,6 +128,12 @@ groups:
         annotations:
           summary: "{{ $labels.node }} cannot use the object store"
           runbook: docs/operations/runbook.md#tapedeckobjectstoredown
+      - alert: TapedeckBackupBehind
+        expr: tapedeck_backup_age_seconds > 600
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.node }} has not backed up {{ $labels.data }} for {{ $value | humanizeDuration }}"
+          runbook: docs/operations/runbook.md#tapedeckbackupbehind
       - alert: TapedeckUploadsBehind
         expr: tapedeck_tier_pending_bytes > 1e9
         for: 30m

@@ -41,6 +41,8 @@ TapedeckCorruptionUnrepaired:
   - ['tapedeck_segment_unrepaired_total', 5+0x200, 5+1x200]
 TapedeckObjectStoreDown:
   - ['tapedeck_object_store_up', 1+0x200, 0+0x200]
+TapedeckBackupBehind:
+  - ['tapedeck_backup_age_seconds{data="cursors"}', 10+0x200, 0+60x200]
 TapedeckUploadsBehind:
   - ['tapedeck_tier_pending_bytes', 1000+0x200, 2000000000+0x200]
 TapedeckObjectLost:

@@ -101,8 +101,15 @@ func metric(kind prometheus.ValueType, name, help string, value float64) prometh
 
 func tierMetrics(s core.TierStats) []prometheus.Metric {
 	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
+	ages := prometheus.NewDesc("tapedeck_backup_age_seconds",
+		"How long the oldest change that is not in the backup has waited, in the groups that this node leads.",
+		[]string{"data"}, nil)
+	age := func(data string, d time.Duration) prometheus.Metric {
+		return prometheus.MustNewConstMetric(ages, gauge, d.Seconds(), data)
+	}
 	return []prometheus.Metric{
-		metric(gauge, "tapedeck_object_store_up", "1 while the node can use the object store.", one(s.Available)),
+		metric(gauge, "tapedeck_object_store_up", "1 while the node can read and write the object store.", one(s.Available)),
+		age("messages", s.MessagesAge), age("cursors", s.CursorsAge), age("catalog", s.CatalogAge),
 		metric(gauge, "tapedeck_tier_cache_bytes", "Memory used for downloads from the object store.", float64(s.CacheBytes)),
 		metric(counter, "tapedeck_tier_cache_hits_total", "Indexes and blocks found in the cache.", float64(s.CacheHits)),
 		metric(counter, "tapedeck_tier_cache_misses_total", "Indexes and blocks that a read had to wait for.",

@@ -27,6 +27,13 @@ func (s clusterService) RestoreCluster(
 	if r.Source != 0 {
 		out.SourceClusterId = model.FormatClusterID(r.Source)
 	}
+	if r.Done {
+		warnings, ancestors := r.Notes()
+		out.Error, out.Warnings = "", warnings
+		for _, cluster := range ancestors {
+			out.UnownedClusterIds = append(out.UnownedClusterIds, model.FormatClusterID(cluster))
+		}
+	}
 	for _, p := range r.Partitions {
 		out.Partitions = append(out.Partitions, &tapedeckv1.RestoredPartition{
 			Topic: p.Topic, Partition: uint32(p.Partition), LogStart: uint64(p.Start), HighWatermark: uint64(p.End),

@@ -26,9 +26,15 @@ const (
 	ShortRead    Fault = "store read is short"
 	CorruptRead  Fault = "store read is corrupt"
 	StaleListing Fault = "store listing is stale"
+
+	RefusedPut    Fault = "store refuses a PUT"
+	RefusedDelete Fault = "store refuses a DELETE"
 )
 
-var errInjected = errors.New("simulated object store failure")
+var (
+	errInjected = errors.New("simulated object store failure")
+	errRefused  = fmt.Errorf("%w: access denied", objectstore.ErrConfig)
+)
 
 // Store implements objectstore.Store. The hooks may be nil.
 type Store struct {
@@ -86,6 +92,9 @@ func (s *Store) write(late Fault, apply func() error) error {
 func (s *Store) Put(key string, body io.ReadSeeker, size int64) error {
 	if err := s.begin(key); err != nil {
 		return err
+	}
+	if s.inject(RefusedPut) {
+		return errRefused
 	}
 	data := make([]byte, size)
 	if _, err := io.ReadFull(body, data); err != nil {
@@ -148,6 +157,9 @@ func (s *Store) Delete(key string) error {
 	if err := s.begin(key); err != nil {
 		return err
 	}
+	if s.inject(RefusedDelete) {
+		return errRefused
+	}
 	return s.write(LateDelete, func() error {
 		if _, ok := s.objects[key]; ok && s.Deleting != nil {
 			s.Deleting(key)
@@ -176,6 +188,12 @@ func (s *Store) Objects(prefix string) (listed []objectstore.Info) {
 		listed = append(listed, objectstore.Info{Key: key, Size: int64(len(s.objects[key].data))})
 	}
 	return listed
+}
+
+// Has reports whether an object exists.
+func (s *Store) Has(key string) bool {
+	_, ok := s.objects[key]
+	return ok
 }
 
 // Intact reports whether an object exists and has the content that was written.

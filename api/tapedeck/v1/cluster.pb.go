@@ -187,6 +187,7 @@ type RestoreClusterRequest struct {
 	SourceClusterId string `protobuf:"bytes,2,opt,name=source_cluster_id,json=sourceClusterId,proto3" json:"source_cluster_id,omitempty"`
 	// Confirms that the source cluster is gone for good. This cluster then deletes the source's
 	// backup, and its objects as retention passes them. It can also be set in a later call.
+	// Once the source is owned, source_cluster_id may name one of unowned_cluster_ids to own it too.
 	TakeOwnership bool `protobuf:"varint,3,opt,name=take_ownership,json=takeOwnership,proto3" json:"take_ownership,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -256,8 +257,14 @@ type RestoreClusterResponse struct {
 	CatalogTime   *timestamppb.Timestamp  `protobuf:"bytes,5,opt,name=catalog_time,json=catalogTime,proto3" json:"catalog_time,omitempty"`
 	Partitions    []*RestoredPartition    `protobuf:"bytes,6,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	Subscriptions []*RestoredSubscription `protobuf:"bytes,7,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Why the restored topics and subscriptions may not be the source's last ones. Any warning, here
+	// or in a partition or subscription, means that the restore may be incomplete.
+	Warnings []string `protobuf:"bytes,8,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Earlier clusters that the source was restored from and did not own. This cluster may read their
+	// objects but does not delete them.
+	UnownedClusterIds []string `protobuf:"bytes,9,rep,name=unowned_cluster_ids,json=unownedClusterIds,proto3" json:"unowned_cluster_ids,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *RestoreClusterResponse) Reset() {
@@ -339,6 +346,20 @@ func (x *RestoreClusterResponse) GetSubscriptions() []*RestoredSubscription {
 	return nil
 }
 
+func (x *RestoreClusterResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *RestoreClusterResponse) GetUnownedClusterIds() []string {
+	if x != nil {
+		return x.UnownedClusterIds
+	}
+	return nil
+}
+
 // RestoredPartition says that the offsets [log_start, high_watermark) were recovered.
 type RestoredPartition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -348,7 +369,7 @@ type RestoredPartition struct {
 	HighWatermark uint64                 `protobuf:"varint,4,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
 	// The append time of the last recovered message, if there is one.
 	LastAppendTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_append_time,json=lastAppendTime,proto3" json:"last_append_time,omitempty"`
-	// Names a corrupt manifest that was skipped.
+	// Why messages may be missing or may not be the source's last ones.
 	Warning       string `protobuf:"bytes,6,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -434,7 +455,7 @@ type RestoredSubscription struct {
 	CursorTime *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=cursor_time,json=cursorTime,proto3" json:"cursor_time,omitempty"`
 	// The number of cursors that were beyond the recovered messages and were moved back to their end.
 	ClampedCursors uint32 `protobuf:"varint,3,opt,name=clamped_cursors,json=clampedCursors,proto3" json:"clamped_cursors,omitempty"`
-	// Names a corrupt manifest that was skipped.
+	// Why the cursors may not be the source's last ones.
 	Warning       string `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -865,7 +886,7 @@ const file_tapedeck_v1_cluster_proto_rawDesc = "" +
 	"\x15RestoreClusterRequest\x12!\n" +
 	"\fobject_store\x18\x01 \x01(\tR\vobjectStore\x12*\n" +
 	"\x11source_cluster_id\x18\x02 \x01(\tR\x0fsourceClusterId\x12%\n" +
-	"\x0etake_ownership\x18\x03 \x01(\bR\rtakeOwnership\"\xcc\x02\n" +
+	"\x0etake_ownership\x18\x03 \x01(\bR\rtakeOwnership\"\x98\x03\n" +
 	"\x16RestoreClusterResponse\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\bR\x04done\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12*\n" +
@@ -875,7 +896,9 @@ const file_tapedeck_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x06 \x03(\v2\x1e.tapedeck.v1.RestoredPartitionR\n" +
 	"partitions\x12G\n" +
-	"\rsubscriptions\x18\a \x03(\v2!.tapedeck.v1.RestoredSubscriptionR\rsubscriptions\"\xeb\x01\n" +
+	"\rsubscriptions\x18\a \x03(\v2!.tapedeck.v1.RestoredSubscriptionR\rsubscriptions\x12\x1a\n" +
+	"\bwarnings\x18\b \x03(\tR\bwarnings\x12.\n" +
+	"\x13unowned_cluster_ids\x18\t \x03(\tR\x11unownedClusterIds\"\xeb\x01\n" +
 	"\x11RestoredPartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x1b\n" +

@@ -3,7 +3,8 @@
 //
 // The leader of each raft group writes that group's manifests: the catalog, the cursors of a
 // coordinator, or the object list of a partition. Keys sort by applied index, so a deposed
-// leader cannot hide a newer manifest.
+// leader cannot hide a newer manifest. Every group has a manifest, even if it is empty, so a restore
+// can tell that one is missing.
 //
 // # Invariants
 //
@@ -11,5 +12,8 @@
 //     without it exists. Older manifests are deleted before the data.
 //   - Only objects below a log start, or of a deleted partition, are deleted. Log starts never
 //     decrease and group ids are never reused, so a delayed deletion is harmless.
+//   - Writer.End and Writer.Covered advance only once no listed manifest hides the writer's.
+//   - A manifest with a higher index is removed only if it was listed before the leadership was confirmed.
+//   - A restore reports every sign that it returns less than the source had saved.
 //   - Another cluster's objects are deleted only if tier.Settings.Owned lists that cluster.
 package backup

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -9,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
+	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 const (
@@ -28,35 +28,56 @@ type importer struct {
 	running int
 
 	report   call.RestoreStatus
+	source   Source
 	ends     map[model.TopicID][]model.Offset
-	saved    map[model.SubscriptionID]savedCursors // by the source's id
-	warning  string                                // about the source's cursor manifests
+	cursors  map[model.GroupID]cursorManifest // by the source's group
 	imported call.CursorBackup
 }
 
-type savedCursors struct {
-	call.SavedCursors
-	written model.Wall
+// cursorManifest is a coordinator's manifest, decoded.
+type cursorManifest struct {
+	loaded
+	saved map[model.SubscriptionID]call.SavedCursors
 }
 
 func newImporter(r *Restorer) *importer {
 	m := &importer{Restorer: r, s: r.Writer.Service, report: r.origin().Report,
-		ends: map[model.TopicID][]model.Offset{}, saved: map[model.SubscriptionID]savedCursors{}}
+		ends: map[model.TopicID][]model.Offset{}, cursors: map[model.GroupID]cursorManifest{}}
 	m.report.Subscriptions = slices.Clone(m.report.Subscriptions)
-	m.phases = []func(){m.queueSubscriptions, func() { m.queue = []step{m.finish} }}
+	m.queue = []step{m.loadSource}
+	m.phases = []func(){m.queueManifests, m.queueSubscriptions, m.queueFinish}
+	return m
+}
+
+// loadSource reads the catalog again, because BeginRestore records neither its warning nor its Source.
+func (m *importer) loadSource(done func(error)) {
+	load(m.s, m.report.Source, model.MetaGroup, func(l loaded, err error) {
+		if m.source = m.describe(l); err == nil && l.warning != "" {
+			m.report.AddWarning("catalog: " + l.warning)
+		}
+		done(err)
+	})
+}
+
+func (m *importer) queueManifests() {
 	m.queue = []step{m.loadCursors(importedCursors)}
-	for c := range r.origin().Coordinators {
+	for c := range m.origin().Coordinators {
 		m.queue = append(m.queue, m.loadCursors(model.FirstCoordinatorGroup+model.GroupID(c)))
 	}
-	for _, t := range r.catalog().Topics() {
+	for _, g := range m.catalog().Groups() {
+		if g.ID >= model.FirstCoordinatorGroup && g.ID < model.FirstPartitionGroup {
+			m.queue = append(m.queue, func(done func(error)) { m.save(g.ID, nil, 0, done) })
+		}
+	}
+	for _, t := range m.catalog().Topics() {
 		m.ends[t.ID] = make([]model.Offset, len(t.Partitions))
 		for p := range t.Partitions {
-			m.queue = append(m.queue, m.importPartition(t, p, len(m.report.Partitions)))
+			partition := &partitionImport{importer: m, topic: t, partition: p, row: len(m.report.Partitions)}
+			m.queue = append(m.queue, partition.step())
 			m.report.Partitions = append(m.report.Partitions,
 				call.RestoredPartition{Topic: t.Name, Partition: model.Partition(p)})
 		}
 	}
-	return m
 }
 
 // advance starts queued steps. A step that fails is queued again.
@@ -84,41 +105,8 @@ func (m *importer) advance() {
 }
 
 func (m *importer) save(g model.GroupID, data []byte, logStart model.Offset, done func(error)) {
-	(&manifest{salt: m.task.Salt, written: m.Writer.Group.Wall(), data: data}).write(m.s, g, 0, logStart, done)
-}
-
-func (m *importer) importPartition(t *model.Topic, p, row int) step {
-	g := t.Partitions[p]
-	return func(done func(error)) {
-		imported := func(resp call.Response, failure *model.Error) {
-			if failure != nil {
-				done(fmt.Errorf("restore partition %d of topic %q: %w", p, t.Name, failure))
-				return
-			}
-			var b tier.Backup
-			data, out := resp.(*call.ImportLog).Manifest, &m.report.Partitions[row]
-			if data == nil {
-				done(nil)
-				return
-			}
-			if err := wire.Decode(data, &b); err != nil {
-				done(err)
-				return
-			}
-			if out.Start, out.End, m.ends[t.ID][p] = b.End, b.End, b.End; !b.Log.Empty() {
-				out.Start, out.LastTime = b.Log.Start, b.Log.Refs[len(b.Log.Refs)-1].LastTime
-			}
-			m.save(g, data, out.Start, done)
-		}
-		load(m.s, m.report.Source, g, func(l loaded, err error) {
-			if err != nil {
-				done(err)
-				return
-			}
-			m.report.Partitions[row].Warning = l.warning
-			m.Ask(g, &call.ImportLog{Manifest: l.data}, imported)
-		})
-	}
+	saved := manifest{salt: m.task.Salt, written: m.Writer.Group.Wall(), data: data}
+	saved.write(m.s, g, 0, logStart, func(_ objectstore.Info, err error) { done(err) })
 }
 
 func (m *importer) loadCursors(g model.GroupID) step {
@@ -128,15 +116,37 @@ func (m *importer) loadCursors(g model.GroupID) step {
 			if err == nil && l.data != nil {
 				err = wire.Decode(l.data, &all)
 			}
-			m.warning = cmp.Or(m.warning, l.warning)
+			m.cursors[g] = cursorManifest{l, map[model.SubscriptionID]call.SavedCursors{}}
 			for _, c := range all {
-				if _, ok := m.saved[c.ID]; !ok || g != importedCursors {
-					m.saved[c.ID] = savedCursors{c, l.written}
-				}
+				m.cursors[g].saved[c.ID] = c
 			}
 			done(err)
 		})
 	}
+}
+
+// savedCursors returns a subscription's cursors, and sets Saved and Warning in its row of the report.
+func (m *importer) savedCursors(d *model.Subscription, out *call.RestoredSubscription) call.SavedCursors {
+	coordinator, known := m.source.Coordinators[out.SourceID]
+	if !known {
+		out.Warning = "it was removed from the backup during the restore, so its cursors are at its start"
+		return call.SavedCursors{Cursors: d.StartsAt}
+	}
+	if m.cursors[coordinator].key == "" && m.source.Complete {
+		out.Warning = "the backup has no manifest of its cursors, so acknowledged messages may be delivered again"
+	}
+	for _, g := range []model.GroupID{coordinator, importedCursors} {
+		from := m.cursors[g]
+		out.Warning = joinWarnings(out.Warning, from.warning)
+		if saved, ok := from.saved[out.SourceID]; ok {
+			if out.Saved = from.written; clearlyBefore(from.written, d.Created) {
+				out.Warning = joinWarnings(out.Warning, "manifest "+from.key+" is older than the subscription, so its "+
+					"cursors may be those of another one, from before the data directories were set back")
+			}
+			return saved
+		}
+	}
+	return call.SavedCursors{Cursors: d.StartsAt}
 }
 
 func (m *importer) queueSubscriptions() {
@@ -147,13 +157,9 @@ func (m *importer) queueSubscriptions() {
 		if !ok {
 			continue // it has expired
 		}
-		saved, ok := m.saved[out.SourceID]
-		if !ok {
-			saved.Cursors = d.StartsAt
-		}
 		req := &call.ImportCursors{Target: call.Target{Subscription: out.Ref, MapVersion: catalog.Version()}}
-		req.Saved, out.Clamped = clamp(saved.SavedCursors, m.ends[d.Topic])
-		req.Saved.ID, out.Saved, out.Warning = d.ID, saved.written, m.warning
+		req.Saved, out.Clamped = clamp(m.savedCursors(d, out), m.ends[d.Topic])
+		req.Saved.ID = d.ID
 		m.imported = append(m.imported, req.Saved)
 		m.queue = append(m.queue, func(done func(error)) {
 			m.Ask(d.Coordinator, req, func(_ call.Response, err *model.Error) {
@@ -192,6 +198,15 @@ func clamp(saved call.SavedCursors, ends []model.Offset) (out call.SavedCursors,
 		out.Snapshots = append(out.Snapshots, s)
 	}
 	return out, clamped
+}
+
+func (m *importer) queueFinish() {
+	for _, cluster := range slices.Compact(slices.Sorted(slices.Values(m.source.Ancestors))) {
+		if cluster != m.s.Cluster && !slices.Contains(m.origin().Clusters, cluster) {
+			m.report.AddAncestor(cluster)
+		}
+	}
+	m.queue = []step{m.finish}
 }
 
 func (m *importer) finish(done func(error)) {

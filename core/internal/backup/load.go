@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -15,11 +16,21 @@ import (
 // maxManifestBytes is far above any manifest. It keeps a foreign object from filling the memory.
 const maxManifestBytes = 256 << 20
 
-// loaded is a group's newest intact manifest. Its data is nil if there is none.
+// loaded is a group's newest intact manifest.
 type loaded struct {
 	manifest
 	cluster uint64
-	warning string // about a newer manifest that is corrupt
+	warning string // why the manifest may not be the group's last state
+	key     string // empty if there is no intact manifest
+}
+
+func (l *loaded) warn(text string) { l.warning = joinWarnings(l.warning, text) }
+
+func joinWarnings(a, b string) string {
+	if a == "" || b == "" {
+		return a + b
+	}
+	return a + "; " + b
 }
 
 // load reads the newest intact manifest of a group.
@@ -33,29 +44,34 @@ func load(s *tier.Service, cluster uint64, g model.GroupID, done func(loaded, er
 			case len(listed) == listLimit:
 				list(listed[listLimit-1].Key, listed)
 			default:
-				loadLast(s, append(previous, listed...), loaded{cluster: cluster}, done)
+				loadLast(s, g, append(previous, listed...), loaded{cluster: cluster}, "", done)
 			}
 		})
 	}
 	list("", nil)
 }
 
-func loadLast(s *tier.Service, listed []objectstore.Info, result loaded, done func(loaded, error)) {
+// loadLast reads the last intact manifest of a listing. corrupt is the key of a later one, if any.
+func loadLast(s *tier.Service, g model.GroupID, listed []objectstore.Info, result loaded, corrupt string,
+	done func(loaded, error)) {
+	skipped, _, _, _ := tier.ParseName(corrupt)
+	if corrupt != "" {
+		result.warning = "skipped corrupt manifest " + corrupt
+	}
 	if len(listed) == 0 {
 		done(result, nil)
 		return
 	}
 	o, older := listed[len(listed)-1], listed[:len(listed)-1]
-	_, _, hash, ok := tier.ParseName(o.Key)
+	index, _, _, ok := tier.ParseName(o.Key)
 	if !ok {
-		loadLast(s, older, result, done)
+		loadLast(s, g, older, result, corrupt, done)
 		return
 	}
-	s.Get(o.Key, min(o.Size, maxManifestBytes), hash, func(data []byte, err error) {
+	getManifest(s, o, func(data []byte, err error) {
 		// A listed manifest that is missing has been replaced, so the caller must list again.
 		if errors.Is(err, tier.ErrLost) && !errors.Is(err, objectstore.ErrNotFound) {
-			result.warning = "skipped corrupt manifest " + o.Key
-			loadLast(s, older, result, done)
+			loadLast(s, g, older, result, cmp.Or(corrupt, o.Key), done)
 			return
 		}
 		if err == nil {
@@ -63,9 +79,19 @@ func loadLast(s *tier.Service, listed []objectstore.Info, result loaded, done fu
 				err = fmt.Errorf("manifest %s: %w", o.Key, err)
 			}
 		}
-		done(result, err)
+		if err != nil {
+			done(result, err)
+			return
+		}
+		if result.key = o.Key; index == skipped {
+			result.warning = "" // another attempt to write the same state
+		}
+		findConflict(s, g, older, result, done)
 	})
 }
+
+// noCatalog is the warning for a cluster that has objects but no catalog.
+const noCatalog = "its catalog is missing, as in a store that was copied while it changed"
 
 // loadCatalogs appends the catalogs of the other clusters whose keys sort after a key.
 func loadCatalogs(s *tier.Service, after string, found []loaded, done func([]loaded, error)) {
@@ -88,6 +114,9 @@ func loadCatalogs(s *tier.Service, after string, found []loaded, done func([]loa
 			switch {
 			case err != nil:
 				done(nil, err)
+			case catalog.key == "" && catalog.warning == "" && listed[0].Key != tier.ClusterPrefix(cluster)+"marker":
+				catalog.warning = noCatalog
+				loadCatalogs(s, next, append(found, catalog), done)
 			case catalog.data == nil && catalog.warning == "":
 				loadCatalogs(s, next, found, done)
 			default:

@@ -6,13 +6,14 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
+	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 // manifest is the stored form of a group's backup.
 type manifest struct {
 	salt    uint32
 	written model.Wall
-	data    []byte // encoded by the group's state machine
+	data    []byte // encoded by the group's state machine; nil: the group has nothing to restore
 }
 
 // Code implements wire.Coder.
@@ -27,9 +28,17 @@ func manifestPrefix(cluster uint64, g model.GroupID) string {
 }
 
 // write stores and verifies the manifest of a group at an applied index.
-func (m *manifest) write(s *tier.Service, g model.GroupID, index uint64, logStart model.Offset, done func(error)) {
+func (m *manifest) write(s *tier.Service, g model.GroupID, index uint64, logStart model.Offset,
+	done func(objectstore.Info, error)) {
 	data := wire.Encode(m)
-	s.Put(manifestPrefix(s.Cluster, g)+tier.Name(index, uint64(logStart), xxhash.Sum64(data)), data, done)
+	key := manifestPrefix(s.Cluster, g) + tier.Name(index, uint64(logStart), xxhash.Sum64(data))
+	s.Put(key, data, func(err error) { done(objectstore.Info{Key: key, Size: int64(len(data))}, err) })
+}
+
+// getManifest downloads and verifies a listed manifest.
+func getManifest(s *tier.Service, o objectstore.Info, done func([]byte, error)) {
+	_, _, hash, _ := tier.ParseName(o.Key)
+	s.Get(o.Key, min(o.Size, maxManifestBytes), hash, done)
 }
 
 // step is an asynchronous operation.

@@ -16,7 +16,7 @@ import (
 // Origin is what the catalog of a restored cluster says about its source.
 type Origin struct {
 	Report       call.RestoreStatus // Source is 0 if the cluster was not restored
-	Clusters     []uint64           // the source and the clusters that it owned
+	Clusters     []uint64           // the source, the clusters that it owned, and those added by OwnAncestor
 	Coordinators uint32             // of the source
 	LastProducer model.ProducerID   // ids up to this one are invalid
 	Finished     uint64             // the catalog version that ended the restore
@@ -29,6 +29,21 @@ func (o *Origin) Code(c *wire.Codec) {
 	wire.Uint(c, &o.Coordinators)
 	wire.Uint(c, &o.LastProducer)
 	wire.Uint(c, &o.Finished)
+}
+
+// Source is what a restore needs to know of a catalog's manifest, besides what it imports.
+type Source struct {
+	// Complete is set if the cluster wrote a manifest for every group, even an empty one. Otherwise
+	// a missing manifest may mean that there was nothing to save.
+	Complete     bool
+	Ancestors    []uint64 // the clusters that it was restored from, directly or not
+	Coordinators map[model.SubscriptionID]model.GroupID
+}
+
+// restoreCatalog is the part of the catalog that only restores use.
+type restoreCatalog interface {
+	Origin() *Origin
+	DescribeSource(manifest []byte) Source
 }
 
 // Restorer runs a restore on the metadata leader:
@@ -51,13 +66,19 @@ type Restorer struct {
 
 func (r *Restorer) catalog() model.Catalog { return r.Writer.Group.Catalog() }
 
-func (r *Restorer) origin() *Origin { return r.catalog().(interface{ Origin() *Origin }).Origin() }
+func (r *Restorer) origin() *Origin { return r.catalog().(restoreCatalog).Origin() }
+
+func (r *Restorer) describe(catalog loaded) Source {
+	return r.catalog().(restoreCatalog).DescribeSource(catalog.data)
+}
 
 // Handle responds to a client at once, and starts the work that the request needs.
 func (r *Restorer) Handle(req *call.Restore) (*call.RestoreStatus, *model.Error) {
 	s, origin := r.Writer.Service, r.origin()
 	status := origin.Report
 	status.Owned = len(tier.SettingsOf(r.catalog()).Owned) > 0
+	warnings, ancestors := status.Notes()
+	ownsAncestor := req.TakeOwnership && slices.Contains(ancestors, req.Source)
 	switch {
 	case status.Source == 0 && r.refusal != nil && r.searched == req.Source:
 		err := r.refusal
@@ -65,7 +86,11 @@ func (r *Restorer) Handle(req *call.Restore) (*call.RestoreStatus, *model.Error)
 		return nil, err
 	case status.Source == 0:
 		r.search(req.Source)
-	case req.Source != 0 && req.Source != status.Source:
+	case ownsAncestor && !slices.Contains(origin.Clusters, req.Source):
+		if err := r.ownAncestor(req.Source, &status); err != nil {
+			return nil, err
+		}
+	case req.Source != 0 && req.Source != status.Source && !ownsAncestor:
 		return nil, model.Errorf(model.FailedPrecondition, "this cluster was restored from cluster %016x; "+
 			"restore into a new cluster with empty data directories", status.Source)
 	case origin.Finished == 0 || r.Writer.Covered < origin.Finished:
@@ -73,14 +98,35 @@ func (r *Restorer) Handle(req *call.Restore) (*call.RestoreStatus, *model.Error)
 	case req.TakeOwnership && !status.Owned:
 		r.Ask(model.MetaGroup, &call.OwnSource{}, func(call.Response, *model.Error) {})
 	default:
-		status.Done = true
+		status.Done, status.Problem = true, ""
+		for _, text := range warnings {
+			status.AddWarning(text)
+		}
+		for _, cluster := range ancestors {
+			if !slices.Contains(origin.Clusters, cluster) {
+				status.AddAncestor(cluster)
+			}
+		}
 		return &status, nil
 	}
 	pending := &call.RestoreStatus{Source: status.Source}
-	if err := cmp.Or(s.Problem(), r.task.Err, r.Writer.Task.Err); err != nil {
+	if err := cmp.Or(s.Problem(), r.task.Err, r.Writer.Problem()); err != nil {
 		pending.Problem = err.Error()
 	}
 	return pending, nil
+}
+
+func (r *Restorer) ownAncestor(cluster uint64, status *call.RestoreStatus) *model.Error {
+	if !status.Owned {
+		return model.Errorf(model.FailedPrecondition, "cluster %016x needs the objects of cluster %016x; "+
+			"take ownership of it first", status.Source, cluster)
+	}
+	own := &call.OwnAncestor{Cluster: cluster}
+	if err := call.FeatureOf(own).Check(r.catalog()); err != nil {
+		return err
+	}
+	r.Ask(model.MetaGroup, own, func(call.Response, *model.Error) {})
+	return nil
 }
 
 // search looks for the source's catalog and proposes BeginRestore.
@@ -103,16 +149,23 @@ func (r *Restorer) search(source uint64) {
 			finish(nil, tier.Unavailable(err))
 			return
 		}
-		c, refusal := choose(found, source)
+		c, refusal := choose(r.withoutOwned(found), source)
 		if refusal != nil {
 			finish(nil, refusal)
 			return
 		}
-		if c.warning != "" {
-			s.Note("restore: " + c.warning)
-		}
 		r.Ask(model.MetaGroup, &call.BeginRestore{Source: c.cluster, Saved: c.written, Catalog: c.data}, finish)
 	})
+}
+
+// withoutOwned removes the clusters that have no catalog because a successor took ownership of them.
+func (r *Restorer) withoutOwned(found []loaded) []loaded {
+	var ancestors []uint64
+	for _, c := range found {
+		ancestors = append(ancestors, r.describe(c).Ancestors...)
+	}
+	return slices.DeleteFunc(found,
+		func(c loaded) bool { return c.warning == noCatalog && slices.Contains(ancestors, c.cluster) })
 }
 
 func choose(found []loaded, source uint64) (loaded, *model.Error) {

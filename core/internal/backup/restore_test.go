@@ -7,7 +7,8 @@ import (
 
 func TestChoiceOfTheSourceIsNeverAGuess(t *testing.T) {
 	intact := manifest{data: []byte{1}}
-	a, b, corrupt := loaded{intact, 0xa, ""}, loaded{intact, 0xb, ""}, loaded{cluster: 0xc, warning: "corrupt manifest"}
+	a, b, corrupt := loaded{manifest: intact, cluster: 0xa}, loaded{manifest: intact, cluster: 0xb},
+		loaded{cluster: 0xc, warning: "corrupt manifest"}
 	for _, c := range []struct {
 		found        []loaded
 		source, want uint64

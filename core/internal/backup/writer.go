@@ -1,15 +1,19 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
@@ -25,8 +29,8 @@ const (
 	sweepRepeats = 6
 )
 
-// errMore ends a pass that has deleted its share of objects.
-var errMore = errors.New("more objects to delete")
+// errMore ends a pass that leaves work for the next one.
+var errMore = errors.New("more work remains")
 
 // State is what a group contributes to the backup.
 type State struct {
@@ -44,6 +48,9 @@ type Group interface {
 	Wall() model.Wall
 	Catalog() model.Catalog
 	Applied() uint64
+	ClosedEnd() model.Offset // of a partition's closed segments; 0 for other groups
+	// Confirm calls done once the entries committed so far are applied, or the leadership is in doubt.
+	Confirm(done func(leading bool))
 	BackupState() State
 }
 
@@ -54,16 +61,44 @@ type Writer struct {
 	ID      model.GroupID
 	Group   Group
 
-	Task    tier.Task
-	Saved   State  // of the newest verified manifest, without Data
-	Covered uint64 // the applied index up to which that manifest is current
+	// What a restore would return: the applied index up to which the backup is current, and a partition's end.
+	Covered uint64
+	End     model.Offset
 
-	index, hash uint64 // of that manifest and its Data
-	owned       int    // length of Settings.Owned at the last sweep
-	swept       uint64 // garbageMark at the last sweep
-	writeAt     model.Mono
-	sweepAt     model.Mono
+	task            tier.Task
+	indexes, closed lag
+	lost            error // the partition's first object is missing
+
+	// The newest verified manifest.
+	object      objectstore.Info
+	saved       State  // without Data, except in partitions
+	index, hash uint64 // the hash is of Data; 0 while a later manifest may exist
+	written     uint64 // the applied index up to which it is current
+	newest      bool   // no other manifest hides it
+
+	older   []string // manifests that it replaces
+	owned   int      // length of Settings.Owned at the last sweep
+	swept   uint64   // garbageMark at the last sweep
+	writeAt model.Mono
+	sweepAt model.Mono
 }
+
+// Problem returns why the group's backup is incomplete or cannot be maintained, or nil.
+func (w *Writer) Problem() error { return cmp.Or(w.lost, w.task.Err) }
+
+// Age returns how long the oldest change that is not in the backup has waited for this writer.
+func (w *Writer) Age() time.Duration {
+	return max(w.indexes.age(w.Service.Now()), w.closed.age(w.Service.Now()))
+}
+
+// promise publishes what the writer's manifest holds. The caller knows that a restore would choose it.
+func (w *Writer) promise() {
+	if w.newest, w.Covered, w.End = true, w.written, w.saved.End; w.lost != nil {
+		w.End = 0
+	}
+}
+
+func (w *Writer) retract() { w.newest, w.Covered, w.End = false, 0, 0 }
 
 // garbageMark grows whenever objects become obsolete.
 func (s *State) garbageMark() uint64 {
@@ -72,17 +107,19 @@ func (s *State) garbageMark() uint64 {
 
 // Maintain starts a pass if the group has changed or a sweep is due.
 func (w *Writer) Maintain() {
-	s := w.Service
-	if owned := len(tier.SettingsOf(w.Group.Catalog()).Owned); owned != w.owned && !w.Task.Running {
+	s, settings := w.Service, tier.SettingsOf(w.Group.Catalog())
+	w.indexes.update(s.Now(), w.Covered, w.Group.Applied())
+	w.closed.update(s.Now(), uint64(w.End), uint64(w.Group.ClosedEnd()))
+	if owned := len(settings.Owned); owned != w.owned && !w.task.Running {
 		w.owned, w.sweepAt = owned, 0
 	}
-	if !w.Task.Due(s) || !w.writeDue() && (w.index == 0 || s.Now() < w.sweepAt) {
+	if !settings.Marked || !w.task.Due(s) || !w.writeDue() && (w.index == 0 || s.Now() < w.sweepAt) {
 		return
 	}
-	w.Task.Running = true
+	w.task.Running = true
 	w.Slots.Acquire(func() bool {
 		steps := w.plan()
-		if w.Task.Running = len(steps) > 0; !w.Task.Running {
+		if w.task.Running = len(steps) > 0; !w.task.Running {
 			return false
 		}
 		sequence(steps, func(err error) {
@@ -92,7 +129,7 @@ func (w *Writer) Maintain() {
 			if errors.Is(err, errMore) {
 				err = nil
 			}
-			w.Task.Finish(s, w.ID, err)
+			w.task.Finish(s, w.ID, err)
 			w.Slots.Release()
 		})
 		return true
@@ -100,16 +137,17 @@ func (w *Writer) Maintain() {
 }
 
 func (w *Writer) writeDue() bool {
-	return w.Group.Applied() != w.Covered && w.Service.Now() >= w.writeAt
+	return w.Group.Applied() != w.written && w.Service.Now() >= w.writeAt
 }
 
-// plan returns the steps of a pass: write a manifest, delete older manifests, delete data.
+// plan returns the steps of a pass: write a manifest, check that a restore would use it, delete
+// older manifests, delete data.
 func (w *Writer) plan() (steps []step) {
 	s, settings := w.Service, tier.SettingsOf(w.Group.Catalog())
 	if !w.Group.Leading() || settings.Restoring {
 		return nil
 	}
-	state := w.Saved
+	state := w.saved
 	if w.writeDue() {
 		state, steps = w.planManifest()
 	}
@@ -118,8 +156,13 @@ func (w *Writer) plan() (steps []step) {
 	if len(steps) == 0 && (w.index == 0 || !sweep) {
 		return nil
 	}
-	steps = append(steps, w.deleteListed(manifestPrefix(s.Cluster, w.ID),
-		func(index, _ uint64) bool { return index < w.index }))
+	if sweep && state.End > 0 {
+		steps = append(steps, w.checkObjects)
+	}
+	steps = append(steps, w.supersede, func(done func(error)) {
+		w.promise()
+		w.deleteOlder(done)
+	})
 	if !sweep {
 		return steps
 	}
@@ -127,40 +170,92 @@ func (w *Writer) plan() (steps []step) {
 	if changed {
 		w.sweepAt = s.Now().Add(sweepRepeats * s.Interval)
 	}
-	for _, cluster := range settings.Owned {
-		steps = append(steps, w.deleteListed(manifestPrefix(cluster, w.ID), func(_, _ uint64) bool { return true }))
+	return append(steps, w.planSweep(&state, settings.Owned)...)
+}
+
+// planSweep returns the steps that delete what a manifest no longer needs.
+func (w *Writer) planSweep(state *State, owned []uint64) (steps []step) {
+	own := w.Service.Cluster
+	if w.ID == model.MetaGroup {
+		steps = append(steps, func(done func(error)) { w.deleteGroups(own, model.FirstPartitionGroup, done) })
 	}
-	for _, cluster := range append([]uint64{s.Cluster}, settings.Owned...) {
+	for _, cluster := range owned {
+		switch {
+		case w.ID >= model.FirstPartitionGroup:
+			steps = append(steps, w.deleteListed(manifestPrefix(cluster, w.ID), func(_, _ uint64) bool { return true }))
+		case state.NextGroup > model.FirstPartitionGroup: // the saved catalog has the restored partitions
+			steps = append(steps, func(done func(error)) { w.deleteGroups(cluster, model.MetaGroup, done) })
+		}
+	}
+	for _, cluster := range append([]uint64{own}, owned...) {
 		if state.Start > 0 {
 			steps = append(steps, w.deleteListed(tier.DataPrefix(cluster, w.ID),
 				func(_, end uint64) bool { return model.Offset(end) <= state.Start }))
-		}
-		if w.ID == model.MetaGroup {
-			steps = append(steps, func(done func(error)) { w.deleteGroups(cluster, model.FirstPartitionGroup, done) })
 		}
 	}
 	return steps
 }
 
-// planManifest returns the group's state and, if that has changed, the step that saves it.
-func (w *Writer) planManifest() (State, []step) {
+// planManifest returns the group's state and, if that has changed, the steps that save it.
+func (w *Writer) planManifest() (_ State, steps []step) {
 	s, index, state := w.Service, w.Group.Applied(), w.Group.BackupState()
-	m := manifest{salt: w.Task.Salt, written: w.Group.Wall(), data: state.Data}
+	m := manifest{salt: w.task.Salt, written: w.Group.Wall(), data: state.Data}
 	hash := xxhash.Sum64(m.data)
-	if state.Data = nil; m.data == nil || hash == w.hash {
-		if w.Covered = index; m.data != nil {
+	if hash == w.hash {
+		if w.written = index; m.data != nil {
 			w.writeAt = s.Now().Add(s.Interval)
 		}
-		return w.Saved, nil
+		if w.newest {
+			w.promise()
+		}
+		return w.saved, nil
 	}
-	return state, []step{func(done func(error)) {
-		m.write(s, w.ID, index, state.Start, func(err error) {
+	if w.ID < model.FirstPartitionGroup {
+		state.Data = nil
+	} else if m.data == nil {
+		steps = append(steps, w.confirm, w.checkStillEmpty)
+	}
+	return state, append(steps, func(done func(error)) {
+		w.hash = 0
+		m.write(s, w.ID, index, state.Start, func(o objectstore.Info, err error) {
 			if err == nil {
-				w.Saved, w.Covered, w.index, w.hash, w.writeAt = state, index, index, hash, s.Now().Add(s.Interval)
+				w.object, w.saved, w.index, w.hash, w.written, w.newest = o, state, index, hash, index, false
+			}
+			if err == nil && m.data != nil {
+				w.writeAt = s.Now().Add(s.Interval)
 			}
 			done(err)
 		})
-	}}
+	})
+}
+
+// checkStillEmpty keeps a leader that has missed a restore from hiding the imported manifest.
+func (w *Writer) checkStillEmpty(done func(error)) {
+	if w.Group.BackupState().Data != nil {
+		done(errMore)
+		return
+	}
+	done(nil)
+}
+
+// checkObjects finds out whether the store has lost the start of the saved log.
+func (w *Writer) checkObjects(done func(error)) {
+	s := w.Service
+	var b tier.Backup
+	if err := wire.Decode(w.saved.Data, &b); err != nil {
+		done(err)
+		return
+	}
+	s.CheckFirst(w.ID, b.Log, func(err error) {
+		switch {
+		case err == nil:
+			w.lost = nil
+		case errors.Is(err, tier.ErrLost):
+			w.lost, err = fmt.Errorf("the backup is incomplete: %w", err), nil
+			w.sweepAt = min(w.sweepAt, s.Now().Add(sweepRepeats*s.Interval))
+		}
+		done(err)
+	})
 }
 
 // deleteListed deletes obsolete objects, which sort first among those with the prefix.
@@ -187,13 +282,13 @@ func (w *Writer) deleteListed(prefix string, obsolete func(first, second uint64)
 	}
 }
 
-// deleteGroups deletes the objects of deleted partitions, from a group id on. The catalog needs
-// no tombstones for that: an id below NextGroup that it lacks belongs to a deleted partition.
+// deleteGroups deletes a cluster's objects of the groups that are obsolete, from a group id on.
 func (w *Writer) deleteGroups(cluster uint64, from model.GroupID, done func(error)) {
-	for from < w.Saved.NextGroup && !w.Saved.deleted(from) {
+	own := cluster == w.Service.Cluster
+	for from < w.saved.NextGroup && !w.saved.obsolete(from, own) {
 		from++
 	}
-	if from >= w.Saved.NextGroup {
+	if own && from >= w.saved.NextGroup {
 		done(nil)
 		return
 	}
@@ -205,21 +300,27 @@ func (w *Writer) deleteGroups(cluster uint64, from model.GroupID, done func(erro
 		}
 		digits, _, _ := strings.Cut(strings.TrimPrefix(listed[0].Key, prefix), "/")
 		id, err := strconv.ParseUint(digits, 10, 63)
-		if err != nil {
+		if err != nil || model.GroupID(id) < from {
 			done(nil) // the marker sorts after all groups
 			return
 		}
 		var steps []step
-		g := max(model.GroupID(id), from)
-		if w.Saved.deleted(g) {
+		g := model.GroupID(id)
+		if w.saved.obsolete(g, own) {
 			steps = append(steps, w.deleteListed(tier.GroupPrefix(cluster, g), func(_, _ uint64) bool { return true }))
 		}
 		sequence(append(steps, func(done func(error)) { w.deleteGroups(cluster, g+1, done) }), done)
 	})
 }
 
-func (s *State) deleted(id model.GroupID) bool {
+// obsolete reports whether a group's objects are garbage. The catalog needs no tombstones for that: an
+// id below NextGroup that it lacks belongs to a deleted partition. Of a cluster that this one owns,
+// only the partitions in the catalog are needed.
+func (s *State) obsolete(id model.GroupID, own bool) bool {
 	_, exists := slices.BinarySearchFunc(s.Groups, id,
-		func(g *model.Group, id model.GroupID) int { return int(g.ID - id) })
-	return !exists && id < s.NextGroup
+		func(g *model.Group, id model.GroupID) int { return cmp.Compare(g.ID, id) })
+	if own {
+		return !exists && id < s.NextGroup
+	}
+	return !exists || id < model.FirstPartitionGroup
 }

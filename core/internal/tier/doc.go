@@ -10,6 +10,7 @@
 //	CLUSTER/GROUP/data/BASE-END-HASH              batches | index | index length (u32)
 //	CLUSTER/GROUP/data/BASE-END-HASH.page         a list of Refs
 //	CLUSTER/GROUP/manifest/INDEX-LOGSTART-HASH    see package backup
+//	CLUSTER/GROUP/undone/INDEX-LOGSTART-HASH      a manifest from before a rollback
 //
 // An index divides the batches into blocks and holds the hash of each. HASH is the xxh64
 // of the index, page or manifest, so a key determines the whole content of its object.

@@ -69,6 +69,7 @@ type Service struct {
 
 	marked    bool  // the store has the cluster's marker
 	problem   error // of the last health check
+	writes    writeHealth
 	checking  bool
 	checkedAt model.Mono // start of the last health check
 	suspect   bool       // a request failed since then
@@ -145,11 +146,11 @@ func (s *Service) Put(key string, data []byte, done func(error)) {
 func (s *Service) put(g model.GroupID, key string, blocks []block, size int64, body func(Segments) io.ReadSeeker,
 	done func(error)) {
 	run(s, g, func(store objectstore.Store, local Segments) (any, error) {
-		return nil, store.Put(key, body(local), size)
+		return nil, putError(key, store.Put(key, body(local), size))
 	},
 		func(_ any, err error) {
-			if err != nil && !errors.Is(err, objectstore.ErrExists) {
-				done(fmt.Errorf("write object %s: %w", key, err))
+			if s.recordPut(err); err != nil {
+				done(err)
 				return
 			}
 			s.verify(key, blocks, done)
@@ -183,7 +184,10 @@ func (s *Service) Delete(keys []string, done func(error)) {
 	run(s, 0, func(store objectstore.Store, _ Segments) (any, error) { return nil, store.Delete(keys[0]) },
 		func(_ any, err error) {
 			if err != nil {
-				done(fmt.Errorf("delete object %s: %w", keys[0], err))
+				err = fmt.Errorf("delete object %s: %w", keys[0], err)
+			}
+			if s.recordDelete(err); err != nil {
+				done(err)
 				return
 			}
 			s.Delete(keys[1:], done)
@@ -216,6 +220,9 @@ func (s *Service) Check(cluster uint64, settings Settings, leadsMetadata bool) {
 	run(s, 0, func(store objectstore.Store, _ Segments) (int, error) { return store.Get(key, 0, make([]byte, 1)) },
 		func(_ int, err error) {
 			switch {
+			case err == nil:
+				finish(nil)
+				s.probeWrites(key)
 			case !errors.Is(err, objectstore.ErrNotFound):
 				finish(err)
 			case settings.Marked:
@@ -223,7 +230,7 @@ func (s *Service) Check(cluster uint64, settings Settings, leadsMetadata bool) {
 				finish(fmt.Errorf("object %s is missing, so this is not the store that the cluster uses; "+
 					"give every node the same --object-store", key))
 			case leadsMetadata:
-				s.Put(key, []byte("tapedeck\n"), finish)
+				s.Put(key, []byte(markerContent), finish)
 			default:
 				s.checking = false
 			}

@@ -80,6 +80,28 @@ type ObjectOptions struct {
 	// Disaster is when, after the start of the faults, the store is copied for a restore that follows the
 	// run; 0: no restore. If the faults end earlier, the store is copied at the end of the run.
 	Disaster time.Duration
+	CopyFor  time.Duration // that copy lists the store and then takes this long; 0: it is atomic
+	FollowUp FollowUp
+}
+
+// FollowUp is what happens to a restored cluster.
+type FollowUp uint32
+
+// Follow-ups. Scenario files have their numbers.
+const (
+	NoFollowUp   FollowUp = iota
+	RollBack              // all directories are set back to a cold copy, and the result is restored
+	RefuseWrites          // the store serves only reads from then on
+	RestoreChain          // it is restored again, followed by DeleteTopics
+	DeleteTopics          // it takes ownership of its source and deletes all topics
+)
+
+// drawStoreMistakes lets the operator err in the seeds that restore a backup.
+func drawStoreMistakes(s *random.Stream, o *ObjectOptions) {
+	if o.Disaster > 0 {
+		o.CopyFor = random.Pick(s, 0, s.Between(time.Second, 8*time.Second))
+		o.FollowUp = random.Pick(s, NoFollowUp, RollBack, RollBack, RefuseWrites, RestoreChain, RestoreChain)
+	}
 }
 
 // drawObjects gives half of the seeds an object store, with tiny pages, blocks and caches.

@@ -234,5 +234,6 @@ func (o *Options) objectKnobs() []Knob {
 		numberKnob("interrupt", &b.Interrupt), durationKnob("backup_every", &o.Timing.BackupEvery),
 		numberKnob("page_entries", &l.ObjectPageEntries), numberKnob("block_bytes", &l.ObjectBlockBytes),
 		numberKnob("cache_bytes", &l.ObjectCacheBytes), numberKnob("max_segments", &l.MaxSegments),
-		durationKnob("disaster", &b.Disaster)}
+		durationKnob("disaster", &b.Disaster), durationKnob("copy_for", &b.CopyFor),
+		numberKnob("follow_up", &b.FollowUp)}
 }

@@ -231,6 +231,7 @@ func draw(seed uint64, tape *random.Reader) Options {
 	drawExpansion(tape.Stream(seed, "options expansion"), &o)
 	drawUpgrade(tape.Stream(seed, "options upgrade"), &o)
 	drawObjects(tape.Stream(seed, "options objects"), &o)
+	drawStoreMistakes(tape.Stream(seed, "options store mistakes"), &o.Objects)
 	drawVariations(tape.Stream(seed, "options variations"), &o)
 	drawPlacement(tape.Stream(seed, "options placement"), &o)
 	drawAddresses(tape.Stream(seed, "options addresses"), &o)

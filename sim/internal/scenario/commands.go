@@ -101,11 +101,14 @@ var handlers = map[string]handler{
 	"replicas":  {inCluster, (*scenario).replicas},
 
 	// cmd_store.go
-	"store":   {inCluster, (*scenario).store},
-	"flags":   {inCluster, (*scenario).flags},
-	"tiers":   {inCluster, (*scenario).tiers},
-	"destroy": {inCluster, (*scenario).destroy},
-	"restore": {inCluster, (*scenario).restoreCluster},
+	"store":    {inCluster, (*scenario).store},
+	"flags":    {inCluster, (*scenario).flags},
+	"tiers":    {inCluster, (*scenario).tiers},
+	"backup":   {inCluster, (*scenario).backup},
+	"coldcopy": {inCluster, (*scenario).coldCopy},
+	"rollback": {inCluster, (*scenario).rollBack},
+	"destroy":  {inCluster, (*scenario).destroy},
+	"restore":  {inCluster, (*scenario).restoreCluster},
 
 	// cmd_swarm.go
 	"swarm":   {opening, (*scenario).swarm},

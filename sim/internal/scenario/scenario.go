@@ -50,6 +50,9 @@ type scenario struct {
 	version   compat.Version  // of a cluster command without version=
 	plan      *config.Options // of a swarm; nil: there is a cluster
 	hash      uint64          // of the plan's run
+	cold      world.ColdCopy
+	copyNext  func() bool // of the copy of the store; nil: there is none
+	sources   []uint64    // the clusters that were destroyed
 	// What the plan's verdict or the last check came to, for Scenario.
 	why     string
 	report  checker.Report

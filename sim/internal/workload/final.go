@@ -32,7 +32,11 @@ func (r *Runner) ReadBack(c *Client) string {
 			r.Final.Logs = append(r.Final.Logs, log)
 		}
 	}
-	for _, ref := range r.Refs {
+	return r.readCursors(c, r.Refs)
+}
+
+func (r *Runner) readCursors(c *Client, refs []string) string {
+	for _, ref := range refs {
 		var s checker.FinalSubscription
 		finished := r.must(c, &call.GetSubscription{Subscription: ref}, func(result call.ClientResult) {
 			s = checker.FinalSubscription{Subscription: ref}

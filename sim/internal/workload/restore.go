@@ -62,7 +62,8 @@ type drill struct {
 	*Runner
 	source *Runner
 	saved  *world.Objects // the source's view of the store at the disaster
-	exact  bool           // the source was idle then, so its cursors were all saved
+	backup *world.Backup
+	exact  bool // the source was idle then, so its cursors were all saved
 	c      *Client
 	report *call.RestoreStatus
 }
@@ -73,25 +74,38 @@ func (r *Runner) restoreDrill() string {
 	if saved.Store == nil || r.World.Opts.Objects.Disaster == 0 || r.World.Broken != nil {
 		return ""
 	}
-	if saved.Store = cmp.Or(saved.AtDisaster, saved.Store); saved.NewestManifest(model.MetaGroup).Group == 0 {
+	backup := saved.AtDisaster
+	if backup == nil {
+		backup = saved.Snapshot()
+	}
+	if saved.Store = backup.Listed; !saved.HasCatalog() {
 		return ""
 	}
-	d := &drill{Runner: r.Successor(saved.Store.Clone(), r.World.Trace.Line), source: r, saved: &saved,
+	saved.Store = backup.Store
+	d := &drill{Runner: r.Successor(saved.Store.Clone(), r.World.Trace.Line), source: r, saved: &saved, backup: backup,
 		exact: saved.AtDisaster == nil}
 	defer d.World.CloseEngines()
 	d.c = d.NewClient("restore")
-	var stuck string
-	for _, phase := range []func() string{d.restoreUnderFaults, d.checkCursors, d.checkIDs, d.resume, d.checkMessages,
-		d.settle, d.restoreAgain} {
-		if stuck == "" && d.World.Broken == nil {
-			stuck = phase()
-		}
+	stuck := d.restoreUnderFaults()
+	switch {
+	case stuck != "" || d.report == nil:
+	case backup.Incomplete() || d.source.lacksObjects():
+		stuck = d.checkDamagedBackup()
+	default:
+		stuck = d.inOrder(d.checkWarnings, d.checkCursors, d.checkIDs, d.resume, d.checkMessages, d.settle, d.followUp)
 	}
 	r.World.Trace.Note(r.World.Loop.Now, 0, world.KindPhase, d.World.Trace.Hash())
 	if r.World.Broken = d.World.Broken; stuck != "" {
 		return "restore: " + stuck
 	}
 	return ""
+}
+
+// lacksObjects reports whether a history that was undone has deleted objects that the cluster lists.
+func (r *Runner) lacksObjects() bool {
+	catalog, _ := r.World.Catalog()
+	return r.World.Objects.RolledBack && catalog != nil &&
+		slices.ContainsFunc(catalog.Groups(), func(g *model.Group) bool { return r.World.Objects.Lost(g.ID) })
 }
 
 // call makes a call until it succeeds.
@@ -102,19 +116,26 @@ func (d *drill) call(q call.Client) (result call.ClientResult, stuck string) {
 
 func (d *drill) restoreUnderFaults() string {
 	w, finished := d.World, false
+	if d.backup.Incomplete() {
+		w.Probe(world.ProbeCopyIncomplete)
+		w.Objects.Damaged = true
+	}
 	nemesis := faults.Start(w)
 	// This message must not get an offset before the partition has been restored.
 	d.must(d.NewClient("early"), &call.Publish{Topic: w.Opts.Topics[0].Name, HasPartition: true,
 		Messages: []batch.Message{{Payload: []byte("early")}}}, nil)
 	q := &call.Restore{Source: d.saved.ClusterID, TakeOwnership: d.c.rand.IntN(2) == 0}
+	q.TakeOwnership = q.TakeOwnership || w.Opts.Objects.FollowUp == config.DeleteTopics
 	d.Restore(d.c, q, func(result call.ClientResult, err *model.Error) {
 		if finished = true; err != nil {
-			w.Violate(restoredMessages, "the restore was refused: %v", err)
+			if d.saved.HasCatalog() {
+				w.Violate(restoredMessages, "the restore was refused: %v", err)
+			}
 			return
 		}
 		w.Probe(world.ProbeRestored)
 		d.report = result.(*call.RestoreStatus)
-		w.Objects.AtDisaster = w.Objects.Store.Clone()
+		w.Objects.AtDisaster = w.Objects.Snapshot()
 	})
 	w.Run(15*time.Second, func() bool { return finished })
 	nemesis.Stop()
@@ -243,6 +264,18 @@ func (d *drill) compare(old, got *checker.FinalLog) {
 			d.World.Violate(restoredMessages, "%s/%d ends at %d instead of %d", old.Topic, old.Partition, r.End, state.TieredEnd)
 		}
 	}
+	// A copy that lacks the newest manifest, but has an earlier one, is the backup of an earlier moment.
+	listed := *d.saved
+	listed.Store = d.backup.Listed
+	earlier := manifest.Group != 0 && manifest != listed.NewestManifest(g)
+	if promised := d.backup.Promised[g]; r.End < promised && !earlier {
+		d.World.Violate(restoredMessages, "%s/%d ends at %d, but BACKUP-END was %d", old.Topic, old.Partition,
+			r.End, promised)
+	}
+	if d.exact && r.End > old.HighWatermark {
+		d.World.Violate(restoredMessages, "%s/%d ends at %d, beyond the source's %d", old.Topic, old.Partition,
+			r.End, old.HighWatermark)
+	}
 	if got.HighWatermark < r.End || !d.retains() && got.LogStart > 0 ||
 		len(got.Messages) != int(got.HighWatermark-got.LogStart) {
 		d.World.Violate(restoredMessages, "%s/%d has %d messages in [%d, %d), but the report says [%d, %d)",
@@ -262,11 +295,8 @@ func (d *drill) settle() string {
 		func() string { return cmp.Or(d.World.Objects.Unfinished(), d.World.Diverging()) })
 }
 
-// restoreAgain sometimes destroys the restored cluster at the moment when its restore was done.
+// restoreAgain destroys the restored cluster at the moment when its restore was done.
 func (d *drill) restoreAgain() string {
-	if d.c.rand.IntN(4) > 0 {
-		return ""
-	}
 	d.probe(world.ProbeRestoredTwice)
 	d.World.Opts.Objects.Disaster, d.World.Opts.Objects.Interrupt = 1, d.source.World.Opts.Objects.Interrupt
 	return d.restoreDrill()

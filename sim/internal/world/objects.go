@@ -26,6 +26,7 @@ const (
 var objectProbes = []string{probeStoreOutage, probeStoreSlow, probeStoreInterrupted, probeCacheFull,
 	probeObjectDeleted, probeTopicSwept, probeEvictedInCopy,
 	ProbeRestored, ProbeRestoredTwice, ProbeCursorClamped, probeSourceDeleted,
+	ProbeCopyIncomplete, ProbeRolledBack, ProbeWritesRefused, ProbeOwnedDeleted,
 	string(simstore.Failure), string(simstore.LostResponse), string(simstore.LatePut), string(simstore.LateDelete),
 	string(simstore.CorruptPut), string(simstore.ShortRead), string(simstore.CorruptRead), string(simstore.StaleListing)}
 
@@ -42,6 +43,8 @@ type Objects struct {
 	Stalled bool // requests wait
 	Damaged bool // a scenario has destroyed an object
 
+	RefusesPut, RefusesDelete bool
+
 	// What was committed, as far as any replica has applied it.
 	partitions map[model.GroupID]*TieredPartition
 	deleted    map[model.GroupID]bool
@@ -50,14 +53,27 @@ type Objects struct {
 	Groups     map[string]model.GroupID // by topic/partition
 	History    map[model.GroupID][]TieredPartition
 
-	AtDisaster *simstore.Store // see ObjectOptions.Disaster
+	Coordinators  map[model.SubscriptionID]model.GroupID
+	promised      map[model.GroupID]model.Offset // see Backup
+	firstNewGroup model.GroupID                  // after those that a restore imported
+
+	AtDisaster *Backup         // see ObjectOptions.Disaster
 	Restored   bool            // the cluster starts from a backup
 	OwnsSource bool            // the operator has allowed the deletion of the source's objects
+	RolledBack bool            // all directories were set back
+	undone     *simstore.Store // at that moment
+}
+
+// forget clears what is known about the cluster's history.
+func (b *Objects) forget() {
+	b.partitions, b.deleted = map[model.GroupID]*TieredPartition{}, map[model.GroupID]bool{}
+	b.Groups, b.History = map[string]model.GroupID{}, map[model.GroupID][]TieredPartition{}
+	b.Coordinators, b.promised = map[model.SubscriptionID]model.GroupID{}, map[model.GroupID]model.Offset{}
 }
 
 func newObjects(w *World) *Objects {
-	b := &Objects{w: w, partitions: map[model.GroupID]*TieredPartition{}, deleted: map[model.GroupID]bool{},
-		Groups: map[string]model.GroupID{}, History: map[model.GroupID][]TieredPartition{}}
+	b := &Objects{w: w}
+	b.forget()
 	if w.Opts.Objects.Latency > 0 {
 		b.rand = w.Stream("object store")
 		b.Attach(simstore.New())
@@ -88,6 +104,10 @@ func (b *Objects) inject(f simstore.Fault) bool {
 	switch f {
 	case simstore.CorruptPut, simstore.CorruptRead, simstore.ShortRead:
 		return b.hit(o.Corrupt, string(f))
+	case simstore.RefusedPut:
+		return b.RefusesPut
+	case simstore.RefusedDelete:
+		return b.RefusesDelete
 	case simstore.StaleListing:
 		return b.hit(o.Stale, string(f))
 	}
@@ -108,7 +128,7 @@ func (b *Objects) StartFaults() {
 	if o.Disaster > 0 {
 		w.Loop.After(o.Disaster, func() {
 			if b.faulty {
-				b.AtDisaster = b.Store.Clone()
+				b.copyForDisaster()
 			}
 		})
 	}

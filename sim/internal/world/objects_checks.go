@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
+	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 // Invariants of tiered storage.
@@ -32,10 +33,10 @@ type TieredPartition struct {
 
 // ObjectKey is a parsed key. The numbers are offsets, or a manifest's applied index and log start.
 type ObjectKey struct {
-	cluster       string
-	Group         model.GroupID
-	Manifest      bool
-	First, Second model.Offset
+	cluster        string
+	Group          model.GroupID
+	Manifest, Data bool
+	First, Second  model.Offset
 }
 
 func ParseObjectKey(key string) ObjectKey {
@@ -47,7 +48,7 @@ func ParseObjectKey(key string) ObjectKey {
 		n, _ := strconv.ParseUint(parts[i], 10, 64) // 0 fails the checks
 		return model.Offset(n)
 	}
-	return ObjectKey{parts[0], model.GroupID(number(1)), parts[2] == "manifest", number(3), number(4)}
+	return ObjectKey{parts[0], model.GroupID(number(1)), parts[2] == "manifest", parts[2] == "data", number(3), number(4)}
 }
 
 // checkPartition runs after a replica has applied entries.
@@ -81,7 +82,7 @@ func (b *Objects) checkPartition(n *Node, g model.GroupID, applied uint64, m *pa
 			b.w.Violate(uploadVerified, "%s group %d lists %s, which is missing or corrupt", n.ID, g, key)
 		}
 	}
-	if imported := b.Restored && was.TieredEnd == 0; now.logStart > was.logStart && !imported {
+	if imported := (b.Restored || b.RolledBack) && was.TieredEnd == 0; now.logStart > was.logStart && !imported {
 		b.checkRetention(n, g, m)
 	}
 	copying := func(o *Node) bool { return o.Up && o.Host.Shard().Load().Copies > 0 }
@@ -109,6 +110,12 @@ func (b *Objects) observeCatalog(m *meta.Machine) {
 			b.Groups[t.Name+"/"+strconv.Itoa(p)] = g
 		}
 	}
+	if b.firstNewGroup == 0 && len(m.Catalog().Topics()) > 0 {
+		b.firstNewGroup = m.NextGroup()
+	}
+	for _, s := range m.Catalog().Subscriptions() {
+		b.Coordinators[s.ID] = s.Coordinator
+	}
 	for g := model.FirstPartitionGroup; g < m.NextGroup(); g++ {
 		if _, ok := m.Catalog().Group(g); !ok {
 			b.deleted[g] = true
@@ -117,13 +124,21 @@ func (b *Objects) observeCatalog(m *meta.Machine) {
 }
 
 // NewestManifest returns the intact manifest that a restore of this cluster would use.
-func (b *Objects) NewestManifest(g model.GroupID) (newest ObjectKey) {
-	for _, o := range b.Store.Objects(fmt.Sprintf("%s/%012d/manifest/", b.cluster, g)) {
+func (b *Objects) NewestManifest(g model.GroupID) ObjectKey {
+	return ParseObjectKey(cmp.Or(b.newestManifest(g).Key, b.cluster, "none"))
+}
+
+func (b *Objects) newestManifest(g model.GroupID) (newest objectstore.Info) {
+	for _, o := range b.Store.Objects(b.manifestPrefix(g)) {
 		if b.Store.Intact(o.Key) {
-			newest = ParseObjectKey(o.Key)
+			newest = o
 		}
 	}
 	return newest
+}
+
+func (b *Objects) manifestPrefix(g model.GroupID) string {
+	return fmt.Sprintf("%s/%012d/manifest/", b.cluster, g)
 }
 
 // checkDeletion checks that neither the cluster nor its backup needs an object.
@@ -132,8 +147,11 @@ func (b *Objects) checkDeletion(key string) {
 	newest, p := b.NewestManifest(k.Group), cmp.Or(b.partitions[k.Group], &TieredPartition{})
 	if k.cluster != b.cluster {
 		b.w.Probe(probeSourceDeleted)
-		if !b.OwnsSource || b.NewestManifest(model.MetaGroup).Group == 0 {
+		if !b.OwnsSource || !b.HasCatalog() {
 			b.w.Violate(objectsOutlive, "%s is deleted, but it belongs to another cluster", key)
+		}
+		if k.Group < model.FirstPartitionGroup || k.Group >= b.firstNewGroup {
+			return // the restore has saved the catalog and the cursors, and imported no such partition
 		}
 		if k.Manifest {
 			k.First = 0 // any manifest that this cluster's leader wrote replaces it
@@ -142,6 +160,7 @@ func (b *Objects) checkDeletion(key string) {
 	switch {
 	case b.deleted[k.Group]:
 		b.w.Probe(probeTopicSwept)
+	case k.Manifest && b.replacesUndone(key):
 	case k.Manifest && newest.First <= k.First:
 		b.w.Violate(objectsOutlive, "%s is deleted, but there is no newer manifest", key)
 	case k.Manifest:
@@ -179,6 +198,7 @@ func (b *Objects) checkResponse(request call.Client, result call.ClientResult, e
 			b.checkResponse(request, nil, r.Partitions[i].Err)
 		}
 	case *call.GetTopicResult:
+		b.recordPromise(r)
 		for i := range r.Partitions {
 			b.checkResponse(request, nil, r.Partitions[i].Err)
 		}
@@ -232,7 +252,7 @@ func (b *Objects) garbage() string {
 	}
 	for _, o := range b.Store.Objects(b.cluster) {
 		k := ParseObjectKey(o.Key)
-		if p := b.partitions[k.Group]; b.deleted[k.Group] || p != nil && !k.Manifest && k.Second <= p.logStart {
+		if p := b.partitions[k.Group]; b.deleted[k.Group] || p != nil && k.Data && k.Second <= p.logStart {
 			return "tiering: " + o.Key + " is not deleted"
 		}
 	}

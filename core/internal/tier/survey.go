@@ -1,0 +1,136 @@
+package tier
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+	"github.com/tapedeck/tapedeck/disk/objectstore"
+)
+
+const (
+	surveyListLimit = 1000
+	// maxConfirmations is how many objects a survey finds lost by reading before it trusts the listing.
+	maxConfirmations = 16
+	indexLengthBytes = 4
+)
+
+// readIndex downloads and verifies the index of a data object or page, bypassing the cache.
+func (s *Service) readIndex(g model.GroupID, r Ref, done func(*index, error)) {
+	s.get(r.Key(g), []block{r.indexBlock()}, func(data []byte, err error) {
+		x := &index{}
+		if err == nil && (wire.Decode(data, x) != nil || !x.describes(&r)) {
+			err = fmt.Errorf("object %s %w: its index is invalid", r.Key(g), ErrLost)
+		}
+		done(x, err)
+	})
+}
+
+// CheckFirst reads the index of a log's first data object. Objects are deleted oldest first, so an
+// error that wraps ErrLost reveals that a history which was undone has deleted some of them.
+func (s *Service) CheckFirst(g model.GroupID, log Log, done func(error)) {
+	if log.Empty() {
+		done(nil)
+		return
+	}
+	s.readIndex(g, log.Refs[search(log.Refs, AtOffset(log.Start))], func(x *index, err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		s.CheckFirst(g, Log{Refs: x.refs, Start: log.Start}, done)
+	})
+}
+
+// Survey finds the objects of a log that are missing or truncated. It reads pages and listings, but no messages.
+type Survey struct {
+	Clusters []uint64 // that wrote the log's objects
+	Lost     int      // objects and pages
+	FirstKey string   // of those
+	From, To model.Offset
+
+	s       *Service
+	group   model.GroupID
+	start   model.Offset
+	pending []Ref
+	prefix  string             // of listed
+	listed  []objectstore.Info // the objects after the last one checked
+	last    bool               // no listing follows
+}
+
+// NewSurvey prepares a survey of a log.
+func (s *Service) NewSurvey(g model.GroupID, log Log) *Survey {
+	return &Survey{s: s, group: g, start: log.Start, pending: log.Refs}
+}
+
+// Run completes the survey. After an error, another call continues where it stopped.
+func (v *Survey) Run(done func(error)) {
+	for ; len(v.pending) > 0; v.pending = v.pending[1:] {
+		r := v.pending[0]
+		if r.End <= v.start {
+			continue
+		}
+		if !slices.Contains(v.Clusters, r.Cluster) {
+			v.Clusters = append(v.Clusters, r.Cluster)
+		}
+		if r.Level > 0 {
+			v.read(r, done)
+			return
+		}
+		key := r.Key(v.group)
+		i, found := slices.BinarySearchFunc(v.listed, key,
+			func(o objectstore.Info, key string) int { return strings.Compare(o.Key, key) })
+		switch {
+		case v.prefix != DataPrefix(r.Cluster, v.group) || i == len(v.listed) && !v.last:
+			v.list(r, done)
+			return
+		case found && v.listed[i].Size >= int64(r.Bytes)+int64(r.IndexBytes):
+		case v.Lost < maxConfirmations: // the listing may be stale
+			v.read(r, done)
+			return
+		default:
+			v.lose(r)
+		}
+	}
+	done(nil)
+}
+
+// list fetches the listing that starts with an object.
+func (v *Survey) list(r Ref, done func(error)) {
+	prefix, key := DataPrefix(r.Cluster, v.group), r.Key(v.group)
+	v.s.List(prefix, key[:len(key)-1], surveyListLimit, func(listed []objectstore.Info, err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		v.prefix, v.listed, v.last = prefix, listed, len(listed) < surveyListLimit
+		v.Run(done)
+	})
+}
+
+// read checks the next Ref by its index, and replaces a page by its entries.
+func (v *Survey) read(r Ref, done func(error)) {
+	v.s.readIndex(v.group, r, func(x *index, err error) {
+		switch {
+		case errors.Is(err, ErrLost):
+			v.lose(r)
+			v.pending = v.pending[1:]
+		case err != nil:
+			done(err)
+			return
+		default:
+			v.pending = append(x.refs, v.pending[1:]...)
+		}
+		v.Run(done)
+	})
+}
+
+func (v *Survey) lose(r Ref) {
+	if v.Lost++; v.Lost == 1 {
+		v.FirstKey, v.From = r.Key(v.group), max(r.Base, v.start)
+	}
+	v.To = r.End
+}

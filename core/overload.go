@@ -18,6 +18,8 @@ const (
 	overloadDiskFactor = 5
 	// overloadMemory is how long bulk traffic, and a delay during it, count.
 	overloadMemory = 10 * time.Second
+	// minBulkBytes per second are needed for bulk traffic, however small the replication window is.
+	minBulkBytes = 1 << 20
 )
 
 // overload detects delays that coincide with bulk traffic. A delay alone may be a pause or a
@@ -37,7 +39,7 @@ func (s *Shard) countTraffic(bytes int) {
 	if now >= o.secondEnd {
 		o.bytes, o.secondEnd = 0, now.Add(time.Second)
 	}
-	if o.bytes += bytes; o.bytes >= s.cfg.Limits.InflightBytes {
+	if o.bytes += bytes; o.bytes >= max(s.cfg.Limits.InflightBytes, minBulkBytes) {
 		o.busyUntil = now.Add(overloadMemory)
 	}
 }

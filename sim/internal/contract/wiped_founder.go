@@ -38,6 +38,7 @@ func (c *cluster) wipedFounder() {
 	}
 	founder.Start()
 	c.wait(3 * time.Second)
+	c.require(founder.Up, "%s has stopped instead of rejoining", founder.ID)
 	id, joined := founder.Host.Shard().ClusterID()
 	c.require(!joined || id == cluster, "%s created a second cluster", founder.ID)
 	c.settle()

@@ -19,7 +19,7 @@ const (
 	// overloadMemory is how long bulk traffic, and a delay during it, count.
 	overloadMemory = 10 * time.Second
 	// minBulkBytes per second are needed for bulk traffic, however small the replication window is.
-	minBulkBytes = 1 << 20
+	minBulkBytes = 128 << 10
 )
 
 // overload detects delays that coincide with bulk traffic. A delay alone may be a pause or a

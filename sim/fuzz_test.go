@@ -165,4 +165,10 @@ var edges = [...]func(){
 	func() { passed++ }, func() { passed++ }, func() { passed++ }, func() { passed++ },
 	func() { passed++ }, func() { passed++ }, func() { passed++ }, func() { passed++ },
 	func() { passed++ }, func() { passed++ }, func() { passed++ }, func() { passed++ },
+	func() { passed++ }, func() { passed++ }, func() { passed++ }, func() { passed++ },
+	func() { passed++ }, func() { passed++ }, func() { passed++ }, func() { passed++ },
+	func() { passed++ }, func() { passed++ }, func() { passed++ }, func() { passed++ },
+	func() { passed++ }, func() { passed++ }, func() { passed++ }, func() { passed++ },
+	func() { passed++ }, func() { passed++ }, func() { passed++ }, func() { passed++ },
+	func() { passed++ }, func() { passed++ }, func() { passed++ }, func() { passed++ },
 }

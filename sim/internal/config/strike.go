@@ -122,7 +122,7 @@ func Plan(o Options, strikes []Strike) Options {
 	o = o.Clone()
 	o.Planned, o.Strikes, o.Faults = true, strikes, FaultOptions{}
 	o.Harm = HarmOptions{Replay: o.Harm.Replay, Full: o.Harm.Full, FailFor: o.Harm.FailFor,
-		MixedSettings: o.Harm.MixedSettings}
+		MixedSettings: o.Harm.MixedSettings, Capacity: o.Harm.Capacity, StopDelay: o.Harm.StopDelay}
 	return o
 }
 func (k Strike) Clock() bool { return k.Kind == StrikeJump || k.Kind == StrikeFreeze }

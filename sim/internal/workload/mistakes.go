@@ -253,7 +253,9 @@ func (d *drill) rebuilt(r call.RestoredPartition) bool {
 			return false
 		}
 	}
-	return !d.saved.RolledBack && d.saved.NewestManifest(g).Group == 0 && !d.retains()
+	// A listing of a store that changes can miss an object and still include later ones.
+	return !d.saved.RolledBack && d.saved.NewestManifest(g).Group == 0 && !d.retains() &&
+		world.Covers(d.backup.Store, g, 0, r.End)
 }
 
 // checkWarnings checks that the restore of an idle cluster's intact backup raises no false alarm.

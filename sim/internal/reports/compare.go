@@ -137,7 +137,7 @@ func (t truth) compareTopic(cat model.Catalog, r *call.GetTopicResult) string {
 			continue
 		}
 		present, quorum := t.voters(g)
-		wrong := ""
+		var wrong string
 		switch {
 		case p.Leader != "" && !t.serves(p.Leader):
 			wrong = "is led by " + string(p.Leader)

@@ -15,7 +15,7 @@ for package in $packages; do
 	(
 		cd "$package" &&
 			{ [ ! -f testdata/setup-integration.sh ] || sh testdata/setup-integration.sh; } &&
-			"${GO:-go}" test -tags integration -run '^TestIntegration' -count 1 .
+			"${GO:-go}" test -tags integration -run '^TestIntegration' -count 1 -timeout 30m .
 	) || status=1
 done
 exit $status

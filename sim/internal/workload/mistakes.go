@@ -253,7 +253,7 @@ func (d *drill) rebuilt(r call.RestoredPartition) bool {
 			return false
 		}
 	}
-	// A listing of a store that changes can miss an object and still include later ones.
+	// A partition uploads several objects at a time, so the store can lack one and have later ones.
 	return !d.saved.RolledBack && d.saved.NewestManifest(g).Group == 0 && !d.retains() &&
 		world.Covers(d.backup.Store, g, 0, r.End)
 }

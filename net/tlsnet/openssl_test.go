@@ -18,12 +18,14 @@ issue() {
 	openssl x509 -req -in $1.csr -CA $2.crt -CAkey $2.key -CAcreateserial -days $4 -extfile $1.ext -out $1.crt
 	cat $2.crt >> $1.crt
 }
+both='extendedKeyUsage=serverAuth,clientAuth\n'
 issue intermediate ca 'basicConstraints=CA:true' 2
-issue n2 intermediate 'subjectAltName=URI:tapedeck://node/n2' 30
+issue n2 intermediate $both'subjectAltName=URI:tapedeck://node/n2' 30
 issue alice intermediate 'extendedKeyUsage=clientAuth\nsubjectAltName=URI:spiffe://example/alice' 30
 issue client-with-uri ca 'extendedKeyUsage=clientAuth\nsubjectAltName=URI:tapedeck://node/n2' 30
-issue two-nodes ca 'subjectAltName=URI:tapedeck://node/n2,URI:tapedeck://node/n3' 30
-issue signed-by-client alice 'subjectAltName=URI:tapedeck://node/n2' 30
+issue no-usage ca 'subjectAltName=URI:tapedeck://node/n2' 30
+issue two-nodes ca $both'subjectAltName=URI:tapedeck://node/n2,URI:tapedeck://node/n3' 30
+issue signed-by-client alice $both'subjectAltName=URI:tapedeck://node/n2' 30
 `
 
 func TestIntegrationOpenSSLCertificates(t *testing.T) {
@@ -46,7 +48,7 @@ func TestIntegrationOpenSSLCertificates(t *testing.T) {
 	}
 	for name, want := range map[string]tlsnet.Identity{
 		"n2": {Encrypted: true, Node: "n2"}, "alice": {Encrypted: true, Principal: "alice"},
-		"client-with-uri": {}, "two-nodes": {}, "signed-by-client": {},
+		"client-with-uri": {}, "no-usage": {}, "two-nodes": {}, "signed-by-client": {},
 	} {
 		k, err := connect(t, n1, must(tlsnet.DialClient(tcp, nil, files(name))))
 		if k.caller != want || (err == nil) != want.Encrypted {

@@ -25,7 +25,7 @@ func TestOptionsAreWrittenWhole(t *testing.T) {
 		want := p
 		// How long habits' faults last is nothing to a run without habits.
 		want.Harm = config.HarmOptions{Replay: p.Harm.Replay, Full: p.Harm.Full, FailFor: p.Harm.FailFor,
-			MixedSettings: p.Harm.MixedSettings}
+			MixedSettings: p.Harm.MixedSettings, Capacity: p.Harm.Capacity, StopDelay: p.Harm.StopDelay}
 		if got := s.plan.String(); got != want.String() {
 			t.Fatalf("seed %d is read back as\n%snot as\n%s", seed, got, want.String())
 		}

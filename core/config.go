@@ -65,7 +65,7 @@ type Limits struct {
 	WindowEntries     int           // applied raft entries kept per group, 4096
 	WindowBytes       int           // … and their bytes, 4 MiB
 	InflightMessages  int           // raft packets in flight per follower, 64
-	InflightBytes     int           // … and their bytes, 8 MiB; small batches may add twice that
+	InflightBytes     int           // … and their bytes, 8 MiB
 	UncommittedBytes  int           // proposals not yet committed per group, 16 MiB
 	HotBytes          int           // recent batches kept for readers per partition, 4 MiB
 	RecentBytes       int           // applied entries and recent batches of all groups together, 256 MiB; see recent

@@ -177,7 +177,7 @@ func (r *Replica) change(first pb.ConfChangeType, id uint64, remove ...uint64) b
 	// Of two voters the other one needs the vote of who is out until it knows that, and
 	// is denied it if that one's log is longer. So nothing follows the change before it is
 	// applied: a leader sends what it has not written yet, and may lose.
-	r.propose(false)
+	r.propose()
 	r.parting = len(r.conf.GetVoters()) <= 2 && slices.ContainsFunc(cc.Changes, func(c *pb.ConfChangeSingle) bool {
 		return c.GetType() == pb.ConfChangeRemoveNode && slices.Contains(r.conf.GetVoters(), c.GetNodeId())
 	})

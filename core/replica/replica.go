@@ -265,7 +265,7 @@ func (r *Replica) install(s *pb.Snapshot) {
 // Drain handles everything raft has ready.
 func (r *Replica) Drain() {
 	for {
-		r.propose(true)
+		r.propose()
 		for r.rn.HasReady() {
 			r.handle(r.rn.Ready())
 		}
@@ -474,13 +474,14 @@ func (r *Replica) Propose(data []byte) bool {
 	return true
 }
 
-func (r *Replica) propose(draining bool) {
+func (r *Replica) propose() {
 	if len(r.proposals) == 0 {
 		return
 	}
 	es := r.proposals
 	r.proposals = nil
-	if err := r.stepProposals(es, draining); err != nil {
+	self := uint64(r.cfg.Self)
+	if err := r.rn.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: &self, To: &self, Entries: es}); err != nil {
 		// Dropped as a whole: leadership was just lost. A leader's proposals raft has no
 		// reason to drop, since none are made while it hands over. Were it to find one,
 		// what the machine keeps ahead of apply is void, and it starts afresh.

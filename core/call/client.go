@@ -148,6 +148,9 @@ type (
 		Deliveries   []uint64
 		Delay        time.Duration // until they come again; AtOnce: none; 0: the subscription's backoff
 		Sequence     uint64        // its number among the member's, from which a repeat is known; 0: none
+		// Unsent marks shared-mode messages that never reached a consumer. From cluster version 3 on,
+		// they use no attempt and have no delay.
+		Unsent bool
 	}
 	// ExtendLease without offsets is the heartbeat.
 	ExtendLease struct {

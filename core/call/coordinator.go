@@ -124,6 +124,7 @@ type NackCursors struct {
 	Delay      time.Duration // until they come again; AtOnce: none; 0: the subscription's backoff
 	Ends       []PartitionOffset
 	Sequence   uint64 // ordered: the nack's number; made again it counts nothing; 0: none
+	Unsent     bool   // see Nack; selects the kind, which needs cluster version 3
 }
 
 // ExtendLeases sets the time left for the leases up to those that hold the
@@ -210,7 +211,6 @@ func (*Leave) Kind() Kind        { return 40 }
 func (*Heartbeat) Kind() Kind    { return 41 }
 func (*Describe) Kind() Kind     { return 42 }
 func (*Description) Kind() Kind  { return 43 }
-func (*NackCursors) Kind() Kind  { return 44 }
 func (*ExtendLeases) Kind() Kind { return 45 }
 
 // Code implements wire.Coder.

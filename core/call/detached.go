@@ -42,3 +42,11 @@ func (m *Deliver) Kind() Kind {
 	}
 	return 34
 }
+
+// Kind implements Request.
+func (m *NackCursors) Kind() Kind {
+	if m != nil && m.Unsent {
+		return 148
+	}
+	return 44
+}

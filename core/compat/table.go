@@ -80,6 +80,7 @@ var table = [...]struct {
 		{125, 125, V2}, // FollowerRead
 		{128, 129, V2}, // WithOptions, DetachTopic
 		{144, 147, V2}, // detached leases and WatchGrant
+		{148, 148, V3}, // NackCursors of unsent messages
 		{160, 160, V3}, // OwnAncestor
 	}},
 

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
 	"time"
 
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
+	"connectrpc.com/connect/v2"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -20,34 +22,36 @@ const (
 	// maxPullBytes keeps a response of several messages below gRPC's default limit of 4 MiB.
 	maxPullBytes = 3 << 20
 	pullWait     = 10 * time.Second
-	// cleanupTimeout bounds calls made after the client has gone. Timeouts in the core cover their failure.
+	// cleanupTimeout bounds calls whose outcome does not affect the response.
 	cleanupTimeout = time.Second
 )
 
 func (s *server) deliveryHandlers() handlers {
 	members := &memberPool{prefix: randomMember("pull"), busy: map[pooledMember]bool{}}
 	return handlers{
-		"Pull": unary(func(ctx context.Context, req *pubsubpb.PullRequest) (*pubsubpb.PullResponse, error) {
-			return s.pull(ctx, req, members)
-		}),
+		"Pull": func(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+			return s.pull(ctx, stream, members)
+		},
 		"StreamingPull":     s.streamingPull,
 		"Acknowledge":       unary(s.acknowledge),
 		"ModifyAckDeadline": unary(s.modifyAckDeadline),
 	}
 }
 
-func (s *server) pull(
-	ctx context.Context, req *pubsubpb.PullRequest, members *memberPool,
-) (*pubsubpb.PullResponse, error) {
+func (s *server) pull(ctx context.Context, stream connect.ServerStream, members *memberPool) error {
+	req := &pubsubpb.PullRequest{}
+	if err := stream.Receive(req); err != nil {
+		return err
+	}
 	if err := onlyFields(req, "subscription", "return_immediately", "max_messages"); err != nil {
-		return nil, err
+		return err
 	}
 	if req.GetMaxMessages() <= 0 {
-		return nil, model.Invalid("max_messages", "is %d; it must be positive", req.GetMaxMessages())
+		return model.Invalid("max_messages", "is %d; it must be positive", req.GetMaxMessages())
 	}
 	sub, err := s.resolveSubscription(ctx, req.GetSubscription())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	member, release := members.acquire(sub.ID)
 	defer release()
@@ -59,18 +63,27 @@ func (s *server) pull(
 	}
 	result, err := submit[*call.PullResult](ctx, s, pull)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	messages, err := s.receivedMessages(ctx, req.GetSubscription(), sub, result)
-	if transient(err) != nil {
-		s.nackUnsent(ctx, sub, result)
+	if err == nil {
+		err = stream.Send(&pubsubpb.PullResponse{ReceivedMessages: messages})
 	}
-	return &pubsubpb.PullResponse{ReceivedMessages: messages}, err
+	if err != nil {
+		s.nackUnsent(ctx, sub, result, err)
+	}
+	return err
 }
 
-// nackUnsent makes messages that did not reach the client available before their deadline.
-func (s *server) nackUnsent(ctx context.Context, sub *model.Subscription, result *call.PullResult) {
-	s.cleanUp(ctx, leasesOf(result, 0).request(sub))
+// nackUnsent makes messages that did not reach the client available again, without using an attempt.
+// Messages that cannot be decoded are left to expire, so that they become dead letters in the end.
+func (s *server) nackUnsent(ctx context.Context, sub *model.Subscription, result *call.PullResult, cause error) {
+	if e, ok := errors.AsType[*model.Error](cause); ok && e.Code == model.DataLoss || len(result.Ranges) == 0 {
+		return
+	}
+	leases := leasesOf(result, 0)
+	s.cleanUp(ctx, &call.Nack{Subscription: sub.Ref(), Member: ackMember, Generation: result.Generation,
+		Offsets: leases.offsets, Deliveries: leases.deliveries, Unsent: true})
 }
 
 // leasesOf returns the change that gives all messages of a pull a new deadline.

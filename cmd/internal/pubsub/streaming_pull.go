@@ -33,6 +33,7 @@ type pullStream struct {
 	stream connect.ServerStream
 	first  *pubsubpb.StreamingPullRequest
 	member model.MemberID
+	unsent *call.PullResult // leased, but not yet sent to the client
 
 	subscription atomic.Pointer[model.Subscription]
 	leaseSeconds atomic.Int32
@@ -53,6 +54,9 @@ func (s *server) streamingPull(ctx context.Context, _ connect.Spec, stream conne
 	for sequence := uint64(1); ctx.Err() == nil; sequence++ {
 		if err := retryTransient(ctx, func() error { return p.deliver(ctx, sequence) }); err != nil {
 			cancel(err)
+			if p.unsent != nil {
+				s.nackUnsent(ctx, p.subscription.Load(), p.unsent, err)
+			}
 		}
 	}
 	if err := context.Cause(ctx); !errors.Is(err, io.EOF) {
@@ -110,6 +114,7 @@ func (p *pullStream) deliver(ctx context.Context, sequence uint64) error {
 	if err != nil || len(result.Ranges) == 0 {
 		return err
 	}
+	p.unsent = result
 	messages, err := s.receivedMessages(ctx, name, sub, result)
 	if err != nil {
 		return err
@@ -119,8 +124,8 @@ func (p *pullStream) deliver(ctx context.Context, sequence uint64) error {
 			return err
 		}
 	}
-	if err = p.send(messages); err != nil {
-		s.nackUnsent(ctx, sub, result)
+	if err = p.send(messages); err == nil {
+		p.unsent = nil
 	}
 	return err
 }

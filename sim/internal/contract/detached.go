@@ -50,4 +50,20 @@ func detachedLeases(c *cluster) {
 	c.require(len(letters) == 1 &&
 		slices.Contains(letters[0].Attributes, batch.Attribute{Name: subscription.AttributeAlias, Value: "the-alias"}),
 		"%d dead letters; want one with the subscription's alias", len(letters))
+	c.unsentMessages()
+}
+
+// unsentMessages checks that a message whose responses are never sent keeps all its attempts.
+func (c *cluster) unsentMessages() {
+	c.subscribe("unsent", settings{Mode: model.ModeShared, KeyOrdered: c.coin(), MinBackoff: time.Minute,
+		MaxBackoff: time.Minute, MaxAttempts: 2, DeadLetterTopic: "dead"})
+	m := c.member("t/unsent")
+	m.request.Detached, m.request.MaxMessages = &call.Detached{Lease: time.Minute}, 1
+	for range 3 {
+		c.equal("the delivery", m.pull(), span(0, 1))
+		c.equal("its attempt", m.last.Ranges[0].Attempt, uint32(1))
+		nack := m.nack(span(0, 1), 0)
+		nack.Unsent = true
+		c.must(nack)
+	}
 }

@@ -215,7 +215,15 @@ func (c *dlqShowCmd) Run(ctx context.Context, std *stdio) error {
 		if p.json {
 			return p.message(m)
 		}
-		facts := []any{"from", origin(m), "attempts", m.Attributes[letterAttempts], "reason", m.Attributes[letterReason],
+		isSource, err := deadLetterSources(ctx, cl, c.Topic)
+		if err != nil {
+			return err
+		}
+		from := origin(m)
+		if topic := m.Attributes[letterTopic]; topic != "" && !isSource(topic) {
+			from += " (unconfirmed: that topic " + errNoSource.Error() + ")"
+		}
+		facts := []any{"from", from, "attempts", m.Attributes[letterAttempts], "reason", m.Attributes[letterReason],
 			"moved", m.AppendTime.Format(time.RFC3339), "key", readable(m.Key), "payload", readable(m.Payload)}
 		for _, name := range slices.Sorted(maps.Keys(m.Attributes)) {
 			if !strings.HasPrefix(name, letterPrefix) {

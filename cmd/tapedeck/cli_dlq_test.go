@@ -129,6 +129,7 @@ func TestRedriveDoesNotTrustAForgedOrigin(t *testing.T) {
 	s.ok("", "topic create payroll --replicas 1")
 	s.ok("bonus\n", "pub team.dead --attribute tapedeck.dead-letter.topic=payroll")
 	s.ok("", "dlq list team.dead", "no source")
+	s.ok("", "dlq show team.dead 0/0", "unconfirmed")
 	s.fails("dlq redrive team.dead", `topic "payroll" has no subscription`, "--to")
 	s.fails("dlq redrive team.dead 0/0", `topic "payroll" has no subscription`)
 	if out := s.ok("", "fetch payroll"); strings.Contains(out, "bonus") {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/internal/deadletter"
 )
 
 // Limits of a filter.
@@ -17,13 +18,20 @@ const (
 type Filter struct {
 	text string
 	root node
+	// derived is set if the filter names attributes that are not stored but derived on delivery.
+	derived bool
 }
 
 // String is the text the filter was read from.
 func (f *Filter) String() string { return f.text }
 
 // Match says whether a message with these attributes is wanted.
-func (f *Filter) Match(attributes []batch.Attribute) bool { return f.root.match(attributes) }
+func (f *Filter) Match(attributes []batch.Attribute) bool {
+	if f.derived {
+		attributes = deadletter.WithGoogleAttributes(attributes)
+	}
+	return f.root.match(attributes)
+}
 
 // node is a part of a filter.
 type node interface {

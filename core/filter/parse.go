@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/tapedeck/tapedeck/internal/deadletter"
 )
 
 // Error says what is wrong with a filter, and where.
@@ -37,7 +39,7 @@ func Parse(text string) (*Filter, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
-	return &Filter{text, root}, nil
+	return &Filter{text, root, strings.Contains(text, deadletter.GooglePrefix)}, nil
 }
 
 type tokenKind uint8

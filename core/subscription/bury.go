@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/deadletter"
 )
 
 // Attributes that a dead letter carries beside its own.
@@ -279,10 +280,11 @@ func letterAttributes(h group.Host, st *subscription, p model.Partition, res *ex
 	if def, ok := h.Catalog().SubscriptionByID(st.id); ok && def.Alias != "" {
 		added[AttributeAlias] = def.Alias
 	}
-	out := slices.DeleteFunc(slices.Clone(own), func(a batch.Attribute) bool {
-		_, replaced := added[a.Name]
-		return replaced || a.Name == AttributeAlias
-	})
+	// The publisher's values would pass for the broker's.
+	out := slices.DeleteFunc(slices.Clone(own), deadletter.IsOrigin)
+	if res.decodeError != "" {
+		added[AttributeDecodeError] = res.decodeError
+	}
 	for _, name := range slices.Sorted(maps.Keys(added)) {
 		out = append(out, batch.Attribute{Name: name, Value: added[name]})
 	}

@@ -19,9 +19,10 @@ const maxFragmentBytes = model.MaxRequestBytes - 64<<10
 // extracted is the result of a read after a worker took one message out of it.
 type extracted struct {
 	*call.ReadResult
-	offset     model.Offset
-	message    batch.Message
-	appendTime model.Wall
+	offset      model.Offset
+	message     batch.Message
+	appendTime  model.Wall
+	decodeError string // set if message is a fragment of its batch
 }
 
 // extract decodes the message at an offset outside the step, and then completes the
@@ -42,27 +43,27 @@ func (m *Machine) extract(h group.Host, ask uint64, a asked, offset model.Offset
 	work.Submit(h, &work.Job{
 		Flow: work.Flow{Topic: m.state.subscriptions[a.id].topic}, Bytes: v.ExpandedSize(), Held: len(v),
 		Inline:   v.Compression() == batch.None && len(v) <= work.InlineBytes,
-		Run:      func() { out.message = messageOrFragment(v, offset, unpack) },
+		Run:      func() { out.message, out.decodeError = messageOrFragment(v, offset, unpack) },
 		Done:     func() { m.AskDone(h, ask, out, nil) },
 		Canceled: func() bool { return m.lead != lead },
 	})
 }
 
 // messageOrFragment returns the message at an offset. If the batch cannot be decoded, it
-// returns that offset's share of the batch's bytes.
-func messageOrFragment(v batch.View, offset model.Offset, unpack batch.Unpack) batch.Message {
+// returns that offset's share of the batch's bytes, and the cause.
+func messageOrFragment(v batch.View, offset model.Offset, unpack batch.Unpack) (batch.Message, string) {
 	slicer := batch.Slicer{Unpack: unpack}
 	messages, err := slicer.Messages(v, offset, offset+1)
 	if err == nil && v.StampFlags()&batch.StampVerified == 0 {
 		err = v.Verify(unpack)
 	}
 	if err == nil {
-		return messages[0]
+		return messages[0], ""
 	}
 	i, size, count := uint64(offset-v.Base()), uint64(len(v)), uint64(v.Count())
 	fragment, cause := v[size*i/count:size*(i+1)/count], err.Error()
 	if len(fragment) > maxFragmentBytes {
 		fragment, cause = fragment[:maxFragmentBytes], cause+" (payload truncated)"
 	}
-	return batch.Message{Payload: fragment, Attributes: []batch.Attribute{{Name: AttributeDecodeError, Value: cause}}}
+	return batch.Message{Payload: fragment}, cause
 }

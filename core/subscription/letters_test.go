@@ -29,6 +29,7 @@ type cemetery struct {
 	start   model.Offset           // of the source log
 	unknown bool                   // the target forgot all producers
 	size    int                    // of what comes before the poison
+	extra   []batch.Attribute      // of the poison
 }
 
 type sequenceOf struct {
@@ -87,7 +88,8 @@ func (c *cemetery) answerAsk(a grouptest.Ask) {
 			return
 		}
 		v := batch.Encode([]batch.Message{{Payload: append([]byte("before"), make([]byte, c.size)...)},
-			{Key: []byte("k"), Payload: []byte("poison"), Attributes: []batch.Attribute{{Name: "kind", Value: "bad"}}}},
+			{Key: []byte("k"), Payload: []byte("poison"),
+				Attributes: append(slices.Clone(c.extra), batch.Attribute{Name: "kind", Value: "bad"})}},
 			batch.Options{})
 		v.Stamp(req.Offset-min(req.Offset, 1), 5)
 		m.AskDone(c.Host, a.ID, &call.ReadResult{Run: v, Next: v.Next()}, nil)

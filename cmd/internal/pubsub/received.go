@@ -11,7 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/subscription"
+	"github.com/tapedeck/tapedeck/internal/deadletter"
 	"github.com/tapedeck/tapedeck/node/live"
 )
 
@@ -82,24 +82,8 @@ func receivedAttributes(attributes []batch.Attribute) map[string]string {
 		return nil
 	}
 	out := make(map[string]string, len(attributes))
-	for _, a := range attributes {
+	for _, a := range deadletter.WithGoogleAttributes(attributes) {
 		out[validText(a.Name)] = validText(a.Value)
 	}
-	if out[subscription.AttributeAttempts] != "" {
-		addDeadLetterSource(out)
-	}
 	return out
-}
-
-// addDeadLetterSource derives Google's dead-letter attributes from the native ones.
-func addDeadLetterSource(attributes map[string]string) {
-	const prefix = "CloudPubSubDeadLetterSource"
-	attributes[prefix+"DeliveryCount"] = attributes[subscription.AttributeAttempts]
-	attributes[prefix+"Subscription"] = attributes[subscription.AttributeSubscription]
-	if name, err := parseName("", attributes[subscription.AttributeAlias], subscriptions); err == nil {
-		attributes[prefix+"Subscription"], attributes[prefix+"SubscriptionProject"] = name.id, name.project
-	}
-	if at, err := time.Parse(time.RFC3339Nano, attributes[subscription.AttributeAppendTime]); err == nil {
-		attributes[prefix+"TopicPublishTime"] = at.Format("2006-01-02T15:04:05.000-07:00")
-	}
 }

@@ -1,0 +1,54 @@
+package deadletter
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+)
+
+// Prefixes of the attributes that describe a dead letter's origin.
+const (
+	NativePrefix = "tapedeck.dead-letter."
+	GooglePrefix = "CloudPubSubDeadLetterSource"
+)
+
+// IsOrigin reports whether an attribute describes a dead letter's origin.
+func IsOrigin(a batch.Attribute) bool {
+	return strings.HasPrefix(a.Name, NativePrefix) || strings.HasPrefix(a.Name, GooglePrefix)
+}
+
+// WithGoogleAttributes returns a dead letter's attributes with Google's derived from the native ones.
+// It returns those of other messages unchanged, and never modifies its argument.
+func WithGoogleAttributes(attributes []batch.Attribute) []batch.Attribute {
+	attempts := native(attributes, "attempts")
+	if attempts == "" {
+		return attributes
+	}
+	out := slices.DeleteFunc(slices.Clone(attributes), func(a batch.Attribute) bool {
+		return strings.HasPrefix(a.Name, GooglePrefix)
+	})
+	add := func(name, value string) { out = append(out, batch.Attribute{Name: GooglePrefix + name, Value: value}) }
+	add("DeliveryCount", attempts)
+	alias, isGoogle := strings.CutPrefix(native(attributes, "subscription-alias"), "projects/")
+	if project, id, ok := strings.Cut(alias, "/subscriptions/"); ok && isGoogle {
+		add("Subscription", id)
+		add("SubscriptionProject", project)
+	} else {
+		add("Subscription", native(attributes, "subscription"))
+	}
+	if at, err := time.Parse(time.RFC3339Nano, native(attributes, "append-time")); err == nil {
+		add("TopicPublishTime", at.Format("2006-01-02T15:04:05.000-07:00"))
+	}
+	return out
+}
+
+func native(attributes []batch.Attribute, suffix string) string {
+	for _, a := range attributes {
+		if name, ok := strings.CutPrefix(a.Name, NativePrefix); ok && name == suffix {
+			return a.Value
+		}
+	}
+	return ""
+}

@@ -5,6 +5,7 @@ go 1.26.0
 ignore node_modules
 
 require (
+	cloud.google.com/go/iam v1.15.1
 	cloud.google.com/go/pubsub/v2 v2.10.0
 	connectrpc.com/connect v1.11.0
 	connectrpc.com/connect/v2 v2.0.2
@@ -70,6 +71,7 @@ require (
 	golang.org/x/net v0.65.0 // indirect
 	golang.org/x/oauth2 v0.38.0 // indirect
 	golang.org/x/text v0.45.0 // indirect
+	google.golang.org/genproto v0.0.0-20261123191846-1e707ab9fbc2 // indirect
 	gopkg.in/ini.v1 v1.67.3 // indirect
 )
 

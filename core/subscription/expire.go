@@ -28,7 +28,7 @@ const (
 	endAgain = 500 * time.Millisecond
 )
 
-// useCommand takes in that a definition was changed, or made again.
+// useCommand takes in that a definition was changed or made again, or records other use.
 type useCommand struct {
 	id      model.SubscriptionID
 	changed uint64
@@ -89,6 +89,18 @@ func (v *expireCommand) apply(s *state) outcome {
 		sub.ending = true
 	}
 	return outcome{}
+}
+
+// noteUse records requests that consumers without a session can make, and whose own entries,
+// if they have any, do not count as use.
+func (m *Machine) noteUse(h group.Host, st *subscription, ls *leadSubscription, req call.Request) {
+	switch req.(type) {
+	case *call.NackCursors, *call.ExtendLeases, *call.Heartbeat:
+		if st.shared() && len(st.members) == 0 && ls.busy == 0 && m.terms(h, st.id).unused > 0 &&
+			m.propose(h, &useCommand{id: st.id, changed: st.changed}) {
+			ls.busy = kindUse
+		}
+	}
 }
 
 // unused is what unusedAt will say of an entry that is proposed now.

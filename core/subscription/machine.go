@@ -193,6 +193,7 @@ func (m *Machine) serve(h group.Host, w *wait) {
 		m.park(w)
 		return
 	}
+	m.noteUse(h, st, ls, w.req)
 	switch req := w.req.(type) {
 	case *call.Grant:
 		m.serveGrant(h, w, st, ls, req)

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -23,6 +25,8 @@ type Adapter struct {
 	PathPrefix string
 	// Route resolves a request below PathPrefix.
 	Route func(*http.Request) (Route, *model.Error)
+	// Rewrite, if set, converts a body that could not be decoded as the given message to standard JSON.
+	Rewrite func([]byte, protoreflect.MessageDescriptor) []byte
 	// WriteError responds to a failed request below PathPrefix.
 	WriteError func(http.ResponseWriter, *connect.Error)
 }
@@ -55,6 +59,18 @@ func (Backend) Principal(ctx context.Context) string {
 		return s.Principal
 	}
 	return ""
+}
+
+// Rules returns the caller's rules as this node knows them. Without authentication they allow everything.
+func (b Backend) Rules(ctx context.Context) (auth.Rules, *model.Error) {
+	if b.node.auth == nil {
+		return auth.Rules{{Permission: auth.Admin}}, nil
+	}
+	result, err := b.Call(ctx, &call.CheckAccess{Action: "Rules"}, 0)
+	if err != nil {
+		return nil, err
+	}
+	return result.(*auth.Policy).RulesOf(sessionOf(ctx).Caller), nil
 }
 
 // BoundWait shortens a long poll so that it ends before the deadline of ctx.

@@ -20,6 +20,8 @@ type Route struct {
 	Body bool
 	// Field is the path of a string field, such as "topic.name". Value overrides its value in the body.
 	Field, Value string
+	// Query, if set, replaces the URL's encoded query.
+	Query string
 }
 
 func (r Route) bind(request protoreflect.Message) {

@@ -2,6 +2,7 @@ package live
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -204,7 +205,7 @@ func (p *path) call(r *http.Request) (proto.Message, error) {
 			return nil, connect.NewError(connect.CodeInvalidArgument, "the body cannot be read").WithCause(err)
 		}
 		if len(bytes.TrimSpace(body)) > 0 {
-			if err := jsonCodec().UnmarshalRead(r.Context(), bytes.NewBuffer(body), req.Interface()); err != nil {
+			if err := p.decode(r.Context(), body, req); err != nil {
 				if refusal := p.node.admissionError(err); refusal != nil {
 					return nil, refusal
 				}
@@ -212,8 +213,10 @@ func (p *path) call(r *http.Request) (proto.Message, error) {
 			}
 		}
 	}
+	query := r.URL.RawQuery
 	if p.route != nil {
 		p.route.bind(req)
+		query = cmp.Or(p.route.Query, query)
 	}
 	for _, b := range p.binds {
 		parts := make([]string, len(b.names))
@@ -227,11 +230,23 @@ func (p *path) call(r *http.Request) (proto.Message, error) {
 		}
 		req.Set(b.field, protoreflect.ValueOfString(value))
 	}
-	if failure := bindQuery(req, r.URL.RawQuery); failure != nil {
+	if failure := bindQuery(req, query); failure != nil {
 		return nil, p.node.wireError(failure)
 	}
 	res := p.output.New().Interface()
 	return res, p.client.CallUnary(ctx, p.spec, req.Interface(), res)
+}
+
+// decode decodes a JSON body. For an adapter's route, it tries the adapter's rewrite of it second.
+func (p *path) decode(ctx context.Context, body []byte, req protoreflect.Message) error {
+	err := jsonCodec().UnmarshalRead(ctx, bytes.NewBuffer(body), req.Interface())
+	if rewrite := p.node.adapter.Rewrite; err != nil && p.route != nil && rewrite != nil &&
+		p.node.admissionError(err) == nil {
+		if standard := rewrite(body, req.Descriptor()); !bytes.Equal(standard, body) {
+			return jsonCodec().UnmarshalRead(ctx, bytes.NewBuffer(standard), req.Interface())
+		}
+	}
+	return err
 }
 
 // readBody reads the body of a JSON request, which may be compressed with gzip.

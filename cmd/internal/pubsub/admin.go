@@ -75,6 +75,7 @@ func (s *server) deleteByAlias(ctx context.Context, field, name string, c collec
 type fieldSet map[string]bool
 
 // applyMask copies the fields of mask from update to current, and returns their top-level names.
+// It skips output-only fields, and immutable ones that keep their value.
 func applyMask(current, update proto.Message, mask *fieldmaskpb.FieldMask, immutable ...string) (fieldSet, error) {
 	if len(mask.GetPaths()) == 0 {
 		return nil, model.Invalid("update_mask", "must name at least one field")
@@ -85,11 +86,15 @@ func applyMask(current, update proto.Message, mask *fieldmaskpb.FieldMask, immut
 			return nil, model.Invalid("update_mask", "%.200q is not a field of %s", path, proto.MessageName(current))
 		}
 		names := strings.Split(path, ".")
-		if slices.Contains(immutable, names[0]) {
+		to, from := current.ProtoReflect(), update.ProtoReflect()
+		switch field := to.Descriptor().Fields().ByTextName(names[0]); {
+		case outputOnly(field):
+		case !slices.Contains(immutable, names[0]):
+			copyField(to, from, names)
+			changed[names[0]] = true
+		case !to.Get(field).Equal(from.Get(field)):
 			return nil, model.Invalid("update_mask", "%s cannot be changed", names[0])
 		}
-		copyField(current.ProtoReflect(), update.ProtoReflect(), names)
-		changed[names[0]] = true
 	}
 	return changed, nil
 }

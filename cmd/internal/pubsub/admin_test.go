@@ -104,7 +104,7 @@ func TestTopicLifecycle(t *testing.T) {
 	c.must("UpdateTopic", "topic{name:'T/My~Orders'} update_mask{paths:'message_retention_duration'}")
 	c.want("GetTopic", "topic:'T/My~Orders'", "name:'T/My~Orders' labels{key:'env'} state:ACTIVE")
 
-	for _, mask := range []string{"", "paths:'name'", "paths:'color'", "paths:'labels.env'"} {
+	for _, mask := range []string{"", "paths:'color'", "paths:'labels.env'"} {
 		c.fails("UpdateTopic", "topic{name:'T/My~Orders'} update_mask{"+mask+"}", codes.InvalidArgument, "update_mask")
 	}
 	c.fails("UpdateTopic", "topic{name:'T/My~Orders' kms_key_name:'k'} update_mask{paths:'kms_key_name'}",

@@ -5,13 +5,14 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/genproto/googleapis/api/annotations"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
 // onlyFields returns Unimplemented if m has an unknown field or a set field that is not listed.
-// Fields that Google adds later are therefore refused rather than ignored.
+// Fields that Google adds later are therefore refused rather than ignored. Output-only fields pass.
 //
 // "retry_policy" allows that field with any content, "retry_policy.minimum_backoff" allows it with
 // the listed subfields, and "push_config." allows it only if it is empty.
@@ -28,7 +29,7 @@ func checkFields(m protoreflect.Message, prefix string, supported []string) erro
 	for i := range fields.Len() {
 		field := fields.Get(i)
 		path := prefix + string(field.Name())
-		if !m.Has(field) || slices.Contains(supported, path) {
+		if !m.Has(field) || slices.Contains(supported, path) || outputOnly(field) {
 			continue
 		}
 		if !slices.ContainsFunc(supported, func(s string) bool { return strings.HasPrefix(s, path+".") }) {
@@ -39,4 +40,10 @@ func checkFields(m protoreflect.Message, prefix string, supported []string) erro
 		}
 	}
 	return nil
+}
+
+// outputOnly reports whether Google ignores a field in requests. For satisfies_pzs only a comment says so.
+func outputOnly(field protoreflect.FieldDescriptor) bool {
+	behavior, _ := proto.GetExtension(field.Options(), annotations.E_FieldBehavior).([]annotations.FieldBehavior)
+	return slices.Contains(behavior, annotations.FieldBehavior_OUTPUT_ONLY) || field.Name() == "satisfies_pzs"
 }

@@ -17,6 +17,7 @@ const (
 	deadLetterLabel  = "pubsub.dead-letter-topic"
 	filterLabel      = "pubsub.filter"
 	retainAckedLabel = "pubsub.retain-acked"
+	backoffLabel     = "pubsub.backoff"
 	expireTimeLabel  = "pubsub.expire-time"
 )
 

@@ -41,6 +41,11 @@ func (routes *restRoutes) add(spec connect.Spec, d protoreflect.MethodDescriptor
 		http.MethodGet: rule.GetGet(), http.MethodPut: rule.GetPut(), http.MethodPost: rule.GetPost(),
 		http.MethodPatch: rule.GetPatch(), http.MethodDelete: rule.GetDelete(),
 	} {
+		// IAM's schema is generic. Pub/Sub binds it to its own resources, and reads policies with GET.
+		template = strings.Replace(template, "{resource=**}", "{resource=projects/*/*/*}", 1)
+		if d.Name() == "GetIamPolicy" {
+			method = http.MethodGet
+		}
 		if parts := pathTemplate.FindStringSubmatch(template); parts != nil {
 			field, resource, suffix := parts[1], strings.ReplaceAll(parts[2], "*", "[^/:]+"), parts[3]
 			*routes = append(*routes, restRoute{
@@ -61,16 +66,23 @@ func (routes restRoutes) match(r *http.Request) (live.Route, *model.Error) {
 			continue
 		}
 		if parts := route.path.FindStringSubmatch(r.URL.Path); parts != nil {
-			route.Value = parts[1]
+			route.Value, route.Query = parts[1], standardQuery(r.URL.RawQuery)
 			return route.Route, nil
 		}
 	}
-	for _, name := range iamMethods {
-		if strings.HasSuffix(r.URL.Path, ":"+strings.ToLower(name[:1])+name[1:]) {
-			return live.Route{}, model.Errorf(model.Unimplemented, "%v", unimplemented(iamService+"."+name))
+	return live.Route{}, model.Errorf(model.NotFound, "the Pub/Sub API has no route for %.10s %.400q", method, r.URL.Path)
+}
+
+// standardQuery escapes semicolons, which Google's Java client sends as part of a value, and
+// converts an update mask to the JSON form of its paths.
+func standardQuery(query string) string {
+	parameters := strings.Split(strings.ReplaceAll(query, ";", "%3B"), "&")
+	for i, p := range parameters {
+		if strings.HasPrefix(p, "updateMask=") || strings.HasPrefix(p, "update_mask=") {
+			parameters[i] = camelCase(p)
 		}
 	}
-	return live.Route{}, model.Errorf(model.NotFound, "the Pub/Sub API has no route for %.10s %.400q", method, r.URL.Path)
+	return strings.Join(parameters, "&")
 }
 
 // httpStatus is defined by google/rpc/code.proto. Other codes are internal server errors.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"time"
 
+	"cloud.google.com/go/iam/apiv1/iampb"
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
 	"connectrpc.com/connect/v2"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -32,13 +33,14 @@ type handlers map[protoreflect.Name]connect.ServerFunc
 // Adapter is the value for live.Config.Adapter.
 func (c Config) Adapter(backend live.Backend) live.Adapter {
 	s := &server{config: c, backend: backend}
-	implemented := handlers{"Publish": unary(s.publish)}
+	implemented := handlers{"Publish": unary(s.publish), "TestIamPermissions": unary(s.testIamPermissions)}
 	maps.Copy(implemented, s.adminHandlers())
 	maps.Copy(implemented, s.deliveryHandlers())
 
 	var methods []connect.Method
 	var routes restRoutes
-	for _, d := range methodsOf(pubsubpb.File_google_pubsub_v1_pubsub_proto, pubsubpb.File_google_pubsub_v1_schema_proto) {
+	for _, d := range methodsOf(pubsubpb.File_google_pubsub_v1_pubsub_proto, pubsubpb.File_google_pubsub_v1_schema_proto,
+		iampb.File_google_iam_v1_iam_policy_proto) {
 		method := s.method(d.FullName(), implemented[d.Name()])
 		method.Spec.Schema = d
 		if d.IsStreamingClient() {
@@ -47,16 +49,9 @@ func (c Config) Adapter(backend live.Backend) live.Adapter {
 		methods = append(methods, method)
 		routes.add(method.Spec, d)
 	}
-	for _, name := range iamMethods {
-		methods = append(methods, s.method(protoreflect.FullName(iamService+"."+name), nil))
-	}
-	return live.Adapter{Methods: methods, PathPrefix: restPrefix, Route: routes.match, WriteError: writeRESTError}
+	return live.Adapter{Methods: methods, PathPrefix: restPrefix, Route: routes.match, WriteError: writeRESTError,
+		Rewrite: standardJSON}
 }
-
-// Google serves IAM on the Pub/Sub endpoint, but defines it in another schema.
-const iamService = "google.iam.v1.IAMPolicy"
-
-var iamMethods = []string{"GetIamPolicy", "SetIamPolicy", "TestIamPermissions"}
 
 func methodsOf(files ...protoreflect.FileDescriptor) (all []protoreflect.MethodDescriptor) {
 	for _, file := range files {

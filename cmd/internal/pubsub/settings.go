@@ -2,6 +2,7 @@ package pubsub
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
@@ -41,8 +42,7 @@ func (c *subscriptionChange) convert(sub *pubsubpb.Subscription, fields fieldSet
 		"retain_acked_messages", "message_retention_duration", "expiration_policy.ttl",
 		"dead_letter_policy.dead_letter_topic", "dead_letter_policy.max_delivery_attempts",
 		"retry_policy.minimum_backoff", "retry_policy.maximum_backoff",
-		"push_config.", "bigquery_config.", "cloud_storage_config.", "bigtable_config.",
-		"state", "topic_message_retention_duration") // the last two are output only
+		"push_config.", "bigquery_config.", "cloud_storage_config.", "bigtable_config.")
 	wanted := func(field string) bool { return err == nil && (fields == nil || fields[field]) }
 	if wanted("labels") {
 		err = c.replace(sub.GetLabels())
@@ -105,6 +105,7 @@ func (c *subscriptionChange) setDeadLetterPolicy(policy *pubsubpb.DeadLetterPoli
 func (c *subscriptionChange) setRetryPolicy(policy *pubsubpb.RetryPolicy) error {
 	c.settings.MinBackoff, c.settings.MaxBackoff = noBackoff, noBackoff
 	if policy == nil {
+		c.set(backoffLabel, "")
 		return nil
 	}
 	least, minErr := minBackoffRange.parse("retry_policy.minimum_backoff", policy.GetMinimumBackoff())
@@ -116,7 +117,24 @@ func (c *subscriptionChange) setRetryPolicy(policy *pubsubpb.RetryPolicy) error 
 		return model.Invalid("retry_policy.minimum_backoff", "%v exceeds the maximum_backoff of %v", least, most)
 	}
 	c.settings.MinBackoff, c.settings.MaxBackoff = max(least, noBackoff), max(most, noBackoff)
+	c.set(backoffLabel, least.String()+" "+most.String())
 	return nil
+}
+
+// retryPolicyOf returns the policy as it was requested, unless a native update has changed it since.
+func retryPolicyOf(d *model.Subscription) *pubsubpb.RetryPolicy {
+	minText, maxText, _ := strings.Cut(d.Labels.Get(backoffLabel), " ")
+	least, minErr := time.ParseDuration(minText)
+	most, maxErr := time.ParseDuration(maxText)
+	if s := &d.Settings; minErr != nil || maxErr != nil ||
+		max(least, noBackoff) != s.MinBackoff || max(most, noBackoff) != s.MaxBackoff {
+		if least, most = s.MinBackoff, s.MaxBackoff; most <= noBackoff {
+			return nil
+		} else if least <= noBackoff {
+			least = 0
+		}
+	}
+	return &pubsubpb.RetryPolicy{MinimumBackoff: durationpb.New(least), MaximumBackoff: durationpb.New(most)}
 }
 
 // subscriptionProto describes a subscription by its native settings, so that it shows native
@@ -127,7 +145,7 @@ func subscriptionProto(d *model.Subscription, t *model.Topic) *pubsubpb.Subscrip
 		Name: d.Alias, Topic: topicNameOf(d), Labels: visibleLabels(d.Labels), Filter: settings.Filter,
 		AckDeadlineSeconds: int32(settings.AckDeadline / time.Second), EnableMessageOrdering: settings.KeyOrdered,
 		RetainAckedMessages: d.Labels.Get(retainAckedLabel) != "", State: pubsubpb.Subscription_ACTIVE,
-		PushConfig: &pubsubpb.PushConfig{}, ExpirationPolicy: &pubsubpb.ExpirationPolicy{},
+		PushConfig: &pubsubpb.PushConfig{}, ExpirationPolicy: &pubsubpb.ExpirationPolicy{}, RetryPolicy: retryPolicyOf(d),
 	}
 	if native, err := translateFilter(d.Labels.Get(filterLabel)); err == nil && native == settings.Filter {
 		out.Filter = d.Labels.Get(filterLabel)
@@ -144,14 +162,6 @@ func subscriptionProto(d *model.Subscription, t *model.Topic) *pubsubpb.Subscrip
 	if settings.MaxAttempts != 0 {
 		out.DeadLetterPolicy = &pubsubpb.DeadLetterPolicy{MaxDeliveryAttempts: int32(settings.MaxAttempts),
 			DeadLetterTopic: topicName(settings.DeadLetterTopic, d.Labels.Get(deadLetterLabel))}
-	}
-	if settings.MaxBackoff > noBackoff {
-		out.RetryPolicy = &pubsubpb.RetryPolicy{
-			MinimumBackoff: durationpb.New(0), MaximumBackoff: durationpb.New(settings.MaxBackoff),
-		}
-		if settings.MinBackoff > noBackoff {
-			out.RetryPolicy.MinimumBackoff = durationpb.New(settings.MinBackoff)
-		}
 	}
 	return out
 }

@@ -74,6 +74,7 @@ func (s *server) createSnapshot(ctx context.Context, req *pubsubpb.CreateSnapsho
 		return nil, err
 	}
 	source := &found.Subscription
+	s.recordActivity(ctx, source)
 	if found.Topic.Detached {
 		return nil, model.Errorf(model.FailedPrecondition, "the topic of %s was deleted", source.Alias)
 	}

@@ -6,6 +6,7 @@ import (
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -49,7 +50,19 @@ func (s *server) getSubscription(
 	if err != nil {
 		return nil, err
 	}
+	s.recordActivity(ctx, &found.Subscription)
 	return subscriptionProto(&found.Subscription, &found.Topic), nil
+}
+
+// recordActivity postpones a subscription's expiry if the caller is one of its subscribers. The
+// coordinator counts a heartbeat as use, although it refuses one without a session.
+func (s *server) recordActivity(ctx context.Context, d *model.Subscription) {
+	if d.Settings.ExpireWhenUnusedIn == 0 {
+		return
+	}
+	if rules, err := s.backend.Rules(ctx); err == nil && rules.Allow(auth.Consume, d.Ref()) {
+		s.cleanUp(ctx, &call.ExtendLease{Subscription: d.Ref(), Member: ackMember})
+	}
 }
 
 func (s *server) updateSubscription(
@@ -62,7 +75,7 @@ func (s *server) updateSubscription(
 	d := &found.Subscription
 	sub := subscriptionProto(d, &found.Topic)
 	fields, err := applyMask(sub, req.GetSubscription(), req.GetUpdateMask(),
-		"name", "topic", "filter", "enable_message_ordering", "state", "topic_message_retention_duration")
+		"name", "topic", "filter", "enable_message_ordering")
 	if err != nil {
 		return nil, err
 	}
@@ -88,6 +101,6 @@ func (s *server) modifyPushConfig(ctx context.Context, req *pubsubpb.ModifyPushC
 	if err := onlyFields(req, "subscription", "push_config."); err != nil {
 		return nil, err
 	}
-	_, err := s.lookup(ctx, "subscription", req.GetSubscription(), subscriptions)
+	_, err := s.getSubscription(ctx, &pubsubpb.GetSubscriptionRequest{Subscription: req.GetSubscription()})
 	return &emptypb.Empty{}, err
 }

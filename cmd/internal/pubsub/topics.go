@@ -19,7 +19,7 @@ var retentionRange = durationRange{least: 10 * time.Minute, most: 31 * day, unse
 
 // topicSettings converts the given fields of t, and adds their labels to patch.
 func topicSettings(t *pubsubpb.Topic, fields fieldSet, patch *labelPatch) (settings model.TopicSettings, err error) {
-	err = onlyFields(t, "name", "labels", "message_retention_duration", "message_storage_policy.", "state")
+	err = onlyFields(t, "name", "labels", "message_retention_duration", "message_storage_policy.")
 	if err == nil && fields["labels"] {
 		err = patch.replace(t.GetLabels())
 	}
@@ -88,7 +88,7 @@ func (s *server) updateTopic(ctx context.Context, req *pubsubpb.UpdateTopicReque
 		return nil, err
 	}
 	t := topicProto(name, &found.Topic)
-	fields, err := applyMask(t, req.GetTopic(), req.GetUpdateMask(), "name", "state")
+	fields, err := applyMask(t, req.GetTopic(), req.GetUpdateMask(), "name")
 	if err != nil {
 		return nil, err
 	}

@@ -84,7 +84,7 @@ func asideNames(f disk.FS) (names []string, n int, err error) {
 			n = max(n, k+1)
 			continue
 		}
-		if name == mountDir {
+		if name == mountDir || name == awsDir {
 			continue
 		}
 		if name == IdentityFile {

@@ -35,6 +35,7 @@ const (
 
 	temporarySuffix = ".tmp"
 	mountDir        = "lost+found" // in a folder where a file system is mounted; never touched
+	awsDir          = ".aws"       // in a data directory that is also a home directory; never touched
 )
 
 const wipeAdvice = "acknowledged data may be missing, so nothing was changed: move this data directory's contents " +
@@ -346,7 +347,7 @@ func KindOf(names []string) (kind FolderKind, foreign string) {
 		switch {
 		case plain == IdentityFile, holdsData(name):
 			return NodeFolder, ""
-		case name == mountDir, plain == reserveFile, IsAside(name):
+		case name == mountDir, name == awsDir, plain == reserveFile, IsAside(name):
 		case foreign == "":
 			kind, foreign = ForeignFolder, name
 		}

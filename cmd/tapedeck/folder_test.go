@@ -284,6 +284,25 @@ func TestANodeBeginsWhereAFileSystemIsMounted(t *testing.T) {
 	n.serve()
 }
 
+// The data directory of the Debian package is also its user's home.
+func TestAWSFilesStayInTheDataDirectory(t *testing.T) {
+	dir := t.TempDir()
+	aws := filepath.Join(dir, "n1", ".aws")
+	if err := os.MkdirAll(aws, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := fitForNode(filepath.Dir(aws)); err != nil {
+		t.Error(err)
+	}
+	n := lastOf(t, startTestCluster(t, 1, dir), dir)
+	if code, said := tapedeck(t, "", "node", "rebuild", "--yes", "--data", n.dir); code != 0 {
+		t.Fatalf("%d %s", code, said)
+	}
+	if _, err := os.Stat(aws); err != nil {
+		t.Errorf("after a rebuild: %v", err)
+	}
+}
+
 // TestEitherJournalEngineGoesOnWithTheOthersFolder: one node, started four times
 // with the engines in turns, stopped and killed. What was acknowledged is there
 // each time, and more is taken.

@@ -24,7 +24,7 @@ func limitMemory(flag byteSize, log *slog.Logger) (int64, error) {
 	if flag != 0 && flag < minMemory {
 		return 0, errors.New("--memory must be at least 256MiB")
 	}
-	limit := chooseMemory(uint64(flag), memlimit.FromSystem, memlimit.FromCgroup, log)
+	limit := chooseMemory(uint64(flag), memlimit.FromSystem, cgroupMemory(os.DirFS("/"), memlimit.FromCgroup), log)
 	if os.Getenv("GOGC") == "" {
 		tuneGC(0)
 	}

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
@@ -35,5 +36,37 @@ func TestTheLowestMemoryLimitApplies(t *testing.T) {
 	}
 	if _, err := limitMemory(512, slog.New(slog.DiscardHandler)); err == nil {
 		t.Error("--memory 512 was accepted")
+	}
+}
+
+func TestCgroupMemoryHigh(t *testing.T) {
+	const host, unit = "/ /sys/fs/cgroup", "/system.slice/tapedeck.service"
+	for name, c := range map[string]struct {
+		mount, group string
+		high         map[string]string // by directory below the mount point
+		want         uint64
+	}{
+		"own group":        {host, unit, map[string]string{unit: "500\n", "/system.slice": "max\n"}, 500},
+		"parent":           {host, unit, map[string]string{unit: "500\n", "/system.slice": "400\n"}, 400},
+		"above memory.max": {host, unit, map[string]string{unit: "2000\n"}, 1000},
+		"sibling":          {host, unit, map[string]string{"/system.slice/other.service": "5\n"}, 1000},
+		"namespace":        {host, "/", map[string]string{"": "300\n"}, 300},
+		"mounted subtree":  {"/pod /sys/fs/cgroup", "/pod/a", map[string]string{"/a": "200\n"}, 200},
+		"another subtree":  {"/pod /sys/fs/cgroup", "/pod2", map[string]string{"": "200\n"}, 1000},
+	} {
+		root := fstest.MapFS{
+			"proc/self/cgroup":    {Data: []byte("0::" + c.group + "\n")},
+			"proc/self/mountinfo": {Data: []byte("35 24 0:30 " + c.mount + " rw shared:9 - cgroup2 cgroup2 rw\n")},
+		}
+		for dir, text := range c.high {
+			root["sys/fs/cgroup"+dir+"/memory.high"] = &fstest.MapFile{Data: []byte(text)}
+		}
+		if got, err := cgroupMemory(root, memlimit.Limit(1000))(); got != c.want || err != nil {
+			t.Errorf("%s: got %d, %v; want %d", name, got, err, c.want)
+		}
+		unlimited := func() (uint64, error) { return 0, memlimit.ErrNoLimit }
+		if got, err := cgroupMemory(root, unlimited)(); c.want < 1000 && (got != c.want || err != nil) {
+			t.Errorf("%s without memory.max: got %d, %v; want %d", name, got, err, c.want)
+		}
 	}
 }

@@ -56,6 +56,10 @@ func TestCertsCreate(t *testing.T) {
 	expectExit(t, serve+" --tls-allow-plaintext", 2, "--tls-cert")
 	n2 := certs.NodeFiles(dir, "n2")
 	expectExit(t, fmt.Sprint(serve, " --tls-ca ", n2.CA, " --tls-cert ", n2.Cert, " --tls-key ", n2.Key), 1, "to node n2")
+	n1, alice := certs.NodeFiles(dir, "n1"), certs.ClientFiles(dir, "alice")
+	serve = fmt.Sprint(serve, " --tls-ca ", n1.CA, " --tls-cert ", n1.Cert, " --tls-key ", n1.Key)
+	expectExit(t, serve+" --tls-public-cert "+alice.Cert, 2, "given together")
+	expectExit(t, serve+" --tls-public-cert "+alice.Cert+" --tls-public-key "+alice.Key, 1, "names no host")
 }
 
 func TestPlaintextWarning(t *testing.T) {

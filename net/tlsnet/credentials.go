@@ -24,6 +24,9 @@ type Config struct {
 	// AllowPlaintext lets the node serve plaintext too, and use it with peers that have no TLS yet.
 	// Anyone can then act as a peer, so it is only for moving a running cluster to TLS.
 	AllowPlaintext bool
+	// PublicCert and PublicKey optionally name a second certificate, from any authority. Clients that
+	// dial one of its host names get it instead of the node certificate. Peers never do.
+	PublicCert, PublicKey string
 }
 
 // Credentials are a node's certificate and CA bundle. Methods that say so accept a nil
@@ -39,9 +42,9 @@ type Credentials struct {
 	plaintextConns    atomic.Int64
 
 	// Used by Watch only.
-	lastRead contents
-	logged   bool // the failure to load lastRead
-	warnedAt time.Time
+	lastRead                 nodeContents
+	logged                   bool // the failure to load lastRead
+	warnedAt, publicWarnedAt time.Time
 
 	mu      sync.Mutex
 	remotes map[*Conn]*remote
@@ -50,6 +53,17 @@ type Credentials struct {
 type nodeMaterial struct {
 	material
 	verified
+	public material
+}
+
+// nodeContents are the texts of all files of a Config.
+type nodeContents struct{ node, public contents }
+
+func (c Config) readAll() (text nodeContents, err error) {
+	if text.node, err = c.read(); err == nil {
+		text.public, err = c.publicFiles().read()
+	}
+	return text, err
 }
 
 // remote is the certificate at the other end of an open connection.
@@ -65,7 +79,7 @@ func Load(cfg Config, self model.NodeID, log *slog.Logger) (*Credentials, error)
 		return nil, errors.New("a node needs a certificate, a key and a CA bundle")
 	}
 	c := &Credentials{cfg: cfg, self: self, log: log, remotes: map[*Conn]*remote{}}
-	text, err := cfg.read()
+	text, err := cfg.readAll()
 	if err == nil {
 		err = c.install(text)
 	}
@@ -75,16 +89,24 @@ func Load(cfg Config, self model.NodeID, log *slog.Logger) (*Credentials, error)
 	return c, nil
 }
 
-func (c *Credentials) install(text contents) error {
-	m, err := c.cfg.parse(text)
+func (c *Credentials) install(text nodeContents) error {
+	m, err := c.cfg.parse(text.node)
 	if err != nil {
 		return err
+	}
+	if err := checkNodeFields(m.chain[0], c.self); err != nil {
+		return fmt.Errorf("%s: %w; issue a node certificate with tapedeck certs create or your own CA, "+
+			"and pass a certificate that is only for clients as --tls-public-cert", c.cfg.Cert, err)
 	}
 	v, err := verifyNode(m.chain, m.roots, c.self)
 	if err != nil {
 		return fmt.Errorf("verify %s with %s: %w", c.cfg.Cert, c.cfg.CA, err)
 	}
-	c.current.Store(&nodeMaterial{m, v})
+	public, err := c.cfg.parsePublic(text.public)
+	if err != nil {
+		return err
+	}
+	c.current.Store(&nodeMaterial{m, v, public})
 	return nil
 }
 
@@ -100,12 +122,19 @@ type Stats struct {
 	// HandshakeFailures and PlaintextConns count incoming connections, the latter only open ones.
 	HandshakeFailures uint64
 	PlaintextConns    int64
+	// PublicExpiry is zero without a public certificate.
+	PublicExpiry time.Time
 }
 
 // Stats returns the current values.
 func (c *Credentials) Stats() Stats {
 	m := c.current.Load()
-	return Stats{m.expiry, m.caExpiry, c.reloadFailing.Load(), c.handshakeFailures.Load(), c.plaintextConns.Load()}
+	s := Stats{Expiry: m.expiry, CAExpiry: m.caExpiry, ReloadFailing: c.reloadFailing.Load(),
+		HandshakeFailures: c.handshakeFailures.Load(), PlaintextConns: c.plaintextConns.Load()}
+	if m.public.pair != nil {
+		s.PublicExpiry = m.public.chain[0].NotAfter
+	}
+	return s
 }
 
 // Watch reloads changed files and closes connections that are no longer trusted, until ctx ends.
@@ -129,12 +158,12 @@ func (c *Credentials) poll() {
 }
 
 func (c *Credentials) reload() {
-	text, err := c.cfg.read()
+	text, err := c.cfg.readAll()
 	if text != c.lastRead {
 		c.lastRead, c.logged = text, false
 		return // the files may still be being written
 	}
-	if err == nil && text != c.current.Load().source {
+	if m := c.current.Load(); err == nil && text != (nodeContents{m.source, m.public.source}) {
 		if err = c.install(text); err == nil {
 			c.log.Info("reloaded the TLS files", "expires", c.current.Load().expiry)
 		}
@@ -179,7 +208,7 @@ func (c *Credentials) closeUntrusted() {
 	}
 }
 
-// warnOfExpiry logs hourly during the last tenth of the certificate's lifetime.
+// warnOfExpiry logs hourly during the last tenth of a certificate's lifetime.
 func (c *Credentials) warnOfExpiry() {
 	m := c.current.Load()
 	margin := m.expiry.Sub(m.chain[0].NotBefore) / 10
@@ -187,5 +216,13 @@ func (c *Credentials) warnOfExpiry() {
 		c.warnedAt = now
 		c.log.Warn("renew the TLS certificate: peers and clients reject this node once it or its CA expires",
 			"file", c.cfg.Cert, "expires", m.expiry, "ca_expires", m.caExpiry)
+	}
+	if m.public.pair == nil || time.Since(c.publicWarnedAt) < time.Hour {
+		return
+	}
+	if leaf := m.public.chain[0]; time.Until(leaf.NotAfter) < leaf.NotAfter.Sub(leaf.NotBefore)/10 {
+		c.publicWarnedAt = time.Now()
+		c.log.Warn("renew the public TLS certificate: clients reject this node once it expires",
+			"file", c.cfg.PublicCert, "expires", leaf.NotAfter)
 	}
 }

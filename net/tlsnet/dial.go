@@ -74,7 +74,7 @@ func (c *Credentials) DialPeer(dial DialFunc, peer model.NodeID, protocol string
 		m := c.current.Load()
 		other := &remote{roots: m.roots}
 		conn, err := connect(ctx, dial, network, address, &tls.Config{
-			MinVersion: tls.VersionTLS13, NextProtos: []string{protocol}, GetClientCertificate: m.present,
+			MinVersion: tls.VersionTLS13, NextProtos: []string{protocol, peerProtocol}, GetClientCertificate: m.present,
 			// VerifyConnection replaces the host name check with a check of the node id.
 			InsecureSkipVerify: true,
 			VerifyConnection: func(state tls.ConnectionState) (err error) {

@@ -2,7 +2,8 @@
 //
 // A node certificate has exactly one URI of the form tapedeck://node/ID among its subject
 // alternative names, and is valid for servers and clients. Any certificate without a tapedeck URI
-// is a client certificate, whose common name is the principal.
+// is a client certificate, whose common name is the principal. An optional public certificate identifies
+// a node to clients only, and gives no identity within the cluster.
 //
 // A node must:
 //  1. call Load, and run Watch until it stops;

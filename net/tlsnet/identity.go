@@ -68,10 +68,8 @@ func verify(chain []*x509.Certificate, roots *x509.CertPool) (v verified, err er
 	} else {
 		// A CA may copy a requested URI into a client certificate, so the URI is not enough.
 		usages = append(usages, x509.ExtKeyUsageServerAuth)
-		for _, usage := range usages { // Verify takes a certificate without usages to have all of them
-			if !slices.Contains(leaf.ExtKeyUsage, usage) {
-				return verified{}, errors.New("incompatible key usage; nodes need serverAuth and clientAuth")
-			}
+		if err := checkNodeUsages(leaf); err != nil {
+			return verified{}, err
 		}
 	}
 	var paths [][]*x509.Certificate
@@ -114,15 +112,40 @@ func nodeOf(cert *x509.Certificate) (id model.NodeID, err error) {
 	return id, nil
 }
 
+// checkNodeUsages is needed because Verify takes a certificate without usages to have all of them.
+func checkNodeUsages(leaf *x509.Certificate) error {
+	var missing []string
+	if !slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth) {
+		missing = append(missing, "serverAuth")
+	}
+	if !slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageClientAuth) {
+		missing = append(missing, "clientAuth")
+	}
+	if missing == nil {
+		return nil
+	}
+	return fmt.Errorf("the certificate's extended key usage lacks %s; nodes need serverAuth and clientAuth",
+		strings.Join(missing, " and "))
+}
+
+// checkNodeFields checks what a certificate needs to be a node's, apart from its issuer and validity period.
+func checkNodeFields(leaf *x509.Certificate, want model.NodeID) error {
+	switch id, err := nodeOf(leaf); {
+	case err != nil:
+		return err
+	case id == "":
+		return fmt.Errorf("not a node certificate: it lacks the subject alternative name URI:%s", NodeURI(want))
+	case want != "" && id != want:
+		return fmt.Errorf("the certificate belongs to node %s, not to node %s", id, want)
+	}
+	return checkNodeUsages(leaf)
+}
+
 // verifyNode checks that a chain belongs to the given node, or to any node if want is empty.
 func verifyNode(chain []*x509.Certificate, roots *x509.CertPool, want model.NodeID) (verified, error) {
 	v, err := verify(chain, roots)
-	switch {
-	case err != nil:
-	case v.Node == "":
-		err = fmt.Errorf("not a node certificate: it lacks the subject alternative name URI:%s", NodeURI(want))
-	case want != "" && v.Node != want:
-		err = fmt.Errorf("the certificate belongs to node %s, not to node %s", v.Node, want)
+	if err == nil {
+		err = checkNodeFields(chain[0], want)
 	}
 	return v, err
 }

@@ -82,9 +82,9 @@ func (s *serverConn) handshake(first []byte) (net.Conn, error) {
 	m := s.credentials.current.Load()
 	other := &remote{roots: m.roots}
 	conn := newConn(s.Conn, tls.Server, &tls.Config{
-		Certificates: []tls.Certificate{*m.pair},
-		NextProtos:   []string{HTTP2, HTTP1},
-		MinVersion:   tls.VersionTLS12,
+		GetCertificate: m.certificateFor,
+		NextProtos:     []string{HTTP2, HTTP1},
+		MinVersion:     tls.VersionTLS12,
 		CipherSuites: []uint16{ // those of TLS 1.2 that HTTP/2 allows
 			tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
 			tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,

@@ -66,6 +66,10 @@ func (n *Node) watchCredentials() {
 			ConstLabels: prometheus.Labels{"certificate": certificate},
 		}
 	}
+	if n.cfg.TLS.PublicCert != "" {
+		registry.MustRegister(
+			prometheus.NewGaugeFunc(expiry("public"), func() float64 { return float64(c.Stats().PublicExpiry.Unix()) }))
+	}
 	registry.MustRegister(
 		prometheus.NewGaugeFunc(expiry("node"), func() float64 { return float64(c.Stats().Expiry.Unix()) }),
 		prometheus.NewGaugeFunc(expiry("ca"), func() float64 { return float64(c.Stats().CAExpiry.Unix()) }),

@@ -22,6 +22,11 @@ type serverAuthFlags struct {
 	OIDCClaim        string `help:"Claim that names the principal (default: sub)." placeholder:"NAME"`
 
 	MaxLag time.Duration `name:"auth-max-lag" help:"Time a disconnected node trusts its permissions (default: 30s)."`
+
+	OIDCCAFile        string `name:"oidc-ca" help:"Authorities of the issuer's TLS certificate." placeholder:"FILE"`
+	OIDCJWKSURL       string `name:"oidc-jwks-url" help:"The issuer's key set; replaces discovery." placeholder:"URL"`
+	OIDCJWKSTokenFile string `name:"oidc-jwks-token-file" help:"Bearer token for --oidc-jwks-url." placeholder:"FILE"`
+	OIDCTrustEmail    bool   `help:"Accept the email claim of tokens that do not say whether it is verified."`
 }
 
 // authConfig returns nil if no authentication flag is set.
@@ -38,7 +43,8 @@ func (c *serveCmd) validateAuth() error {
 		return errors.New("--pprof has no authentication, so with --admin-token-file it must be a loopback address")
 	}
 	return errors.Join(checkTokenPath("--admin-token-file", c.AdminTokenFile),
-		checkTokenPath("--monitor-token-file", c.MonitorTokenFile))
+		checkTokenPath("--monitor-token-file", c.MonitorTokenFile),
+		checkTokenPath("--oidc-jwks-token-file", c.OIDCJWKSTokenFile))
 }
 
 // tokenLike matches the cluster's tokens, JWTs, and random bytes in hexadecimal or padded base64.

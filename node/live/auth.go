@@ -33,6 +33,12 @@ type AuthConfig struct {
 	// MaxLag is how long the node uses its copy of the policy without reaching the metadata leader.
 	// The default is 30 seconds.
 	MaxLag time.Duration
+	// OIDCCAFile holds the authorities of the issuer's TLS certificate; the default is the system's.
+	// OIDCJWKSURL is the URL of the issuer's keys and replaces discovery. OIDCJWKSTokenFile holds a
+	// bearer token for that URL. Both files are read for each request.
+	OIDCCAFile, OIDCJWKSURL, OIDCJWKSTokenFile string
+	// OIDCTrustEmail accepts the claim "email" of a token that does not say whether it is verified.
+	OIDCTrustEmail bool
 }
 
 const (
@@ -113,8 +119,10 @@ func (cfg *Config) loadAuth() error {
 	redactor := audit.Redactor{Secrets: a.secrets}
 	cfg.Log = slog.New(redactor.Handler(cfg.Log.Handler()))
 	log := cfg.Log.With("node", cfg.ID)
-	if err == nil && c.OIDCIssuer+c.OIDCAudience+c.OIDCClaim != "" {
-		a.oidc, err = authn.NewOIDC(c.OIDCIssuer, c.OIDCAudience, c.OIDCClaim, log)
+	oidc := authn.OIDCConfig{Issuer: c.OIDCIssuer, Audience: c.OIDCAudience, Claim: c.OIDCClaim, CAFile: c.OIDCCAFile,
+		JWKSURL: c.OIDCJWKSURL, JWKSTokenFile: c.OIDCJWKSTokenFile, TrustEmail: c.OIDCTrustEmail}
+	if err == nil && oidc != (authn.OIDCConfig{}) {
+		a.oidc, err = authn.NewOIDC(oidc, log)
 	}
 	a.audit, cfg.auth = audit.New(log.Handler(), redactor), a
 	return err

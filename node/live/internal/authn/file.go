@@ -3,6 +3,7 @@
 package authn
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -36,21 +37,9 @@ func (f *TokenFile) Contains(h auth.Hash) bool {
 
 // Load reads the file and reports whether its tokens changed. After an error the earlier tokens stay valid.
 func (f *TokenFile) Load() (changed bool, err error) {
-	// Opening a named pipe would block, and a pipe cannot be read again.
-	if info, err := os.Stat(f.Path); err == nil && !info.Mode().IsRegular() {
-		return false, fmt.Errorf("%s is not a regular file", f.Path)
-	}
-	file, err := os.Open(f.Path)
+	text, err := readFile(f.Path, maxFileBytes)
 	if err != nil {
 		return false, err
-	}
-	defer func() { _ = file.Close() }()
-	text, err := io.ReadAll(io.LimitReader(file, maxFileBytes+1))
-	if err != nil {
-		return false, err
-	}
-	if len(text) > maxFileBytes {
-		return false, fmt.Errorf("%s is larger than %d bytes", f.Path, maxFileBytes)
 	}
 	const advice = "create one with: openssl rand -hex 32"
 	var hashes []auth.Hash
@@ -71,4 +60,24 @@ func (f *TokenFile) Load() (changed bool, err error) {
 	f.tokens.Store(&tokens)
 	old := f.hashes.Swap(&hashes)
 	return old == nil || !slices.Equal(*old, hashes), nil
+}
+
+func readFile(path string, maxBytes int) ([]byte, error) {
+	if strings.Contains(path, "-----BEGIN") { // an error from Open would print it
+		return nil, errors.New("expected the name of a file, but got PEM text")
+	}
+	// Opening a named pipe would block, and a pipe cannot be read again.
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return nil, fmt.Errorf("%s is not a regular file", path)
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = file.Close() }()
+	text, err := io.ReadAll(io.LimitReader(file, int64(maxBytes)+1))
+	if len(text) > maxBytes {
+		return nil, fmt.Errorf("%s is larger than %d bytes", path, maxBytes)
+	}
+	return text, err
 }

@@ -1,92 +1,150 @@
 package authn
 
 import (
-	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
-	"sync"
-	"sync/atomic"
-	"time"
+	"strings"
+
+	"github.com/go-jose/go-jose/v4"
 )
 
 const (
-	fetchInterval    = 250 * time.Millisecond
-	fetchTimeout     = 3 * time.Second
 	maxDocumentBytes = 1 << 20
 	maxRedirects     = 5
 )
 
-// issuerTransport fetches the issuer's documents for go-oidc. That library fetches the keys after
-// every bad signature, so the transport paces the requests. During an outage it repeats the last response.
-type issuerTransport struct {
-	log     *slog.Logger
-	client  *http.Client
-	failing atomic.Bool
-
-	mu      sync.Mutex
-	url     string // of the last request
-	fetched time.Time
-	body    []byte // of the last successful response from url
-}
-
 var errInsecureURL = errors.New("the issuer refers to a URL without https")
 
-func secureURL(u *url.URL) bool {
+func secureURL(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil {
+		return false
+	}
 	loopback := u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
 	return u.Host != "" && u.User == nil && (u.Scheme == "https" || u.Scheme == "http" && loopback)
 }
 
-func newIssuerTransport(log *slog.Logger) *issuerTransport {
-	return &issuerTransport{log: log, client: &http.Client{Timeout: fetchTimeout,
-		CheckRedirect: func(req *http.Request, via []*http.Request) error {
-			if !secureURL(req.URL) {
-				return errInsecureURL
-			}
-			if len(via) > maxRedirects {
-				return http.ErrUseLastResponse
-			}
-			return nil
-		}}}
+// issuer downloads an issuer's keys. It is not safe for concurrent use.
+type issuer struct {
+	OIDCConfig
+	discovered string // the URL of the key set
 }
 
-// RoundTrip implements http.RoundTripper.
-func (t *issuerTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.url == req.URL.String() {
-		time.Sleep(fetchInterval - time.Since(t.fetched))
-	} else {
-		t.url, t.body = req.URL.String(), nil
+// fetchKeys repeats the discovery after a failure, because the key set may have moved.
+func (i *issuer) fetchKeys(ctx context.Context) (keys []jose.JSONWebKey, err error) {
+	if i.JWKSURL != "" {
+		return i.getKeys(ctx, i.JWKSURL)
 	}
-	body, err := t.fetch(req)
-	t.fetched = time.Now()
-	if wasFailing := t.failing.Swap(err != nil); err == nil {
-		t.body = body
-	} else if !wasFailing {
-		t.log.Warn("a request to the OIDC issuer failed", "url", req.URL.Redacted(), "error", err)
+	if i.discovered != "" {
+		if keys, err = i.getKeys(ctx, i.discovered); err == nil {
+			return keys, nil
+		}
 	}
-	if t.body == nil {
+	var found struct {
+		Issuer  string `json:"issuer"`
+		JWKSURL string `json:"jwks_uri"`
+	}
+	switch failure := i.get(ctx, strings.TrimSuffix(i.Issuer, "/")+"/.well-known/openid-configuration", &found); {
+	case err != nil && (failure != nil || found.JWKSURL == i.discovered):
+		return nil, err
+	case failure != nil:
+		return nil, failure
+	case found.Issuer != i.Issuer:
+		return nil, fmt.Errorf("discovery names the issuer %.200q; --oidc-issuer must match it exactly", found.Issuer)
+	}
+	i.discovered = found.JWKSURL
+	return i.getKeys(ctx, i.discovered)
+}
+
+// getKeys skips the keys that cannot verify a signature here, as RFC 7517, section 5 recommends.
+func (i *issuer) getKeys(ctx context.Context, address string) (keys []jose.JSONWebKey, err error) {
+	var set struct {
+		Keys []json.RawMessage `json:"keys"`
+	}
+	if err := i.get(ctx, address, &set); err != nil {
 		return nil, err
 	}
-	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(t.body)), Request: req}, nil
+	if set.Keys == nil {
+		return nil, fmt.Errorf("get %.200q: the response is not a key set", address)
+	}
+	for _, text := range set.Keys {
+		var key jose.JSONWebKey
+		if key.UnmarshalJSON(text) == nil && key.IsPublic() && key.Use != "enc" {
+			keys = append(keys, key)
+		}
+	}
+	return keys, nil
 }
 
-func (t *issuerTransport) fetch(req *http.Request) ([]byte, error) {
-	if !secureURL(req.URL) {
-		return nil, errInsecureURL
+// get decodes a JSON document.
+func (i *issuer) get(ctx context.Context, address string, document any) error {
+	if !secureURL(address) {
+		return errInsecureURL
 	}
-	res, err := t.client.Do(req)
+	client, header, err := i.newClient()
 	if err != nil {
-		return nil, err
+		return err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, http.NoBody)
+	if err != nil {
+		return err
+	}
+	req.Header = header
+	res, err := client.Do(req)
+	if err != nil {
+		return err
 	}
 	defer func() { _ = res.Body.Close() }()
 	if res.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("HTTP status %d", res.StatusCode)
+		return fmt.Errorf("get %.200q: HTTP status %d", address, res.StatusCode)
 	}
-	return io.ReadAll(http.MaxBytesReader(nil, res.Body, maxDocumentBytes))
+	if err := json.NewDecoder(io.LimitReader(res.Body, maxDocumentBytes)).Decode(document); err != nil {
+		return fmt.Errorf("get %.200q: the response is not the expected JSON: %w", address, err)
+	}
+	return nil
+}
+
+// newClient reads the files for each request, because Kubernetes replaces them while a pod runs.
+func (i *issuer) newClient() (*http.Client, http.Header, error) {
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+	if i.CAFile != "" {
+		text, err := readFile(i.CAFile, maxDocumentBytes)
+		if err != nil {
+			return nil, nil, fmt.Errorf("--oidc-ca: %w", err)
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
+			return nil, nil, fmt.Errorf("--oidc-ca: %s contains no certificate in PEM format", i.CAFile)
+		}
+	}
+	header := http.Header{}
+	if i.JWKSTokenFile != "" {
+		text, err := readFile(i.JWKSTokenFile, maxFileBytes)
+		if err != nil {
+			return nil, nil, fmt.Errorf("--oidc-jwks-token-file: %w", err)
+		}
+		header.Set("Authorization", "Bearer "+strings.TrimSpace(string(text)))
+	}
+	return &http.Client{Transport: transport, CheckRedirect: checkRedirect}, header, nil
+}
+
+func checkRedirect(req *http.Request, via []*http.Request) error {
+	if !secureURL(req.URL.String()) {
+		return errInsecureURL
+	}
+	if len(via) > maxRedirects {
+		return http.ErrUseLastResponse
+	}
+	if req.URL.Host != via[0].URL.Host { // net/http would keep it for subdomains and other ports
+		req.Header.Del("Authorization")
+	}
+	return nil
 }

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
-	"net/url"
 	"sync"
 	"time"
 
@@ -18,35 +16,56 @@ import (
 )
 
 const (
-	// keyLifetime bounds how long a key is accepted after the issuer has withdrawn it.
-	keyLifetime   = 5 * time.Minute
 	maxTokenBytes = 16 << 10
 	maxVerified   = 10_000
 )
 
+// OIDCConfig holds the OIDC settings of live.AuthConfig, which describes them.
+type OIDCConfig struct {
+	Issuer, Audience, Claim        string
+	CAFile, JWKSURL, JWKSTokenFile string
+	TrustEmail                     bool
+}
+
+func (c OIDCConfig) validate() error {
+	switch {
+	case c.Issuer == "" || c.JWKSURL == "" && !secureURL(c.Issuer):
+		return errors.New("the OIDC issuer must be an https URL, or an http URL on loopback")
+	case c.Audience == "":
+		return errors.New("OIDC needs an audience; otherwise tokens for other applications would be accepted")
+	case c.JWKSURL != "" && !secureURL(c.JWKSURL):
+		return errors.New("--oidc-jwks-url must be an https URL, or an http URL on loopback")
+	case c.JWKSTokenFile != "" && c.JWKSURL == "":
+		return errors.New("--oidc-jwks-token-file needs --oidc-jwks-url, the only URL that gets the token")
+	case c.TrustEmail && c.Claim != "email":
+		return errors.New("--oidc-trust-email needs --oidc-claim email")
+	}
+	_, _, err := (&issuer{OIDCConfig: c}).newClient()
+	return err
+}
+
 // OIDC verifies the JWTs of one issuer. It contacts the issuer on first use, so a node can start
 // during an outage of the issuer. It is safe for concurrent use.
 type OIDC struct {
-	issuer, audience, claim string
-	transport               *issuerTransport
+	cfg  OIDCConfig
+	keys *keyCache
 
 	mu          sync.Mutex
-	provider    *oidc.Provider
-	retryAt     time.Time // of the discovery
-	verifier    *oidc.IDTokenVerifier
-	keysExpire  time.Time
-	knownTokens map[auth.Hash]auth.Caller // saves a signature check per request
+	knownTokens map[auth.Hash]knownToken // saves a signature check per request
+}
+
+type knownToken struct {
+	caller auth.Caller
+	until  time.Time // when the keys that verified it expire
 }
 
 // NewOIDC returns a verifier that takes the principal from a claim, by default "sub".
-func NewOIDC(issuer, audience, claim string, log *slog.Logger) (*OIDC, error) {
-	if u, err := url.Parse(issuer); err != nil || !secureURL(u) {
-		return nil, errors.New("the OIDC issuer must be an https URL, or an http URL on loopback")
+func NewOIDC(cfg OIDCConfig, log *slog.Logger) (*OIDC, error) {
+	if err := cfg.validate(); err != nil {
+		return nil, err
 	}
-	if audience == "" {
-		return nil, errors.New("OIDC needs an audience; otherwise tokens for other applications would be accepted")
-	}
-	return &OIDC{issuer: issuer, audience: audience, claim: cmp.Or(claim, "sub"), transport: newIssuerTransport(log)}, nil
+	cfg.Claim = cmp.Or(cfg.Claim, "sub")
+	return &OIDC{cfg: cfg, keys: newKeyCache(cfg, log), knownTokens: map[auth.Hash]knownToken{}}, nil
 }
 
 // Verify returns the caller that a token identifies. The result may come from a cache, so the
@@ -56,26 +75,19 @@ func (o *OIDC) Verify(ctx context.Context, token string, hash auth.Hash) (auth.C
 		return auth.Caller{}, auth.InvalidToken()
 	}
 	o.mu.Lock()
-	o.prepare()
-	verifier := o.verifier
-	caller, known := o.knownTokens[hash]
+	known := o.knownTokens[hash]
 	o.mu.Unlock()
-	switch {
-	case known:
-		return caller, nil
-	case verifier == nil:
-		return caller, issuerUnavailable()
+	if time.Now().Before(known.until) {
+		return known.caller, nil
 	}
-	parsed, err := verifier.Verify(ctx, token)
-	if _, expired := errors.AsType[*oidc.TokenExpiredError](err); expired {
-		return caller, model.Errorf(model.Unauthenticated, "the token has expired")
-	} else if err != nil && o.transport.failing.Load() {
-		return caller, issuerUnavailable()
-	} else if err != nil { // the library's message quotes parts of the token
-		return caller, model.Errorf(model.Unauthenticated,
-			"the OIDC token has an invalid signature, issuer, audience or start time")
+	check := &signatureCheck{cache: o.keys}
+	config := &oidc.Config{ClientID: o.cfg.Audience, SupportedSigningAlgs: algorithms[string]()}
+	parsed, err := oidc.NewVerifier(o.cfg.Issuer, check, config).Verify(ctx, token)
+	if err != nil {
+		return auth.Caller{}, o.refusal(check, err)
 	}
-	if caller, err = o.callerOf(parsed); err != nil {
+	caller, err := o.callerOf(parsed)
+	if err != nil {
 		return caller, model.Errorf(model.Unauthenticated, "%v", err)
 	}
 	o.mu.Lock()
@@ -83,45 +95,54 @@ func (o *OIDC) Verify(ctx context.Context, token string, hash auth.Hash) (auth.C
 	if len(o.knownTokens) >= maxVerified {
 		clear(o.knownTokens)
 	}
-	if verifier == o.verifier {
-		o.knownTokens[hash] = caller
-	}
+	o.knownTokens[hash] = knownToken{caller, check.signer.expires}
 	return caller, nil
 }
 
-// prepare discovers the issuer and discards old keys. The caller holds mu.
-func (o *OIDC) prepare() {
-	if time.Now().Before(o.keysExpire) || time.Now().Before(o.retryAt) {
-		return
+// refusal replaces the library's error, which quotes parts of the token.
+func (o *OIDC) refusal(check *signatureCheck, err error) *model.Error {
+	switch _, expired := errors.AsType[*oidc.TokenExpiredError](err); {
+	case check.unavailable:
+		return &model.Error{Code: model.Unavailable, RetryAfter: time.Second,
+			Message: "this node cannot get the keys of the OIDC issuer"}
+	case check.signer == nil:
+		return model.Errorf(model.Unauthenticated, "the OIDC token has an invalid signature")
+	case expired:
+		return model.Errorf(model.Unauthenticated, "the token has expired")
 	}
-	ctx := oidc.ClientContext(context.Background(), &http.Client{Transport: o.transport})
-	if o.provider == nil {
-		var err error
-		if o.provider, err = oidc.NewProvider(ctx, o.issuer); err != nil {
-			o.transport.log.Warn("OIDC discovery failed", "issuer", o.issuer, "error", err)
-			o.retryAt = time.Now().Add(time.Second)
-			return
-		}
-	}
-	o.verifier = o.provider.VerifierContext(ctx, &oidc.Config{ClientID: o.audience})
-	o.keysExpire, o.knownTokens = time.Now().Add(keyLifetime), map[auth.Hash]auth.Caller{}
+	return model.Errorf(model.Unauthenticated, "the OIDC token needs the issuer %q, the audience %q and a start time "+
+		"in the past", o.cfg.Issuer, o.cfg.Audience)
 }
 
 func (o *OIDC) callerOf(token *oidc.IDToken) (auth.Caller, error) {
 	var claims map[string]any
 	_ = token.Claims(&claims) // a missing claim is reported below
-	name, _ := claims[o.claim].(string)
+	name, _ := claims[o.cfg.Claim].(string)
 	if auth.ValidatePrincipal(auth.OIDCPrefix+name) != nil {
-		return auth.Caller{}, fmt.Errorf("the OIDC token has no usable %q claim", o.claim)
+		return auth.Caller{}, fmt.Errorf("the OIDC token has no usable %q claim", o.cfg.Claim)
 	}
-	if verified, _ := claims["email_verified"].(bool); o.claim == "email" && !verified {
-		return auth.Caller{}, errors.New("the OIDC token's email address is not verified")
+	if o.cfg.Claim == "email" {
+		if err := o.checkEmail(claims); err != nil {
+			return auth.Caller{}, err
+		}
 	}
 	expires := token.Expiry.Sub(time.Unix(0, 0)) // saturates, unlike UnixNano
 	return auth.Caller{Principal: auth.OIDCPrefix + name, Expires: model.Wall(expires)}, nil
 }
 
-func issuerUnavailable() *model.Error {
-	return &model.Error{Code: model.Unavailable, RetryAfter: time.Second,
-		Message: "this node cannot get the keys of the OIDC issuer"}
+// checkEmail also reads Microsoft Entra's claim for a verified domain, and booleans that are sent as strings.
+func (o *OIDC) checkEmail(claims map[string]any) error {
+	for _, name := range []string{"email_verified", "xms_edov"} {
+		switch claims[name] {
+		case true, "true":
+			return nil
+		case nil:
+		default:
+			return errors.New("the OIDC token's email address is not verified")
+		}
+	}
+	if !o.cfg.TrustEmail {
+		return errors.New("the OIDC token does not say that its email address is verified; see --oidc-trust-email")
+	}
+	return nil
 }

@@ -28,6 +28,10 @@ func TestUnsafeConfigurationsAreRefused(t *testing.T) {
 		"at least 32":           func(c *live.Config) { c.Auth.MonitorTokenFile = tempFile(t, "hunter2") },
 		"not a regular file":    func(c *live.Config) { c.Auth.AdminTokenFile = t.TempDir() },
 		"needs an audience":     func(c *live.Config) { c.Auth.OIDCIssuer = "http://127.0.0.1" },
+		"--oidc-ca":             withOIDC(live.AuthConfig{OIDCCAFile: tempFile(t, "text")}),
+		"--oidc-jwks-url must":  withOIDC(live.AuthConfig{OIDCJWKSURL: "ftp://127.0.0.1"}),
+		"needs --oidc-jwks-url": withOIDC(live.AuthConfig{OIDCJWKSTokenFile: tempFile(t, adminToken)}),
+		"needs --oidc-claim":    withOIDC(live.AuthConfig{OIDCTrustEmail: true}),
 		"must be an https URL":  func(c *live.Config) { c.Auth.OIDCAudience = "tapedeck" },
 	} {
 		_, err := livetest.NewWith(t.TempDir(), 3, livetest.Options{TLS: true, Configure: func(c *live.Config) {
@@ -116,5 +120,12 @@ func TestDebugLogOmitsMisplacedToken(t *testing.T) {
 	check(t, c.admin.SetQuota(t.Context(), &tapedeckv1.Quota{Principal: token}), connect.CodeInvalidArgument)
 	if text := log.String(); strings.Contains(text, token) || !strings.Contains(text, "call failed") {
 		t.Error(text)
+	}
+}
+
+func withOIDC(a live.AuthConfig) func(*live.Config) {
+	return func(c *live.Config) {
+		a.AdminTokenFile, a.OIDCIssuer, a.OIDCAudience = c.Auth.AdminTokenFile, "http://127.0.0.1", "tapedeck"
+		c.Auth = &a
 	}
 }

@@ -231,7 +231,7 @@ func (s *Shard) endMember(m *member) {
 func (m *member) Now() model.Mono { return m.s.now.Mono }
 
 // Wall implements group.Host.
-func (m *member) Wall() model.Wall { return m.s.now.Wall }
+func (m *member) Wall() model.Wall { return m.s.clock.Steady(m.s.now) }
 
 // WallTrusted implements group.Host.
 func (m *member) WallTrusted() bool { return m.s.wallTrusted() }

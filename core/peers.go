@@ -104,7 +104,7 @@ func (h *header) Code(c *wire.Codec) {
 
 // header is of a packet to the given incarnation.
 func (s *Shard) header(to model.Incarnation) header {
-	return header{from: s.self, to: to, wall: s.now.Wall, base: s.journal.base, durable: s.journal.durable,
+	return header{from: s.self, to: to, wall: s.clock.Steady(s.now), base: s.journal.base, durable: s.journal.durable,
 		low: s.diskLow, stopping: s.stopping || s.disk.hangs, version: s.upgrade.Directory().InUse}
 }
 
@@ -459,27 +459,6 @@ func (s *Shard) peerDown(n model.NodeID) {
 		s.plan(m)
 	}
 	s.gate.PeerDown(n)
-}
-
-// wallTrusted compares this node's wall clock with the median of all nodes heard
-// of lately. Of an even number both middle ones count: with two nodes nobody can
-// tell whose clock is off, so neither trusts its own. A clock heard of is taken to
-// have gone on since by the monotonic one: a jump of this node's own shows at once.
-func (s *Shard) wallTrusted() bool {
-	skews := make([]int64, 1, 8)
-	for _, p := range s.peers {
-		if s.reachable(p) {
-			skews = append(skews, int64(p.wall)+int64(s.now.Mono.Sub(p.heard))-int64(s.now.Wall))
-		}
-	}
-	slices.Sort(skews)
-	for _, median := range [2]int64{skews[(len(skews)-1)/2], skews[len(skews)/2]} {
-		if max(median, -median) > int64(s.cfg.Timing.MaxSkew) {
-			s.cfg.Probe.Hit(probe.ClockNotTrusted)
-			return false
-		}
-	}
-	return true
 }
 
 func (s *Shard) reachable(p *peer) bool {

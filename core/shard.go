@@ -76,6 +76,7 @@ type Shard struct {
 	asked   map[askKey]group.Ref
 
 	placement placement
+	clock     wallClock
 	overload  overload
 
 	lives   lives
@@ -164,6 +165,7 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 	if s.refused != "" {
 		return nil
 	}
+	s.watchClock()
 	switch ev := ev.(type) {
 	case Start:
 		s.start(&ev.Recovered)
@@ -333,6 +335,7 @@ func (s *Shard) tick() {
 	for _, p := range s.peers {
 		s.advanceReadWindow(p)
 	}
+	s.clockTick()
 	s.journalTick()
 	s.lookAtDisk()
 	if now >= s.livesAt {

@@ -82,6 +82,7 @@ type Load struct {
 	PacketsDamaged                          uint64 // arrived so from other nodes, and were dropped; since the start
 	DiskLow                                 bool   // publishes are refused
 	DiskHangs                               bool   // it completes nothing: others are to lead
+	ClockUntrusted                          bool   // the wall clock stepped or differs from the peers', so nothing ages
 	Unfit                                   bool   // it cannot use the cluster's object store, and avoids leadership
 	Behind                                  bool   // … since segments are not written fast enough
 
@@ -97,7 +98,7 @@ func (s *Shard) Load() Load {
 		Checkpoints: s.journal.checkpoints, Damaged: s.damage.found, Repaired: s.damage.repaired,
 		Unrepaired: s.damage.unrepaired, Scrubbed: s.scrub.bytes, PacketsDamaged: s.packetsDamaged,
 		DiskLow: s.diskLow, DiskHangs: s.disk.hangs, Unfit: s.fitness.unfit, Behind: s.behind}
-	l.RecentBytes = s.RecentBytes()
+	l.RecentBytes, l.ClockUntrusted = s.RecentBytes(), !s.awaitsPeerClocks() && !s.wallTrusted()
 	l.PacketsTooNew = s.packetsTooNew
 	l.SupportedVersion, l.PreparedVersion = s.cfg.MaxVersion, s.upgrade.Advertisement().Prepared
 	if s.meta != nil {

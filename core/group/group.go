@@ -86,11 +86,18 @@ func Note(h Host, text string) {
 	}
 }
 
+// StepWatcher is a Host that compares its wall clock with its monotonic clock.
+type StepWatcher interface {
+	// LastForwardStep returns the wall time at which the last forward step was accepted, or 0.
+	LastForwardStep() model.Wall
+}
+
 // Host is what a Machine may ask for. Calls take effect in order.
 type Host interface {
 	Now() model.Mono
-	// Wall is this node's wall clock; WallTrusted is false while it differs from
-	// the median of its peers' by more than the allowed skew.
+	// Wall is this node's wall clock, without a step that it has not accepted yet.
+	// WallTrusted is false during such a step, and while the clock differs from the
+	// median of its peers' by more than the allowed skew.
 	Wall() model.Wall
 	WallTrusted() bool
 	// WallShared says that there are others whose clocks this one was compared with.

@@ -5,14 +5,18 @@
 // Invariants
 //   - Time never falls along a log.
 //   - Nothing grows old by a step of a wall clock. While the leader's differs from
-//     the others', and after one that nobody else could judge, entries get the last
+//     the others', and after a step against its monotonic clock, entries get the last
 //     good time and as much more as the leader's monotonic clock ran since; the step
 //     from there back to the wall clock, be it of days, is no age.
+//   - A log that is ahead of the wall clock goes on by the monotonic clock, a little
+//     slower, until the wall clock has caught up.
 //
 // Units: nanoseconds, model.Wall in the log, model.Mono at a leader.
 package logtime
 
 import (
+	"time"
+
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -43,11 +47,19 @@ func (c *Clock) Code(w *wire.Codec) {
 	w.Bool(&c.Untrusted)
 }
 
+const (
+	// A log that is ahead of the wall clock runs slower by one part in catchUpShare.
+	catchUpShare = 10
+	// recordAheadEvery is how much of such a log's time a change of leader may lose.
+	recordAheadEvery = model.Wall(5 * time.Minute)
+
+	maxSkew = model.Wall(model.DefaultMaxSkew)
+)
+
 // Source gives a leader's entries their times.
 type Source struct {
-	base  model.Wall // the wall clock when last trusted; before that, the log's time
+	base  model.Wall // the last trusted time; before that, the log's time
 	since model.Mono // when that was
-	seen  bool       // it was the wall clock
 }
 
 // NewSource is for a leader that begins now, with a log that has come to this time.
@@ -55,13 +67,27 @@ func NewSource(h group.Host, log model.Wall) Source { return Source{base: log, s
 
 // Stamp is the time of the next entry, given the clock as it will be before it.
 func (s *Source) Stamp(h group.Host, log *Clock) (at model.Wall, untrusted bool) {
-	expected := s.base + model.Wall(max(0, h.Now()-s.since))
-	// Where nobody is there to compare clocks with, a step shows against the monotonic
-	// one only. After one entry of the time that was expected the new one is taken over.
-	stepped := s.seen && !log.Untrusted && h.Wall()-expected > model.Wall(model.DefaultMaxSkew)
-	if !h.WallTrusted() || stepped && !h.WallShared() {
+	elapsed := model.Wall(max(0, h.Now()-s.since))
+	expected := s.base + elapsed
+	if !h.WallTrusted() || !log.Untrusted && steppedSince(h, log.Time) {
 		return max(log.Time, expected), true
 	}
-	s.base, s.since, s.seen = h.Wall(), h.Now(), true
-	return max(log.Time, s.base), false
+	at = h.Wall()
+	if slowed := expected - elapsed/catchUpShare; slowed-at > maxSkew {
+		at = slowed
+	}
+	s.base, s.since = at, h.Now()
+	return max(log.Time, at), false
+}
+
+func steppedSince(h group.Host, t model.Wall) bool {
+	w, ok := h.(group.StepWatcher)
+	return ok && t < w.LastForwardStep()-maxSkew
+}
+
+// NeedsEntry reports whether the leader should propose an entry only for its time. An idle log must
+// record a step before a restart makes it look like downtime, and must resume aging afterwards.
+func (s *Source) NeedsEntry(h group.Host, log *Clock) bool {
+	at, untrusted := s.Stamp(h, log)
+	return untrusted != log.Untrusted || !untrusted && at-h.Wall() > maxSkew && at-log.Time >= recordAheadEvery
 }

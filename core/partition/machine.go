@@ -238,11 +238,14 @@ func (m *Machine) LeaderStart(h group.Host) {
 	m.lead = newLeader()
 	from := m.st.clock.Time
 	if t, ok := h.Catalog().TopicByID(m.cfg.Topic); ok {
-		from = max(from, t.Created)
+		from = max(from, min(t.Created, h.Wall())) // the catalog's time stays ahead after a corrected step
 	}
 	m.lead.source = logtime.NewSource(h, from)
 	m.lead.rebuild(&m.st)
 	m.lead.began = m.lead.next
+	if h.WallTrusted() { // a step that the log has missed must not give the first batch an old time
+		m.RecordClock(h)
+	}
 	m.tend(h)
 	m.arm(h)
 }

@@ -44,8 +44,15 @@ func (m *Machine) configure(h group.Host) bool {
 	return true
 }
 
+// RecordClock proposes an entry that changes nothing but the log's time, if that is needed.
+func (m *Machine) RecordClock(h group.Host) {
+	if l := m.lead; l != nil && l.source.NeedsEntry(h, &l.clock) {
+		m.propose(h, nobody, command{kind: cmdTrim})
+	}
+}
+
 // tend proposes what time and size ask for: settings, a roll, a trim, an
-// expiry. While the wall clock cannot be trusted nothing is deleted.
+// expiry. While the wall clock cannot be trusted nothing grows old.
 func (m *Machine) tend(h group.Host) {
 	l := m.lead
 	if !m.configure(h) || l.broken {
@@ -53,6 +60,9 @@ func (m *Machine) tend(h group.Host) {
 		return
 	}
 	if !h.WallTrusted() {
+		if l.clock.Untrusted { // a trim's own time adds no age
+			m.proposeTrim(h, l.clock.Aged)
+		}
 		l.tendAt = m.due(h)
 		return
 	}
@@ -62,10 +72,7 @@ func (m *Machine) tend(h group.Host) {
 		group.Hit(h, probe.SegmentRolledByAge)
 		m.proposeRoll(h)
 	}
-	if bound := m.st.trimBound(now.Aged); bound > m.st.logStart() && !l.trimming {
-		group.Hit(h, probe.Trimmed)
-		l.trimming = m.propose(h, nobody, command{kind: cmdTrim, offset: bound}) != nil
-	}
+	m.proposeTrim(h, now.Aged)
 	upto := minus(now.Aged, model.ProducerExpiry)
 	if p := m.st.producers.oldest; p != nil && p.last <= upto && !l.expiring {
 		if m.propose(h, nobody, command{kind: cmdExpire}) != nil {
@@ -95,6 +102,13 @@ func (m *Machine) forgetSome(h group.Host) bool {
 	}
 	l.expiring, l.expired = true, max(l.expired, since)
 	return true
+}
+
+func (m *Machine) proposeTrim(h group.Host, aged model.Wall) {
+	if bound := m.st.trimBound(aged); bound > m.st.logStart() && !m.lead.trimming {
+		group.Hit(h, probe.Trimmed)
+		m.lead.trimming = m.propose(h, nobody, command{kind: cmdTrim, offset: bound}) != nil
+	}
 }
 
 func (m *Machine) proposeRoll(h group.Host) {

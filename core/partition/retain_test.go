@@ -152,8 +152,7 @@ func TestNothingIsDeletedByAClockThatSteps(t *testing.T) {
 	m.CatalogChanged(h)
 	fill(t, h, 3, time.Second)
 	pass(h, time.Hour, time.Minute)
-	h.Alone = true
-	h.WallNow += model.Wall(365 * day)
+	h.StepWall(365 * day)
 	fill(t, h, 3, time.Second)
 	pass(h, 22*time.Hour, time.Minute)
 	if m.LogStart() != 0 {

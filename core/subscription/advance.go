@@ -58,7 +58,9 @@ func (m *Machine) applied(h group.Host, p *proposal, out outcome) {
 	case *assignCommand:
 		m.structuralApplied(h, c.id)
 	case *useCommand:
-		m.structuralApplied(h, c.id)
+		if c.id != 0 { // see RecordClock
+			m.structuralApplied(h, c.id)
+		}
 	case *expireCommand:
 		m.expireApplied(h, c)
 	}

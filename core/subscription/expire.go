@@ -103,6 +103,13 @@ func (m *Machine) noteUse(h group.Host, st *subscription, ls *leadSubscription, 
 	}
 }
 
+// RecordClock proposes an entry that changes nothing but the log's time, if that is needed.
+func (m *Machine) RecordClock(h group.Host) {
+	if l := m.lead; l != nil && len(m.state.subscriptions) > 0 && l.source.NeedsEntry(h, &l.clock) {
+		m.propose(h, &useCommand{}) // no subscription has the ID 0
+	}
+}
+
 // unused is what unusedAt will say of an entry that is proposed now.
 func (m *Machine) unused(h group.Host, st *subscription) time.Duration {
 	return st.unusedAt(m.age(h))

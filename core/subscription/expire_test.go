@@ -163,9 +163,8 @@ func TestNothingExpiresByAClockThatIsOff(t *testing.T) {
 		t.Fatal("there a day after the clock was put right")
 	}
 	b.redefine(24 * hour)
-	b.Alone = true
 	b.seek(0, 0)
-	b.WallNow += model.Wall(365 * 24 * hour)
+	b.StepWall(365 * 24 * hour)
 	b.pass(22 * hour)
 	if b.ended() {
 		t.Fatal("expired by a step that nobody could judge")

@@ -109,6 +109,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.node }} has stalled"
           runbook: docs/operations/runbook.md#tapedeckdiskstalled
+      - alert: TapedeckClockUntrusted
+        expr: tapedeck_clock_untrusted == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.node }} has stepped or differs from the other nodes'"
+          runbook: docs/operations/runbook.md#tapedeckclockuntrusted
       - alert: TapedeckCorruptionFound
         expr: increase(tapedeck_segment_damaged_total[1h]) > 0
         labels: {severity: warning}

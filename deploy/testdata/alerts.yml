@@ -35,6 +35,8 @@ TapedeckDiskLow:
   - ['tapedeck_disk_low', 0+0x200, 1+0x200]
 TapedeckDiskStalled:
   - ['tapedeck_disk_hangs', 0+0x200, 1+0x200]
+TapedeckClockUntrusted:
+  - ['tapedeck_clock_untrusted', 0+0x200, 1+0x200]
 TapedeckCorruptionFound:
   - ['tapedeck_segment_damaged_total', 5+0x200, 5+1x200]
 TapedeckCorruptionUnrepaired:

@@ -71,6 +71,7 @@ type Host struct {
 	WallNow model.Wall
 	Trusted bool
 	Alone   bool // nobody is there to compare the wall clock with
+	stepped model.Wall
 	WakeAt  model.Mono
 	Cat     *Catalog
 	Leader  model.NodeID // named by NotLeader
@@ -259,6 +260,15 @@ func (h *Host) Wall() model.Wall { return h.WallNow }
 
 // WallTrusted implements group.Host.
 func (h *Host) WallTrusted() bool { return h.Trusted }
+
+// StepWall moves the wall clock forward, and accepts the step at once.
+func (h *Host) StepWall(by time.Duration) {
+	h.WallNow += model.Wall(by)
+	h.stepped = h.WallNow
+}
+
+// LastForwardStep implements group.StepWatcher.
+func (h *Host) LastForwardStep() model.Wall { return h.stepped }
 
 // WallShared implements group.Host.
 func (h *Host) WallShared() bool { return !h.Alone }

@@ -111,6 +111,7 @@ type FaultFields[R ~int] struct {
 	MaxJump             time.Duration
 	Jumpers             int           // of the nodes, the first, whose clocks may jump; 0: all of them
 	Freeze, FreezeFor   time.Duration // a wall clock stands still, then is set right
+	ClockStep, StepFor  time.Duration // several wall clocks step together, and may be corrected
 	Bridge, BridgeFor   time.Duration // two halves hear each other only through one node
 	SlowLink, LinkFor   time.Duration // all between two nodes takes far longer
 	Rolling             time.Duration // every node is restarted, one after the other
@@ -238,6 +239,7 @@ func draw(seed uint64, tape *random.Reader) Options {
 	drawPermanentFaults(tape.Stream(seed, "options permanent faults"), &o)
 	o.Network.Bandwidth = random.Pick(tape.Stream(seed, "options bandwidth"), 0, 0, 0, 256<<10, 1<<20, 25<<20)
 	drawFlagMistakes(tape.Stream(seed, "options flags"), &o)
+	drawClockSteps(tape.Stream(seed, "options clock steps"), &o)
 	hangs := tape.Stream(seed, "options hanging disks")
 	o.Faults.HangDisk = often(hangs, 8*time.Second, 30*time.Second)
 	o.Faults.HangFor = hangs.Between(500*time.Millisecond, 8*time.Second)

@@ -51,13 +51,15 @@ const (
 	StrikeAstray   = "astray"
 
 	StrikeDiskCrash = "disk-crash"
+	// StrikeClockStep moves the wall clocks of Node and all later nodes, and back unless Stays is set.
+	StrikeClockStep = "clock-step"
 )
 
 // StrikeKinds are all kinds of strikes.
 func StrikeKinds() []string {
 	return []string{StrikeCrash, StrikePowerCut, StrikePause, StrikeCut, StrikeOneWay, StrikeIsolate, StrikeHold,
 		StrikeReset, StrikeSlow, StrikeHang, StrikeJump, StrikeFreeze, StrikeBridge, StrikeSlowLink, StrikeRolling,
-		StrikeFull, StrikeFail, StrikeDamage, StrikeWipe, StrikeSetBack, StrikeAstray, StrikeDiskCrash}
+		StrikeFull, StrikeFail, StrikeDamage, StrikeWipe, StrikeSetBack, StrikeAstray, StrikeDiskCrash, StrikeClockStep}
 }
 
 // UnsyncedAt is what a strike says of the i-th node's unsynced data.
@@ -125,10 +127,12 @@ func Plan(o Options, strikes []Strike) Options {
 		MixedSettings: o.Harm.MixedSettings, Capacity: o.Harm.Capacity, StopDelay: o.Harm.StopDelay}
 	return o
 }
-func (k Strike) Clock() bool { return k.Kind == StrikeJump || k.Kind == StrikeFreeze }
+func (k Strike) Clock() bool {
+	return k.Kind == StrikeJump || k.Kind == StrikeFreeze || k.Kind == StrikeClockStep
+}
 
 // Clocks says that wall clocks may be moved or stopped; clock that a strike does so.
-func (f *FaultOptions) Clocks() bool { return f.Jump > 0 || f.Freeze > 0 }
+func (f *FaultOptions) Clocks() bool { return f.Jump > 0 || f.Freeze > 0 || f.ClockStep > 0 }
 
 // Unsynced says what a crash does to data that was written and not synced.
 type Unsynced string

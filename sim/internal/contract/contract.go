@@ -68,6 +68,7 @@ var contracts = [config.Contracts]struct {
 	{"sessions and transfers end on time", sessionTimers},
 	{"disk errors lose nothing", diskErrors},
 	{"slow links only slow down", slowLinks},
+	{"clock steps age nothing", clockSteps},
 }
 
 // Run runs the contract that the parent's options select, if any, and the one half the list

@@ -26,11 +26,13 @@ func (c *cluster) stored(q *call.Publish, n int, duplicate bool) {
 		call.MessageResult{Offset: model.Offset(2 * n), Duplicate: duplicate})
 }
 
-// advanceClocks moves all wall clocks forward, and waits until the nodes have compared them.
+// advanceClocks lets time pass while all nodes are down, and waits until they have compared their clocks.
 func (c *cluster) advanceClocks(by time.Duration) {
 	for _, n := range c.Nodes {
+		n.Crash(c.DrawUnsynced(c.rand))
 		n.Clock.Jump(c.Loop.Now, by)
 	}
+	c.startNodes()
 	c.wait(3 * time.Second)
 }
 

@@ -47,6 +47,8 @@ func (m *Nemesis) CarryOut(k *config.Strike) (mend func()) {
 		return n.Unstall
 	case config.StrikeFreeze:
 		return Freeze(m.w, n)
+	case config.StrikeClockStep:
+		return m.stepClocks(n, k)
 	case config.StrikeJump:
 		m.jump(n, k.By)
 	case config.StrikeFull:

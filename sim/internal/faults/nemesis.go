@@ -60,6 +60,7 @@ func Start(w *world.World) *Nemesis {
 		{"hanging disk", f.HangDisk, f.HangFor, m.drawOn(config.StrikeHang)},
 		{"jump", f.Jump, 0, m.drawJump},
 		{"freeze", f.Freeze, f.FreezeFor, m.drawFreeze},
+		{"clock step", f.ClockStep, f.StepFor, m.drawClockStep},
 		{"bridge", f.Bridge, f.BridgeFor, m.drawOn(config.StrikeBridge)},
 		{"slow link", f.SlowLink, f.LinkFor, m.drawLink(config.StrikeSlowLink)},
 		{"rolling restart", f.Rolling, 0, func(*random.Stream) *config.Strike {
@@ -323,7 +324,7 @@ func (m *Nemesis) drawFreeze(s *random.Stream) *config.Strike {
 
 // Freeze stops a wall clock and returns what sets it right.
 func Freeze(w *world.World, n *world.Node) func() {
-	n.Clock.Freeze(w.Loop.Now)
+	n.FreezeClock()
 	w.Fault(n.ID, world.KindClock, "wall clock frozen")
 	return func() {
 		n.Clock.Thaw(w.Loop.Now)
@@ -332,7 +333,7 @@ func Freeze(w *world.World, n *world.Node) func() {
 }
 
 func (m *Nemesis) jump(n *world.Node, by time.Duration) {
-	n.Clock.Jump(m.w.Loop.Now, by)
+	n.JumpClock(by)
 	m.w.Trace.Note(m.w.Loop.Now, n.Index, world.KindClock, uint64(by))
 	m.w.Fault(n.ID, world.KindClock, "wall clock jumps by %v", by)
 }

@@ -17,6 +17,8 @@ import (
 // Recorder writes what clients call and get into a history. Messages are known
 // by the hash of their payload, so payloads must be unique unless retried.
 type Recorder struct {
+	replicas map[string]uint32 // by topic
+
 	World   *world.World
 	History checker.History
 	Open    int // calls not yet answered
@@ -83,6 +85,7 @@ func (r *Recorder) Invoke(client checker.ClientID, c call.Client, partitions uin
 	case *call.Admin:
 		switch t := c.Request.(type) {
 		case *call.CreateTopic:
+			r.noteReplicas(t.Name, t.Settings.Replicas)
 			return r.create(client, checker.Create{Topic: t.Name, Partitions: t.Partitions, Kept: r.World.Kept(&t.Settings)})
 		case *call.UpdateTopic:
 			if r.World.Opts.Operator.Retention == 0 && (t.Settings.RetentionTime != 0 || t.Settings.RetentionBytes != 0) {

@@ -115,6 +115,7 @@ func (s *scenario) check(c *command) {
 	if s.World.Broken != nil {
 		return // printed by execute
 	}
+	s.Recorder.ExcuseUndetectableSteps()
 	report := checker.Check(&s.Recorder.History, s.Final)
 	s.report, s.why = report, stuck
 	s.print("%s", report.Line())

@@ -79,6 +79,6 @@ func (s *scenario) clock(c *command) {
 		return
 	}
 	by := c.duration("jump", 0)
-	n.Clock.Jump(s.World.Loop.Now, by)
+	n.JumpClock(by)
 	s.World.Fault(n.ID, world.KindClock, "wall clock jumps by %v", by)
 }

@@ -167,6 +167,7 @@ var budgets = []checker.Budget{
 
 func (r *Runner) judge() (report checker.Report, linear checker.LinearReport) {
 	for _, b := range budgets {
+		r.Recorder.ExcuseUndetectableSteps()
 		report, linear = checker.CheckAll(&r.Recorder.History, r.Final, b)
 		if report.Result() != checker.Undecided {
 			break

@@ -22,15 +22,15 @@ func (w *World) Kept(s *model.TopicSettings) checker.Moment {
 	return w.AtLeast(cmp.Or(s.RetentionTime, model.DefaultRetention), s.Replicas)
 }
 
-// AtLeast is how long a time of a log with so many replicas takes at least; 0: nobody
-// can tell.
+// AtLeast is how long a time of a log with so many replicas takes at least, unless
+// StepLookedLikeDowntime says otherwise at the end of the run.
 func (w *World) AtLeast(d time.Duration, replicas uint32) checker.Moment {
-	if !w.clocksHold(replicas) {
-		return 0
-	}
 	skew := cmp.Or(w.Opts.Timing.MaxSkew, model.DefaultMaxSkew)
 	if w.ClocksAgree() {
 		skew = min(skew, time.Second)
+	}
+	if !w.clocksHold(replicas) { // steps of up to one skew go unnoticed
+		skew *= 2
 	}
 	if w.wrongClocks() > 0 { // which of the others is the median depends on the one that is moved
 		skew += w.Opts.Clock.MaxOffset
@@ -53,14 +53,15 @@ func (w *World) clocksHold(replicas uint32) bool {
 
 // wrongClocks is how many nodes' clocks may be moved or stopped.
 func (w *World) wrongClocks() int {
-	jumping := map[model.NodeID]bool{}
+	jumping, together := map[model.NodeID]bool{}, w.Opts.Faults.ClockStep > 0
 	for i := range w.Opts.Strikes {
 		if k := &w.Opts.Strikes[i]; k.Clock() {
 			jumping[k.Node] = true
+			together = together || k.Kind == config.StrikeClockStep
 		}
 	}
 	most := max(len(jumping), w.Opts.Faults.Jumpers)
-	if w.Opts.Faults.Clocks() && w.Opts.Faults.Jumpers == 0 {
+	if together || w.Opts.Faults.Clocks() && w.Opts.Faults.Jumpers == 0 {
 		most = w.Founded
 	}
 	return most

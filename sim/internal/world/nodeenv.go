@@ -132,6 +132,7 @@ func (n *Node) Start() {
 	n.Stalled, n.waiting, n.Harm.stopping = false, nil, false
 	n.journal, n.lanes, n.wake = journalLane{}, map[node.Lane]*lane{}, wake{}
 	n.pending = map[uint64]*request{}
+	w.clockFaults.started(n)
 	n.Clock.boot(w.Loop.Now, model.Mono(n.rand.Int64N(int64(time.Hour))))
 	n.Disk.SetCapacity(n.Harm.Capacity)
 	n.fs, n.durableVersion = n.Disk.FS(), compat.Directory{}

@@ -50,6 +50,7 @@ type World struct {
 	Objects        *Objects
 	Placement      Placement
 	FlagMistake    FlagMistake
+	clockFaults    clockFaults
 	// Configure adjusts the settings of each node that starts.
 	Configure []func(*node.Config)
 }

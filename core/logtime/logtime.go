@@ -91,3 +91,11 @@ func (s *Source) NeedsEntry(h group.Host, log *Clock) bool {
 	at, untrusted := s.Stamp(h, log)
 	return untrusted != log.Untrusted || !untrusted && at-h.Wall() > maxSkew && at-log.Time >= recordAheadEvery
 }
+
+// UncountedAge returns how long this leader has seen the log's age stand still.
+func (s *Source) UncountedAge(h group.Host, log *Clock) model.Wall {
+	if !log.Untrusted {
+		return 0
+	}
+	return model.Wall(max(0, h.Now()-s.since))
+}

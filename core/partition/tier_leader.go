@@ -10,7 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
-	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -94,7 +93,9 @@ func (m *Machine) nextTierCommand(h group.Host, s *tier.Service) command {
 	if l.tier.page.verified {
 		return command{kind: cmdPage, ref: l.tier.page.ref}
 	}
-	if bound := m.evictionBound(&now); bound > m.st.localStart() && s.Ready() && m.stillStored(s) {
+	// Eviction deletes nothing, so it goes on while the clock is not trusted.
+	bound := m.evictionBound(now.Aged + l.source.UncountedAge(h, &l.clock))
+	if bound > m.st.localStart() && s.Ready() && m.stillStored(s) {
 		return command{kind: cmdEvict, offset: bound}
 	}
 	if h.WallTrusted() && m.cutDue(s, now.Aged) {
@@ -107,12 +108,9 @@ func (m *Machine) nextTierCommand(h group.Host, s *tier.Service) command {
 }
 
 // evictionBound returns the end of the segments that are uploaded and older than the local retention.
-// The age clock leaves out steps. It stands still while the time is untrusted, when append times
-// follow the monotonic clock instead.
-func (m *Machine) evictionBound(now *logtime.Clock) model.Offset {
+func (m *Machine) evictionBound(aged model.Wall) model.Offset {
 	segments, keep := m.st.segments, m.lead.tier.localRetention
-	for keep > 0 && len(segments) > 1 && segments[1].Base <= m.st.tieredEnd() &&
-		segments[0].LastTime <= minus(now.Time, keep) && (now.Untrusted || segments[0].LastAged <= minus(now.Aged, keep)) {
+	for keep > 0 && len(segments) > 1 && segments[1].Base <= m.st.tieredEnd() && segments[0].LastAged <= minus(aged, keep) {
 		segments = segments[1:]
 	}
 	return segments[0].Base

@@ -8,10 +8,13 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
+// largeStep stays far below model.ProducerExpiry, because a step across restarts counts as downtime.
+const largeStep = 12 * time.Hour
+
 // drawClockStep draws what a wrong time server does to all nodes, or to all but the first.
 func (m *Nemesis) drawClockStep(s *random.Stream) *config.Strike {
 	return &config.Strike{Kind: config.StrikeClockStep, Node: m.w.IDs[s.IntN(2)%len(m.w.IDs)],
-		By: random.Pick(s, 200*time.Hour, 200*time.Hour, -200*time.Hour, time.Minute, -time.Minute), Stays: s.IntN(3) == 0}
+		By: random.Pick(s, largeStep, largeStep, -largeStep, time.Minute, -time.Minute), Stays: s.IntN(3) == 0}
 }
 
 func (m *Nemesis) stepClocks(first *world.Node, k *config.Strike) (correct func()) {

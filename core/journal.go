@@ -62,7 +62,7 @@ func (s *Shard) append(rec JournalRecord, sync bool, m *member, then func()) uin
 		j.queue = append(j.queue, q)
 		j.waiting += q.bytes
 	}
-	j.bytes += int64(rec.Payload.Len()) + 96
+	s.countJournaled(&rec)
 	j.records++
 	if sync {
 		j.synced = j.sequence
@@ -76,6 +76,12 @@ func (s *Shard) append(rec JournalRecord, sync bool, m *member, then func()) uin
 	}
 	s.emit(JournalAppend{j.sequence, rec, sync, s.upgrade.Directory()})
 	return j.sequence
+}
+
+func (s *Shard) countJournaled(rec *JournalRecord) {
+	bytes := int64(rec.Payload.Len()) + 96
+	s.journal.bytes += bytes
+	s.space.Journaled(bytes)
 }
 
 // full says that too much waits for the disk.
@@ -216,7 +222,7 @@ func (s *Shard) maybeCheckpoint() {
 	j.checkpoints++
 	j.checkpoint = j.checkpoints
 	state := wire.Encode(&st)
-	s.space.Checkpointed(len(state))
+	s.space.CheckpointStarted(len(state), j.baseBytes)
 	s.emit(Checkpoint{ID: j.checkpoint, Generation: j.generation, State: state, Segments: marks})
 }
 
@@ -229,7 +235,10 @@ func (s *Shard) checkpointDone(ev CheckpointDone) {
 	if ev.Err != nil {
 		s.journal.records++ // still owed
 		s.journal.checkpointAt = s.now.Mono.Add(s.cfg.Timing.CheckpointAfter / 10)
-	} else if s.journal.releases {
+		return
+	}
+	s.space.CheckpointDone()
+	if s.journal.releases {
 		s.makeRoom()
 	}
 }

@@ -164,7 +164,7 @@ func (s *Shard) start(rec *Recovered) {
 	s.journal.checkpointAt = s.now.Mono.Add(s.cfg.Timing.CheckpointAfter)
 	s.journal.records = len(rec.Records)
 	for i := range rec.Records {
-		s.journal.bytes += int64(rec.Records[i].Payload.Len()) + 96
+		s.countJournaled(&rec.Records[i])
 	}
 	s.founding, s.seen, s.lives = l.founding, l.seen, l.lives
 	var version compat.Directory // an interrupted bootstrap leaves a version that no longer applies

@@ -1,7 +1,6 @@
 package core
 
 import (
-	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
@@ -61,6 +60,7 @@ func (s *Shard) reserveReplicated(bytes uint64) bool {
 		return true
 	}
 	s.cfg.Probe.Hit(probe.BatchesRefused)
+	s.checkpointSoon()
 	s.updateDiskLow()
 	return false
 }
@@ -68,9 +68,11 @@ func (s *Shard) reserveReplicated(bytes uint64) bool {
 // appendCost is the disk space that the new batches in a partition's append need.
 func appendCost(r *replica.Replica, msg *pb.Message) (bytes uint64) {
 	for _, e := range msg.GetEntries() {
-		if data := e.GetData(); len(data) >= batch.HeaderSize && !r.Stores(e) &&
-			binary.LittleEndian.Uint32(data) == batch.Magic {
-			bytes += diskspace.EntryCost(len(data))
+		if r.Stores(e) {
+			continue
+		}
+		if size, err := batch.SizeOf(e.GetData()); err == nil { // the others are small commands
+			bytes += diskspace.EntryCost(size)
 		}
 	}
 	return bytes
@@ -115,8 +117,13 @@ const roomAfter = time.Second
 func (s *Shard) makeRoom() {
 	if s.journal.releases = true; s.diskLow {
 		s.journal.records++ // a checkpoint is owed even if nothing was written
-		s.journal.checkpointAt = min(s.journal.checkpointAt, s.now.Mono.Add(roomAfter))
+		s.checkpointSoon()
 	}
+}
+
+// checkpointSoon releases the journal's space, if anything was written since the last checkpoint.
+func (s *Shard) checkpointSoon() {
+	s.journal.checkpointAt = min(s.journal.checkpointAt, s.now.Mono.Add(roomAfter))
 }
 
 // lowDisk says that a node's disk is nearly full, as far as is known here.
@@ -164,15 +171,16 @@ func (s *Shard) room(m *member, batchBytes int) *model.Error {
 			"the disk of node %s is nearly full: free space, or shorten retention; publishing resumes automatically",
 			strings.Join(low, ", "))
 	}
-	switch s.space.Reserve(diskspace.EntryCost(batchBytes)) {
-	case diskspace.Full:
+	verdict := s.space.Reserve(diskspace.EntryCost(batchBytes))
+	if verdict == diskspace.Reserved {
+		return nil
+	}
+	s.checkpointSoon()
+	if verdict == diskspace.Full {
 		return model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, time.Second,
 			"the disk of node %s has too little space for a batch of %s: free space, or publish smaller batches",
 			s.cfg.Self, sizeText(uint64(batchBytes)))
-	case diskspace.Later:
-		return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
-			"the disk of node %s is close to full", s.cfg.Self)
-	default:
-		return nil
 	}
+	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
+		"the disk of node %s is close to full", s.cfg.Self)
 }

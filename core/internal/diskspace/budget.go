@@ -20,7 +20,7 @@ type Verdict int
 // Verdicts.
 const (
 	Reserved Verdict = iota
-	Later            // it may fit once the writes in progress have been measured
+	Later            // it may fit after the next measurement or checkpoint
 	Full             // it does not fit until space is freed
 )
 
@@ -32,6 +32,11 @@ type Budget struct {
 	unmeasured uint64 // at least what has been or will be written after that measurement was taken
 	unwritten  uint64 // likewise, after it was passed to Measure
 	checkpoint uint64 // the size of the last checkpoint, for which the next one needs room
+
+	// A restart writes the journal's batches to the segments again, and keeps the old files meanwhile.
+	replay  uint64 // journal bytes that a restart would replay
+	covered uint64 // the part of replay that the checkpoint in progress releases
+	carried uint64 // the part of replay that the last checkpoint wrote itself
 
 	belowLow  bool   // free fell below low and has not reached high since
 	refused   uint64 // the size of the replicated write that last did not fit; 0: none is waiting
@@ -68,14 +73,14 @@ func (b *Budget) Exhausted(now model.Mono) bool {
 	return b.refused > 0 && (b.belowLow || now.Sub(b.refusedAt) < retryAfter)
 }
 
-func (b *Budget) usable() uint64 { return b.free - min(b.free, b.low/2+b.checkpoint) }
+func (b *Budget) usable() uint64 { return b.free - min(b.free, b.low/2+b.checkpoint+b.carried) }
 
 // Reserve takes space for a write if there is enough.
 func (b *Budget) Reserve(bytes uint64) Verdict {
 	switch usable := b.usable(); {
 	case bytes > usable:
 		return Full
-	case bytes+b.unmeasured > usable:
+	case bytes+b.unmeasured+b.replay-b.carried > usable:
 		return Later
 	}
 	b.unmeasured += bytes
@@ -93,8 +98,18 @@ func (b *Budget) ReserveReplicated(now model.Mono, bytes uint64) bool {
 	return verdict == Reserved
 }
 
-// Checkpointed records the size of a checkpoint's state.
-func (b *Budget) Checkpointed(bytes int) { b.checkpoint = uint64(bytes) }
+// Journaled records bytes that were added to the journal.
+func (b *Budget) Journaled(bytes int64) { b.replay += uint64(bytes) }
+
+// CheckpointStarted records the size of a checkpoint's state, and how many of the journal's last
+// bytes it carried over into the new generation.
+func (b *Budget) CheckpointStarted(stateBytes int, carriedBytes int64) {
+	b.checkpoint, b.carried = uint64(stateBytes), uint64(carriedBytes)
+	b.covered = b.replay - b.carried
+}
+
+// CheckpointDone records that the journal's earlier generations were released.
+func (b *Budget) CheckpointDone() { b.replay, b.covered = b.replay-b.covered, 0 }
 
 // JournalLimit is the size at which a checkpoint must release the journal, because it would
 // otherwise take too much of the free space. A checkpoint always frees more than it writes.

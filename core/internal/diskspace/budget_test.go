@@ -56,3 +56,21 @@ func TestABatchThatDoesNotFitMakesTheDiskLow(t *testing.T) {
 		t.Fatal("the disk is low although no batch is waiting")
 	}
 }
+
+func TestMessagesLeaveRoomToReplayTheJournal(t *testing.T) {
+	b := New(200, 300)
+	b.Measure(0, 1000, 0)
+	b.Journaled(600)
+	if got := b.Reserve(400); got != Later {
+		t.Fatalf("beside a journal of 600 bytes: verdict %d, want Later", got)
+	}
+	b.Journaled(100)
+	b.CheckpointStarted(0, 100)
+	if got := b.Reserve(400); got != Later {
+		t.Fatalf("during the checkpoint: verdict %d, want Later", got)
+	}
+	b.CheckpointDone()
+	if b.Reserve(801) != Full || b.Reserve(800) != Reserved {
+		t.Fatal("after the checkpoint, exactly 800 bytes should fit beside the 100 that it carried over")
+	}
+}

@@ -2,7 +2,8 @@
 //
 // Free space is measured only at intervals, so a Budget also counts the writes that a measurement
 // may have missed. Messages never use the last half of the low threshold. That space is left for
-// the writes that let an operator make room: elections, acks, deletions and checkpoints.
+// the writes that let an operator make room: elections, acks, deletions and checkpoints. Messages
+// also leave the room that a restart needs to replay the journal.
 //
 // The caller's duties:
 //  1. Reserve space before accepting a batch, from a publisher or from another replica.

@@ -110,7 +110,8 @@ func (m *Machine) nextTierCommand(h group.Host, s *tier.Service) command {
 // evictionBound returns the end of the segments that are uploaded and older than the local retention.
 func (m *Machine) evictionBound(aged model.Wall) model.Offset {
 	segments, keep := m.st.segments, m.lead.tier.localRetention
-	for keep > 0 && len(segments) > 1 && segments[1].Base <= m.st.tieredEnd() && segments[0].LastAged <= minus(aged, keep) {
+	upto := minus(aged, keep)
+	for keep > 0 && len(segments) > 1 && segments[1].Base <= m.st.tieredEnd() && segments[0].LastAged <= upto {
 		segments = segments[1:]
 	}
 	return segments[0].Base

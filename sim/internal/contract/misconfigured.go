@@ -91,6 +91,7 @@ func (c *cluster) oldRelease() {
 }
 
 func (c *cluster) wrongStore() {
+	c.options.Limits.HotBytes = 1
 	c.startTiered()
 	published := c.publishAndEvict()
 	wrong, missing := simstore.New(), c.coin()
@@ -111,6 +112,10 @@ func (c *cluster) wrongStore() {
 	c.eventually("n3 serves an evicted message", func() bool {
 		return c.await(c.send(c.Nodes[2], &call.Fetch{Topic: "t"})).err == nil
 	})
+	c.subscribe("s", settings{})
+	pull := &call.Pull{Subscription: sub, Member: "m", PullSequence: 1, Wait: time.Second}
+	r := c.await(c.send(c.Nodes[2], pull)) // unlike a fetch, it tries the node's own replica first
+	c.require(r.err == nil, "a pull through n3: %v", r.err)
 	c.wait(5 * time.Second)
 	c.equal("objects in the wrong store", len(wrong.Objects("")), 0)
 	c.Configure = nil

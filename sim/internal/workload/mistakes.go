@@ -70,9 +70,10 @@ func (d *drill) calls(qs ...call.Client) string {
 
 // fill creates a topic whose segments close quickly, with a subscription, and publishes to it.
 func (d *drill) fill(topic, payload string, messages int) string {
+	replicas := min(5, 1+uint32(len(d.World.Nodes)-1)/2*2)
 	qs := []call.Client{
 		&call.Admin{Request: &call.CreateTopic{Name: topic, Owner: "sim", Partitions: 1,
-			Settings: model.TopicSettings{Replicas: 1 + uint32(len(d.World.Nodes)-1)/2*2, LocalRetentionTime: time.Second}}},
+			Settings: model.TopicSettings{Replicas: replicas, LocalRetentionTime: time.Second}}},
 		&call.CreateSubscriptionCall{Topic: topic, Name: "s"},
 	}
 	for i := range messages {

@@ -136,7 +136,7 @@ func readFast(f *fast, text []byte, h *History, final *Final) bool {
 func readGeneral(text []byte, h *History, final *Final) error {
 	l := line{Op: Op{Return: Open}}
 	if err := json.Unmarshal(text, &l); err != nil {
-		return err
+		return explainType(err)
 	}
 	isOp, pieces := l.Kind() != "", 0
 	for _, there := range [...]bool{l.Log != nil, l.Cursors != nil, l.Drained != nil, l.Fault != nil} {

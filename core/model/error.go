@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -87,9 +88,20 @@ func Errorf(code Code, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// Invalid builds an INVALID_ARGUMENT that names the field at fault.
+// Invalid builds the error for a request's field. A problem that starts with one of the verbs below
+// or with the value continues the sentence: "name is empty". Any other follows a colon.
 func Invalid(field, format string, args ...any) *Error {
-	return &Error{Code: InvalidArgument, Field: field, Message: field + ": " + fmt.Sprintf(format, args...)}
+	problem, separator := fmt.Sprintf(format, args...), ": "
+	switch first, _, _ := strings.Cut(problem, " "); first {
+	case "is", "has", "must", "may", "can", "cannot", "would", "requires", "needs", "names", "appears",
+		"span", "spans", "total", "include":
+		separator = " "
+	default:
+		if strings.IndexAny(first, `"-0123456789`) == 0 {
+			separator = " "
+		}
+	}
+	return &Error{Code: InvalidArgument, Field: field, Message: field + separator + problem}
 }
 
 // Reasoned builds an error with a reason and, if retry > 0, a retry hint.

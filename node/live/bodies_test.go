@@ -23,7 +23,7 @@ func TestAnEmptyNameInAPathIsRefused(t *testing.T) {
 		"/v1/producers//open": "name",
 	} {
 		if status, body := post(t, n.URL()+path, `{}`); status != http.StatusBadRequest ||
-			!strings.Contains(body, name+": is empty") {
+			!strings.Contains(body, name+" is empty") {
 			t.Errorf("%s: %d %s", path, status, body)
 		}
 	}

@@ -53,7 +53,7 @@ func TestPublish(t *testing.T) {
 	for want, messages := range map[string][]*pubsubpb.PubsubMessage{
 		"is empty":                    nil,
 		"1001 entries":                slices.Repeat([]*pubsubpb.PubsubMessage{valid}, 1001),
-		"messages[1]: must have data": {valid, {}},
+		"messages[1] must have data": {valid, {}},
 		"101 attributes":              {valid, {Attributes: longAttributes(101)}},
 		"ordering_key has 1025":       {{Data: valid.Data, OrderingKey: strings.Repeat("k", 1025)}},
 		`attribute "kkk`:              {{Attributes: map[string]string{strings.Repeat("k", 257): ""}}},

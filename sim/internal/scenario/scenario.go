@@ -243,5 +243,9 @@ func failure(err *model.Error) string {
 	case err.Reason != "":
 		return string(err.Reason)
 	}
-	return codeNames[err.Code] + ": " + err.Message
+	message := err.Message
+	if problem, ok := strings.CutPrefix(message, err.Field+" "); ok && err.Code == model.InvalidArgument {
+		message = err.Field + ": " + problem // the form that existing scenario files expect
+	}
+	return codeNames[err.Code] + ": " + message
 }

@@ -87,7 +87,8 @@ export class TapedeckError extends Error {
 }
 
 export function invalid(field: string, problem: string): TapedeckError {
-  return new TapedeckError(Code.InvalidArgument, `${field}: ${problem}`, { field });
+  const separator = /^(is|has|must|cannot|needs|requires) /.test(problem) ? " " : ": ";
+  return new TapedeckError(Code.InvalidArgument, field + separator + problem, { field });
 }
 
 export function canceled(signal: AbortSignal | undefined, outcomeUnknown: boolean): TapedeckError {

@@ -88,7 +88,7 @@ test.describe("calls", () => {
   test("tokens stay out of plaintext requests and errors", async () => {
     expect(() => new Client({ servers: "http://broker.invalid", token: "secret" })).toThrow(/does not use TLS/);
     await expect(connect({ token: async () => "sec\nret" }).admin.listTopics({})).rejects.toThrow(
-      /^token: must be printable ASCII without spaces$/,
+      /^token must be printable ASCII without spaces$/,
     );
   });
 
@@ -342,12 +342,10 @@ test("values that JavaScript callers get wrong are named", async () => {
   const { topic } = await setUp();
   const producer = await client.producer(topic);
   for (const message of [{ value: "x" }, { key: "k", data: new Uint8Array(1) }])
-    await expect(producer.publish(message as never)).rejects.toThrow(/payload: is missing/);
+    await expect(producer.publish(message as never)).rejects.toThrow(/payload is missing/);
   expect((await producer.publish({ key: "only a key" })).offset).toBe(0n);
   await expect(client.admin.createSubscription({ topic, name: "t", ackDeadline: 60000 as never })).rejects.toThrow(
-    "ackDeadline: must be a duration such as { seconds: 60n }",
+    "ackDeadline must be a duration such as { seconds: 60n }",
   );
-  await expect(client.admin.getTopic({ topic, time: new Date() as never })).rejects.toThrow(
-    /time: must be a timestamp/,
-  );
+  await expect(client.admin.getTopic({ topic, time: new Date() as never })).rejects.toThrow(/time must be a timestamp/);
 });

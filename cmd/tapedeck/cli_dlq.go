@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -173,26 +173,49 @@ func eachLetter(ctx context.Context, cl *client.Client, topic string, partition 
 type dlqShowCmd struct {
 	clientFlags
 	Topic string   `arg:"" help:"Dead-letter topic."`
-	At    []string `arg:"" name:"partition/offset" help:"Message position, as PARTITION/OFFSET or PARTITION OFFSET."`
+	At    []string `arg:"" name:"partition/offset" help:"Message position, such as 0/17, or its origin in dlq list."`
 }
 
-// letterPlace reads where a message is.
-func letterPlace(at string) (partition uint32, offset uint64, err error) {
-	first, second, _ := strings.Cut(at, "/")
-	p, err1 := strconv.ParseUint(first, 10, 32)
-	offset, err2 := strconv.ParseUint(second, 10, 64)
-	if err1 != nil || err2 != nil {
-		return 0, 0, fmt.Errorf("invalid message position %q; use PARTITION/OFFSET, such as 0/17", at)
-	}
-	return uint32(p), offset, nil
-}
-
-// letterAt reads one message of a dead-letter topic.
-func letterAt(ctx context.Context, cl *client.Client, topic, at string) (letter *client.Message, err error) {
-	partition, offset, err := letterPlace(at)
+// letterFrom searches a dead-letter topic for the only letter with the given origin.
+func letterFrom(ctx context.Context, cl *client.Client, topic string, from position) (*client.Message, error) {
+	t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topic})
 	if err != nil {
 		return nil, err
 	}
+	const most = 10 // positions to name
+	wanted := fmt.Sprintf("%s/%d@%d", from.topic, from.partition, from.offset)
+	var letter *client.Message
+	var places []string
+	for _, p := range t.GetPartitions() {
+		err := eachLetter(ctx, cl, topic, p.GetPartition(), p.GetLogStart(), math.MaxInt, func(m *client.Message) error {
+			if origin(m) == wanted && len(places) < most {
+				letter, places = m, append(places, fmt.Sprintf("%d/%d", m.Partition, m.Offset))
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	switch len(places) {
+	case 0:
+		return nil, fmt.Errorf("%s has no dead letter from %s", topic, wanted)
+	case 1:
+		return letter, nil
+	}
+	return nil, fmt.Errorf("%s has several dead letters from %s; name one of %s", topic, wanted, strings.Join(places, " "))
+}
+
+// letterAt reads one message of a dead-letter topic. A position in another topic is its origin.
+func letterAt(ctx context.Context, cl *client.Client, topic, text string) (letter *client.Message, err error) {
+	at, err := parsePosition(text)
+	if err != nil {
+		return nil, err
+	}
+	if at.checkTopic(topic) != nil {
+		return letterFrom(ctx, cl, topic, at)
+	}
+	partition, offset := at.partition, at.offset
 	err = eachLetter(ctx, cl, topic, partition, offset, 1, func(m *client.Message) error {
 		if m.Offset == offset {
 			letter = m
@@ -261,7 +284,7 @@ func (c *dlqRedriveCmd) Run(ctx context.Context, std *stdio) error {
 			}
 		}
 		if len(c.At) > 0 {
-			err = r.these(ctx, c.At)
+			err = r.these(ctx, strings.Split(strings.Join(c.At, ","), ","))
 		} else {
 			err = c.all(ctx, std, r)
 		}

@@ -36,7 +36,7 @@ func TestDeadLettersAndBack(t *testing.T) {
 	s := shell{t, startTestCluster(t, 3, "").nodes[0].URL()}
 	s.ok("", "topic create orders")
 	s.ok("", "topic create dead --partitions 2")
-	s.fails("subscription create orders/mail --max-attempts 2", "dead_letter_topic")
+	s.fails("subscription create orders/mail --max-attempts 2", "requires a --dead-letter-topic")
 	s.ok("", "subscription create orders/mail --max-attempts 2 --dead-letter-topic dead --min-backoff 1ms")
 	s.ok("", "subscription get orders/mail", "max attempts       2", "dead-letter topic  dead")
 	s.fails("topic create orders --partitions 3", "partitions is 1, not 3", "tapedeck topic update NAME")

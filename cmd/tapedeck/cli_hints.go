@@ -17,6 +17,7 @@ func (f *clientFlags) explain(err error) error {
 	if !errors.As(err, &e) {
 		return err
 	}
+	err = inFlagTerms(err)
 	if hint := tlsHint(e.Message); hint != "" {
 		return fmt.Errorf("%w\n  %s", err, hint)
 	}

@@ -22,7 +22,7 @@ type subscriptionCommands struct {
 	Create   subscriptionCreateCmd `cmd:"" help:"Create a subscription. Succeeds if an identical one exists."`
 	Get      subscriptionGetCmd    `cmd:"" help:"Show a subscription's settings, cursors, lag and members."`
 	Describe subscriptionGetCmd    `cmd:"" help:"Alias for get."`
-	List     subscriptionListCmd   `cmd:"" help:"List subscriptions."`
+	List     subscriptionListCmd   `cmd:"" help:"List subscriptions with their lag and state."`
 	Update   subscriptionUpdateCmd `cmd:"" help:"Change a subscription's settings."`
 	Delete   subscriptionDeleteCmd `cmd:"" help:"Permanently delete a subscription and its cursors."`
 	Seek     subscriptionSeekCmd   `cmd:"" help:"Move a subscription's cursors to replay or skip messages."`
@@ -195,11 +195,13 @@ func (c *subscriptionListCmd) Run(ctx context.Context, std *stdio) error {
 		}
 		return p.proto(&tapedeckv1.ListSubscriptionsResponse{Subscriptions: all}, func() error {
 			rows := make([][]any, 0, len(all))
-			for _, s := range all {
+			states := subscriptionStates(ctx, cl, all, c.Timeout)
+			for i, s := range all {
 				rows = append(rows, []any{s.GetTopic() + "/" + s.GetName(), modeName(s.GetMode()), ago(s.GetAckDeadline()),
-					attempts(s.GetMaxDeliveryAttempts()), s.GetDeadLetterTopic(), moment(s.GetCreateTime()), s.GetFilter()})
+					attempts(s.GetMaxDeliveryAttempts()), s.GetDeadLetterTopic(), moment(s.GetCreateTime()), s.GetFilter(),
+					states[i].lag, states[i].state})
 			}
-			return p.table("SUBSCRIPTION MODE ACK-DEADLINE ATTEMPTS DEAD-LETTERS CREATED FILTER", rows)
+			return p.table("SUBSCRIPTION MODE ACK-DEADLINE ATTEMPTS DEAD-LETTERS CREATED FILTER LAG STATE", rows)
 		})
 	})
 }
@@ -269,6 +271,7 @@ type subscriptionSeekCmd struct {
 	Target     string   `arg:"" optional:"" help:"${seek_help}"`
 	Snapshot   string   `help:"Seek to the cursors saved in this snapshot." placeholder:"NAME"`
 	Partitions []uint32 `help:"Seek only these partitions." placeholder:"N" env:"-"`
+	DryRun     bool     `help:"Show what the seek would skip or replay, and change nothing." env:"-"`
 }
 
 // Run moves the cursors.
@@ -289,22 +292,4 @@ func (c *subscriptionSeekCmd) Run(ctx context.Context, std *stdio) error {
 			return p.table("PARTITION CURSOR", rows)
 		})
 	})
-}
-
-// parseOffsets reads OFFSET, or PARTITION:OFFSET,…
-func parseOffsets(text string) (offsets []*tapedeckv1.SeekOffset, all uint64, err error) {
-	if all, err = strconv.ParseUint(text, 10, 64); err == nil {
-		return nil, all, nil
-	}
-	for part := range strings.SplitSeq(text, ",") {
-		partition, offset, ok := strings.Cut(strings.TrimSpace(part), ":")
-		n, err1 := strconv.ParseUint(partition, 10, 32)
-		o, err2 := strconv.ParseUint(offset, 10, 64)
-		if !ok || err1 != nil || err2 != nil {
-			return nil, 0, fmt.Errorf("invalid seek target %q; use earliest, latest, a time (%s), a duration before now "+
-				"(10m), an offset (0) or offsets by partition (0:17,1:5)", text, time.Now().Format(time.RFC3339))
-		}
-		offsets = append(offsets, &tapedeckv1.SeekOffset{Partition: uint32(n), Offset: o})
-	}
-	return offsets, 0, nil
 }

@@ -109,7 +109,7 @@ func TestCommandsOfAPersonsFirstHour(t *testing.T) {
 	s.ok("", "subscription describe orders/audit", "lag")
 	s.ok("", "subscription delete orders/audit", "deleted")
 	s.ok("", "topic update orders --retention 1h --partitions 3")
-	s.ok("", "topic get orders", "kept        1h\n")
+	s.ok("", "topic get orders", "retention   1h\n")
 	s.ok("", "cluster status --groups", "n1", "n3", "meta", "orders/2")
 	s.fails("topic delete orders", "force")
 	s.ok("", "topic delete orders --force", "deleted")

@@ -51,7 +51,7 @@ func (c *topicCreateCmd) Run(ctx context.Context, std *stdio) error {
 		std.warn(resp.GetWarnings())
 		return p.proto(resp, func() error {
 			return p.value(nil, "topic %s: %s, %s each", c.Name,
-				count(c.Partitions, "partition"), count(c.Replicas, "copy"))
+				count(c.Partitions, "partition"), count(c.Replicas, "replica"))
 		})
 	})
 }
@@ -102,8 +102,8 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 	case d.GetAtRisk():
 		durability += "; AT RISK: replicas are missing, so this does not hold now"
 	}
-	p.facts("topic", t.GetName(), "owner", t.GetOwner(), "created", moment(t.GetCreateTime()), "kept", kept,
-		"copies", t.GetReplicas(), "durability", durability, "racks", rackSurvival(d), "labels", labelText(t.GetLabels()))
+	p.facts("topic", t.GetName(), "owner", t.GetOwner(), "created", moment(t.GetCreateTime()), "retention", kept,
+		"replicas", t.GetReplicas(), "durability", durability, "racks", rackSurvival(d), "labels", labelText(t.GetLabels()))
 	rows := make([][]any, 0, len(t.GetPartitions()))
 	for _, x := range t.GetPartitions() {
 		state := "ok"
@@ -146,7 +146,7 @@ func (c *topicListCmd) Run(ctx context.Context, std *stdio) error {
 				rows = append(rows, []any{t.GetName(), t.GetPartitions(), t.GetReplicas(), exactDuration(t.GetRetentionTime()),
 					moment(t.GetCreateTime()), t.GetOwner()})
 			}
-			return p.table("TOPIC PARTITIONS COPIES KEPT CREATED OWNER", rows)
+			return p.table("TOPIC PARTITIONS REPLICAS RETENTION CREATED OWNER", rows)
 		})
 	})
 }

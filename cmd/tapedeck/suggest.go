@@ -18,6 +18,9 @@ var (
 		"--from-beginning":        "--seek earliest",
 		"--max-delivery-attempts": "--max-attempts",
 		"--max-messages":          "--max",
+		"--format":                "--json",
+		"--output":                "--json",
+		"-o":                      "--json",
 		"--replication-factor":    "--replicas",
 	}
 )
@@ -57,7 +60,7 @@ func flagHint(message string) string {
 	case pubsubName.MatchString(message):
 		return "use the native name, usually PROJECT.TOPIC or PROJECT.TOPIC/PROJECT.SUBSCRIPTION; " +
 			"find it with: tapedeck topic list, or tapedeck subscription list"
-	case strings.HasPrefix(message, "key_ordered: requires shared mode"):
+	case strings.HasPrefix(message, "key_ordered") && strings.Contains(message, "requires shared mode"):
 		return "add --mode shared, or omit --key-ordered"
 	case strings.HasSuffix(message, "is not of the form topic/name"):
 		return "list subscriptions with: tapedeck subscription list; read a topic with: tapedeck sub TOPIC/NAME --create"

@@ -278,7 +278,7 @@ func TestAFolderOfSeveralNodesIsNoNodes(t *testing.T) {
 
 func TestAnUpdateThatChangesNothingSaysSo(t *testing.T) {
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
-	s.ok("", "topic create orders --replicas 1 --partitions 2 --retention 1h", "2 partitions, 1 copy each")
+	s.ok("", "topic create orders --replicas 1 --partitions 2 --retention 1h", "2 partitions, 1 replica each")
 	s.fails("topic update orders", "nothing changed", "--partitions")
 	s.ok("", "topic update orders --partitions 2 --retention 1h", "nothing changed")
 	s.ok("", "topic update orders --partitions 3 --retention 1h", "topic orders changed")
@@ -289,7 +289,7 @@ func TestAnUpdateThatChangesNothingSaysSo(t *testing.T) {
 	s.ok("", "subscription create orders/mail --ack-deadline 1m")
 	s.fails("subscription update orders/mail", "nothing changed", "--ack-deadline")
 	s.ok("", "subscription update orders/mail --ack-deadline 1m", "nothing changed")
-	s.fails("subscription update orders/mail --max-attempts 3", "dead_letter_topic")
+	s.fails("subscription update orders/mail --max-attempts 3", "requires a --dead-letter-topic")
 	s.ok("", "topic create lost --replicas 1")
 	s.ok("", "subscription update orders/mail --max-attempts 3 --dead-letter-topic lost --limit 5", "changed")
 	s.ok("", "subscription describe orders/mail", "lost")

@@ -99,13 +99,17 @@ func flagsLast(args []string) []string {
 
 // The parser's errors that need more words.
 var (
-	wrongNumber = regexp.MustCompile(`^--([a-z-]+): expected .*u?int.* but got "(-\d+)"`)
-	unknownFlag = regexp.MustCompile(`^unknown flag (-\S*)`)
-	tooMuch     = regexp.MustCompile(`^unexpected argument (\S+)$`)
+	wrongNumber    = regexp.MustCompile(`^--([a-z-]+): expected .*u?int.* but got "(-\d+)"`)
+	unknownFlag    = regexp.MustCompile(`^unknown flag (-\S*)`)
+	shortFlagGuess = regexp.MustCompile(`^(unknown flag -[^-]), did you mean`)
+	tooMuch        = regexp.MustCompile(`^unexpected argument (\S+)$`)
 )
 
 // misread says what a command line that was not understood should have been.
 func misread(err error) error {
+	if x := shortFlagGuess.FindStringSubmatch(err.Error()); x != nil {
+		err = rewordedError{x[1], err} // to the parser, every letter resembles every other
+	}
 	if name := equivalent(err); name != "" {
 		return fmt.Errorf("%w, did you mean %q?", err, name)
 	}

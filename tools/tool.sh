@@ -1,6 +1,6 @@
 #!/bin/sh
 # Prints the path of a pinned development tool, and installs it first if needed.
-#   tool.sh golangci-lint | apidiff | versitygw | nfpm
+#   tool.sh golangci-lint | apidiff | versitygw | nfpm | rclone
 # Tools are kept by version in $TAPEDECK_TOOLS (default: ~/.cache/tapedeck/tools),
 # so checkouts share them and their dependencies stay out of go.mod.
 set -eu
@@ -10,8 +10,9 @@ golangci-lint) package=github.com/golangci/golangci-lint/v2/cmd/golangci-lint ve
 apidiff) package=golang.org/x/exp/cmd/apidiff version=v0.0.0-20261121134650-e1094eeca1b5 ;;
 versitygw) package=github.com/versity/versitygw/cmd/versitygw version=v1.8.0 ;;
 nfpm) package=github.com/goreleaser/nfpm/v2/cmd/nfpm version=v2.43.0 ;;
+rclone) package= version=$(awk '/rclone\/rclone v/ { print $NF }' "$(dirname "$0")/rclone/go.mod") ;;
 *)
-	echo "usage: tool.sh golangci-lint | apidiff | versitygw | nfpm" >&2
+	echo "usage: tool.sh golangci-lint | apidiff | versitygw | nfpm | rclone" >&2
 	exit 2
 	;;
 esac
@@ -25,7 +26,12 @@ if [ ! -x "$dir/$1" ]; then
 	mkdir -p "$dir"
 	staging=$(mktemp -d "$dir/staging.XXXXXX")
 	trap 'rm -rf "$staging"' EXIT
-	GOTOOLCHAIN=$toolchain GOBIN=$staging go install "$package@$version" >&2
+	export GOTOOLCHAIN="$toolchain" GOBIN="$staging"
+	if [ -n "$package" ]; then
+		go install "$package@$version" >&2
+	else
+		go install -C "tools/$1" -buildvcs=false . >&2
+	fi
 	mv "$staging/$1" "$dir/$1"
 fi
 echo "$dir/$1"

@@ -31,7 +31,8 @@ var helpTexts = kong.Vars{
 	"new_partitions_help": "New number of partitions. It can only increase, and keys may then map to different " +
 		"partitions.",
 	"object_store_help": "Store for tiered storage and backups, the same on all nodes: file://DIR or " +
-		"s3://BUCKET/PREFIX, optionally with ?endpoint=URL&region=NAME. S3 uses the standard AWS credential sources.",
+		"s3://BUCKET/PREFIX, optionally with ?endpoint=URL&region=NAME and the parameters addressing, sse, kms-key, " +
+		"versions and list. S3 uses the standard AWS credential sources.",
 	"origin_help": "Origins allowed to call the API from a browser (CORS): https://host:port, " +
 		"localhost for any local port, or * for all.",
 	"output_format_help": "Output format: text (position, key and payload), payload (payloads only, one per " +

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"crypto/rand"
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/disk/objectstore"
 	"github.com/tapedeck/tapedeck/disk/objectstore/filestore"
 	"github.com/tapedeck/tapedeck/disk/objectstore/s3store"
+	"github.com/tapedeck/tapedeck/internal/storecheck"
 	"github.com/tapedeck/tapedeck/node/live"
 )
 
@@ -23,9 +24,12 @@ type storageFlags struct {
 	ObjectStore string        `help:"${object_store_help}" placeholder:"URL"`
 	Segment     byteSize      `name:"segment-size" help:"${segment_help}" default:"64MiB" placeholder:"SIZE"`
 	SegmentAge  time.Duration `help:"${segment_age_help}" default:"1h"`
+
+	checkTimeout time.Duration // 0 means storeCheckTimeout
+	unchecked    bool          // the store was unavailable at startup
 }
 
-// checkStorage validates the flags and tries the store. An outage is only logged.
+// checkStorage validates the flags and tries the store. An outage postpones the check to the first upload.
 func (f *storageFlags) checkStorage(log *slog.Logger) error {
 	switch {
 	case f.Segment < 1<<20 || f.Segment > 1<<30:
@@ -39,18 +43,21 @@ func (f *storageFlags) checkStorage(log *slog.Logger) error {
 	if err != nil {
 		return fmt.Errorf("--object-store: %w", err)
 	}
-	defer func() { _ = store.Close() }()
 	result := make(chan error, 1)
-	go func() { result <- checkAccess(store) }()
+	go func() { // a slow check goes on, so that it deletes its objects
+		defer func() { _ = store.Close() }()
+		result <- storecheck.Run(store, log)
+	}()
+	timeout := cmp.Or(f.checkTimeout, storeCheckTimeout)
 	select {
 	case err = <-result:
-	case <-time.After(storeCheckTimeout):
-		err = fmt.Errorf("no response from the store or its credential source within %s", storeCheckTimeout)
+	case <-time.After(timeout):
+		err = fmt.Errorf("the store or its credential source did not complete the check within %s", timeout)
 	}
 	if errors.Is(err, objectstore.ErrConfig) {
 		return fmt.Errorf("--object-store %s: %w", store, err)
 	}
-	if err != nil {
+	if f.unchecked = err != nil; f.unchecked {
 		log.Warn("the object store is unavailable; starting anyway", "store", store.String(), "error", err)
 	}
 	return nil
@@ -63,22 +70,11 @@ func (f *storageFlags) startNode(cfg live.Config, dir, engine string) (_ *localN
 		if cfg.ObjectStore, err = openObjectStore(f.ObjectStore, cfg.ObjectStoreDescriptors()); err != nil {
 			return nil, fmt.Errorf("--object-store: %w", err)
 		}
+		if f.unchecked {
+			cfg.ObjectStore = storecheck.Guard(cfg.ObjectStore, cfg.Log)
+		}
 	}
 	return startNode(cfg, dir, engine)
-}
-
-// checkAccess sends one request of each kind that a node needs.
-func checkAccess(store objectstore.Store) error {
-	const prefix = "access-check"
-	if _, err := store.List(prefix, "", 1); err != nil {
-		return err
-	}
-	key := prefix + "-" + strings.ToLower(rand.Text())
-	if err := store.Put(key, strings.NewReader("\n"), 1); err != nil {
-		return err
-	}
-	_, err := store.Get(key, 0, make([]byte, 1))
-	return errors.Join(err, store.Delete(key))
 }
 
 // openObjectStore opens a store that uses at most the given number of file descriptors.

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// storedCluster is a cluster of real processes on a directory store.
+// storedCluster is a cluster of real processes on one store, given as a directory or an S3 URL.
 type storedCluster struct {
 	shell
 	store, data string
@@ -46,7 +46,7 @@ func (c *storedCluster) start() {
 	for i, address := range c.addresses {
 		id := fmt.Sprint("n", i+1)
 		cmd := exec.Command("../../bin/tapedeck", "serve", "--id", id, "--listen", address, "--peers",
-			strings.Join(peers, ","), "--data", filepath.Join(c.data, id), "--object-store", "file://"+c.store)
+			strings.Join(peers, ","), "--data", filepath.Join(c.data, id), "--object-store", c.storeURL())
 		must(c.t, cmd.Start())
 		c.processes = append(c.processes, cmd)
 	}
@@ -63,8 +63,15 @@ func (c *storedCluster) stop() {
 
 func (c *storedCluster) id() string { return strings.TrimSpace(c.ok("", "cluster id")) }
 
+func (c *storedCluster) storeURL() string {
+	if strings.HasPrefix(c.store, "s3://") {
+		return c.store
+	}
+	return "file://" + c.store
+}
+
 func (c *storedCluster) restore(flags string) string {
-	return "restore --from file://" + c.store + " " + flags
+	return "restore --from " + c.storeURL() + " " + flags
 }
 
 func awaitTrue(t *testing.T, what string, holds func() bool) {

@@ -17,7 +17,7 @@ var (
 	// ErrExists means that Put found an object with the key and left it unchanged.
 	ErrExists = errors.New("object already exists")
 	// ErrConfig means that an operator has to act: the bucket or directory does not exist,
-	// or the store rejected the credentials.
+	// or the store rejected the credentials or lacks a feature.
 	ErrConfig = errors.New("object store is misconfigured")
 	// ErrInvalidKey means that the key fails ValidateKey.
 	ErrInvalidKey = errors.New("invalid object key")
@@ -36,9 +36,10 @@ var (
 type Store interface {
 	// Put creates an object from the size bytes of body, which is positioned at its start
 	// and may be rewound. The object appears whole or not at all, and is durable and
-	// visible to Get when Put returns nil. An existing object is never replaced: the error
-	// wraps ErrExists. If body fails or is short, no object is created. Put does not use
-	// body after it returns.
+	// visible to Get when Put returns nil. An existing object is not replaced: the error
+	// wraps ErrExists. Only an S3 server without conditional writes replaces it, so callers
+	// must give a key one content. If body fails or is short, no object is created. Put does
+	// not use body after it returns.
 	Put(key string, body io.ReadSeeker, size int64) error
 	// Get reads the bytes at offset into buf, which is not empty, with one request. If the
 	// object ends first, Get returns fewer bytes, possibly none, and no error. Callers verify

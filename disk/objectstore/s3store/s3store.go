@@ -2,6 +2,7 @@
 //
 // An object is uploaded in one request with Content-MD5 and If-None-Match, so that the
 // server rejects both corruption and overwrites. Multipart uploads would lose the latter.
+// A server that does not implement If-None-Match gets uploads without it.
 package s3store
 
 import (
@@ -12,9 +13,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -37,10 +38,15 @@ type Store struct {
 	transport *http.Transport
 	ctx       context.Context // canceled by Close
 	cancel    context.CancelFunc
+
+	credentials   *chain
+	inspector     *inspector
+	unconditional atomic.Bool // the server does not implement If-None-Match
 }
 
-// Open returns the store at s3://BUCKET[/PREFIX][?endpoint=URL&region=NAME] without sending
-// a request. The store keeps at most maxConns connections to the server; further calls wait.
+// Open returns the store at s3://BUCKET[/PREFIX][?PARAMETERS] without sending a request. The
+// parameters are endpoint, region, addressing, sse, kms-key, versions and list. The store keeps
+// at most maxConns connections to the server; further calls wait.
 func Open(rawURL string, maxConns int) (*Store, error) {
 	l, err := parseURL(rawURL)
 	if err != nil {
@@ -52,15 +58,17 @@ func Open(rawURL string, maxConns int) (*Store, error) {
 		return nil, err
 	}
 	transport.MaxConnsPerHost, transport.MaxIdleConnsPerHost = max(maxConns, 1), max(maxConns, 1)
-	client, err := minio.NewCore(l.endpoint.Host, &minio.Options{
-		Creds: credentials.New(&chain{region: l.region}), Secure: secure, Transport: transport,
-		Region: l.region, MaxRetries: 1,
+	s := &Store{location: l, transport: transport, credentials: &chain{region: l.region},
+		inspector: &inspector{next: transport}}
+	s.client, err = minio.NewCore(l.endpoint.Host, &minio.Options{
+		Creds: credentials.New(s.credentials), Secure: secure, Transport: s.inspector,
+		Region: l.region, BucketLookup: l.lookup, MaxRetries: 1,
 	})
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	return &Store{location: l, client: client, transport: transport, ctx: ctx, cancel: cancel}, nil
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	return s, nil
 }
 
 // run calls op with the timeout for size bytes, and classifies its error.
@@ -93,21 +101,38 @@ func (s *Store) Put(key string, body io.ReadSeeker, size int64) error {
 		if _, err := io.CopyN(sum, body, size); err != nil {
 			return err
 		}
-		if _, err := body.Seek(0, io.SeekStart); err != nil {
+		checksum := base64.StdEncoding.EncodeToString(sum.Sum(nil))
+		if !s.unconditional.Load() {
+			err := s.upload(ctx, key, body, size, checksum, true)
+			if minio.ToErrorResponse(err).StatusCode != http.StatusNotImplemented {
+				return err
+			}
+		}
+		if err := s.upload(ctx, key, body, size, checksum, false); err != nil {
 			return err
 		}
-		reader := &detachableReader{source: io.LimitReader(body, size)}
-		defer reader.detach()
-		options := minio.PutObjectOptions{DisableContentSha256: true}
-		options.SetMatchETagExcept("*")
-		_, err := s.client.PutObject(ctx, s.bucket, s.prefix+key, reader, size,
-			base64.StdEncoding.EncodeToString(sum.Sum(nil)), "", options)
-		if _, broken := errors.AsType[*url.Error](err); broken && s.exists(ctx, key) {
-			// A server that rejects an overwrite may close the connection before its response is read.
-			return objectstore.ErrExists
-		}
-		return err
+		s.unconditional.Store(true) // only now is it certain which header the server lacks
+		return s.deleteVersions(ctx, key)
 	})
+}
+
+func (s *Store) upload(ctx context.Context, key string, body io.ReadSeeker, size int64, checksum string,
+	conditional bool) error {
+	if _, err := body.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	reader := &detachableReader{source: io.LimitReader(body, size)}
+	defer reader.detach()
+	options := minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: s.encryption}
+	if conditional {
+		options.SetMatchETagExcept("*")
+	}
+	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+key, reader, size, checksum, "", options)
+	if conditional && unreachable(err) != nil && !errors.Is(err, objectstore.ErrConfig) && s.exists(ctx, key) {
+		// A server that rejects an overwrite may close the connection before its response is read.
+		return objectstore.ErrExists
+	}
+	return err
 }
 
 func (s *Store) exists(ctx context.Context, key string) bool {
@@ -152,7 +177,7 @@ func (s *Store) Get(key string, offset int64, buf []byte) (n int, err error) {
 		}
 		defer func() { _ = body.Close() }()
 		if offset > 0 && !strings.HasPrefix(header.Get("Content-Range"), fmt.Sprintf("bytes %d-", offset)) {
-			return errors.New("the server ignored the requested range")
+			return misconfigured("the server ignored the requested range")
 		}
 		// io.ReadFull would not distinguish a short object from a broken connection.
 		for n < len(buf) && err == nil {
@@ -168,10 +193,11 @@ func (s *Store) Get(key string, offset int64, buf []byte) (n int, err error) {
 	return n, err
 }
 
-// List implements objectstore.Store. It ignores objects whose names are not valid keys.
+// List implements objectstore.Store. It ignores objects whose names are not valid keys. A listing
+// in the wrong order is an error, because callers would skip objects or never reach the end.
 func (s *Store) List(prefix, after string, limit int) (found []objectstore.Info, err error) {
 	options := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true, MaxKeys: min(limit, maxListKeys),
-		FetchOwner: new(false)}
+		FetchOwner: new(false), UseV1: s.listV1}
 	if after != "" {
 		options.StartAfter = s.prefix + after
 	}
@@ -180,9 +206,18 @@ func (s *Store) List(prefix, after string, limit int) (found []objectstore.Info,
 			if object.Err != nil {
 				return object.Err
 			}
-			if key := strings.TrimPrefix(object.Key, s.prefix); objectstore.ValidateKey(key) == nil {
-				found = append(found, objectstore.Info{Key: key, Size: object.Size})
+			key := strings.TrimPrefix(object.Key, s.prefix)
+			switch {
+			case objectstore.ValidateKey(key) != nil:
+				continue
+			case !strings.HasPrefix(object.Key, options.Prefix):
+				return misconfigured("the server ignores the prefix of a listing")
+			case key <= after:
+				return misconfigured("the server ignores start-after in a listing; upgrade it, or try ?list=v1")
+			case len(found) > 0 && key <= found[len(found)-1].Key:
+				return misconfigured("the server does not list keys in byte order; upgrade it or use another")
 			}
+			found = append(found, objectstore.Info{Key: key, Size: object.Size})
 			if len(found) == limit {
 				return nil
 			}
@@ -198,7 +233,10 @@ func (s *Store) Delete(key string) error {
 		return err
 	}
 	err := s.run("delete "+key, 0, func(ctx context.Context) error {
-		return s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{})
+		if err := s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}); err != nil {
+			return err
+		}
+		return s.deleteVersions(ctx, key)
 	})
 	if errors.Is(err, objectstore.ErrNotFound) {
 		return nil

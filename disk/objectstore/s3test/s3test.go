@@ -1,4 +1,4 @@
-// Package s3test runs versitygw, a real S3 server, on loopback for tests and benchmarks.
+// Package s3test runs a real S3 server, versitygw or rclone, on loopback for tests and benchmarks.
 package s3test
 
 import (
@@ -35,17 +35,23 @@ func Configure(setenv func(name, value string)) {
 
 // Install returns the path of the pinned versitygw, and builds it on first use. root is the
 // top directory of the source tree.
-func Install(root string) (string, error) {
-	cmd := exec.Command("sh", filepath.Join(root, "tools", "tool.sh"), "versitygw")
+func Install(root string) (string, error) { return install(root, "versitygw") }
+
+// InstallRclone is like Install, for rclone.
+func InstallRclone(root string) (string, error) { return install(root, "rclone") }
+
+func install(root, tool string) (string, error) {
+	cmd := exec.Command("sh", filepath.Join(root, "tools", "tool.sh"), tool)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("install versitygw: %w", err)
+		return "", fmt.Errorf("install %s: %w", tool, err)
 	}
 	return strings.TrimSpace(string(out)), nil
 }
 
-// Server is a versitygw process. It keeps its objects and its address across restarts.
+// Server is a versitygw process, or rclone if that is the name of Binary. It keeps its objects and
+// its address across restarts.
 type Server struct {
 	Binary  string
 	Dir     string          // on a file system with extended attributes
@@ -76,6 +82,10 @@ func (s *Server) Start() error {
 	}
 	cmd := exec.Command(s.Binary, "--port", s.Address, "--access", AccessKey, "--secret", SecretKey, "--quiet",
 		"--keep-alive", "posix", s.Dir)
+	if filepath.Base(s.Binary) == "rclone" {
+		cmd = exec.Command(s.Binary, "serve", "s3", "--addr", s.Address, "--auth-key", AccessKey+","+SecretKey,
+			"--config", os.DevNull, "--cache-dir", filepath.Join(s.Dir, ".cache"), "--log-level", "ERROR", s.Dir)
+	}
 	var output strings.Builder
 	cmd.Env, cmd.Stderr = []string{"AWS_EC2_METADATA_DISABLED=true"}, &output
 	if s.Prepare != nil {
@@ -93,7 +103,7 @@ func (s *Server) Start() error {
 		select {
 		case <-s.exited:
 			s.process = nil
-			return fmt.Errorf("versitygw ended with %s: %s", cmd.ProcessState, &output)
+			return fmt.Errorf("%s ended with %s: %s", s.Binary, cmd.ProcessState, &output)
 		case <-time.After(20 * time.Millisecond):
 		}
 		if conn, err := net.Dial("tcp", s.Address); err == nil {
@@ -101,7 +111,7 @@ func (s *Server) Start() error {
 		}
 	}
 	s.Stop()
-	return fmt.Errorf("versitygw does not listen on %s: %s", s.Address, &output)
+	return fmt.Errorf("%s does not listen on %s: %s", s.Binary, s.Address, &output)
 }
 
 // Stop kills the server, if it is running.

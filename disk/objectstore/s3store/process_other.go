@@ -1,0 +1,7 @@
+//go:build !unix
+
+package s3store
+
+import "os/exec"
+
+func killChildrenOnCancel(*exec.Cmd) {}

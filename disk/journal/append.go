@@ -103,6 +103,9 @@ func (j *journal) sync() error {
 	if err := guard("sync", j.e.log.Sync); err != nil {
 		return j.fail(err)
 	}
+	if err := checkExists(j.file); err != nil {
+		return j.fail(err)
+	}
 	return j.fail(j.e.synced(j.file))
 }
 

@@ -151,6 +151,9 @@ func (j *direct) sync() error {
 	if err := j.flush(true); err != nil {
 		return err
 	}
+	if err := checkLinked(j.out.file); err != nil {
+		return j.fail(err)
+	}
 	return j.fail(j.e.synced(j.out.file.Name()))
 }
 

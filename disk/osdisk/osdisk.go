@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -30,6 +31,8 @@ type FS struct {
 	files    *fileCache
 	gone     *gone
 	plenty   uint64 // see plentyBytes
+
+	countsInodes atomic.Bool // the file system has reported free inodes
 }
 
 func newFS(dir string, lock *os.File, readOnly bool) *FS {
@@ -238,15 +241,6 @@ func syncFolder(path string) error {
 		return err
 	}
 	return errors.Join(d.Sync(), d.Close())
-}
-
-// Free implements disk.FS: what an ordinary user may still write.
-func (f *FS) Free() (uint64, error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(f.dir, &st); err != nil {
-		return 0, fmt.Errorf("free space of %s: %w", f.dir, err)
-	}
-	return uint64(st.Bavail) * uint64(st.Bsize), nil
 }
 
 // writeBackBytes of a file are written before the disk is asked to take them. Left

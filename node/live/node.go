@@ -350,7 +350,7 @@ func (n *Node) watchDisk() {
 		case errors.Is(err, fs.ErrNotExist):
 			// Open files would take writes for a while yet, and nothing of them would be
 			// there after a restart: no copy that counts.
-			n.fail(fmt.Errorf("its data directory was removed: %w; restart the node to rebuild its replicas", err))
+			n.fail(fmt.Errorf("its data directory was removed or replaced: %w; restart the node to rebuild its replicas", err))
 			return
 		}
 		select {

@@ -59,6 +59,36 @@ func (s *Service) probeWrites(marker string) {
 	})
 }
 
+func (s *Service) markerKey() string { return ClusterPrefix(s.Cluster) + "marker" }
+
+func wrongStore(marker string) error {
+	return fmt.Errorf("object %s is missing, so this is not the store that the cluster uses; "+
+		"check that it is mounted, and give every node the same --object-store", marker)
+}
+
+// thenCheckMarker makes a write fail unless the store still has the marker. The store can have been
+// replaced since the last health check, as by an unmount, and a segment would then be evicted although
+// the cluster's store lacks it.
+func (s *Service) thenCheckMarker(done func(error)) func(error) {
+	key := s.markerKey()
+	read := func(store objectstore.Store, _ Segments) (int, error) { return store.Get(key, 0, make([]byte, 1)) }
+	return func(err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		run(s, 0, read, func(_ int, err error) {
+			switch {
+			case errors.Is(err, objectstore.ErrNotFound):
+				err = wrongStore(key)
+			case err != nil:
+				err = fmt.Errorf("read object %s: %w", key, err)
+			}
+			done(err)
+		})
+	}
+}
+
 // putError describes the outcome of a PUT. An object that exists already is a success.
 func putError(key string, err error) error {
 	if err == nil || errors.Is(err, objectstore.ErrExists) {

@@ -142,9 +142,12 @@ func (s *Service) Put(key string, data []byte, done func(error)) {
 		func(Segments) io.ReadSeeker { return bytes.NewReader(data) }, done)
 }
 
-// put creates an object, or finds that it exists, and verifies its blocks.
+// put creates an object, or finds that it exists, and verifies its blocks and the store that has it.
 func (s *Service) put(g model.GroupID, key string, blocks []block, size int64, body func(Segments) io.ReadSeeker,
 	done func(error)) {
+	if key != s.markerKey() {
+		done = s.thenCheckMarker(done)
+	}
 	run(s, g, func(store objectstore.Store, local Segments) (any, error) {
 		return nil, putError(key, store.Put(key, body(local), size))
 	},
@@ -212,7 +215,7 @@ func (s *Service) Check(cluster uint64, settings Settings, leadsMetadata bool) {
 		return
 	}
 	s.checking, s.suspect, s.checkedAt = true, false, s.Now()
-	key := ClusterPrefix(cluster) + "marker"
+	key := s.markerKey()
 	finish := func(err error) {
 		s.checking, s.marked = false, s.marked || err == nil
 		s.setProblem(err)
@@ -227,8 +230,7 @@ func (s *Service) Check(cluster uint64, settings Settings, leadsMetadata bool) {
 				finish(err)
 			case settings.Marked:
 				s.marked = false
-				finish(fmt.Errorf("object %s is missing, so this is not the store that the cluster uses; "+
-					"give every node the same --object-store", key))
+				finish(wrongStore(key))
 			case leadsMetadata:
 				s.Put(key, []byte(markerContent), finish)
 			default:

@@ -340,3 +340,20 @@ func (p *Producer) settle(q *partition) {
 	q.epoch, q.sequence = p.epoch, 0
 	q.recovering, q.resetting = false, false
 }
+
+// tooLate is the error for a message whose delivery timeout has passed; b is its batch, if any.
+func (p *Producer) tooLate(b *outgoing) *model.Error {
+	why := "no attempt was possible"
+	if b != nil && b.lastErr != nil {
+		why = "last error: " + b.lastErr.Error()
+	} else if err := p.setupErr(); err != nil {
+		why = "last error: " + err.Error()
+	} else if b != nil && b.sent {
+		why = "the leader did not respond"
+	}
+	if b != nil && b.maybe() {
+		return model.Reasoned(model.DeadlineExceeded, model.ReasonUnknownOutcome, 0,
+			"not acknowledged within %v, and it may have been appended; %s", p.cfg.DeliveryTimeout, why)
+	}
+	return model.Errorf(model.DeadlineExceeded, "not published within %v; %s", p.cfg.DeliveryTimeout, why)
+}

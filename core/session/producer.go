@@ -575,20 +575,6 @@ func (p *Producer) expire(now model.Mono) {
 	}
 }
 
-func (p *Producer) tooLate(b *outgoing) *model.Error {
-	why := "no attempt was possible"
-	if b != nil && b.lastErr != nil {
-		why = "last error: " + b.lastErr.Error()
-	} else if err := p.setupErr(); err != nil {
-		why = "last error: " + err.Error()
-	}
-	if b != nil && b.maybe() {
-		return model.Reasoned(model.DeadlineExceeded, model.ReasonUnknownOutcome, 0,
-			"not acknowledged within %v, and it may have been appended; %s", p.cfg.DeliveryTimeout, why)
-	}
-	return model.Errorf(model.DeadlineExceeded, "not published within %v; %s", p.cfg.DeliveryTimeout, why)
-}
-
 func (p *Producer) outcome(m pending, o Outcome) {
 	o.Token = m.token
 	p.outcomes = append(p.outcomes, o)

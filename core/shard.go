@@ -379,6 +379,7 @@ func (s *Shard) beat() {
 		if s.cfg.Choice.Rare(choice.HandOver) {
 			s.handOver(m)
 		}
+		s.stepDownIfBlocked(m)
 	}
 }
 

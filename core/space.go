@@ -46,7 +46,7 @@ func (s *Shard) updateDiskLow() {
 		s.cfg.Probe.Hit(probe.DiskLow)
 		s.note("the disk is nearly full (%s free; see --disk-low and --disk-high): publishes that need this node are "+
 			"rejected, and its replicas fall behind when no more messages fit: shorten retention, delete a topic, or "+
-			"enlarge the disk", free)
+			"enlarge the disk; too few free inodes count as 0 bytes", free)
 		s.makeRoom()
 	case was && !s.diskLow:
 		s.cfg.Probe.Hit(probe.DiskRoom)
@@ -90,6 +90,28 @@ func (s *Shard) snapshotLowFollowers(m *member) {
 			m.r.Forget(m.r.Applied() - lag + 1)
 		}
 	})
+}
+
+// blockedAfter is how long a leader waits for followers on low disks to store its entries.
+const blockedAfter = 3 * time.Second
+
+// stepDownIfBlocked gets a partition past uncommitted batches for which no quorum has space. They
+// block the entries that would delete messages, and after an election also reads. A replica with
+// a shorter log wins the next election and discards them; they were never acknowledged.
+func (s *Shard) stepDownIfBlocked(m *member) {
+	if m.g.group.Kind != model.GroupPartition || m.r.CommitStalledFor() < blockedAfter {
+		return
+	}
+	g := m.r.Group()
+	electsOther := g.GoesOnWithout(0, func(r model.Replica) bool {
+		p := s.peer(r.Node)
+		return p != nil && !p.down && s.now.Mono.Sub(p.heard) < blockedAfter/2 && p.inc.Disk == r.Disk
+	})
+	lowFollower := func(r model.Replica) bool { return !r.Learner && r.Node != s.cfg.Self && s.lowDisk(r.Node) }
+	if electsOther && slices.ContainsFunc(g.Replicas, lowFollower) {
+		// With five replicas, the successor can be blocked too, and must not hand the group back.
+		m.r.StepDown(3 * blockedAfter)
+	}
 }
 
 // A node that is behind with writing its segments takes no more until it has

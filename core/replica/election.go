@@ -89,7 +89,7 @@ func (r *Replica) Campaign() bool {
 		return false
 	}
 	r.clock.rearm(r)
-	if r.promising() {
+	if r.promising() || r.s.Now() < r.abstainUntil {
 		return false
 	}
 	// It does nothing while unpromotable or with membership changes unapplied, and says
@@ -127,6 +127,7 @@ func (r *Replica) Beat() {
 	r.excuseSilence()
 	r.rn.Tick()
 	r.beats++
+	r.watchCommits()
 	r.retrySnapshots(func(id uint64, pr *tracker.Progress) bool {
 		// One that is installed, and behind which the log begins by now, is followed by the
 		// next at once: the later it comes, the more there is to copy, and the further the

@@ -116,6 +116,9 @@ type Replica struct {
 	// be needed to elect a leader.
 	confLogged, confAt uint64
 
+	commits      commitWatch
+	abstainUntil model.Mono // no campaigns until then; see StepDown
+
 	electionsWon, leaderCommit uint64 // for monitoring only
 }
 

@@ -1,0 +1,35 @@
+package replica
+
+import (
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// commitWatch records the last heartbeat at which a leader had made progress or had nothing to commit.
+type commitWatch struct {
+	term, applied uint64
+	at            model.Mono
+}
+
+func (r *Replica) watchCommits() {
+	if w := &r.commits; w.term != r.term || w.applied != r.applied || r.applied >= r.log.last() {
+		*w = commitWatch{r.term, r.applied, r.s.Now()}
+	}
+}
+
+// CommitStalledFor returns how long a leader has had durable entries without committing any. Call it after Beat.
+func (r *Replica) CommitStalledFor() time.Duration { return r.s.Now().Sub(r.commits.at) }
+
+// StepDown makes a leader a follower that does not campaign for the given time. Unlike a transfer,
+// it needs no replica with the same log, so the next leader may discard uncommitted entries.
+func (r *Replica) StepDown(abstain time.Duration) {
+	// Raft has no call for this. A quorum check marks all followers as silent, so a second one fails.
+	for range 2 {
+		r.step(&pb.Message{Type: pb.MsgCheckQuorum.Enum(), From: new(raft.LocalAppendThread)})
+	}
+	r.abstainUntil = r.s.Now().Add(abstain)
+}

@@ -1,0 +1,85 @@
+package core
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// blockedPartition returns a cluster whose leader has accepted a batch that fits on no other disk.
+func blockedPartition(t *testing.T, nodes int) (r *rig, leader *rigNode, followers []*rigNode) {
+	t.Helper()
+	r = newRig(t, nodes, Limits{SegmentBytes: 2000, FreeLow: 1000, FreeHigh: 2000})
+	r.startAll()
+	r.createTopic("orders", 1, uint32(nodes))
+	for range 5 {
+		r.publish("n1", "orders", strings.Repeat("x", 1000))
+	}
+	for _, id := range r.names {
+		if n := r.nodes[id]; n.s.byGroup[firstPartition].r.Leading() {
+			leader = n
+		} else {
+			n.step(DiskSpace{Free: 600})
+			followers = append(followers, n)
+		}
+	}
+	leader.step(Request{ID: 1, Deadline: r.now.Add(time.Second),
+		Call: &call.Publish{Topic: "orders", Messages: []batch.Message{{Payload: make([]byte, 1000)}}}})
+	r.run(time.Second)
+	if v := leader.s.byGroup[firstPartition].r.View(); v.Last == v.Commit {
+		t.Fatal("the leader has no uncommitted batch")
+	}
+	return r, leader, followers
+}
+
+func TestRetentionGetsPastABatchThatNoQuorumHasSpaceFor(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodes   int
+		restart bool
+	}{"three nodes": {3, false}, "five nodes": {5, false}, "after a restart": {3, true}} {
+		t.Run(name, func(t *testing.T) {
+			r, leader, followers := blockedPartition(t, c.nodes)
+			if c.restart {
+				leader.crash()
+				leader.start()
+			}
+			if _, err := r.call(followers[0].id, &call.Admin{Request: &call.UpdateTopic{Name: "orders",
+				Settings: model.TopicSettings{RetentionBytes: 1000}}}); err != nil {
+				t.Fatal(err)
+			}
+			r.until("retention to delete messages", func() bool { return followers[0].machine().LogStart() > 0 })
+		})
+	}
+}
+
+// The other replicas could not elect a leader, and this one still serves reads.
+func TestABlockedLeaderStaysIfItHasNoSuccessor(t *testing.T) {
+	r, n, followers := blockedPartition(t, 3)
+	followers[0].crash()
+	leader := n.s.byGroup[firstPartition].r
+	since := leader.LeadsSince()
+	if r.run(10 * time.Second); !leader.Leading() || leader.LeadsSince() != since {
+		t.Error("the leader has stepped down")
+	}
+}
+
+func TestAPartitionWithALowDiskIsAtRisk(t *testing.T) {
+	r := newRig(t, 3, Limits{FreeLow: 100, FreeHigh: 200})
+	r.startAll()
+	r.createTopic("orders", 1, 3)
+	for _, free := range []uint64{50, 5000} {
+		r.nodes["n3"].step(DiskSpace{Free: free})
+		r.run(2 * time.Second)
+		result, err := r.call("n1", &call.GetTopic{Name: "orders"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if atRisk := result.(*call.GetTopicResult).Partitions[0].AtRisk; atRisk != (free < 100) {
+			t.Errorf("with %d bytes free, AtRisk is %t", free, atRisk)
+		}
+	}
+}

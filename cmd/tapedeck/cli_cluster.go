@@ -66,6 +66,9 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 	if err := p.table("NODE ADDRESS STATE LEADS", rows); err != nil {
 		return err
 	}
+	if len(s.GetGroups()) == 0 {
+		p.facts("NOT READY", s.GetSelf()+" has no cluster metadata; its log says what it is waiting for")
+	}
 	if without > 0 {
 		p.facts("groups without a known leader", without)
 	}

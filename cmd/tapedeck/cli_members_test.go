@@ -99,4 +99,5 @@ func TestClusterWaitMissesWhatIsLost(t *testing.T) {
 	shell{t, c.nodes[0].URL()}.fails("cluster wait --within 2s",
 		"no cluster metadata yet on n1, n2", "under-replicated")
 	shell{t, c.nodes[2].URL()}.fails("cluster wait --within 2s", "under-replicated")
+	shell{t, c.nodes[0].URL()}.ok("", "cluster status", "n1 has no cluster metadata")
 }

@@ -43,9 +43,24 @@ func (c *clusterWaitCmd) Run(ctx context.Context, std *stdio) error {
 			return fmt.Errorf("not complete after %v: %s", c.Within, lacks)
 		}
 		nodes, groups := len(last.GetNodes()), len(last.GetGroups())
-		return p.value(map[string]any{"nodes": nodes, "groups": groups},
+		return p.value(map[string]any{"nodes": nodes, "groups": groups, "lowDisks": warnOfLowDisks(std, last)},
 			"complete: %s, %s", count(nodes, "node"), count(groups, "group"))
 	})
+}
+
+// warnOfLowDisks returns the nodes whose disks are low. They do not fail the wait, because the
+// remedy can be a rolling restart with larger disks.
+func warnOfLowDisks(std *stdio, s *tapedeckv1.GetClusterResponse) []string {
+	low := []string{}
+	for _, n := range s.GetNodes() {
+		if n.GetDiskLow() {
+			low = append(low, n.GetId())
+		}
+	}
+	if len(low) > 0 {
+		std.warn([]string{"the disk of " + strings.Join(low, ", ") + " is nearly full; publishes that need it fail"})
+	}
+	return low
 }
 
 // clusterLacks says what is missing from a cluster, "" is nothing, and how the node sees it that

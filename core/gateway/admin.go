@@ -160,7 +160,7 @@ func (g *Gateway) describePartition(st *call.PartitionStatus, p model.Partition,
 	st.AtRisk = st.AtRisk || gr.Lost(cat.Nodes())
 	for _, r := range gr.Replicas {
 		st.Replicas = append(st.Replicas, r.Node)
-		st.AtRisk = st.AtRisk || !g.serves(r.Node)
+		st.AtRisk = st.AtRisk || !g.serves(r.Node) || g.h.DiskLow(r.Node)
 	}
 }
 

@@ -15,6 +15,7 @@ type clientCommands struct {
 	Pub          pubCmd               `cmd:"" help:"Publish messages from standard input or a file."`
 	Sub          subCmd               `cmd:"" help:"Print and acknowledge the messages of a subscription."`
 	Fetch        fetchCmd             `cmd:"" help:"Read a partition from an offset, without a subscription."`
+	Search       searchCmd            `cmd:"" help:"Find messages by key, attribute or text in a range of time."`
 	Subscription subscriptionCommands `cmd:"" help:"Create, describe, update, seek and delete subscriptions."`
 	Dlq          dlqCommands          `cmd:"" name:"dlq" help:"Inspect and republish dead letters."`
 	Cluster      clusterCommands      `cmd:"" help:"Inspect and manage the cluster."`

@@ -225,7 +225,9 @@ func (n admin) GetCluster(
 		}
 		break
 	}
-	return n.forClients(ctx, fromCluster(r, topics)), nil
+	view := fromCluster(r, topics)
+	view.DiskUsage = n.usage.last.Load()
+	return n.forClients(ctx, view), nil
 }
 
 // CreateSnapshot implements AdminService.

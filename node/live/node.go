@@ -120,6 +120,7 @@ type Node struct {
 	metrics *metrics
 	book    *directory
 	gate    gate
+	usage   diskUsage
 	bodies  bodies
 	budgets budgets
 	conns   *connlimit.Limiter
@@ -345,6 +346,7 @@ func (n *Node) watchDisk() {
 		switch {
 		case err == nil:
 			n.metrics.diskFree.WithLabelValues().Set(float64(free))
+			n.usage.record(n.cfg.FS, free)
 			n.loop.event(core.DiskSpace{Free: free})
 			n.loop.inspect(n.alive, func() {}) // the next measurement must follow the event
 		case errors.Is(err, fs.ErrNotExist):

@@ -3334,8 +3334,10 @@ type GetClusterResponse struct {
 	// Determines the formats and features in use; see ClusterService. 0 until the
 	// node has joined, and from a release that supports only version 1.
 	ClusterVersion uint32 `protobuf:"varint,6,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The responding node's disk. Unset with identity_only, and from releases up to cluster version 2.
+	DiskUsage     *DiskUsage `protobuf:"bytes,7,opt,name=disk_usage,json=diskUsage,proto3" json:"disk_usage,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetClusterResponse) Reset() {
@@ -3410,6 +3412,67 @@ func (x *GetClusterResponse) GetClusterVersion() uint32 {
 	return 0
 }
 
+func (x *GetClusterResponse) GetDiskUsage() *DiskUsage {
+	if x != nil {
+		return x.DiskUsage
+	}
+	return nil
+}
+
+// DiskUsage describes the file system of a node's data directory.
+type DiskUsage struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	FreeBytes uint64                 `protobuf:"varint,1,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
+	// 0 if unknown.
+	SizeBytes     uint64 `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskUsage) Reset() {
+	*x = DiskUsage{}
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskUsage) ProtoMessage() {}
+
+func (x *DiskUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskUsage.ProtoReflect.Descriptor instead.
+func (*DiskUsage) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *DiskUsage) GetFreeBytes() uint64 {
+	if x != nil {
+		return x.FreeBytes
+	}
+	return 0
+}
+
+func (x *DiskUsage) GetSizeBytes() uint64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
 // NodeInfo is one node.
 type NodeInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3443,7 +3506,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3455,7 +3518,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3468,7 +3531,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -3581,7 +3644,7 @@ type GroupInfo struct {
 
 func (x *GroupInfo) Reset() {
 	*x = GroupInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3593,7 +3656,7 @@ func (x *GroupInfo) String() string {
 func (*GroupInfo) ProtoMessage() {}
 
 func (x *GroupInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3606,7 +3669,7 @@ func (x *GroupInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupInfo.ProtoReflect.Descriptor instead.
 func (*GroupInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GroupInfo) GetId() uint64 {
@@ -3692,7 +3755,7 @@ type ReplicaInfo struct {
 
 func (x *ReplicaInfo) Reset() {
 	*x = ReplicaInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3704,7 +3767,7 @@ func (x *ReplicaInfo) String() string {
 func (*ReplicaInfo) ProtoMessage() {}
 
 func (x *ReplicaInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3717,7 +3780,7 @@ func (x *ReplicaInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaInfo.ProtoReflect.Descriptor instead.
 func (*ReplicaInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReplicaInfo) GetId() uint64 {
@@ -3753,7 +3816,7 @@ type MovePartitionRequest struct {
 
 func (x *MovePartitionRequest) Reset() {
 	*x = MovePartitionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3765,7 +3828,7 @@ func (x *MovePartitionRequest) String() string {
 func (*MovePartitionRequest) ProtoMessage() {}
 
 func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3778,7 +3841,7 @@ func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionRequest.ProtoReflect.Descriptor instead.
 func (*MovePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *MovePartitionRequest) GetTopic() string {
@@ -3817,7 +3880,7 @@ type MovePartitionResponse struct {
 
 func (x *MovePartitionResponse) Reset() {
 	*x = MovePartitionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3829,7 +3892,7 @@ func (x *MovePartitionResponse) String() string {
 func (*MovePartitionResponse) ProtoMessage() {}
 
 func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3842,7 +3905,7 @@ func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionResponse.ProtoReflect.Descriptor instead.
 func (*MovePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 type TransferLeaderRequest struct {
@@ -3856,7 +3919,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3868,7 +3931,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3881,7 +3944,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *TransferLeaderRequest) GetTopic() string {
@@ -3913,7 +3976,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3925,7 +3988,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3938,7 +4001,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 type DrainNodeRequest struct {
@@ -3952,7 +4015,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3964,7 +4027,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3977,7 +4040,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -4002,7 +4065,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4014,7 +4077,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4027,7 +4090,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 type RemoveNodeRequest struct {
@@ -4039,7 +4102,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4051,7 +4114,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4064,7 +4127,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -4082,7 +4145,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4094,7 +4157,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4107,7 +4170,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 type RebuildNodeRequest struct {
@@ -4119,7 +4182,7 @@ type RebuildNodeRequest struct {
 
 func (x *RebuildNodeRequest) Reset() {
 	*x = RebuildNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4131,7 +4194,7 @@ func (x *RebuildNodeRequest) String() string {
 func (*RebuildNodeRequest) ProtoMessage() {}
 
 func (x *RebuildNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4144,7 +4207,7 @@ func (x *RebuildNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildNodeRequest.ProtoReflect.Descriptor instead.
 func (*RebuildNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RebuildNodeRequest) GetNode() string {
@@ -4162,7 +4225,7 @@ type RebuildNodeResponse struct {
 
 func (x *RebuildNodeResponse) Reset() {
 	*x = RebuildNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4174,7 +4237,7 @@ func (x *RebuildNodeResponse) String() string {
 func (*RebuildNodeResponse) ProtoMessage() {}
 
 func (x *RebuildNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4187,7 +4250,7 @@ func (x *RebuildNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildNodeResponse.ProtoReflect.Descriptor instead.
 func (*RebuildNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 var File_tapedeck_v1_admin_proto protoreflect.FileDescriptor
@@ -4522,7 +4585,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x16DeleteSnapshotResponse\"L\n" +
 	"\x11GetClusterRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
-	"\ridentity_only\x18\x02 \x01(\bR\fidentityOnly\"\xee\x01\n" +
+	"\ridentity_only\x18\x02 \x01(\bR\fidentityOnly\"\xa5\x02\n" +
 	"\x12GetClusterResponse\x12\x12\n" +
 	"\x04self\x18\x01 \x01(\tR\x04self\x12\x1f\n" +
 	"\vmap_version\x18\x02 \x01(\x04R\n" +
@@ -4531,7 +4594,14 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x06groups\x18\x04 \x03(\v2\x16.tapedeck.v1.GroupInfoR\x06groups\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x05 \x01(\tR\tclusterId\x12'\n" +
-	"\x0fcluster_version\x18\x06 \x01(\rR\x0eclusterVersion\"\xde\x02\n" +
+	"\x0fcluster_version\x18\x06 \x01(\rR\x0eclusterVersion\x125\n" +
+	"\n" +
+	"disk_usage\x18\a \x01(\v2\x16.tapedeck.v1.DiskUsageR\tdiskUsage\"I\n" +
+	"\tDiskUsage\x12\x1d\n" +
+	"\n" +
+	"free_bytes\x18\x01 \x01(\x04R\tfreeBytes\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x02 \x01(\x04R\tsizeBytes\"\xde\x02\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -4631,7 +4701,7 @@ func file_tapedeck_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_tapedeck_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tapedeck_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_tapedeck_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_tapedeck_v1_admin_proto_goTypes = []any{
 	(Mode)(0),                          // 0: tapedeck.v1.Mode
 	(GroupKind)(0),                     // 1: tapedeck.v1.GroupKind
@@ -4672,152 +4742,154 @@ var file_tapedeck_v1_admin_proto_goTypes = []any{
 	(*DeleteSnapshotResponse)(nil),     // 36: tapedeck.v1.DeleteSnapshotResponse
 	(*GetClusterRequest)(nil),          // 37: tapedeck.v1.GetClusterRequest
 	(*GetClusterResponse)(nil),         // 38: tapedeck.v1.GetClusterResponse
-	(*NodeInfo)(nil),                   // 39: tapedeck.v1.NodeInfo
-	(*GroupInfo)(nil),                  // 40: tapedeck.v1.GroupInfo
-	(*ReplicaInfo)(nil),                // 41: tapedeck.v1.ReplicaInfo
-	(*MovePartitionRequest)(nil),       // 42: tapedeck.v1.MovePartitionRequest
-	(*MovePartitionResponse)(nil),      // 43: tapedeck.v1.MovePartitionResponse
-	(*TransferLeaderRequest)(nil),      // 44: tapedeck.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),     // 45: tapedeck.v1.TransferLeaderResponse
-	(*DrainNodeRequest)(nil),           // 46: tapedeck.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),          // 47: tapedeck.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),          // 48: tapedeck.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 49: tapedeck.v1.RemoveNodeResponse
-	(*RebuildNodeRequest)(nil),         // 50: tapedeck.v1.RebuildNodeRequest
-	(*RebuildNodeResponse)(nil),        // 51: tapedeck.v1.RebuildNodeResponse
-	nil,                                // 52: tapedeck.v1.GetTopicResponse.LabelsEntry
-	nil,                                // 53: tapedeck.v1.Topic.LabelsEntry
-	nil,                                // 54: tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	nil,                                // 55: tapedeck.v1.Subscription.LabelsEntry
-	(*durationpb.Duration)(nil),        // 56: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 57: google.protobuf.Timestamp
-	(*status.Status)(nil),              // 58: google.rpc.Status
-	(*emptypb.Empty)(nil),              // 59: google.protobuf.Empty
-	(*SeekCursor)(nil),                 // 60: tapedeck.v1.SeekCursor
+	(*DiskUsage)(nil),                  // 39: tapedeck.v1.DiskUsage
+	(*NodeInfo)(nil),                   // 40: tapedeck.v1.NodeInfo
+	(*GroupInfo)(nil),                  // 41: tapedeck.v1.GroupInfo
+	(*ReplicaInfo)(nil),                // 42: tapedeck.v1.ReplicaInfo
+	(*MovePartitionRequest)(nil),       // 43: tapedeck.v1.MovePartitionRequest
+	(*MovePartitionResponse)(nil),      // 44: tapedeck.v1.MovePartitionResponse
+	(*TransferLeaderRequest)(nil),      // 45: tapedeck.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),     // 46: tapedeck.v1.TransferLeaderResponse
+	(*DrainNodeRequest)(nil),           // 47: tapedeck.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),          // 48: tapedeck.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),          // 49: tapedeck.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 50: tapedeck.v1.RemoveNodeResponse
+	(*RebuildNodeRequest)(nil),         // 51: tapedeck.v1.RebuildNodeRequest
+	(*RebuildNodeResponse)(nil),        // 52: tapedeck.v1.RebuildNodeResponse
+	nil,                                // 53: tapedeck.v1.GetTopicResponse.LabelsEntry
+	nil,                                // 54: tapedeck.v1.Topic.LabelsEntry
+	nil,                                // 55: tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	nil,                                // 56: tapedeck.v1.Subscription.LabelsEntry
+	(*durationpb.Duration)(nil),        // 57: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 58: google.protobuf.Timestamp
+	(*status.Status)(nil),              // 59: google.rpc.Status
+	(*emptypb.Empty)(nil),              // 60: google.protobuf.Empty
+	(*SeekCursor)(nil),                 // 61: tapedeck.v1.SeekCursor
 }
 var file_tapedeck_v1_admin_proto_depIdxs = []int32{
-	56, // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	56, // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
-	57, // 2: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
-	56, // 3: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
-	56, // 4: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
-	57, // 5: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
+	57, // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	57, // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	58, // 2: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
+	57, // 3: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
+	57, // 4: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
+	58, // 5: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
 	6,  // 6: tapedeck.v1.GetTopicResponse.partitions:type_name -> tapedeck.v1.PartitionInfo
 	9,  // 7: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
 	7,  // 8: tapedeck.v1.GetTopicResponse.tiering:type_name -> tapedeck.v1.TopicTiering
-	52, // 9: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
-	56, // 10: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
-	58, // 11: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
+	53, // 9: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
+	57, // 10: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
+	59, // 11: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
 	8,  // 12: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
-	56, // 13: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
+	57, // 13: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
 	12, // 14: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
-	56, // 15: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
-	56, // 16: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
-	57, // 17: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
-	53, // 18: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
-	56, // 19: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
-	56, // 20: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	56, // 21: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
-	59, // 22: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
-	59, // 23: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
-	57, // 24: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
+	57, // 15: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
+	57, // 16: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
+	58, // 17: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
+	54, // 18: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
+	57, // 19: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
+	57, // 20: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	57, // 21: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	60, // 22: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
+	60, // 23: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
+	58, // 24: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
 	0,  // 25: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
-	56, // 26: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	56, // 27: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	56, // 28: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	56, // 29: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	56, // 30: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	59, // 31: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
-	59, // 32: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
-	57, // 33: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
+	57, // 26: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	57, // 27: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	57, // 28: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	57, // 29: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	57, // 30: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	60, // 31: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
+	60, // 32: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
+	58, // 33: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
 	0,  // 34: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
-	56, // 35: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
-	56, // 36: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
-	56, // 37: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
-	56, // 38: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
-	56, // 39: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
-	57, // 40: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
+	57, // 35: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
+	57, // 36: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
+	57, // 37: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
+	57, // 38: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
+	57, // 39: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
+	58, // 40: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
 	21, // 41: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
 	22, // 42: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
-	56, // 43: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
-	56, // 44: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
-	54, // 45: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	56, // 46: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
-	57, // 47: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
-	56, // 48: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
-	56, // 49: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
-	56, // 50: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
-	58, // 51: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
-	56, // 52: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
+	57, // 43: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
+	57, // 44: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
+	55, // 45: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	57, // 46: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
+	58, // 47: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
+	57, // 48: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
+	57, // 49: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
+	57, // 50: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
+	59, // 51: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
+	57, // 52: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
 	25, // 53: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
-	59, // 54: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
-	59, // 55: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
-	57, // 56: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
+	60, // 54: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
+	60, // 55: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
+	58, // 56: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
 	0,  // 57: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
-	56, // 58: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
-	56, // 59: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
-	56, // 60: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	56, // 61: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
-	56, // 62: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
-	57, // 63: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	55, // 64: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
-	56, // 65: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
-	56, // 66: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	56, // 67: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	56, // 68: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	56, // 69: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	56, // 70: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	57, // 58: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
+	57, // 59: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
+	57, // 60: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	57, // 61: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	57, // 62: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
+	58, // 63: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
+	56, // 64: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
+	57, // 65: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
+	57, // 66: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	57, // 67: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	57, // 68: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	57, // 69: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	57, // 70: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
 	34, // 71: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
 	34, // 72: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
-	57, // 73: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
-	60, // 74: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
-	39, // 75: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
-	40, // 76: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
-	1,  // 77: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	41, // 78: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	2,  // 79: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	4,  // 80: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	10, // 81: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	13, // 82: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	15, // 83: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	17, // 84: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	19, // 85: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	23, // 86: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	26, // 87: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	28, // 88: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	30, // 89: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	32, // 90: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	35, // 91: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	37, // 92: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	42, // 93: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	44, // 94: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	46, // 95: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	48, // 96: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	50, // 97: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	3,  // 98: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	5,  // 99: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	11, // 100: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	14, // 101: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	16, // 102: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	18, // 103: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	20, // 104: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	24, // 105: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	27, // 106: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	29, // 107: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	31, // 108: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	33, // 109: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	36, // 110: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	38, // 111: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	43, // 112: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	45, // 113: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	47, // 114: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	49, // 115: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	51, // 116: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	98, // [98:117] is the sub-list for method output_type
-	79, // [79:98] is the sub-list for method input_type
-	79, // [79:79] is the sub-list for extension type_name
-	79, // [79:79] is the sub-list for extension extendee
-	0,  // [0:79] is the sub-list for field type_name
+	58, // 73: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
+	61, // 74: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
+	40, // 75: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
+	41, // 76: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
+	39, // 77: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
+	1,  // 78: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	42, // 79: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	2,  // 80: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	4,  // 81: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	10, // 82: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	13, // 83: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	15, // 84: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	17, // 85: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	19, // 86: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	23, // 87: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	26, // 88: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	28, // 89: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	30, // 90: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	32, // 91: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	35, // 92: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	37, // 93: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	43, // 94: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	45, // 95: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	47, // 96: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	49, // 97: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	51, // 98: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	3,  // 99: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	5,  // 100: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	11, // 101: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	14, // 102: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	16, // 103: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	18, // 104: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	20, // 105: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	24, // 106: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	27, // 107: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	29, // 108: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	31, // 109: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	33, // 110: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	36, // 111: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	38, // 112: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	44, // 113: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	46, // 114: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	48, // 115: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	50, // 116: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	52, // 117: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	99, // [99:118] is the sub-list for method output_type
+	80, // [80:99] is the sub-list for method input_type
+	80, // [80:80] is the sub-list for extension type_name
+	80, // [80:80] is the sub-list for extension extendee
+	0,  // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }
@@ -4854,7 +4926,7 @@ func file_tapedeck_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_admin_proto_rawDesc), len(file_tapedeck_v1_admin_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   54,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,121 @@
+// Package search scans a topic for messages. It reads like any other client, so the broker's
+// permissions and quotas apply, and it changes nothing.
+package search
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/client"
+)
+
+// fetchMessages is the most that one request reads.
+const fetchMessages = 1000
+
+// Query selects messages. A message must satisfy every part that is set.
+type Query struct {
+	Key        *string            // the whole key
+	Text       string             // a part of the payload
+	Attributes map[string]*string // a nil value matches any value
+}
+
+// Matches reports whether a message satisfies the query.
+func (q *Query) Matches(m *client.Message) bool {
+	for name, want := range q.Attributes {
+		if got, ok := m.Attributes[name]; !ok || want != nil && got != *want {
+			return false
+		}
+	}
+	return (q.Key == nil || string(m.Key) == *q.Key) && bytes.Contains(m.Payload, []byte(q.Text))
+}
+
+// Range is the offsets [From, To) of a partition.
+type Range struct {
+	Partition uint32
+	From, To  uint64
+	reached   time.Time // append time of the last message read
+}
+
+// Fetch is client.Client.Fetch.
+type Fetch func(context.Context, client.FetchRequest) (*client.FetchResult, error)
+
+// Scanner reads ranges, always continuing with the one that is furthest back in time.
+type Scanner struct {
+	Fetch  Fetch
+	Topic  string
+	Ranges []Range // what is left
+
+	Messages, Bytes uint64 // read so far
+	Deleted         uint64 // messages that retention removed before they were read
+
+	buffer []*client.Message // of Ranges[active]
+	active int
+}
+
+// Left returns the number of messages that have not been read.
+func (s *Scanner) Left() (n uint64) {
+	for _, r := range s.Ranges {
+		n += r.To - r.From
+	}
+	return n
+}
+
+// Reached returns the append time before which every message was read. It is zero while a range
+// has not been started.
+func (s *Scanner) Reached() time.Time {
+	if i := s.earliest(); i >= 0 {
+		return s.Ranges[i].reached
+	}
+	return time.Time{}
+}
+
+func (s *Scanner) earliest() int {
+	best := -1
+	for i, r := range s.Ranges {
+		if r.From < r.To && (best < 0 || r.reached.Before(s.Ranges[best].reached)) {
+			best = i
+		}
+	}
+	return best
+}
+
+// Next returns the next message, or nil at the end.
+func (s *Scanner) Next(ctx context.Context) (*client.Message, error) {
+	for len(s.buffer) == 0 {
+		if s.active = s.earliest(); s.active < 0 {
+			return nil, nil
+		}
+		if err := s.fill(ctx, &s.Ranges[s.active]); err != nil {
+			return nil, err
+		}
+	}
+	m, r := s.buffer[0], &s.Ranges[s.active]
+	s.buffer, r.From, r.reached = s.buffer[1:], m.Offset+1, m.AppendTime
+	s.Messages++
+	s.Bytes += uint64(len(m.Key) + len(m.Payload))
+	for name, value := range m.Attributes {
+		s.Bytes += uint64(len(name) + len(value))
+	}
+	return m, nil
+}
+
+func (s *Scanner) fill(ctx context.Context, r *Range) error {
+	result, err := s.Fetch(ctx, client.FetchRequest{Topic: s.Topic, Partition: r.Partition, Offset: r.From,
+		MaxMessages: uint32(min(r.To-r.From, fetchMessages))})
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Reason == client.ReasonOffsetTooOld && e.Start > r.From {
+		start := min(e.Start, r.To)
+		s.Deleted, r.From = s.Deleted+start-r.From, start
+		return nil
+	} else if err != nil {
+		return err
+	}
+	s.buffer = slices.DeleteFunc(result.Messages, func(m *client.Message) bool { return m.Offset >= r.To })
+	if len(s.buffer) == 0 {
+		return fmt.Errorf("partition %d has no message at offset %d; was the topic recreated?", r.Partition, r.From)
+	}
+	return nil
+}

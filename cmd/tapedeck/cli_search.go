@@ -1,0 +1,150 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	"github.com/tapedeck/tapedeck/cmd/internal/search"
+)
+
+type searchCmd struct {
+	clientFlags
+	formatFlag
+	Topic     string   `arg:"" help:"Topic to search."`
+	Text      string   `arg:"" optional:"" help:"Text that the payload contains. Case matters."`
+	Key       *string  `help:"Key that a message has." env:"-"`
+	Attribute []string `help:"Attribute that a message has. Repeatable." placeholder:"NAME[=VALUE]" sep:"none" env:"-"`
+	Since     string   `help:"Earliest append time, such as 1h (default: the oldest message)." placeholder:"TIME" env:"-"`
+	Until     string   `help:"Append time before which to stop (default: now)." placeholder:"TIME" env:"-"`
+	Partition *uint32  `help:"Partition to search (default: all)." env:"-"`
+	Max       int      `help:"Maximum number of matches to print." default:"100" least:"1"`
+	MaxScan   byteSize `help:"Most message data to read." default:"1GiB" placeholder:"SIZE"`
+}
+
+func (c *searchCmd) query() (search.Query, error) {
+	q := search.Query{Key: c.Key, Text: c.Text, Attributes: map[string]*string{}}
+	for _, text := range c.Attribute {
+		name, value, hasValue := strings.Cut(text, "=")
+		if _, twice := q.Attributes[name]; twice || name == "" {
+			return q, fmt.Errorf("--attribute %q must name an attribute that no other --attribute names", text)
+		}
+		if q.Attributes[name] = nil; hasValue {
+			q.Attributes[name] = &value
+		}
+	}
+	return q, nil
+}
+
+// offsetsAt returns each partition's offset at the time in a flag, or without one what otherwise selects.
+func (c *searchCmd) offsetsAt(ctx context.Context, cl *client.Client, std *stdio, flag, text string,
+	otherwise func(*tapedeckv1.PartitionInfo) uint64,
+) (offsets []uint64, err error) {
+	req := &tapedeckv1.GetTopicRequest{Topic: c.Topic}
+	if text != "" {
+		var ok bool
+		if req.Time, ok = parseTime(std, text); !ok {
+			return nil, fmt.Errorf("%s %q is not a time; use a form such as 1h or \"2026-01-31 12:00\"", flag, text)
+		}
+	}
+	t, err := cl.GetTopic(ctx, req)
+	for _, p := range t.GetPartitions() {
+		switch {
+		case c.Partition != nil && *c.Partition != p.GetPartition():
+			offsets = append(offsets, 0)
+		case p.GetError() != nil:
+			return nil, fmt.Errorf("partition %d is unavailable: %s; use --partition to search another one",
+				p.GetPartition(), p.GetError().GetMessage())
+		case text == "":
+			offsets = append(offsets, otherwise(p))
+		case p.OffsetAtTime == nil:
+			return nil, errors.New("the node cannot look up offsets by time; upgrade it")
+		default:
+			offsets = append(offsets, p.GetOffsetAtTime())
+		}
+	}
+	return offsets, err
+}
+
+func (c *searchCmd) scanner(ctx context.Context, cl *client.Client, std *stdio) (*search.Scanner, error) {
+	from, err := c.offsetsAt(ctx, cl, std, "--since", c.Since, (*tapedeckv1.PartitionInfo).GetLogStart)
+	if err != nil {
+		return nil, err
+	}
+	to, err := c.offsetsAt(ctx, cl, std, "--until", c.Until, (*tapedeckv1.PartitionInfo).GetHighWatermark)
+	if err != nil {
+		return nil, err
+	}
+	if c.Partition != nil && int(*c.Partition) >= len(from) {
+		return nil, fmt.Errorf("topic %q has no partition %d", c.Topic, *c.Partition)
+	}
+	s := &search.Scanner{Fetch: cl.Fetch, Topic: c.Topic}
+	for p := range min(len(from), len(to)) {
+		if c.Since != "" && c.Until != "" && from[p] > to[p] {
+			return nil, errors.New("--since is later than --until")
+		}
+		s.Ranges = append(s.Ranges, search.Range{Partition: uint32(p), From: from[p], To: max(from[p], to[p])})
+	}
+	return s, nil
+}
+
+// Run prints the matches. A scan that its limit cuts short fails, so that it cannot pass for "no match".
+func (c *searchCmd) Run(ctx context.Context, std *stdio) error {
+	q, err := c.query()
+	if err != nil {
+		return err
+	}
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, _ *printer) error {
+		s, err := c.scanner(ctx, cl, std)
+		if err != nil {
+			return err
+		}
+		total := s.Left()
+		matches, err := c.scan(ctx, std, s, &q)
+		std.notef("found %s in %d of %s", count(matches, "message"), s.Messages, count(total, "message"))
+		if s.Deleted > 0 {
+			std.notef("retention deleted %s during the search", count(s.Deleted, "message"))
+		}
+		rest := ""
+		if at := s.Reached(); !at.IsZero() {
+			rest = ", or continue with --since " + at.UTC().Format(time.RFC3339Nano)
+		}
+		switch {
+		case err != nil || s.Left() == 0:
+			return err
+		case matches >= uint64(c.Max):
+			std.notef("more messages may match; raise --max%s", rest)
+			return nil
+		}
+		return fmt.Errorf("the search stopped after %s; raise --max-scan%s", size(s.Bytes), rest)
+	})
+}
+
+func (c *searchCmd) scan(ctx context.Context, std *stdio, s *search.Scanner, q *search.Query) (uint64, error) {
+	var read, matches atomic.Uint64
+	total := s.Left()
+	defer progress.Show(std.Err, func() string {
+		return fmt.Sprintf("searched %d of %s, found %d", read.Load(), count(total, "message"), matches.Load())
+	})()
+	write, stop := c.messageWriter(std)
+	stop() // the line above replaces its count
+	for matches.Load() < uint64(c.Max) && s.Bytes < uint64(c.MaxScan) {
+		m, err := s.Next(ctx)
+		if m == nil {
+			return matches.Load(), err
+		}
+		if read.Add(1); q.Matches(m) {
+			if err := write(m); err != nil {
+				return matches.Load(), err
+			}
+			matches.Add(1)
+		}
+	}
+	return matches.Load(), nil
+}

@@ -48,7 +48,7 @@ func (s *Shard) lookAtDisk() {
 		return
 	}
 	limit := diskHangsFrom
-	if s.overloaded() {
+	if s.Overloaded() {
 		limit *= overloadDiskFactor
 	}
 	if d.looks++; d.looks >= limit && !d.hangs {

@@ -31,7 +31,8 @@ type overload struct {
 	until     model.Mono
 }
 
-func (s *Shard) overloaded() bool { return s.now.Mono < s.overload.until }
+// Overloaded reports whether the node currently waits longer for silent peers.
+func (s *Shard) Overloaded() bool { return s.now.Mono < s.overload.until }
 
 // countTraffic takes the size of a packet to or from a peer.
 func (s *Shard) countTraffic(bytes int) {
@@ -61,7 +62,7 @@ func (s *Shard) observePacket(p *peer, bytes int) {
 
 // grace returns how much longer than the election timeout a node may be silent.
 func (s *Shard) grace(node model.NodeID) time.Duration {
-	if !s.overloaded() {
+	if !s.Overloaded() {
 		return 0
 	}
 	if p := s.peer(node); p == nil || p.down {

@@ -432,7 +432,7 @@ const maxHandOvers = 8
 // balance hands leadership to the replica that placement prefers, once that is
 // caught up and nothing is under way here.
 func (s *Shard) balance(m *member) {
-	if s.overloaded() && !s.diskLow {
+	if s.Overloaded() && !s.diskLow {
 		return
 	}
 	preferred, after := s.preferred(m)

@@ -113,8 +113,8 @@ func (b *Rebuild) read(o objectstore.Info, done func(error)) {
 	})
 }
 
-// parseTail returns an object's Ref, without Cluster and FirstTime, and its index. The index is nil
-// if the tail does not match the key.
+// parseTail returns an object's Ref, without Cluster, FirstTime and LastAged, and its index. The
+// index is nil if the tail does not match the key.
 func parseTail(o objectstore.Info, tail []byte) (Ref, *index) {
 	end := len(tail) - indexLengthBytes
 	if end < 0 || int64(binary.LittleEndian.Uint32(tail[end:])) > int64(end) {
@@ -129,7 +129,6 @@ func parseTail(o objectstore.Info, tail []byte) (Ref, *index) {
 		return Ref{}, nil
 	}
 	r.LastTime = x.blocks[len(x.blocks)-1].lastTime
-	r.LastAged = r.LastTime
 	return r, x
 }
 
@@ -152,6 +151,10 @@ func (b *Rebuild) Log() (longest Log) {
 		if !log.Empty() && (longest.Empty() || log.End()-log.Start >= longest.End()-longest.Start) {
 			longest = log
 		}
+	}
+	// Objects do not record ages, and append times include clock steps, so all count as new.
+	for i := range longest.Refs {
+		longest.Refs[i].LastAged = longest.Refs[len(longest.Refs)-1].LastTime
 	}
 	return longest
 }

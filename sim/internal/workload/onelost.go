@@ -27,6 +27,8 @@ type oneLost struct {
 const (
 	flowsIn = 500 * time.Millisecond // from ack to consumer, while nothing is wrong
 	flowing = time.Second            // for so long, then the node is lost
+
+	overloadEndsIn = 20 * time.Second
 )
 
 // losses are the ways in which the node is lost for a while, and how long it takes until
@@ -61,6 +63,10 @@ func (r *Runner) losesOne() (stuck string) {
 		l.acked[t.Name] = r.World.Loop.Now
 		l.publish(t.Name, 1)
 	}
+	// Overload during the faults delays failover, but only for a while.
+	r.World.Run(overloadEndsIn, func() bool {
+		return !slices.ContainsFunc(r.World.Nodes, func(n *world.Node) bool { return n.Up && n.Host.Shard().Overloaded() })
+	})
 	if stuck := l.flows(); stuck != "" || r.World.Broken != nil {
 		return stuck
 	}

@@ -210,24 +210,25 @@ func (n admin) GetCluster(
 	if err != nil {
 		return nil, err
 	}
-	topics := map[model.TopicID]string{}
-	for i := range r.Groups {
-		if r.Groups[i].Kind != model.GroupPartition {
-			continue
-		}
-		list, err := askFor[*call.ListTopicsResult](ctx, n.Node, &call.ListTopics{}, 0)
-		if err != nil {
-			// The description must be had without a leader, too: then topics go by number.
-			break
-		}
-		for k := range list.Topics {
-			topics[list.Topics[k].ID] = list.Topics[k].Name
-		}
-		break
+	// The names come from this node's copy of the catalog, which is there during an outage too.
+	names := make(chan map[model.TopicID]string, 1)
+	var topics map[model.TopicID]string
+	if n.loop.inspect(ctx, func() { names <- topicNames(n.host.Shard().Catalog()) }) {
+		topics = <-names
 	}
 	view := fromCluster(r, topics)
 	view.DiskUsage = n.usage.last.Load()
 	return n.forClients(ctx, view), nil
+}
+
+func topicNames(catalog model.Catalog) map[model.TopicID]string {
+	names := map[model.TopicID]string{}
+	if catalog != nil {
+		for _, t := range catalog.Topics() {
+			names[t.ID] = t.Name
+		}
+	}
+	return names
 }
 
 // CreateSnapshot implements AdminService.

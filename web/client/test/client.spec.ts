@@ -297,6 +297,9 @@ test("a subscriber moves to the server in its rack", async () => {
 
 test("a call moves on from a node that does not respond", async () => {
   cluster.signal("n1", "SIGSTOP");
+  const responds = () =>
+    fetch(`${cluster.urls[0]}/healthz`, { signal: AbortSignal.timeout(300) }).then(Boolean, () => false);
+  await expect.poll(responds).toBe(false); // the signal takes effect later
   const view = await connect({ attemptTimeoutMs: 500 }).admin.getCluster({ identityOnly: true });
   cluster.signal("n1", "SIGCONT");
   expect(view.self).not.toBe("n1");

@@ -20,7 +20,7 @@ export function bytes(n: number | bigint): string {
 /** Formats a duration with its two largest units, such as "3h 20m". */
 export function duration(value: Duration | undefined): string {
   if (!value) return none;
-  if (value.seconds >= 9223372036n) return "Forever";
+  if (value.seconds >= 8_000_000_000n) return "Forever"; // also what is left of it
   if (value.seconds === 0n) return `${durationMs(value)}ms`;
   const s = value.seconds;
   const parts = [`${s / 86400n}d`, `${(s / 3600n) % 24n}h`, `${(s / 60n) % 60n}m`, `${s % 60n}s`];

@@ -231,6 +231,144 @@ test("redrive dead letters, sharing progress with the CLI", async ({ page }) => 
   }
 });
 
+test("search by text, key, attribute and time; continue and cancel", async ({ page }) => {
+  await client.admin.createTopic({ name: "parcels", partitions: 3 });
+  await publish("parcels", range(150));
+  const progress = page.getByRole("group", { name: "Progress" });
+  const search = async (fields: Record<string, string>) => {
+    for (const [label, value] of Object.entries(fields)) await page.getByLabel(label).fill(value);
+    await button(page, "Search").click();
+  };
+  await open(page, "/topics/parcels/search");
+  await search({ "Payload contains": '"id":14' });
+  await expect(progress).toHaveText("Searched 150 of 150 messages; 11 shown");
+  await screenshot(page, "search");
+  await search({ "Key is": "customer-4", "Has attribute": "region=eu" });
+  await expect(rows(page)).toContainText(['"id":140,']);
+  await page.reload(); // the URL holds the criteria
+  await search({ "Has attribute": "region=us" });
+  await expect(page.getByRole("heading", { name: "No matches", exact: true })).toBeVisible();
+  await search({ "Has attribute": "region", "Appended from": "2100-01-01T00:00" });
+  await expect(progress).toContainText("0 of 0 messages");
+
+  await open(page, "/topics/parcels/search");
+  await search({ "Payload contains": "lamp" });
+  await expect(progress).toHaveText("Stopped after 100 of 150 messages; 100 shown");
+  await button(page, "Next matches").click();
+  await expect(progress).toHaveText("Searched 150 of 150 messages; 50 shown");
+  await rows(page).first().click();
+  await expect(page.getByRole("dialog")).toContainText("region");
+  await page.keyboard.press("Escape");
+
+  await page.route("**/Fetch", () => {}); // no response
+  await search({ "Payload contains": '"id":7,' });
+  await expect(progress).toContainText("Searching 0 of 150");
+  await button(page, "Cancel").click();
+  await expect(page.getByText("No matches so far")).toBeVisible();
+  await page.unroute("**/Fetch");
+  await button(page, "Continue").click();
+  await expect(progress).toHaveText("Searched 150 of 150 messages; 1 shown");
+});
+
+test("edit settings, and replay to an offset and a snapshot", async ({ page }) => {
+  await client.admin.createTopic({ name: "stock", partitions: 2 });
+  await client.admin.createSubscription({ topic: "stock", name: "count" });
+  const producer = await client.producer("stock");
+  await Promise.all(range(10).map((id) => producer.publish({ partition: 1, json: { id } })));
+  await open(page, "/topics/stock/settings");
+  await fillDialog(page, "Edit", { "Maximum message size": "2 potatoes" });
+  await button(page, "Save").click();
+  await expect(page.getByRole("alert")).toContainText("Maximum message size must be a size");
+  await client.admin.updateTopic({ topic: "stock", retentionBytes: 1n << 30n }); // by somebody else
+  await page.getByLabel("Maximum message size").fill("2MiB");
+  await page.getByLabel("Retention time").fill("1d12h");
+  await expect(button(page, "Save")).toBeDisabled();
+  await page.getByLabel("Delete the messages that exceed the new retention.").check();
+  await screenshot(page, "edit-topic");
+  await button(page, "Save").click();
+  await expect(stat(page, "Retention time")).toHaveText("1d 12h");
+  await expect(stat(page, "Maximum message size")).toHaveText("2 MiB");
+  await expect(stat(page, "Retention size per partition")).toHaveText("1 GiB");
+  await fillDialog(page, "Edit", { "Retention time": "forever" });
+  await button(page, "Save").click();
+  await expect(stat(page, "Retention time")).toHaveText("Forever");
+
+  await open(page, "/subscriptions/stock/count");
+  await fillDialog(page, "Edit", { "Ack deadline": "1m30s", "In-flight limit": "40", "Expires when unused for": "2d" });
+  await screenshot(page, "edit-subscription");
+  await button(page, "Save").click();
+  await expect(stat(page, "Ack deadline")).toHaveText("1m 30s");
+  await expect(stat(page, "In-flight limit")).toHaveText("40");
+  await expect(stat(page, "Expires")).toHaveText("When unused for 2d");
+  await fillDialog(page, "Edit", { "Expires when unused for": "0" });
+  await button(page, "Save").click();
+  await expect(stat(page, "Expires")).toHaveText("Never");
+
+  await client.admin.createSnapshot({ subscription: "stock/count", name: "start" });
+  await button(page, "Replay").click();
+  await button(page, "Offset").click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByLabel("Partition").selectOption("1");
+  await dialog.getByLabel("Offset").fill("11");
+  await expect(page.getByRole("alert")).toContainText("between 0 and 10");
+  await dialog.getByLabel("Offset").fill("7");
+  await page.getByLabel("Skip 7 messages").check();
+  await screenshot(page, "replay-offset");
+  await button(page, "Skip messages").click();
+  await expect(stat(page, "Lag")).toHaveText("3");
+  await button(page, "Replay").click();
+  await button(page, "Snapshot").click();
+  await dialog.getByLabel("Snapshot").selectOption("start");
+  await expect(stat(page, "Delivered again")).toHaveText("7");
+  await button(page, "Replay messages").click();
+  await expect(stat(page, "Lag")).toHaveText("10");
+});
+
+test("lists sort by size, rate and lag, and every page fits a phone", async ({ page }) => {
+  const [few, large, many] = ["rank.a_few_messages", "rank.b_one_large_message.from_the_warehouse", "rank.c_many"];
+  for (const topic of [few, large, many]) {
+    await client.admin.createTopic({ name: topic });
+    await client.admin.createSubscription({ topic, name: "all" });
+  }
+  await client.admin.updateSubscription({ subscription: `${many}/all`, maxDeliveryAttempts: 5, deadLetterTopic: few });
+  await (await client.producer(large)).publish({ payload: new Uint8Array(50_000).map(() => Math.random() * 256) });
+  await publish(few, range(5));
+  await publish(many, range(30));
+  await open(page, "/topics?q=rank");
+  await button(page, "Size").click();
+  await expect(rows(page)).toContainText([large, many, few]);
+  await button(page, "Rate").click();
+  await expect(rows(page)).toContainText([many, few, large]);
+  await open(page, "/subscriptions?q=rank&sort=Lag");
+  await expect(rows(page)).toContainText([many, few, large]);
+
+  for (const width of [1280, 375]) {
+    await page.setViewportSize({ width, height: 800 });
+    for (const [name, path] of Object.entries({
+      cluster: "/cluster?q=rank",
+      topics: "/topics?q=rank",
+      topic: `/topics/${large}`,
+      messages: `/topics/${few}/messages`,
+      search: `/topics/${few}/search`,
+      settings: `/topics/${few}/settings`,
+      subscriptions: "/subscriptions?q=rank",
+      subscription: `/subscriptions/${large}/all`,
+      "dead-letters": "/dead-letters",
+      "dead-letter-topic": `/dead-letters/${few}`,
+    })) {
+      await open(page, path);
+      if (name === "search") await button(page, "Search").click();
+      await expect(page.locator("tbody tr, .facts").first()).toBeVisible();
+      await screenshot(page, `${width}-${name}`, true);
+      if (width > 375) continue;
+      const overflow = await page
+        .locator("html, .scroll, .card")
+        .evaluateAll((all) => Math.max(...all.map((element) => element.scrollWidth - element.clientWidth)));
+      expect(overflow, `${name} scrolls sideways`).toBe(0);
+    }
+  }
+});
+
 test("the cluster page lists replica moves", async ({ page }) => {
   await client.admin.createTopic({ name: "growing", partitions: 2, replicas: 1 });
   await client.cluster.updateRebalance({ paused: true });
@@ -249,7 +387,7 @@ test("killed nodes appear, and the console recovers with them", async ({ page })
   await open(page, "/cluster?q=audit");
   const n3 = page.getByRole("region", { name: "Nodes" }).getByRole("row", { name: "n3" });
   const audit = page.getByRole("region", { name: "Placement" }).getByRole("row", { name: "audit/0" });
-  await expect(n3).toContainText(/Up.*zone-3/);
+  await expect(n3).toContainText(/Up.*zone-3.*iB free of \d/);
   await cluster.kill("n3");
   await expect(n3).toContainText("Unreachable");
   await expect(audit).toContainText("Under-replicated");
@@ -257,6 +395,9 @@ test("killed nodes appear, and the console recovers with them", async ({ page })
   await cluster.kill("n2");
   await open(page, "/cluster"); // the console also loads without a quorum
   await expect(page.getByRole("row", { name: "Metadata No quorum" })).toBeVisible();
+  await expect(page.getByRole("alert").first()).toContainText(/Unavailable now.*Metadata.*\w: \d partition/);
+  await expect(page.getByRole("alert").first()).toBeInViewport();
+  await screenshot(page, "cluster-outage");
   await cluster.kill("n1");
   await expect(page.getByRole("alert").first()).toContainText("This data is out of date");
   await screenshot(page, "cluster-down");
@@ -272,7 +413,11 @@ test("with 2,000 topics, only the visible rows are loaded", async ({ page }) => 
       range(100).map((i) => client.admin.createTopic({ name: `team-${team}.events-${i}`, replicas: 1 })),
     );
   const described = new Set();
-  page.on("request", (request) => request.url().endsWith("/GetTopic") && described.add(request.postData()));
+  page.on(
+    "request",
+    (request) =>
+      request.url().endsWith("/GetTopic") && described.add(/team-\d+\.events-\d+/.exec(request.postData() ?? "")?.[0]),
+  );
   await open(page, "/topics?q=team");
   await expect(page.getByText("1–20 of 2,000")).toBeVisible();
   await expect(page.getByText("Healthy")).toHaveCount(20);
@@ -282,7 +427,7 @@ test("with 2,000 topics, only the visible rows are loaded", async ({ page }) => 
   await page.keyboard.press("End");
   await page.keyboard.type("-19.events-99");
   await expect(rows(page)).toContainText(["team-19.events-99"]);
-  await page.keyboard.press("Tab");
+  for (let i = 0; i < 4; i++) await page.keyboard.press("Tab"); // past the sort buttons
   await page.keyboard.press("Enter");
   await expect(page).toHaveTitle("team-19.events-99 · Tapedeck");
   await open(page, "/cluster");

@@ -25,25 +25,31 @@ export function retainedRanges(topic: GetTopicResponse, partition?: number): Ran
     .map((p) => ({ partition: p.partition, from: p.logStart, to: p.highWatermark }));
 }
 
-/** Reads the messages of a range that retention has not deleted. */
-export async function readRange(
+/** Makes one request for the start of a range. It skips what retention has deleted. */
+export async function readBatch(
   topic: string,
   { partition, from, to }: Range,
   signal: AbortSignal,
-): Promise<Message[]> {
-  const messages: Message[] = [];
-  for (let offset = from; offset < to;) {
-    try {
-      const result = await client.fetch(topic, { partition, offset, maxMessages: Number(to - offset), signal });
-      if (result.nextOffset <= offset) throw new Error(`Partition ${partition} has no message at offset ${offset}.`);
-      messages.push(...result.messages);
-      offset = result.nextOffset;
-    } catch (error) {
-      if (!(error instanceof TapedeckError && error.reason === "OFFSET_TOO_OLD")) throw error;
-      offset = BigInt(error.metadata.start ?? to);
-    }
+): Promise<{ messages: Message[]; next: bigint }> {
+  try {
+    const result = await client.fetch(topic, { partition, offset: from, maxMessages: Number(to - from), signal });
+    if (result.nextOffset <= from) throw new Error(`Partition ${partition} has no message at offset ${from}.`);
+    return { messages: result.messages, next: result.nextOffset };
+  } catch (error) {
+    if (!(error instanceof TapedeckError && error.reason === "OFFSET_TOO_OLD")) throw error;
+    return { messages: [], next: BigInt(error.metadata.start ?? to) };
   }
-  return messages;
+}
+
+/** Reads the messages of a range that retention has not deleted. */
+export async function readRange(topic: string, range: Range, signal: AbortSignal): Promise<Message[]> {
+  const all: Message[] = [];
+  for (let { from } = range; from < range.to;) {
+    const { messages, next } = await readBatch(topic, { ...range, from }, signal);
+    all.push(...messages);
+    from = next;
+  }
+  return all;
 }
 
 /** Merges one page from the start or the end of the ranges by append time, and returns what is left of them. */

@@ -1,3 +1,4 @@
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { useQuery } from "@tanstack/react-query";
 import { Code } from "@tapedeck/client";
 import type { GetTopicResponse } from "@tapedeck/client/api";
@@ -99,4 +100,11 @@ export function usePublishRate(topic: GetTopicResponse, periodMs: number) {
       };
     },
   );
+}
+
+/** Messages per second in the last minute. */
+export async function recentRate(topic: string, signal: AbortSignal): Promise<number> {
+  const { partitions } = await client.admin.getTopic({ topic, time: timestampFromMs(Date.now() - 60_000) }, { signal });
+  if (partitions.some((p) => p.offsetAtTime === undefined)) throw new Error("A partition is unavailable.");
+  return Number(sum(partitions, (p) => p.highWatermark - p.offsetAtTime!)) / 60;
 }

@@ -1,10 +1,10 @@
 import { GroupKind, type GetClusterResponse, type GroupInfo, type NodeInfo } from "@tapedeck/client/api";
 import { Link } from "wouter";
 import { mapLimited } from "../data/concurrency";
-import { detailPollMs, usePoll } from "../data/queries";
+import { detailPollMs, listPollMs, usePoll } from "../data/queries";
 import { client } from "../data/session";
-import { count, none, plural } from "../format";
-import { Bar, Card, Page, Stats } from "../ui/layout";
+import { bytes, count, none, plural } from "../format";
+import { Bar, Card, Name, Page, Stats } from "../ui/layout";
 import { Badge, Loaded, Notice, type Tone } from "../ui/status";
 import { PagedTable } from "../ui/table";
 import { Rebalance } from "./Rebalance";
@@ -37,8 +37,8 @@ function groupName({ kind, topic, partition, id }: GroupInfo): string {
       : `Coordinator ${id}`;
 }
 
-/** Without a metadata leader, a node reports placeholders such as "(topic 7)". */
-const hasTopicName = ({ topic }: GroupInfo) => /^[^(]/.test(topic);
+/** A node that does not know a topic's name reports a placeholder such as "(topic 7)". */
+const hasTopicName = ({ topic }: { topic: string }) => /^[^(]/.test(topic);
 
 function nodeState(node: NodeInfo): [Tone, string] {
   if (!node.reachable) return ["bad", node.failed ? "Failed" : "Unreachable"];
@@ -95,14 +95,57 @@ export function ClusterPage() {
       <Loaded query={query}>
         {(cluster) => (
           <>
+            <Outage {...cluster} />
             <Totals {...cluster} />
             <Nodes {...cluster} />
+            {cluster.health[0] !== "good" && <Placement {...cluster} />}
             <Rebalance />
-            <Placement {...cluster} />
+            {cluster.health[0] === "good" && <Placement {...cluster} />}
           </>
         )}
       </Loaded>
     </Page>
+  );
+}
+
+const maxNamed = 10;
+
+/** Says what clients cannot use. */
+function Outage({ groups }: Summary) {
+  const lost = groups.filter(({ state }) => groupStates[state] === "bad");
+  if (lost.length === 0) return null;
+  const of = (kind: GroupKind) => lost.filter((group) => group.kind === kind);
+  const topics = new Map<string, number>();
+  for (const { topic } of of(GroupKind.PARTITION)) topics.set(topic, (topics.get(topic) ?? 0) + 1);
+  const coordinators = of(GroupKind.COORDINATOR).length;
+  return (
+    <Notice tone="bad" title="Unavailable now">
+      <ul>
+        {of(GroupKind.META).length > 0 && <li>Metadata: topics, subscriptions and nodes cannot be changed</li>}
+        {coordinators > 0 && <li>{plural(coordinators, "coordinator")}: their subscriptions deliver nothing</li>}
+        {[...topics].slice(0, maxNamed).map(([topic, partitions]) => (
+          <li key={topic}>
+            {hasTopicName({ topic }) ? <Link href={`/topics/${topic}`}>{topic}</Link> : topic}:{" "}
+            {plural(partitions, "partition")}
+          </li>
+        ))}
+        {topics.size > maxNamed && <li>{plural(topics.size - maxNamed, "more topic")}, listed under Placement</li>}
+      </ul>
+    </Notice>
+  );
+}
+
+function DiskUse({ node }: { node: NodeInfo }) {
+  const { data, error } = usePoll(["disk", node.id, node.reachable], listPollMs, async (call) =>
+    node.reachable ? ((await client.admin.getCluster({ node: node.id }, call)).diskUsage ?? null) : null,
+  );
+  if (!data || error) return none;
+  const { freeBytes, sizeBytes } = data;
+  if (sizeBytes < freeBytes) return `${bytes(freeBytes)} free`;
+  return (
+    <Bar value={sizeBytes - freeBytes} of={sizeBytes}>
+      {bytes(freeBytes)} free of {bytes(sizeBytes)}
+    </Bar>
   );
 }
 
@@ -132,7 +175,7 @@ function Nodes({ nodes, partitions }: Summary) {
     <Card title="Nodes">
       <PagedTable
         param="nodes"
-        columns={["Node", "Status", "Rack", "Address", "Partition leaders", "Partition replicas"]}
+        columns={["Node", "Status", "Rack", "Address", "Disk", "Partition leaders", "Partition replicas"]}
         items={nodes}
       >
         {(node) => {
@@ -148,6 +191,9 @@ function Nodes({ nodes, partitions }: Summary) {
               <td>{node.rack || none}</td>
               <td>
                 <code>{node.address}</code>
+              </td>
+              <td>
+                <DiskUse node={node} />
               </td>
               <td>
                 <Bar value={leaders} of={partitions.length}>
@@ -181,7 +227,13 @@ function Placement({ groups, down }: Summary) {
         {(group) => (
           <tr key={group.id}>
             <th scope="row">
-              {hasTopicName(group) ? <Link href={`/topics/${group.topic}`}>{groupName(group)}</Link> : groupName(group)}
+              {hasTopicName(group) ? (
+                <Link href={`/topics/${group.topic}`}>
+                  <Name>{groupName(group)}</Name>
+                </Link>
+              ) : (
+                groupName(group)
+              )}
             </th>
             <td>
               <Badge tone={groupStates[group.state]}>{group.state}</Badge>

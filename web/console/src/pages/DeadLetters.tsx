@@ -14,7 +14,7 @@ import {
 } from "../data/redrive";
 import { count, none, plural } from "../format";
 import { Action, FormDialog } from "../ui/dialog";
-import { Card, Page } from "../ui/layout";
+import { Card, Name, Page } from "../ui/layout";
 import { useParams } from "../ui/params";
 import { Badge, current, EmptyList, Loaded, Notice, Unknown } from "../ui/status";
 import { PagedTable } from "../ui/table";
@@ -90,7 +90,9 @@ function DeadLetterRow({ name, sources }: { name: string; sources: string[] }) {
   return (
     <tr>
       <th scope="row" className="name">
-        <Link href={`/dead-letters/${name}`}>{name}</Link>
+        <Link href={`/dead-letters/${name}`}>
+          <Name>{name}</Name>
+        </Link>
       </th>
       <td>{status}</td>
       <td>

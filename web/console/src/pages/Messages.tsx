@@ -104,9 +104,7 @@ export function MessageBrowser(props: BrowserProps) {
       ) : (
         <PagedList key={key} id={key} {...props} partition={partition} from={from} at={get("at")} />
       )}
-      {get("message") && (
-        <Details key={get("message")} {...props} position={get("message")} onClose={() => set({ message: "" })} />
-      )}
+      <MessageDetails {...props} />
     </Card>
   );
 }
@@ -241,7 +239,7 @@ function LiveList({ topic, columns, partition }: ListProps) {
 
 const positionOf = ({ partition, offset }: Message) => `${partition}-${offset}`;
 
-function MessageTable({ messages, columns }: { messages: Message[] } & Pick<BrowserProps, "columns">) {
+export function MessageTable({ messages, columns }: { messages: Message[] } & Pick<BrowserProps, "columns">) {
   return (
     <Table
       columns={["Appended", ">Partition", ">Offset", "Key", "Payload", ...(columns ? Object.keys(columns) : [">Size"])]}
@@ -282,6 +280,13 @@ const MessageRow = memo(function MessageRow({
     </tr>
   );
 });
+
+/** Shows the message that the URL names. */
+export function MessageDetails(props: BrowserProps) {
+  const [get, set] = useParams();
+  const position = get("message");
+  return position && <Details key={position} {...props} position={position} onClose={() => set({ message: "" })} />;
+}
 
 function Details({ topic, actions, position, onClose }: BrowserProps & { position: string; onClose: () => void }) {
   const query = useQuery({

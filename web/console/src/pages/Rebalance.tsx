@@ -1,10 +1,23 @@
-import { MoveState } from "@tapedeck/client/api";
+import { MoveState, type Move } from "@tapedeck/client/api";
 import { detailPollMs, usePoll } from "../data/queries";
 import { client } from "../data/session";
 import { bytes, count, none } from "../format";
 import { Bar, Card } from "../ui/layout";
 import { Badge, Notice } from "../ui/status";
 import { PagedTable } from "../ui/table";
+
+/** Merges the moves that wait for the same reason, so that many of them take one row. */
+function mergeWaiting(moves: Move[]): { move: Move; others: number }[] {
+  const rows = new Map<string | number, { move: Move; others: number }>();
+  for (const [i, move] of moves.entries()) {
+    const key =
+      move.state === MoveState.RUNNING ? i : [move.state, move.reason, move.fromNode, move.toNode, move.blocker].join();
+    const row = rows.get(key);
+    if (row) row.others++;
+    else rows.set(key, { move, others: 0 });
+  }
+  return [...rows.values()];
+}
 
 /** Shows nothing while no replica needs to move, or the cluster cannot report its moves. */
 export function Rebalance() {
@@ -30,11 +43,14 @@ export function Rebalance() {
           <PagedTable
             param="moves"
             columns={["Group", "Status", "Reason", "From", "To", "Progress"]}
-            items={[...data.moves.entries()]}
+            items={[...mergeWaiting(data.moves).entries()]}
           >
-            {([i, move]) => (
+            {([i, { move, others }]) => (
               <tr key={i}>
-                <th scope="row">{move.group}</th>
+                <th scope="row">
+                  {move.group}
+                  {others > 0 && <span className="muted"> and {count(others)} more</span>}
+                </th>
                 <td>
                   {move.state === MoveState.RUNNING ? (
                     <Badge tone="info">Running</Badge>

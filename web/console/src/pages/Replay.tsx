@@ -23,17 +23,42 @@ export function Replay({ state }: { state: GetSubscriptionResponse }) {
     enabled: target === "Time" && at !== "",
     gcTime: 0,
   });
+  const [offsets, setOffsets] = useState<Record<number, string>>({});
+  const [partition, setPartition] = useState(0);
+  const [snapshotName, setSnapshotName] = useState("");
+  const snapshots = useQuery({
+    queryKey: ["snapshots", fullName(state)],
+    queryFn: ({ signal }) => client.admin.listSnapshots({ subscription: fullName(state) }, { signal }),
+    enabled: target === "Snapshot",
+    gcTime: 0,
+  });
+  const snapshot = snapshots.data?.snapshots.find(({ name }) => name === snapshotName);
   const unavailable = state.partitions.find(isUnavailable)?.error;
-  const error = unavailable ?? (target === "Time" ? lookup.error : null);
-  const targets =
-    target === "Time" ? lookup.data : state.partitions.map((p) => (target === "Oldest" ? p.logStart : p.highWatermark));
+  const typed = Object.entries(offsets).filter(([, text]) => text !== "");
+  const error =
+    unavailable ??
+    { Time: lookup.error, Snapshot: snapshots.error, Offset: offsetError(state, typed) }[target as "Time"];
+  // The offset for each partition that moves. Undefined until the target is known.
+  const targets: [number, bigint][] | undefined = {
+    Time: () => lookup.data && [...lookup.data.entries()],
+    Oldest: () => state.partitions.map((p): [number, bigint] => [p.partition, p.logStart]),
+    End: () => state.partitions.map((p): [number, bigint] => [p.partition, p.highWatermark]),
+    Offset: () =>
+      error || typed.length === 0 ? undefined : typed.map(([p, text]): [number, bigint] => [Number(p), BigInt(text)]),
+    // Partitions that were added after the snapshot start from their oldest message.
+    Snapshot: () =>
+      snapshot &&
+      state.partitions.map(({ partition }): [number, bigint] => [
+        partition,
+        snapshot.cursors.find((c) => c.partition === partition)?.cursor ?? 0n,
+      ]),
+  }[target as "Time"]();
   const ready = targets !== undefined && !error;
 
-  const moves = state.partitions.map(({ partition, cursor, logStart }) => ({
-    partition,
-    cursor: max(cursor, logStart),
-    offset: max(targets?.[partition] ?? cursor, logStart),
-  }));
+  const moves = (targets ?? []).flatMap(([partition, offset]) => {
+    const p = state.partitions[partition];
+    return p ? [{ partition, cursor: max(p.cursor, p.logStart), offset: max(offset, p.logStart) }] : [];
+  });
   const repeated = sum(moves, ({ cursor, offset }) => max(0n, cursor - offset));
   const skipped = sum(moves, ({ cursor, offset }) => max(0n, offset - cursor));
   const seek = async () => {
@@ -49,16 +74,21 @@ export function Replay({ state }: { state: GetSubscriptionResponse }) {
       disabled={!ready || (skipped > 0n && !maySkip)}
       onSubmit={seek}
     >
-      <div className="row">
+      <div className="row wrap">
         Restart delivery at{" "}
-        <Segmented label="Target" options={["Time", "Oldest", "End"]} value={target} onChange={setTarget} />
+        <Segmented
+          label="Target"
+          options={["Time", "Offset", "Snapshot", "Oldest", "End"]}
+          value={target}
+          onChange={setTarget}
+        />
       </div>
       {target === "Time" && (
         <>
           <Field label={`Append time (${Intl.DateTimeFormat().resolvedOptions().timeZone})`}>
             <input type="datetime-local" step={1} required value={at} onChange={(event) => setAt(event.target.value)} />
           </Field>
-          <div className="row">
+          <div className="row wrap">
             {Object.entries(presetMinutes).map(([label, minutes]) => (
               <button key={label} type="button" onClick={() => setAt(minutesAgo(minutes))}>
                 {label}
@@ -66,6 +96,44 @@ export function Replay({ state }: { state: GetSubscriptionResponse }) {
             ))}
           </div>
         </>
+      )}
+      {target === "Offset" && (
+        <div className="columns">
+          <Field
+            label="Partition"
+            hint={`Moves ${typed.map(([p, text]) => `${p}/${text}`).join(", ") || "no cursor yet"}`}
+          >
+            <select value={partition} onChange={(event) => setPartition(Number(event.target.value))}>
+              {state.partitions.map((p) => (
+                <option key={p.partition}>{p.partition}</option>
+              ))}
+            </select>
+          </Field>
+          <Field label="Offset" hint={`The cursor is at ${state.partitions[partition]?.cursor}`}>
+            <input
+              inputMode="numeric"
+              value={offsets[partition] ?? ""}
+              onChange={(event) => setOffsets({ ...offsets, [partition]: event.target.value.trim() })}
+            />
+          </Field>
+        </div>
+      )}
+      {target === "Snapshot" && (
+        <Field
+          label="Snapshot"
+          hint={
+            snapshots.data?.snapshots.length === 0 ? "Create one with tapedeck subscription snapshot create" : undefined
+          }
+        >
+          <select value={snapshotName} onChange={(event) => setSnapshotName(event.target.value)}>
+            <option value="">Select one</option>
+            {snapshots.data?.snapshots.map(({ name, createTime }) => (
+              <option key={name} value={name}>
+                {name} ({time(createTime)})
+              </option>
+            ))}
+          </select>
+        </Field>
       )}
       <div aria-live="polite">
         <Stats
@@ -88,4 +156,12 @@ export function Replay({ state }: { state: GetSubscriptionResponse }) {
       )}
     </FormDialog>
   );
+}
+
+function offsetError(state: GetSubscriptionResponse, typed: [partition: string, offset: string][]): Error | undefined {
+  for (const [partition, text] of typed) {
+    const { logStart, highWatermark } = state.partitions[Number(partition)]!;
+    if (!/^\d+$/.test(text) || BigInt(text) < logStart || BigInt(text) > highWatermark)
+      return new Error(`The offset in partition ${partition} must be between ${logStart} and ${highWatermark}.`);
+  }
 }

@@ -11,6 +11,7 @@ import { Action, DeleteAction } from "../ui/dialog";
 import { Bar, Card, Facts, Page, Stats } from "../ui/layout";
 import { Badge, current, Empty, Loaded, Notice } from "../ui/status";
 import { PagedTable } from "../ui/table";
+import { EditSubscription } from "./EditSettings";
 import { Replay } from "./Replay";
 import { fullName, modeName, SubscriptionStatus, topicOf, totalLag } from "./Subscriptions";
 
@@ -163,14 +164,7 @@ function Partitions({ state }: Props) {
 
 function Settings({ state }: Props) {
   return (
-    <Card
-      title="Settings"
-      note={
-        <>
-          Change them with <code>tapedeck subscription update</code>
-        </>
-      }
-    >
+    <Card title="Settings" actions={<EditSubscription state={state} />}>
       <Facts
         items={{
           Topic: <Link href={`/topics/${topicOf(state)}`}>{topicOf(state)}</Link>,

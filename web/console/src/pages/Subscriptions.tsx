@@ -7,7 +7,7 @@ import { isUnavailable, listPollMs, useSubscription, useSubscriptions, useTopics
 import { client } from "../data/session";
 import { count, duration, none } from "../format";
 import { Action, Field, FormDialog } from "../ui/dialog";
-import { Card, Page } from "../ui/layout";
+import { Card, Name, Page } from "../ui/layout";
 import { Badge, EmptyList, Loaded, Unknown } from "../ui/status";
 import { PagedTable } from "../ui/table";
 import { nameHint } from "./Topics";
@@ -39,6 +39,7 @@ export function SubscriptionList({ topic }: { topic?: string }) {
             columns={["Name", "Status", "Mode", ">Members", ">Lag", ">Oldest unacked"]}
             items={subscriptions}
             search={{ label: "Filter subscriptions", text: fullName }}
+            sort={{ Lag: lagOf }}
             empty={
               <EmptyList items="subscriptions" title="No subscriptions yet">
                 <p>A subscription delivers a topic's messages and tracks their acks. Create one here, or run:</p>
@@ -54,13 +55,20 @@ export function SubscriptionList({ topic }: { topic?: string }) {
   );
 }
 
+async function lagOf(subscription: Subscription, signal: AbortSignal): Promise<number> {
+  const { lag, partitions } = await client.admin.getSubscription({ subscription: fullName(subscription) }, { signal });
+  return partitions.some(isUnavailable) ? Number.MAX_VALUE : Number(lag);
+}
+
 function SubscriptionRow({ subscription }: { subscription: Subscription }) {
   const name = fullName(subscription);
   const { data, error } = useSubscription(name, listPollMs);
   return (
     <tr>
       <th scope="row" className="name">
-        <Link href={`/subscriptions/${name}`}>{name}</Link>
+        <Link href={`/subscriptions/${name}`}>
+          <Name>{name}</Name>
+        </Link>
       </th>
       <td>{data && !error ? <SubscriptionStatus state={data} /> : <Unknown error={error} />}</td>
       <td>{modeName(subscription)}</td>

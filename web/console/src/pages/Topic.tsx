@@ -11,8 +11,10 @@ import { Bar, Card, Facts, Page, Segmented, Stats } from "../ui/layout";
 import { useParams } from "../ui/params";
 import { Badge, current, Loaded, Notice } from "../ui/status";
 import { PagedTable } from "../ui/table";
+import { EditTopic } from "./EditSettings";
 import { MessageBrowser } from "./Messages";
 import { Publish } from "./Publish";
+import { Search } from "./Search";
 import { CreateSubscriptionAction, SubscriptionList } from "./Subscriptions";
 import { Health, retainedMessages } from "./Topics";
 
@@ -21,6 +23,7 @@ type Props = { topic: GetTopicResponse };
 const tabs = [
   { path: "", label: "Overview", View: Overview },
   { path: "messages", label: "Messages", View: MessageBrowser },
+  { path: "search", label: "Search", View: Search },
   {
     path: "subscriptions",
     label: "Subscriptions",
@@ -227,14 +230,7 @@ function Settings({ topic }: Props) {
   const { durability } = topic;
   return (
     <>
-      <Card
-        title="Settings"
-        note={
-          <>
-            Change them with <code>tapedeck topic update</code>
-          </>
-        }
-      >
+      <Card title="Settings" actions={<EditTopic topic={topic} />}>
         <Facts
           items={{
             Partitions: count(topic.partitions.length),

@@ -1,11 +1,11 @@
 import { Permission, type GetTopicResponse, type Topic } from "@tapedeck/client/api";
 import { Layers, Plus } from "lucide-react";
 import { Link, useLocation } from "wouter";
-import { listPollMs, useTopic, useTopics } from "../data/queries";
+import { listPollMs, recentRate, usePoll, useTopic, useTopics } from "../data/queries";
 import { client } from "../data/session";
 import { bytes, count, duration, none, sum } from "../format";
 import { Action, Field, FormDialog } from "../ui/dialog";
-import { Card, Page } from "../ui/layout";
+import { Card, Name, Page } from "../ui/layout";
 import { Badge, EmptyList, Loaded, Unknown } from "../ui/status";
 import { PagedTable } from "../ui/table";
 
@@ -29,9 +29,19 @@ export function TopicsPage() {
         {(topics) => (
           <Card>
             <PagedTable
-              columns={["Name", "Status", ">Partitions", ">Replicas", ">Messages", ">Size", ">Retention"]}
+              columns={[
+                "Name",
+                "Status",
+                ">Partitions",
+                ">Replicas",
+                ">Messages",
+                ">Size",
+                ">Messages/s",
+                ">Retention",
+              ]}
               items={topics}
               search={{ label: "Filter topics", text: (topic) => topic.name }}
+              sort={{ Size: topicSize, Rate: (topic, signal) => recentRate(topic.name, signal) }}
               empty={
                 <EmptyList items="topics" title="No topics yet" Icon={Layers}>
                   <p>A topic stores messages in replicated partitions. Create one here, or run:</p>
@@ -48,23 +58,34 @@ export function TopicsPage() {
   );
 }
 
+async function topicSize(topic: Topic, signal: AbortSignal): Promise<number> {
+  const { partitions } = await client.admin.getTopic({ topic: topic.name }, { signal });
+  return partitions.some((p) => p.error) ? Number.MAX_VALUE : Number(sum(partitions, (p) => p.bytes));
+}
+
 function TopicRow({ topic }: { topic: Topic }) {
   const { data, error } = useTopic(topic.name, listPollMs);
+  const rate = usePoll(["recent rate", topic.name], listPollMs, (call) => recentRate(topic.name, call.signal));
   const complete = data?.partitions.every((p) => !p.error) && data;
   return (
     <tr>
       <th scope="row" className="name">
-        <Link href={`/topics/${topic.name}`}>{topic.name}</Link>
+        <Link href={`/topics/${topic.name}`}>
+          <Name>{topic.name}</Name>
+        </Link>
       </th>
       <td>{data && !error ? <Health partitions={data.partitions} /> : <Unknown error={error} />}</td>
       <td className="number">{count(topic.partitions)}</td>
       <td className="number">{topic.replicas}</td>
       <td className="number">{complete ? count(retainedMessages(complete)) : none}</td>
       <td className="number">{complete ? bytes(sum(complete.partitions, (p) => p.bytes)) : none}</td>
+      <td className="number">{rate.data === undefined || rate.error ? none : rateText(rate.data)}</td>
       <td className="number">{duration(topic.retentionTime)}</td>
     </tr>
   );
 }
+
+const rateText = (rate: number) => (rate > 0 && rate < 0.1 ? "< 0.1" : count(rate));
 
 export function Health({ partitions }: Pick<GetTopicResponse, "partitions">) {
   const error = partitions.find((p) => p.error)?.error;

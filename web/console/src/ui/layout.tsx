@@ -1,4 +1,4 @@
-import { useEffect, type ReactNode } from "react";
+import { Fragment, useEffect, type ReactNode } from "react";
 import { Link } from "wouter";
 
 export function Brand() {
@@ -7,6 +7,16 @@ export function Brand() {
       <img src="/console/assets/icon.svg" alt="" width={28} height={28} /> Tapedeck
     </div>
   );
+}
+
+/** Lets a long name wrap after its separators. */
+export function Name({ children }: { children: string }) {
+  return children.split(/(?<=[./_])/).map((part, i) => (
+    <Fragment key={i}>
+      {i > 0 && <wbr />}
+      {part}
+    </Fragment>
+  ));
 }
 
 export function Page(props: {
@@ -28,7 +38,9 @@ export function Page(props: {
             {props.parent[0]}
           </Link>
         )}
-        <h1>{props.title}</h1>
+        <h1>
+          <Name>{props.title}</Name>
+        </h1>
         {props.badge}
         <div className="actions">{props.actions}</div>
       </header>

@@ -1,0 +1,171 @@
+import type { Duration } from "@bufbuild/protobuf/wkt";
+import { Permission, type GetSubscriptionResponse, type GetTopicResponse } from "@tapedeck/client/api";
+import { Pencil } from "lucide-react";
+import { useState, type ReactNode } from "react";
+import { client } from "../data/session";
+import { exactBytes, exactDuration, parseBytes, parseCount, parseDuration } from "../data/units";
+import { Action, Field, FormDialog } from "../ui/dialog";
+import { Notice } from "../ui/status";
+import { fullName } from "./Subscriptions";
+
+/** A field of an update request, as text. */
+interface Setting<T> {
+  label: string;
+  hint?: string;
+  text: string;
+  parse: (text: string) => T;
+}
+type Settings = Record<string, Setting<unknown>>;
+type Changes<S extends Settings> = { [K in keyof S]?: ReturnType<S[K]["parse"]> };
+
+const period = (label: string, value: Duration | undefined, hint?: string) => ({
+  label,
+  hint,
+  text: exactDuration(value),
+  parse: parseDuration,
+});
+const number = (label: string, value: number, hint?: string) => ({
+  label,
+  hint,
+  text: String(value),
+  parse: parseCount,
+});
+const text = (label: string, text: string, hint: string) => ({ label, hint, text, parse: (text: string) => text });
+
+interface EditProps<S extends Settings> {
+  name: string;
+  settings: S;
+  /** Names a loss that the changes cause. The user must confirm it. */
+  loss?: (changes: Changes<S>) => string | false;
+  save: (changes: Changes<S>) => Promise<unknown>;
+}
+
+function EditAction({ name, children }: { name: string; children: ReactNode }) {
+  return (
+    <Action label="Edit" Icon={Pencil} needs={[Permission.MANAGE, name]}>
+      {children}
+    </Action>
+  );
+}
+
+/** Sends only what the user changed, so that it keeps concurrent changes to other settings. */
+function EditDialog<S extends Settings>({ name, settings, loss, save }: EditProps<S>) {
+  const [initial] = useState(settings);
+  const [edits, setEdits] = useState<Record<string, string>>({});
+  const [confirmed, setConfirmed] = useState("");
+  const changes: Record<string, unknown> = {};
+  let problem = "";
+  for (const [field, { label, text, parse }] of Object.entries(initial)) {
+    try {
+      if ((edits[field] ?? text) !== text) changes[field] = parse(edits[field]!.trim());
+    } catch (error) {
+      problem ||= `${label} ${(error as Error).message}.`;
+    }
+  }
+  const warning = loss?.(changes as Changes<S>) || "";
+  return (
+    <FormDialog
+      title={`Edit ${name}`}
+      submit="Save"
+      danger={warning !== ""}
+      disabled={
+        Object.keys(edits).every((field) => edits[field] === initial[field]!.text) ||
+        (!!warning && warning !== confirmed)
+      }
+      onSubmit={async () => {
+        if (problem) throw new Error(problem);
+        await save(changes as Changes<S>);
+        return `Updated ${name}`;
+      }}
+    >
+      <div className="columns wide">
+        {Object.entries(initial).map(([field, { label, hint, text }]) => (
+          <Field key={field} label={label} hint={hint}>
+            <input
+              value={edits[field] ?? text}
+              onChange={(event) => setEdits({ ...edits, [field]: event.target.value })}
+            />
+          </Field>
+        ))}
+      </div>
+      {warning && (
+        <Notice tone="warn">
+          <label className="row">
+            <input
+              type="checkbox"
+              checked={warning === confirmed}
+              onChange={(event) => setConfirmed(event.target.checked ? warning : "")}
+            />
+            {warning}
+          </label>
+        </Notice>
+      )}
+    </FormDialog>
+  );
+}
+
+export function EditTopic({ topic }: { topic: GetTopicResponse }) {
+  const settings = {
+    retentionTime: period("Retention time", topic.retentionTime, "Such as 7d, 1h30m or forever"),
+    retentionBytes: {
+      label: "Retention size per partition",
+      hint: "Such as 10GiB; 0 is unlimited",
+      text: exactBytes(topic.retentionBytes),
+      parse: parseBytes,
+    },
+    ...(topic.tiering && { localRetentionTime: period("Local retention", topic.tiering.localRetentionTime) }),
+    maxMessageBytes: {
+      label: "Maximum message size",
+      text: exactBytes(BigInt(topic.maxMessageBytes)),
+      parse: (text: string) => parseCount(String(parseBytes(text))),
+    },
+    partitions: number("Partitions", topic.partitions.length, "Can only increase"),
+    replicas: number("Replicas", topic.replicas, "1, 3 or 5"),
+  } as const;
+  return (
+    <EditAction name={topic.name}>
+      <EditDialog
+        name={topic.name}
+        settings={settings}
+        loss={({ retentionTime, retentionBytes, partitions, replicas }) =>
+          [
+            ((retentionTime && retentionTime.seconds < (topic.retentionTime?.seconds ?? 0n)) ||
+              (retentionBytes && (topic.retentionBytes === 0n || retentionBytes < topic.retentionBytes))) &&
+              "Delete the messages that exceed the new retention.",
+            (partitions ?? 0) > topic.partitions.length && "Change which partition each key maps to.",
+            (replicas ?? Infinity) < topic.replicas && "Survive fewer node failures.",
+          ]
+            .filter(Boolean)
+            .join(" ")
+        }
+        save={(changes) => client.admin.updateTopic({ topic: topic.name, ...changes })}
+      />
+    </EditAction>
+  );
+}
+
+export function EditSubscription({ state }: { state: GetSubscriptionResponse }) {
+  const name = fullName(state);
+  const settings = {
+    ackDeadline: period("Ack deadline", state.ackDeadline, "Such as 30s or 2m"),
+    sessionTimeout: period("Session timeout", state.sessionTimeout),
+    minBackoff: period("Minimum backoff", state.minBackoff),
+    maxBackoff: period("Maximum backoff", state.maxBackoff),
+    maxDeliveryAttempts: number("Maximum attempts", state.maxDeliveryAttempts, "0 also removes the dead-letter topic"),
+    deadLetterTopic: text("Dead-letter topic", state.deadLetterTopic, "Needs maximum attempts"),
+    maxInFlight: number("In-flight limit", state.maxInFlight, "0 is unlimited"),
+    maxInFlightPerMember: number("In-flight limit per member", state.maxInFlightPerMember, "0 is the default"),
+    filter: text("Filter", state.filter, "Empty for all messages"),
+    expireWhenUnusedIn: period("Expires when unused for", state.expireWhenUnusedIn, "0 is never"),
+  };
+  return (
+    <EditAction name={name}>
+      <EditDialog
+        name={name}
+        settings={settings}
+        loss={({ filter }) => !!filter && "Skip the messages that the new filter excludes."}
+        save={(changes) => client.admin.updateSubscription({ subscription: name, ...changes })}
+      />
+    </EditAction>
+  );
+}

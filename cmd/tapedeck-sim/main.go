@@ -36,6 +36,7 @@ type cli struct {
 	Sweep    sweepCommand    `cmd:"" help:"Run a range of seeds."`
 	Scenario scenarioCommand `cmd:"" help:"Replay scenario files."`
 	Bugs     bugsCommand     `cmd:"" help:"Inject each known bug and report how many seeds it takes to detect."`
+	Blind    blindCommand    `cmd:"" help:"Measure how many bugs of a blind sample are detected per CPU time."`
 	Shrink   shrinkCommand   `cmd:"" help:"Reduce a failing seed to a short scenario file."`
 	Bench    benchCommand    `cmd:"" help:"Measure the simulator's CPU cost."`
 	Check    checkCommand    `cmd:"" help:"Check a history of client operations from any system."`

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -19,12 +20,13 @@ import (
 // sweepCommand runs a range of seeds.
 type sweepCommand struct {
 	engineFlag
-	Seeds   string `required:"" placeholder:"FROM..TO" help:"Range of seeds to run, inclusive."`
-	Workers int    `help:"Number of parallel runs (default: number of cores)."`
-	Corpus  string `type:"path" help:"Directory in which to record failing seeds."`
-	First   bool   `help:"Stop at the first seed that fails."`
-	Probes  bool   `help:"Print the hit count of each coverage probe."`
-	NoCold  bool   `help:"Exit as undecided if any coverage probe was never hit."`
+	Seeds   string        `required:"" placeholder:"FROM..TO" help:"Range of seeds to run, inclusive."`
+	Workers int           `help:"Number of parallel runs (default: number of cores)."`
+	Corpus  string        `type:"path" help:"Directory in which to record failing seeds."`
+	First   bool          `help:"Stop at the first seed that fails."`
+	CPU     time.Duration `help:"Start no further seed after this much CPU time (default: no limit)."`
+	Probes  bool          `help:"Print the hit count of each coverage probe."`
+	NoCold  bool          `help:"Exit as undecided if any coverage probe was never hit."`
 }
 
 // tally is what a sweep adds up.
@@ -56,6 +58,9 @@ func (c *sweepCommand) Run(out *output) error {
 		return err
 	}
 	began, cpu := time.Now(), cpuTime()
+	if c.CPU < 0 {
+		return errors.New("--cpu must not be negative")
+	}
 	t := c.sweep(out, from, to)
 	wall, core := time.Since(began), cpuTime()-cpu
 	for _, seed := range slices.Sorted(maps.Keys(t.failed)) {
@@ -102,7 +107,7 @@ func (c *sweepCommand) sweep(out *output, from, to uint64) tally {
 	take := func() (uint64, bool) {
 		mu.Lock()
 		defer mu.Unlock()
-		if next > to || c.First && len(t.failed) > 0 {
+		if next > to || c.First && len(t.failed) > 0 || c.CPU > 0 && cpuTime() >= c.CPU && next > from {
 			return 0, false
 		}
 		next++

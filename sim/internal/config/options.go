@@ -157,6 +157,7 @@ type LoadFields[R ~int] struct {
 func (o Options) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed      %d\n", o.Seed)
+	fmt.Fprintf(&b, "features  %s\n", strings.Join(o.features(), " "))
 	fmt.Fprintf(&b, "cluster   nodes=%d coordinators=%d\n", o.Nodes, o.Coordinators)
 	for _, t := range o.Topics {
 		fmt.Fprintf(&b, "topic     %s partitions=%d replicas=%d retention=%v,%d\n", t.Name, t.Partitions, t.Replicas,

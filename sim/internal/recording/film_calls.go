@@ -172,10 +172,9 @@ func callText(q call.Client) string {
 		return fmt.Sprintf("%s as %s generation %d: %s", q.Subscription, q.Member, q.Generation, placesText(q.Offsets))
 	case *call.Seek:
 		return fmt.Sprintf("%s to %s %s", q.Subscription, history.Target(q.To.Kind), placesText(q.Offsets))
-	case *call.Admin:
-		return fmt.Sprintf("%+v", q.Request)
 	}
-	return fmt.Sprintf("%+v", q)
+	_, fields := world.DescribeCall(q)
+	return fields
 }
 
 func placesText(list []call.PartitionOffset) string {

@@ -140,11 +140,8 @@ func (r *Runner) restless() string {
 func (o *operator) ask(q call.Client) { o.try(q, func(*model.Error) {}) }
 
 func (o *operator) try(q call.Client, done func(err *model.Error)) {
-	if a, ok := q.(*call.Admin); ok {
-		o.say("%T %+v", a.Request, a.Request)
-	} else {
-		o.say("%T", q)
-	}
+	name, fields := world.DescribeCall(q)
+	o.say("%s %s", name, fields)
 	o.c.Ask(q, 3*time.Second, func(_ call.ClientResult, err *model.Error) { done(err) })
 }
 

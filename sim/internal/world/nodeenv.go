@@ -183,7 +183,7 @@ func (n *Node) passes(p probe.Point) {
 }
 
 // notice takes what the node would log.
-func (n *Node) notice(text string) { n.World.Fault(n.ID, KindNotice, "%s", text) }
+func (n *Node) notice(text string) { n.World.Fault(n.ID, KindNotice, "%s", withGroupNames(n, text)) }
 
 // Crash stops the process: what is not synced is at the mercy of keep.
 func (n *Node) Crash(keep config.Unsynced) {

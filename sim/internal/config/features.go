@@ -1,0 +1,45 @@
+package config
+
+import "slices"
+
+// features names the product features that a run's workload and operator use.
+func (o *Options) features() (names []string) {
+	load, op := &o.Load, &o.Operator
+	work := func(has func(WorkOptions) bool) bool { return slices.ContainsFunc(o.Work, has) }
+	topic := func(has func(TopicOptions) bool) bool { return slices.ContainsFunc(o.Topics, has) }
+	for _, f := range []struct {
+		name string
+		used bool
+	}{
+		{"replication", topic(func(t TopicOptions) bool { return t.Replicas > 1 })},
+		{"idempotence", load.Producers > 0},
+		{"producer-fencing", load.Rivals > 0},
+		{"compression", load.Compressed > 0},
+		{"fetch", load.Readers > 0},
+		{"ordered-mode", load.Subscriptions > 0 || work(func(w WorkOptions) bool { return !w.Shared })},
+		{"shared-mode", work(func(w WorkOptions) bool { return w.Shared })},
+		{"key-order", work(func(w WorkOptions) bool { return w.KeyOrdered })},
+		{"dead-letters", work(func(w WorkOptions) bool { return w.Attempts > 0 })},
+		{"filters", load.Filtered > 0},
+		{"seek", load.Seekers > 0 || work(func(w WorkOptions) bool { return w.Seekers > 0 })},
+		{"snapshots", load.Keepers > 0},
+		{"expiry", load.Visitors > 0},
+		{"retention", op.Retention > 0 ||
+			topic(func(t TopicOptions) bool { return t.RetentionTime > 0 || t.RetentionBytes > 0 })},
+		{"topic-changes", op.Topic > 0 || op.Partitions > 0 || op.Names > 0},
+		{"access-control", op.Access > 0},
+		{"tiered-storage", o.Objects.Latency > 0},
+		{"restore", o.Objects.Latency > 0 && o.Objects.Disaster > 0},
+		{"moves", op.Move > 0 || op.Transfer > 0},
+		{"membership", op.Drain > 0 || op.Join > 0 || op.Rebuild > 0 || op.Replace > 0},
+		{"repair", op.Placement.RepairAfter > 0},
+		{"racks", op.Placement.Racks > 0},
+		{"upgrade", op.Upgrade.From != 0},
+		{"finite-disks", o.Harm.Capacity > 0},
+	} {
+		if f.used {
+			names = append(names, f.name)
+		}
+	}
+	return names
+}

@@ -116,7 +116,7 @@ func (c *blindCommand) sweep(root, temp string, b *bug) (r blindResult) {
 // report counts a failing seed only if it passes without the bug.
 func (c *blindCommand) report(out *output, bugs []bug, results []blindResult) (err error) {
 	caught, cpu := 0, time.Duration(0)
-	fmt.Fprint(out, "| Bug | Mistake | Seed | Core-seconds | Check |\n| --- | --- | --- | --- | --- |\n")
+	text := "| Bug | Mistake | Seed | Core-seconds | Check |\n| --- | --- | --- | --- | --- |\n"
 	for i, r := range results {
 		seed, check := "MISSED", ""
 		if r.err != nil {
@@ -131,11 +131,12 @@ func (c *blindCommand) report(out *output, bugs []bug, results []blindResult) (e
 			}
 		}
 		cpu += r.cpu
-		fmt.Fprintf(out, "| %d | %s | %s | %.0f | %s |\n", bugs[i].number, bugs[i].name, seed, r.cpu.Seconds(), check)
+		text += fmt.Sprintf("| %d | %s | %s | %.0f | %s |\n", bugs[i].number, bugs[i].name, seed, r.cpu.Seconds(), check)
 	}
 	if err == nil {
-		fmt.Fprintf(out, "\ncaught    %d of %d in %.1f core-minutes: %.2f per core-minute\n", caught, len(bugs),
+		text += fmt.Sprintf("\ncaught    %d of %d in %.1f core-minutes: %.2f per core-minute\n", caught, len(bugs),
 			cpu.Minutes(), float64(caught)/cpu.Minutes())
 	}
-	return err
+	_, failed := fmt.Fprint(out, text)
+	return errors.Join(err, failed)
 }

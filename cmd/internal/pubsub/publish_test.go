@@ -51,14 +51,14 @@ func TestPublish(t *testing.T) {
 	_, err = c.publishOrders(t, future)
 	wantError(t, err, codes.Unimplemented, "field number 99")
 	for want, messages := range map[string][]*pubsubpb.PubsubMessage{
-		"is empty":                    nil,
-		"1001 entries":                slices.Repeat([]*pubsubpb.PubsubMessage{valid}, 1001),
+		"is empty":                   nil,
+		"1001 entries":               slices.Repeat([]*pubsubpb.PubsubMessage{valid}, 1001),
 		"messages[1] must have data": {valid, {}},
-		"101 attributes":              {valid, {Attributes: longAttributes(101)}},
-		"ordering_key has 1025":       {{Data: valid.Data, OrderingKey: strings.Repeat("k", 1025)}},
-		`attribute "kkk`:              {{Attributes: map[string]string{strings.Repeat("k", 257): ""}}},
-		`attribute "long"`:            {{Attributes: map[string]string{"long": strings.Repeat("v", 1025)}}},
-		"at most 10485760":            {{Data: make([]byte, 10<<20)}},
+		"101 attributes":             {valid, {Attributes: longAttributes(101)}},
+		"ordering_key has 1025":      {{Data: valid.Data, OrderingKey: strings.Repeat("k", 1025)}},
+		`attribute "kkk`:             {{Attributes: map[string]string{strings.Repeat("k", 257): ""}}},
+		`attribute "long"`:           {{Attributes: map[string]string{"long": strings.Repeat("v", 1025)}}},
+		"at most 10485760":           {{Data: make([]byte, 10<<20)}},
 	} {
 		_, err := c.publishOrders(t, messages...)
 		wantError(t, err, codes.InvalidArgument, want)

@@ -2,8 +2,7 @@ package world
 
 import (
 	"fmt"
-	"reflect"
-	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -11,67 +10,46 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// maxDescribed is the longest list that a description spells out.
-const maxDescribed = 8
-
-var (
-	wordStart   = regexp.MustCompile(`([a-z])([A-Z])`)
-	groupNumber = regexp.MustCompile(`\bgroup \d+`)
-)
-
-// DescribeCall returns a call's name in words, and the fields that are set as name=value.
+// DescribeCall returns a call's name in words, and the scalar fields that are set as name=value.
 func DescribeCall(q call.Client) (name, fields string) {
-	v := reflect.ValueOf(q)
+	var v any = q
 	if a, ok := q.(*call.Admin); ok {
-		v = reflect.ValueOf(a.Request)
+		v = a.Request
 	}
-	if v = reflect.Indirect(v); !v.IsValid() {
-		return "empty request", ""
-	}
-	return words(strings.TrimSuffix(v.Type().Name(), "Call"), " "), strings.Join(appendFields(nil, "", v), " ")
-}
-
-func words(name, separator string) string {
-	return strings.ToLower(wordStart.ReplaceAllString(name, "${1}"+separator+"${2}"))
-}
-
-func appendFields(out []string, name string, v reflect.Value) []string {
-	if v.IsZero() || !v.CanInterface() {
-		return out
-	}
-	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
-		v = v.Elem()
-	}
-	switch kind := v.Kind(); {
-	case kind == reflect.Struct:
-		for field, value := range v.Fields() {
-			out = appendFields(out, words(field.Name, "_"), value)
-		}
-	case kind != reflect.Slice && kind != reflect.Array:
-		out = append(out, fmt.Sprintf("%s=%v", name, v))
-	case v.Type().Elem().Kind() == reflect.Uint8:
-		out = append(out, fmt.Sprintf("%s=%.32q", name, v))
-	case v.Len() > maxDescribed:
-		out = append(out, fmt.Sprintf("%s=(%d)", name, v.Len()))
-	default:
-		for i := range v.Len() {
-			if item := v.Index(i); item.Kind() == reflect.Struct || item.Kind() == reflect.Pointer {
-				out = appendFields(out, name, item)
-			} else {
-				out = append(out, fmt.Sprintf("%s=%v", name, item))
-			}
+	var set []string
+	isSeparator := func(r rune) bool { return strings.ContainsRune(" &{}[]", r) }
+	for _, item := range strings.FieldsFunc(fmt.Sprintf("%+v", v), isSeparator) {
+		field, value, _ := strings.Cut(item, ":")
+		if !slices.Contains([]string{"", "0", "0s", "false", "<nil>"}, value) && !strings.HasPrefix(value, "0x") {
+			set = append(set, words(field, '_')+"="+value)
 		}
 	}
-	return out
+	name = strings.TrimSuffix(strings.TrimPrefix(fmt.Sprintf("%T", v), "*call."), "Call")
+	return words(name, ' '), strings.Join(set, " ")
+}
+
+// words splits a Go name and converts it to lower case.
+func words(name string, separator byte) string {
+	var out []byte
+	for i := range len(name) {
+		if i > 0 && name[i] <= 'Z' && name[i-1] >= 'a' {
+			out = append(out, separator)
+		}
+		out = append(out, name[i])
+	}
+	return strings.ToLower(string(out))
 }
 
 // withGroupNames replaces the numbers of raft groups in a node's log line.
 func withGroupNames(n *Node, text string) string {
-	return groupNumber.ReplaceAllStringFunc(text, func(match string) string {
-		id, err := strconv.ParseUint(strings.TrimPrefix(match, Unnamed), 10, 64)
-		if err != nil {
-			return match
+	parts := strings.Split(text, Unnamed)
+	for i := 1; i < len(parts); i++ {
+		rest := strings.TrimLeft(parts[i], "0123456789")
+		if id, err := strconv.ParseUint(strings.TrimSuffix(parts[i], rest), 10, 64); err == nil {
+			parts[i] = GroupName(n, model.GroupID(id)) + rest
+		} else {
+			parts[i] = Unnamed + parts[i]
 		}
-		return GroupName(n, model.GroupID(id))
-	})
+	}
+	return strings.Join(parts, "")
 }

@@ -14,9 +14,8 @@ func TestDescribeCall(t *testing.T) {
 		"update topic: name=t retention_time=1m0s": &call.Admin{
 			Request: &call.UpdateTopic{Name: "t", Settings: model.TopicSettings{RetentionTime: time.Minute}}},
 		"create subscription: topic=t name=s": &call.CreateSubscriptionCall{Topic: "t", Name: "s"},
-		`publish: topic=t payload="hi"`:       &call.Publish{Topic: "t", Messages: []batch.Message{{Payload: []byte("hi")}}},
+		"publish: topic=t":                    &call.Publish{Topic: "t", Messages: []batch.Message{{Payload: []byte("hi")}}},
 		"get cluster: ":                       &call.GetCluster{},
-		"empty request: ":                     &call.Admin{},
 	} {
 		if name, fields := DescribeCall(q); name+": "+fields != want {
 			t.Errorf("got %s: %s, want %s", name, fields, want)

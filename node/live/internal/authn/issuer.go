@@ -32,6 +32,12 @@ func secureURL(text string) bool {
 	return u.Host != "" && u.User == nil && (u.Scheme == "https" || u.Scheme == "http" && loopback)
 }
 
+// withoutQuery returns a URL for the log. Its query may hold an API key or a signature.
+func withoutQuery(address string) string {
+	address, _, _ = strings.Cut(address, "?")
+	return address
+}
+
 // issuer downloads an issuer's keys. It is not safe for concurrent use.
 type issuer struct {
 	OIDCConfig
@@ -73,7 +79,7 @@ func (i *issuer) getKeys(ctx context.Context, address string) (keys []jose.JSONW
 		return nil, err
 	}
 	if set.Keys == nil {
-		return nil, fmt.Errorf("get %.200q: the response is not a key set", address)
+		return nil, fmt.Errorf("get %.200q: the response is not a key set", withoutQuery(address))
 	}
 	for _, text := range set.Keys {
 		var key jose.JSONWebKey
@@ -100,14 +106,17 @@ func (i *issuer) get(ctx context.Context, address string, document any) error {
 	req.Header = header
 	res, err := client.Do(req)
 	if err != nil {
+		if failure, ok := errors.AsType[*url.Error](err); ok {
+			failure.URL = withoutQuery(failure.URL)
+		}
 		return err
 	}
 	defer func() { _ = res.Body.Close() }()
 	if res.StatusCode != http.StatusOK {
-		return fmt.Errorf("get %.200q: HTTP status %d", address, res.StatusCode)
+		return fmt.Errorf("get %.200q: HTTP status %d", withoutQuery(address), res.StatusCode)
 	}
 	if err := json.NewDecoder(io.LimitReader(res.Body, maxDocumentBytes)).Decode(document); err != nil {
-		return fmt.Errorf("get %.200q: the response is not the expected JSON: %w", address, err)
+		return fmt.Errorf("get %.200q: the response is not the expected JSON: %w", withoutQuery(address), err)
 	}
 	return nil
 }

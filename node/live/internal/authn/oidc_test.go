@@ -234,3 +234,18 @@ func TestDiscoveryMustNameTheIssuer(t *testing.T) {
 	f.expect(model.Unavailable, claims{"iss": f.URL + "/"})
 	f.expectLog("must match it exactly")
 }
+
+func TestTheLogOmitsTheQueryOfAKeySetURL(t *testing.T) {
+	for _, response := range []string{"<html>", "{}", "", "no connection"} {
+		f := newFixture(t, OIDCConfig{})
+		f.configure(OIDCConfig{Issuer: f.URL, JWKSURL: f.URL + "/keys?signature=hunter2"})
+		if f.keys.Store(response); response == "no connection" {
+			f.Close()
+		}
+		f.expect(model.Unavailable, nil)
+		f.expectLog(f.URL + "/keys")
+		if strings.Contains(f.log.String(), "hunter2") {
+			t.Errorf("%q: %s", response, &f.log)
+		}
+	}
+}

@@ -45,7 +45,7 @@ func (p *printer) proto(m proto.Message, text func() error) error {
 		return fmt.Errorf("encode the response: %w", err)
 	}
 	line.WriteByte('\n')
-	_, err = p.out.Write(line.Bytes())
+	_, err = jsonWriter{p.out}.Write(line.Bytes())
 	return err
 }
 
@@ -55,7 +55,7 @@ func (p *printer) value(v any, format string, args ...any) error {
 		_, err := fmt.Fprintf(p.out, format+"\n", args...)
 		return err
 	}
-	enc := json.NewEncoder(p.out)
+	enc := json.NewEncoder(jsonWriter{p.out})
 	enc.SetEscapeHTML(false)
 	return enc.Encode(v)
 }

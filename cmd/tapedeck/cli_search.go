@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/progress"
@@ -42,18 +44,22 @@ func (c *searchCmd) query() (search.Query, error) {
 	return q, nil
 }
 
-// offsetsAt returns each partition's offset at the time in a flag, or without one what otherwise selects.
-func (c *searchCmd) offsetsAt(ctx context.Context, cl *client.Client, std *stdio, flag, text string,
-	otherwise func(*tapedeckv1.PartitionInfo) uint64,
-) (offsets []uint64, err error) {
-	req := &tapedeckv1.GetTopicRequest{Topic: c.Topic}
+// parseTimeFlag returns nil for a flag that is not set.
+func parseTimeFlag(std *stdio, flag, text string) (at *timestamppb.Timestamp, err error) {
 	if text != "" {
 		var ok bool
-		if req.Time, ok = parseTime(std, text); !ok {
+		if at, ok = parseTime(std, text); !ok {
 			return nil, fmt.Errorf("%s %q is not a time; use a form such as 1h or \"2026-01-31 12:00\"", flag, text)
 		}
 	}
-	t, err := cl.GetTopic(ctx, req)
+	return at, nil
+}
+
+// offsetsAt returns each partition's offset at a time, or without one what otherwise selects.
+func (c *searchCmd) offsetsAt(ctx context.Context, cl *client.Client, at *timestamppb.Timestamp,
+	otherwise func(*tapedeckv1.PartitionInfo) uint64,
+) (offsets []uint64, err error) {
+	t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: c.Topic, Time: at})
 	for _, p := range t.GetPartitions() {
 		switch {
 		case c.Partition != nil && *c.Partition != p.GetPartition():
@@ -61,7 +67,7 @@ func (c *searchCmd) offsetsAt(ctx context.Context, cl *client.Client, std *stdio
 		case p.GetError() != nil:
 			return nil, fmt.Errorf("partition %d is unavailable: %s; use --partition to search another one",
 				p.GetPartition(), p.GetError().GetMessage())
-		case text == "":
+		case at == nil:
 			offsets = append(offsets, otherwise(p))
 		case p.OffsetAtTime == nil:
 			return nil, errors.New("the node cannot look up offsets by time; upgrade it")
@@ -73,11 +79,22 @@ func (c *searchCmd) offsetsAt(ctx context.Context, cl *client.Client, std *stdio
 }
 
 func (c *searchCmd) scanner(ctx context.Context, cl *client.Client, std *stdio) (*search.Scanner, error) {
-	from, err := c.offsetsAt(ctx, cl, std, "--since", c.Since, (*tapedeckv1.PartitionInfo).GetLogStart)
+	since, err := parseTimeFlag(std, "--since", c.Since)
 	if err != nil {
 		return nil, err
 	}
-	to, err := c.offsetsAt(ctx, cl, std, "--until", c.Until, (*tapedeckv1.PartitionInfo).GetHighWatermark)
+	until, err := parseTimeFlag(std, "--until", c.Until)
+	if err != nil {
+		return nil, err
+	}
+	if since != nil && until != nil && since.AsTime().After(until.AsTime()) {
+		return nil, errors.New("--since is later than --until")
+	}
+	from, err := c.offsetsAt(ctx, cl, since, (*tapedeckv1.PartitionInfo).GetLogStart)
+	if err != nil {
+		return nil, err
+	}
+	to, err := c.offsetsAt(ctx, cl, until, (*tapedeckv1.PartitionInfo).GetHighWatermark)
 	if err != nil {
 		return nil, err
 	}
@@ -86,9 +103,6 @@ func (c *searchCmd) scanner(ctx context.Context, cl *client.Client, std *stdio) 
 	}
 	s := &search.Scanner{Fetch: cl.Fetch, Topic: c.Topic}
 	for p := range min(len(from), len(to)) {
-		if c.Since != "" && c.Until != "" && from[p] > to[p] {
-			return nil, errors.New("--since is later than --until")
-		}
 		s.Ranges = append(s.Ranges, search.Range{Partition: uint32(p), From: from[p], To: max(from[p], to[p])})
 	}
 	return s, nil

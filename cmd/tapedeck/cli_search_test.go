@@ -38,6 +38,7 @@ func TestSearch(t *testing.T) {
 	s.fails("search orders --partition 3", "no partition 3")
 	s.fails("search orders --since soon", "--since")
 	s.fails("search orders --since now --until 1h", "later than --until")
+	s.fails("search orders --since 1h --until 2h", "later than --until") // no message lies between them
 	s.fails("search orders --attribute a=1 --attribute a=2", "no other --attribute")
 
 	s.ok("", "topic create one --replicas 1")

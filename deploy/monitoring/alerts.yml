@@ -234,6 +234,19 @@ groups:
         annotations:
           summary: "{{ $labels.node }} cannot confirm its permissions"
           runbook: docs/operations/runbook.md#tapedeckpermissionsstale
+      - alert: TapedeckAuditRecordsLost
+        expr: increase(tapedeck_audit_write_failures_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.node }} cannot write its audit log"
+          runbook: docs/operations/runbook.md#tapedeckauditrecordslost
+      - alert: TapedeckIssuerUnavailable
+        expr: increase(tapedeck_oidc_fetch_failures_total[10m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} cannot get the keys of the OIDC issuer"
+          runbook: docs/operations/runbook.md#tapedeckissuerunavailable
       - alert: TapedeckRequestsDenied
         expr: sum by (job, reason) (rate(tapedeck_auth_refusals_total{reason=~"unauthenticated|denied"}[5m])) > 1
         for: 10m

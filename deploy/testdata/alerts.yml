@@ -72,5 +72,9 @@ TapedeckAuthenticationInconsistent:
   - ['tapedeck_auth_enabled{node="n2"}', 0+0x200, 1+0x200]
 TapedeckPermissionsStale:
   - ['tapedeck_auth_policy_age_seconds', 2+0x200, 90+0x200]
+TapedeckAuditRecordsLost:
+  - ['tapedeck_audit_write_failures_total', 0+0x200, 0+1x200]
+TapedeckIssuerUnavailable:
+  - ['tapedeck_oidc_fetch_failures_total', 3+0x200, 0+1x200]
 TapedeckRequestsDenied:
   - ['tapedeck_auth_refusals_total{reason="denied"}', 5+0x200, 5+600x200]

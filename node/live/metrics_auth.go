@@ -30,6 +30,22 @@ func (m *metrics) watchAuth(n *Node) {
 	suppressed := factory.NewCounter(prometheus.CounterOpts{
 		Name: "tapedeck_audit_suppressed_total", Help: "Audit records dropped by the rate limit.",
 	})
+	factory.NewCounterFunc(prometheus.CounterOpts{
+		Name: "tapedeck_audit_write_failures_total", Help: "Audit records lost because the log could not be written.",
+	}, func() float64 {
+		if n.auth == nil {
+			return 0
+		}
+		return float64(n.auth.audit.Failures())
+	})
+	factory.NewCounterFunc(prometheus.CounterOpts{
+		Name: "tapedeck_oidc_fetch_failures_total", Help: "Failed attempts to get the keys of the OIDC issuer.",
+	}, func() float64 {
+		if n.auth == nil || n.auth.oidc == nil {
+			return 0
+		}
+		return float64(n.auth.oidc.FetchFailures())
+	})
 	if n.auth != nil {
 		enabled.Set(1)
 		n.auth.refusals, n.auth.suppressed = refusals, suppressed

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -45,6 +46,7 @@ type Record struct {
 type Log struct {
 	handler  slog.Handler
 	redactor Redactor
+	failures atomic.Uint64
 
 	mu     sync.Mutex
 	counts map[Event]map[string]int // by principal
@@ -109,8 +111,13 @@ func (l *Log) Flush() (suppressed int) {
 	return suppressed
 }
 
+// Failures returns the number of records that the handler could not write.
+func (l *Log) Failures() uint64 { return l.failures.Load() }
+
 func (l *Log) emit(args ...any) {
 	r := slog.NewRecord(time.Now(), slog.LevelInfo, "audit", 0)
 	r.Add(args...)
-	_ = l.handler.Handle(context.Background(), r) // there is no other place to report to
+	if l.handler.Handle(context.Background(), r) != nil {
+		l.failures.Add(1)
+	}
 }

@@ -50,6 +50,7 @@ type keyCache struct {
 	log      *slog.Logger
 	interval time.Duration // between attempts, which any client can cause with a bad token
 	current  atomic.Pointer[keySet]
+	failures atomic.Uint64
 
 	mu       sync.Mutex
 	fetching chan struct{} // closed when the running attempt ends; nil if there is none
@@ -129,6 +130,7 @@ func (c *keyCache) fetch() {
 	}
 	if c.fetched = time.Now(); err != nil {
 		keys = previous.keys
+		c.failures.Add(1)
 	}
 	c.current.Store(&keySet{keys: keys, failed: err != nil, expires: c.fetched.Add(keyLifetime)})
 }

@@ -68,6 +68,9 @@ func NewOIDC(cfg OIDCConfig, log *slog.Logger) (*OIDC, error) {
 	return &OIDC{cfg: cfg, keys: newKeyCache(cfg, log), knownTokens: map[auth.Hash]knownToken{}}, nil
 }
 
+// FetchFailures returns the number of failed attempts to get the issuer's keys.
+func (o *OIDC) FetchFailures() uint64 { return o.keys.failures.Load() }
+
 // Verify returns the caller that a token identifies. The result may come from a cache, so the
 // caller of Verify must check Expires.
 func (o *OIDC) Verify(ctx context.Context, token string, hash auth.Hash) (auth.Caller, *model.Error) {

@@ -55,6 +55,9 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 		switch {
 		case n.GetId() == s.GetSelf():
 			state = "reachable (this node)"
+			if s.GetObjectStoreUnusable() {
+				state += ", CANNOT USE OBJECT STORE"
+			}
 		case !n.GetReachable():
 			state = "NOT REACHABLE"
 		}

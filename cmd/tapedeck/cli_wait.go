@@ -27,14 +27,15 @@ func (c *clusterWaitCmd) Run(ctx context.Context, std *stdio) error {
 		ctx, cancel := context.WithTimeout(ctx, c.Within)
 		defer cancel()
 		var last *tapedeckv1.GetClusterResponse
+		var withoutStore []string
 		lacks := "the nodes did not respond in time"
 		wait := waitFlags{Within: c.Within}
 		if err := wait.until(ctx, std, cl, "waiting for all replicas", func(s *tapedeckv1.GetClusterResponse) bool {
-			newest, lack := clusterLacks(ctx, cl, s)
+			newest, unfit, lack := clusterLacks(ctx, cl, s)
 			// Near the deadline, a missing response says nothing about the node.
 			deadline, _ := ctx.Deadline()
 			if lack == "" || ctx.Err() == nil && (last == nil || time.Until(deadline) > watchEvery) {
-				last, lacks = newest, lack
+				last, withoutStore, lacks = newest, unfit, lack
 			}
 			return lack == ""
 		}); hasReason(err, client.ReasonWrongCluster) {
@@ -43,8 +44,11 @@ func (c *clusterWaitCmd) Run(ctx context.Context, std *stdio) error {
 			return fmt.Errorf("not complete after %v: %s", c.Within, lacks)
 		}
 		nodes, groups := len(last.GetNodes()), len(last.GetGroups())
-		return p.value(map[string]any{"nodes": nodes, "groups": groups, "lowDisks": warnOfLowDisks(std, last)},
-			"complete: %s, %s", count(nodes, "node"), count(groups, "group"))
+		if len(withoutStore) > 0 { // no failure: an outage of the store must not block a rolling restart
+			std.warn([]string{strings.Join(withoutStore, ", ") + " cannot use the object store; the log gives the cause"})
+		}
+		return p.value(map[string]any{"nodes": nodes, "groups": groups, "lowDisks": warnOfLowDisks(std, last),
+			"withoutObjectStore": withoutStore}, "complete: %s, %s", count(nodes, "node"), count(groups, "group"))
 	})
 }
 
@@ -68,7 +72,8 @@ func warnOfLowDisks(std *stdio, s *tapedeckv1.GetClusterResponse) []string {
 // what there was: they answer, and yet nothing is complete.
 // Every node is asked, because only a group's leader knows whether its replicas are complete.
 func clusterLacks(ctx context.Context, cl *client.Client, s *tapedeckv1.GetClusterResponse,
-) (*tapedeckv1.GetClusterResponse, string) {
+) (newest *tapedeckv1.GetClusterResponse, withoutStore []string, lack string) {
+	withoutStore = []string{}
 	var away, blank, incomplete []string
 	var noRelay string
 	complete := map[uint64]bool{}
@@ -80,6 +85,9 @@ func clusterLacks(ctx context.Context, cl *client.Client, s *tapedeckv1.GetClust
 		if err != nil {
 			away = append(away, n.GetId())
 			continue
+		}
+		if seen.GetObjectStoreUnusable() {
+			withoutStore = append(withoutStore, n.GetId())
 		}
 		if len(seen.GetGroups()) == 0 {
 			blank = append(blank, n.GetId())
@@ -113,5 +121,5 @@ func clusterLacks(ctx context.Context, cl *client.Client, s *tapedeckv1.GetClust
 		}
 		out = append(out, fmt.Sprintf("%d of %s under-replicated: %s", n, count(len(s.GetGroups()), "group"), some))
 	}
-	return s, strings.Join(out, "; ")
+	return s, withoutStore, strings.Join(out, "; ")
 }

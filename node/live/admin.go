@@ -2,6 +2,7 @@ package live
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
@@ -213,10 +214,15 @@ func (n admin) GetCluster(
 	// The names come from this node's copy of the catalog, which is there during an outage too.
 	names := make(chan map[model.TopicID]string, 1)
 	var topics map[model.TopicID]string
-	if n.loop.inspect(ctx, func() { names <- topicNames(n.host.Shard().Catalog()) }) {
+	var unfit atomic.Bool
+	if n.loop.inspect(ctx, func() {
+		unfit.Store(n.host.Shard().Load().Unfit)
+		names <- topicNames(n.host.Shard().Catalog())
+	}) {
 		topics = <-names
 	}
 	view := fromCluster(r, topics)
+	view.ObjectStoreUnusable = unfit.Load()
 	view.DiskUsage = n.usage.last.Load()
 	return n.forClients(ctx, view), nil
 }

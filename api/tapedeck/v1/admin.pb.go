@@ -3335,9 +3335,11 @@ type GetClusterResponse struct {
 	// node has joined, and from a release that supports only version 1.
 	ClusterVersion uint32 `protobuf:"varint,6,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"`
 	// The responding node's disk. Unset with identity_only, and from releases up to cluster version 2.
-	DiskUsage     *DiskUsage `protobuf:"bytes,7,opt,name=disk_usage,json=diskUsage,proto3" json:"disk_usage,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DiskUsage *DiskUsage `protobuf:"bytes,7,opt,name=disk_usage,json=diskUsage,proto3" json:"disk_usage,omitempty"`
+	// True if the responding node cannot use the cluster's object store.
+	ObjectStoreUnusable bool `protobuf:"varint,8,opt,name=object_store_unusable,json=objectStoreUnusable,proto3" json:"object_store_unusable,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *GetClusterResponse) Reset() {
@@ -3417,6 +3419,13 @@ func (x *GetClusterResponse) GetDiskUsage() *DiskUsage {
 		return x.DiskUsage
 	}
 	return nil
+}
+
+func (x *GetClusterResponse) GetObjectStoreUnusable() bool {
+	if x != nil {
+		return x.ObjectStoreUnusable
+	}
+	return false
 }
 
 // DiskUsage describes the file system of a node's data directory.
@@ -4585,7 +4594,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x16DeleteSnapshotResponse\"L\n" +
 	"\x11GetClusterRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
-	"\ridentity_only\x18\x02 \x01(\bR\fidentityOnly\"\xa5\x02\n" +
+	"\ridentity_only\x18\x02 \x01(\bR\fidentityOnly\"\xd9\x02\n" +
 	"\x12GetClusterResponse\x12\x12\n" +
 	"\x04self\x18\x01 \x01(\tR\x04self\x12\x1f\n" +
 	"\vmap_version\x18\x02 \x01(\x04R\n" +
@@ -4596,7 +4605,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"cluster_id\x18\x05 \x01(\tR\tclusterId\x12'\n" +
 	"\x0fcluster_version\x18\x06 \x01(\rR\x0eclusterVersion\x125\n" +
 	"\n" +
-	"disk_usage\x18\a \x01(\v2\x16.tapedeck.v1.DiskUsageR\tdiskUsage\"I\n" +
+	"disk_usage\x18\a \x01(\v2\x16.tapedeck.v1.DiskUsageR\tdiskUsage\x122\n" +
+	"\x15object_store_unusable\x18\b \x01(\bR\x13objectStoreUnusable\"I\n" +
 	"\tDiskUsage\x12\x1d\n" +
 	"\n" +
 	"free_bytes\x18\x01 \x01(\x04R\tfreeBytes\x12\x1d\n" +

@@ -96,16 +96,21 @@ func (b *Objects) HasCatalog() bool {
 
 // Covers reports whether intact data objects cover the offsets [from, to) of a partition.
 func Covers(store *simstore.Store, g model.GroupID, from, to model.Offset) bool {
-	ends := map[model.Offset]model.Offset{}
+	ends := map[model.Offset][]model.Offset{} // after a rollback, objects of two histories overlap
 	for _, o := range store.Objects("") {
 		if k := ParseObjectKey(o.Key); k.Group == g && k.Data && store.Intact(o.Key) && !strings.HasSuffix(o.Key, ".page") {
-			ends[k.First] = max(ends[k.First], k.Second)
+			ends[k.First] = append(ends[k.First], k.Second)
 		}
 	}
-	for from < to && ends[from] > from {
-		from = ends[from]
+	for reached := []model.Offset{from}; len(reached) > 0; {
+		at := reached[0]
+		if at >= to {
+			return true
+		}
+		reached = append(reached[1:], ends[at]...)
+		delete(ends, at)
 	}
-	return from >= to
+	return false
 }
 
 // Lost reports whether the store lacks objects that a partition lists.

@@ -121,6 +121,9 @@ func (c *searchCmd) Run(ctx context.Context, std *stdio) error {
 		}
 		total := s.Left()
 		matches, err := c.scan(ctx, std, s, &q)
+		if err != nil && s.Messages == 0 {
+			return err
+		}
 		std.notef("found %s in %d of %s", count(matches, "message"), s.Messages, count(total, "message"))
 		if s.Deleted > 0 {
 			std.notef("retention deleted %s during the search", count(s.Deleted, "message"))

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -26,5 +27,21 @@ func TestASweepEndsAtItsCPULimit(t *testing.T) {
 	c := sweepCommand{Workers: 1, CPU: time.Nanosecond}
 	if got := c.sweep(&output{Writer: new(bytes.Buffer)}, 5, 1000).seeds; got != 1 {
 		t.Errorf("ran %d seeds, want only the first", got)
+	}
+}
+
+func TestBlindSampleApplies(t *testing.T) {
+	root, err := moduleRoot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	bugs, err := readSample(filepath.Join(root, "scenarios", "blind", "1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, b := range bugs {
+		if _, err := b.apply(root); err != nil {
+			t.Error(err)
+		}
 	}
 }

@@ -52,7 +52,7 @@ run: build ## run a temporary cluster of NODES=3 on 127.0.0.1:7070 and the follo
 demo: build ## start a cluster and demonstrate publish, pull, ack, replay, tiered storage and failover
 	bin/tapedeck demo
 
-test: setup vet race-concurrent unit ## run vet, all tests, the race detector and the simulator (under ten minutes on two cores)
+test: setup vet race-concurrent unit ## run vet, all tests, the race detector and the simulator (about eleven minutes on two cores at first)
 
 unit: build ## run all Go tests and simulate TEST_SEEDS
 	bin/tapedeck-sim sweep --seeds $(TEST_SEEDS)

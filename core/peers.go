@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -43,6 +44,7 @@ type peer struct {
 	damaged    bool              // a packet that arrived damaged was told of
 	diskLow    bool              // it said so last
 	stopping   bool              // the same
+	room       diskspace.Room    // the same
 	toldStop   bool              // it answered since this node is stopping
 	wall       model.Wall        // its wall clock when last heard
 	tells      []tell            // that wait, by the moment they are due; one of a group
@@ -86,6 +88,8 @@ type header struct {
 	low           bool // the sender's disk is nearly full
 	stopping      bool // the sender is about to stop, or its disk hangs: others are to lead
 
+	room diskspace.Room // since version 3
+
 	version compat.Version // needed to read the packet's items
 }
 
@@ -100,12 +104,15 @@ func (h *header) Code(c *wire.Codec) {
 	wire.Uint(c, &h.durable)
 	c.Bool(&h.low)
 	c.Bool(&h.stopping)
+	if h.version >= compat.V3 {
+		wire.Uint(c, &h.room)
+	}
 }
 
 // header is of a packet to the given incarnation.
 func (s *Shard) header(to model.Incarnation) header {
 	return header{from: s.self, to: to, wall: s.clock.Steady(s.now), base: s.journal.base, durable: s.journal.durable,
-		low: s.diskLow, stopping: s.stopping || s.disk.hangs, version: s.upgrade.Directory().InUse}
+		low: s.diskLow, stopping: s.stopping || s.disk.hangs, room: s.space.Room(), version: s.upgrade.Directory().InUse}
 }
 
 // hello introduces a node: its incarnation is in the header.
@@ -337,6 +344,7 @@ func (s *Shard) verifiedPacket(from model.NodeID, body []byte) {
 	p.heard, p.known, p.down = s.now.Mono, true, false
 	if !s.outdatedStatus(p, &h) {
 		p.wall, p.diskLow, p.stopping, p.link.statusAt = h.wall, h.low, h.stopping, s.now.Mono
+		p.room = cmp.Or(h.room, p.room) // a hello states none
 	}
 	s.takeBack(p)
 	s.relayAddress(p)
@@ -396,7 +404,7 @@ func (s *Shard) incarnation(p *peer, inc model.Incarnation) bool {
 		s.forgetAsks(p.node.ID)
 	}
 	p.inc, p.since, p.empty, p.cluster, p.backs, p.seen, p.tells = inc, s.now.Mono, false, 0, 0, [lanes]window{}, nil
-	p.link.statusAt, p.link.pingedAt = 0, 0
+	p.link.statusAt, p.link.pingedAt, p.room = 0, 0, 0
 	p.versions, p.tooNew, p.tooOld = upgrade.Advertisement{}, false, false
 	return true
 }

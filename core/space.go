@@ -16,9 +16,9 @@ import (
 )
 
 // A disk is low below Limits.FreeLow, and until it has FreeHigh again; each node says so in its
-// packets. A leader takes no messages if its disk is low or its quorum needs one that is. A replica
-// takes no batches that the disk budget has no room for. All else goes on: acks and deletes are
-// small, and retention makes room.
+// packets, along with its room for batches. A leader takes a batch only if it and a quorum have room
+// for it on disks that are not low. A replica takes no batches that the disk budget has no room for.
+// All else goes on: acks and deletes are small, and retention makes room.
 
 // sizeText writes a number of bytes for people.
 func sizeText(n uint64) string {
@@ -82,7 +82,7 @@ func appendCost(r *replica.Replica, msg *pb.Message) (bytes uint64) {
 // In the log, the entries that delete old messages come after batches for which they have no room.
 // A snapshot tells them at once what they can delete.
 func (s *Shard) snapshotLowFollowers(m *member) {
-	if !m.r.Leading() || m.g.group.Kind != model.GroupPartition || len(s.lowReplicas(m)) == 0 {
+	if !m.r.Leading() || m.g.group.Kind != model.GroupPartition || len(nodesOf(m, s.lowDisk)) == 0 {
 		return
 	}
 	m.r.Followers(func(r model.Replica, lag uint64, current bool) {
@@ -95,9 +95,10 @@ func (s *Shard) snapshotLowFollowers(m *member) {
 // blockedAfter is how long a leader waits for followers on low disks to store its entries.
 const blockedAfter = 3 * time.Second
 
-// stepDownIfBlocked gets a partition past uncommitted batches for which no quorum has space. They
-// block the entries that would delete messages, and after an election also reads. A replica with
-// a shorter log wins the next election and discards them; they were never acknowledged.
+// stepDownIfBlocked gets a partition past uncommitted batches for which no quorum has space, because
+// it was lost after they were accepted, or the cluster's version has no reports of room. They block
+// the entries that would delete messages, and after an election also reads. A replica with a shorter
+// log wins the next election and discards them; they were never acknowledged.
 func (s *Shard) stepDownIfBlocked(m *member) {
 	if m.g.group.Kind != model.GroupPartition || m.r.CommitStalledFor() < blockedAfter {
 		return
@@ -157,17 +158,23 @@ func (s *Shard) lowDisk(n model.NodeID) bool {
 	return p != nil && p.diskLow && s.reachable(p)
 }
 
-func (s *Shard) lowReplicas(m *member) (low []string) {
+// nodesOf returns the sorted names of the group's nodes that match.
+func nodesOf(m *member, match func(model.NodeID) bool) (names []string) {
 	for _, r := range m.r.Group().Replicas {
-		if s.lowDisk(r.Node) {
-			low = append(low, string(r.Node))
+		if match(r.Node) {
+			names = append(names, string(r.Node))
 		}
 	}
-	return low
+	slices.Sort(names)
+	return names
 }
 
-// hasQuorumWithSpace says that a leader can commit without the replicas on low disks.
-func (s *Shard) hasQuorumWithSpace(m *member) bool {
+// quorumNeeds returns the nodes that lack space, if the leader cannot commit without them.
+func (s *Shard) quorumNeeds(m *member, lacksSpace func(model.NodeID) bool) string {
+	lacking := nodesOf(m, lacksSpace)
+	if len(lacking) == 0 {
+		return ""
+	}
 	usable := []model.ReplicaID{m.r.Self()}
 	m.r.Followers(func(r model.Replica, lag uint64, current bool) {
 		if p := s.peer(r.Node); p != nil && !p.down && s.reachable(p) && p.inc.Disk == r.Disk && (current || lag == 0) {
@@ -175,7 +182,11 @@ func (s *Shard) hasQuorumWithSpace(m *member) bool {
 		}
 	})
 	g := m.r.Group()
-	return g.GoesOnWithout(0, func(r model.Replica) bool { return slices.Contains(usable, r.ID) && !s.lowDisk(r.Node) })
+	if !lacksSpace(s.cfg.Self) &&
+		g.GoesOnWithout(0, func(r model.Replica) bool { return slices.Contains(usable, r.ID) && !lacksSpace(r.Node) }) {
+		return ""
+	}
+	return strings.Join(lacking, ", ")
 }
 
 // room says why a group does not take a batch; nil if it does, and then the space is reserved.
@@ -184,25 +195,36 @@ func (s *Shard) room(m *member, batchBytes int) *model.Error {
 		return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
 			"the disk of node %s cannot keep up with segment writes", s.cfg.Self)
 	}
-	if low := s.lowReplicas(m); s.diskLow || len(low) > 0 && !s.hasQuorumWithSpace(m) {
+	if low := s.quorumNeeds(m, s.lowDisk); low != "" {
 		if !s.diskLow {
 			s.cfg.Probe.Hit(probe.OthersDisksLow)
 		}
-		slices.Sort(low)
 		return model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, time.Second,
-			"the disk of node %s is nearly full: free space, or shorten retention; publishing resumes automatically",
-			strings.Join(low, ", "))
+			"the disk of node %s is nearly full: free space, or shorten retention; publishing resumes automatically", low)
 	}
-	verdict := s.space.Reserve(diskspace.EntryCost(batchBytes))
-	if verdict == diskspace.Reserved {
-		return nil
+	cost := diskspace.EntryCost(batchBytes)
+	for _, verdict := range [...]diskspace.Verdict{diskspace.Full, diskspace.Later} {
+		short := s.quorumNeeds(m, func(n model.NodeID) bool {
+			p := s.peer(n)
+			return p != nil && s.reachable(p) && (p.diskLow || s.space.Fits(cost, p.room) >= verdict)
+		})
+		if short != "" {
+			return noRoom(verdict, short, batchBytes)
+		}
 	}
-	s.checkpointSoon()
+	if verdict := s.space.Reserve(cost); verdict != diskspace.Reserved {
+		s.checkpointSoon()
+		return noRoom(verdict, string(s.cfg.Self), batchBytes)
+	}
+	return nil
+}
+
+func noRoom(verdict diskspace.Verdict, nodes string, batchBytes int) *model.Error {
 	if verdict == diskspace.Full {
 		return model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, time.Second,
 			"the disk of node %s has too little space for a batch of %s: free space, or publish smaller batches",
-			s.cfg.Self, sizeText(uint64(batchBytes)))
+			nodes, sizeText(uint64(batchBytes)))
 	}
 	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
-		"the disk of node %s is close to full", s.cfg.Self)
+		"the disk of node %s is close to full", nodes)
 }

@@ -83,3 +83,37 @@ func TestAPartitionWithALowDiskIsAtRisk(t *testing.T) {
 		}
 	}
 }
+
+func TestALeaderRefusesABatchThatItsQuorumHasNoRoomFor(t *testing.T) {
+	r := newRig(t, 3, Limits{FreeLow: 1000, FreeHigh: 2000})
+	r.startAll()
+	r.createTopic("orders", 1, 3)
+	r.publish("n1", "orders", "first")
+	var followers []*rigNode
+	for _, id := range r.names {
+		if n := r.nodes[id]; !n.s.byGroup[firstPartition].r.Leading() {
+			followers = append(followers, n)
+		}
+	}
+	publish := func(bytes int) *model.Error {
+		r.run(2 * time.Second)
+		_, err := r.call(followers[1].id,
+			&call.Publish{Topic: "orders", Messages: []batch.Message{{Payload: make([]byte, bytes)}}})
+		return err
+	}
+	followers[1].step(DiskSpace{Free: 50_000}) // far from low
+	if err := publish(20_000); err != nil {
+		t.Fatalf("with room on two disks: %v", err)
+	}
+	followers[1].step(DiskSpace{Free: 1 << 20})
+	followers[0].crash()
+	r.run(reachableFor)
+	followers[1].step(DiskSpace{Free: 50_000})
+	followers[1].step(DiskSpace{Free: 50_000})
+	if err := publish(20_000); err == nil || err.Reason != model.ReasonDiskFull {
+		t.Fatalf("a batch that fits only on the leader: %v", err)
+	}
+	if err := publish(1000); err != nil {
+		t.Fatalf("a smaller batch after it: %v", err)
+	}
+}

@@ -74,3 +74,20 @@ func TestMessagesLeaveRoomToReplayTheJournal(t *testing.T) {
 		t.Fatal("after the checkpoint, exactly 800 bytes should fit beside the 100 that it carried over")
 	}
 }
+
+func TestAPeerWithRoomAcceptsTheBatch(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		const low = 16 << 10
+		leader, follower := New(low, 2*low), New(low, 2*low)
+		leader.Measure(0, 1<<30, 0)
+		free := rapid.Uint64Range(0, 8*low).Draw(t, "free")
+		follower.Measure(0, free, 0)
+		room := follower.Room()
+		follower.Measure(0, free-min(free, low/16), 0) // small writes after the report
+		for _, n := range rapid.SliceOf(rapid.Uint64Range(1, 2*low)).Draw(t, "batches") {
+			if leader.Fits(n, room) == Reserved && leader.Reserve(n) == Reserved && follower.Reserve(n) != Reserved {
+				t.Fatalf("the follower refuses %d bytes", n)
+			}
+		}
+	})
+}

@@ -17,11 +17,14 @@ const (
 // SetCapacity gives the node's disk a fixed size in bytes, or no limit with 0. Unlike a fault, a
 // capacity outlasts healing and the loss of the data directory.
 func (n *Node) SetCapacity(bytes uint64) {
-	watched := n.watchesDisk()
-	n.Harm.Capacity, n.Harm.Watching = bytes, true
+	n.Harm.Capacity = bytes
 	n.Disk.SetCapacity(bytes)
-	if n.Up && !watched {
-		n.WatchDisk()
+	// Real nodes always measure their disks. Here they do once it matters to them or their followers.
+	for _, other := range append([]*Node{n}, n.World.Nodes...) {
+		watched := other.watchesDisk()
+		if other.Harm.Watching = true; other.Up && !watched {
+			other.WatchDisk()
+		}
 	}
 }
 

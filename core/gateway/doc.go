@@ -1,6 +1,6 @@
 // Package gateway is a node's front half: it takes a client's request, splits
 // it by partition, finds each group's leader, asks it — here or on another node —
-// and joins the answers. A pull is grant, read, deliver.
+// and joins the answers. Package core/internal/pull has the steps of a pull.
 //
 // Duties:
 //   - Every request is answered once, unless it was cancelled, and within its

@@ -128,3 +128,8 @@ func (g *Gateway) verify(rq *request, c *call.PublishBatch, t *model.Topic, then
 		},
 	})
 }
+
+// canVerify reports whether this gateway can decode the batch's body.
+func (g *Gateway) canVerify(v batch.View) bool {
+	return v.Compression() == batch.None || g.cfg.Unpack != nil
+}

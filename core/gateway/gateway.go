@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/pull"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -43,9 +44,8 @@ type Gateway struct {
 	mute     map[model.NodeID]model.Mono // when a node last owed an answer for too long; see muted
 	sticky   uint64                      // turns keyless messages around the partitions
 
-	batchSizes batchSizes
-	racks      racks
-	access     access
+	pulls  pull.Service
+	access access
 
 	largeAppends []*ask // in order of arrival
 }
@@ -53,7 +53,8 @@ type Gateway struct {
 // New makes a gateway.
 func New(cfg Config, h Host) *Gateway {
 	return &Gateway{cfg: cfg, h: h, requests: map[uint64]*request{}, asks: map[uint64]*ask{},
-		leaders: map[model.GroupID]model.NodeID{}, mute: map[model.NodeID]model.Mono{}, batchSizes: batchSizes{}}
+		leaders: map[model.GroupID]model.NodeID{}, mute: map[model.NodeID]model.Mono{},
+		pulls: pull.Service{Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack, ReadBytes: cfg.ReadBytes}}
 }
 
 // Request takes a client's request up.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/pull"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -282,31 +283,16 @@ func (g *Gateway) fetch(rq *request, c *call.Fetch) {
 				return
 			}
 			out := &call.FetchResult{Offset: c.Offset, Next: c.Offset, HighWatermark: r.HighWatermark, LogStart: r.LogStart}
-			budget := newBudget(req.MaxBytes, c.Unpacked, false)
+			budget := pull.NewBudget(req.MaxBytes, c.Unpacked, false)
 			limit := cmp.Or(c.MaxMessages, math.MaxUint32)
-			limit = max(uint32(budget.take(views, c.Offset, c.Offset+model.Offset(limit), budget.limit)-c.Offset), 1)
-			out.Batches, out.Next = clip(views, c.Offset, limit)
+			limit = max(uint32(budget.Take(views, c.Offset, c.Offset+model.Offset(limit), int(req.MaxBytes))-c.Offset), 1)
+			out.Batches, out.Next = pull.Clip(views, c.Offset, limit)
 			// A replica that does not lead (any more) tells no bounds; but what it
 			// served is committed, so the end is there at least.
 			out.HighWatermark = max(out.HighWatermark, out.Next)
 			g.reply(rq, out, nil)
 		})
 	})
-}
-
-// clip keeps the batches that hold [from, from+limit) and says where that ends.
-func clip(views []batch.View, from model.Offset, limit uint32) ([]batch.View, model.Offset) {
-	next := from
-	for i, v := range views {
-		if limit > 0 && v.Base() >= from+model.Offset(limit) {
-			return views[:i], min(next, from+model.Offset(limit))
-		}
-		next = max(next, v.Next())
-	}
-	if limit > 0 {
-		next = min(next, from+model.Offset(limit))
-	}
-	return views, next
 }
 
 // openProducer gets id and epoch from meta and, when asked, writes fences. What

@@ -10,6 +10,15 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
+// Limits of package pull.
+const (
+	maxAnew              = 3
+	maxPullPartitions    = 64
+	maxPullReads         = 16
+	oneRound             = 20 * time.Millisecond
+	refreshFollowerAfter = time.Second
+)
+
 func pullOf(sequence uint64, wait time.Duration) *call.Pull {
 	return &call.Pull{Subscription: "orders/audit", Member: "m", PullSequence: sequence, Wait: wait}
 }

@@ -1,16 +1,11 @@
 package gateway
 
 import (
-	"time"
-
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
-
-// storeWait is how long a pull waits for the object store, even if the client asked not to wait.
-const storeWait = 2 * time.Second
 
 // enableTiering runs then once the catalog records this node's object store, so that even a topic
 // created right after the start gets the default local retention.
@@ -51,15 +46,6 @@ func (g *Gateway) describeTier(rq *request, id model.GroupID, st *call.Partition
 		}
 		done()
 	})
-}
-
-// storeFailed notes that a partition could not be read from the object store. The pull goes on with
-// its other partitions, and returns the error if it would otherwise be empty.
-func (p *pulling) storeFailed(err *model.Error) {
-	if !p.waitedForStore {
-		p.until = max(p.until, p.g.h.Now().Add(p.g.readWait(p.rq, storeWait)))
-	}
-	p.storeErr, p.waitedForStore = err, true
 }
 
 func (g *Gateway) restoreCluster(rq *request, c *call.Restore) {

@@ -11,7 +11,7 @@ import (
 func TestPullReadsFewPartitionsWithLargeBatches(t *testing.T) {
 	for _, c := range []struct{ payload, reads, delivered int }{{1e6, 8, 4}, {100, 64, 64}} {
 		f := newFake(t)
-		f.g.cfg.ReadBytes = 8 << 20
+		f.g.pulls.ReadBytes = 8 << 20
 		granted := &call.Granted{Member: "m", Generation: 1}
 		for p := range model.Partition(64) {
 			f.topics[0].Partitions = append(f.topics[0].Partitions, model.FirstPartitionGroup)

@@ -1,4 +1,4 @@
-package gateway
+package pull
 
 import (
 	"math"
@@ -33,7 +33,11 @@ func (s batchSizes) estimate(topic model.TopicID) readEstimate {
 }
 
 // observe takes the result of a read from the given offset into account.
-func (s batchSizes) observe(topic model.TopicID, from model.Offset, views []batch.View) {
+func (sizes *batchSizes) observe(topic model.TopicID, from model.Offset, views []batch.View) {
+	if *sizes == nil {
+		*sizes = batchSizes{}
+	}
+	s := *sizes
 	if len(s) >= maxBatchSizes {
 		clear(s)
 	}
@@ -48,45 +52,45 @@ func (s batchSizes) observe(topic model.TopicID, from model.Offset, views []batc
 
 // window returns how many partitions to read next. Windows subdivide blocks of maxPullPartitions.
 // In a backlog, the first window has only as many partitions as are likely to fill the response.
-func (p *pulling) window() int {
-	n, e := maxPullPartitions-p.looked%maxPullPartitions, p.g.batchSizes.estimate(p.topic.ID)
-	if limit := p.g.cfg.ReadBytes; limit > 0 {
+func (r *round) window() int {
+	n, e := maxPullPartitions-r.looked%maxPullPartitions, r.batchSizes.estimate(r.topic.ID)
+	if limit := r.ReadBytes; limit > 0 {
 		n = min(n, max(1, limit/e.batchBytes))
 	}
-	if p.looked == 0 && p.predictable(e) {
-		n = min(n, int(p.messages-p.spare)/e.messages+2)
+	if r.looked == 0 && r.predictable(e) {
+		n = min(n, int(r.messages-r.spare)/e.messages+2)
 	}
 	return n
 }
 
 // predictable reports whether the estimate tells how much this round has to read.
-func (p *pulling) predictable(e readEstimate) bool {
-	return e.messages > 0 && !p.granted.Replay && p.sub.Settings.Filter == ""
+func (r *round) predictable(e readEstimate) bool {
+	return e.messages > 0 && !r.granted.Replay && r.sub.Settings.Filter == ""
 }
 
 // expectedRead returns how many bytes probably hold the messages that the pull still wants.
-func (p *pulling) expectedRead() uint64 {
-	e := p.g.batchSizes.estimate(p.topic.ID)
-	if !p.predictable(e) {
+func (r *round) expectedRead() uint64 {
+	e := r.batchSizes.estimate(r.topic.ID)
+	if !r.predictable(e) {
 		return math.MaxUint32
 	}
-	return min(uint64(p.messages)*uint64(e.messageBytes)+2*uint64(e.batchBytes), math.MaxUint32)
+	return min(uint64(r.messages)*uint64(e.messageBytes)+2*uint64(e.batchBytes), math.MaxUint32)
 }
 
 // wantsNextWindow reports whether the current block has more windows and the response has room.
-func (p *pulling) wantsNextWindow() bool {
-	return p.looked%maxPullPartitions != 0 && p.messages > p.spare && !p.budget.full() && !p.budget.overflowed
+func (r *round) wantsNextWindow() bool {
+	return r.looked%maxPullPartitions != 0 && r.messages > r.spare && !r.budget.full() && !r.budget.overflowed
 }
 
 // needsLongerRead reports whether a partition should be read further after a shortened read.
-func (p *pulling) needsLongerRead(res *call.ReadResult) bool {
+func (r *round) needsLongerRead(res *call.ReadResult) bool {
 	if len(res.Run) < firstSharedRead/2 {
-		return p.competes() // otherwise it probably reached the end
+		return r.competes() // otherwise it probably reached the end
 	}
-	perRead := p.g.batchSizes.estimate(p.topic.ID).messages
-	if !p.competes() || p.sub.Settings.KeyOrdered || len(p.ranges) == 0 || int(p.wanted) < 2*perRead {
+	perRead := r.batchSizes.estimate(r.topic.ID).messages
+	if !r.competes() || r.sub.Settings.KeyOrdered || len(r.ranges) == 0 || int(r.wanted) < 2*perRead {
 		return true
 	}
 	// The outstanding reads probably return as much, and a few missing messages are not worth a read.
-	return int(p.messages)-int(p.spare) > (p.left-1)*perRead+perRead/4
+	return int(r.messages)-int(r.spare) > (r.left-1)*perRead+perRead/4
 }

@@ -1,4 +1,4 @@
-package gateway
+package pull
 
 import (
 	"github.com/tapedeck/tapedeck/core/batch"
@@ -13,9 +13,9 @@ const (
 	maxDecompressBytes = 32 << 20
 )
 
-// responseBudget holds a response to max_bytes. Messages count with their uncompressed
+// Budget holds a response to max_bytes. Messages count with their uncompressed
 // size, except in a compressed batch that goes out whole.
-type responseBudget struct {
+type Budget struct {
 	limit, used int
 	// Framing that counts in addition to the messages.
 	perRange, perBatch, perMessage int
@@ -27,10 +27,10 @@ type responseBudget struct {
 	overflowed   bool  // some message did not fit into the response
 }
 
-// newBudget returns the budget of a response of decoded messages or of raw batches.
+// NewBudget returns the budget of a response of decoded messages or of raw batches.
 // If scattered is true, each message may end up in a range of its own.
-func newBudget(maxBytes uint32, decoded, scattered bool) responseBudget {
-	b := responseBudget{limit: int(maxBytes)}
+func NewBudget(maxBytes uint32, decoded, scattered bool) Budget {
+	b := Budget{limit: int(maxBytes)}
 	switch {
 	case decoded:
 	case scattered:
@@ -42,12 +42,12 @@ func newBudget(maxBytes uint32, decoded, scattered bool) responseBudget {
 	return b
 }
 
-func (b *responseBudget) full() bool { return b.used >= b.limit }
+func (b *Budget) full() bool { return b.used >= b.limit }
 
-// take charges the longest prefix of [from, to) that fits and returns its end. The first
+// Take charges the longest prefix of [from, to) that fits and returns its end. The first
 // message of a response always fits. Beyond its first message, the prefix also stays
 // within share bytes.
-func (b *responseBudget) take(views []batch.View, from, to model.Offset, share int) model.Offset {
+func (b *Budget) Take(views []batch.View, from, to model.Offset, share int) model.Offset {
 	at, framing, limit := from, b.perRange, min(b.limit, b.used+share)
 	b.refused = 0
 	for _, v := range views {
@@ -79,7 +79,7 @@ func (b *responseBudget) take(views []batch.View, from, to model.Offset, share i
 	return at
 }
 
-func (b *responseBudget) bodyBytes(v batch.View) int {
+func (b *Budget) bodyBytes(v batch.View) int {
 	if b.keepsBatches && v.ExpandedSize() <= batch.MaxWholeBytes {
 		return min(len(v.Body()), int(v.RawSize()))
 	}
@@ -87,7 +87,7 @@ func (b *responseBudget) bodyBytes(v batch.View) int {
 }
 
 // decompress charges a batch toward maxDecompressBytes and reports whether it fits.
-func (b *responseBudget) decompress(v batch.View) bool {
+func (b *Budget) decompress(v batch.View) bool {
 	if v.Compression() == batch.None || b.lastBatch == &v[0] {
 		return true
 	}
@@ -102,30 +102,30 @@ func (b *responseBudget) decompress(v batch.View) bool {
 // scattered reports whether the coordinator may split the granted ranges anywhere: around
 // messages leased to other members, or at each redelivered message. An ordered grant
 // announces redeliveries by setting Room.
-func (p *pulling) scattered() bool {
-	return p.sub.Settings.Mode == model.ModeShared || p.granted.Room > 0
+func (r *round) scattered() bool {
+	return r.shared() || r.granted.Room > 0
 }
 
 // fit returns the end of the prefix of [from, to) that the response has room for.
-func (p *pulling) fit(w *walk, views []batch.View, from, to model.Offset) model.Offset {
-	b := &p.budget
+func (r *round) fit(w *walk, views []batch.View, from, to model.Offset) model.Offset {
+	b := &r.budget
 	share := b.limit
-	if p.c.Unpacked {
+	if r.req.Unpacked {
 		share = int(w.room)
 	}
 	if share == 0 || b.full() {
 		return from
 	}
 	before := b.used
-	end := b.take(views, from, to, share)
+	end := b.Take(views, from, to, share)
 	w.room -= min(w.room, uint32(b.used-before))
-	if end > from || w.taken || b.refused <= b.used || p.g.h.Rand()%2 == 0 {
+	if end > from || w.taken || b.refused <= b.used || r.h.Rand()%2 == 0 {
 		w.taken = w.taken || end > from
 		return end
 	}
 	// The partition's next message is larger than everything gathered so far and does not
 	// fit beside it. It sometimes goes out alone instead; otherwise a trickle of small
 	// messages from partitions that respond sooner would hold it back forever.
-	p.ranges, b.used = nil, b.limit
+	r.ranges, b.used = nil, b.limit
 	return from + 1
 }

@@ -1,6 +1,7 @@
-package gateway
+package pull
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/batch"
@@ -14,30 +15,26 @@ import (
 // messages. If the subscription has a dead-letter topic, the gateway nacks the batch in
 // the consumer's place until its attempts are used up.
 
-// canVerify reports whether this gateway can decode the batch's body.
-func (g *Gateway) canVerify(v batch.View) bool {
-	return v.Compression() == batch.None || g.cfg.Unpack != nil
-}
-
 // verifyAndDeliver verifies the gathered batches that need it and then delivers.
-func (p *pulling) verifyAndDeliver() {
+func (r *round) verifyAndDeliver() {
 	var unverified []batch.View
 	size := 0
-	for _, r := range p.ranges {
-		for _, v := range r.Batches {
+	for _, part := range r.ranges {
+		for _, v := range part.Batches {
 			n := len(unverified)
-			if v.StampFlags()&batch.StampVerified == 0 && p.g.canVerify(v) && (n == 0 || &unverified[n-1][0] != &v[0]) {
+			decodable := v.Compression() == batch.None || r.Unpack != nil
+			if v.StampFlags()&batch.StampVerified == 0 && decodable && (n == 0 || &unverified[n-1][0] != &v[0]) {
 				unverified, size = append(unverified, v), size+v.ExpandedSize()
 			}
 		}
 	}
 	if len(unverified) == 0 {
-		p.deliver()
+		r.deliver()
 		return
 	}
-	bad, unpack := map[*byte]bool{}, p.g.cfg.Unpack
-	work.Submit(p.g.h, &work.Job{
-		Flow: work.Flow{Topic: p.topic.ID}, Bytes: size, Canceled: p.rq.ended,
+	bad, unpack := map[*byte]bool{}, r.Unpack
+	r.h.Submit(&work.Job{
+		Flow: work.Flow{Topic: r.topic.ID}, Bytes: size,
 		Run: func() {
 			for _, v := range unverified {
 				if v.Verify(unpack) != nil {
@@ -47,28 +44,28 @@ func (p *pulling) verifyAndDeliver() {
 		},
 		Done: func() {
 			if len(bad) > 0 {
-				p.isolate(func(v batch.View) bool { return bad[&v[0]] })
+				r.isolate(func(v batch.View) bool { return bad[&v[0]] })
 			}
-			p.deliver()
+			r.deliver()
 		},
 	})
 }
 
 // isolate keeps either only decodable or only undecodable messages. Each partition keeps
 // a prefix of its ranges.
-func (p *pulling) isolate(bad func(batch.View) bool) {
+func (r *round) isolate(bad func(batch.View) bool) {
 	good := func(v batch.View) bool { return !bad(v) }
-	if p.granted.Replay { // a repeated response cannot change
-		p.undecodable = !slices.ContainsFunc(p.ranges, func(r call.PulledRange) bool {
-			return slices.ContainsFunc(r.Batches, good)
+	if r.granted.Replay { // a repeated response cannot change
+		r.undecodable = !slices.ContainsFunc(r.ranges, func(part call.PulledRange) bool {
+			return slices.ContainsFunc(part.Batches, good)
 		})
 		return
 	}
-	decodable, undecodable := rangesBefore(p.ranges, bad), rangesBefore(p.ranges, good)
+	decodable, undecodable := rangesBefore(r.ranges, bad), rangesBefore(r.ranges, good)
 	// If both exist, the choice is random so that neither holds back the other forever.
-	p.undecodable = len(decodable) == 0 || len(undecodable) > 0 && p.g.h.Rand()%2 == 1
-	if p.ranges = decodable; p.undecodable {
-		p.ranges = undecodable
+	r.undecodable = len(decodable) == 0 || len(undecodable) > 0 && r.h.Rand()%2 == 1
+	if r.ranges = decodable; r.undecodable {
+		r.ranges = undecodable
 	}
 }
 
@@ -92,34 +89,37 @@ func rangesBefore(ranges []call.PulledRange, stop func(batch.View) bool) (out []
 
 // nackUndecodable nacks a delivery of undecodable messages and continues the pull. It
 // returns false if the delivery should go to the consumer instead.
-func (p *pulling) nackUndecodable(d *call.Delivered) bool {
-	if !p.undecodable || len(d.Ranges) == 0 || p.sub.Settings.MaxAttempts == 0 {
+func (r *round) nackUndecodable(d *call.Delivered) bool {
+	if !r.undecodable || len(d.Ranges) == 0 || r.sub.Settings.MaxAttempts == 0 {
 		return false
 	}
-	req := &call.NackCursors{Target: p.g.targetOf(p.sub), Member: p.granted.Member, Generation: d.Generation,
+	req := &call.NackCursors{Target: r.target(), Member: r.granted.Member, Generation: d.Generation,
 		Delay: call.AtOnce}
-	for _, r := range d.Ranges {
-		for o := r.From; o < r.To; o++ {
-			req.Offsets = append(req.Offsets, call.PartitionOffset{Partition: r.Partition, Offset: o})
-			if p.sub.Settings.Mode == model.ModeShared {
+	for _, part := range d.Ranges {
+		for o := part.From; o < part.To; o++ {
+			req.Offsets = append(req.Offsets, call.PartitionOffset{Partition: part.Partition, Offset: o})
+			if r.shared() {
 				req.Deliveries = append(req.Deliveries, d.Delivery)
 			}
 		}
 	}
-	p.g.ask(p.rq, p.sub.Coordinator, req, 0, func(resp call.Response, err *model.Error) {
+	done := func(_ model.NodeID, resp call.Response, err *model.Error) {
 		if err == nil {
-			err = firstFailed(resp.(*call.Acked).Results)
+			for _, result := range resp.(*call.Acked).Results {
+				err = cmp.Or(err, result.Err)
+			}
 		}
 		switch {
 		case err != nil: // after an empty response, the next pull would confirm the delivery
-			p.g.reply(p.rq, nil, model.Errorf(model.Unavailable,
+			r.h.Reply(nil, model.Errorf(model.Unavailable,
 				"cannot nack undecodable messages: %s; pull again with the same pull_sequence", err.Message))
-		case p.g.h.Now() < p.until:
-			p.round()
+		case !r.expired():
+			r.startRound()
 		default:
-			p.ranges, p.skips, p.filtered, p.undecodable = nil, nil, nil, false
-			p.over()
+			r.found = found{}
+			r.replyEmpty()
 		}
-	})
+	}
+	r.h.Send(Call{Group: r.sub.Coordinator, Request: req, Done: done})
 	return true
 }

@@ -1,0 +1,87 @@
+// Package pull serves a consumer's pull in rounds of grant, read and deliver.
+//
+//	round.go    the grant, and when a round starts, waits or ends the pull
+//	read.go     the reads of one round, and which of their messages are taken
+//	plan.go     how many partitions to read at once and how much of each
+//	budget.go   the size of the response
+//	route.go    which replica serves a read, and which node should serve the next pull
+//	verify.go   batches that cannot be decoded
+//	deliver.go  the coordinator's record of the response
+//
+// The gateway resolves the subscription and provides a Host, which finds leaders and retries calls.
+//
+// Invariants:
+//   - No message is returned before the coordinator has recorded its delivery.
+//   - A repeated pull returns all recorded messages that are still unacknowledged, or an error.
+//   - Nothing here is replicated. A pull ends with its node.
+package pull
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/choice"
+	"github.com/tapedeck/tapedeck/core/internal/work"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/probe"
+)
+
+// Host is the gateway as one pull sees it. No callback runs after the request has ended.
+type Host interface {
+	Now() model.Mono
+	Self() model.NodeID
+	Rand() uint64
+	Catalog() model.Catalog
+	// Holds reports whether a local replica can answer a read as fully as the leader.
+	Holds(g model.GroupID, req *call.Read) bool
+	// Leader returns a group's leader if it is known and connected.
+	Leader(g model.GroupID) (model.NodeID, bool)
+	// MayLead reports whether a group has a leader or enough reachable replicas to elect one.
+	MayLead(g model.GroupID) bool
+	// Usable reports whether a node is connected and has not timed out recently.
+	Usable(n model.NodeID) bool
+
+	// Send starts a call. Its callback may run before Send returns.
+	Send(c Call) Pending
+	// Withdraw cancels a call unless it has ended.
+	Withdraw(p Pending)
+	// After runs f after a delay.
+	After(d time.Duration, f func())
+	// Submit runs a job outside the step.
+	Submit(j *work.Job)
+	// Resolve looks the subscription up in a fresh catalog. If that fails, it ends the request.
+	Resolve(then func(*model.Subscription, *model.Topic))
+
+	// Deadline is the request's.
+	Deadline() model.Mono
+	// LimitWait shortens a wait so that the response can be sent before the deadline.
+	LimitWait(d time.Duration) time.Duration
+	// Reply ends the request.
+	Reply(result call.ClientResult, err *model.Error)
+}
+
+// Call is a request to a group.
+type Call struct {
+	Group   model.GroupID
+	Request call.Request
+	Wait    time.Duration // how long the group may hold the request
+	Delay   time.Duration // before the first attempt
+	Node    model.NodeID  // if set, the call is one attempt at this node, which need not lead
+	// Done receives the outcome and the node of the last attempt.
+	Done func(from model.NodeID, resp call.Response, err *model.Error)
+}
+
+// Pending is the host's handle for a call in progress.
+type Pending any
+
+// Service holds what the pulls of one node share. Set the exported fields before its first use.
+type Service struct {
+	Choice    choice.Func  // may be nil
+	Probe     probe.Func   // may be nil
+	Unpack    batch.Unpack // nil: compressed batches are not verified
+	ReadBytes int          // limit for the concurrent reads of one pull; 0: none
+
+	racks      racks
+	batchSizes batchSizes
+}

@@ -1,0 +1,206 @@
+package pull
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/choice"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/probe"
+)
+
+const (
+	// maxRoundWait bounds the wait of one round. Each grant renews the member's session and
+	// includes new partitions.
+	maxRoundWait = time.Second
+	// partialGrantWait bounds a shared long poll whose grant leaves out partitions, which may be
+	// able to deliver again at any time.
+	partialGrantWait = 100 * time.Millisecond
+	// emptyGrantPause follows an empty grant that the coordinator did not hold.
+	emptyGrantPause = 100 * time.Millisecond
+	// emptyRoundPause follows a round that found nothing at once.
+	emptyRoundPause = 20 * time.Millisecond
+	// watchAfter is how long a poll must be idle before its grant is watched. Busy consumers
+	// therefore send no extra request.
+	watchAfter = 50 * time.Millisecond
+	// storeWait is how long a pull waits for the object store, even if the client asked not to wait.
+	storeWait = 2 * time.Second
+)
+
+// pull is the state that lasts from round to round.
+type pull struct {
+	*Service
+	h      Host
+	req    *call.Pull
+	sub    *model.Subscription
+	topic  *model.Topic
+	until  model.Mono // end of the client's wait
+	router router
+
+	regrants       int // see maxRegrants
+	overtaken      int // see maxOvertaken
+	waitedForStore bool
+}
+
+// round is one grant, its reads and their delivery.
+type round struct {
+	*pull
+	began   model.Mono
+	ends    model.Mono // end of this round's wait
+	granted *call.Granted
+	open    []call.Range // the granted ranges that can be read
+	watch   Pending      // see watchGrant
+	reader
+	found
+	skipped  []call.Range // to report to the consumer
+	storeErr *model.Error // returned if the pull would otherwise be empty
+}
+
+// found is what a round reports to the coordinator.
+type found struct {
+	ranges      []call.PulledRange
+	skips       []call.Range // below the start of the log
+	filtered    []call.Range
+	undecodable bool // ranges holds only messages that cannot be decoded
+}
+
+func (f *found) empty() bool { return len(f.ranges)+len(f.skips)+len(f.filtered) == 0 }
+
+// Start serves a validated pull whose limits are set.
+func (s *Service) Start(h Host, req *call.Pull, sub *model.Subscription, topic *model.Topic) {
+	p := &pull{Service: s, h: h, req: req, sub: sub, topic: topic, until: h.Now().Add(h.LimitWait(req.Wait)),
+		router: router{h: h, racks: &s.racks, rack: req.Rack}}
+	p.startRound()
+}
+
+func (p *pull) shared() bool { return p.sub.Settings.Mode == model.ModeShared }
+
+func (p *pull) target() call.Target {
+	return call.Target{Subscription: p.sub.Ref(), MapVersion: p.h.Catalog().Version()}
+}
+
+func (p *pull) expired() bool { return p.h.Now() >= p.until }
+
+// roundWait returns how long a round that starts now may wait.
+func (p *pull) roundWait() time.Duration {
+	timeout := p.sub.Settings.SessionTimeout
+	if timeout == 0 {
+		timeout = model.DefaultSessionTimeout
+	}
+	return max(0, min(p.until.Sub(p.h.Now()), maxRoundWait, timeout/3))
+}
+
+// startRound asks the coordinator which ranges the member may read.
+func (p *pull) startRound() {
+	if s, ok := p.h.Catalog().SubscriptionByID(p.sub.ID); ok { // the topic may have new partitions
+		if t, ok := p.h.Catalog().TopicByID(s.Topic); ok {
+			p.sub, p.topic = s, t
+		}
+	}
+	c, wait := p.req, p.roundWait()
+	r := &round{pull: p, began: p.h.Now(), ends: p.h.Now().Add(wait)}
+	req := &call.Grant{Target: p.target(), Member: c.Member, Static: c.Static, PullSequence: c.PullSequence,
+		MaxMessages: c.MaxMessages, MaxInFlight: c.MaxInFlight, Wait: wait, Follows: c.Follows, Started: c.Started,
+		Detached: c.Detached}
+	p.h.Send(Call{Group: p.sub.Coordinator, Request: req, Wait: wait, Done: r.onGrant})
+}
+
+func (r *round) onGrant(_ model.NodeID, resp call.Response, err *model.Error) {
+	if err != nil {
+		r.h.Reply(nil, err)
+		return
+	}
+	r.granted = resp.(*call.Granted)
+	if r.granted.Generation >= model.FirstGeneration(r.sub.ID+1) {
+		// The name belongs to a new subscription, whose topic and settings may differ.
+		r.h.Resolve(func(s *model.Subscription, t *model.Topic) {
+			r.sub, r.topic = s, t
+			r.startRound()
+		})
+		return
+	}
+	r.skipped, r.router.local = r.granted.Skipped, false
+	wanted := r.req.MaxMessages
+	if r.granted.Room > 0 {
+		wanted = min(wanted, r.granted.Room)
+	}
+	if r.granted.Replay {
+		r.Probe.Hit(probe.PullReplayed)
+	} else if r.Choice.Rare(choice.PullOne) {
+		wanted = 1
+	}
+	r.startReading(wanted)
+}
+
+// competes reports whether other members may take the messages that this round reads.
+func (r *round) competes() bool { return r.shared() && !r.granted.Replay }
+
+// pollWait returns how long this round waits for new messages. Time in the coordinator's
+// queue counts, so that idle workers wait there and do not all read each new message.
+func (r *round) pollWait() time.Duration {
+	if !r.competes() {
+		return r.roundWait()
+	}
+	wait := max(0, r.ends.Sub(r.h.Now()))
+	if len(r.granted.Ranges) < len(r.topic.Partitions) {
+		return min(wait, partialGrantWait)
+	}
+	return wait
+}
+
+// watchGrant ends a long poll early if the coordinator gets other messages for the member.
+// Partitions report only new messages, not redeliveries.
+func (r *round) watchGrant(wait time.Duration) {
+	if wait <= partialGrantWait || compat.Active(r.h.Catalog()) < compat.V2 {
+		return
+	}
+	req := &call.WatchGrant{Target: r.target(), Member: r.granted.Member, Generation: r.granted.Generation,
+		Ranges: r.granted.Ranges, MaxInFlight: r.req.MaxInFlight, Wait: wait - watchAfter}
+	r.watch = r.h.Send(Call{Group: r.sub.Coordinator, Request: req, Wait: req.Wait, Delay: watchAfter,
+		Done: func(_ model.NodeID, resp call.Response, err *model.Error) {
+			if err == nil && resp.(*call.GrantWatched).Outdated {
+				r.withdrawReads()
+				r.endWindow()
+			}
+		}})
+}
+
+// storeFailed notes that a partition could not be read from the object store.
+func (r *round) storeFailed(err *model.Error) {
+	if !r.waitedForStore {
+		r.until = max(r.until, r.h.Now().Add(r.h.LimitWait(storeWait)))
+	}
+	r.storeErr, r.waitedForStore = err, true
+}
+
+// retry ends an empty round. If the round was shorter than pause, the next one waits that long,
+// or immediate empty responses would keep the node busy with one pull.
+func (r *round) retry(pause time.Duration) {
+	switch {
+	case r.expired():
+		r.replyEmpty()
+	case r.h.Now() >= r.began.Add(pause):
+		r.startRound()
+	default:
+		r.h.After(min(r.roundWait(), pause), r.startRound)
+	}
+}
+
+// replyEmpty ends a pull that found nothing within its wait.
+func (r *round) replyEmpty() {
+	switch {
+	case r.storeErr != nil:
+		r.h.Reply(nil, r.storeErr)
+	case r.granted.Replay && len(r.granted.Ranges) > 0:
+		// After an empty response, the next pull would confirm messages that never arrived.
+		r.h.Reply(nil, model.Errorf(model.Unavailable,
+			"the messages of this repeated pull are temporarily unreadable; pull again with the same pull_sequence"))
+	case r.req.PullSequence != 0 || r.overtaken > 0:
+		// The next pull confirms whatever is recorded for this sequence, so an earlier attempt must
+		// not get messages later. An overtaken pull holds a reservation, which the delivery releases.
+		r.deliver()
+	default:
+		r.h.Reply(&call.PullResult{Member: r.granted.Member, Generation: r.granted.Generation, Skipped: r.skipped}, nil)
+	}
+}

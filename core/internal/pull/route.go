@@ -1,0 +1,195 @@
+package pull
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/probe"
+)
+
+// A pull that names this node's rack reads each partition from a replica in that rack. The
+// partition's leader says which replicas are in sync. Nodes have racks only from cluster
+// version 2 on, so every follower then accepts call.FollowerRead.
+
+const (
+	// refreshFollowerAfter is when one pull asks the leader again. Other pulls use the old
+	// response until followerLifetime.
+	refreshFollowerAfter = time.Second
+	followerLifetime     = 2 * refreshFollowerAfter
+)
+
+// rackFollower is the replica in this node's rack that serves a partition's reads.
+type rackFollower struct {
+	node               model.NodeID // empty: none is in sync
+	refreshAt, expires model.Mono
+}
+
+// racks caches what reads within a rack need.
+type racks struct {
+	version   uint64 // of the catalog in byNode
+	byNode    map[model.NodeID]string
+	followers map[model.GroupID]rackFollower
+}
+
+// router holds what one pull knows about racks and about the nodes that served it.
+type router struct {
+	h     Host
+	racks *racks
+	rack  string // the consumer's; may be empty
+	local bool   // this node served a read of the current round
+	bytes call.RackBytes
+}
+
+// inRack reports whether a node is in the consumer's rack.
+func (t *router) inRack(node model.NodeID) bool {
+	if t.rack == "" {
+		return false
+	}
+	r, cat := t.racks, t.h.Catalog()
+	if r.byNode == nil || r.version != cat.Version() {
+		r.version, r.byNode = cat.Version(), map[model.NodeID]string{}
+		for _, n := range cat.Nodes() {
+			r.byNode[n.ID] = n.Rack
+		}
+		maps.DeleteFunc(r.followers, func(_ model.GroupID, f rackFollower) bool { return f.expires <= t.h.Now() })
+	}
+	return r.byNode[node] == t.rack
+}
+
+// rackReplica returns a reachable voter of a group in the consumer's rack, preferably this node, or "".
+func (t *router) rackReplica(id model.GroupID, except []model.NodeID) (node model.NodeID) {
+	group, ok := t.h.Catalog().Group(id)
+	if !ok {
+		return ""
+	}
+	for _, r := range group.Replicas {
+		usable := !r.Learner && t.h.Usable(r.Node) && !slices.Contains(except, r.Node)
+		if usable && t.inRack(r.Node) && (node == "" || r.Node == t.h.Self()) {
+			node = r.Node
+		}
+	}
+	return node
+}
+
+// wantsFollower reports whether the usual route of a read would leave the consumer's rack
+// although a replica is there.
+func (t *router) wantsFollower(group model.GroupID, req *call.Read) bool {
+	if !t.inRack(t.h.Self()) || t.h.Holds(group, req) {
+		return false
+	}
+	leader, known := t.h.Leader(group)
+	return (!known || !t.inRack(leader)) && t.rackReplica(group, nil) != ""
+}
+
+// record notes which node served a read.
+func (t *router) record(node model.NodeID, resp call.Response) {
+	t.local = t.local || node == t.h.Self()
+	if res, ok := resp.(*call.ReadResult); ok && t.rack != "" {
+		if t.inRack(node) && t.inRack(t.h.Self()) {
+			t.bytes.Same += uint64(len(res.Run))
+		} else {
+			t.bytes.Other += uint64(len(res.Run))
+		}
+	}
+}
+
+// route sends a read to the rack's follower if it is in sync. Otherwise the host picks the local
+// replica or the leader.
+func (r *round) route(w *walk, req *call.Read) {
+	group, now := r.topic.Partitions[w.left.Partition], r.h.Now()
+	if !r.router.wantsFollower(group, req) {
+		r.readFromNode(w, group, req, "")
+		return
+	}
+	f := r.racks.followers[group]
+	if now < f.refreshAt {
+		r.readFromNode(w, group, req, f.node)
+		return
+	}
+	if now < f.expires {
+		f.refreshAt = f.expires
+		r.racks.followers[group] = f
+	}
+	r.sendRead(Call{Group: group, Request: &call.Locate{Where: model.Start{Kind: model.StartLatest}},
+		Done: func(_ model.NodeID, resp call.Response, err *model.Error) {
+			if err != nil {
+				r.got(w, nil, err)
+				return
+			}
+			node, at := r.router.rackReplica(group, resp.(*call.Located).Missing), r.h.Now()
+			if r.racks.followers == nil {
+				r.racks.followers = map[model.GroupID]rackFollower{}
+			}
+			r.racks.followers[group] = rackFollower{node, at.Add(refreshFollowerAfter), at.Add(followerLifetime)}
+			req.Wait = max(0, req.Wait-at.Sub(now))
+			r.readFromNode(w, group, req, node)
+		}})
+}
+
+// readFromNode makes one attempt at a follower, if one is given, and then takes the usual route.
+func (r *round) readFromNode(w *walk, group model.GroupID, req *call.Read, follower model.NodeID) {
+	c, started := Call{Group: group, Request: req, Wait: req.Wait}, r.h.Now()
+	direct := follower != "" && r.h.Usable(follower)
+	if direct {
+		// A pull that does not wait, or repeats an earlier one, needs the true end of the log. A
+		// follower refuses a plain read at its own end.
+		if c.Node = follower; r.req.Wait > 0 && !r.granted.Replay {
+			c.Request = &call.FollowerRead{Read: *req}
+		}
+	}
+	c.Done = func(from model.NodeID, resp call.Response, err *model.Error) {
+		if err != nil && direct {
+			req.Wait = max(0, req.Wait-r.h.Now().Sub(started))
+			r.readFromNode(w, group, req, "")
+			return
+		}
+		r.router.record(from, resp)
+		r.got(w, resp, err)
+	}
+	r.sendRead(c)
+}
+
+func (r *round) sendRead(c Call) {
+	pending := r.h.Send(c)
+	r.reads = append(r.reads, pending)
+}
+
+// nextNode returns a better node for the member's next pull, or "". A consumer is sent into its
+// rack, and never out of it.
+func (r *round) nextNode() model.NodeID {
+	t, leader := &r.router, r.soleLeader()
+	switch {
+	case t.rack == "" || t.inRack(leader):
+		return leader
+	case t.inRack(r.h.Self()):
+		return ""
+	}
+	for _, open := range r.open {
+		if node := t.rackReplica(r.topic.Partitions[open.Partition], nil); node != "" {
+			return node
+		}
+	}
+	return leader
+}
+
+// soleLeader returns the other node that leads all of the member's partitions, or "". A member
+// that reads from a local replica is behind and stays, because it costs the leader nothing.
+func (r *round) soleLeader() (leader model.NodeID) {
+	if r.router.local {
+		return ""
+	}
+	for i, open := range r.open {
+		n, ok := r.h.Leader(r.topic.Partitions[open.Partition])
+		if !ok || n == r.h.Self() || i > 0 && n != leader {
+			return ""
+		}
+		leader = n
+	}
+	if leader != "" {
+		r.Probe.Hit(probe.PullNearer)
+	}
+	return leader
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -15,6 +16,7 @@ type fake struct {
 	g         *Gateway
 	now       model.Mono
 	version   uint64
+	cluster   compat.Version // 0: version 1
 	topics    []*model.Topic
 	subs      []*model.Subscription
 	groups    []*model.Group
@@ -104,6 +106,8 @@ func pick[T any](list []*T, is func(*T) bool) (*T, bool) {
 	}
 	return nil, false
 }
+
+func (c catalog) ClusterVersion() compat.Version { return max(c.f.cluster, compat.V1) }
 
 func (c catalog) Version() uint64 { return c.f.version }
 func (c catalog) Topic(name string) (*model.Topic, bool) {

@@ -173,7 +173,7 @@ func DecodePacket(data []byte) (PacketView, error) {
 		var m replica.Message
 		m.Code(c)
 		raft = append(raft, RaftView{g, m.Message})
-	})
+	}, func([]byte) {})
 	v.Raft = raft
 	return v, err
 }
@@ -183,25 +183,29 @@ func DecodePacket(data []byte) (PacketView, error) {
 type Skimmer struct {
 	c     wire.Codec
 	heads []RaftHead
+	calls [][]byte
 	view  PacketView
 }
 
 // View describes the last packet, without its raft messages.
 func (k *Skimmer) View() PacketView { return k.view }
 
+// Calls returns the encoded requests and responses of the last packet. That of a failure is empty.
+func (k *Skimmer) Calls() [][]byte { return k.calls }
+
 // Packet reads over a packet as DecodePacket does, refuses what that refuses, and
 // returns what its raft messages say of themselves, valid until the next call.
 func (k *Skimmer) Packet(data []byte) ([]RaftHead, error) {
-	k.c, k.heads = unsealed(data), k.heads[:0]
+	k.c, k.heads, k.calls = unsealed(data), k.heads[:0], k.calls[:0]
 	var err error
 	k.view, err = scanPacket(&k.c, func(c *wire.Codec, g model.GroupID) {
 		k.heads = append(k.heads, RaftHead{g, replica.Skim(c)})
-	})
+	}, func(body []byte) { k.calls = append(k.calls, body) })
 	return k.heads, err
 }
 
 // scanPacket reads a packet's items; raft takes over where a raft message begins.
-func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID)) (PacketView, error) {
+func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID), called func([]byte)) (PacketView, error) {
 	var h header
 	h.Code(c)
 	v := PacketView{From: h.from, To: h.to, Version: h.version}
@@ -225,11 +229,13 @@ func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID)) (Packe
 			wire.Uint(c, &n)
 			c.Bytes(&body)
 			v.Requests++
+			called(body)
 		case itemResponse:
 			wire.Uint(c, &n)
 			skipError(c)
 			c.Bytes(&body)
 			v.Answers++
+			called(body)
 		case itemCancel, itemRemoved:
 			wire.Uint(c, &n)
 		case itemSetBack:

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
+	"github.com/tapedeck/tapedeck/sim/internal/faultpoints"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
@@ -93,6 +94,9 @@ func (o *Options) Scenario() []string { return o.internal().Scenario() }
 // FromSeed draws the cluster size, limits, workload and fault rates from a seed.
 func FromSeed(seed uint64) Options { return convert[Options](config.FromSeed(seed)) }
 
+// MixedFromSeed draws a long run with many features and faults, as FromSeed does for one seed in 16.
+func MixedFromSeed(seed uint64) Options { return convert[Options](config.MixedFromSeed(seed)) }
+
 // FromTape draws options from a tape, which the run then follows.
 func FromTape(t Tape) Options { return convert[Options](config.FromTape(random.Tape(t))) }
 
@@ -105,6 +109,12 @@ func Light(safety time.Duration) Options { return convert[Options](config.Light(
 // Plan returns the options with a list of faults in place of the fault rates.
 func Plan(o Options, strikes []Strike) Options {
 	return convert[Options](config.Plan(*o.internal(), convert[[]config.Strike](strikes)))
+}
+
+// PointFaults lists a crash, an error, a delay and a one-way partition, as far as they apply, for each
+// operation in a result's FaultPoints. Each can be added to the run's Plan or, as text, to its scenario.
+func PointFaults(points map[string]uint64) []Strike {
+	return convert[[]Strike](faultpoints.All(points))
 }
 
 // Knobs returns the names of all options that a swarm scenario can set.

@@ -3,7 +3,7 @@
 // and judges what happened.
 //
 // This package is the public API. The implementation is in sim/internal, where each
-// package imports only earlier ones: random, config, world, faults, history, recording,
+// package imports only earlier ones: random, config, world, faultpoints, faults, history, recording,
 // workload, scenario, shrink.
 //
 // Duties and invariants:

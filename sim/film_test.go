@@ -9,7 +9,7 @@ import (
 
 // A film only watches: the run is the same.
 func TestAFilmChangesNothing(t *testing.T) {
-	o := FromSeed(4)
+	o := MixedFromSeed(4)
 	film := &Film{}
 	with, without := Watch(o, View{Film: film}), Run(o, nil)
 	if with.Hash != without.Hash || !slices.Equal(with.Points, without.Points) || with.Exit != without.Exit {

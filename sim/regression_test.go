@@ -5,9 +5,11 @@ package sim_test
 import (
 	"fmt"
 	"testing"
+
+	"github.com/tapedeck/tapedeck/sim"
 )
 
-// regressionSeeds failed once; they are kept as regression tests.
+// regressionSeeds failed once as mixed runs; they are kept as regression tests.
 var regressionSeeds = []uint64{5, 23, 197, 210, 219, 1077, 5085,
 	1171, 2603, 130796, 130903,
 	100024, 102030, 102088, 103034, 104157, 596, 718, 1127, 1329, 1514, 1920, 20002, 19, 710052, 22, 33, 1710, 2665, 307,
@@ -22,7 +24,7 @@ func TestIntegrationRegressionSeeds(t *testing.T) {
 	for _, seed := range regressionSeeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			replay(t, seed, nil)
+			replay(t, sim.MixedFromSeed(seed), nil)
 		})
 	}
 }

@@ -42,6 +42,8 @@ type Result struct {
 	Final      checker.Final
 	Linear     checker.LinearReport
 	Faults     []checker.Annotation // what broke, for a picture of the history
+	// FaultPoints counts the nodes' operations in the safety phase, by kind.
+	FaultPoints map[string]uint64
 }
 
 // Finding returns the verdict and the violated guarantee, without details that vary between runs.
@@ -82,6 +84,9 @@ type Scenario struct {
 	Broken *Violation
 	// History is what Report's calls are numbers in.
 	History *checker.History
+	// FaultPoints counts operations by kind: the last cluster's until its first check, or those of a
+	// swarm's safety phase.
+	FaultPoints map[string]uint64
 }
 
 // Commands returns the names of all scenario commands, sorted.

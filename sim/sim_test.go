@@ -17,12 +17,12 @@ var (
 )
 
 // replay runs a seed and reports what it came to.
-func replay(t *testing.T, seed uint64, line func(string)) sim.Result {
+func replay(t *testing.T, o sim.Options, line func(string)) sim.Result {
 	t.Helper()
-	r := sim.Run(sim.FromSeed(seed), line)
+	r := sim.Run(o, line)
 	if r.Exit != sim.Passed {
-		t.Errorf("seed %d %s: %s\n%s%s\ngo test ./sim -seed=%d replays it", seed, sim.ExitName(r.Exit), r.Why, r.Report,
-			r.Stack, seed)
+		t.Errorf("seed %d %s: %s\n%s%s\ntapedeck-sim run --seed %d replays it, with --mixed for a regression seed",
+			o.Seed, sim.ExitName(r.Exit), r.Why, r.Report, r.Stack, o.Seed)
 	}
 	return r
 }
@@ -30,13 +30,13 @@ func replay(t *testing.T, seed uint64, line func(string)) sim.Result {
 func TestSeeds(t *testing.T) {
 	if *oneSeed != 0 {
 		t.Logf("options\n%s", sim.FromSeed(*oneSeed))
-		r := replay(t, *oneSeed, func(s string) { t.Log(s) })
+		r := replay(t, sim.FromSeed(*oneSeed), func(s string) { t.Log(s) })
 		t.Logf("trace %016x, %d events", r.Hash, r.Events)
 		return
 	}
 	acked := 0
 	for seed := uint64(1); seed <= *share; seed++ {
-		acked += replay(t, seed, nil).Acked
+		acked += replay(t, sim.FromSeed(seed), nil).Acked
 	}
 	if acked == 0 {
 		t.Error("no message was acknowledged in any seed: nothing was tested")

@@ -32,23 +32,36 @@ func (c *engineFlag) name() string {
 	return simulated
 }
 
+// seedFlags choose how a seed becomes a run.
+type seedFlags struct {
+	engineFlag
+	Mixed bool `help:"Draw a long run with many features for any seed, not only for one in 16."`
+}
+
 // sweepEngines returns the engines on which a sweep runs a seed.
-func (c *engineFlag) sweepEngines(seed uint64) []engineFlag {
+func (c *seedFlags) sweepEngines(seed uint64) []seedFlags {
 	switch {
 	case c.isReal() || c.Journal == simulated:
 	case seed%engineEvery == 7:
-		return []engineFlag{*c, {journal.Tidwall}}
+		return []seedFlags{*c, {engineFlag{journal.Tidwall}, c.Mixed}}
 	case seed%engineEvery == 17:
-		return []engineFlag{*c, {journal.Own}}
+		return []seedFlags{*c, {engineFlag{journal.Own}, c.Mixed}}
 	}
-	return []engineFlag{*c}
+	return []seedFlags{*c}
 }
 
 // prepare draws a seed's options, with its journal engine. done removes the
 // engine's scratch folders; call it after the run.
-func (c *engineFlag) prepare(seed uint64) (o sim.Options, done func() error) {
-	o = sim.FromSeed(seed)
+func (c *seedFlags) prepare(seed uint64) (o sim.Options, done func() error) {
+	o = c.draw(seed)
 	return o, c.engage(&o)
+}
+
+func (c *seedFlags) draw(seed uint64) sim.Options {
+	if c.Mixed {
+		return sim.MixedFromSeed(seed)
+	}
+	return sim.FromSeed(seed)
 }
 
 // engage hands a run its journal engine.
@@ -64,7 +77,7 @@ func (c *engineFlag) engage(o *sim.Options) (done func() error) {
 }
 
 // run runs one seed on its journal engine.
-func (c *engineFlag) run(seed uint64, see sim.View) (o sim.Options, r sim.Result) {
+func (c *seedFlags) run(seed uint64, see sim.View) (o sim.Options, r sim.Result) {
 	o, done := c.prepare(seed)
 	return o, runTo(o, done, see)
 }

@@ -14,8 +14,8 @@ import (
 const childVariable = "TAPEDECK_SIM_TEST_ENGINE_SEED"
 
 // lastEngine returns the engine on which a default sweep runs a seed last.
-func lastEngine(seed uint64) *engineFlag {
-	engines := new(engineFlag).sweepEngines(seed)
+func lastEngine(seed uint64) *seedFlags {
+	engines := new(seedFlags).sweepEngines(seed)
 	return &engines[len(engines)-1]
 }
 
@@ -47,7 +47,7 @@ func TestOneSeedInTwentyOnEachEngine(t *testing.T) {
 			t.Errorf("seed %d: %s", seed, o)
 		}
 	}
-	if o, _ := (&engineFlag{Journal: "own"}).prepare(7); o.Journal.Name != "own" {
+	if o, _ := (&seedFlags{engineFlag: engineFlag{Journal: "own"}}).prepare(7); o.Journal.Name != "own" {
 		t.Errorf("told own, it takes %q", o.Journal.Name)
 	}
 }
@@ -86,7 +86,7 @@ func TestSeedsOnEnginesThatWriteFiles(t *testing.T) {
 }
 
 func TestASeedIsTheSameRunAsInTheLibrary(t *testing.T) {
-	_, got := (&engineFlag{Journal: "seed"}).run(7, sim.View{})
+	_, got := (&seedFlags{engineFlag: engineFlag{Journal: "seed"}}).run(7, sim.View{})
 	if want := sim.Run(sim.FromSeed(7), nil); got.Hash != want.Hash {
 		t.Errorf("the command gives trace %016x, the library %016x", got.Hash, want.Hash)
 	}
@@ -94,7 +94,7 @@ func TestASeedIsTheSameRunAsInTheLibrary(t *testing.T) {
 
 // A failure on a real engine can be shrunk only if its scenario is the same run.
 func TestAScenarioReplaysOnARealEngine(t *testing.T) {
-	o, done := (&engineFlag{Journal: "tidwall"}).prepare(7)
+	o, done := (&seedFlags{engineFlag: engineFlag{Journal: "tidwall"}}).prepare(7)
 	run := runTo(o, done, sim.View{})
 	plan := sim.Plan(o, run.Strikes)
 	got, err := sim.WatchScenarioOn(o.Journal, strings.Join(plan.Scenario(), "\n")+"\nverdict\n----\n", sim.View{})

@@ -35,6 +35,7 @@ type cli struct {
 	Run      runCommand      `cmd:"" help:"Run one seed and print the result."`
 	Sweep    sweepCommand    `cmd:"" help:"Run a range of seeds."`
 	Scenario scenarioCommand `cmd:"" help:"Replay scenario files."`
+	Points   pointsCommand   `cmd:"" help:"Repeat a seed or scenario with a fault at each of its operations."`
 	Bugs     bugsCommand     `cmd:"" help:"Inject each known bug and report how many seeds it takes to detect."`
 	Blind    blindCommand    `cmd:"" help:"Measure how many bugs of a blind sample are detected per CPU time."`
 	Shrink   shrinkCommand   `cmd:"" help:"Reduce a failing seed to a short scenario file."`

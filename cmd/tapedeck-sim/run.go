@@ -17,7 +17,7 @@ import (
 
 // runCommand runs one seed, or one tape.
 type runCommand struct {
-	engineFlag
+	seedFlags
 	Seed uint64 `xor:"what" required:"" help:"Seed to run."`
 	Tape string `xor:"what" required:"" type:"path" help:"${run_tape_help}"`
 	viewFlags
@@ -72,7 +72,10 @@ func (c *runCommand) Run(out *output) error {
 // options are what the seed or the tape expands to.
 func (c *runCommand) options() (sim.Options, error) {
 	if c.Tape == "" {
-		return sim.FromSeed(c.Seed), nil
+		return c.draw(c.Seed), nil
+	}
+	if c.Mixed {
+		return sim.Options{}, errors.New("--mixed applies to --seed, not to --tape")
 	}
 	text, err := input.ReadFile(c.Tape)
 	if err != nil {

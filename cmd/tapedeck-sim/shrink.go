@@ -15,7 +15,7 @@ import (
 
 // shrinkCommand makes a failing seed into a scenario that a person can read.
 type shrinkCommand struct {
-	engineFlag
+	seedFlags
 	Seed  uint64 `help:"Failing seed (default with --bug: the first seed that detects the bug)."`
 	Bug   string `help:"Build the simulator with this bug from scenarios/bugs, by number or file name."`
 	Out   string `type:"path" help:"Output file (default: stdout, or next to the bug's file with --bug)."`
@@ -115,7 +115,7 @@ func (c *shrinkCommand) shrinkBug(out *output, root, temp string) error {
 		return err
 	}
 	if c.Seed == 0 {
-		printed, _ := exec.Command(binary, "sweep", "--first", "--journal="+c.name(),
+		printed, _ := exec.Command(binary, "sweep", "--first", "--journal="+c.name(), fmt.Sprint("--mixed=", c.Mixed),
 			fmt.Sprintf("--seeds=1..%d", c.Most)).Output()
 		seed, _ := firstVerdict(string(printed))
 		if c.Seed = uint64(seed); seed == 0 {
@@ -128,7 +128,7 @@ func (c *shrinkCommand) shrinkBug(out *output, root, temp string) error {
 	args := []string{"shrink", fmt.Sprintf("--seed=%d", c.Seed), "--out", c.Out, fmt.Sprintf("--tries=%d", c.Tries),
 		"--title", fmt.Sprintf("Bug %d, %s (%s), reduced; without the bug the verdict is passed.", b.number, b.name,
 			b.seen)}
-	args = append(args, "--journal="+c.name())
+	args = append(args, "--journal="+c.name(), fmt.Sprint("--mixed=", c.Mixed))
 	if c.Steps {
 		args = append(args, "--steps")
 	}

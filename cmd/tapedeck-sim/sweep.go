@@ -19,7 +19,7 @@ import (
 
 // sweepCommand runs a range of seeds.
 type sweepCommand struct {
-	engineFlag
+	seedFlags
 	Seeds   string        `required:"" placeholder:"FROM..TO" help:"Range of seeds to run, inclusive."`
 	Workers int           `help:"Number of parallel runs (default: number of cores)."`
 	Corpus  string        `type:"path" help:"Directory in which to record failing seeds."`

@@ -20,6 +20,11 @@ func (f *fileSystem) alive(op, name string) error {
 	if f.d.stop != nil && f.epoch == f.d.epoch {
 		f.d.maybeInterrupt(op, name)
 	}
+	if f.d.observer != nil && f.epoch == f.d.epoch {
+		if err := f.d.observe(op, name); err != nil {
+			return err
+		}
+	}
 	if f.epoch != f.d.epoch {
 		return &fs.PathError{Op: op, Path: name, Err: ErrCrashed}
 	}

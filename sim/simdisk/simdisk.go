@@ -35,6 +35,7 @@ type Disk struct {
 	used     uint64 // bytes in linked files
 	faults   []fault
 	stop     func(op, name string) bool // see Interrupt
+	observer func(op, name string) Fate
 
 	interrupted, failed bool // since the last crash
 }

@@ -38,10 +38,11 @@ var (
 
 // Store implements objectstore.Store. The hooks may be nil.
 type Store struct {
-	Inject   func(Fault) bool   // decides whether a fault happens now
-	Later    func(apply func()) // schedules a late write
-	Deleting func(key string)   // called before an existing object is deleted
-	Gets     int                // requests so far
+	Inject   func(Fault) bool     // decides whether a fault happens now
+	Later    func(apply func())   // schedules a late write
+	Deleting func(key string)     // called before an existing object is deleted
+	Request  func(op, key string) // called before each request; the key of a listing is its prefix
+	Gets     int                  // requests so far
 
 	objects map[string]object
 	keys    []string           // sorted
@@ -67,6 +68,12 @@ func (s *Store) Clone() *Store {
 
 func (s *Store) inject(f Fault) bool { return s.Inject != nil && s.Inject(f) }
 
+func (s *Store) request(op, key string) {
+	if s.Request != nil {
+		s.Request(op, key)
+	}
+}
+
 func (s *Store) begin(key string) error {
 	switch {
 	case s.closed:
@@ -90,6 +97,7 @@ func (s *Store) write(late Fault, apply func() error) error {
 
 // Put implements objectstore.Store.
 func (s *Store) Put(key string, body io.ReadSeeker, size int64) error {
+	s.request("put", key)
 	if err := s.begin(key); err != nil {
 		return err
 	}
@@ -116,6 +124,7 @@ func (s *Store) Put(key string, body io.ReadSeeker, size int64) error {
 // Get implements objectstore.Store.
 func (s *Store) Get(key string, offset int64, buf []byte) (int, error) {
 	s.Gets++
+	s.request("get", key)
 	if err := s.begin(key); err != nil {
 		return 0, err
 	}
@@ -139,6 +148,7 @@ func (s *Store) Get(key string, offset int64, buf []byte) (int, error) {
 
 // List implements objectstore.Store.
 func (s *Store) List(prefix, after string, limit int) ([]objectstore.Info, error) {
+	s.request("list", prefix)
 	if err := s.begin("list"); err != nil {
 		return nil, err
 	}
@@ -154,6 +164,7 @@ func (s *Store) List(prefix, after string, limit int) ([]objectstore.Info, error
 
 // Delete implements objectstore.Store.
 func (s *Store) Delete(key string) error {
+	s.request("delete", key)
 	if err := s.begin(key); err != nil {
 		return err
 	}

@@ -76,12 +76,14 @@ type ObjectOptions struct {
 	Fail              random.Rate   // of a request: it fails, and a write may take effect now or later
 	Corrupt           random.Rate   // of a read or upload
 	Stale             random.Rate   // of a listing
-	Interrupt         random.Rate   // of a request: its node crashes, pauses or is isolated right after it
+	Interrupt         random.Rate   // of a request: it is a fault point
 	// Disaster is when, after the start of the faults, the store is copied for a restore that follows the
 	// run; 0: no restore. If the faults end earlier, the store is copied at the end of the run.
 	Disaster time.Duration
 	CopyFor  time.Duration // that copy lists the store and then takes this long; 0: it is atomic
 	FollowUp FollowUp
+	// RestoreFaults is the mean time between faults at the operations of a restore; 0: none.
+	RestoreFaults time.Duration
 }
 
 // FollowUp is what happens to a restored cluster.
@@ -107,9 +109,12 @@ func drawStoreMistakes(s *random.Stream, o *ObjectOptions) {
 // drawObjects gives half of the seeds an object store, with tiny pages, blocks and caches.
 func drawObjects(s *random.Stream, o *Options) {
 	o.Limits.MaxSegments = random.Pick(s, 0, 0, 16, 32)
-	if s.IntN(2) == 0 {
-		return
+	if s.IntN(2) != 0 {
+		drawStore(s, o)
 	}
+}
+
+func drawStore(s *random.Stream, o *Options) {
 	o.Objects = ObjectOptions{Latency: s.Between(time.Millisecond, 60*time.Millisecond),
 		LocalRetention: random.Pick(s, 0, time.Second, time.Second, time.Second, 4*time.Second),
 		Outage:         often(s, 6*time.Second, 20*time.Second), OutageFor: s.Between(time.Second/2, 6*time.Second),

@@ -108,7 +108,8 @@ func (o *Options) LoadKnobs() []Knob {
 		numberKnob("latecomers", &l.Latecomers), numberKnob("contract", &l.Contract),
 		numberKnob("rivals", &l.Rivals), numberKnob("payload", &l.Payload), durationKnob("session", &l.Session),
 		numberKnob("restart", &l.Restart), numberKnob("filtered", &l.Filtered), numberKnob("wanted", &l.Wanted),
-		numberKnob("filter", &l.Filter), numberKnob("scattered", &l.Scattered), numberKnob("compressed", &l.Compressed)}
+		numberKnob("filter", &l.Filter), numberKnob("scattered", &l.Scattered), numberKnob("compressed", &l.Compressed),
+		numberKnob("pace", &l.Pace), numberKnob("brief", &l.Brief)}
 }
 
 func (o *Options) operatorKnobs() []Knob {
@@ -235,5 +236,5 @@ func (o *Options) objectKnobs() []Knob {
 		numberKnob("page_entries", &l.ObjectPageEntries), numberKnob("block_bytes", &l.ObjectBlockBytes),
 		numberKnob("cache_bytes", &l.ObjectCacheBytes), numberKnob("max_segments", &l.MaxSegments),
 		durationKnob("disaster", &b.Disaster), durationKnob("copy_for", &b.CopyFor),
-		numberKnob("follow_up", &b.FollowUp)}
+		numberKnob("follow_up", &b.FollowUp), durationKnob("restore_faults", &b.RestoreFaults)}
 }

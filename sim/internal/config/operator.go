@@ -69,7 +69,7 @@ type UpgradeOptions struct {
 	Install   time.Duration  // mean time between upgrades or rollbacks of one node; 0: never
 	Finalize  time.Duration  // mean time between `cluster upgrade` commands; 0: the cluster stays mixed
 	Stepwise  uint32         // 1: the operator finalizes each release before installing the next
-	Interrupt random.Rate    // of a step of the finalization: a fault follows within milliseconds
+	Interrupt random.Rate    // of a step of the finalization: it is a fault point
 }
 
 // drawUpgrade starts a third of the seeds on the oldest release and a sixth on a later, outdated one.

@@ -115,7 +115,7 @@ type FaultFields[R ~int] struct {
 	Bridge, BridgeFor   time.Duration // two halves hear each other only through one node
 	SlowLink, LinkFor   time.Duration // all between two nodes takes far longer
 	Rolling             time.Duration // every node is restarted, one after the other
-	Ambush              time.Duration // of any kind, waiting for a node that is in the middle of something
+	Ambush              time.Duration // of any kind, at an operation of a node: see package faultpoints
 	DiskCrash           time.Duration // between two steps of a disk operation
 	// AimAtLeader is the chance that a strike goes for the leader of some group.
 	AimAtLeader R
@@ -151,6 +151,10 @@ type LoadFields[R ~int] struct {
 	Scattered     int // one in so many batches goes to any node, as through a balancer; 0: none
 	Compressed    int // producers of a topic, the first, that compress; with any, another sends malformed batches
 	Contract      int // the contract that is checked after the run, from 1; 0: none
+	// Pace makes workers, seekers and keepers act so many times as often, and gives each worker a mix
+	// of actions of its own; 0: the usual intervals and mix.
+	Pace  int
+	Brief int // 1: the liveness phase loses no node and waits less
 }
 
 // String prints the options one concern a line.
@@ -190,7 +194,21 @@ func fields(v any) string { return strings.Trim(fmt.Sprintf("%+v", v), "{}") }
 // daily bread.
 func FromSeed(seed uint64) Options { return draw(seed, nil) }
 
+// MixedFromSeed draws a long run with many features and faults, also for a seed that is usually focused.
+func MixedFromSeed(seed uint64) Options { return drawMixed(seed, nil) }
+
+// mixedEvery is the number of seeds of which one is mixed. Seed 7 is the manual's example.
+const mixedEvery = 16
+
 func draw(seed uint64, tape *random.Reader) Options {
+	o := drawMixed(seed, tape)
+	if seed%mixedEvery == 7 {
+		return o
+	}
+	return focus(tape.Stream(seed, "options focus"), o)
+}
+
+func drawMixed(seed uint64, tape *random.Reader) Options {
 	s := tape.Stream(seed, "options")
 	o := Options{
 		Seed:         seed,

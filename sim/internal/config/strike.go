@@ -24,6 +24,13 @@ type Strike struct {
 	Where    string        // on files of which prefix
 	Draw     uint64        // damage is drawn from it
 	Stays    bool          // damage: the node is not started before it is mended
+
+	// A strike with On waits for the Nth operation of that kind since faults began, instead of for At.
+	// It has no Node or Peer: it befalls the operation's node or, with OnPeer, the receiver of its
+	// packet. For other operations, Draw selects the peer and the way in which a store write fails.
+	On     string
+	Nth    uint64
+	OnPeer bool
 }
 
 // The kinds of strikes.
@@ -53,13 +60,22 @@ const (
 	StrikeDiskCrash = "disk-crash"
 	// StrikeClockStep moves the wall clocks of Node and all later nodes, and back unless Stays is set.
 	StrikeClockStep = "clock-step"
+	// StrikeRestart stops a node gracefully.
+	StrikeRestart = "restart"
+	// StrikeDowngrade restarts a node on an older release.
+	StrikeDowngrade = "downgrade"
+	// StrikeError fails an operation or loses its packet. It needs On.
+	StrikeError = "error"
+	// StrikeDelay delays the completion of disk or store work. It needs On.
+	StrikeDelay = "delay"
 )
 
 // StrikeKinds are all kinds of strikes.
 func StrikeKinds() []string {
 	return []string{StrikeCrash, StrikePowerCut, StrikePause, StrikeCut, StrikeOneWay, StrikeIsolate, StrikeHold,
 		StrikeReset, StrikeSlow, StrikeHang, StrikeJump, StrikeFreeze, StrikeBridge, StrikeSlowLink, StrikeRolling,
-		StrikeFull, StrikeFail, StrikeDamage, StrikeWipe, StrikeSetBack, StrikeAstray, StrikeDiskCrash, StrikeClockStep}
+		StrikeFull, StrikeFail, StrikeDamage, StrikeWipe, StrikeSetBack, StrikeAstray, StrikeDiskCrash, StrikeClockStep,
+		StrikeRestart, StrikeDowngrade, StrikeError, StrikeDelay}
 }
 
 // UnsyncedAt is what a strike says of the i-th node's unsynced data.
@@ -79,7 +95,15 @@ func (k *Strike) String() string {
 	if k.Peer != "" {
 		w.add(string(k.Peer))
 	}
-	w.named("at", k.At.String())
+	if k.On == "" {
+		w.named("at", k.At.String())
+	} else {
+		w.named("on", k.On)
+		w.named("nth", uitoa(k.Nth))
+	}
+	if k.OnPeer {
+		w.named("peer", "true")
+	}
 	if k.For > 0 {
 		w.named("for", k.For.String())
 	}

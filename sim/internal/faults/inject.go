@@ -1,10 +1,7 @@
 package faults
 
 import (
-	"time"
-
 	"github.com/tapedeck/tapedeck/sim/internal/config"
-	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
@@ -32,6 +29,12 @@ func (m *Nemesis) CarryOut(k *config.Strike) (mend func()) {
 	switch k.Kind {
 	case config.StrikeCrash:
 		return m.crash(n, k)
+	case config.StrikeRestart:
+		if n.Up {
+			n.Stop(func() { n.StartIn(k.For) })
+		}
+	case config.StrikeDowngrade:
+		n.SwitchRelease(m.w.OlderRelease(m.w.Versions.Faults), m.w.Versions.Faults)
 	case config.StrikePause:
 		n.Pause()
 		return n.Resume
@@ -71,31 +74,3 @@ func (m *Nemesis) CarryOut(k *config.Strike) (mend func()) {
 
 // DiskCalls are the calls that can be made to fail.
 var DiskCalls = map[string]simdisk.Op{"sync": simdisk.OpSync, "write": simdisk.OpWrite, "read": simdisk.OpRead}
-
-// InterruptUpgrade may inject a fault just after node n began a step of the finalization.
-func (m *Nemesis) InterruptUpgrade(n *world.Node) {
-	w := m.w
-	u, s := w.Opts.Operator.Upgrade, w.Versions.Faults
-	if !s.Hit(u.Interrupt) {
-		return
-	}
-	other := w.Nodes[s.IntN(len(w.Nodes))]
-	fault := config.Strike{Kind: random.Pick(s, config.StrikeCrash, config.StrikeCrash, config.StrikePowerCut,
-		config.StrikeIsolate, config.StrikeFull, config.StrikeWipe),
-		Node: random.Pick(s, n, n, other).ID, Unsynced: []string{string(w.DrawUnsynced(s))}}
-	w.Loop.After(s.Between(0, 2*w.Opts.Disk.MaxSync), func() {
-		if m.stopped {
-			return
-		}
-		w.Probe(world.ProbeUpgradeInterrupted)
-		if s.IntN(3) == 0 {
-			other.SwitchRelease(w.OlderRelease(s), s)
-		} else if undo := m.CarryOut(&fault); undo != nil {
-			w.Loop.After(s.About(time.Second), func() {
-				if !m.stopped {
-					undo()
-				}
-			})
-		}
-	})
-}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
+	"github.com/tapedeck/tapedeck/sim/internal/faultpoints"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -19,9 +20,9 @@ type Nemesis struct {
 	stopped bool
 	Struck  []config.Strike // what was done, in order
 
-	ambushes []*ambush      // that wait
-	alone    *random.Stream // whether what is damaged is left alone with it
-	crowd    *random.Stream // whether all disks but one are full
+	Points *faultpoints.Injector
+	alone  *random.Stream // whether what is damaged is left alone with it
+	crowd  *random.Stream // whether all disks but one are full
 }
 
 // habit is one kind of fault. draw says what its next strike is, or nil.
@@ -31,21 +32,43 @@ type habit struct {
 	draw         func(s *random.Stream) *config.Strike
 }
 
-func Start(w *world.World) *Nemesis {
+// New returns a nemesis that only counts operations until its Points are given faults.
+func New(w *world.World) *Nemesis { return newNemesis(w, 0) }
+
+func newNemesis(w *world.World, every time.Duration) *Nemesis {
 	m := &Nemesis{w: w, began: w.Loop.Now, alone: w.Stream("nemesis alone"), crowd: w.Stream("nemesis crowd")}
+	m.Points = faultpoints.Start(w, every, m.inject, func(k config.Strike) { m.Struck = append(m.Struck, k) })
+	return m
+}
+
+// StartAtPoints injects faults at the nodes' operations until Stop, with the given mean interval
+// unless that is 0. It ignores the world's rates and strikes, except those of the object store.
+func StartAtPoints(w *world.World, every time.Duration) *Nemesis {
+	m := newNemesis(w, every)
 	w.Nemesis = m
 	w.Objects.StartFaults()
+	return m
+}
+
+// Start injects the faults of the world's options until Stop.
+func Start(w *world.World) *Nemesis {
 	if w.Opts.Planned {
-		for i := range w.Opts.Strikes {
-			m.w.Loop.After(w.Opts.Strikes[i].At, func() {
+		m := StartAtPoints(w, 0)
+		for _, k := range w.Opts.Strikes {
+			if k.On != "" {
+				m.Points.Plan(k)
+				continue
+			}
+			w.Loop.After(k.At, func() {
 				if !m.stopped {
-					m.strike(w.Opts.Strikes[i])
+					m.strike(k)
 				}
 			})
 		}
 		return m
 	}
 	f := &w.Opts.Faults
+	m := StartAtPoints(w, f.Ambush)
 	for _, h := range append(m.harms(), []habit{
 		{"crash", f.Crash, f.CrashFor, m.drawCrash},
 		{"disk crash", f.DiskCrash, f.CrashFor, m.drawDiskCrash},
@@ -71,9 +94,6 @@ func Start(w *world.World) *Nemesis {
 			m.live(h, w.Stream("nemesis "+h.name))
 		}
 	}
-	if f.Ambush > 0 {
-		m.lie(w.Stream("nemesis ambush"))
-	}
 	return m
 }
 
@@ -98,6 +118,13 @@ func (m *Nemesis) live(h habit, s *random.Stream) {
 // strike carries a strike out, and mends it when its time is over.
 func (m *Nemesis) strike(k config.Strike) {
 	m.Struck = append(m.Struck, k)
+	m.inject(k)
+}
+
+func (m *Nemesis) inject(k config.Strike) {
+	if m.stopped {
+		return
+	}
 	mend := m.CarryOut(&k)
 	if mend == nil {
 		return
@@ -112,6 +139,7 @@ func (m *Nemesis) strike(k config.Strike) {
 // Stop ends all strikes and mends everything.
 func (m *Nemesis) Stop() {
 	m.stopped = true
+	m.Points.Stop()
 	w := m.w
 	w.Trace.Say(w.Loop.Now, "all", world.KindPhase, "heal")
 	w.Trace.Note(w.Loop.Now, 0, world.KindPhase, 2)
@@ -221,11 +249,9 @@ func (m *Nemesis) drawLink(kind string) func(s *random.Stream) *config.Strike {
 func (m *Nemesis) link(kind string, a, b *world.Node) func() {
 	switch kind {
 	case config.StrikeCut:
-		a.Struck("cut")
 		m.w.CutBoth(a.ID, b.ID)
 		return func() { m.w.HealBoth(a.ID, b.ID) }
 	case config.StrikeOneWay:
-		a.Struck("cut")
 		m.w.CutOneWay(a.ID, b.ID)
 		return func() { m.w.HealOneWay(a.ID, b.ID) }
 	case config.StrikeHold:
@@ -246,7 +272,6 @@ func (m *Nemesis) link(kind string, a, b *world.Node) func() {
 }
 
 func (m *Nemesis) isolate(n *world.Node) func() {
-	n.Struck("isolation")
 	for _, p := range m.w.IDs {
 		if p != n.ID {
 			m.w.CutBoth(n.ID, p)
@@ -298,7 +323,6 @@ func RestartInTurn(w *world.World, i int, stopped func() bool) {
 }
 
 func (m *Nemesis) slowDisk(n *world.Node) func() {
-	n.Struck("slow disk")
 	n.Slow = true
 	m.w.Fault(n.ID, world.KindNetwork, "disk is slow")
 	return func() { n.Slow = false }

@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
+	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/workload"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -28,6 +29,7 @@ func (s *scenario) cluster(c *command) {
 	if c.has("topic") {
 		s.makeTopic(c, c.str("topic", ""))
 	}
+	s.points = faults.New(w).Points
 }
 
 // calm is a world in which nothing happens by chance: fixed delays, no faults.
@@ -92,6 +94,7 @@ func (s *scenario) choose(c *command) {
 // check mends everything, waits for the cluster to come to rest, reads back
 // every log and cursor, and prints the verdicts' line.
 func (s *scenario) check(c *command) {
+	s.endPoints()
 	s.World.Net.HealAll(s.World.IDs)
 	s.World.Choices = nil
 	s.World.HealHarm()

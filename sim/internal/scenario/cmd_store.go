@@ -9,6 +9,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/workload"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -144,6 +145,7 @@ func (s *scenario) destroy(c *command) {
 	s.World.CloseEngines()
 	s.sources = append(s.sources, b.ClusterID)
 	s.Runner, s.copyNext, s.cold = s.Successor(store.Clone(), s.see.Line), nil, nil
+	s.points, s.counts = faults.New(s.World).Points, nil
 	clear(s.calls)
 }
 

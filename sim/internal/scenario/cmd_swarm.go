@@ -7,8 +7,10 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
+	"github.com/tapedeck/tapedeck/sim/internal/faultpoints"
 	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/workload"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 // swarm seed= [nodes=3] [coordinators=1] [safety=40s] [liveness=1m] begins the
@@ -42,6 +44,9 @@ func (s *scenario) planWork(c *command) {
 
 // strike KIND [NODE [PEER]] at= [for=] and what the kind needs
 func (s *scenario) strike(c *command) {
+	if s.plan == nil && !c.has("on") {
+		c.fail("can be used only in a swarm scenario, unless it has on=")
+	}
 	k := config.Strike{Kind: c.arg("kind")}
 	if !slices.Contains(config.StrikeKinds(), k.Kind) {
 		c.fail("%q is not one of %s", k.Kind, strings.Join(config.StrikeKinds(), ", "))
@@ -49,10 +54,11 @@ func (s *scenario) strike(c *command) {
 	k.At, k.For, k.By = c.duration("at", 0), c.duration("for", 0), c.duration("by", 0)
 	k.Again, k.Stays = c.choice("again", "false", "true") == "true", c.choice("stays", "false", "true") == "true"
 	k.Free, k.Where, k.Draw = c.num("free", 0), c.str("where", ""), c.num("draw", 0)
-	if k.Kind != config.StrikePowerCut && k.Kind != config.StrikeRolling {
+	readPoint(c, &k)
+	if k.On == "" && k.Kind != config.StrikePowerCut && k.Kind != config.StrikeRolling {
 		k.Node = s.planNode(c)
 	}
-	if slices.Contains([]string{config.StrikeCut, config.StrikeOneWay, config.StrikeHold, config.StrikeReset,
+	if k.On == "" && slices.Contains([]string{config.StrikeCut, config.StrikeOneWay, config.StrikeHold, config.StrikeReset,
 		config.StrikeSlowLink}, k.Kind) {
 		k.Peer = s.planNode(c)
 	}
@@ -69,7 +75,33 @@ func (s *scenario) strike(c *command) {
 			}
 		}
 	}
+	if s.plan == nil {
+		s.points.Plan(k)
+		return
+	}
 	s.plan.Strikes = append(s.plan.Strikes, k)
+}
+
+// readPoint reads on=KIND [nth=1] [peer=false], which take the place of a strike's time and nodes.
+func readPoint(c *command, k *config.Strike) {
+	if k.On = c.str("on", ""); !c.has("on") {
+		if k.Kind == config.StrikeError || k.Kind == config.StrikeDelay {
+			c.fail("%s needs on=, a kind of operation such as disk/sync/journal", k.Kind)
+		}
+		return
+	}
+	class, verb, _ := strings.Cut(k.On, "/")
+	k.Nth, k.OnPeer = c.num("nth", 1), c.choice("peer", "false", "true") == "true"
+	switch {
+	case verb == "" || !slices.Contains(world.Classes, class):
+		c.fail("on=%s must start with one of %s/", k.On, strings.Join(world.Classes, "/, "))
+	case !faultpoints.Fits(k.Kind, class):
+		c.fail("%s does not apply to %s operations", k.Kind, class)
+	case c.has("at"):
+		c.fail("takes either at= or on=")
+	case k.Nth == 0:
+		c.fail("nth counts from 1")
+	}
 }
 
 // planNode reads a node's name. A strike on one that joins comes in time or not.
@@ -94,6 +126,7 @@ func (s *scenario) verdict(c *command) {
 	r := workload.Watch(*s.plan, s.see)
 	s.exit, s.hash = max(s.exit, r.Exit), r.Hash
 	s.why, s.report, s.broken, s.history = r.Why, r.Report, r.Broken, r.History
+	s.counts = r.FaultPoints
 	s.print("%s", r.Finding())
 }
 

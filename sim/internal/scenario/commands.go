@@ -113,7 +113,7 @@ var handlers = map[string]handler{
 	// cmd_swarm.go
 	"swarm":   {opening, (*scenario).swarm},
 	"work":    {inSwarm, (*scenario).planWork},
-	"strike":  {inSwarm, (*scenario).strike},
+	"strike":  {inEither, (*scenario).strike},
 	"verdict": {inSwarm, (*scenario).verdict},
 }
 

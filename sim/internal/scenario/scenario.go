@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
+	"github.com/tapedeck/tapedeck/sim/internal/faultpoints"
 	"github.com/tapedeck/tapedeck/sim/internal/workload"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -31,6 +32,9 @@ type Scenario struct {
 	Broken *world.Violation
 	// History is what Report's calls are numbers in.
 	History *checker.History
+	// FaultPoints counts operations by kind: the last cluster's until its first check, or those of a
+	// swarm's safety phase.
+	FaultPoints map[string]uint64
 }
 
 // scenario is a replay under way.
@@ -47,9 +51,10 @@ type scenario struct {
 	groups    map[string]model.GroupID // by name
 	see       world.View
 	journal   config.JournalOptions
-	version   compat.Version  // of a cluster command without version=
-	plan      *config.Options // of a swarm; nil: there is a cluster
-	hash      uint64          // of the plan's run
+	version   compat.Version        // of a cluster command without version=
+	plan      *config.Options       // of a swarm; nil: there is a cluster
+	hash      uint64                // of the plan's run
+	points    *faultpoints.Injector // of the cluster
 	cold      world.ColdCopy
 	copyNext  func() bool // of the copy of the store; nil: there is none
 	sources   []uint64    // the clusters that were destroyed
@@ -58,6 +63,7 @@ type scenario struct {
 	report  checker.Report
 	broken  *world.Violation
 	history *checker.History
+	counts  map[string]uint64
 }
 
 // WatchScenario replays a file with observers, on the given journal engine.
@@ -96,14 +102,22 @@ func WatchScenario(text string, see world.View, journal config.JournalOptions) (
 	}
 	res.Rewritten, res.Exit, res.Hash = b.String(), s.exit, s.hash
 	res.Why, res.Report, res.History = s.why, s.report, s.history
-	res.Broken = s.broken
+	res.Broken, res.FaultPoints = s.broken, s.counts
 	if s.Runner != nil {
-		res.Hash, res.History = s.World.Trace.Hash(), &s.Recorder.History
+		s.endPoints()
+		res.Hash, res.History, res.FaultPoints = s.World.Trace.Hash(), &s.Recorder.History, s.counts
 		if see.Film != nil {
 			see.Film.Finish(s.World)
 		}
 	}
 	return res, nil
+}
+
+// endPoints cancels the faults at operations. A strike at the cluster's start cannot reach later ones.
+func (s *scenario) endPoints() {
+	if s.points.Cancel(); s.counts == nil {
+		s.counts = s.points.Counts()
+	}
 }
 
 func writeBlock(b *strings.Builder, bl *block, out []string) {

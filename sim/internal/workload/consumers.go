@@ -153,7 +153,7 @@ func (r *Runner) drain() {
 
 // maybeCrash ends the process at times, without a word to the cluster.
 func (c *consumer) maybeCrash() {
-	c.later(c.rand.About(500*time.Millisecond), func() {
+	c.later(c.rand.About(c.run.paced(500*time.Millisecond)), func() {
 		if c.run.healed {
 			return
 		}

@@ -21,5 +21,5 @@ func (c *worker) maybePostpone() {
 	c.held = c.held[:len(c.held)-1]
 	offsets, deliveries := c.spell(m)
 	c.Ask(&call.Nack{Subscription: c.ref, Member: m.member, Generation: m.generation, Offsets: offsets,
-		Deliveries: deliveries, Delay: longNackDelay}, 2*time.Second, func(call.ClientResult, *model.Error) {})
+		Deliveries: deliveries, Delay: c.run.paced(longNackDelay)}, 2*time.Second, func(call.ClientResult, *model.Error) {})
 }

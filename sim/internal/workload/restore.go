@@ -120,7 +120,7 @@ func (d *drill) restoreUnderFaults() string {
 		w.Probe(world.ProbeCopyIncomplete)
 		w.Objects.Damaged = true
 	}
-	nemesis := faults.Start(w)
+	nemesis := faults.StartAtPoints(w, w.Opts.Objects.RestoreFaults)
 	// This message must not get an offset before the partition has been restored.
 	d.must(d.NewClient("early"), &call.Publish{Topic: w.Opts.Topics[0].Name, HasPartition: true,
 		Messages: []batch.Message{{Payload: []byte("early")}}}, nil)

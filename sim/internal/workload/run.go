@@ -44,6 +44,8 @@ type Result struct {
 	Final      checker.Final
 	Linear     checker.LinearReport
 	Faults     []checker.Annotation // what broke, for a picture of the history
+	// FaultPoints counts the nodes' operations in the safety phase, by kind.
+	FaultPoints map[string]uint64
 }
 
 // ExitOf returns the exit class of a violated invariant.
@@ -103,6 +105,11 @@ func (r *Runner) resting() bool {
 	return r.healed || stop > 0 && r.operations >= stop
 }
 
+// paced shortens the interval of a client that does not follow Load.Operations.
+func (r *Runner) paced(d time.Duration) time.Duration {
+	return d / time.Duration(max(1, r.World.Opts.Load.Pace))
+}
+
 func (r *Runner) partitions(topic string) uint32 { return max(r.Counts[topic], 1) }
 
 // Run simulates one set of options and judges it. line, if not nil, takes a line
@@ -122,7 +129,7 @@ func Watch(o config.Options, see world.View) (res Result) {
 		res.Hash, res.Points, res.Events, res.Virtual = w.Trace.Hash(), w.Trace.Points(), w.Loop.Ran, w.Loop.Now
 		res.Operations, res.Acked, res.Probes, res.History = r.operations, r.acked, w.Probes, &r.Recorder.History
 		if r.nemesis != nil {
-			res.Strikes = r.nemesis.Struck
+			res.Strikes, res.FaultPoints = r.nemesis.Struck, r.nemesis.Points.Counts()
 		}
 		res.Final, res.Broken, res.Faults = r.Final, w.Broken, w.Faults
 		res.Final.Faults = w.Faults
@@ -338,10 +345,10 @@ func (r *Runner) startLoad() {
 				r.startRaw(ref, i+1, every)
 			}
 			for range l.Seekers {
-				r.startSeeker(ref, t, 5*time.Second)
+				r.startSeeker(ref, t, r.paced(5*time.Second))
 			}
 			for range l.Keepers {
-				r.startKeeper(ref, 4*time.Second)
+				r.startKeeper(ref, r.paced(4*time.Second))
 			}
 			for range l.Describers {
 				r.startDescriber(ref, t.Name, every)
@@ -376,12 +383,14 @@ func (r *Runner) liveness() string {
 	if stuck := r.Eventually(within, r.undrained(c)); stuck != "" {
 		return stuck
 	}
-	if stuck := r.losesOne(); stuck != "" {
-		return stuck
-	}
-	r.awaitPublishes() // a node that was paused handles its queued publishes only now
-	if stuck := r.Eventually(within, r.undrained(c)); stuck != "" {
-		return stuck
+	if r.World.Opts.Load.Brief == 0 {
+		if stuck := r.losesOne(); stuck != "" {
+			return stuck
+		}
+		r.awaitPublishes() // a node that was paused handles its queued publishes only now
+		if stuck := r.Eventually(within, r.undrained(c)); stuck != "" {
+			return stuck
+		}
 	}
 	r.Final.Drained = r.World.Broken == nil
 	for _, k := range r.consumers {
@@ -414,9 +423,13 @@ func (r *Runner) liveness() string {
 
 // awaitPublishes runs until no publish can still be committed.
 func (r *Runner) awaitPublishes() {
-	r.World.Run(underway, nil)
+	wait := underway
+	if o := &r.World.Opts; o.Load.Brief > 0 && o.Network.Bandwidth == 0 {
+		wait /= 3
+	}
+	r.World.Run(wait, nil)
 	r.World.Run(openCalls, func() bool { return !r.World.Publishing() })
-	r.World.Run(underway, nil)
+	r.World.Run(wait, nil)
 }
 
 // unpublished says which producer still waits, or failed without need.

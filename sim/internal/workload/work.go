@@ -60,7 +60,7 @@ func (r *Runner) startWork() {
 			r.startConsumer(ref, n+1, 0)
 		}
 		for range w.Seekers {
-			r.startSeeker(ref, r.World.Opts.Topics[0], 8*time.Second)
+			r.startSeeker(ref, r.World.Opts.Topics[0], r.paced(8*time.Second))
 		}
 		detached := r.detachedLeases(ref, w)
 		for n := range w.Workers {
@@ -84,6 +84,7 @@ type worker struct {
 	sequence uint64
 	pulling  bool
 	acks     int
+	mix      []action      // to draw from
 	held     []heldMessage // the newest last, at most 64
 }
 
@@ -97,6 +98,7 @@ type heldMessage struct {
 func (r *Runner) startWorker(ref string, w *config.WorkOptions, number int, detached *call.Detached) {
 	c := &worker{Client: r.NewClient(fmt.Sprintf("worker%d.%s", number, ref)), ref: ref, options: w, number: number,
 		detached: detached}
+	c.mix = r.drawMix(c.name)
 	c.begin(true)
 	c.work()
 }
@@ -110,8 +112,8 @@ func (c *worker) begin(renamed bool) {
 }
 
 func (c *worker) work() {
-	wait := c.rand.About(300 * time.Millisecond)
-	if c.rand.IntN(40) == 0 {
+	wait := c.rand.About(c.run.paced(300 * time.Millisecond))
+	if c.rand.IntN(40*max(1, c.run.World.Opts.Load.Pace)) == 0 {
 		wait += c.rand.Between(0, 3*c.run.World.Opts.Load.Session) // it stalls
 	}
 	c.later(wait, func() {
@@ -125,33 +127,77 @@ func (c *worker) work() {
 	})
 }
 
+// action is something that a worker does.
+type action int
+
+const (
+	actPull action = iota
+	actAck
+	actNack
+	actExtend
+	actHeartbeat
+	actLeave
+	actRename
+	actForget
+)
+
+// usualMix is the weight of each action.
+var usualMix = [...]int{45, 35, 8, 4, 4, 1, 2, 1}
+
+// drawMix lets a worker of a paced run omit some actions and favor others. An action that undoes
+// another one's effect, such as an ack after an extension, would otherwise hide it.
+func (r *Runner) drawMix(name string) (mix []action) {
+	s := r.World.Stream("workload mix " + name)
+	for a, weight := range usualMix {
+		switch {
+		case r.World.Opts.Load.Pace == 0:
+		case action(a) == actPull:
+			weight = random.Pick(s, 10, weight)
+		case action(a) <= actExtend:
+			weight = random.Pick(s, 0, weight, weight, 60)
+		default:
+			weight = random.Pick(s, 0, 0, weight, 3*weight)
+		}
+		mix = append(mix, slices.Repeat([]action{action(a)}, weight)...)
+	}
+	return mix
+}
+
 func (c *worker) act() {
 	silent := func(call.ClientResult, *model.Error) {}
-	switch d := c.rand.IntN(100); {
-	case d < 45:
+	switch a := random.Pick(c.rand, c.mix...); a {
+	case actPull:
 		c.pull()
-	case d < 80:
+	case actAck:
 		c.ack()
-	case d < 88:
+	case actNack:
 		c.nack()
-	case d < 92:
-		if m, ok := c.some(); ok {
-			offsets, deliveries := c.spell(m)
-			q := &call.ExtendLease{Subscription: c.ref, Member: m.member, Generation: m.generation, Offsets: offsets,
-				Deliveries: deliveries}
-			if c.detached != nil {
-				q.Extension = c.detached.Lease // the default would shorten the lease
-			}
-			c.Ask(q, time.Second, silent)
-		}
-	case d < 96:
+	case actExtend:
+		c.extend()
+	case actHeartbeat:
 		c.Ask(&call.ExtendLease{Subscription: c.ref, Member: c.member}, time.Second, silent)
-	case d < 97:
+	case actLeave:
 		c.Ask(&call.LeaveSubscription{Subscription: c.ref, Member: c.member}, time.Second, silent)
-	default:
+	case actForget, actRename:
 		c.run.probe("worker forgets")
-		c.begin(d < 99)
+		c.begin(a == actRename)
 	}
+}
+
+func (c *worker) extend() {
+	m, ok := c.some()
+	if !ok {
+		return
+	}
+	offsets, deliveries := c.spell(m)
+	q := &call.ExtendLease{Subscription: c.ref, Member: m.member, Generation: m.generation, Offsets: offsets,
+		Deliveries: deliveries}
+	if load := &c.run.World.Opts.Load; c.detached != nil {
+		q.Extension = c.detached.Lease // the default would shorten the lease
+	} else if load.Pace > 0 && c.rand.IntN(4) == 0 {
+		q.Extension = 2 * cmp.Or(c.options.Lease, load.Session)
+	}
+	c.Ask(q, time.Second, func(call.ClientResult, *model.Error) {})
 }
 
 func (c *worker) pull() {

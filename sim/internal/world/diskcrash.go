@@ -27,19 +27,24 @@ func (n *Node) CrashDuringDiskWork(prefix string, calls uint64, keep config.Unsy
 			return false
 		}
 		w.Fault(n.ID, KindNotice, "crashes before %s %s", op, name)
-		if n.Host == nil {
-			w.Probe(probeCrashInRecovery)
-		} else {
-			w.Probe(probeCrashInDiskWork)
-		}
-		n.Harm.stopping = true
-		boot := n.Boot
-		w.Loop.After(0, func() {
-			if n.Boot == boot && n.Up {
-				n.Crash(keep)
-				n.StartIn(down)
-			}
-		})
+		n.DieInDiskWork(keep, down)
 		return true
+	})
+}
+
+// DieInDiskWork crashes a node whose disk has just been interrupted, and starts it again later.
+func (n *Node) DieInDiskWork(keep config.Unsynced, down time.Duration) {
+	if n.Host == nil {
+		n.World.Probe(probeCrashInRecovery)
+	} else {
+		n.World.Probe(probeCrashInDiskWork)
+	}
+	n.Harm.stopping = true
+	boot := n.Boot
+	n.World.Loop.After(0, func() {
+		if n.Boot == boot && n.Up {
+			n.Crash(keep)
+			n.StartIn(down)
+		}
 	})
 }

@@ -6,12 +6,8 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 )
 
-// Injector injects faults at moments that only the world can see.
+// Injector injects faults.
 type Injector interface {
-	// Begins reports that a node has entered one of the phases in StruckSoon.
-	Begins(n *Node, phase string)
-	// InterruptUpgrade reports that a node has begun a step of an upgrade's finalization.
-	InterruptUpgrade(n *Node)
 	// CarryOut injects a fault and returns a function that undoes it, or nil.
 	CarryOut(k *config.Strike) (undo func())
 }
@@ -32,16 +28,4 @@ type Observer interface {
 type View struct {
 	Line func(string) // takes one line per significant event
 	Film Observer
-}
-
-func (n *Node) begins(phase string) {
-	if n.World.Nemesis != nil {
-		n.World.Nemesis.Begins(n, phase)
-	}
-}
-
-func (n *Node) beginsUpgradeStep() {
-	if n.World.Nemesis != nil {
-		n.World.Nemesis.InterruptUpgrade(n)
-	}
 }

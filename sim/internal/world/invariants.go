@@ -66,6 +66,7 @@ type lastLook struct {
 	replica                 model.ReplicaID
 	term, commit, applied   uint64
 	durableTerm, durableFor uint64
+	led                     uint64            // the last term in which it led
 	checked                 uint64            // applied entries up to it were compared
 	terms                   map[uint64]uint64 // terms of its log by index, up to last
 	last                    uint64
@@ -213,6 +214,9 @@ func (v *Invariants) log(n *Node, r *replica.Replica, view *replica.View, look *
 		}
 		look.terms[i] = term
 		n.checkStored(r.EntryVersion(i))
+		if look.last > 0 { // otherwise the entry was recovered
+			n.reportEntry(view, data)
+		}
 		v.judge(n, v.watch.Entry(view.Group, view.Replica, i, term, xxhash.Sum64(data)))
 	}
 	for i := view.Last + 1; i <= look.last; i++ {
@@ -243,6 +247,12 @@ func (v *Invariants) leader(n *Node, r *replica.Replica, view *replica.View) {
 	v.leaders[k] = true
 	v.w.Probe("leader elected")
 	v.w.elected(n, view)
+	n.report(ClassStep, "elected", groupKind(view.Group), nil)
+	look := v.seen[n.Index][view.Group]
+	if look.led != 0 && view.Term > look.led+1 {
+		v.w.Probe(probeLeadsAgain + groupKind(view.Group))
+	}
+	look.led = view.Term
 	v.judge(n, v.watch.Leader(view.Group, view.Term, view.Replica))
 	v.judge(n, v.watch.NewLeader(view.Group, view.Term, view.Replica, view.Last, func(i uint64) (uint64, bool) {
 		term, _, ok := r.Entry(i)
@@ -297,11 +307,11 @@ func (v *Invariants) holding(n *Node, s *subscription.View, limit OutLimits) {
 // sending: a vote, asked for or granted, leaves only when the term and the vote
 // it speaks for are durable: a lost term would be campaigned in twice. And an
 // append is acknowledged only when it is durable.
-func (v *Invariants) sending(n *Node, to model.NodeID, packet []byte) {
+func (v *Invariants) sending(n *Node, to model.NodeID, packet []byte) []core.RaftHead {
 	heads, err := v.skim.Packet(packet)
 	if err != nil {
 		v.w.Violate("packet", "%s sends %s a packet that does not decode: %v", n.ID, to, err)
-		return
+		return nil
 	}
 	n.checkPacketVersion(v.skim.View(), packet, slices.ContainsFunc(heads, carriesData))
 	for _, m := range heads {
@@ -327,6 +337,7 @@ func (v *Invariants) sending(n *Node, to model.NodeID, packet []byte) {
 			}
 		}
 	}
+	return heads
 }
 
 func carriesData(m core.RaftHead) bool { return m.Type == pb.MsgApp || m.Type == pb.MsgSnap }

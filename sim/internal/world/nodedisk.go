@@ -15,6 +15,8 @@ var diskKeeps = map[config.Unsynced]simdisk.Keep{
 // dying carries out part of the disk work that was waiting, none of its syncs,
 // and then lets the disk lose what it may.
 func (n *Node) dying(keep config.Unsynced) {
+	n.crashing = true
+	defer func() { n.crashing = false }()
 	s := n.World.Crashes
 	how, upTo := s.Uint64(), s.Uint64()
 	works := append(n.journal.doing[:len(n.journal.doing):len(n.journal.doing)], n.journal.queue...)

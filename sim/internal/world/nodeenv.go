@@ -47,22 +47,23 @@ type Node struct {
 	Boot     uint64 // raised by start and crash
 	Up       bool
 	Paused   bool
-	deferred []func()      // what came in while paused
-	Slow     bool          // a slow disk: work takes ten times as long
-	Stalled  bool          // the journal completes nothing
-	nackedAt time.Duration // when it last proposed a nack
-	handedAt time.Duration // when it last began to hand leadership over
-	waiting  func()        // the write that the stall holds back
+	deferred []func() // what came in while paused
+	Slow     bool     // a slow disk: work takes ten times as long
+	Stalled  bool     // the journal completes nothing
+	waiting  func()   // the write that the stall holds back
 	Harm     Harm
 
 	SentPackets, SentBytes int
 
+	crashing  bool // the last writes of a crash are running
 	computing bool // work of the compute lane is running
 
-	journal journalLane
-	lanes   map[node.Lane]*lane
-	wake    wake
-	pending map[uint64]*request // client requests under way here
+	journal   journalLane
+	lanes     map[node.Lane]*lane
+	wake      wake
+	delays    map[node.Lane]*Delay
+	nextDelay *Delay              // for the work that is running
+	pending   map[uint64]*request // client requests under way here
 
 	freeTasks []*task
 }
@@ -131,7 +132,8 @@ func (n *Node) Start() {
 	n.Up, n.Paused, n.deferred = true, false, nil
 	n.Stalled, n.waiting, n.Harm.stopping = false, nil, false
 	n.journal, n.lanes, n.wake = journalLane{}, map[node.Lane]*lane{}, wake{}
-	n.pending = map[uint64]*request{}
+	n.pending, n.delays, n.nextDelay = map[uint64]*request{}, map[node.Lane]*Delay{}, nil
+	n.Disk.Observe(n.reportDisk)
 	w.clockFaults.started(n)
 	n.Clock.boot(w.Loop.Now, model.Mono(n.rand.Int64N(int64(time.Hour))))
 	n.Disk.SetCapacity(n.Harm.Capacity)
@@ -167,19 +169,10 @@ func (n *Node) config() node.Config {
 // passes counts a point that the core passes.
 func (n *Node) passes(p probe.Point) {
 	n.World.Probe(string(p))
-	switch p {
-	case probe.UpgradePreparing:
-		n.beginsUpgradeStep()
-	case probe.UpgradeFinalizing:
+	if p == probe.UpgradeFinalizing {
 		n.checkFinalization()
-		n.beginsUpgradeStep()
-	case probe.NackProposed:
-		n.nackedAt = n.World.Loop.Now
-		n.begins(TakesBack)
-	case probe.LeadershipHandedOver:
-		n.handedAt = n.World.Loop.Now
-		n.begins(handsOver)
 	}
+	n.report(ClassStep, string(p), "", nil)
 }
 
 // notice takes what the node would log.
@@ -197,7 +190,6 @@ func (n *Node) Crash(keep config.Unsynced) {
 	if c := n.Host.Shard().Catalog(); c != nil && (w.stoppedCatalog == nil || c.Version() > w.stoppedCatalog.Version()) {
 		w.stoppedCatalog = c
 	}
-	n.Struck("crash")
 	w.Probe("crash, unsynced=" + string(keep))
 	if n.Host.Shard().Load().Checkpoints > 0 {
 		w.Probe("crash after a checkpoint of this boot")
@@ -240,7 +232,6 @@ func (n *Node) Stop(then func()) {
 // Pause stalls the process; resume lets it take up what came meanwhile.
 func (n *Node) Pause() {
 	if n.Up && !n.Paused {
-		n.Struck("pause")
 		n.Paused = true
 		n.World.Trace.Note(n.World.Loop.Now, n.Index, kindPause, 0)
 		n.World.Fault(n.ID, kindPause, "")
@@ -302,8 +293,11 @@ func (n *Node) send(to model.NodeID, parts [][]byte, transmit func(from, to mode
 	packet := wire.Pieces(parts).Join()
 	n.World.Trace.Note(n.World.Loop.Now, n.Index, kindSend, xxhash.Sum64(packet))
 	n.SentPackets, n.SentBytes = n.SentPackets+1, n.SentBytes+len(packet)
-	if !n.Harm.Unchecked {
-		n.World.Invariants.sending(n, to, packet)
+	if v := n.World.Invariants; !n.Harm.Unchecked {
+		heads := v.sending(n, to, packet)
+		if n.World.Tap != nil && n.reportPacket(n.World.Node(to), heads, v.skim.Calls()) {
+			return
+		}
 	}
 	if n.canDial(to) && !n.Harm.stopping && !n.refusedAsForeign(n.World.Node(to)) {
 		transmit(n.ID, to, packet)
@@ -370,9 +364,7 @@ func (n *Node) journalWritten() {
 	}
 	then := n.Host.DoJournal(j.doing)
 	j.doing = j.doing[:0]
-	if then != nil {
-		n.continueLater(kindJournal, then)
-	}
+	n.complete(journalKey, kindJournal, then)
 	if len(j.queue) > 0 {
 		n.writeJournal()
 	}
@@ -417,7 +409,6 @@ func (n *Node) Run(name node.Lane, work node.Work) {
 	at := n.World.Loop.Now + d
 	if name.Kind == node.LaneCheckpoint {
 		at += n.slowed(n.World.Disks.Near(o.MinSync, o.MaxSync))
-		n.begins(checkpoints)
 	}
 	if name.Kind != node.LaneRead && name.Kind != node.LaneCompute {
 		l := n.lanes[name]
@@ -435,9 +426,7 @@ func (n *Node) doWork(t taskArgs) {
 	n.computing = t.lane.Kind == node.LaneCompute
 	then := t.work()
 	n.computing = false
-	if then != nil {
-		n.continueLater(kindLane, then)
-	}
+	n.complete(t.lane, kindLane, then)
 	if t.lane.Kind == node.LaneCheckpoint {
 		n.replayLater()
 	}
@@ -451,6 +440,8 @@ func (n *Node) Reply(id uint64, result call.ClientResult, err *model.Error) {
 		n.World.Violate("one response per request", "%s responds to request %d, which has ended", n.ID, id)
 	default:
 		delete(n.pending, id)
-		r.reply(result, err)
+		if n.reportClient(ClassReply, r.call) == simdisk.Proceed {
+			r.reply(result, err)
+		}
 	}
 }

@@ -7,23 +7,22 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/objectstore"
 	"github.com/tapedeck/tapedeck/node"
-	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/simdisk"
 	"github.com/tapedeck/tapedeck/sim/simstore"
 )
 
 // Probes of the object store, in addition to its faults.
 const (
-	probeStoreOutage      = "store outage"
-	probeStoreSlow        = "store response is slow"
-	probeStoreInterrupted = "node fails after a store request"
-	probeCacheFull        = "object cache full"
-	probeObjectDeleted    = "object deleted by retention"
-	probeTopicSwept       = "object of a deleted topic deleted"
-	probeEvictedInCopy    = "eviction during a replica copy"
+	probeStoreOutage   = "store outage"
+	probeStoreSlow     = "store response is slow"
+	probeCacheFull     = "object cache full"
+	probeObjectDeleted = "object deleted by retention"
+	probeTopicSwept    = "object of a deleted topic deleted"
+	probeEvictedInCopy = "eviction during a replica copy"
 )
 
-var objectProbes = []string{probeStoreOutage, probeStoreSlow, probeStoreInterrupted, probeCacheFull,
+var objectProbes = []string{probeStoreOutage, probeStoreSlow, probeCacheFull,
 	probeObjectDeleted, probeTopicSwept, probeEvictedInCopy,
 	ProbeRestored, ProbeRestoredTwice, ProbeCursorClamped, probeSourceDeleted,
 	ProbeCopyIncomplete, ProbeRolledBack, ProbeWritesRefused, ProbeOwnedDeleted,
@@ -44,6 +43,11 @@ type Objects struct {
 	Damaged bool // a scenario has destroyed an object
 
 	RefusesPut, RefusesDelete bool
+
+	requester *Node          // whose work is running
+	forced    simstore.Fault // of the current request
+	variant   uint64         // see FailWith
+	failed    bool           // some fault was forced
 
 	// What was committed, as far as any replica has applied it.
 	partitions map[model.GroupID]*TieredPartition
@@ -82,7 +86,7 @@ func newObjects(w *World) *Objects {
 }
 
 func (b *Objects) Attach(store *simstore.Store) {
-	b.Store, store.Inject, store.Deleting = store, b.inject, b.checkDeletion
+	b.Store, store.Inject, store.Deleting, store.Request = store, b.inject, b.checkDeletion, b.report
 	store.Later = func(apply func()) { b.w.Loop.After(b.rand.Between(0, maxStoreDelay), apply) }
 }
 
@@ -102,6 +106,8 @@ func (b *Objects) LocalRetention(retention time.Duration) time.Duration {
 func (b *Objects) inject(f simstore.Fault) bool {
 	o := &b.w.Opts.Objects
 	switch f {
+	case b.forced:
+		return true
 	case simstore.CorruptPut, simstore.CorruptRead, simstore.ShortRead:
 		return b.hit(o.Corrupt, string(f))
 	case simstore.RefusedPut:
@@ -172,33 +178,36 @@ func (b *Objects) request(n *Node, work node.Work) {
 			b.w.Loop.After(250*time.Millisecond, arrive)
 			return
 		}
+		b.requester = n
 		then := work()
-		b.w.Loop.After(b.delay(), n.live(func() {
+		b.requester, b.forced = nil, ""
+		respond := n.live(func() {
 			n.enter(kindLane, 0, then)
 			b.checkCache(n)
-		}))
-		if b.hit(b.w.Opts.Objects.Interrupt, probeStoreInterrupted) {
-			b.interrupt(n)
+		})
+		if l := (node.Lane{Kind: node.LaneObject}); n.delayed(l) {
+			n.postpone(l, func() { b.w.Loop.After(0, respond) })
+			return
 		}
+		b.w.Loop.After(b.delay(), respond)
 	})
 	b.w.Loop.After(b.delay(), arrive)
 }
 
-func (b *Objects) interrupt(n *Node) {
-	w := b.w
-	fault := config.Strike{Kind: random.Pick(b.rand, config.StrikeCrash, config.StrikeIsolate, config.StrikePause),
-		Node:     n.ID,
-		Unsynced: []string{string(w.DrawUnsynced(b.rand))}}
-	w.Loop.After(b.rand.Between(0, w.Opts.Objects.Latency), func() {
-		if !b.faulty {
-			return
-		}
-		if undo := w.Nemesis.CarryOut(&fault); undo != nil {
-			w.Loop.After(b.rand.About(2*time.Second), func() {
-				if b.faulty {
-					undo()
-				}
-			})
-		}
-	})
+// FailWith selects how a write fails that the tap is about to fail: at once, although it
+// took effect, or with a later effect.
+func (b *Objects) FailWith(variant uint64) { b.variant = variant % 3 }
+
+// report asks the tap whether a request fails.
+func (b *Objects) report(op, key string) {
+	if b.forced = ""; b.requester == nil || b.w.Tap == nil || b.requester.reportStore(op, key) == simdisk.Proceed {
+		return
+	}
+	b.forced, b.failed = simstore.Failure, true
+	switch op {
+	case "put":
+		b.forced = [...]simstore.Fault{simstore.Failure, simstore.LostResponse, simstore.LatePut}[b.variant]
+	case "delete":
+		b.forced = [...]simstore.Fault{simstore.Failure, simstore.LostResponse, simstore.LateDelete}[b.variant]
+	}
 }

@@ -247,7 +247,7 @@ func (b *Objects) Unfinished() string {
 // garbage names an object that should have been deleted. After a stale listing or a delayed
 // write that can take longer than a run lasts.
 func (b *Objects) garbage() string {
-	if o := &b.w.Opts.Objects; o.Stale > 0 || o.Fail > 0 || o.Slow > 0 {
+	if o := &b.w.Opts.Objects; o.Stale > 0 || o.Fail > 0 || o.Slow > 0 || b.failed {
 		return ""
 	}
 	for _, o := range b.Store.Objects(b.cluster) {

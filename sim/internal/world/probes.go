@@ -2,14 +2,9 @@ package world
 
 import (
 	"slices"
-	"time"
-
-	"go.etcd.io/raft/v3"
 
 	"github.com/tapedeck/tapedeck/core/choice"
-	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
-	"github.com/tapedeck/tapedeck/node"
 )
 
 // ownProbes are the points that the simulator itself passes; those of the core
@@ -35,7 +30,7 @@ var ownProbes = []string{
 	ProbeDiskEnlarged, ProbeNodeReplaced,
 	probeStoreOmitted, probeStoreWrong,
 	probeMixedSettings, probeCrashInDiskWork, probeCrashInRecovery,
-	probeNodeUpgraded, probeNodeRolledBack, ProbeRollbackRefused, ProbeUpgradeRefused, ProbeUpgradeInterrupted,
+	probeNodeUpgraded, probeNodeRolledBack, ProbeRollbackRefused, ProbeUpgradeRefused,
 	ProbeFeatureRefused, ProbeFeatureUsed, ProbeAccessAllowed, ProbeAccessRevoked,
 }
 
@@ -45,30 +40,10 @@ const (
 	ProbeAccessRevoked = "access refused after a revocation"
 )
 
-// StruckBy and struckWhile span what a fault may find: each fault on each phase of
-// each role is a probe, "crash of the leader of meta".
-var (
-	StruckBy    = []string{"crash", "pause", "isolation", "cut", "slow disk"}
-	StruckWhile = []string{leadsMeta, leadsCoordinator, leadsWithWork, writesAsFollower, campaigns, learns, copies,
-		checkpoints, TakesBack, handsOver}
-	// StruckSoon are those that are over before anybody looks: they are told as they begin.
-	StruckSoon = []string{checkpoints, TakesBack, handsOver}
-)
+const probeLeadsAgain = "former leader elected again without a restart: "
 
-const (
-	leadsMeta        = "the leader of meta"
-	leadsCoordinator = "the leader of a coordinator"
-	leadsWithWork    = "a partition's leader with batches under way"
-	writesAsFollower = "a follower that writes its journal"
-	campaigns        = "a candidate"
-	learns           = "a learner"
-	copies           = "a node that copies segments"
-	checkpoints      = "a node that writes a checkpoint"
-	TakesBack        = "a coordinator that replicates a nack"
-	handsOver        = "a leader that hands over"
-)
-
-func struckName(fault, while string) string { return fault + " of " + while }
+// PointProbe names the probe of a fault at an operation of the class.
+func PointProbe(class string) string { return "fault point: " + class }
 
 // Probes are the names of all points worth reaching, in order of their names.
 func Probes() []string {
@@ -79,11 +54,10 @@ func Probes() []string {
 	for site := range choice.Sites() { // order: the names are sorted below
 		names = append(names, "chose "+string(site))
 	}
-	for _, fault := range StruckBy {
-		for _, while := range StruckWhile {
-			names = append(names, struckName(fault, while))
-		}
+	for _, class := range Classes {
+		names = append(names, PointProbe(class))
 	}
+	names = append(names, probeLeadsAgain+"meta", probeLeadsAgain+"coordinator", probeLeadsAgain+"partition")
 	slices.Sort(names)
 	return names
 }
@@ -91,47 +65,6 @@ func Probes() []string {
 // Probe counts that something worth reaching was reached. Its name is one of
 // Probes (a test sees to it), or no sweep could tell that it was never reached.
 func (w *World) Probe(name string) { w.Probes[name]++ }
-
-// Struck counts what a fault finds the node doing.
-func (n *Node) Struck(fault string) {
-	for _, while := range n.Phases() {
-		n.World.Probe(struckName(fault, while))
-	}
-}
-
-// Phases is what a node is in the middle of, each once.
-func (n *Node) Phases() (out []string) {
-	if !n.Up || n.Host == nil {
-		return nil
-	}
-	add := func(phase string, is bool) {
-		if is && !slices.Contains(out, phase) {
-			out = append(out, phase)
-		}
-	}
-	shard := n.Host.Shard()
-	for _, id := range shard.Replicas() {
-		r := shard.Replica(id)
-		g := r.Group()
-		role := r.View().Role
-		add(leadsMeta, g.Kind == model.GroupMeta && r.Leading())
-		add(leadsCoordinator, g.Kind == model.GroupCoordinator && r.Leading())
-		add(leadsWithWork, g.Kind == model.GroupPartition && r.Leading() && r.Uncommitted() > 0)
-		add(writesAsFollower, role == raft.StateFollower && r.Writing())
-		add(campaigns, role == raft.StateCandidate || role == raft.StatePreCandidate)
-		add(learns, r.Learner())
-	}
-	add(copies, shard.Load().Copies > 0)
-	l := n.lanes[node.Lane{Kind: node.LaneCheckpoint}]
-	add(checkpoints, l != nil && l.last > n.World.Loop.Now)
-	add(TakesBack, n.nackedAt > 0 && n.World.Loop.Now-n.nackedAt <= AmbushDelay)
-	add(handsOver, n.handedAt > 0 && n.World.Loop.Now-n.handedAt <= AmbushDelay)
-	return out
-}
-
-// AmbushDelay keeps the strike apart from what sprang it, for a run that is given
-// the strike and its moment. No checkpoint is shorter.
-const AmbushDelay = 20 * time.Microsecond
 
 // Probes of a restore.
 const (

@@ -14,13 +14,12 @@ import (
 
 // Probes of upgrades.
 const (
-	probeNodeUpgraded       = "node upgraded"
-	probeNodeRolledBack     = "node rolled back"
-	ProbeRollbackRefused    = "rollback refused"
-	ProbeUpgradeRefused     = "upgrade refused"
-	ProbeUpgradeInterrupted = "upgrade interrupted"
-	ProbeFeatureRefused     = "gated feature refused"
-	ProbeFeatureUsed        = "gated feature used"
+	probeNodeUpgraded    = "node upgraded"
+	probeNodeRolledBack  = "node rolled back"
+	ProbeRollbackRefused = "rollback refused"
+	ProbeUpgradeRefused  = "upgrade refused"
+	ProbeFeatureRefused  = "gated feature refused"
+	ProbeFeatureUsed     = "gated feature used"
 )
 
 // Outdated returns the nodes that do not have the latest release.

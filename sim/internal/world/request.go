@@ -96,6 +96,7 @@ func (r *request) arrive(c call.Client) {
 	}
 	n.live(func() {
 		n.pending[r.id] = r
+		n.reportClient(ClassRequest, c)
 		deadline := n.Now().Mono.Add(r.timeout)
 		n.enter(kindRequest, r.id, func() {
 			n.Host.Step(core.Request{ID: r.id, Call: c, Deadline: deadline})

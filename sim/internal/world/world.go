@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/simdisk"
 	"github.com/tapedeck/tapedeck/sim/simnet"
 )
 
@@ -51,6 +52,9 @@ type World struct {
 	Placement      Placement
 	FlagMistake    FlagMistake
 	clockFaults    clockFaults
+	// Tap, if not nil, sees each operation of a node and decides its fate.
+	Tap       func(Operation) simdisk.Fate
+	callNames [256]string // by kind
 	// Configure adjusts the settings of each node that starts.
 	Configure []func(*node.Config)
 }

@@ -1,0 +1,122 @@
+package faultpoints
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/sim/internal/config"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
+	"github.com/tapedeck/tapedeck/sim/simdisk"
+)
+
+// Injector counts a world's operations and injects faults at some of them.
+type Injector struct {
+	w *world.World
+	// carryOut injects a fault on named nodes, and undoes it later or when all faults end.
+	carryOut func(config.Strike)
+	// record takes each fault that a replay must be given.
+	record  func(config.Strike)
+	kinds   map[world.OperationKind]*kind
+	planned map[string][]config.Strike // by kind
+	picker  *picker
+	delays  []*world.Delay
+}
+
+// kind is what is known about one kind of operation.
+type kind struct {
+	name  string
+	count uint64
+	history
+}
+
+// Start counts operations from now on, and draws faults with the given mean interval unless that is 0.
+func Start(w *world.World, every time.Duration, carryOut, record func(config.Strike)) *Injector {
+	in := &Injector{w: w, carryOut: carryOut, record: record, kinds: map[world.OperationKind]*kind{},
+		planned: map[string][]config.Strike{}, picker: newPicker(w, every)}
+	w.Tap = in.observe
+	return in
+}
+
+// Plan injects a fault at the Nth operation of its kind from now on.
+func (in *Injector) Plan(f config.Strike) {
+	f.Nth += in.Counts()[f.On]
+	in.planned[f.On] = append(in.planned[f.On], f)
+}
+
+// Cancel ends all delays and drops the planned faults.
+func (in *Injector) Cancel() {
+	clear(in.planned)
+	for _, d := range in.delays {
+		d.End()
+	}
+	in.delays = nil
+}
+
+// Stop cancels, and ends the counting and drawing.
+func (in *Injector) Stop() {
+	in.w.Tap = nil
+	in.Cancel()
+}
+
+// Counts returns the number of operations so far, by kind.
+func (in *Injector) Counts() map[string]uint64 {
+	counts := map[string]uint64{}
+	for _, k := range in.kinds { // order: it fills a map
+		counts[k.name] = k.count
+	}
+	return counts
+}
+
+func (in *Injector) observe(op world.Operation) (fate simdisk.Fate) {
+	k := in.kinds[op.OperationKind]
+	if k == nil {
+		k = &kind{name: op.String()}
+		in.kinds[op.OperationKind] = k
+		in.picker.discover(k)
+	}
+	k.count++
+	for _, f := range in.planned[k.name] {
+		if f.Nth == k.count {
+			in.record(f)
+			fate = max(fate, in.inject(op, f))
+		}
+	}
+	if f, ok := in.picker.pick(op, k); ok {
+		in.record(f)
+		fate = max(fate, in.inject(op, f))
+	}
+	if f, ok := in.picker.interrupt(op, k); ok {
+		fate = max(fate, in.inject(op, f))
+	}
+	return fate
+}
+
+// inject runs inside a node's step, so whatever stops a node waits for the end of that step.
+func (in *Injector) inject(op world.Operation, f config.Strike) simdisk.Fate {
+	w, n, peer := in.w, op.Node, op.Peer
+	w.Probe(world.PointProbe(op.Class))
+	w.Fault(n.ID, world.KindNotice, "fault point %s #%d: %s", f.On, f.Nth, f.Kind)
+	if peer == nil {
+		peer = w.Nodes[(n.Index+1+int(f.Draw%uint64(max(1, len(w.Nodes)-1))))%len(w.Nodes)]
+	}
+	if f.Node, f.Peer = n.ID, peer.ID; f.OnPeer {
+		f.Node, f.Peer = f.Peer, f.Node
+	}
+	onDisk := op.Class == world.ClassDisk || op.Class == world.ClassRecovery
+	switch {
+	case f.Kind == config.StrikeError:
+		w.Objects.FailWith(f.Draw)
+		return simdisk.Fails
+	case f.Kind == config.StrikeDelay:
+		d := n.DelayWork()
+		in.delays = append(in.delays, d)
+		w.Loop.After(f.For, d.End)
+	case f.Kind == config.StrikeCrash && onDisk && !f.OnPeer:
+		n.DieInDiskWork(f.UnsyncedAt(0), f.For)
+		return simdisk.Dies
+	case f.Kind == config.StrikeHold || f.Kind == config.StrikeOneWay:
+		in.carryOut(f) // this includes the packet that is being sent
+	default:
+		w.Loop.After(0, func() { in.carryOut(f) })
+	}
+	return simdisk.Proceed
+}

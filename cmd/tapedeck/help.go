@@ -1,9 +1,13 @@
 package main
 
-import "github.com/alecthomas/kong"
+import (
+	"strings"
+
+	"github.com/alecthomas/kong"
+)
 
 // helpTexts holds the help that is too long for a struct tag. A tag refers to an entry as ${name}.
-var helpTexts = kong.Vars{
+var helpTexts = map[string]string{
 	"bootstrap_help": "Create the cluster without waiting for all peers. Use only on the cluster's first " +
 		"start, and only if some peers are permanently unavailable.",
 	"dev_data_help":       "Data directory (default: a temporary directory that is deleted on exit).",
@@ -60,4 +64,23 @@ var helpTexts = kong.Vars{
 		"backlog.",
 	"topic_name_help": "Topic name: 1 to 128 characters from a-z 0-9 . _ - (put a name that starts with - " +
 		"after --).",
+}
+
+// expandHelp inserts helpTexts into the parser's model. They are not kong.Vars, because kong scans
+// every variable once for every flag, which would take most of a short command's time.
+func expandHelp(parser *kong.Kong) error {
+	var pairs []string
+	for name, text := range helpTexts {
+		pairs = append(pairs, "${"+name+"}", text)
+	}
+	expand := strings.NewReplacer(pairs...).Replace
+	return kong.Visit(parser.Model, func(item kong.Visitable, next kong.Next) error {
+		switch item := item.(type) {
+		case *kong.Node:
+			item.Help = expand(item.Help)
+		case *kong.Value:
+			item.Help = expand(item.Help)
+		}
+		return next(nil)
+	})
 }

@@ -88,7 +88,7 @@ func parserOptions() []kong.Option {
 		kong.DefaultEnvars("TAPEDECK"),
 		kong.Configuration(yamlResolver),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
-		helpTexts,
+		kong.PostBuild(expandHelp),
 	)
 }
 

@@ -38,3 +38,10 @@ func TestDocumentedConfiguration(t *testing.T) {
 		t.Errorf("pub: %+v, %v", r.Pub, err)
 	}
 }
+
+// Each variable adds about 5 ms to every command; see expandHelp.
+func TestParserHasNoGlobalVariables(t *testing.T) {
+	if vars := kong.Must(new(root), parserOptions()...).Model.Vars(); len(vars) > 0 {
+		t.Errorf("the parser has %d variables", len(vars))
+	}
+}

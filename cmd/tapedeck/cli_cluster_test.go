@@ -11,6 +11,7 @@ import (
 )
 
 func TestStatusShowsANodeWithoutTheObjectStore(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	cluster := livetest.StartWith(t, 3, livetest.Options{Configure: func(c *live.Config) {
 		if c.ID == "n3" {

@@ -33,6 +33,7 @@ func (s shell) post(method, body string, into any) {
 }
 
 func TestDeadLettersAndBack(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 3, "").nodes[0].URL()}
 	s.ok("", "topic create orders")
 	s.ok("", "topic create dead --partitions 2")
@@ -88,6 +89,7 @@ func TestDeadLettersAndBack(t *testing.T) {
 
 // A letter that cannot be sent back holds up none behind it, and can go later.
 func TestALetterWithoutATopicIsPassedOver(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create dead --replicas 1")
 	s.ok("", "topic create there --replicas 1 --max-message-bytes 1024")
@@ -115,6 +117,7 @@ func TestALetterWithoutATopicIsPassedOver(t *testing.T) {
 
 // A redrive that sends nothing has no place to remember: the topic is as it was.
 func TestARedriveOfNothingLeavesNothing(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("", "dlq redrive orders", "sent 0 messages back")
@@ -124,6 +127,7 @@ func TestARedriveOfNothingLeavesNothing(t *testing.T) {
 }
 
 func TestRedriveDoesNotTrustAForgedOrigin(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create team.dead --replicas 1")
 	s.ok("", "topic create payroll --replicas 1")

@@ -8,6 +8,7 @@ import (
 // A filter over packed and plain batches, by the command line and by JSON, as
 // docs/guides/filters.md shows it.
 func TestFilters(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.fails("subscription create orders/eu --filter attributes.region", "filter", "at character 18", "expected ==")

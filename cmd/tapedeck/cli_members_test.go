@@ -12,6 +12,7 @@ import (
 )
 
 func TestCommandsAboutMembers(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 4, "").nodes[3].URL()}
 	s.ok("", "topic create orders")
 	s.ok("one\ntwo\nthree\n", "pub orders")
@@ -39,6 +40,7 @@ func TestCommandsAboutMembers(t *testing.T) {
 // A node that is rebuilt or removed knows least of how far that is: what is said to be
 // done is done by another node's word.
 func TestANodeIsNotAskedAboutItself(t *testing.T) {
+	t.Parallel()
 	c := startTestCluster(t, 4, "")
 	itself, other := shell{t, c.nodes[3].URL()}, shell{t, c.nodes[0].URL()}
 	itself.ok("", "topic create orders --partitions 40")

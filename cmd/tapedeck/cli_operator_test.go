@@ -19,6 +19,7 @@ func (s shell) matches(args, pattern string) {
 }
 
 func TestCommandsAnswerAnOperator(t *testing.T) {
+	t.Parallel()
 	server := startTestCluster(t, 1, "").nodes[0].URL()
 	s := shell{t, server}
 	s.ok("", "topic create logs --replicas 1")

@@ -7,6 +7,7 @@ import (
 )
 
 func TestRebalanceCommands(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 3, "").nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("one\n", "pub orders")

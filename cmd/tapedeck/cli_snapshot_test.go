@@ -3,6 +3,7 @@ package main
 import "testing"
 
 func TestSnapshotsOfCursors(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("", "subscription create orders/mail")

@@ -22,6 +22,7 @@ import (
 
 // What a reader held that was killed comes once its session is over, however short --wait is.
 func TestSubWaitsForWhatADeadReaderHolds(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1 --partitions 2")
 	s.ok("ann:one\nbob:two\nann:three\n", "pub orders --key-separator :")
@@ -69,6 +70,7 @@ func TestSubNamesWhoHoldsTheRest(t *testing.T) {
 
 // Messages that cannot be had now are no success: a script would take them for read.
 func TestSubSaysWhatItCannotRead(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("", "topic create dead --replicas 1")
@@ -123,6 +125,7 @@ func lateLeader(t *testing.T, node string) (address string) {
 
 // Where a partition ends is not known while it has no leader: its first message is not the last.
 func TestSubReadsWhatGetsALeader(t *testing.T) {
+	t.Parallel()
 	node := startTestCluster(t, 1, "").nodes[0].URL()
 	s := shell{t, node}
 	s.ok("", "topic create orders --replicas 1")
@@ -145,6 +148,7 @@ func (c *cancelling) Write(b []byte) (int, error) {
 
 // Who asked for all that there is, and was stopped before it came, must not take it for read.
 func TestSubThatIsInterruptedFails(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("one\n", "pub orders")

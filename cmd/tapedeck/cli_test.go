@@ -76,6 +76,7 @@ func lines(out string) map[string]bool {
 }
 
 func TestCommandsOfAPersonsFirstHour(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 3, "").nodes[0].URL()}
 	s.ok("", "topic create orders --partitions 2", "topic orders: 2 partitions")
 	s.ok("", "topic create orders --partitions 2")
@@ -117,6 +118,7 @@ func TestCommandsOfAPersonsFirstHour(t *testing.T) {
 }
 
 func TestJSONIsForScripts(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1 --json", `"mapVersion"`)
 	out := s.ok("one\n", "pub orders --key k --attribute a=b --json")
@@ -151,6 +153,7 @@ func TestJSONIsForScripts(t *testing.T) {
 }
 
 func TestFollowPrintsWhatComes(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 3, "").nodes[2].URL()}
 	s.ok("", "topic create orders")
 	s.ok("", "subscription create orders/mail")

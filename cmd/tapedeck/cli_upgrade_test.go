@@ -15,6 +15,7 @@ import (
 )
 
 func TestNewClusterStartsAtTheLatestVersion(t *testing.T) {
+	t.Parallel()
 	s := shell{t, livetest.Start(t, 1).Addresses()[0]}
 	s.ok("", "topic create archive --replicas 1 --retention forever")
 	s.ok("", "topic get archive", "forever")

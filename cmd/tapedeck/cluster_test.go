@@ -206,6 +206,7 @@ func ackBody(pulled object, messages []object) string {
 // TestTheWholeWayWithJSONAlone is what a person does with curl: by the names of
 // the services, and by the plain paths.
 func TestTheWholeWayWithJSONAlone(t *testing.T) {
+	t.Parallel()
 	for name, path := range map[string]map[string]string{
 		"services": {
 			"topic": "/tapedeck.v1.AdminService/CreateTopic", "subscription": "/tapedeck.v1.AdminService/CreateSubscription",
@@ -330,6 +331,7 @@ func lagIs(c caller, partition any, want string) {
 }
 
 func TestErrorsOfARealClusterSayWhatToDo(t *testing.T) {
+	t.Parallel()
 	c := caller{t, startTestCluster(t, 3, "").nodes[1].URL()}
 	c.call("/v1/topics", `{"name":"orders"}`)
 	c.call("/v1/subscriptions", `{"topic":"orders","name":"billing"}`)
@@ -372,6 +374,7 @@ func TestErrorsOfARealClusterSayWhatToDo(t *testing.T) {
 }
 
 func TestGRPCWorksAndIsDescribed(t *testing.T) {
+	t.Parallel()
 	n := startTestCluster(t, 3, "").nodes[2]
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
@@ -444,6 +447,7 @@ func TestGRPCWorksAndIsDescribed(t *testing.T) {
 
 // TestAStreamStopsAtItsLimitUntilAcked reads with at most limit messages unacked.
 func TestAStreamStopsAtItsLimitUntilAcked(t *testing.T) {
+	t.Parallel()
 	n := startTestCluster(t, 1, "").nodes[0]
 	client := connect.NewClient(connecthttp.NewTransport(http.DefaultClient, n.URL()))
 	admin, pubsub := tapedeckv1connect.NewAdminServiceClient(client), tapedeckv1connect.NewPubSubServiceClient(client)

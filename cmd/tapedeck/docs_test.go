@@ -72,6 +72,7 @@ func script(all []step, server string) string {
 
 // TestDocumentedSessions runs what the documents tell to type.
 func TestDocumentedSessions(t *testing.T) {
+	t.Parallel()
 	for _, tool := range []string{"curl", "bash"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("%s is not installed: what the documents show is not checked", tool)
@@ -112,6 +113,7 @@ func TestDocumentedSessions(t *testing.T) {
 // TestGoClientExample runs the Go program that docs/guides/go-client.md shows, against the
 // README's topic, while another subscription is being consumed.
 func TestGoClientExample(t *testing.T) {
+	t.Parallel()
 	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", "guides", "go-client.md"))
 	if err != nil {
 		t.Fatal(err)

@@ -195,6 +195,7 @@ func asideIsNoNodes(t *testing.T, n *restartable) {
 }
 
 func TestRebuildNeedsAStoppedNodeAndAFolder(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	startTestCluster(t, 1, dir)
 	if code, said := tapedeck(t, "", "node", "rebuild", "--yes", "--data", filepath.Join(dir, "n1")); code != 1 ||

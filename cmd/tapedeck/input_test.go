@@ -65,6 +65,7 @@ func TestUpdateChangesOnlyNamedSettings(t *testing.T) {
 }
 
 func TestUpdateReportsStoredValues(t *testing.T) {
+	t.Parallel()
 	s := singleNode(t)
 	s.ok("", "topic update t --retention 0", "nothing changed", "retention: 30d (unchanged)", "--retention forever")
 	for _, flag := range []string{"retention-bytes", "max-message-bytes"} {
@@ -89,6 +90,7 @@ func TestUpdateReportsStoredValues(t *testing.T) {
 }
 
 func TestRetentionForeverFlag(t *testing.T) {
+	t.Parallel()
 	s := singleNode(t)
 	s.ok("", "cluster upgrade")
 	s.ok("", "topic create archive --replicas 1 --retention forever")
@@ -106,6 +108,7 @@ func TestRetentionForeverFlag(t *testing.T) {
 }
 
 func TestSeekPrintsTimeAndCursors(t *testing.T) {
+	t.Parallel()
 	s := singleNode(t)
 	s.ok("a\nb\n", "pub t")
 	s.ok("", "subscription seek t/s now", "time: ", "UTC", "partition 0: cursor 0 -> 2\n")
@@ -124,6 +127,7 @@ func TestSeekPrintsTimeAndCursors(t *testing.T) {
 }
 
 func TestPubReadsTextFiles(t *testing.T) {
+	t.Parallel()
 	s, offset := singleNode(t), 0
 	const keyed = "--key-separator :"
 	for _, c := range []struct{ name, flags, in, want string }{
@@ -157,6 +161,7 @@ func TestPubReadsTextFiles(t *testing.T) {
 }
 
 func TestPubRejectsAnInvalidFileBeforePublishing(t *testing.T) {
+	t.Parallel()
 	s := singleNode(t)
 	const jsonl = "--format jsonl"
 	for _, c := range []struct{ flags, line, want string }{
@@ -181,6 +186,7 @@ func TestPubRejectsAnInvalidFileBeforePublishing(t *testing.T) {
 }
 
 func TestMessageFormatsRoundTrip(t *testing.T) {
+	t.Parallel()
 	s := singleNode(t)
 	s.ok(`{"keyBase64":"/w==","payloadBase64":"/woA","attributes":{"v":"1.10"},"eventTime":"2020-01-02 04:04:05.6+01"}`+
 		"\n"+`{"payload":"b\r"}`, "pub t --format jsonl --attribute v=2;region=eu")
@@ -295,6 +301,7 @@ func TestReadHealthAbortsOnOversizedResponses(t *testing.T) {
 }
 
 func TestSubSucceedsWhenTheRestIsFilteredOut(t *testing.T) {
+	t.Parallel()
 	s := singleNode(t)
 	s.ok("wanted\n", "pub t --attribute a=1")
 	s.ok("other\n", "pub t")

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"flag"
 	"io"
 	"os"
 	"os/exec"
@@ -21,6 +22,8 @@ func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
 		main()
 	}
+	// The parallel tests mostly wait. Tests that reuse a port or set a short timeout are not parallel.
+	_ = flag.Set("test.parallel", "4")
 	os.Exit(m.Run())
 }
 
@@ -91,6 +94,7 @@ func TestTwoSignalsLeaveNoFolderBehind(t *testing.T) {
 
 // timeout(1) and others signal a process and its group: the subscription is left all the same.
 func TestSubLeavesWhenSignalledTwice(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("one\n", "pub orders")
@@ -112,6 +116,7 @@ func TestSubLeavesWhenSignalledTwice(t *testing.T) {
 }
 
 func TestPubEndsWithItsFirstSignal(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	in, write, err := os.Pipe()
@@ -142,6 +147,7 @@ func TestPubEndsWithItsFirstSignal(t *testing.T) {
 // TestSubLeavesWhenNobodyReads: who pipes it into head gets the rest at once with
 // the next command, not after the session's timeout.
 func TestSubLeavesWhenNobodyReads(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("", "subscription create orders/mail")

@@ -86,6 +86,7 @@ curl() { command curl --silent --show-error --fail-with-body "$@"; }
 }
 
 func TestManualExamples(t *testing.T) {
+	t.Parallel()
 	for _, tool := range []string{"curl", "bash"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("%s is not installed", tool)

@@ -44,6 +44,7 @@ func TestObjectStoreAtStartup(t *testing.T) {
 }
 
 func TestLocalRetentionWithoutAStore(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create a --replicas 1 --local-retention 6h", "warning:")
 	s.ok("", "topic update a --local-retention 2d", "local-retention: 6h -> 2d", "warning:")

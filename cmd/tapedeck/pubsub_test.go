@@ -12,6 +12,7 @@ import (
 )
 
 func TestPubsubRequestsNameTheMissingFlag(t *testing.T) {
+	t.Parallel()
 	cluster := livetest.StartWith(t, 1, livetest.Options{Configure: func(cfg *live.Config) {
 		cfg.Adapter = new(pubsubFlags).adapter()
 	}})

@@ -23,6 +23,7 @@ func TestUsageErrorsSuggestTheEquivalent(t *testing.T) {
 }
 
 func TestServerErrorsSuggestFlags(t *testing.T) {
+	t.Parallel()
 	s := singleNode(t)
 	s.ok("", "topic create dead --replicas 1")
 	s.fails("subscription create t/s --max-attempts 1", "--dead-letter-topic")

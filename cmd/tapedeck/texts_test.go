@@ -277,6 +277,7 @@ func TestAFolderOfSeveralNodesIsNoNodes(t *testing.T) {
 }
 
 func TestAnUpdateThatChangesNothingSaysSo(t *testing.T) {
+	t.Parallel()
 	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1 --partitions 2 --retention 1h", "2 partitions, 1 replica each")
 	s.fails("topic update orders", "nothing changed", "--partitions")

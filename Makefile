@@ -28,6 +28,10 @@ RELEASES := $(shell cut -d ' ' -f 1 tools/released/releases.txt)
 FROM     ?= $(lastword $(RELEASES))
 
 GO ?= go
+UNIT_PACKAGES = ./...
+
+# By default, a program with the race detector sleeps for a second before it exits.
+export GORACE ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure check check-million vet house wasm lint format \
@@ -52,11 +56,13 @@ run: build ## run a temporary cluster of NODES=3 on 127.0.0.1:7070 and the follo
 demo: build ## start a cluster and demonstrate publish, pull, ack, replay, tiered storage and failover
 	bin/tapedeck demo
 
+# The packages of race-concurrent do not run a second time without the race detector.
+test: UNIT_PACKAGES = $$($(GO) list ./... | grep -vE '^[^/]+/[^/]+/[^/]+/(node|client)(/|$$)')
 test: setup vet race-concurrent unit ## run vet, all tests, the race detector and the simulator (about eleven minutes on two cores at first)
 
 unit: build ## run all Go tests and simulate TEST_SEEDS
 	bin/tapedeck-sim sweep --seeds $(TEST_SEEDS)
-	$(GO) test -p 3 -vet=off ./...
+	$(GO) test -p 3 -vet=off $(UNIT_PACKAGES)
 
 race: race-concurrent race-pure ## run the race detector
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/cmd/internal/input"
-	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/page"
+	"github.com/tapedeck/tapedeck/internal/viewer"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -53,7 +53,7 @@ func (c *runCommand) Run(out *output) error {
 	fmt.Fprintf(out, "trace     %016x\n", r.Hash)
 	fmt.Fprintf(out, "version   %s\n", version())
 	out.worsen(r.Exit)
-	err = c.show(out, page.Run{Title: fmt.Sprintf("Tapedeck, seed %d", o.Seed), Options: o.String(), Film: see.Film,
+	err = c.show(out, viewer.Run{Title: fmt.Sprintf("Tapedeck, seed %d", o.Seed), Options: o.String(), Film: see.Film,
 		Exit: r.Exit, Why: r.Why, Broken: r.Broken, Report: r.Report, History: r.History})
 	if err != nil {
 		return err

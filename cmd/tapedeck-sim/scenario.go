@@ -10,7 +10,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/cmd/internal/progress"
-	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/page"
+	"github.com/tapedeck/tapedeck/internal/viewer"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -49,7 +49,7 @@ func (c *scenarioCommand) Run(out *output) error {
 		if err = errors.Join(err, done()); err != nil {
 			return fmt.Errorf("%s: %w", file, err)
 		}
-		if err := c.show(out, page.Run{Title: "Tapedeck, " + filepath.Base(file), Options: text, Film: see.Film,
+		if err := c.show(out, viewer.Run{Title: "Tapedeck, " + filepath.Base(file), Options: text, Film: see.Film,
 			Exit: r.Exit, Why: r.Why, Broken: r.Broken, Report: r.Report, History: r.History}); err != nil {
 			return err
 		}

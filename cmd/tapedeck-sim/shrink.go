@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/page"
+	"github.com/tapedeck/tapedeck/internal/viewer"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -76,7 +76,7 @@ func (c *shrinkCommand) page(out *output, o sim.Options) error {
 		return err
 	}
 	r := sim.Watch(o, see)
-	return flags.show(out, page.Run{Title: fmt.Sprintf("Tapedeck, seed %d, reduced", c.Seed), Options: o.String(),
+	return flags.show(out, viewer.Run{Title: fmt.Sprintf("Tapedeck, seed %d, reduced", c.Seed), Options: o.String(),
 		Film: see.Film, Exit: r.Exit, Why: r.Why, Broken: r.Broken, Report: r.Report, History: r.History})
 }
 

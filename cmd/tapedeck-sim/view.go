@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/cmd/internal/input"
-	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/page"
+	"github.com/tapedeck/tapedeck/internal/viewer"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -58,7 +58,7 @@ func parseSpan(s string) (from, until time.Duration, err error) {
 }
 
 // show writes what was asked for of a run that has ended.
-func (c *viewFlags) show(out *output, r page.Run) error {
+func (c *viewFlags) show(out *output, r viewer.Run) error {
 	if c.Events != "" {
 		for _, line := range r.Film.Text() {
 			fmt.Fprintln(out, line)
@@ -72,7 +72,7 @@ func (c *viewFlags) show(out *output, r page.Run) error {
 		return err
 	}
 	w := bufio.NewWriter(f)
-	if err := errors.Join(page.Write(w, r), w.Flush(), f.Close()); err != nil {
+	if err := errors.Join(viewer.Write(w, r), w.Flush(), f.Close()); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "page      %s\n", c.HTML)

@@ -3,8 +3,8 @@ package main
 import (
 	"fmt"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/pubsub"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/pubsub"
 	"github.com/tapedeck/tapedeck/node/live"
 )
 

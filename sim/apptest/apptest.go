@@ -35,6 +35,8 @@ type Options struct {
 	FaultInterval time.Duration
 	// Timeout is the virtual time after which the test fails and Context ends (default 30m).
 	Timeout time.Duration
+	// Pubsub makes the nodes also serve the Google Cloud Pub/Sub API, as tapedeck dev --pubsub does.
+	Pubsub bool
 }
 
 // Cluster is a cluster in virtual time. Context, Client and ClientConfig are safe for concurrent

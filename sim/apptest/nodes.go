@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/pubsub"
 	"github.com/tapedeck/tapedeck/node/live"
 	"github.com/tapedeck/tapedeck/sim/apptest/internal/memdisk"
 	"github.com/tapedeck/tapedeck/sim/apptest/internal/memnet"
@@ -17,6 +18,8 @@ import (
 const (
 	port        = "7070"
 	stopTimeout = 10 * time.Second
+	// pubsubPartitions is the default of --pubsub-partitions.
+	pubsubPartitions = 4
 )
 
 // node is a machine that runs a live.Node or is down.
@@ -135,11 +138,15 @@ func (n *node) start() {
 	n.process = c.network.Process(n.name)
 	files, journal := n.disk.Open()
 	var err error
+	var adapter func(live.Backend) live.Adapter
+	if c.options.Pubsub {
+		adapter = pubsub.Config{Partitions: pubsubPartitions}.Adapter
+	}
 	n.running, err = live.Start(live.Config{
 		ID: model.NodeID(n.name), Peers: c.peers(), FS: files, Journal: journal,
 		Listener: n.process.Listen(port), Dial: n.process.Dial, Intercept: c.history.intercept,
 		Log:       slog.New(slog.NewTextHandler(&c.log, nil)),
-		OpenFiles: 1 << 16,
+		OpenFiles: 1 << 16, Adapter: adapter,
 	})
 	if err != nil {
 		n.process.Kill()

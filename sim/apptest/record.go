@@ -76,6 +76,7 @@ func (r *recorder) intercept(request call.Client, handle func() (call.ClientResu
 	if _, isAck := request.(*call.Ack); isAck && r.ackFaults.Load() > 0 {
 		return nil, lost("ack")
 	}
+	request = nativeForm(request)
 	id, record := r.begin(request)
 	result, err := handle()
 
@@ -96,6 +97,19 @@ func (r *recorder) intercept(request call.Client, handle func() (call.ClientResu
 	r.calls.SetTime(time.Since(r.start))
 	record(result, err)
 	return result, err
+}
+
+// nativeForm returns the request by which the history knows a change made through the Pub/Sub API.
+func nativeForm(request call.Client) call.Client {
+	if admin, ok := request.(*call.Admin); ok {
+		switch change := admin.Request.(type) {
+		case *call.WithOptions:
+			return &call.Admin{Request: change.Request}
+		case *call.DetachTopic:
+			return &call.Admin{Request: &call.DeleteTopic{Name: change.Name}}
+		}
+	}
+	return request
 }
 
 // begin adds a request to the history and returns the function that adds its response.
@@ -130,6 +144,10 @@ func (r *recorder) observe(id checker.ClientID, request call.Client) {
 	switch q := request.(type) {
 	case *call.Pull:
 		r.served[member{q.Subscription, q.Member}] = id
+	case *call.CreateSubscriptionCall:
+		if q.From != "" { // a Pub/Sub snapshot, which starts at another subscription's cursors
+			r.changed[q.Topic+"/"+q.Name] = true
+		}
 	case *call.ExtendLease:
 		if q.Extension != 0 {
 			r.changed[q.Subscription] = true

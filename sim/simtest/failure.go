@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/page"
+	"github.com/tapedeck/tapedeck/internal/viewer"
 	"github.com/tapedeck/tapedeck/sim"
 	"github.com/tapedeck/tapedeck/sim/internal/scenario"
 	"github.com/tapedeck/tapedeck/sim/internal/testrun"
@@ -28,20 +28,20 @@ func saveSeed(t *testing.T, options sim.Options, result *sim.Result) {
 	} else {
 		testrun.Printf(t, "not shrunk: replaying the seed's faults gives %q", shrinker.Result.Finding())
 	}
-	run, _ := page.Simulate(t.Name(), options)
-	files.Write("run.html", func(w io.Writer) error { return page.Write(w, run) })
+	run, _ := viewer.Simulate(t.Name(), options)
+	files.Write("run.html", func(w io.Writer) error { return viewer.Write(w, run) })
 }
 
 func saveScenario(t testing.TB, text string) {
 	defer testrun.Printf(t, "replay: %s", testrun.Command(t))
-	run, result, err := page.Replay(t.Name(), shrinkScenario(text))
+	run, result, err := viewer.Replay(t.Name(), shrinkScenario(text))
 	if err != nil {
 		t.Errorf("cannot replay the scenario: %v", err)
 		return
 	}
 	files := testrun.NewArtifacts(t)
 	files.WriteText("scenario.txt", result.Rewritten)
-	files.Write("run.html", func(w io.Writer) error { return page.Write(w, run) })
+	files.Write("run.html", func(w io.Writer) error { return viewer.Write(w, run) })
 }
 
 // shrinkScenario removes commands while the same guarantee is violated. It leaves a scenario

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall/js"
 
-	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/page"
+	"github.com/tapedeck/tapedeck/internal/viewer"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -50,22 +50,22 @@ func simulate(input string) (res response, err error) {
 		return res, err
 	}
 	if req.Seed == nil {
-		run, result, err := page.Replay("Scenario", req.Scenario)
+		run, result, err := viewer.Replay("Scenario", req.Scenario)
 		if err != nil {
 			return res, err
 		}
 		return respond(run, result.Hash, result.Rewritten, result.Differences)
 	}
 	options := sim.FromSeed(*req.Seed)
-	run, result := page.Simulate(fmt.Sprint("Seed ", *req.Seed), options)
+	run, result := viewer.Simulate(fmt.Sprint("Seed ", *req.Seed), options)
 	plan := sim.Plan(options, result.Strikes)
 	return respond(run, result.Hash, fmt.Sprintf("# The workload and faults of seed %d.\n%s\nverdict\n----\npassed\n",
 		*req.Seed, strings.Join(plan.Scenario(), "\n")), nil)
 }
 
-func respond(run page.Run, hash uint64, scenario string, differences []string) (response, error) {
+func respond(run viewer.Run, hash uint64, scenario string, differences []string) (response, error) {
 	var html strings.Builder
-	err := page.Write(&html, run)
+	err := viewer.Write(&html, run)
 	return response{
 		Verdict: sim.ExitName(run.Exit), Checked: len(run.Report.Verdicts) > 0, Hash: fmt.Sprintf("%016x", hash),
 		Seconds: run.Film.End.Seconds(), Page: html.String(), Scenario: scenario, Differences: differences,

@@ -1,4 +1,4 @@
-// Package page writes a simulated run as one HTML page that needs nothing else:
+// Package viewer writes a simulated run as one HTML page that needs nothing else:
 // style, program and data are in it, and it asks no network for anything.
 //
 // It owns the page and what its data look like. Invariants: whatever the texts of
@@ -6,7 +6,7 @@
 // holds is bounded by sim.Film's bounds, and the page says what was left out.
 //
 // Units: moments are nanoseconds of virtual time since the run began.
-package page
+package viewer
 
 import (
 	"crypto/sha256"

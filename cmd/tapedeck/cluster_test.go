@@ -374,7 +374,6 @@ func TestErrorsOfARealClusterSayWhatToDo(t *testing.T) {
 }
 
 func TestGRPCWorksAndIsDescribed(t *testing.T) {
-	t.Parallel()
 	n := startTestCluster(t, 3, "").nodes[2]
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)

@@ -69,7 +69,7 @@ func TestCommandsThroughOneForwardedAddress(t *testing.T) {
 	remote.ok("", "cluster wait", "complete: 3 nodes")
 	remote.ok("", "cluster status", addresses...)
 	checkMessagesStayRemote(t, remote, local)
-	remote.ok("", "bench publish --warmup 1ms --duration 20ms --rounds 1 --window 8", "not measuring the nodes")
+	remote.ok("", "bench consume --messages 10 --warmup 1ms --duration 1ms --rounds 1", "not measuring the nodes")
 
 	id := strings.TrimSpace(remote.ok("", "cluster id"))
 	remote.ok("", "topic get orders --cluster-id "+id)
@@ -88,7 +88,7 @@ func TestNoDirectUsesOnlyTheGivenAddress(t *testing.T) {
 	}()
 	s := shell{t, startAdvertising(t, []string{advertised.Addr().String()})}
 	for _, args := range []string{"cluster wait", "topic create t --replicas 1", "pub t", "sub t/s --create --max 1",
-		"bench publish --topic t --replicas 1 --warmup 1ms --duration 20ms --rounds 1 --window 8"} {
+		"bench consume --topic t --replicas 1 --messages 10 --warmup 1ms --duration 1ms --rounds 1 --window 8"} {
 		s.ok("message\n", args+" --no-direct")
 	}
 	if err := advertised.Close(); <-dialed || err != nil {

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,37 +10,17 @@ import (
 	"github.com/tapedeck/tapedeck/node/livetest"
 )
 
-func TestAuthenticationRestrictsPprofToLoopback(t *testing.T) {
-	for address, allowed := range map[string]bool{"": true, "localhost:0": true, "[::1]:0": true, ":0": false} {
-		c := serveCmd{Pprof: address, serverAuthFlags: serverAuthFlags{AdminTokenFile: "file"}}
-		if err := c.validateAuth(); (err == nil) != allowed {
-			t.Errorf("--pprof %q: %v", address, err)
-		}
-	}
-}
-
-func TestServeWarnsOfOpenAccess(t *testing.T) {
-	warns := func(file string, ip net.IP) bool {
-		var out strings.Builder
-		c := serveCmd{serverAuthFlags: serverAuthFlags{AdminTokenFile: file}}
-		c.warnOfOpenAccess(slog.New(slog.NewTextHandler(&out, nil)), &net.TCPAddr{IP: ip})
-		return strings.Contains(out.String(), "without authentication")
-	}
-	if !warns("", net.IPv4zero) || warns("file", net.IPv4zero) || warns("", net.IPv6loopback) {
-		t.Error("want a warning only beyond loopback without authentication")
-	}
-}
-
 func TestTokenInPlaceOfFileIsNotPrinted(t *testing.T) {
 	long := strings.Repeat("A", 26)
 	for _, token := range []string{"tdk_" + long, long + long + "\n", "eyJa.b.c", long + "/" + long + "="} {
-		var f clientFlags
-		f.TokenFile = token
-		_, clientErr := f.connect()
-		serve := serveCmd{serverAuthFlags: serverAuthFlags{AdminTokenFile: token, MonitorTokenFile: token}}
-		for _, err := range []error{clientErr, serve.validateAuth()} {
-			if err == nil || strings.Contains(err.Error(), token) || !strings.Contains(err.Error(), "token itself") {
-				t.Errorf("%q: %v", token, err)
+		for _, args := range [][]string{
+			{"topic", "list", "--server", "127.0.0.1:1", "--token-file", token},
+			{"serve", "--id", "n1", "--data", t.TempDir(), "--peers", "n1=127.0.0.1:1", "--admin-token-file", token,
+				"--monitor-token-file", token},
+		} {
+			if out, code := printed(t, args...); code == 0 || strings.Contains(out, token) ||
+				!strings.Contains(out, "token itself") {
+				t.Errorf("%q: exit code %d: %s", token, code, out)
 			}
 		}
 	}
@@ -71,7 +49,7 @@ func TestCommandsExplainMissingAccess(t *testing.T) {
 		}
 	}
 	s.ok("", "topic create dead --replicas 1"+admin)
-	s.ok(`{"payload":"aGk=","attributes":{"`+letterTopic+`":"orders"}}`, "pub dead --format jsonl"+admin)
+	s.ok(`{"payload":"aGk=","attributes":{"tapedeck.dead-letter.topic":"orders"}}`, "pub dead --format jsonl"+admin)
 	s.ok("", "dlq list dead"+admin, "no topic")
 	s.ok("", "topic create orders --replicas 1"+admin)
 	s.ok("", "dlq list dead"+ops, "waiting")

@@ -62,7 +62,7 @@ func chromium(t *testing.T) string {
 
 func TestAPageInABrowserPublishesAndPulls(t *testing.T) {
 	browser := chromium(t)
-	broker := startTestCluster(t, 3, "").nodes[0].URL()
+	broker := startTestCluster(t, 3, "").Nodes[0].URL()
 	reports := make(chan string, 1)
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /", func(w http.ResponseWriter, _ *http.Request) {

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
 	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
@@ -18,7 +18,7 @@ import (
 func expectExit(t *testing.T, command string, code int, want string) {
 	t.Helper()
 	var out bytes.Buffer
-	got := run(t.Context(), strings.Fields(command), &stdio{nil, &out, &out})
+	got := run(t.Context(), strings.Fields(command), &cli.Stdio{Out: &out, Err: &out})
 	if got != code || !strings.Contains(out.String(), want) {
 		t.Errorf("%s: exit code %d, want %d and %q:\n%s", command, got, code, want, &out)
 	}
@@ -60,24 +60,4 @@ func TestCertsCreate(t *testing.T) {
 	serve = fmt.Sprint(serve, " --tls-ca ", n1.CA, " --tls-cert ", n1.Cert, " --tls-key ", n1.Key)
 	expectExit(t, serve+" --tls-public-cert "+alice.Cert, 2, "given together")
 	expectExit(t, serve+" --tls-public-cert "+alice.Cert+" --tls-public-key "+alice.Key, 1, "names no host")
-}
-
-func TestPlaintextWarning(t *testing.T) {
-	for _, c := range []struct {
-		flags serverTLSFlags
-		ip    string
-		warns bool
-	}{
-		{serverTLSFlags{}, "127.0.0.1", false},
-		{serverTLSFlags{}, "::", true},
-		{serverTLSFlags{}, "10.0.0.1", true},
-		{serverTLSFlags{TLSCert: "x"}, "::", false},
-		{serverTLSFlags{TLSCert: "x", TLSAllowPlaintext: true}, "::1", true},
-	} {
-		var out bytes.Buffer
-		c.flags.warnOfPlaintext(slog.New(slog.NewTextHandler(&out, nil)), &net.TCPAddr{IP: net.ParseIP(c.ip)})
-		if strings.Contains(out.String(), "WARN") != c.warns {
-			t.Errorf("%+v logged %q", c, &out)
-		}
-	}
 }

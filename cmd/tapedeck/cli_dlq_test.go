@@ -34,7 +34,7 @@ func (s shell) post(method, body string, into any) {
 
 func TestDeadLettersAndBack(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 3, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 3, "").Nodes[0].URL()}
 	s.ok("", "topic create orders")
 	s.ok("", "topic create dead --partitions 2")
 	s.fails("subscription create orders/mail --max-attempts 2", "requires a --dead-letter-topic")
@@ -82,7 +82,7 @@ func TestDeadLettersAndBack(t *testing.T) {
 	s.ok("", "dlq list dead", "2         passed   ann")
 	s.ok("", "dlq list dead --json", `"tapedeck.dead-letter.attempts"`, `"redrive":"passed"`)
 	back := s.ok("", "sub orders/mail --max 1 --json", `"bad"`)
-	if strings.Contains(back, letterPrefix) {
+	if strings.Contains(back, "tapedeck.dead-letter.") {
 		t.Fatalf("it still says that it is a dead letter:\n%s", back)
 	}
 }
@@ -90,7 +90,7 @@ func TestDeadLettersAndBack(t *testing.T) {
 // A letter that cannot be sent back holds up none behind it, and can go later.
 func TestALetterWithoutATopicIsPassedOver(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create dead --replicas 1")
 	s.ok("", "topic create there --replicas 1 --max-message-bytes 1024")
 	s.ok("", "subscription create there/s --max-attempts 1 --dead-letter-topic dead")
@@ -118,7 +118,7 @@ func TestALetterWithoutATopicIsPassedOver(t *testing.T) {
 // A redrive that sends nothing has no place to remember: the topic is as it was.
 func TestARedriveOfNothingLeavesNothing(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("", "dlq redrive orders", "sent 0 messages back")
 	s.ok("one\n", "pub orders")
@@ -128,7 +128,7 @@ func TestARedriveOfNothingLeavesNothing(t *testing.T) {
 
 func TestRedriveDoesNotTrustAForgedOrigin(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create team.dead --replicas 1")
 	s.ok("", "topic create payroll --replicas 1")
 	s.ok("bonus\n", "pub team.dead --attribute tapedeck.dead-letter.topic=payroll")

@@ -9,7 +9,7 @@ import (
 // docs/guides/filters.md shows it.
 func TestFilters(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.fails("subscription create orders/eu --filter attributes.region", "filter", "at character 18", "expected ==")
 	s.ok("", `subscription create orders/eu --filter attributes.region=="eu"`)

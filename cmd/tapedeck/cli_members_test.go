@@ -8,12 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/nodecmd"
 	"github.com/tapedeck/tapedeck/disk/journal"
 )
 
 func TestCommandsAboutMembers(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 4, "").nodes[3].URL()}
+	s := shell{t, startTestCluster(t, 4, "").Nodes[3].URL()}
 	s.ok("", "topic create orders")
 	s.ok("one\ntwo\nthree\n", "pub orders")
 	s.ok("", "node list", "n4", "REPLICAS", "reachable")
@@ -42,7 +43,7 @@ func TestCommandsAboutMembers(t *testing.T) {
 func TestANodeIsNotAskedAboutItself(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 4, "")
-	itself, other := shell{t, c.nodes[3].URL()}, shell{t, c.nodes[0].URL()}
+	itself, other := shell{t, c.Nodes[3].URL()}, shell{t, c.Nodes[0].URL()}
 	itself.ok("", "topic create orders --partitions 40")
 	itself.ok("", "node rebuild n4", "fresh copy")
 	if out := other.ok("", "node list --json"); strings.Count(out, `"changing":0`) != 4 {
@@ -58,10 +59,10 @@ func TestANodeIsNotAskedAboutItself(t *testing.T) {
 // Between two nodes of an upgrade nothing else is asked: what lacks a copy is not complete.
 func TestClusterWaitMissesANodeAndItsCopies(t *testing.T) {
 	c := startTestCluster(t, 3, "")
-	s := shell{t, c.nodes[0].URL()}
+	s := shell{t, c.Nodes[0].URL()}
 	s.ok("", "topic create orders")
 	s.ok("", "cluster wait", "complete: 3 nodes")
-	c.kill(c.nodes[2])
+	c.Kill(c.Nodes[2])
 	s.fails("cluster wait --within 1s", "no response from n3")
 	s.fails("cluster wait --within 1s", "under-replicated", "orders/0")
 	s.ok("", "topic get orders", "at risk")
@@ -71,35 +72,35 @@ func TestClusterWaitMissesANodeAndItsCopies(t *testing.T) {
 
 // Most of a cluster's nodes came back empty: they answer, and nothing is complete.
 func TestClusterWaitMissesWhatIsLost(t *testing.T) {
-	addresses, err := consecutive("127.0.0.1:0", 3)
+	addresses, err := nodecmd.Consecutive("127.0.0.1:0", 3)
 	if err != nil {
 		t.Fatal(err)
 	}
-	data := clusterData{dir: t.TempDir(), journal: journal.Own}
-	start := func() *cluster {
-		c, err := startCluster(addresses, data, nil, slog.New(slog.DiscardHandler))
+	data := nodecmd.ClusterData{Dir: t.TempDir(), Journal: journal.Own}
+	start := func() *nodecmd.Cluster {
+		c, err := nodecmd.StartCluster(addresses, data, nil, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
 		return c
 	}
 	c := start()
-	if err := c.waitReady(t.Context()); err != nil {
+	if err := c.WaitReady(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	shell{t, c.nodes[0].URL()}.ok("", "topic create orders")
-	if err := c.stop(10 * time.Second); err != nil {
+	shell{t, c.Nodes[0].URL()}.ok("", "topic create orders")
+	if err := c.Stop(10 * time.Second); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range []string{"n1", "n2"} {
-		if err := os.RemoveAll(filepath.Join(data.dir, n)); err != nil {
+		if err := os.RemoveAll(filepath.Join(data.Dir, n)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	c = start()
-	defer func() { _ = c.stop(time.Second) }()
-	shell{t, c.nodes[0].URL()}.fails("cluster wait --within 2s",
+	defer func() { _ = c.Stop(time.Second) }()
+	shell{t, c.Nodes[0].URL()}.fails("cluster wait --within 2s",
 		"no cluster metadata yet on n1, n2", "under-replicated")
-	shell{t, c.nodes[2].URL()}.fails("cluster wait --within 2s", "under-replicated")
-	shell{t, c.nodes[0].URL()}.ok("", "cluster status", "n1 has no cluster metadata")
+	shell{t, c.Nodes[2].URL()}.fails("cluster wait --within 2s", "under-replicated")
+	shell{t, c.Nodes[0].URL()}.ok("", "cluster status", "n1 has no cluster metadata")
 }

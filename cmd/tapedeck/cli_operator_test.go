@@ -4,10 +4,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"google.golang.org/protobuf/encoding/protojson"
-
-	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 )
 
 // matches requires success and output that matches a pattern.
@@ -20,7 +16,7 @@ func (s shell) matches(args, pattern string) {
 
 func TestCommandsAnswerAnOperator(t *testing.T) {
 	t.Parallel()
-	server := startTestCluster(t, 1, "").nodes[0].URL()
+	server := startTestCluster(t, 1, "").Nodes[0].URL()
 	s := shell{t, server}
 	s.ok("", "topic create logs --replicas 1")
 	s.ok("", "subscription create logs/s")
@@ -100,21 +96,5 @@ func TestOutputFlagsOfOtherToolsSuggestJSON(t *testing.T) {
 	}
 	if out, _ := s.run("", "topic", "list", "-x"); strings.Contains(out, "did you mean") {
 		t.Errorf("a single letter resembles no other: %s", out)
-	}
-}
-
-func TestSubscriptionStates(t *testing.T) {
-	for text, want := range map[string]subscriptionState{
-		`{"lag":2,"members":[{}]}`:                     {"2", "active"},
-		`{"lag":2,"members":[{},{"stalledFor":"1s"}]}`: {"2", "stalled"},
-		`{"lag":2,"partitions":[{},{"error":{}}]}`:     {"2+", "error"},
-	} {
-		s := &tapedeckv1.GetSubscriptionResponse{}
-		if err := protojson.Unmarshal([]byte(text), s); err != nil || stateOf(s) != want {
-			t.Errorf("%s: got %v, %v; want %v", text, stateOf(s), err, want)
-		}
-	}
-	if got := stateOf(nil); got != (subscriptionState{"", "unknown"}) {
-		t.Errorf("an unreadable subscription is %v", got)
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 func TestRebalanceCommands(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 3, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 3, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("one\n", "pub orders")
 	s.ok("", "cluster rebalance --pause", "paused")

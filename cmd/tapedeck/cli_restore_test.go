@@ -4,7 +4,7 @@ import "testing"
 
 func TestRestoreExplainsWhatItNeeds(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.fails("restore --from file://backup", "--object-store")
 	s.fails("restore --from file://backup --source yesterday", "hexadecimal")
 }

@@ -9,7 +9,7 @@ import (
 
 func TestSearch(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --partitions 3 --replicas 1")
 	s.ok("ann:red lamp\nbob:blue lamp\n", "pub orders --key-separator : --attribute region=eu")
 	between := time.Now().UTC().Format(time.RFC3339Nano)

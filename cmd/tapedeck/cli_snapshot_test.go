@@ -4,7 +4,7 @@ import "testing"
 
 func TestSnapshotsOfCursors(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("", "subscription create orders/mail")
 	s.ok("a\nb\nc\n", "pub orders")

@@ -18,12 +18,13 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 )
 
 // What a reader held that was killed comes once its session is over, however short --wait is.
 func TestSubWaitsForWhatADeadReaderHolds(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1 --partitions 2")
 	s.ok("ann:one\nbob:two\nann:three\n", "pub orders --key-separator :")
 	for _, mode := range []string{"ordered", "shared"} {
@@ -38,7 +39,7 @@ func TestSubWaitsForWhatADeadReaderHolds(t *testing.T) {
 }
 
 func TestSubNamesWhoHoldsTheRest(t *testing.T) {
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("one\ntwo\n", "pub orders")
 	s.ok("", "subscription create orders/mail --session-timeout 3s")
@@ -71,7 +72,7 @@ func TestSubNamesWhoHoldsTheRest(t *testing.T) {
 // Messages that cannot be had now are no success: a script would take them for read.
 func TestSubSaysWhatItCannotRead(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("", "topic create dead --replicas 1")
 	s.ok("bad\ngood\n", "pub orders")
@@ -126,7 +127,7 @@ func lateLeader(t *testing.T, node string) (address string) {
 // Where a partition ends is not known while it has no leader: its first message is not the last.
 func TestSubReadsWhatGetsALeader(t *testing.T) {
 	t.Parallel()
-	node := startTestCluster(t, 1, "").nodes[0].URL()
+	node := startTestCluster(t, 1, "").Nodes[0].URL()
 	s := shell{t, node}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("one\ntwo\nthree\n", "pub orders")
@@ -149,7 +150,7 @@ func (c *cancelling) Write(b []byte) (int, error) {
 // Who asked for all that there is, and was stopped before it came, must not take it for read.
 func TestSubThatIsInterruptedFails(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("one\n", "pub orders")
 	s.ok("", "subscription create orders/mail --session-timeout 10m")
@@ -158,7 +159,7 @@ func TestSubThatIsInterruptedFails(t *testing.T) {
 	defer stop()
 	out, errs := new(bytes.Buffer), &cancelling{stop: stop} // what it writes is that it waits for the other
 	code := run(ctx, []string{"sub", "orders/mail", "--wait", "200ms", "--server", s.server},
-		&stdio{strings.NewReader(""), out, errs})
+		&cli.Stdio{In: strings.NewReader(""), Out: out, Err: errs})
 	if code != 1 || !strings.Contains(errs.String(), "interrupted") {
 		t.Errorf("exit code %d: %s%s", code, out, errs)
 	}

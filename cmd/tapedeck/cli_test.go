@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -12,10 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/types/known/durationpb"
-
-	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 )
 
 // shell runs commands the way main does.
@@ -31,7 +27,7 @@ func (s shell) run(in string, args ...string) (out string, code int) {
 	defer cancel()
 	var stdout, stderr bytes.Buffer
 	args = append(args, "--server", s.server)
-	code = run(ctx, args, &stdio{strings.NewReader(in), &stdout, &stderr})
+	code = run(ctx, args, &cli.Stdio{In: strings.NewReader(in), Out: &stdout, Err: &stderr})
 	return stdout.String() + stderr.String(), code
 }
 
@@ -77,7 +73,7 @@ func lines(out string) map[string]bool {
 
 func TestCommandsOfAPersonsFirstHour(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 3, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 3, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --partitions 2", "topic orders: 2 partitions")
 	s.ok("", "topic create orders --partitions 2")
 	s.ok("", "topic list", "orders", "7d")
@@ -119,7 +115,7 @@ func TestCommandsOfAPersonsFirstHour(t *testing.T) {
 
 func TestJSONIsForScripts(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1 --json", `"mapVersion"`)
 	out := s.ok("one\n", "pub orders --key k --attribute a=b --json")
 	if out != `{"partition":0,"offset":0}`+"\n" {
@@ -127,9 +123,9 @@ func TestJSONIsForScripts(t *testing.T) {
 	}
 	s.ok("\xff\xfe\n", "pub orders --partition 0 --compression zstd")
 	out = s.ok("", "fetch orders --json --max 5")
-	var got []messageLine
+	var got []cli.MessageLine
 	for l := range strings.Lines(out) {
-		var m messageLine
+		var m cli.MessageLine
 		if err := json.Unmarshal([]byte(l), &m); err != nil {
 			t.Fatalf("%s: %v", l, err)
 		}
@@ -154,7 +150,7 @@ func TestJSONIsForScripts(t *testing.T) {
 
 func TestFollowPrintsWhatComes(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 3, "").nodes[2].URL()}
+	s := shell{t, startTestCluster(t, 3, "").Nodes[2].URL()}
 	s.ok("", "topic create orders")
 	s.ok("", "subscription create orders/mail")
 	done := make(chan string, 1)
@@ -180,7 +176,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 	nobody.fails("pub orders --timeout 1s", "tapedeck dev")
 	(shell{t, "ftp://x"}).fails("topic list", "--server", "http://host:port")
 
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.fails("topic create orders", "replicas")
 	s.fails("topic create Orders --replicas 1", "a-z 0-9")
 	s.ok("", "topic create orders --replicas 1")
@@ -199,90 +195,18 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 	}
 }
 
-func TestDurationsAreWrittenAsFlagsTakeThem(t *testing.T) {
-	for text, d := range map[string]time.Duration{
-		"0s": 0, "250ms": 250 * time.Millisecond, "30s": 30 * time.Second, "1m": time.Minute, "1m30s": 90 * time.Second,
-		"10m": 10 * time.Minute, "1h": time.Hour, "1h0m5s": time.Hour + 5*time.Second, "1d": 24 * time.Hour,
-		"7d": 7 * 24 * time.Hour, "6d23h": 7*24*time.Hour - time.Hour, "2d1h": 49 * time.Hour,
-	} {
-		if got := ago(durationpb.New(d)); got != text {
-			t.Errorf("%v is written as %s", d, got)
-		}
-		if back, err := input.ParseDuration(text); err != nil || back != d {
-			t.Errorf("%s is read as %v, %v", text, back, err)
-		}
-	}
-	if got := ago(durationpb.New(24*time.Hour - time.Millisecond)); got != "1d" {
-		t.Errorf("nearly a day is written as %s", got)
-	}
-}
-
-func TestTheClusterTellsLostLeadersFromThoseNeverAskedFor(t *testing.T) {
-	group := func(leader string, nodes ...string) *tapedeckv1.GroupInfo {
-		g := &tapedeckv1.GroupInfo{Leader: leader}
-		for _, n := range nodes {
-			g.Replicas = append(g.Replicas, &tapedeckv1.ReplicaInfo{Node: n})
-		}
-		return g
-	}
-	var out bytes.Buffer
-	if err := new(clusterStatusCmd).show(newPrinter(&out, false), &tapedeckv1.GetClusterResponse{
-		Self:   "n1",
-		Groups: []*tapedeckv1.GroupInfo{group("n2", "n1", "n2"), group("", "n1", "n2"), group("", "n2"), group("", "n3")},
-	}); err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{"without a known leader  1\n", "leader not looked up  2\n"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("no %q in %s", want, out.String())
-		}
-	}
-}
-
-func TestReadableKeepsTerminalsSafe(t *testing.T) {
-	for in, want := range map[string]string{
-		"plain é": "plain é", "tab\there": "tab\there", "\x1b[2J": `"\x1b[2J"`, "\xff": `"\xff"`, "": "",
-		"\u009b2J": `"\u009b2J"`,
-	} {
-		if got := readable([]byte(in)); got != want {
-			t.Errorf("%q is shown as %q, not %q", in, got, want)
-		}
-	}
-	var out strings.Builder
-	p := newPrinter(&out, false)
-	p.facts("reason", "\x1b[2J")
-	if err := p.table("A B", [][]any{{"\x1b[2J", "in\ttwo"}}); err != nil {
-		t.Fatal(err)
-	}
-	if want := "reason  \"\\x1b[2J\"\nA          B\n\"\\x1b[2J\"  \"in\\ttwo\"\n"; out.String() != want {
-		t.Errorf("%q, not %q", out.String(), want)
-	}
-}
-
 // Whoever publishes without a majority learns more than that the time is over.
 func TestPublishingWithoutAMajoritySaysWhatIsMissing(t *testing.T) {
 	c := startTestCluster(t, 3, "")
-	s := shell{t, c.nodes[0].URL()}
+	s := shell{t, c.Nodes[0].URL()}
 	s.ok("", "topic create orders")
-	c.kill(c.nodes[1])
-	c.kill(c.nodes[2])
+	c.Kill(c.Nodes[1])
+	c.Kill(c.Nodes[2])
 	out, code := s.run("lamp\n", "pub", "orders", "--timeout", "300ms")
 	// Which of these it is depends on what the node has noticed by then.
 	said := slices.ContainsFunc([]string{"NO_LEADER", "may have no quorum", "UNKNOWN_OUTCOME"},
 		func(part string) bool { return strings.Contains(out, part) })
 	if code != 1 || !said || !strings.Contains(out, "tapedeck cluster status") {
 		t.Errorf("exit code %d: %s", code, out)
-	}
-}
-
-func TestAPayloadKeepsItsCarriageReturn(t *testing.T) {
-	lines := bufio.NewScanner(strings.NewReader("one\r\n\ntwo\r"))
-	lines.Split(splitLines)
-	var got []string
-	for lines.Scan() {
-		got = append(got, lines.Text())
-	}
-	if want := []string{"one\r", "", "two\r"}; !slices.Equal(got, want) {
-		t.Errorf("%q; want %q", got, want)
 	}
 }

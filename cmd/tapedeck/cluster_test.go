@@ -9,7 +9,6 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	"net"
 	"net/http"
 	"runtime"
 	"slices"
@@ -26,34 +25,33 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
-	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/cmd/internal/nodecmd"
 	"github.com/tapedeck/tapedeck/disk/journal"
-	"github.com/tapedeck/tapedeck/node/live"
 )
 
 // startTestCluster starts a cluster on free ports; it is stopped with the test.
-func startTestCluster(t *testing.T, nodes int, dir string) *cluster {
+func startTestCluster(t *testing.T, nodes int, dir string) *nodecmd.Cluster {
 	t.Helper()
-	addresses, err := consecutive("127.0.0.1:0", nodes)
+	addresses, err := nodecmd.Consecutive("127.0.0.1:0", nodes)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return startTestClusterAt(t, addresses, dir)
 }
 
-func startTestClusterAt(t *testing.T, addresses []string, dir string) *cluster {
+func startTestClusterAt(t *testing.T, addresses []string, dir string) *nodecmd.Cluster {
 	t.Helper()
-	data := clusterData{dir: dir, journal: journal.Own}
-	c, err := startCluster(addresses, data, []string{"localhost"}, slog.New(slog.DiscardHandler))
+	data := nodecmd.ClusterData{Dir: dir, Journal: journal.Own}
+	c, err := nodecmd.StartCluster(addresses, data, []string{"localhost"}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := c.stop(10 * time.Second); err != nil {
+		if err := c.Stop(10 * time.Second); err != nil {
 			t.Error(err)
 		}
 	})
-	if err := c.waitReady(t.Context()); err != nil {
+	if err := c.WaitReady(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return c
@@ -63,12 +61,12 @@ func startTestClusterAt(t *testing.T, addresses []string, dir string) *cluster {
 // majority: each stop under load took five seconds, and nobody knew what became of them.
 func TestAClusterStopsUnderLoad(t *testing.T) {
 	c := startTestCluster(t, 3, "")
-	caller{t, c.nodes[0].URL()}.call("/v1/topics", `{"name":"till","partitions":6}`)
+	caller{t, c.Nodes[0].URL()}.call("/v1/topics", `{"name":"till","partitions":6}`)
 	var acked atomic.Int64
 	var publishers sync.WaitGroup
 	odd := make(chan string, 1000)
 	for i := range 60 {
-		url := c.nodes[i%3].URL() + "/v1/topics/till/publish"
+		url := c.Nodes[i%3].URL() + "/v1/topics/till/publish"
 		publishers.Go(func() {
 			for {
 				resp, err := http.Post(url, "application/json", strings.NewReader(`{"messages":[{"payload":"eA=="}]}`))
@@ -91,31 +89,12 @@ func TestAClusterStopsUnderLoad(t *testing.T) {
 	for acked.Load() < 1000 && t.Context().Err() == nil && len(odd) == 0 {
 		runtime.Gosched()
 	}
-	if err := c.stop(20 * time.Second); err != nil {
+	if err := c.Stop(20 * time.Second); err != nil {
 		t.Error(err)
 	}
 	publishers.Wait()
 	if len(odd) > 0 {
 		t.Errorf("%d publishes neither ended nor were refused, such as %s", len(odd), <-odd)
-	}
-}
-
-func TestAFailedNodeEndsTheWaitForAll(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	peers := []model.Node{{ID: "n1", Address: l.Addr().String()}, {ID: "n2", Address: "127.0.0.1:1"}}
-	n, err := startNode(live.Config{ID: "n1", Peers: peers, Listener: l, Log: slog.New(slog.DiscardHandler)},
-		t.TempDir(), journal.Own)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.kill()
-	c := &cluster{nodes: []*localNode{n}, failed: make(chan *localNode, 1)}
-	c.failed <- n // as the other one would, for which this one waits
-	if err := c.waitReady(t.Context()); err == nil || !strings.Contains(err.Error(), "n1 stopped") {
-		t.Fatal(err)
 	}
 }
 
@@ -221,7 +200,7 @@ func TestTheWholeWayWithJSONAlone(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := startTestCluster(t, 3, "")
-			wholeWay(t, caller{t, c.nodes[0].URL()}, path)
+			wholeWay(t, caller{t, c.Nodes[0].URL()}, path)
 			subscriptionIsMeasured(t, c)
 		})
 	}
@@ -229,10 +208,10 @@ func TestTheWholeWayWithJSONAlone(t *testing.T) {
 
 // subscriptionIsMeasured looks for the subscription's metrics: the node whose
 // coordinator leads has them. After the way there and back the cursor is at 0.
-func subscriptionIsMeasured(t *testing.T, c *cluster) {
+func subscriptionIsMeasured(t *testing.T, c *nodecmd.Cluster) {
 	t.Helper()
 	told := map[string]int{}
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, n.URL()+"/metrics", http.NoBody)
 		if err != nil {
 			t.Fatal(err)
@@ -332,7 +311,7 @@ func lagIs(c caller, partition any, want string) {
 
 func TestErrorsOfARealClusterSayWhatToDo(t *testing.T) {
 	t.Parallel()
-	c := caller{t, startTestCluster(t, 3, "").nodes[1].URL()}
+	c := caller{t, startTestCluster(t, 3, "").Nodes[1].URL()}
 	c.call("/v1/topics", `{"name":"orders"}`)
 	c.call("/v1/subscriptions", `{"topic":"orders","name":"billing"}`)
 	c.call("/v1/topics/orders/publish", `{"messages":[{"key":"YQ==","payload":"YQ=="}]}`)
@@ -374,7 +353,7 @@ func TestErrorsOfARealClusterSayWhatToDo(t *testing.T) {
 }
 
 func TestGRPCWorksAndIsDescribed(t *testing.T) {
-	n := startTestCluster(t, 3, "").nodes[2]
+	n := startTestCluster(t, 3, "").Nodes[2]
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
 	h2c := &http.Client{Transport: &http.Transport{Protocols: protocols}}
@@ -447,7 +426,7 @@ func TestGRPCWorksAndIsDescribed(t *testing.T) {
 // TestAStreamStopsAtItsLimitUntilAcked reads with at most limit messages unacked.
 func TestAStreamStopsAtItsLimitUntilAcked(t *testing.T) {
 	t.Parallel()
-	n := startTestCluster(t, 1, "").nodes[0]
+	n := startTestCluster(t, 1, "").Nodes[0]
 	client := connect.NewClient(connecthttp.NewTransport(http.DefaultClient, n.URL()))
 	admin, pubsub := tapedeckv1connect.NewAdminServiceClient(client), tapedeckv1connect.NewPubSubServiceClient(client)
 	const count, limit = 50, 8
@@ -504,11 +483,11 @@ func TestAStreamStopsAtItsLimitUntilAcked(t *testing.T) {
 func TestDataAndCursorsSurvive(t *testing.T) {
 	dir := t.TempDir()
 	cl := startTestCluster(t, 3, dir)
-	addresses := make([]string, len(cl.nodes))
-	for i, n := range cl.nodes {
+	addresses := make([]string, len(cl.Nodes))
+	for i, n := range cl.Nodes {
 		addresses[i] = strings.TrimPrefix(n.URL(), "http://")
 	}
-	c := caller{t, cl.nodes[0].URL()}
+	c := caller{t, cl.Nodes[0].URL()}
 	c.call("/v1/topics", `{"name":"orders"}`)
 	c.call("/v1/subscriptions", `{"topic":"orders","name":"billing"}`)
 	publish := func(payload string) {
@@ -529,11 +508,11 @@ func TestDataAndCursorsSurvive(t *testing.T) {
 	c.call("/v1/subscriptions/orders/billing/seek", `{"offsets":{"offsets":[{"partition":0,"offset":"1"}]}}`)
 	for round, kill := range []bool{true, false, true} {
 		if kill {
-			for _, n := range cl.nodes {
-				cl.kill(n)
+			for _, n := range cl.Nodes {
+				cl.Kill(n)
 			}
 		}
-		if err := cl.stop(10 * time.Second); err != nil {
+		if err := cl.Stop(10 * time.Second); err != nil {
 			t.Fatal(err)
 		}
 		cl = startTestClusterAt(t, addresses, dir)

@@ -86,7 +86,7 @@ func TestDocumentedSessions(t *testing.T) {
 	} {
 		t.Run(doc.file, func(t *testing.T) {
 			all := steps(t, doc.file, doc.heading)
-			server := startTestCluster(t, 3, "").nodes[0].URL()
+			server := startTestCluster(t, 3, "").Nodes[0].URL()
 			text := script(all, server)
 			if strings.Count(text, server) != 1 {
 				t.Fatalf("the commands name %s %d times", documented, strings.Count(text, server))
@@ -120,7 +120,7 @@ func TestGoClientExample(t *testing.T) {
 	}
 	_, text, _ := strings.Cut(string(raw), "```go\n")
 	text, _, _ = strings.Cut(text, "```\n")
-	s := shell{t, startTestCluster(t, 3, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 3, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --partitions 4")
 	s.ok("ada:lamp\n", "pub orders --key-separator :")
 	s.ok("", "subscription create orders/mail")

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 )
 
 const v1Directories = "../../tools/fixtures/testdata/v1/directories/"
@@ -35,7 +37,7 @@ func export(t *testing.T, wantCode int, dir string, flags ...string) (stdout, st
 	}
 	before := state()
 	var out, errs strings.Builder
-	code := run(t.Context(), append([]string{"export", "--data", dir}, flags...), &stdio{nil, &out, &errs})
+	code := run(t.Context(), append([]string{"export", "--data", dir}, flags...), &cli.Stdio{Out: &out, Err: &errs})
 	if unchanged := slices.Equal(before, state()); code != wantCode || !unchanged {
 		t.Fatalf("exit code %d, directory unchanged: %t\n%s", code, unchanged, &errs)
 	}
@@ -54,12 +56,15 @@ type recordedMessage struct {
 func parseExport(t *testing.T, text string) map[string][]recordedMessage {
 	all := map[string][]recordedMessage{}
 	for line := range strings.Lines(text) {
-		var l exportLine
+		var l struct {
+			Topic string
+			cli.MessageLine
+		}
 		if err := json.Unmarshal([]byte(line), &l); err != nil {
 			t.Fatal(err)
 		}
-		m := recordedMessage{l.Offset, string(bytesOf(l.Key, l.KeyBase64)),
-			fmt.Sprintf("%x", sha256.Sum256(bytesOf(l.Payload, l.PayloadBase64))), l.Attributes, 0, l.AppendTime.UnixNano()}
+		m := recordedMessage{l.Offset, string(cli.BytesOf(l.Key, l.KeyBase64)),
+			fmt.Sprintf("%x", sha256.Sum256(cli.BytesOf(l.Payload, l.PayloadBase64))), l.Attributes, 0, l.AppendTime.UnixNano()}
 		if l.EventTime != nil {
 			m.EventTime = l.EventTime.UnixNano()
 		}
@@ -119,21 +124,21 @@ func expectText(t *testing.T, text, want string) {
 func TestExportRoundTripThroughTheJournal(t *testing.T) {
 	dir := t.TempDir()
 	c := startTestCluster(t, 1, dir)
-	s := shell{t, c.nodes[0].URL()}
+	s := shell{t, c.Nodes[0].URL()}
 	s.ok("", "topic create a --replicas 1")
 	s.ok(`{"keyBase64":"/w==","payloadBase64":"AP8K","attributes":{"ü":"<\n"},"eventTime":"2020-01-01T00:00:00.000000001Z"}
 		{"payload":""}`, "pub a --format jsonl")
 	published := s.ok("", "fetch a --json")
 	_, report := tapedeck(t, "", "export", "--data", dir+"/n1")
 	expectText(t, report, "is in use")
-	c.kill(c.nodes[0])
+	c.Kill(c.Nodes[0])
 	if err := os.RemoveAll(dir + "/n1/segments"); err != nil {
 		t.Fatal(err)
 	}
 	export(t, 1, dir+"/n1", "--topic", "b")
 	out, _ := export(t, 0, dir+"/n1", "--topic", "a")
 
-	s = shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s = shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create b --replicas 1")
 	s.ok(out, "pub b --format jsonl", "published 2 messages")
 	got := parseExport(t, s.ok("", "fetch b --json"))["/0"]

@@ -15,8 +15,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/cmd/internal/datadir"
+	"github.com/tapedeck/tapedeck/cmd/internal/nodecmd"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/journal"
+	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/node/live"
 )
 
@@ -29,12 +33,12 @@ type restartable struct {
 	self    model.Node
 }
 
-func (r *restartable) start() (*localNode, error) {
+func (r *restartable) start() (*nodecmd.LocalNode, error) {
 	l, err := net.Listen("tcp", r.self.Address)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	n, err := startNode(live.Config{ID: r.self.ID, Peers: r.peers, Listener: l,
+	n, err := nodecmd.StartNode(live.Config{ID: r.self.ID, Peers: r.peers, Listener: l,
 		Log: slog.New(slog.DiscardHandler)}, r.dir, cmp.Or(r.journal, journal.Own))
 	if err != nil {
 		_ = l.Close()
@@ -61,7 +65,7 @@ func (r *restartable) serve() string {
 	var errs bytes.Buffer
 	exit := make(chan int, 1)
 	go func() {
-		code := run(ctx, r.command(r.dir), &stdio{strings.NewReader(""), out, &errs})
+		code := run(ctx, r.command(r.dir), &cli.Stdio{In: strings.NewReader(""), Out: out, Err: &errs})
 		_ = out.Close()
 		exit <- code
 	}()
@@ -82,15 +86,15 @@ func (r *restartable) serve() string {
 }
 
 // lastOf takes a node of a cluster down and says how to start it again.
-func lastOf(t *testing.T, c *cluster, dir string) *restartable {
+func lastOf(t *testing.T, c *nodecmd.Cluster, dir string) *restartable {
 	t.Helper()
 	r := &restartable{t: t}
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		r.self = model.Node{ID: n.ID(), Address: strings.TrimPrefix(n.URL(), "http://")}
 		r.peers = append(r.peers, r.self)
 	}
 	r.dir = filepath.Join(dir, string(r.self.ID))
-	c.kill(c.nodes[len(c.nodes)-1])
+	c.Kill(c.Nodes[len(c.Nodes)-1])
 	return r
 }
 
@@ -116,14 +120,14 @@ func journalFile(t *testing.T, dir string) string {
 func tapedeck(t *testing.T, in string, args ...string) (code int, out string) {
 	t.Helper()
 	var b bytes.Buffer
-	code = run(t.Context(), args, &stdio{strings.NewReader(in), &b, &b})
+	code = run(t.Context(), args, &cli.Stdio{In: strings.NewReader(in), Out: &b, Err: &b})
 	return code, b.String()
 }
 
 func TestADamagedFolderExplainsItselfAndIsRebuilt(t *testing.T) {
 	dir := t.TempDir()
 	c := startTestCluster(t, 3, dir)
-	call := caller{t, c.nodes[0].URL()}
+	call := caller{t, c.Nodes[0].URL()}
 	call.call("/v1/topics", `{"name":"orders","partitions":1}`)
 	for range 5 {
 		call.call("/v1/topics/orders/publish", `{"topic":"orders","messages":[{"payload":"dg=="}]}`)
@@ -189,7 +193,7 @@ func asideIsNoNodes(t *testing.T, n *restartable) {
 			t.Errorf("%v after the rebuild: exit code %d, %s", command, code, said)
 		}
 	}
-	if nodes := nodeFolders(n.dir); len(nodes) > 0 {
+	if nodes := datadir.NodeFolders(n.dir); len(nodes) > 0 {
 		t.Errorf("%v are taken for folders of nodes", nodes)
 	}
 }
@@ -292,7 +296,7 @@ func TestAWSFilesStayInTheDataDirectory(t *testing.T) {
 	if err := os.MkdirAll(aws, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := fitForNode(filepath.Dir(aws)); err != nil {
+	if err := datadir.FitForNode(filepath.Dir(aws)); err != nil {
 		t.Error(err)
 	}
 	n := lastOf(t, startTestCluster(t, 1, dir), dir)
@@ -310,7 +314,7 @@ func TestAWSFilesStayInTheDataDirectory(t *testing.T) {
 func TestEitherJournalEngineGoesOnWithTheOthersFolder(t *testing.T) {
 	dir := t.TempDir()
 	c := startTestCluster(t, 1, dir)
-	caller{t, c.nodes[0].URL()}.call("/v1/topics", `{"name":"orders","partitions":1,"replicas":1}`)
+	caller{t, c.Nodes[0].URL()}.call("/v1/topics", `{"name":"orders","partitions":1,"replicas":1}`)
 	n := lastOf(t, c, dir)
 	for i, engine := range []string{journal.Tidwall, journal.Own, journal.Tidwall, journal.Own} {
 		n.journal = engine
@@ -328,8 +332,8 @@ func TestEitherJournalEngineGoesOnWithTheOthersFolder(t *testing.T) {
 			t.Fatalf("start %d with %s: fetched %v", i, engine, got)
 		}
 		if i%2 == 0 {
-			node.kill()
-		} else if err := node.shutdown(t.Context()); err != nil {
+			node.Kill()
+		} else if err := node.Shutdown(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -339,5 +343,19 @@ func TestEitherJournalEngineGoesOnWithTheOthersFolder(t *testing.T) {
 	n.journal = "nonsense"
 	if _, err := n.start(); err == nil || !strings.Contains(err.Error(), "choose own or tidwall") {
 		t.Fatalf("an engine that does not exist: %v", err)
+	}
+}
+
+// A file system that is damaged may show a file as long as it likes: no memory is
+// taken for it before the file says the same.
+func TestAFileOfAbsurdLengthIsRefused(t *testing.T) {
+	dir := t.TempDir()
+	n := lastOf(t, startTestCluster(t, 1, dir), dir)
+	if err := os.Truncate(filepath.Join(n.dir, node.IdentityFile), 1<<40); err != nil {
+		t.Skipf("no such file can be made here: %v", err)
+	}
+	if code, said := tapedeck(t, "", "verify", "--data", n.dir); code != 1 || !strings.Contains(said,
+		"length in its header") {
+		t.Fatalf("%d %s", code, said)
 	}
 }

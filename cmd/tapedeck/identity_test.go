@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -12,6 +13,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/nodecmd"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/journal"
 	"github.com/tapedeck/tapedeck/node/live"
@@ -37,13 +39,13 @@ func startAdvertising(t *testing.T, advertised []string) string {
 		peers = append(peers, model.Node{ID: model.NodeID(fmt.Sprint("n", i+1)), Address: listeners[i].Addr().String()})
 	}
 	for i, peer := range peers {
-		n, err := startNode(live.Config{
+		n, err := nodecmd.StartNode(live.Config{
 			ID: peer.ID, Peers: peers, Listener: listeners[i], Advertise: advertised[i], Log: slog.New(slog.DiscardHandler),
 		}, t.TempDir(), journal.Own)
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(n.kill)
+		t.Cleanup(n.Kill)
 	}
 	return peers[0].Address
 }
@@ -129,7 +131,7 @@ func checkClientRejectsReplacement(t *testing.T, cfg client.Config, replace func
 		failures["stream"] = err
 	}
 	for _, call := range []string{"publish", "admin call", "stream"} {
-		if !hasReason(failures[call], client.ReasonWrongCluster) {
+		if e, ok := errors.AsType[*client.Error](failures[call]); !ok || e.Reason != client.ReasonWrongCluster {
 			t.Errorf("%s: got %v, want WRONG_CLUSTER", call, failures[call])
 		}
 	}

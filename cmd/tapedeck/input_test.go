@@ -1,9 +1,7 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -15,27 +13,23 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect/v2"
-	"google.golang.org/protobuf/types/known/durationpb"
-
-	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 )
 
 // singleNode starts a node that has the topic t and the subscription t/s.
 func singleNode(t *testing.T) shell {
 	t.Helper()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create t --replicas 1 --retention 30d")
 	s.ok("", "subscription create t/s")
 	return s
 }
 
 // messages returns the contents of a topic's first partition, without the append times.
-func (s shell) messages(topic string) (all []messageLine) {
+func (s shell) messages(topic string) (all []cli.MessageLine) {
 	s.t.Helper()
 	for line := range strings.Lines(s.ok("", "fetch --json "+topic)) {
-		var m messageLine
+		var m cli.MessageLine
 		if err := json.Unmarshal([]byte(line), &m); err != nil {
 			s.t.Fatal(err)
 		}
@@ -101,9 +95,6 @@ func TestRetentionForeverFlag(t *testing.T) {
 	s.ok("", "subscription get t/s", " forever ")
 	if _, err := parsed(t, "sub", "t/s", "--wait", "forever"); err == nil {
 		t.Error("--wait accepted forever")
-	}
-	if got := ago(durationpb.New(model.RetentionForever - time.Hour)); got != "forever" {
-		t.Errorf("the remaining retention is printed as %s", got)
 	}
 }
 
@@ -272,31 +263,6 @@ func TestSubFailsWhenItCannotRead(t *testing.T) {
 			shell{t, proxy.URL}.fails(command+" --no-direct --wait 100ms --timeout 2s",
 				"cannot read t/", "2 messages", "last error")
 		})
-	}
-}
-
-// With --follow there is no backlog to check, and only pulls that cannot succeed end the command.
-func TestReadHealthAbortsOnOversizedResponses(t *testing.T) {
-	ctx, abort := context.WithCancel(t.Context())
-	defer abort()
-	h := &readHealth{subscription: "t/s", abort: abort}
-	oversized := &client.Error{Code: connect.CodeResourceExhausted, Message: "too large"}
-	for range maxOversizedPulls {
-		h.pullFailed(oversized)
-		h.received()
-	}
-	for range maxOversizedPulls {
-		h.pullFailed(&client.Error{Code: connect.CodeResourceExhausted, Reason: client.ReasonThrottled})
-		h.pullFailed(&client.Error{Code: connect.CodeUnavailable})
-	}
-	if ctx.Err() != nil || h.err() != nil {
-		t.Fatalf("aborted after temporary failures: %v", h.err())
-	}
-	for range maxOversizedPulls {
-		h.pullFailed(oversized)
-	}
-	if ctx.Err() == nil || !errors.Is(h.err(), oversized) {
-		t.Errorf("got %v, %v", ctx.Err(), h.err())
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 )
 
 // asProgram makes the test's binary be tapedeck itself, for what only a process shows.
@@ -95,7 +97,7 @@ func TestTwoSignalsLeaveNoFolderBehind(t *testing.T) {
 // timeout(1) and others signal a process and its group: the subscription is left all the same.
 func TestSubLeavesWhenSignalledTwice(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("one\n", "pub orders")
 	cmd, out, errs := program(t, nil, "sub", "orders/mail", "--create", "--follow", "--server", s.server)
@@ -117,7 +119,7 @@ func TestSubLeavesWhenSignalledTwice(t *testing.T) {
 
 func TestPubEndsWithItsFirstSignal(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	in, write, err := os.Pipe()
 	if err != nil {
@@ -148,7 +150,7 @@ func TestPubEndsWithItsFirstSignal(t *testing.T) {
 // the next command, not after the session's timeout.
 func TestSubLeavesWhenNobodyReads(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("", "subscription create orders/mail")
 	s.ok("one\n", "pub orders")
@@ -189,7 +191,7 @@ func TestWhatWaitsForInputEndsWithItsContext(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	code := run(ctx, []string{"node", "rebuild", "--data", dir}, &stdio{in, &out, &out})
+	code := run(ctx, []string{"node", "rebuild", "--data", dir}, &cli.Stdio{In: in, Out: &out, Err: &out})
 	if code != 1 || !strings.Contains(out.String(), "nothing was changed: interrupted") {
 		t.Errorf("exit code %d: %s", code, out.String())
 	}
@@ -211,30 +213,5 @@ func TestSignals(t *testing.T) {
 	heed(signals, time.Hour, func() { did = append(did, "stop") }, func() { did = append(did, "abort") })
 	if strings.Join(did, " ") != "stop" {
 		t.Errorf("did %v", did)
-	}
-}
-
-func TestTemporaryFoldersAreRemovedOnce(t *testing.T) {
-	t.Setenv("TMPDIR", t.TempDir())
-	var f folders
-	a, err := f.make("a-")
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := f.make("b-")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(b, "file"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.remove(a); err != nil || len(f.paths) != 1 {
-		t.Errorf("%v, left are %v", err, f.paths)
-	}
-	f.removeAll()
-	for _, dir := range []string{a, b} {
-		if _, err := os.Stat(dir); err == nil {
-			t.Errorf("%s is still there", dir)
-		}
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"os/signal"
@@ -20,8 +19,12 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/cmd/internal/clientcmd"
 	"github.com/tapedeck/tapedeck/cmd/internal/completion"
+	"github.com/tapedeck/tapedeck/cmd/internal/datadir"
 	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/cmd/internal/nodecmd"
 	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/internal/errtext"
 	"github.com/tapedeck/tapedeck/node/live/timers"
@@ -32,29 +35,20 @@ import (
 type root struct {
 	Config kong.ConfigFlag `help:"YAML file that sets default values for flags." placeholder:"FILE"`
 
-	Serve  serveCmd  `cmd:"" help:"Run one node of a cluster."`
-	Dev    devCmd    `cmd:"" help:"Run a local development cluster in one process."`
-	Verify verifyCmd `cmd:"" help:"Check a stopped node's data directory for corruption."`
-	Export exportCmd `cmd:"" help:"Print the messages in a stopped node's data directory, for pub --format jsonl."`
-	Demo   demoCmd   `cmd:"" help:"Demonstrate publish, pull, ack, replay and failover on a temporary cluster."`
+	Serve  nodecmd.ServeCmd  `cmd:"" help:"Run one node of a cluster."`
+	Dev    nodecmd.DevCmd    `cmd:"" help:"Run a local development cluster in one process."`
+	Verify datadir.VerifyCmd `cmd:"" help:"Check a stopped node's data directory for corruption."`
+	Export nodecmd.ExportCmd `cmd:"" help:"Print the messages in a stopped node's data directory, for pub --format jsonl."`
+	Demo   nodecmd.DemoCmd   `cmd:"" help:"Demonstrate publish, pull, ack, replay and failover on a temporary cluster."`
 
-	Certs certsCommands `cmd:"" help:"Create TLS certificates."`
+	Certs nodecmd.CertsCommands `cmd:"" help:"Create TLS certificates."`
 
-	clientCommands
+	clientcmd.Commands
 
 	Help       helpCmd            `cmd:"" help:"List all commands, or show the flags of one command."`
 	Completion completion.Command `cmd:"" help:"Print a shell completion script."`
 	Version    versionCmd         `cmd:"" help:"Print the version."`
 }
-
-// stdio is what a command reads and writes, so that tests can take its place.
-type stdio struct {
-	In       io.Reader
-	Out, Err io.Writer
-}
-
-// notef prints a line to standard error, where it does not disturb scripts.
-func (s *stdio) notef(format string, args ...any) { fmt.Fprintf(s.Err, format+"\n", args...) }
 
 // wakesOften says of a command line that it runs nodes, or a load.
 func wakesOften(args []string) bool {
@@ -73,11 +67,11 @@ func main() {
 	}
 	signal.Ignore(syscall.SIGPIPE) // a write fails instead, and what must be ended first is
 	go heed(signals, sameSignal, stop, func() {
-		temporary.removeAll()
+		nodecmd.RemoveTemporary()
 		os.Exit(1)
 	})
 	stdout, stderr := progress.Streams()
-	os.Exit(run(ctx, os.Args[1:], &stdio{os.Stdin, stdout, stderr}))
+	os.Exit(run(ctx, os.Args[1:], &cli.Stdio{In: os.Stdin, Out: stdout, Err: stderr}))
 }
 
 // parserOptions are the command line's, but for where it writes and exits.
@@ -88,7 +82,7 @@ func parserOptions() []kong.Option {
 		kong.DefaultEnvars("TAPEDECK"),
 		kong.Configuration(yamlResolver),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
-		kong.PostBuild(expandHelp),
+		kong.PostBuild(cli.ExpandHelp),
 	)
 }
 
@@ -104,7 +98,7 @@ func nobodyReads(err error) bool {
 
 // run parses args, runs the command and returns the exit code: 0 done, 1 failed,
 // 2 not understood.
-func run(ctx context.Context, args []string, std *stdio) int {
+func run(ctx context.Context, args []string, std *cli.Stdio) int {
 	var r root
 	if len(args) == 0 {
 		fmt.Fprint(std.Out, firstSteps)
@@ -139,7 +133,7 @@ func run(ctx context.Context, args []string, std *stdio) int {
 			return exitNobodyReads
 		}
 		if ctx.Err() != nil && errors.Is(err, context.Canceled) {
-			err = errInterrupted
+			err = cli.ErrInterrupted
 		}
 		fmt.Fprintln(std.Err, "tapedeck:", errtext.Escape(err.Error(), "\n\t"))
 		return 1

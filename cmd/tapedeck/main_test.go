@@ -13,6 +13,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -156,7 +157,7 @@ func TestWhatCannotWorkFailsWithItsReason(t *testing.T) {
 			2, "HOST:PORT"},
 	} {
 		var out, errs bytes.Buffer
-		exit := run(t.Context(), c.args, &stdio{strings.NewReader(""), &out, &errs})
+		exit := run(t.Context(), c.args, &cli.Stdio{In: strings.NewReader(""), Out: &out, Err: &errs})
 		if exit != c.exit || !strings.Contains(errs.String(), c.says) {
 			t.Errorf("%v: exit %d, %q; want %d and %q", c.args, exit, errs.String(), c.exit, c.says)
 		}
@@ -171,7 +172,7 @@ func TestDevSaysReadyForEachNodeAndEndsWithItsContext(t *testing.T) {
 	exit := make(chan int, 1)
 	go func() {
 		args := []string{"dev", "--nodes", "3", "--listen", "127.0.0.1:0"}
-		exit <- run(ctx, args, &stdio{strings.NewReader(""), out, &errs})
+		exit <- run(ctx, args, &cli.Stdio{In: strings.NewReader(""), Out: out, Err: &errs})
 		_ = out.Close()
 	}()
 	lines := bufio.NewScanner(in)
@@ -198,7 +199,7 @@ func TestDevGoesOnWithoutANodeThatWasRemoved(t *testing.T) {
 	in, out := io.Pipe()
 	var errs bytes.Buffer
 	exit := make(chan int, 1)
-	go func() { exit <- run(ctx, args, &stdio{strings.NewReader(""), out, &errs}) }()
+	go func() { exit <- run(ctx, args, &cli.Stdio{In: strings.NewReader(""), Out: out, Err: &errs}) }()
 	lines, urls := bufio.NewScanner(in), []string{}
 	for len(urls) < 4 && lines.Scan() {
 		urls = append(urls, strings.TrimPrefix(lines.Text(), "ready "))
@@ -216,7 +217,7 @@ func TestDevGoesOnWithoutANodeThatWasRemoved(t *testing.T) {
 		t.Errorf("exit code %d: %s", got, errs.String())
 	}
 	errs.Reset()
-	again := run(t.Context(), args, &stdio{strings.NewReader(""), io.Discard, &errs})
+	again := run(t.Context(), args, &cli.Stdio{In: strings.NewReader(""), Out: io.Discard, Err: &errs})
 	if again != 1 || !strings.Contains(errs.String(), "was removed from the cluster") ||
 		!strings.Contains(errs.String(), "tapedeck node rebuild --data") {
 		t.Errorf("with its old folder: exit code %d: %s", again, errs.String())
@@ -228,7 +229,7 @@ func TestAFolderInUseIsRefused(t *testing.T) {
 	startTestCluster(t, 1, dir)
 	var errs bytes.Buffer
 	exit := run(t.Context(), []string{"dev", "--nodes", "1", "--listen", "127.0.0.1:0", "--data", dir},
-		&stdio{strings.NewReader(""), io.Discard, &errs})
+		&cli.Stdio{In: strings.NewReader(""), Out: io.Discard, Err: &errs})
 	if exit != 1 || !strings.Contains(errs.String(), "in use") {
 		t.Errorf("exit %d, %s", exit, errs.String())
 	}
@@ -236,7 +237,7 @@ func TestAFolderInUseIsRefused(t *testing.T) {
 
 func TestTheDemonstrationHolds(t *testing.T) {
 	var out, errs bytes.Buffer
-	if exit := run(t.Context(), []string{"demo"}, &stdio{strings.NewReader(""), &out, &errs}); exit != 0 {
+	if exit := run(t.Context(), []string{"demo"}, &cli.Stdio{Out: &out, Err: &errs}); exit != 0 {
 		t.Fatalf("exit %d: %s\n%s", exit, errs.String(), out.String())
 	}
 	for _, want := range []string{"Rewinding", "Killing", "lag 0", "Nothing was lost"} {

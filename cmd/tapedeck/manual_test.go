@@ -93,7 +93,7 @@ func TestManualExamples(t *testing.T) {
 		}
 	}
 	cluster := startTestCluster(t, 3, "")
-	server := cluster.nodes[0].URL()
+	server := cluster.Nodes[0].URL()
 	out := runExamples(t, manualPage(t, "README.md", "Example"), server)
 	if n := strings.Count(out, "chair"); n != 2 {
 		t.Errorf("the README's message was printed %d times, want one delivery and one replay:\n%s", n, out)
@@ -104,7 +104,7 @@ func TestManualExamples(t *testing.T) {
 	}
 	t.Run("metrics", func(t *testing.T) {
 		page := manualPage(t, "docs/reference/metrics.md", "")
-		for _, node := range cluster.nodes {
+		for _, node := range cluster.Nodes {
 			for _, name := range exportedMetrics(t, node.URL()) {
 				if !strings.Contains(page, "| `"+name+"` |") {
 					t.Errorf("docs/reference/metrics.md has no row for %s", name)

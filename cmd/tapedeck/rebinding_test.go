@@ -24,7 +24,7 @@ Promise.all([fetch("/v1/topics"), fetch(list, post), fetch(list, {...post, refer
 
 // After DNS rebinding, a page and a node share an origin. A proxy that keeps the Host header has the same effect.
 func TestIntegrationDevRefusesAReboundPage(t *testing.T) {
-	broker, err := url.Parse(startTestCluster(t, 1, "").nodes[0].URL())
+	broker, err := url.Parse(startTestCluster(t, 1, "").Nodes[0].URL())
 	if err != nil {
 		t.Fatal(err)
 	}

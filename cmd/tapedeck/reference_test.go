@@ -8,6 +8,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/clientcmd"
 	"github.com/tapedeck/tapedeck/cmd/internal/reference"
 )
 
@@ -17,7 +18,7 @@ var updateReference = flag.Bool("update", false, "regenerate docs/reference/cli.
 
 func TestReference(t *testing.T) {
 	app := kong.Must(new(root), parserOptions()...).Model
-	common := kong.Must(new(clientFlags), append(parserOptions(), kong.NoDefaultHelp())...).Model.Flags
+	common := kong.Must(new(clientcmd.Flags), append(parserOptions(), kong.NoDefaultHelp())...).Model.Flags
 	if err := reference.Check(referencePage, app, common, *updateReference); err != nil {
 		t.Error(err)
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"regexp"
 	"strings"
 
 	"github.com/alecthomas/kong"
@@ -44,26 +43,6 @@ func selectedCommand(err error) string {
 	var e *kong.ParseError
 	if errors.As(err, &e) && e.Context != nil && e.Context.Selected() != nil {
 		return e.Context.Selected().Name
-	}
-	return ""
-}
-
-// pubsubName matches the error for a Pub/Sub resource name in place of a native name.
-var pubsubName = regexp.MustCompile(`/(topics|subscriptions|snapshots)/[^"]*" has `)
-
-// flagHint translates a server error about API fields into command-line terms, or returns "".
-func flagHint(message string) string {
-	switch {
-	case strings.Contains(message, "requires a dead_letter_topic"),
-		strings.Contains(message, "requires max_delivery_attempts"):
-		return "pass --max-attempts and --dead-letter-topic together"
-	case pubsubName.MatchString(message):
-		return "use the native name, usually PROJECT.TOPIC or PROJECT.TOPIC/PROJECT.SUBSCRIPTION; " +
-			"find it with: tapedeck topic list, or tapedeck subscription list"
-	case strings.HasPrefix(message, "key_ordered") && strings.Contains(message, "requires shared mode"):
-		return "add --mode shared, or omit --key-ordered"
-	case strings.HasSuffix(message, "is not of the form topic/name"):
-		return "list subscriptions with: tapedeck subscription list; read a topic with: tapedeck sub TOPIC/NAME --create"
 	}
 	return ""
 }

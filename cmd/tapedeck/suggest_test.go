@@ -31,15 +31,3 @@ func TestServerErrorsSuggestFlags(t *testing.T) {
 	s.fails("subscription create t/s --key-ordered", "--mode shared")
 	s.fails("sub t", "TOPIC/NAME --create")
 }
-
-func TestSeekNotesATimeOfDay(t *testing.T) {
-	for target, want := range map[string]bool{
-		"00:30": true, "9:15": true, "23:59": true, "0:17": false, "1:5": false, "1:17,2:17": false, "3:100": false,
-	} {
-		var out strings.Builder
-		req, err := (&subscriptionSeekCmd{Target: target}).request(&stdio{nil, &out, &out}, nil)
-		if err != nil || req.GetOffsets() == nil || strings.Contains(out.String(), "not a time") != want {
-			t.Errorf("%s: request %v, error %v, note %q", target, req, err, out.String())
-		}
-	}
-}

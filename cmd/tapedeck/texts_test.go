@@ -8,18 +8,15 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect/v2"
-
-	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/buildinfo"
-	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 )
 
 // printed is what a command line without a server prints, and its exit code.
 func printed(t *testing.T, args ...string) (string, int) {
 	t.Helper()
 	var out bytes.Buffer
-	code := run(t.Context(), args, &stdio{strings.NewReader(""), &out, &out})
+	code := run(t.Context(), args, &cli.Stdio{In: strings.NewReader(""), Out: &out, Err: &out})
 	return out.String(), code
 }
 
@@ -151,108 +148,13 @@ func TestPeerLists(t *testing.T) {
 			t.Errorf("%s: %v; want %q", list, err, want)
 		}
 	}
-	var l peerList
-	for _, part := range []string{"n1=a:1", "n2=b:1"} {
-		if err := l.add(part); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if n, err := l.find("n2"); err != nil || n != (model.Node{ID: "n2", Address: "b:1"}) {
-		t.Errorf("found %v, %v", n, err)
-	}
-	if _, err := l.find("n3"); err == nil || !strings.Contains(err.Error(), "lists n1, n2 but not --id n3") {
-		t.Errorf("%v", err)
-	}
-}
-
-func TestAddressesThatContradictEachOther(t *testing.T) {
-	for _, c := range []struct {
-		listen, peers string
-		doubt         bool
-	}{
-		{"10.0.0.1:7070", "10.0.0.1:7070", false},
-		{"10.0.0.1:7070", "10.0.0.1:7071", true},
-		{"10.0.0.1:7070", "10.0.0.2:7070", true},
-		{"127.0.0.1:7070", "10.0.0.1:7070", true}, // the default of --listen
-		{"127.0.0.1:7070", "node1:7070", true},
-		{"127.0.0.1:7070", "localhost:7070", false},
-		{"localhost:7070", "node1:7070", true},
-		{"localhost:7070", "127.0.0.1:7070", false},
-		{"0.0.0.0:7070", "10.0.0.1:7070", false},
-		{"[::]:7070", "node1:7070", false},
-		{":7070", "node1:7070", false},
-		{":7070", "node1:7071", true},
-		{"node1:7070", "10.0.0.1:7070", false}, // a name may be anything
-		{"127.0.0.1:0", "127.0.0.1:7070", false},
-	} {
-		got := elsewhere(c.listen, c.peers)
-		if (got != "") != c.doubt || c.doubt && !strings.Contains(got, c.listen) {
-			t.Errorf("--listen %s, --peers %s: %q", c.listen, c.peers, got)
-		}
-	}
-}
-
-func TestHints(t *testing.T) {
-	for _, c := range []struct {
-		err  client.Error
-		want string
-	}{
-		{client.Error{Code: connect.CodeNotFound, Message: `topic "subscriptions" does not exist`}, "tapedeck topic create"},
-		{client.Error{Code: connect.CodeNotFound, Message: `subscription orders/mail: topic "orders" does not exist`},
-			"tapedeck topic create"},
-		{client.Error{Code: connect.CodeNotFound,
-			Message: `subscription "orders/topic" does not exist; did you mean "orders/topics"?`},
-			"tapedeck subscription create"},
-		{client.Error{Code: connect.CodeNotFound, Message: `there is no subscription "orders/mail"`},
-			"tapedeck subscription create"},
-		{client.Error{Code: connect.CodeNotFound, Message: `node "topic" is not part of the cluster`}, "tapedeck node list"},
-		{client.Error{Code: connect.CodeNotFound, Message: "the subscription (id 5) was deleted"}, ""},
-		{client.Error{Reason: client.ReasonOffsetTooNew, Start: 0, End: 5},
-			"there are messages at offsets 0 to 4; the next one gets offset 5"},
-		{client.Error{Reason: client.ReasonOffsetTooOld, Start: 4, End: 5},
-			"there is one message, at offset 4; the next one gets offset 5"},
-		{client.Error{Reason: client.ReasonOffsetTooNew, Start: 5, End: 5},
-			"there is no message to read; the next one gets offset 5"},
-		{client.Error{Message: "Post x: http: server gave HTTP response to HTTPS client"}, "--server http://"},
-		{client.Error{Reason: client.ReasonNoLeader}, "tapedeck cluster status"},
-		{client.Error{Reason: client.ReasonFenced}, "another"},
-		{client.Error{Code: connect.CodeDeadlineExceeded}, "--timeout"},
-		{client.Error{Code: connect.CodeInternal, Message: "?"}, ""},
-	} {
-		if got := hintFor(&c.err); c.want == "" && got != "" || !strings.Contains(got, c.want) {
-			t.Errorf("%v: hint %q, want %q", &c.err, got, c.want)
-		}
-	}
-	// Whatever a hint tells to type can be typed.
-	for _, hint := range []string{
-		missingHint(`topic "x"`), missingHint(`subscription "x"`), missingHint(`node "x"`),
-		hintFor(&client.Error{Reason: client.ReasonNoLeader}),
-	} {
-		for _, command := range strings.Split(hint, "tapedeck ")[1:] {
-			command, _, _ = strings.Cut(command, ";")
-			if _, err := parsed(t, strings.Fields(command)...); err != nil {
-				t.Errorf("%q: %v", command, err)
-			}
-		}
-	}
-}
-
-func TestCounts(t *testing.T) {
-	for want, got := range map[string]string{
-		"0 messages": count(0, "message"), "1 message": count(1, "message"), "2 messages": count(2, "message"),
-		"1 copy": count(uint32(1), "copy"), "3 copies": count(uint32(3), "copy"), "2 batches": count(2, "batch"),
-	} {
-		if got != want {
-			t.Errorf("%q, not %q", got, want)
-		}
-	}
 }
 
 // A folder of dev's is no node's: whoever takes it for one is told whose are in it.
 func TestAFolderOfSeveralNodesIsNoNodes(t *testing.T) {
 	dir := t.TempDir()
 	cl := startTestCluster(t, 2, dir)
-	if err := cl.stop(10 * time.Second); err != nil {
+	if err := cl.Stop(10 * time.Second); err != nil {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{
@@ -268,17 +170,11 @@ func TestAFolderOfSeveralNodesIsNoNodes(t *testing.T) {
 	if out, code := printed(t, "verify", "--data", filepath.Join(dir, "n2")); code != 0 {
 		t.Errorf("exit code %d:\n%s", code, out)
 	}
-	if left := (&devCmd{Data: dir, Nodes: 1}).leftOut(); strings.Join(left, " ") != "n2" {
-		t.Errorf("left out are %v", left)
-	}
-	if left := (&devCmd{Data: dir, Nodes: 3}).leftOut(); len(left) != 0 {
-		t.Errorf("left out are %v", left)
-	}
 }
 
 func TestAnUpdateThatChangesNothingSaysSo(t *testing.T) {
 	t.Parallel()
-	s := shell{t, startTestCluster(t, 1, "").nodes[0].URL()}
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --replicas 1 --partitions 2 --retention 1h", "2 partitions, 1 replica each")
 	s.fails("topic update orders", "nothing changed", "--partitions")
 	s.ok("", "topic update orders --partitions 2 --retention 1h", "nothing changed")

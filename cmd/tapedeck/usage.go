@@ -15,6 +15,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/tapedeck/tapedeck/cmd/internal/buildinfo"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -53,8 +54,6 @@ func asMeant(args []string) []string {
 	return negativeValues(flagsLast(args))
 }
 
-var negative = regexp.MustCompile(`^-\.?\d`)
-
 // negativeValues keeps the parser from reading a value such as -1h as a short flag.
 func negativeValues(args []string) (out []string) {
 	for i, arg := range args {
@@ -62,7 +61,7 @@ func negativeValues(args []string) (out []string) {
 		switch last := len(out) - 1; {
 		case arg == "--":
 			return append(out, args[i:]...)
-		case i == 0 || !negative.MatchString(arg):
+		case i == 0 || !cli.Negative.MatchString(arg):
 		case strings.HasPrefix(out[last], "--") && !strings.Contains(out[last], "=") && out[last] != "--json":
 			out, arg = out[:last], out[last]+"="+arg
 		case isTime && slices.Contains(out, "subscription") && slices.Contains(out, "seek"):
@@ -108,7 +107,7 @@ var (
 // misread says what a command line that was not understood should have been.
 func misread(err error) error {
 	if x := shortFlagGuess.FindStringSubmatch(err.Error()); x != nil {
-		err = rewordedError{x[1], err} // to the parser, every letter resembles every other
+		err = cli.RewordedError{Text: x[1], Cause: err} // to the parser, every letter resembles every other
 	}
 	if name := equivalent(err); name != "" {
 		return fmt.Errorf("%w, did you mean %q?", err, name)
@@ -171,7 +170,7 @@ func nearFlag(err error, name string) error {
 type versionCmd struct{}
 
 // Run prints what was built.
-func (versionCmd) Run(_ context.Context, std *stdio) error {
+func (versionCmd) Run(_ context.Context, std *cli.Stdio) error {
 	info, _ := debug.ReadBuildInfo()
 	_, err := fmt.Fprintf(std.Out, "%s (supports cluster version %d)\n",
 		buildinfo.Describe("tapedeck", info), compat.Latest())
@@ -232,20 +231,4 @@ func atLeast(v reflect.Value, least string) error {
 		}
 	}
 	return nil
-}
-
-// count is a number of things in words: 1 message, 2 messages.
-func count[N int | uint32 | uint64](n N, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	switch head, y := strings.CutSuffix(thing, "y"); {
-	case y:
-		thing = head + "ies"
-	case strings.HasSuffix(thing, "ch"):
-		thing += "es"
-	default:
-		thing += "s"
-	}
-	return fmt.Sprintf("%d %s", n, thing)
 }

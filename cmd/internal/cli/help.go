@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"strings"
+
+	"github.com/alecthomas/kong"
+)
+
+// helpTexts holds the help that is too long for a struct tag. A tag refers to an entry as ${name}.
+var helpTexts = map[string]string{
+	"bootstrap_help": "Create the cluster without waiting for all peers. Use only on the cluster's first " +
+		"start, and only if some peers are permanently unavailable.",
+	"dev_data_help":       "Data directory (default: a temporary directory that is deleted on exit).",
+	"disk_high_help":      "Free disk space at which publishing resumes (default: 1.5 times --disk-low).",
+	"disk_low_help":       "Free disk space below which publishes are rejected (default: 256MiB).",
+	"dlq_redrive_at_help": "Republish only these messages, even if they were republished before.",
+	"filter_help": "Deliver only messages whose attributes match, for example attributes.region == " +
+		"\"eu\" && !has(attributes.test) || attributes.name.startsWith(\"a\").",
+	"from_help": "Start position: earliest, latest, now, a time (\"2026-12-24 10:00\") or a duration " +
+		"before now (10m, -1h, 7d).",
+	"input_format_help": "Input format: lines (text, one message per line), raw (one message per line, bytes " +
+		"unchanged), binary (the whole input is one message) or jsonl (the output of sub --json).",
+	"journal_help": "Write-ahead log engine: own (built in) or tidwall (a slower library). Each engine " +
+		"can open a data directory written by the other.",
+	"key_separator_help": "Split each line into key and payload at the first occurrence of this text. Escapes " +
+		"such as '\\t' and '\\x1f' are expanded.",
+	"largest_help": "Maximum message size including key and attributes, from 1KiB to 10MiB (default for a " +
+		"new topic: 1MiB).",
+	"local_retention_help": "How long messages stay on disk if they are also in the object store " +
+		"(default for a new topic: 1d).",
+	"log_level_help": "Log level: debug, info, warn or error.",
+	"mode_help": "Delivery mode: ordered (each partition is assigned to one member) or shared " +
+		"(members compete for messages).",
+	"new_filter_help": "Attribute filter; true matches all messages.",
+	"new_partitions_help": "New number of partitions. It can only increase, and keys may then map to different " +
+		"partitions.",
+	"object_store_help": "Store for tiered storage and backups, the same on all nodes: file://DIR or " +
+		"s3://BUCKET/PREFIX, optionally with ?endpoint=URL&region=NAME and the parameters addressing, sse, kms-key, " +
+		"versions and list. S3 uses the standard AWS credential sources.",
+	"origin_help": "Origins allowed to call the API from a browser (CORS): https://host:port, " +
+		"localhost for any local port, or * for all.",
+	"output_format_help": "Output format: text (position, key and payload), payload (payloads only, one per " +
+		"line), raw (like payload, but never quoted on a terminal), binary (payloads with no separator) or jsonl " +
+		"(same as --json).",
+	"peers_help": "All nodes of the cluster, including this one.",
+	"memory_help": "Memory limit of this process, at least 256MiB; queues and caches are sized to fit it " +
+		"(default: the cgroup limit, or the machine's memory).",
+	"recent_help": "Cache for recently written messages, shared by all partitions " +
+		"(default: 256MiB, reduced to an eighth of --memory if that is less). " +
+		"It serves consumers and replicas that are near the end of the log.",
+	"redrive_help": "Republish dead letters to their original topic. Every subscription of that topic " +
+		"receives them again. Progress is stored in a subscription named redrive.",
+	"retention_help": "How long to retain messages, such as 12h, 30d or forever (default: 7d).",
+	"seek_help": "earliest, latest, now, a time (\"2026-12-24 10:00\"), a duration before now (10m, " +
+		"-1h, 7d), an offset (0), or offsets by partition (0:17,1:5).",
+	"segment_age_help": "Age at which a partition starts a new segment file. Only closed segments are uploaded, " +
+		"so a restore can lose this much.",
+	"segment_help": "Size at which a partition starts a new segment file (default: 64MiB). Retention " +
+		"deletes whole segments.",
+	"server_help": "Node addresses, as host:port or URL (default: http://127.0.0.1:7070).",
+	"sub_max_help": "Stop after this many messages (0: no limit). Prefer this to piping into head: " +
+		"messages are acknowledged once written to stdout, even if the next program never reads them.",
+	"sub_wait_help": "Without --follow, idle time after which sub checks whether it has read the whole " +
+		"backlog.",
+	"topic_name_help": "Topic name: 1 to 128 characters from a-z 0-9 . _ - (put a name that starts with - " +
+		"after --).",
+}
+
+// ExpandHelp inserts helpTexts into the parser's model. They are not kong.Vars, because kong scans
+// every variable once for every flag, which would take most of a short command's time.
+func ExpandHelp(parser *kong.Kong) error {
+	var pairs []string
+	for name, text := range helpTexts {
+		pairs = append(pairs, "${"+name+"}", text)
+	}
+	expand := strings.NewReplacer(pairs...).Replace
+	return kong.Visit(parser.Model, func(item kong.Visitable, next kong.Next) error {
+		switch item := item.(type) {
+		case *kong.Node:
+			item.Help = expand(item.Help)
+		case *kong.Value:
+			item.Help = expand(item.Help)
+		}
+		return next(nil)
+	})
+}

@@ -1,0 +1,108 @@
+package clientcmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+)
+
+type clusterCommands struct {
+	Status clusterStatusCmd `cmd:"" default:"withargs" help:"Show nodes and leaders, as seen by the contacted node."`
+	ID     clusterIDCmd     `cmd:"" help:"Print the cluster ID."`
+	Wait   clusterWaitCmd   `cmd:"" help:"Wait until all nodes are reachable and all replicas are in sync."`
+
+	Version clusterVersionCmd `cmd:"" help:"Show the cluster version and the versions that each node supports."`
+	Upgrade clusterUpgradeCmd `cmd:"" help:"Finalize an upgrade: enable the new features and end rollback."`
+
+	Rebalance clusterRebalanceCmd `cmd:"" help:"Wait for, list, pause or resume automatic repair and balancing."`
+}
+
+type clusterStatusCmd struct {
+	Flags
+	Groups bool `help:"Also list every Raft group."`
+}
+
+// Run shows the cluster.
+func (c *clusterStatusCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		s, err := cl.GetCluster(ctx)
+		if err != nil {
+			return err
+		}
+		return p.proto(s, func() error { return c.show(p, s) })
+	})
+}
+
+func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) error {
+	leads, without, elsewhere := map[string]int{}, 0, 0
+	for _, g := range s.GetGroups() {
+		switch {
+		case g.GetLeader() != "":
+			leads[g.GetLeader()]++
+		case slices.ContainsFunc(g.GetReplicas(), func(r *tapedeckv1.ReplicaInfo) bool { return r.GetNode() == s.GetSelf() }):
+			without++
+		default: // a node learns who leads there when somebody asks it for something
+			elsewhere++
+		}
+	}
+	rows := make([][]any, 0, len(s.GetNodes()))
+	for _, n := range s.GetNodes() {
+		state := "reachable"
+		switch {
+		case n.GetId() == s.GetSelf():
+			state = "reachable (this node)"
+			if s.GetObjectStoreUnusable() {
+				state += ", CANNOT USE OBJECT STORE"
+			}
+		case !n.GetReachable():
+			state = "NOT REACHABLE"
+		}
+		if n.GetDiskLow() {
+			state += ", DISK NEARLY FULL"
+		}
+		rows = append(rows, []any{n.GetId(), n.GetAddress(), state, leads[n.GetId()]})
+	}
+	if err := p.table("NODE ADDRESS STATE LEADS", rows); err != nil {
+		return err
+	}
+	if len(s.GetGroups()) == 0 {
+		p.facts("NOT READY", s.GetSelf()+" has no cluster metadata; its log says what it is waiting for")
+	}
+	if without > 0 {
+		p.facts("groups without a known leader", without)
+	}
+	if elsewhere > 0 {
+		p.facts("groups on other nodes, leader not looked up", elsewhere)
+	}
+	if !c.Groups {
+		return nil
+	}
+	fmt.Fprintln(p.out)
+	rows = rows[:0]
+	for _, g := range s.GetGroups() {
+		var replicas []string
+		for _, r := range g.GetReplicas() {
+			name := r.GetNode()
+			if r.GetLearner() {
+				name += " (learner)"
+			}
+			replicas = append(replicas, name)
+		}
+		slices.Sort(replicas)
+		rows = append(rows, []any{g.GetId(), groupName(g), g.GetLeader(), g.GetTerm(), strings.Join(replicas, ",")})
+	}
+	return p.table("GROUP WHAT LEADER TERM REPLICAS", rows)
+}
+
+// groupName is what people call a group.
+func groupName(g *tapedeckv1.GroupInfo) string {
+	if g.GetKind() == tapedeckv1.GroupKind_GROUP_KIND_PARTITION {
+		return fmt.Sprintf("%s/%d", g.GetTopic(), g.GetPartition())
+	}
+	return strings.ToLower(strings.TrimPrefix(g.GetKind().String(), "GROUP_KIND_"))
+}

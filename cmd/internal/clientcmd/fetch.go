@@ -1,0 +1,89 @@
+package clientcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+)
+
+type fetchCmd struct {
+	Flags
+	formatFlag
+	Topic     string        `arg:"" help:"Topic to read, or a position such as logs/0@17."`
+	Partition uint32        `help:"Partition to read." default:"0" env:"-"`
+	Offset    offsetFlag    `help:"First offset to read, or a position such as 0/17." default:"0"`
+	Max       int           `help:"Maximum number of messages to print." default:"100" least:"1"`
+	Wait      time.Duration `help:"Time to wait for the first message (default: do not wait)."`
+}
+
+// start combines the argument and the flags.
+func (c *fetchCmd) start(line *kong.Context) (position, error) {
+	from, topic := c.Offset, c.Topic
+	if at, err := parsePosition(c.Topic); err == nil && at.topic != "" {
+		if from != (offsetFlag{}) {
+			return at, errors.New("pass either a position or --offset")
+		}
+		from, topic = offsetFlag{at, true}, at.topic
+	}
+	if !from.isPosition {
+		from.partition = c.Partition
+	} else if from.partition != c.Partition && onCommandLine(line, "partition") {
+		return position{}, fmt.Errorf("the position is in partition %d, but --partition is %d", from.partition, c.Partition)
+	}
+	return position{topic, from.partition, from.offset}, from.checkTopic(topic)
+}
+
+// Run prints messages until there are no more, or enough.
+func (c *fetchCmd) Run(ctx context.Context, std *cli.Stdio, line *kong.Context) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, _ *printer) error {
+		start, err := c.start(line)
+		if err != nil {
+			return err
+		}
+		write, stop := c.messageWriter(std)
+		defer stop()
+		next := start.offset
+		for left := c.Max; left > 0; {
+			wait := c.Wait
+			if next != start.offset {
+				wait = 0 // what was there is printed
+			}
+			r, err := cl.Fetch(ctx, client.FetchRequest{
+				Topic: start.topic, Partition: start.partition, Offset: next, MaxMessages: uint32(min(left, 1000)), Wait: wait,
+			})
+			if err != nil {
+				return err
+			}
+			for _, m := range r.Messages[:min(left, len(r.Messages))] {
+				if err := write(m); err != nil {
+					return err
+				}
+			}
+			if left -= len(r.Messages); left <= 0 && r.Next < r.HighWatermark {
+				std.Notef("more messages are available; continue with %s or raise --max", c.continuation(start, r.Next))
+			}
+			if len(r.Messages) == 0 || r.Next >= r.HighWatermark {
+				return nil
+			}
+			next = r.Next
+		}
+		return nil
+	})
+}
+
+// continuation returns the argument that reads on from next, in the form in which the start was given.
+func (c *fetchCmd) continuation(start position, next uint64) string {
+	switch {
+	case start.topic != c.Topic:
+		return fmt.Sprintf("%s/%d@%d", start.topic, start.partition, next)
+	case c.Offset.isPosition:
+		return fmt.Sprintf("--offset %d/%d", start.partition, next)
+	}
+	return fmt.Sprintf("--offset %d", next)
+}

@@ -1,0 +1,94 @@
+package clientcmd
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+func TestDurationsAreWrittenAsFlagsTakeThem(t *testing.T) {
+	for text, d := range map[string]time.Duration{
+		"0s": 0, "250ms": 250 * time.Millisecond, "30s": 30 * time.Second, "1m": time.Minute, "1m30s": 90 * time.Second,
+		"10m": 10 * time.Minute, "1h": time.Hour, "1h0m5s": time.Hour + 5*time.Second, "1d": 24 * time.Hour,
+		"7d": 7 * 24 * time.Hour, "6d23h": 7*24*time.Hour - time.Hour, "2d1h": 49 * time.Hour,
+	} {
+		if got := ago(durationpb.New(d)); got != text {
+			t.Errorf("%v is written as %s", d, got)
+		}
+		if back, err := input.ParseDuration(text); err != nil || back != d {
+			t.Errorf("%s is read as %v, %v", text, back, err)
+		}
+	}
+	if got := ago(durationpb.New(model.RetentionForever - time.Hour)); got != "forever" {
+		t.Errorf("the remaining retention is printed as %s", got)
+	}
+	if got := ago(durationpb.New(24*time.Hour - time.Millisecond)); got != "1d" {
+		t.Errorf("nearly a day is written as %s", got)
+	}
+}
+
+func TestTheClusterTellsLostLeadersFromThoseNeverAskedFor(t *testing.T) {
+	group := func(leader string, nodes ...string) *tapedeckv1.GroupInfo {
+		g := &tapedeckv1.GroupInfo{Leader: leader}
+		for _, n := range nodes {
+			g.Replicas = append(g.Replicas, &tapedeckv1.ReplicaInfo{Node: n})
+		}
+		return g
+	}
+	var out bytes.Buffer
+	if err := new(clusterStatusCmd).show(newPrinter(&out, false), &tapedeckv1.GetClusterResponse{
+		Self:   "n1",
+		Groups: []*tapedeckv1.GroupInfo{group("n2", "n1", "n2"), group("", "n1", "n2"), group("", "n2"), group("", "n3")},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"without a known leader  1\n", "leader not looked up  2\n"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("no %q in %s", want, out.String())
+		}
+	}
+}
+
+func TestReadableKeepsTerminalsSafe(t *testing.T) {
+	for in, want := range map[string]string{
+		"plain é": "plain é", "tab\there": "tab\there", "\x1b[2J": `"\x1b[2J"`, "\xff": `"\xff"`, "": "",
+		"\u009b2J": `"\u009b2J"`,
+	} {
+		if got := readable([]byte(in)); got != want {
+			t.Errorf("%q is shown as %q, not %q", in, got, want)
+		}
+	}
+	var out strings.Builder
+	p := newPrinter(&out, false)
+	p.facts("reason", "\x1b[2J")
+	if err := p.table("A B", [][]any{{"\x1b[2J", "in\ttwo"}}); err != nil {
+		t.Fatal(err)
+	}
+	if want := "reason  \"\\x1b[2J\"\nA          B\n\"\\x1b[2J\"  \"in\\ttwo\"\n"; out.String() != want {
+		t.Errorf("%q, not %q", out.String(), want)
+	}
+}
+
+func TestSubscriptionStates(t *testing.T) {
+	for text, want := range map[string]subscriptionState{
+		`{"lag":2,"members":[{}]}`:                     {"2", "active"},
+		`{"lag":2,"members":[{},{"stalledFor":"1s"}]}`: {"2", "stalled"},
+		`{"lag":2,"partitions":[{},{"error":{}}]}`:     {"2+", "error"},
+	} {
+		s := &tapedeckv1.GetSubscriptionResponse{}
+		if err := protojson.Unmarshal([]byte(text), s); err != nil || stateOf(s) != want {
+			t.Errorf("%s: got %v, %v; want %v", text, stateOf(s), err, want)
+		}
+	}
+	if got := stateOf(nil); got != (subscriptionState{"", "unknown"}) {
+		t.Errorf("an unreadable subscription is %v", got)
+	}
+}

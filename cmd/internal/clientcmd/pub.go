@@ -1,0 +1,166 @@
+package clientcmd
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+type pubCmd struct {
+	Flags
+	Topic        string            `arg:"" help:"Topic to publish to."`
+	File         string            `help:"Read this file instead of standard input." placeholder:"FILE" env:"-"`
+	Format       string            `help:"${input_format_help}" enum:"lines,raw,binary,jsonl" default:"lines" env:"-"`
+	KeySeparator string            `help:"${key_separator_help}" placeholder:"TEXT" xor:"key"`
+	Key          string            `help:"Key for every message." xor:"key"`
+	Partition    *uint32           `help:"Publish to this partition, regardless of the key." placeholder:"N" env:"-"`
+	Attribute    map[string]string `help:"Attribute to set on every message; repeatable." placeholder:"NAME=VALUE"`
+	Compression  string            `help:"Compression: none, zstd or s2." enum:"none,zstd,s2" default:"none"`
+
+	maxBytes int // of a message in the input
+}
+
+// published is a result in JSON.
+type published struct {
+	Partition uint32 `json:"partition"`
+	Offset    uint64 `json:"offset"`
+	Duplicate bool   `json:"duplicate,omitempty"`
+}
+
+// Run publishes each line and waits for all to be stored.
+func (c *pubCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	if err := c.resolveSeparator(); err != nil {
+		return err
+	}
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		if err := c.partitionIsThere(ctx, cl); err != nil {
+			return err
+		}
+		packed := map[string]client.Compression{"none": client.NoCompression, "zstd": client.Zstd, "s2": client.S2}
+		delivery := max(c.Timeout, model.MaxLeaderWait)
+		ready, cancel := context.WithTimeout(ctx, c.Timeout)
+		defer cancel()
+		producer, err := cl.NewProducer(ready, c.Topic, client.WithCompression(packed[c.Compression]),
+			client.WithDeliveryTimeout(delivery), client.WithPendingLimits(c.quotaBuffer(ready, cl, delivery), 0))
+		if err != nil {
+			return err
+		}
+		t := &tally{p: p, window: newReadAhead(delivery / 4)}
+		if c.File != "" && c.File != "-" || !progress.IsTerminal(std.In) {
+			defer progress.Show(std.Err, func() string { return cli.Count(t.stored(), "message") + " published" })()
+		}
+		err = cli.Interruptible(ctx, func() error { return c.publishLines(ctx, std.In, producer, t) })
+		// What was read is stored, even if no more is to be. What cannot be stored says why
+		// after the delivery timeout, so that is waited for.
+		rest, cancel := context.WithTimeout(context.WithoutCancel(ctx), delivery+time.Second)
+		defer cancel()
+		err = errors.Join(err, producer.Close(rest), t.first())
+		if t.first() != nil && delivery > c.Timeout {
+			err = fmt.Errorf("%w; delivery is retried for %v even if --timeout is shorter", err, delivery)
+		}
+		if err != nil {
+			return fmt.Errorf("%s published, then: %w", cli.Count(t.stored(), "message"), err)
+		}
+		if p.json {
+			return nil
+		}
+		return p.value(nil, "published %s to %s", cli.Count(t.stored(), "message"), c.Topic)
+	})
+}
+
+// partitionIsThere checks the partition asked for, if one is, before anything is read.
+func (c *pubCmd) partitionIsThere(ctx context.Context, cl *client.Client) error {
+	if c.Partition == nil {
+		return nil
+	}
+	t, err := topicOf(ctx, cl, c.Topic)
+	if err == nil && t != nil && *c.Partition >= t.GetPartitions() {
+		err = fmt.Errorf("--partition: %d is out of range; the partition count of topic %q is %d",
+			*c.Partition, c.Topic, t.GetPartitions())
+	}
+	return err
+}
+
+// tally counts what was stored and keeps the first error.
+type tally struct {
+	p      *printer
+	window *readAhead
+	mu     sync.Mutex
+	count  int
+	err    error
+}
+
+func (t *tally) note(r client.Result, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err == nil {
+		t.count++
+		if t.p.json {
+			err = t.p.value(published{r.Partition, r.Offset, r.Duplicate}, "")
+		}
+	}
+	if t.err == nil {
+		t.err = err
+	}
+}
+
+// first is the first error.
+func (t *tally) first() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.err
+}
+
+func (t *tally) stored() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.count
+}
+
+// splitLines is bufio.ScanLines that leaves a carriage return where it is: it may be a
+// payload's last byte.
+func splitLines(data []byte, atEnd bool) (advance int, token []byte, err error) {
+	if i := bytes.IndexByte(data, '\n'); i >= 0 {
+		return i + 1, data[:i], nil
+	}
+	if atEnd && len(data) > 0 {
+		return len(data), data, nil
+	}
+	return 0, nil, nil
+}
+
+func (c *pubCmd) publishLines(ctx context.Context, in io.Reader, producer *client.Producer, t *tally) error {
+	c.maxBytes = max(producer.MaxMessageBytes(), model.MaxMessageBytes)
+	err := c.readInput(in, func(m *client.Message) error {
+		size := len(m.Payload) + len(m.Key) + batch.Overhead
+		t.window.acquire(size)
+		began := time.Now()
+		done := func(r client.Result, err error) {
+			t.note(r, err)
+			t.window.release(size, time.Since(began))
+		}
+		switch {
+		case t.first() != nil:
+			return errStopReading
+		case c.Partition != nil:
+			return producer.PublishTo(ctx, *c.Partition, m, done)
+		}
+		return producer.PublishAsync(ctx, m, done)
+	})
+	if errors.Is(err, errStopReading) {
+		return nil // the caller reports t.first()
+	}
+	return err
+}
+
+var errStopReading = errors.New("an earlier message failed")

@@ -1,0 +1,123 @@
+package clientcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/bench"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+)
+
+// routingFlags restrict the nodes that a command may use.
+type routingFlags struct {
+	NoDirect  bool   `help:"Connect only to the --server addresses, as through a proxy or port-forward."`
+	ClusterID string `help:"Fail unless the cluster has this ID (see tapedeck cluster id)." placeholder:"ID"`
+	clientTLSFlags
+	tokenFlags
+}
+
+type clusterIDCmd struct{ Flags }
+
+// Run prints the cluster ID.
+func (c *clusterIDCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		view, err := cl.GetCluster(ctx)
+		switch {
+		case err != nil:
+			return err
+		case view.GetClusterId() != "":
+			return p.value(map[string]any{"clusterId": view.GetClusterId()}, "%s", view.GetClusterId())
+		case len(view.GetGroups()) == 0:
+			return fmt.Errorf("node %s has not joined a cluster yet", view.GetSelf())
+		}
+		return fmt.Errorf("node %s runs a release that does not report the cluster ID; upgrade it first", view.GetSelf())
+	})
+}
+
+// viewTimeout limits one request for a particular node's view of the cluster.
+const viewTimeout = 2 * time.Second
+
+// clusterViewer is a *client.Client or a nodeViews.
+type clusterViewer interface {
+	GetCluster(context.Context) (*tapedeckv1.GetClusterResponse, error)
+}
+
+// nodeViews returns the view of the first of its nodes that responds.
+type nodeViews struct {
+	client *client.Client
+	nodes  []*tapedeckv1.NodeInfo
+	view   viewFunc
+}
+
+// viewFunc returns one node's view of the cluster.
+type viewFunc func(context.Context, *client.Client, *tapedeckv1.NodeInfo) (*tapedeckv1.GetClusterResponse, error)
+
+// GetCluster implements clusterViewer.
+func (v nodeViews) GetCluster(ctx context.Context) (*tapedeckv1.GetClusterResponse, error) {
+	for _, node := range v.nodes {
+		if view, err := v.view(ctx, v.client, node); err == nil {
+			return view, nil
+		}
+	}
+	return nil, errors.New("no node responded")
+}
+
+// relayedView asks through --server. If that node cannot relay, it connects directly.
+func relayedView(ctx context.Context, cl *client.Client, node *tapedeckv1.NodeInfo,
+) (*tapedeckv1.GetClusterResponse, error) {
+	relayCtx, cancel := context.WithTimeout(ctx, viewTimeout)
+	defer cancel()
+	view, err := cl.GetClusterFrom(relayCtx, node.GetId())
+	if hasReason(err, client.ReasonNotSent) {
+		if view, err := directView(ctx, cl, node); err == nil {
+			return view, nil
+		}
+	}
+	return view, err
+}
+
+// directView connects to the node's own address.
+func directView(ctx context.Context, cl *client.Client, node *tapedeckv1.NodeInfo,
+) (*tapedeckv1.GetClusterResponse, error) {
+	direct, err := cl.Direct(node.GetAddress())
+	if err != nil {
+		return nil, err
+	}
+	defer direct.Close()
+	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
+	defer cancel()
+	view, err := direct.GetCluster(ctx)
+	if err == nil && view.GetSelf() != node.GetId() {
+		return nil, fmt.Errorf("%s leads to node %s", node.GetAddress(), view.GetSelf())
+	}
+	return view, err
+}
+
+func hasReason(err error, reason string) bool {
+	failure, ok := errors.AsType[*client.Error](err)
+	return ok && failure.Reason == reason
+}
+
+// reachableMeter returns a meter of the nodes' resource use, or nil if some node's
+// metrics cannot be read at its own address.
+func reachableMeter(ctx context.Context, cl *client.Client, std *cli.Stdio) (meter bench.Meter, err error) {
+	view, err := cl.GetCluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, node := range view.GetNodes() {
+		_, cause := directView(ctx, cl, node)
+		if cause == nil {
+			_, cause = cl.Metrics(ctx, node.GetAddress())
+		}
+		if cause != nil {
+			_, err = fmt.Fprintf(std.Err, "not measuring the nodes' CPU and disk use: node %s: %v\n", node.GetId(), cause)
+			return nil, err
+		}
+	}
+	return bench.MetricsMeter(cl), nil
+}

@@ -1,0 +1,169 @@
+package clientcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	"github.com/tapedeck/tapedeck/cmd/internal/search"
+)
+
+type searchCmd struct {
+	Flags
+	formatFlag
+	Topic     string   `arg:"" help:"Topic to search."`
+	Text      string   `arg:"" optional:"" help:"Text that the payload contains. Case matters."`
+	Key       *string  `help:"Key that a message has." env:"-"`
+	Attribute []string `help:"Attribute that a message has. Repeatable." placeholder:"NAME[=VALUE]" sep:"none" env:"-"`
+	Since     string   `help:"Earliest append time, such as 1h (default: the oldest message)." placeholder:"TIME" env:"-"`
+	Until     string   `help:"Append time before which to stop (default: now)." placeholder:"TIME" env:"-"`
+	Partition *uint32  `help:"Partition to search (default: all)." env:"-"`
+	Max       int      `help:"Maximum number of matches to print." default:"100" least:"1"`
+
+	MaxScan cli.ByteSize `help:"Most message data to read." default:"1GiB" placeholder:"SIZE"`
+}
+
+func (c *searchCmd) query() (search.Query, error) {
+	q := search.Query{Key: c.Key, Text: c.Text, Attributes: map[string]*string{}}
+	for _, text := range c.Attribute {
+		name, value, hasValue := strings.Cut(text, "=")
+		if _, twice := q.Attributes[name]; twice || name == "" {
+			return q, fmt.Errorf("--attribute %q must name an attribute that no other --attribute names", text)
+		}
+		if q.Attributes[name] = nil; hasValue {
+			q.Attributes[name] = &value
+		}
+	}
+	return q, nil
+}
+
+// parseTimeFlag returns nil for a flag that is not set.
+func parseTimeFlag(std *cli.Stdio, flag, text string) (at *timestamppb.Timestamp, err error) {
+	if text != "" {
+		var ok bool
+		if at, ok = parseTime(std, text); !ok {
+			return nil, fmt.Errorf("%s %q is not a time; use a form such as 1h or \"2026-01-31 12:00\"", flag, text)
+		}
+	}
+	return at, nil
+}
+
+// offsetsAt returns each partition's offset at a time, or without one what otherwise selects.
+func (c *searchCmd) offsetsAt(ctx context.Context, cl *client.Client, at *timestamppb.Timestamp,
+	otherwise func(*tapedeckv1.PartitionInfo) uint64,
+) (offsets []uint64, err error) {
+	t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: c.Topic, Time: at})
+	for _, p := range t.GetPartitions() {
+		switch {
+		case c.Partition != nil && *c.Partition != p.GetPartition():
+			offsets = append(offsets, 0)
+		case p.GetError() != nil:
+			return nil, fmt.Errorf("partition %d is unavailable: %s; use --partition to search another one",
+				p.GetPartition(), p.GetError().GetMessage())
+		case at == nil:
+			offsets = append(offsets, otherwise(p))
+		case p.OffsetAtTime == nil:
+			return nil, errors.New("the node cannot look up offsets by time; upgrade it")
+		default:
+			offsets = append(offsets, p.GetOffsetAtTime())
+		}
+	}
+	return offsets, err
+}
+
+func (c *searchCmd) scanner(ctx context.Context, cl *client.Client, std *cli.Stdio) (*search.Scanner, error) {
+	since, err := parseTimeFlag(std, "--since", c.Since)
+	if err != nil {
+		return nil, err
+	}
+	until, err := parseTimeFlag(std, "--until", c.Until)
+	if err != nil {
+		return nil, err
+	}
+	if since != nil && until != nil && since.AsTime().After(until.AsTime()) {
+		return nil, errors.New("--since is later than --until")
+	}
+	from, err := c.offsetsAt(ctx, cl, since, (*tapedeckv1.PartitionInfo).GetLogStart)
+	if err != nil {
+		return nil, err
+	}
+	to, err := c.offsetsAt(ctx, cl, until, (*tapedeckv1.PartitionInfo).GetHighWatermark)
+	if err != nil {
+		return nil, err
+	}
+	if c.Partition != nil && int(*c.Partition) >= len(from) {
+		return nil, fmt.Errorf("topic %q has no partition %d", c.Topic, *c.Partition)
+	}
+	s := &search.Scanner{Fetch: cl.Fetch, Topic: c.Topic}
+	for p := range min(len(from), len(to)) {
+		s.Ranges = append(s.Ranges, search.Range{Partition: uint32(p), From: from[p], To: max(from[p], to[p])})
+	}
+	return s, nil
+}
+
+// Run prints the matches. A scan that its limit cuts short fails, so that it cannot pass for "no match".
+func (c *searchCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	q, err := c.query()
+	if err != nil {
+		return err
+	}
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, _ *printer) error {
+		s, err := c.scanner(ctx, cl, std)
+		if err != nil {
+			return err
+		}
+		total := s.Left()
+		matches, err := c.scan(ctx, std, s, &q)
+		if err != nil && s.Messages == 0 {
+			return err
+		}
+		std.Notef("found %s in %d of %s", cli.Count(matches, "message"), s.Messages, cli.Count(total, "message"))
+		if s.Deleted > 0 {
+			std.Notef("retention deleted %s during the search", cli.Count(s.Deleted, "message"))
+		}
+		rest := ""
+		if at := s.Reached(); !at.IsZero() {
+			rest = ", or continue with --since " + at.UTC().Format(time.RFC3339Nano)
+		}
+		switch {
+		case err != nil || s.Left() == 0:
+			return err
+		case matches >= uint64(c.Max):
+			std.Notef("more messages may match; raise --max%s", rest)
+			return nil
+		}
+		return fmt.Errorf("the search stopped after %s; raise --max-scan%s", cli.Size(s.Bytes), rest)
+	})
+}
+
+func (c *searchCmd) scan(ctx context.Context, std *cli.Stdio, s *search.Scanner, q *search.Query) (uint64, error) {
+	var read, matches atomic.Uint64
+	total := s.Left()
+	defer progress.Show(std.Err, func() string {
+		return fmt.Sprintf("searched %d of %s, found %d", read.Load(), cli.Count(total, "message"), matches.Load())
+	})()
+	write, stop := c.messageWriter(std)
+	stop() // the line above replaces its count
+	for matches.Load() < uint64(c.Max) && s.Bytes < uint64(c.MaxScan) {
+		m, err := s.Next(ctx)
+		if m == nil {
+			return matches.Load(), err
+		}
+		if read.Add(1); q.Matches(m) {
+			if err := write(m); err != nil {
+				return matches.Load(), err
+			}
+			matches.Add(1)
+		}
+	}
+	return matches.Load(), nil
+}

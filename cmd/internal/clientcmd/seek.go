@@ -1,0 +1,215 @@
+package clientcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/emptypb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
+)
+
+// timeOfDay matches a PARTITION:OFFSET target that may have been meant as a time.
+var timeOfDay = regexp.MustCompile(`^([01]\d|2[0-3]|[1-9]):[0-5]\d$`)
+
+// parseTime parses a time and prints how it was interpreted.
+func parseTime(std *cli.Stdio, text string) (*timestamppb.Timestamp, bool) {
+	at, ok := input.ParseTime(text, time.Now())
+	if ok {
+		std.Notef("time: %s", input.FormatTime(at))
+	}
+	return timestamppb.New(at), ok
+}
+
+// seek moves the cursors, unless this is a dry run, and prints the effect.
+func (c *subscriptionSeekCmd) seek(
+	ctx context.Context, cl *client.Client, std *cli.Stdio,
+) (*tapedeckv1.SeekResponse, error) {
+	before, err := cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: c.Ref})
+	if err != nil {
+		return nil, err
+	}
+	var partitions []uint32
+	for _, x := range before.GetPartitions() {
+		partitions = append(partitions, x.GetPartition())
+	}
+	req, err := c.request(std, partitions)
+	if err != nil {
+		return nil, err
+	}
+	var resp *tapedeckv1.SeekResponse
+	summary := "skipped %s and replayed %d%s"
+	if c.DryRun {
+		summary = "dry run: the seek would skip %s and replay %d%s"
+		resp, err = previewSeek(ctx, cl, cmp.Or(before.GetDeletedTopic(), before.GetTopic()), req)
+	} else {
+		resp, err = cl.Seek(ctx, req)
+	}
+	if err == nil {
+		noteSeek(std, summary, before.GetPartitions(), resp.GetCursors())
+	}
+	return resp, err
+}
+
+// noteSeek prints each cursor's move, and then the number of retained messages that they pass.
+func noteSeek(std *cli.Stdio, summary string, before []*tapedeckv1.SubscriptionPartition,
+	after []*tapedeckv1.SeekCursor) {
+	var skipped, replayed uint64
+	var caveat string
+	for _, x := range after {
+		old := "unknown"
+		var p *tapedeckv1.SubscriptionPartition
+		if int(x.GetPartition()) < len(before) {
+			p = before[x.GetPartition()]
+			old = fmt.Sprint(p.GetCursor())
+		}
+		if p == nil || p.GetError() != nil && p.GetHighWatermark() == 0 {
+			caveat = "; the counts may include deleted messages, because a partition was unavailable"
+		}
+		std.Notef("partition %d: cursor %s", x.GetPartition(), transition(old, fmt.Sprint(x.GetCursor())))
+		from, to := max(p.GetCursor(), p.GetLogStart()), max(x.GetCursor(), p.GetLogStart())
+		skipped, replayed = skipped+to-min(from, to), replayed+from-min(from, to)
+	}
+	std.Notef(summary, cli.Count(skipped, "message"), replayed, caveat)
+}
+
+// request builds the seek request for a subscription that has the given partitions.
+func (c *subscriptionSeekCmd) request(std *cli.Stdio, partitions []uint32) (*tapedeckv1.SeekRequest, error) {
+	req := &tapedeckv1.SeekRequest{Subscription: c.Ref, Partitions: c.Partitions}
+	switch at, isTime := parseTime(std, c.Target); {
+	case c.Snapshot != "":
+		req.Target = &tapedeckv1.SeekRequest_Snapshot{Snapshot: c.Snapshot}
+	case c.Target == "earliest":
+		req.Target = &tapedeckv1.SeekRequest_Earliest{Earliest: &emptypb.Empty{}}
+	case c.Target == "latest":
+		req.Target = &tapedeckv1.SeekRequest_Latest{Latest: &emptypb.Empty{}}
+	case isTime:
+		req.Target = &tapedeckv1.SeekRequest_Time{Time: at}
+	default:
+		if timeOfDay.MatchString(c.Target) {
+			std.Notef("%s means PARTITION:OFFSET, not a time; a time needs a date, as in \"%s %05s\"",
+				c.Target, time.Now().Format(time.DateOnly), c.Target)
+		}
+		offsets, err := c.offsets(partitions)
+		if err != nil {
+			return nil, err
+		}
+		req.Partitions = nil
+		req.Target = &tapedeckv1.SeekRequest_Offsets{Offsets: &tapedeckv1.SeekOffsets{Offsets: offsets}}
+	}
+	return req, nil
+}
+
+// offsets parses the target as offsets. A single number applies to every selected partition.
+func (c *subscriptionSeekCmd) offsets(partitions []uint32) ([]*tapedeckv1.SeekOffset, error) {
+	if len(c.Partitions) > 0 {
+		partitions = c.Partitions
+	}
+	var offsets []*tapedeckv1.SeekOffset
+	if common, err := strconv.ParseUint(c.Target, 10, 64); err == nil {
+		for _, n := range partitions {
+			offsets = append(offsets, &tapedeckv1.SeekOffset{Partition: n, Offset: common})
+		}
+		return offsets, nil
+	}
+	topic, _, _ := strings.Cut(c.Ref, "/")
+	for text := range strings.SplitSeq(c.Target, ",") {
+		at, err := parsePosition(text)
+		if err != nil {
+			return nil, fmt.Errorf("invalid seek target %q; use earliest, latest, a time (%s), a duration before now "+
+				"(10m), an offset (0) or offsets by partition (0:17,1:5)", c.Target, time.Now().Format(time.RFC3339))
+		}
+		if err := at.checkTopic(topic); err != nil {
+			return nil, err
+		}
+		if len(c.Partitions) > 0 && !slices.Contains(partitions, at.partition) {
+			return nil, fmt.Errorf("the target names partition %d, which --partitions excludes", at.partition)
+		}
+		offsets = append(offsets, &tapedeckv1.SeekOffset{Partition: at.partition, Offset: at.offset})
+	}
+	return offsets, nil
+}
+
+// previewSeek returns the cursors that a seek would set now. It changes nothing.
+func previewSeek(
+	ctx context.Context, cl *client.Client, topic string, req *tapedeckv1.SeekRequest,
+) (*tapedeckv1.SeekResponse, error) {
+	t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topic, Time: req.GetTime()})
+	if err != nil {
+		return nil, err
+	}
+	selected, offsets := req.GetPartitions(), map[uint32]uint64{}
+	for _, x := range req.GetOffsets().GetOffsets() {
+		selected, offsets[x.GetPartition()] = append(selected, x.GetPartition()), x.GetOffset()
+	}
+	if req.GetSnapshot() != "" {
+		if offsets, err = snapshotOffsets(ctx, cl, req.GetSubscription(), req.GetSnapshot()); err != nil {
+			return nil, err
+		}
+	}
+	if len(selected) == 0 {
+		for _, p := range t.GetPartitions() {
+			selected = append(selected, p.GetPartition())
+		}
+	}
+	out := &tapedeckv1.SeekResponse{}
+	for i, n := range selected {
+		if int(n) >= len(t.GetPartitions()) {
+			return nil, fmt.Errorf("topic %q has no partition %d", topic, n)
+		} else if slices.Contains(selected[:i], n) {
+			return nil, fmt.Errorf("partition %d is listed twice", n)
+		}
+		cursor, err := previewCursor(req, t.GetPartitions()[n], offsets[n])
+		if err != nil {
+			return nil, err
+		}
+		out.Cursors = append(out.Cursors, &tapedeckv1.SeekCursor{Partition: n, Cursor: cursor})
+	}
+	return out, nil
+}
+
+// previewCursor resolves a target in one partition. offset is the request's or the snapshot's.
+func previewCursor(req *tapedeckv1.SeekRequest, p *tapedeckv1.PartitionInfo, offset uint64) (uint64, error) {
+	switch {
+	case p.GetError() != nil:
+		return 0, fmt.Errorf("partition %d is unavailable: %s", p.GetPartition(), p.GetError().GetMessage())
+	case req.GetEarliest() != nil:
+		return p.GetLogStart(), nil
+	case req.GetLatest() != nil:
+		return p.GetHighWatermark(), nil
+	case req.GetTime() != nil && p.OffsetAtTime == nil:
+		return 0, fmt.Errorf("the node did not find the time in partition %d; try again, or upgrade it", p.GetPartition())
+	case req.GetTime() != nil:
+		return p.GetOffsetAtTime(), nil
+	case req.GetOffsets() != nil && (offset < p.GetLogStart() || offset > p.GetHighWatermark()):
+		return 0, fmt.Errorf("offset %d of partition %d is out of range; %s", offset, p.GetPartition(),
+			readableOffsets(p.GetLogStart(), p.GetHighWatermark()))
+	}
+	return offset, nil
+}
+
+func snapshotOffsets(ctx context.Context, cl *client.Client, ref, name string) (map[uint32]uint64, error) {
+	all, err := cl.ListSnapshots(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(all, func(s *tapedeckv1.Snapshot) bool { return s.GetName() == name })
+	if i < 0 {
+		return nil, fmt.Errorf("subscription %q has no snapshot %q", ref, name)
+	}
+	offsets := map[uint32]uint64{}
+	for _, x := range all[i].GetCursors() {
+		offsets[x.GetPartition()] = x.GetCursor()
+	}
+	return offsets, nil
+}

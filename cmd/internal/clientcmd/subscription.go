@@ -1,0 +1,348 @@
+package clientcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+type subscriptionCommands struct {
+	Create   subscriptionCreateCmd `cmd:"" help:"Create a subscription. Succeeds if an identical one exists."`
+	Get      subscriptionGetCmd    `cmd:"" help:"Show a subscription's settings, cursors, lag and members."`
+	Describe subscriptionGetCmd    `cmd:"" help:"Alias for get."`
+	List     subscriptionListCmd   `cmd:"" help:"List subscriptions with their lag and state."`
+	Update   subscriptionUpdateCmd `cmd:"" help:"Change a subscription's settings."`
+	Delete   subscriptionDeleteCmd `cmd:"" help:"Permanently delete a subscription and its cursors."`
+	Seek     subscriptionSeekCmd   `cmd:"" help:"Move a subscription's cursors to replay or skip messages."`
+	Snapshot snapshotCommands      `cmd:"" help:"Save cursor positions under a name to seek to later."`
+}
+
+type subscriptionCreateCmd struct {
+	Flags
+	Ref            string        `arg:"" name:"topic/name" help:"Subscription to create, as TOPIC/NAME."`
+	From           string        `help:"${from_help}" default:"earliest"`
+	Mode           string        `help:"${mode_help}" enum:"ordered,shared" default:"ordered"`
+	KeyOrdered     bool          `help:"With --mode shared, deliver each key in order to one member at a time."`
+	MemberLimit    uint32        `help:"Maximum unacknowledged messages per member (0: 10000)." placeholder:"N"`
+	Limit          uint32        `help:"Maximum unacknowledged messages in total (0: no limit)." placeholder:"N"`
+	AckDeadline    time.Duration `help:"Time before an unacknowledged message is redelivered (default: 30s)."`
+	SessionTimeout time.Duration `help:"Time before an unresponsive member is removed (default: 10s)."`
+	MaxAttempts    uint32        `help:"Delivery attempts before dead-lettering (0: no limit)." placeholder:"N"`
+	DeadLetter     string        `name:"dead-letter-topic" help:"Topic for dead letters." placeholder:"TOPIC"`
+	MinBackoff     time.Duration `help:"Initial redelivery delay after a nack (default: 100ms)."`
+	MaxBackoff     time.Duration `help:"Maximum redelivery delay (default: 1m)."`
+	Filter         string        `help:"${filter_help}" placeholder:"TEXT" everything:"true"`
+	Expire         time.Duration `help:"Delete the subscription if unused for this long, such as 30d (0: never)."`
+}
+
+// Run creates the subscription.
+func (c *subscriptionCreateCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		req, err := createRequest(std, c.Ref, c.From)
+		if err != nil {
+			return err
+		}
+		req.AckDeadline, req.SessionTimeout = optional(c.AckDeadline), optional(c.SessionTimeout)
+		req.MaxDeliveryAttempts, req.DeadLetterTopic = c.MaxAttempts, c.DeadLetter
+		req.MinBackoff, req.MaxBackoff = optional(c.MinBackoff), optional(c.MaxBackoff)
+		req.Mode, req.KeyOrdered = tapedeckv1.Mode_MODE_ORDERED, c.KeyOrdered
+		if c.Mode == "shared" {
+			req.Mode = tapedeckv1.Mode_MODE_SHARED
+		}
+		req.MaxInFlightPerMember, req.MaxInFlight = c.MemberLimit, c.Limit
+		req.Filter, req.ExpireWhenUnusedIn = c.Filter, optional(c.Expire)
+		resp, err := cl.CreateSubscription(ctx, req)
+		if err != nil {
+			return err
+		}
+		return p.proto(resp, func() error { return p.value(nil, "subscription %s begins at %s", c.Ref, c.From) })
+	})
+}
+
+func createRequest(std *cli.Stdio, ref, from string) (*tapedeckv1.CreateSubscriptionRequest, error) {
+	topic, name, ok := strings.Cut(ref, "/")
+	if !ok {
+		return nil, fmt.Errorf("%q is not of the form TOPIC/NAME", ref)
+	}
+	req := &tapedeckv1.CreateSubscriptionRequest{Topic: topic, Name: name}
+	switch from {
+	case "", "earliest":
+		req.Start = &tapedeckv1.CreateSubscriptionRequest_Earliest{Earliest: &emptypb.Empty{}}
+	case "latest":
+		req.Start = &tapedeckv1.CreateSubscriptionRequest_Latest{Latest: &emptypb.Empty{}}
+	default:
+		at, ok := parseTime(std, from)
+		if !ok {
+			return nil, fmt.Errorf("--from: invalid position %q; use earliest, latest, a time such as %s, or a duration such "+
+				"as 10m",
+				from, time.Now().Format(time.RFC3339))
+		}
+		req.Start = &tapedeckv1.CreateSubscriptionRequest_Time{Time: at}
+	}
+	return req, nil
+}
+
+type subscriptionGetCmd struct {
+	Flags
+	Ref string `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
+}
+
+// Run describes the subscription.
+func (c *subscriptionGetCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		s, err := cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: c.Ref})
+		if err != nil {
+			return err
+		}
+		return p.proto(s, func() error { return describeSubscription(p, s) })
+	})
+}
+
+func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) error {
+	rows := make([][]any, 0, len(s.GetPartitions()))
+	for _, x := range s.GetPartitions() {
+		state := "ok"
+		if x.GetError() != nil {
+			state = x.GetError().GetMessage()
+		}
+		rows = append(rows, []any{x.GetPartition(), x.GetCursor(), x.GetHighWatermark(), x.GetLag(), x.GetLeased(),
+			x.GetRedeliveries(), ago(x.GetOldestUnackedAge()), ago(x.GetRetentionLeft()), x.GetOwner(), state})
+	}
+	mode := modeName(s.GetMode())
+	if s.GetKeyOrdered() {
+		mode += ", by key"
+	}
+	minBackoff := cmp.Or(s.GetMinBackoff().AsDuration(), model.DefaultMinBackoff)
+	maxBackoff := max(minBackoff, cmp.Or(s.GetMaxBackoff().AsDuration(), model.DefaultMaxBackoff))
+	limit := "none"
+	if s.GetMaxInFlight() > 0 {
+		limit = fmt.Sprint(s.GetMaxInFlight())
+	}
+	p.facts("subscription", s.GetTopic()+"/"+s.GetName(), "created", moment(s.GetCreateTime()), "mode", mode,
+		"ack deadline", ago(s.GetAckDeadline()), "session timeout", ago(s.GetSessionTimeout()),
+		"backoff", ago(durationpb.New(minBackoff))+" to "+ago(durationpb.New(maxBackoff)),
+		"limit", limit, "member limit", cmp.Or(s.GetMaxInFlightPerMember(), model.DefaultInFlight),
+		"max attempts", attempts(s.GetMaxDeliveryAttempts()), "dead-letter topic", cmp.Or(s.GetDeadLetterTopic(), "none"),
+		"filter", cmp.Or(s.GetFilter(), "none"), "expires", expires(s), "generation", s.GetGeneration(),
+		"members", len(s.GetMembers()), "lag", s.GetLag(), "oldest unacked", cmp.Or(ago(s.GetOldestUnackedAge()), "none"),
+		"alias", s.GetAlias(), "min retention", ago(s.GetMinRetentionTime()), "deleted topic", s.GetDeletedTopic(),
+		"labels", labelText(s.GetLabels()))
+	if err := p.table("PARTITION CURSOR END LAG LEASED REDELIVERED OLDEST KEPT-FOR OWNER STATE", rows); err != nil {
+		return err
+	}
+	if len(s.GetMembers()) == 0 {
+		return nil
+	}
+	fmt.Fprintln(p.out)
+	rows = rows[:0]
+	for _, m := range s.GetMembers() {
+		state := "ok"
+		if m.GetStalledFor() != nil {
+			state = "stalled for " + ago(m.GetStalledFor())
+		}
+		rows = append(rows, []any{m.GetId(), moment(m.GetLastSeen()), m.GetLeased(), state,
+			strings.Trim(fmt.Sprint(m.GetPartitions()), "[]")})
+	}
+	return p.table("MEMBER LAST-SEEN LEASED STATE PARTITIONS", rows)
+}
+
+// expires says when a subscription is deleted by itself.
+func expires(s *tapedeckv1.GetSubscriptionResponse) string {
+	switch {
+	case s.GetExpireWhenUnusedIn() == nil:
+		return "never"
+	case s.GetExpiresIn() == nil:
+		return "when unused for " + ago(s.GetExpireWhenUnusedIn())
+	}
+	return "in " + ago(s.GetExpiresIn()) + " unless used"
+}
+
+// attempts is how often a message is delivered at most.
+func attempts(most uint32) string {
+	if most == 0 {
+		return "any"
+	}
+	return strconv.FormatUint(uint64(most), 10)
+}
+
+func modeName(m tapedeckv1.Mode) string {
+	return strings.ToLower(strings.TrimPrefix(m.String(), "MODE_"))
+}
+
+type subscriptionListCmd struct {
+	Flags
+	Topic string `arg:"" optional:"" help:"List only this topic's subscriptions."`
+}
+
+// Run lists subscriptions.
+func (c *subscriptionListCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		all, err := cl.ListSubscriptions(ctx, c.Topic)
+		if err != nil {
+			return err
+		}
+		return p.proto(&tapedeckv1.ListSubscriptionsResponse{Subscriptions: all}, func() error {
+			rows := make([][]any, 0, len(all))
+			states := subscriptionStates(ctx, cl, all, c.Timeout)
+			for i, s := range all {
+				rows = append(rows, []any{s.GetTopic() + "/" + s.GetName(), modeName(s.GetMode()), ago(s.GetAckDeadline()),
+					attempts(s.GetMaxDeliveryAttempts()), s.GetDeadLetterTopic(), moment(s.GetCreateTime()), s.GetFilter(),
+					states[i].lag, states[i].state})
+			}
+			return p.table("SUBSCRIPTION MODE ACK-DEADLINE ATTEMPTS DEAD-LETTERS CREATED FILTER LAG STATE", rows)
+		})
+	})
+}
+
+type subscriptionUpdateCmd struct {
+	Flags
+	settingsUpdate
+	Ref            string         `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
+	AckDeadline    *time.Duration `help:"Time before an unacknowledged message is redelivered."`
+	SessionTimeout *time.Duration `help:"Time before an unresponsive member is removed."`
+	Filter         *string        `help:"${new_filter_help}" placeholder:"TEXT" everything:"true"`
+	MaxAttempts    *uint32        `help:"Delivery attempts before dead-lettering (0: no limit)." placeholder:"N"`
+	DeadLetter     *string        `name:"dead-letter-topic" help:"Topic for dead letters." placeholder:"TOPIC"`
+	MinBackoff     *time.Duration `help:"Initial redelivery delay after a nack."`
+	MaxBackoff     *time.Duration `help:"Maximum redelivery delay."`
+	MemberLimit    *uint32        `help:"Maximum unacknowledged messages per member (0: 10000)." placeholder:"N"`
+	Limit          *uint32        `help:"Maximum unacknowledged messages in total (0: no limit)." placeholder:"N"`
+	Expire         *time.Duration `help:"Delete the subscription if unused for this long, such as 30d (0: never)."`
+}
+
+// Run changes what flags were given for.
+func (c *subscriptionUpdateCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		req := &tapedeckv1.UpdateSubscriptionRequest{
+			Filter: c.Filter, DeadLetterTopic: c.DeadLetter, MaxDeliveryAttempts: c.MaxAttempts,
+			MaxInFlightPerMember: c.MemberLimit, MaxInFlight: c.Limit,
+			AckDeadline: given(c.AckDeadline), SessionTimeout: given(c.SessionTimeout),
+			MinBackoff: given(c.MinBackoff), MaxBackoff: given(c.MaxBackoff), ExpireWhenUnusedIn: given(c.Expire),
+		}
+		if proto.Size(req) == 0 {
+			return errors.New("nothing changed: pass a setting, such as --ack-deadline; " +
+				"tapedeck help subscription update lists them")
+		}
+		req.Subscription = c.Ref
+		return c.apply(std, p, "subscription "+c.Ref,
+			func() ([]setting, error) { return subscriptionSettings(ctx, cl, c.Ref) },
+			func() (proto.Message, error) { return cl.UpdateSubscription(ctx, req) })
+	})
+}
+
+// given is a flag's duration; nil: it was not given.
+func given(d *time.Duration) *durationpb.Duration {
+	if d == nil {
+		return nil
+	}
+	return durationpb.New(*d)
+}
+
+type subscriptionDeleteCmd struct {
+	Flags
+	Ref string `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
+}
+
+// Run deletes the subscription.
+func (c *subscriptionDeleteCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		if err := cl.DeleteSubscription(ctx, c.Ref); err != nil {
+			return err
+		}
+		return p.value(struct{}{}, "subscription %s deleted", c.Ref)
+	})
+}
+
+type subscriptionSeekCmd struct {
+	Flags
+	Ref        string   `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
+	Target     string   `arg:"" optional:"" help:"${seek_help}"`
+	Snapshot   string   `help:"Seek to the cursors saved in this snapshot." placeholder:"NAME"`
+	Partitions []uint32 `help:"Seek only these partitions." placeholder:"N" env:"-"`
+	DryRun     bool     `help:"Show what the seek would skip or replay, and change nothing." env:"-"`
+}
+
+// Run moves the cursors.
+func (c *subscriptionSeekCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		if (c.Target == "") == (c.Snapshot == "") {
+			return errors.New("pass either a seek target or --snapshot")
+		}
+		resp, err := c.seek(ctx, cl, std)
+		if err != nil {
+			return err
+		}
+		return p.proto(resp, func() error {
+			rows := make([][]any, 0, len(resp.GetCursors()))
+			for _, x := range resp.GetCursors() {
+				rows = append(rows, []any{x.GetPartition(), x.GetCursor()})
+			}
+			return p.table("PARTITION CURSOR", rows)
+		})
+	})
+}
+
+const (
+	// A list reads this many subscriptions at a time, and gives each this long.
+	concurrentStates = 8
+	stateTimeout     = 3 * time.Second
+)
+
+type subscriptionState struct{ lag, state string }
+
+// subscriptionStates reads the state of each subscription. Those that it cannot read within the
+// timeout are unknown, so a list still works during an outage.
+func subscriptionStates(
+	ctx context.Context, cl *client.Client, all []*tapedeckv1.Subscription, timeout time.Duration,
+) []subscriptionState {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	states, slots := make([]subscriptionState, len(all)), make(chan struct{}, concurrentStates)
+	var running sync.WaitGroup
+	for i, s := range all {
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			ctx, cancel := context.WithTimeout(ctx, stateTimeout)
+			defer cancel()
+			ref := s.GetTopic() + "/" + s.GetName()
+			status, _ := cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: ref})
+			states[i] = stateOf(status)
+		})
+	}
+	running.Wait()
+	return states
+}
+
+// stateOf summarizes a subscription, which is nil if it could not be read.
+func stateOf(s *tapedeckv1.GetSubscriptionResponse) subscriptionState {
+	failed := func(p *tapedeckv1.SubscriptionPartition) bool { return p.GetError() != nil }
+	stalled := func(m *tapedeckv1.MemberInfo) bool { return m.GetStalledFor() != nil }
+	lag := fmt.Sprint(s.GetLag())
+	switch {
+	case s == nil:
+		return subscriptionState{"", "unknown"}
+	case slices.ContainsFunc(s.GetPartitions(), failed):
+		return subscriptionState{lag + "+", "error"} // that partition's lag may be missing
+	case slices.ContainsFunc(s.GetMembers(), stalled):
+		return subscriptionState{lag, "stalled"}
+	case len(s.GetMembers()) == 0:
+		return subscriptionState{lag, "idle"}
+	}
+	return subscriptionState{lag, "active"}
+}

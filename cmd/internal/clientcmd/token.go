@@ -1,0 +1,128 @@
+package clientcmd
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+)
+
+type tokenCommands struct {
+	Create tokenCreateCmd `cmd:"" help:"Create a bearer token and print its secret."`
+	List   tokenListCmd   `cmd:"" help:"List tokens, without their secrets."`
+	Revoke tokenRevokeCmd `cmd:"" help:"Delete a token and end its streams."`
+}
+
+// changePolicy runs a command that changes the policy, and warns if the node does not enforce it.
+func (f *Flags) changePolicy(ctx context.Context, std *cli.Stdio,
+	change func(context.Context, *client.Client, *printer) error) error {
+	return f.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		me, err := cl.WhoAmI(ctx)
+		if err != nil {
+			return err
+		}
+		if !me.GetAuthenticationEnabled() {
+			std.Notef("warning: authentication is off; this takes effect once the nodes run with --admin-token-file")
+		}
+		return change(ctx, cl, p)
+	})
+}
+
+type tokenCreateCmd struct {
+	Flags
+	Principal   string         `arg:"" help:"Name that permissions and quotas refer to."`
+	TTL         *time.Duration `help:"Lifetime of the token (default: 90d)." xor:"expiry" placeholder:"DURATION"`
+	NoExpiry    bool           `help:"Create a token that never expires." xor:"expiry"`
+	Description string         `help:"Text shown by token list." placeholder:"TEXT"`
+}
+
+// Run prints only the secret to standard output.
+func (c *tokenCreateCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	req := &tapedeckv1.CreateTokenRequest{Principal: c.Principal, Description: c.Description, NoExpiry: c.NoExpiry}
+	if c.TTL != nil {
+		req.Ttl = durationpb.New(*c.TTL)
+	}
+	return c.changePolicy(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		res, err := cl.CreateToken(ctx, req)
+		if err != nil {
+			return err
+		}
+		return p.proto(res, func() error {
+			std.Notef("created token %s for %s (expires: %s); its secret cannot be shown again",
+				res.GetToken().GetId(), c.Principal, expiryOf(res.GetToken()))
+			return p.value(nil, "%s", res.GetSecret())
+		})
+	})
+}
+
+func expiryOf(t *tapedeckv1.Token) string {
+	if t.GetExpireTime() != nil && t.GetExpireTime().AsTime().Before(time.Now()) {
+		return "expired"
+	}
+	return cmp.Or(moment(t.GetExpireTime()), "never")
+}
+
+type tokenListCmd struct {
+	Flags
+	Principal string `arg:"" optional:"" help:"List only this principal's tokens."`
+}
+
+// Run lists tokens.
+func (c *tokenListCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		tokens, err := cl.ListTokens(ctx, c.Principal)
+		if err != nil {
+			return err
+		}
+		return p.proto(&tapedeckv1.ListTokensResponse{Tokens: tokens}, func() error {
+			var rows [][]any
+			for _, t := range tokens {
+				rows = append(rows, []any{t.GetId(), t.GetPrincipal(), moment(t.GetCreateTime()), t.GetCreator(),
+					expiryOf(t), t.GetDescription()})
+			}
+			return p.table("ID PRINCIPAL CREATED CREATOR EXPIRES DESCRIPTION", rows)
+		})
+	})
+}
+
+type tokenRevokeCmd struct {
+	Flags
+	ID string `arg:"" help:"Token ID, as shown by token list and whoami."`
+}
+
+// Run revokes a token.
+func (c *tokenRevokeCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.changePolicy(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		if err := cl.RevokeToken(ctx, c.ID); err != nil {
+			return err
+		}
+		return p.value(struct{}{}, "token %s revoked", c.ID)
+	})
+}
+
+type whoamiCmd struct{ Flags }
+
+// Run describes the caller.
+func (c *whoamiCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		me, err := cl.WhoAmI(ctx)
+		if err != nil {
+			return err
+		}
+		return p.proto(me, func() error {
+			if !me.GetAuthenticationEnabled() {
+				return p.value(nil, "authentication is off; every request is allowed")
+			}
+			p.facts("principal", me.GetPrincipal(), "token", me.GetTokenId(), "expires", moment(me.GetExpireTime()))
+			if err := p.rules(me.GetRules()); err != nil || me.GetQuota() == nil {
+				return err
+			}
+			return p.quotas(me.GetQuota())
+		})
+	})
+}

@@ -1,0 +1,279 @@
+package clientcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+type topicCommands struct {
+	Create   topicCreateCmd `cmd:"" help:"Create a topic. Succeeds if it already exists with the same settings."`
+	Get      topicGetCmd    `cmd:"" help:"Show a topic's settings, durability and partitions."`
+	Describe topicGetCmd    `cmd:"" help:"Alias for get."`
+	List     topicListCmd   `cmd:"" help:"List topics."`
+	Update   topicUpdateCmd `cmd:"" help:"Change a topic's settings, or add partitions."`
+	Delete   topicDeleteCmd `cmd:"" help:"Permanently delete a topic and its messages."`
+}
+
+type topicCreateCmd struct {
+	Flags
+	Name            string        `arg:"" help:"${topic_name_help}"`
+	Partitions      uint32        `help:"Number of partitions." default:"1" least:"1"`
+	Replicas        uint32        `help:"Replication factor: 1, 3 or 5." default:"3" least:"1"`
+	Retention       time.Duration `help:"${retention_help}" forever:""`
+	LocalRetention  time.Duration `help:"${local_retention_help}" forever:""`
+	RetentionBytes  cli.ByteSize  `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
+	MaxMessageBytes messageSize   `help:"${largest_help}" placeholder:"SIZE"`
+	Owner           string        `help:"Contact for this topic (free text)."`
+}
+
+// Run creates the topic.
+func (c *topicCreateCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		resp, err := cl.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{
+			Name: c.Name, Partitions: c.Partitions, Replicas: c.Replicas, RetentionTime: optional(c.Retention),
+			RetentionBytes: uint64(c.RetentionBytes), MaxMessageBytes: uint32(c.MaxMessageBytes), Owner: c.Owner,
+			LocalRetentionTime: optional(c.LocalRetention),
+		})
+		if err != nil {
+			return err
+		}
+		warn(std, resp.GetWarnings())
+		return p.proto(resp, func() error {
+			return p.value(nil, "topic %s: %s, %s each", c.Name,
+				cli.Count(c.Partitions, "partition"), cli.Count(c.Replicas, "replica"))
+		})
+	})
+}
+
+// optional leaves a zero duration out of a request.
+func optional(d time.Duration) *durationpb.Duration {
+	if d == 0 {
+		return nil
+	}
+	return durationpb.New(d)
+}
+
+type topicGetCmd struct {
+	Flags
+	Name string `arg:"" help:"Topic name."`
+}
+
+// Run describes the topic.
+func (c *topicGetCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: c.Name})
+		if err != nil {
+			return err
+		}
+		warn(std, t.GetWarnings())
+		return p.proto(t, func() error { return describeTopic(p, t) })
+	})
+}
+
+func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
+	kept := exactDuration(t.GetRetentionTime())
+	if d := t.GetExtendedRetentionTime(); d != nil {
+		kept += ", extended to " + exactDuration(d) + " by a subscription"
+	}
+	if n := t.GetRetentionBytes(); n > 0 {
+		kept += fmt.Sprintf(", at most %s per partition", cli.Size(n))
+	}
+	d := t.GetDurability()
+	durability := fmt.Sprintf("acknowledged after fsync on %s; survives the loss of %s; available with %d down",
+		cli.Count(d.GetCopiesAtAck(), "replica"), cli.Count(d.GetLossesSurvived(), "node"), d.GetLossesWhileAvailable())
+	if t.GetReplicas() == 1 {
+		durability = "replication factor 1: losing a partition's node loses its data"
+	}
+	switch {
+	case d.LossesToleratedNow != nil && d.GetLossesToleratedNow() < d.GetLossesSurvived():
+		durability = fmt.Sprintf("AT RISK: replicas are down, behind or low on disk space; can lose %s now, "+
+			"instead of %d", cli.Count(d.GetLossesToleratedNow(), "more node"), d.GetLossesSurvived())
+	case d.GetAtRisk():
+		durability += "; AT RISK: replicas are missing, so this does not hold now"
+	}
+	p.facts("topic", t.GetName(), "owner", t.GetOwner(), "created", moment(t.GetCreateTime()), "retention", kept,
+		"replicas", t.GetReplicas(), "durability", durability, "racks", rackSurvival(d), "labels", labelText(t.GetLabels()))
+	rows := make([][]any, 0, len(t.GetPartitions()))
+	for _, x := range t.GetPartitions() {
+		state := "ok"
+		switch {
+		case x.GetError() != nil:
+			state = x.GetError().GetMessage()
+		case x.GetAtRisk():
+			state = "at risk"
+		}
+		rows = append(rows, []any{x.GetPartition(), x.GetLeader(), strings.Join(x.GetReplicas(), ","),
+			x.GetLogStart(), x.GetHighWatermark(), cli.Size(x.GetBytes()), state})
+	}
+	if err := p.table("PARTITION LEADER REPLICAS START END SIZE STATE", rows); err != nil {
+		return err
+	}
+	return describeTiering(p, t)
+}
+
+// labelText lists labels as key=value, sorted by key.
+func labelText(labels map[string]string) string {
+	var pairs []string
+	for _, key := range slices.Sorted(maps.Keys(labels)) {
+		pairs = append(pairs, key+"="+labels[key])
+	}
+	return strings.Join(pairs, ", ")
+}
+
+type topicListCmd struct{ Flags }
+
+// Run lists the topics.
+func (c *topicListCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		topics, err := cl.ListTopics(ctx)
+		if err != nil {
+			return err
+		}
+		return p.proto(&tapedeckv1.ListTopicsResponse{Topics: topics}, func() error {
+			rows := make([][]any, 0, len(topics))
+			for _, t := range topics {
+				rows = append(rows, []any{t.GetName(), t.GetPartitions(), t.GetReplicas(), exactDuration(t.GetRetentionTime()),
+					moment(t.GetCreateTime()), t.GetOwner()})
+			}
+			return p.table("TOPIC PARTITIONS REPLICAS RETENTION CREATED OWNER", rows)
+		})
+	})
+}
+
+type topicUpdateCmd struct {
+	Flags
+	settingsUpdate
+	Name            string         `arg:"" help:"Topic name."`
+	Partitions      *uint32        `help:"${new_partitions_help}" placeholder:"N"`
+	Replicas        *uint32        `help:"New replication factor: 1, 3 or 5." placeholder:"N" env:"-"`
+	Retention       *time.Duration `help:"How long to retain messages, such as 12h, 30d or forever." forever:""`
+	LocalRetention  *time.Duration `help:"${local_retention_help}" forever:""`
+	RetentionBytes  *cli.ByteSize  `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
+	MaxMessageBytes *messageSize   `help:"${largest_help}" placeholder:"SIZE"`
+}
+
+// Run changes what flags were given for.
+func (c *topicUpdateCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		req := &tapedeckv1.UpdateTopicRequest{
+			Topic: c.Name, Partitions: c.Partitions, RetentionBytes: (*uint64)(c.RetentionBytes),
+			MaxMessageBytes: (*uint32)(c.MaxMessageBytes), Replicas: c.Replicas,
+		}
+		if c.Retention != nil {
+			req.RetentionTime = durationpb.New(*c.Retention)
+		}
+		if c.LocalRetention != nil {
+			req.LocalRetentionTime = durationpb.New(*c.LocalRetention)
+		}
+		if len(c.requested) == 0 {
+			return errors.New("nothing changed: pass --partitions, --retention, --local-retention, " +
+				"--replicas, --retention-bytes or --max-message-bytes")
+		}
+		err := c.apply(std, p, "topic "+c.Name,
+			func() ([]setting, error) { return topicSettings(ctx, cl, c.Name) },
+			func() (proto.Message, error) {
+				resp, err := cl.UpdateTopic(ctx, req)
+				warn(std, resp.GetWarnings())
+				return resp, err
+			})
+		if err == nil && c.Retention != nil && *c.Retention == 0 {
+			std.Notef("--retention 0 keeps the current value; use --retention forever to remove the time limit")
+		}
+		if err == nil && c.Replicas != nil {
+			std.Notef("replicas are added or removed in the background; wait for that with: tapedeck cluster rebalance")
+		}
+		if err == nil && req.GetRetentionBytes() > 0 {
+			std.Notef("retention deletes whole segments, oldest first, so a partition can temporarily exceed its size limit")
+		}
+		return err
+	})
+}
+
+// topicOf is a topic's definition; nil if there is none.
+func topicOf(ctx context.Context, cl *client.Client, name string) (*tapedeckv1.Topic, error) {
+	all, err := cl.ListTopics(ctx)
+	i := slices.IndexFunc(all, func(t *tapedeckv1.Topic) bool { return t.GetName() == name })
+	if i < 0 {
+		return nil, err
+	}
+	return all[i], nil
+}
+
+type topicDeleteCmd struct {
+	Flags
+	Name  string `arg:"" help:"Topic name."`
+	Force bool   `help:"Also delete the topic's subscriptions."`
+}
+
+// Run deletes the topic.
+func (c *topicDeleteCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+		resp, err := cl.DeleteTopic(ctx, &tapedeckv1.DeleteTopicRequest{Topic: c.Name, Force: c.Force})
+		if err != nil {
+			return err
+		}
+		return p.proto(resp, func() error { return p.value(nil, "topic %s deleted", c.Name) })
+	})
+}
+
+// warn prints the warnings of a response.
+func warn(s *cli.Stdio, warnings []string) {
+	for _, w := range warnings {
+		s.Notef("warning: %s", cellText(w))
+	}
+}
+
+// describeTiering prints where a topic's messages are, if the cluster has an object store.
+func describeTiering(p *printer, t *tapedeckv1.GetTopicResponse) error {
+	if t.GetTiering() == nil {
+		return nil
+	}
+	retention := "no local retention, so messages also stay on disk"
+	if d := t.GetTiering().GetLocalRetentionTime(); d != nil {
+		retention = "local retention " + exactDuration(d)
+	}
+	if err := p.value(nil, "\ntiered storage: %s", retention); err != nil {
+		return err
+	}
+	var rows [][]any
+	for _, partition := range t.GetPartitions() {
+		row := []any{partition.GetPartition(), "", "", "", "", "", "", "unknown"}
+		if x := partition.GetTiering(); x != nil {
+			row = append(row[:1], x.GetLocalStart(), x.GetTieredEnd(), x.GetBackupEnd(), cli.Size(x.GetLocalBytes()),
+				cli.Size(x.GetTieredBytes()), cli.Size(x.GetPendingBytes()), cmp.Or(x.GetError(), "ok"))
+		}
+		rows = append(rows, row)
+	}
+	return p.table("PARTITION LOCAL-START TIERED-END BACKUP-END LOCAL TIERED PENDING STORE", rows)
+}
+
+// messageSize is a size that fits what a message may have.
+type messageSize uint32
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (m *messageSize) UnmarshalText(text []byte) error {
+	var b cli.ByteSize
+	if err := b.UnmarshalText(text); err != nil {
+		return err
+	}
+	if b > math.MaxUint32 {
+		return fmt.Errorf("%q exceeds the maximum message size of %s", text, cli.Size(model.MaxLargeMessageBytes))
+	}
+	*m = messageSize(b)
+	return nil
+}

@@ -1,0 +1,52 @@
+package nodecmd
+
+import (
+	"errors"
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/node/live"
+)
+
+// serverAuthFlags are the authentication flags of serve. They convert to live.AuthConfig.
+type serverAuthFlags struct {
+	AdminTokenFile   string `help:"File with admin tokens, one per line; turns on authentication." placeholder:"FILE"`
+	MonitorTokenFile string `help:"File with tokens that can only read metrics and status." placeholder:"FILE"`
+	OIDCIssuer       string `help:"Accept tokens of this OpenID Connect issuer." placeholder:"URL"`
+	OIDCAudience     string `help:"Audience that OIDC tokens must have." placeholder:"NAME"`
+	OIDCClaim        string `help:"Claim that names the principal (default: sub)." placeholder:"NAME"`
+
+	MaxLag time.Duration `name:"auth-max-lag" help:"Time a disconnected node trusts its permissions (default: 30s)."`
+
+	OIDCCAFile        string `name:"oidc-ca" help:"Authorities of the issuer's TLS certificate." placeholder:"FILE"`
+	OIDCJWKSURL       string `name:"oidc-jwks-url" help:"The issuer's key set; replaces discovery." placeholder:"URL"`
+	OIDCJWKSTokenFile string `name:"oidc-jwks-token-file" help:"Bearer token for --oidc-jwks-url." placeholder:"FILE"`
+	OIDCTrustEmail    bool   `help:"Accept the email claim of tokens that do not say whether it is verified."`
+}
+
+// authConfig returns nil if no authentication flag is set.
+func (f serverAuthFlags) authConfig() *live.AuthConfig {
+	if f == (serverAuthFlags{}) {
+		return nil
+	}
+	return new(live.AuthConfig(f))
+}
+
+func (c *ServeCmd) validateAuth() error {
+	host, _, _ := net.SplitHostPort(c.Pprof)
+	if c.authConfig() != nil && c.Pprof != "" && host != "localhost" && !net.ParseIP(host).IsLoopback() {
+		return errors.New("--pprof has no authentication, so with --admin-token-file it must be a loopback address")
+	}
+	return errors.Join(cli.CheckTokenPath("--admin-token-file", c.AdminTokenFile),
+		cli.CheckTokenPath("--monitor-token-file", c.MonitorTokenFile),
+		cli.CheckTokenPath("--oidc-jwks-token-file", c.OIDCJWKSTokenFile))
+}
+
+func (c *ServeCmd) warnOfOpenAccess(log *slog.Logger, listen net.Addr) {
+	if at, ok := listen.(*net.TCPAddr); ok && !at.IP.IsLoopback() && c.authConfig() == nil {
+		log.Warn("listening beyond loopback without authentication: any client can read or delete any topic; "+
+			"set --admin-token-file", "listen", listen)
+	}
+}

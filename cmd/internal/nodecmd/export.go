@@ -1,0 +1,147 @@
+package nodecmd
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/cmd/internal/datadir"
+	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/disk/journal"
+	"github.com/tapedeck/tapedeck/disk/osdisk"
+	"github.com/tapedeck/tapedeck/node"
+	"github.com/tapedeck/tapedeck/node/live"
+)
+
+// ExportCmd prints the messages in a data directory.
+type ExportCmd struct {
+	Data  string `help:"Data directory of the stopped node. It is only read." required:"" placeholder:"DIR"`
+	Topic string `help:"Export only this topic (default: all topics)." placeholder:"NAME" env:"-"`
+}
+
+// exportLine is a message with the name of its topic.
+type exportLine struct {
+	Topic string `json:"topic"`
+	cli.MessageLine
+}
+
+// exporter writes messages to stdout and a report to stderr.
+type exporter struct {
+	fs      *osdisk.FS
+	std     *cli.Stdio
+	out     *bufio.Writer
+	damaged bool
+}
+
+// Run exports every readable message, and then fails if it found damage.
+func (c *ExportCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	fs, err := datadir.Open(c.Data, osdisk.OpenReadOnly)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = fs.Close() }()
+	loaded, findings, err := node.LoadOffline(fs, journal.ReadOnly(filepath.Join(c.Data, "journal")))
+	if err != nil {
+		return fmt.Errorf("read %s: %w", c.Data, err)
+	}
+	e := &exporter{fs: fs, std: std, out: bufio.NewWriterSize(std.Out, 64<<10)}
+	for _, f := range findings {
+		e.reportDamage("%s at byte %d: %s; the export ends at the last checkpoint", f.File, f.Position, f.Cause)
+	}
+	topics, err := loaded.Topics()
+	if err != nil {
+		return fmt.Errorf("read %s: %w", c.Data, err)
+	}
+	if c.Topic != "" {
+		if topics = slices.DeleteFunc(topics, func(t *model.Topic) bool { return t.Name != c.Topic }); len(topics) == 0 {
+			return fmt.Errorf("--topic: %s has no topic %q", c.Data, c.Topic)
+		}
+	}
+	for _, t := range topics {
+		for number := range t.Partitions {
+			if err := e.exportPartition(ctx, loaded, t, uint32(number)); err != nil {
+				return err
+			}
+		}
+	}
+	if e.damaged {
+		return errors.New("the directory is damaged, so the export may be incomplete; see above")
+	}
+	return nil
+}
+
+func (e *exporter) reportDamage(format string, args ...any) {
+	e.damaged = true
+	e.std.Notef("DAMAGED "+format, args...)
+}
+
+func (e *exporter) exportPartition(ctx context.Context, loaded *core.Loaded, t *model.Topic, number uint32) error {
+	name := fmt.Sprintf("%s/%d", t.Name, number)
+	p, err := loaded.Partition(t.Partitions[number])
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	if p == nil {
+		e.std.Notef("warning: %s: not exported, because this node has no replica of it", name)
+		return nil
+	}
+	next, exported := p.LogStart, 0
+	skipTo := func(offset model.Offset) {
+		if evicted := min(offset, p.LocalStart); next < evicted {
+			e.std.Notef("warning: %s: offsets %d to %d are only in the object store; use tapedeck restore",
+				name, next, evicted-1)
+			next = evicted
+		}
+		if next < offset {
+			e.reportDamage("%s: offsets %d to %d are missing", name, next, offset-1)
+		}
+	}
+	damage, err := node.ScanPartition(e.fs, p, func(v batch.View) error {
+		messages, err := live.DecodeBatch(v)
+		if err != nil {
+			e.reportDamage("%s: cannot decode the batch at offset %d: %v", name, v.Base(), err)
+			return nil
+		}
+		skipTo(v.Base())
+		next, exported = v.Next(), exported+len(messages)
+		for i := range messages {
+			m := clientMessage(&messages[i])
+			m.Partition, m.Offset, m.AppendTime = number, uint64(v.Base())+uint64(i), time.Unix(0, int64(v.AppendTime()))
+			if err := cli.WriteJSON(e.out, exportLine{t.Name, cli.LineOf(m)}); err != nil {
+				return err
+			}
+		}
+		return ctx.Err()
+	})
+	if err := errors.Join(err, e.out.Flush()); err != nil {
+		return err
+	}
+	skipTo(p.End)
+	for _, d := range damage {
+		e.reportDamage("%s at byte %d: %s", d.File, d.Position, d.Cause)
+	}
+	e.std.Notef("%s: exported %s; the next offset is %d", name, cli.Count(exported, "message"), p.End)
+	if p.Committed < p.End {
+		e.std.Notef("%s: offsets %d to %d are included but may not have been acknowledged", name, p.Committed, p.End-1)
+	}
+	return nil
+}
+
+func clientMessage(m *batch.Message) *client.Message {
+	out := &client.Message{Key: m.Key, Payload: m.Payload, Attributes: map[string]string{}}
+	for _, a := range m.Attributes {
+		out.Attributes[a.Name] = a.Value
+	}
+	if m.EventTime != 0 {
+		out.EventTime = time.Unix(0, int64(m.EventTime))
+	}
+	return out
+}

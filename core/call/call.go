@@ -47,6 +47,7 @@ var makers = func() (m [256]func() message) {
 		func() message { return &Read{} }, func() message { return &ReadResult{} },
 		func() message { return &Locate{} }, func() message { return &Located{} },
 		func() message { return &Fence{} }, func() message { return &FollowerRead{} },
+		func() message { return &Read{MaxMessages: 1} }, func() message { return &FollowerRead{Read{MaxMessages: 1}} },
 		func() message { return &Grant{} }, func() message { return &Granted{} },
 		func() message { return &Deliver{} }, func() message { return &Delivered{} },
 		func() message { return &AckCursors{} }, func() message { return &Acked{} },

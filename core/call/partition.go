@@ -1,6 +1,7 @@
 package call
 
 import (
+	"errors"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
@@ -30,6 +31,10 @@ type Read struct {
 	Wait     time.Duration // long-poll when Offset is the high watermark
 	Leader   bool          // only a leader may answer: HighWatermark and LogStart are wanted
 	Filter   string        // which messages are wanted, in the language of core/filter; empty: all
+
+	// MaxMessages ends the read with the batch that reaches Offset+MaxMessages; 0: no limit.
+	// It selects the kind, which needs cluster version 3.
+	MaxMessages uint32
 }
 
 // ReadResult answers Read. Run is stamped batches laid end to end; the first may
@@ -73,11 +78,18 @@ type Fence struct {
 // Kinds of partition calls.
 func (*Append) Kind() Kind     { return 1 }
 func (*Appended) Kind() Kind   { return 2 }
-func (*Read) Kind() Kind       { return 3 }
 func (*ReadResult) Kind() Kind { return 4 }
 func (*Locate) Kind() Kind     { return 5 }
 func (*Located) Kind() Kind    { return 6 }
 func (*Fence) Kind() Kind      { return 7 }
+
+// Kind implements Request.
+func (m *Read) Kind() Kind {
+	if m != nil && m.MaxMessages != 0 {
+		return 149
+	}
+	return 3
+}
 
 // Code implements wire.Coder.
 func (m *Append) Code(c *wire.Codec) {
@@ -99,6 +111,11 @@ func (m *Read) Code(c *wire.Codec) {
 	c.Duration(&m.Wait)
 	c.Bool(&m.Leader)
 	wire.String(c, &m.Filter)
+	if m.MaxMessages != 0 {
+		if wire.Uint(c, &m.MaxMessages); m.MaxMessages == 0 {
+			c.Fail(errors.New("a read with a message count asks for no message"))
+		}
+	}
 }
 
 // Code implements wire.Coder.

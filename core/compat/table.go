@@ -81,6 +81,7 @@ var table = [...]struct {
 		{128, 129, V2}, // WithOptions, DetachTopic
 		{144, 147, V2}, // detached leases and WatchGrant
 		{148, 148, V3}, // NackCursors of unsent messages
+		{149, 150, V3}, // Read and FollowerRead with a message count
 		{160, 160, V3}, // OwnAncestor
 	}},
 

@@ -270,7 +270,8 @@ func (g *Gateway) fetch(rq *request, c *call.Fetch) {
 	rq.stay = c.NoForward
 	g.topic(rq, c.Topic, named{"partition", c.Partition}, func(t *model.Topic) {
 		wait := g.readWait(rq, c.Wait)
-		req := &call.Read{Offset: c.Offset, MaxBytes: bytesOr(c.MaxBytes), Wait: wait, Leader: true}
+		req := &call.Read{Offset: c.Offset, MaxBytes: bytesOr(c.MaxBytes), MaxMessages: c.MaxMessages, Wait: wait,
+			Leader: true}
 		g.ask(rq, t.Partitions[c.Partition], req, wait, func(resp call.Response, err *model.Error) {
 			if err != nil {
 				g.reply(rq, nil, err)
@@ -284,9 +285,8 @@ func (g *Gateway) fetch(rq *request, c *call.Fetch) {
 			}
 			out := &call.FetchResult{Offset: c.Offset, Next: c.Offset, HighWatermark: r.HighWatermark, LogStart: r.LogStart}
 			budget := pull.NewBudget(req.MaxBytes, c.Unpacked, false)
-			limit := cmp.Or(c.MaxMessages, math.MaxUint32)
-			limit = max(uint32(budget.Take(views, c.Offset, c.Offset+model.Offset(limit), int(req.MaxBytes))-c.Offset), 1)
-			out.Batches, out.Next = pull.Clip(views, c.Offset, limit)
+			out.Next = budget.Take(views, c.Offset, c.Offset+model.Offset(cmp.Or(c.MaxMessages, math.MaxUint32)))
+			out.Batches = pull.Overlapping(views, c.Offset, out.Next)
 			// A replica that does not lead (any more) tells no bounds; but what it
 			// served is committed, so the end is there at least.
 			out.HighWatermark = max(out.HighWatermark, out.Next)

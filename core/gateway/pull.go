@@ -3,6 +3,7 @@ package gateway
 import (
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -57,6 +58,11 @@ func (h *pullHost) Withdraw(p pull.Pending)                     { h.g.withdraw(p
 func (h *pullHost) Deadline() model.Mono                        { return h.rq.deadline }
 func (h *pullHost) LimitWait(d time.Duration) time.Duration     { return h.g.readWait(h.rq, d) }
 func (h *pullHost) Reply(r call.ClientResult, err *model.Error) { h.g.reply(h.rq, r, err) }
+
+func (h *pullHost) HasReplica(id model.GroupID) bool {
+	g, ok := h.Catalog().Group(id)
+	return ok && slices.ContainsFunc(g.Replicas, func(r model.Replica) bool { return r.Node == h.Self() && !r.Learner })
+}
 
 func (h *pullHost) Send(c pull.Call) pull.Pending {
 	a, done := h.g.newAsk(h.rq, c.Group, c.Request, c.Wait), c.Done

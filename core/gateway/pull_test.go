@@ -63,6 +63,11 @@ func run(from, to model.Offset) *call.ReadResult {
 	return &call.ReadResult{Run: stored(from, to), Next: to}
 }
 
+// wholeLog is a read that reaches the end of its log.
+func wholeLog(end model.Offset) *call.ReadResult {
+	return &call.ReadResult{Run: stored(0, end), Next: end, HighWatermark: end}
+}
+
 func TestPullIsGrantReadDeliver(t *testing.T) {
 	f := newFake(t)
 	f.request(1, pullOf(1, 0))
@@ -129,18 +134,18 @@ func TestPullReadsNearby(t *testing.T) {
 	}
 	f.request(1, pullOf(1, 0))
 	f.grant(false, call.Range{Partition: 0}, call.Range{Partition: 1}, call.Range{Partition: 2})
-	rs := f.reads(3)
-	if rs[0].to != "b" || rs[1].to != "a" || rs[2].to != "a" {
+	rs := f.reads(2)
+	f.answer(rs[0], wholeLog(2))
+	f.answer(rs[1], wholeLog(2))
+	if rs[2] = f.reads(1)[2]; rs[0].to != "b" || rs[1].to != "a" || rs[2].to != "a" {
 		t.Fatalf("asked %s, %s and %s", rs[0].to, rs[1].to, rs[2].to)
 	}
-	f.answer(rs[0], run(0, 2))
-	f.answer(rs[1], run(0, 2))
 	f.refuse(rs[2], model.Errorf(model.DataLoss, "broken here"))
 	again := f.reads(1)[2]
 	if again.to != "b" {
 		t.Fatalf("asked %s after the replica here failed", again.to)
 	}
-	f.answer(again, run(0, 2))
+	f.answer(again, wholeLog(2))
 	if d := f.delivery(); len(d.Ranges) != 3 {
 		t.Fatalf("%+v", d)
 	}
@@ -164,8 +169,8 @@ func TestPullIsToldWhoLeads(t *testing.T) {
 		}
 		f.request(1, pullOf(1, 0))
 		f.grant(false, call.Range{Partition: 0}, call.Range{Partition: 1})
-		for _, a := range f.reads(2) {
-			f.answer(a, run(0, 2))
+		for range 2 {
+			f.answer(f.next(), wholeLog(2))
 		}
 		f.delivery()
 		if r := f.result(1).(*call.PullResult); r.Nearer != c.want {
@@ -445,9 +450,12 @@ func TestBytesOfSingleMessagesCountUnpacked(t *testing.T) {
 		for _, a := range f.reads(2) {
 			f.answer(a, read)
 		}
-		d := f.delivery() // each partition has its share
-		if len(d.Ranges) != 2 || d.Ranges[0].To != want || d.Ranges[1].To != want {
-			t.Errorf("unpacked %v: the pull gives %+v, not %d of each", unpacked, d.Ranges, want)
+		got := model.Offset(0)
+		for _, r := range f.delivery().Ranges {
+			got += r.To - r.From
+		}
+		if got != 2*want {
+			t.Errorf("unpacked %v: the pull gives %d, not %d", unpacked, got, 2*want)
 		}
 		f.request(2, &call.Fetch{Topic: "orders", MaxBytes: most, Unpacked: unpacked})
 		f.answer(f.next(), read)

@@ -5,28 +5,67 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
+func TestPullOfABacklogReadsWhatItDelivers(t *testing.T) {
+	for _, local := range []bool{true, false} {
+		for _, hotBytes := range []int{0, 1} {
+			r := newPullRig(mixedMessages, 3, hotBytes, local, model.ModeOrdered)
+			for _, count := range []uint32{1, 10, 100} {
+				if got := r.pull(count); got != int(count) || r.read != r.delivered || r.stored > 2*r.read+32<<10 {
+					t.Errorf("local %v: %d of %d messages and %d bytes; read %d, from segments %d",
+						local, got, count, r.delivered, r.read, r.stored)
+				}
+			}
+		}
+	}
+}
+
 func TestPullReadsFewPartitionsWithLargeBatches(t *testing.T) {
-	for _, c := range []struct{ payload, reads, delivered int }{{1e6, 8, 4}, {100, 64, 64}} {
+	r := newPullRig(logShape{batches: 1, perBatch: 1, payloads: []int{300_000}}, 32, 0, false, model.ModeOrdered)
+	if got := r.pull(1000); got != 3 || r.reads != 3 {
+		t.Errorf("%d reads for %d messages; want 3 of each", r.reads, got)
+	}
+}
+
+func TestPullReadsShortPartitionsTogether(t *testing.T) {
+	for local, windows := range map[bool]int{true: 1, false: 3} {
+		r := newPullRig(logShape{batches: 2, perBatch: 1, payloads: []int{10}}, 64, 0, local, model.ModeOrdered)
+		if got := r.pull(1000); got != 128 || r.trips != windows+2 {
+			t.Errorf("local %v: %d messages in %d round trips", local, got, r.trips)
+		}
+	}
+}
+
+func TestReadsCarryNoCountBetweenNodesBeforeVersion3(t *testing.T) {
+	for local, wantCount := range map[bool]bool{true: true, false: false} {
+		r := newPullRig(smallMessages, 2, 0, local, model.ModeOrdered)
+		r.cluster = compat.V2
+		if got := r.pull(5); got != 5 || (r.read == r.delivered) != wantCount {
+			t.Errorf("local %v: %d messages; read %d bytes for %d", local, got, r.read, r.delivered)
+		}
+	}
+}
+
+// A partition that responds sooner does not take the room of one that comes first in the grant.
+func TestLargeMessageIsNotOvertaken(t *testing.T) {
+	large := batch.Encode([]batch.Message{{Payload: make([]byte, 5000)}}, batch.Options{})
+	for first, want := range []int{1, 1, 2} {
 		f := newFake(t)
-		f.g.pulls.ReadBytes = 8 << 20
-		granted := &call.Granted{Member: "m", Generation: 1}
-		for p := range model.Partition(64) {
-			f.topics[0].Partitions = append(f.topics[0].Partitions, model.FirstPartitionGroup)
-			granted.Ranges = append(granted.Ranges, call.Range{Partition: p})
+		f.request(1, &call.Pull{Subscription: "orders/audit", Member: "m", MaxBytes: 1000})
+		var ranges []call.Range
+		for i := range 3 {
+			ranges = append(ranges, call.Range{Partition: model.Partition((first + i) % 3)})
 		}
-		f.request(1, &call.Pull{Subscription: "orders/audit", Member: "m", MaxBytes: 4 << 20})
-		f.answer(f.next(), granted)
-		run := batch.Encode([]batch.Message{{Payload: make([]byte, c.payload)}}, batch.Options{})
-		reads, a := 0, f.next()
-		for ; a.group != coordinator; a = f.next() {
-			reads++
-			f.answer(a, &call.ReadResult{Run: run, Next: 1, HighWatermark: 1})
-		}
-		if delivered := len(a.req.(*call.Deliver).Ranges); reads != c.reads || delivered != c.delivered {
-			t.Errorf("%d reads for %d messages; want %+v", reads, delivered, c)
+		f.grant(false, ranges...)
+		reads := f.reads(3)
+		f.answer(reads[0], wholeLog(1))
+		f.answer(reads[2], wholeLog(1))
+		f.answer(reads[1], &call.ReadResult{Run: large, Next: 1, HighWatermark: 1})
+		if got := f.delivery().Ranges; len(got) != want || got[0].Partition != ranges[0].Partition {
+			t.Errorf("a grant that starts at partition %d delivers %v", first, got)
 		}
 	}
 }
@@ -37,27 +76,5 @@ func TestFenceAsksEachPartitionOnce(t *testing.T) {
 		Partitions: make([]model.Partition, 1000)})
 	if f.answer(f.next(), &call.ProducerOpened{ID: 1, Epoch: 1}); len(f.asks) != 1 {
 		t.Fatalf("%d requests for one partition", len(f.asks))
-	}
-}
-
-func TestPullOfABacklogReadsLittleMoreThanItDelivers(t *testing.T) {
-	f := newFake(t)
-	granted := &call.Granted{Member: "m", Generation: 1}
-	for p := range model.Partition(8) {
-		f.topics[0].Partitions = append(f.topics[0].Partitions, model.FirstPartitionGroup)
-		granted.Ranges = append(granted.Ranges, call.Range{Partition: p})
-	}
-	run := batch.Encode(make([]batch.Message, 2000), batch.Options{})
-	for i, want := range []uint32{4 << 20, 1 << 20} { // the first pull has no estimate
-		f.request(uint64(i+1), &call.Pull{Subscription: "orders/audit", Member: "m", MaxBytes: 4 << 20})
-		f.answer(f.next(), granted)
-		requested, a := uint32(0), f.next()
-		for ; a.group != coordinator; a = f.next() {
-			requested += a.req.(*call.Read).MaxBytes
-			f.answer(a, &call.ReadResult{Run: run, Next: 2000, HighWatermark: 1e6})
-		}
-		if r := a.req.(*call.Deliver).Ranges; requested > want || len(r) != 1 || r[0].To != defaultMessages {
-			t.Errorf("pull %d requested %d bytes and delivered %v", i+1, requested, r)
-		}
 	}
 }

@@ -74,12 +74,12 @@ func (r *hot) reach(i, bytes int) bool {
 	return false
 }
 
-// read returns batches from position i on, as many as maxBytes allow but at
+// read returns batches from position i on, as many as maxBytes and end allow but at
 // least one, and the offset after them. A single one is not copied.
-func (r *hot) read(i, maxBytes int) ([]byte, model.Offset) {
+func (r *hot) read(i, maxBytes int, end model.Offset) ([]byte, model.Offset) {
 	l := r.live()[i:]
 	n, size := 1, len(l[0])
-	for n < len(l) && size+len(l[n]) <= maxBytes {
+	for n < len(l) && l[n].Base() < end && size+len(l[n]) <= maxBytes {
 		size += len(l[n])
 		n++
 	}

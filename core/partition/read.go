@@ -1,7 +1,9 @@
 package partition
 
 import (
+	"math"
 	"slices"
+	"sort"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
@@ -17,6 +19,7 @@ import (
 const (
 	defaultReadBytes = 1 << 20
 	maxReadBytes     = 8 << 20
+	minSegmentRead   = 16 << 10
 )
 
 // reader is a Read or a Locate that is under way, or an Append about to be refused.
@@ -28,6 +31,7 @@ type reader struct {
 	append *call.Append
 
 	offset   model.Offset
+	end      model.Offset // no batch that starts here or later is wanted
 	maxBytes int
 	filter   *filter.Filter // nil: everything is wanted
 	until    model.Mono     // end of the long-poll; 0: none
@@ -52,13 +56,21 @@ const (
 
 // Holds says whether this replica, leading or not, answers a read as its leader
 // would. It may lag by a little: of the newest, which are in memory, it has to have as
-// many bytes as are asked for.
+// many bytes or messages as are asked for.
 func (m *Machine) Holds(req *call.Read) bool {
 	if req.Offset < m.st.logStart() || req.Offset >= m.st.next {
 		return false
 	}
 	i := m.hot.find(req.Offset)
-	return i < 0 || m.hot.reach(i, readBytes(req))
+	return i < 0 || readEnd(req) <= m.st.next || m.hot.reach(i, readBytes(req))
+}
+
+// readEnd returns the offset after the last message that a read asks for.
+func readEnd(req *call.Read) model.Offset {
+	if end := req.Offset + model.Offset(req.MaxMessages); end > req.Offset {
+		return end
+	}
+	return math.MaxUint64
 }
 
 // readBytes bounds a read's answer.
@@ -76,7 +88,7 @@ func (m *Machine) read(h group.Host, ref group.Ref, req *call.Read, follower boo
 		return
 	}
 	r := &reader{ref: ref, led: m.lead != nil, bounds: req.Leader, offset: req.Offset, maxBytes: readBytes(req)}
-	r.follower = follower
+	r.end, r.follower = readEnd(req), follower
 	if req.Wait > 0 {
 		r.until = h.Now().Add(req.Wait)
 	}
@@ -163,7 +175,7 @@ func (m *Machine) serve(h group.Host, r *reader) {
 		r.maxBytes = 1
 	}
 	if i := m.hot.find(r.offset); i >= 0 && !m.cfg.Choice.Rare(choice.ReadStored) {
-		run, next := m.hot.read(i, r.maxBytes)
+		run, next := m.hot.read(i, r.maxBytes, r.end)
 		m.give(h, r, run, next)
 		return
 	}
@@ -175,7 +187,19 @@ func (m *Machine) serve(h group.Host, r *reader) {
 	m.lastRead++
 	r.stage, r.storeID = stageStored, m.lastRead
 	m.stored[r.storeID] = r
-	h.Read(r.storeID, r.offset, r.maxBytes)
+	h.Read(r.storeID, r.offset, m.segmentBytes(r))
+}
+
+// segmentBytes converts a read's count into bytes, by which segments are read. It adds a
+// quarter and minSegmentRead to the segment's mean; a caller that gets too few messages reads on.
+func (m *Machine) segmentBytes(r *reader) int {
+	i := sort.Search(len(m.st.segments), func(i int) bool { return m.st.segments[i].Base > r.offset })
+	g, end := &m.st.segments[i-1], m.st.next
+	if i < len(m.st.segments) {
+		end = m.st.segments[i].Base
+	}
+	mean, count := g.Bytes/uint64(end-g.Base)+1, min(uint64(r.end-r.offset), maxReadBytes)
+	return int(min(uint64(r.maxBytes), count*mean*5/4+minSegmentRead))
 }
 
 // ReadDone implements group.Machine. The log start may have moved meanwhile.
@@ -205,7 +229,7 @@ func (m *Machine) readDone(h group.Host, r *reader, data []byte, err *model.Erro
 		m.finish(h, r, nil, err)
 		return
 	}
-	run, next := clip(data, r.offset, m.st.next, r.maxBytes)
+	run, next := clip(data, r.offset, r.end, m.st.next, r.maxBytes)
 	if len(run) == 0 {
 		m.finish(h, r, nil, unavailable("this offset is not readable yet"))
 		return
@@ -227,10 +251,10 @@ func (m *Machine) give(h group.Host, r *reader, run []byte, next model.Offset) {
 }
 
 // clip cuts a run of stored batches to those from the one that holds the offset
-// on, below the bound, as many as maxBytes allow but at least one.
-func clip(run []byte, o, bound model.Offset, maxBytes int) ([]byte, model.Offset) {
+// on, below the bound, as many as end and maxBytes allow but at least one.
+func clip(run []byte, o, end, bound model.Offset, maxBytes int) ([]byte, model.Offset) {
 	from, to, next := 0, 0, o
-	for to < len(run) {
+	for to < len(run) && next < end {
 		v, err := batch.ParseHeader(run[to:])
 		if err != nil || v.Next() > bound {
 			break

@@ -205,14 +205,14 @@ func TestClip(t *testing.T) {
 		{15, 40, 1, 10, 20},
 		{39, 40, 1, 30, 40},
 	} {
-		got, next := clip(run, row.offset, row.bound, row.maxBytes)
+		got, next := clip(run, row.offset, 1<<62, row.bound, row.maxBytes)
 		list := offsets(t, got)
 		if next != row.next || list[0][0] != row.from || list[len(list)-1][1] != row.next {
 			t.Errorf("%+v: got %v, next %d", row, list, next)
 		}
 	}
 	for _, bad := range [][]byte{nil, run[:size-1], run[size:], []byte("nonsense")} {
-		if got, next := clip(bad, 5, 40, size); len(got) != 0 || next != 5 {
+		if got, next := clip(bad, 5, 1<<62, 40, size); len(got) != 0 || next != 5 {
 			t.Errorf("of a run without the offset got %d bytes, next %d", len(got), next)
 		}
 	}

@@ -128,7 +128,7 @@ func selectRanges(read []call.PulledRange, allowed []call.Range) (out []call.Pul
 				break
 			}
 		}
-		out = append(out, call.PulledRange{Range: want, Batches: overlapping(read[i].Batches, want.From, want.To)})
+		out = append(out, call.PulledRange{Range: want, Batches: Overlapping(read[i].Batches, want.From, want.To)})
 	}
 	return out, true
 }

@@ -2,7 +2,7 @@
 //
 //	round.go    the grant, and when a round starts, waits or ends the pull
 //	read.go     the reads of one round, and which of their messages are taken
-//	plan.go     how many partitions to read at once and how much of each
+//	plan.go     how many partitions to read at once and how much of each; pure arithmetic
 //	budget.go   the size of the response
 //	route.go    which replica serves a read, and which node should serve the next pull
 //	verify.go   batches that cannot be decoded
@@ -33,6 +33,8 @@ type Host interface {
 	Self() model.NodeID
 	Rand() uint64
 	Catalog() model.Catalog
+	// HasReplica reports whether this node has a replica of a group.
+	HasReplica(g model.GroupID) bool
 	// Holds reports whether a local replica can answer a read as fully as the leader.
 	Holds(g model.GroupID, req *call.Read) bool
 	// Leader returns a group's leader if it is known and connected.
@@ -82,6 +84,5 @@ type Service struct {
 	Unpack    batch.Unpack // nil: compressed batches are not verified
 	ReadBytes int          // limit for the concurrent reads of one pull; 0: none
 
-	racks      racks
-	batchSizes batchSizes
+	racks racks
 }

@@ -3,94 +3,100 @@ package pull
 import (
 	"math"
 
-	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// A read returns at least one batch, whatever its byte limit. Reading many partitions with
-// large batches at once would load far more than a response holds, and overflow the send
-// queues that also carry heartbeats. A pull therefore reads partitions in windows that are
-// sized by the topic's recent batches.
+// A read returns at least one batch, whatever its limits, so reading all partitions at once
+// could load many times what a response holds. A round therefore reads its partitions in
+// windows. The first window asks one partition for everything, and each later one asks as many
+// as the round's own results call for. Partitions known to hold little are read alongside.
 
-// maxBatchSizes bounds batchSizes, which does not track the deletion of topics.
-const maxBatchSizes = 20_000
+const (
+	// maxWindow bounds the reads of a window, and maxPolls the long polls, which cost less.
+	maxWindow = 64
+	maxPolls  = 256
+	// windowGrowth bounds a window to this many times the partitions read so far.
+	windowGrowth = 8
 
-// batchSizes holds what recent reads of each topic returned.
-type batchSizes map[model.TopicID]readEstimate
+	// Concurrent shared pulls read the same messages, so each offers the coordinator up to maxSpare
+	// more than it wants. It reads only sparePerWanted for each wanted message, within
+	// maxSpareRead and spareBytes. The others come from the rest of the batches.
+	maxSpare       = 1000
+	sparePerWanted = 32
+	maxSpareRead   = 256
+	spareBytes     = 256 << 10
+)
 
-type readEstimate struct {
-	batchBytes   int // a decaying maximum
-	messageBytes int // stored bytes per message in the latest read; 0: it was empty
-	messages     int // in the latest read
+// amount is a number of messages and of bytes.
+type amount struct{ messages, bytes uint64 }
+
+// per returns one of n equal parts, rounded up.
+func (a amount) per(n int) amount {
+	parts := uint64(n)
+	return amount{(a.messages + parts - 1) / parts, (a.bytes + parts - 1) / parts}
 }
 
-func (s batchSizes) estimate(topic model.TopicID) readEstimate {
-	if e, ok := s[topic]; ok {
-		return e
-	}
-	return readEstimate{batchBytes: model.MaxMessageBytes}
+// plan sizes the reads of a round.
+type plan struct {
+	limit     amount // of the response
+	taken     amount
+	spare     uint64 // messages to read beyond the limit, until the first is taken
+	readBytes uint64 // limit for one window; 0: none
 }
 
-// observe takes the result of a read from the given offset into account.
-func (sizes *batchSizes) observe(topic model.TopicID, from model.Offset, views []batch.View) {
-	if *sizes == nil {
-		*sizes = batchSizes{}
+// spareFor returns how many spare messages a shared pull reads. One that searches for a
+// free key, or that lost all its messages to others, reads as many as it may offer.
+func spareFor(wanted uint32, searching bool) uint64 {
+	if searching {
+		return maxSpare
 	}
-	s := *sizes
-	if len(s) >= maxBatchSizes {
-		clear(s)
-	}
-	e := readEstimate{batchBytes: max(s.estimate(topic).batchBytes*15/16, 1)}
-	if len(views) > 0 {
-		e.batchBytes = max(e.batchBytes, len(views[0]))
-		e.messageBytes = len(views[0])/int(views[0].Count()) + 1
-		e.messages = int(max(views[len(views)-1].Next(), from) - from)
-	}
-	s[topic] = e
+	return min(sparePerWanted*uint64(wanted), maxSpareRead)
 }
 
-// window returns how many partitions to read next. Windows subdivide blocks of maxPullPartitions.
-// In a backlog, the first window has only as many partitions as are likely to fill the response.
-func (r *round) window() int {
-	n, e := maxPullPartitions-r.looked%maxPullPartitions, r.batchSizes.estimate(r.topic.ID)
-	if limit := r.ReadBytes; limit > 0 {
-		n = min(n, max(1, limit/e.batchBytes))
-	}
-	if r.looked == 0 && r.predictable(e) {
-		n = min(n, int(r.messages-r.spare)/e.messages+2)
-	}
-	return n
+// satisfied reports whether the response is not worth another window. Half of the bytes are
+// enough, because a further batch would probably be cut and be read again by the next pull.
+func (p plan) satisfied() bool {
+	return p.taken.messages >= p.limit.messages || 2*p.taken.bytes > p.limit.bytes
 }
 
-// predictable reports whether the estimate tells how much this round has to read.
-func (r *round) predictable(e readEstimate) bool {
-	return e.messages > 0 && !r.granted.Replay && r.sub.Settings.Filter == ""
+// missing returns what the next window reads in total. The plan must not be satisfied.
+func (p plan) missing() amount {
+	a := amount{p.limit.messages - p.taken.messages, p.limit.bytes - p.taken.bytes}
+	if p.taken.messages == 0 {
+		if a.messages += p.spare; p.spare > p.limit.messages {
+			a.bytes = min(a.bytes, spareBytes)
+		}
+	}
+	if p.readBytes > 0 {
+		a.bytes = min(a.bytes, p.readBytes)
+	}
+	return a
 }
 
-// expectedRead returns how many bytes probably hold the messages that the pull still wants.
-func (r *round) expectedRead() uint64 {
-	e := r.batchSizes.estimate(r.topic.ID)
-	if !r.predictable(e) {
-		return math.MaxUint32
+// width returns how many partitions with a possible backlog the next window reads: enough to
+// supply what is missing if they yield as much as the partitions read so far.
+func (p plan) width(read int) int {
+	n, missing := uint64(read), p.missing()
+	width := min(n*windowGrowth, maxWindow)
+	if p.taken.messages > 0 {
+		width = min(width, n*missing.messages/p.taken.messages, n*missing.bytes/max(p.taken.bytes, 1))
 	}
-	return min(uint64(r.messages)*uint64(e.messageBytes)+2*uint64(e.batchBytes), math.MaxUint32)
+	return int(max(width, 1))
 }
 
-// wantsNextWindow reports whether the current block has more windows and the response has room.
-func (r *round) wantsNextWindow() bool {
-	return r.looked%maxPullPartitions != 0 && r.messages > r.spare && !r.budget.full() && !r.budget.overflowed
-}
-
-// needsLongerRead reports whether a partition should be read further after a shortened read.
-func (r *round) needsLongerRead(res *call.ReadResult) bool {
-	if len(res.Run) < firstSharedRead/2 {
-		return r.competes() // otherwise it probably reached the end
+// span returns how many offsets from the start of a granted range hold count messages that are
+// not excluded. The excluded ranges ascend.
+func span(granted call.Range, excluded []call.Range, count uint64) uint32 {
+	end := granted.From + model.Offset(count)
+	for _, x := range excluded {
+		if x.From >= end {
+			break
+		}
+		end += max(x.To, granted.From) - max(x.From, granted.From)
 	}
-	perRead := r.batchSizes.estimate(r.topic.ID).messages
-	if !r.competes() || r.sub.Settings.KeyOrdered || len(r.ranges) == 0 || int(r.wanted) < 2*perRead {
-		return true
+	if granted.To != 0 {
+		end = min(end, granted.To)
 	}
-	// The outstanding reads probably return as much, and a few missing messages are not worth a read.
-	return int(r.messages)-int(r.spare) > (r.left-1)*perRead+perRead/4
+	return uint32(min(max(end, granted.From)-granted.From, math.MaxUint32))
 }

@@ -13,311 +13,287 @@ import (
 	"github.com/tapedeck/tapedeck/core/probe"
 )
 
-// maxPullReads bounds the reads of one partition in one round: each goes on
-// beyond what is acked ahead of the cursor.
-const maxPullReads = 16
+// maxScanReads bounds the reads of one partition in one round, except for a repeated pull.
+const maxScanReads = 16
 
-// A round looks at so many partitions at a time, until one has something, and then
-// waits for new messages in more of them at once: to wait costs little. What lies
-// beyond those, the next round's look finds.
-const (
-	maxPullPartitions = 64
-	maxPullPolls      = 256
-)
+// scan is one partition's part of a round.
+type scan struct {
+	rest     call.Range // granted, and not read yet
+	group    model.GroupID
+	excluded []call.Range // acked, or leased to others
 
-// spareMessages is how many more than it wants a pull of a shared subscription names
-// of what it has read: of many that read the same at once, each gets something.
-const maxSpare = 1000
+	backlog   bool // it may hold more than an equal share of the response
+	reads     int
+	advanced  bool // rest no longer starts where the grant does
+	lastRange int  // 1 + the index of its latest range in found.ranges
 
-// firstSharedRead bounds the first read of a shared pull from a partition.
-const firstSharedRead = 256 << 10
+	pending Pending
+	result  *call.ReadResult // of the current window
+}
 
 // reader is the state of a round's reads.
 type reader struct {
-	looked   int
-	reads    []Pending
-	left     int
-	polling  bool
-	messages uint32
-	spare    uint32
-	wanted   uint32
-	budget   Budget
+	queue   []*scan // still to be read, in the order of the grant
+	window  []*scan
+	waiting int  // reads of the window that have not ended
+	polling bool // the window waits for new messages
+	started int  // partitions read so far
+
+	wanted uint32 // messages to deliver at most
+	room   uint32 // messages that may still be offered to the coordinator
+	plan   plan
+	budget Budget
+	probe  call.Read // reused by holds
 }
 
+// startReading reads the granted ranges. It leaves out partitions that the local catalog does not
+// know yet, and those that cannot have a leader, for which the others would wait for seconds.
 func (r *round) startReading(wanted uint32) {
-	r.budget = NewBudget(r.req.MaxBytes, r.req.Unpacked, r.scattered())
-	r.wanted, r.messages = wanted, wanted
-	if r.competes() {
-		r.spare = min(maxSpare, math.MaxUint32-r.messages)
-		r.messages += r.spare
+	// The coordinator may split ranges around messages leased to others, and at each redelivered
+	// message. An ordered grant announces redeliveries by setting Room.
+	r.budget = NewBudget(r.req.MaxBytes, r.req.Unpacked, r.shared() || r.granted.Room > 0)
+	r.plan = plan{limit: amount{uint64(wanted), uint64(r.req.MaxBytes)}, readBytes: uint64(r.ReadBytes)}
+	if r.wanted, r.room = wanted, wanted; r.competes() {
+		r.room += min(maxSpare, math.MaxUint32-wanted)
+		r.plan.spare = spareFor(wanted, r.sub.Settings.KeyOrdered || r.overtaken > 0)
 	}
-	r.open = r.readable()
-	r.read(len(r.open) == 1 && !r.granted.Replay)
-}
-
-func (r *round) withdrawReads() {
-	r.left = 0
-	for _, a := range r.reads {
-		r.h.Withdraw(a)
-	}
-}
-
-// readable lists the granted ranges that can be read. What this node's catalog does
-// not know yet the next round may. A partition that can have no leader is left out: to
-// look for one takes seconds, and the others would wait for that.
-func (r *round) readable() []call.Range {
-	return slices.DeleteFunc(slices.Clone(r.granted.Ranges), func(rg call.Range) bool {
-		if int(rg.Partition) >= len(r.topic.Partitions) {
-			return true
+	scans := make([]scan, len(r.granted.Ranges))
+	r.open = make([]*scan, 0, len(scans))
+	for i, granted := range r.granted.Ranges {
+		if int(granted.Partition) >= len(r.topic.Partitions) {
+			continue
 		}
-		group := r.topic.Partitions[rg.Partition]
-		return !r.granted.Replay && !r.h.MayLead(group) && !r.h.Holds(group, r.readFrom(rg.From))
-	})
-}
-
-// read looks at the next of the readable ranges. With wait the reads are long-polls,
-// of which the first that brings something ends the round.
-func (r *round) read(wait bool) {
-	r.polling = wait
-	look := r.open[:min(len(r.open), maxPullPolls)]
-	if !wait {
-		look = r.open[r.looked:min(r.looked+r.window(), len(r.open))]
-		r.looked += len(look)
+		s := &scans[i]
+		s.rest, s.group = granted, r.topic.Partitions[granted.Partition]
+		s.excluded = ofPartition(r.granted.Acked, granted.Partition)
+		if r.granted.Replay || r.h.MayLead(s.group) || r.holds(s, amount{1, 1}) {
+			r.open = append(r.open, s)
+		}
 	}
-	if r.left = len(look); r.left == 0 {
+	switch r.queue = r.open; {
+	case len(r.open) == 0:
 		r.retry(emptyGrantPause)
-		return
-	}
-	patience := time.Duration(0)
-	if wait {
-		patience = r.pollWait()
-		r.watchGrant(patience)
-	}
-	r.reads = r.reads[:0]
-	for _, rg := range look {
-		req := r.readFrom(rg.From)
-		req.Wait = patience
-		r.readOn(&walk{left: rg, acked: r.acked(rg.Partition), room: req.MaxBytes}, req)
+	case len(r.open) == 1 && !r.granted.Replay:
+		r.poll()
+	default:
+		r.nextWindow()
 	}
 }
 
-// walk is one partition's part of a round: what is granted, from where it is
-// still to be read, and what of it is acked.
-type walk struct {
-	left  call.Range
-	acked []call.Range
-	reads int
-	room  uint32 // for unpacked messages, in bytes
-	taken bool   // a message of this partition was gathered
-
-	limited   bool // limitRead shortened the latest read
-	lastRange int  // 1 + the index of this partition's latest range in pulling.ranges
-}
-
-func (r *round) readOn(w *walk, req *call.Read) {
-	req.MaxBytes = r.limitRead(w, req.MaxBytes)
-	w.reads++
-	r.route(w, req)
-}
-
-// limitRead returns the size of a walk's next read, at most maxBytes.
-func (r *round) limitRead(w *walk, maxBytes uint32) uint32 {
-	size := uint64(firstSharedRead)
-	if !r.competes() {
-		size = max(size, r.expectedRead())
-	}
-	size <<= 2 * min(w.reads, maxPullReads)
-	if w.limited = size < uint64(maxBytes); w.limited {
-		return uint32(size)
-	}
-	return maxBytes
-}
-
-// acked is what of a granted range is not to be handed out.
-func (r *round) acked(n model.Partition) []call.Range {
-	first := slices.IndexFunc(r.granted.Acked, func(rg call.Range) bool { return rg.Partition == n })
+// ofPartition returns the adjacent ranges of one partition.
+func ofPartition(ranges []call.Range, p model.Partition) []call.Range {
+	first := slices.IndexFunc(ranges, func(r call.Range) bool { return r.Partition == p })
 	if first < 0 {
 		return nil
 	}
-	last := first
-	for last < len(r.granted.Acked) && r.granted.Acked[last].Partition == n {
-		last++
+	end := first
+	for end < len(ranges) && ranges[end].Partition == p {
+		end++
 	}
-	return r.granted.Acked[first:last]
+	return ranges[first:end:end]
 }
 
-// readFrom asks for what is wanted. What was given before was wanted then.
-func (r *round) readFrom(o model.Offset) *call.Read {
-	req := &call.Read{Offset: o, MaxBytes: r.share(min(len(r.granted.Ranges), maxPullPartitions))}
-	if !r.granted.Replay {
-		req.Filter = r.sub.Settings.Filter
-	}
-	return req
+// holds reports whether a local replica has an amount of a scan's messages.
+func (r *round) holds(s *scan, a amount) bool {
+	r.probe = call.Read{Offset: s.rest.From, MaxBytes: uint32(a.bytes), MaxMessages: span(s.rest, s.excluded, a.messages)}
+	return r.h.Holds(s.group, &r.probe)
 }
 
-// share splits the byte limit, so that one pull does not read many times what it may hand out.
-func (r *round) share(n int) uint32 {
-	return max(r.req.MaxBytes/uint32(n), 1)
+// nextWindow reads the partitions at the head of the queue.
+func (r *round) nextWindow() {
+	n := min(len(r.queue), maxWindow)
+	missing, width := r.plan.missing(), r.plan.width(r.started)
+	share := missing.per(n)
+	if r.granted.Replay { // the recorded ranges fit into one response
+		r.readWindow(n, amount{math.MaxUint32, share.bytes}, amount{}, 0)
+		return
+	}
+	backlogs := 0
+	for i, s := range r.queue[:n] {
+		if s.backlog = s.advanced || !r.h.HasReplica(s.group) || r.holds(s, share); s.backlog {
+			if backlogs++; backlogs == width {
+				n = i + 1
+				break
+			}
+		}
+	}
+	r.readWindow(n, share, missing.per(max(backlogs, 1)), 0)
 }
 
-// got takes one read's outcome.
-func (r *round) got(w *walk, resp call.Response, err *model.Error) {
-	if r.left <= 0 {
-		return // the round is over
+// poll waits for new messages in many partitions. The next round finds those of the others.
+func (r *round) poll() {
+	r.polling, r.queue = true, r.open[:min(len(r.open), maxPolls)]
+	wait, each := r.pollWait(), r.plan.missing()
+	each.bytes = each.per(min(len(r.queue), maxWindow)).bytes // one publish can end all polls at once
+	r.watchGrant(wait)
+	r.readWindow(len(r.queue), each, each, wait)
+}
+
+// readWindow reads the first n partitions of the queue. Those with a backlog get the larger amount.
+func (r *round) readWindow(n int, small, large amount, wait time.Duration) {
+	r.window, r.queue, r.waiting = r.queue[:n:n], r.queue[n:], n
+	for _, s := range r.window {
+		each := small
+		if s.backlog {
+			each = large
+		}
+		req := &call.Read{Offset: s.rest.From, MaxBytes: uint32(each.bytes), Wait: wait}
+		if !r.granted.Replay { // recorded messages are repeated even if the filter has changed
+			req.Filter = r.sub.Settings.Filter
+		}
+		if req.Filter == "" { // otherwise any number of messages may precede the wanted ones
+			req.MaxMessages = span(s.rest, s.excluded, each.messages)
+		}
+		if s.reads++; s.reads == 1 {
+			r.started++
+		}
+		r.route(s, req)
 	}
+}
+
+// onRead takes the outcome of one read.
+func (r *round) onRead(s *scan, resp call.Response, err *model.Error) {
+	if r.waiting == 0 {
+		return
+	}
+	found := false
 	switch {
 	case err == nil:
-		if at, more := r.take(w, resp.(*call.ReadResult)); more &&
-			(w.reads < maxPullReads || r.granted.Replay && at > w.left.From) {
-			w.left.From = at
-			r.readOn(w, r.readFrom(at))
-			return
-		}
-	case err.Reason == model.ReasonOffsetTooOld && err.Start > w.left.From && w.reads == 1:
+		s.result = resp.(*call.ReadResult)
+		found = len(s.result.Run)+len(s.result.Filtered) > 0
+	case err.Reason == model.ReasonOffsetTooOld && err.Start > s.rest.From && !s.advanced:
 		r.Probe.Hit(probe.PullSkips)
-		r.skips = append(r.skips, call.Range{Partition: w.left.Partition, From: w.left.From, To: err.Start})
+		r.skips = append(r.skips, call.Range{Partition: s.rest.Partition, From: s.rest.From, To: err.Start})
+		found = true
 	case err.Reason == model.ReasonObjectLost:
 		r.h.Reply(nil, err)
 		return
 	case err.Reason == model.ReasonObjectStore:
 		r.storeFailed(err)
-	default:
-		// No leader, or a new one that does not know the end yet: the other
-		// partitions go on, this one comes again with the next round.
+	default: // the other partitions go on, and the next round tries this one again
 	}
-	r.left--
-	if r.polling && !r.found.empty() {
-		r.withdrawReads()
-	}
-	if r.left == 0 {
+	if r.waiting--; r.waiting == 0 || r.polling && found {
 		r.endWindow()
 	}
 }
 
+// endWindow takes the results of a window and decides how the round goes on. Results are taken
+// in the order of the grant, which rotates, so every partition sometimes has the whole budget.
 func (r *round) endWindow() {
 	if r.watch != nil {
 		r.h.Withdraw(r.watch)
 	}
+	var unfinished []*scan
+	for _, s := range r.window {
+		if r.waiting > 0 && s.pending != nil {
+			r.h.Withdraw(s.pending)
+		}
+		if res := s.result; res != nil && r.take(s, res) {
+			unfinished = append(unfinished, s)
+		}
+		s.result = nil
+	}
+	if !r.granted.Replay && r.started >= maxWindow && !r.found.empty() {
+		r.queue = slices.DeleteFunc(slices.Clone(r.queue), func(s *scan) bool { return s.reads == 0 })
+	}
+	if len(unfinished) > 0 {
+		r.queue = append(unfinished, r.queue...)
+	}
+	polled := r.polling
+	r.waiting, r.polling = 0, false
 	switch {
-	case !r.polling && r.looked < len(r.open) && (r.granted.Replay || r.found.empty() || r.wantsNextWindow()):
-		r.read(false)
+	case len(r.queue) > 0 && (r.granted.Replay || !r.plan.satisfied() && !r.budget.closed):
+		r.nextWindow()
 	case !r.found.empty():
 		r.verifyAndDeliver()
-	case r.h.Now() >= r.until:
-		r.replyEmpty()
-	case r.polling || r.granted.Replay || r.storeErr != nil:
+	case polled || r.granted.Replay || r.storeErr != nil || r.expired():
 		r.retry(emptyRoundPause)
 	default:
-		r.read(true)
+		r.poll()
 	}
 }
 
-// take cuts what was read to the grant and to what is still wanted, leaving out
-// what is acked or filtered. more says that the walk goes on at an offset: it was
-// stopped by acked or filtered messages, or what was given before has to be given
-// again in whole.
-func (r *round) take(w *walk, res *call.ReadResult) (at model.Offset, more bool) {
+// take adds the wanted messages of a read to the response, and reports whether the scan goes on.
+func (r *round) take(s *scan, res *call.ReadResult) bool {
 	views, err := batch.SplitShared(res.Run)
-	r.batchSizes.observe(r.topic.ID, w.left.From, views)
-	if err != nil || len(views) == 0 && len(res.Filtered) == 0 {
-		return 0, false // a damaged answer brings nothing; the next round reads again
+	if err != nil || len(views)+len(res.Filtered) == 0 {
+		return false // after a damaged response, the next round reads again
 	}
-	at = w.left.From
-	whole := r.takeParts(w, views, res, &at)
-	r.noteFiltered(w, res, at)
-	if !whole {
-		return 0, false
-	}
-	open := w.left.To == 0 || at < w.left.To
-	limited := w.limited && r.needsLongerRead(res)
-	stopped := at > res.Next || (limited || len(res.Filtered) > 0) && at >= res.Next && at != res.HighWatermark
-	inTime := r.h.Now() < r.began.Add(2*maxRoundWait) // the next round renews the session
-	return at, open && (r.granted.Replay || stopped && r.messages > r.spare && !r.budget.full() && inTime)
-}
-
-// takeParts takes what lies between acked and filtered messages, and moves at on
-// over all of it; false: no more is wanted.
-func (r *round) takeParts(w *walk, views []batch.View, res *call.ReadResult, at *model.Offset) bool {
-	end := res.Next
-	if w.left.To != 0 {
-		end = min(end, w.left.To)
-	}
-	out := append(w.acked[:len(w.acked):len(w.acked)], res.Filtered...)
-	if len(w.acked) > 0 && len(res.Filtered) > 0 {
-		slices.SortFunc(out, func(a, b call.Range) int { return cmp.Compare(a.From, b.From) })
-	}
-	for _, a := range append(out, call.Range{From: end, To: end}) {
-		if *at < min(a.From, end) && !r.takePart(w, views, at, min(a.From, end)) {
-			return false
-		}
-		if *at < a.From {
-			break
-		}
-		*at = max(*at, a.To)
-	}
-	return true
-}
-
-// noteFiltered keeps what the walk has passed: the coordinator is to know that
-// nobody wants it.
-func (r *round) noteFiltered(w *walk, res *call.ReadResult, at model.Offset) {
+	from := s.rest.From
+	all := r.takeBetweenGaps(s, views, res)
+	at := s.rest.From
+	s.advanced = s.advanced || at > from
 	for _, f := range res.Filtered {
-		f.From, f.To, f.Partition = max(f.From, w.left.From), min(f.To, at), w.left.Partition
-		if f.From < f.To {
+		if f.From, f.To, f.Partition = max(f.From, from), min(f.To, at), s.rest.Partition; f.From < f.To {
 			r.filtered = append(r.filtered, f)
 		}
 	}
-}
-
-// takePart takes [*at, to) of what was read, as far as it is wanted, and moves at on.
-func (r *round) takePart(w *walk, views []batch.View, at *model.Offset, to model.Offset) bool {
-	limit := uint32(to - *at)
-	views = above(views, *at)
-	if !r.granted.Replay {
-		if limit = uint32(r.fit(w, views, *at, *at+model.Offset(min(limit, r.messages))) - *at); limit == 0 {
-			return false
-		}
-	}
-	rg := w.left
-	rg.From = *at
-	part, end := Clip(views, *at, limit)
-	if rg.To = end; rg.To <= rg.From || len(part) == 0 {
+	switch {
+	case !all || at == from || s.rest.To != 0 && at >= s.rest.To:
+		return false
+	case r.granted.Replay:
+		return true
+	case s.reads >= maxScanReads || r.h.Now() >= r.began.Add(2*maxRoundWait): // the session needs a new grant
 		return false
 	}
-	r.messages -= min(r.messages, uint32(rg.To-rg.From))
-	if n := w.lastRange - 1; r.granted.Replay && n >= 0 && r.ranges[n].To == rg.From {
-		// A recorded range must be delivered in one piece, however many reads it takes.
-		r.ranges[n].To, r.ranges[n].Batches = rg.To, slices.Concat(r.ranges[n].Batches, part)
-	} else {
-		r.ranges = append(r.ranges, call.PulledRange{Range: rg, Batches: part})
-		w.lastRange = len(r.ranges)
+	// Only a leader reports the end of the log.
+	return at != res.HighWatermark &&
+		(at < res.HighWatermark || at > res.Next || len(res.Filtered) > 0 || r.holds(s, amount{1, 1}))
+}
+
+// takeBetweenGaps advances a scan over a read, and takes the messages that are neither excluded
+// nor filtered. It returns false if it stopped at one that the response has no room for.
+func (r *round) takeBetweenGaps(s *scan, views []batch.View, res *call.ReadResult) bool {
+	end := min(res.Next, cmp.Or(s.rest.To, res.Next))
+	gaps := s.excluded
+	if len(res.Filtered) > 0 {
+		gaps = slices.Concat(gaps, res.Filtered)
+		slices.SortFunc(gaps, func(a, b call.Range) int { return cmp.Compare(a.From, b.From) })
 	}
-	*at = rg.To
-	return *at == to
-}
-
-// above leaves out batches that end at or below an offset.
-func above(vs []batch.View, from model.Offset) []batch.View {
-	return vs[sort.Search(len(vs), func(i int) bool { return vs[i].Next() > from }):]
-}
-
-// overlapping returns the batches that hold offsets in [from, to).
-func overlapping(views []batch.View, from, to model.Offset) []batch.View {
-	views = above(views, from)
-	return views[:sort.Search(len(views), func(i int) bool { return views[i].Base() >= to })]
-}
-
-// Clip keeps the batches that hold [from, from+limit) and says where that ends.
-func Clip(views []batch.View, from model.Offset, limit uint32) ([]batch.View, model.Offset) {
-	next := from
-	for i, v := range views {
-		if limit > 0 && v.Base() >= from+model.Offset(limit) {
-			return views[:i], min(next, from+model.Offset(limit))
+	for _, gap := range gaps {
+		if !r.takeUpTo(s, views, min(gap.From, end)) {
+			return false
 		}
-		next = max(next, v.Next())
+		if s.rest.From < gap.From {
+			return true
+		}
+		s.rest.From = max(s.rest.From, gap.To)
 	}
-	if limit > 0 {
-		next = min(next, from+model.Offset(limit))
+	return r.takeUpTo(s, views, end)
+}
+
+// takeUpTo takes a scan's messages below an offset, and reports whether it took them all.
+func (r *round) takeUpTo(s *scan, views []batch.View, to model.Offset) bool {
+	part := s.rest
+	if part.From >= to {
+		return true
 	}
-	return views, next
+	views = Overlapping(views, part.From, to)
+	if len(views) == 0 {
+		return false
+	}
+	if part.To = min(to, views[len(views)-1].Next()); !r.granted.Replay {
+		part.To = r.budget.Take(views, part.From, min(part.To, part.From+model.Offset(r.room)))
+		if part.To == part.From {
+			return false
+		}
+		r.room -= uint32(part.To - part.From)
+		r.plan.taken = amount{r.plan.taken.messages + uint64(part.To-part.From), uint64(r.budget.used)}
+	}
+	views = Overlapping(views, part.From, part.To)
+	if n := s.lastRange - 1; r.granted.Replay && n >= 0 && r.ranges[n].To == part.From {
+		// A recorded range must be delivered in one piece, however many reads it takes.
+		r.ranges[n].To, r.ranges[n].Batches = part.To, slices.Concat(r.ranges[n].Batches, views)
+	} else {
+		r.ranges = append(r.ranges, call.PulledRange{Range: part, Batches: views})
+		s.lastRange = len(r.ranges)
+	}
+	s.rest.From = part.To
+	return part.To == to
+}
+
+// Overlapping returns the batches that hold offsets in [from, to).
+func Overlapping(views []batch.View, from, to model.Offset) []batch.View {
+	views = views[sort.Search(len(views), func(i int) bool { return views[i].Next() > from }):]
+	return views[:sort.Search(len(views), func(i int) bool { return views[i].Base() >= to })]
 }

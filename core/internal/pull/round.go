@@ -49,8 +49,8 @@ type round struct {
 	began   model.Mono
 	ends    model.Mono // end of this round's wait
 	granted *call.Granted
-	open    []call.Range // the granted ranges that can be read
-	watch   Pending      // see watchGrant
+	open    []*scan // the granted ranges that can be read
+	watch   Pending // see watchGrant
 	reader
 	found
 	skipped  []call.Range // to report to the consumer
@@ -160,7 +160,6 @@ func (r *round) watchGrant(wait time.Duration) {
 	r.watch = r.h.Send(Call{Group: r.sub.Coordinator, Request: req, Wait: req.Wait, Delay: watchAfter,
 		Done: func(_ model.NodeID, resp call.Response, err *model.Error) {
 			if err == nil && resp.(*call.GrantWatched).Outdated {
-				r.withdrawReads()
 				r.endWindow()
 			}
 		}})

@@ -98,25 +98,25 @@ func (t *router) record(node model.NodeID, resp call.Response) {
 
 // route sends a read to the rack's follower if it is in sync. Otherwise the host picks the local
 // replica or the leader.
-func (r *round) route(w *walk, req *call.Read) {
-	group, now := r.topic.Partitions[w.left.Partition], r.h.Now()
+func (r *round) route(s *scan, req *call.Read) {
+	group, now := s.group, r.h.Now()
 	if !r.router.wantsFollower(group, req) {
-		r.readFromNode(w, group, req, "")
+		r.readFromNode(s, req, "")
 		return
 	}
 	f := r.racks.followers[group]
 	if now < f.refreshAt {
-		r.readFromNode(w, group, req, f.node)
+		r.readFromNode(s, req, f.node)
 		return
 	}
 	if now < f.expires {
 		f.refreshAt = f.expires
 		r.racks.followers[group] = f
 	}
-	r.sendRead(Call{Group: group, Request: &call.Locate{Where: model.Start{Kind: model.StartLatest}},
+	r.sendRead(s, Call{Group: group, Request: &call.Locate{Where: model.Start{Kind: model.StartLatest}},
 		Done: func(_ model.NodeID, resp call.Response, err *model.Error) {
 			if err != nil {
-				r.got(w, nil, err)
+				r.onRead(s, nil, err)
 				return
 			}
 			node, at := r.router.rackReplica(group, resp.(*call.Located).Missing), r.h.Now()
@@ -125,13 +125,13 @@ func (r *round) route(w *walk, req *call.Read) {
 			}
 			r.racks.followers[group] = rackFollower{node, at.Add(refreshFollowerAfter), at.Add(followerLifetime)}
 			req.Wait = max(0, req.Wait-at.Sub(now))
-			r.readFromNode(w, group, req, node)
+			r.readFromNode(s, req, node)
 		}})
 }
 
 // readFromNode makes one attempt at a follower, if one is given, and then takes the usual route.
-func (r *round) readFromNode(w *walk, group model.GroupID, req *call.Read, follower model.NodeID) {
-	c, started := Call{Group: group, Request: req, Wait: req.Wait}, r.h.Now()
+func (r *round) readFromNode(s *scan, req *call.Read, follower model.NodeID) {
+	c, started := Call{Group: s.group, Request: req, Wait: req.Wait}, r.h.Now()
 	direct := follower != "" && r.h.Usable(follower)
 	if direct {
 		// A pull that does not wait, or repeats an earlier one, needs the true end of the log. A
@@ -143,18 +143,21 @@ func (r *round) readFromNode(w *walk, group model.GroupID, req *call.Read, follo
 	c.Done = func(from model.NodeID, resp call.Response, err *model.Error) {
 		if err != nil && direct {
 			req.Wait = max(0, req.Wait-r.h.Now().Sub(started))
-			r.readFromNode(w, group, req, "")
+			r.readFromNode(s, req, "")
 			return
 		}
 		r.router.record(from, resp)
-		r.got(w, resp, err)
+		r.onRead(s, resp, err)
 	}
-	r.sendRead(c)
+	r.sendRead(s, c)
 }
 
-func (r *round) sendRead(c Call) {
-	pending := r.h.Send(c)
-	r.reads = append(r.reads, pending)
+// sendRead starts a scan's next call. If the call fails at once, its callback may have started another.
+func (r *round) sendRead(s *scan, c Call) {
+	s.pending = nil
+	if pending := r.h.Send(c); s.pending == nil {
+		s.pending = pending
+	}
 }
 
 // nextNode returns a better node for the member's next pull, or "". A consumer is sent into its
@@ -167,8 +170,8 @@ func (r *round) nextNode() model.NodeID {
 	case t.inRack(r.h.Self()):
 		return ""
 	}
-	for _, open := range r.open {
-		if node := t.rackReplica(r.topic.Partitions[open.Partition], nil); node != "" {
+	for _, s := range r.open {
+		if node := t.rackReplica(s.group, nil); node != "" {
 			return node
 		}
 	}
@@ -181,8 +184,8 @@ func (r *round) soleLeader() (leader model.NodeID) {
 	if r.router.local {
 		return ""
 	}
-	for i, open := range r.open {
-		n, ok := r.h.Leader(r.topic.Partitions[open.Partition])
+	for i, s := range r.open {
+		n, ok := r.h.Leader(s.group)
 		if !ok || n == r.h.Self() || i > 0 && n != leader {
 			return ""
 		}

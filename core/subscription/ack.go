@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
@@ -17,17 +18,13 @@ func (m *Machine) serveAck(h group.Host, w *wait, st *subscription, ls *leadSubs
 		m.finish(h, w, nil, model.Invalid("up_to", "must name at least one partition to acknowledge"))
 		return
 	}
-	if st.shared() && len(req.UpTo) > 0 {
-		m.finish(h, w, nil, model.Invalid("up_to", "requires ordered mode; in shared mode, use offsets"))
-		return
-	}
 	ls.moved(req.Member, h.Now())
 	w.results, w.items, w.places = nil, nil, nil
 	ends := endsOf(req.Ends)
 	for _, want := range wantsOf(st, req) {
 		result := call.AckResult{Partition: want.partition, Err: want.err}
-		if result.Err == nil && !want.void && !st.shared() { // else apply looks at what was delivered
-			result.Err = ls.checkEnd(st, want, ends)
+		if result.Err == nil && !want.void {
+			result.Err = m.delivery(st).checkDelivered(want, ends)
 		}
 		if result.Err == nil {
 			w.items, w.places = append(w.items, want.ackItem), append(w.places, len(w.results))
@@ -92,36 +89,6 @@ func endsOf(list []call.PartitionOffset) map[model.Partition]model.Offset {
 	return ends
 }
 
-// checkEnd refuses an ack above what was delivered. What an earlier leader
-// delivered is not known here: then the log's end decides, freshly read.
-func (ls *leadSubscription) checkEnd(st *subscription, w want, ends map[model.Partition]model.Offset) *model.Error {
-	mem := ls.at(st, w.partition)
-	switch {
-	case w.end() <= mem.delivered:
-		return nil
-	case !mem.inherited && w.next > mem.delivered:
-		return model.Invalid("up_to", "partition %d: next_offset %d is above %d, the end of the delivered messages; "+
-			"seek to skip messages", w.partition, w.next, mem.delivered)
-	case !mem.inherited:
-		return model.Invalid("offsets", "partition %d: offset %d was not delivered", w.partition, w.end()-1)
-	}
-	end, ok := ends[w.partition]
-	if !ok {
-		return model.Reasoned(model.FailedPrecondition, call.ReasonCheckEnd, 0,
-			"partition %d: offset %d is beyond the known deliveries; retry with the log's end offset",
-			w.partition, w.end())
-	}
-	if w.next > end {
-		return model.Invalid("up_to", "partition %d: next_offset %d is above the end %d of the log",
-			w.partition, w.next, end)
-	}
-	if w.end() > end {
-		return model.Invalid("offsets", "partition %d: offset %d is not below the end %d of the log",
-			w.partition, w.end()-1, end)
-	}
-	return nil
-}
-
 // flushAcks proposes all acks that wait, as one entry, unless one is under way.
 func (m *Machine) flushAcks(h group.Host) {
 	l := m.lead
@@ -149,10 +116,45 @@ func (m *Machine) ackApplied(h group.Host, p *proposal, c *ackCommand, out outco
 	m.flushAcks(h)
 	// What was all acked may now be given away, and there is room for more.
 	for _, a := range c.acks {
-		if ls := m.lead.subscriptions[a.id]; ls != nil && ls.revoking {
+		if ls := m.lead.subscriptions[a.id]; ls != nil && ls.delivery != nil && ls.delivery.awaitsAcks() {
 			m.advance(h, a.id)
 		} else {
 			m.wake(h, a.id)
 		}
 	}
+}
+
+// maxDelay bounds the delay of a nack.
+const maxDelay = time.Hour
+
+// serveNack gives messages back.
+func (m *Machine) serveNack(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.NackCursors) {
+	switch {
+	case len(req.Offsets) == 0:
+		m.finish(h, w, nil, model.Invalid("offsets", "must name at least one message to nack"))
+		return
+	case req.Delay < 0 || req.Delay > maxDelay:
+		m.finish(h, w, nil, model.Invalid("delay", "is %v; at most %v is allowed", req.Delay, maxDelay))
+		return
+	}
+	ls.moved(req.Member, h.Now())
+	m.delivery(st).nack(h, w, req)
+}
+
+// serveExtend renews a session and sets the deadlines of leases.
+func (m *Machine) serveExtend(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.ExtendLeases) {
+	if req.Extension != 0 && (req.Extension < minAckDeadline || req.Extension > maxAckDeadline) {
+		m.finish(h, w, nil, model.Invalid("extension", "is %v; use %v to %v", req.Extension, minAckDeadline, maxAckDeadline))
+		return
+	}
+	if (st.member(req.Member) == nil || ls.leavingNow(req.Member)) && !st.anyDetached(req.Offsets) {
+		m.confirm(h, w, nil, st.sessionOver(req.Member))
+		return
+	}
+	ls.renew(req.Member, h.Now())
+	t := m.terms(h, st.id)
+	if req.Extension != 0 {
+		t.ack = req.Extension
+	}
+	m.delivery(st).extend(h, w, req, &t)
 }

@@ -1,8 +1,6 @@
 package subscription
 
 import (
-	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/group"
@@ -71,6 +69,9 @@ func (m *Machine) structuralApplied(h group.Host, id model.SubscriptionID) {
 	ls.busy = 0
 	if st := m.state.subscriptions[id]; st != nil {
 		ls.syncSessions(st, h.Now())
+		m.delivery(st).forgetSessions()
+	} else {
+		ls.delivery = nil
 	}
 	m.settle(h, id)
 }
@@ -146,14 +147,12 @@ func (m *Machine) structural(h group.Host, id model.SubscriptionID, ls *leadSubs
 	// Ends go first, lest partitions go to who is about to leave. Joins go last:
 	// under a stream of them partitions must still find owners.
 	if leaves := m.leavesDue(h, st, ls); len(leaves) > 0 {
-		lapses, t := ls.deaths(st, leaves), m.terms(h, id)
-		ls.isolateAfter(st, lapses, &t)
+		t := m.terms(h, id)
+		lapses := m.delivery(st).endSessions(leaves, &t)
 		return &membersCommand{id: id, leaves: leaves, lapses: lapses, died: ls.died(leaves)}
 	}
-	if !st.shared() { // else nobody owns a partition
-		if changes := m.assign(h, st, ls); len(changes) > 0 {
-			return &assignCommand{id: id, generation: st.generation, changes: changes}
-		}
+	if changes := m.delivery(st).assign(h); len(changes) > 0 {
+		return &assignCommand{id: id, generation: st.generation, changes: changes}
 	}
 	if joins := ls.joinsDue(st); len(joins) > 0 {
 		return &membersCommand{id: id, joins: joins, limit: uint32(m.config.MaxMembers)}
@@ -188,25 +187,18 @@ func (m *Machine) leavesDue(h group.Host, st *subscription, ls *leadSubscription
 	return due
 }
 
-// deaths are the first messages that members held whose sessions end for their
-// silence. Who leaves of its own accord gives back what it holds.
-func (ls *leadSubscription) deaths(st *subscription, leaves []leaving) (out []lapse) {
+// asked says that a member leaves of its own accord.
+func (ls *leadSubscription) asked(l leaving) bool { return slices.Contains(ls.leaves, l) }
+
+// died lists the sessions, by number, that end for their members' silence.
+func (ls *leadSubscription) died(leaves []leaving) (out []uint64) {
 	for _, l := range leaves {
-		if ls.asked(l) {
-			continue
-		}
-		for _, p := range ls.ownedBy(st, l.member) {
-			part := &st.partitions[p]
-			if part.cursor < ls.at(st, p).leased {
-				out = append(out, part.lapse(p, part.cursor))
-			}
+		if !ls.asked(l) {
+			out = append(out, l.joined)
 		}
 	}
 	return out
 }
-
-// asked says that a member leaves of its own accord.
-func (ls *leadSubscription) asked(l leaving) bool { return slices.Contains(ls.leaves, l) }
 
 // joinsDue lists the members to add or to change.
 func (ls *leadSubscription) joinsDue(st *subscription) []joining {
@@ -239,75 +231,4 @@ func (ls *leadSubscription) membersProposed(c *membersCommand) {
 			w.proposed = true
 		}
 	}
-}
-
-// assign says which partitions get a new owner now, and marks those that their
-// holders have to give up first.
-func (m *Machine) assign(h group.Host, st *subscription, ls *leadSubscription) []change {
-	now := h.Now()
-	t := m.terms(h, st.id)
-	ackDeadline := t.ack
-	members := slices.SortedFunc(slices.Values(st.members), func(a, b member) int {
-		return cmp.Compare(a.joined, b.joined)
-	})
-	index := make(map[model.MemberID]int, len(members))
-	for i, mb := range members {
-		index[mb.id] = i
-	}
-	owners := make([]int, len(st.partitions))
-	for p := range st.partitions {
-		owners[p] = -1
-		if o := st.partitions[p].owner; o != "" {
-			owners[p] = index[o]
-		}
-	}
-	certain := now >= m.lead.since.Add(ackDeadline)
-	ls.inheriting, ls.revoking, ls.settleAt = false, false, model.Never
-	give, quota := plan(owners, len(members), func(p int) int {
-		rank := m.rank(ls.at(st, model.Partition(p)), &st.partitions[p], certain)
-		return ls.calm(p, rank, now, t.session)
-	})
-	var free []int
-	for p := range st.partitions {
-		mem := ls.at(st, model.Partition(p))
-		if !give[p] {
-			mem.revoking = false
-			if owners[p] == -1 {
-				free = append(free, p)
-			}
-			ls.inheriting = ls.inheriting || !certain && mem.inherited
-			continue
-		}
-		if !mem.revoking {
-			mem.revoking, mem.revokedAt = true, now
-		}
-		ls.revoking = true
-		if mem.out(&st.partitions[p]) == 0 || now >= mem.revokedAt.Add(ackDeadline) {
-			free = append(free, p)
-		}
-	}
-	to := share(owners, quota, free)
-	changes := make([]change, 0, len(to))
-	for _, p := range slices.Sorted(maps.Keys(to)) {
-		changes = append(changes, change{model.Partition(p), members[to[p]].id})
-		if st.partitions[p].fence > 1 { // else nobody ever had it
-			ls.noteShift(p, now, t.session)
-		}
-	}
-	return changes
-}
-
-// rank says how gladly a partition is given up: one already being given up
-// first, then one with nothing outstanding. What an earlier leader delivered is
-// not known, so an inherited one stays until its ack deadline has passed.
-func (m *Machine) rank(mem *partitionMemory, part *partition, certain bool) int {
-	switch {
-	case mem.inherited && !certain:
-		return mayNotGive
-	case mem.revoking:
-		return alreadyGiving
-	case mem.out(part) == 0:
-		return nothingOut
-	}
-	return muchOut
 }

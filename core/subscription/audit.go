@@ -43,7 +43,7 @@ func (ls *leadSubscription) audit(a *audit.Report, st *subscription) {
 	for _, mb := range st.members {
 		a.Require("each member has its session", ls.sessions[mb.id] != nil && ls.sessions[mb.id].joined == mb.joined)
 	}
-	for _, r := range ls.reservations {
-		a.Require("reservations end with their session", st.session(r.session) != nil)
+	if ls.delivery != nil {
+		ls.delivery.audit(a)
 	}
 }

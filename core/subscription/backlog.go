@@ -49,24 +49,24 @@ func (b *backlog) room(session uint64, t *terms) uint64 {
 }
 
 // backlog returns the current summary of a shared subscription.
-func (m *Machine) backlog(h group.Host, st *subscription, t *terms) *backlog {
-	ls, now := m.lead.subscription(st.id), h.Now()
-	if b := ls.backlog; b != nil && b.applied == m.lead.applied && b.attempts == t.attempts && now < b.expires {
+func (d *sharedDelivery) backlog(h group.Host, t *terms) *backlog {
+	now := h.Now()
+	if b := d.summary; b != nil && b.applied == d.m.lead.applied && b.attempts == t.attempts && now < b.expires {
 		return b
 	}
-	b := &backlog{applied: m.lead.applied, attempts: t.attempts, expires: st.nextRedelivery(now),
-		members: map[uint64]*memberBacklog{}, partitions: make([]partitionBacklog, len(st.partitions)),
+	b := &backlog{applied: d.m.lead.applied, attempts: t.attempts, expires: d.st.nextRedelivery(now),
+		members: map[uint64]*memberBacklog{}, partitions: make([]partitionBacklog, len(d.st.partitions)),
 		suspects: map[place]bool{}}
-	for i := range st.partitions {
-		part := &st.partitions[i]
+	for i := range d.st.partitions {
+		part := &d.st.partitions[i]
 		switch leased := b.addLeases(part, t); {
-		case !st.keyed:
+		case !d.st.keyed:
 			b.addUnordered(part, model.Partition(i), now, t)
 		case leased < len(part.slots):
 			b.addKeyed(part, model.Partition(i), now, t)
 		}
 	}
-	ls.backlog = b
+	d.summary = b
 	return b
 }
 
@@ -173,4 +173,29 @@ func (s *intervals) push(o model.Offset) {
 		return
 	}
 	*s = append(*s, interval{o, o + 1})
+}
+
+// isolates reports whether a member of a shared subscription must finish its messages
+// before it gets more: it holds a suspect, or a suspect needs a member without leases.
+func (b *backlog) isolates(session uint64) bool {
+	mb := b.member(session)
+	return mb.isolated || mb.leased > 0 && len(b.suspects) > 0
+}
+
+func (d *sharedDelivery) memberStatus(h group.Host, mb *member) memberStatus {
+	t := d.m.terms(h, d.st.id)
+	b := d.backlog(h, &t)
+	return memberStatus{leased: b.member(mb.joined).leased, isolated: b.isolates(mb.joined)}
+}
+
+// partitionStatus reports a member's limit only if all members are limited.
+func (d *sharedDelivery) partitionStatus(p model.Partition, limited memberLimits, _ *terms) partitionStatus {
+	part := &d.st.partitions[p]
+	status := partitionStatus{part.leased(), d.at(p).deliveredAt, noLimit}
+	if len(limited) > 0 && len(limited) == len(d.st.members) {
+		status.limit = limited[d.st.members[0].id]
+	} else if part.windowRoom() == 0 {
+		status.limit = limitWindow
+	}
+	return status
 }

@@ -184,38 +184,14 @@ func (m *Machine) age(h group.Host) model.Wall {
 	return clock.Aged
 }
 
-// resumeTimers replaces the notes of an earlier leadership with the recorded timers.
-func (m *Machine) resumeTimers(h group.Host, st *subscription) {
+// resumeDelays replaces the notes of an earlier leadership with the recorded delays.
+func (m *Machine) resumeDelays(h group.Host, st *subscription) {
 	for p := range st.partitions {
 		part := &st.partitions[p]
-		part.suspectTo, part.isolateTo = 0, 0
-		for i := range part.slots {
-			if s := &part.slots[i]; s.extended != 0 {
-				s.deadline = max(s.deadline, m.untilAge(h, s.extended))
-			}
-		}
 		for i := range part.failed {
 			f := &part.failed[i]
 			if f.until = 0; f.notBefore != 0 {
 				f.until = m.untilAge(h, f.notBefore)
-			}
-		}
-	}
-}
-
-// honorExtensions postpones the due leases of an ordered subscription that were extended
-// before this leader knew of them.
-func (m *Machine) honorExtensions(h group.Host, st *subscription, ls *leadSubscription) {
-	for p := range st.partitions {
-		part := &st.partitions[p]
-		if !part.extended() {
-			continue
-		}
-		mem, from := ls.at(st, model.Partition(p)), part.cursor
-		for i := 0; mem.inherited && i < len(mem.leases) && from < part.extension.to; i++ {
-			l := &mem.leases[i]
-			if from = l.to; l.deadline <= h.Now() {
-				l.deadline = m.untilAge(h, part.extension.ends)
 			}
 		}
 	}

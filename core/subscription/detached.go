@@ -21,21 +21,10 @@ const (
 	ackVoid
 )
 
-func (s *subscription) validateDetached(d *call.Detached) *model.Error {
-	switch {
-	case d == nil:
-	case !s.shared():
-		return model.Errorf(model.FailedPrecondition, "%s is in ordered mode; this pull requires shared mode", s.ref)
-	case d.Lease < minAckDeadline || d.Lease > maxAckDeadline:
-		return model.Invalid("lease", "is %v; use %v to %v", d.Lease, minAckDeadline, maxAckDeadline)
-	}
-	return nil
-}
-
 // superseded reports whether a later pull has begun, or another try of this one got messages.
 // The member sees only one response, so leasing more could leave a gap in a key's order.
-func (ls *leadSubscription) superseded(st *subscription, mb *member, sequence uint64) bool {
-	return sequence != 0 && (sequence < ls.sessions[mb.id].sequence || len(ls.replay(st, mb, sequence)) > 0)
+func (d *sharedDelivery) superseded(mb *member, sequence uint64) bool {
+	return sequence != 0 && (sequence < d.worker(mb.id).sequence || len(d.replay(mb, sequence)) > 0)
 }
 
 // expires reports whether a slot has a running deadline. A held ack has none: it ends with the

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -31,20 +33,20 @@ type readAhead struct {
 }
 
 // recordRead notes the ranges that a pull has read.
-func (ls *leadSubscription) recordRead(st *subscription, ranges []call.Range) {
+func (d *sharedDelivery) recordRead(ranges []call.Range) {
 	for _, r := range ranges {
-		ls.at(st, r.Partition).read.messages = 0
+		d.at(r.Partition).read.messages = 0
 	}
 	for _, r := range ranges {
-		read := &ls.at(st, r.Partition).read
+		read := &d.at(r.Partition).read
 		read.end = max(read.end, r.To)
 		read.messages += uint64(r.To - r.From)
 	}
 }
 
 // available estimates the messages of a partition that concurrent pulls can share.
-func (ls *leadSubscription) available(st *subscription, b *backlog, p model.Partition) uint64 {
-	part, read, n := &st.partitions[p], ls.at(st, p).read, b.partitions[p].ready
+func (d *sharedDelivery) available(b *backlog, p model.Partition) uint64 {
+	part, read, n := &d.st.partitions[p], d.at(p).read, b.partitions[p].ready
 	if edge := part.edge(); edge < read.end {
 		n += min(uint64(read.end-edge)-part.acked.within(edge, read.end), part.windowRoom())
 	}
@@ -52,10 +54,10 @@ func (ls *leadSubscription) available(st *subscription, b *backlog, p model.Part
 }
 
 // supply returns the estimate for all partitions, and whether any partition can deliver.
-func (ls *leadSubscription) supply(st *subscription, b *backlog, t *terms) (messages uint64, open bool) {
-	for i := range st.partitions {
-		messages += ls.available(st, b, model.Partition(i))
-		open = open || st.partitions[i].windowRoom() > 0
+func (d *sharedDelivery) supply(b *backlog, t *terms) (messages uint64, open bool) {
+	for i := range d.st.partitions {
+		messages += d.available(b, model.Partition(i))
+		open = open || d.st.partitions[i].windowRoom() > 0
 	}
 	if t.total != 0 {
 		messages = min(messages, t.total-min(b.leased, t.total))
@@ -64,10 +66,10 @@ func (ls *leadSubscription) supply(st *subscription, b *backlog, t *terms) (mess
 }
 
 // admit reports whether a pull may read now, and reserves messages for it if so.
-func (m *Machine) admit(w *wait, st *subscription, b *backlog, now model.Mono, t *terms) bool {
-	req, ls := w.req.(*call.Grant), m.lead.subscription(st.id)
-	s := ls.sessions[req.Member]
-	ls.reservations = slices.DeleteFunc(ls.reservations, func(r reservation) bool {
+func (d *sharedDelivery) admit(w *wait, b *backlog, now model.Mono, t *terms) bool {
+	req := w.req.(*call.Grant)
+	s, c := d.ls.sessions[req.Member], d.worker(req.Member)
+	d.reservations = slices.DeleteFunc(d.reservations, func(r reservation) bool {
 		return r.expires <= now || r.session == s.joined
 	})
 	if b.isolates(s.joined) {
@@ -76,7 +78,7 @@ func (m *Machine) admit(w *wait, st *subscription, b *backlog, now model.Mono, t
 	if b.member(s.joined).keyReady {
 		return true // no other member can take these messages
 	}
-	supply, open := ls.supply(st, b, t)
+	supply, open := d.supply(b, t)
 	if !open {
 		return false
 	}
@@ -84,19 +86,19 @@ func (m *Machine) admit(w *wait, st *subscription, b *backlog, now model.Mono, t
 	if len(b.suspects) > 0 {
 		want = min(want, 1)
 	}
-	for _, r := range ls.reservations {
+	for _, r := range d.reservations {
 		reserved += r.messages
 	}
 	// A pull without a wait queues only behind reads that are about to finish. A pull whose
 	// wait ends in the queue checks the log itself, unless other pulls are draining it.
-	queues := m.mayLinger(w, now) && (req.Wait > 0 || reserved > 0)
-	draining := w.until != 0 && now >= w.until && st.deliveries != s.queuedAfter
-	if len(ls.reservations) > 0 && reserved >= supply && (queues || draining) {
+	queues := d.m.mayLinger(w, now) && (req.Wait > 0 || reserved > 0)
+	draining := w.until != 0 && now >= w.until && d.st.deliveries != c.queuedAfter
+	if len(d.reservations) > 0 && reserved >= supply && (queues || draining) {
 		w.queued = true
 		return false
 	}
 	r := reservation{s.joined, min(want, supply-min(reserved, supply)), now.Add(reservationTimeout)}
-	if s.overtaken && req.Wait <= 0 {
+	if c.overtaken && req.Wait <= 0 {
 		r.messages = max(r.messages, min(want, 1)) // the pulls that lost with it retry one by one
 	}
 	if r.messages == 0 && !draining { // the gateway does not report a read that finds nothing
@@ -104,11 +106,49 @@ func (m *Machine) admit(w *wait, st *subscription, b *backlog, now model.Mono, t
 			r.expires = min(r.expires, w.until)
 		}
 	}
-	ls.reservations = append(ls.reservations, r)
+	d.reservations = append(d.reservations, r)
 	return true
 }
 
 // release ends a session's reservation.
-func (ls *leadSubscription) release(session uint64) {
-	ls.reservations = slices.DeleteFunc(ls.reservations, func(r reservation) bool { return r.session == session })
+func (d *sharedDelivery) release(session uint64) {
+	d.reservations = slices.DeleteFunc(d.reservations, func(r reservation) bool { return r.session == session })
+}
+
+func (d *sharedDelivery) forgetSessions() {
+	d.workers.prune(d.st)
+	d.reservations = slices.DeleteFunc(d.reservations, func(r reservation) bool { return d.st.session(r.session) == nil })
+}
+
+func (d *sharedDelivery) audit(a *audit.Report) {
+	a.AtMost("sessions of a delivery mode", len(d.workers), len(d.st.members))
+	for _, r := range d.reservations {
+		a.Require("reservations end with their session", d.st.session(r.session) != nil)
+	}
+}
+
+func (d *sharedDelivery) nextChance(h group.Host) model.Mono {
+	t := d.m.terms(h, d.st.id)
+	at := d.backlog(h, &t).expires
+	for _, r := range d.reservations {
+		if r.expires > h.Now() {
+			at = min(at, r.expires)
+		}
+	}
+	return at
+}
+
+func (d *sharedDelivery) hasUngranted(h group.Host, mb *member, granted grantedFrom, t *terms) bool {
+	b := d.backlog(h, t)
+	for p := range d.st.partitions {
+		part, pb := &d.st.partitions[p], &b.partitions[p]
+		if pb.ready == 0 && !b.member(mb.joined).keyReady {
+			continue
+		}
+		o := part.opening(model.Partition(p), pb.unavailable(part, mb.joined, h.Now(), t))
+		if o.old && granted.misses(o.Partition, o.From) {
+			return true
+		}
+	}
+	return false
 }

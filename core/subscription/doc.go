@@ -8,26 +8,33 @@
 //
 // # Files
 //
-//	state.go    replicated state and its snapshot
+// The Machine has what both modes share:
+//
+//	state.go    replicated state and its snapshot; intervals.go  sets of offsets
 //	command.go  raft entries and their codec; apply.go what they do
 //	machine.go  requests from Handle to Reply, proposals, leadership
 //	lead.go     the leader's memory; advance.go what the leader proposes by itself
-//	assign.go   who should own what; shifts.go   how often that may change
-//	intervals.go  sets of offsets
-//	lease.go    what is out: limits, deadlines, attempts, pauses
-//	letters.go  dead letters in the state; bury.go the leader's work on them
-//	pass.go     what a filter does not want
-//	kept.go     snapshots of cursors
-//	expire.go   subscriptions that nobody uses; health.go  what is told of members
+//	grant.go, ack.go, manage.go   pulls; acks, nacks and extensions; seeks and sessions
 //	linger.go   pulls that wait for something to get
-//	grant.go, deliver.go, ack.go, nack.go, manage.go   one kind of request each
-//	shared.go   mode shared in the state: what is out with whom; share.go its entries
-//	compete.go, giveback.go   its pulls; its nacks, extensions and ends of leases
-//	dispatch.go  which shared pulls may read; backlog.go  the summary that decides it
+//	letters.go  dead letters in the state; bury.go the leader's work on them
+//	pass.go     what a filter does not want; delay.go  timers that survive a failover
+//	kept.go     snapshots of cursors; expire.go  subscriptions that nobody uses
+//	health.go, limits.go   what is told of members; which limit stops a partition
+//
+// It leaves the rest to the interface in delivery.go. Ordered mode implements it in:
+//
+//	ordered.go         grants and deliveries
+//	ordered_lease.go   limits, deadlines, nacks and extensions; repeat.go  repeated nacks
+//	ordered_assign.go  who should own which partition, and how often that may change
+//
+// Shared mode implements it in:
+//
+//	compete.go, giveback.go  pulls; nacks, extensions and ends of leases
+//	dispatch.go   which pulls may read; backlog.go  the summary that decides it
 //	leaseplan.go  which messages a lease entry may name
-//	isolate.go  last attempts after a crash; delay.go  timers that survive a failover
-//	detached.go  leases that outlive their session; watch.go  wakes pulls for redeliveries
-//	limits.go   which limit stops a partition
+//	shared.go     leases in the state; share.go  their entries; detached.go  leases without a session
+//
+// The replicated state has one released layout for both modes, so Apply still tells them apart.
 //
 // # Duties
 //

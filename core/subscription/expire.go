@@ -91,18 +91,6 @@ func (v *expireCommand) apply(s *state) outcome {
 	return outcome{}
 }
 
-// noteUse records requests that consumers without a session can make, and whose own entries,
-// if they have any, do not count as use.
-func (m *Machine) noteUse(h group.Host, st *subscription, ls *leadSubscription, req call.Request) {
-	switch req.(type) {
-	case *call.NackCursors, *call.ExtendLeases, *call.Heartbeat:
-		if st.shared() && len(st.members) == 0 && ls.busy == 0 && m.terms(h, st.id).unused > 0 &&
-			m.propose(h, &useCommand{id: st.id, changed: st.changed}) {
-			ls.busy = kindUse
-		}
-	}
-}
-
 // RecordClock proposes an entry that changes nothing but the log's time, if that is needed.
 func (m *Machine) RecordClock(h group.Host) {
 	if l := m.lead; l != nil && len(m.state.subscriptions) > 0 && l.source.NeedsEntry(h, &l.clock) {

@@ -1,8 +1,6 @@
 package subscription
 
 import (
-	"cmp"
-	"math"
 	"slices"
 	"time"
 
@@ -15,7 +13,7 @@ import (
 // serveGrant parks until the caller is a member and the assignment under way,
 // if it may bring partitions to one who has none, is decided.
 func (m *Machine) serveGrant(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.Grant) {
-	if err := cmp.Or(model.ValidateName("member", string(req.Member)), st.validateDetached(req.Detached)); err != nil {
+	if err := model.ValidateName("member", string(req.Member)); err != nil {
 		m.finish(h, w, nil, err)
 		return
 	}
@@ -24,7 +22,7 @@ func (m *Machine) serveGrant(h group.Host, w *wait, st *subscription, ls *leadSu
 		m.confirm(h, w, nil, st.sessionOver(req.Member)) // it left while it waited: to go on would join it again
 		return
 	}
-	if err := ls.sessions[req.Member].takeOver(h, st, req); err != nil {
+	if err := ls.sessions[req.Member].takeOver(h, st, m.delivery(st), req); err != nil {
 		m.confirm(h, w, nil, err)
 		return
 	}
@@ -46,20 +44,12 @@ func (m *Machine) serveGrant(h group.Host, w *wait, st *subscription, ls *leadSu
 	}
 	t := m.terms(h, st.id)
 	t.lower(req.MaxInFlight)
-	var resp *call.Granted
-	var err *model.Error
-	switch {
-	case st.shared():
-		resp, err = m.offer(h, w, st, ls, &t)
-	case len(ls.ownedBy(st, req.Member)) == 0 && ls.busy == kindAssign:
-		m.park(w)
-		return
-	default:
-		resp, err = ls.grant(st, req, h.Now(), &t)
-	}
+	resp, err := m.delivery(st).grant(h, w, req, &t)
 	switch {
 	case err != nil:
 		m.confirm(h, w, nil, err)
+	case resp == nil:
+		m.park(w)
 	case !m.linger(h, w, mb, ls, resp, t.session):
 		m.finish(h, w, resp, nil)
 	}
@@ -73,7 +63,7 @@ const takenRetry = time.Second
 // earlier one is refused and does not renew the session, so that the earlier one is
 // served again when the later one is gone. A new leader learns of them by their
 // next pulls.
-func (s *session) takeOver(h group.Host, st *subscription, req *call.Grant) *model.Error {
+func (s *session) takeOver(h group.Host, st *subscription, d delivery, req *call.Grant) *model.Error {
 	switch {
 	case s == nil || req.Started == 0 || req.Started == s.started:
 	case req.Started < s.started:
@@ -83,7 +73,7 @@ func (s *session) takeOver(h group.Host, st *subscription, req *call.Grant) *mod
 			st.ref, req.Member)
 	default:
 		if s.started != 0 {
-			s.run = run{} // the new process knows nothing of the old one's pulls
+			d.processChanged(req.Member) // the new process knows nothing of the old one's pulls
 		}
 		s.started = req.Started
 	}
@@ -105,59 +95,6 @@ func (m *Machine) wantJoin(st *subscription, ls *leadSubscription, mb *member, r
 	return nil
 }
 
-// grant says what a member may read now.
-func (ls *leadSubscription) grant(
-	st *subscription, req *call.Grant, now model.Mono, t *terms,
-) (*call.Granted, *model.Error) {
-	s := ls.sessions[req.Member]
-	replay, err := ls.turnRun(st, s, req)
-	if err != nil {
-		return nil, err
-	}
-	owned := ls.ownedBy(st, req.Member)
-	ls.confirmSkips(st, owned, req.PullSequence)
-	resp := &call.Granted{Member: req.Member, Generation: st.generation, Replay: replay,
-		Skipped: ls.skips(st, owned)}
-	if replay {
-		resp.Ranges = hulls(s.run.replay(st, req.Member))
-		for _, r := range resp.Ranges {
-			resp.Acked, _ = st.partitions[r.Partition].tell(resp.Acked, r, math.MaxInt)
-		}
-		return resp, nil
-	}
-	room := ls.room(st, req.Member, t)
-	first, _ := slices.BinarySearch(owned, s.next)
-	for i := range owned {
-		p := owned[(first+i)%len(owned)]
-		mem := ls.at(st, p)
-		if mem.revoking {
-			continue
-		}
-		from := st.partitions[p].cursor
-		if req.PullSequence != 0 {
-			from = max(from, mem.position)
-		}
-		r := call.Range{Partition: p, From: st.partitions[p].acked.free(from), Attempt: 1}
-		if to := mem.bound(&st.partitions[p], r.From, room, now, t); to <= r.From {
-			continue
-		} else if uint64(to-r.From) < uint64(cmp.Or(req.MaxMessages, manyMessages)) {
-			r.To = to // else it is far: the delivery sees to it
-		}
-		if part := &st.partitions[p]; part.failedAt(r.From) < len(part.failed) {
-			resp.Room = math.MaxUint32 // no limit; it tells the gateway that the delivery may split ranges
-		}
-		resp.Acked, r.To = st.partitions[p].tell(resp.Acked, r, maxTold)
-		resp.Ranges = append(resp.Ranges, r)
-	}
-	if len(resp.Ranges) > 0 {
-		s.next = resp.Ranges[0].Partition + 1
-	}
-	return resp, nil
-}
-
-// manyMessages is what a pull brings at most that names no number.
-const manyMessages = 1000
-
 // maxTold bounds the acked ranges told of one partition: a grant ends before the next.
 const maxTold = 256
 
@@ -173,94 +110,122 @@ func (p *partition) tell(to []call.Range, r call.Range, n int) ([]call.Range, mo
 	return to, r.To
 }
 
-// hulls joins the ranges of each partition, which follow each other.
-func hulls(ranges []call.Range) (out []call.Range) {
-	for _, r := range ranges {
-		if n := len(out); n > 0 && out[n-1].Partition == r.Partition {
-			out[n-1].To = r.To
-			continue
-		}
-		out = append(out, r)
+// serveWatch holds a request with the waiting pulls until its grant is outdated. The response
+// is only a hint, so it needs no ReadIndex, and watches leave half of the queue to pulls.
+func (m *Machine) serveWatch(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.WatchGrant) {
+	if w.until == 0 && m.lead.lingering < m.config.Waiting/4 {
+		w.until = h.Now().Add(min(req.Wait, maxLinger))
 	}
-	return out
+	// After a member has left, another grant would make it join again.
+	mb := st.member(req.Member)
+	active := mb != nil && !ls.leavingNow(mb.id)
+	outdated := active && (st.generation > req.Generation || m.outgrown(h, st, mb, req))
+	if outdated || !active || h.Now() >= w.until {
+		m.finish(h, w, &call.GrantWatched{Outdated: outdated}, nil)
+		return
+	}
+	m.enqueue(h, w, ls)
 }
 
-// turnRun moves a member's run on to the sequence asked for: the open pull's
-// again (true: its answer is recorded and comes again), or the next one, which
-// confirms the open one. 1 begins anew, and so does any number when no run is
-// known, as after a failover: from the cursors.
-func (ls *leadSubscription) turnRun(st *subscription, s *session, req *call.Grant) (replay bool, err *model.Error) {
-	sequence, r := req.PullSequence, &s.run
-	switch {
-	case sequence == 0:
-		return false, nil
-	case r.sequence == sequence:
-		r.recorded = r.recorded && len(r.ranges) > 0 // an empty answer that was lost need not come again
-		return r.recorded, nil
-	case req.Follows && (r.sequence == 0 || sequence != r.sequence+1):
-		return false, endedStream(st, req, r.sequence == 0)
-	case r.sequence == 0 || sequence == 1:
-		for _, p := range ls.ownedBy(st, req.Member) {
-			ls.at(st, p).position = 0
+// outgrown reports whether a member may read messages that its grant leaves out.
+func (m *Machine) outgrown(h group.Host, st *subscription, mb *member, req *call.WatchGrant) bool {
+	t, granted := m.terms(h, st.id), make(grantedFrom, len(req.Ranges))
+	t.lower(req.MaxInFlight)
+	for _, r := range req.Ranges {
+		granted[r.Partition] = r.From
+	}
+	return m.delivery(st).hasUngranted(h, mb, granted, &t)
+}
+
+// grantedFrom has the first offset of each granted range.
+type grantedFrom map[model.Partition]model.Offset
+
+func (g grantedFrom) misses(p model.Partition, o model.Offset) bool {
+	from, ok := g[p]
+	return !ok || o < from
+}
+
+// serveDeliver renews the member's session and starts to record a delivery.
+func (m *Machine) serveDeliver(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.Deliver) {
+	d := m.delivery(st)
+	if s, mb := ls.sessions[req.Member], st.member(req.Member); s != nil && mb != nil {
+		if s.heard = h.Now(); d.memberStatus(h, mb).leased == 0 {
+			s.acked = h.Now() // it can count as stalled only from now on
 		}
-	case sequence == r.sequence+1:
-		for _, rec := range r.ranges {
-			if rec.valid(st, req.Member) {
-				mem := ls.at(st, rec.Partition)
-				mem.position = max(mem.position, rec.To)
+	}
+	for _, ranges := range [][]call.Range{req.Ranges, req.Skips, req.Filtered} {
+		for _, r := range ranges {
+			if err := st.inRange(r.Partition); err != nil {
+				m.confirm(h, w, nil, err)
+				return
 			}
 		}
-	default:
-		return false, model.Invalid("pull_sequence",
-			"is %d; expected %d (the last one, again), %d (the next) or 1 (begin anew at the cursor)",
-			sequence, r.sequence, r.sequence+1)
 	}
-	*r = run{sequence: sequence}
-	return false, nil
+	d.deliver(h, w, req)
 }
 
-// valid says whether the member still owns the partition, and no seek moved it since.
-func (r *recordedRange) valid(st *subscription, m model.MemberID) bool {
-	part := &st.partitions[r.Partition]
-	return part.owner == m && part.fence == r.fence
+func (m *Machine) skipApplied(h group.Host, p *proposal, id model.SubscriptionID, out outcome) {
+	st := m.state.subscriptions[id]
+	if st != nil {
+		m.delivery(st).skipped(out.skipped)
+	}
+	for _, w := range p.waits {
+		if w.gone {
+			continue
+		}
+		if st == nil {
+			m.finish(h, w, nil, gone(id))
+			continue
+		}
+		m.delivery(st).finishDeliver(h, w, w.req.(*call.Deliver))
+	}
+	m.advance(h, id)
 }
 
-// replay is what is left of the recorded answer: without partitions lost or
-// moved since, and without what is acked.
-func (r *run) replay(st *subscription, m model.MemberID) (out []call.Range) {
-	for _, rec := range r.ranges {
-		if rec.valid(st, m) {
-			out = append(out, st.partitions[rec.Partition].open(rec.Range)...)
+// noteLeases sees to it that Tick comes when what went out now comes due.
+func (m *Machine) noteLeases(h group.Host, ls *leadSubscription, t *terms) {
+	at := h.Now().Add(t.ack)
+	ls.nextDeadline = min(ls.nextDeadline, at)
+	m.note(h, at)
+}
+
+// checkCarried rejects a repeated delivery that lacks one of the recorded ranges.
+func checkCarried(req *call.Deliver, recorded []call.Range) *model.Error {
+	at := 0
+	for _, want := range recorded {
+		carries := func(got call.Range) bool {
+			return got.Partition == want.Partition && got.From <= want.From && want.To <= got.To
+		}
+		// Both lists ascend within a partition, so the last match usually fits again.
+		if at == len(req.Ranges) || !carries(req.Ranges[at]) {
+			if at = slices.IndexFunc(req.Ranges, carries); at < 0 {
+				return outOfTurn()
+			}
 		}
 	}
-	return out
+	return nil
 }
 
-// open are the parts of a range that are not acked.
-func (p *partition) open(r call.Range) (out []call.Range) {
-	for _, x := range p.acked.holes(max(r.From, p.cursor), r.To) {
-		r.From, r.To = x.from, x.to
-		out = append(out, r)
-	}
-	return out
+// outOfTurn refuses a delivery that another one for the same sequence, or a
+// failover, has overtaken. To let it out could skip messages: the next pull
+// confirms what is recorded, not what this one carries.
+func outOfTurn() *model.Error {
+	return model.Reasoned(model.Unavailable, call.ReasonGrantAnew, 0,
+		"another pull by this member superseded this one; pull again with the same pull_sequence")
 }
 
-// skips lists what the owner of these partitions is still to be told.
-func (ls *leadSubscription) skips(st *subscription, owned []model.Partition) (out []call.Range) {
-	for _, p := range owned {
-		if mem := ls.at(st, p); mem.skipped {
-			out = append(out, mem.skip)
+// between joins the ranges of each partition, and says what lies between them.
+func between(ranges []call.Range) (out, gaps []call.Range) {
+	for _, r := range ranges {
+		n := len(out)
+		if n == 0 || out[n-1].Partition != r.Partition {
+			out = append(out, r)
+			continue
 		}
-	}
-	return out
-}
-
-// confirmSkips forgets those told in an answer that, as this pull shows, arrived.
-func (ls *leadSubscription) confirmSkips(st *subscription, owned []model.Partition, sequence uint64) {
-	for _, p := range owned {
-		mem := ls.at(st, p)
-		if mem.skipped && mem.told && (sequence == 0 || sequence != mem.toldIn) {
-			mem.skipped, mem.told, mem.skip = false, false, call.Range{}
+		if out[n-1].To < r.From {
+			gaps = append(gaps, call.Range{Partition: r.Partition, From: out[n-1].To, To: r.From})
 		}
+		out[n-1].To = r.To
 	}
+	return out, gaps
 }

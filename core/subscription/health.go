@@ -25,37 +25,15 @@ func (ls *leadSubscription) moved(m model.MemberID, now model.Mono) {
 	}
 }
 
-// holding counts the messages that are out with a member.
-func (m *Machine) holding(h group.Host, st *subscription, mb *member) (n uint64) {
-	if st.shared() {
-		t := m.terms(h, st.id)
-		return m.backlog(h, st, &t).member(mb.joined).leased
-	}
-	ls := m.lead.subscription(st.id)
-	for _, p := range ls.ownedBy(st, mb.id) {
-		n += ls.at(st, p).out(&st.partitions[p])
-	}
-	return n
-}
-
-// given notes that a member is about to get messages: what it holds is due from now on.
-func (m *Machine) given(h group.Host, st *subscription, ls *leadSubscription, id model.MemberID) {
-	if s, mb := ls.sessions[id], st.member(id); s != nil && mb != nil && m.holding(h, st, mb) == 0 {
-		s.acked = h.Now()
-	}
-}
-
 // stalledFor says for how long a member that lives has held others up: it holds
 // messages and acks none, or has partitions and does not pull. Up to an ack deadline
 // that is its right, and 0.
-func (m *Machine) stalledFor(h group.Host, st *subscription, mb *member, ack time.Duration) time.Duration {
-	ls, now := m.lead.subscription(st.id), h.Now()
-	s, since := ls.sessions[mb.id], now
+func (s *session) stalledFor(status memberStatus, now model.Mono, ack time.Duration) time.Duration {
+	since := now
 	switch {
-	case s == nil:
-	case m.holding(h, st, mb) > 0:
+	case status.leased > 0:
 		since = s.acked
-	case len(ls.ownedBy(st, mb.id)) > 0:
+	case len(status.partitions) > 0:
 		since = s.pulled
 	}
 	if d := now.Sub(since); d > ack {
@@ -72,19 +50,19 @@ func (m *Machine) finishDescribe(h group.Host, w *wait, st *subscription, ls *le
 	}
 	for i := range st.members {
 		mb := &st.members[i]
-		state := call.MemberState{ID: mb.id, Static: mb.static, Partitions: slices.Clone(ls.ownedBy(st, mb.id)),
-			Leased: m.holding(h, st, mb), StalledFor: m.stalledFor(h, st, mb, t.ack)}
+		status := m.delivery(st).memberStatus(h, mb)
+		state := call.MemberState{ID: mb.id, Static: mb.static, Partitions: slices.Clone(status.partitions),
+			Leased: status.leased}
 		if s := ls.sessions[mb.id]; s != nil {
-			state.IdleFor = int64(h.Now().Sub(s.heard))
+			state.IdleFor, state.StalledFor = int64(h.Now().Sub(s.heard)), s.stalledFor(status, h.Now(), t.ack)
 		}
 		resp.Members = append(resp.Members, state)
 	}
-	for i, limit := range m.limits(h, st) {
+	for i, status := range m.partitionStatuses(h, st) {
 		p, part := model.Partition(i), &st.partitions[i]
-		mem := ls.at(st, p)
 		resp.Cursors = append(resp.Cursors, call.CursorState{Partition: p, Cursor: part.cursor,
-			Owner: part.owner, Fence: part.fence, Leased: mem.out(part) + part.leased(), Returned: part.returned,
-			Waits: cmp.Or(m.waits(h, st, ls.burials[p]), m.explain(limit, part, &t), describeDelay(h, part))})
+			Owner: part.owner, Fence: part.fence, Leased: status.leased, Returned: part.returned,
+			Waits: cmp.Or(m.waits(h, st, ls.burials[p]), m.explain(status.limit, part, &t), describeDelay(h, part))})
 	}
 	m.finish(h, w, resp, nil)
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -52,25 +51,14 @@ type leadSubscription struct {
 	joins        []joining // asked for, not yet proposed
 	leaves       []leaving
 	sessions     map[model.MemberID]*session
-	partitions   []partitionMemory
-	owned        map[model.MemberID][]model.Partition // ascending; as of ownedAt
-	ownedAt      model.Generation
-	revoking     bool       // some partition is
-	inheriting   bool       // some partition may not be given away yet
+	delivery     delivery   // see Machine.delivery
 	dropped      bool       // raft dropped the last structural proposal
-	shifts       []shift    // by partition
-	settleAt     model.Mono // when one that changed hands too often may move again
 	nextDeadline model.Mono // as last noted
 	burials      map[model.Partition]*burial
 	notedWaiting bool       // the operator was told that dead letters wait
 	ending       uint64     // the ask for its end that is under way; 0: none
 	endAt        model.Mono // no other before
 	emptyAt      model.Mono // when a pull was last granted nothing
-
-	// Shared mode; see dispatch.go.
-	backlog      *backlog
-	reservations []reservation
-	next         model.Partition // the next grant begins here
 }
 
 // session is a member's.
@@ -79,48 +67,8 @@ type session struct {
 	heard  model.Mono
 	// started is when the process began that pulls; 0: it did not say.
 	started model.Wall
-	ending  bool            // its end is under way
-	next    model.Partition // the next grant begins at or after it
-	run     run
+	ending  bool // its end is under way
 	progress
-	competing
-}
-
-// run is a member's pulls that name a sequence. At most one pull is open: the
-// last one. What it was given is remembered until the next confirms it.
-type run struct {
-	sequence uint64 // of the open pull; 0: none
-	recorded bool   // its answer is
-	ranges   []recordedRange
-}
-
-// recordedRange is valid while the partition's fence is the same.
-type recordedRange struct {
-	call.Range
-	fence model.Generation
-}
-
-// partitionMemory is void when the partition's fence is another than its own.
-type partitionMemory struct {
-	fence     model.Generation
-	owner     model.MemberID
-	delivered model.Offset // end of what was ever handed out, never below the cursor
-	leased    model.Offset // end of what is out: what came back lies above it
-	backFrom  model.Offset // of what an earlier leader gave, this and all above it came back; noEnd: nothing did
-	leases    []lease      // of what is out, by end
-	lapsing   bool         // the end of one is under way
-	position  model.Offset // where pulls with a sequence go on; below the cursor: at it
-	revoking  bool         // gets no more grants, to be given away
-	revokedAt model.Mono
-	inherited bool // an earlier leader delivered who knows what of it
-
-	read        readAhead  // shared mode
-	deliveredAt model.Mono // of the latest delivery
-
-	skipped bool       // skip is to be told
-	skip    call.Range // [From, To) lay below the log's start
-	told    bool       // in an answer, to the pull with this sequence
-	toldIn  uint64
 }
 
 func newLead(h group.Host, clock logtime.Clock) *lead {
@@ -141,37 +89,11 @@ func newLead(h group.Host, clock logtime.Clock) *lead {
 func (l *lead) subscription(id model.SubscriptionID) *leadSubscription {
 	ls := l.subscriptions[id]
 	if ls == nil {
-		ls = &leadSubscription{sessions: map[model.MemberID]*session{}, nextDeadline: model.Never, settleAt: model.Never,
+		ls = &leadSubscription{sessions: map[model.MemberID]*session{}, nextDeadline: model.Never,
 			burials: map[model.Partition]*burial{}}
 		l.subscriptions[id] = ls
 	}
 	return ls
-}
-
-// inherit fills the memory of a subscription an earlier leader served.
-func (ls *leadSubscription) inherit(st *subscription, now model.Mono) {
-	for i := range st.partitions {
-		ls.at(st, model.Partition(i)).inherited = st.partitions[i].owner != ""
-	}
-	ls.syncSessions(st, now)
-}
-
-// at is the memory of a partition, made valid.
-func (ls *leadSubscription) at(st *subscription, p model.Partition) *partitionMemory {
-	for int(p) >= len(ls.partitions) {
-		ls.partitions = append(ls.partitions, partitionMemory{})
-	}
-	mem, part := &ls.partitions[p], &st.partitions[p]
-	if mem.fence != part.fence {
-		fresh := partitionMemory{fence: part.fence, owner: part.owner, backFrom: noEnd}
-		if mem.owner != part.owner {
-			// A skip not yet confirmed goes to the next owner; a seek is a new beginning.
-			fresh.skipped, fresh.skip = mem.skipped, mem.skip
-		}
-		*mem = fresh
-	}
-	mem.delivered, mem.leased = max(mem.delivered, part.cursor), max(mem.leased, part.cursor)
-	return mem
 }
 
 // syncSessions makes sessions those of the members there are. A new one begins now.
@@ -185,21 +107,6 @@ func (ls *leadSubscription) syncSessions(st *subscription, now model.Mono) {
 		sessions[mb.id] = s
 	}
 	ls.sessions = sessions
-	ls.reservations = slices.DeleteFunc(ls.reservations, func(r reservation) bool { return st.session(r.session) == nil })
-}
-
-// ownedBy lists a member's partitions, ascending.
-func (ls *leadSubscription) ownedBy(st *subscription, m model.MemberID) []model.Partition {
-	if ls.ownedAt != st.generation {
-		ls.ownedAt = st.generation
-		ls.owned = make(map[model.MemberID][]model.Partition, len(st.members))
-		for i := range st.partitions {
-			if o := st.partitions[i].owner; o != "" {
-				ls.owned[o] = append(ls.owned[o], model.Partition(i))
-			}
-		}
-	}
-	return ls.owned[m]
 }
 
 // renew notes that a member was heard of.
@@ -286,29 +193,12 @@ func (m *Machine) deadline(h group.Host, st *subscription, ls *leadSubscription)
 			at = min(at, s.heard.Add(t.session))
 		}
 	}
-	for p := range ls.partitions {
-		mem := &ls.partitions[p]
-		if mem.revoking {
-			at = min(at, mem.revokedAt.Add(t.ack))
-		}
-		for i := range mem.leases {
-			if !mem.lapsing {
-				at = min(at, mem.leases[i].deadline)
-			}
-		}
-	}
 	for _, b := range ls.burials { // the earliest of them, in whatever order
 		if b.ask == 0 && !b.busy {
 			at = min(at, b.retryAt)
 		}
 	}
-	if st != nil {
-		at = min(at, st.nextLapse())
-	}
-	at = min(at, ls.settleAt, m.lingerEnd(h, st, ls))
-	if ls.inheriting {
-		at = min(at, m.lead.since.Add(t.ack))
-	}
+	at = min(at, m.delivery(st).deadline(&t), m.lingerEnd(h, st, ls))
 	if st.ending && ls.ending == 0 {
 		at = min(at, ls.endAt)
 	}

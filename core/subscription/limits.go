@@ -2,7 +2,6 @@ package subscription
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/group"
@@ -57,53 +56,46 @@ func (m *Machine) CountLimits(h group.Host, counts *LimitCounts) {
 		if len(st.members) == 0 {
 			continue
 		}
-		for _, l := range m.limits(h, st) {
-			if l != noLimit {
-				counts.partitions[l]++
+		for _, status := range m.partitionStatuses(h, st) {
+			if status.limit != noLimit {
+				counts.partitions[status.limit]++
 			}
 		}
 	}
 }
 
-// limits returns, by partition, the limit that stops delivery.
-func (m *Machine) limits(h group.Host, st *subscription) []limit {
+// partitionStatuses returns the status of each partition, with the limit that stops its delivery.
+func (m *Machine) partitionStatuses(h group.Host, st *subscription) []partitionStatus {
 	ls, t := m.lead.subscription(st.id), m.terms(h, st.id)
-	byOwner := m.memberLimits(h, st, ls, &t)
-	out := slices.Repeat([]limit{noLimit}, len(st.partitions))
+	limited, out := m.memberLimits(h, st, &t), make([]partitionStatus, len(st.partitions))
 	for p := range st.partitions {
-		part, mem := &st.partitions[p], ls.at(st, model.Partition(p))
-		owner, limited := byOwner[part.owner]
+		part, status := &st.partitions[p], m.delivery(st).partitionStatus(model.Partition(p), limited, &t)
 		switch {
-		case h.Now() < mem.deliveredAt.Add(limitGrace) && ls.emptyAt < mem.deliveredAt:
+		case h.Now() < status.deliveredAt.Add(limitGrace) && ls.emptyAt < status.deliveredAt:
+			status.limit = noLimit
 		case len(part.acked) >= m.config.MaxAhead:
-			out[p] = limitAckedRanges
+			status.limit = limitAckedRanges
 		case len(part.acked) >= fewAhead && m.weight.bytes > m.config.StateBytes:
-			out[p] = limitStateBytes
-		case limited:
-			out[p] = owner
-		case st.shared() && part.windowRoom() == 0:
-			out[p] = limitWindow
-		case !st.shared() && mem.leased >= part.isolationEnd(&t):
-			out[p] = limitIsolation
+			status.limit = limitStateBytes
 		}
+		out[p] = status
 	}
 	return out
 }
 
-// memberLimits returns the owners that cannot take more messages. Shared partitions have
-// the empty owner, which is limited if all members are.
-func (m *Machine) memberLimits(
-	h group.Host, st *subscription, ls *leadSubscription, t *terms,
-) map[model.MemberID]limit {
-	out, total := map[model.MemberID]limit{}, uint64(0)
+// memberLimits has the members that cannot take more messages.
+type memberLimits map[model.MemberID]limit
+
+func (m *Machine) memberLimits(h group.Host, st *subscription, t *terms) memberLimits {
+	out, total := memberLimits{}, uint64(0)
 	for i := range st.members {
 		mb := &st.members[i]
-		held := m.holding(h, st, mb)
-		total += held
+		status := m.delivery(st).memberStatus(h, mb)
+		total += status.leased
 		switch {
-		case held >= t.member:
+		case status.leased >= t.member:
 			out[mb.id] = limitMemberInFlight
-		case st.shared() && ls.backlog.isolates(mb.joined):
+		case status.isolated:
 			out[mb.id] = limitIsolation
 		}
 	}
@@ -111,9 +103,6 @@ func (m *Machine) memberLimits(
 		for _, mb := range st.members {
 			out[mb.id] = limitInFlight
 		}
-	}
-	if st.shared() && len(out) > 0 && len(out) == len(st.members) {
-		out[""] = out[st.members[0].id]
 	}
 	return out
 }

@@ -48,7 +48,7 @@ func (m *Machine) enqueue(h group.Host, w *wait, ls *leadSubscription) {
 	m.hold(w)
 	ls.lingering = append(ls.lingering, w)
 	m.lead.lingering++
-	at := min(w.until, m.nextChance(h, m.state.subscriptions[w.id], ls))
+	at := min(w.until, ls.delivery.nextChance(h))
 	ls.nextDeadline = min(ls.nextDeadline, at)
 	m.note(h, at)
 }
@@ -95,22 +95,7 @@ func (m *Machine) lingerEnd(h group.Host, st *subscription, ls *leadSubscription
 	if at == model.Never {
 		return at
 	}
-	return min(at, m.nextChance(h, st, ls))
-}
-
-// nextChance returns when a delay or a reservation next ends.
-func (m *Machine) nextChance(h group.Host, st *subscription, ls *leadSubscription) model.Mono {
-	if !st.shared() {
-		return st.nextRedelivery(h.Now())
-	}
-	t := m.terms(h, st.id)
-	at := m.backlog(h, st, &t).expires
-	for _, r := range ls.reservations {
-		if r.expires > h.Now() {
-			at = min(at, r.expires)
-		}
-	}
-	return at
+	return min(at, m.delivery(st).nextChance(h))
 }
 
 // endedStream refuses a pull of a stream whose pull before it is not known: to

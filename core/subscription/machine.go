@@ -128,10 +128,10 @@ func (m *Machine) LeaderStart(h group.Host) {
 	m.lead = newLead(h, m.state.clock)
 	for _, id := range m.state.ids() {
 		st := m.state.subscriptions[id]
-		m.lead.subscription(id).inherit(st, h.Now())
+		m.lead.subscription(id).syncSessions(st, h.Now())
 		t := m.terms(h, id)
-		st.inheritShared(h.Now().Add(t.ack))
-		m.resumeTimers(h, st)
+		m.delivery(st).resume(h, &t)
+		m.resumeDelays(h, st)
 	}
 	for _, id := range m.state.ids() {
 		m.settle(h, id)
@@ -193,7 +193,10 @@ func (m *Machine) serve(h group.Host, w *wait) {
 		m.park(w)
 		return
 	}
-	m.noteUse(h, st, ls, w.req)
+	if err := m.delivery(st).check(h, w.req); err != nil {
+		m.finish(h, w, nil, err)
+		return
+	}
 	switch req := w.req.(type) {
 	case *call.Grant:
 		m.serveGrant(h, w, st, ls, req)
@@ -357,7 +360,7 @@ func (m *Machine) ReadIndexDone(h group.Host, ref group.Ref) {
 	}
 	switch req := w.req.(type) {
 	case *call.Deliver:
-		m.finishDeliver(h, w, st, ls, req)
+		m.delivery(st).finishDeliver(h, w, req)
 	case *call.Describe:
 		m.finishDescribe(h, w, st, ls)
 	case *call.ListCursors:
@@ -390,7 +393,7 @@ func (m *Machine) Tick(h group.Host) {
 	for _, id := range sortedIDs(l.subscriptions) {
 		ls := l.subscriptions[id]
 		if st := m.state.subscriptions[id]; st != nil && ls.nextDeadline <= h.Now() {
-			m.lapse(h, st, ls)
+			m.delivery(st).expire(h)
 			m.bury(h, st, ls)
 			m.wake(h, id)
 		}

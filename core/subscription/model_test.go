@@ -318,7 +318,8 @@ func (w *world) lapsed(l lapse) {
 // checkFailed: what is out keeps the limit, a delivery counts one attempt, and
 // nobody counts attempts of what is acked.
 func (w *world) checkFailed(p model.Partition) {
-	st, l := w.machine().state.subscriptions[w.nextID], w.machine().lead
+	st := w.machine().state.subscriptions[w.nextID]
+	d := w.machine().delivery(st).(*orderedDelivery)
 	maps.DeleteFunc(w.failed, func(at grave, _ uint32) bool { return at.partition == p })
 	for _, f := range st.partitions[p].failed {
 		at := grave{p, f.offset}
@@ -330,8 +331,8 @@ func (w *world) checkFailed(p model.Partition) {
 		}
 	}
 	out := uint64(0)
-	for _, owned := range l.subscription(st.id).ownedBy(st, st.partitions[p].owner) {
-		mem := l.subscription(st.id).at(st, owned)
+	for _, owned := range d.ownedBy(st.partitions[p].owner) {
+		mem := d.at(owned)
 		out += mem.out(&st.partitions[owned])
 		if n := len(mem.leases); mem.leased > mem.delivered || n > 0 && mem.leases[n-1].to > mem.leased {
 			w.rt.Fatalf("partition %d: %+v", owned, mem)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -299,4 +300,32 @@ func (s *subscription) check() error {
 		}
 	}
 	return nil
+}
+
+// tries cuts a range where a message came back before, so that each part's
+// attempt is that of its first message.
+func (p *partition) tries(out []call.Range, r call.Range) []call.Range {
+	for _, f := range p.failed[p.failedAt(r.From):] {
+		if f.offset >= r.To {
+			break
+		}
+		if f.offset > r.From {
+			out = append(out, call.Range{Partition: r.Partition, From: r.From, To: f.offset, Attempt: 1})
+			r.From = f.offset
+		}
+		out = append(out, call.Range{Partition: r.Partition, From: r.From, To: r.From + 1, Attempt: f.attempts + 1})
+		r.From++
+	}
+	if r.From < r.To {
+		r.Attempt = 1
+		out = append(out, r)
+	}
+	return out
+}
+
+// suspect reports whether a message has one attempt left and its previous attempt ended
+// without a nack. f may be nil. After a crash or an expired lease the cause is
+// unknown, so a suspect gets its last attempt in isolation.
+func (f *failure) suspect(t *terms) bool {
+	return f != nil && f.attempts+1 == t.attempts && f.until == 0
 }

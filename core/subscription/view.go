@@ -43,10 +43,7 @@ func (m *Machine) Each(f func(id model.SubscriptionID, v View)) {
 		v := View{Ref: s.ref, Topic: s.topic, Shared: s.shared(), Generation: s.generation,
 			Members: make([]MemberView, 0, len(s.members)), Partitions: make([]PartitionView, 0, len(s.partitions))}
 		for _, mb := range s.members {
-			own := uint64(0)
-			if s.shared() {
-				own, _ = s.held(mb.joined)
-			}
+			own, _ := s.held(mb.joined)
 			v.Members = append(v.Members, MemberView{mb.id, mb.static, mb.joined, own})
 		}
 		for _, p := range s.partitions {

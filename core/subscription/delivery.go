@@ -1,0 +1,171 @@
+package subscription
+
+import (
+	"cmp"
+	"maps"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// delivery is the leader's side of one subscription's mode: orderedDelivery or sharedDelivery.
+// It decides who gets which messages and when they are redelivered, and it owns the memory that
+// this takes. The Machine handles sessions, waiting requests, proposals and dead letters.
+type delivery interface {
+	// resume takes over from an earlier leader.
+	resume(h group.Host, t *terms)
+	// check runs before any request is served, and rejects those that the mode does not support.
+	check(h group.Host, req call.Request) *model.Error
+
+	// grant returns what a member may read. With neither result, the request waits for the
+	// structural command in progress.
+	grant(h group.Host, w *wait, req *call.Grant, t *terms) (*call.Granted, *model.Error)
+	// hasUngranted reports whether a member may read below a granted offset or in another partition.
+	hasUngranted(h group.Host, mb *member, granted grantedFrom, t *terms) bool
+	// deliver starts to record a delivery. If it asks for a ReadIndex or proposes a skip,
+	// finishDeliver follows.
+	deliver(h group.Host, w *wait, req *call.Deliver)
+	finishDeliver(h group.Host, w *wait, req *call.Deliver)
+	// skipped follows an entry that moved cursors up to the start of the log.
+	skipped(ranges []call.Range)
+	// checkDelivered rejects an ack of undelivered messages, unless Apply does that.
+	checkDelivered(w want, ends map[model.Partition]model.Offset) *model.Error
+	nack(h group.Host, w *wait, req *call.NackCursors)
+	// extend sets the time left for leases to t.ack.
+	extend(h group.Host, w *wait, req *call.ExtendLeases, t *terms)
+
+	// deadline returns when expire or assign next has work.
+	deadline(t *terms) model.Mono
+	// expire proposes the end of the leases that are due.
+	expire(h group.Host)
+	// nextChance returns when the passing of time may next give a waiting pull messages.
+	nextChance(h group.Host) model.Mono
+
+	// assign returns the partitions that get a new owner now.
+	assign(h group.Host) []change
+	// awaitsAcks reports whether an ack may allow an assignment.
+	awaitsAcks() bool
+	// endSessions returns the attempts to count when sessions end, beyond those that Apply finds.
+	endSessions(leaves []leaving, t *terms) []lapse
+	// forgetSessions drops the memory of sessions that have ended.
+	forgetSessions()
+	// processChanged reports that another process pulls under a member's name.
+	processChanged(id model.MemberID)
+
+	memberStatus(h group.Host, mb *member) memberStatus
+	partitionStatus(p model.Partition, limited memberLimits, t *terms) partitionStatus
+	audit(a *audit.Report)
+}
+
+type memberStatus struct {
+	leased     uint64
+	partitions []model.Partition // that it owns; must not be changed
+	isolated   bool              // it must finish its messages before it gets more
+}
+
+type partitionStatus struct {
+	leased      uint64
+	deliveredAt model.Mono // of the latest delivery
+	limit       limit
+}
+
+// scope is what both modes work on.
+type scope struct {
+	m  *Machine
+	st *subscription
+	ls *leadSubscription
+}
+
+// delivery returns a subscription's mode, which it creates on first use.
+func (m *Machine) delivery(st *subscription) delivery {
+	ls := m.lead.subscription(st.id)
+	if ls.delivery == nil && st.shared() {
+		ls.delivery = &sharedDelivery{scope: scope{m, st, ls}, workers: bySession[competing]{}}
+	} else if ls.delivery == nil {
+		ls.delivery = &orderedDelivery{scope: scope{m, st, ls}, runs: bySession[orderedSession]{}, settleAt: model.Never}
+	}
+	return ls.delivery
+}
+
+// bySession holds a mode's memory of each session, by the session's number.
+type bySession[T any] map[uint64]*T
+
+// of returns the memory of a session, or nil if s is nil.
+func (b bySession[T]) of(s *session) *T {
+	if s == nil {
+		return nil
+	}
+	if b[s.joined] == nil {
+		b[s.joined] = new(T)
+	}
+	return b[s.joined]
+}
+
+// prune forgets the sessions that have ended.
+func (b bySession[T]) prune(st *subscription) {
+	live := make(map[uint64]bool, len(st.members))
+	for _, mb := range st.members {
+		live[mb.joined] = true
+	}
+	maps.DeleteFunc(b, func(joined uint64, _ *T) bool { return !live[joined] })
+}
+
+// maxFailed bounds the messages of a partition whose attempts are counted.
+const maxFailed = 10_000
+
+// noEnd is the end of a range that may go on as far as there is something.
+const noEnd = ^model.Offset(0)
+
+// terms are a subscription's settings with the defaults filled in.
+type terms struct {
+	session, ack           time.Duration
+	minBackoff, maxBackoff time.Duration
+	member, total          uint64        // messages out at most; total 0: no limit
+	attempts               uint32        // 0: without end
+	unused                 time.Duration // after which the subscription expires; 0: never
+}
+
+// terms reads a subscription's settings. A node may be without a catalog for a moment, when
+// its replica of meta begins again: what was known then holds on, for defaults have no limits.
+// Where nothing was, as with who begins to lead there, members have the longest times that
+// could be theirs.
+func (m *Machine) terms(h group.Host, id model.SubscriptionID) terms {
+	ls := m.lead.subscription(id)
+	if def, ok := h.Catalog().SubscriptionByID(id); ok {
+		ls.settings, ls.known = def.Settings, true
+	}
+	s := ls.settings
+	t := terms{
+		session:    cmp.Or(s.SessionTimeout, model.DefaultSessionTimeout),
+		ack:        cmp.Or(s.AckDeadline, model.DefaultAckDeadline),
+		minBackoff: cmp.Or(s.MinBackoff, model.DefaultMinBackoff),
+		member:     uint64(cmp.Or(s.MaxInFlightMember, model.DefaultInFlight)),
+		total:      uint64(s.MaxInFlight), attempts: s.MaxAttempts, unused: s.ExpireWhenUnusedIn,
+	}
+	t.maxBackoff = max(t.minBackoff, cmp.Or(s.MaxBackoff, model.DefaultMaxBackoff))
+	t.session = min(max(t.session, minSessionTimeout), maxSessionTimeout)
+	t.ack = min(max(t.ack, minAckDeadline), maxAckDeadline)
+	if !ls.known {
+		t.session, t.ack = maxSessionTimeout, maxAckDeadline
+	}
+	return t
+}
+
+// lower is that a member takes fewer messages than the subscription allows.
+func (t *terms) lower(inFlight uint32) {
+	if inFlight > 0 {
+		t.member = min(t.member, uint64(inFlight))
+	}
+}
+
+// backoff is how long a message that came back this often waits.
+func (t *terms) backoff(attempts uint32) time.Duration {
+	d := t.minBackoff
+	for ; attempts > 1 && d > 0 && d < t.maxBackoff; attempts-- {
+		d *= 2
+	}
+	return min(d, t.maxBackoff)
+}

@@ -1,0 +1,400 @@
+package subscription
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// orderedDelivery assigns each partition to one member and delivers its messages in order.
+// Leases are not replicated: a new leader starts again at the cursors.
+type orderedDelivery struct {
+	scope
+	runs       bySession[orderedSession]
+	partitions []partitionMemory
+	owned      map[model.MemberID][]model.Partition // ascending; as of ownedAt
+	ownedAt    model.Generation
+
+	revoking   bool       // some partition is being taken from its owner
+	inheriting bool       // some partition may not be reassigned yet
+	shifts     []shift    // by partition
+	settleAt   model.Mono // when a partition that was reassigned too often may move again
+}
+
+type orderedSession struct {
+	next model.Partition // the next grant begins at or after it
+	run  run
+}
+
+// run is a member's pulls that name a sequence. At most one pull is open: the
+// last one. What it was given is remembered until the next confirms it.
+type run struct {
+	sequence uint64 // of the open pull; 0: none
+	recorded bool   // its answer is
+	ranges   []recordedRange
+}
+
+// recordedRange is valid while the partition's fence is the same.
+type recordedRange struct {
+	call.Range
+	fence model.Generation
+}
+
+// partitionMemory is void when the partition's fence is another than its own.
+type partitionMemory struct {
+	fence     model.Generation
+	owner     model.MemberID
+	delivered model.Offset // end of what was ever handed out, never below the cursor
+	leased    model.Offset // end of what is out: what came back lies above it
+	backFrom  model.Offset // of what an earlier leader gave, this and all above it came back; noEnd: nothing did
+	leases    []lease      // of what is out, by end
+	lapsing   bool         // the end of one is under way
+	position  model.Offset // where pulls with a sequence go on; below the cursor: at it
+	revoking  bool         // gets no more grants, to be given away
+	revokedAt model.Mono
+	inherited bool // an earlier leader delivered who knows what of it
+
+	deliveredAt model.Mono // of the latest delivery
+
+	skipped bool       // skip is to be told
+	skip    call.Range // [From, To) lay below the log's start
+	told    bool       // in an answer, to the pull with this sequence
+	toldIn  uint64
+}
+
+func (d *orderedDelivery) session(id model.MemberID) *orderedSession {
+	return d.runs.of(d.ls.sessions[id])
+}
+
+func (d *orderedDelivery) resume(group.Host, *terms) {
+	for i := range d.st.partitions {
+		part := &d.st.partitions[i]
+		d.at(model.Partition(i)).inherited = part.owner != ""
+		part.suspectTo, part.isolateTo = 0, 0
+	}
+}
+
+func (d *orderedDelivery) check(_ group.Host, req call.Request) *model.Error {
+	if g, ok := req.(*call.Grant); ok && g.Detached != nil {
+		return model.Errorf(model.FailedPrecondition, "%s is in ordered mode; this pull requires shared mode", d.st.ref)
+	}
+	return nil
+}
+
+func (d *orderedDelivery) forgetSessions()                  { d.runs.prune(d.st) }
+func (d *orderedDelivery) processChanged(id model.MemberID) { d.session(id).run = run{} }
+
+// at is the memory of a partition, made valid.
+func (d *orderedDelivery) at(p model.Partition) *partitionMemory {
+	for int(p) >= len(d.partitions) {
+		d.partitions = append(d.partitions, partitionMemory{})
+	}
+	mem, part := &d.partitions[p], &d.st.partitions[p]
+	if mem.fence != part.fence {
+		fresh := partitionMemory{fence: part.fence, owner: part.owner, backFrom: noEnd}
+		if mem.owner != part.owner {
+			// A skip not yet confirmed goes to the next owner; a seek is a new beginning.
+			fresh.skipped, fresh.skip = mem.skipped, mem.skip
+		}
+		*mem = fresh
+	}
+	mem.delivered, mem.leased = max(mem.delivered, part.cursor), max(mem.leased, part.cursor)
+	return mem
+}
+
+// ownedBy lists a member's partitions, ascending.
+func (d *orderedDelivery) ownedBy(m model.MemberID) []model.Partition {
+	if d.ownedAt != d.st.generation {
+		d.ownedAt = d.st.generation
+		d.owned = make(map[model.MemberID][]model.Partition, len(d.st.members))
+		for i := range d.st.partitions {
+			if o := d.st.partitions[i].owner; o != "" {
+				d.owned[o] = append(d.owned[o], model.Partition(i))
+			}
+		}
+	}
+	return d.owned[m]
+}
+
+// grant says what a member may read now.
+func (d *orderedDelivery) grant(h group.Host, _ *wait, req *call.Grant, t *terms) (*call.Granted, *model.Error) {
+	if len(d.ownedBy(req.Member)) == 0 && d.ls.busy == kindAssign {
+		return nil, nil
+	}
+	s, now := d.session(req.Member), h.Now()
+	replay, err := d.turnRun(s, req)
+	if err != nil {
+		return nil, err
+	}
+	owned := d.ownedBy(req.Member)
+	d.confirmSkips(owned, req.PullSequence)
+	resp := &call.Granted{Member: req.Member, Generation: d.st.generation, Replay: replay,
+		Skipped: d.skips(owned)}
+	if replay {
+		resp.Ranges, _ = between(s.run.replay(d.st, req.Member))
+		for _, r := range resp.Ranges {
+			resp.Acked, _ = d.st.partitions[r.Partition].tell(resp.Acked, r, math.MaxInt)
+		}
+		return resp, nil
+	}
+	room := d.room(req.Member, t)
+	first, _ := slices.BinarySearch(owned, s.next)
+	for i := range owned {
+		p := owned[(first+i)%len(owned)]
+		mem := d.at(p)
+		if mem.revoking {
+			continue
+		}
+		from := d.st.partitions[p].cursor
+		if req.PullSequence != 0 {
+			from = max(from, mem.position)
+		}
+		r := call.Range{Partition: p, From: d.st.partitions[p].acked.free(from), Attempt: 1}
+		if to := mem.bound(&d.st.partitions[p], r.From, room, now, t); to <= r.From {
+			continue
+		} else if uint64(to-r.From) < uint64(cmp.Or(req.MaxMessages, manyMessages)) {
+			r.To = to // else it is far: the delivery sees to it
+		}
+		if part := &d.st.partitions[p]; part.failedAt(r.From) < len(part.failed) {
+			resp.Room = math.MaxUint32 // no limit; it tells the gateway that the delivery may split ranges
+		}
+		resp.Acked, r.To = d.st.partitions[p].tell(resp.Acked, r, maxTold)
+		resp.Ranges = append(resp.Ranges, r)
+	}
+	if len(resp.Ranges) > 0 {
+		s.next = resp.Ranges[0].Partition + 1
+	}
+	return resp, nil
+}
+
+// manyMessages is what a pull brings at most that names no number.
+const manyMessages = 1000
+
+// turnRun moves a member's run on to the sequence asked for: the open pull's
+// again (true: its answer is recorded and comes again), or the next one, which
+// confirms the open one. 1 begins anew, and so does any number when no run is
+// known, as after a failover: from the cursors.
+func (d *orderedDelivery) turnRun(s *orderedSession, req *call.Grant) (replay bool, err *model.Error) {
+	sequence, r := req.PullSequence, &s.run
+	switch {
+	case sequence == 0:
+		return false, nil
+	case r.sequence == sequence:
+		r.recorded = r.recorded && len(r.ranges) > 0 // an empty answer that was lost need not come again
+		return r.recorded, nil
+	case req.Follows && (r.sequence == 0 || sequence != r.sequence+1):
+		return false, endedStream(d.st, req, r.sequence == 0)
+	case r.sequence == 0 || sequence == 1:
+		for _, p := range d.ownedBy(req.Member) {
+			d.at(p).position = 0
+		}
+	case sequence == r.sequence+1:
+		for _, rec := range r.ranges {
+			if rec.valid(d.st, req.Member) {
+				mem := d.at(rec.Partition)
+				mem.position = max(mem.position, rec.To)
+			}
+		}
+	default:
+		return false, model.Invalid("pull_sequence",
+			"is %d; expected %d (the last one, again), %d (the next) or 1 (begin anew at the cursor)",
+			sequence, r.sequence, r.sequence+1)
+	}
+	*r = run{sequence: sequence}
+	return false, nil
+}
+
+// valid says whether the member still owns the partition, and no seek moved it since.
+func (r *recordedRange) valid(st *subscription, m model.MemberID) bool {
+	part := &st.partitions[r.Partition]
+	return part.owner == m && part.fence == r.fence
+}
+
+// replay is what is left of the recorded answer: without partitions lost or
+// moved since, and without what is acked.
+func (r *run) replay(st *subscription, m model.MemberID) (out []call.Range) {
+	for _, rec := range r.ranges {
+		if rec.valid(st, m) {
+			out = append(out, st.partitions[rec.Partition].open(rec.Range)...)
+		}
+	}
+	return out
+}
+
+// open are the parts of a range that are not acked.
+func (p *partition) open(r call.Range) (out []call.Range) {
+	for _, x := range p.acked.holes(max(r.From, p.cursor), r.To) {
+		r.From, r.To = x.from, x.to
+		out = append(out, r)
+	}
+	return out
+}
+
+// skips lists what the owner of these partitions is still to be told.
+func (d *orderedDelivery) skips(owned []model.Partition) (out []call.Range) {
+	for _, p := range owned {
+		if mem := d.at(p); mem.skipped {
+			out = append(out, mem.skip)
+		}
+	}
+	return out
+}
+
+// confirmSkips forgets those told in an answer that, as this pull shows, arrived.
+func (d *orderedDelivery) confirmSkips(owned []model.Partition, sequence uint64) {
+	for _, p := range owned {
+		mem := d.at(p)
+		if mem.skipped && mem.told && (sequence == 0 || sequence != mem.toldIn) {
+			mem.skipped, mem.told, mem.skip = false, false, call.Range{}
+		}
+	}
+}
+
+func (d *orderedDelivery) hasUngranted(h group.Host, mb *member, granted grantedFrom, t *terms) bool {
+	room := d.room(mb.id, t)
+	for _, p := range d.ownedBy(mb.id) {
+		part, mem := &d.st.partitions[p], d.at(p)
+		from := part.acked.free(max(part.cursor, mem.position))
+		if granted.misses(p, from) && !mem.revoking && mem.bound(part, from, room, h.Now(), t) > from {
+			return true
+		}
+	}
+	return false
+}
+
+// deliver first moves cursors over what the log has lost, then makes sure
+// that this replica still leads: a deposed leader would hand out again what the
+// new one saw acked. A committed skip shows it, a ReadIndex does otherwise.
+func (d *orderedDelivery) deliver(h group.Host, w *wait, req *call.Deliver) {
+	c := &skipCommand{id: d.st.id}
+	for _, skip := range req.Skips {
+		part := &d.st.partitions[skip.Partition]
+		if skip.To > part.cursor && d.st.accepts(req.Member, req.Generation, skip.Partition) {
+			c.to = append(c.to, place{skip.Partition, skip.To})
+		}
+	}
+	d.m.hold(w)
+	var cmd command = c
+	if passes := d.st.passes(req); len(passes) > 0 {
+		cmd = &passCommand{skip: *c, passes: passes, limit: d.m.aheadLimit(h)}
+	} else if len(c.to) == 0 {
+		h.ReadIndex(w.ref)
+		return
+	}
+	d.m.proposeFor(h, cmd, w)
+}
+
+func (d *orderedDelivery) skipped(ranges []call.Range) {
+	for _, r := range ranges {
+		mem := d.at(r.Partition)
+		if mem.skipped {
+			r.From = min(r.From, mem.skip.From)
+		}
+		mem.skipped, mem.told, mem.skip = true, false, r
+	}
+}
+
+// finishDeliver records what goes out, and says so.
+func (d *orderedDelivery) finishDeliver(h group.Host, w *wait, req *call.Deliver) {
+	s := d.session(req.Member)
+	resp := &call.Delivered{Generation: d.st.generation}
+	if s == nil || d.ls.leavingNow(req.Member) {
+		d.m.finish(h, w, resp, nil) // its session ended: nothing may go out
+		return
+	}
+	var err *model.Error
+	switch {
+	case req.PullSequence != 0 && req.PullSequence != s.run.sequence:
+		err = outOfTurn()
+	case req.PullSequence != 0 && s.run.recorded:
+		resp.Ranges = s.run.replay(d.st, req.Member)
+		err = checkCarried(req, resp.Ranges)
+	default:
+		t := d.m.terms(h, d.st.id)
+		t.lower(req.MaxInFlight)
+		resp.Ranges = d.record(s, req, h.Now(), &t)
+		d.m.noteLeases(h, d.ls, &t)
+	}
+	if err != nil {
+		d.m.finish(h, w, nil, err)
+		return
+	}
+	owned := d.ownedBy(req.Member)
+	resp.Skipped = d.skips(owned)
+	for _, p := range owned {
+		if mem := d.at(p); mem.skipped {
+			mem.told, mem.toldIn = true, req.PullSequence
+		}
+	}
+	d.m.finish(h, w, resp, nil)
+}
+
+// record takes the ranges that may go out into memory.
+func (d *orderedDelivery) record(s *orderedSession, req *call.Deliver, now model.Mono, t *terms) (out []call.Range) {
+	room := d.room(req.Member, t)
+	reach := make(map[model.Partition]model.Offset, len(req.Ranges))
+	for _, r := range req.Ranges {
+		part, mem := &d.st.partitions[r.Partition], d.at(r.Partition)
+		// What is acked meanwhile need not go out. What begins above the place
+		// where this run stands was granted to an earlier one, and leaves a gap.
+		from, on := reach[r.Partition]
+		if from = max(from, part.cursor); !on && req.PullSequence != 0 {
+			from = max(from, mem.position)
+		}
+		if r.From > part.acked.free(from) || mem.revoking || !d.st.accepts(req.Member, req.Generation, r.Partition) {
+			continue
+		}
+		r.From = part.acked.free(max(r.From, from)) // a deposed leader may have granted an earlier position
+		r.To = min(r.To, mem.bound(part, r.From, room, now, t))
+		reach[r.Partition] = max(from, r.To)
+		if r.From >= r.To {
+			continue
+		}
+		before := max(mem.leased, part.cursor)
+		mem.delivered, mem.deliveredAt = max(mem.delivered, r.To), now
+		mem.hold(r.To, now, t.ack)
+		if mem.leased > before {
+			room -= min(room, uint64(mem.leased-before)-part.acked.within(before, mem.leased))
+		}
+		for _, open := range part.open(r) {
+			out = part.tries(out, open)
+		}
+		s.next = r.Partition + 1
+	}
+	// One that only skips is not an answer yet: its pull goes on from there.
+	if req.PullSequence != 0 && (len(out) > 0 || len(req.Skips) == 0 && len(req.Filtered) == 0) {
+		s.run.recorded = true
+		for _, r := range out {
+			s.run.ranges = append(s.run.ranges, recordedRange{r, d.st.partitions[r.Partition].fence})
+		}
+	}
+	return out
+}
+
+func (d *orderedDelivery) memberStatus(_ group.Host, mb *member) memberStatus {
+	status := memberStatus{partitions: d.ownedBy(mb.id)}
+	for _, p := range status.partitions {
+		status.leased += d.at(p).out(&d.st.partitions[p])
+	}
+	return status
+}
+
+func (d *orderedDelivery) partitionStatus(p model.Partition, limited memberLimits, t *terms) partitionStatus {
+	part, mem := &d.st.partitions[p], d.at(p)
+	status := partitionStatus{mem.out(part), mem.deliveredAt, noLimit}
+	if l, ok := limited[part.owner]; ok {
+		status.limit = l
+	} else if mem.leased >= part.isolationEnd(t) {
+		status.limit = limitIsolation
+	}
+	return status
+}
+
+func (d *orderedDelivery) audit(a *audit.Report) {
+	a.AtMost("sessions of a delivery mode", len(d.runs), len(d.st.members))
+}

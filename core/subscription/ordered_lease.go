@@ -1,0 +1,409 @@
+package subscription
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/probe"
+)
+
+// lease is on the messages up to its end, from the end of the one before on.
+type lease struct {
+	to       model.Offset
+	deadline model.Mono
+}
+
+// hold takes a lease on what goes out up to an end. What is out already keeps
+// its deadline: to be given again does not renew it. Leases that end almost at
+// the same time are one.
+func (mem *partitionMemory) hold(to model.Offset, now model.Mono, ack time.Duration) {
+	if to <= mem.leased {
+		return
+	}
+	mem.leased = to
+	deadline := now.Add(ack)
+	if n := len(mem.leases); n > 0 && mem.leases[n-1].deadline <= deadline &&
+		deadline.Sub(mem.leases[n-1].deadline) < ack/64 {
+		mem.leases[n-1].to = to
+		return
+	}
+	mem.leases = append(mem.leases, lease{to, deadline})
+}
+
+// void takes back what is out from an offset on.
+func (d *orderedDelivery) void(p model.Partition, offset model.Offset) {
+	mem := d.at(p)
+	mem.leased, mem.position = min(mem.leased, offset), min(mem.position, offset)
+	for n := len(mem.leases); n > 0 && mem.leases[n-1].to > offset; n-- {
+		if n > 1 && mem.leases[n-2].to >= offset {
+			mem.leases = mem.leases[:n-1]
+			continue
+		}
+		mem.leases[n-1].to = offset
+	}
+	s := d.session(mem.owner)
+	if s == nil {
+		return
+	}
+	s.run.ranges = slices.DeleteFunc(s.run.ranges, func(r recordedRange) bool {
+		return r.Partition == p && r.From >= offset
+	})
+	for i := range s.run.ranges {
+		if r := &s.run.ranges[i]; r.Partition == p {
+			r.To = min(r.To, offset)
+		}
+	}
+}
+
+// lapses lists the first message of each partition that came due.
+func (d *orderedDelivery) lapses(now model.Mono) (due []lapse) {
+	for i := range d.partitions[:min(len(d.partitions), len(d.st.partitions))] {
+		p, part := model.Partition(i), &d.st.partitions[i]
+		mem := d.at(p)
+		mem.leases = slices.DeleteFunc(mem.leases, func(l lease) bool { return l.to <= part.cursor })
+		from := part.cursor
+		for k := 0; k < len(mem.leases) && !mem.lapsing; k++ {
+			l := mem.leases[k]
+			first := part.acked.free(from)
+			if from = l.to; l.deadline <= now && first < l.to {
+				mem.lapsing = true
+				due = append(due, part.lapse(p, first))
+			}
+		}
+	}
+	return due
+}
+
+// expire proposes that what came due comes again.
+func (d *orderedDelivery) expire(h group.Host) {
+	d.honorExtensions(h)
+	due, t := d.lapses(h.Now()), d.m.terms(h, d.st.id)
+	d.isolateAfter(due, &t)
+	if len(due) == 0 || d.m.propose(h, &lapseCommand{id: d.st.id, lapses: due}) {
+		return
+	}
+	for _, l := range due {
+		d.at(l.partition).lapsing = false // it comes due again at the next Tick
+	}
+}
+
+// room is how many messages more a member may be given.
+func (d *orderedDelivery) room(m model.MemberID, t *terms) uint64 {
+	out, all := uint64(0), uint64(0)
+	for _, p := range d.ownedBy(m) {
+		out += d.at(p).out(&d.st.partitions[p])
+	}
+	room := t.member - min(out, t.member)
+	if t.total == 0 {
+		return room
+	}
+	for p := range d.st.partitions {
+		all += d.at(model.Partition(p)).out(&d.st.partitions[p])
+	}
+	return min(room, t.total-min(all, t.total))
+}
+
+// out counts the messages of a partition that are given and not acked.
+func (mem *partitionMemory) out(part *partition) uint64 {
+	if mem.leased <= part.cursor {
+		return 0
+	}
+	return uint64(mem.leased-part.cursor) - part.acked.within(part.cursor, mem.leased)
+}
+
+// bound is where a range that begins at an offset has to end: at what is paused,
+// beyond what fits the limits, and around a message that is near its last
+// attempt, which goes out alone.
+func (mem *partitionMemory) bound(
+	part *partition, from model.Offset, room uint64, now model.Mono, t *terms,
+) model.Offset {
+	to := noEnd
+	if start := max(from, mem.leased); uint64(noEnd-start) > room {
+		to = start + model.Offset(room)
+	}
+	to = min(to, part.delayedFrom(now), part.isolationEnd(t))
+	if o, ok := part.condemned(t); ok {
+		to = min(to, max(o, from)) // nothing goes out beyond it until it is moved
+	}
+	if t.attempts == 0 {
+		return to
+	}
+	for _, f := range part.failed[part.failedAt(from):] {
+		if f.attempts+2 < t.attempts {
+			continue
+		}
+		if f.offset == from {
+			return min(to, from+1)
+		}
+		return min(to, f.offset)
+	}
+	return to
+}
+
+// checkDelivered refuses an ack above what was delivered. What an earlier leader
+// delivered is not known here: then the log's end decides, freshly read.
+func (d *orderedDelivery) checkDelivered(w want, ends map[model.Partition]model.Offset) *model.Error {
+	mem := d.at(w.partition)
+	switch {
+	case w.end() <= mem.delivered:
+		return nil
+	case !mem.inherited && w.next > mem.delivered:
+		return model.Invalid("up_to", "partition %d: next_offset %d is above %d, the end of the delivered messages; "+
+			"seek to skip messages", w.partition, w.next, mem.delivered)
+	case !mem.inherited:
+		return model.Invalid("offsets", "partition %d: offset %d was not delivered", w.partition, w.end()-1)
+	}
+	end, ok := ends[w.partition]
+	if !ok {
+		return model.Reasoned(model.FailedPrecondition, call.ReasonCheckEnd, 0,
+			"partition %d: offset %d is beyond the known deliveries; retry with the log's end offset",
+			w.partition, w.end())
+	}
+	if w.next > end {
+		return model.Invalid("up_to", "partition %d: next_offset %d is above the end %d of the log",
+			w.partition, w.next, end)
+	}
+	if w.end() > end {
+		return model.Invalid("offsets", "partition %d: offset %d is not below the end %d of the log",
+			w.partition, w.end()-1, end)
+	}
+	return nil
+}
+
+// nack judges each partition as an ack's. What is acked meanwhile, or came
+// back already, needs nothing; what is not known to be delivered is judged by the log's end.
+func (d *orderedDelivery) nack(h group.Host, w *wait, req *call.NackCursors) {
+	ends := endsOf(req.Ends)
+	w.results, w.places = nil, nil
+	c := &lapseCommand{id: d.st.id, nack: d.st.nackNumber(req)}
+	acks := &call.AckCursors{Member: req.Member, Generation: req.Generation, Offsets: req.Offsets}
+	for _, want := range wantsOf(d.st, acks) {
+		result := call.AckResult{Partition: want.partition, Err: want.err}
+		if want.err == nil && c.nack.repeats(d.st.partitions[want.partition].nack) {
+			result.Cursor = d.st.partitions[want.partition].cursor
+			w.results = append(w.results, result) // it took effect, whatever came after it
+			continue
+		}
+		if result.Err == nil && want.void {
+			result.Err = d.st.fenced(&ack{member: req.Member, generation: req.Generation}, want.partition)
+		}
+		if result.Err == nil {
+			result.Err = d.checkDelivered(want, ends)
+		}
+		if want.err == nil {
+			result.Cursor = d.st.partitions[want.partition].cursor
+		}
+		back := noEnd // what lies at or above it is back
+		if want.err == nil {
+			if mem := d.at(want.partition); mem.delivered >= want.end() {
+				back = mem.leased
+			} else {
+				back = mem.backFrom
+			}
+		}
+		for _, x := range want.ahead {
+			for o := x.from; o < min(x.to, back) && result.Err == nil; o++ {
+				w.places = append(w.places, len(w.results))
+				c.lapses = append(c.lapses, d.st.partitions[want.partition].lapse(want.partition, o))
+			}
+		}
+		if result.Err == nil && c.nack.sequence != 0 {
+			c.marks = append(c.marks, mark{want.partition, d.st.partitions[want.partition].fence})
+		}
+		w.results = append(w.results, result)
+	}
+	if len(c.lapses)+len(c.marks) == 0 {
+		d.m.confirm(h, w, &call.Acked{Results: w.results}, nil)
+		return
+	}
+	d.m.hold(w)
+	if c.nack.sequence != 0 {
+		group.Hit(h, probe.NackProposed)
+	}
+	d.m.proposeNack(h, w, c, req.Delay)
+}
+
+// extend sets the deadlines of what is out. What an earlier leader gave has none here yet.
+func (d *orderedDelivery) extend(h group.Host, w *wait, req *call.ExtendLeases, t *terms) {
+	resp, c := &call.Acked{}, &extendCommand{id: d.st.id, by: req.Extension}
+	acks := &call.AckCursors{Member: req.Member, Generation: req.Generation, Offsets: req.Offsets}
+	for _, want := range wantsOf(d.st, acks) {
+		result := call.AckResult{Partition: want.partition, Err: want.err}
+		if result.Err == nil {
+			result.Cursor = d.st.partitions[want.partition].cursor
+			result.Err = d.extendOne(want, req, h.Now(), t.ack)
+		}
+		if result.Err == nil {
+			c.items = append(c.items, returned{want.partition, req.Generation, want.end() - 1, 0})
+		}
+		resp.Results = append(resp.Results, result)
+	}
+	d.m.finishExtend(h, w, d.st, c, resp)
+}
+
+func (d *orderedDelivery) extendOne(w want, req *call.ExtendLeases, now model.Mono, by time.Duration) *model.Error {
+	if w.void {
+		return d.st.fenced(&ack{member: req.Member, generation: req.Generation}, w.partition)
+	}
+	mem, last := d.at(w.partition), w.end()-1
+	over := last >= mem.leased && last < mem.delivered && !d.st.partitions[w.partition].isAcked(last)
+	if over || mem.lapsing && mem.due(last, now) {
+		err := d.st.fencedAt(req.Generation, w.partition)
+		err.Message = "the lease has expired and the message will be redelivered; discard it"
+		return err
+	}
+	from := model.Offset(0)
+	for i := range mem.leases {
+		if from <= last {
+			mem.leases[i].deadline = now.Add(by)
+		}
+		from = mem.leases[i].to
+	}
+	return nil
+}
+
+// due says that a lease on a message, or on one before it, came due: it takes along
+// what follows.
+func (mem *partitionMemory) due(o model.Offset, now model.Mono) bool {
+	from := model.Offset(0)
+	for _, l := range mem.leases {
+		if from <= o && l.deadline <= now {
+			return true
+		}
+		from = l.to
+	}
+	return false
+}
+
+// honorExtensions postpones the due leases of an ordered subscription that were extended
+// before this leader knew of them.
+func (d *orderedDelivery) honorExtensions(h group.Host) {
+	for p := range d.st.partitions {
+		part := &d.st.partitions[p]
+		if !part.extended() {
+			continue
+		}
+		mem, from := d.at(model.Partition(p)), part.cursor
+		for i := 0; mem.inherited && i < len(mem.leases) && from < part.extension.to; i++ {
+			l := &mem.leases[i]
+			if from = l.to; l.deadline <= h.Now() {
+				l.deadline = d.m.untilAge(h, part.extension.ends)
+			}
+		}
+	}
+}
+
+// endSessions returns the first messages that members held whose sessions end for their
+// silence. Who leaves of its own accord gives back what it holds.
+func (d *orderedDelivery) endSessions(leaves []leaving, t *terms) (out []lapse) {
+	for _, l := range leaves {
+		if d.ls.asked(l) {
+			continue
+		}
+		for _, p := range d.ownedBy(l.member) {
+			part := &d.st.partitions[p]
+			if part.cursor < d.at(p).leased {
+				out = append(out, part.lapse(p, part.cursor))
+			}
+		}
+	}
+	d.isolateAfter(out, t)
+	return out
+}
+
+// isolateAfter handles deliveries of an ordered subscription that end without a nack. Only
+// the first message counts an attempt, although any leased one may be the cause. When the
+// first has one attempt left, or two and the same messages have failed together before,
+// all are delivered one at a time until one is dead-lettered.
+func (d *orderedDelivery) isolateAfter(lapses []lapse, t *terms) {
+	for _, l := range lapses {
+		part := &d.st.partitions[l.partition]
+		again := l.offset < part.suspectTo
+		part.suspectTo = max(part.suspectTo, d.at(l.partition).leased)
+		switch left := int64(t.attempts) - int64(l.before) - 1; {
+		case left <= 0:
+			part.suspectTo, part.isolateTo = 0, 0
+		case left == 1 || left == 2 && again:
+			part.isolateTo = part.suspectTo
+		}
+	}
+}
+
+// isolationEnd returns the offset at which isolation stops delivery in an ordered
+// partition, or noEnd.
+func (p *partition) isolationEnd(t *terms) model.Offset {
+	if t.attempts == 0 {
+		return noEnd
+	}
+	if p.cursor < p.isolateTo {
+		return p.cursor + 1
+	}
+	for i := range p.failed {
+		if f := &p.failed[i]; f.suspect(t) {
+			return f.offset + 1
+		}
+	}
+	return noEnd
+}
+
+// lapseApplied: what came back is void from the lowest of a partition on. Those
+// nacked wait for a while.
+func (m *Machine) lapseApplied(h group.Host, p *proposal, c *lapseCommand, out outcome) {
+	st := m.state.subscriptions[c.id]
+	if st == nil {
+		for _, w := range p.waits {
+			m.finish(h, w, nil, gone(c.id))
+		}
+		return
+	}
+	d := m.delivery(st).(*orderedDelivery)
+	for i, l := range c.lapses {
+		part, nacked, err := &st.partitions[l.partition], len(p.waits) > 0, out.lapses[i]
+		if err != nil && err.Reason != model.ReasonThrottled || part.fence != l.fence {
+			continue
+		}
+		mem := d.at(l.partition)
+		if !nacked {
+			mem.lapsing = false // not counted, maybe: it comes again all the same
+		}
+		if out.ended[i] || part.isAcked(l.offset) || nacked && err != nil {
+			continue
+		}
+		if nacked && mem.delivered <= l.offset { // an earlier leader gave it
+			mem.backFrom = min(mem.backFrom, l.offset)
+		}
+		d.void(l.partition, l.offset)
+	}
+	for _, w := range p.waits {
+		m.startDelays(h, w.id, c, &out, w.req.(*call.NackCursors).Delay)
+		for i, place := range w.places {
+			r := &w.results[place]
+			r.Cursor, r.Err = st.partitions[r.Partition].cursor, cmp.Or(r.Err, out.lapses[i])
+		}
+		m.finish(h, w, &call.Acked{Results: w.results}, nil)
+	}
+	m.advance(h, c.id)
+}
+
+func (d *orderedDelivery) deadline(t *terms) model.Mono {
+	at := d.settleAt
+	if d.inheriting {
+		at = min(at, d.m.lead.since.Add(t.ack))
+	}
+	for p := range d.partitions {
+		mem := &d.partitions[p]
+		if mem.revoking {
+			at = min(at, mem.revokedAt.Add(t.ack))
+		}
+		for i := 0; i < len(mem.leases) && !mem.lapsing; i++ {
+			at = min(at, mem.leases[i].deadline)
+		}
+	}
+	return at
+}
+
+func (d *orderedDelivery) nextChance(h group.Host) model.Mono { return d.st.nextRedelivery(h.Now()) }

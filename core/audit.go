@@ -46,7 +46,7 @@ func (s *Shard) auditGroups(a *audit.Report) {
 	for i, m := range s.members {
 		a.Require("replicas are indexed and sorted", s.byGroup[m.id] == m && !m.gone && (i == 0 || s.members[i-1].id < m.id))
 		m.r.Audit(a)
-		m.machine.(interface{ Audit(*audit.Report) }).Audit(a)
+		m.machine.Audit(a)
 		caching += audit.Count(m.recent.waiting)
 		candidates += audit.Count(m.runs)
 		cachedBytes += m.recent.bytes

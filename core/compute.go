@@ -31,16 +31,16 @@ func (s *Shard) Work() (w WorkStats) {
 	return w
 }
 
-// Queue implements work.Host.
-func (h gateHost) Queue() *work.Queue { return h.s.work }
-
-// Submit implements work.Host.
+// Submit implements host.Node.
 func (h gateHost) Submit(j *work.Job) { h.s.work.Submit(j) }
 
-// Queue implements work.Host.
-func (m *member) Queue() *work.Queue { return m.s.work }
+// Exhausted implements host.Group.
+func (m *member) Exhausted() bool { return m.s.work.Exhausted() }
 
-// Submit implements work.Host. Removing the replica cancels its jobs.
+// Backlogged implements host.Group.
+func (m *member) Backlogged(f work.Flow) bool { return m.s.work.Backlogged(f) }
+
+// Submit implements host.Group. Removing the replica cancels its jobs.
 func (m *member) Submit(j *work.Job) {
 	done, canceled := j.Done, j.Canceled
 	j.Canceled = func() bool { return m.gone || canceled() }

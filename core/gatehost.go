@@ -2,6 +2,7 @@ package core
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -9,6 +10,8 @@ import (
 
 // gateHost is the shard as its gateway sees it.
 type gateHost struct{ s *Shard }
+
+var _ host.Node = gateHost{}
 
 // Now implements gateway.Host.
 func (h gateHost) Now() model.Mono { return h.s.now.Mono }

@@ -10,7 +10,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
@@ -21,13 +23,13 @@ import (
 )
 
 // member is a group's replica on this node together with what it replicates. It
-// is the machine's group.Host.
+// is the machine's host.
 type member struct {
 	s       *Shard
 	id      model.GroupID
 	g       definition
 	r       *replica.Replica
-	machine group.Machine
+	machine machine
 	wakeAt  model.Mono // asked for by the machine
 	alarm   model.Mono // in the shard's heap
 	// notLeader is what NotLeader says: while a group has no leader, again and again.
@@ -55,6 +57,29 @@ type member struct {
 	gone     bool
 }
 
+var (
+	_ host.Group    = (*member)(nil)
+	_ coordinator   = (*subscription.Machine)(nil)
+	_ clockRecorder = (*partition.Machine)(nil)
+)
+
+// machine is the state machine of any group.
+type machine interface {
+	group.Machine
+	Audit(a *audit.Report)
+}
+
+// coordinator is the machine of a coordinator group. The shard uses it only through this
+// interface, so one group can hold several state machines behind a dispatcher.
+type coordinator interface {
+	machine
+	group.Asker
+	clockRecorder
+	BackupState() []byte
+	DeadLettersWaiting(h group.Host) int
+	CountLimits(h group.Host, counts *subscription.LimitCounts)
+}
+
 // definition is what the journal and the checkpoint say of a replica here.
 type definition struct {
 	group   model.Group
@@ -71,7 +96,7 @@ func (d *definition) Code(c *wire.Codec) {
 	}
 }
 
-func (s *Shard) newMachine(g model.Group) group.Machine {
+func (s *Shard) newMachine(g model.Group) machine {
 	m := s.blank(g)
 	if g.Kind == model.GroupMeta {
 		s.meta = m.(*meta.Machine)
@@ -80,7 +105,7 @@ func (s *Shard) newMachine(g model.Group) group.Machine {
 }
 
 // blank is a machine of a group's kind in its initial state.
-func (s *Shard) blank(g model.Group) group.Machine {
+func (s *Shard) blank(g model.Group) machine {
 	l := s.cfg.Limits
 	switch g.Kind {
 	case model.GroupMeta:

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
-	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/replica"
@@ -51,12 +50,11 @@ func (a *groupAsk) done(s *Shard) {
 		a.then(resp, a.err)
 		return
 	}
-	asker, ok := a.member.machine.(group.Asker)
-	if a.member.gone || !ok {
-		return
+	// Only coordinators use the response.
+	if c, ok := a.member.machine.(coordinator); ok && !a.member.gone {
+		c.AskDone(a.member, a.id, resp, a.err)
+		s.touch(a.member)
 	}
-	asker.AskDone(a.member, a.id, resp, a.err)
-	s.touch(a.member)
 }
 
 // carry takes the change of members that meta wants for a group one step

@@ -20,5 +20,5 @@ func (s *Shard) info(format string, args ...any)     { s.log(NoteInfo, format, a
 func (s *Shard) note(format string, args ...any)     { s.log(NoteWarn, format, args...) }
 func (s *Shard) logError(format string, args ...any) { s.log(NoteError, format, args...) }
 
-// Info implements the optional method that group.Info calls.
+// Info implements host.Group.
 func (m *member) Info(text string) { m.s.info("%s", text) }

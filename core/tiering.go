@@ -11,7 +11,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
-	"github.com/tapedeck/tapedeck/core/subscription"
 	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
@@ -204,7 +203,7 @@ func (m *member) BackupState() backup.State {
 	switch g := m.machine.(type) {
 	case *partition.Machine:
 		return backup.State{Data: g.BackupState(), Start: g.LogStart(), End: g.TieredEnd()}
-	case *subscription.Machine:
+	case coordinator:
 		return backup.State{Data: g.BackupState()}
 	case *meta.Machine:
 		return backup.State{Data: g.BackupState(), Groups: g.Catalog().Groups(), NextGroup: g.NextGroup()}

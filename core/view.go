@@ -107,7 +107,7 @@ func (s *Shard) Load() Load {
 	for _, m := range s.members {
 		if m.r.Leading() {
 			l.Leading++
-			if c, ok := m.r.Machine().(*subscription.Machine); ok {
+			if c, ok := m.machine.(coordinator); ok {
 				l.DeadLetters += c.DeadLettersWaiting(m)
 			}
 		}
@@ -122,7 +122,7 @@ func (s *Shard) Load() Load {
 // coordinators that lead here.
 func (s *Shard) DeliveryLimits() (counts subscription.LimitCounts) {
 	for _, m := range s.members {
-		if c, ok := m.r.Machine().(*subscription.Machine); ok {
+		if c, ok := m.machine.(coordinator); ok {
 			c.CountLimits(m, &counts)
 		}
 	}

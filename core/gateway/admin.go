@@ -274,7 +274,7 @@ func (g *Gateway) getCluster(rq *request) {
 	}
 	out.MapVersion, out.ClusterVersion = cat.Version(), compat.Active(cat)
 	for _, n := range cat.Nodes() {
-		supported, prepared := g.versions(n)
+		supported, prepared := g.node.Versions(n)
 		out.Nodes = append(out.Nodes, call.NodeStatus{Node: *n, Reachable: g.serves(n.ID),
 			DiskLow: g.h.DiskLow(n.ID), SupportedVersion: supported, PreparedVersion: prepared})
 	}

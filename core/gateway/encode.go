@@ -34,7 +34,7 @@ func (g *Gateway) encode(rq *request, c *call.Publish, t *model.Topic, indexes [
 	var batches []encodedBatch
 	var err *model.Error
 	topic, keyless := *t, g.keyless(t)
-	work.Submit(g.h, &work.Job{
+	g.node.Submit(&work.Job{
 		Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: size, Inline: size <= work.InlineBytes, Canceled: rq.ended,
 		Run:  func() { batches, err = encodeBatches(c, &topic, keyless, indexes) },
 		Done: func() { then(batches, err) },
@@ -114,7 +114,7 @@ func (g *Gateway) verify(rq *request, c *call.PublishBatch, t *model.Topic, then
 	}
 	var err error
 	unpack := g.cfg.Unpack
-	work.Submit(g.h, &work.Job{
+	g.node.Submit(&work.Job{
 		Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: v.ExpandedSize(), Canceled: rq.ended,
 		Inline: v.Compression() == batch.None && len(v) <= work.InlineBytes,
 		Run:    func() { err = v.Verify(unpack) },

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/pull"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -35,6 +36,7 @@ type waiter struct {
 type Gateway struct {
 	cfg      Config
 	h        Host
+	node     host.Node // the rest of h
 	requests map[uint64]*request
 	asks     map[uint64]*ask
 	lastAsk  uint64
@@ -52,7 +54,7 @@ type Gateway struct {
 
 // New makes a gateway.
 func New(cfg Config, h Host) *Gateway {
-	return &Gateway{cfg: cfg, h: h, requests: map[uint64]*request{}, asks: map[uint64]*ask{},
+	return &Gateway{cfg: cfg, h: h, node: host.NodeOf(h), requests: map[uint64]*request{}, asks: map[uint64]*ask{},
 		leaders: map[model.GroupID]model.NodeID{}, mute: map[model.NodeID]model.Mono{},
 		pulls: pull.Service{Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack, ReadBytes: cfg.ReadBytes}}
 }

@@ -84,7 +84,7 @@ func (h *pullHost) After(d time.Duration, f func()) {
 
 func (h *pullHost) Submit(j *work.Job) {
 	j.Canceled = h.rq.ended
-	work.Submit(h.Host, j)
+	h.g.node.Submit(j)
 }
 
 func (h *pullHost) Resolve(then func(*model.Subscription, *model.Topic)) {

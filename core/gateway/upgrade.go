@@ -9,25 +9,9 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
-
-// upgradeHost is a Host that takes part in cluster upgrades.
-type upgradeHost interface {
-	// Versions returns what a node advertised, or zeros if that is unknown.
-	Versions(n *model.Node) (supported, prepared compat.Version)
-	// Ping reports whether a node was heard after the given time, and otherwise asks it to respond.
-	Ping(n model.NodeID, since model.Mono) bool
-	// PrepareUpgrade starts an upgrade, which then continues without the gateway.
-	PrepareUpgrade(v compat.Version)
-}
-
-func (g *Gateway) versions(n *model.Node) (supported, prepared compat.Version) {
-	if h, ok := g.h.(upgradeHost); ok {
-		return h.Versions(n)
-	}
-	return 0, 0
-}
 
 // requireFeature runs then if the cluster version has the feature. The local catalog may
 // be stale, so it is refreshed before the request is refused.
@@ -41,19 +25,18 @@ func (g *Gateway) requireFeature(rq *request, f compat.Feature, then func()) {
 }
 
 func (g *Gateway) upgradeCluster(rq *request, c *call.UpgradeCluster) {
-	h, ok := g.h.(upgradeHost)
-	if !ok {
+	if _, ok := g.h.(host.Node); !ok {
 		g.reply(rq, nil, model.Errorf(model.Unimplemented, "this node cannot upgrade a cluster"))
 		return
 	}
-	g.pingNodes(rq, h, g.h.Now(), func(alive []model.NodeID) {
+	g.pingNodes(rq, g.h.Now(), func(alive []model.NodeID) {
 		look := func(cat model.Catalog) (*call.UpgradeClusterResult, *model.Error) { return g.planUpgrade(cat, alive) }
 		fresh(g, rq, look, func(plan *call.UpgradeClusterResult) {
 			if c.DryRun {
 				g.reply(rq, plan, nil)
 				return
 			}
-			h.PrepareUpgrade(plan.To)
+			g.node.PrepareUpgrade(plan.To)
 			g.awaitUpgrade(rq, plan)
 		})
 	})
@@ -63,11 +46,11 @@ const pingInterval = 50 * time.Millisecond
 
 // pingNodes runs then with the nodes that respond within TryTimeout. A node that has just
 // hung still counts as reachable for seconds, and preparing the others cannot be undone.
-func (g *Gateway) pingNodes(rq *request, h upgradeHost, since model.Mono, then func(alive []model.NodeID)) {
+func (g *Gateway) pingNodes(rq *request, since model.Mono, then func(alive []model.NodeID)) {
 	var alive []model.NodeID
 	nodes := g.h.Catalog().Nodes()
 	for _, n := range nodes {
-		if h.Ping(n.ID, since) {
+		if g.node.Ping(n.ID, since) {
 			alive = append(alive, n.ID)
 		}
 	}
@@ -77,7 +60,7 @@ func (g *Gateway) pingNodes(rq *request, h upgradeHost, since model.Mono, then f
 	}
 	// No catalog has this version, so the waiter is a timer.
 	g.waiters = append(g.waiters, waiter{rq: rq, version: math.MaxUint64, until: g.h.Now().Add(pingInterval),
-		then: func(*model.Error) { g.pingNodes(rq, h, since, then) }})
+		then: func(*model.Error) { g.pingNodes(rq, since, then) }})
 }
 
 // planUpgrade chooses the target version, or returns an error that names each blocking node.
@@ -85,7 +68,7 @@ func (g *Gateway) planUpgrade(c model.Catalog, alive []model.NodeID) (*call.Upgr
 	plan := &call.UpgradeClusterResult{From: compat.Active(c), To: compat.Active(c)}
 	state := "no node was changed"
 	for _, n := range c.Nodes() {
-		supported, prepared := g.versions(n)
+		supported, prepared := g.node.Versions(n)
 		plan.To = max(plan.To, supported)
 		if prepared > plan.From {
 			state = "an earlier attempt prepared some nodes and finishes by itself once this is fixed"
@@ -93,7 +76,7 @@ func (g *Gateway) planUpgrade(c model.Catalog, alive []model.NodeID) (*call.Upgr
 	}
 	var blockers []string
 	for _, n := range c.Nodes() {
-		switch supported, _ := g.versions(n); {
+		switch supported, _ := g.node.Versions(n); {
 		case supported == 0 || !g.h.Up(n.ID) || !slices.Contains(alive, n.ID):
 			blockers = append(blockers, fmt.Sprintf("node %s is unreachable (start it or remove it)", n.ID))
 		case supported < plan.To:
@@ -121,7 +104,7 @@ func (g *Gateway) awaitUpgrade(rq *request, plan *call.UpgradeClusterResult) {
 		}
 		var pending []string
 		for _, n := range g.h.Catalog().Nodes() {
-			if _, prepared := g.versions(n); prepared < plan.To {
+			if _, prepared := g.node.Versions(n); prepared < plan.To {
 				pending = append(pending, "node "+string(n.ID))
 			}
 		}

@@ -104,6 +104,15 @@ func (s *state) reindex() {
 // Version implements model.Catalog.
 func (s *state) Version() uint64 { return s.version }
 
+// model.Catalog cannot gain methods. compat.Active, auth.PolicyOf and the SettingsOf functions look
+// for these, and return defaults for other catalogs.
+var _ interface {
+	ClusterVersion() compat.Version
+	Policy() auth.Policy
+	Reconciler() reconcile.Settings
+	Tiering() tier.Settings
+} = (*state)(nil)
+
 // ClusterVersion is read by compat.Active.
 func (s *state) ClusterVersion() compat.Version { return max(s.clusterVersion, compat.V1) }
 

@@ -5,13 +5,14 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
 
 // append takes a publish: check, dedupe, stamp, propose. The answer comes with
 // apply, or at once when nothing has to be appended.
-func (m *Machine) append(h group.Host, ref group.Ref, req *call.Append) {
+func (m *Machine) append(h host.Group, ref group.Ref, req *call.Append) {
 	if m.lead == nil {
 		h.Reply(ref, nil, h.NotLeader())
 		return
@@ -26,14 +27,14 @@ type manner struct {
 }
 
 // admit is append for a leader, and takes up what waited for the batch.
-func (m *Machine) admit(h group.Host, ref group.Ref, req *call.Append, how manner) {
+func (m *Machine) admit(h host.Group, ref group.Ref, req *call.Append, how manner) {
 	if v := m.admitOne(h, ref, req, how); v != nil && v.Producer() != 0 {
 		m.follow(h, v.Producer())
 	}
 }
 
 // admitOne returns the batch if it was proposed.
-func (m *Machine) admitOne(h group.Host, ref group.Ref, req *call.Append, how manner) batch.View {
+func (m *Machine) admitOne(h host.Group, ref group.Ref, req *call.Append, how manner) batch.View {
 	l := m.lead
 	v, err := m.checkBatch(req.Batch)
 	if err != nil {
@@ -81,7 +82,7 @@ func (m *Machine) lacks(v batch.View, start bool) bool {
 // confirm judges a batch again once this replica was shown to lead still: one that
 // was replaced without noticing lacks what its successor took, and would call a
 // good batch a gap.
-func (m *Machine) confirm(h group.Host, ref group.Ref, req *call.Append) {
+func (m *Machine) confirm(h host.Group, ref group.Ref, req *call.Append) {
 	if m.doubted+len(req.Batch) > maxEarlyBytes {
 		h.Reply(ref, nil, throttled(retrySoon, "too many batches arrived out of order"))
 		return
@@ -93,21 +94,21 @@ func (m *Machine) confirm(h group.Host, ref group.Ref, req *call.Append) {
 }
 
 // wait keeps a batch that came before its predecessor.
-func (m *Machine) wait(h group.Host, ref group.Ref, v batch.View, start bool) bool {
+func (m *Machine) wait(h host.Group, ref group.Ref, v batch.View, start bool) bool {
 	if !m.lacks(v, start) || m.cfg.Choice.Rare(choice.EarlyRefused) || !m.lead.keep(h.Now(), ref, v, start) {
 		return false
 	}
-	group.Hit(h, probe.BatchWaits)
+	h.Probe(probe.BatchWaits)
 	m.wake(h, m.lead.early[0].until)
 	return true
 }
 
 // proposeBatch stamps and proposes; to is the producer's standing after it. It
 // has answered if it returns false.
-func (m *Machine) proposeBatch(h group.Host, ref group.Ref, v batch.View, start bool, to standing) bool {
+func (m *Machine) proposeBatch(h host.Group, ref group.Ref, v batch.View, start bool, to standing) bool {
 	l := m.lead
 	if l.activeBytes > 0 && (l.activeBytes+uint64(len(v)) > m.rollBytes() || m.cfg.Choice.Rare(choice.RollNow)) {
-		group.Hit(h, probe.SegmentRolledBySize)
+		h.Probe(probe.SegmentRolledBySize)
 		m.proposeRoll(h)
 	}
 	if v.StampFlags()&batch.Stamped != 0 {
@@ -122,9 +123,9 @@ func (m *Machine) proposeBatch(h group.Host, ref group.Ref, v batch.View, start 
 	switch {
 	case untrusted:
 		flags |= batch.StampUntrusted
-		group.Hit(h, probe.TimeUntrusted)
+		h.Probe(probe.TimeUntrusted)
 	case at > h.Wall():
-		group.Hit(h, probe.TimeHeld)
+		h.Probe(probe.TimeHeld)
 	}
 	v.StampWith(l.next, at, flags)
 	if !h.Propose(v) {
@@ -164,7 +165,7 @@ func (m *Machine) checkBatch(b []byte) (batch.View, *model.Error) {
 
 // checkMap refuses a batch split by key under an older partition count than
 // this node knows: the key may belong to another partition now.
-func (m *Machine) checkMap(h group.Host, v batch.View) *model.Error {
+func (m *Machine) checkMap(h host.Group, v batch.View) *model.Error {
 	if v.MapVersion() == 0 {
 		return nil
 	}
@@ -172,7 +173,7 @@ func (m *Machine) checkMap(h group.Host, v batch.View) *model.Error {
 	if !ok || v.MapVersion() >= t.MapVersion {
 		return nil
 	}
-	group.Hit(h, probe.StaleMap)
+	h.Probe(probe.StaleMap)
 	return model.Reasoned(model.Unavailable, model.ReasonStaleMap, retrySoon,
 		"the batch was routed with partition map version %d, but the current version is %d; "+
 			"refresh the topic and route it again",
@@ -182,7 +183,7 @@ func (m *Machine) checkMap(h group.Host, v batch.View) *model.Error {
 // dedupe says whether the batch is the producer's next. If not, it has answered:
 // the first attempt's offset, an error, or the promise to answer along with the
 // first attempt, which is still under way.
-func (m *Machine) dedupe(h group.Host, ref group.Ref, v batch.View, start bool) bool {
+func (m *Machine) dedupe(h host.Group, ref group.Ref, v batch.View, start bool) bool {
 	l, id := m.lead, v.Producer()
 	s := l.standing(&m.st, id)
 	switch fitOf(s, v, start) {
@@ -195,7 +196,7 @@ func (m *Machine) dedupe(h group.Host, ref group.Ref, v batch.View, start bool) 
 		h.Reply(ref, nil, model.Invalid("producer",
 			"invalid epoch %d or sequence %d: epochs start at 1, and the sequence must not overflow", v.Epoch(), v.Sequence()))
 	case fitFenced:
-		group.Hit(h, probe.EpochFenced)
+		h.Probe(probe.EpochFenced)
 		h.Reply(ref, nil, sequenceError(model.ReasonFenced, uint64(s.epoch),
 			"producer %d is now at epoch %d; epoch %d is fenced: open the producer again", id, s.epoch, v.Epoch()))
 	case fitUnknown:
@@ -203,7 +204,7 @@ func (m *Machine) dedupe(h group.Host, ref group.Ref, v batch.View, start bool) 
 			"producer %d, epoch %d is unknown to this partition, so its sequence must be 0, not %d; "+
 				"if its state has expired, set start to continue", id, v.Epoch(), v.Sequence()))
 	case fitGap:
-		group.Hit(h, probe.SequenceGap)
+		h.Probe(probe.SequenceGap)
 		h.Reply(ref, nil, sequenceError(model.ReasonSequenceGap, uint64(s.next),
 			"expected sequence %d, got %d; send the missing messages first", s.next, v.Sequence()))
 	case fitPast:
@@ -214,7 +215,7 @@ func (m *Machine) dedupe(h group.Host, ref group.Ref, v batch.View, start bool) 
 
 // crowded refuses a producer that is new here when as many are remembered as may be.
 // It may come again soon if some of the others can be forgotten.
-func (m *Machine) crowded(h group.Host, ref group.Ref, id model.ProducerID) bool {
+func (m *Machine) crowded(h host.Group, ref group.Ref, id model.ProducerID) bool {
 	l := m.lead
 	if m.st.producers.get(id) != nil || l.ahead[id] != nil || !l.tableFull(&m.st, m.cfg.Limits.MaxProducers) {
 		return false
@@ -228,11 +229,11 @@ func (m *Machine) crowded(h group.Host, ref group.Ref, id model.ProducerID) bool
 }
 
 // repeat answers a batch that begins below the producer's next sequence.
-func (m *Machine) repeat(h group.Host, ref group.Ref, v batch.View, s standing) {
+func (m *Machine) repeat(h host.Group, ref group.Ref, v batch.View, s standing) {
 	l, id, oldest := m.lead, v.Producer(), s.next
 	if a := l.ahead[id]; a != nil {
 		if p := a.find(v); p != nil {
-			group.Hit(h, probe.RetryJoins)
+			h.Probe(probe.RetryJoins)
 			l.attach(p, ref)
 			return
 		}
@@ -244,9 +245,9 @@ func (m *Machine) repeat(h group.Host, ref group.Ref, v batch.View, s standing) 
 	}
 	if p := l.applied(&m.st, id); p != nil && p.epoch == v.Epoch() {
 		if b := p.find(v.Sequence(), v.Count()); b != nil {
-			group.Hit(h, probe.RetryRemembered)
+			h.Probe(probe.RetryRemembered)
 			if b.base < l.began {
-				group.Hit(h, probe.RetryAfterFailover)
+				h.Probe(probe.RetryAfterFailover)
 			}
 			h.Reply(ref, &call.Appended{Base: b.base, AppendTime: b.time, Duplicate: true}, nil)
 			return
@@ -254,7 +255,7 @@ func (m *Machine) repeat(h group.Host, ref group.Ref, v batch.View, s standing) 
 		oldest = min(oldest, p.oldest())
 	}
 	if v.Sequence() < oldest {
-		group.Hit(h, probe.SequenceTooOld)
+		h.Probe(probe.SequenceTooOld)
 		h.Reply(ref, nil, sequenceError(model.ReasonSequenceTooOld, uint64(s.next),
 			"sequence %d is below the oldest remembered sequence %d; it may or may not have been stored",
 			v.Sequence(), oldest))
@@ -265,7 +266,7 @@ func (m *Machine) repeat(h group.Host, ref group.Ref, v batch.View, s standing) 
 }
 
 // fence takes an OpenProducer's fence.
-func (m *Machine) fence(h group.Host, ref group.Ref, req *call.Fence) {
+func (m *Machine) fence(h host.Group, ref group.Ref, req *call.Fence) {
 	l, id := m.lead, req.Producer
 	switch {
 	case l == nil:

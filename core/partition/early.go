@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -77,28 +78,28 @@ func (l *leader) dueEarly(s *state, id model.ProducerID) (early, bool) {
 }
 
 // follow takes up what waited for a producer's batch.
-func (m *Machine) follow(h group.Host, id model.ProducerID) {
+func (m *Machine) follow(h host.Group, id model.ProducerID) {
 	for m.lead != nil && len(m.lead.early) > 0 {
 		e, ok := m.lead.dueEarly(&m.st, id)
 		if !ok {
 			return
 		}
-		group.Hit(h, probe.BatchFollows)
+		h.Probe(probe.BatchFollows)
 		m.admitOne(h, e.ref, &call.Append{Batch: e.view, Start: e.start}, manner{})
 	}
 }
 
 // expireEarly answers those whose predecessor did not come.
-func (m *Machine) expireEarly(h group.Host) {
+func (m *Machine) expireEarly(h host.Group) {
 	for l := m.lead; len(l.early) > 0 && l.early[0].until <= h.Now(); {
 		e := l.release(0)
-		group.Hit(h, probe.BatchWaitedInVain)
+		h.Probe(probe.BatchWaitedInVain)
 		m.admitOne(h, e.ref, &call.Append{Batch: e.view, Start: e.start}, manner{})
 	}
 }
 
 // dropEarly answers all of them when leadership ends: nothing of them was proposed.
-func (l *leader) dropEarly(h group.Host) {
+func (l *leader) dropEarly(h host.Group) {
 	for i := range l.early {
 		h.Reply(l.early[i].ref, nil, h.NotLeader())
 	}

@@ -3,13 +3,14 @@ package partition
 import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // importLog serves ImportLog. The caller retries until the command has been applied.
-func (m *Machine) importLog(h group.Host, ref group.Ref, req *call.ImportLog) {
+func (m *Machine) importLog(h host.Group, ref group.Ref, req *call.ImportLog) {
 	if m.lead == nil {
 		h.Reply(ref, nil, h.NotLeader())
 		return
@@ -30,7 +31,7 @@ func (m *Machine) importLog(h group.Host, ref group.Ref, req *call.ImportLog) {
 }
 
 // applyImport makes a backup the evicted part of an empty partition.
-func (m *Machine) applyImport(h group.Host, b *tier.Backup) {
+func (m *Machine) applyImport(h host.Group, b *tier.Backup) {
 	s := &m.st
 	if s.next > 0 {
 		return
@@ -43,7 +44,5 @@ func (m *Machine) applyImport(h group.Host, b *tier.Backup) {
 		s.clock.Time, s.clock.Aged = max(s.clock.Time, last.LastTime), last.LastAged
 	}
 	s.segments = []Segment{{Base: b.End, Created: s.clock.Time}}
-	if files, ok := h.(interface{ SegmentSkip(model.Offset) }); ok {
-		files.SegmentSkip(b.End)
-	}
+	h.SegmentSkip(b.End)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -213,7 +214,7 @@ func (l *leader) cancel(ref group.Ref) {
 }
 
 // propose hands a command over; false: dropped, nothing changed.
-func (m *Machine) propose(h group.Host, ref group.Ref, c command) *proposal {
+func (m *Machine) propose(h host.Group, ref group.Ref, c command) *proposal {
 	c.at, c.untrusted = m.lead.source.Stamp(h, &m.lead.clock)
 	data := wire.Encode(&c)
 	if m.lead.broken || !h.Propose(data) {
@@ -225,7 +226,7 @@ func (m *Machine) propose(h group.Host, ref group.Ref, c command) *proposal {
 
 // settle answers who waits for an applied entry and takes it off the queue. An
 // entry that was not accepted, or is not the one expected, breaks the view.
-func (m *Machine) settle(h group.Host, data []byte, accepted bool) {
+func (m *Machine) settle(h host.Group, data []byte, accepted bool) {
 	l := m.lead
 	if l == nil {
 		return
@@ -264,7 +265,7 @@ func (m *Machine) settle(h group.Host, data []byte, accepted bool) {
 }
 
 // answer tells everyone who waits for a proposal how it went.
-func (m *Machine) answer(h group.Host, p *proposal, accepted bool) {
+func (m *Machine) answer(h host.Group, p *proposal, accepted bool) {
 	for i, ref := range p.refs {
 		if ref == nobody {
 			continue

@@ -6,12 +6,13 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // locate takes a Locate: first a linearizable point, then the place.
-func (m *Machine) locate(h group.Host, ref group.Ref, req *call.Locate) {
+func (m *Machine) locate(h host.Group, ref group.Ref, req *call.Locate) {
 	switch {
 	case m.lead == nil:
 		h.Reply(ref, nil, h.NotLeader())
@@ -27,7 +28,7 @@ func (m *Machine) locate(h group.Host, ref group.Ref, req *call.Locate) {
 }
 
 // place answers a Locate from what is in memory, or asks the segments.
-func (m *Machine) place(h group.Host, r *reader) {
+func (m *Machine) place(h host.Group, r *reader) {
 	offset := m.st.logStart()
 	switch r.locate.Where.Kind {
 	case model.StartLatest:
@@ -111,7 +112,7 @@ func (m *Machine) timeOf(o model.Offset) (model.Wall, bool) {
 
 // placed follows a Locate's question to the segments. If the log start moved
 // past what they show, the log start is the place: what is there is later still.
-func (m *Machine) placed(h group.Host, r *reader, data []byte, err *model.Error) {
+func (m *Machine) placed(h host.Group, r *reader, data []byte, err *model.Error) {
 	if m.lead == nil {
 		m.finish(h, r, nil, h.NotLeader())
 		return
@@ -143,7 +144,7 @@ func (m *Machine) placed(h group.Host, r *reader, data []byte, err *model.Error)
 	}
 }
 
-func (m *Machine) located(h group.Host, r *reader, o model.Offset, at model.Wall) {
+func (m *Machine) located(h host.Group, r *reader, o model.Offset, at model.Wall) {
 	m.finish(h, r, &call.Located{
 		Offset: o, HighWatermark: m.st.next, LogStart: m.st.logStart(), Bytes: m.st.totalBytes(), OldestTime: at,
 	}, nil)

@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -59,6 +60,7 @@ func set[T comparable](v *T, to T) {
 
 // Machine is one replica of a partition; it implements group.Machine.
 type Machine struct {
+	host host.Adapter
 	cfg  Config
 	st   state
 	hot  hot
@@ -142,7 +144,8 @@ func (m *Machine) Restore(snapshot []byte) error {
 
 // Apply implements group.Machine. An entry that is neither a batch nor a known
 // command breaks an invariant: going on without it would part the replicas.
-func (m *Machine) Apply(h group.Host, e group.Entry) {
+func (m *Machine) Apply(given group.Host, e group.Entry) {
+	h := m.host.Of(given)
 	if isBatch(e.Data) {
 		m.applyBatch(h, e)
 		return
@@ -183,7 +186,7 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 	m.settle(h, e.Data, true)
 }
 
-func (m *Machine) applyBatch(h group.Host, e group.Entry) {
+func (m *Machine) applyBatch(h host.Group, e group.Entry) {
 	v, err := batch.ParseHeader(e.Data)
 	if err != nil || len(v) != len(e.Data) {
 		panic(fmt.Sprintf("partition group %d cannot apply entry %d of term %d: not one batch: %v",
@@ -202,7 +205,8 @@ func (m *Machine) applyBatch(h group.Host, e group.Entry) {
 }
 
 // Handle implements group.Machine.
-func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
+func (m *Machine) Handle(given group.Host, ref group.Ref, req call.Request) {
+	h := m.host.Of(given)
 	switch req := req.(type) {
 	case *call.Append:
 		m.append(h, ref, req)
@@ -234,7 +238,8 @@ func (m *Machine) Cancel(h group.Host, ref group.Ref) {
 }
 
 // LeaderStart implements group.Machine.
-func (m *Machine) LeaderStart(h group.Host) {
+func (m *Machine) LeaderStart(given group.Host) {
+	h := m.host.Of(given)
 	m.lead = newLeader()
 	from := m.st.clock.Time
 	if t, ok := h.Catalog().TopicByID(m.cfg.Topic); ok {
@@ -251,7 +256,8 @@ func (m *Machine) LeaderStart(h group.Host) {
 }
 
 // LeaderStop implements group.Machine.
-func (m *Machine) LeaderStop(h group.Host) {
+func (m *Machine) LeaderStop(given group.Host) {
+	h := m.host.Of(given)
 	l := m.lead
 	m.lead = nil
 	if l == nil {
@@ -277,7 +283,8 @@ func (m *Machine) LeaderStop(h group.Host) {
 }
 
 // CatalogChanged implements group.Machine.
-func (m *Machine) CatalogChanged(h group.Host) {
+func (m *Machine) CatalogChanged(given group.Host) {
+	h := m.host.Of(given)
 	if m.lead != nil && !m.configure(h) {
 		m.lead.tendAt = min(m.lead.tendAt, h.Now().Add(tendMin))
 		m.wake(h, m.lead.tendAt)
@@ -285,7 +292,8 @@ func (m *Machine) CatalogChanged(h group.Host) {
 }
 
 // Tick implements group.Machine.
-func (m *Machine) Tick(h group.Host) {
+func (m *Machine) Tick(given group.Host) {
+	h := m.host.Of(given)
 	m.wakeAt = model.Never
 	m.expireReaders(h)
 	if l := m.lead; l != nil {
@@ -298,7 +306,7 @@ func (m *Machine) Tick(h group.Host) {
 }
 
 // wake asks for a Tick at the moment unless an earlier one is on its way.
-func (m *Machine) wake(h group.Host, at model.Mono) {
+func (m *Machine) wake(h host.Group, at model.Mono) {
 	if at < m.wakeAt {
 		m.wakeAt = at
 		h.Wake(at)
@@ -306,7 +314,7 @@ func (m *Machine) wake(h group.Host, at model.Mono) {
 }
 
 // arm asks for the next Tick that anything here needs.
-func (m *Machine) arm(h group.Host) {
+func (m *Machine) arm(h host.Group) {
 	at := model.Never
 	if m.lead != nil {
 		at = m.lead.tendAt

@@ -2,15 +2,15 @@ package partition
 
 import (
 	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
 
 // proposeMerge keeps the segment list within Limits.MaxSegments.
-func (m *Machine) proposeMerge(h group.Host) {
+func (m *Machine) proposeMerge(h host.Group) {
 	if limit := m.cfg.Limits.MaxSegments; len(m.st.segments) > limit && compat.Active(h.Catalog()) >= compat.V2 {
-		group.Hit(h, probe.SegmentsMerged)
+		h.Probe(probe.SegmentsMerged)
 		m.propose(h, nobody, command{kind: cmdMerge, parts: uint32(limit / 8)})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/filter"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -82,7 +83,7 @@ func readBytes(req *call.Read) int {
 }
 
 // read takes a Read.
-func (m *Machine) read(h group.Host, ref group.Ref, req *call.Read, follower bool) {
+func (m *Machine) read(h host.Group, ref group.Ref, req *call.Read, follower bool) {
 	if req.Leader && m.lead == nil {
 		h.Reply(ref, nil, h.NotLeader())
 		return
@@ -105,7 +106,7 @@ func (m *Machine) read(h group.Host, ref group.Ref, req *call.Read, follower boo
 }
 
 // take makes room for a reader, or refuses it.
-func (m *Machine) take(h group.Host, r *reader) bool {
+func (m *Machine) take(h host.Group, r *reader) bool {
 	if len(m.readers) >= m.cfg.Limits.Waiting {
 		h.Reply(r.ref, nil, throttled(retrySoon, "too many reads are waiting for this partition"))
 		return false
@@ -117,7 +118,7 @@ func (m *Machine) take(h group.Host, r *reader) bool {
 // judge answers a read from the state as it is, or says what it waits for.
 // Whatever tells where the log ends is said only after a ReadIndex: a leader
 // that was deposed without noticing would tell an old end.
-func (m *Machine) judge(h group.Host, r *reader) {
+func (m *Machine) judge(h host.Group, r *reader) {
 	switch {
 	case r.offset < m.st.logStart():
 		m.tooOld(h, r)
@@ -126,7 +127,7 @@ func (m *Machine) judge(h group.Host, r *reader) {
 	case m.lead == nil && !r.follower:
 		m.finish(h, r, nil, h.NotLeader())
 	case (r.offset == m.st.next || m.lead == nil) && r.until > h.Now():
-		group.Hit(h, probe.ReadParked)
+		h.Probe(probe.ReadParked)
 		r.stage, r.fresh = stageParked, false
 		m.parked = append(m.parked, r)
 		m.wake(h, r.until)
@@ -142,13 +143,14 @@ func (m *Machine) judge(h group.Host, r *reader) {
 	}
 }
 
-func (m *Machine) index(h group.Host, r *reader) {
+func (m *Machine) index(h host.Group, r *reader) {
 	r.stage = stageIndexing
 	h.ReadIndex(r.ref)
 }
 
 // ReadIndexDone implements group.Machine.
-func (m *Machine) ReadIndexDone(h group.Host, ref group.Ref) {
+func (m *Machine) ReadIndexDone(given group.Host, ref group.Ref) {
+	h := m.host.Of(given)
 	r := m.readers[ref]
 	if r == nil || r.stage != stageIndexing || m.lead == nil {
 		return
@@ -167,7 +169,7 @@ func (m *Machine) ReadIndexDone(h group.Host, ref group.Ref) {
 }
 
 // serve answers a read of [logStart, next): from memory or from the segments.
-func (m *Machine) serve(h group.Host, r *reader) {
+func (m *Machine) serve(h host.Group, r *reader) {
 	if m.postpone(h, r) {
 		return
 	}
@@ -183,7 +185,7 @@ func (m *Machine) serve(h group.Host, r *reader) {
 		m.readEvicted(h, r, tier.AtOffset(r.offset))
 		return
 	}
-	group.Hit(h, probe.ReadStored)
+	h.Probe(probe.ReadStored)
 	m.lastRead++
 	r.stage, r.storeID = stageStored, m.lastRead
 	m.stored[r.storeID] = r
@@ -203,7 +205,8 @@ func (m *Machine) segmentBytes(r *reader) int {
 }
 
 // ReadDone implements group.Machine. The log start may have moved meanwhile.
-func (m *Machine) ReadDone(h group.Host, id uint64, data []byte, err *model.Error) {
+func (m *Machine) ReadDone(given group.Host, id uint64, data []byte, err *model.Error) {
+	h := m.host.Of(given)
 	r := m.stored[id]
 	if r == nil {
 		return
@@ -215,13 +218,13 @@ func (m *Machine) ReadDone(h group.Host, id uint64, data []byte, err *model.Erro
 }
 
 // readDone takes batches from either tier.
-func (m *Machine) readDone(h group.Host, r *reader, data []byte, err *model.Error) {
+func (m *Machine) readDone(h host.Group, r *reader, data []byte, err *model.Error) {
 	if r.locate != nil {
 		m.placed(h, r, data, err)
 		return
 	}
 	if r.offset < m.st.logStart() {
-		group.Hit(h, probe.ReadOvertaken)
+		h.Probe(probe.ReadOvertaken)
 		m.tooOld(h, r)
 		return
 	}
@@ -238,7 +241,7 @@ func (m *Machine) readDone(h group.Host, r *reader, data []byte, err *model.Erro
 }
 
 // give answers with what was read. If that is all there is, it tells where the log ends.
-func (m *Machine) give(h group.Host, r *reader, run []byte, next model.Offset) {
+func (m *Machine) give(h host.Group, r *reader, run []byte, next model.Offset) {
 	if r.bounds && !r.fresh && next == m.st.next && m.lead != nil {
 		m.index(h, r)
 		return
@@ -282,7 +285,7 @@ func (m *Machine) result(run []byte, next model.Offset) *call.ReadResult {
 	return res
 }
 
-func (m *Machine) tooOld(h group.Host, r *reader) {
+func (m *Machine) tooOld(h host.Group, r *reader) {
 	if m.lead == nil {
 		m.finish(h, r, nil, h.NotLeader())
 		return
@@ -298,7 +301,7 @@ func (m *Machine) outOfRange(reason model.Reason, format string, o model.Offset)
 }
 
 // wakeParked judges again everyone who waited for the high watermark to move.
-func (m *Machine) wakeParked(h group.Host) {
+func (m *Machine) wakeParked(h host.Group) {
 	list := m.parked
 	if len(list) == 0 {
 		return
@@ -311,7 +314,7 @@ func (m *Machine) wakeParked(h group.Host) {
 }
 
 // expireReaders ends long-polls whose time is up.
-func (m *Machine) expireReaders(h group.Host) {
+func (m *Machine) expireReaders(h host.Group) {
 	now := h.Now()
 	for _, r := range slices.Clone(m.parked) {
 		if r.until <= now {
@@ -322,7 +325,7 @@ func (m *Machine) expireReaders(h group.Host) {
 }
 
 // finish answers a reader and forgets it.
-func (m *Machine) finish(h group.Host, r *reader, resp call.Response, err *model.Error) {
+func (m *Machine) finish(h host.Group, r *reader, resp call.Response, err *model.Error) {
 	m.forget(r)
 	m.countRead(resp)
 	h.Reply(r.ref, resp, err)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -26,7 +27,7 @@ const (
 // configure proposes the topic's settings when the map has newer ones than the
 // log. A map older than the one they were taken from has no say. False: raft
 // did not take the proposal; try again.
-func (m *Machine) configure(h group.Host) bool {
+func (m *Machine) configure(h host.Group) bool {
 	l := m.lead
 	c := h.Catalog()
 	t, ok := c.TopicByID(m.cfg.Topic)
@@ -45,7 +46,8 @@ func (m *Machine) configure(h group.Host) bool {
 }
 
 // RecordClock proposes an entry that changes nothing but the log's time, if that is needed.
-func (m *Machine) RecordClock(h group.Host) {
+func (m *Machine) RecordClock(given group.Host) {
+	h := m.host.Of(given)
 	if l := m.lead; l != nil && l.source.NeedsEntry(h, &l.clock) {
 		m.propose(h, nobody, command{kind: cmdTrim})
 	}
@@ -53,7 +55,7 @@ func (m *Machine) RecordClock(h group.Host) {
 
 // tend proposes what time and size ask for: settings, a roll, a trim, an
 // expiry. While the wall clock cannot be trusted nothing grows old.
-func (m *Machine) tend(h group.Host) {
+func (m *Machine) tend(h host.Group) {
 	l := m.lead
 	if !m.configure(h) || l.broken {
 		l.tendAt = h.Now().Add(tendMin)
@@ -69,7 +71,7 @@ func (m *Machine) tend(h group.Host) {
 	now := l.clock
 	now.Move(l.source.Stamp(h, &l.clock))
 	if l.activeBytes > 0 && l.activeFirst <= minus(now.Time, m.rollAge()) {
-		group.Hit(h, probe.SegmentRolledByAge)
+		h.Probe(probe.SegmentRolledByAge)
 		m.proposeRoll(h)
 	}
 	m.proposeTrim(h, now.Aged)
@@ -85,7 +87,7 @@ func (m *Machine) tend(h group.Host) {
 // forgetSome proposes to forget the tenth of the producers that have been silent for
 // longest, if that is long enough for none of their batches to be tried again. Many
 // that send a message each and end would otherwise shut out all that come after them.
-func (m *Machine) forgetSome(h group.Host) bool {
+func (m *Machine) forgetSome(h host.Group) bool {
 	l := m.lead
 	if l.expiring || !h.WallTrusted() {
 		return l.expiring
@@ -104,14 +106,14 @@ func (m *Machine) forgetSome(h group.Host) bool {
 	return true
 }
 
-func (m *Machine) proposeTrim(h group.Host, aged model.Wall) {
+func (m *Machine) proposeTrim(h host.Group, aged model.Wall) {
 	if bound := m.st.trimBound(aged); bound > m.st.logStart() && !m.lead.trimming {
-		group.Hit(h, probe.Trimmed)
+		h.Probe(probe.Trimmed)
 		m.lead.trimming = m.propose(h, nobody, command{kind: cmdTrim, offset: bound}) != nil
 	}
 }
 
-func (m *Machine) proposeRoll(h group.Host) {
+func (m *Machine) proposeRoll(h host.Group) {
 	l := m.lead
 	if m.propose(h, nobody, command{kind: cmdRoll, offset: l.next}) != nil {
 		l.activeBytes = 0
@@ -137,7 +139,7 @@ func (m *Machine) rollAge() time.Duration {
 }
 
 // due is when tend is worth calling next: Never while nothing can grow old.
-func (m *Machine) due(h group.Host) model.Mono {
+func (m *Machine) due(h host.Group) model.Mono {
 	l := m.lead
 	now := l.clock
 	now.Move(l.source.Stamp(h, &l.clock))

@@ -4,7 +4,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/filter"
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -19,21 +19,21 @@ const (
 
 // postpone reports whether the read has to wait because the step has used its budget or
 // too much data waits for filtering. The read then starts over in a later step.
-func (m *Machine) postpone(h group.Host, r *reader) bool {
-	if !work.Exhausted(h) && (r.filter == nil || !work.Backlogged(h, work.Flow{Topic: m.cfg.Topic})) {
+func (m *Machine) postpone(h host.Group, r *reader) bool {
+	if !h.Exhausted() && (r.filter == nil || !h.Backlogged(work.Flow{Topic: m.cfg.Topic})) {
 		return false
 	}
 	m.submit(h, r, &work.Job{Done: func() { m.judge(h, r) }})
 	return true
 }
 
-func (m *Machine) submit(h group.Host, r *reader, j *work.Job) {
+func (m *Machine) submit(h host.Group, r *reader, j *work.Job) {
 	j.Flow, j.Canceled = work.Flow{Topic: m.cfg.Topic}, func() bool { return m.readers[r.ref] != r }
-	work.Submit(h, j)
+	h.Submit(j)
 }
 
 // sift answers a read with what its filter wants. The filter runs outside the step.
-func (m *Machine) sift(h group.Host, r *reader, res *call.ReadResult) {
+func (m *Machine) sift(h host.Group, r *reader, res *call.ReadResult) {
 	if m.postpone(h, r) {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -35,17 +36,10 @@ type upload struct {
 	verified bool
 }
 
-// serviceOf returns the node's access to the object store, or nil.
-func serviceOf(h group.Host) *tier.Service {
-	if t, ok := h.(interface{ Tier() *tier.Service }); ok {
-		return t.Tier()
-	}
-	return nil
-}
-
 // MaintainTier starts the uploads and proposes the tiering command that are due. The shard calls it periodically.
-func (m *Machine) MaintainTier(h group.Host) {
-	l, s := m.lead, serviceOf(h)
+func (m *Machine) MaintainTier(given group.Host) {
+	h := m.host.Of(given)
+	l, s := m.lead, h.Tier()
 	if l == nil || s == nil {
 		return
 	}
@@ -70,7 +64,7 @@ func (m *Machine) MaintainTier(h group.Host) {
 }
 
 // tierSettled follows the application of a command of this leader.
-func (m *Machine) tierSettled(h group.Host, kind commandKind) {
+func (m *Machine) tierSettled(h host.Group, kind commandKind) {
 	switch kind {
 	case cmdRoll:
 		m.proposeMerge(h)
@@ -84,7 +78,7 @@ func (m *Machine) tierSettled(h group.Host, kind commandKind) {
 }
 
 // nextTierCommand returns the most urgent command, or one of kind 0.
-func (m *Machine) nextTierCommand(h group.Host, s *tier.Service) command {
+func (m *Machine) nextTierCommand(h host.Group, s *tier.Service) command {
 	l := m.lead
 	now := l.clock
 	if !m.st.remote.Empty() {
@@ -155,7 +149,7 @@ func (w *tierWork) uploadAt(base model.Offset) *upload {
 	return nil
 }
 
-func (m *Machine) startUploads(h group.Host, s *tier.Service) {
+func (m *Machine) startUploads(h host.Group, s *tier.Service) {
 	l, at, segments := m.lead, m.st.tieredEnd(), m.st.segments
 	l.tier.uploads = slices.DeleteFunc(l.tier.uploads, func(u *upload) bool { return u.ref.Base < at })
 	for n := 0; n < uploadsAhead && at < m.st.active().Base; n++ {
@@ -179,7 +173,7 @@ func (m *Machine) startUploads(h group.Host, s *tier.Service) {
 	}
 }
 
-func (m *Machine) startPage(h group.Host, s *tier.Service) {
+func (m *Machine) startPage(h host.Group, s *tier.Service) {
 	l, u := m.lead, &m.lead.tier.page
 	if u.verified || !u.Due(s) {
 		return
@@ -197,8 +191,8 @@ func (m *Machine) startPage(h group.Host, s *tier.Service) {
 	})
 }
 
-func (m *Machine) uploaded(h group.Host, u *upload, ref tier.Ref, err error) {
-	u.Finish(serviceOf(h), m.cfg.Group, err)
+func (m *Machine) uploaded(h host.Group, u *upload, ref tier.Ref, err error) {
+	u.Finish(h.Tier(), m.cfg.Group, err)
 	var local *tier.LocalError
 	switch {
 	case err == nil:

@@ -1,15 +1,15 @@
 package partition
 
 import (
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
 
 // readEvicted serves a Read or Locate from the object store.
-func (m *Machine) readEvicted(h group.Host, r *reader, from tier.Position) {
-	s := serviceOf(h)
+func (m *Machine) readEvicted(h host.Group, r *reader, from tier.Position) {
+	s := h.Tier()
 	if s == nil {
 		m.evictedFailed(h, r, tier.Unavailable(tier.ErrNotConfigured))
 		return
@@ -19,7 +19,7 @@ func (m *Machine) readEvicted(h group.Host, r *reader, from tier.Position) {
 		m.finish(h, r, nil, r.lost)
 		return
 	}
-	group.Hit(h, probe.ReadEvicted)
+	h.Probe(probe.ReadEvicted)
 	r.lost, r.logStart = nil, m.st.logStart()
 	q := tier.Query{Group: m.cfg.Group, Log: &m.st.remote, From: from, MaxBytes: r.maxBytes}
 	if r.locate == nil {
@@ -36,11 +36,11 @@ func (m *Machine) readEvicted(h group.Host, r *reader, from tier.Position) {
 	})
 }
 
-func (m *Machine) evictedFailed(h group.Host, r *reader, err *model.Error) {
+func (m *Machine) evictedFailed(h host.Group, r *reader, err *model.Error) {
 	switch {
 	case r.locate != nil && r.locate.Where.Kind != model.StartTime:
 		// A lag query needs the store only for the age of a message, and an estimate will do.
-		group.Hit(h, probe.AgeEstimated)
+		h.Probe(probe.AgeEstimated)
 		offset := max(r.offset, m.st.logStart())
 		at, _ := m.timeOf(offset)
 		m.located(h, r, offset, at)
@@ -57,7 +57,7 @@ func (m *Machine) evictedFailed(h group.Host, r *reader, err *model.Error) {
 }
 
 // placeEvictedTime starts a Locate by time whose answer may be evicted, and reports whether it did.
-func (m *Machine) placeEvictedTime(h group.Host, r *reader) bool {
+func (m *Machine) placeEvictedTime(h host.Group, r *reader) bool {
 	from := tier.Position{Offset: m.st.logStart(), Time: r.locate.Where.Time}
 	switch {
 	case m.st.evictedBytes == 0 || from.Time > m.st.evictedTime:
@@ -65,7 +65,7 @@ func (m *Machine) placeEvictedTime(h group.Host, r *reader) bool {
 	case from.Time <= m.st.remote.StartTime:
 		m.located(h, r, from.Offset, m.st.remote.StartTime)
 	default:
-		group.Hit(h, probe.SeekEvicted)
+		h.Probe(probe.SeekEvicted)
 		m.readEvicted(h, r, from)
 	}
 	return true
@@ -73,7 +73,7 @@ func (m *Machine) placeEvictedTime(h group.Host, r *reader) bool {
 
 // retryEvicted restarts a local read if its messages were evicted meanwhile, and reports whether it
 // did. Without their files a search by time returns a later batch instead of an error.
-func (m *Machine) retryEvicted(h group.Host, r *reader) bool {
+func (m *Machine) retryEvicted(h host.Group, r *reader) bool {
 	evicted := m.st.logStart() <= r.offset && r.offset < m.st.localStart()
 	if r.locate != nil && r.locate.Where.Kind == model.StartTime {
 		evicted = m.st.evictedBytes > 0 && r.locate.Where.Time <= m.st.evictedTime

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -53,29 +53,29 @@ func (s *state) tieredEnd() model.Offset {
 // totalBytes counts each batch once, even if both tiers have it.
 func (s *state) totalBytes() uint64 { return s.evictedBytes + s.bytes }
 
-func (m *Machine) applyTier(h group.Host, c *command) {
+func (m *Machine) applyTier(h host.Group, c *command) {
 	s := &m.st
 	switch c.kind {
 	case cmdTiered:
 		if c.ref.Base == s.tieredEnd() && c.ref.End <= s.active().Base {
-			group.Hit(h, probe.ObjectAdded)
+			h.Probe(probe.ObjectAdded)
 			s.remote.Append(c.ref)
 		}
 	case cmdEvict:
 		i := slices.IndexFunc(s.segments, func(g Segment) bool { return g.Base == c.offset })
 		if i > 0 && c.offset <= s.tieredEnd() {
-			group.Hit(h, probe.SegmentEvicted)
+			h.Probe(probe.SegmentEvicted)
 			s.evictedTime = s.segments[i-1].LastTime
 			s.evictedBytes += s.dropSegments(i)
 			m.hot.dropBelow(c.offset)
 			h.SegmentDrop(c.offset)
 		}
 	case cmdPage:
-		group.Hit(h, probe.ObjectsPaged)
+		h.Probe(probe.ObjectsPaged)
 		s.remote.Replace(c.ref)
 	case cmdTrimEvicted:
 		if s.mayCut(c.cut, s.clock.Aged) {
-			group.Hit(h, probe.EvictedTrimmed)
+			h.Probe(probe.EvictedTrimmed)
 			if s.evictedBytes -= c.cut.Bytes; s.evictedBytes == 0 {
 				s.evictedTime = 0
 			}

@@ -13,7 +13,7 @@ import (
 func TestEvictionDuringALocalReadRedirectsIt(t *testing.T) {
 	h, m := lead(t, Limits{HotBytes: 1})
 	fill(t, h, 3, time.Second)
-	m.proposeRoll(h)
+	m.proposeRoll(m.host.Of(h))
 	fill(t, h, 3, time.Second)
 	g := m.Segments()[0]
 	seek := h.Call(&call.Locate{Where: model.Start{Kind: model.StartTime, Time: g.LastTime}})
@@ -21,9 +21,9 @@ func TestEvictionDuringALocalReadRedirectsIt(t *testing.T) {
 	if h.FinishIndexes(); len(h.Reads) != 2 {
 		t.Fatalf("%d local reads are in progress", len(h.Reads))
 	}
-	m.propose(h, nobody, command{kind: cmdTiered,
+	m.propose(m.host.Of(h), nobody, command{kind: cmdTiered,
 		ref: tier.Ref{End: 3, FirstTime: g.FirstTime, LastTime: g.LastTime, Bytes: g.Bytes}})
-	m.propose(h, nobody, command{kind: cmdEvict, offset: 3})
+	m.propose(m.host.Of(h), nobody, command{kind: cmdEvict, offset: 3})
 	h.Commit(-1)
 	h.FinishReads()
 	wantErr(t, answered(t, h, seek).Err, model.Unavailable, model.ReasonObjectStore)

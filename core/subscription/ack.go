@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // serveAck judges each partition as far as the leader's memory goes; the fence
 // is judged by apply. What apply has to see goes into the next Ack entry.
-func (m *Machine) serveAck(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.AckCursors) {
+func (m *Machine) serveAck(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.AckCursors) {
 	if len(req.UpTo)+len(req.Offsets) == 0 {
 		m.finish(h, w, nil, model.Invalid("up_to", "must name at least one partition to acknowledge"))
 		return
@@ -90,7 +90,7 @@ func endsOf(list []call.PartitionOffset) map[model.Partition]model.Offset {
 }
 
 // flushAcks proposes all acks that wait, as one entry, unless one is under way.
-func (m *Machine) flushAcks(h group.Host) {
+func (m *Machine) flushAcks(h host.Group) {
 	l := m.lead
 	if l.acking || len(l.acks) == 0 {
 		return
@@ -105,7 +105,7 @@ func (m *Machine) flushAcks(h group.Host) {
 	l.acking = m.proposeFor(h, c, waits...)
 }
 
-func (m *Machine) ackApplied(h group.Host, p *proposal, c *ackCommand, out outcome) {
+func (m *Machine) ackApplied(h host.Group, p *proposal, c *ackCommand, out outcome) {
 	m.lead.acking = false
 	for i, w := range p.waits {
 		for j, place := range w.places {
@@ -128,7 +128,7 @@ func (m *Machine) ackApplied(h group.Host, p *proposal, c *ackCommand, out outco
 const maxDelay = time.Hour
 
 // serveNack gives messages back.
-func (m *Machine) serveNack(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.NackCursors) {
+func (m *Machine) serveNack(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.NackCursors) {
 	switch {
 	case len(req.Offsets) == 0:
 		m.finish(h, w, nil, model.Invalid("offsets", "must name at least one message to nack"))
@@ -142,7 +142,7 @@ func (m *Machine) serveNack(h group.Host, w *wait, st *subscription, ls *leadSub
 }
 
 // serveExtend renews a session and sets the deadlines of leases.
-func (m *Machine) serveExtend(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.ExtendLeases) {
+func (m *Machine) serveExtend(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.ExtendLeases) {
 	if req.Extension != 0 && (req.Extension < minAckDeadline || req.Extension > maxAckDeadline) {
 		m.finish(h, w, nil, model.Invalid("extension", "is %v; use %v to %v", req.Extension, minAckDeadline, maxAckDeadline))
 		return

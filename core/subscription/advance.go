@@ -3,7 +3,7 @@ package subscription
 import (
 	"slices"
 
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -11,7 +11,7 @@ import (
 func encode(e *entry) []byte { return wire.Encode(e) }
 
 // applied follows the application of a command proposed in this leadership.
-func (m *Machine) applied(h group.Host, p *proposal, out outcome) {
+func (m *Machine) applied(h host.Group, p *proposal, out outcome) {
 	switch c := p.command.(type) {
 	case *ackCommand:
 		m.ackApplied(h, p, c, out)
@@ -64,7 +64,7 @@ func (m *Machine) applied(h group.Host, p *proposal, out outcome) {
 	}
 }
 
-func (m *Machine) structuralApplied(h group.Host, id model.SubscriptionID) {
+func (m *Machine) structuralApplied(h host.Group, id model.SubscriptionID) {
 	ls := m.lead.subscription(id)
 	ls.busy = 0
 	if st := m.state.subscriptions[id]; st != nil {
@@ -78,7 +78,7 @@ func (m *Machine) structuralApplied(h group.Host, id model.SubscriptionID) {
 
 // settle proposes what is due, serves the parked requests again, and proposes
 // what they asked for.
-func (m *Machine) settle(h group.Host, id model.SubscriptionID) {
+func (m *Machine) settle(h host.Group, id model.SubscriptionID) {
 	m.advance(h, id)
 	ls := m.lead.subscriptions[id]
 	if ls == nil || len(ls.parked) == 0 {
@@ -101,7 +101,7 @@ func (m *Machine) settle(h group.Host, id model.SubscriptionID) {
 
 // advance proposes the structural command a subscription needs most, unless one
 // is under way.
-func (m *Machine) advance(h group.Host, id model.SubscriptionID) {
+func (m *Machine) advance(h host.Group, id model.SubscriptionID) {
 	ls := m.lead.subscriptions[id]
 	if ls == nil {
 		return
@@ -129,7 +129,7 @@ func (m *Machine) advance(h group.Host, id model.SubscriptionID) {
 	m.noteDeadline(h, id)
 }
 
-func (m *Machine) structural(h group.Host, id model.SubscriptionID, ls *leadSubscription) command {
+func (m *Machine) structural(h host.Group, id model.SubscriptionID, ls *leadSubscription) command {
 	st := m.state.subscriptions[id]
 	def, known := h.Catalog().SubscriptionByID(id)
 	switch {
@@ -164,7 +164,7 @@ func (m *Machine) structural(h group.Host, id model.SubscriptionID, ls *leadSubs
 	return nil
 }
 
-func initFrom(h group.Host, def *model.Subscription) command {
+func initFrom(h host.Group, def *model.Subscription) command {
 	c := &initCommand{id: def.ID, ref: def.Ref(), topic: def.Topic, mode: def.Settings.Mode,
 		keyed: def.Settings.KeyOrdered, born: h.Catalog().Version(), changed: def.Changed,
 		cursors: make([]model.Offset, partitionsOf(h, def))}
@@ -173,7 +173,7 @@ func initFrom(h group.Host, def *model.Subscription) command {
 }
 
 // leavesDue lists the sessions whose end is asked for or whose time is up.
-func (m *Machine) leavesDue(h group.Host, st *subscription, ls *leadSubscription) (due []leaving) {
+func (m *Machine) leavesDue(h host.Group, st *subscription, ls *leadSubscription) (due []leaving) {
 	timeout := m.terms(h, st.id).session
 	for _, mb := range st.members {
 		s, l := ls.sessions[mb.id], leaving{mb.id, mb.joined}

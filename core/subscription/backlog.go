@@ -1,7 +1,7 @@
 package subscription
 
 import (
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -49,7 +49,7 @@ func (b *backlog) room(session uint64, t *terms) uint64 {
 }
 
 // backlog returns the current summary of a shared subscription.
-func (d *sharedDelivery) backlog(h group.Host, t *terms) *backlog {
+func (d *sharedDelivery) backlog(h host.Group, t *terms) *backlog {
 	now := h.Now()
 	if b := d.summary; b != nil && b.applied == d.m.lead.applied && b.attempts == t.attempts && now < b.expires {
 		return b
@@ -182,7 +182,7 @@ func (b *backlog) isolates(session uint64) bool {
 	return mb.isolated || mb.leased > 0 && len(b.suspects) > 0
 }
 
-func (d *sharedDelivery) memberStatus(h group.Host, mb *member) memberStatus {
+func (d *sharedDelivery) memberStatus(h host.Group, mb *member) memberStatus {
 	t := d.m.terms(h, d.st.id)
 	b := d.backlog(h, &t)
 	return memberStatus{leased: b.member(mb.joined).leased, isolated: b.isolates(mb.joined)}

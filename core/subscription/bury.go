@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/deadletter"
 )
@@ -59,7 +60,7 @@ type asked struct {
 }
 
 // bury takes every partition's dead letters one step further.
-func (m *Machine) bury(h group.Host, st *subscription, ls *leadSubscription) {
+func (m *Machine) bury(h host.Group, st *subscription, ls *leadSubscription) {
 	t, room := m.terms(h, st.id), letterRoom{}
 	for i := range st.partitions {
 		p, part := model.Partition(i), &st.partitions[i]
@@ -136,7 +137,7 @@ func (ls *leadSubscription) lettersUnderWay() (n int) {
 
 // publishLetter sends the copy. Only a catalog at least as new as the one that
 // named the topic may say that it is gone.
-func (m *Machine) publishLetter(h group.Host, st *subscription, p model.Partition, b *burial) {
+func (m *Machine) publishLetter(h host.Group, st *subscription, p model.Partition, b *burial) {
 	mv := st.partitions[p].letters.move
 	topic, ok := h.Catalog().TopicByID(mv.topic)
 	switch {
@@ -152,7 +153,7 @@ func (m *Machine) publishLetter(h group.Host, st *subscription, p model.Partitio
 }
 
 // openLetter gets the producer, then the message.
-func (m *Machine) openLetter(h group.Host, st *subscription, p model.Partition, b *burial, offset model.Offset) {
+func (m *Machine) openLetter(h host.Group, st *subscription, p model.Partition, b *burial, offset model.Offset) {
 	source, ok := h.Catalog().TopicByID(st.topic)
 	if _, to := m.letterTopic(h, st); !ok || !to || int(p) >= len(source.Partitions) {
 		b.retryAt = h.Now().Add(buryRetry)
@@ -166,7 +167,7 @@ func (m *Machine) openLetter(h group.Host, st *subscription, p model.Partition, 
 	m.ask(h, st.id, p, b, source.Partitions[p], &call.Read{Offset: offset, MaxBytes: 1})
 }
 
-func (m *Machine) letterTopic(h group.Host, st *subscription) (*model.Topic, bool) {
+func (m *Machine) letterTopic(h host.Group, st *subscription) (*model.Topic, bool) {
 	def, ok := h.Catalog().SubscriptionByID(st.id)
 	if !ok {
 		return nil, false
@@ -175,7 +176,7 @@ func (m *Machine) letterTopic(h group.Host, st *subscription) (*model.Topic, boo
 	return t, ok && len(t.Partitions) > 0
 }
 
-func (m *Machine) ask(h group.Host, id model.SubscriptionID, p model.Partition, b *burial,
+func (m *Machine) ask(h host.Group, id model.SubscriptionID, p model.Partition, b *burial,
 	g model.GroupID, req call.Request) {
 	m.lastAsk++
 	b.ask = m.lastAsk
@@ -184,7 +185,8 @@ func (m *Machine) ask(h group.Host, id model.SubscriptionID, p model.Partition, 
 }
 
 // AskDone implements group.Asker.
-func (m *Machine) AskDone(h group.Host, ask uint64, resp call.Response, err *model.Error) {
+func (m *Machine) AskDone(given group.Host, ask uint64, resp call.Response, err *model.Error) {
+	h := m.host.Of(given)
 	if m.lead == nil {
 		return
 	}
@@ -229,7 +231,7 @@ func (m *Machine) AskDone(h group.Host, ask uint64, resp call.Response, err *mod
 }
 
 // beginLetter makes the copy of a message that was read and replicates its move.
-func (m *Machine) beginLetter(h group.Host, st *subscription, p model.Partition, b *burial,
+func (m *Machine) beginLetter(h host.Group, st *subscription, p model.Partition, b *burial,
 	res *extracted) *model.Error {
 	part, t := &st.partitions[p], m.terms(h, st.id)
 	offset, condemned := part.condemned(&t)
@@ -264,7 +266,7 @@ func (m *Machine) beginLetter(h group.Host, st *subscription, p model.Partition,
 	return nil
 }
 
-func letterAttributes(h group.Host, st *subscription, p model.Partition, res *extracted, attempts uint32,
+func letterAttributes(h host.Group, st *subscription, p model.Partition, res *extracted, attempts uint32,
 	t *terms) []batch.Attribute {
 	ref, topic, offset, own := st.ref, "", res.offset, res.message.Attributes
 	if source, ok := h.Catalog().TopicByID(st.topic); ok {
@@ -293,7 +295,7 @@ func letterAttributes(h group.Host, st *subscription, p model.Partition, res *ex
 }
 
 // endLetter replicates the end of a move.
-func (m *Machine) endLetter(h group.Host, st *subscription, p model.Partition, b *burial, lost bool) {
+func (m *Machine) endLetter(h host.Group, st *subscription, p model.Partition, b *burial, lost bool) {
 	mv := st.partitions[p].letters.move
 	b.busy = m.propose(h, &letteredCommand{id: st.id, source: p, topic: mv.topic, target: mv.partition,
 		sequence: mv.sequence, lost: lost})
@@ -303,7 +305,7 @@ func (m *Machine) endLetter(h group.Host, st *subscription, p model.Partition, b
 }
 
 // letterApplied goes on after a move's beginning or end.
-func (m *Machine) letterApplied(h group.Host, id model.SubscriptionID, p model.Partition) {
+func (m *Machine) letterApplied(h host.Group, id model.SubscriptionID, p model.Partition) {
 	if ls := m.lead.subscriptions[id]; ls != nil {
 		if b := ls.burials[p]; b != nil {
 			b.busy = false

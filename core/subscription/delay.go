@@ -7,7 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -126,14 +126,14 @@ func (v *extendCommand) apply(s *state) outcome {
 func (p *partition) extended() bool { return p.extension.fence == p.fence && p.extension.to > p.cursor }
 
 // nackTerms returns the subscription's terms with a nack's own delay as the backoff.
-func (m *Machine) nackTerms(h group.Host, id model.SubscriptionID, delay time.Duration) terms {
+func (m *Machine) nackTerms(h host.Group, id model.SubscriptionID, delay time.Duration) terms {
 	t := m.terms(h, id)
 	t.minBackoff, t.maxBackoff = cmp.Or(delay, t.minBackoff), cmp.Or(delay, t.maxBackoff)
 	return t
 }
 
 // proposeNack proposes a nack, with its delay if the cluster version allows that.
-func (m *Machine) proposeNack(h group.Host, w *wait, nack command, delay time.Duration) {
+func (m *Machine) proposeNack(h host.Group, w *wait, nack command, delay time.Duration) {
 	if compat.Active(h.Catalog()) >= compat.V2 {
 		t := m.nackTerms(h, w.id, delay)
 		nack = &nackCommand{nack, t.minBackoff, t.maxBackoff}
@@ -142,7 +142,7 @@ func (m *Machine) proposeNack(h group.Host, w *wait, nack command, delay time.Du
 }
 
 // startDelays starts the leader's timers for a nack that was just applied.
-func (m *Machine) startDelays(h group.Host, id model.SubscriptionID, nack command, out *outcome, delay time.Duration) {
+func (m *Machine) startDelays(h host.Group, id model.SubscriptionID, nack command, out *outcome, delay time.Duration) {
 	t := m.nackTerms(h, id, delay)
 	for _, f := range m.state.counted(nack, out) {
 		f.until = h.Now().Add(t.backoff(f.attempts))
@@ -151,7 +151,7 @@ func (m *Machine) startDelays(h group.Host, id model.SubscriptionID, nack comman
 
 // finishExtend answers a request that extended the leases in c. It writes an entry only if
 // the extension exceeds the ack deadline or replaces one that did.
-func (m *Machine) finishExtend(h group.Host, w *wait, st *subscription, c *extendCommand, resp *call.Acked) {
+func (m *Machine) finishExtend(h host.Group, w *wait, st *subscription, c *extendCommand, resp *call.Acked) {
 	if c.by <= m.terms(h, st.id).ack {
 		c.by = 0
 		c.items = slices.DeleteFunc(c.items, func(item returned) bool {
@@ -173,19 +173,19 @@ func (m *Machine) finishExtend(h group.Host, w *wait, st *subscription, c *exten
 }
 
 // untilAge converts a time of the age clock to this leader's monotonic clock.
-func (m *Machine) untilAge(h group.Host, at model.Wall) model.Mono {
+func (m *Machine) untilAge(h host.Group, at model.Wall) model.Mono {
 	return max(1, h.Now().Add(max(0, time.Duration(at-m.age(h)))))
 }
 
 // age returns the age clock of an entry that is proposed now.
-func (m *Machine) age(h group.Host) model.Wall {
+func (m *Machine) age(h host.Group) model.Wall {
 	clock := m.lead.clock
 	clock.Move(m.lead.source.Stamp(h, &clock))
 	return clock.Aged
 }
 
 // resumeDelays replaces the notes of an earlier leadership with the recorded delays.
-func (m *Machine) resumeDelays(h group.Host, st *subscription) {
+func (m *Machine) resumeDelays(h host.Group, st *subscription) {
 	for p := range st.partitions {
 		part := &st.partitions[p]
 		for i := range part.failed {

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -16,36 +16,36 @@ import (
 // this takes. The Machine handles sessions, waiting requests, proposals and dead letters.
 type delivery interface {
 	// resume takes over from an earlier leader.
-	resume(h group.Host, t *terms)
+	resume(h host.Group, t *terms)
 	// check runs before any request is served, and rejects those that the mode does not support.
-	check(h group.Host, req call.Request) *model.Error
+	check(h host.Group, req call.Request) *model.Error
 
 	// grant returns what a member may read. With neither result, the request waits for the
 	// structural command in progress.
-	grant(h group.Host, w *wait, req *call.Grant, t *terms) (*call.Granted, *model.Error)
+	grant(h host.Group, w *wait, req *call.Grant, t *terms) (*call.Granted, *model.Error)
 	// hasUngranted reports whether a member may read below a granted offset or in another partition.
-	hasUngranted(h group.Host, mb *member, granted grantedFrom, t *terms) bool
+	hasUngranted(h host.Group, mb *member, granted grantedFrom, t *terms) bool
 	// deliver starts to record a delivery. If it asks for a ReadIndex or proposes a skip,
 	// finishDeliver follows.
-	deliver(h group.Host, w *wait, req *call.Deliver)
-	finishDeliver(h group.Host, w *wait, req *call.Deliver)
+	deliver(h host.Group, w *wait, req *call.Deliver)
+	finishDeliver(h host.Group, w *wait, req *call.Deliver)
 	// skipped follows an entry that moved cursors up to the start of the log.
 	skipped(ranges []call.Range)
 	// checkDelivered rejects an ack of undelivered messages, unless Apply does that.
 	checkDelivered(w want, ends map[model.Partition]model.Offset) *model.Error
-	nack(h group.Host, w *wait, req *call.NackCursors)
+	nack(h host.Group, w *wait, req *call.NackCursors)
 	// extend sets the time left for leases to t.ack.
-	extend(h group.Host, w *wait, req *call.ExtendLeases, t *terms)
+	extend(h host.Group, w *wait, req *call.ExtendLeases, t *terms)
 
 	// deadline returns when expire or assign next has work.
 	deadline(t *terms) model.Mono
 	// expire proposes the end of the leases that are due.
-	expire(h group.Host)
+	expire(h host.Group)
 	// nextChance returns when the passing of time may next give a waiting pull messages.
-	nextChance(h group.Host) model.Mono
+	nextChance(h host.Group) model.Mono
 
 	// assign returns the partitions that get a new owner now.
-	assign(h group.Host) []change
+	assign(h host.Group) []change
 	// awaitsAcks reports whether an ack may allow an assignment.
 	awaitsAcks() bool
 	// endSessions returns the attempts to count when sessions end, beyond those that Apply finds.
@@ -55,7 +55,7 @@ type delivery interface {
 	// processChanged reports that another process pulls under a member's name.
 	processChanged(id model.MemberID)
 
-	memberStatus(h group.Host, mb *member) memberStatus
+	memberStatus(h host.Group, mb *member) memberStatus
 	partitionStatus(p model.Partition, limited memberLimits, t *terms) partitionStatus
 	audit(a *audit.Report)
 }
@@ -132,7 +132,7 @@ type terms struct {
 // its replica of meta begins again: what was known then holds on, for defaults have no limits.
 // Where nothing was, as with who begins to lead there, members have the longest times that
 // could be theirs.
-func (m *Machine) terms(h group.Host, id model.SubscriptionID) terms {
+func (m *Machine) terms(h host.Group, id model.SubscriptionID) terms {
 	ls := m.lead.subscription(id)
 	if def, ok := h.Catalog().SubscriptionByID(id); ok {
 		ls.settings, ls.known = def.Settings, true

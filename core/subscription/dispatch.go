@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -127,7 +127,7 @@ func (d *sharedDelivery) audit(a *audit.Report) {
 	}
 }
 
-func (d *sharedDelivery) nextChance(h group.Host) model.Mono {
+func (d *sharedDelivery) nextChance(h host.Group) model.Mono {
 	t := d.m.terms(h, d.st.id)
 	at := d.backlog(h, &t).expires
 	for _, r := range d.reservations {
@@ -138,7 +138,7 @@ func (d *sharedDelivery) nextChance(h group.Host) model.Mono {
 	return at
 }
 
-func (d *sharedDelivery) hasUngranted(h group.Host, mb *member, granted grantedFrom, t *terms) bool {
+func (d *sharedDelivery) hasUngranted(h host.Group, mb *member, granted grantedFrom, t *terms) bool {
 	b := d.backlog(h, t)
 	for p := range d.st.partitions {
 		part, pb := &d.st.partitions[p], &b.partitions[p]

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -92,21 +93,22 @@ func (v *expireCommand) apply(s *state) outcome {
 }
 
 // RecordClock proposes an entry that changes nothing but the log's time, if that is needed.
-func (m *Machine) RecordClock(h group.Host) {
+func (m *Machine) RecordClock(given group.Host) {
+	h := m.host.Of(given)
 	if l := m.lead; l != nil && len(m.state.subscriptions) > 0 && l.source.NeedsEntry(h, &l.clock) {
 		m.propose(h, &useCommand{}) // no subscription has the ID 0
 	}
 }
 
 // unused is what unusedAt will say of an entry that is proposed now.
-func (m *Machine) unused(h group.Host, st *subscription) time.Duration {
+func (m *Machine) unused(h host.Group, st *subscription) time.Duration {
 	return st.unusedAt(m.age(h))
 }
 
 // expired says that a subscription was not used for so long that it may go. It says
 // so, too, when the age clock stands still since an entry whose time was not to be
 // trusted: the next one gets it going, and finds the subscription young.
-func (m *Machine) expired(h group.Host, st *subscription, after time.Duration) bool {
+func (m *Machine) expired(h host.Group, st *subscription, after time.Duration) bool {
 	sameAck := func(w *wait) bool { return w.id == st.id }
 	if _, to := m.letterTopic(h, st); to && len(m.lead.subscription(st.id).burials) > 0 {
 		return false // a message that is out of attempts waits to be moved
@@ -116,7 +118,7 @@ func (m *Machine) expired(h group.Host, st *subscription, after time.Duration) b
 }
 
 // expiry is when to look whether a subscription expired.
-func (m *Machine) expiry(h group.Host, st *subscription, after time.Duration) model.Mono {
+func (m *Machine) expiry(h host.Group, st *subscription, after time.Duration) model.Mono {
 	if after == 0 || st.ending || len(st.members) > 0 {
 		return model.Never
 	}
@@ -131,7 +133,7 @@ func (m *Machine) returned(after time.Duration) model.Mono {
 
 // watch takes subscriptions that may expire over from their definitions: one that
 // nobody ever used has no request to bring it here.
-func (m *Machine) watch(h group.Host) {
+func (m *Machine) watch(h host.Group) {
 	for _, def := range h.Catalog().Subscriptions() {
 		if def.Coordinator == m.config.Group && def.Settings.ExpireWhenUnusedIn > 0 &&
 			m.state.subscriptions[def.ID] == nil {
@@ -143,7 +145,7 @@ func (m *Machine) watch(h group.Host) {
 
 // end asks meta to delete a subscription that expired, until the catalog says what
 // became of it.
-func (m *Machine) end(h group.Host, st *subscription, ls *leadSubscription) {
+func (m *Machine) end(h host.Group, st *subscription, ls *leadSubscription) {
 	if !st.ending || ls.ending != 0 || h.Now() < ls.endAt {
 		return
 	}
@@ -153,16 +155,16 @@ func (m *Machine) end(h group.Host, st *subscription, ls *leadSubscription) {
 	h.Ask(ls.ending, model.MetaGroup, &call.ExpireSubscription{ID: st.id, Changed: st.changed})
 }
 
-func (m *Machine) endAsked(h group.Host, id model.SubscriptionID, ls *leadSubscription) {
+func (m *Machine) endAsked(h host.Group, id model.SubscriptionID, ls *leadSubscription) {
 	ls.ending, ls.endAt = 0, h.Now().Add(endAgain)
 	m.advance(h, id)
 }
 
 // expireApplied tells the operator.
-func (m *Machine) expireApplied(h group.Host, c *expireCommand) {
+func (m *Machine) expireApplied(h host.Group, c *expireCommand) {
 	if st := m.state.subscriptions[c.id]; st != nil && st.ending {
-		group.Hit(h, probe.SubscriptionExpired)
-		group.Note(h, fmt.Sprintf("subscription %s is expiring after %v without use", st.ref, c.unused))
+		h.Probe(probe.SubscriptionExpired)
+		h.Note(fmt.Sprintf("subscription %s is expiring after %v without use", st.ref, c.unused))
 	}
 	m.structuralApplied(h, c.id)
 }

@@ -3,7 +3,7 @@ package subscription
 import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -27,7 +27,7 @@ type extracted struct {
 
 // extract decodes the message at an offset outside the step, and then completes the
 // read again with an *extracted.
-func (m *Machine) extract(h group.Host, ask uint64, a asked, offset model.Offset, res *call.ReadResult) {
+func (m *Machine) extract(h host.Group, ask uint64, a asked, offset model.Offset, res *call.ReadResult) {
 	lead, unpack := m.lead, m.config.Unpack
 	lead.asked[ask] = a
 	v, parseErr := batch.ParseHeader(res.Run)
@@ -40,7 +40,7 @@ func (m *Machine) extract(h group.Host, ask uint64, a asked, offset model.Offset
 		return
 	}
 	out := &extracted{ReadResult: res, offset: offset, appendTime: v.AppendTime()}
-	work.Submit(h, &work.Job{
+	h.Submit(&work.Job{
 		Flow: work.Flow{Topic: m.state.subscriptions[a.id].topic}, Bytes: v.ExpandedSize(), Held: len(v),
 		Inline:   v.Compression() == batch.None && len(v) <= work.InlineBytes,
 		Run:      func() { out.message, out.decodeError = messageOrFragment(v, offset, unpack) },

@@ -5,14 +5,14 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
 
 // serveGrant parks until the caller is a member and the assignment under way,
 // if it may bring partitions to one who has none, is decided.
-func (m *Machine) serveGrant(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.Grant) {
+func (m *Machine) serveGrant(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.Grant) {
 	if err := model.ValidateName("member", string(req.Member)); err != nil {
 		m.finish(h, w, nil, err)
 		return
@@ -63,11 +63,11 @@ const takenRetry = time.Second
 // earlier one is refused and does not renew the session, so that the earlier one is
 // served again when the later one is gone. A new leader learns of them by their
 // next pulls.
-func (s *session) takeOver(h group.Host, st *subscription, d delivery, req *call.Grant) *model.Error {
+func (s *session) takeOver(h host.Group, st *subscription, d delivery, req *call.Grant) *model.Error {
 	switch {
 	case s == nil || req.Started == 0 || req.Started == s.started:
 	case req.Started < s.started:
-		group.Hit(h, probe.MemberTaken)
+		h.Probe(probe.MemberTaken)
 		return model.Reasoned(model.FailedPrecondition, model.ReasonFenced, takenRetry,
 			"a newer process is consuming %s as member %q: give each process a unique member name, or stop one",
 			st.ref, req.Member)
@@ -112,7 +112,7 @@ func (p *partition) tell(to []call.Range, r call.Range, n int) ([]call.Range, mo
 
 // serveWatch holds a request with the waiting pulls until its grant is outdated. The response
 // is only a hint, so it needs no ReadIndex, and watches leave half of the queue to pulls.
-func (m *Machine) serveWatch(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.WatchGrant) {
+func (m *Machine) serveWatch(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.WatchGrant) {
 	if w.until == 0 && m.lead.lingering < m.config.Waiting/4 {
 		w.until = h.Now().Add(min(req.Wait, maxLinger))
 	}
@@ -128,7 +128,7 @@ func (m *Machine) serveWatch(h group.Host, w *wait, st *subscription, ls *leadSu
 }
 
 // outgrown reports whether a member may read messages that its grant leaves out.
-func (m *Machine) outgrown(h group.Host, st *subscription, mb *member, req *call.WatchGrant) bool {
+func (m *Machine) outgrown(h host.Group, st *subscription, mb *member, req *call.WatchGrant) bool {
 	t, granted := m.terms(h, st.id), make(grantedFrom, len(req.Ranges))
 	t.lower(req.MaxInFlight)
 	for _, r := range req.Ranges {
@@ -146,7 +146,7 @@ func (g grantedFrom) misses(p model.Partition, o model.Offset) bool {
 }
 
 // serveDeliver renews the member's session and starts to record a delivery.
-func (m *Machine) serveDeliver(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.Deliver) {
+func (m *Machine) serveDeliver(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.Deliver) {
 	d := m.delivery(st)
 	if s, mb := ls.sessions[req.Member], st.member(req.Member); s != nil && mb != nil {
 		if s.heard = h.Now(); d.memberStatus(h, mb).leased == 0 {
@@ -164,7 +164,7 @@ func (m *Machine) serveDeliver(h group.Host, w *wait, st *subscription, ls *lead
 	d.deliver(h, w, req)
 }
 
-func (m *Machine) skipApplied(h group.Host, p *proposal, id model.SubscriptionID, out outcome) {
+func (m *Machine) skipApplied(h host.Group, p *proposal, id model.SubscriptionID, out outcome) {
 	st := m.state.subscriptions[id]
 	if st != nil {
 		m.delivery(st).skipped(out.skipped)
@@ -183,7 +183,7 @@ func (m *Machine) skipApplied(h group.Host, p *proposal, id model.SubscriptionID
 }
 
 // noteLeases sees to it that Tick comes when what went out now comes due.
-func (m *Machine) noteLeases(h group.Host, ls *leadSubscription, t *terms) {
+func (m *Machine) noteLeases(h host.Group, ls *leadSubscription, t *terms) {
 	at := h.Now().Add(t.ack)
 	ls.nextDeadline = min(ls.nextDeadline, at)
 	m.note(h, at)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -42,7 +42,7 @@ func (s *session) stalledFor(status memberStatus, now model.Mono, ack time.Durat
 	return 0
 }
 
-func (m *Machine) finishDescribe(h group.Host, w *wait, st *subscription, ls *leadSubscription) {
+func (m *Machine) finishDescribe(h host.Group, w *wait, st *subscription, ls *leadSubscription) {
 	t := m.terms(h, st.id)
 	resp := &call.Description{Generation: st.generation}
 	if t.unused > 0 && len(st.members) == 0 {
@@ -72,7 +72,7 @@ func (m *Machine) finishDescribe(h group.Host, w *wait, st *subscription, ls *le
 const delayPrefix = "redelivery in "
 
 // describeDelay reports nothing at cluster version 1, whose gateways treat any text as an error.
-func describeDelay(h group.Host, p *partition) string {
+func describeDelay(h host.Group, p *partition) string {
 	f := p.failure(p.cursor)
 	if f == nil || f.until <= h.Now() || compat.Active(h.Catalog()) < compat.V2 {
 		return ""

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -178,7 +178,7 @@ func (k *kept) shown() call.CursorSnapshot {
 	return out
 }
 
-func (m *Machine) serveKeep(h group.Host, w *wait, st *subscription, req *call.KeepCursors) {
+func (m *Machine) serveKeep(h host.Group, w *wait, st *subscription, req *call.KeepCursors) {
 	if err := model.ValidateName("name", req.Name); err != nil {
 		m.finish(h, w, nil, err)
 		return
@@ -194,13 +194,13 @@ func (m *Machine) serveKeep(h group.Host, w *wait, st *subscription, req *call.K
 	m.proposeFor(h, c, w)
 }
 
-func (m *Machine) keepApplied(h group.Host, p *proposal, out outcome) {
+func (m *Machine) keepApplied(h host.Group, p *proposal, out outcome) {
 	for _, w := range p.waits {
 		m.finish(h, w, &call.KeptCursors{Snapshots: []call.CursorSnapshot{out.kept}}, out.err)
 	}
 }
 
-func (m *Machine) finishList(h group.Host, w *wait, st *subscription) {
+func (m *Machine) finishList(h host.Group, w *wait, st *subscription) {
 	resp := &call.KeptCursors{}
 	for i := range st.kept {
 		resp.Snapshots = append(resp.Snapshots, st.kept[i].shown())
@@ -208,7 +208,7 @@ func (m *Machine) finishList(h group.Host, w *wait, st *subscription) {
 	m.finish(h, w, resp, nil)
 }
 
-func (m *Machine) serveRestore(h group.Host, w *wait, st *subscription, req *call.MoveCursors) {
+func (m *Machine) serveRestore(h host.Group, w *wait, st *subscription, req *call.MoveCursors) {
 	for _, p := range req.Only {
 		if err := st.inRange(p); err != nil {
 			m.confirm(h, w, nil, err)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -71,7 +72,7 @@ type session struct {
 	progress
 }
 
-func newLead(h group.Host, clock logtime.Clock) *lead {
+func newLead(h host.Group, clock logtime.Clock) *lead {
 	return &lead{
 		origin:        h.Rand(),
 		pending:       map[uint64]*proposal{},
@@ -123,7 +124,7 @@ func (ls *leadSubscription) leavingNow(m model.MemberID) bool {
 }
 
 // propose hands a command to raft and remembers who waits for it.
-func (m *Machine) propose(h group.Host, c command, waits ...*wait) bool {
+func (m *Machine) propose(h host.Group, c command, waits ...*wait) bool {
 	l := m.lead
 	l.sequence++
 	at, untrusted := l.source.Stamp(h, &l.clock)
@@ -141,7 +142,7 @@ func (m *Machine) propose(h group.Host, c command, waits ...*wait) bool {
 }
 
 // proposeFor proposes what requests wait for; false: they were told to come again.
-func (m *Machine) proposeFor(h group.Host, c command, waits ...*wait) bool {
+func (m *Machine) proposeFor(h host.Group, c command, waits ...*wait) bool {
 	if m.propose(h, c, waits...) {
 		return true
 	}
@@ -153,7 +154,7 @@ func (m *Machine) proposeFor(h group.Host, c command, waits ...*wait) bool {
 }
 
 // note sees to it that Tick comes at the latest at this moment.
-func (m *Machine) note(h group.Host, at model.Mono) {
+func (m *Machine) note(h host.Group, at model.Mono) {
 	if at < m.lead.wakeAt {
 		m.lead.wakeAt = at
 		h.Wake(at)
@@ -161,7 +162,7 @@ func (m *Machine) note(h group.Host, at model.Mono) {
 }
 
 // noteDeadline finds when a subscription next needs a Tick.
-func (m *Machine) noteDeadline(h group.Host, id model.SubscriptionID) {
+func (m *Machine) noteDeadline(h host.Group, id model.SubscriptionID) {
 	ls, st := m.lead.subscriptions[id], m.state.subscriptions[id]
 	if ls == nil {
 		return
@@ -183,7 +184,7 @@ func (m *Machine) noteDeadline(h group.Host, id model.SubscriptionID) {
 
 // deadline is the earliest end of a session, of a lease, or of a wait to give a
 // partition away.
-func (m *Machine) deadline(h group.Host, st *subscription, ls *leadSubscription) model.Mono {
+func (m *Machine) deadline(h host.Group, st *subscription, ls *leadSubscription) model.Mono {
 	at, t := model.Never, m.terms(h, st.id)
 	if !ls.known {
 		at = h.Now().Add(proposeRetry)

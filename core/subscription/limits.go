@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -56,7 +57,7 @@ func (m *Machine) CountLimits(h group.Host, counts *LimitCounts) {
 		if len(st.members) == 0 {
 			continue
 		}
-		for _, status := range m.partitionStatuses(h, st) {
+		for _, status := range m.partitionStatuses(m.host.Of(h), st) {
 			if status.limit != noLimit {
 				counts.partitions[status.limit]++
 			}
@@ -65,7 +66,7 @@ func (m *Machine) CountLimits(h group.Host, counts *LimitCounts) {
 }
 
 // partitionStatuses returns the status of each partition, with the limit that stops its delivery.
-func (m *Machine) partitionStatuses(h group.Host, st *subscription) []partitionStatus {
+func (m *Machine) partitionStatuses(h host.Group, st *subscription) []partitionStatus {
 	ls, t := m.lead.subscription(st.id), m.terms(h, st.id)
 	limited, out := m.memberLimits(h, st, &t), make([]partitionStatus, len(st.partitions))
 	for p := range st.partitions {
@@ -86,7 +87,7 @@ func (m *Machine) partitionStatuses(h group.Host, st *subscription) []partitionS
 // memberLimits has the members that cannot take more messages.
 type memberLimits map[model.MemberID]limit
 
-func (m *Machine) memberLimits(h group.Host, st *subscription, t *terms) memberLimits {
+func (m *Machine) memberLimits(h host.Group, st *subscription, t *terms) memberLimits {
 	out, total := memberLimits{}, uint64(0)
 	for i := range st.members {
 		mb := &st.members[i]

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -22,7 +22,7 @@ const streamRetry = 20 * time.Millisecond
 // linger holds a pull that has nothing to get, unless its wait is over, or half
 // of what may be held is held for such pulls already. False: it is to be answered.
 func (m *Machine) linger(
-	h group.Host, w *wait, mb *member, ls *leadSubscription, resp *call.Granted, session time.Duration,
+	h host.Group, w *wait, mb *member, ls *leadSubscription, resp *call.Granted, session time.Duration,
 ) bool {
 	req := w.req.(*call.Grant)
 	if resp.Replay || len(resp.Ranges) > 0 {
@@ -44,7 +44,7 @@ func (m *Machine) linger(
 }
 
 // enqueue holds a request until w.until. It is served again whenever messages may be available.
-func (m *Machine) enqueue(h group.Host, w *wait, ls *leadSubscription) {
+func (m *Machine) enqueue(h host.Group, w *wait, ls *leadSubscription) {
 	m.hold(w)
 	ls.lingering = append(ls.lingering, w)
 	m.lead.lingering++
@@ -62,7 +62,7 @@ func (m *Machine) mayLinger(w *wait, now model.Mono) bool {
 }
 
 // wake looks whether pulls that wait have something to get by now.
-func (m *Machine) wake(h group.Host, id model.SubscriptionID) {
+func (m *Machine) wake(h host.Group, id model.SubscriptionID) {
 	ls := m.lead.subscriptions[id]
 	if ls == nil || len(ls.lingering) == 0 {
 		return
@@ -87,7 +87,7 @@ func (m *Machine) wake(h group.Host, id model.SubscriptionID) {
 
 // lingerEnd is when a pull that waits has to be looked at: when its wait ends, or
 // a pause does.
-func (m *Machine) lingerEnd(h group.Host, st *subscription, ls *leadSubscription) model.Mono {
+func (m *Machine) lingerEnd(h host.Group, st *subscription, ls *leadSubscription) model.Mono {
 	at := model.Never
 	for _, w := range ls.lingering {
 		at = min(at, w.until)

@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -31,6 +32,7 @@ type Config struct {
 
 // Machine is one coordinator group.
 type Machine struct {
+	host   host.Adapter
 	config Config
 	state  state
 	weight weight
@@ -107,7 +109,7 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 	}
 	if p := m.lead.pending[cmd.sequence]; p != nil {
 		delete(m.lead.pending, cmd.sequence)
-		m.applied(h, p, out)
+		m.applied(m.host.Of(h), p, out)
 	}
 }
 
@@ -124,7 +126,8 @@ func (m *Machine) Restore(snapshot []byte) error {
 }
 
 // LeaderStart implements group.Machine. Every member gets its session timeout in full.
-func (m *Machine) LeaderStart(h group.Host) {
+func (m *Machine) LeaderStart(given group.Host) {
+	h := m.host.Of(given)
 	m.lead = newLead(h, m.state.clock)
 	for _, id := range m.state.ids() {
 		st := m.state.subscriptions[id]
@@ -157,7 +160,8 @@ func (m *Machine) LeaderStop(h group.Host) {
 }
 
 // Handle implements group.Machine.
-func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
+func (m *Machine) Handle(given group.Host, ref group.Ref, req call.Request) {
+	h := m.host.Of(given)
 	if m.lead == nil || !h.Leading() {
 		h.Reply(ref, nil, h.NotLeader())
 		return
@@ -176,7 +180,7 @@ func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
 
 // serve answers a request, or holds it where its next event finds it. It may be
 // called again for a parked one and has no effect before it stops parking.
-func (m *Machine) serve(h group.Host, w *wait) {
+func (m *Machine) serve(h host.Group, w *wait) {
 	target := targetOf(w.req)
 	if target == nil {
 		m.finish(h, w, nil, model.Errorf(model.Unimplemented, "a coordinator does not serve %T", w.req))
@@ -260,7 +264,7 @@ func targetOf(req call.Request) *call.Target {
 }
 
 // resolve finds the definition a request means.
-func (m *Machine) resolve(h group.Host, t *call.Target) (*model.Subscription, *model.Error) {
+func (m *Machine) resolve(h host.Group, t *call.Target) (*model.Subscription, *model.Error) {
 	catalog := h.Catalog()
 	def, ok := catalog.Subscription(t.Subscription)
 	stale := func() *model.Error {
@@ -284,7 +288,7 @@ func (m *Machine) resolve(h group.Host, t *call.Target) (*model.Subscription, *m
 }
 
 // partitionsOf is how many partitions a definition covers by now.
-func partitionsOf(h group.Host, def *model.Subscription) int {
+func partitionsOf(h host.Group, def *model.Subscription) int {
 	n := len(def.StartsAt)
 	if topic, ok := h.Catalog().TopicByID(def.Topic); ok {
 		n = max(n, len(topic.Partitions))
@@ -303,7 +307,7 @@ func (m *Machine) park(w *wait) {
 	ls.parked = append(ls.parked, w)
 }
 
-func (m *Machine) finish(h group.Host, w *wait, resp call.Response, err *model.Error) {
+func (m *Machine) finish(h host.Group, w *wait, resp call.Response, err *model.Error) {
 	if w.gone {
 		return
 	}
@@ -315,7 +319,7 @@ func (m *Machine) finish(h group.Host, w *wait, resp call.Response, err *model.E
 // confirm answers what this leader decides by itself, without an entry, after a
 // ReadIndex: one that was deposed without knowing would refuse for good what its
 // successor takes, or has taken, and keep alive a session that ends elsewhere.
-func (m *Machine) confirm(h group.Host, w *wait, resp call.Response, err *model.Error) {
+func (m *Machine) confirm(h host.Group, w *wait, resp call.Response, err *model.Error) {
 	w.said = &said{resp, err}
 	m.hold(w)
 	h.ReadIndex(w.ref)
@@ -344,7 +348,8 @@ func (m *Machine) Cancel(h group.Host, ref group.Ref) {
 }
 
 // ReadIndexDone implements group.Machine.
-func (m *Machine) ReadIndexDone(h group.Host, ref group.Ref) {
+func (m *Machine) ReadIndexDone(given group.Host, ref group.Ref) {
+	h := m.host.Of(given)
 	if m.lead == nil || m.lead.waits[ref] == nil {
 		return
 	}
@@ -373,7 +378,8 @@ func (m *Machine) ReadDone(group.Host, uint64, []byte, *model.Error) {}
 
 // CatalogChanged implements group.Machine: partitions may have come, or
 // subscriptions gone.
-func (m *Machine) CatalogChanged(h group.Host) {
+func (m *Machine) CatalogChanged(given group.Host) {
+	h := m.host.Of(given)
 	if m.lead == nil {
 		return
 	}
@@ -384,7 +390,8 @@ func (m *Machine) CatalogChanged(h group.Host) {
 }
 
 // Tick implements group.Machine.
-func (m *Machine) Tick(h group.Host) {
+func (m *Machine) Tick(given group.Host) {
+	h := m.host.Of(given)
 	l := m.lead
 	if l == nil {
 		return

@@ -2,7 +2,7 @@ package subscription
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -17,7 +17,7 @@ func memberOf(req call.Request) model.MemberID {
 	return ""
 }
 
-func (m *Machine) serveMove(h group.Host, w *wait, st *subscription, req *call.MoveCursors) {
+func (m *Machine) serveMove(h host.Group, w *wait, st *subscription, req *call.MoveCursors) {
 	if req.Snapshot != "" {
 		m.serveRestore(h, w, st, req)
 		return
@@ -45,7 +45,7 @@ func (m *Machine) serveMove(h group.Host, w *wait, st *subscription, req *call.M
 }
 
 // seekApplied: the memory of the partitions moved is void by their new fences.
-func (m *Machine) seekApplied(h group.Host, p *proposal, id model.SubscriptionID, out outcome) {
+func (m *Machine) seekApplied(h host.Group, p *proposal, id model.SubscriptionID, out outcome) {
 	for _, w := range p.waits {
 		resp := &call.Moved{Generation: out.generation}
 		for _, to := range out.moved {
@@ -57,7 +57,7 @@ func (m *Machine) seekApplied(h group.Host, p *proposal, id model.SubscriptionID
 }
 
 // serveLeave ends a session at once. Whoever is no member has left already.
-func (m *Machine) serveLeave(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.Leave) {
+func (m *Machine) serveLeave(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.Leave) {
 	mb := st.member(req.Member)
 	if mb == nil && w.proposed {
 		// By the entry that was made for it: to ask the others whether this one still leads
@@ -76,7 +76,7 @@ func (m *Machine) serveLeave(h group.Host, w *wait, st *subscription, ls *leadSu
 	m.park(w)
 }
 
-func (m *Machine) serveHeartbeat(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.Heartbeat) {
+func (m *Machine) serveHeartbeat(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.Heartbeat) {
 	if st.member(req.Member) == nil || ls.leavingNow(req.Member) {
 		m.confirm(h, w, nil, st.sessionOver(req.Member))
 		return

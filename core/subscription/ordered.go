@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -71,7 +71,7 @@ func (d *orderedDelivery) session(id model.MemberID) *orderedSession {
 	return d.runs.of(d.ls.sessions[id])
 }
 
-func (d *orderedDelivery) resume(group.Host, *terms) {
+func (d *orderedDelivery) resume(host.Group, *terms) {
 	for i := range d.st.partitions {
 		part := &d.st.partitions[i]
 		d.at(model.Partition(i)).inherited = part.owner != ""
@@ -79,7 +79,7 @@ func (d *orderedDelivery) resume(group.Host, *terms) {
 	}
 }
 
-func (d *orderedDelivery) check(_ group.Host, req call.Request) *model.Error {
+func (d *orderedDelivery) check(_ host.Group, req call.Request) *model.Error {
 	if g, ok := req.(*call.Grant); ok && g.Detached != nil {
 		return model.Errorf(model.FailedPrecondition, "%s is in ordered mode; this pull requires shared mode", d.st.ref)
 	}
@@ -122,7 +122,7 @@ func (d *orderedDelivery) ownedBy(m model.MemberID) []model.Partition {
 }
 
 // grant says what a member may read now.
-func (d *orderedDelivery) grant(h group.Host, _ *wait, req *call.Grant, t *terms) (*call.Granted, *model.Error) {
+func (d *orderedDelivery) grant(h host.Group, _ *wait, req *call.Grant, t *terms) (*call.Granted, *model.Error) {
 	if len(d.ownedBy(req.Member)) == 0 && d.ls.busy == kindAssign {
 		return nil, nil
 	}
@@ -255,7 +255,7 @@ func (d *orderedDelivery) confirmSkips(owned []model.Partition, sequence uint64)
 	}
 }
 
-func (d *orderedDelivery) hasUngranted(h group.Host, mb *member, granted grantedFrom, t *terms) bool {
+func (d *orderedDelivery) hasUngranted(h host.Group, mb *member, granted grantedFrom, t *terms) bool {
 	room := d.room(mb.id, t)
 	for _, p := range d.ownedBy(mb.id) {
 		part, mem := &d.st.partitions[p], d.at(p)
@@ -270,7 +270,7 @@ func (d *orderedDelivery) hasUngranted(h group.Host, mb *member, granted granted
 // deliver first moves cursors over what the log has lost, then makes sure
 // that this replica still leads: a deposed leader would hand out again what the
 // new one saw acked. A committed skip shows it, a ReadIndex does otherwise.
-func (d *orderedDelivery) deliver(h group.Host, w *wait, req *call.Deliver) {
+func (d *orderedDelivery) deliver(h host.Group, w *wait, req *call.Deliver) {
 	c := &skipCommand{id: d.st.id}
 	for _, skip := range req.Skips {
 		part := &d.st.partitions[skip.Partition]
@@ -300,7 +300,7 @@ func (d *orderedDelivery) skipped(ranges []call.Range) {
 }
 
 // finishDeliver records what goes out, and says so.
-func (d *orderedDelivery) finishDeliver(h group.Host, w *wait, req *call.Deliver) {
+func (d *orderedDelivery) finishDeliver(h host.Group, w *wait, req *call.Deliver) {
 	s := d.session(req.Member)
 	resp := &call.Delivered{Generation: d.st.generation}
 	if s == nil || d.ls.leavingNow(req.Member) {
@@ -376,7 +376,7 @@ func (d *orderedDelivery) record(s *orderedSession, req *call.Deliver, now model
 	return out
 }
 
-func (d *orderedDelivery) memberStatus(_ group.Host, mb *member) memberStatus {
+func (d *orderedDelivery) memberStatus(_ host.Group, mb *member) memberStatus {
 	status := memberStatus{partitions: d.ownedBy(mb.id)}
 	for _, p := range status.partitions {
 		status.leased += d.at(p).out(&d.st.partitions[p])

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -103,7 +103,7 @@ func share(owners []int, quota []int, free []int) map[int]int {
 
 // assign says which partitions get a new owner now, and marks those that their
 // holders have to give up first.
-func (d *orderedDelivery) assign(h group.Host) []change {
+func (d *orderedDelivery) assign(h host.Group) []change {
 	now := h.Now()
 	t := d.m.terms(h, d.st.id)
 	ackDeadline := t.ack

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -79,7 +79,7 @@ func (d *orderedDelivery) lapses(now model.Mono) (due []lapse) {
 }
 
 // expire proposes that what came due comes again.
-func (d *orderedDelivery) expire(h group.Host) {
+func (d *orderedDelivery) expire(h host.Group) {
 	d.honorExtensions(h)
 	due, t := d.lapses(h.Now()), d.m.terms(h, d.st.id)
 	d.isolateAfter(due, &t)
@@ -176,7 +176,7 @@ func (d *orderedDelivery) checkDelivered(w want, ends map[model.Partition]model.
 
 // nack judges each partition as an ack's. What is acked meanwhile, or came
 // back already, needs nothing; what is not known to be delivered is judged by the log's end.
-func (d *orderedDelivery) nack(h group.Host, w *wait, req *call.NackCursors) {
+func (d *orderedDelivery) nack(h host.Group, w *wait, req *call.NackCursors) {
 	ends := endsOf(req.Ends)
 	w.results, w.places = nil, nil
 	c := &lapseCommand{id: d.st.id, nack: d.st.nackNumber(req)}
@@ -222,13 +222,13 @@ func (d *orderedDelivery) nack(h group.Host, w *wait, req *call.NackCursors) {
 	}
 	d.m.hold(w)
 	if c.nack.sequence != 0 {
-		group.Hit(h, probe.NackProposed)
+		h.Probe(probe.NackProposed)
 	}
 	d.m.proposeNack(h, w, c, req.Delay)
 }
 
 // extend sets the deadlines of what is out. What an earlier leader gave has none here yet.
-func (d *orderedDelivery) extend(h group.Host, w *wait, req *call.ExtendLeases, t *terms) {
+func (d *orderedDelivery) extend(h host.Group, w *wait, req *call.ExtendLeases, t *terms) {
 	resp, c := &call.Acked{}, &extendCommand{id: d.st.id, by: req.Extension}
 	acks := &call.AckCursors{Member: req.Member, Generation: req.Generation, Offsets: req.Offsets}
 	for _, want := range wantsOf(d.st, acks) {
@@ -281,7 +281,7 @@ func (mem *partitionMemory) due(o model.Offset, now model.Mono) bool {
 
 // honorExtensions postpones the due leases of an ordered subscription that were extended
 // before this leader knew of them.
-func (d *orderedDelivery) honorExtensions(h group.Host) {
+func (d *orderedDelivery) honorExtensions(h host.Group) {
 	for p := range d.st.partitions {
 		part := &d.st.partitions[p]
 		if !part.extended() {
@@ -352,7 +352,7 @@ func (p *partition) isolationEnd(t *terms) model.Offset {
 
 // lapseApplied: what came back is void from the lowest of a partition on. Those
 // nacked wait for a while.
-func (m *Machine) lapseApplied(h group.Host, p *proposal, c *lapseCommand, out outcome) {
+func (m *Machine) lapseApplied(h host.Group, p *proposal, c *lapseCommand, out outcome) {
 	st := m.state.subscriptions[c.id]
 	if st == nil {
 		for _, w := range p.waits {
@@ -406,4 +406,4 @@ func (d *orderedDelivery) deadline(t *terms) model.Mono {
 	return at
 }
 
-func (d *orderedDelivery) nextChance(h group.Host) model.Mono { return d.st.nextRedelivery(h.Now()) }
+func (d *orderedDelivery) nextChance(h host.Group) model.Mono { return d.st.nextRedelivery(h.Now()) }

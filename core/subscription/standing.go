@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -17,7 +18,7 @@ import (
 const waitsAfter = 10 * time.Second
 
 // waits says why a dead letter is not in its topic; empty: it is not for long.
-func (m *Machine) waits(h group.Host, st *subscription, b *burial) string {
+func (m *Machine) waits(h host.Group, st *subscription, b *burial) string {
 	def, ok := h.Catalog().SubscriptionByID(st.id)
 	if b == nil || !ok || def.Settings.DeadLetterTopic == "" {
 		return ""
@@ -41,7 +42,7 @@ func (m *Machine) waits(h group.Host, st *subscription, b *burial) string {
 
 // noteWaiting tells the operator when a subscription's dead letters begin to
 // wait, of the first of them, and when none does any more.
-func (m *Machine) noteWaiting(h group.Host, st *subscription, ls *leadSubscription) {
+func (m *Machine) noteWaiting(h host.Group, st *subscription, ls *leadSubscription) {
 	if len(ls.burials) == 0 && !ls.notedWaiting {
 		return
 	}
@@ -52,19 +53,20 @@ func (m *Machine) noteWaiting(h group.Host, st *subscription, ls *leadSubscripti
 		}
 		if !ls.notedWaiting {
 			ls.notedWaiting = true
-			group.Note(h, fmt.Sprintf("subscription %s, partition %d %s", st.ref, i, why))
+			h.Note(fmt.Sprintf("subscription %s, partition %d %s", st.ref, i, why))
 		}
 		return
 	}
 	if ls.notedWaiting {
 		ls.notedWaiting = false
-		group.Info(h, fmt.Sprintf("subscription %s: dead letters are no longer blocked", st.ref))
+		h.Info(fmt.Sprintf("subscription %s: dead letters are no longer blocked", st.ref))
 	}
 }
 
 // DeadLettersWaiting counts messages out of attempts in the partitions whose
 // dead letters wait, as long as this replica leads.
-func (m *Machine) DeadLettersWaiting(h group.Host) int {
+func (m *Machine) DeadLettersWaiting(given group.Host) int {
+	h := m.host.Of(given)
 	if m.lead == nil {
 		return 0
 	}

@@ -1,7 +1,7 @@
 package subscription
 
 import (
-	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -25,7 +25,7 @@ type weight struct {
 // full says whether the state has its limit. To encode it takes time, so that is done
 // anew only when it may have grown by a quarter, or by a sixteenth of the limit; and
 // once a second while it is full, for whoever waits for room.
-func (m *Machine) full(h group.Host) bool {
+func (m *Machine) full(h host.Group) bool {
 	w, limit := &m.weight, m.config.StateBytes
 	grown := w.since > max(w.bytes/4, limit/16)
 	if grown || w.bytes > limit && w.since > 0 && h.Now() >= w.at.Add(holesRetry) {
@@ -36,9 +36,9 @@ func (m *Machine) full(h group.Host) bool {
 
 // aheadLimit is how many ranges a partition may have ahead of its cursor. The entry
 // carries it, since only the leader judges.
-func (m *Machine) aheadLimit(h group.Host) uint32 {
+func (m *Machine) aheadLimit(h host.Group) uint32 {
 	if m.full(h) {
-		group.Hit(h, probe.StateFull)
+		h.Probe(probe.StateFull)
 		return uint32(min(fewAhead, m.config.MaxAhead))
 	}
 	return uint32(m.config.MaxAhead)

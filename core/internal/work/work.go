@@ -48,35 +48,8 @@ type Job struct {
 	Canceled func() bool
 }
 
-// Host is implemented by the hosts of gateways and group machines that have a Queue.
-type Host interface {
-	Submit(j *Job)
-	Queue() *Queue
-}
-
-// Submit passes a job to the host. If the host has no queue, the job runs at once.
-func Submit(host any, j *Job) {
-	if h, ok := host.(Host); ok {
-		h.Submit(j)
-		return
-	}
-	j.run()
-	j.Done()
-}
-
-// Exhausted reports whether the current step has used its budget.
-func Exhausted(host any) bool {
-	h, ok := host.(Host)
-	return ok && h.Queue().exhausted()
-}
-
 // Backlogged reports whether a flow should wait before it loads more input for jobs.
-func Backlogged(host any, id Flow) bool {
-	h, ok := host.(Host)
-	if !ok {
-		return false
-	}
-	q := h.Queue()
+func (q *Queue) Backlogged(id Flow) bool {
 	f := q.flows[id]
 	return f != nil && f.held > 0 && (f.held >= maxFlowBytes || q.held >= maxHeldBytes)
 }
@@ -141,11 +114,12 @@ func (q *Queue) Spent() (total, last int) { return q.spent, q.last }
 // Jobs returns the number of jobs that wait, and the number passed to workers so far.
 func (q *Queue) Jobs() (waiting int, started uint64) { return q.waiting, q.lastID }
 
-func (q *Queue) exhausted() bool { return q.workers > 0 && q.spent >= q.budget }
+// Exhausted reports whether the current step has used its budget.
+func (q *Queue) Exhausted() bool { return q.workers > 0 && q.spent >= q.budget }
 
 // Submit runs or queues a job.
 func (q *Queue) Submit(j *Job) {
-	if q.workers <= 0 || j.Inline && !q.exhausted() {
+	if q.workers <= 0 || j.Inline && !q.Exhausted() {
 		q.Charge(j.Bytes)
 		j.run()
 		j.Done()

@@ -18,14 +18,11 @@ func newRig(workers int) *rig {
 	return &rig{q: NewQueue(workers, 100, func(_ uint64, run func()) { run() })}
 }
 
-func (r *rig) Queue() *Queue { return r.q }
-func (r *rig) Submit(j *Job) { r.q.Submit(j) }
-
 func (r *rig) add(topics string, j Job) {
 	for _, topic := range topics {
 		j.Flow, j.Canceled = Flow{Topic: model.TopicID(topic)}, func() bool { return r.canceled }
 		j.Run, j.Done = func() { r.started += string(topic) }, func() { r.done++ }
-		Submit(r, new(j))
+		r.q.Submit(new(j))
 	}
 }
 
@@ -68,7 +65,7 @@ func TestLargeJobsShareMemory(t *testing.T) {
 func TestCanceledJobsAreDropped(t *testing.T) {
 	r := newRig(2)
 	r.add("aaa", Job{Held: maxFlowBytes / 2})
-	if !Backlogged(r, Flow{Topic: 'a'}) || Backlogged(r, Flow{Topic: 'b'}) {
+	if !r.q.Backlogged(Flow{Topic: 'a'}) || r.q.Backlogged(Flow{Topic: 'b'}) {
 		t.Fatal("only topic a should be backlogged")
 	}
 	r.canceled = true

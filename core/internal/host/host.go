@@ -1,0 +1,112 @@
+// Package host declares everything that a shard provides to its state machines and its gateway.
+//
+// The released interfaces group.Host and gateway.Host cannot gain methods, so this package extends
+// them. The shard implements the extensions, which the compiler checks. Any other host, such as a
+// test's or that of an offline replay, is completed once, where it enters an exported method.
+package host
+
+import (
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/internal/work"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/probe"
+)
+
+// Group is the host of a state machine.
+type Group interface {
+	group.Host
+	group.Prober
+	group.Noter
+	group.StepWatcher
+	// Info logs an expected change or a recovery, whereas Note logs a warning.
+	Info(text string)
+	// Submit runs a job outside the step.
+	Submit(j *work.Job)
+	// Exhausted reports whether the current step has used its budget.
+	Exhausted() bool
+	// Backlogged reports whether a flow should wait before it loads more input for jobs.
+	Backlogged(f work.Flow) bool
+	// Tier returns the node's access to the object store, or nil if it has none.
+	Tier() *tier.Service
+	// SegmentSkip makes the segments of an empty partition start at an offset.
+	SegmentSkip(to model.Offset)
+}
+
+// Node is what a gateway needs beyond gateway.Host.
+type Node interface {
+	// Submit runs a job outside the step.
+	Submit(j *work.Job)
+	// InTransit reports whether data to or from a responsive node may still arrive. The first
+	// call for a transfer sets *mark, which starts at 0.
+	InTransit(n model.NodeID, mark *uint64) bool
+	// Responsive reports whether a node answers control packets.
+	Responsive(n model.NodeID) bool
+	// Versions returns what a node advertised, or zeros if that is unknown.
+	Versions(n *model.Node) (supported, prepared compat.Version)
+	// Ping reports whether a node was heard after the given time, and otherwise asks it to respond.
+	Ping(n model.NodeID, since model.Mono) bool
+	// PrepareUpgrade starts an upgrade, which then continues without the gateway.
+	PrepareUpgrade(v compat.Version)
+}
+
+// Adapter completes the host of one state machine without allocating. Its zero value is ready.
+type Adapter struct{ basic basicGroup }
+
+// Of returns h if it is complete. Otherwise the result passes calls on to the latest such host.
+func (a *Adapter) Of(h group.Host) Group {
+	if complete, ok := h.(Group); ok {
+		return complete
+	}
+	a.basic.Host = h
+	return &a.basic
+}
+
+// inline runs every job at once.
+type inline struct{}
+
+func (inline) Submit(j *work.Job) {
+	if j.Run != nil {
+		j.Run()
+	}
+	j.Done()
+}
+
+// basicGroup has neither workers nor an object store. It uses the optional interfaces of package group.
+type basicGroup struct {
+	group.Host
+	inline
+}
+
+func (b *basicGroup) Probe(p probe.Point)     { group.Hit(b.Host, p) }
+func (b *basicGroup) Note(text string)        { group.Note(b.Host, text) }
+func (b *basicGroup) Info(text string)        { group.Info(b.Host, text) }
+func (*basicGroup) Exhausted() bool           { return false }
+func (*basicGroup) Backlogged(work.Flow) bool { return false }
+func (*basicGroup) Tier() *tier.Service       { return nil }
+func (*basicGroup) SegmentSkip(model.Offset)  {}
+
+func (b *basicGroup) LastForwardStep() model.Wall {
+	if w, ok := b.Host.(group.StepWatcher); ok {
+		return w.LastForwardStep()
+	}
+	return 0
+}
+
+// NodeOf returns a gateway's host if it is a Node. Otherwise the result has no workers, and
+// knows nothing of links and versions.
+func NodeOf(h any) Node {
+	if complete, ok := h.(Node); ok {
+		return complete
+	}
+	return basicNode{}
+}
+
+type basicNode struct{ inline }
+
+func (basicNode) InTransit(model.NodeID, *uint64) bool       { return false }
+func (basicNode) Responsive(model.NodeID) bool               { return false }
+func (basicNode) Versions(*model.Node) (_, _ compat.Version) { return 0, 0 }
+func (basicNode) Ping(model.NodeID, model.Mono) bool         { return false }
+func (basicNode) PrepareUpgrade(compat.Version)              {}

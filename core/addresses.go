@@ -20,11 +20,11 @@ type PeerFound struct{ Node model.Node }
 func (PeerFound) event() {}
 
 func (s *Shard) peerFound(n model.Node) {
-	p := s.peer(n.ID)
+	p := s.peers.get(n.ID)
 	if p == nil {
 		p = s.stranger(n.ID)
 	}
-	if p != nil && !s.reachable(p) {
+	if p != nil && !s.peers.reachable(p) {
 		s.setAddress(p, n.Address)
 	}
 }
@@ -56,7 +56,7 @@ func (s *Shard) relayAddress(p *peer) {
 // followListed uses a changed address from the catalog. For a configured peer, it waits until the
 // peer is silent, because the configuration may be newer than the catalog.
 func (s *Shard) followListed(p *peer) {
-	if p.relisted && (p.later || !s.reachable(p) && s.now.Mono.Sub(s.started) >= configuredFirst) {
+	if p.relisted && (p.later || !s.peers.reachable(p) && s.now.Mono.Sub(s.started) >= configuredFirst) {
 		s.setAddress(p, p.listed)
 	}
 }

@@ -49,8 +49,8 @@ func TestAnotherClusterCannotChangeAnAddress(t *testing.T) {
 	s := r.nodes["n1"].s
 	foreign := *s.founding
 	foreign.Cluster++
-	s.helloed(s.peer("n2"), &hello{address: "elsewhere", founding: &foreign})
-	if got := s.peer("n2").node.Address; got != "n2" {
+	s.helloed(s.peers.get("n2"), &hello{address: "elsewhere", founding: &foreign})
+	if got := s.peers.get("n2").node.Address; got != "n2" {
 		t.Errorf("n2's address is %q", got)
 	}
 }
@@ -80,7 +80,7 @@ func TestJoiningNodeGreetsAMemberThatSpokeFirst(t *testing.T) {
 	r.until("a founding", func() bool { return len(r.founded()) == 2 })
 	member := r.nodes["n1"].s
 	member.effects = nil
-	member.sendHello(member.peer("n2"), true)
+	member.sendHello(member.peers.get("n2"), true)
 	greeting := Packet{From: "n1", Data: member.effects[0].(Send).Data.Join()}
 
 	joining := New(Config{Self: "n3", Join: true, Peers: []model.Node{{ID: "n3", Address: "n3"}}})

@@ -19,25 +19,25 @@ func (s *Shard) Audit() *AuditReport {
 	}
 	s.tiering.writers.Audit(a, "manifest writers", backup.MaxWriters)
 	s.auditGroups(a)
-	a.Equal("indexed calls", len(s.asked), len(s.refs))
-	a.AtMost("calls", len(s.refs), 4*s.cfg.Limits.Requests)
+	a.Equal("indexed calls", len(s.calls.asked), len(s.calls.refs))
+	a.AtMost("calls", len(s.calls.refs), 4*s.cfg.Limits.Requests)
 	a.Equal("journal queue bytes", s.journal.waiting, audit.Sum(s.journal.queue, func(q queued) int { return q.bytes }))
-	a.Pending("calls", len(s.refs))
+	a.Pending("calls", len(s.calls.refs))
 	a.Pending("undelivered responses", len(s.answers)+len(s.askDone))
 	a.Pending("calls between groups", len(s.groupAsks))
-	a.Pending("segment reads", len(s.reads))
-	a.Pending("segment fsyncs", len(s.syncs))
-	a.Pending("copy requests", len(s.copies))
+	a.Pending("segment reads", len(s.reader.reads))
+	a.Pending("segment fsyncs", len(s.copier.syncs))
+	a.Pending("copy requests", len(s.copier.asks))
 	a.Pending("replica removals", len(s.leaving))
 	a.Pending("a checkpoint", audit.Count(s.journal.checkpoint != 0))
-	a.Pending("disk backpressure", audit.Count(s.behind, s.disk.hangs))
-	for _, p := range s.peers {
+	a.Pending("disk backpressure", audit.Count(s.behind, s.journal.disk.hangs))
+	for _, p := range s.peers.all {
 		a.Require("a peer confirms only bytes that were sent", p.reads.sent.Bytes() >= 0 && p.link.backlog.Bytes() >= 0)
 		a.Pending("forwarded reads", len(p.reads.waiting)+len(p.reads.repeating))
 		a.HeldCalls += len(p.reads.waiting)
 	}
 	// A gateway's retry would hide a call that a group dropped without a response.
-	a.Require("every open call waits in a queue", len(s.refs) <= a.HeldCalls)
+	a.Require("every open call waits in a queue", len(s.calls.refs) <= a.HeldCalls)
 	return a
 }
 

@@ -25,6 +25,29 @@ const copyAsk = 1 << 63
 
 const copyBytes = 1 << 20
 
+// copier runs the copies of all replicas. Repairs also fetch their batches through it.
+type copier struct {
+	*env
+	s                 *Shard
+	asks              map[uint64]*member // requests in progress
+	syncs             map[uint64]*member // segment syncs in progress, by effect ID
+	lastAsk, lastSync uint64
+}
+
+// newAsk registers a request to another replica, in place of an earlier one that timed out.
+func (cp *copier) newAsk(m *member, replaces uint64) uint64 {
+	delete(cp.asks, replaces)
+	cp.lastAsk++
+	cp.asks[cp.lastAsk|copyAsk] = m
+	return cp.lastAsk | copyAsk
+}
+
+// retryAt continues a copy later.
+func (cp *copier) retryAt(m *member, at model.Mono) {
+	m.copying.retryAt = at
+	cp.s.plan(m)
+}
+
 // copying is a snapshot whose content is being fetched.
 type copying struct {
 	msg     *pb.Message
@@ -45,13 +68,13 @@ type copying struct {
 
 // mayInstall says whether a snapshot's message may be stepped now; otherwise it
 // starts, or redirects, the copy of what it names.
-func (s *Shard) mayInstall(m *member, msg *pb.Message) bool {
+func (cp *copier) mayInstall(m *member, msg *pb.Message) bool {
 	if msg.GetSnapshot().GetMetadata().GetIndex() <= m.r.Applied() || msg.GetTerm() < m.r.View().Term {
 		return true
 	}
-	trial := s.blank(m.g.group)
+	trial := cp.s.blank(m.g.group)
 	if err := trial.Restore(msg.GetSnapshot().GetData()); err != nil {
-		s.note("group %d: cannot decode the leader's snapshot: %v", m.id, err)
+		cp.note("group %d: cannot decode the leader's snapshot: %v", m.id, err)
 		return false
 	}
 	own, ok := m.partition()
@@ -66,9 +89,9 @@ func (s *Shard) mayInstall(m *member, msg *pb.Message) bool {
 	}
 	switch {
 	case c == nil:
-		s.cfg.Probe.Hit(probe.CopyBegun)
+		cp.cfg.Probe.Hit(probe.CopyBegun)
 	case c.from != node:
-		s.cfg.Probe.Hit(probe.CopyRedirected)
+		cp.cfg.Probe.Hit(probe.CopyRedirected)
 		c.mark = 0 // it was a position on another link
 	}
 	if c == nil {
@@ -85,22 +108,22 @@ func (s *Shard) mayInstall(m *member, msg *pb.Message) bool {
 		c.rolls = append(c.rolls, seg.Base)
 	}
 	if p.LocalStart() > c.at {
-		s.resetStore(m, p.LocalStart())
+		cp.resetStore(m, p.LocalStart())
 		return false
 	}
-	if s.diskLow && !m.emptying && p.LocalStart() > markOf(m.id, own, m.resetAt).Start {
-		s.trimStore(m, p.LocalStart())
+	if cp.s.diskLow && !m.emptying && p.LocalStart() > markOf(m.id, own, m.resetAt).Start {
+		cp.trimStore(m, p.LocalStart())
 	}
 	if c.ask == 0 && !c.waiting {
-		s.copyMore(m)
+		cp.copyMore(m)
 	}
 	return false
 }
 
 // trimStore deletes what the leader has deleted, ahead of the snapshot that says so: the copy may
 // need that space. As with any drop, the files go after the next checkpoint.
-func (s *Shard) trimStore(m *member, start model.Offset) {
-	s.cfg.Probe.Hit(probe.StoreTrimmed)
+func (cp *copier) trimStore(m *member, start model.Offset) {
+	cp.cfg.Probe.Hit(probe.StoreTrimmed)
 	m.resetAt = &start
 	if start == m.copying.at {
 		m.SegmentRoll(start)
@@ -110,18 +133,18 @@ func (s *Shard) trimStore(m *member, start model.Offset) {
 
 // resetStore empties the store, since the leader has nothing to close the gap
 // with. The journal learns of it first: recovery must not miss what is gone.
-func (s *Shard) resetStore(m *member, at model.Offset) {
+func (cp *copier) resetStore(m *member, at model.Offset) {
 	if m.emptying {
 		return // a later message says how far to go
 	}
-	s.cfg.Probe.Hit(probe.StoreEmptied)
+	cp.cfg.Probe.Hit(probe.StoreEmptied)
 	c := m.copying
-	delete(s.copies, c.ask)
+	delete(cp.asks, c.ask)
 	c.waiting, c.at, c.ask, c.sync = true, at, 0, 0
 	c.retryAt = model.Never
 	m.emptying = true
 	rec := JournalRecord{Type: RecordReset, Group: m.id, Index: uint64(at)}
-	s.append(rec, true, nil, func() {
+	cp.s.journal.append(rec, true, nil, func() {
 		if m.gone {
 			return
 		}
@@ -130,67 +153,61 @@ func (s *Shard) resetStore(m *member, at model.Offset) {
 			// Its log had entries up to there, which a slow disk kept from being applied: the
 			// store has no gap, and what it holds is in the state by now. A recovery that finds
 			// the record in the journal has these entries, too.
-			s.cfg.Probe.Hit(probe.StoreCaughtUp)
+			cp.cfg.Probe.Hit(probe.StoreCaughtUp)
 			m.copying.at = p.HighWatermark()
-			s.copyMore(m)
+			cp.copyMore(m)
 			return
 		}
 		m.resetAt, m.storedTo = &at, at
-		s.emit(SegmentReset{Group: m.id, At: at})
-		s.copyMore(m)
+		cp.emit(SegmentReset{Group: m.id, At: at})
+		cp.copyMore(m)
 	})
 }
 
 // copyMore asks the sender for the next stretch, or finishes.
-func (s *Shard) copyMore(m *member) {
+func (cp *copier) copyMore(m *member) {
 	c := m.copying
 	if c.waiting {
 		c.retryAt = model.Never
 		return
 	}
 	if c.msg.GetSnapshot().GetMetadata().GetIndex() <= m.r.Applied() {
-		s.endCopy(m) // another leader still had the entries
+		cp.endCopy(m) // another leader still had the entries
 		return
 	}
-	if c.ask != 0 && c.at < c.end && s.inTransit(c.from, &c.mark) {
-		c.retryAt = s.now.Mono.Add(helloInterval)
-		s.plan(m)
+	if c.ask != 0 && c.at < c.end && cp.s.peers.inTransit(c.from, &c.mark) {
+		cp.retryAt(m, cp.now.Mono.Add(helloInterval))
 		return
 	}
-	if s.behind || c.at < c.end && s.space.Exhausted(s.now.Mono) {
-		c.retryAt = s.now.Mono.Add(helloInterval)
-		s.plan(m)
+	if cp.s.behind || c.at < c.end && cp.s.space.Exhausted(cp.now.Mono) {
+		cp.retryAt(m, cp.now.Mono.Add(helloInterval))
 		return
 	}
-	if at := s.placement.copyAt; s.now.Mono < at && s.placement.limitsCopy(m) {
-		c.retryAt = at
-		s.plan(m)
+	if at := cp.s.placement.copyAt; cp.now.Mono < at && cp.s.placement.limitsCopy(m) {
+		cp.retryAt(m, at)
 		return
 	}
 	if c.at >= c.end {
 		c.waiting = true
 		c.retryAt = model.Never
-		s.lastSync++
-		c.sync = s.lastSync
-		s.syncs[s.lastSync] = m
-		s.emit(SegmentSync{s.lastSync, m.id})
+		cp.lastSync++
+		c.sync = cp.lastSync
+		cp.syncs[cp.lastSync] = m
+		cp.emit(SegmentSync{cp.lastSync, m.id})
 		return
 	}
-	delete(s.copies, c.ask) // one that got no answer in time
-	s.lastCopy++
-	c.ask, c.mark = s.lastCopy|copyAsk, 0
-	c.retryAt = s.now.Mono.Add(s.cfg.Timing.TryTimeout)
-	s.copies[c.ask] = m
-	s.ask(c.from, c.ask, m.id, &call.Read{Offset: c.at, MaxBytes: s.placement.copySize(m)})
-	s.plan(m)
+	c.ask, c.mark = cp.newAsk(m, c.ask), 0
+	c.retryAt = cp.now.Mono.Add(cp.cfg.Timing.TryTimeout)
+	cp.s.ask(c.from, c.ask, m.id, &call.Read{Offset: c.at, MaxBytes: cp.s.placement.copySize(m)})
+	cp.s.plan(m)
 }
 
 // copied takes a stretch. Batches are checked before they are kept.
-func (s *Shard) copied(ask uint64, from model.NodeID, resp call.Response, err *model.Error) {
-	m := s.copies[ask]
-	delete(s.copies, ask)
+func (cp *copier) copied(ask uint64, from model.NodeID, resp call.Response, err *model.Error) {
+	m := cp.asks[ask]
+	delete(cp.asks, ask)
 	if m != nil && m.repair != nil && m.repair.ask == ask {
-		s.repairAnswer(m, from, resp, err)
+		cp.s.reader.repairAnswer(m, from, resp, err)
 		return
 	}
 	if m == nil || m.gone || m.copying == nil || m.copying.ask != ask {
@@ -201,66 +218,63 @@ func (s *Shard) copied(ask uint64, from model.NodeID, resp call.Response, err *m
 	was := c.at
 	r, ok := resp.(*call.ReadResult)
 	if err != nil || !ok {
-		c.retryAt = s.now.Mono.Add(helloInterval)
-		s.plan(m)
+		cp.retryAt(m, cp.now.Mono.Add(helloInterval))
 		return
 	}
 	for run := r.Run; len(run) > 0; {
 		v, perr := batch.Parse(run)
 		if perr != nil {
-			s.note("group %d: node %s sent a corrupt batch at offset %d: %v", m.id, c.from, c.at, perr)
+			cp.note("group %d: node %s sent a corrupt batch at offset %d: %v", m.id, c.from, c.at, perr)
 			break
 		}
 		run = run[len(v):]
 		if v.Base() == c.at && v.Next() <= c.end {
-			if !s.reserveReplicated(uint64(len(v))) {
+			if !cp.s.reserveReplicated(uint64(len(v))) {
 				break
 			}
-			if slices.Contains(c.rolls, v.Base()) || c.written >= s.cfg.Limits.SegmentBytes {
+			if slices.Contains(c.rolls, v.Base()) || c.written >= cp.cfg.Limits.SegmentBytes {
 				c.written = 0
-				s.emit(SegmentRoll{m.id, v.Base()})
+				cp.emit(SegmentRoll{m.id, v.Base()})
 			}
-			s.emit(SegmentAppend{m.id, v})
-			s.placement.chargeCopy(m, len(v))
+			cp.emit(SegmentAppend{m.id, v})
+			cp.s.placement.chargeCopy(m, len(v))
 			c.at = v.Next()
 			c.written += int64(len(v))
 			m.storedTo = c.at
-			if s.cfg.Choice.Rare(choice.CopyEndsEarly) {
+			if cp.cfg.Choice.Rare(choice.CopyEndsEarly) {
 				break
 			}
 		}
 	}
 	if c.at == was { // it has nothing to give at the moment
-		c.retryAt = s.now.Mono.Add(helloInterval)
-		s.plan(m)
+		cp.retryAt(m, cp.now.Mono.Add(helloInterval))
 		return
 	}
-	s.copyMore(m)
+	cp.copyMore(m)
 }
 
 // segmentDone ends a copy: what the snapshot names is on disk.
-func (s *Shard) segmentDone(ev SegmentDone) {
-	m := s.syncs[ev.ID]
-	delete(s.syncs, ev.ID)
+func (cp *copier) segmentDone(ev SegmentDone) {
+	m := cp.syncs[ev.ID]
+	delete(cp.syncs, ev.ID)
 	if m == nil || m.gone || m.copying == nil || m.copying.sync != ev.ID {
 		return
 	}
 	c := m.copying
 	c.waiting, c.sync = false, 0
 	if ev.Err != nil || c.at < c.end { // the target may have moved on meanwhile
-		c.retryAt = s.now.Mono.Add(helloInterval)
-		s.plan(m)
+		cp.retryAt(m, cp.now.Mono.Add(helloInterval))
 		return
 	}
-	s.endCopy(m)
+	cp.endCopy(m)
 	m.r.Install(c.msg)
-	s.touch(m)
+	cp.s.touch(m)
 }
 
 // endCopy forgets a copy and its open request, whose response may never arrive.
-func (s *Shard) endCopy(m *member) {
+func (cp *copier) endCopy(m *member) {
 	if m.copying != nil {
-		delete(s.copies, m.copying.ask)
+		delete(cp.asks, m.copying.ask)
 		m.copying = nil
 	}
 }

@@ -16,8 +16,8 @@ func TestEndedCopyForgetsItsRequest(t *testing.T) {
 		"replica removed": (*Shard).endMember,
 		"redirected to a snapshot that is already copied": func(s *Shard, m *member) {
 			m.copying.end = m.copying.at
-			s.copyMore(m)
-			s.segmentDone(SegmentDone{ID: m.copying.sync})
+			s.copier.copyMore(m)
+			s.copier.segmentDone(SegmentDone{ID: m.copying.sync})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -29,10 +29,10 @@ func TestEndedCopyForgetsItsRequest(t *testing.T) {
 			m := s.byGroup[firstPartition]
 			m.copying = &copying{from: "n2", end: 10, msg: &pb.Message{Type: pb.MsgSnap.Enum(), Term: new(uint64(1)),
 				Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(m.r.Applied() + 10)}}}}
-			if s.copyMore(m); len(s.copies) != 1 {
-				t.Fatalf("the copy made %d requests, want 1", len(s.copies))
+			if s.copier.copyMore(m); len(s.copier.asks) != 1 {
+				t.Fatalf("the copy made %d requests, want 1", len(s.copier.asks))
 			}
-			if end(s, m); len(s.copies) != 0 {
+			if end(s, m); len(s.copier.asks) != 0 {
 				t.Error("the request outlives the copy")
 			}
 		})
@@ -47,7 +47,7 @@ func TestDuplicateCopyRequestEndsWithItsSender(t *testing.T) {
 	r.publish("n1", "orders", "m")
 	id, _ := r.nodes["n1"].s.Replica(firstPartition).LeaderNode()
 	s := r.nodes[id].s
-	sender := s.peers[0]
+	sender := s.peers.all[0]
 
 	var request wire.Codec
 	wire.Uint(&request, new(uint64(copyAsk|1)))
@@ -56,10 +56,10 @@ func TestDuplicateCopyRequestEndsWithItsSender(t *testing.T) {
 	for range 2 {
 		s.remoteRequest(sender, &wire.Codec{Buf: request.Buf, Decoding: true})
 	}
-	if len(s.refs) == 0 {
+	if len(s.calls.refs) == 0 {
 		t.Fatal("the request is not waiting")
 	}
-	if s.forgetAsks(sender.node.ID); len(s.refs) > 0 {
+	if s.calls.forgetAsks(sender.node.ID); len(s.calls.refs) > 0 {
 		t.Error("a request outlives its sender, whose next process reuses the ID")
 	}
 }

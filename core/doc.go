@@ -21,6 +21,10 @@
 //     not changed by anyone any more.
 //  6. Equal events give equal effects, byte for byte.
 //
+// Parts of the shard own their state: peerSet (other nodes and the packets for them), journalState,
+// callTable (open requests), segmentReader (reads, scrub and repair), copier (replica copies),
+// tiering and placement. They share an env: the settings, and the time and effects of the step.
+//
 // Invariants kept here: a group's replica is created from the catalog once and
 // recorded in the journal before its first write; a packet is taken only from the
 // sender's current incarnation and for this one; every request is replied to once.

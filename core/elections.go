@@ -45,7 +45,7 @@ func (s *Shard) campaign() bool {
 	if m.runs = false; m.gone {
 		return true
 	}
-	if m.r.Campaign() && s.mostAreThere(m) {
+	if m.r.Campaign() && s.peers.mostAreThere(m) {
 		e.under = append(e.under, m)
 	}
 	s.plan(m)
@@ -54,10 +54,10 @@ func (s *Shard) campaign() bool {
 
 // mostAreThere says that a group's campaign may be decided. One that cannot be ends with
 // a question, and takes no turn from those that can.
-func (s *Shard) mostAreThere(m *member) bool {
+func (ps *peerSet) mostAreThere(m *member) bool {
 	g := m.r.Group()
 	return g.GoesOnWithout(0, func(r model.Replica) bool {
-		p := s.peer(r.Node)
+		p := ps.get(r.Node)
 		return p == nil || !p.down
 	})
 }

@@ -51,7 +51,7 @@ func (s *Shard) unfit(n model.NodeID) bool {
 	if n == s.cfg.Self {
 		return s.fitness.unfit
 	}
-	p := s.peer(n)
+	p := s.peers.get(n)
 	return p != nil && p.versions.NoStore && tier.SettingsOf(s.Catalog()).Enabled()
 }
 
@@ -67,7 +67,7 @@ func (s *Shard) fitSuccessor(m *member) (model.ReplicaID, bool) {
 	replicas := m.r.Group().Replicas
 	i := slices.IndexFunc(replicas, func(r model.Replica) bool {
 		// A node that is low on disk space would hand the group back.
-		return !r.Learner && s.heir(&r) && m.r.InSync(r.ID) && !s.unfit(r.Node) && !s.lowDisk(r.Node)
+		return !r.Learner && s.peers.heir(&r) && m.r.InSync(r.ID) && !s.unfit(r.Node) && !s.lowDisk(r.Node)
 	})
 	if i < 0 {
 		return 0, false

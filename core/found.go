@@ -39,7 +39,7 @@ func (s *Shard) helloed(p *peer, h *hello) {
 		}
 		return
 	}
-	if h.founding != nil && s.rejectNewer(p, s.supports(h.founding.Version)) {
+	if h.founding != nil && s.peers.rejectNewer(p, s.supports(h.founding.Version)) {
 		return
 	}
 	p.versions.Merge(h.versions)
@@ -50,7 +50,7 @@ func (s *Shard) helloed(p *peer, h *hello) {
 		p.link.pingedAt = 0
 	}
 	s.followHello(p, h)
-	if h.peers != s.peersHash() && !p.warned && !p.later && s.founding == nil && h.founding == nil {
+	if h.peers != s.peers.hash() && !p.warned && !p.later && s.founding == nil && h.founding == nil {
 		p.warned = true
 		s.logError("node %s has a different peer list: use the same --peers on every node", p.node.ID)
 	}
@@ -174,7 +174,7 @@ func (s *Shard) maybeFound() {
 	}
 	if backs != s.backs {
 		s.backs = backs
-		for _, p := range s.peers {
+		for _, p := range s.peers.all {
 			s.sendHello(p, false)
 		}
 	}
@@ -186,7 +186,7 @@ func (s *Shard) maybeFound() {
 		s.helloAt = min(s.helloAt, s.started.Add(bootstrapWait))
 		return
 	}
-	for _, p := range s.peers {
+	for _, p := range s.peers.all {
 		if !p.later && missing == 0 && p.backs != backs {
 			return
 		}
@@ -201,8 +201,8 @@ func (s *Shard) maybeFound() {
 // clusterThere says that a peer is part of a cluster: this node, with an empty folder,
 // joins it, whatever it was told to do without peers.
 func (s *Shard) clusterThere() bool {
-	return slices.ContainsFunc(s.peers, func(p *peer) bool {
-		return (p.cluster != 0 || p.tooNew && !p.empty) && (!p.later || s.reachable(p))
+	return slices.ContainsFunc(s.peers.all, func(p *peer) bool {
+		return (p.cluster != 0 || p.tooNew && !p.empty) && (!p.later || s.peers.reachable(p))
 	})
 }
 
@@ -210,7 +210,7 @@ func (s *Shard) clusterThere() bool {
 // empty, and how many it lacks. Who is not configured here has to join.
 func (s *Shard) mayFound() (f *meta.Founding, missing int) {
 	f = &meta.Founding{Nodes: []model.Node{s.selfNode()}, Coordinators: s.cfg.Coordinators, Version: s.cfg.MaxVersion}
-	for _, p := range s.peers {
+	for _, p := range s.peers.all {
 		switch {
 		case p.later:
 		case p.inc.Boot != 0 && p.empty:
@@ -259,12 +259,12 @@ func (s *Shard) foundThen(f *meta.Founding, then func()) {
 	s.upgrade.Prepare(f.Version)
 	s.useVersion(f.Version)
 	rec := JournalRecord{Type: RecordBootstrap, Payload: wire.Pieces{wire.Encode(f)}}
-	s.foundSeq = s.append(rec, true, nil, func() {
+	s.foundSeq = s.journal.append(rec, true, nil, func() {
 		s.upgrade.Synced(f.Version)
 		s.founding = f
 		then()
 		s.begin()
-		for _, p := range s.peers {
+		for _, p := range s.peers.all {
 			s.sendHello(p, false) // who is still asking learns it at once
 		}
 	})

@@ -260,7 +260,7 @@ func TestStrangersThatWentMakeRoom(t *testing.T) {
 		c := wire.Codec{}
 		(&header{from: model.Incarnation{Disk: model.DiskID(100 + i), Boot: 1 << 30}, wall: r.instant().Wall}).Code(&c)
 		n.step(Packet{From: id, Data: c.Sealed().Join()})
-		return n.s.peer(id) != nil
+		return n.s.peers.get(id) != nil
 	}
 	for i := range maxStrangers + 1 {
 		if !comes(i) {
@@ -323,8 +323,8 @@ func TestNodesThatShareNothingReachEachOther(t *testing.T) {
 	r.until("a founding everywhere", func() bool { return len(r.founded()) == 7 })
 	r.run(30 * time.Second)
 	for _, id := range r.names {
-		for _, p := range r.nodes[id].s.peers {
-			if !r.nodes[id].s.reachable(p) {
+		for _, p := range r.nodes[id].s.peers.all {
+			if !r.nodes[id].s.peers.reachable(p) {
 				t.Errorf("%s does not reach %s", id, p.node.ID)
 			}
 		}

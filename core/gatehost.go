@@ -55,11 +55,11 @@ func (h gateHost) Ask(to model.NodeID, ask uint64, g model.GroupID, req call.Req
 // Withdraw implements gateway.Host.
 func (h gateHost) Withdraw(to model.NodeID, ask uint64) {
 	if to == h.s.cfg.Self {
-		h.s.withdrawn(askKey{to, ask})
+		h.s.calls.withdrawn(askKey{to, ask})
 		return
 	}
-	p := h.s.peer(to)
-	if c := h.s.to(p, p.requestLane(controlLane)); c != nil {
+	p := h.s.peers.get(to)
+	if c := h.s.peers.to(p, p.requestLane(controlLane)); c != nil {
 		item(c, itemCancel)
 		wire.Uint(c, &ask)
 	}
@@ -80,7 +80,7 @@ func (h gateHost) Reply(id uint64, result call.ClientResult, err *model.Error) {
 
 // Up implements gateway.Host.
 func (h gateHost) Up(n model.NodeID) bool {
-	p := h.s.peer(n)
+	p := h.s.peers.get(n)
 	return n == h.s.cfg.Self || p != nil && p.inc.Boot != 0 && !p.down && !p.stopping
 }
 
@@ -92,12 +92,12 @@ func (h gateHost) Reachable(n model.NodeID) bool {
 	if n == h.s.cfg.Self {
 		return true
 	}
-	p := h.s.peer(n)
-	return p != nil && h.s.reachable(p)
+	p := h.s.peers.get(n)
+	return p != nil && h.s.peers.reachable(p)
 }
 
 // DiskHangs implements gateway.Host.
-func (h gateHost) DiskHangs() bool { return h.s.disk.hangs }
+func (h gateHost) DiskHangs() bool { return h.s.journal.disk.hangs }
 
 // DiskLow implements gateway.Host.
 func (h gateHost) DiskLow(n model.NodeID) bool { return h.s.lowDisk(n) }
@@ -108,7 +108,7 @@ func (h gateHost) Status() []call.GroupStatus {
 	for _, m := range h.s.members {
 		st := call.GroupStatus{Group: m.g.group, Term: m.r.View().Term}
 		st.Leader, _ = m.r.LeaderNode()
-		st.Complete = m.r.Leading() && m.r.Group().Change.ID == 0 && len(h.s.missing(m)) == 0
+		st.Complete = m.r.Leading() && m.r.Group().Change.ID == 0 && len(h.s.peers.missing(m)) == 0
 		if t, ok := h.Catalog().TopicByID(st.Topic); ok && h.s.placement.active() {
 			st.Complete = st.Complete && len(m.r.Group().Replicas) == int(t.Settings.Replicas)
 		}
@@ -118,9 +118,9 @@ func (h gateHost) Status() []call.GroupStatus {
 }
 
 // InTransit lets the gateway wait for a slow link.
-func (h gateHost) InTransit(n model.NodeID, mark *uint64) bool { return h.s.inTransit(n, mark) }
+func (h gateHost) InTransit(n model.NodeID, mark *uint64) bool { return h.s.peers.inTransit(n, mark) }
 
 // Responsive lets the gateway wait for a slow leader.
 func (h gateHost) Responsive(n model.NodeID) bool {
-	return n == h.s.cfg.Self || h.s.responsive(h.s.peer(n))
+	return n == h.s.cfg.Self || h.s.peers.responsive(h.s.peers.get(n))
 }

@@ -81,14 +81,14 @@ func recodePacket(data []byte) (any, []byte, error) {
 		to.link.out[on].Buf = wire.Encode(&p.header)
 	}
 	s := New(Config{Self: "n1"})
-	s.peers = []*peer{to}
+	s.peers.all = []*peer{to}
 	switch p.kind {
 	case itemRaft:
-		s.putRaft(to, p.group, p.raft.Message)
+		s.peers.putRaft(to, p.group, p.raft.Message)
 	case itemRequest:
 		s.ask("n2", p.ask, p.group, message)
 	case itemResponse:
-		s.respond("n2", p.ask, message, p.err)
+		s.peers.respond("n2", p.ask, message, p.err)
 	case itemCancel:
 		gateHost{s}.Withdraw("n2", p.ask)
 	default:

@@ -34,38 +34,38 @@ func (d *diskWatch) begin(now model.Mono) {
 	}
 }
 
-func (s *Shard) lookAtDisk() {
-	d, j := &s.disk, &s.journal
-	if s.now.Mono < d.at {
+func (j *journalState) lookAtDisk() {
+	d := &j.disk
+	if j.now.Mono < d.at {
 		return
 	}
 	if j.base+j.synced <= j.durable {
 		d.at, d.looks = model.Never, 0
 		return
 	}
-	if d.at = s.now.Mono.Add(diskLookEvery); d.durable != j.durable {
+	if d.at = j.now.Mono.Add(diskLookEvery); d.durable != j.durable {
 		d.durable, d.looks = j.durable, 0
 		return
 	}
 	limit := diskHangsFrom
-	if s.Overloaded() {
+	if j.overload.active() {
 		limit *= overloadDiskFactor
 	}
 	if d.looks++; d.looks >= limit && !d.hangs {
 		d.hangs = true
-		s.cfg.Probe.Hit(probe.DiskHangs)
-		s.logError("the disk has been stalled for %v: transferring leadership to other nodes; "+
+		j.cfg.Probe.Hit(probe.DiskHangs)
+		j.logError("the disk has been stalled for %v: transferring leadership to other nodes; "+
 			"check the system log for disk errors, and stop this node if the disk does not recover",
 			time.Duration(d.looks)*diskLookEvery)
 	}
 }
 
 // diskGoesOn is called when records became durable.
-func (s *Shard) diskGoesOn() {
-	s.observeDelay(time.Duration(s.disk.looks) * diskLookEvery)
-	if s.disk.looks = 0; s.disk.hangs {
-		s.disk.hangs = false
-		s.info("the disk has recovered")
+func (j *journalState) diskGoesOn() {
+	j.overload.observeDelay(time.Duration(j.disk.looks) * diskLookEvery)
+	if j.disk.looks = 0; j.disk.hangs {
+		j.disk.hangs = false
+		j.info("the disk has recovered")
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/choice"
+	"github.com/tapedeck/tapedeck/core/internal/diskspace"
+	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -34,6 +36,12 @@ const (
 
 // journalState is the shard's view of its journal.
 type journalState struct {
+	*env
+	space    *diskspace.Budget
+	upgrade  *upgrade.State
+	overload *overload
+	disk     diskWatch
+
 	sequence   uint64 // of the last record appended, counted from this start
 	base       uint64 // of the last record found at this start, counted over all
 	durable    uint64 // highest known durable, counted over all
@@ -54,50 +62,48 @@ type journalState struct {
 }
 
 // append queues a record. member's replica hears of its durability, then runs too.
-func (s *Shard) append(rec JournalRecord, sync bool, m *member, then func()) uint64 {
-	j := &s.journal
+func (j *journalState) append(rec JournalRecord, sync bool, m *member, then func()) uint64 {
 	j.sequence++
 	if m != nil || then != nil {
 		q := queued{j.sequence, rec.Payload.Len() + recordBytes, m, then}
 		j.queue = append(j.queue, q)
 		j.waiting += q.bytes
 	}
-	s.countJournaled(&rec)
+	j.count(&rec)
 	j.records++
 	if sync {
 		j.synced = j.sequence
-		s.disk.begin(s.now.Mono)
+		j.disk.begin(j.now.Mono)
 		if rec.Type != RecordMark {
-			j.markAt = s.now.Mono.Add(s.cfg.Timing.MarkAfter)
-			if s.cfg.Choice.Rare(choice.MarkNow) {
-				j.markAt = s.now.Mono
+			j.markAt = j.now.Mono.Add(j.cfg.Timing.MarkAfter)
+			if j.cfg.Choice.Rare(choice.MarkNow) {
+				j.markAt = j.now.Mono
 			}
 		}
 	}
-	s.emit(JournalAppend{j.sequence, rec, sync, s.upgrade.Directory()})
+	j.emit(JournalAppend{j.sequence, rec, sync, j.upgrade.Directory()})
 	return j.sequence
 }
 
-func (s *Shard) countJournaled(rec *JournalRecord) {
+func (j *journalState) count(rec *JournalRecord) {
 	bytes := int64(rec.Payload.Len()) + 96
-	s.journal.bytes += bytes
-	s.space.Journaled(bytes)
+	j.bytes += bytes
+	j.space.Journaled(bytes)
 }
 
 // full says that too much waits for the disk.
 func (j *journalState) full(l *Limits) bool { return j.waiting > l.JournalQueueBytes }
 
-func (s *Shard) journalAppend(rec JournalRecord, sync bool) uint64 {
-	return s.append(rec, sync, nil, nil)
+func (j *journalState) write(rec JournalRecord, sync bool) uint64 {
+	return j.append(rec, sync, nil, nil)
 }
 
-func (s *Shard) journalDone(upto uint64) {
-	j := &s.journal
+func (j *journalState) done(upto uint64) {
 	if upto > j.sequence {
 		panic(fmt.Sprintf("journal says record %d is durable; %d were written", upto, j.sequence))
 	}
 	j.durable = max(j.durable, j.base+upto)
-	s.diskGoesOn()
+	j.diskGoesOn()
 	var thens []func()
 	for len(j.queue) > 0 && j.queue[0].sequence <= upto {
 		q := takeNext(&j.queue, false)
@@ -114,25 +120,33 @@ func (s *Shard) journalDone(upto uint64) {
 	}
 }
 
-// journalTick writes a sync mark when the journal has been idle: a witness that
+// tick writes a sync mark when the journal has been idle: a witness that
 // what came before it was durable, so that damage there is never taken for a torn tail.
-func (s *Shard) journalTick() {
-	j := &s.journal
-	if s.now.Mono < j.markAt {
+func (j *journalState) tick() {
+	if j.now.Mono < j.markAt {
 		return
 	}
 	j.markAt = model.Never
 	if j.synced > j.marked {
-		j.marked = s.journalAppend(JournalRecord{Type: RecordMark}, true)
+		j.marked = j.write(JournalRecord{Type: RecordMark}, true)
 	}
 }
 
-func (s *Shard) journalNext() model.Mono {
-	j := &s.journal
-	if s.founding != nil && j.checkpoint == 0 && j.records > 0 {
+// next returns when a mark or a checkpoint is due. A node without a cluster writes no checkpoint.
+func (j *journalState) next(founded bool) model.Mono {
+	if founded && j.checkpoint == 0 && j.records > 0 {
 		return min(j.markAt, j.checkpointAt)
 	}
 	return j.markAt
+}
+
+// resume continues the journal that the host found on disk.
+func (j *journalState) resume(rec *Recovered) {
+	j.generation, j.base, j.durable, j.records = rec.Generation, rec.Sequence, rec.Sequence, len(rec.Records)
+	j.checkpointAt = j.now.Mono.Add(j.cfg.Timing.CheckpointAfter)
+	for i := range rec.Records {
+		j.count(&rec.Records[i])
+	}
 }
 
 // checkpointState is the whole shard in one blob.
@@ -170,11 +184,11 @@ func (c *checkpointState) Code(w *wire.Codec) {
 // checkpointBytes is how long the journal may grow. It is more with many groups:
 // a checkpoint syncs the segments of each that got something. It is also more with many
 // entries in flight, because a checkpoint writes those again. It is less on a disk that fills.
-func (s *Shard) checkpointBytes() int64 {
+func (j *journalState) checkpointBytes(members int) int64 {
 	const groups, most, perBaseByte = 256, 4, 64
-	limit := s.cfg.Limits.CheckpointBytes
-	return min(max(limit, limit/groups*int64(len(s.members)), perBaseByte*s.journal.baseBytes), most*limit,
-		s.space.JournalLimit(s.journal.baseBytes))
+	limit := j.cfg.Limits.CheckpointBytes
+	return min(max(limit, limit/groups*int64(members), perBaseByte*j.baseBytes), most*limit,
+		j.space.JournalLimit(j.baseBytes))
 }
 
 // maybeCheckpoint starts a checkpoint when the journal has grown long or old.
@@ -185,7 +199,7 @@ func (s *Shard) maybeCheckpoint() {
 	if j.checkpoint != 0 || s.founding == nil {
 		return
 	}
-	due := j.bytes >= s.checkpointBytes() || j.records > 0 && s.now.Mono >= j.checkpointAt
+	due := j.bytes >= j.checkpointBytes(len(s.members)) || j.records > 0 && s.now.Mono >= j.checkpointAt
 	if !due && (j.records == 0 || !s.cfg.Choice.Rare(choice.CheckpointNow)) {
 		return
 	}
@@ -211,34 +225,36 @@ func (s *Shard) maybeCheckpoint() {
 			bases = append(bases, JournalRecord{Type: RecordReset, Group: m.id, Index: uint64(*m.resetAt)})
 		}
 	}
+	j.startCheckpoint(bases, wire.Encode(&st), marks)
+}
+
+func (j *journalState) startCheckpoint(bases []JournalRecord, state []byte, marks []SegmentMark) {
 	j.generation++
-	s.emit(JournalRoll{j.generation})
+	j.emit(JournalRoll{j.generation})
 	j.baseBytes = 0
 	for i, b := range bases {
 		j.baseBytes += int64(b.Payload.Len())
-		s.append(b, i == len(bases)-1, nil, nil)
+		j.append(b, i == len(bases)-1, nil, nil)
 	}
 	j.bytes, j.records, j.releases = 0, 0, false // what the next one would begin with, too, is no growth
 	j.checkpoints++
 	j.checkpoint = j.checkpoints
-	state := wire.Encode(&st)
-	s.space.CheckpointStarted(len(state), j.baseBytes)
-	s.emit(Checkpoint{ID: j.checkpoint, Generation: j.generation, State: state, Segments: marks})
+	j.space.CheckpointStarted(len(state), j.baseBytes)
+	j.emit(Checkpoint{ID: j.checkpoint, Generation: j.generation, State: state, Segments: marks})
 }
 
-func (s *Shard) checkpointDone(ev CheckpointDone) {
-	if ev.ID != s.journal.checkpoint {
-		return
+// checkpointDone reports whether the checkpoint succeeded and another should follow to delete segments.
+func (j *journalState) checkpointDone(ev CheckpointDone) bool {
+	if ev.ID != j.checkpoint {
+		return false
 	}
-	s.journal.checkpoint = 0
-	s.journal.checkpointAt = s.now.Mono.Add(s.cfg.Timing.CheckpointAfter)
+	j.checkpoint = 0
+	j.checkpointAt = j.now.Mono.Add(j.cfg.Timing.CheckpointAfter)
 	if ev.Err != nil {
-		s.journal.records++ // still owed
-		s.journal.checkpointAt = s.now.Mono.Add(s.cfg.Timing.CheckpointAfter / 10)
-		return
+		j.records++ // still owed
+		j.checkpointAt = j.now.Mono.Add(j.cfg.Timing.CheckpointAfter / 10)
+		return false
 	}
-	s.space.CheckpointDone()
-	if s.journal.releases {
-		s.makeRoom()
-	}
+	j.space.CheckpointDone()
+	return j.releases
 }

@@ -72,81 +72,81 @@ func (p *peer) requestLane(preferred lane) lane {
 
 // outdatedStatus reports whether a packet was overtaken by the one that the peer's status is from.
 // A wall clock that was set back looks the same, but only until the next packet after a pause.
-func (s *Shard) outdatedStatus(p *peer, h *header) bool {
-	return h.wall < p.wall && p.link.statusAt > 0 && s.now.Mono.Sub(p.link.statusAt) < s.cfg.Timing.Election
+func (ps *peerSet) outdatedStatus(p *peer, h *header) bool {
+	return h.wall < p.wall && p.link.statusAt > 0 && ps.now.Mono.Sub(p.link.statusAt) < ps.cfg.Timing.Election
 }
 
 // flushLink sends a peer's packets, and a probe after the data if one is due.
-func (s *Shard) flushLink(p *peer) {
+func (ps *peerSet) flushLink(p *peer) {
 	l := &p.link
-	s.sendPacket(p, dataLane)
-	l.backlog.Advance(&l.Link, s.cfg.Limits.InflightBytes/4)
-	p.reads.sent.Advance(&l.Link, s.cfg.Limits.InflightBytes/4)
-	if p.down || !s.reachable(p) {
+	ps.sendPacket(p, dataLane)
+	l.backlog.Advance(&l.Link, ps.cfg.Limits.InflightBytes/4)
+	p.reads.sent.Advance(&l.Link, ps.cfg.Limits.InflightBytes/4)
+	if p.down || !ps.reachable(p) {
 		l.Reset()
 	}
-	if number, due := l.NextProbe(s.now.Mono); due {
-		s.ask(p.node.ID, probeAsk|uint64(number), 0, &call.Barrier{})
-		s.sendPacket(p, dataLane)
+	if number, due := l.NextProbe(ps.now.Mono); due {
+		ps.request(p, probeAsk|uint64(number), 0, &call.Barrier{})
+		ps.sendPacket(p, dataLane)
 	}
-	s.sendPacket(p, controlLane)
+	ps.sendPacket(p, controlLane)
 }
 
 // responsive reports whether a peer answers on the control lane within the election timeout. It
 // sends the hellos that find this out, so a silent peer is noticed by repeated calls.
-func (s *Shard) responsive(p *peer) bool {
-	if p == nil || p.down || !s.reachable(p) {
+func (ps *peerSet) responsive(p *peer) bool {
+	if p == nil || p.down || !ps.reachable(p) {
 		return false
 	}
-	l, now := &p.link, s.now.Mono
+	l, now := &p.link, ps.now.Mono
 	if now >= l.pingAgain {
-		l.pingAgain = now.Add(s.cfg.Timing.Election / 2)
+		l.pingAgain = now.Add(ps.cfg.Timing.Election / 2)
 		if l.pingedAt == 0 {
 			l.pingedAt = now
 		}
-		s.sendHello(p, true)
+		ps.local.sendHello(p, true)
 	}
-	return l.pingedAt == 0 || now.Sub(l.pingedAt) < s.cfg.Timing.Election+s.grace(p.node.ID)
+	return l.pingedAt == 0 || now.Sub(l.pingedAt) < ps.cfg.Timing.Election+ps.grace(p.node.ID)
 }
 
 // inTransit reports whether data to or from a responsive node may still arrive. The first call for
 // a transfer, with *mark at 0, sets the position from which later data is not waited for.
-func (s *Shard) inTransit(node model.NodeID, mark *uint64) bool {
-	p := s.peer(node)
+func (ps *peerSet) inTransit(node model.NodeID, mark *uint64) bool {
+	p := ps.get(node)
 	if p == nil {
 		return false
 	}
 	if *mark == 0 {
 		*mark = uint64(p.link.Mark())
 	}
-	return !p.link.Drained(link.Mark(*mark)) && s.responsive(p)
+	return !p.link.Drained(link.Mark(*mark)) && ps.responsive(p)
 }
 
 // congested reports whether the link to a peer has no room for a batch of the given size. Small
 // batches have more room, so that bulk publishers cannot lock out the others.
-func (s *Shard) congested(p *peer, size int) bool {
+func (ps *peerSet) congested(p *peer, size int) bool {
 	windows := 2
 	if size < bulkAppendBytes {
 		windows = 3
 	}
-	return p != nil && p.link.backlog.Bytes() >= windows*s.cfg.Limits.InflightBytes
+	return p != nil && p.link.backlog.Bytes() >= windows*ps.cfg.Limits.InflightBytes
 }
 
 // linkRoom throttles a batch if the group has no quorum without a congested link.
-func (s *Shard) linkRoom(m *member, size int) *model.Error {
+func (ps *peerSet) linkRoom(m *member, size int) *model.Error {
 	g := m.r.Group()
 	for _, r := range g.Replicas {
-		if s.congested(s.peer(r.Node), size) && !g.GoesOnWithout(0, func(r model.Replica) bool {
-			p := s.peer(r.Node)
-			return p == nil || !p.down && s.reachable(p) && !s.congested(p, size)
+		if ps.congested(ps.get(r.Node), size) && !g.GoesOnWithout(0, func(r model.Replica) bool {
+			p := ps.get(r.Node)
+			return p == nil || !p.down && ps.reachable(p) && !ps.congested(p, size)
 		}) {
-			return s.linkThrottled(r.Node)
+			return ps.linkThrottled(r.Node)
 		}
 	}
 	return nil
 }
 
-func (s *Shard) linkThrottled(to model.NodeID) *model.Error {
+func (ps *peerSet) linkThrottled(to model.NodeID) *model.Error {
 	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
-		"node %s sends data faster than node %s receives it; retry later", s.cfg.Self, to)
+		"node %s sends data faster than node %s receives it; retry later", ps.cfg.Self, to)
 }

@@ -92,7 +92,7 @@ func (l *life) beats(inc model.Incarnation, base uint64) bool {
 func (s *Shard) remember(h *header) {
 	i, ok := s.lives.find(h.from.Disk)
 	if !ok {
-		if s.forgetLives(); len(s.lives) >= maxLives+2*len(s.peers) {
+		if s.forgetLives(); len(s.lives) >= maxLives+2*len(s.peers.all) {
 			return
 		}
 		i, _ = s.lives.find(h.from.Disk)
@@ -113,7 +113,7 @@ func (s *Shard) remember(h *header) {
 // forgetLives drops folders that no node has any more.
 func (s *Shard) forgetLives() {
 	inUse := map[model.DiskID]bool{}
-	for _, p := range s.peers {
+	for _, p := range s.peers.all {
 		inUse[p.inc.Disk], inUse[p.registered] = true, true
 	}
 	for _, n := range s.Nodes() {
@@ -131,7 +131,7 @@ func (s *Shard) saveLives() {
 	for i := range s.lives {
 		s.lives[i].saved = s.lives[i].durable
 	}
-	s.journalAppend(JournalRecord{Type: RecordLives, Payload: wire.Pieces{wire.Encode(&s.lives)}}, false)
+	s.journal.write(JournalRecord{Type: RecordLives, Payload: wire.Pieces{wire.Encode(&s.lives)}}, false)
 }
 
 // tellSetBack answers a folder that is an old copy, or the delayed packet of an

@@ -160,20 +160,14 @@ func (s *Shard) start(rec *Recovered) {
 			panic(fmt.Sprintf("start with a folder that Load refuses: %v", err))
 		}
 	}
-	s.journal.generation = rec.Generation
-	s.journal.checkpointAt = s.now.Mono.Add(s.cfg.Timing.CheckpointAfter)
-	s.journal.records = len(rec.Records)
-	for i := range rec.Records {
-		s.countJournaled(&rec.Records[i])
-	}
+	s.journal.resume(rec)
 	s.founding, s.seen, s.lives = l.founding, l.seen, l.lives
 	var version compat.Directory // an interrupted bootstrap leaves a version that no longer applies
 	if l.founding != nil {
 		version = compat.Directory{Prepared: rec.Version.Prepared, InUse: max(rec.Version.InUse, l.founding.Version)}
 	}
 	s.upgrade = upgrade.New(s.cfg.MaxVersion, version)
-	s.journal.base, s.journal.durable = rec.Sequence, rec.Sequence
-	s.scrub.at = s.now.Mono.Add(s.cfg.Timing.ScrubEvery)
+	s.reader.scrub.at = s.now.Mono.Add(s.cfg.Timing.ScrubEvery)
 	if s.founding != nil && l.groups[model.MetaGroup] == nil && !s.named(s.founding) {
 		// It was let join, and crashed before its first replica was durable: it has
 		// promised nothing, and asks again.

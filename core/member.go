@@ -143,7 +143,7 @@ func (s *Shard) addMember(d definition, l *replica.Loader) error {
 		WindowEntries: lim.WindowEntries, WindowBytes: lim.WindowBytes,
 		InflightMessages: lim.InflightMessages, InflightBytes: lim.InflightBytes,
 		UncommittedBytes: lim.UncommittedBytes, SplitBytes: lim.StraightBytes, Choice: s.cfg.Choice,
-		Probe: s.cfg.Probe, InTransit: s.inTransit, Grace: s.grace}, l, m.machine, raftServices{m}, m)
+		Probe: s.cfg.Probe, InTransit: s.peers.inTransit, Grace: s.peers.grace}, l, m.machine, raftServices{m}, m)
 	if err != nil {
 		return err
 	}
@@ -202,7 +202,7 @@ func (s *Shard) createMember(g model.Group, version uint64) {
 	id, _ := s.replicaHere(&g)
 	d := definition{g, version}
 	s.seen = max(s.seen, version)
-	s.journalAppend(JournalRecord{Type: RecordGroup, Group: g.ID, Payload: wire.Pieces{wire.Encode(&d)}}, false)
+	s.journal.write(JournalRecord{Type: RecordGroup, Group: g.ID, Payload: wire.Pieces{wire.Encode(&d)}}, false)
 	if err := s.addMember(d, replica.NewLoader(g, id)); err != nil {
 		panic(err) // a fresh replica has nothing that could be wrong
 	}
@@ -214,13 +214,13 @@ func (s *Shard) dropMember(m *member, version uint64) {
 	s.endMember(m)
 	rec := JournalRecord{Type: RecordDrop, Group: m.id, Index: version}
 	if m.g.group.Kind != model.GroupPartition {
-		s.journalAppend(rec, false)
+		s.journal.write(rec, false)
 		return
 	}
 	// The journal knows before the files go: recovery would miss them. Until then
 	// no new replica of the group begins, whose segments would go with the old.
 	s.leaving[m.id] = true
-	s.append(rec, true, nil, func() {
+	s.journal.append(rec, true, nil, func() {
 		delete(s.leaving, m.id)
 		s.emit(SegmentReset{Group: m.id, Remove: true})
 		s.makeRoom()
@@ -233,8 +233,8 @@ func (s *Shard) endMember(m *member) {
 	m.r.Stop()
 	m.gone = true
 	s.recent.end(m)
-	s.dropRepair(m)
-	s.endCopy(m)
+	s.reader.dropRepair(m)
+	s.copier.endCopy(m)
 	delete(s.byGroup, m.id)
 	for i := range s.members {
 		if s.members[i] == m {
@@ -242,9 +242,9 @@ func (s *Shard) endMember(m *member) {
 			break
 		}
 	}
-	for _, ref := range slices.Sorted(maps.Keys(s.refs)) {
-		if s.refs[ref].member == m {
-			s.replyRef(ref, nil, model.Reasoned(model.FailedPrecondition, model.ReasonNotLeader, retryHint,
+	for _, ref := range slices.Sorted(maps.Keys(s.calls.refs)) {
+		if s.calls.refs[ref].member == m {
+			s.calls.replyRef(ref, nil, model.Reasoned(model.FailedPrecondition, model.ReasonNotLeader, retryHint,
 				"node %s no longer has a replica of group %d", s.cfg.Self, m.id))
 		}
 	}
@@ -259,10 +259,10 @@ func (m *member) Now() model.Mono { return m.s.now.Mono }
 func (m *member) Wall() model.Wall { return m.s.clock.Steady(m.s.now) }
 
 // WallTrusted implements group.Host.
-func (m *member) WallTrusted() bool { return m.s.wallTrusted() }
+func (m *member) WallTrusted() bool { return m.s.clock.trusted() }
 
 // WallShared implements group.Host.
-func (m *member) WallShared() bool { return slices.ContainsFunc(m.s.peers, m.s.reachable) }
+func (m *member) WallShared() bool { return slices.ContainsFunc(m.s.peers.all, m.s.peers.reachable) }
 
 // Propose implements group.Host.
 func (m *member) Propose(data []byte) bool {
@@ -277,7 +277,7 @@ func (m *member) Note(text string) { m.s.note("%s", text) }
 
 // Reply implements group.Host.
 func (m *member) Reply(ref group.Ref, resp call.Response, err *model.Error) {
-	m.s.replyRef(ref, resp, err)
+	m.s.calls.replyRef(ref, resp, err)
 }
 
 // ReadIndex implements group.Host.
@@ -330,12 +330,12 @@ func (m *member) SegmentDrop(before model.Offset) {
 
 // Read implements group.Host.
 func (m *member) Read(id uint64, offset model.Offset, maxBytes int) {
-	m.s.read(storedRead{member: m, id: id, offset: offset, maxBytes: maxBytes})
+	m.s.reader.read(storedRead{member: m, id: id, offset: offset, maxBytes: maxBytes})
 }
 
 // ReadAt implements group.Host.
 func (m *member) ReadAt(id uint64, at model.Wall) {
-	m.s.read(storedRead{member: m, id: id, byTime: true, at: at})
+	m.s.reader.read(storedRead{member: m, id: id, byTime: true, at: at})
 }
 
 // raftServices is the replica's side of a member.
@@ -346,12 +346,12 @@ func (v raftServices) Now() model.Mono { return v.m.s.now.Mono }
 
 // Journal implements replica.Services.
 func (v raftServices) Journal(g model.GroupID, index, term uint64, payload wire.Pieces, sync bool) uint64 {
-	return v.m.s.append(JournalRecord{RecordReady, g, index, term, payload}, sync, v.m, nil)
+	return v.m.s.journal.append(JournalRecord{RecordReady, g, index, term, payload}, sync, v.m, nil)
 }
 
 // SendRaft implements replica.Services.
 func (v raftServices) SendRaft(g model.GroupID, to model.Replica, msg *pb.Message) {
-	v.m.s.sendRaft(g, to, msg)
+	v.m.s.peers.sendRaft(g, to, msg)
 }
 
 // Touched implements replica.Services.
@@ -363,7 +363,7 @@ func (v raftServices) Touched(model.GroupID) {
 
 // MayInstall implements replica.Services.
 func (v raftServices) MayInstall(_ *replica.Replica, msg *pb.Message) bool {
-	return v.m.s.mayInstall(v.m, msg)
+	return v.m.s.copier.mayInstall(v.m, msg)
 }
 
 // Installed implements replica.Services. The snapshot may be another leader's, older than
@@ -377,4 +377,4 @@ func (v raftServices) Installed(*replica.Replica) {
 func (v raftServices) Note(text string) { v.m.s.note("%s", text) }
 
 // Reply implements replica.Services.
-func (v raftServices) Reply(ref group.Ref, err *model.Error) { v.m.s.replyRef(ref, nil, err) }
+func (v raftServices) Reply(ref group.Ref, err *model.Error) { v.m.s.calls.replyRef(ref, nil, err) }

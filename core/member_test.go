@@ -87,13 +87,13 @@ func TestADroppedReplicaHoldsNoCalls(t *testing.T) {
 	r.createTopic("orders", 1, 1)
 	n.step(Request{ID: 77, Deadline: r.now.Add(5 * time.Second),
 		Call: &call.Fetch{Topic: "orders", Wait: 4 * time.Second}})
-	r.until("a waiting call", func() bool { return len(n.s.refs) == 1 })
+	r.until("a waiting call", func() bool { return len(n.s.calls.refs) == 1 })
 	if _, err := r.call("n1", &call.Admin{Request: &call.DeleteTopic{Name: "orders"}}); err != nil {
 		t.Fatal(err)
 	}
 	r.run(6 * time.Second)
-	if len(n.s.refs) != 0 || len(n.s.asked) != 0 || len(n.s.reads) != 0 {
-		t.Fatalf("%d refs, %d asks, %d reads are left", len(n.s.refs), len(n.s.asked), len(n.s.reads))
+	if len(n.s.calls.refs) != 0 || len(n.s.calls.asked) != 0 || len(n.s.reader.reads) != 0 {
+		t.Fatalf("%d refs, %d asks, %d reads are left", len(n.s.calls.refs), len(n.s.calls.asked), len(n.s.reader.reads))
 	}
 	if n.replies[77].Err == nil {
 		t.Fatal("the fetch was not refused")

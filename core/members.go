@@ -69,7 +69,7 @@ func (s *Shard) carry(m *member) {
 		return
 	}
 	if g := m.r.Group(); g.ChangesVote() && s.placement.active() {
-		mayDemote := g.GoesOnWithout(c.Add.ID, s.there(s.now.Mono.Add(-2*s.cfg.Timing.Election)))
+		mayDemote := g.GoesOnWithout(c.Add.ID, s.peers.there(s.now.Mono.Add(-2*s.cfg.Timing.Election)))
 		s.reportProgress(m, c, m.r.CarryVote(c, mayDemote))
 		return
 	}
@@ -93,7 +93,7 @@ func (s *Shard) carry(m *member) {
 	if m.id == model.MetaGroup && (c.Removed || s.placement.rejoins(c)) {
 		// The node's old replica of meta is out and hears no more of the catalog:
 		// it is told here to begin its new one.
-		if p := s.peer(c.Add.Node); p != nil {
+		if p := s.peers.get(c.Add.Node); p != nil {
 			g := m.r.Group()
 			s.sendHelloWith(p, false, &g)
 		}
@@ -149,7 +149,7 @@ func (s *Shard) expel(m *member) {
 	for _, id := range m.r.Members(len(g.Replicas)) {
 		id := model.ReplicaID(id)
 		if _, named := g.Member(id); !named && s.meta.Named(id) &&
-			g.GoesOnWithout(0, s.there(s.now.Mono.Add(-2*s.cfg.Timing.Election))) {
+			g.GoesOnWithout(0, s.peers.there(s.now.Mono.Add(-2*s.cfg.Timing.Election))) {
 			m.r.Expel(id)
 			return
 		}
@@ -157,10 +157,10 @@ func (s *Shard) expel(m *member) {
 }
 
 // there says of replicas whether their nodes were heard since a moment, with their folders.
-func (s *Shard) there(since model.Mono) func(model.Replica) bool {
+func (ps *peerSet) there(since model.Mono) func(model.Replica) bool {
 	return func(r model.Replica) bool {
-		p := s.peer(r.Node)
-		return r.Node == s.cfg.Self || p != nil && p.known && p.inc.Disk == r.Disk && p.heard > since
+		p := ps.get(r.Node)
+		return r.Node == ps.cfg.Self || p != nil && p.known && p.inc.Disk == r.Disk && p.heard > since
 	}
 }
 
@@ -184,8 +184,8 @@ func (s *Shard) neededNow(m *member, c model.Change) (silent, lost bool) {
 	}
 	// Heard since the change is known here: they may have crashed just before it was asked for.
 	now := max(m.changeSeen, s.now.Mono.Add(-2*s.cfg.Timing.Election))
-	return !g.GoesOnWithout(c.Remove, s.there(now)), (again || s.othersNeed(&g, c.Remove)) &&
-		!g.GoesOnWithout(c.Remove, s.there(s.now.Mono.Add(-reachableFor)))
+	return !g.GoesOnWithout(c.Remove, s.peers.there(now)), (again || s.othersNeed(&g, c.Remove)) &&
+		!g.GoesOnWithout(c.Remove, s.peers.there(s.now.Mono.Add(-reachableFor)))
 }
 
 // othersNeed says that other replicas of a group are to be replaced or taken out, too.
@@ -226,8 +226,8 @@ func (s *Shard) folderBack(m *member, c model.Change) bool {
 	if c.Add.Node == s.cfg.Self {
 		return s.self.Disk == replicas[i].Disk
 	}
-	p := s.peer(c.Add.Node)
-	return p != nil && p.inc.Disk == replicas[i].Disk && s.reachable(p)
+	p := s.peers.get(c.Add.Node)
+	return p != nil && p.inc.Disk == replicas[i].Disk && s.peers.reachable(p)
 }
 
 // folderGone says that the folder a replica was to be made in is not its node's
@@ -252,9 +252,9 @@ func (s *Shard) meetNode(n model.Node) {
 		}
 		return
 	}
-	p := s.peer(n.ID)
+	p := s.peers.get(n.ID)
 	if p == nil {
-		p = s.addPeer(n.ID)
+		p = s.peers.add(n.ID)
 	}
 	if p.absent && n.Health == model.NodeUp {
 		s.helloAt = s.now.Mono
@@ -287,20 +287,6 @@ func (s *Shard) announce() {
 	}
 }
 
-// addPeer makes room for a node that was not configured here. Its address is not
-// known to the host before a Peer effect tells it.
-func (s *Shard) addPeer(id model.NodeID) *peer {
-	p := &peer{node: model.Node{ID: id}, later: true}
-	at := 0
-	for at < len(s.peers) && s.peers[at].node.ID < id {
-		at++
-	}
-	s.peers = append(s.peers, nil)
-	copy(s.peers[at+1:], s.peers[at:])
-	s.peers[at] = p
-	return p
-}
-
 // maxStrangers bounds the peers that are neither configured nor in the catalog.
 const maxStrangers = 64
 
@@ -310,7 +296,7 @@ func (s *Shard) stranger(from model.NodeID) *peer {
 		return nil
 	}
 	strangers := func() (n int) {
-		for _, p := range s.peers {
+		for _, p := range s.peers.all {
 			if p.later {
 				n++
 			}
@@ -322,7 +308,7 @@ func (s *Shard) stranger(from model.NodeID) *peer {
 			return nil
 		}
 	}
-	return s.addPeer(from)
+	return s.peers.add(from)
 }
 
 // strangerFor is how long a node that is not part of the cluster is remembered in silence.
@@ -330,11 +316,11 @@ const strangerFor = time.Minute
 
 // forgetStrangers makes room for others: nodes that were removed are strangers, too.
 func (s *Shard) forgetStrangers() {
-	s.peers = slices.DeleteFunc(s.peers, func(p *peer) bool {
+	s.peers.all = slices.DeleteFunc(s.peers.all, func(p *peer) bool {
 		if !p.later || p.known && s.now.Mono.Sub(p.heard) < strangerFor || s.inCatalog(p.node.ID) {
 			return false
 		}
-		s.forgetAsks(p.node.ID)
+		s.calls.forgetAsks(p.node.ID)
 		s.emit(Peer{model.Node{ID: p.node.ID}})
 		return true
 	})

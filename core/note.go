@@ -12,13 +12,13 @@ const (
 	NoteError                      // a fault that needs an operator
 )
 
-func (s *Shard) log(level NoteLevel, format string, args ...any) {
-	s.emit(Note{Text: fmt.Sprintf(format, args...), Level: level})
+func (e *env) log(level NoteLevel, format string, args ...any) {
+	e.emit(Note{Text: fmt.Sprintf(format, args...), Level: level})
 }
 
-func (s *Shard) info(format string, args ...any)     { s.log(NoteInfo, format, args...) }
-func (s *Shard) note(format string, args ...any)     { s.log(NoteWarn, format, args...) }
-func (s *Shard) logError(format string, args ...any) { s.log(NoteError, format, args...) }
+func (e *env) info(format string, args ...any)     { e.log(NoteInfo, format, args...) }
+func (e *env) note(format string, args ...any)     { e.log(NoteWarn, format, args...) }
+func (e *env) logError(format string, args ...any) { e.log(NoteError, format, args...) }
 
 // Info implements host.Group.
 func (m *member) Info(text string) { m.s.info("%s", text) }

@@ -25,6 +25,7 @@ const (
 // overload detects delays that coincide with bulk traffic. A delay alone may be a pause or a
 // network fault, which must not slow down the next failover.
 type overload struct {
+	*env
 	bytes     int // exchanged with peers in the second that ends at secondEnd
 	secondEnd model.Mono
 	busyUntil model.Mono
@@ -32,40 +33,42 @@ type overload struct {
 }
 
 // Overloaded reports whether the node currently waits longer for silent peers.
-func (s *Shard) Overloaded() bool { return s.now.Mono < s.overload.until }
+func (s *Shard) Overloaded() bool { return s.overload.active() }
+
+func (o *overload) active() bool { return o.now.Mono < o.until }
 
 // countTraffic takes the size of a packet to or from a peer.
-func (s *Shard) countTraffic(bytes int) {
-	o, now := &s.overload, s.now.Mono
+func (o *overload) countTraffic(bytes int) {
+	now := o.now.Mono
 	if now >= o.secondEnd {
 		o.bytes, o.secondEnd = 0, now.Add(time.Second)
 	}
-	if o.bytes += bytes; o.bytes >= max(s.cfg.Limits.InflightBytes, minBulkBytes) {
+	if o.bytes += bytes; o.bytes >= max(o.cfg.Limits.InflightBytes, minBulkBytes) {
 		o.busyUntil = now.Add(overloadMemory)
 	}
 }
 
 // observeDelay takes the time by which a timer, a peer's response or an fsync was late.
-func (s *Shard) observeDelay(late time.Duration) {
-	if late > s.cfg.Timing.Election/4 && s.now.Mono < s.overload.busyUntil {
-		s.overload.until = s.now.Mono.Add(overloadMemory)
+func (o *overload) observeDelay(late time.Duration) {
+	if late > o.cfg.Timing.Election/4 && o.now.Mono < o.busyUntil {
+		o.until = o.now.Mono.Add(overloadMemory)
 	}
 }
 
 // observePacket is called before a packet counts as contact with its sender.
 func (s *Shard) observePacket(p *peer, bytes int) {
-	s.countTraffic(bytes)
-	if expected := s.beatAt != model.Never && p.beaten == s.beats; expected && !p.down && s.reachable(p) {
-		s.observeDelay(s.now.Mono.Sub(p.heard) - s.cfg.Timing.Heartbeat)
+	s.overload.countTraffic(bytes)
+	if expected := s.beatAt != model.Never && p.beaten == s.beats; expected && !p.down && s.peers.reachable(p) {
+		s.overload.observeDelay(s.now.Mono.Sub(p.heard) - s.cfg.Timing.Heartbeat)
 	}
 }
 
 // grace returns how much longer than the election timeout a node may be silent.
-func (s *Shard) grace(node model.NodeID) time.Duration {
-	if !s.Overloaded() {
+func (ps *peerSet) grace(node model.NodeID) time.Duration {
+	if !ps.overload.active() {
 		return 0
 	}
-	if p := s.peer(node); p == nil || p.down {
+	if p := ps.get(node); p == nil || p.down {
 		return 0
 	}
 	return overloadGrace

@@ -133,14 +133,14 @@ func TestAFlippedBitDropsAPacket(t *testing.T) {
 	n := r.nodes["n1"]
 	body := slices.MaxFunc(bodies, func(a, b []byte) int { return len(a) - len(b) })
 	whole := r.from(body)
-	before, heard, flips := n.s.JournalEnd(), n.s.peer("n2").heard, uint64(0)
+	before, heard, flips := n.s.JournalEnd(), n.s.peers.get("n2").heard, uint64(0)
 	r.now = r.now.Add(time.Nanosecond)
 	for at := range 8 * len(whole) {
 		data := slices.Clone(whole)
 		data[at/8] ^= 1 << (at % 8)
 		n.step(Packet{From: "n2", Data: data})
 		flips++
-		if n.s.peer("n2").heard != heard || n.s.JournalEnd() != before {
+		if n.s.peers.get("n2").heard != heard || n.s.JournalEnd() != before {
 			t.Fatalf("bit %d flipped: the packet was taken", at)
 		}
 	}
@@ -148,7 +148,7 @@ func TestAFlippedBitDropsAPacket(t *testing.T) {
 		t.Fatalf("%d of %d were counted", n.s.Load().PacketsDamaged, flips)
 	}
 	n.step(Packet{From: "n2", Data: whole})
-	if n.s.peer("n2").heard == heard {
+	if n.s.peers.get("n2").heard == heard {
 		t.Fatal("the packet as it was sent was not taken")
 	}
 }
@@ -256,13 +256,13 @@ func TestFormerLivesAreFenced(t *testing.T) {
 	n2.crash()
 	n2.start()
 	r.run(time.Second)
-	if n1.s.peer("n2").inc.Boot <= old.Boot {
+	if n1.s.peers.get("n2").inc.Boot <= old.Boot {
 		t.Fatal("n1 does not know n2's new life")
 	}
-	heard := n1.s.peer("n2").heard
+	heard := n1.s.peers.get("n2").heard
 	r.now = r.now.Add(time.Millisecond)
 	n1.step(Packet{From: "n2", Data: former})
-	if n1.s.peer("n2").heard != heard {
+	if n1.s.peers.get("n2").heard != heard {
 		t.Fatal("a packet of the former life was taken")
 	}
 	// A packet for n1's former life is answered by a hello, and nothing of it done.
@@ -271,8 +271,8 @@ func TestFormerLivesAreFenced(t *testing.T) {
 	n1.start()
 	r.run(time.Second)
 	n1.step(Packet{From: "n2", Data: forFormer})
-	if count[Send](n1) != 1 || len(n1.s.asked) != 0 {
-		t.Fatalf("%d packets sent, %d asks taken", count[Send](n1), len(n1.s.asked))
+	if count[Send](n1) != 1 || len(n1.s.calls.asked) != 0 {
+		t.Fatalf("%d packets sent, %d asks taken", count[Send](n1), len(n1.s.calls.asked))
 	}
 	for _, e := range n1.effects {
 		if send, ok := e.(Send); ok {
@@ -307,12 +307,12 @@ func TestAsksOfAFormerLifeAreDropped(t *testing.T) {
 	}
 	asker.step(Request{ID: 9, Call: &call.Fetch{Topic: "orders", Offset: 1, Wait: 50 * time.Second},
 		Deadline: r.now.Add(time.Minute)})
-	r.until("the fetch to wait", func() bool { return len(leader.s.refs) == 1 })
+	r.until("the fetch to wait", func() bool { return len(leader.s.calls.refs) == 1 })
 	asker.crash()
 	asker.start()
 	r.run(time.Second)
-	if len(leader.s.refs) != 0 || len(leader.s.asked) != 0 {
-		t.Fatalf("%d refs and %d asks of the former life are left", len(leader.s.refs), len(leader.s.asked))
+	if len(leader.s.calls.refs) != 0 || len(leader.s.calls.asked) != 0 {
+		t.Fatalf("%d refs and %d asks of the former life are left", len(leader.s.calls.refs), len(leader.s.calls.asked))
 	}
 }
 
@@ -367,10 +367,10 @@ func TestWallTrusted(t *testing.T) {
 		r := newRig(t, 1+len(c.skews), Limits{})
 		r.nodes["n1"].start()
 		s := r.nodes["n1"].s
-		for i, p := range s.peers {
+		for i, p := range s.peers.all {
 			p.known, p.heard, p.wall = true, s.now.Mono, s.now.Wall+model.Wall(c.skews[i])
 		}
-		if s.wallTrusted() != c.want {
+		if s.clock.trusted() != c.want {
 			t.Errorf("skews %v: trusted is not %v", c.skews, c.want)
 		}
 	}
@@ -382,15 +382,15 @@ func TestAJumpOfOnesOwnClockShowsAtOnce(t *testing.T) {
 	r := newRig(t, 3, Limits{})
 	r.nodes["n1"].start()
 	s := r.nodes["n1"].s
-	for _, p := range s.peers {
+	for _, p := range s.peers.all {
 		p.known, p.heard, p.wall = true, s.now.Mono, s.now.Wall
 	}
 	s.now.Mono, s.now.Wall = s.now.Mono.Add(reachableFor/2), s.now.Wall+model.Wall(reachableFor/2)
-	if !s.wallTrusted() {
+	if !s.clock.trusted() {
 		t.Error("a clock that runs on is not trusted")
 	}
 	s.now.Wall += model.Wall(time.Minute)
-	if s.wallTrusted() {
+	if s.clock.trusted() {
 		t.Error("a clock that jumped by a minute is trusted until the next packet")
 	}
 }

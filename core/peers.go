@@ -60,6 +60,22 @@ type peer struct {
 	tooNew, tooOld bool                  // the version mismatch was logged
 }
 
+// peerSet holds the other nodes and assembles the packets for them.
+type peerSet struct {
+	*env
+	local interface {
+		header(to model.Incarnation) header
+		sendHello(p *peer, answer bool)
+	}
+	overload *overload
+
+	all     []*peer    // by name
+	tellAt  model.Mono // when appends that wait are looked at
+	callBuf callBuffer
+
+	packetsDamaged, packetsTooNew uint64 // dropped since the start
+}
+
 const (
 	helloInterval = 200 * time.Millisecond
 	reachableFor  = 5 * time.Second
@@ -112,7 +128,8 @@ func (h *header) Code(c *wire.Codec) {
 // header is of a packet to the given incarnation.
 func (s *Shard) header(to model.Incarnation) header {
 	return header{from: s.self, to: to, wall: s.clock.Steady(s.now), base: s.journal.base, durable: s.journal.durable,
-		low: s.diskLow, stopping: s.stopping || s.disk.hangs, room: s.space.Room(), version: s.upgrade.Directory().InUse}
+		low: s.diskLow, stopping: s.stopping || s.journal.disk.hangs, room: s.space.Room(),
+		version: s.upgrade.Directory().InUse}
 }
 
 // hello introduces a node: its incarnation is in the header.
@@ -157,48 +174,48 @@ func (h *hello) Code(c *wire.Codec) {
 	}
 }
 
-func (s *Shard) peer(n model.NodeID) *peer {
-	i, ok := slices.BinarySearchFunc(s.peers, n, func(p *peer, n model.NodeID) int { return compare(p.node.ID, n) })
+func (ps *peerSet) get(n model.NodeID) *peer {
+	i, ok := slices.BinarySearchFunc(ps.all, n, func(p *peer, n model.NodeID) int { return compare(p.node.ID, n) })
 	if !ok {
 		return nil
 	}
-	return s.peers[i]
+	return ps.all[i]
 }
 
 // to returns the packet being put together for a peer whose incarnation is
 // known, or nil: what would be sent to an unknown one is lost like on a cut link.
-func (s *Shard) to(p *peer, on lane) *wire.Codec {
+func (ps *peerSet) to(p *peer, on lane) *wire.Codec {
 	if p == nil || p.inc.Boot == 0 {
 		return nil
 	}
 	out := &p.link.out[on]
-	if n := out.Len(); n >= packetBytes || n > 0 && s.cfg.Choice.Rare(choice.PacketEnds) {
-		s.sendPacket(p, on)
+	if n := out.Len(); n >= packetBytes || n > 0 && ps.cfg.Choice.Rare(choice.PacketEnds) {
+		ps.sendPacket(p, on)
 	}
 	if out.Len() == 0 {
 		*out = wire.NewSplit()
-		h := s.header(p.inc)
+		h := ps.local.header(p.inc)
 		h.Code(out)
 	}
 	return out
 }
 
-func (s *Shard) sendPacket(p *peer, on lane) {
+func (ps *peerSet) sendPacket(p *peer, on lane) {
 	out := &p.link.out[on]
 	if out.Len() == 0 {
 		return
 	}
 	if on == dataLane {
 		p.link.backlog.Add(out.Len())
-		s.countTraffic(out.Len())
+		ps.overload.countTraffic(out.Len())
 	}
-	s.emit(Send{To: p.node.ID, Data: sealPacket(out), Control: on == controlLane})
+	ps.emit(Send{To: p.node.ID, Data: sealPacket(out), Control: on == controlLane})
 	*out = wire.Codec{}
 }
 
-func (s *Shard) flush() {
-	for _, p := range s.peers {
-		s.flushLink(p)
+func (ps *peerSet) flush() {
+	for _, p := range ps.all {
+		ps.flushLink(p)
 	}
 }
 
@@ -208,18 +225,18 @@ type callBuffer [wire.SplitBytes - 1]byte
 
 func item(c *wire.Codec, kind uint8) { c.Buf = append(c.Buf, kind) }
 
-func (s *Shard) sendRaft(g model.GroupID, to model.Replica, m *pb.Message) {
-	p := s.peer(to.Node)
+func (ps *peerSet) sendRaft(g model.GroupID, to model.Replica, m *pb.Message) {
+	p := ps.get(to.Node)
 	if p == nil || p.inc.Disk != to.Disk {
 		return // a wiped node is not the replica this message is for
 	}
-	if !s.hold(p, g, m) {
-		s.putRaft(p, g, m)
+	if !ps.hold(p, g, m) {
+		ps.putRaft(p, g, m)
 	}
 }
 
-func (s *Shard) putRaft(p *peer, g model.GroupID, m *pb.Message) {
-	if c := s.to(p, raftLane(m)); c != nil {
+func (ps *peerSet) putRaft(p *peer, g model.GroupID, m *pb.Message) {
+	if c := ps.to(p, raftLane(m)); c != nil {
 		item(c, itemRaft)
 		wire.Uint(c, &g)
 		(&replica.Message{Message: m}).Code(c)
@@ -234,7 +251,7 @@ func (s *Shard) putRaft(p *peer, g model.GroupID, m *pb.Message) {
 func (s *Shard) hello() {
 	s.helloAt = model.Never
 	lost := !s.Ready()
-	for _, p := range s.peers {
+	for _, p := range s.peers.all {
 		s.followListed(p)
 		// One whose stream was lost may have nothing to say by itself, and is
 		// passed over by the gateway until it is heard.
@@ -273,7 +290,7 @@ func (s *Shard) sendHelloWith(p *peer, answer bool, join *model.Group) {
 	head.version = compat.V1 // every release reads hellos
 	head.Code(&c)
 	item(&c, itemHello)
-	h := hello{answer: answer, peers: s.peersHash(), address: s.selfNode().Address, backs: s.backs,
+	h := hello{answer: answer, peers: s.peers.hash(), address: s.selfNode().Address, backs: s.backs,
 		founding: s.founding, join: join, versions: s.upgrade.Advertisement()}
 	h.versions.NoStore = s.fitness.noStore
 	if join != nil {
@@ -289,10 +306,10 @@ func (s *Shard) sendHelloWith(p *peer, answer bool, join *model.Group) {
 	s.emit(Send{To: p.node.ID, Data: c.Sealed(), Control: true})
 }
 
-// peersHash is of the configured names: nodes that disagree must not found together.
-func (s *Shard) peersHash() uint64 {
-	names := []model.NodeID{s.cfg.Self}
-	for _, p := range s.peers {
+// hash is of the configured names: nodes that disagree must not found together.
+func (ps *peerSet) hash() uint64 {
+	names := []model.NodeID{ps.cfg.Self}
+	for _, p := range ps.all {
 		if !p.later {
 			names = append(names, p.node.ID)
 		}
@@ -312,7 +329,7 @@ func (s *Shard) peersHash() uint64 {
 func (s *Shard) packet(from model.NodeID, data []byte) {
 	body, whole := wire.Unseal(data)
 	if !whole {
-		s.packetDamaged(from)
+		s.peers.packetDamaged(from)
 		return
 	}
 	s.verifiedPacket(from, body)
@@ -323,8 +340,9 @@ func (s *Shard) verifiedPacket(from model.NodeID, body []byte) {
 	c := &s.in
 	var h header
 	h.Code(c)
-	p := s.peer(from)
-	if s.rejectNewer(p, cmp.Or(c.Err, s.supports(h.version))) || c.Err != nil || h.from.Boot == 0 || h.from.Disk == 0 {
+	p := s.peers.get(from)
+	if s.peers.rejectNewer(p, cmp.Or(c.Err, s.supports(h.version))) || c.Err != nil ||
+		h.from.Boot == 0 || h.from.Disk == 0 {
 		return
 	}
 	if p == nil {
@@ -342,7 +360,7 @@ func (s *Shard) verifiedPacket(from model.NodeID, body []byte) {
 	s.remember(&h)
 	s.observePacket(p, len(body))
 	p.heard, p.known, p.down = s.now.Mono, true, false
-	if !s.outdatedStatus(p, &h) {
+	if !s.peers.outdatedStatus(p, &h) {
 		p.wall, p.diskLow, p.stopping, p.link.statusAt = h.wall, h.low, h.stopping, s.now.Mono
 		p.room = cmp.Or(h.room, p.room) // a hello states none
 	}
@@ -365,19 +383,19 @@ func (s *Shard) verifiedPacket(from model.NodeID, body []byte) {
 		}
 		s.item(p, kind, c)
 		if c.Err != nil {
-			s.rejectNewer(p, c.Err)
+			s.peers.rejectNewer(p, c.Err)
 			return
 		}
 	}
 }
 
 // packetDamaged counts a packet that arrived damaged, and tells of a peer's first.
-func (s *Shard) packetDamaged(from model.NodeID) {
-	s.packetsDamaged++
-	s.cfg.Probe.Hit(probe.PacketDamaged)
-	if p := s.peer(from); p != nil && !p.damaged {
+func (ps *peerSet) packetDamaged(from model.NodeID) {
+	ps.packetsDamaged++
+	ps.cfg.Probe.Hit(probe.PacketDamaged)
+	if p := ps.get(from); p != nil && !p.damaged {
 		p.damaged = true
-		s.note("dropped a corrupt packet from node %s: check the network and both nodes' memory; "+
+		ps.note("dropped a corrupt packet from node %s: check the network and both nodes' memory; "+
 			"further drops are only counted in tapedeck_packets_damaged_total", from)
 	}
 }
@@ -389,7 +407,7 @@ func (s *Shard) incarnation(p *peer, inc model.Incarnation) bool {
 		return true
 	case p.inc.Disk == inc.Disk && inc.Boot < p.inc.Boot:
 		return false
-	case p.inc.Boot != 0 && p.inc.Disk != inc.Disk && inc.Disk != p.registered && !p.down && s.reachable(p):
+	case p.inc.Boot != 0 && p.inc.Disk != inc.Disk && inc.Disk != p.registered && !p.down && s.peers.reachable(p):
 		// Two folders under one name at the same time: the one that was here
 		// first stays, or each would have the other's replicas replaced for ever.
 		s.cfg.Probe.Hit(probe.TwoFolders)
@@ -401,7 +419,7 @@ func (s *Shard) incarnation(p *peer, inc model.Incarnation) bool {
 	}
 	if p.inc.Boot != 0 {
 		s.peerDown(p.node.ID) // whatever was under way there died with it
-		s.forgetAsks(p.node.ID)
+		s.calls.forgetAsks(p.node.ID)
 	}
 	p.inc, p.since, p.empty, p.cluster, p.backs, p.seen, p.tells = inc, s.now.Mono, false, 0, 0, [lanes]window{}, nil
 	p.link.statusAt, p.link.pingedAt, p.room = 0, 0, 0
@@ -421,7 +439,7 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec) {
 		var m replica.Message
 		wire.Uint(c, &g)
 		if m.Code(c); c.Err == nil {
-			if _, err := m.ClusterVersion(g); s.rejectNewer(p, err) {
+			if _, err := m.ClusterVersion(g); s.peers.rejectNewer(p, err) {
 				return
 			}
 			mb := s.byGroup[g]
@@ -437,7 +455,7 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec) {
 	case itemCancel:
 		var ask uint64
 		wire.Uint(c, &ask)
-		s.withdrawn(askKey{p.node.ID, ask})
+		s.calls.withdrawn(askKey{p.node.ID, ask})
 	case itemSetBack:
 		var l life
 		if l.Code(c); c.Err == nil {
@@ -454,7 +472,7 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec) {
 }
 
 func (s *Shard) peerDown(n model.NodeID) {
-	if p := s.peer(n); p != nil {
+	if p := s.peers.get(n); p != nil {
 		p.down = true
 		p.link.Reset()
 		s.helloAt = min(s.helloAt, s.now.Mono.Add(helloInterval))
@@ -469,25 +487,53 @@ func (s *Shard) peerDown(n model.NodeID) {
 	s.gate.PeerDown(n)
 }
 
-func (s *Shard) reachable(p *peer) bool {
-	return p.known && s.now.Mono.Sub(p.heard) < reachableFor
+func (ps *peerSet) reachable(p *peer) bool {
+	return p.known && ps.now.Mono.Sub(p.heard) < reachableFor
 }
 
 func (s *Shard) ask(to model.NodeID, ask uint64, g model.GroupID, req call.Request) {
 	if to == s.cfg.Self {
-		s.deliver(origin{node: to, ask: ask}, g, req)
+		s.calls.deliver(origin{node: to, ask: ask}, g, req)
 		return
 	}
-	p := s.peer(to)
-	if a, ok := req.(*call.Append); ok && s.congested(p, len(a.Batch)) {
-		s.answered(ask, to, nil, s.linkThrottled(to))
+	p := s.peers.get(to)
+	if a, ok := req.(*call.Append); ok && s.peers.congested(p, len(a.Batch)) {
+		s.answered(ask, to, nil, s.peers.linkThrottled(to))
 		return
 	}
-	body := call.Encode(s.callBuf[:0], req)
-	if c := s.to(p, p.requestLane(callLane(ask, req, len(body)))); c != nil {
+	s.peers.request(p, ask, g, req)
+}
+
+func (ps *peerSet) request(p *peer, ask uint64, g model.GroupID, req call.Request) {
+	body := call.Encode(ps.callBuf[:0], req)
+	if c := ps.to(p, p.requestLane(callLane(ask, req, len(body)))); c != nil {
 		item(c, itemRequest)
 		wire.Uint(c, &ask)
 		wire.Uint(c, &g)
 		c.Bytes(&body)
 	}
+}
+
+// leaderHeard is when the node that leads a group was heard last; 0: nobody knows.
+func (ps *peerSet) leaderHeard(m *member) model.Mono {
+	if n, ok := m.r.LeaderNode(); ok {
+		if p := ps.get(n); p != nil {
+			return p.heard
+		}
+	}
+	return 0
+}
+
+// add makes room for a node that was not configured here. Its address is not
+// known to the host before a Peer effect tells it.
+func (ps *peerSet) add(id model.NodeID) *peer {
+	p := &peer{node: model.Node{ID: id}, later: true}
+	at := 0
+	for at < len(ps.all) && ps.all[at].node.ID < id {
+		at++
+	}
+	ps.all = append(ps.all, nil)
+	copy(ps.all[at+1:], ps.all[at:])
+	ps.all[at] = p
+	return p
 }

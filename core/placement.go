@@ -77,7 +77,7 @@ func (p *placement) report() *call.NodeReport {
 		SpareBytes: s.space.Free() - min(s.space.Free(), s.cfg.Limits.FreeHigh)}
 	for _, m := range s.members {
 		if m.Leading() {
-			g := call.GroupReport{Group: m.id, Lagging: s.missing(m)}
+			g := call.GroupReport{Group: m.id, Lagging: s.peers.missing(m)}
 			if part, ok := m.partition(); ok {
 				g.Bytes = part.TierStatus().LocalBytes
 			}
@@ -92,7 +92,7 @@ func (p *placement) report() *call.NodeReport {
 // probe implements reconcile.Probe. The metadata leader exchanges heartbeats with every node.
 func (p *placement) probe(n *model.Node) (up, full bool) {
 	s := p.s
-	peer := s.peer(n.ID)
+	peer := s.peers.get(n.ID)
 	if peer == nil {
 		return n.ID == s.cfg.Self, s.diskLow
 	}
@@ -111,8 +111,8 @@ func (p *placement) propose(m *member, cmd *call.Reconcile) {
 		return
 	}
 	p.movesStarted += uint64(len(cmd.Moves))
-	p.s.lastRef++
-	m.machine.Handle(m, p.s.lastRef, cmd)
+	p.s.calls.lastRef++
+	m.machine.Handle(m, p.s.calls.lastRef, cmd)
 	p.s.touch(m)
 }
 
@@ -122,7 +122,7 @@ func (p *placement) intercept(o origin, m *member, req call.Request) bool {
 	if p.reconciler == nil || !m.Leading() || compat.Active(s.Catalog()) < compat.V2 {
 		switch req.(type) {
 		case *call.NodeReport, *call.GetRebalance:
-			s.replyOrigin(o, nil, m.NotLeader())
+			s.calls.replyOrigin(o, nil, m.NotLeader())
 			return true
 		}
 		return false
@@ -137,11 +137,11 @@ func (p *placement) intercept(o origin, m *member, req call.Request) bool {
 		p.reconciler.Finish(r.Group, r.Change)
 	case *call.GetRebalance:
 		p.reconciler.Observe(s.now.Mono, s.Catalog())
-		s.replyOrigin(o, new(p.reconciler.Status()), nil)
+		s.calls.replyOrigin(o, new(p.reconciler.Status()), nil)
 		return true
 	case *call.CreateTopic, *call.UpdateTopic, *call.ResizeTopic, *call.MovePartition, *call.DrainNode, *call.WithOptions:
 		if move, ok := r.(*call.MovePartition); ok && s.avoids(move.To) {
-			s.replyOrigin(o, nil, refuseUnfit(move.To))
+			s.calls.replyOrigin(o, nil, refuseUnfit(move.To))
 			return true
 		}
 		// These depend on node states, so a failure since the last tick goes into the log first.
@@ -151,13 +151,13 @@ func (p *placement) intercept(o origin, m *member, req call.Request) bool {
 	default:
 		return false
 	}
-	s.replyOrigin(o, &call.Done{}, nil)
+	s.calls.replyOrigin(o, &call.Done{}, nil)
 	return true
 }
 
 // rejoins reports whether a metadata change adds a node that may still run an abandoned replica.
 func (p *placement) rejoins(c model.Change) bool {
-	peer := p.s.peer(c.Add.Node)
+	peer := p.s.peers.get(c.Add.Node)
 	return c.Remove == 0 && peer != nil && peer.cluster != 0
 }
 

@@ -27,16 +27,16 @@ type waitingRead struct {
 }
 
 // admitRead reports whether a response of the given size may be sent now. Otherwise it queues the read.
-func (s *Shard) admitRead(ref group.Ref, o origin, size int) bool {
-	p := s.peer(o.node)
+func (ct *callTable) admitRead(ref group.Ref, o origin, size int) bool {
+	p := ct.s.peers.get(o.node)
 	if p == nil || o.read == nil {
 		return true
 	}
 	w := &p.reads
-	full := w.sent.Bytes() >= s.cfg.Limits.InflightBytes || len(w.waiting) > 0
+	full := w.sent.Bytes() >= ct.cfg.Limits.InflightBytes || len(w.waiting) > 0
 	if full && size >= controlBytes && !slices.Contains(w.repeating, ref) {
 		o.read.MaxBytes = uint32(size)
-		w.waiting = append(w.waiting, waitingRead{ref, s.now.Mono.Add(s.cfg.Timing.TryTimeout / 2)})
+		w.waiting = append(w.waiting, waitingRead{ref, ct.now.Mono.Add(ct.cfg.Timing.TryTimeout / 2)})
 		return false
 	}
 	w.sent.Add(size)
@@ -44,26 +44,26 @@ func (s *Shard) admitRead(ref group.Ref, o origin, size int) bool {
 }
 
 // advanceReadWindow repeats the waiting reads that fit.
-func (s *Shard) advanceReadWindow(p *peer) {
-	w, limit := &p.reads, s.cfg.Limits.InflightBytes
-	ended := func(ref group.Ref) bool { return s.refs[ref].read == nil }
+func (ct *callTable) advanceReadWindow(p *peer) {
+	w, limit := &p.reads, ct.cfg.Limits.InflightBytes
+	ended := func(ref group.Ref) bool { return ct.refs[ref].read == nil }
 	w.repeating = slices.DeleteFunc(w.repeating, ended)
 	w.sent.Advance(&p.link.Link, limit/4)
 	used := w.sent.Bytes()
 	for _, ref := range w.repeating {
-		used += int(s.refs[ref].read.MaxBytes)
+		used += int(ct.refs[ref].read.MaxBytes)
 	}
-	for len(w.waiting) > 0 && s.now.Mono >= w.waiting[0].deadline {
-		s.replyRef(takeNext(&w.waiting, false).ref, nil, model.Reasoned(model.Unavailable, model.ReasonThrottled, retryHint,
-			"too many reads are being forwarded from node %s to node %s; retry later", p.node.ID, s.cfg.Self))
+	for len(w.waiting) > 0 && ct.now.Mono >= w.waiting[0].deadline {
+		ct.replyRef(takeNext(&w.waiting, false).ref, nil, model.Reasoned(model.Unavailable, model.ReasonThrottled, retryHint,
+			"too many reads are being forwarded from node %s to node %s; retry later", p.node.ID, ct.cfg.Self))
 	}
 	for len(w.waiting) > 0 && used < limit {
 		if ref := takeNext(&w.waiting, false).ref; !ended(ref) {
-			o := s.refs[ref]
+			o := ct.refs[ref]
 			used += int(o.read.MaxBytes)
 			w.repeating = append(w.repeating, ref)
 			o.member.machine.Handle(o.member, ref, o.read)
-			s.touch(o.member)
+			ct.s.touch(o.member)
 		}
 	}
 }

@@ -22,6 +22,7 @@ import (
 // something is in turns, once. A turn that finds nothing to forget comes after the
 // group's own limits did, so a step's work is constant on average.
 type recent struct {
+	*env
 	bytes int
 	turns []*member
 }
@@ -45,9 +46,9 @@ func (m *member) recentBytes() int {
 }
 
 // recount follows what a group has applied or forgotten.
-func (s *Shard) recount(m *member) {
+func (r *recent) recount(m *member) {
 	bytes := m.recentBytes()
-	s.recent.bytes += bytes - m.recent.bytes
+	r.bytes += bytes - m.recent.bytes
 	m.recent.bytes = bytes
 	if bytes == 0 || m.recent.waiting {
 		return
@@ -56,20 +57,20 @@ func (s *Shard) recount(m *member) {
 	if p, ok := m.machine.(*partition.Machine); ok {
 		m.recent.offset = p.Next()
 	}
-	s.recent.turns = append(s.recent.turns, m)
+	r.turns = append(r.turns, m)
 }
 
 // forgetOldest brings the sum within its limit.
-func (s *Shard) forgetOldest() {
-	for s.recent.bytes > s.cfg.Limits.RecentBytes {
-		s.cfg.Probe.Hit(probe.RecentForgotten)
-		m := takeNext(&s.recent.turns, false)
+func (r *recent) forgetOldest() {
+	for r.bytes > r.cfg.Limits.RecentBytes {
+		r.cfg.Probe.Hit(probe.RecentForgotten)
+		m := takeNext(&r.turns, false)
 		m.recent.waiting = false
 		m.r.Forget(m.recent.index)
 		if p, ok := m.machine.(*partition.Machine); ok {
 			p.Forget(m.recent.offset)
 		}
-		s.recount(m)
+		r.recount(m)
 	}
 }
 

@@ -29,7 +29,7 @@ func (s *Shard) undoesRemoval(from model.NodeID, req call.Request) bool {
 }
 
 func (s *Shard) tellRemoved(p *peer) {
-	c := s.to(p, controlLane)
+	c := s.peers.to(p, controlLane)
 	if c == nil {
 		return
 	}

@@ -24,6 +24,16 @@ const (
 	minReadBytes    = 64 << 10
 )
 
+// segmentReader runs the reads of segments, the scrub, and the repairs that they lead to.
+type segmentReader struct {
+	*env
+	s        *Shard
+	reads    map[uint64]storedRead // by effect ID
+	lastRead uint64
+	damage   damageCount
+	scrub    scrub
+}
+
 // storedRead is a read of segments under way, for the member's machine or, with
 // scrubs set, for the scrub.
 type storedRead struct {
@@ -55,40 +65,40 @@ type damageCount struct {
 	found, repaired, unrepaired uint64
 }
 
-func (s *Shard) read(r storedRead) {
-	s.lastRead++
-	r.maxBytes = min(r.maxBytes, max(sharedReadBytes/(len(s.reads)+1), minReadBytes))
-	s.reads[s.lastRead] = r
-	s.emitRead(s.lastRead, &r)
+func (sr *segmentReader) read(r storedRead) {
+	sr.lastRead++
+	r.maxBytes = min(r.maxBytes, max(sharedReadBytes/(len(sr.reads)+1), minReadBytes))
+	sr.reads[sr.lastRead] = r
+	sr.emitRead(sr.lastRead, &r)
 }
 
-func (s *Shard) emitRead(id uint64, r *storedRead) {
+func (sr *segmentReader) emitRead(id uint64, r *storedRead) {
 	if r.byTime {
-		s.emit(ReadAt{id, r.member.id, r.at})
+		sr.emit(ReadAt{id, r.member.id, r.at})
 		return
 	}
-	s.emit(Read{id, r.member.id, r.offset, r.maxBytes})
+	sr.emit(Read{id, r.member.id, r.offset, r.maxBytes})
 }
 
-func (s *Shard) readDone(ev *ReadDone) {
-	r, ok := s.reads[ev.ID]
-	if !ok || ev.Damage != nil && s.mayRepair(ev.ID, &r, ev.Damage) {
+func (sr *segmentReader) readDone(ev *ReadDone) {
+	r, ok := sr.reads[ev.ID]
+	if !ok || ev.Damage != nil && sr.mayRepair(ev.ID, &r, ev.Damage) {
 		return
 	}
-	s.endRead(ev.ID, ev.Data, ev.Err)
+	sr.endRead(ev.ID, ev.Data, ev.Err)
 }
 
 // endRead hands a read's result to whoever asked.
-func (s *Shard) endRead(id uint64, data []byte, err *model.Error) {
-	r := s.reads[id]
-	delete(s.reads, id)
+func (sr *segmentReader) endRead(id uint64, data []byte, err *model.Error) {
+	r := sr.reads[id]
+	delete(sr.reads, id)
 	if r.scrubs {
-		s.scrubbed(&r, data, err)
+		sr.scrubbed(&r, data, err)
 		return
 	}
 	if !r.member.gone {
 		r.member.machine.ReadDone(r.member, r.id, data, err)
-		s.touch(r.member)
+		sr.s.touch(r.member)
 	}
 }
 
@@ -103,7 +113,7 @@ func (m *member) others() (out []model.NodeID) {
 }
 
 // mayRepair holds a read back until its batch is repaired; false: it never will be.
-func (s *Shard) mayRepair(id uint64, r *storedRead, d *SegmentDamage) bool {
+func (sr *segmentReader) mayRepair(id uint64, r *storedRead, d *SegmentDamage) bool {
 	m := r.member
 	switch {
 	case m.gone:
@@ -111,9 +121,9 @@ func (s *Shard) mayRepair(id uint64, r *storedRead, d *SegmentDamage) bool {
 	case r.repairs >= maxRepairs && r.mended == d.Offset:
 		if m.lost == nil || *m.lost != d.Offset {
 			m.lost = &d.Offset
-			s.damage.unrepaired++
-			s.cfg.Probe.Hit(probe.DamageNotRepaired)
-			s.logError("group %d: offset %d in segment file %s is still corrupt after %d repairs: "+
+			sr.damage.unrepaired++
+			sr.cfg.Probe.Hit(probe.DamageNotRepaired)
+			sr.logError("group %d: offset %d in segment file %s is still corrupt after %d repairs: "+
 				"the disk is losing writes; replace it", m.id, d.Offset, d.File, maxRepairs)
 		}
 		return false
@@ -123,109 +133,107 @@ func (s *Shard) mayRepair(id uint64, r *storedRead, d *SegmentDamage) bool {
 	}
 	again := m.lost != nil && *m.lost == d.Offset // tried before, and told of
 	if !again {
-		s.damage.found++
-		s.cfg.Probe.Hit(probe.DamageFound)
-		s.note("group %d: segment file %s is corrupt at byte %d, offset %d: %s", m.id, d.File, d.Position, d.Offset, d.Cause)
+		sr.damage.found++
+		sr.cfg.Probe.Hit(probe.DamageFound)
+		sr.note("group %d: segment file %s is corrupt at byte %d, offset %d: %s", m.id, d.File, d.Position, d.Offset, d.Cause)
 	}
 	m.repair = &repairing{damage: *d, again: again, waiting: []uint64{id}, retryAt: model.Never}
-	s.askRepair(m)
+	sr.askRepair(m)
 	return true
 }
 
 // askRepair asks the next replica for the batch, or gives up.
-func (s *Shard) askRepair(m *member) {
+func (sr *segmentReader) askRepair(m *member) {
 	p := m.repair
-	if s.copies[p.ask] != nil && s.inTransit(p.from, &p.mark) {
-		p.retryAt = s.now.Mono.Add(helloInterval)
-		s.plan(m)
+	if sr.s.copier.asks[p.ask] != nil && sr.s.peers.inTransit(p.from, &p.mark) {
+		p.retryAt = sr.now.Mono.Add(helloInterval)
+		sr.s.plan(m)
 		return
 	}
-	delete(s.copies, p.ask) // one that got no answer in time
+	delete(sr.s.copier.asks, p.ask) // one that got no answer in time
 	p.ask = 0
 	others := m.others()
 	if p.tried >= len(others) {
-		s.failRepair(m, model.Errorf(model.DataLoss, "offset %d of this partition is corrupt on node %s (segment file %s, "+
-			"byte %d), and no other replica could supply it", p.damage.Offset, s.cfg.Self, p.damage.File, p.damage.Position))
+		sr.failRepair(m, model.Errorf(model.DataLoss, "offset %d of this partition is corrupt on node %s (segment file %s, "+
+			"byte %d), and no other replica could supply it", p.damage.Offset, sr.cfg.Self, p.damage.File, p.damage.Position))
 		return
 	}
 	p.from = others[p.tried]
 	p.tried++
-	s.lastCopy++
-	p.ask, p.mark = s.lastCopy|copyAsk, 0
-	p.retryAt = s.now.Mono.Add(s.cfg.Timing.TryTimeout)
-	s.copies[p.ask] = m
-	s.ask(p.from, p.ask, m.id, &call.Read{Offset: p.damage.Offset, MaxBytes: 1})
-	s.plan(m)
+	p.ask, p.mark = sr.s.copier.newAsk(m, 0), 0
+	p.retryAt = sr.now.Mono.Add(sr.cfg.Timing.TryTimeout)
+	sr.s.ask(p.from, p.ask, m.id, &call.Read{Offset: p.damage.Offset, MaxBytes: 1})
+	sr.s.plan(m)
 }
 
 // repairAnswer takes another replica's batch, checks it and has it written.
-func (s *Shard) repairAnswer(m *member, from model.NodeID, resp call.Response, err *model.Error) {
+func (sr *segmentReader) repairAnswer(m *member, from model.NodeID, resp call.Response, err *model.Error) {
 	p := m.repair
 	r, ok := resp.(*call.ReadResult)
 	if err != nil || !ok {
-		s.askRepair(m)
+		sr.askRepair(m)
 		return
 	}
 	v, perr := batch.Parse(r.Run)
 	if perr != nil || v.Base() != p.damage.Offset {
-		s.note("group %d: node %s has no intact batch at offset %d either", m.id, from, p.damage.Offset)
-		s.askRepair(m)
+		sr.note("group %d: node %s has no intact batch at offset %d either", m.id, from, p.damage.Offset)
+		sr.askRepair(m)
 		return
 	}
 	p.ask, p.retryAt = 0, model.Never
-	s.emit(SegmentRepair{m.id, v})
+	sr.emit(SegmentRepair{m.id, v})
 }
 
-func (s *Shard) repairDone(ev *RepairDone) {
-	m := s.byGroup[ev.Group]
+func (sr *segmentReader) repairDone(ev *RepairDone) {
+	m := sr.s.byGroup[ev.Group]
 	if m == nil || m.repair == nil || m.repair.ask != 0 {
 		return
 	}
 	p := m.repair
 	if ev.Err != nil {
-		s.failRepair(m, ev.Err)
+		sr.failRepair(m, ev.Err)
 		return
 	}
-	s.damage.repaired++
-	s.cfg.Probe.Hit(probe.DamageRepaired)
-	s.info("group %d: offset %d in segment file %s was repaired with node %s's copy", m.id, p.damage.Offset,
+	sr.damage.repaired++
+	sr.cfg.Probe.Hit(probe.DamageRepaired)
+	sr.info("group %d: offset %d in segment file %s was repaired with node %s's copy", m.id, p.damage.Offset,
 		p.damage.File, p.from)
 	m.repair, m.lost = nil, nil
 	for _, id := range p.waiting {
-		r := s.reads[id]
+		r := sr.reads[id]
 		if r.mended != p.damage.Offset {
 			r.mended, r.repairs = p.damage.Offset, 0
 		}
 		r.repairs++
-		s.reads[id] = r
-		s.emitRead(id, &r)
+		sr.reads[id] = r
+		sr.emitRead(id, &r)
 	}
 }
 
 // failRepair tells the readers. The next read tries again.
-func (s *Shard) failRepair(m *member, err *model.Error) {
+func (sr *segmentReader) failRepair(m *member, err *model.Error) {
 	p := m.repair
 	m.repair, m.lost = nil, &p.damage.Offset
 	if !p.again {
-		s.damage.unrepaired++
-		s.cfg.Probe.Hit(probe.DamageNotRepaired)
-		s.logError("group %d: offset %d in segment file %s was not repaired: %v",
+		sr.damage.unrepaired++
+		sr.cfg.Probe.Hit(probe.DamageNotRepaired)
+		sr.logError("group %d: offset %d in segment file %s was not repaired: %v",
 			m.id, p.damage.Offset, p.damage.File, err)
 	}
 	for _, id := range p.waiting {
-		s.endRead(id, nil, err)
+		sr.endRead(id, nil, err)
 	}
 }
 
 // dropRepair forgets a repair with its replica; its reads have nobody who waits.
-func (s *Shard) dropRepair(m *member) {
+func (sr *segmentReader) dropRepair(m *member) {
 	if m.repair == nil {
 		return
 	}
 	waiting := m.repair.waiting
-	delete(s.copies, m.repair.ask)
+	delete(sr.s.copier.asks, m.repair.ask)
 	m.repair = nil
 	for _, id := range waiting {
-		s.endRead(id, nil, model.Errorf(model.Unavailable, "the replica was removed"))
+		sr.endRead(id, nil, model.Errorf(model.Unavailable, "the replica was removed"))
 	}
 }

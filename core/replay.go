@@ -14,7 +14,7 @@ func (l *Loaded) Replay(id model.GroupID, upto uint64, limits Limits, h group.Ho
 	if g == nil || l.founding == nil {
 		return nil, 0, false
 	}
-	s := Shard{cfg: Config{Limits: limits.withDefaults()}, founding: l.founding}
+	s := Shard{env: env{cfg: Config{Limits: limits.withDefaults()}}, founding: l.founding}
 	m = s.blank(g.definition.group)
 	if state := g.loader.Machine(); state != nil {
 		if err := m.Restore(state); err != nil {

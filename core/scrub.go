@@ -25,32 +25,32 @@ type scrub struct {
 }
 
 // scrubMore reads the next stretch, of the next group that has any.
-func (s *Shard) scrubMore() {
-	for _, m := range s.members {
+func (sr *segmentReader) scrubMore() {
+	for _, m := range sr.s.members {
 		p, ok := m.partition()
-		if !ok || m.id < s.scrub.group || m.copying != nil || m.resetAt != nil || m.emptying {
+		if !ok || m.id < sr.scrub.group || m.copying != nil || m.resetAt != nil || m.emptying {
 			continue
 		}
-		if m.id > s.scrub.group {
-			s.scrub.group, s.scrub.offset = m.id, 0
+		if m.id > sr.scrub.group {
+			sr.scrub.group, sr.scrub.offset = m.id, 0
 		}
-		s.scrub.offset = max(s.scrub.offset, p.LocalStart())
-		if s.scrub.offset >= p.HighWatermark() {
+		sr.scrub.offset = max(sr.scrub.offset, p.LocalStart())
+		if sr.scrub.offset >= p.HighWatermark() {
 			continue
 		}
-		s.scrub.at = model.Never
-		s.read(storedRead{member: m, scrubs: true, offset: s.scrub.offset, maxBytes: scrubStep})
+		sr.scrub.at = model.Never
+		sr.read(storedRead{member: m, scrubs: true, offset: sr.scrub.offset, maxBytes: scrubStep})
 		return
 	}
-	s.scrub.group, s.scrub.offset = 0, 0
-	s.scrub.passes++
-	s.cfg.Probe.Hit(probe.ScrubPassed)
-	s.scrub.at = s.now.Mono.Add(s.cfg.Timing.ScrubEvery)
+	sr.scrub.group, sr.scrub.offset = 0, 0
+	sr.scrub.passes++
+	sr.cfg.Probe.Hit(probe.ScrubPassed)
+	sr.scrub.at = sr.now.Mono.Add(sr.cfg.Timing.ScrubEvery)
 }
 
 // scrubbed goes on after a stretch, when its share of a second is over. What could
 // not be read or repaired is passed over with the rest of its group.
-func (s *Shard) scrubbed(r *storedRead, data []byte, err *model.Error) {
+func (sr *segmentReader) scrubbed(r *storedRead, data []byte, err *model.Error) {
 	next := r.offset
 	for run := data; len(run) > 0; {
 		v, perr := batch.ParseHeader(run)
@@ -60,11 +60,11 @@ func (s *Shard) scrubbed(r *storedRead, data []byte, err *model.Error) {
 		run, next = run[len(v):], v.Next()
 	}
 	if err != nil || next == r.offset { // the end, or not written yet
-		s.scrub.group, s.scrub.offset = r.member.id+1, 0
+		sr.scrub.group, sr.scrub.offset = r.member.id+1, 0
 	} else {
-		s.scrub.offset = next
+		sr.scrub.offset = next
 	}
-	s.scrub.bytes += uint64(len(data))
-	share := time.Duration(len(data)) * time.Second / time.Duration(s.cfg.Limits.ScrubBytes)
-	s.scrub.at = s.now.Mono.Add(max(share, time.Millisecond))
+	sr.scrub.bytes += uint64(len(data))
+	share := time.Duration(len(data)) * time.Second / time.Duration(sr.cfg.Limits.ScrubBytes)
+	sr.scrub.at = sr.now.Mono.Add(max(share, time.Millisecond))
 }

@@ -14,6 +14,28 @@ import (
 // Calls of groups here, from this node's gateway and from other nodes, and the
 // answers on their way back.
 
+// callTable holds the requests that groups on this node have not answered yet.
+type callTable struct {
+	*env
+	s       *Shard
+	refs    map[group.Ref]origin
+	asked   map[askKey]group.Ref
+	lastRef group.Ref
+}
+
+// origin is where a group's request came from.
+type origin struct {
+	node   model.NodeID // this node: the gateway's ask
+	ask    uint64
+	member *member
+	read   *call.Read // the request, if it is a read
+}
+
+type askKey struct {
+	node model.NodeID
+	ask  uint64
+}
+
 func (s *Shard) remoteRequest(p *peer, c *wire.Codec) {
 	var ask uint64
 	var g model.GroupID
@@ -28,14 +50,14 @@ func (s *Shard) remoteRequest(p *peer, c *wire.Codec) {
 	if ask&copyAsk == 0 && !p.seen[callLane(ask, req, len(body))].take(ask) {
 		return
 	}
-	if _, open := s.asked[askKey{p.node.ID, ask}]; open {
+	if _, open := s.calls.asked[askKey{p.node.ID, ask}]; open {
 		return // a duplicate of a copy request that is still being served
 	}
 	if err != nil {
-		s.respond(p.node.ID, ask, nil, model.Errorf(model.Unimplemented, "node %s: %v", s.cfg.Self, err))
+		s.peers.respond(p.node.ID, ask, nil, model.Errorf(model.Unimplemented, "node %s: %v", s.cfg.Self, err))
 		return
 	}
-	s.deliver(origin{node: p.node.ID, ask: ask}, g, req)
+	s.calls.deliver(origin{node: p.node.ID, ask: ask}, g, req)
 }
 
 func (s *Shard) remoteResponse(p *peer, c *wire.Codec) {
@@ -64,109 +86,109 @@ func (s *Shard) remoteResponse(p *peer, c *wire.Codec) {
 }
 
 // deliver hands a request to a group here; a group that is not here has no leader here either.
-func (s *Shard) deliver(o origin, g model.GroupID, req call.Request) {
-	m := s.byGroup[g]
+func (ct *callTable) deliver(o origin, g model.GroupID, req call.Request) {
+	m := ct.s.byGroup[g]
 	if m == nil {
-		s.replyOrigin(o, nil, model.Reasoned(model.FailedPrecondition, model.ReasonNotLeader, retryHint,
-			"node %s has no replica of group %d", s.cfg.Self, g))
+		ct.replyOrigin(o, nil, model.Reasoned(model.FailedPrecondition, model.ReasonNotLeader, retryHint,
+			"node %s has no replica of group %d", ct.cfg.Self, g))
 		return
 	}
 	if t, ok := req.(*call.TransferLeader); ok {
-		s.transfer(o, m, t.To)
+		ct.transfer(o, m, t.To)
 		return
 	}
 	if _, ok := req.(*call.DescribeTier); ok {
-		resp, err := s.tiering.describe(m)
-		s.replyOrigin(o, resp, err)
+		resp, err := ct.s.tiering.describe(m)
+		ct.replyOrigin(o, resp, err)
 		return
 	}
 	if r, ok := req.(*call.Restore); ok {
-		resp, err := s.tiering.restore(m, r)
-		s.replyOrigin(o, resp, err)
+		resp, err := ct.s.tiering.restore(m, r)
+		ct.replyOrigin(o, resp, err)
 		return
 	}
-	if m.r.Transferring() || (s.stopping || s.disk.hangs) && m.r.Leading() && s.hasHeir(m) {
-		s.replyOrigin(o, nil, m.NotLeader()) // a moment later another leads
+	if m.r.Transferring() || (ct.s.stopping || ct.s.journal.disk.hangs) && m.r.Leading() && ct.s.peers.hasHeir(m) {
+		ct.replyOrigin(o, nil, m.NotLeader()) // a moment later another leads
 		return
 	}
-	if g == model.MetaGroup && m.r.Leading() && s.undoesRemoval(o.node, req) {
-		s.replyOrigin(o, &call.Done{}, nil)
+	if g == model.MetaGroup && m.r.Leading() && ct.s.undoesRemoval(o.node, req) {
+		ct.replyOrigin(o, &call.Done{}, nil)
 		return
 	}
-	if g == model.MetaGroup && s.placement.intercept(o, m, req) {
+	if g == model.MetaGroup && ct.s.placement.intercept(o, m, req) {
 		return
 	}
 	if a, ok := req.(*call.Append); ok && m.r.Leading() { // else another may have room
-		if err := cmp.Or(s.room(m, len(a.Batch)), s.linkRoom(m, len(a.Batch))); err != nil {
-			s.replyOrigin(o, nil, err)
+		if err := cmp.Or(ct.s.room(m, len(a.Batch)), ct.s.peers.linkRoom(m, len(a.Batch))); err != nil {
+			ct.replyOrigin(o, nil, err)
 			return
 		}
 	}
-	if len(s.refs) >= call.Room(4*s.cfg.Limits.Requests, req) {
-		s.replyOrigin(o, nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
-			"node %s has %d requests waiting", s.cfg.Self, len(s.refs)))
+	if len(ct.refs) >= call.Room(4*ct.cfg.Limits.Requests, req) {
+		ct.replyOrigin(o, nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
+			"node %s has %d requests waiting", ct.cfg.Self, len(ct.refs)))
 		return
 	}
-	s.lastRef++
+	ct.lastRef++
 	o.member = m
 	o.read, _ = req.(*call.Read)
 	if f, ok := req.(*call.FollowerRead); ok {
 		o.read = &f.Read
 	}
-	s.refs[s.lastRef] = o
-	s.asked[askKey{o.node, o.ask}] = s.lastRef
-	m.machine.Handle(m, s.lastRef, req)
-	s.touch(m)
+	ct.refs[ct.lastRef] = o
+	ct.asked[askKey{o.node, o.ask}] = ct.lastRef
+	m.machine.Handle(m, ct.lastRef, req)
+	ct.s.touch(m)
 }
 
 // transfer hands a group's leadership to its replica on a node.
-func (s *Shard) transfer(o origin, m *member, to model.NodeID) {
+func (ct *callTable) transfer(o origin, m *member, to model.NodeID) {
 	if !m.r.Leading() {
 		if n, ok := m.r.LeaderNode(); ok && n == to {
-			s.replyOrigin(o, nil, nil) // it leads already
+			ct.replyOrigin(o, nil, nil) // it leads already
 			return
 		}
-		s.replyOrigin(o, nil, m.NotLeader())
+		ct.replyOrigin(o, nil, m.NotLeader())
 		return
 	}
 	for _, r := range m.r.Group().Replicas {
 		switch {
 		case r.Node != to:
 			continue
-		case s.avoids(to):
-			s.replyOrigin(o, nil, refuseUnfit(to))
+		case ct.s.avoids(to):
+			ct.replyOrigin(o, nil, refuseUnfit(to))
 		case r.ID == m.r.Self() || m.r.TransferTo(r.ID):
-			s.replyOrigin(o, nil, nil)
+			ct.replyOrigin(o, nil, nil)
 		default:
-			s.replyOrigin(o, nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
+			ct.replyOrigin(o, nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
 				"the replica on node %s is not up to date, or publishes are in flight; try again", to))
 		}
 		return
 	}
-	s.replyOrigin(o, nil, model.Errorf(model.FailedPrecondition, "node %q holds no replica of the group", to))
+	ct.replyOrigin(o, nil, model.Errorf(model.FailedPrecondition, "node %q holds no replica of the group", to))
 }
 
-func (s *Shard) replyRef(ref group.Ref, resp call.Response, err *model.Error) {
-	o, ok := s.refs[ref]
+func (ct *callTable) replyRef(ref group.Ref, resp call.Response, err *model.Error) {
+	o, ok := ct.refs[ref]
 	if !ok {
 		return
 	}
 	if r, ok := resp.(*call.ReadResult); ok && err == nil {
-		s.work.Charge(len(r.Run))
-		if !s.admitRead(ref, o, len(r.Run)) {
+		ct.s.work.Charge(len(r.Run))
+		if !ct.admitRead(ref, o, len(r.Run)) {
 			return
 		}
 	}
-	s.forgetRef(ref, o)
+	ct.forgetRef(ref, o)
 	if l, ok := resp.(*call.Located); ok && err == nil {
-		l.Missing = s.missing(o.member)
+		l.Missing = ct.s.peers.missing(o.member)
 	}
-	s.replyOrigin(o, resp, err)
+	ct.replyOrigin(o, resp, err)
 }
 
 // missing are the nodes of a group led here whose replicas lack something, or which are not
 // heard: by so many its copies are fewer right now.
-func (s *Shard) missing(m *member) (out []model.NodeID) {
+func (ps *peerSet) missing(m *member) (out []model.NodeID) {
 	if !m.r.Leading() {
 		return nil
 	}
@@ -174,46 +196,46 @@ func (s *Shard) missing(m *member) (out []model.NodeID) {
 		if r.ID == m.r.Self() {
 			continue
 		}
-		if p := s.peer(r.Node); p == nil || p.down || p.stopping || p.inc.Disk != r.Disk || !m.r.InSync(r.ID) {
+		if p := ps.get(r.Node); p == nil || p.down || p.stopping || p.inc.Disk != r.Disk || !m.r.InSync(r.ID) {
 			out = append(out, r.Node)
 		}
 	}
 	return out
 }
 
-func (s *Shard) forgetRef(ref group.Ref, o origin) {
-	delete(s.refs, ref)
-	delete(s.asked, askKey{o.node, o.ask})
+func (ct *callTable) forgetRef(ref group.Ref, o origin) {
+	delete(ct.refs, ref)
+	delete(ct.asked, askKey{o.node, o.ask})
 }
 
-func (s *Shard) withdrawn(k askKey) {
-	ref, ok := s.asked[k]
+func (ct *callTable) withdrawn(k askKey) {
+	ref, ok := ct.asked[k]
 	if !ok {
 		return
 	}
-	o := s.refs[ref]
-	s.forgetRef(ref, o)
+	o := ct.refs[ref]
+	ct.forgetRef(ref, o)
 	o.member.machine.Cancel(o.member, ref)
-	s.touch(o.member)
+	ct.s.touch(o.member)
 }
 
-func (s *Shard) replyOrigin(o origin, resp call.Response, err *model.Error) {
-	if o.node == s.cfg.Self {
-		s.answered(o.ask, s.cfg.Self, resp, err)
+func (ct *callTable) replyOrigin(o origin, resp call.Response, err *model.Error) {
+	if o.node == ct.cfg.Self {
+		ct.s.answered(o.ask, ct.cfg.Self, resp, err)
 		return
 	}
-	s.respond(o.node, o.ask, resp, err)
+	ct.s.peers.respond(o.node, o.ask, resp, err)
 }
 
-func (s *Shard) respond(to model.NodeID, ask uint64, resp call.Response, err *model.Error) {
+func (ps *peerSet) respond(to model.NodeID, ask uint64, resp call.Response, err *model.Error) {
 	var body []byte
 	if err == nil {
 		if resp == nil {
 			resp = &call.Empty{}
 		}
-		body = call.Encode(s.callBuf[:0], resp)
+		body = call.Encode(ps.callBuf[:0], resp)
 	}
-	c := s.to(s.peer(to), callLane(ask, resp, len(body)))
+	c := ps.to(ps.get(to), callLane(ask, resp, len(body)))
 	if c == nil {
 		return
 	}
@@ -225,16 +247,16 @@ func (s *Shard) respond(to model.NodeID, ask uint64, resp call.Response, err *mo
 
 // forgetAsks drops what a node's former life asked: its next life counts its
 // asks anew, and must not get answers to questions it did not ask.
-func (s *Shard) forgetAsks(n model.NodeID) {
+func (ct *callTable) forgetAsks(n model.NodeID) {
 	var asks []uint64
-	for k := range s.asked { // order: sorted below
+	for k := range ct.asked { // order: sorted below
 		if k.node == n {
 			asks = append(asks, k.ask)
 		}
 	}
 	slices.Sort(asks)
 	for _, ask := range asks {
-		s.withdrawn(askKey{n, ask})
+		ct.withdrawn(askKey{n, ask})
 	}
 }
 
@@ -271,7 +293,7 @@ func (w *window) take(id uint64) bool {
 // answered routes an answer to whoever asked here: the gateway, or a copy under way.
 func (s *Shard) answered(ask uint64, from model.NodeID, resp call.Response, err *model.Error) {
 	if ask&copyAsk != 0 {
-		s.copied(ask, from, resp, err)
+		s.copier.copied(ask, from, resp, err)
 		return
 	}
 	s.answers = append(s.answers, answer{ask, from, resp, err})

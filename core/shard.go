@@ -21,11 +21,9 @@ import (
 
 // Shard is the single-threaded machine; see doc.go for the contract.
 type Shard struct {
-	cfg     Config
-	now     model.Instant
-	self    model.Incarnation
-	rng     uint64
-	effects []Effect
+	env
+	self model.Incarnation
+	rng  uint64
 
 	founding *meta.Founding // nil: this folder is not part of a cluster yet
 	foundSeq uint64         // journal sequence of the founding, while under way
@@ -48,32 +46,26 @@ type Shard struct {
 	heard     model.Mono
 	elections elections
 	beatAt    model.Mono
-	beats     uint64     // intervals that have passed
-	late      uint64     // of them, how many in one go
-	handOvers int        // to preferred leaders, in this beat
-	tellAt    model.Mono // when appends that wait are looked at
+	beats     uint64 // intervals that have passed
+	late      uint64 // of them, how many in one go
+	handOvers int    // to preferred leaders, in this beat
 
-	peers   []*peer    // by name, without this node
+	peers   peerSet
 	in      wire.Codec // the packet being read; kept for its room
-	callBuf callBuffer
 	helloAt model.Mono
 	// When meta is told that this node serves elsewhere than the catalog says.
 	announceAt model.Mono
 	// joiningUntil is how long a node that has just joined ignores notices of its removal.
 	joiningUntil model.Mono
-	started      model.Mono
 
-	upgrade       upgrade.State
-	finalizeAt    model.Mono // the earliest next proposal of SetClusterVersion
-	packetsTooNew uint64     // dropped since the start
+	upgrade    upgrade.State
+	finalizeAt model.Mono // the earliest next proposal of SetClusterVersion
 
 	gate    *gateway.Gateway
 	work    *work.Queue
 	tiering tiering
 	answers []answer
-	lastRef group.Ref
-	refs    map[group.Ref]origin
-	asked   map[askKey]group.Ref
+	calls   callTable
 
 	placement placement
 	clock     wallClock
@@ -81,29 +73,30 @@ type Shard struct {
 
 	lives   lives
 	livesAt model.Mono // when they go to the journal
-	damage  damageCount
-	// packetsDamaged arrived damaged, since the start.
-	packetsDamaged uint64
-	scrub          scrub
-	refused        string // why this folder must not be used any more; "": it may
+	refused string     // why this folder must not be used any more; "": it may
 
 	journal  journalState
-	lastRead uint64
-	reads    map[uint64]storedRead // by effect id
-	syncs    map[uint64]*member    // segment syncs under way, by effect id
-	lastSync uint64
-	copies   map[uint64]*member // asks of copies under way
-	lastCopy uint64
+	reader   segmentReader
+	copier   copier
 	recent   recent
 	space    diskspace.Budget
 	diskLow  bool // as last logged
-	disk     diskWatch
 	fitness  fitness
 	stopping bool       // for good, soon
 	behind   bool       // with writing segments
 	woken    model.Mono // last Wake emitted
 	touched  []model.GroupID
 }
+
+// env is what the shard shares with its parts: its settings, and the time and effects of the step.
+type env struct {
+	cfg     Config
+	now     model.Instant
+	started model.Mono
+	effects []Effect
+}
+
+func (e *env) emit(effect Effect) { e.effects = append(e.effects, effect) }
 
 // answer is a group's answer on its way to this node's own gateway.
 type answer struct {
@@ -113,28 +106,20 @@ type answer struct {
 	err  *model.Error
 }
 
-// origin is where a group's request came from.
-type origin struct {
-	node   model.NodeID // this node: the gateway's ask
-	ask    uint64
-	member *member
-	read   *call.Read // the request, if it is a read
-}
-
-type askKey struct {
-	node model.NodeID
-	ask  uint64
-}
-
 // New makes a shard that waits for its Start event.
 func New(cfg Config) *Shard {
 	cfg = cfg.WithDefaults()
-	s := &Shard{cfg: cfg, rng: cfg.Seed, byGroup: map[model.GroupID]*member{}, beatAt: model.Never,
-		helloAt: model.Never, announceAt: model.Never, tellAt: model.Never, disk: diskWatch{at: model.Never},
-		refs: map[group.Ref]origin{}, asked: map[askKey]group.Ref{},
-		reads: map[uint64]storedRead{}, syncs: map[uint64]*member{},
-		groupAsks: map[uint64]groupAsk{}, copies: map[uint64]*member{}, leaving: map[model.GroupID]bool{}}
-	s.journal.markAt, s.livesAt = model.Never, model.Never
+	s := &Shard{env: env{cfg: cfg}, rng: cfg.Seed, byGroup: map[model.GroupID]*member{}, beatAt: model.Never,
+		helloAt: model.Never, announceAt: model.Never, livesAt: model.Never,
+		groupAsks: map[uint64]groupAsk{}, leaving: map[model.GroupID]bool{}}
+	e := &s.env
+	s.overload.env, s.recent.env, s.clock.env, s.clock.peers = e, e, e, &s.peers
+	s.peers = peerSet{env: e, local: s, overload: &s.overload, tellAt: model.Never}
+	s.journal = journalState{env: e, space: &s.space, upgrade: &s.upgrade, overload: &s.overload,
+		markAt: model.Never, disk: diskWatch{at: model.Never}}
+	s.calls = callTable{env: e, s: s, refs: map[group.Ref]origin{}, asked: map[askKey]group.Ref{}}
+	s.reader = segmentReader{env: e, s: s, reads: map[uint64]storedRead{}}
+	s.copier = copier{env: e, s: s, asks: map[uint64]*member{}, syncs: map[uint64]*member{}}
 	s.gate = gateway.New(gateway.Config{TryTimeout: cfg.Timing.TryTimeout, LeaderWait: cfg.Timing.LeaderWait,
 		MaxRequests: cfg.Limits.Requests, Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack,
 		ReadBytes:   (cfg.Limits.StepBytes + 1) / 2,
@@ -145,10 +130,10 @@ func New(cfg Config) *Shard {
 	s.work = work.NewQueue(cfg.Workers, cfg.Limits.StepBytes, func(id uint64, run func()) { s.emit(Compute{id, run}) })
 	for _, n := range cfg.Peers {
 		if n.ID != cfg.Self {
-			s.peers = append(s.peers, &peer{node: n})
+			s.peers.all = append(s.peers.all, &peer{node: n})
 		}
 	}
-	slices.SortFunc(s.peers, func(a, b *peer) int { return compare(a.node.ID, b.node.ID) })
+	slices.SortFunc(s.peers.all, func(a, b *peer) int { return compare(a.node.ID, b.node.ID) })
 	return s
 }
 
@@ -165,13 +150,13 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 	if s.refused != "" {
 		return nil
 	}
-	s.watchClock()
+	s.clock.watch()
 	switch ev := ev.(type) {
 	case Start:
 		s.start(&ev.Recovered)
 	case Tick:
 		s.heard = now.Mono.Add(-ev.Behind)
-		s.observeDelay(ev.Behind)
+		s.overload.observeDelay(ev.Behind)
 	case Packet:
 		s.packet(ev.From, ev.Data)
 	case VerifiedPacket:
@@ -181,11 +166,13 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 	case PeerDown:
 		s.peerDown(ev.Peer)
 	case JournalDone:
-		s.journalDone(ev.Upto)
+		s.journal.done(ev.Upto)
 	case SegmentDone:
-		s.segmentDone(ev)
+		s.copier.segmentDone(ev)
 	case CheckpointDone:
-		s.checkpointDone(ev)
+		if s.journal.checkpointDone(ev) {
+			s.makeRoom()
+		}
 	case SegmentsBehind:
 		s.behind = ev.Behind
 	case Stopping:
@@ -195,9 +182,9 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 	case Claimed:
 		s.claimed(ev)
 	case ReadDone:
-		s.readDone(&ev)
+		s.reader.readDone(&ev)
 	case RepairDone:
-		s.repairDone(&ev)
+		s.reader.repairDone(&ev)
 	case ComputeDone:
 		s.work.Finish(ev.ID)
 	case ObjectDone:
@@ -215,14 +202,12 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 	}
 	s.tick()
 	s.settle()
-	s.forgetOldest()
+	s.recent.forgetOldest()
 	s.maybeCheckpoint()
-	s.flush()
+	s.peers.flush()
 	s.wake()
 	return s.effects
 }
-
-func (s *Shard) emit(e Effect) { s.effects = append(s.effects, e) }
 
 // settle drains groups, catalog and answers until nothing is left to do. Each
 // answer and each proposal is finite work, so it ends.
@@ -240,7 +225,7 @@ func (s *Shard) settle() {
 			if s.stopping {
 				s.bequeath(m)
 			}
-			s.recount(m)
+			s.recent.recount(m)
 			s.touched = append(s.touched, m.id)
 			s.plan(m)
 		case s.campaign():
@@ -305,7 +290,7 @@ func (s *Shard) tick() {
 			continue
 		}
 		m.alarm = model.Never
-		if m.r.Tick(s.heard, s.leaderHeard(m)) {
+		if m.r.Tick(s.heard, s.peers.leaderHeard(m)) {
 			s.elections.runs(m)
 		}
 		s.giveUpStranded(m)
@@ -316,10 +301,10 @@ func (s *Shard) tick() {
 		}
 		if m.copying != nil && now >= m.copying.retryAt {
 			s.cfg.Probe.Hit(probe.CopyTriedAgain)
-			s.copyMore(m)
+			s.copier.copyMore(m)
 		}
 		if m.repair != nil && now >= m.repair.retryAt {
-			s.askRepair(m)
+			s.reader.askRepair(m)
 		}
 		s.plan(m)
 	}
@@ -329,20 +314,20 @@ func (s *Shard) tick() {
 	if now >= s.announceAt {
 		s.announce()
 	}
-	if now >= s.tellAt {
-		s.tellAll()
+	if now >= s.peers.tellAt {
+		s.peers.tellAll()
 	}
-	for _, p := range s.peers {
-		s.advanceReadWindow(p)
+	for _, p := range s.peers.all {
+		s.calls.advanceReadWindow(p)
 	}
 	s.clockTick()
-	s.journalTick()
-	s.lookAtDisk()
+	s.journal.tick()
+	s.journal.lookAtDisk()
 	if now >= s.livesAt {
 		s.saveLives()
 	}
-	if now >= s.scrub.at {
-		s.scrubMore()
+	if now >= s.reader.scrub.at {
+		s.reader.scrubMore()
 	}
 	s.tiering.tick()
 	s.fitness.tick(s)
@@ -354,7 +339,7 @@ func (s *Shard) tick() {
 // to one peer share a packet. A node that is late beats once for all the intervals that
 // have passed, and again only when it has read what was answered.
 func (s *Shard) beat() {
-	s.observeDelay(s.now.Mono.Sub(s.beatAt))
+	s.overload.observeDelay(s.now.Mono.Sub(s.beatAt))
 	s.late = 1 + uint64(s.now.Mono.Sub(s.beatAt)/s.cfg.Timing.Heartbeat)
 	s.beatAt = model.Never
 	s.beats += s.late
@@ -368,7 +353,7 @@ func (s *Shard) beat() {
 			continue
 		}
 		m.r.Beat()
-		if s.disk.hangs {
+		if s.journal.disk.hangs {
 			s.yield(m)
 			continue
 		}
@@ -394,25 +379,15 @@ func (s *Shard) beatsNow(m *member) bool {
 	now := !m.r.Settled() || (s.beats+uint64(m.id))%round < s.late
 	replicas := m.r.Group().Replicas
 	for i := 0; i < len(replicas) && !now; i++ {
-		p := s.peer(replicas[i].Node)
+		p := s.peers.get(replicas[i].Node)
 		now = p != nil && p.beaten != s.beats
 	}
 	for i := 0; i < len(replicas) && now; i++ {
-		if p := s.peer(replicas[i].Node); p != nil && p.inc.Disk == replicas[i].Disk {
+		if p := s.peers.get(replicas[i].Node); p != nil && p.inc.Disk == replicas[i].Disk {
 			p.beaten = s.beats
 		}
 	}
 	return now
-}
-
-// leaderHeard is when the node that leads a group was heard last; 0: nobody knows.
-func (s *Shard) leaderHeard(m *member) model.Mono {
-	if n, ok := m.r.LeaderNode(); ok {
-		if p := s.peer(n); p != nil {
-			return p.heard
-		}
-	}
-	return 0
 }
 
 // handOver hands leadership to any replica.
@@ -459,7 +434,7 @@ func (s *Shard) preferred(m *member) (model.ReplicaID, time.Duration) {
 	}
 	g := m.r.Group()
 	if g.Kind != model.GroupPartition {
-		if p := s.peer(g.Replicas[0].Node); p != nil && p.stopping || s.unfit(g.Replicas[0].Node) {
+		if p := s.peers.get(g.Replicas[0].Node); p != nil && p.stopping || s.unfit(g.Replicas[0].Node) {
 			return m.r.Self(), balanceAfter
 		}
 		return g.Replicas[0].ID, balanceAfter
@@ -469,11 +444,11 @@ func (s *Shard) preferred(m *member) (model.ReplicaID, time.Duration) {
 		after = roomAfter
 	}
 	for _, r := range g.Replicas {
-		p := s.peer(r.Node)
+		p := s.peers.get(r.Node)
 		if s.lowDisk(r.Node) || p != nil && p.stopping || s.unfit(r.Node) && !s.diskLow {
 			continue
 		}
-		if !s.diskLow || p != nil && s.reachable(p) && m.r.InSync(r.ID) {
+		if !s.diskLow || p != nil && s.peers.reachable(p) && m.r.InSync(r.ID) {
 			return r.ID, after
 		}
 	}
@@ -504,8 +479,8 @@ func (s *Shard) plan(m *member) {
 
 // wake asks for a Tick at the next moment that matters.
 func (s *Shard) wake() {
-	at := min(s.beatAt, s.helloAt, s.gate.Next(), s.journalNext(), s.livesAt, s.scrub.at, s.announceAt, s.tellAt,
-		s.disk.at, s.tiering.next(), s.placement.tickAt)
+	at := min(s.beatAt, s.helloAt, s.gate.Next(), s.journal.next(s.founding != nil), s.livesAt, s.reader.scrub.at,
+		s.announceAt, s.peers.tellAt, s.journal.disk.at, s.tiering.next(), s.placement.tickAt)
 	for len(s.alarms) > 0 && (s.alarms[0].member.gone || s.alarms[0].member.alarm != s.alarms[0].at) {
 		heap.Pop(&s.alarms) // overtaken by a later plan
 	}

@@ -105,7 +105,7 @@ func (s *Shard) stepDownIfBlocked(m *member) {
 	}
 	g := m.r.Group()
 	electsOther := g.GoesOnWithout(0, func(r model.Replica) bool {
-		p := s.peer(r.Node)
+		p := s.peers.get(r.Node)
 		return p != nil && !p.down && s.now.Mono.Sub(p.heard) < blockedAfter/2 && p.inc.Disk == r.Disk
 	})
 	lowFollower := func(r model.Replica) bool { return !r.Learner && r.Node != s.cfg.Self && s.lowDisk(r.Node) }
@@ -154,8 +154,8 @@ func (s *Shard) lowDisk(n model.NodeID) bool {
 	if n == s.cfg.Self {
 		return s.diskLow
 	}
-	p := s.peer(n)
-	return p != nil && p.diskLow && s.reachable(p)
+	p := s.peers.get(n)
+	return p != nil && p.diskLow && s.peers.reachable(p)
 }
 
 // nodesOf returns the sorted names of the group's nodes that match.
@@ -177,7 +177,8 @@ func (s *Shard) quorumNeeds(m *member, lacksSpace func(model.NodeID) bool) strin
 	}
 	usable := []model.ReplicaID{m.r.Self()}
 	m.r.Followers(func(r model.Replica, lag uint64, current bool) {
-		if p := s.peer(r.Node); p != nil && !p.down && s.reachable(p) && p.inc.Disk == r.Disk && (current || lag == 0) {
+		if p := s.peers.get(r.Node); p != nil && !p.down && s.peers.reachable(p) && p.inc.Disk == r.Disk &&
+			(current || lag == 0) {
 			usable = append(usable, r.ID)
 		}
 	})
@@ -205,8 +206,8 @@ func (s *Shard) room(m *member, batchBytes int) *model.Error {
 	cost := diskspace.EntryCost(batchBytes)
 	for _, verdict := range [...]diskspace.Verdict{diskspace.Full, diskspace.Later} {
 		short := s.quorumNeeds(m, func(n model.NodeID) bool {
-			p := s.peer(n)
-			return p != nil && s.reachable(p) && (p.diskLow || s.space.Fits(cost, p.room) >= verdict)
+			p := s.peers.get(n)
+			return p != nil && s.peers.reachable(p) && (p.diskLow || s.space.Fits(cost, p.room) >= verdict)
 		})
 		if short != "" {
 			return noRoom(verdict, short, batchBytes)

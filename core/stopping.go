@@ -19,7 +19,7 @@ const HandOverTime = 2 * time.Second
 // stop begins to hand over: each group as soon as nothing is under way, see settle.
 func (s *Shard) stop() {
 	s.stopping = true
-	for _, p := range s.peers {
+	for _, p := range s.peers.all {
 		p.toldStop, p.link.stopMark = false, p.link.Mark()
 		s.sendHello(p, true)
 	}
@@ -29,15 +29,15 @@ func (s *Shard) stop() {
 }
 
 // heir says that the node of a replica is heard and goes on, so that it could lead.
-func (s *Shard) heir(r *model.Replica) bool {
-	p := s.peer(r.Node)
-	return p != nil && p.inc.Disk == r.Disk && !p.down && !p.stopping && s.reachable(p)
+func (ps *peerSet) heir(r *model.Replica) bool {
+	p := ps.get(r.Node)
+	return p != nil && p.inc.Disk == r.Disk && !p.down && !p.stopping && ps.reachable(p)
 }
 
-func (s *Shard) hasHeir(m *member) bool {
+func (ps *peerSet) hasHeir(m *member) bool {
 	replicas := m.r.Group().Replicas
 	for i := range replicas {
-		if s.heir(&replicas[i]) {
+		if ps.heir(&replicas[i]) {
 			return true
 		}
 	}
@@ -57,7 +57,7 @@ func (s *Shard) toHeir(m *member, first int, hand func(model.ReplicaID) bool) {
 	replicas := m.r.Group().Replicas
 	for _, unfit := range [2]bool{false, true} {
 		for i := range replicas {
-			if r := &replicas[(first+i)%len(replicas)]; s.heir(r) && s.unfit(r.Node) == unfit && hand(r.ID) {
+			if r := &replicas[(first+i)%len(replicas)]; s.peers.heir(r) && s.unfit(r.Node) == unfit && hand(r.ID) {
 				return
 			}
 		}
@@ -67,15 +67,15 @@ func (s *Shard) toHeir(m *member, first int, hand func(model.ReplicaID) bool) {
 // HandedOver says of a node that was told to stop that nobody will miss it: others lead
 // every group that others could lead, and what they ask they ask elsewhere.
 func (s *Shard) HandedOver() bool {
-	for _, p := range s.peers {
+	for _, p := range s.peers.all {
 		told := p.toldStop && p.link.Drained(p.link.stopMark)
-		if p.inc.Boot != 0 && !p.down && !told && s.reachable(p) {
+		if p.inc.Boot != 0 && !p.down && !told && s.peers.reachable(p) {
 			return false // what it sent before it knew may be on its way
 		}
 	}
 	for _, m := range s.members {
 		leader, known := m.r.LeaderNode()
-		if (!known || leader == s.cfg.Self) && s.hasHeir(m) {
+		if (!known || leader == s.cfg.Self) && s.peers.hasHeir(m) {
 			return false
 		}
 	}

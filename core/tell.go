@@ -26,12 +26,12 @@ type tell struct {
 
 // hold takes an append without entries, in place of an earlier one. It says no to
 // what has to go now, and forgets what that makes needless.
-func (s *Shard) hold(p *peer, g model.GroupID, m *pb.Message) bool {
-	if m.GetType() != pb.MsgApp || s.cfg.Timing.Tell < 0 {
+func (ps *peerSet) hold(p *peer, g model.GroupID, m *pb.Message) bool {
+	if m.GetType() != pb.MsgApp || ps.cfg.Timing.Tell < 0 {
 		return false
 	}
 	i := slices.IndexFunc(p.tells, func(t tell) bool { return t.group == g })
-	if len(m.GetEntries()) > 0 || g == model.MetaGroup || s.cfg.Choice.Rare(choice.TellNow) {
+	if len(m.GetEntries()) > 0 || g == model.MetaGroup || ps.cfg.Choice.Rare(choice.TellNow) {
 		if i >= 0 {
 			p.tells = slices.Delete(p.tells, i, i+1)
 		}
@@ -41,25 +41,25 @@ func (s *Shard) hold(p *peer, g model.GroupID, m *pb.Message) bool {
 		p.tells[i].m = m
 		return true
 	}
-	due := s.now.Mono.Add(s.cfg.Timing.Tell)
+	due := ps.now.Mono.Add(ps.cfg.Timing.Tell)
 	p.tells = append(p.tells, tell{g, m, due})
-	s.tellAt = min(s.tellAt, due)
+	ps.tellAt = min(ps.tellAt, due)
 	return true
 }
 
 // tellAll sends what waited for its time. The alarm stays when what it was for is
 // gone: moving it with each message would cost more than a tick for nothing.
-func (s *Shard) tellAll() {
-	s.tellAt = model.Never
-	for _, p := range s.peers {
+func (ps *peerSet) tellAll() {
+	ps.tellAt = model.Never
+	for _, p := range ps.all {
 		n := 0
-		for n < len(p.tells) && p.tells[n].due <= s.now.Mono {
-			s.putRaft(p, p.tells[n].group, p.tells[n].m)
+		for n < len(p.tells) && p.tells[n].due <= ps.now.Mono {
+			ps.putRaft(p, p.tells[n].group, p.tells[n].m)
 			n++
 		}
 		p.tells = slices.Delete(p.tells, 0, n)
 		if len(p.tells) > 0 {
-			s.tellAt = min(s.tellAt, p.tells[0].due)
+			ps.tellAt = min(ps.tellAt, p.tells[0].due)
 		}
 	}
 }

@@ -20,10 +20,10 @@ func (s *Shard) prepareUpgrade(v compat.Version) {
 		return
 	}
 	s.cfg.Probe.Hit(probe.UpgradePreparing)
-	s.append(JournalRecord{Type: RecordMark}, true, nil, func() {
+	s.journal.append(JournalRecord{Type: RecordMark}, true, nil, func() {
 		s.upgrade.Synced(v)
 		s.info("prepared for cluster version %d: older releases can no longer open this data directory", v)
-		for _, p := range s.peers {
+		for _, p := range s.peers.all {
 			s.sendHello(p, true)
 		}
 	})
@@ -50,7 +50,7 @@ func (s *Shard) finalizeUpgrade(m *member) {
 // accordingly from now on.
 func (s *Shard) useVersion(v compat.Version) bool {
 	if v > s.upgrade.Directory().InUse {
-		s.flush() // unfinished packets have the older header
+		s.peers.flush() // unfinished packets have the older header
 	}
 	return s.upgrade.Use(v)
 }
@@ -65,14 +65,14 @@ func (s *Shard) supports(v compat.Version) error {
 
 // rejectNewer reports whether err says that a peer's packet needs a newer release. It
 // counts every such packet and logs the first from each process.
-func (s *Shard) rejectNewer(p *peer, err error) bool {
+func (ps *peerSet) rejectNewer(p *peer, err error) bool {
 	if !errors.Is(err, wire.ErrNewer) {
 		return false
 	}
-	s.packetsTooNew++
+	ps.packetsTooNew++
 	if p != nil && !p.tooNew {
 		p.tooNew = true
-		s.logError("dropping packets from node %s: %v; install the release that node %s runs",
+		ps.logError("dropping packets from node %s: %v; install the release that node %s runs",
 			p.node.ID, err, p.node.ID)
 	}
 	return true
@@ -98,7 +98,7 @@ func (s *Shard) rejectOlder(p *peer) bool {
 func (h gateHost) Versions(n *model.Node) (supported, prepared compat.Version) {
 	a := h.s.upgrade.Advertisement()
 	if n.ID != h.s.cfg.Self {
-		p := h.s.peer(n.ID)
+		p := h.s.peers.get(n.ID)
 		if p == nil || p.inc.Disk != n.Disk {
 			return 0, 0
 		}
@@ -109,7 +109,7 @@ func (h gateHost) Versions(n *model.Node) (supported, prepared compat.Version) {
 
 // Ping reports whether a node was heard after the given time, and otherwise sends it a hello.
 func (h gateHost) Ping(n model.NodeID, since model.Mono) bool {
-	p := h.s.peer(n)
+	p := h.s.peers.get(n)
 	if p == nil {
 		return n == h.s.cfg.Self
 	}

@@ -94,12 +94,13 @@ type Load struct {
 
 // Load describes what waits.
 func (s *Shard) Load() Load {
-	l := Load{Groups: len(s.members), Calls: len(s.refs), Reads: len(s.reads), JournalQueue: len(s.journal.queue),
-		Checkpoints: s.journal.checkpoints, Damaged: s.damage.found, Repaired: s.damage.repaired,
-		Unrepaired: s.damage.unrepaired, Scrubbed: s.scrub.bytes, PacketsDamaged: s.packetsDamaged,
-		DiskLow: s.diskLow, DiskHangs: s.disk.hangs, Unfit: s.fitness.unfit, Behind: s.behind}
-	l.RecentBytes, l.ClockUntrusted = s.RecentBytes(), !s.awaitsPeerClocks() && !s.wallTrusted()
-	l.PacketsTooNew = s.packetsTooNew
+	l := Load{Groups: len(s.members), Calls: len(s.calls.refs), Reads: len(s.reader.reads),
+		JournalQueue: len(s.journal.queue),
+		Checkpoints:  s.journal.checkpoints, Damaged: s.reader.damage.found, Repaired: s.reader.damage.repaired,
+		Unrepaired: s.reader.damage.unrepaired, Scrubbed: s.reader.scrub.bytes, PacketsDamaged: s.peers.packetsDamaged,
+		DiskLow: s.diskLow, DiskHangs: s.journal.disk.hangs, Unfit: s.fitness.unfit, Behind: s.behind}
+	l.RecentBytes, l.ClockUntrusted = s.RecentBytes(), !s.clock.awaitsPeerClocks() && !s.clock.trusted()
+	l.PacketsTooNew = s.peers.packetsTooNew
 	l.SupportedVersion, l.PreparedVersion = s.cfg.MaxVersion, s.upgrade.Advertisement().Prepared
 	if s.meta != nil {
 		l.ClusterVersion = compat.Active(s.Catalog())

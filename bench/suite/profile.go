@@ -60,7 +60,8 @@ func download(ctx context.Context, url, file string) error {
 }
 
 // holdsShard matches the functions that run only while a goroutine holds the shard.
-var holdsShard = regexp.MustCompile(`(?m)(live\.\(\*loop\)\.(turn|takeUp|flush)|core\.\(\*Shard\)\.Step)( |$)`)
+// The loop is in package live in the releases.
+var holdsShard = regexp.MustCompile(`(?m)((live|engine)\.\(\*loop\)\.(turn|takeUp|flush)|core\.\(\*Shard\)\.Step)( |$)`)
 
 // shardCPU is the sampled CPU time of one node, in seconds.
 type shardCPU struct {

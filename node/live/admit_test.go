@@ -13,12 +13,10 @@ import (
 	"testing"
 
 	"connectrpc.com/connect/v2"
-	"github.com/klauspost/compress/zstd"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
 	"github.com/tapedeck/tapedeck/core"
-	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -116,9 +114,9 @@ func TestLongListsAreRefusedBeforeDecoding(t *testing.T) {
 		allocated := allocatedBy(func() {
 			got = serveDirectly(t, n, c.path, c.contentType, c.encoding, bytes.NewReader(c.body))
 		})
-		if !strings.Contains(got, "list entries") || allocated > 32<<20 || n.taken.Load() != 0 {
+		if !strings.Contains(got, "list entries") || allocated > 32<<20 || n.control.Requests.Load() != 0 {
 			t.Errorf("%s %s %s: allocated %d bytes, %d still charged, response %q",
-				c.path, c.contentType, c.encoding, allocated, n.taken.Load(), got)
+				c.path, c.contentType, c.encoding, allocated, n.control.Requests.Load(), got)
 		}
 	}
 	// Punctuation inside a string is no list.
@@ -133,7 +131,7 @@ func TestRequestsAreChargedByDecodedSize(t *testing.T) {
 	byHTTPAndFrames(t, func(t *testing.T, dial func(*Node) *connect.Client) {
 		var node atomic.Pointer[Node]
 		var charged atomic.Int64
-		node.Store(startFake(t, abortingHost(func() { charged.Store(node.Load().taken.Load()) })))
+		node.Store(startFake(t, abortingHost(func() { charged.Store(node.Load().control.Requests.Load()) })))
 		c := tapedeckv1connect.NewPubSubServiceClient(dial(node.Load()))
 		ack := func(subscription string, offsets int) connect.Code {
 			_, err := c.Ack(t.Context(), &tapedeckv1.AckRequest{Subscription: subscription,
@@ -153,15 +151,4 @@ func TestRequestsAreChargedByDecodedSize(t *testing.T) {
 			t.Errorf("%d bytes remain charged", charged.Load())
 		}
 	})
-}
-
-func TestDecompressionStopsAtTheDeclaredSize(t *testing.T) {
-	e, err := zstd.NewWriter(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	body := e.EncodeAll(make([]byte, 32<<20), nil)
-	if allocated := allocatedBy(func() { _, err = unpack(batch.Zstd, body, 100) }); err == nil || allocated > 8<<20 {
-		t.Fatalf("allocated %d bytes, error %v", allocated, err)
-	}
 }

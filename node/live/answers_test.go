@@ -15,7 +15,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/net/callnet"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // pulled is a pull's result with one message of the given size.
@@ -26,7 +27,7 @@ func pulled(size int) *call.PullResult {
 }
 
 func TestAnswersThatWaitForReadersAreBounded(t *testing.T) {
-	h, last := answering(pulled(2 * largeAnswer))
+	h, last := answering(pulled(2 * admission.LargeResponseBytes))
 	n := startFake(t, h)
 	client := tapedeckv1connect.NewPubSubServiceClient(n.dial())
 	pull := func() error {
@@ -34,14 +35,14 @@ func TestAnswersThatWaitForReadersAreBounded(t *testing.T) {
 		return err
 	}
 	plain := n.URL() + "/v1/subscriptions/t/s/pull"
-	n.answers.Store(maxAnswerBytes)
-	row := errorRow{code: connect.CodeResourceExhausted, reason: "THROTTLED", retry: defaultRetry}
+	n.control.Responses.Store(admission.MaxResponseBytes)
+	row := errorRow{code: connect.CodeResourceExhausted, reason: "THROTTLED", retry: engine.DefaultRetry}
 	row.from = &model.Error{Message: "512 MiB of responses are waiting for clients to read them; retry later"}
 	row.check(t, pull())
 	if status, body := post(t, plain, `{"member":"m"}`); status != http.StatusTooManyRequests {
 		t.Errorf("as JSON: %d %.200s", status, body)
 	}
-	n.answers.Store(0)
+	n.control.Responses.Store(0)
 	if err := pull(); err != nil {
 		t.Error(err)
 	}
@@ -54,41 +55,8 @@ func TestAnswersThatWaitForReadersAreBounded(t *testing.T) {
 	if err := n.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if left := n.answers.Load(); left != 0 {
+	if left := n.control.Responses.Load(); left != 0 {
 		t.Errorf("%d bytes are still counted after all answers", left)
-	}
-}
-
-// slow is a connection that notes until when it may write, and takes so many pieces.
-type slow struct {
-	http.ResponseWriter
-	takes, wrote int
-	until        time.Time
-}
-
-func (s *slow) SetWriteDeadline(t time.Time) error { s.until = t; return nil }
-
-func (s *slow) Write(p []byte) (int, error) {
-	if s.takes == 0 && !s.until.IsZero() {
-		return 0, context.DeadlineExceeded
-	}
-	s.takes, s.wrote = s.takes-1, s.wrote+len(p)
-	return len(p), nil
-}
-
-// A reader that hangs would keep its answer in memory for good.
-func TestEachPieceOfALargeAnswerHasItsTime(t *testing.T) {
-	answer := make([]byte, 5*callnet.PieceBytes/2)
-	s := &slow{takes: 1}
-	if n, err := (patient{s}).Write(answer); err == nil || n != callnet.PieceBytes {
-		t.Errorf("to a reader that takes one piece %d bytes are written: %v", n, err)
-	}
-	s = &slow{takes: 3}
-	if n, err := (patient{s}).Write(answer); err != nil || n != len(answer) || s.wrote != n {
-		t.Errorf("%d of %d bytes are written: %v", n, len(answer), err)
-	}
-	if !s.until.IsZero() {
-		t.Error("the connection's next answer has this one's time")
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 )
 
 func TestAnEmptyNameInAPathIsRefused(t *testing.T) {
@@ -111,11 +112,11 @@ func TestABodyThatNeverComesDoesNotHoldAStopUp(t *testing.T) {
 func TestRequestsThatAreStillComingCount(t *testing.T) {
 	h, _ := answering(&call.PublishResult{})
 	n := startFake(t, h)
-	const used = maxTakenBytes - 1<<20
-	n.taken.Store(used)
+	const used = admission.MaxRequestBytes - 1<<20
+	n.control.Requests.Store(used)
 	for _, path := range []string{"/v1/topics/o/publish", "/tapedeck.v1.PubSubService/Publish"} {
 		// The last byte exceeds the budget. Writing more would race with the refusal, which closes the connection.
-		c, r := half(t, n, path, "application/json", 8<<20, bytes.Repeat([]byte(" "), smallRequestBytes+1))
+		c, r := half(t, n, path, "application/json", 8<<20, bytes.Repeat([]byte(" "), admission.SmallRequestBytes+1))
 		_ = c.SetReadDeadline(time.Now().Add(20 * time.Second))
 		res, err := http.ReadResponse(r, nil)
 		if err != nil {
@@ -129,7 +130,7 @@ func TestRequestsThatAreStillComingCount(t *testing.T) {
 	if err := n.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if left := n.taken.Load() - used; left != 0 {
+	if left := n.control.Requests.Load() - used; left != 0 {
 		t.Errorf("%d bytes are still counted after all calls", left)
 	}
 }

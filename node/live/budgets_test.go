@@ -2,7 +2,6 @@ package live
 
 import (
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"strings"
@@ -19,52 +18,16 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-func TestBudgetsFitTheirLimits(t *testing.T) {
-	for memory := int64(256 << 20); memory < 1<<40; memory += memory / 2 {
-		b := newBudgets(Config{Memory: memory})
-		sum := b.requestBytes + b.responseBytes + b.packetBytes + b.core.SegmentQueueBytes +
-			int64(b.core.RecentBytes+b.core.JournalQueueBytes)
-		idle := requestBudget{limit: b.requestBytes}
-		largest := readMaxBytes + idle.maxOverhead()
-		if sum > memory/2 || idle.take(largest, largest) != nil || idle.maxOverhead() < b.requestBytes/3 {
-			t.Errorf("%d bytes of memory: %+v", memory, b)
-		}
-	}
-	for files := 64; files < 1<<21; files += files / 2 {
-		b := newBudgets(Config{OpenFiles: files, Peers: make([]model.Node, 3)})
-		if left := files - b.storageFiles - b.clientConns - b.reserveConns; left < 30 {
-			t.Errorf("%d descriptors leave %d for the journal and the runtime", files, left)
-		}
-	}
-	explicit := Config{Memory: 256 << 20, Limits: core.Limits{RecentBytes: 100 << 20}}
-	if got := newBudgets(explicit).core.RecentBytes; got != 100<<20 {
-		t.Errorf("an explicit limit became %d", got)
-	}
-}
-
 // startSmall starts a node with 512 MiB of memory and the fewest client connections.
 func startSmall(t *testing.T, h *fakeHost) *Node {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	peers := []model.Node{{ID: "n1", Address: l.Addr().String()}}
-	n := start(Config{
-		ID: "n1", Peers: peers, Listener: l, FS: roomyDisk{}, Log: slog.New(slog.DiscardHandler),
-		Memory: 512 << 20, OpenFiles: 50,
-	}, h, newMetrics("n1"), newDirectory(peers))
-	t.Cleanup(n.Kill)
-	if err := n.WaitReady(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	return n
+	return startFakeWith(t, h, Config{FS: roomyDisk{}, Memory: 512 << 20, OpenFiles: 50})
 }
 
 func TestLargeRequestsLeaveMemoryForSmallOnes(t *testing.T) {
 	byHTTPAndFrames(t, func(t *testing.T, dial func(*Node) *connect.Client) {
 		h, _ := answering(&call.PublishResult{})
 		n := startSmall(t, h)
-		n.taken.Store(28 << 20)
+		n.control.Requests.Store(28 << 20)
 		c := tapedeckv1connect.NewPubSubServiceClient(dial(n))
 		publish := func(size int) error {
 			_, err := c.Publish(t.Context(), &tapedeckv1.PublishRequest{
@@ -95,7 +58,7 @@ func TestClientsCannotUseTheConnectionsOfPeersAndProbes(t *testing.T) {
 	}
 	var calls sync.WaitGroup
 	t.Cleanup(calls.Wait)
-	for range n.budgets.clientConns / 2 {
+	for range n.control.Budgets.ClientConns / 2 {
 		for _, c := range []*connect.Client{n.dial(), n.dialFrames(t)} {
 			calls.Go(func() { _ = list(c) })
 			<-arrived

@@ -3,8 +3,6 @@ package live
 import (
 	"errors"
 	"io/fs"
-	"log/slog"
-	"net"
 	"sync/atomic"
 	"testing"
 
@@ -25,14 +23,8 @@ func (d *goneDisk) Free() (uint64, error) {
 }
 
 func TestANodeWithoutItsFolderStops(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	d := &goneDisk{}
-	n := start(Config{ID: "n1", Peers: testPeers, Listener: l, FS: d, Log: slog.New(slog.DiscardHandler)},
-		&fakeHost{}, newMetrics("n1"), newDirectory(testPeers))
-	t.Cleanup(n.Kill)
+	n := startFakeWith(t, &fakeHost{}, Config{Peers: testPeers, FS: d})
 	d.gone.Store(true)
 	select {
 	case <-n.Failed():

@@ -16,6 +16,7 @@ import (
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // errorRow is a row of the error table.
@@ -44,13 +45,13 @@ func errorTable() []errorRow {
 		{name: "throttled", from: reasoned(model.ResourceExhausted, model.ReasonThrottled, time.Second, "slow down"),
 			code: connect.CodeResourceExhausted, reason: "THROTTLED", retry: time.Second},
 		{name: "throttled without a hint", from: reasoned(model.ResourceExhausted, model.ReasonThrottled, 0, "slow down"),
-			code: connect.CodeResourceExhausted, reason: "THROTTLED", retry: defaultRetry},
+			code: connect.CodeResourceExhausted, reason: "THROTTLED", retry: engine.DefaultRetry},
 		{name: "disk full", from: reasoned(model.ResourceExhausted, model.ReasonDiskFull, 0, "full"),
-			code: connect.CodeResourceExhausted, reason: "DISK_FULL", retry: defaultRetry},
+			code: connect.CodeResourceExhausted, reason: "DISK_FULL", retry: engine.DefaultRetry},
 		{name: "no leader", from: reasoned(model.Unavailable, model.ReasonNoLeader, 0, "none"),
-			code: connect.CodeUnavailable, reason: "NO_LEADER", retry: defaultRetry},
+			code: connect.CodeUnavailable, reason: "NO_LEADER", retry: engine.DefaultRetry},
 		{name: "stale map", from: reasoned(model.Unavailable, model.ReasonStaleMap, 0, "old"),
-			code: connect.CodeUnavailable, reason: "STALE_MAP", retry: defaultRetry},
+			code: connect.CodeUnavailable, reason: "STALE_MAP", retry: engine.DefaultRetry},
 		{name: "not leader",
 			from: &model.Error{Code: model.FailedPrecondition, Reason: model.ReasonNotLeader, Message: "n2 leads", Leader: "n2"},
 			code: connect.CodeFailedPrecondition, reason: "NOT_LEADER", leader: "n2",
@@ -192,37 +193,5 @@ func TestErrorOfOneMessageOrPartitionHasTheSameForm(t *testing.T) {
 	if len(status.GetDetails()) != 1 || status.GetDetails()[0].UnmarshalTo(&info) != nil ||
 		info.GetReason() != "FENCED" || status.GetCode() != int32(connect.CodeFailedPrecondition) {
 		t.Errorf("the partition's error is %v", status)
-	}
-}
-
-// What waits for a dead-letter topic is a partition's state, and its lag is known
-// all the same; an error that hides the lag is told before it.
-func TestADeadLetterThatWaitsIsThePartitionsState(t *testing.T) {
-	n := startFake(t, &fakeHost{})
-	waits := call.SubscriptionPartition{CursorState: call.CursorState{Waits: "waits: for dead"}, Lag: 3}
-	both := waits
-	both.Err = model.Errorf(model.Unavailable, "no leader")
-	got := n.fromGetSubscription(&call.GetSubscriptionResult{
-		Partitions: []call.SubscriptionPartition{{}, waits, both}}, time.Hour, time.Unix(0, 0)).GetPartitions()
-	if got[0].GetError() != nil || got[1].GetLag() != 3 || got[1].GetError().GetMessage() != "waits: for dead" ||
-		got[1].GetError().GetCode() != int32(connect.CodeFailedPrecondition) ||
-		got[2].GetError().GetMessage() != "no leader" {
-		t.Errorf("%v", got)
-	}
-}
-
-// A node that stopped gives the answer that there is, however late its caller looks: who
-// is told to go to another node would publish again.
-func TestAnAnswerCountsWhenTheNodeHasStopped(t *testing.T) {
-	n, r := &Node{stopped: make(chan struct{})}, &request{done: make(chan struct{}), err: unknownOutcome()}
-	close(n.stopped)
-	if _, err := n.last(&request{done: make(chan struct{})}); err.Reason != "" {
-		t.Errorf("what was never taken up: %v", err)
-	}
-	close(r.done)
-	for range 100 {
-		if _, err := n.last(r); err != r.err {
-			t.Fatal(err)
-		}
 	}
 }

@@ -26,26 +26,16 @@ type fakeHost struct {
 	env    node.Env
 	answer func(core.Request) (call.ClientResult, *model.Error) // (nil, nil): never
 	events chan core.Event                                      // all but requests; may be nil
-	work   func(env node.Env, ev core.Event)
-	do     func(ws []*node.JournalWork) func()
-	cutOff atomic.Bool // it knows no leader of the cluster
+	cutOff atomic.Bool                                          // it knows no leader of the cluster
 }
 
 func (h *fakeHost) Start(env node.Env) { h.env = env }
 func (h *fakeHost) Close() error       { return nil }
 func (h *fakeHost) Shard() *core.Shard { return core.New(core.Config{Self: "n1"}) }
 
-func (h *fakeHost) DoJournal(ws []*node.JournalWork) func() {
-	if h.do == nil {
-		return nil
-	}
-	return h.do(ws)
-}
+func (h *fakeHost) DoJournal([]*node.JournalWork) func() { return nil }
 
 func (h *fakeHost) Step(ev core.Event) {
-	if h.work != nil {
-		h.work(h.env, ev)
-	}
 	r, ok := ev.(core.Request)
 	if !ok {
 		if h.events != nil {
@@ -83,14 +73,26 @@ var testPeers = []model.Node{{ID: "n1", Address: "127.0.0.1:1"}, {ID: "n2", Addr
 // startFake serves a node around a fake host.
 func startFake(t *testing.T, h *fakeHost) *Node {
 	t.Helper()
+	return startFakeWith(t, h, Config{Peers: testPeers, FS: roomyDisk{},
+		AllowedOrigins: []string{"localhost", "https://console.example"}})
+}
+
+// startFakeWith completes cfg for the node n1. Without Peers, the node has none.
+func startFakeWith(t *testing.T, h *fakeHost, cfg Config) *Node {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := start(Config{
-		ID: "n1", Peers: testPeers, Listener: l, FS: roomyDisk{}, Log: slog.New(slog.DiscardHandler),
-		AllowedOrigins: []string{"localhost", "https://console.example"},
-	}, h, newMetrics("n1"), newDirectory(testPeers))
+	cfg.ID, cfg.Listener, cfg.Log = "n1", l, slog.New(slog.DiscardHandler)
+	if cfg.Peers == nil {
+		cfg.Peers = []model.Node{{ID: "n1", Address: l.Addr().String()}}
+	}
+	n, err := newNode(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.start(h)
 	t.Cleanup(n.Kill)
 	if err := n.WaitReady(t.Context()); err != nil {
 		t.Fatal(err)

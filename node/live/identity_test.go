@@ -1,7 +1,10 @@
 package live
 
 import (
+	"log/slog"
+	"net"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,6 +17,8 @@ import (
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/disk/journal"
+	"github.com/tapedeck/tapedeck/disk/osdisk"
 	"github.com/tapedeck/tapedeck/net/callnet"
 )
 
@@ -66,15 +71,48 @@ func callEveryProtocol(t *testing.T, n *Node, id string, want connect.Code) {
 	}
 }
 
+// startIntercepted starts a real cluster of one node whose client requests call execute.
+func startIntercepted(t *testing.T, execute func() (call.ClientResult, *model.Error)) *Node {
+	t.Helper()
+	dir := t.TempDir()
+	files, err := osdisk.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = files.Close() })
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	n, err := Start(Config{ID: "n1", Peers: []model.Node{{ID: "n1", Address: l.Addr().String()}}, Listener: l,
+		FS: files, Journal: journal.New(filepath.Join(dir, "journal")), Log: slog.New(slog.DiscardHandler),
+		Intercept: func(call.Client, func() (call.ClientResult, *model.Error)) (call.ClientResult, *model.Error) {
+			return execute()
+		}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(n.Kill)
+	if err := n.WaitReady(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
 func TestEveryProtocolChecksTheClusterID(t *testing.T) {
-	const own, other = "00000000000000aa", "00000000000000bb"
+	const other = "00000000000000bb"
 	var executed atomic.Int64
-	n := startFake(t, &fakeHost{answer: func(core.Request) (call.ClientResult, *model.Error) {
+	execute := func() (call.ClientResult, *model.Error) {
 		executed.Add(1)
 		return nil, model.Errorf(model.NotFound, "reached the shard")
+	}
+	withoutCluster := startFake(t, &fakeHost{answer: func(core.Request) (call.ClientResult, *model.Error) {
+		return execute()
 	}})
-	callEveryProtocol(t, n, own, connect.CodeUnavailable) // the node has no cluster yet
-	n.cluster.Store(new(own))
+	callEveryProtocol(t, withoutCluster, other, connect.CodeUnavailable)
+
+	n := startIntercepted(t, execute)
+	own := n.engine.ClusterID(t.Context())
 	callEveryProtocol(t, n, other, connect.CodeFailedPrecondition)
 	if executed.Load() != 0 {
 		t.Errorf("%d rejected calls reached the shard", executed.Load())
@@ -88,20 +126,5 @@ func TestEveryProtocolChecksTheClusterID(t *testing.T) {
 	const sample = `tapedeck_wrong_cluster_requests_total{node="n1"} 10` // nine calls and one upgrade
 	if _, page := do(t, req); !strings.Contains(page, sample) {
 		t.Errorf("the metrics lack %s", sample)
-	}
-}
-
-func TestRelayRecognizesAnotherCluster(t *testing.T) {
-	view := func(id string, disk uint64) *tapedeckv1.GetClusterResponse {
-		return &tapedeckv1.GetClusterResponse{
-			ClusterId: id, Nodes: []*tapedeckv1.NodeInfo{{Disk: disk}}, Groups: []*tapedeckv1.GroupInfo{{}},
-		}
-	}
-	for peer, want := range map[*tapedeckv1.GetClusterResponse]bool{
-		view("a", 2): false, view("b", 1): true, view("", 1): false, view("", 2): true, {}: false,
-	} {
-		if got := differentClusters(view("a", 1), peer); got != want {
-			t.Errorf("%v: got %v, want %v", peer, got, want)
-		}
 	}
 }

@@ -28,6 +28,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // answering gives one result to every request and remembers the last call.
@@ -179,19 +181,19 @@ func requestBytesAreBoundedTogether(t *testing.T, dial func(*Node) *connect.Clie
 	h, _ := answering(&call.AckCallResult{})
 	n := startFake(t, h)
 	client := tapedeckv1connect.NewPubSubServiceClient(dial(n))
-	n.taken.Store(maxTakenBytes)
+	n.control.Requests.Store(admission.MaxRequestBytes)
 	_, err := client.Ack(t.Context(), &tapedeckv1.AckRequest{Subscription: "t/s"})
 	if connect.CodeOf(err) != connect.CodeResourceExhausted || !strings.Contains(err.Error(), "512 MiB") {
 		t.Fatalf("beyond the bound: %v", err)
 	}
-	n.taken.Add(-maxTakenBytes) // the refused call may still count for a moment
+	n.control.Requests.Add(-admission.MaxRequestBytes) // the refused call may still count for a moment
 	if _, err := client.Ack(t.Context(), &tapedeckv1.AckRequest{Subscription: "t/s"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if left := n.taken.Load(); left != 0 {
+	if left := n.control.Requests.Load(); left != 0 {
 		t.Errorf("%d bytes are still counted after all calls", left)
 	}
 }
@@ -288,8 +290,8 @@ func deadlinesReachTheShard(t *testing.T, dial func(*Node) *connect.Client) {
 	n := startFake(t, h)
 	client := tapedeckv1connect.NewPubSubServiceClient(dial(n))
 	for _, c := range []struct{ deadline, wait, atLeast, atMost time.Duration }{
-		{0, 0, 20 * time.Second, defaultDeadline},
-		{0, time.Minute, 80 * time.Second, defaultDeadline + time.Minute},
+		{0, 0, 20 * time.Second, 30 * time.Second},
+		{0, time.Minute, 80 * time.Second, 30*time.Second + time.Minute},
 		{10 * time.Minute, 0, 9 * time.Minute, 10 * time.Minute},
 	} {
 		ctx, cancel := t.Context(), context.CancelFunc(func() {})
@@ -303,17 +305,6 @@ func deadlinesReachTheShard(t *testing.T, dial func(*Node) *connect.Client) {
 		if got := <-deadlines; got < c.atLeast || got > c.atMost {
 			t.Errorf("deadline %v, wait %v: the shard has %v", c.deadline, c.wait, got)
 		}
-	}
-}
-
-func TestAWaitEndsBeforeItsDeadline(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	if got := boundWait(ctx, time.Hour); got > 9*time.Second || got < 8*time.Second {
-		t.Errorf("wait within 10 s is %v", got)
-	}
-	if got := boundWait(t.Context(), time.Hour); got != maxWait {
-		t.Errorf("an hour's wait is %v", got)
 	}
 }
 
@@ -383,7 +374,7 @@ func TestStopEndsStreamsAndLongPollsWithARetryHint(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 3 {
-		row := errorRow{from: stopping(), code: connect.CodeUnavailable, retry: stopRetry}
+		row := errorRow{from: engine.StoppingError(), code: connect.CodeUnavailable, retry: engine.StoppingError().RetryAfter}
 		row.check(t, <-ended)
 	}
 }
@@ -449,7 +440,7 @@ func TestHealthAndMetrics(t *testing.T) {
 	}
 	h.cutOff.Store(false)
 	get("/v1/topics")
-	n.metrics.registry.MustRegister(twice{})
+	n.metrics.Registerer.MustRegister(twice{})
 	metrics := get("/metrics")
 	for _, want := range []string{
 		`tapedeck_requests_total{code="ok",node="n1",procedure="/tapedeck.v1.AdminService/ListTopics"} 1`,

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
 	"github.com/tapedeck/tapedeck/core"
@@ -15,7 +16,7 @@ import (
 func TestIdleStreamSendsHeaders(t *testing.T) {
 	neverResponds := func(core.Request) (call.ClientResult, *model.Error) { return nil, nil }
 	n := startFake(t, &fakeHost{answer: neverResponds})
-	ctx, cancel := context.WithTimeout(t.Context(), streamWait/2)
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second) // less than one pull waits
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost,
 		n.URL()+tapedeckv1connect.PubSubServiceStreamPullProcedure,

@@ -1,0 +1,139 @@
+package live
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/disk"
+	"github.com/tapedeck/tapedeck/disk/objectstore"
+	"github.com/tapedeck/tapedeck/disk/osdisk"
+	"github.com/tapedeck/tapedeck/disk/record"
+	"github.com/tapedeck/tapedeck/net/connectnet"
+	"github.com/tapedeck/tapedeck/net/tlsnet"
+	"github.com/tapedeck/tapedeck/node/live/internal/access"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+)
+
+// Config is what a node needs.
+type Config struct {
+	// ID is this node's name, one of Peers.
+	ID model.NodeID
+	// Peers are all nodes of the cluster with the addresses they serve at.
+	Peers []model.Node
+	// Bootstrap founds the cluster without asking the peers; see core.Config.
+	Bootstrap bool
+	// AwaitCluster delays the creation of a cluster of one or two nodes; see core.Config.
+	AwaitCluster bool
+	// Join lists addresses of a running cluster's nodes. Peers then needs only this node, which never
+	// creates a cluster. JoinClusterID, if set, is the only cluster to accept.
+	Join          []string
+	JoinClusterID string
+	// FS is the data folder, locked by the caller, who closes it after Stop.
+	FS disk.FS
+	// Journal is an engine over the folder "journal" in the data folder.
+	Journal record.Engine
+	// Listener is where clients and peers are served; the node closes it.
+	Listener net.Listener
+	// Dial opens the connections to peers. The default is TCP.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Auth turns on authentication. With nil, every request is allowed.
+	Auth *AuthConfig
+	// DisableAuth lets a node run without Auth although its data directory or its peers require it.
+	DisableAuth bool
+	// AllowedOrigins are web origins whose pages may call: "https://host:port",
+	// "localhost" for any port and scheme of this machine, "*" for any.
+	AllowedOrigins []string
+	// GuardBrowsers refuses requests from web pages of other origins, including by DNS rebinding.
+	// Pages can then address the node only by IP address, as localhost or as one of AllowedHosts.
+	GuardBrowsers bool
+	AllowedHosts  []string
+	// TLS secures all connections of clients and peers; nil means plaintext.
+	TLS *tlsnet.Config
+	// Log takes what the node has to say; nil: slog.Default.
+	Log *slog.Logger
+	// Timing and Limits of the shard; zero fields take the defaults.
+	Timing core.Timing
+	Limits core.Limits
+	// Memory is the node's memory limit in bytes. Queues, caches and the defaults of Limits
+	// are sized to fit it. With 0 they take their largest sizes.
+	Memory int64
+	// OpenFiles is the number of file descriptors that the node may use. With 0 it may use
+	// all that the process may open.
+	OpenFiles int
+	// Advertise is the host:port that clients are told to use for this node. The
+	// default is its address in Peers.
+	Advertise string
+	// ObjectStore holds tiered segments and backups; nil: none. A node that has started closes it when it stops.
+	ObjectStore objectstore.Store
+	// Placement configures repair and balancing. Zero fields mean no rack, 10 minutes and 64 MiB per second.
+	Placement core.Placement
+	// Adapter, if set, is called once at startup and adds another client API.
+	Adapter func(Backend) Adapter
+	// Intercept, if set, wraps each decoded client request; handle executes the request.
+	// Tests use it to record histories and inject faults. It is called concurrently.
+	Intercept func(request call.Client, handle func() (call.ClientResult, *model.Error)) (call.ClientResult, *model.Error)
+}
+
+// AuthConfig turns on authentication, permissions, quotas and the audit log.
+type AuthConfig = access.AuthConfig
+
+// objectStoreDescriptors covers the requests that a node sends to the object store at a time.
+const objectStoreDescriptors = 64
+
+// ObjectStoreDescriptors returns the number of file descriptors that the node reserves for
+// ObjectStore. Open the store with this limit.
+func (cfg Config) ObjectStoreDescriptors() int {
+	return min(cmp.Or(cfg.OpenFiles, osdisk.DescriptorLimit())/4, objectStoreDescriptors)
+}
+
+func (cfg Config) resources() admission.Resources {
+	r := admission.Resources{Memory: cfg.Memory, OpenFiles: cfg.OpenFiles, Peers: len(cfg.Peers), TLS: cfg.TLS != nil,
+		Limits: cfg.Limits}
+	if cfg.ObjectStore != nil {
+		r.StoreFiles = max(cfg.ObjectStoreDescriptors(), 1)
+	}
+	return r
+}
+
+// validateAddresses checks the node's name and the addresses of its cluster.
+func (cfg Config) validateAddresses() error {
+	self := false
+	for _, p := range cfg.Peers {
+		if err := model.ValidateName("peers", string(p.ID)); err != nil {
+			return err
+		}
+		self = self || p.ID == cfg.ID
+	}
+	if !self {
+		return fmt.Errorf("node %q is not among the peers: list every node of the cluster, including this one", cfg.ID)
+	}
+	if err := connectnet.ValidateAdvertise(cfg.Advertise); cfg.Advertise != "" && err != nil {
+		return fmt.Errorf("advertised address: %w", err)
+	}
+	return nil
+}
+
+// completePlacement fills in the defaults and validates the result.
+func completePlacement(p *core.Placement) error {
+	p.RepairAfter, p.CopyRate = cmp.Or(p.RepairAfter, defaultRepairAfter), cmp.Or(p.CopyRate, defaultCopyRate)
+	if p.RepairAfter < time.Second || p.RepairAfter > maxRepairAfter {
+		return fmt.Errorf("repair-after: %v is outside the range 1s to 365d", p.RepairAfter)
+	}
+	if err := model.ValidateName("rack", p.Rack); p.Rack != "" && err != nil {
+		return err
+	}
+	return nil
+}
+
+const (
+	defaultRepairAfter = 10 * time.Minute
+	maxRepairAfter     = 365 * 24 * time.Hour
+	defaultCopyRate    = 64 << 20
+)

@@ -1,0 +1,238 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/disk"
+	"github.com/tapedeck/tapedeck/net/tlsnet"
+	"github.com/tapedeck/tapedeck/node/live/internal/audit"
+	"github.com/tapedeck/tapedeck/node/live/internal/authn"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
+)
+
+// AuthConfig turns on authentication, permissions, quotas and the audit log. A cluster of several
+// nodes also needs Config.TLS without AllowPlaintext.
+type AuthConfig struct {
+	// AdminTokenFile holds tokens with the admin permission, one per line. It is required.
+	// MonitorTokenFile holds tokens with the monitor permission. Both are read again every second.
+	AdminTokenFile, MonitorTokenFile string
+	// OIDCIssuer and OIDCAudience make the node accept that issuer's JWTs. OIDCClaim names the
+	// principal; the default is "sub".
+	OIDCIssuer, OIDCAudience, OIDCClaim string
+	// MaxLag is how long the node uses its copy of the policy without reaching the metadata leader.
+	// The default is 30 seconds.
+	MaxLag time.Duration
+	// OIDCCAFile holds the authorities of the issuer's TLS certificate; the default is the system's.
+	// OIDCJWKSURL is the URL of the issuer's keys and replaces discovery. OIDCJWKSTokenFile holds a
+	// bearer token for that URL. Both files are read for each request.
+	OIDCCAFile, OIDCJWKSURL, OIDCJWKSTokenFile string
+	// OIDCTrustEmail accepts the claim "email" of a token that does not say whether it is verified.
+	OIDCTrustEmail bool
+}
+
+const (
+	defaultMaxLag = 30 * time.Second
+	// TokenPrefix starts the secret of every token in the policy. It also helps secret scanners.
+	TokenPrefix = "tdk_"
+)
+
+// authenticator finds the caller of each request. The gateway decides what the caller may do.
+type authenticator struct {
+	maxLag time.Duration
+	files  []*builtinTokens
+	oidc   *authn.OIDC // nil: not configured
+	audit  *audit.Log
+
+	members audit.Members // used only on the event loop
+
+	policy  atomic.Pointer[auth.Policy] // from the last sync
+	pending atomic.Pointer[policySync]  // the sync that starts next
+	syncNow chan struct{}
+	synced  atomic.Pointer[time.Time] // when the last successful sync started
+	watched sync.Map                  // from *session to the function that closes its connection
+
+	refusals   *prometheus.CounterVec
+	suppressed prometheus.Counter
+}
+
+// builtinTokens are the tokens of one file.
+type builtinTokens struct {
+	authn.TokenFile
+	permission auth.Permission
+	failing    bool
+}
+
+// session is an authenticated HTTP request or upgraded connection.
+type session struct {
+	auth.Caller
+	remote  string
+	TokenID string         // also of a revoked token; empty for other secrets, which a hash could help to guess
+	hash    auth.Hash      // of the bearer token, if any
+	file    *builtinTokens // that holds the token, if any
+}
+
+type sessionKey struct{}
+
+// SessionOf returns nil for the node's own calls, and if authentication is off.
+func SessionOf(ctx context.Context) *session {
+	s, _ := ctx.Value(sessionKey{}).(*session)
+	return s
+}
+
+// withdrawn reports whether the session's token was removed from its file.
+func (s *session) withdrawn() bool { return s.file != nil && !s.file.Contains(s.hash) }
+
+// Config is the part of a node's configuration that concerns access control.
+type Config struct {
+	ID          model.NodeID
+	Auth        *AuthConfig // nil allows every request
+	DisableAuth bool
+	HasPeers    bool
+	TLS         *tlsnet.Config
+	FS          disk.FS
+	Log         *slog.Logger
+}
+
+// Guard authenticates a node's requests and passes them to the shard as their callers.
+type Guard struct {
+	cfg    Config
+	auth   *authenticator // nil: authentication is off
+	marked bool           // the data directory requires authentication
+
+	// Set by Start:
+	engine *engine.Engine
+	log    *slog.Logger
+}
+
+// Load validates the configuration and reads the token files.
+func Load(cfg Config) (*Guard, error) {
+	g := &Guard{cfg: cfg}
+	return g, g.load()
+}
+
+// Log returns the configured logger with a filter that removes tokens.
+func (g *Guard) Log() *slog.Logger { return g.cfg.Log }
+
+func (g *Guard) load() error {
+	cfg := &g.cfg
+	c := cfg.Auth
+	switch {
+	case c == nil:
+		cfg.Log = slog.New(audit.Redactor{}.Handler(cfg.Log.Handler()))
+		return nil
+	case cfg.DisableAuth:
+		return errors.New("--disable-auth cannot be combined with --admin-token-file or other authentication flags")
+	case c.AdminTokenFile == "":
+		return errors.New("authentication needs an admin token file (--admin-token-file)")
+	case cfg.HasPeers && (cfg.TLS == nil || cfg.TLS.AllowPlaintext):
+		return errors.New("authentication needs TLS between the nodes, or anyone could act as a node: " +
+			"set --tls-cert, --tls-key and --tls-ca, without --tls-allow-plaintext")
+	case c.MaxLag < 0 || c.MaxLag > 0 && c.MaxLag < time.Second:
+		return errors.New("the maximum lag of permissions must be at least 1s")
+	}
+	a := &authenticator{maxLag: cmp.Or(c.MaxLag, defaultMaxLag), syncNow: make(chan struct{}, 1)}
+	a.policy.Store(new(auth.Policy))
+	a.pending.Store(newPolicySync())
+	a.synced.Store(new(time.Now()))
+	// Monitor comes first, so that a token in both files gets the lower permission.
+	err := errors.Join(a.addFile(c.MonitorTokenFile, auth.Monitor), a.addFile(c.AdminTokenFile, auth.Admin))
+	redactor := audit.Redactor{Secrets: a.secrets}
+	cfg.Log = slog.New(redactor.Handler(cfg.Log.Handler()))
+	log := cfg.Log.With("node", cfg.ID)
+	oidc := authn.OIDCConfig{Issuer: c.OIDCIssuer, Audience: c.OIDCAudience, Claim: c.OIDCClaim, CAFile: c.OIDCCAFile,
+		JWKSURL: c.OIDCJWKSURL, JWKSTokenFile: c.OIDCJWKSTokenFile, TrustEmail: c.OIDCTrustEmail}
+	if err == nil && oidc != (authn.OIDCConfig{}) {
+		a.oidc, err = authn.NewOIDC(oidc, log)
+	}
+	a.audit, g.auth = audit.New(log.Handler(), redactor), a
+	return err
+}
+
+func (a *authenticator) secrets() (all []string) {
+	for _, f := range a.files {
+		all = append(all, f.Secrets()...)
+	}
+	return all
+}
+
+func (a *authenticator) addFile(path string, p auth.Permission) error {
+	if path == "" {
+		return nil
+	}
+	f := &builtinTokens{TokenFile: authn.TokenFile{Path: path}, permission: p}
+	if _, err := f.Load(); err != nil {
+		return fmt.Errorf("%s token file: %w", p, err)
+	}
+	a.files = append(a.files, f)
+	return nil
+}
+
+// authenticate reads only a request's headers. A token takes precedence over a certificate.
+// It returns a session even with an error, for the audit log.
+func (a *authenticator) authenticate(r *http.Request) (*session, *model.Error) {
+	s := &session{remote: r.RemoteAddr}
+	if header := r.Header.Values("Authorization"); len(header) > 0 {
+		scheme, token, _ := strings.Cut(header[0], " ")
+		if len(header) > 1 || !strings.EqualFold(scheme, "Bearer") {
+			return s, model.Errorf(model.Unauthenticated, "send one header of the form Authorization: Bearer TOKEN")
+		}
+		if err := a.resolveToken(r.Context(), s, strings.TrimSpace(token)); err != nil {
+			return s, err
+		}
+		return s, a.policy.Load().Verify(s.Caller, WallNow())
+	}
+	switch id := tlsnet.IdentityOf(r.Context()); {
+	case id.Node != "":
+		s.Caller = auth.Caller{Principal: "node:" + string(id.Node), Builtin: auth.Monitor}
+	case auth.ValidatePrincipal(auth.CertificatePrefix+id.Principal) == nil:
+		s.Principal = auth.CertificatePrefix + id.Principal
+	default:
+		return s, model.Errorf(model.Unauthenticated, "this cluster requires a bearer token or a client certificate")
+	}
+	return s, nil
+}
+
+func (a *authenticator) resolveToken(ctx context.Context, s *session, token string) (err *model.Error) {
+	s.hash = auth.HashOf(token)
+	for _, f := range a.files {
+		if f.Contains(s.hash) {
+			s.Caller, s.file = auth.Caller{Principal: "file:" + f.permission.String(), Builtin: f.permission}, f
+			return nil
+		}
+	}
+	if a.oidc != nil && strings.Count(token, ".") == 2 {
+		s.Caller, err = a.oidc.Verify(ctx, token, s.hash)
+		return err
+	}
+	if !strings.HasPrefix(token, TokenPrefix) {
+		return auth.InvalidToken()
+	}
+	s.TokenID = s.hash.ID()
+	var known bool
+	if s.Caller, known = a.policy.Load().Lookup(s.hash); !known {
+		if err := a.awaitSync(ctx); err != nil { // the token may be newer than this node's policy
+			return err
+		}
+		s.Caller, known = a.policy.Load().Lookup(s.hash)
+	}
+	if !known {
+		return auth.InvalidToken()
+	}
+	return nil
+}
+
+// WallNow returns the system time.
+func WallNow() model.Wall { return model.Wall(time.Now().UnixNano()) }

@@ -1,0 +1,158 @@
+package access
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/grpchealth"
+
+	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
+	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/net/callnet"
+	"github.com/tapedeck/tapedeck/net/tlsnet"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/audit"
+	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
+)
+
+// anyPrincipal requires only a valid credential.
+const anyPrincipal auth.Permission = 0
+
+// openRoute reports whether a pattern of the server's mux is a health check or a static asset.
+func openRoute(pattern string) bool {
+	switch strings.TrimPrefix(pattern, "GET ") {
+	case "/healthz", "/livez", "/readyz", "/" + grpchealth.HealthV1ServiceName + "/", "/console", "/console/":
+		return true
+	}
+	return false
+}
+
+// routePermission returns the permission for a pattern that is neither open nor an RPC.
+func routePermission(pattern string) auth.Permission {
+	switch {
+	case pattern == "GET /metrics":
+		return auth.Monitor
+	case pattern == "/", pattern == callnet.Path, strings.HasPrefix(pattern, "/grpc.reflection."):
+		return anyPrincipal
+	}
+	return auth.Admin
+}
+
+// CheckProcedure runs before an RPC's handler, which could otherwise respond without a call to the
+// gateway. An RPC needs the admin permission unless it is listed or belongs to an adapter.
+func (g *Guard) CheckProcedure(ctx context.Context, procedure string, adapted bool) *model.Error {
+	if g.auth == nil {
+		return nil
+	}
+	service, method, _ := strings.Cut(procedure[1:], "/")
+	switch {
+	case SessionOf(ctx) == nil:
+		return model.Errorf(model.Unauthenticated, "the request was not authenticated")
+	case procedure == tapedeckv1connect.AdminServiceGetClusterProcedure: // for identity_only
+		return g.CheckAccess(ctx, anyPrincipal, method)
+	case service == tapedeckv1connect.PubSubServiceName, service == tapedeckv1connect.AdminServiceName,
+		procedure == tapedeckv1connect.ClusterServiceGetRebalanceProcedure,
+		procedure == tapedeckv1connect.AuthServiceWhoAmIProcedure, adapted:
+		return nil // the gateway checks the call
+	}
+	return g.CheckAccess(ctx, auth.Admin, method)
+}
+
+// CheckAccess requires a cluster-wide permission of the request's caller.
+func (g *Guard) CheckAccess(ctx context.Context, p auth.Permission, action string) *model.Error {
+	s := SessionOf(ctx)
+	// Builtin callers must also get metrics from a node that has no catalog yet.
+	if s == nil || s.Builtin != 0 && !s.withdrawn() && (s.Builtin == auth.Admin || s.Builtin == p || p == anyPrincipal) {
+		return nil
+	}
+	_, err := g.Ask(ctx, &call.CheckAccess{Permission: p, Action: action}, 0)
+	return err
+}
+
+// Ask runs a call as the caller in ctx. All transports pass through it. wait is the duration of a long poll.
+func (g *Guard) Ask(ctx context.Context, c call.Client, wait time.Duration) (call.ClientResult, *model.Error) {
+	s := SessionOf(ctx)
+	if s == nil {
+		return g.engine.Submit(ctx, c, wait)
+	}
+	if s.withdrawn() {
+		return nil, auth.InvalidToken()
+	}
+	guarded := &call.Authenticated{Caller: s.Caller, Call: c, Now: WallNow(), MaxLag: g.auth.maxLag}
+	result, err := g.engine.Submit(ctx, guarded, wait)
+	if wait > 0 && s.withdrawn() {
+		result, err = nil, auth.InvalidToken()
+	}
+	if err != nil || audit.IsChange(c) {
+		g.auth.record(s, c, err)
+	}
+	return result, err
+}
+
+// record counts and audits a call that failed or is a change.
+func (a *authenticator) record(s *session, c call.Client, err *model.Error) {
+	r := audit.Record{Event: audit.Change, Principal: s.Principal, TokenID: s.TokenID, Remote: s.remote}
+	if err != nil {
+		// Only the messages of denials are logged. Others can quote a filter.
+		switch r.Error = strings.TrimSpace(connect.Code(err.Code).String() + " " + string(err.Reason)); {
+		case err.Code == model.Unauthenticated:
+			r.Event, r.Error = audit.Unauthenticated, err.Message
+		case err.Code == model.PermissionDenied:
+			r.Event, r.Error = audit.Denied, err.Message
+		case err.Reason == model.ReasonThrottled && err.Field != "":
+			a.refusals.WithLabelValues(err.Field).Inc()
+		case err.Code == model.InvalidArgument:
+			return // nothing changed, and the arguments are arbitrary text
+		}
+	}
+	if r.Event != audit.Change {
+		a.refusals.WithLabelValues(string(r.Event)).Inc()
+	} else if !audit.IsChange(c) {
+		return
+	}
+	r.Action, r.Detail = audit.Describe(c)
+	a.audit.Write(r)
+}
+
+// Enabled reports whether authentication is on.
+func (g *Guard) Enabled() bool { return g.auth != nil }
+
+// Admit authenticates a request for a pattern of the server's mux, unless that route is open, and
+// returns the request with its session. It leaves the permissions of RPCs to CheckProcedure.
+func (g *Guard) Admit(w http.ResponseWriter, r *http.Request, pattern string, isRPC bool,
+) (*http.Request, *model.Error) {
+	peer := admission.RequestKind(r.URL.Path) == connlimit.Peer
+	if g.auth == nil || openRoute(pattern) && !peer || peer && tlsnet.IdentityOf(r.Context()).Node != "" {
+		return r, nil
+	}
+	s, err := g.auth.authenticate(r)
+	if err == nil && peer {
+		err = model.Errorf(model.PermissionDenied, "this route requires a node certificate")
+	} else if err == nil {
+		err = g.auth.claimConnection(w, r, s)
+	}
+	r = r.WithContext(context.WithValue(r.Context(), sessionKey{}, s))
+	if err != nil {
+		g.auth.record(s, &call.CheckAccess{Action: pattern}, err)
+	} else if !isRPC {
+		err = g.CheckAccess(r.Context(), routePermission(pattern), pattern)
+	}
+	return r, err
+}
+
+func (a *authenticator) claimConnection(w http.ResponseWriter, r *http.Request, s *session) *model.Error {
+	limit := a.policy.Load().QuotaOf(s.Caller).Connections
+	if conn := connlimit.FromContext(r.Context()); conn == nil || conn.Claim(s.Principal, int(limit)) {
+		return nil
+	}
+	w.Header().Set("Connection", "close")
+	err := model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, connlimit.Grace,
+		"principal %q has reached its quota of %d connections to this node", s.Principal, limit)
+	err.Field = "connection_quota"
+	return err
+}

@@ -1,0 +1,129 @@
+package admission
+
+import (
+	"cmp"
+	"sync/atomic"
+
+	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/disk/osdisk"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
+	"github.com/tapedeck/tapedeck/node/live/internal/peers"
+)
+
+const (
+	// minQueueBytes lets a queue hold the largest batch beside others.
+	minQueueBytes = 2 * model.MaxRequestBytes
+	// minRequestBytes holds the largest request in any encoding, with its decoding overhead.
+	minRequestBytes = 4 * model.MaxRequestBytes
+	// memoryPerConnection of the memory limit allows one client connection, whose buffers and
+	// goroutines take a fraction of that.
+	memoryPerConnection = 128 << 10
+	// minDescriptors is the smallest descriptor budget of storage, clients and the reserve.
+	minDescriptors = 8
+)
+
+// Budgets divide a node's memory and file descriptors among their uses. docs/reference/limits.md lists them.
+type Budgets struct {
+	RequestBytes, ResponseBytes, PacketBytes int64
+	Core                                     core.Limits
+
+	StorageFiles int
+	ClientConns  int
+	reserveConns int // incoming: peers, probes, and clients before their first request
+
+	TooFewFiles bool // the smallest descriptor budgets exceed the limit
+}
+
+// Resources are the limits of a node, and the settings that affect how they are divided.
+type Resources struct {
+	Memory     int64 // 0 means unlimited
+	OpenFiles  int   // 0 means the process's limit
+	Peers      int
+	StoreFiles int // descriptors of the object store; 0 without one
+	TLS        bool
+	Limits     core.Limits // zero fields are derived from Memory
+}
+
+// NewBudgets divides the resources.
+func NewBudgets(cfg Resources) Budgets {
+	// share is a fraction of the memory limit, within bounds.
+	share := func(divisor, least, most int64) int64 {
+		if cfg.Memory <= 0 {
+			return most
+		}
+		return min(max(cfg.Memory/divisor, least), most)
+	}
+	// The shares add up to 7/16, or 9/16 with an object store. The rest is for copies made while decoding and
+	// encoding, for the state of partitions and subscriptions, and for garbage between collections.
+	b := Budgets{
+		RequestBytes:  share(16, minRequestBytes, MaxRequestBytes),
+		ResponseBytes: share(16, minQueueBytes, MaxResponseBytes),
+		PacketBytes:   share(16, minQueueBytes, engine.MaxInboxPacketBytes),
+		Core:          cfg.Limits,
+	}
+	l, most := &b.Core, core.Config{}.WithDefaults().Limits
+	l.RecentBytes = cmp.Or(l.RecentBytes, int(share(8, minQueueBytes, int64(most.RecentBytes))))
+	l.JournalQueueBytes = cmp.Or(l.JournalQueueBytes, int(share(16, minQueueBytes, int64(most.JournalQueueBytes))))
+	l.SegmentQueueBytes = cmp.Or(l.SegmentQueueBytes, share(16, minQueueBytes, most.SegmentQueueBytes))
+	// Recovery reads the journal since the last checkpoint into memory.
+	l.CheckpointBytes = cmp.Or(l.CheckpointBytes, share(64, 4<<20, most.CheckpointBytes))
+
+	files := cmp.Or(cfg.OpenFiles, osdisk.DescriptorLimit())
+	// For the journal, locks, the listener, outgoing peer connections, DNS and the Go runtime.
+	fixed := max(files/16, 24+(3+peers.RelayConnsPerPeer)*cfg.Peers)
+	if cfg.StoreFiles > 0 {
+		l.ObjectCacheBytes = cmp.Or(l.ObjectCacheBytes, int(share(8, minQueueBytes, int64(most.ObjectCacheBytes))))
+		fixed += cfg.StoreFiles
+	}
+	b.reserveConns = max(min(files/8, 2048), minDescriptors+3*cfg.Peers)
+	rest := files - fixed - b.reserveConns
+	b.TooFewFiles = rest < 2*minDescriptors
+	b.StorageFiles = max(rest/8*3, minDescriptors)
+	perConnection := int64(memoryPerConnection)
+	if cfg.TLS {
+		perConnection *= 3 // a stalled connection holds a batch of records in each direction
+	}
+	b.ClientConns = int(share(perConnection, minDescriptors, int64(max(rest-b.StorageFiles, minDescriptors))))
+	return b
+}
+
+// DescriptorCache is a disk.FS that can limit its descriptors, as osdisk.FS does.
+type DescriptorCache interface {
+	SetMaxOpenFiles(limit int)
+	FileStats() osdisk.FileStats
+}
+
+// requestBudget counts the bytes of requests in progress.
+type requestBudget struct {
+	atomic.Int64
+	limit int64
+}
+
+// SmallRequestBytes is the size up to which a request may use the last eighth of the budget, so
+// that bulk publishers cannot lock out pulls, acks and small publishes.
+const SmallRequestBytes = 64 << 10
+
+// maxOverhead caps the charge for decoding a request, so that any valid request fits on an idle node.
+func (b *requestBudget) maxOverhead() int64 { return max(0, min(b.limit/2, b.limit/8*7-ReadMaxBytes)) }
+
+// take adds bytes, or releases them if negative, for a request that has size bytes so far.
+// They count even if it returns errTakenFull.
+func (b *requestBudget) take(bytes, size int64) error {
+	limit := b.limit
+	if size > SmallRequestBytes {
+		limit -= limit / 8
+	}
+	if b.Add(bytes) > limit && bytes > 0 {
+		return errTakenFull
+	}
+	return nil
+}
+
+// ReadMaxBytes is what the transport takes: a request of the allowed size is
+// longer in JSON, where bytes are base64. The real limit is applied after decoding.
+const ReadMaxBytes = model.MaxLargeRequestBytes/3*4 + 1<<20
+
+// MaxRequestBytes bounds the requests of all calls inside together, those that are still
+// coming too, so that memory is; what is beyond is refused, and comes again after a moment.
+const MaxRequestBytes = 512 << 20

@@ -1,0 +1,82 @@
+package admission
+
+import (
+	"context"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
+)
+
+// Building a response takes a slot if it expands stored batches by more than
+// freeExpansion bytes. Small and large responses have separate slots, so that small ones
+// never wait behind large ones. The slots bound memory and CPU for the whole process.
+const (
+	freeExpansion  = 64 << 10
+	smallExpansion = 4 << 20
+	// decodedMessageBytes is the memory of a decoded message, without its key and payload.
+	decodedMessageBytes = 256
+)
+
+var (
+	smallSlots = make(chan struct{}, 2*engine.ComputeWorkers)
+	largeSlots = make(chan struct{}, max(1, engine.ComputeWorkers/8))
+)
+
+// expansion estimates the memory needed to build a response, beyond its stored batches.
+func expansion(raw bool, ranges []call.PulledRange) (size int) {
+	var last *byte
+	for _, r := range ranges {
+		if !raw {
+			size += decodedMessageBytes * int(r.To-r.From)
+		}
+		for _, v := range r.Batches {
+			whole := r.From <= v.Base() && v.Next() <= r.To
+			if v.Compression() != batch.None && (!raw || !whole) && last != &v[0] {
+				size, last = size+v.ExpandedSize(), &v[0]
+			}
+		}
+	}
+	return size
+}
+
+// storedBytes is the size of the batches of ranges. Consecutive ranges may share a batch.
+func storedBytes(ranges []call.PulledRange) (size int) {
+	var last *byte
+	for _, r := range ranges {
+		for _, v := range r.Batches {
+			if last != &v[0] {
+				size, last = size+len(v), &v[0]
+			}
+		}
+	}
+	return size
+}
+
+// WithSlot calls build once a slot for the expansion of ranges is free. Meanwhile their batches
+// count against the node's response budget.
+func WithSlot[T any](
+	ctx context.Context, control *Control, raw bool, ranges []call.PulledRange, build func() (*T, *model.Error),
+) (*T, *model.Error) {
+	size := expansion(raw, ranges)
+	if size <= freeExpansion {
+		return build()
+	}
+	release, refusal := control.ReserveResponse(storedBytes(ranges))
+	if refusal != nil {
+		return nil, refusal
+	}
+	defer release()
+	slots := smallSlots
+	if size > smallExpansion {
+		slots = largeSlots
+	}
+	select {
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
+		return build()
+	case <-ctx.Done():
+		return nil, model.Errorf(model.DeadlineExceeded, "the request ended while its response waited to be decoded")
+	}
+}

@@ -1,0 +1,143 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/proto"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
+)
+
+// observe surrounds every client call: it counts, refuses while stopping, and
+// words the size limit.
+func (s *Server) observe(next connect.ServerFunc) connect.ServerFunc {
+	return func(ctx context.Context, spec connect.Spec, stream connect.ServerStream) (err error) {
+		began := time.Now()
+		defer func() {
+			s.metrics.Observe(spec.Procedure, err, time.Since(began))
+			if err != nil {
+				s.rpc.Log.Debug("call failed", "procedure", spec.Procedure, "error", err)
+				if info, ok := connect.CallInfoForServerContext(ctx); ok && info.Protocol == "connect" {
+					setRetryAfter(info.ResponseHeader(), err)
+				}
+			}
+		}()
+		if s.engine.Stopping() {
+			return s.rpc.WireError(engine.StoppingError())
+		}
+		adapted := s.adapted[spec.Procedure]
+		if refusal := s.guard.CheckProcedure(ctx, spec.Procedure, adapted); refusal != nil {
+			return s.rpc.WireError(refusal)
+		}
+		t := &taken{ServerStream: stream, ctx: ctx, server: s, adapted: adapted, charge: s.control.NewCharge(ctx)}
+		defer t.charge.Release()
+		return next(ctx, spec, t)
+	}
+}
+
+// taken holds a call's request to the limits and counts its bytes until the call ends.
+type taken struct {
+	connect.ServerStream
+	ctx    context.Context
+	server *Server
+	charge admission.Charge
+
+	adapted bool // the method belongs to an Adapter
+}
+
+// Receive implements connect.ServerStream.
+func (t *taken) Receive(msg any) error {
+	if err := t.ServerStream.Receive(msg); err != nil {
+		if refusal := t.server.control.Refusal(err); refusal != nil {
+			return t.server.rpc.WireError(refusal)
+		}
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			return t.server.late(err)
+		}
+		if connect.CodeOf(err) == connect.CodeResourceExhausted {
+			return t.server.rpc.WireError(requestTooLong())
+		}
+		return err
+	}
+	m, ok := msg.(proto.Message)
+	if !ok {
+		return nil
+	}
+	size := proto.Size(m)
+	if err := t.checkSize(t.ctx, m, size); err != nil {
+		return t.server.rpc.WireError(err)
+	}
+	if err := admission.CheckTexts(m, size); err != nil {
+		return t.server.rpc.WireError(err)
+	}
+	if err := t.charge.Add(size); err != nil {
+		return t.server.rpc.WireError(err)
+	}
+	return nil
+}
+
+// Send implements connect.ServerStream.
+func (t *taken) Send(msg any) error {
+	large := t.adapted
+	switch msg.(type) {
+	case *tapedeckv1.PullResponse, *tapedeckv1.FetchResponse: // no others are large
+		large = true
+	}
+	if large {
+		written, refusal := t.server.control.ReserveResponse(proto.Size(msg.(proto.Message)))
+		if refusal != nil {
+			return t.server.rpc.WireError(refusal)
+		}
+		defer written()
+	}
+	return t.ServerStream.Send(msg)
+}
+
+// late says that a body did not come in time.
+func (s *Server) late(cause error) error {
+	if s.engine.Stopping() {
+		return s.rpc.WireError(engine.StoppingError())
+	}
+	return connect.Errorf(connect.CodeDeadlineExceeded,
+		"the request body did not arrive within %v", admission.BodyTimeout).WithCause(cause)
+}
+
+// requestTooLong refuses a request that was not read, so its topic is unknown.
+func requestTooLong() *model.Error {
+	return model.Invalid("request", "is too long; at most %d bytes are allowed: send it in parts "+
+		"(topics with large messages allow %d)", model.MaxRequestBytes, model.MaxLargeRequestBytes)
+}
+
+// checkSize applies the size limit of a decoded request, which can depend on its topic.
+func (t *taken) checkSize(ctx context.Context, request any, size int) *model.Error {
+	limit := model.MaxRequestBytes
+	if t.adapted {
+		limit = model.MaxLargeRequestBytes // the gateway applies the topic's limit
+	} else if r, ok := request.(interface{ GetTopic() string }); ok {
+		// The local catalog may lag, so only a fresh read can refuse a request.
+		for _, fresh := range [...]bool{false, true} {
+			if size <= limit {
+				break
+			}
+			result, err := t.server.guard.Ask(ctx, &call.Lookup{Topic: r.GetTopic(), Fresh: fresh}, 0)
+			if err != nil && err.Code != model.NotFound {
+				return err
+			}
+			if found, ok := result.(*call.LookupResult); ok {
+				limit = model.RequestLimit(int(found.Topic.Settings.MaxMessageBytes))
+			}
+		}
+	}
+	if size > limit {
+		return model.Invalid("request", "has %d bytes; at most %d are allowed: send it in parts", size, limit)
+	}
+	return nil
+}

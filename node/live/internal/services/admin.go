@@ -1,0 +1,347 @@
+package services
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// admin serves AdminService.
+type admin struct{ *Dispatcher }
+
+// change asks meta for a change and returns the map version that knows it.
+func (n admin) change(ctx context.Context, req call.Request) (uint64, error) {
+	done, err := askFor[*call.Done](ctx, n.Dispatcher, &call.Admin{Request: req}, 0)
+	if err != nil {
+		return 0, err
+	}
+	return done.MapVersion, nil
+}
+
+// CreateTopic implements AdminService.
+func (n admin) CreateTopic(
+	ctx context.Context, req *tapedeckv1.CreateTopicRequest,
+) (*tapedeckv1.CreateTopicResponse, error) {
+	c, failure := toCreateTopic(req)
+	if failure != nil {
+		return nil, n.WireError(failure)
+	}
+	version, err := n.change(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	return &tapedeckv1.CreateTopicResponse{MapVersion: version, Warnings: n.topicWarnings(ctx, c.Name, c.Settings)}, nil
+}
+
+// GetTopic implements AdminService.
+func (n admin) GetTopic(ctx context.Context, req *tapedeckv1.GetTopicRequest) (*tapedeckv1.GetTopicResponse, error) {
+	c := &call.GetTopic{Name: req.GetTopic()}
+	if req.GetTime() != nil {
+		at, failure := moment("time", req.GetTime())
+		if failure != nil {
+			return nil, n.WireError(failure)
+		}
+		c.Locate = &model.Start{Kind: model.StartTime, Time: at}
+	}
+	r, err := askFor[*call.GetTopicResult](ctx, n.Dispatcher, c, 0)
+	if err != nil {
+		return nil, err
+	}
+	return withTiering(n.fromGetTopic(r), r), nil
+}
+
+// ListTopics implements AdminService.
+func (n admin) ListTopics(
+	ctx context.Context, req *tapedeckv1.ListTopicsRequest,
+) (*tapedeckv1.ListTopicsResponse, error) {
+	r, err := askFor[*call.ListTopicsResult](ctx, n.Dispatcher, &call.ListTopics{}, 0)
+	if err != nil {
+		return nil, err
+	}
+	topics, next, failure := Page(req, "topics", r.Topics, func(t *model.Topic) string { return t.Name })
+	if failure != nil {
+		return nil, n.WireError(failure)
+	}
+	out := &tapedeckv1.ListTopicsResponse{NextPageToken: next}
+	for i := range topics {
+		out.Topics = append(out.Topics, fromTopic(&topics[i]))
+	}
+	return out, nil
+}
+
+// UpdateTopic implements AdminService.
+func (n admin) UpdateTopic(
+	ctx context.Context, req *tapedeckv1.UpdateTopicRequest,
+) (*tapedeckv1.UpdateTopicResponse, error) {
+	c, failure := toUpdateTopic(req)
+	if failure != nil {
+		return nil, n.WireError(failure)
+	}
+	version, err := n.change(ctx, topicUpdate(c))
+	if err != nil {
+		return nil, err
+	}
+	return &tapedeckv1.UpdateTopicResponse{MapVersion: version, Warnings: n.topicWarnings(ctx, c.Name, c.Settings)}, nil
+}
+
+// DeleteTopic implements AdminService.
+func (n admin) DeleteTopic(
+	ctx context.Context, req *tapedeckv1.DeleteTopicRequest,
+) (*tapedeckv1.DeleteTopicResponse, error) {
+	version, err := n.change(ctx, &call.DeleteTopic{Name: req.GetTopic(), Force: req.GetForce()})
+	if err != nil {
+		return nil, err
+	}
+	return &tapedeckv1.DeleteTopicResponse{MapVersion: version}, nil
+}
+
+// CreateSubscription implements AdminService.
+func (n admin) CreateSubscription(
+	ctx context.Context, req *tapedeckv1.CreateSubscriptionRequest,
+) (*tapedeckv1.CreateSubscriptionResponse, error) {
+	c, failure := toCreateSubscription(req)
+	if failure != nil {
+		return nil, n.WireError(failure)
+	}
+	r, err := askFor[*call.CreateSubscriptionCallResult](ctx, n.Dispatcher, c, 0)
+	if err != nil {
+		return nil, err
+	}
+	return &tapedeckv1.CreateSubscriptionResponse{SubscriptionId: uint64(r.Subscription.ID)}, nil
+}
+
+// GetSubscription implements AdminService.
+func (n admin) GetSubscription(
+	ctx context.Context, req *tapedeckv1.GetSubscriptionRequest,
+) (*tapedeckv1.GetSubscriptionResponse, error) {
+	r, err := askFor[*call.GetSubscriptionResult](ctx, n.Dispatcher,
+		&call.GetSubscription{Subscription: req.GetSubscription()}, 0)
+	if err != nil {
+		return nil, err
+	}
+	keep, err := n.retentionOf(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return n.fromGetSubscription(r, keep, time.Now()), nil
+}
+
+// retentionOf is the retention time of a subscription's topic; 0 if nobody needs it.
+func (n admin) retentionOf(ctx context.Context, r *call.GetSubscriptionResult) (time.Duration, error) {
+	unacked := false
+	for i := range r.Partitions {
+		unacked = unacked || r.Partitions[i].OldestTime != 0
+	}
+	if !unacked {
+		return 0, nil
+	}
+	topics, err := askFor[*call.ListTopicsResult](ctx, n.Dispatcher, &call.ListTopics{}, 0)
+	if err != nil {
+		return 0, err
+	}
+	for i := range topics.Topics {
+		if t := &topics.Topics[i]; t.ID == r.Subscription.Topic {
+			return t.Retention(), nil
+		}
+	}
+	return 0, nil
+}
+
+// ListSubscriptions implements AdminService.
+func (n admin) ListSubscriptions(
+	ctx context.Context, req *tapedeckv1.ListSubscriptionsRequest,
+) (*tapedeckv1.ListSubscriptionsResponse, error) {
+	r, err := askFor[*call.ListSubscriptionsResult](ctx, n.Dispatcher, &call.ListSubscriptions{Topic: req.GetTopic()}, 0)
+	if err != nil {
+		return nil, err
+	}
+	subscriptions, next, failure := Page(req, "subscriptions/"+req.GetTopic(), r.Subscriptions,
+		func(s *model.Subscription) string { return s.TopicName + keySeparator + s.Name })
+	if failure != nil {
+		return nil, n.WireError(failure)
+	}
+	out := &tapedeckv1.ListSubscriptionsResponse{NextPageToken: next}
+	for i := range subscriptions {
+		out.Subscriptions = append(out.Subscriptions, fromSubscription(&subscriptions[i]))
+	}
+	return out, nil
+}
+
+// UpdateSubscription implements AdminService.
+func (n admin) UpdateSubscription(
+	ctx context.Context, req *tapedeckv1.UpdateSubscriptionRequest,
+) (*tapedeckv1.UpdateSubscriptionResponse, error) {
+	c, failure := toUpdateSubscription(req)
+	if failure != nil {
+		return nil, n.WireError(failure)
+	}
+	version, err := n.change(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	return &tapedeckv1.UpdateSubscriptionResponse{MapVersion: version}, nil
+}
+
+// DeleteSubscription implements AdminService.
+func (n admin) DeleteSubscription(
+	ctx context.Context, req *tapedeckv1.DeleteSubscriptionRequest,
+) (*tapedeckv1.DeleteSubscriptionResponse, error) {
+	version, err := n.change(ctx, &call.DeleteSubscription{Subscription: req.GetSubscription()})
+	if err != nil {
+		return nil, err
+	}
+	return &tapedeckv1.DeleteSubscriptionResponse{MapVersion: version}, nil
+}
+
+// GetCluster implements AdminService.
+func (n admin) GetCluster(
+	ctx context.Context, req *tapedeckv1.GetClusterRequest,
+) (*tapedeckv1.GetClusterResponse, error) {
+	switch {
+	case req.GetNode() != "" && req.GetNode() != string(n.Engine.ID()):
+		return n.relayGetCluster(ctx, req)
+	case req.GetIdentityOnly():
+		return n.identify(ctx)
+	}
+	r, err := askFor[*call.GetClusterResult](ctx, n.Dispatcher, &call.GetCluster{}, 0)
+	if err != nil {
+		return nil, err
+	}
+	// The names come from this node's copy of the catalog, which is there during an outage too.
+	names := make(chan map[model.TopicID]string, 1)
+	var topics map[model.TopicID]string
+	var unfit atomic.Bool
+	if n.Engine.Inspect(ctx, func(shard *core.Shard) {
+		unfit.Store(shard.Load().Unfit)
+		names <- topicNames(shard.Catalog())
+	}) {
+		topics = <-names
+	}
+	view := fromCluster(r, topics)
+	view.ObjectStoreUnusable = unfit.Load()
+	if usage := n.Engine.DiskUsage(); usage != nil {
+		view.DiskUsage = &tapedeckv1.DiskUsage{FreeBytes: usage.FreeBytes, SizeBytes: usage.SizeBytes}
+	}
+	return n.forClients(ctx, view), nil
+}
+
+func topicNames(catalog model.Catalog) map[model.TopicID]string {
+	names := map[model.TopicID]string{}
+	if catalog != nil {
+		for _, t := range catalog.Topics() {
+			names[t.ID] = t.Name
+		}
+	}
+	return names
+}
+
+// CreateSnapshot implements AdminService.
+func (n admin) CreateSnapshot(
+	ctx context.Context, req *tapedeckv1.CreateSnapshotRequest,
+) (*tapedeckv1.CreateSnapshotResponse, error) {
+	r, err := askFor[*call.SnapshotsResult](ctx, n.Dispatcher,
+		&call.Snapshot{Subscription: req.GetSubscription(), Name: req.GetName()}, 0)
+	if err != nil {
+		return nil, err
+	}
+	return &tapedeckv1.CreateSnapshotResponse{Snapshot: fromSnapshots(r.Snapshots)[0]}, nil
+}
+
+// ListSnapshots implements AdminService.
+func (n admin) ListSnapshots(
+	ctx context.Context, req *tapedeckv1.ListSnapshotsRequest,
+) (*tapedeckv1.ListSnapshotsResponse, error) {
+	r, err := askFor[*call.SnapshotsResult](ctx, n.Dispatcher, &call.ListSnapshots{Subscription: req.GetSubscription()}, 0)
+	if err != nil {
+		return nil, err
+	}
+	snapshots, next, failure := Page(req, "snapshots/"+req.GetSubscription(), r.Snapshots,
+		func(s *call.CursorSnapshot) string { return s.Name })
+	if failure != nil {
+		return nil, n.WireError(failure)
+	}
+	return &tapedeckv1.ListSnapshotsResponse{Snapshots: fromSnapshots(snapshots), NextPageToken: next}, nil
+}
+
+// DeleteSnapshot implements AdminService.
+func (n admin) DeleteSnapshot(
+	ctx context.Context, req *tapedeckv1.DeleteSnapshotRequest,
+) (*tapedeckv1.DeleteSnapshotResponse, error) {
+	_, err := askFor[*call.SnapshotsResult](ctx, n.Dispatcher,
+		&call.Snapshot{Subscription: req.GetSubscription(), Name: req.GetName(), Forget: true}, 0)
+	if err != nil {
+		return nil, err
+	}
+	return &tapedeckv1.DeleteSnapshotResponse{}, nil
+}
+
+func fromSnapshots(list []call.CursorSnapshot) (out []*tapedeckv1.Snapshot) {
+	for i := range list {
+		s := &tapedeckv1.Snapshot{Name: list[i].Name, CreateTime: wall(list[i].Created)}
+		for _, c := range list[i].Cursors {
+			s.Cursors = append(s.Cursors, &tapedeckv1.SeekCursor{Partition: uint32(c.Partition), Cursor: uint64(c.Offset)})
+		}
+		out = append(out, s)
+	}
+	return out
+}
+
+// MovePartition implements AdminService.
+func (n admin) MovePartition(
+	ctx context.Context, req *tapedeckv1.MovePartitionRequest,
+) (*tapedeckv1.MovePartitionResponse, error) {
+	_, err := n.change(ctx, &call.MovePartition{
+		Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()),
+		From: model.NodeID(req.GetFromNode()), To: model.NodeID(req.GetToNode()),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &tapedeckv1.MovePartitionResponse{}, nil
+}
+
+// TransferLeader implements AdminService.
+func (n admin) TransferLeader(
+	ctx context.Context, req *tapedeckv1.TransferLeaderRequest,
+) (*tapedeckv1.TransferLeaderResponse, error) {
+	_, err := askFor[*call.Empty](ctx, n.Dispatcher, &call.TransferPartition{
+		Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()), To: model.NodeID(req.GetToNode()),
+	}, 0)
+	if err != nil {
+		return nil, err
+	}
+	return &tapedeckv1.TransferLeaderResponse{}, nil
+}
+
+// DrainNode implements AdminService.
+func (n admin) DrainNode(ctx context.Context, req *tapedeckv1.DrainNodeRequest) (*tapedeckv1.DrainNodeResponse, error) {
+	if _, err := n.change(ctx, &call.DrainNode{Node: model.NodeID(req.GetNode()), Undo: req.GetUndo()}); err != nil {
+		return nil, err
+	}
+	return &tapedeckv1.DrainNodeResponse{}, nil
+}
+
+// RemoveNode implements AdminService.
+func (n admin) RemoveNode(
+	ctx context.Context, req *tapedeckv1.RemoveNodeRequest,
+) (*tapedeckv1.RemoveNodeResponse, error) {
+	if _, err := n.change(ctx, &call.RemoveNode{Node: model.NodeID(req.GetNode())}); err != nil {
+		return nil, err
+	}
+	return &tapedeckv1.RemoveNodeResponse{}, nil
+}
+
+// RebuildNode implements AdminService.
+func (n admin) RebuildNode(
+	ctx context.Context, req *tapedeckv1.RebuildNodeRequest,
+) (*tapedeckv1.RebuildNodeResponse, error) {
+	if _, err := n.change(ctx, &call.RebuildNode{Node: model.NodeID(req.GetNode())}); err != nil {
+		return nil, err
+	}
+	return &tapedeckv1.RebuildNodeResponse{}, nil
+}

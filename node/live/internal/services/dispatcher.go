@@ -1,0 +1,72 @@
+package services
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"connectrpc.com/connect/v2"
+
+	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/disk/objectstore"
+	"github.com/tapedeck/tapedeck/node/live/internal/access"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
+	"github.com/tapedeck/tapedeck/node/live/internal/metrics"
+	"github.com/tapedeck/tapedeck/node/live/internal/peers"
+)
+
+// Dispatcher passes the requests of all client APIs to the shard and converts its errors. Its fields
+// do not change after the first request.
+type Dispatcher struct {
+	Engine    *engine.Engine
+	Guard     *access.Guard
+	Control   *admission.Control
+	Directory *peers.Directory
+	Metrics   *metrics.Metrics
+	Log       *slog.Logger
+	// The fields of live.Config with these names; both may be nil:
+	ObjectStore objectstore.Store
+	Intercept   func(call.Client, func() (call.ClientResult, *model.Error)) (call.ClientResult, *model.Error)
+}
+
+// Names lists the services that Register adds.
+var Names = []string{tapedeckv1connect.AdminServiceName, tapedeckv1connect.PubSubServiceName,
+	tapedeckv1connect.ClusterServiceName, tapedeckv1connect.AuthServiceName}
+
+// Register adds Tapedeck's services to a server.
+func (d *Dispatcher) Register(server *connect.Server) {
+	tapedeckv1connect.RegisterPubSubServiceHandler(server, pubsub{d})
+	tapedeckv1connect.RegisterAdminServiceHandler(server, admin{d})
+	tapedeckv1connect.RegisterClusterServiceHandler(server, clusterService{d})
+	tapedeckv1connect.RegisterAuthServiceHandler(server, authService{d})
+}
+
+// NewBackend returns an adapter's access to d.
+func NewBackend(d *Dispatcher) Backend { return Backend{d} }
+
+// intercept is Guard.Ask through Intercept.
+func (d *Dispatcher) intercept(ctx context.Context, c call.Client, wait time.Duration,
+) (call.ClientResult, *model.Error) {
+	if d.Intercept == nil {
+		return d.Guard.Ask(ctx, c, wait)
+	}
+	return d.Intercept(c, func() (call.ClientResult, *model.Error) { return d.Guard.Ask(ctx, c, wait) })
+}
+
+// askFor is intercept for a call whose answer is of type T.
+func askFor[T call.ClientResult](
+	ctx context.Context, n *Dispatcher, c call.Client, wait time.Duration,
+) (answer T, err error) {
+	result, failure := n.intercept(ctx, c, wait)
+	if failure != nil {
+		return answer, n.WireError(failure)
+	}
+	answer, ok := result.(T)
+	if !ok {
+		return answer, n.WireError(model.Errorf(model.Internal, "%T was answered by %T", c, result))
+	}
+	return answer, nil
+}

@@ -1,0 +1,62 @@
+package services
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/node/live/internal/peers"
+)
+
+// relayGetCluster returns a peer's view of the cluster. It uses the peer's client
+// API, which release 1 has too. The relayed request names no node, so it cannot loop.
+func (d *Dispatcher) relayGetCluster(ctx context.Context, req *tapedeckv1.GetClusterRequest,
+) (*tapedeckv1.GetClusterResponse, error) {
+	if err := d.Guard.CheckAccess(ctx, auth.Monitor, "GetCluster"); err != nil { // the peer sees only this node
+		return nil, d.WireError(err)
+	}
+	name := req.GetNode()
+	address := d.Directory.PeerAddress(model.NodeID(name))
+	if address == "" {
+		return nil, d.WireError(model.Errorf(model.NotFound, "node %.255q is not in the cluster", name))
+	}
+	own, err := d.identify(ctx)
+	if err != nil {
+		return nil, err
+	}
+	timeout := peers.RelayTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)/10*9) // leaves time to report a silent peer
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	view, err := d.Directory.GetCluster(ctx, address, model.NodeID(name),
+		&tapedeckv1.GetClusterRequest{IdentityOnly: req.GetIdentityOnly()})
+	if err != nil {
+		return nil, d.WireError(model.Errorf(model.Unavailable, "no response from node %s: %v", name, err))
+	}
+	if view.GetSelf() != name || differentClusters(own, view) {
+		return nil, d.WireError(model.Errorf(model.Unavailable, "%s is not node %s of this cluster", address, name))
+	}
+	return view, nil
+}
+
+// differentClusters compares this node's identity with a peer's view. Release 1
+// reports no cluster id, but two clusters never share a data directory.
+func differentClusters(own, peer *tapedeckv1.GetClusterResponse) bool {
+	switch {
+	case own.GetClusterId() == "":
+		return false
+	case peer.GetClusterId() != "":
+		return peer.GetClusterId() != own.GetClusterId()
+	}
+	for _, node := range own.GetNodes() {
+		if slices.ContainsFunc(peer.GetNodes(), func(p *tapedeckv1.NodeInfo) bool { return p.GetDisk() == node.GetDisk() }) {
+			return false
+		}
+	}
+	return len(peer.GetGroups()) > 0 // a peer without groups has not joined any cluster
+}

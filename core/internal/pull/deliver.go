@@ -18,6 +18,10 @@ const (
 
 // deliver asks the coordinator to record the messages that the round found.
 func (r *round) deliver() {
+	if s, ok := r.h.Catalog().SubscriptionByID(r.sub.ID); ok && s.Settings.Filter != r.sub.Settings.Filter {
+		r.startRound() // a long poll has applied the old filter to messages published after the update
+		return
+	}
 	req := &call.Deliver{Target: r.target(), Member: r.granted.Member, Generation: r.granted.Generation,
 		PullSequence: r.req.PullSequence, Skips: r.skips, Filtered: r.filtered, MaxInFlight: r.req.MaxInFlight,
 		Detached: r.req.Detached}

@@ -24,6 +24,7 @@ type consumer struct {
 	working bool // where keys are kept in order one message is processed after the other
 	desks   map[model.Partition]*desk
 	turned  int // pulls turned away for their numbers, one after the other
+	terms   int // see World.Terms; at the latest of them
 }
 
 func (r *Runner) startConsumer(ref string, number, life int) {
@@ -80,6 +81,9 @@ func (c *consumer) judgePull(q call.Client, err *model.Error) {
 	case err == nil && pull.PullSequence > 1:
 		c.turned = 0
 	case err != nil && err.Field == "pull_sequence":
+		if terms := c.run.World.Terms(); terms != c.terms {
+			c.turned, c.terms = 0, terms // a new coordinator does not know of a restart that found no messages
+		}
 		if c.turned++; c.turned > maxTurned {
 			c.run.World.Violate("a run begun anew goes on",
 				"%s had to restart its pull sequence %d times in a row: %s", c.name, c.turned, err)

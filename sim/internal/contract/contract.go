@@ -4,6 +4,9 @@
 // A contract runs on a small cluster of its own, with one client that makes one request at a
 // time. The seed selects its inputs, each request's node, the nodes' settings and the restarts
 // between its steps. The world's invariants are checked throughout.
+//
+// One contract has no fixed steps: it checks generated requests against package refmodel. Write
+// a new contract only for behavior that the model cannot express.
 package contract
 
 import (
@@ -21,17 +24,22 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
-// contracts are numbered from 1 in scenario files, so new ones go at the end. The name is
-// reported as the violated invariant.
-var contracts = [config.Contracts]struct {
+// contract is a check of its own cluster. The name is reported as the violated invariant.
+type contract struct {
 	name string
 	run  func(*cluster)
-}{
+}
+
+var modelCheck = contract{"responses match the model", modelRun}
+
+// contracts are numbered from 1 in scenario files, so new ones go at the end, and the model takes
+// the place of any that it covers.
+var contracts = [config.Contracts]contract{
 	{"invalid requests change nothing", invalidRequests},
-	{"updates change only the named settings", settingsUpdates},
-	{"filters match their model", filters},
+	modelCheck,
+	modelCheck,
 	{"producers are remembered until they expire", producerMemory},
-	{"leases last as requested", leases},
+	modelCheck,
 	{"cursor snapshots are exact", cursorSnapshots},
 	{"blocked dead letters wait", blockedDeadLetters},
 	{"undecodable batches stay apart", undecodableBatches},
@@ -43,7 +51,7 @@ var contracts = [config.Contracts]struct {
 	{"malformed packets have no effect", malformedPackets},
 	{"the producer reports every outcome", producerOutcomes},
 	{"the consumer withholds recalled messages", consumerRecalls},
-	{"a member has one stream", streams},
+	modelCheck,
 	{"placement is even", placement},
 	{"a misconfigured node does no harm", misconfiguredNode},
 	{"a deleted subscription leaves nothing", deletionRaces},
@@ -58,33 +66,33 @@ var contracts = [config.Contracts]struct {
 	{"the policy has exactly the valid changes", policyChanges},
 	{"operators control rebalancing", rebalanceControl},
 	{"descriptions match the state", descriptions},
-	{"detached leases outlast their session", detachedLeases},
+	modelCheck,
 	{"racing requests get a response", stalledRaces},
 	{"full queues lose nothing", fixedLimits},
 	{"invalid peer messages are rejected", invalidPeerMessages},
 	{"traffic is bounded", traffic},
 	{"many messages are served", (*cluster).manyMessages},
 	{"many partitions are served", (*cluster).manyPartitions},
-	{"sessions and transfers end on time", sessionTimers},
+	modelCheck,
 	{"disk errors lose nothing", diskErrors},
 	{"slow links only slow down", slowLinks},
 	{"clock steps age nothing", clockSteps},
 }
 
-// Run runs the contract that the parent's options select, if any, and the one half the list
-// further on. It adds their traces, events and violation to the parent's.
+// Run runs the reference model, the contract that the parent's options select and the one half the
+// list further on, unless they select none. It adds their traces, events and violation to the parent's.
 func Run(parent *world.World) {
-	if selected := parent.Opts.Load.Contract; selected != 0 {
-		runOne(parent, selected)
-		runOne(parent, selected+len(contracts)/2)
+	if number := parent.Opts.Load.Contract; number != 0 {
+		runOne(parent, modelCheck)
+		runOne(parent, contracts[(number-1)%len(contracts)])
+		runOne(parent, contracts[(number-1+len(contracts)/2)%len(contracts)])
 	}
 }
 
-func runOne(parent *world.World, number int) {
+func runOne(parent *world.World, selected contract) {
 	if parent.Broken != nil {
 		return
 	}
-	selected := contracts[(number-1)%len(contracts)]
 	c := &cluster{parent: parent, name: selected.name, rand: parent.Stream("contract")}
 	c.options = config.Calm(parent.Opts.Seed)
 	c.options.Timing = core.Timing{Heartbeat: 250 * time.Millisecond, Election: time.Second,
@@ -182,13 +190,13 @@ func (c *cluster) resolves(problem func() string) {
 }
 
 // settle waits until all groups have their replicas, and all replicas know their leader.
-func (c *cluster) settle() {
-	c.eventually("every group has a leader", func() bool {
-		return c.Unsettled() == "" && !slices.ContainsFunc(c.Nodes, func(n *world.Node) bool {
-			return n.Up && slices.ContainsFunc(n.Host.Shard().Replicas(), func(g model.GroupID) bool {
-				known, _ := n.Host.Shard().Replica(g).LeaderNode()
-				return c.LeaderOf(g) == nil || c.LeaderOf(g).ID != known
-			})
+func (c *cluster) settle() { c.eventually("every group has a leader", c.settled) }
+
+func (c *cluster) settled() bool {
+	return c.Unsettled() == "" && !slices.ContainsFunc(c.Nodes, func(n *world.Node) bool {
+		return n.Up && slices.ContainsFunc(n.Host.Shard().Replicas(), func(g model.GroupID) bool {
+			known, _ := n.Host.Shard().Replica(g).LeaderNode()
+			return c.LeaderOf(g) == nil || c.LeaderOf(g).ID != known
 		})
 	})
 }

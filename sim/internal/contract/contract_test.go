@@ -2,6 +2,7 @@ package contract
 
 import (
 	"flag"
+	"slices"
 	"testing"
 
 	"github.com/tapedeck/tapedeck/sim/internal/config"
@@ -11,23 +12,26 @@ import (
 
 var seeds = flag.Uint64("seeds", 3, "number of seeds for each contract")
 
-func run(number int, seed uint64) *world.World {
+func run(c contract, seed uint64) *world.World {
 	o := config.Calm(seed)
 	o.Harm.MixedSettings = random.Rate(seed % 2 * 10_000)
 	w := world.New(o, world.View{})
-	runOne(w, number)
+	runOne(w, c)
 	return w
 }
 
 func TestContracts(t *testing.T) {
 	for i, c := range contracts {
+		if slices.ContainsFunc(contracts[:i], func(earlier contract) bool { return earlier.name == c.name }) {
+			continue
+		}
 		t.Run(c.name, func(t *testing.T) {
 			for seed := range *seeds {
-				w := run(i+1, seed)
+				w := run(c, seed)
 				if w.Broken != nil {
 					t.Fatalf("seed %d: %v", seed, w.Broken)
 				}
-				if seed == 1 && run(i+1, seed).Trace.Hash() != w.Trace.Hash() {
+				if seed == 1 && run(c, seed).Trace.Hash() != w.Trace.Hash() {
 					t.Errorf("seed %d has two traces", seed)
 				}
 			}

@@ -77,12 +77,23 @@ func (c *cluster) invalidTopics() {
 	c.refused(model.Unimplemented, admin(&call.UpdateTopic{Name: "t", Settings: model.TopicSettings{Replicas: 1}}))
 }
 
+var malformedFilters = []string{" ", "\xff", "attributes", "attributes.", "attributes.a", `attributes.a = "x"`,
+	"attributes.a == 1", `attributes.a == "x`, `attributes.a == "\q"`, `attributes.a == "\ud800"`, "attributes[a]",
+	`attributes.a.matches("x")`, `attributes.a in ["x"`, `attributes.a < "x"`, `has(attributes.a.contains("x"))`,
+	"true & true", "true true", `true "x"`, "(true", "true ||", `key == "x"`, "#",
+	strings.Repeat("!", 33) + "true", strings.Repeat("(", 33) + "true" + strings.Repeat(")", 33),
+	"true" + strings.Repeat(" ", 4093)}
+
 func (c *cluster) invalidSubscriptions() {
 	check := func(want any, s settings) {
 		c.refused(want, &call.CreateSubscriptionCall{Topic: "t", Name: "new", Settings: s},
 			admin(&call.UpdateSubscription{Subscription: sub, Settings: s}))
 	}
 	outside := func(least, most time.Duration) time.Duration { return random.Pick(c.rand, least-1, most+1) }
+	for _, text := range malformedFilters {
+		err := c.refused("filter", admin(&call.UpdateSubscription{Subscription: sub, Settings: settings{Filter: text}}))
+		c.mentions(err.Message, "at character")
+	}
 	check("mode", settings{Mode: 9})
 	check("ack_deadline", settings{AckDeadline: outside(time.Second, 10*time.Minute)})
 	check("session_timeout", settings{SessionTimeout: outside(time.Second, 10*time.Minute)})
@@ -159,6 +170,8 @@ func (c *cluster) invalidCursorRequests(m *member) {
 			&call.Ack{Subscription: sub, Member: "m", Generation: g, UpTo: p})
 	}
 	if shared := m.last.Delivery != 0; shared {
+		c.refused("lease", &call.Pull{Subscription: sub,
+			Detached: &call.Detached{Lease: random.Pick(c.rand, time.Second-1, 10*time.Minute+1)}})
 		c.refused(model.InvalidArgument, &call.Nack{Subscription: sub, Member: "m", Generation: g, Offsets: held},
 			&call.ExtendLease{Subscription: sub, Member: "m", Generation: g, Offsets: held})
 	}

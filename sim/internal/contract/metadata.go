@@ -2,7 +2,6 @@ package contract
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -13,81 +12,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
-	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
-
-// settingsUpdates applies random updates and compares the definitions with a model.
-func settingsUpdates(c *cluster) {
-	c.start(1)
-	c.admin(&call.CreateTopic{Name: "dead"})
-	c.must(&call.CreateSubscriptionCall{Topic: "dead", Name: "other"})
-	c.subscribe("s", settings{})
-	want, wantTopic := c.subscription().Subscription.Settings, c.topic("t").Topic.Settings
-	for i := range 16 {
-		old := want
-		c.update(c.changeSubscription(&want))
-		var change model.TopicSettings
-		switch c.rand.IntN(3) {
-		case 0:
-			set(c, &change.RetentionTime, &wantTopic.RetentionTime, 0, time.Second, 1000*time.Hour)
-		case 1:
-			set(c, &change.RetentionBytes, &wantTopic.RetentionBytes, math.MaxUint64, math.MaxUint64, 1<<20)
-		default:
-			set(c, &change.MaxMessageBytes, &wantTopic.MaxMessageBytes, 0, 1<<10, 1<<20)
-		}
-		c.admin(&call.UpdateTopic{Name: "t", Settings: change})
-		if i%8 == 7 {
-			c.wait(time.Second) // for a checkpoint
-			c.disrupt()
-		}
-		if old != want {
-			c.refused(model.AlreadyExists, &call.CreateSubscriptionCall{Topic: "t", Name: "s", Settings: old})
-		}
-		listed := c.must(&call.ListSubscriptions{Topic: "t"}).(*call.ListSubscriptionsResult).Subscriptions
-		c.equal("subscriptions of the topic", len(listed), 1)
-		c.equal("subscription settings", listed[0].Settings, want)
-		c.equal("topic settings", c.topic("t").Topic.Settings, wantTopic)
-	}
-	c.subscribe("s", want)
-	c.admin(&call.CreateTopic{Name: "t", Settings: wantTopic})
-	for _, s := range []settings{{Mode: model.ModeShared}, {KeyOrdered: true}} {
-		c.refused(model.FailedPrecondition, admin(&call.UpdateSubscription{Subscription: sub, Settings: s}))
-	}
-}
-
-// set draws a field of an update and applies it to the model. The value none removes the setting.
-func set[T comparable](c *cluster, update, want *T, none T, values ...T) {
-	*update = random.Pick(c.rand, values...)
-	if *want = *update; *update == none {
-		*want = *new(T)
-	}
-}
-
-func (c *cluster) changeSubscription(want *settings) (s settings) {
-	switch c.rand.IntN(8) {
-	case 0:
-		set(c, &s.AckDeadline, &want.AckDeadline, 0, time.Second, 10*time.Minute)
-	case 1:
-		set(c, &s.SessionTimeout, &want.SessionTimeout, 0, time.Second, 10*time.Minute)
-	case 2:
-		set(c, &s.MinBackoff, &want.MinBackoff, 0, time.Millisecond, time.Second)
-	case 3:
-		set(c, &s.MaxBackoff, &want.MaxBackoff, 0, time.Second, time.Hour)
-	case 4:
-		set(c, &s.MaxInFlight, &want.MaxInFlight, model.Unlimited, model.Unlimited, 1, 1_000_000)
-	case 5:
-		set(c, &s.MaxInFlightMember, &want.MaxInFlightMember, model.Unlimited, model.Unlimited, 1, 1_000_000)
-	case 6:
-		set(c, &s.ExpireWhenUnusedIn, &want.ExpireWhenUnusedIn, model.NeverExpires, model.NeverExpires, time.Hour)
-	default:
-		if set(c, &s.MaxAttempts, &want.MaxAttempts, model.Unlimited, model.Unlimited, 1, 1000); want.MaxAttempts > 0 {
-			s.DeadLetterTopic = "dead"
-		}
-		want.DeadLetterTopic = s.DeadLetterTopic
-	}
-	return s
-}
 
 // placement checks where replicas and keys go, and that a recreated topic reuses no ID.
 func placement(c *cluster) {

@@ -1,7 +1,6 @@
 package contract
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -16,87 +15,22 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
-// leases extends a lease beyond the ack deadline. It must end neither early nor much too late.
-func leases(c *cluster) {
-	c.extendLease(model.ModeOrdered)
-	c.extendLease(model.ModeShared)
-}
-
-func (c *cluster) extendLease(mode model.Mode) {
-	const deadline, extension = 2 * time.Second, 20 * time.Second
-	c.start(1)
-	c.subscribe("s", settings{Mode: mode, AckDeadline: deadline})
-	c.publish(1)
-	m := c.member(sub)
-	held := m.pull()
-	c.equal("first delivery", held, span(0, 1))
-	request := call.ExtendLease{Subscription: sub, Member: "m", Generation: m.last.Generation, Offsets: held,
-		Deliveries: m.deliveries(held)}
-	var ends time.Duration
-	for _, by := range []time.Duration{extension, random.Pick(c.rand, extension, extension/2, 0)} {
-		request.Extension, ends = by, c.Loop.Now+cmp.Or(by, deadline)
-		c.must(new(request))
-	}
-	c.wait(deadline * 3 / 4)
-	c.disrupt()
-	latest := max(ends, c.Loop.Now) + 2*deadline
-	// In ordered mode, a new coordinator repeats a delivery without counting an attempt.
-	for m.last.Ranges[0].Attempt < 2 {
-		c.require(c.Loop.Now < latest, "the lease has not ended %v after its deadline", c.Loop.Now-ends)
-		m.pull()
-	}
-	c.require(c.Loop.Now >= ends, "the lease ended %v early", ends-c.Loop.Now)
-	c.equal("attempt", m.last.Ranges[0].Attempt, 2)
-	m.ack(held)
-	c.equal("lag", c.subscription().Partitions[0].Lag, 0)
-
-	// A lease must also expire when no request wakes the coordinator.
-	c.wait(2 * deadline)
-	c.publish(1)
-	group := c.subscription().Subscription.Coordinator
-	c.equal("next delivery", m.pull(), span(1, 2))
-	replica := c.anyNode().Host.Shard().Replica(group)
-	c.wait(deadline / 2)
-	before := replica.View().Commit
-	c.wait(deadline)
-	c.require(replica.View().Commit > before, "an idle coordinator did not record that a lease expired")
-}
-
-// cursorSnapshots fills a subscription's snapshots and seeks to them.
+// cursorSnapshots fills a subscription's snapshots.
 func cursorSnapshots(c *cluster) {
-	const limit, length = 32, 9
-	c.start(2)
+	const limit = 32
+	c.start(1)
 	c.subscribe("s", settings{Mode: c.anyMode()})
-	c.publish(length)
-	c.must(publishTo(1, c.messages(length)...))
 	name := func(i int) string { return fmt.Sprintf("s%02d", i) }
-	var cursors positions
-	saved := make([]positions, limit)
 	for _, i := range c.rand.Perm(limit) {
-		cursors = positions{{Offset: model.Offset(c.rand.IntN(length + 1))}, {Partition: 1, Offset: model.Offset(i % length)}}
-		c.must(&call.Seek{Subscription: sub, To: model.Start{Kind: model.StartOffsets}, Offsets: cursors})
 		c.must(&call.Snapshot{Subscription: sub, Name: name(i)})
-		saved[i] = slices.Clone(cursors)
 	}
-	seek := func(i int, only ...model.Partition) call.Client {
-		return &call.Seek{Subscription: sub, To: model.Start{Kind: model.StartSnapshot}, Snapshot: name(i), Partitions: only}
-	}
-	c.refused(model.ResourceExhausted, &call.Snapshot{Subscription: sub, Name: name(limit)})
-	c.must(&call.Snapshot{Subscription: sub, Name: name(limit - 1), Forget: true})
-	c.refused(model.AlreadyExists, &call.Snapshot{Subscription: sub, Name: name(0)})
 	c.wait(time.Second) // for a checkpoint
 	c.disrupt()
-	c.refused(model.NotFound, seek(limit-1), seek(limit))
+	c.refused(model.ResourceExhausted, &call.Snapshot{Subscription: sub, Name: name(limit)})
 	listed := c.must(&call.ListSnapshots{Subscription: sub}).(*call.SnapshotsResult).Snapshots
-	c.equal("snapshots", len(listed), limit-1)
+	c.equal("snapshots", len(listed), limit)
 	for i, s := range listed {
-		c.equal("snapshot", fmt.Sprint(s.Name, s.Cursors), fmt.Sprint(name(i), saved[i]))
-		only := model.Partition(c.rand.IntN(2))
-		c.must(seek(i, only))
-		cursors[only] = saved[i][only]
-		for p, got := range c.subscription().Partitions {
-			c.equal("cursor after a seek", got.Cursor, cursors[p].Offset)
-		}
+		c.equal("snapshot", s.Name, name(i))
 	}
 }
 
@@ -164,35 +98,6 @@ func undecodableBatches(c *cluster) {
 	c.mentions(fmt.Sprint(letters[0].Attributes), subscription.AttributeDecodeError)
 	_, err := batch.Parse(slices.Concat(letters[0].Payload, letters[1].Payload))
 	c.require(err == nil, "the dead letters do not add up to the stored batch: %v", err)
-}
-
-// streams checks that a repeated pull repeats its response, and that a stream ends when
-// another takes over its member.
-func streams(c *cluster) {
-	c.start(1)
-	c.subscribe("s", settings{})
-	c.publish(9)
-	first, second := c.member(sub), c.member(sub)
-	first.request.MaxMessages = 2
-	for i := range 3 {
-		c.equal("stream", first.pull(), span(2*i, 2*i+2))
-		first.request.Follows = true
-	}
-	acked := c.rand.IntN(7)
-	first.ack(span(0, acked))
-	c.equal("second stream", second.pull(), span(acked, 9))
-	first.request.PullSequence++
-	c.refused(model.ReasonFenced, &first.request)
-	c.publish(2)
-	c.equal("next pull", second.pull(), span(9, 11))
-	c.publish(2)
-	second.request.PullSequence--
-	c.equal("repeated pull", second.pull(), span(9, 11))
-	c.restart(c.LeaderOf(c.subscription().Subscription.Coordinator))
-	second.request.Follows = true
-	second.request.PullSequence++
-	c.refused(model.ReasonStreamEnded, &second.request)
-	c.equal("reopened stream", c.member(sub).drain(), span(acked, 13))
 }
 
 // deletionRaces deletes a subscription while every kind of request is in progress. All must end

@@ -27,8 +27,9 @@ type request struct {
 }
 
 // Call sends a client's call to a node over a link with delay and loss. The
-// client waits for timeout at most: then the outcome is unknown to it.
-func (w *World) Call(n *Node, client string, c call.Client, timeout time.Duration, done Answer) {
+// client waits for timeout at most: then the outcome is unknown to it. After cancel,
+// done does not run.
+func (w *World) Call(n *Node, client string, c call.Client, timeout time.Duration, done Answer) (cancel func()) {
 	w.request++
 	r := &request{w: w, id: w.request, node: n, timeout: timeout, publish: publishes(c), done: done}
 	o := &w.Opts.Network
@@ -51,6 +52,10 @@ func (w *World) Call(n *Node, client string, c call.Client, timeout time.Duratio
 			r.cancel()
 		}
 	})
+	return func() {
+		r.done = nil
+		r.cancel()
+	}
 }
 
 func publishes(c call.Client) bool {

@@ -1,0 +1,185 @@
+package contract
+
+import (
+	"flag"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"maps"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/refmodel"
+)
+
+var runs = flag.Uint64("runs", 30, "number of generated histories")
+
+var histories = sync.OnceValue(func() (all []*refmodel.History) {
+	for seed := range *runs {
+		run(contract{run: func(c *cluster) { all = append(all, &record(c).history) }}, seed)
+	}
+	return all
+})
+
+// notDrawn lists the calls and fields that the generator leaves to others, by prefix.
+var notDrawn = map[string]string{
+	"TransferPartition": "the operator workload", "GetRebalance": "the operator workload",
+	"UpgradeCluster": "the upgrade workload", "Restore": "the restore workload",
+	"GetPolicy": "the access workload", "CheckAccess": "the policy contract",
+	"ChangePolicy.Change.Quota": "the access contract", "ChangePolicy.Change.Token.": "the policy contract",
+	"CreateTopic.Known": "the gateway", "ChangePolicy.Change.Known": "the gateway", "WithOptions.Token": "the gateway",
+	"WithOptions.Options.Alias":                   "subscriptions are created by their own call",
+	"CreateSubscriptionCall.Options.RemoveLabels": "the labels contract",
+}
+
+// visit calls f with the path of each field of a request, and whether the field is set.
+func visit(path string, v reflect.Value, f func(path string, set bool)) {
+	switch v.Kind() {
+	case reflect.Interface:
+		if !v.IsNil() {
+			visit(v.Elem().Type().Elem().Name(), v.Elem(), f)
+		}
+	case reflect.Pointer:
+		if v.IsNil() {
+			v = reflect.New(v.Type().Elem())
+		}
+		visit(path, v.Elem(), f)
+	case reflect.Struct:
+		f(path, true)
+		for i := range v.NumField() {
+			visit(path+"."+v.Type().Field(i).Name, v.Field(i), f)
+		}
+	default:
+		f(path, !v.IsZero())
+		for i := 0; v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct && i < v.Len(); i++ {
+			visit(path+"[]", v.Index(i), f)
+		}
+	}
+}
+
+// clientCalls returns the names of the types that implement call.Client.
+func clientCalls(t *testing.T) (names []string) {
+	t.Helper()
+	files, _ := filepath.Glob("../../../core/call/*.go")
+	for _, name := range files {
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, d := range file.Decls {
+			if f, ok := d.(*ast.FuncDecl); ok && f.Name.Name == "client" {
+				names = append(names, f.Recv.List[0].Type.(*ast.StarExpr).X.(*ast.Ident).Name)
+			}
+		}
+	}
+	if len(names) == 0 {
+		t.Fatal("found no client calls")
+	}
+	return names
+}
+
+func TestEveryFieldIsDrawn(t *testing.T) {
+	drawn, combined := map[string]bool{}, map[[2]string]bool{}
+	for _, name := range clientCalls(t) {
+		drawn[name] = false
+	}
+	for _, h := range histories() {
+		for _, c := range h.Calls {
+			var set []string
+			visit("", reflect.ValueOf(&c.Request).Elem(), func(path string, isSet bool) {
+				if drawn[path] = drawn[path] || isSet; isSet {
+					set = append(set, path)
+				}
+			})
+			for _, a := range set {
+				for _, b := range set {
+					combined[[2]string{a, b}] = true
+				}
+			}
+		}
+	}
+	fields := slices.Sorted(maps.Keys(drawn))
+	for i, a := range fields {
+		exempt := slices.ContainsFunc(slices.Collect(maps.Keys(notDrawn)), func(p string) bool {
+			return strings.HasPrefix(a, p)
+		})
+		if !drawn[a] && !exempt {
+			t.Errorf("%s is never drawn", a)
+		}
+		request, _, _ := strings.Cut(a, ".")
+		for _, b := range fields[i+1:] {
+			if drawn[a] && drawn[b] && strings.HasPrefix(b, request+".") && !combined[[2]string{a, b}] {
+				t.Logf("never combined: %s and %s", a, b)
+			}
+		}
+	}
+}
+
+// falsifications each change a call of a valid history, if it is of their kind.
+var falsifications = map[string]func(c *refmodel.Call) bool{
+	"one attempt more": func(c *refmodel.Call) bool {
+		return changePull(c, func(r *call.PullResult) { r.Ranges[0].Attempt++ })
+	},
+	"a lost delivery": func(c *refmodel.Call) bool {
+		return changePull(c, func(r *call.PullResult) { r.Ranges = nil })
+	},
+	"a late delivery": func(c *refmodel.Call) bool {
+		return c.To-c.From > time.Second && changePull(c, func(*call.PullResult) { c.To += time.Minute })
+	},
+	"an early redelivery": func(c *refmodel.Call) bool {
+		q, ok := c.Request.(*call.Nack)
+		if ok = ok && c.Err == nil && q.Delay == call.AtOnce && !q.Unsent; ok {
+			slow := *q
+			slow.Delay, c.Request = time.Hour, &slow
+		}
+		return ok
+	},
+	"a needless refusal": func(c *refmodel.Call) bool {
+		_, ok := c.Result.(*call.AckCallResult)
+		c.Result, c.Err = nil, model.Reasoned(model.FailedPrecondition, model.ReasonFenced, 0, "fenced")
+		return ok
+	},
+	"a missing denial": func(c *refmodel.Call) bool {
+		denied := c.Err != nil && c.Err.Code == model.PermissionDenied
+		c.Err = model.Errorf(model.NotFound, "missing")
+		return denied
+	},
+}
+
+func changePull(c *refmodel.Call, change func(*call.PullResult)) bool {
+	r, ok := c.Result.(*call.PullResult)
+	if ok = ok && len(r.Ranges) > 0; ok {
+		r = new(*r)
+		r.Ranges, c.Result = slices.Clone(r.Ranges), r
+		change(r)
+	}
+	return ok
+}
+
+// A falsified call can be without visible effect, so the first few of each kind are tried.
+func TestTheModelRejectsFalseHistories(t *testing.T) {
+	for name, falsify := range falsifications {
+		var verdicts []string
+		for _, valid := range histories() {
+			for i := 0; i < len(valid.Calls) && len(verdicts) < 10; i++ {
+				if c := *valid.Calls[i]; falsify(&c) {
+					h := *valid
+					h.Calls = slices.Concat(h.Calls[:i], []*refmodel.Call{&c}, h.Calls[i+1:])
+					verdicts = append(verdicts, fmt.Sprint(refmodel.Check(&h) != nil))
+					break
+				}
+			}
+		}
+		if rejected := strings.Count(fmt.Sprint(verdicts), "true"); rejected == 0 || 4*rejected < len(verdicts) {
+			t.Errorf("%s: rejected %v", name, verdicts)
+		}
+	}
+}

@@ -1,0 +1,188 @@
+package refmodel
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// forgetResponse drops the record of a member's last ordered response.
+func (d *sub) forgetResponse(m *member) {
+	for p := range d.partitions {
+		if part := &d.partitions[p]; part.owner == m.id {
+			part.position, part.recordedFrom, part.recordedTo = 0, 0, 0
+		}
+	}
+}
+
+// takeOrderedSequence repeats the last pull, confirms it, or starts over at the cursors.
+func (s *step) takeOrderedSequence(d *sub, m *member, q *call.Pull) {
+	switch next := m.sequence != 0 && q.PullSequence == m.sequence+1; {
+	case q.PullSequence == m.sequence:
+		return
+	case q.Follows && m.sequence == 0:
+		s.refuseIf(true, model.ReasonStreamEnded)
+	case q.Follows && !next:
+		s.refuseIf(true, model.ReasonFenced)
+	case m.sequence == 0 || q.PullSequence == 1:
+		d.forgetResponse(m)
+	case next:
+		for p := range d.partitions {
+			if part := &d.partitions[p]; part.owner == m.id {
+				part.position, part.recordedFrom, part.recordedTo = max(part.position, part.recordedTo), 0, 0
+			}
+		}
+	default:
+		s.refuseIf(true, model.InvalidArgument)
+	}
+	if len(s.refusals) == 0 {
+		m.sequence, m.recorded = q.PullSequence, 0
+	}
+}
+
+// start returns the offset from which a pull reads, unless it is acked.
+func (p *partition) start(q *call.Pull) int {
+	if q.PullSequence == 0 {
+		return 0
+	}
+	return p.position
+}
+
+func (s *step) readyOrdered(d *sub, m *member, q *call.Pull, certainly bool) time.Duration {
+	if certainly && !d.even() && d.share(m.id) > len(d.partitions)/len(d.members) {
+		return never // it may be giving up any of its partitions
+	}
+	first, room := never, d.room(m.session, q)
+	for p := range d.partitions {
+		part, from, behindOthers := &d.partitions[p], time.Duration(0), false
+		for offset := 0; part.owner == m.id && offset < len(part.messages); offset++ {
+			x := &part.messages[offset]
+			if x.acked {
+				continue
+			}
+			at, deliverable := s.availability(d, p, offset, certainly)
+			if from = max(from, at); !deliverable || offset < part.start(q) {
+				behindOthers = true
+				continue
+			}
+			isolated := certainly && behindOthers && part.expired && d.settings.MaxAttempts != 0
+			if !isolated && (room > 0 || x.holder != 0) {
+				first = min(first, from)
+			}
+			break
+		}
+	}
+	return first
+}
+
+func (s *step) leaseOrdered(d *sub, m *member, q *call.Pull, got []delivery) {
+	// Leases that end within 1/64 of the ack deadline may be merged.
+	deadline := s.now.add(d.settings.AckDeadline)
+	deadline.From -= d.settings.AckDeadline / 64
+	next := 0
+	for i, g := range got {
+		part := &d.partitions[g.partition]
+		first := i == 0 || got[i-1].partition != g.partition
+		if first {
+			next = part.start(q)
+		}
+		expect(part.owner == m.id, "%v belongs to %q", g, part.owner)
+		expect(g.offset >= next, "%v was delivered before; the next offset is %d", g, next)
+		for offset := range g.offset {
+			x := &part.messages[offset]
+			if offset >= next || d.exhausted(x) {
+				s.observeAcked(d, g.partition, offset)
+			}
+			expect(x.acked || x.notBefore.From <= s.now.To, "%v overtakes the delayed offset %d", g, offset)
+		}
+		if x := &part.messages[g.offset]; x.holder == 0 {
+			x.lease = lease{holder: m.session, deadline: deadline}
+		}
+		next, part.delivered = g.offset+1, max(part.delivered, g.offset+1)
+		if q.PullSequence != 0 {
+			if m.recorded, part.recordedTo = q.PullSequence, next; first {
+				part.recordedFrom = g.offset
+			}
+		}
+	}
+}
+
+// releaseFrom ends the leases from an offset on.
+func (p *partition) releaseFrom(offset int) {
+	p.position, p.recordedTo = min(p.position, offset), min(p.recordedTo, offset)
+	for i := offset; i < len(p.messages); i++ {
+		p.messages[i].lease, p.messages[i].extended = lease{}, Window{}
+	}
+}
+
+func (s *step) nackOrdered(d *sub, q *call.Nack, m *member, named positions) (outcomes []any) {
+	part, number := &d.partitions[named.partition], nackNumber{}
+	if m != nil && q.Sequence != 0 {
+		number = nackNumber{m.session, q.Sequence}
+		if part.nacked.session == number.session && number.sequence <= part.nacked.sequence {
+			return []any{nil} // a repetition
+		}
+	}
+	outcomes = s.checkDelivered(d, q.Member, q.Generation, named)
+	if !slices.Contains(outcomes, nil) {
+		return outcomes
+	}
+	if number.session != 0 {
+		part.nacked = number
+		d.unknown = d.unknown || len(outcomes) > 1
+	}
+	var failed []int
+	for _, offset := range named.distinct() {
+		x := &part.messages[offset]
+		leased := x.holder != 0
+		if part.inherited && named.end() > part.delivered { // an earlier coordinator may have delivered it
+			leased = part.returnedFrom == 0 || offset+1 < part.returnedFrom
+			d.unknown = d.unknown || x.maybeAcked && !x.acked
+		}
+		if leased && !x.acked {
+			failed = append(failed, offset)
+			s.failAttempt(d, named.partition, offset, true, q.Delay)
+		}
+	}
+	for _, offset := range failed {
+		if offset >= part.delivered && (part.returnedFrom == 0 || offset < part.returnedFrom) {
+			part.returnedFrom = offset + 1
+		}
+	}
+	s.release(d, named.partition, failed)
+	return outcomes
+}
+
+// extendOrdered sets the deadline of all leases up to the highest named offset.
+func (s *step) extendOrdered(d *sub, q *call.ExtendLease, named positions, ends Window) []any {
+	part, last := &d.partitions[named.partition], named.end()-1
+	if !d.accepts(q.Member+suffix(s.caller()), q.Generation, named.partition) {
+		return []any{model.ReasonFenced}
+	}
+	var x message
+	if last < len(part.messages) {
+		x = part.messages[last]
+	}
+	if last < part.delivered && x.holder == 0 && !x.acked {
+		if x.maybeAcked {
+			d.unknown = true
+			return []any{nil, model.ReasonFenced}
+		}
+		return []any{model.ReasonFenced}
+	}
+	var recorded Window
+	if q.Extension > d.settings.AckDeadline {
+		recorded, part.extendedTo = ends, max(part.extendedTo, ends.To)
+	}
+	for offset := range part.messages {
+		switch y := &part.messages[offset]; {
+		case offset <= last:
+			y.deadline, y.extended = ends, recorded
+		case y.holder != 0: // it may share a lease with the last
+			y.deadline = Window{min(y.deadline.From, ends.From), max(y.deadline.To, ends.To)}
+		}
+	}
+	return []any{nil}
+}

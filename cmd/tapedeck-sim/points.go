@@ -37,10 +37,12 @@ func (c *pointsCommand) Run(out *output) error {
 		return err
 	}
 	if c.List {
+		var list []byte
 		for _, kind := range slices.Sorted(maps.Keys(points)) {
-			fmt.Fprintf(out, "%8d  %s\n", points[kind], kind)
+			list = fmt.Appendf(list, "%8d  %s\n", points[kind], kind)
 		}
-		return nil
+		_, err := out.Write(list)
+		return err
 	}
 	all, failed, skipped := sim.PointFaults(points), 0, 0
 	var tried atomic.Int64
@@ -54,8 +56,8 @@ func (c *pointsCommand) Run(out *output) error {
 		} else if r.Exit != sim.Passed {
 			failed++
 			out.worsen(r.Exit)
-			fmt.Fprintf(out, "failed    %s\n          %s: %s\n", &all[i], sim.ExitName(r.Exit), r.Why)
-			if err := c.keep(i, faulty); err != nil {
+			_, err := fmt.Fprintf(out, "failed    %s\n          %s: %s\n", &all[i], sim.ExitName(r.Exit), r.Why)
+			if err := errors.Join(err, c.keep(i, faulty)); err != nil {
 				return err
 			}
 		}
@@ -63,9 +65,10 @@ func (c *pointsCommand) Run(out *output) error {
 	if skipped == int(tried.Load()) {
 		out.worsen(sim.Undecided)
 	}
-	fmt.Fprintf(out, "points    %d of %d faults tried at %d kinds of operations, %d failed, %d could not finish: %s\n",
+	_, err = fmt.Fprintf(out,
+		"points    %d of %d faults tried at %d kinds of operations, %d failed, %d could not finish: %s\n",
 		tried.Load(), len(all), len(points), failed, skipped, sim.ExitName(out.exit))
-	return nil
+	return err
 }
 
 // record returns the run as a scenario, and the selected operations that it performs.

@@ -23,7 +23,7 @@ var (
 		(*focused).sharedWork, (*focused).sharedWork, (*focused).seeks, (*focused).filters, (*focused).lifecycles,
 	}
 	clusterFeatures = []func(*focused){
-		(*focused).failovers, (*focused).failovers, (*focused).moves, (*focused).copies, (*focused).membership,
+		(*focused).failovers, (*focused).moves, (*focused).copies, (*focused).membership,
 		(*focused).repair, (*focused).retention, (*focused).tiering, (*focused).restore, (*focused).restore,
 		(*focused).upgrade, (*focused).upgrade, (*focused).topics, (*focused).fullDisks, (*focused).lostData,
 		(*focused).clocks, (*focused).timedFaults,
@@ -42,18 +42,21 @@ func focus(s *random.Stream, mixed Options) Options {
 	for range random.Pick(s, 1, 1, 2, 2, 3) {
 		random.Pick(s, clusterFeatures...)(f)
 	}
+	if f.oneIn(4) { // this stops nothing for long, so it suits any feature
+		f.Choices[choice.HandOver] = random.Pick[uint64](f.s, 4, 8, 16)
+	}
 	drawScattered(&o)
 	return o
 }
 
 func (f *focused) reset() {
 	s, m := f.s, &f.mixed
-	f.Safety = random.Pick(s, 4*time.Second, 6*time.Second, 8*time.Second)
+	f.Safety = random.Pick(s, 6*time.Second, 9*time.Second, 12*time.Second)
 	f.Nodes, f.Coordinators = random.Pick(s, 1, 3, 3, 3, 3, 3, 3, 3, 3, 5), random.Pick[uint32](s, 1, 1, 1, 2)
 	f.Topics = []TopicOptions{{Name: "orders", Partitions: random.Pick[uint32](s, 1, 1, 2, 3),
 		Replicas: min(uint32(f.Nodes), random.Pick[uint32](s, 1, 3, 3, 3, 3, 3, 3, 5))}}
 	f.Work, f.Operator, f.Objects = nil, OperatorOptions{}, ObjectOptions{}
-	f.Faults = FaultOptions{Ambush: f.between(400, 2000), CrashFor: f.between(50, 1000), AimAtLeader: m.Faults.AimAtLeader}
+	f.Faults = FaultOptions{Ambush: f.between(300, 1500), CrashFor: f.between(50, 1000), AimAtLeader: m.Faults.AimAtLeader}
 	f.Harm = HarmOptions{Replay: m.Harm.Replay, MixedSettings: m.Harm.MixedSettings, StopDelay: m.Harm.StopDelay / 4}
 	f.Load = LoadOptions{Operations: int(f.Safety/time.Second) * random.Pick(s, 15, 40), Producers: 1,
 		Keys: m.Load.Keys, Payload: m.Load.Payload, Session: random.Pick(s, time.Second, time.Second, 2*time.Second),
@@ -61,12 +64,14 @@ func (f *focused) reset() {
 	if f.oneIn(12) {
 		f.Load.Brief = 0
 	}
-	if !f.oneIn(4) {
-		f.Network.Bandwidth = 0
+	if n, d := &f.Network, &f.Disk; !f.oneIn(3) { // a fast cluster gets through more steps between faults
+		n.MaxDelay, n.ClientMaxDelay, n.Bandwidth = n.MaxDelay/8+n.MinDelay, n.ClientMaxDelay/4+n.ClientMinDelay, 0
+		n.Loss, n.Damage, n.ClientLossOfRequest, n.ClientLossOfReply = 0, 0, 0, n.ClientLossOfReply/4
+		d.MaxSync, d.Stall = d.MaxSync/4+d.MinSync, 0
 	}
 	t, l := &f.Timing, &f.Limits
 	t.Heartbeat = f.between(75, 150)
-	t.Election = 4 * t.Heartbeat
+	t.Election, t.TryTimeout, t.ReadIndexWait = 4*t.Heartbeat, 4*t.Heartbeat+100*time.Millisecond, time.Second
 	t.CheckpointAfter = random.Pick(s, 500*time.Millisecond, 2*time.Second, time.Minute)
 	t.ScrubEvery = random.Pick(s, 2*time.Second, 7*time.Second)
 	l.FreeLow, l.FreeHigh = 1, 2
@@ -80,12 +85,12 @@ func (f *focused) reset() {
 func (f *focused) oneIn(n int) bool { return f.s.IntN(n) == 0 }
 
 // between draws a duration from a range of milliseconds.
-func (f *focused) between(lo, hi time.Duration) time.Duration {
-	return f.s.Between(lo*time.Millisecond, hi*time.Millisecond).Round(time.Millisecond)
+func (f *focused) between(lo, hi int) time.Duration {
+	return time.Duration(lo+f.s.IntN(hi-lo+1)) * time.Millisecond
 }
 
 // some gives a random subset of the intervals, never an empty one, values from a range of milliseconds.
-func (f *focused) some(lo, hi time.Duration, intervals ...*time.Duration) {
+func (f *focused) some(lo, hi int, intervals ...*time.Duration) {
 	certain := f.s.IntN(len(intervals))
 	for i, interval := range intervals {
 		if f.oneIn(len(intervals)+1) || i == certain {
@@ -160,10 +165,6 @@ func (f *focused) lifecycles() {
 // failovers moves leadership often between nodes that stay up, so that they also get it back.
 func (f *focused) failovers() {
 	f.replicated(3)
-	if f.oneIn(2) {
-		f.Choices[choice.HandOver] = random.Pick[uint64](f.s, 4, 8, 16)
-		return
-	}
 	f.some(700, 2000, &f.Faults.Isolate, &f.Faults.Pause, &f.Operator.Transfer)
 	f.Faults.IsolateFor, f.Faults.PauseFor, f.Faults.AimAtLeader = 2*f.Timing.Election, 2*f.Timing.Election, 9000
 }

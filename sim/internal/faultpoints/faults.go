@@ -22,8 +22,10 @@ var faultMix = []string{
 // applies reports whether a fault can have an effect at an operation of the class.
 func applies(o *config.Options, fault, class string) bool {
 	switch fault {
-	case config.StrikeHold, config.StrikeOneWay, config.StrikeIsolate, config.StrikeWipe:
+	case config.StrikeHold, config.StrikeOneWay, config.StrikeIsolate:
 		return o.Nodes > 1
+	case config.StrikeWipe: // World.MayHarm must know which topics are going to be created
+		return o.Nodes > 1 && len(o.Topics) > 0
 	case config.StrikeDowngrade:
 		return o.Operator.Upgrade.Install > 0
 	}

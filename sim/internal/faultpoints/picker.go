@@ -29,8 +29,10 @@ type picker struct {
 	oneIn  int
 	faults []string
 
-	weights   int64       // of all eligible kinds so far
-	countdown map[int]int // by node: operations until a postponed fault
+	// Most faults are left alone until they end. Otherwise no procedure would get to its later steps.
+	quietUntil time.Duration
+	weights    int64       // of all eligible kinds so far
+	countdown  map[int]int // by node: operations until a postponed fault
 }
 
 // history is the picker's state for one kind of operation.
@@ -72,7 +74,7 @@ func (p *picker) pick(op world.Operation, k *kind) (config.Strike, bool) {
 	if left := p.countdown[node]; left > 0 {
 		p.countdown[node], hit = left-1, hit || left == 1
 	}
-	if p.due(k) {
+	if p.due(k) && p.w.Loop.Now >= p.quietUntil {
 		// Half of the faults wait for some more operations of the node. That reaches the common
 		// operations inside a rare procedure, and the later ones of a burst.
 		if wait := random.Pick(p.rand, 0, 0, 0, 1+p.rand.IntN(3), 1+p.rand.IntN(10), 1+p.rand.IntN(40)); wait > 0 {
@@ -85,7 +87,11 @@ func (p *picker) pick(op world.Operation, k *kind) (config.Strike, bool) {
 		return config.Strike{}, false
 	}
 	k.repeat = p.rand.IntN(5) == 0 // the retry, or the successor, meets a fault at the same step
-	return p.draw(p.rand, op, k, p.faults), true
+	f := p.draw(p.rand, op, k, p.faults)
+	if p.rand.IntN(4) > 0 {
+		p.quietUntil = max(p.quietUntil, p.w.Loop.Now+f.For)
+	}
+	return f, true
 }
 
 func (p *picker) due(k *kind) bool {
@@ -123,13 +129,16 @@ func (p *picker) draw(s *random.Stream, op world.Operation, k *kind, faults []st
 		f.Kind = random.Pick(s, faults...)
 	}
 	// Too short to be noticed, about long enough for an election, or longer than most timeouts.
-	f.For = random.Pick(s, s.Between(time.Millisecond, p.election/2), s.Between(p.election, 3*p.election),
-		s.Between(p.election, 3*p.election), s.Between(time.Second, maxDelay)).Round(time.Millisecond)
+	short, election := s.Between(time.Millisecond, p.election/2), s.Between(p.election, 3*p.election)
+	long := s.Between(time.Second, maxDelay)
+	f.For = random.Pick(s, short, short, short, election, election, election, election, long)
 	f.Draw = s.Uint64N(6)
 	switch f.Kind {
 	case config.StrikeError:
 		f.For = 0
-	case config.StrikeDelay, config.StrikeHold:
+	case config.StrikeDelay: // it stops little else
+		f.For = random.Pick(s, f.For, long)
+	case config.StrikeHold:
 	case config.StrikeOneWay:
 		f.OnPeer = s.IntN(2) == 0
 	case config.StrikeCrash, config.StrikePowerCut, config.StrikeWipe:
@@ -138,5 +147,6 @@ func (p *picker) draw(s *random.Stream, op world.Operation, k *kind, faults []st
 	default:
 		f.OnPeer = s.IntN(4) == 0
 	}
+	f.For = f.For.Round(time.Millisecond)
 	return f
 }

@@ -47,7 +47,7 @@ func (r *Runner) startConsumer(ref string, number, life int) {
 	cfg.Started = max(1, model.Wall(cl.now().Add(skew))) // 0 would say nothing
 	if r.healed {                                        // what is left is to be drained, not to be made interesting
 		cfg.MaxMessages, cfg.MaxBytes, cfg.MaxBuffered, cfg.AckMessages = 1000, 1<<20, 2000, 500
-		cfg.AckInterval = 20 * time.Millisecond
+		cfg.AckInterval = r.paced(20 * time.Millisecond)
 	}
 	cfg.Static = cfg.Member != "" && number%2 == 0
 	s := session.NewConsumer(cfg)
@@ -110,7 +110,11 @@ func (c *consumer) take() {
 		c.handed(&ds[i])
 	}
 	c.working = c.work != nil && c.work.KeyOrdered
-	c.later(c.rand.Near(0, 100*time.Millisecond), func() {
+	longest := 100 * time.Millisecond
+	if c.run.healed && c.run.World.Opts.Load.Brief > 0 {
+		longest = time.Millisecond
+	}
+	c.later(c.rand.Near(0, longest), func() {
 		for i := range ds {
 			c.finish(&ds[i])
 		}

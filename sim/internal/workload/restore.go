@@ -31,6 +31,9 @@ func (r *Runner) Successor(store *simstore.Store, line func(string)) *Runner {
 	o.Seed, o.Tape, o.Planned, o.Strikes = o.Seed+1<<40, nil, true, nil
 	if o.Operator.Placement.Resize > 0 { // a topic may have grown onto added nodes
 		o.Nodes = max(o.Nodes, min(len(r.World.Nodes), 5))
+		for i := range o.Topics { // or it has shrunk
+			o.Topics[i].Replicas = min(o.Topics[i].Replicas, max(1, o.Operator.Placement.MinReplicas))
+		}
 	}
 	o.Operator = config.OperatorOptions{Retention: o.Operator.Retention}
 	// A restore relies on complete listings. Frequent crashes interrupt it.
@@ -60,12 +63,13 @@ func (r *Runner) Restore(c *Client, q *call.Restore, done world.Answer) {
 // drill restores a finished run's backup in a new cluster and compares the two.
 type drill struct {
 	*Runner
-	source *Runner
-	saved  *world.Objects // the source's view of the store at the disaster
-	backup *world.Backup
-	exact  bool // the source was idle then, so its cursors were all saved
-	c      *Client
-	report *call.RestoreStatus
+	source     *Runner
+	saved      *world.Objects // the source's view of the store at the disaster
+	backup     *world.Backup
+	exact      bool // the source was idle then, so its cursors were all saved
+	c          *Client
+	report     *call.RestoreStatus
+	unfiltered map[string]string // the topics of the subscriptions that get every message
 }
 
 // restoreDrill returns what the restored cluster failed to do in time, or "".
@@ -83,7 +87,7 @@ func (r *Runner) restoreDrill() string {
 	}
 	saved.Store = backup.Store
 	d := &drill{Runner: r.Successor(saved.Store.Clone(), r.World.Trace.Line), source: r, saved: &saved, backup: backup,
-		exact: saved.AtDisaster == nil}
+		exact: saved.AtDisaster == nil, unfiltered: map[string]string{}}
 	defer d.World.CloseEngines()
 	d.c = d.NewClient("restore")
 	stuck := d.restoreUnderFaults()
@@ -170,6 +174,9 @@ func (d *drill) checkCursors() string {
 		if d.Refs = append(d.Refs, old.Subscription); d.report.Subscriptions[i].Clamped > 0 {
 			d.probe(world.ProbeCursorClamped)
 		}
+		if got.Subscription.Settings.Filter == "" {
+			d.unfiltered[old.Subscription] = got.Subscription.TopicName
+		}
 		if got.Subscription.ID <= d.report.Subscriptions[i].SourceID {
 			d.World.Violate(restoredIDs, "subscription %s has id %d", old.Subscription, got.Subscription.ID)
 		}
@@ -202,7 +209,9 @@ func (d *drill) checkIDs() string {
 }
 
 // resume publishes to every partition, restarts all nodes, and consumes every subscription to its end.
+// The new messages take the offsets of lost ones, so no restored ack may cover them.
 func (d *drill) resume() string {
+	var owed []message
 	for _, p := range d.report.Partitions {
 		if strings.HasPrefix(p.Topic, "_deleted.") { // kept only for its subscriptions
 			continue
@@ -211,6 +220,12 @@ func (d *drill) resume() string {
 			Messages: []batch.Message{{Payload: []byte("new")}}})
 		if result == nil {
 			return stuck
+		}
+		published := result.(*call.PublishResult).Results[0]
+		for _, ref := range d.Refs {
+			for o := p.End; o <= published.Offset && published.Err == nil && d.unfiltered[ref] == p.Topic; o++ {
+				owed = append(owed, message{ref, p.Partition, o})
+			}
 		}
 	}
 	for _, n := range d.World.Nodes {
@@ -222,7 +237,13 @@ func (d *drill) resume() string {
 	for _, ref := range d.Refs {
 		d.consume(c, ref)
 	}
-	return d.Eventually(d.World.Opts.Liveness, d.undrained(d.c))
+	stuck := d.Eventually(d.World.Opts.Liveness, d.undrained(d.c))
+	for _, m := range owed {
+		if stuck == "" && !d.retains() && !d.processed[m] {
+			d.World.Violate(restoredCursors, "%s skipped the new message %d@%d", m.ref, m.partition, m.offset)
+		}
+	}
+	return stuck
 }
 
 func (d *drill) consume(c *Client, ref string) {
@@ -233,6 +254,7 @@ func (d *drill) consume(c *Client, ref string) {
 		for _, r := range pulled.Ranges {
 			for o := r.From; o < r.To; o++ {
 				ack.Offsets = append(ack.Offsets, call.PartitionOffset{Partition: r.Partition, Offset: o})
+				d.processed[message{ref, r.Partition, o}] = true
 			}
 		}
 		c.Ask(ack, 3*time.Second, again)

@@ -85,7 +85,8 @@ type worker struct {
 	pulling  bool
 	acks     int
 	mix      []action      // to draw from
-	held     []heldMessage // the newest last, at most 64
+	held     []heldMessage // the newest last
+	memory   int           // the most that it holds; with few, its actions meet on the same messages
 }
 
 type heldMessage struct {
@@ -98,7 +99,9 @@ type heldMessage struct {
 func (r *Runner) startWorker(ref string, w *config.WorkOptions, number int, detached *call.Detached) {
 	c := &worker{Client: r.NewClient(fmt.Sprintf("worker%d.%s", number, ref)), ref: ref, options: w, number: number,
 		detached: detached}
-	c.mix = r.drawMix(c.name)
+	if c.mix, c.memory = r.drawMix(c.name), 64; r.World.Opts.Load.Pace > 0 {
+		c.memory = random.Pick(c.rand, 2, 8, 64)
+	}
 	c.begin(true)
 	c.work()
 }
@@ -152,7 +155,7 @@ func (r *Runner) drawMix(name string) (mix []action) {
 		switch {
 		case r.World.Opts.Load.Pace == 0:
 		case action(a) == actPull:
-			weight = random.Pick(s, 10, weight)
+			weight = random.Pick(s, 20, weight)
 		case action(a) <= actExtend:
 			weight = random.Pick(s, 0, weight, weight, 60)
 		default:
@@ -210,7 +213,7 @@ func (c *worker) pull() {
 		q.PullSequence = c.sequence
 	}
 	c.pulling = true
-	c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
+	c.Ask(q, max(c.run.paced(2*time.Second), time.Second/2), func(result call.ClientResult, err *model.Error) {
 		c.pulling = false
 		if err != nil {
 			if err.Field == "pull_sequence" && q.PullSequence == c.sequence {
@@ -234,7 +237,7 @@ func (c *worker) pull() {
 		if len(res.Ranges) > 0 {
 			c.maybePostpone()
 		}
-		if n := len(c.held) - 64; n > 0 {
+		if n := len(c.held) - c.memory; n > 0 {
 			c.held = c.held[n:]
 		}
 	})

@@ -273,7 +273,7 @@ func (w *World) MayHarm(n *Node) bool {
 		// The only replica of a partition that is made or moved meanwhile could come
 		// into the folder that is gone, or that is wiped in the end.
 		if single := t.Replicas < 3 || p.Placement.Resize > 0 && p.Placement.MinReplicas < 3; single &&
-			p.Partitions+p.Move+p.Drain+p.Join+p.Topic+p.Placement.RepairAfter > 0 {
+			(w.Objects.Restored || p.Partitions+p.Move+p.Drain+p.Join+p.Topic+p.Names+p.Placement.RepairAfter > 0) {
 			return false
 		}
 	}

@@ -51,33 +51,53 @@ func (p *partition) start(q *call.Pull) int {
 }
 
 func (s *step) readyOrdered(d *sub, m *member, q *call.Pull, certainly bool) time.Duration {
-	if certainly && !d.even() && d.share(m.id) > len(d.partitions)/len(d.members) {
-		return never // it may be giving up any of its partitions
-	}
-	first, room := never, d.room(m.session, q)
+	first := never
 	for p := range d.partitions {
-		part, from, behindOthers := &d.partitions[p], time.Duration(0), false
-		for offset := 0; part.owner == m.id && offset < len(part.messages); offset++ {
-			x := &part.messages[offset]
-			if x.acked {
-				continue
-			}
-			at, deliverable := s.availability(d, p, offset, certainly)
-			if from = max(from, at); !deliverable || offset < part.start(q) {
-				behindOthers = true
-				continue
-			}
-			isolated := certainly && behindOthers && part.expired && d.settings.MaxAttempts != 0
-			if !isolated && (room > 0 || x.holder != 0) {
-				first = min(first, from)
-			}
-			break
-		}
+		first = min(first, s.readyIn(d, p, m, q, certainly))
 	}
 	return first
 }
 
+// readyIn is ready for one partition.
+func (s *step) readyIn(d *sub, p int, m *member, q *call.Pull, certainly bool) time.Duration {
+	part, from, behindOthers := &d.partitions[p], time.Duration(0), false
+	if part.owner != m.id || certainly && !d.even() && d.share(m.id) > len(d.partitions)/len(d.members) {
+		return never // with more than its share, it may be giving up any partition
+	}
+	for offset := range part.messages {
+		x := &part.messages[offset]
+		if x.acked {
+			continue
+		}
+		at, deliverable := s.availability(d, p, offset, certainly)
+		if from = max(from, at); !deliverable || offset < part.start(q) {
+			behindOthers = true
+			continue
+		}
+		isolated := certainly && behindOthers && part.expired && d.settings.MaxAttempts != 0
+		if !isolated && (x.holder != 0 || d.room(m.session, q) > 0) {
+			return from
+		}
+		break
+	}
+	return never
+}
+
+// checkTurns requires that a member's partitions take turns while its pulls cannot serve them all.
+func (s *step) checkTurns(d *sub, m *member, q *call.Pull, got []delivery) {
+	for p := range d.partitions {
+		switch part := &d.partitions[p]; {
+		case slices.ContainsFunc(got, func(g delivery) bool { return g.partition == p }):
+			part.passedOver = 0
+		case s.readyIn(d, p, m, q, true) <= s.From:
+			part.passedOver++
+			expect(part.passedOver < 2*len(d.partitions), "partition %d was passed over %d times", p, part.passedOver)
+		}
+	}
+}
+
 func (s *step) leaseOrdered(d *sub, m *member, q *call.Pull, got []delivery) {
+	s.checkTurns(d, m, q, got)
 	// Leases that end within 1/64 of the ack deadline may be merged.
 	deadline := s.now.add(d.settings.AckDeadline)
 	deadline.From -= d.settings.AckDeadline / 64

@@ -96,6 +96,7 @@ type cursorRun struct {
 	position                 int // where numbered pulls continue
 	recordedFrom, recordedTo int // the last response, until the next pull confirms it
 	inherited                bool
+	passedOver               int           // responses in a row that left out its ready messages
 	returnedFrom             int           // of an earlier coordinator's deliveries, plus one; 0: none
 	extendedTo               time.Duration // the end of the longest recorded extension
 }

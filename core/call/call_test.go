@@ -125,3 +125,17 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestAMessageCountSelectsTheKindOfARead(t *testing.T) {
+	counted := Read{Offset: 7, MaxMessages: 300}
+	for want, req := range map[Kind]Request{3: &Read{Offset: 7}, 125: &FollowerRead{}, 149: &counted,
+		150: &FollowerRead{counted}} {
+		got, err := Decode(Encode(nil, req))
+		if err != nil || got.Kind() != want || !reflect.DeepEqual(got, req) {
+			t.Errorf("kind %d: decoded %+v, %v", want, got, err)
+		}
+	}
+	if _, err := Decode([]byte{149, 0, 0, 0, 0, 0, 0}); err == nil {
+		t.Error("a count of 0 was accepted")
+	}
+}

@@ -193,7 +193,7 @@ func (r *round) endWindow() {
 		}
 		s.result = nil
 	}
-	if !r.granted.Replay && r.started >= maxWindow && !r.found.empty() {
+	if !r.granted.Replay && r.started >= maxWindow && !r.empty() {
 		r.queue = slices.DeleteFunc(slices.Clone(r.queue), func(s *scan) bool { return s.reads == 0 })
 	}
 	if len(unfinished) > 0 {
@@ -204,7 +204,7 @@ func (r *round) endWindow() {
 	switch {
 	case len(r.queue) > 0 && (r.granted.Replay || !r.plan.satisfied() && !r.budget.closed):
 		r.nextWindow()
-	case !r.found.empty():
+	case !r.empty():
 		r.verifyAndDeliver()
 	case polled || r.granted.Replay || r.storeErr != nil || r.expired():
 		r.retry(emptyRoundPause)

@@ -32,6 +32,7 @@ type pullRig struct {
 	logs    []*grouptest.Host
 	cursors []model.Offset
 	first   int
+	workers int // if set, grants end where those of a shared subscription with so many members do
 
 	read, stored, delivered, reads, trips int
 }
@@ -102,7 +103,11 @@ func (r *pullRig) serve(a try) call.Response {
 			if r.cursors[p] == r.machine(p).Next() {
 				r.cursors[p] = 0
 			}
-			g.Ranges = append(g.Ranges, call.Range{Partition: model.Partition(p), From: r.cursors[p]})
+			granted := call.Range{Partition: model.Partition(p), From: r.cursors[p]}
+			if r.workers > 0 {
+				granted.To = granted.From + model.Offset(int(req.MaxMessages)*(2*r.workers-1))
+			}
+			g.Ranges = append(g.Ranges, granted)
 		}
 		r.first++
 		return g
@@ -134,11 +139,14 @@ func BenchmarkPull(b *testing.B) {
 		for _, place := range []string{"memory", "segments", "remote"} {
 			hotBytes := map[string]int{"segments": 1}[place]
 			r := newPullRig(shape, 8, hotBytes, place != "remote", model.ModeOrdered)
-			for _, mode := range []model.Mode{model.ModeOrdered, model.ModeShared} {
+			for _, workers := range []int{0, 1, 20} {
+				name, mode := "ordered", model.ModeOrdered
+				if workers > 0 {
+					name, mode = fmt.Sprint("shared-", workers), model.ModeShared
+				}
 				for _, count := range []uint32{1, 10, 100, 1000} {
-					name := map[model.Mode]string{model.ModeOrdered: "ordered", model.ModeShared: "shared"}[mode]
 					b.Run(fmt.Sprintf("%s/%s/%s/%d", shape.name, place, name, count), func(b *testing.B) {
-						r.subs[0].Settings.Mode = mode
+						r.subs[0].Settings.Mode, r.workers = mode, workers
 						r.read, r.stored, r.delivered, r.trips = 0, 0, 0, 0
 						messages := 0
 						for b.Loop() {

@@ -110,6 +110,17 @@ func (d *sharedDelivery) admit(w *wait, b *backlog, now model.Mono, t *terms) bo
 	return true
 }
 
+// demand returns how many messages of a partition a pull should read: its own, and twice as many
+// for each other member, which may lease them first and is admitted by what this pull reports.
+// It returns 0 if no count is known to be enough.
+func (d *sharedDelivery) demand(req *call.Grant, b *backlog) uint64 {
+	searches := d.st.keyed || d.ls.settings.Filter != "" || len(b.suspects) > 0 || d.worker(req.Member).overtaken
+	if searches || req.Detached != nil { // any number of detached callers can use one member name
+		return 0
+	}
+	return uint64(req.MaxMessages) * uint64(2*len(d.st.members)-1)
+}
+
 // release ends a session's reservation.
 func (d *sharedDelivery) release(session uint64) {
 	d.reservations = slices.DeleteFunc(d.reservations, func(r reservation) bool { return r.session == session })

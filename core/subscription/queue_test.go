@@ -190,3 +190,22 @@ func TestDescribeNamesTheLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestSharedGrantCoversTheDemandOfAllMembers(t *testing.T) {
+	b := newBench(t, 1)
+	b.settings.Mode = model.ModeShared
+	b.create()
+	grant := func(m model.MemberID) *call.Granted {
+		return must[*call.Granted](b, &call.Grant{Target: target(), Member: m, MaxMessages: 2})
+	}
+	g := grant("a")
+	b.wantRanges(g.Ranges, span(0, 0, 2))
+	b.deliver("a", g.Generation, 0, span(0, 1, 2))
+	b.deliver("a", g.Generation, 0, span(0, 0, 1))
+	b.wantRanges(grant("b").Ranges, span(0, 2, 8))
+
+	o := offered{Range: span(0, 10, 0), taken: []call.Range{span(0, 11, 15), span(0, 17, 18)}}
+	if o.limit(3); o.To != 17 || len(o.taken) != 1 {
+		t.Errorf("three available messages end at %d, around %v", o.To, o.taken)
+	}
+}

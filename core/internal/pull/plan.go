@@ -19,13 +19,10 @@ const (
 	// windowGrowth bounds a window to this many times the partitions read so far.
 	windowGrowth = 8
 
-	// Concurrent shared pulls read the same messages, so each offers the coordinator up to maxSpare
-	// more than it wants. It reads only sparePerWanted for each wanted message, within
-	// maxSpareRead and spareBytes. The others come from the rest of the batches.
-	maxSpare       = 1000
-	sparePerWanted = 32
-	maxSpareRead   = 256
-	spareBytes     = 256 << 10
+	// Concurrent shared pulls read the same messages, so each reads and offers the coordinator up to
+	// maxSpare more than it wants, unless the grant ends sooner. If most are spare, it reads spareBytes.
+	maxSpare   = 1000
+	spareBytes = 256 << 10
 )
 
 // amount is a number of messages and of bytes.
@@ -43,15 +40,6 @@ type plan struct {
 	taken     amount
 	spare     uint64 // messages to read beyond the limit, until the first is taken
 	readBytes uint64 // limit for one window; 0: none
-}
-
-// spareFor returns how many spare messages a shared pull reads. One that searches for a
-// free key, or that lost all its messages to others, reads as many as it may offer.
-func spareFor(wanted uint32, searching bool) uint64 {
-	if searching {
-		return maxSpare
-	}
-	return min(sparePerWanted*uint64(wanted), maxSpareRead)
 }
 
 // satisfied reports whether the response is not worth another window. Half of the bytes are

@@ -55,7 +55,7 @@ func (r *round) startReading(wanted uint32) {
 	r.plan = plan{limit: amount{uint64(wanted), uint64(r.req.MaxBytes)}, readBytes: uint64(r.ReadBytes)}
 	if r.wanted, r.room = wanted, wanted; r.competes() {
 		r.room += min(maxSpare, math.MaxUint32-wanted)
-		r.plan.spare = spareFor(wanted, r.sub.Settings.KeyOrdered || r.overtaken > 0)
+		r.plan.spare = maxSpare
 	}
 	scans := make([]scan, len(r.granted.Ranges))
 	r.open = make([]*scan, 0, len(scans))

@@ -19,6 +19,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/clienthook"
 )
 
 // Config says where the cluster is. Zero fields take the default.
@@ -58,6 +59,12 @@ type Config struct {
 	// The connections must support deadlines.
 	// It cannot be combined with HTTP, whose transport does its own dialing.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+
+	wrap clienthook.Wrapper // may be nil
+}
+
+func init() {
+	clienthook.WrapTransports = func(config any, wrap clienthook.Wrapper) { config.(*Config).wrap = wrap }
 }
 
 // Client speaks to one cluster. It is safe for concurrent use.

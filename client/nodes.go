@@ -22,6 +22,7 @@ import (
 	"github.com/tapedeck/tapedeck/client/internal/bearer"
 	"github.com/tapedeck/tapedeck/client/internal/identity"
 	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/clienthook"
 	"github.com/tapedeck/tapedeck/net/callnet"
 )
 
@@ -77,6 +78,7 @@ type nodes struct {
 	cluster    *identity.Cluster
 	configured []string // base URLs that the user gave
 	ownHTTP    bool     // http is defaultHTTP
+	wrap       clienthook.Wrapper
 
 	mu      sync.Mutex
 	seeds   []*node // as configured
@@ -99,7 +101,8 @@ func newNodes(cfg Config, cluster *identity.Cluster, configured []string) (*node
 		return nil, fmt.Errorf("no address: specify at least one node, such as http://127.0.0.1:7070")
 	}
 	n := &nodes{http: cfg.HTTP, shut: cfg.NoDirect, quiet: quietFor, token: cfg.token, known: map[string]*node{},
-		leaders: map[partitionKey]*node{}, nearest: map[memberKey]*node{}, cluster: cluster, configured: configured}
+		leaders: map[partitionKey]*node{}, nearest: map[memberKey]*node{}, cluster: cluster, configured: configured,
+		wrap: cfg.wrap}
 	if n.ownHTTP = n.http == nil; n.ownHTTP {
 		n.http = defaultHTTP(cfg)
 	} else if cfg.Dial != nil {
@@ -185,10 +188,16 @@ func (n *nodes) at(base string) *node {
 	})
 	plain := connecthttp.NewTransport(endpoint, base,
 		connecthttp.WithCompressors(), connecthttp.WithReadMaxBytes(maxResponseBytes))
+	over := func(t connect.Transport) *connect.Client {
+		if n.wrap != nil {
+			t = n.wrap(t)
+		}
+		return connect.NewClient(endpoint.Guard(t))
+	}
 	made := &node{address: base, endpoint: endpoint, insecure: insecure, asking: make(chan struct{}, 1)}
-	made.admin = tapedeckv1connect.NewAdminServiceClient(connect.NewClient(endpoint.Guard(plain)))
-	made.clusterService = tapedeckv1connect.NewClusterServiceClient(connect.NewClient(endpoint.Guard(plain)))
-	made.auth = tapedeckv1connect.NewAuthServiceClient(connect.NewClient(endpoint.Guard(plain)))
+	made.admin = tapedeckv1connect.NewAdminServiceClient(over(plain))
+	made.clusterService = tapedeckv1connect.NewClusterServiceClient(over(plain))
+	made.auth = tapedeckv1connect.NewAuthServiceClient(over(plain))
 	framed := n.ownHTTP && !n.shut // a proxy may not let an upgrade through
 	if u, err := url.Parse(base); err == nil && framed && endpoint.Dials() && u.Path == "" {
 		port := u.Port()
@@ -201,7 +210,7 @@ func (n *nodes) at(base string) *node {
 		}
 		plain = made.frames
 	}
-	made.pubsub = tapedeckv1connect.NewPubSubServiceClient(connect.NewClient(endpoint.Guard(plain)))
+	made.pubsub = tapedeckv1connect.NewPubSubServiceClient(over(plain))
 	n.known[base] = made
 	if len(n.met) < maxMet {
 		n.met = append(n.met, made)

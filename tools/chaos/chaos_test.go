@@ -35,7 +35,7 @@ func answer(t *testing.T, status int, kind string, body []byte) *httptest.Server
 
 // publishOnce publishes a batch of two messages through the recorder.
 func publishOnce(t *testing.T, r *recorder, url string) (checker.Op, error) {
-	c := connect.NewClient(connecthttp.NewTransport(r.client(), url, connecthttp.WithCompressors()))
+	c := connect.NewClient(r.newClient()(connecthttp.NewTransport(http.DefaultClient, url, connecthttp.WithCompressors())))
 	v := batch.Encode([]batch.Message{{Key: []byte("k"), Payload: []byte("a")}, {Key: []byte("k"), Payload: []byte("b")}},
 		batch.Options{Producer: 7, Epoch: 2, Sequence: 40})
 	_, err := tapedeckv1connect.NewPubSubServiceClient(c).PublishBatch(t.Context(),

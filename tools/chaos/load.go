@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
+	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -91,17 +93,35 @@ func newLoad(cfg loadConfig, c *cluster, seed uint64) *load {
 		l.processed[ref] = map[uint64]bool{}
 	}
 	l.began = l.rec.began
-	l.rec.security = c.security
 	return l
 }
 
-// newClient makes a recorded client of its own that asks the given nodes.
+// newClient makes a recorded client of its own that asks the given nodes over HTTP.
 func (l *load) newClient(noDirect bool, addresses ...string) *client.Client {
-	c, err := client.New(client.Config{
-		Addresses: addresses, HTTP: l.rec.client(), NoDirect: noDirect, CallTimeout: callTime,
-	})
+	protocols := new(http.Protocols)
+	protocols.SetHTTP1(true)
+	web := &http.Client{Transport: l.cluster.security.transport(&http.Transport{
+		DialContext:         (&net.Dialer{Timeout: 2 * time.Second, KeepAlive: 15 * time.Second}).DialContext,
+		MaxIdleConnsPerHost: 64, IdleConnTimeout: 30 * time.Second, DisableCompression: true, Protocols: protocols,
+	})}
+	return l.recorded(client.Config{Addresses: addresses, HTTP: web, NoDirect: noDirect})
+}
+
+// actorClient makes the client of a producer or consumer. Even numbers get the client's default
+// transport, unless they will have to switch to TLS while they run.
+func (l *load) actorClient(number int, rng *rand.Rand) *client.Client {
+	if s := l.cluster.security; number%2 == 0 && (s == nil || s.forClients()) {
+		return l.recorded(s.loadConfig(l.shuffled(rng)...))
+	}
+	return l.newClient(false, l.shuffled(rng)...)
+}
+
+func (l *load) recorded(cfg client.Config) *client.Client {
+	cfg.CallTimeout = callTime
+	l.rec.attach(&cfg)
+	c, err := client.New(cfg)
 	if err != nil {
-		panic(err) // the addresses are this program's own
+		panic(err) // the configuration is this program's own
 	}
 	return c
 }
@@ -190,7 +210,7 @@ type writer struct {
 
 func (w *writer) life(ctx context.Context) {
 	l := w.l
-	c := l.newClient(false, l.shuffled(w.rng)...)
+	c := l.actorClient(w.number, w.rng)
 	defer c.Close()
 	p, err := c.NewProducer(ctx, topicName, client.WithProducerName(fmt.Sprintf("p%d", w.number)),
 		client.WithDeliveryTimeout(90*time.Second), client.WithLinger(2*time.Millisecond))
@@ -310,13 +330,13 @@ func payloadOf(rng *rand.Rand, producer int, number uint64, size int) []byte {
 func (l *load) consume(ctx context.Context, ref string, number int) {
 	rng := l.rng(uint64(1000 + number))
 	for life := 0; ctx.Err() == nil; life++ {
-		l.consumeLife(ctx, ref, fmt.Sprintf("c%d.%d", number, life), rng)
+		c := l.actorClient(number+number/10+life, rng) // differs between members, subscriptions and lives
+		l.consumeLife(ctx, ref, fmt.Sprintf("c%d.%d", number, life), rng, c)
 		sleep(ctx, time.Duration(rng.Int64N(int64(300*time.Millisecond))))
 	}
 }
 
-func (l *load) consumeLife(ctx context.Context, ref, member string, rng *rand.Rand) {
-	c := l.newClient(false, l.shuffled(rng)...)
+func (l *load) consumeLife(ctx context.Context, ref, member string, rng *rand.Rand, c *client.Client) {
 	defer c.Close()
 	if l.cfg.restarts {
 		until, cancel := context.WithTimeout(ctx, 5*time.Second+time.Duration(rng.Int64N(int64(25*time.Second))))

@@ -1,34 +1,31 @@
 package main
 
 import (
-	"bytes"
-	"encoding/base64"
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"net/http"
-	"slices"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connectproto"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/genproto/googleapis/rpc/status"
-	"google.golang.org/protobuf/proto"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/checker"
+	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/clienthook"
+	"github.com/tapedeck/tapedeck/net/callnet"
 )
 
 // recorder writes what clients call and get into a history, attempt by attempt,
-// as it goes over the wire: it sits below the client as an http.RoundTripper.
+// as it goes over the wire: it wraps the client's transports, below its retries.
 type recorder struct {
-	security *security
-
 	began time.Time
 
 	mu      sync.Mutex
@@ -36,24 +33,23 @@ type recorder struct {
 	reasons map[model.Reason]int // of the errors answered
 	strange error                // something that cannot be recorded was seen
 	clients checker.ClientID
+	direct  atomic.Int64 // calls on the client's default transport
 }
 
 func newRecorder() *recorder {
 	return &recorder{began: time.Now(), reasons: map[model.Reason]int{}}
 }
 
-// client makes the HTTP client of one recorded client.
-func (r *recorder) client() *http.Client {
+// attach records the calls of the client that cfg configures.
+func (r *recorder) attach(cfg *client.Config) { clienthook.WrapTransports(cfg, r.newClient()) }
+
+// newClient returns the wrapper for the transports of one more client.
+func (r *recorder) newClient() clienthook.Wrapper {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.clients++
 	id := r.clients
-	r.mu.Unlock()
-	protocols := new(http.Protocols)
-	protocols.SetHTTP1(true)
-	return &http.Client{Transport: &tap{r: r, id: id, next: r.security.transport(&http.Transport{
-		DialContext:         (&net.Dialer{Timeout: 2 * time.Second, KeepAlive: 15 * time.Second}).DialContext,
-		MaxIdleConnsPerHost: 64, IdleConnTimeout: 30 * time.Second, DisableCompression: true, Protocols: protocols,
-	})}}
+	return func(next connect.Transport) connect.Transport { return &tap{r: r, id: id, next: next} }
 }
 
 // elapsed is the history's clock.
@@ -100,83 +96,69 @@ func (r *recorder) complain(format string, args ...any) {
 type tap struct {
 	r    *recorder
 	id   checker.ClientID
-	next http.RoundTripper
+	next connect.Transport
 }
 
-// CloseIdleConnections lets http.Client close what is idle.
-func (t *tap) CloseIdleConnections() { (&http.Client{Transport: t.next}).CloseIdleConnections() }
-
-// RoundTrip implements http.RoundTripper.
-func (t *tap) RoundTrip(req *http.Request) (*http.Response, error) {
-	procedure := req.URL.Path[strings.LastIndexByte(req.URL.Path, '/')+1:]
-	note := notes[procedure]
-	if note == nil {
-		return t.next.RoundTrip(req)
-	}
-	if kind := req.Header.Get("Content-Type"); kind != "application/proto" {
-		t.r.complain("cannot record a %s of type %s", procedure, kind)
-		return t.next.RoundTrip(req)
-	}
-	body, err := io.ReadAll(req.Body)
-	_ = req.Body.Close()
+// NewClientStream implements connect.Transport. If it fails, nothing was sent.
+func (t *tap) NewClientStream(ctx context.Context, spec connect.Spec) (connect.ClientStream, error) {
+	stream, err := t.next.NewClientStream(ctx, spec)
 	if err != nil {
 		return nil, err
 	}
-	sent := req.Clone(req.Context())
-	sent.Body = io.NopCloser(bytes.NewReader(body))
-	sent.ContentLength = int64(len(body))
-	sent.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
-	end, err := note(t, body)
-	if err != nil {
-		t.r.complain("%s: %v", procedure, err)
-		return t.next.RoundTrip(sent)
-	}
-	res, err := t.next.RoundTrip(sent)
-	if err != nil {
-		lost := &model.Error{Code: model.Unknown}
-		var dial *net.OpError
-		if errors.As(err, &dial) && dial.Op == "dial" { // no connection was made
-			lost = &model.Error{Code: model.Unavailable, Reason: "NOT_SENT"}
-		}
-		end(nil, lost)
-		return nil, err
-	}
-	answer, err := io.ReadAll(res.Body)
-	_ = res.Body.Close()
-	if err != nil {
-		end(nil, &model.Error{Code: model.Unknown})
-		return nil, err
-	}
-	res.Body = io.NopCloser(bytes.NewReader(answer))
-	if res.StatusCode == http.StatusOK {
-		end(answer, nil)
-	} else {
-		end(nil, readFailure(answer))
-	}
-	return res, nil
+	return &recordedCall{ClientStream: stream, tap: t}, nil
 }
 
-// codes are the error codes as Connect writes them.
-var codes = []string{"ok", "canceled", "unknown", "invalid_argument", "deadline_exceeded", "not_found",
-	"already_exists", "permission_denied", "resource_exhausted", "failed_precondition", "aborted", "out_of_range",
-	"unimplemented", "internal", "unavailable", "data_loss", "unauthenticated"}
+// recordedCall is a unary call.
+type recordedCall struct {
+	connect.ClientStream
+	tap *tap
+	end ending // nil unless the history waits for the call's outcome
+}
 
-func readFailure(answer []byte) *model.Error {
-	var e struct {
-		Code    string
-		Details []struct{ Type, Value string }
+// Send implements connect.ClientStream.
+func (c *recordedCall) Send(request any) error {
+	c.end = c.tap.note(request)
+	if _, direct := c.tap.next.(*callnet.Transport); direct && c.end != nil {
+		c.tap.r.direct.Add(1)
 	}
-	f := &model.Error{Code: model.Unknown}
-	if json.Unmarshal(answer, &e) != nil {
-		return f
+	return c.fail(c.ClientStream.Send(request))
+}
+
+// CloseSend implements connect.ClientStream.
+func (c *recordedCall) CloseSend() error { return c.fail(c.ClientStream.CloseSend()) }
+
+// Receive implements connect.ClientStream.
+func (c *recordedCall) Receive(response any) error {
+	err := c.fail(c.ClientStream.Receive(response))
+	if c.end != nil {
+		c.end(response, nil)
+		c.end = nil
 	}
-	if i := slices.Index(codes, e.Code); i > 0 {
-		f.Code = model.Code(i)
+	return err
+}
+
+// fail records err, unless it is nil, as the call's outcome.
+func (c *recordedCall) fail(err error) error {
+	if err != nil && c.end != nil {
+		c.end(nil, callFailure(err))
+		c.end = nil
 	}
-	for _, d := range e.Details {
-		var info errdetails.ErrorInfo
-		raw, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(d.Value, "="))
-		if d.Type == "google.rpc.ErrorInfo" && err == nil && proto.Unmarshal(raw, &info) == nil {
+	return err
+}
+
+// callFailure trusts only what a node said, and that a failed dial sent nothing.
+func callFailure(err error) *model.Error {
+	if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" {
+		return &model.Error{Code: model.Unavailable, Reason: "NOT_SENT"}
+	}
+	e, ok := errors.AsType[*connect.Error](err)
+	if !ok || !e.IsRemote() {
+		return &model.Error{Code: model.Unknown}
+	}
+	f := &model.Error{Code: model.Code(e.Code())}
+	for _, d := range e.Details() {
+		detail, _ := connectproto.UnmarshalErrorDetail(d)
+		if info, ok := detail.(*errdetails.ErrorInfo); ok {
 			f.Reason = model.Reason(info.GetReason())
 		}
 	}
@@ -198,62 +180,60 @@ func statusFailure(s *status.Status) *model.Error {
 }
 
 // ending notes how a call ended: by an answer, or not.
-type ending func(answer []byte, e *model.Error)
+type ending func(answer any, e *model.Error)
 
-// notes say how each procedure is noted. Those that no checker judges are missing.
-var notes = map[string]func(t *tap, body []byte) (ending, error){
-	"PublishBatch":       (*tap).publish,
-	"Fetch":              (*tap).fetch,
-	"Pull":               (*tap).pull,
-	"Ack":                (*tap).ack,
-	"Seek":               (*tap).seek,
-	"GetSubscription":    (*tap).describe,
-	"GetTopic":           (*tap).describeTopic,
-	"OpenProducer":       (*tap).openProducer,
-	"CreateTopic":        (*tap).createTopic,
-	"CreateSubscription": (*tap).createSubscription,
-	"Publish":            (*tap).never,
-	"StreamPull":         (*tap).never,
-	"Nack":               (*tap).nack,
-	"LeaveSubscription":  (*tap).leave,
-}
-
-func (t *tap) never([]byte) (ending, error) {
-	return nil, errors.New("the recorder does not support this call")
+// note adds a request to the history. It returns nil for calls that no checker judges.
+func (t *tap) note(request any) ending {
+	switch req := request.(type) {
+	case *tapedeckv1.PublishBatchRequest:
+		return t.publish(req)
+	case *tapedeckv1.FetchRequest:
+		return t.fetch(req)
+	case *tapedeckv1.PullRequest:
+		return t.pull(req)
+	case *tapedeckv1.AckRequest:
+		return t.ack(req)
+	case *tapedeckv1.SeekRequest:
+		return t.seek(req)
+	case *tapedeckv1.GetSubscriptionRequest:
+		return t.describe(req)
+	case *tapedeckv1.GetTopicRequest:
+		return t.describeTopic(req)
+	case *tapedeckv1.OpenProducerRequest:
+		return t.openProducer(req)
+	case *tapedeckv1.CreateTopicRequest:
+		return t.createTopic(req)
+	case *tapedeckv1.CreateSubscriptionRequest:
+		return t.createSubscription(req)
+	case *tapedeckv1.NackRequest:
+		return t.nack(req)
+	case *tapedeckv1.LeaveSubscriptionRequest:
+		return t.leave(req)
+	case *tapedeckv1.PublishRequest, *tapedeckv1.StreamPullRequest:
+		t.r.complain("the recorder does not support a %T", req)
+	}
+	return nil
 }
 
 // one notes a call that is one operation.
-func one[R any, M interface {
-	*R
-	proto.Message
-}](t *tap, op checker.Op, fill func(op *checker.Op, answer M)) ending {
+func one[Response any](t *tap, op checker.Op, fill func(op *checker.Op, answer *Response)) ending {
 	i := t.r.invoke(t.id, []checker.Op{op})
-	return func(answer []byte, e *model.Error) {
-		var res R
-		if e == nil {
-			if err := proto.Unmarshal(answer, M(&res)); err != nil {
-				t.r.complain("cannot decode a response: %v", err)
-				e = &model.Error{Code: model.Unknown}
-			}
-		}
-		t.r.answer(i, e, func(op *checker.Op) { fill(op, &res) })
+	return func(answer any, e *model.Error) {
+		t.r.answer(i, e, func(op *checker.Op) { fill(op, answer.(*Response)) })
 	}
 }
 
 func payloadID(payload []byte) uint64 { return checker.PayloadID(payload) }
 
-func (t *tap) publish(body []byte) (ending, error) {
-	var req tapedeckv1.PublishBatchRequest
-	if err := proto.Unmarshal(body, &req); err != nil {
-		return nil, err
-	}
+func (t *tap) publish(req *tapedeckv1.PublishBatchRequest) ending {
 	v, err := batch.Parse(req.GetBatch())
-	if err != nil {
-		return nil, err
+	var messages []batch.Message
+	if err == nil {
+		messages, err = v.Messages(nil)
 	}
-	messages, err := v.Messages(nil)
 	if err != nil {
-		return nil, err
+		t.r.complain("cannot record a batch: %v", err)
+		return nil
 	}
 	p := &checker.Publish{Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()),
 		Producer: v.Producer(), Epoch: v.Epoch(), Sequence: v.Sequence()}
@@ -263,7 +243,7 @@ func (t *tap) publish(body []byte) (ending, error) {
 	}
 	return one(t, checker.Op{Publish: p}, func(op *checker.Op, res *tapedeckv1.PublishBatchResponse) {
 		op.Publish.Offset, op.Publish.Duplicate = model.Offset(res.GetBase()), res.GetDuplicate()
-	}), nil
+	})
 }
 
 // messagesOf lists the messages of [from, to) in a run.
@@ -316,25 +296,17 @@ func (t *tap) ranged(list *[]checker.Message, ranges []*tapedeckv1.BatchRange, p
 	}
 }
 
-func (t *tap) fetch(body []byte) (ending, error) {
-	var req tapedeckv1.FetchRequest
-	if err := proto.Unmarshal(body, &req); err != nil {
-		return nil, err
-	}
+func (t *tap) fetch(req *tapedeckv1.FetchRequest) ending {
 	f := &checker.Fetch{Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()),
 		Offset: model.Offset(req.GetOffset())}
 	return one(t, checker.Op{Fetch: f}, func(op *checker.Op, res *tapedeckv1.FetchResponse) {
 		t.ranged(&op.Fetch.Messages, res.GetRanges(), false)
 		op.Fetch.HighWatermark, op.Fetch.LogStart = model.Offset(res.GetHighWatermark()), model.Offset(res.GetLogStart())
 		op.Fetch.Fresh = res.GetNextOffset() == res.GetHighWatermark() // there is no more
-	}), nil
+	})
 }
 
-func (t *tap) pull(body []byte) (ending, error) {
-	var req tapedeckv1.PullRequest
-	if err := proto.Unmarshal(body, &req); err != nil {
-		return nil, err
-	}
+func (t *tap) pull(req *tapedeckv1.PullRequest) ending {
 	p := &checker.Pull{Subscription: req.GetSubscription(), Member: model.MemberID(req.GetMember()),
 		Sequence: req.GetPullSequence()}
 	return one(t, checker.Op{Pull: p}, func(op *checker.Op, res *tapedeckv1.PullResponse) {
@@ -347,5 +319,5 @@ func (t *tap) pull(body []byte) (ending, error) {
 			op.Pull.Skipped = append(op.Pull.Skipped, checker.Range{Partition: model.Partition(s.GetPartition()),
 				From: model.Offset(s.GetFrom()), To: model.Offset(s.GetTo())})
 		}
-	}), nil
+	})
 }

@@ -1,35 +1,27 @@
 package main
 
 import (
-	"google.golang.org/protobuf/proto"
-
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // ack notes one operation per partition named.
-func (t *tap) ack(body []byte) (ending, error) {
-	var req tapedeckv1.AckRequest
-	if err := proto.Unmarshal(body, &req); err != nil {
-		return nil, err
-	}
+func (t *tap) ack(req *tapedeckv1.AckRequest) ending {
 	var ops []checker.Op
 	for _, u := range req.GetUpTo() {
 		ops = append(ops, checker.Op{Ack: &checker.Ack{Subscription: req.GetSubscription(),
 			Member: model.MemberID(req.GetMember()), Generation: model.Generation(req.GetGeneration()),
 			Partition: model.Partition(u.GetPartition()), Next: model.Offset(u.GetNextOffset())}})
 	}
-	ops = append(ops, individualAcks(&req)...)
+	ops = append(ops, individualAcks(req)...)
 	count := len(ops)
 	first := t.r.invoke(t.id, ops)
-	return func(answer []byte, e *model.Error) {
-		var res tapedeckv1.AckResponse
-		if e == nil {
-			if err := proto.Unmarshal(answer, &res); err != nil || len(res.GetResults()) != count {
-				t.r.complain("an ack of %d partitions was answered with %d results (%v)", count, len(res.GetResults()), err)
-				e = &model.Error{Code: model.Unknown}
-			}
+	return func(answer any, e *model.Error) {
+		res, _ := answer.(*tapedeckv1.AckResponse)
+		if e == nil && len(res.GetResults()) != count {
+			t.r.complain("an ack of %d partitions was answered with %d results", count, len(res.GetResults()))
+			e = &model.Error{Code: model.Unknown}
 		}
 		for k := range count {
 			mine, cursor := e, uint64(0)
@@ -38,14 +30,10 @@ func (t *tap) ack(body []byte) (ending, error) {
 			}
 			t.r.answer(first+k, mine, func(op *checker.Op) { op.Ack.Cursor = model.Offset(cursor) })
 		}
-	}, nil
+	}
 }
 
-func (t *tap) seek(body []byte) (ending, error) {
-	var req tapedeckv1.SeekRequest
-	if err := proto.Unmarshal(body, &req); err != nil {
-		return nil, err
-	}
+func (t *tap) seek(req *tapedeckv1.SeekRequest) ending {
 	s := &checker.Seek{Subscription: req.GetSubscription()}
 	switch to := req.GetTarget().(type) {
 	case *tapedeckv1.SeekRequest_Earliest:
@@ -70,14 +58,10 @@ func (t *tap) seek(body []byte) (ending, error) {
 			op.Seek.Cursors = append(op.Seek.Cursors,
 				checker.Cursor{Partition: model.Partition(c.GetPartition()), Offset: model.Offset(c.GetCursor())})
 		}
-	}), nil
+	})
 }
 
-func (t *tap) describe(body []byte) (ending, error) {
-	var req tapedeckv1.GetSubscriptionRequest
-	if err := proto.Unmarshal(body, &req); err != nil {
-		return nil, err
-	}
+func (t *tap) describe(req *tapedeckv1.GetSubscriptionRequest) ending {
 	d := &checker.Describe{Subscription: req.GetSubscription()}
 	return one(t, checker.Op{Describe: d}, func(op *checker.Op, res *tapedeckv1.GetSubscriptionResponse) {
 		for _, p := range res.GetPartitions() {
@@ -87,14 +71,10 @@ func (t *tap) describe(body []byte) (ending, error) {
 					HighWatermark: model.Offset(p.GetHighWatermark()), LogStart: model.Offset(p.GetLogStart()), Lag: p.GetLag()})
 			}
 		}
-	}), nil
+	})
 }
 
-func (t *tap) describeTopic(body []byte) (ending, error) {
-	var req tapedeckv1.GetTopicRequest
-	if err := proto.Unmarshal(body, &req); err != nil {
-		return nil, err
-	}
+func (t *tap) describeTopic(req *tapedeckv1.GetTopicRequest) ending {
 	d := &checker.DescribeTopic{Topic: req.GetTopic()}
 	return one(t, checker.Op{DescribeTopic: d}, func(op *checker.Op, res *tapedeckv1.GetTopicResponse) {
 		for _, p := range res.GetPartitions() {
@@ -104,41 +84,29 @@ func (t *tap) describeTopic(body []byte) (ending, error) {
 					HighWatermark: model.Offset(p.GetHighWatermark()), LogStart: model.Offset(p.GetLogStart())})
 			}
 		}
-	}), nil
+	})
 }
 
-func (t *tap) openProducer(body []byte) (ending, error) {
-	var req tapedeckv1.OpenProducerRequest
-	if err := proto.Unmarshal(body, &req); err != nil {
-		return nil, err
-	}
+func (t *tap) openProducer(req *tapedeckv1.OpenProducerRequest) ending {
 	o := &checker.OpenProducer{Name: req.GetName(), Fence: req.GetFence(), Topic: req.GetTopic()}
 	return one(t, checker.Op{OpenProducer: o}, func(op *checker.Op, res *tapedeckv1.OpenProducerResponse) {
 		op.OpenProducer.Producer, op.OpenProducer.Epoch = model.ProducerID(res.GetId()), model.Epoch(res.GetEpoch())
-	}), nil
+	})
 }
 
-func (t *tap) createTopic(body []byte) (ending, error) {
-	var req tapedeckv1.CreateTopicRequest
-	if err := proto.Unmarshal(body, &req); err != nil {
-		return nil, err
-	}
+func (t *tap) createTopic(req *tapedeckv1.CreateTopicRequest) ending {
 	c := &checker.Create{Topic: req.GetName(), Partitions: req.GetPartitions()}
-	return one(t, checker.Op{Create: c}, func(*checker.Op, *tapedeckv1.CreateTopicResponse) {}), nil
+	return one(t, checker.Op{Create: c}, func(*checker.Op, *tapedeckv1.CreateTopicResponse) {})
 }
 
-func (t *tap) createSubscription(body []byte) (ending, error) {
-	var req tapedeckv1.CreateSubscriptionRequest
-	if err := proto.Unmarshal(body, &req); err != nil {
-		return nil, err
-	}
+func (t *tap) createSubscription(req *tapedeckv1.CreateSubscriptionRequest) ending {
 	c := &checker.Create{Subscription: req.GetTopic() + "/" + req.GetName(), Start: checker.TargetEarliest}
-	describeQueue(c, &req)
+	describeQueue(c, req)
 	switch req.GetStart().(type) {
 	case *tapedeckv1.CreateSubscriptionRequest_Latest:
 		c.Start = checker.TargetLatest
 	case *tapedeckv1.CreateSubscriptionRequest_Time:
 		c.Start = checker.TargetTime
 	}
-	return one(t, checker.Op{Create: c}, func(*checker.Op, *tapedeckv1.CreateSubscriptionResponse) {}), nil
+	return one(t, checker.Op{Create: c}, func(*checker.Op, *tapedeckv1.CreateSubscriptionResponse) {})
 }

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"google.golang.org/protobuf/proto"
-
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/batch"
@@ -49,11 +47,7 @@ func individualAcks(req *tapedeckv1.AckRequest) (ops []checker.Op) {
 }
 
 // nack records one operation per message.
-func (t *tap) nack(body []byte) (ending, error) {
-	var req tapedeckv1.NackRequest
-	if err := proto.Unmarshal(body, &req); err != nil {
-		return nil, err
-	}
+func (t *tap) nack(req *tapedeckv1.NackRequest) ending {
 	var ops []checker.Op
 	for _, list := range req.GetOffsets() {
 		for _, o := range list.GetOffsets() {
@@ -63,21 +57,17 @@ func (t *tap) nack(body []byte) (ending, error) {
 		}
 	}
 	first := t.r.invoke(t.id, ops)
-	return func(_ []byte, e *model.Error) {
+	return func(_ any, e *model.Error) {
 		if e != nil && len(ops) > 1 { // the error may apply to only some of the messages
 			e = &model.Error{Code: model.Unknown}
 		}
 		for i := range ops {
 			t.r.answer(first+i, e, nil)
 		}
-	}, nil
+	}
 }
 
-func (t *tap) leave(body []byte) (ending, error) {
-	var req tapedeckv1.LeaveSubscriptionRequest
-	if err := proto.Unmarshal(body, &req); err != nil {
-		return nil, err
-	}
+func (t *tap) leave(req *tapedeckv1.LeaveSubscriptionRequest) ending {
 	op := checker.Op{Leave: &checker.Leave{Subscription: req.GetSubscription(), Member: model.MemberID(req.GetMember())}}
-	return one(t, op, func(*checker.Op, *tapedeckv1.LeaveSubscriptionResponse) {}), nil
+	return one(t, op, func(*checker.Op, *tapedeckv1.LeaveSubscriptionResponse) {})
 }

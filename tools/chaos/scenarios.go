@@ -146,7 +146,8 @@ func print(l *load, n *nemesis, o *outcome) {
 	}
 	fmt.Printf("not acknowledged %d %v, delivered to subscribers %d, in the logs %d\n",
 		l.failed.Load(), l.failures, l.delivered.Load(), o.read)
-	fmt.Printf("errors returned: %v; calls recorded: %d\n", l.rec.reasons, len(l.rec.history.Ops))
+	fmt.Printf("errors returned: %v; calls recorded: %d, of which on the default transport: %d\n",
+		l.rec.reasons, len(l.rec.history.Ops), l.rec.direct.Load())
 	if len(n.failovers) > 0 {
 		fmt.Printf("killed leaders: %d, longest time without an acknowledged publish p50 %d ms, max %d ms\n",
 			len(n.failovers), percentile(n.failovers, 50).Milliseconds(), percentile(n.failovers, 100).Milliseconds())

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/checker"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/node/livetest"
+)
+
+func TestBothTransportsAreRecorded(t *testing.T) {
+	c := &cluster{nodes: []*node{{address: livetest.Start(t, 1).Addresses()[0]}}}
+	for number, direct := range []bool{true, false} {
+		l := newLoad(loadConfig{}, c, 1)
+		cl := l.actorClient(number, rand.New(rand.NewPCG(1, 1)))
+		defer cl.Close()
+		if _, err := cl.CreateTopic(t.Context(), &tapedeckv1.CreateTopicRequest{Name: "t", Replicas: 1}); err != nil {
+			t.Fatal(err)
+		}
+		_, _ = cl.Fetch(t.Context(), client.FetchRequest{Topic: "t"})
+		_, _ = cl.Fetch(t.Context(), client.FetchRequest{Topic: "t", Offset: 7})
+		fetched := func(outcome checker.Outcome, reason string) bool {
+			return slices.ContainsFunc(l.rec.history.Ops, func(op checker.Op) bool {
+				return op.Fetch != nil && op.Outcome == outcome && string(op.Reason) == reason
+			})
+		}
+		if !fetched(checker.OutcomeOK, "") || !fetched(checker.OutcomeRefused, client.ReasonOffsetTooNew) ||
+			(l.rec.direct.Load() > 0) != direct {
+			t.Errorf("client %d made %d direct calls: %+v", number, l.rec.direct.Load(), l.rec.history.Ops)
+		}
+	}
+}

@@ -173,7 +173,8 @@ bench-tiering: build ## benchmark replay from a local S3 server (builds versityg
 	$(GO) run ./tools/chaos -bin bin/tapedeck -scenario bench-tiering -gib 2.5 $(CHAOS)
 
 bench-security: build ## compare the throughput of a secured and a plaintext cluster (about 90 seconds)
-	$(GO) run ./tools/chaos -bin bin/tapedeck -scenario bench-security -time 80s $(CHAOS)
+	$(GO) run ./bench/suite --secured --systems 'tapedeck|secured' --only '^(eight-partitions|consume-segments)$$' --rounds 7 \
+		--out bench/out/security $(BENCH)
 
 bench-pubsub: build ## compare Google's Go client with native shared mode (Linux, about a minute); BENCH='-size 100'
 	cd tools/pubsubtest && $(GO) test -tags integration -run '^$$' -bench . -benchtime 1x . $(BENCH)

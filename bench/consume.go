@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -14,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/bench/internal/loadgen"
 	"github.com/tapedeck/tapedeck/client"
 )
 
@@ -209,23 +209,18 @@ func EndToEnd(ctx context.Context, c *client.Client, l Load, readers Readers, me
 	defer dropSubscription(ctx, c, sub)
 	var mu sync.Mutex
 	got := NewHistogram()
-	g.began = time.Now()
 	work, stop := context.WithCancel(ctx)
 	defer stop()
 	ended := make(chan error, 1)
-	began := make(chan time.Time, 1)
 	go func() {
-		at := <-began
 		ended <- readAll(work, c, sub, &readers, func(m *client.Message) {
-			due := time.Duration(binary.LittleEndian.Uint64(m.Payload))
-			took := time.Since(at) - due
+			took := loadgen.Age(m.Payload)
 			mu.Lock()
 			Note(got, took)
 			mu.Unlock()
 		})
 	}()
 	g.start(ctx)
-	began <- g.began
 	r := &Result{Name: l.Topic, Kind: "e2e", Settings: struct {
 		Load
 		Readers Readers `json:"readers"`

@@ -2,13 +2,13 @@ package bench
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/bench/internal/loadgen"
 	"github.com/tapedeck/tapedeck/client"
 )
 
@@ -32,7 +32,7 @@ type arrivals struct {
 
 func (a *arrivals) note(r client.Result, payload []byte) {
 	now := time.Now()
-	number := binary.LittleEndian.Uint64(payload[8:])
+	number := uint64(loadgen.Sequence(payload))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.worst = max(a.worst, now.Sub(a.last))
@@ -141,7 +141,7 @@ func (fo *Failover) verify(ctx context.Context, c *client.Client, a *arrivals, r
 			return fmt.Errorf("read back from offset %d: %w", at, err)
 		}
 		for _, m := range got.Messages {
-			number := binary.LittleEndian.Uint64(m.Payload[8:])
+			number := uint64(loadgen.Sequence(m.Payload))
 			if _, again := seen[number]; again {
 				twice++
 			}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/bench/internal/loadgen"
 	"github.com/tapedeck/tapedeck/client"
 )
 
@@ -115,3 +116,9 @@ func RemoveTopic(ctx context.Context, c *client.Client, topic string) {
 	defer cancel()
 	_, _ = c.DeleteTopic(ctx, &tapedeckv1.DeleteTopicRequest{Topic: topic})
 }
+
+// Pacer waits for moments more exactly than time.Sleep.
+type Pacer = loadgen.Pacer
+
+// NewPacer may tie the calling goroutine to its thread; it must call Close.
+func NewPacer() Pacer { return loadgen.NewPacer() }

@@ -3,7 +3,6 @@ package bench
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/tapedeck/tapedeck/bench/internal/loadgen"
 	"github.com/tapedeck/tapedeck/client"
 )
 
@@ -49,7 +49,6 @@ func (g *generator) newTally() *tally {
 // generator publishes until it is stopped.
 type generator struct {
 	load      *Load
-	payload   []byte
 	keys      [][]byte
 	producers []*client.Producer
 	recorders []*recorder
@@ -57,17 +56,8 @@ type generator struct {
 	halt      context.CancelFunc
 	workers   sync.WaitGroup
 	failed    chan error
-	// unique gives each message bytes of its own, which begin with its due moment
-	// in nanoseconds since began; numbered adds publisher and count.
-	unique   bool
-	accepted func(r client.Result, payload []byte) // of every ack, if set; may be called concurrently
-}
-
-// slot is a message's place in the window.
-type slot struct {
-	due     time.Time
-	message client.Message
-	then    func(client.Result, error)
+	unique    bool                                  // payloads are stamped, with publisher and count as their sequence
+	accepted  func(r client.Result, payload []byte) // of every ack, if set; may be called concurrently
 }
 
 func newGenerator(ctx context.Context, c *client.Client, l *Load) (*generator, error) {
@@ -83,11 +73,7 @@ func newGenerator(ctx context.Context, c *client.Client, l *Load) (*generator, e
 	if err != nil {
 		return nil, err
 	}
-	g := &generator{load: l, payload: make([]byte, l.MessageBytes), failed: make(chan error, 1)}
-	fill(g.payload)
-	for k := range l.Keys {
-		g.keys = append(g.keys, fmt.Appendf(nil, "key-%07d", k))
-	}
+	g := &generator{load: l, keys: loadgen.Keys(l.Keys), failed: make(chan error, 1)}
 	for range l.Producers {
 		p, err := c.NewProducer(ctx, l.Topic, opts...)
 		if err != nil {
@@ -97,14 +83,6 @@ func newGenerator(ctx context.Context, c *client.Client, l *Load) (*generator, e
 		g.recorders = append(g.recorders, &recorder{now: g.newTally()})
 	}
 	return g, nil
-}
-
-// fill makes bytes that no compression shortens.
-func fill(b []byte) {
-	r := rand.New(rand.NewPCG(1, 2))
-	for i := range b {
-		b[i] = byte(r.Uint32())
-	}
 }
 
 func (g *generator) start(ctx context.Context) {
@@ -142,74 +120,51 @@ func (g *generator) close(ctx context.Context) error {
 func (g *generator) publish(ctx context.Context, number int) error {
 	l := g.load
 	producer, rec := g.producers[number%l.Producers], g.recorders[number%l.Producers]
-	free := make(chan *slot, l.Window/l.Publishers)
-	for range cap(free) {
-		free <- g.newSlot(rec, free)
+	key, slots := g.chooser(number), make([]slot, l.Window/l.Publishers)
+	schedule := loadgen.Schedule{Rate: l.Rate / float64(l.Publishers), Start: g.began}
+	if l.Rate > 0 { // the publishers take turns
+		schedule.Start = g.began.Add(time.Duration(float64(number) / l.Rate * float64(time.Second)))
 	}
-	key := g.chooser(number)
-	due := func(int) time.Time { return time.Now() }
-	if l.Rate > 0 {
-		pace := NewPacer()
-		defer pace.Close()
-		every := float64(time.Second) * float64(l.Publishers) / l.Rate
-		first := g.began.Add(time.Duration(every * float64(number) / float64(l.Publishers)))
-		due = func(n int) time.Time {
-			at := first.Add(time.Duration(every * float64(n)))
-			pace.Until(at)
-			return at
-		}
-	}
-	for n := 0; ctx.Err() == nil; n++ {
-		at := due(n)
-		var s *slot
-		select {
-		case s = <-free:
-		case <-ctx.Done():
-			return nil
-		}
-		s.due, s.message.Key = at, key()
-		if l.Rate == 0 {
-			s.due = time.Now()
-		}
-		if g.unique {
-			binary.LittleEndian.PutUint64(s.message.Payload, uint64(s.due.Sub(g.began)))
-			binary.LittleEndian.PutUint64(s.message.Payload[8:], uint64(number)<<48|uint64(n))
-		}
-		if err := producer.PublishAsync(ctx, &s.message, s.then); err != nil {
-			return err
-		}
-	}
-	return nil
+	return loadgen.New(loadgen.Config{
+		Window: len(slots), MessageBytes: l.MessageBytes, Stamp: g.unique, FirstSequence: int64(number) << 48,
+		Key: func(int64) []byte { return key() },
+		Publish: func(ctx context.Context, m *loadgen.Message) error {
+			s := &slots[m.Slot]
+			if s.then == nil {
+				s.then = func(r client.Result, err error) { g.note(rec, m, r, err) }
+			}
+			s.message.Key, s.message.Payload = m.Key, m.Payload
+			return producer.PublishAsync(ctx, &s.message, s.then)
+		},
+	}).Run(ctx, schedule, func() bool { return ctx.Err() != nil })
 }
 
-func (g *generator) newSlot(rec *recorder, free chan *slot) *slot {
-	s := &slot{message: client.Message{Payload: g.payload}}
-	if g.unique {
-		s.message.Payload = append([]byte(nil), g.payload...)
-	}
-	s.then = func(r client.Result, err error) {
-		took := time.Since(s.due)
-		rec.mu.Lock()
-		t := rec.now
-		if err != nil {
-			t.errors++
-			if t.err == nil {
-				t.err = err
-			}
-		} else {
-			t.messages++
-			Note(t.ack, took)
-			if int(r.Partition) < len(t.partitions) {
-				t.partitions[r.Partition]++
-			}
+// slot avoids allocations per message.
+type slot struct {
+	message client.Message
+	then    func(client.Result, error)
+}
+
+// note counts a message's result and frees its slot.
+func (g *generator) note(rec *recorder, m *loadgen.Message, r client.Result, err error) {
+	took := m.Latency()
+	rec.mu.Lock()
+	t := rec.now
+	if err != nil {
+		t.errors++
+		t.err = cmp.Or(t.err, err)
+	} else {
+		t.messages++
+		Note(t.ack, took)
+		if int(r.Partition) < len(t.partitions) {
+			t.partitions[r.Partition]++
 		}
-		rec.mu.Unlock()
-		if err == nil && g.accepted != nil {
-			g.accepted(r, s.message.Payload)
-		}
-		free <- s
 	}
-	return s
+	rec.mu.Unlock()
+	if err == nil && g.accepted != nil {
+		g.accepted(r, m.Payload)
+	}
+	m.Done(err)
 }
 
 // chooser draws keys, the same for each run.

@@ -51,6 +51,7 @@ suite)
 	extract "$version"
 	rm -r "$tmp/source/bench/suite"
 	cp -R bench/internal bench/suite "$tmp/source/bench"
+	rm "$tmp/source/bench/suite/secured.go"
 	go build -C "$tmp/source" -buildvcs=false -trimpath -o "$root/bin/suite-v$version" ./bench/suite
 	;;
 api)

@@ -69,7 +69,7 @@ func (t *kafkaTopic) Publish(ctx context.Context, m *workload.Message) error {
 		s.done = func(_ *kgo.Record, err error) { m.Done(err) }
 	}
 	s.record = kgo.Record{Topic: t.name, Key: m.Key, Value: m.Payload}
-	if t.spec.Filter && m.Match {
+	if t.spec.Filter && workload.Matches(m.Sequence) {
 		s.record.Headers = matchHeader
 	}
 	t.producer.Produce(ctx, &s.record, s.done)

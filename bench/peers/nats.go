@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
@@ -122,7 +121,7 @@ func (t *natsTopic) Publish(_ context.Context, m *workload.Message) error {
 	t.sent++
 	s := t.streams[t.sent%len(t.streams)]
 	subject := s.rest
-	if t.spec.Filter && m.Match {
+	if t.spec.Filter && workload.Matches(m.Sequence) {
 		subject = s.matching
 	}
 	future, err := s.js.PublishAsync(subject, m.Payload)

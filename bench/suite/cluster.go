@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
+	"github.com/tapedeck/tapedeck/client"
 )
 
 const (
@@ -24,14 +25,26 @@ type cluster struct {
 	binary, dir string
 	addresses   [nodeCount]string
 	pprof       []string
+	security    security // nil: plaintext
 
 	mu   sync.Mutex
 	cmds [nodeCount]*exec.Cmd
 }
 
+// security turns on TLS and authentication.
+type security interface {
+	// nodeFlags returns more flags for serve.
+	nodeFlags(node string) []string
+	// authorize creates the credentials of the load, once the cluster is ready.
+	authorize(ctx context.Context, cfg *client.Config) error
+}
+
+// newSecurity creates a cluster's certificates and tokens in dir. It is nil in the build for release 1.
+var newSecurity func(ctx context.Context, binary, dir string) (security, error)
+
 // startCluster finds free ports, starts the nodes and waits until they serve.
-func startCluster(ctx context.Context, binary, dir string) (*cluster, error) {
-	c := &cluster{binary: binary, dir: dir}
+func startCluster(ctx context.Context, binary, dir string, sec security) (*cluster, error) {
+	c := &cluster{binary: binary, dir: dir, security: sec}
 	free, err := workload.FreeAddresses(2 * nodeCount)
 	if err != nil {
 		return nil, err
@@ -68,6 +81,9 @@ func (c *cluster) start(ctx context.Context, i int) error {
 	defer log.Close()
 	cmd := exec.Command(c.binary, "serve", "--id", nodeName(i), "--data", filepath.Join(c.dir, nodeName(i)),
 		"--listen", c.addresses[i], "--peers", strings.Join(peers, ","), "--pprof", c.pprof[i])
+	if c.security != nil {
+		cmd.Args = append(cmd.Args, c.security.nodeFlags(nodeName(i))...)
+	}
 	cmd.Stderr = log
 	out, err := cmd.StdoutPipe()
 	if err != nil {

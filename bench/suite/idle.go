@@ -17,22 +17,8 @@ import (
 const idlePartitions = 1000
 
 // idle says what partitions cost that nobody uses, on three nodes that did nothing else.
-func idle(ctx context.Context, req *workload.Request, binary, dir string) (*bench.Result, error) {
-	if err := os.MkdirAll(dir, 0o777); err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(dir)
-	cl, err := startCluster(ctx, binary, dir)
-	if err != nil {
-		return nil, err
-	}
-	defer cl.stop()
-	c, err := client.New(client.Config{Addresses: cl.addresses[:]})
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	before, err := resident(cl.pids())
+func idle(ctx context.Context, req *workload.Request, cl *cluster, c *client.Client) (*bench.Result, error) {
+	before, err := memory("VmRSS:", cl.pids())
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +48,7 @@ func idle(ctx context.Context, req *workload.Request, binary, dir string) (*benc
 		}
 		r.Rounds = append(r.Rounds, bench.Figures{Seconds: time.Since(began).Seconds(), NodesCPU: to.CPU - from.CPU})
 	}
-	after, err := resident(cl.pids())
+	after, err := memory("VmRSS:", cl.pids())
 	if err != nil {
 		return nil, err
 	}
@@ -96,14 +82,14 @@ func led(ctx context.Context, c *client.Client, topic string) error {
 	}
 }
 
-// resident is the memory of processes, in bytes.
-func resident(pids []int) (sum float64, err error) {
+// memory sums a field of the status files of processes, in bytes.
+func memory(field string, pids []int) (sum float64, err error) {
 	for _, pid := range pids {
 		b, err := os.ReadFile(filepath.Join("/proc", fmt.Sprint(pid), "status"))
 		if err != nil {
 			return 0, err
 		}
-		_, rest, _ := strings.Cut(string(b), "VmRSS:")
+		_, rest, _ := strings.Cut(string(b), field)
 		var kib float64
 		if _, err := fmt.Sscan(rest, &kib); err != nil {
 			return 0, fmt.Errorf("memory of process %d: %w", pid, err)

@@ -28,6 +28,7 @@ type options struct {
 	kafka                     string
 	dir, out                  string
 	quick, again, profile     bool
+	secured                   bool
 	only, systems             string
 	write                     string
 	warmup, duration          time.Duration
@@ -38,8 +39,8 @@ type options struct {
 func main() {
 	timers.Relax() // and so are those of all that it starts, ours or others'
 	var err error
-	if len(os.Args) == 4 && os.Args[1] == "driver" {
-		err = serveTapedeck(os.Args[2], os.Args[3])
+	if len(os.Args) == 5 && os.Args[1] == "driver" {
+		err = serveTapedeck(os.Args[3], os.Args[4], os.Args[2] == workload.Secured)
 	} else {
 		err = run(parseFlags())
 	}
@@ -55,6 +56,7 @@ func parseFlags() *options {
 	flag.StringVar(&o.baseline, "baseline", "", "another broker binary to compare with; empty skips it")
 	flag.StringVar(&o.baselineClient, "baseline-client", "",
 		"a build of this program that contains the baseline's client (default: this program)")
+	flag.BoolVar(&o.secured, "secured", false, "also measure a cluster with TLS, tokens and permissions")
 	flag.StringVar(&o.physical, "physical", "bin/physical", "the physical reference binary; empty skips it")
 	flag.StringVar(&o.peers, "peers", "", "the NATS and Kafka benchmark binary; empty skips both")
 	flag.StringVar(&o.kafka, "kafka", "", "directory of Kafka's jars; empty skips Kafka")
@@ -101,11 +103,13 @@ func (o *options) plan() (plan []workload.Spec, err error) {
 	nats, kafka := o.peers != "", o.peers != "" && o.kafka != ""
 	available := map[string]bool{
 		workload.Tapedeck: true, workload.Baseline: o.baseline != "", workload.Physical: o.physical != "",
+		workload.Secured:    o.secured && newSecurity != nil,
 		workload.NATSAlways: nats, workload.NATSDefault: nats, workload.KafkaFsync: kafka, workload.KafkaDefault: kafka,
 	}
 	for _, system := range workload.Systems {
 		if o.systems != "" && systems.MatchString(system) && !available[system] {
-			fmt.Fprintf(os.Stderr, "suite: skipping %s; see --peers, --kafka, --baseline and --physical\n", system)
+			fmt.Fprintf(os.Stderr, "suite: skipping %s; see --peers, --kafka, --baseline, --secured and --physical\n",
+				system)
 		}
 	}
 	var names []string

@@ -16,6 +16,7 @@ import (
 type outcome struct {
 	*bench.Report
 	Baseline     *bench.Report `json:"baseline,omitempty"`
+	Secured      *bench.Report `json:"secured,omitempty"`
 	Physical     *bench.Report `json:"physical,omitempty"`
 	NATSAlways   *bench.Report `json:"nats_always,omitempty"`
 	NATSDefault  *bench.Report `json:"nats_default,omitempty"`
@@ -50,7 +51,7 @@ func buildCommit() string {
 func (o *outcome) report(system string) **bench.Report {
 	return map[string]**bench.Report{
 		workload.Tapedeck: &o.Report, workload.Baseline: &o.Baseline, workload.Physical: &o.Physical,
-		workload.NATSAlways: &o.NATSAlways, workload.NATSDefault: &o.NATSDefault,
+		workload.Secured: &o.Secured, workload.NATSAlways: &o.NATSAlways, workload.NATSDefault: &o.NATSDefault,
 		workload.KafkaFsync: &o.KafkaFsync, workload.KafkaDefault: &o.KafkaDefault,
 	}[system]
 }
@@ -61,7 +62,7 @@ func (o *outcome) label(system string) string {
 	}
 	return map[string]string{
 		workload.Tapedeck: "Tapedeck", workload.Baseline: "baseline", workload.Physical: "physical",
-		workload.NATSAlways: "NATS fsync", workload.NATSDefault: "NATS default",
+		workload.Secured: "secured", workload.NATSAlways: "NATS fsync", workload.NATSDefault: "NATS default",
 		workload.KafkaFsync: "Kafka fsync", workload.KafkaDefault: "Kafka default",
 	}[system]
 }

@@ -36,8 +36,9 @@ func newScheduler(o *options, dir string) (*scheduler, error) {
 			Commit:         buildCommit(),
 			BaselineBinary: filepath.Base(o.baseline), BaselineClient: o.baselineClient != "", Shard: map[string][]shardCPU{}},
 		drivers: map[string]*driver{
-			workload.Tapedeck:     newDriver(workload.Tapedeck, self, o.tapedeck),
-			workload.Baseline:     newDriver(workload.Baseline, cmp.Or(o.baselineClient, self), o.baseline),
+			workload.Tapedeck:     newDriver(workload.Tapedeck, self, workload.Tapedeck, o.tapedeck),
+			workload.Secured:      newDriver(workload.Secured, self, workload.Secured, o.tapedeck),
+			workload.Baseline:     newDriver(workload.Baseline, cmp.Or(o.baselineClient, self), workload.Baseline, o.baseline),
 			workload.NATSAlways:   newDriver(workload.NATSAlways, o.peers, "nats", "always"),
 			workload.NATSDefault:  newDriver(workload.NATSDefault, o.peers, "nats", "default"),
 			workload.KafkaFsync:   kafka,

@@ -22,26 +22,75 @@ type tapedeck struct {
 	runner  workload.Runner
 }
 
+// startTapedeck starts a cluster in dir and connects to it. sec may be nil.
+func startTapedeck(ctx context.Context, binary, dir string, sec security) (*tapedeck, error) {
+	cl, err := startCluster(ctx, binary, dir, sec)
+	if err != nil {
+		return nil, err
+	}
+	b, cfg := &tapedeck{cluster: cl}, client.Config{Addresses: cl.addresses[:]}
+	b.runner = workload.Runner{Broker: b, Profile: cl.profile}
+	if sec != nil {
+		err = sec.authorize(ctx, &cfg)
+	}
+	if err == nil {
+		b.client, err = client.New(cfg)
+	}
+	if err != nil {
+		cl.stop()
+		return nil, err
+	}
+	return b, nil
+}
+
+func (b *tapedeck) stop() {
+	b.client.Close()
+	b.cluster.stop()
+}
+
 // serveTapedeck is the driver process for a Tapedeck binary.
-func serveTapedeck(binary, dir string) error {
+func serveTapedeck(binary, dir string, secured bool) (err error) {
 	bench.HoldGarbage()
 	ctx := context.Background()
-	cl, err := startCluster(ctx, binary, filepath.Join(dir, "data"))
+	var sec security
+	if secured {
+		if sec, err = newSecurity(ctx, binary, filepath.Join(dir, "certs")); err != nil {
+			return err
+		}
+	}
+	b, err := startTapedeck(ctx, binary, filepath.Join(dir, "data"), sec)
 	if err != nil {
 		return err
 	}
-	defer cl.stop()
-	c, err := client.New(client.Config{Addresses: cl.addresses[:]})
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	b := &tapedeck{cluster: cl, client: c}
-	b.runner = workload.Runner{Broker: b, Profile: cl.profile}
+	defer b.stop()
 	if err := b.runner.WarmUp(ctx); err != nil {
 		return err
 	}
 	return workload.Serve(b, "", b.run)
+}
+
+// runFresh runs a workload that measures memory, on nodes that have done nothing else.
+func (b *tapedeck) runFresh(ctx context.Context, req *workload.Request) (*bench.Result, error) {
+	dir := filepath.Join(b.cluster.dir, "fresh")
+	defer func() { _ = os.RemoveAll(dir) }()
+	fresh, err := startTapedeck(ctx, b.cluster.binary, dir, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer fresh.stop()
+	if req.Spec.Kind == workload.Idle {
+		return idle(ctx, req, fresh.cluster, fresh.client)
+	}
+	drain := *req.Spec
+	drain.Kind = workload.Consume
+	r, err := fresh.runner.Run(ctx, &workload.Request{Spec: &drain})
+	if err != nil {
+		return nil, err
+	}
+	peak, err := memory("VmHWM:", fresh.PIDs())
+	r.Notes = append(r.Notes, fmt.Sprintf("the nodes used %.2f core-seconds and at most %.0f MiB",
+		r.Median.NodesCPU, peak/(1<<20)))
+	return r, err
 }
 
 func (b *tapedeck) PIDs() []int { return b.cluster.pids() }
@@ -52,8 +101,8 @@ func (b *tapedeck) run(ctx context.Context, req *workload.Request) (_ *bench.Res
 	if s == nil || s.Generic() {
 		return b.runner.Run(ctx, req)
 	}
-	if s.Kind == workload.Idle {
-		return idle(ctx, req, b.cluster.binary, filepath.Join(b.cluster.dir, "idle"))
+	if s.Kind == workload.Idle || s.Kind == workload.Queue {
+		return b.runFresh(ctx, req)
 	}
 	load := bench.Load{Topic: "bench-" + s.Name, Partitions: uint32(s.Partitions), Replicas: nodeCount,
 		MessageBytes: s.MessageBytes, Window: s.Window, Rate: s.Rate, Linger: -1, Keys: workload.Keys,
@@ -133,7 +182,7 @@ func (t *topic) Publish(ctx context.Context, m *workload.Message) error {
 	}
 	s.message.Key, s.message.Payload = m.Key, m.Payload
 	if t.spec.Filter {
-		s.message.Attributes = filterAttributes[m.Match]
+		s.message.Attributes = filterAttributes[workload.Matches(m.Sequence)]
 	}
 	return t.producer.PublishAsync(ctx, &s.message, s.done)
 }
@@ -161,7 +210,7 @@ type subscription struct {
 func (t *topic) Subscribe(ctx context.Context, name string) (workload.Subscription, error) {
 	req := &tapedeckv1.CreateSubscriptionRequest{Topic: t.name, Name: name}
 	if t.spec.Shared {
-		req.Mode = tapedeckv1.Mode_MODE_SHARED
+		req.Mode, req.KeyOrdered = tapedeckv1.Mode_MODE_SHARED, t.spec.OrderedKeys > 0
 	}
 	if t.spec.Filter {
 		req.Filter = `attributes.match == "true"`

@@ -122,16 +122,15 @@ var scenarios = map[string]func(*stage, context.Context) error{
 
 	"bench-tiering": (*stage).benchTiering,
 
-	"tls":            (*stage).moveToTLS,
-	"addresses":      (*stage).changeAddresses,
-	"bench-security": (*stage).benchSecurity,
+	"tls":       (*stage).moveToTLS,
+	"addresses": (*stage).changeAddresses,
 }
 
 func scenarioNames() []string {
 	return []string{"random", "two-of-five", "one-of-three", "kill-leader", "dev-restart", "flood", "big-reopen",
 		"one-of-four", "grow", "lose-rack", "slow-links",
 		"disk-full", "noisy-neighbor", "upgrade", "power-loss", "tiering", "bench-tiering",
-		"tls", "addresses", "bench-security"}
+		"tls", "addresses"}
 }
 
 func run(ctx context.Context, o options) (err error) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/bench"
+	"github.com/tapedeck/tapedeck/bench/internal/loadgen"
 )
 
 // Broker is a running cluster and its client.
@@ -39,12 +40,7 @@ type Subscription interface {
 }
 
 // Message is a slot of the publish window. It is reused after Done.
-type Message struct {
-	Slot         int // in [0, Window)
-	Key, Payload []byte
-	Match        bool // whether the filter selects it
-	Done         func(error)
-}
+type Message = loadgen.Message
 
 // Request asks a driver for one round. Without a Spec, it deletes the backlogs of earlier rounds.
 type Request struct {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/bench"
+	"github.com/tapedeck/tapedeck/bench/internal/loadgen"
 )
 
 // maxSequence bounds the memory that a corrupt payload can claim.
@@ -28,8 +29,8 @@ func (r *receiver) add(s *Spec, payload []byte) (int64, error) {
 	if len(payload) != s.MessageBytes {
 		return 0, fmt.Errorf("received %d bytes, want %d", len(payload), s.MessageBytes)
 	}
-	n := sequence(payload)
-	if n < 0 || n >= maxSequence || s.Filter && !matches(n) {
+	n := loadgen.Sequence(payload)
+	if n < 0 || n >= maxSequence || s.Filter && !Matches(n) {
 		return 0, fmt.Errorf("received unexpected message %d", n)
 	}
 	r.mu.Lock()

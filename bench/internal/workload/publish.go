@@ -1,12 +1,10 @@
 package workload
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,16 +12,13 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/tapedeck/tapedeck/bench"
+	"github.com/tapedeck/tapedeck/bench/internal/loadgen"
 )
 
-// A payload starts with its intended send time, as a duration since epoch, and its sequence number.
-var epoch = time.Now()
+// Matches reports whether the filter selects a message.
+func Matches(sequence int64) bool { return sequence%filterStride == filterStride-1 }
 
-func sequence(payload []byte) int64 { return int64(binary.LittleEndian.Uint64(payload[8:])) }
-
-func matches(sequence int64) bool { return sequence%filterStride == filterStride-1 }
-
-// minPause limits the generator's wakeups at high rates. The delay counts as latency.
+// minPause is the loadgen.Schedule.MinPause of all workloads.
 const minPause = 150 * time.Microsecond
 
 // latencies records the age of payloads after start is called.
@@ -40,7 +35,7 @@ func (l *latencies) start() {
 }
 
 func (l *latencies) record(payload []byte) {
-	age := time.Since(epoch) - time.Duration(binary.LittleEndian.Uint64(payload))
+	age := loadgen.Age(payload)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.histogram != nil {
@@ -54,105 +49,56 @@ func (l *latencies) summary() *bench.Latency {
 	return bench.LatencyOf(l.histogram)
 }
 
-// publisher keeps a window of messages in flight.
+// publisher counts the acknowledgements of a topic's messages.
 type publisher struct {
+	*loadgen.Publisher
 	topic   Topic
-	keys    [][]byte
-	free    chan *Message
-	sent    int64
 	acked   atomic.Int64
 	latency latencies
 }
 
 // newPublisher returns a publisher that calls fail if a message is rejected.
 func newPublisher(topic Topic, s *Spec, fail func(error)) *publisher {
-	p := &publisher{topic: topic, free: make(chan *Message, s.Window), keys: [][]byte{nil}}
-	if s.Partitions > 1 {
-		p.keys = make([][]byte, Keys)
-		for i := range p.keys {
-			p.keys[i] = fmt.Appendf(nil, "key-%07d", i)
-		}
+	p, keys := &publisher{topic: topic}, [][]byte{nil}
+	if s.OrderedKeys > 0 {
+		keys = loadgen.Keys(s.OrderedKeys)
+	} else if s.Partitions > 1 {
+		keys = loadgen.Keys(Keys)
 	}
-	payload := make([]byte, s.MessageBytes)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(payload) // never fails
-	for i := range s.Window {
-		m := &Message{Slot: i, Payload: slices.Clone(payload)}
-		m.Done = func(err error) {
+	p.Publisher = loadgen.New(loadgen.Config{
+		Window: s.Window, MessageBytes: s.MessageBytes, Stamp: true, Publish: topic.Publish,
+		Key: func(sequence int64) []byte { return keys[sequence%int64(len(keys))] },
+		Result: func(m *Message, err error) {
 			if err != nil {
 				fail(fmt.Errorf("publish: %w", err))
 				return
 			}
 			p.latency.record(m.Payload)
 			p.acked.Add(1)
-			p.free <- m
-		}
-		p.free <- m
-	}
+		},
+	})
 	return p
-}
-
-// send publishes one message. If due is zero, latency starts when the window has room.
-func (p *publisher) send(ctx context.Context, due time.Duration) error {
-	var m *Message
-	select {
-	case m = <-p.free: // cheaper than the blocking select
-	default:
-		select {
-		case m = <-p.free:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-	if due == 0 {
-		due = time.Since(epoch)
-	}
-	binary.LittleEndian.PutUint64(m.Payload, uint64(due))
-	binary.LittleEndian.PutUint64(m.Payload[8:], uint64(p.sent))
-	m.Key, m.Match = p.keys[p.sent%int64(len(p.keys))], matches(p.sent)
-	p.sent++
-	return p.topic.Publish(ctx, m)
 }
 
 // fill publishes n messages and verifies them.
 func (p *publisher) fill(ctx context.Context, n int) error {
 	for range n {
-		if err := p.send(ctx, 0); err != nil {
-			return err
+		if err := p.Send(ctx); err != nil || ctx.Err() != nil {
+			return cmp.Or(context.Cause(ctx), err)
 		}
 	}
 	return p.verify(ctx)
 }
 
-// run publishes until stop is set.
-func (p *publisher) run(ctx context.Context, rate float64, stop *atomic.Bool) (err error) {
-	if rate == 0 {
-		for err == nil && !stop.Load() {
-			err = p.send(ctx, 0)
-		}
-		return err
-	}
-	pacer := bench.NewPacer()
-	defer pacer.Close()
-	start := time.Since(epoch)
-	for n := 0.0; err == nil && !stop.Load(); n++ {
-		due := start + time.Duration(n/rate*float64(time.Second))
-		if now := time.Since(epoch); due > now {
-			pacer.Until(epoch.Add(max(due, now+minPause)))
-		}
-		err = p.send(ctx, due)
-	}
-	return err
-}
-
 // verify waits until every sent message is acknowledged and the broker stores exactly that many.
 func (p *publisher) verify(ctx context.Context) error {
 	return Retry(ctx, func() error {
-		if acked := p.acked.Load(); acked != p.sent {
-			return fmt.Errorf("%d of %d messages were acknowledged", acked, p.sent)
+		if acked := p.acked.Load(); acked != p.Sent() {
+			return fmt.Errorf("%d of %d messages were acknowledged", acked, p.Sent())
 		}
 		stored, err := p.topic.Stored(ctx)
-		if err == nil && stored != p.sent {
-			err = fmt.Errorf("the topic stores %d messages, but %d were acknowledged", stored, p.sent)
+		if err == nil && stored != p.Sent() {
+			err = fmt.Errorf("the topic stores %d messages, but %d were acknowledged", stored, p.Sent())
 		}
 		return err
 	})
@@ -179,7 +125,7 @@ func (r *Runner) publish(ctx context.Context, req *Request, result *bench.Result
 		return err
 	}
 	c.start(ctx, fail, 0)
-	if err := c.await(ctx, p.sent); err != nil {
+	if err := c.await(ctx, p.Sent()); err != nil {
 		return err
 	}
 	waitForProfile := r.startProfile(ctx, req)
@@ -188,20 +134,21 @@ func (r *Runner) publish(ctx context.Context, req *Request, result *bench.Result
 		return err
 	}
 	// Messages that are still in flight count toward latency, so a final stall is not hidden.
-	if err := errors.Join(p.verify(ctx), c.await(ctx, p.sent)); err != nil {
+	if err := errors.Join(p.verify(ctx), c.await(ctx, p.Sent())); err != nil {
 		return err
 	}
 	f.Ack, f.EndToEnd = p.latency.summary(), c.latency.summary()
 	result.Rounds = append(result.Rounds, f)
 	c.stop()
-	return c.verify(ctx, p.sent)
+	return c.verify(ctx, p.Sent())
 }
 
 // measure runs the publisher and counts the acknowledgements that follow the warm-up.
 func (r *Runner) measure(ctx context.Context, req *Request, p *publisher, c *consumers) (_ bench.Figures, err error) {
 	var stop atomic.Bool
 	done := make(chan error, 1)
-	go func() { done <- p.run(ctx, req.Spec.Rate, &stop) }()
+	schedule := loadgen.Schedule{Rate: req.Spec.Rate, Start: time.Now(), MinPause: minPause}
+	go func() { done <- p.Run(ctx, schedule, stop.Load) }()
 	defer func() {
 		stop.Store(true)
 		err = errors.Join(err, <-done)

@@ -24,7 +24,7 @@ func (b *fakeBroker) Close(context.Context) error                               
 func (b *fakeBroker) Delete(context.Context) error                                 { b.deleted = true; return nil }
 
 func (b *fakeBroker) Publish(_ context.Context, m *Message) error {
-	b.messages = append(b.messages, Message{Payload: slices.Clone(m.Payload), Match: m.Match})
+	b.messages = append(b.messages, Message{Payload: slices.Clone(m.Payload), Sequence: m.Sequence})
 	if b.fault == "rejects" {
 		m.Done(errors.New("disk full"))
 	} else {
@@ -54,7 +54,7 @@ func (b *fakeBroker) Consume(_, _ context.Context, _ int, handle func([]byte)) e
 		if b.fault == "truncates" {
 			m.Payload = m.Payload[:4]
 		}
-		if m.Match || b.fault == "ignores the filter" {
+		if Matches(m.Sequence) || b.fault == "ignores the filter" {
 			handle(m.Payload)
 			handle(m.Payload)
 		}

@@ -10,6 +10,7 @@ import (
 const (
 	Tapedeck     = "tapedeck"
 	Baseline     = "baseline"
+	Secured      = "secured" // Tapedeck with TLS, tokens and permissions
 	Physical     = "physical"
 	NATSAlways   = "nats-always"
 	NATSDefault  = "nats-default"
@@ -18,7 +19,7 @@ const (
 )
 
 // Systems lists the systems in the order of the report.
-var Systems = []string{Tapedeck, Baseline, Physical, KafkaFsync, KafkaDefault, NATSAlways, NATSDefault}
+var Systems = []string{Tapedeck, Baseline, Secured, Physical, KafkaFsync, KafkaDefault, NATSAlways, NATSDefault}
 
 // Kinds of workloads. Only the first three run on other brokers.
 const (
@@ -30,6 +31,7 @@ const (
 	Behind     = "behind"
 	Idle       = "idle"
 	Failover   = "failover"
+	Queue      = "queue" // Consume on a new cluster, with its peak memory
 )
 
 const (
@@ -53,8 +55,9 @@ type Spec struct {
 
 	Backlog       int  `json:"messages,omitempty"` // published before consuming
 	Subscriptions int  `json:"subscriptions,omitempty"`
-	Workers       int  `json:"workers,omitempty"` // per subscription
-	Buffer        int  `json:"buffer,omitempty"`  // messages per worker
+	Workers       int  `json:"workers,omitempty"`     // per subscription
+	Buffer        int  `json:"buffer,omitempty"`      // messages per worker
+	OrderedKeys   int  `json:"orderedKeys,omitempty"` // distinct keys of a key-ordered subscription
 	Shared        bool `json:"shared,omitempty"`
 	Filter        bool `json:"filter,omitempty"`
 
@@ -139,6 +142,14 @@ func All() []Spec {
 		{Name: "idle", Kind: Idle, Systems: releases},
 		{Name: "failover", Kind: Failover, Window: 100_000, Rate: 2000, Systems: releases},
 	}...)
+	// These have no systems, so they run only with --systems.
+	for _, q := range []Spec{
+		{Name: "queue-1", Workers: 1}, {Name: "queue-50", Workers: 50}, {Name: "queue-500", Workers: 500},
+		{Name: "queue-keys-1", Workers: 1, OrderedKeys: 1000}, {Name: "queue-keys-50", Workers: 50, OrderedKeys: 1000},
+	} {
+		q.Kind, q.Shared, q.Subscriptions, q.Backlog, q.MessageBytes, q.Buffer = Queue, true, 1, 100_000, 100, 2000
+		all = append(all, q)
+	}
 	for i := range all {
 		all[i].setDefaults()
 	}

@@ -72,13 +72,15 @@ func (s *Shard) helloed(p *peer, h *hello) {
 		s.letJoin(p)
 	case s.founding == nil:
 		s.maybeFound()
-	case h.founding != nil && h.founding.Cluster != s.founding.Cluster && !p.warned:
+	case h.founding != nil && h.founding.Cluster != s.founding.Cluster:
 		if slices.ContainsFunc(h.founding.Nodes, func(n model.Node) bool { return n.ID == s.cfg.Self }) {
 			s.claimed(Claimed{p.node.ID, model.FormatClusterID(p.cluster)}) // it connected before the founding
 		}
-		p.warned = true
-		s.note("node %s belongs to another cluster (%x, this is %x): ignoring its packets",
-			p.node.ID, h.founding.Cluster, s.founding.Cluster)
+		if !p.warned {
+			p.warned = true
+			s.note("node %s belongs to another cluster (%x, this is %x): ignoring its packets",
+				p.node.ID, h.founding.Cluster, s.founding.Cluster)
+		}
 	case h.answer && h.founding != nil && h.founding.Cluster == s.founding.Cluster && s.meta != nil &&
 		!s.inCatalog(p.node.ID):
 		s.tellRemoved(p)

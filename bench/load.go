@@ -118,7 +118,13 @@ func RemoveTopic(ctx context.Context, c *client.Client, topic string) {
 }
 
 // Pacer waits for moments more exactly than time.Sleep.
-type Pacer = loadgen.Pacer
+type Pacer struct{}
 
 // NewPacer may tie the calling goroutine to its thread; it must call Close.
-func NewPacer() Pacer { return loadgen.NewPacer() }
+func NewPacer() Pacer { return Pacer(loadgen.NewPacer()) }
+
+// Close lets the goroutine run on any thread again.
+func (p Pacer) Close() { loadgen.Pacer(p).Close() }
+
+// Until waits for a moment; one that is past returns at once.
+func (p Pacer) Until(at time.Time) { loadgen.Pacer(p).Until(at) }

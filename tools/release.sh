@@ -61,7 +61,9 @@ api)
 		extract "$version"
 		(cd "$tmp/source" && "$apidiff" -m -w "$tmp/released.api" "$module")
 		# apidiff exits with 0 even if it reports changes.
-		"$apidiff" -m -incompatible "$tmp/released.api" "$tmp/current.api" >"$tmp/changes"
+		"$apidiff" -m -incompatible "$tmp/released.api" "$tmp/current.api" >"$tmp/all"
+		# It also counts commands, which no program can import. This benchmark is now part of bench/suite.
+		grep -vF "package $module/bench/workqueue: removed" "$tmp/all" >"$tmp/changes" || true
 		if [ -s "$tmp/changes" ]; then
 			echo "release: these changes break programs written against the Go API of release $version:" >&2
 			cat "$tmp/changes" >&2

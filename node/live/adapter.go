@@ -1,24 +1,131 @@
 package live
 
 import (
+	"context"
+	"net/http"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/node/live/internal/access"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/httpapi"
 	"github.com/tapedeck/tapedeck/node/live/internal/services"
 )
 
-type (
-	// Adapter serves another client API on a node's port by translating it into calls of a Backend.
-	// The node's authentication, memory limits, request metrics and graceful shutdown apply to it.
-	Adapter = httpapi.Adapter
-	// Route maps a JSON request to a unary method of an Adapter.
-	Route = httpapi.Route
-	// Backend is an Adapter's access to its node.
-	Backend = services.Backend
-	// PageRequest is a list request with optional paging.
-	PageRequest = services.PageRequest
-)
+// Adapter serves another client API on a node's port by translating it into calls of a Backend.
+// The node's authentication, memory limits, request metrics and graceful shutdown apply to it.
+type Adapter struct {
+	// Methods are the RPCs. A handler must not respond with success before Backend.Call has
+	// succeeded, because that is where permissions are checked.
+	// The handler of a bidirectional stream may return while another goroutine waits in Receive.
+	Methods []connect.Method
+
+	// PathPrefix, if set, is the URL prefix of the adapter's JSON routes. It ends with a slash.
+	PathPrefix string
+	// Route resolves a request below PathPrefix.
+	Route func(*http.Request) (Route, *model.Error)
+	// Rewrite, if set, converts a body that could not be decoded as the given message to standard JSON.
+	Rewrite func([]byte, protoreflect.MessageDescriptor) []byte
+	// WriteError responds to a failed request below PathPrefix.
+	WriteError func(http.ResponseWriter, *connect.Error)
+}
+
+// Route maps a JSON request to a unary method of an Adapter. Query parameters set further fields.
+type Route struct {
+	Spec connect.Spec
+	// Body is true if the HTTP body holds the request message.
+	Body bool
+	// Field is the path of a string field, such as "topic.name". Value overrides its value in the body.
+	Field, Value string
+	// Query, if set, replaces the URL's encoded query.
+	Query string
+}
+
+// adapter calls cfg.Adapter, if it is set.
+func (cfg Config) adapter(d *services.Dispatcher) httpapi.Adapter {
+	if cfg.Adapter == nil {
+		return httpapi.Adapter{}
+	}
+	a := cfg.Adapter(Backend{d})
+	return httpapi.Adapter{Methods: a.Methods, PathPrefix: a.PathPrefix, Rewrite: a.Rewrite, WriteError: a.WriteError,
+		Route: func(r *http.Request) (httpapi.Route, *model.Error) {
+			route, err := a.Route(r)
+			return httpapi.Route(route), err
+		}}
+}
+
+// Backend is an Adapter's access to its node.
+type Backend struct{ dispatcher *services.Dispatcher }
+
+// Call executes a request as the principal of ctx, which must derive from a handler's context.
+// wait is the duration of a long poll, or 0.
+func (b Backend) Call(ctx context.Context, c call.Client, wait time.Duration) (call.ClientResult, *model.Error) {
+	if b.dispatcher.Guard.Enabled() && access.SessionOf(ctx) == nil {
+		return nil, model.Errorf(model.Unauthenticated, "the request was not authenticated")
+	}
+	return b.dispatcher.Call(ctx, c, wait)
+}
+
+// NodeCount returns the number of nodes in the cluster, reachable or not, or 0 if that is unknown.
+// It needs no permission.
+func (b Backend) NodeCount() int {
+	result, _ := b.dispatcher.Guard.Ask(b.dispatcher.Engine.Context(), &call.GetCluster{}, 0)
+	if cluster, ok := result.(*call.GetClusterResult); ok {
+		return len(cluster.Nodes)
+	}
+	return 0
+}
+
+// Principal returns the name of the caller, or "" if authentication is off.
+func (Backend) Principal(ctx context.Context) string {
+	if s := access.SessionOf(ctx); s != nil {
+		return s.Principal
+	}
+	return ""
+}
+
+// Rules returns the caller's rules as this node knows them. Without authentication they allow everything.
+func (b Backend) Rules(ctx context.Context) (auth.Rules, *model.Error) {
+	if !b.dispatcher.Guard.Enabled() {
+		return auth.Rules{{Permission: auth.Admin}}, nil
+	}
+	result, err := b.Call(ctx, &call.CheckAccess{Action: "Rules"}, 0)
+	if err != nil {
+		return nil, err
+	}
+	return result.(*auth.Policy).RulesOf(access.SessionOf(ctx).Caller), nil
+}
+
+// BoundWait shortens a long poll so that it ends before the deadline of ctx.
+func (Backend) BoundWait(ctx context.Context, wait time.Duration) time.Duration {
+	return engine.BoundWait(ctx, wait)
+}
+
+// ReadLimit reduces the MaxBytes of a pull to what the node has memory for.
+func (b Backend) ReadLimit(maxBytes uint32) uint32 { return b.dispatcher.Control.ReadLimit(maxBytes) }
+
+// Decode calls build, which decodes the batches of ranges, once the node has memory for the result.
+func (b Backend) Decode(ctx context.Context, ranges []call.PulledRange, build func() *model.Error) *model.Error {
+	_, err := admission.WithSlot(ctx, b.dispatcher.Control, false, ranges,
+		func() (*struct{}, *model.Error) { return nil, build() })
+	return err
+}
+
+// RPCError converts an error of the core to a *connect.Error with details.
+func (b Backend) RPCError(err *model.Error) error { return b.dispatcher.WireError(err) }
+
+// PageRequest is a list request with optional paging.
+type PageRequest interface {
+	GetPageSize() int32
+	GetPageToken() string
+}
 
 // ErrorDomain is ErrorInfo's domain in every error of a broker.
 const ErrorDomain = services.ErrorDomain

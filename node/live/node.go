@@ -101,8 +101,9 @@ func newNode(cfg Config) (n *Node, err error) {
 			return nil, fmt.Errorf("TLS: %w", err)
 		}
 	}
-	if n.guard, err = access.Load(access.Config{ID: cfg.ID, Auth: cfg.Auth, DisableAuth: cfg.DisableAuth,
-		HasPeers: len(cfg.Peers) > 1 || len(cfg.Join) > 0, TLS: cfg.TLS, FS: cfg.FS, Log: cfg.Log}); err != nil {
+	if n.guard, err = access.Load(access.Config{ID: cfg.ID, Auth: (*access.AuthConfig)(cfg.Auth),
+		DisableAuth: cfg.DisableAuth, HasPeers: len(cfg.Peers) > 1 || len(cfg.Join) > 0, TLS: cfg.TLS, FS: cfg.FS,
+		Log: cfg.Log}); err != nil {
 		return nil, err
 	}
 	if err := completePlacement(&cfg.Placement); err != nil {
@@ -134,13 +135,14 @@ func (n *Node) start(h engine.Host) {
 		n.metrics.WatchTLS(n.credentials, cfg.TLS.PublicCert != "")
 		e.Go(func() { n.credentials.Watch(e.Context()) })
 	}
-	n.server = httpapi.New(httpapi.Config{
-		Listener: cfg.Listener, Credentials: n.credentials, Adapter: cfg.Adapter,
-		AllowedOrigins: cfg.AllowedOrigins, GuardBrowsers: cfg.GuardBrowsers, AllowedHosts: cfg.AllowedHosts,
-	}, &services.Dispatcher{
+	d := &services.Dispatcher{
 		Engine: e, Guard: n.guard, Control: n.control, Directory: n.directory, Metrics: n.metrics, Log: n.log,
 		ObjectStore: cfg.ObjectStore, Intercept: cfg.Intercept,
-	})
+	}
+	n.server = httpapi.New(httpapi.Config{
+		Listener: cfg.Listener, Credentials: n.credentials, Adapter: cfg.adapter(d),
+		AllowedOrigins: cfg.AllowedOrigins, GuardBrowsers: cfg.GuardBrowsers, AllowedHosts: cfg.AllowedHosts,
+	}, d)
 
 	e.Run(n.directory.Net)
 	e.Go(n.server.Run)

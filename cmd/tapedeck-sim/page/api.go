@@ -9,15 +9,19 @@ import (
 )
 
 // Run is what a page shows.
-type Run = viewer.Run
+type Run viewer.Run
 
 // Write writes the page.
-func Write(w io.Writer, r Run) error { return viewer.Write(w, r) }
+func Write(w io.Writer, r Run) error { return viewer.Write(w, viewer.Run(r)) }
 
 // Simulate runs a simulation and records it for a page.
 func Simulate(title string, options sim.Options) (Run, sim.Result) {
-	return viewer.Simulate(title, options)
+	run, result := viewer.Simulate(title, options)
+	return Run(run), result
 }
 
 // Replay runs the text of a scenario and records it for a page. An error means that the text is invalid.
-func Replay(title, text string) (Run, sim.Scenario, error) { return viewer.Replay(title, text) }
+func Replay(title, text string) (Run, sim.Scenario, error) {
+	run, scenario, err := viewer.Replay(title, text)
+	return Run(run), scenario, err
+}

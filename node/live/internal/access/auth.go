@@ -23,24 +23,13 @@ import (
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
-// AuthConfig turns on authentication, permissions, quotas and the audit log. A cluster of several
-// nodes also needs Config.TLS without AllowPlaintext.
+// AuthConfig has the fields of live.AuthConfig, which documents them.
 type AuthConfig struct {
-	// AdminTokenFile holds tokens with the admin permission, one per line. It is required.
-	// MonitorTokenFile holds tokens with the monitor permission. Both are read again every second.
-	AdminTokenFile, MonitorTokenFile string
-	// OIDCIssuer and OIDCAudience make the node accept that issuer's JWTs. OIDCClaim names the
-	// principal; the default is "sub".
-	OIDCIssuer, OIDCAudience, OIDCClaim string
-	// MaxLag is how long the node uses its copy of the policy without reaching the metadata leader.
-	// The default is 30 seconds.
-	MaxLag time.Duration
-	// OIDCCAFile holds the authorities of the issuer's TLS certificate; the default is the system's.
-	// OIDCJWKSURL is the URL of the issuer's keys and replaces discovery. OIDCJWKSTokenFile holds a
-	// bearer token for that URL. Both files are read for each request.
+	AdminTokenFile, MonitorTokenFile           string
+	OIDCIssuer, OIDCAudience, OIDCClaim        string
+	MaxLag                                     time.Duration
 	OIDCCAFile, OIDCJWKSURL, OIDCJWKSTokenFile string
-	// OIDCTrustEmail accepts the claim "email" of a token that does not say whether it is verified.
-	OIDCTrustEmail bool
+	OIDCTrustEmail                             bool
 }
 
 const (

@@ -11,18 +11,23 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/node/live/internal/services"
 )
 
-// Route maps a JSON request to a unary method of an Adapter. Query parameters set further fields.
+// Adapter has the fields of live.Adapter, which documents them.
+type Adapter struct {
+	Methods    []connect.Method
+	PathPrefix string
+	Route      func(*http.Request) (Route, *model.Error)
+	Rewrite    func([]byte, protoreflect.MessageDescriptor) []byte
+	WriteError func(http.ResponseWriter, *connect.Error)
+}
+
+// Route has the fields of live.Route.
 type Route struct {
-	Spec connect.Spec
-	// Body is true if the HTTP body holds the request message.
-	Body bool
-	// Field is the path of a string field, such as "topic.name". Value overrides its value in the body.
+	Spec         connect.Spec
+	Body         bool
 	Field, Value string
-	// Query, if set, replaces the URL's encoded query.
-	Query string
+	Query        string
 }
 
 func (r Route) bind(request protoreflect.Message) {
@@ -36,12 +41,8 @@ func (r Route) bind(request protoreflect.Message) {
 }
 
 func (s *Server) mountAdapter(mux countedMux) {
-	if s.cfg.Adapter == nil {
-		return
-	}
-	s.adapter = s.cfg.Adapter(services.NewBackend(s.rpc))
 	server := connect.NewServer(s.observe)
-	for _, m := range s.adapter.Methods {
+	for _, m := range s.cfg.Adapter.Methods {
 		if m.Spec.StreamType == connect.StreamTypeBidi {
 			m.Handler = s.longLived(m.Handler)
 		}
@@ -49,8 +50,8 @@ func (s *Server) mountAdapter(mux countedMux) {
 		s.adapted[m.Spec.Procedure] = true
 	}
 	connecthttp.Mount(mux, server, s.options()...)
-	if s.adapter.PathPrefix != "" {
-		mux.handleRPC(s.adapter.PathPrefix, s.adapterRoutes(connect.NewClient(connectinprocess.New(server))))
+	if s.cfg.Adapter.PathPrefix != "" {
+		mux.handleRPC(s.cfg.Adapter.PathPrefix, s.adapterRoutes(connect.NewClient(connectinprocess.New(server))))
 	}
 }
 
@@ -58,7 +59,7 @@ func (s *Server) adapterRoutes(client *connect.Client) http.HandlerFunc {
 	codec := jsonCodec()
 	codec.MarshalOptions.EmitDefaultValues = false
 	return func(w http.ResponseWriter, r *http.Request) {
-		route, failure := s.adapter.Route(r)
+		route, failure := s.cfg.Adapter.Route(r)
 		// POST is the only method with a body that any web page can send without a CORS preflight.
 		if failure == nil && route.Body && r.Method == http.MethodPost && !sendsJSON(r) {
 			failure = model.Invalid("Content-Type", "must be application/json")
@@ -87,22 +88,4 @@ func (a *Adapter) writeError(w http.ResponseWriter, r *http.Request, err error) 
 	}
 	a.WriteError(w, failure)
 	return true
-}
-
-// Adapter serves another client API on a node's port by translating it into calls of a Backend.
-// The node's authentication, memory limits, request metrics and graceful shutdown apply to it.
-type Adapter struct {
-	// Methods are the RPCs. A handler must not respond with success before Backend.Call has
-	// succeeded, because that is where permissions are checked.
-	// The handler of a bidirectional stream may return while another goroutine waits in Receive.
-	Methods []connect.Method
-
-	// PathPrefix, if set, is the URL prefix of the adapter's JSON routes. It ends with a slash.
-	PathPrefix string
-	// Route resolves a request below PathPrefix.
-	Route func(*http.Request) (Route, *model.Error)
-	// Rewrite, if set, converts a body that could not be decoded as the given message to standard JSON.
-	Rewrite func([]byte, protoreflect.MessageDescriptor) []byte
-	// WriteError responds to a failed request below PathPrefix.
-	WriteError func(http.ResponseWriter, *connect.Error)
 }

@@ -158,7 +158,7 @@ func setRetryAfter(header interface{ Set(key, value string) }, err error) {
 // writeError responds with an error in the protocol of r.
 func (s *Server) writeError(w http.ResponseWriter, r *http.Request, err error) {
 	setRetryAfter(w.Header(), err)
-	if s.adapter.writeError(w, r, err) {
+	if s.cfg.Adapter.writeError(w, r, err) {
 		return
 	}
 	if strings.HasPrefix(r.URL.Path, "/v1/") {

@@ -240,7 +240,7 @@ func (p *path) call(r *http.Request) (proto.Message, error) {
 // decode decodes a JSON body. For an adapter's route, it tries the adapter's rewrite of it second.
 func (p *path) decode(ctx context.Context, body []byte, req protoreflect.Message) error {
 	err := jsonCodec().UnmarshalRead(ctx, bytes.NewBuffer(body), req.Interface())
-	if rewrite := p.server.adapter.Rewrite; err != nil && p.route != nil && rewrite != nil &&
+	if rewrite := p.server.cfg.Adapter.Rewrite; err != nil && p.route != nil && rewrite != nil &&
 		p.server.control.Refusal(err) == nil {
 		if standard := rewrite(body, req.Descriptor()); !bytes.Equal(standard, body) {
 			return jsonCodec().UnmarshalRead(ctx, bytes.NewBuffer(standard), req.Interface())

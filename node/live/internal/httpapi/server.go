@@ -43,7 +43,7 @@ type Config struct {
 	AllowedOrigins []string
 	GuardBrowsers  bool
 	AllowedHosts   []string
-	Adapter        func(services.Backend) Adapter
+	Adapter        Adapter // zero: none
 }
 
 // Server serves a node's listener.
@@ -60,8 +60,7 @@ type Server struct {
 	client    *connect.Server // Tapedeck's services
 	served    *served         // the list of routes
 	rpcRoutes map[string]bool // mux patterns whose handlers go through observe
-	adapted   map[string]bool // procedures of adapter
-	adapter   Adapter
+	adapted   map[string]bool // procedures of the adapter
 }
 
 // New returns a server for the services of d and for its peers.

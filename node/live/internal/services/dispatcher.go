@@ -44,11 +44,8 @@ func (d *Dispatcher) Register(server *connect.Server) {
 	tapedeckv1connect.RegisterAuthServiceHandler(server, authService{d})
 }
 
-// NewBackend returns an adapter's access to d.
-func NewBackend(d *Dispatcher) Backend { return Backend{d} }
-
-// intercept is Guard.Ask through Intercept.
-func (d *Dispatcher) intercept(ctx context.Context, c call.Client, wait time.Duration,
+// Call is Guard.Ask through Intercept.
+func (d *Dispatcher) Call(ctx context.Context, c call.Client, wait time.Duration,
 ) (call.ClientResult, *model.Error) {
 	if d.Intercept == nil {
 		return d.Guard.Ask(ctx, c, wait)
@@ -56,11 +53,11 @@ func (d *Dispatcher) intercept(ctx context.Context, c call.Client, wait time.Dur
 	return d.Intercept(c, func() (call.ClientResult, *model.Error) { return d.Guard.Ask(ctx, c, wait) })
 }
 
-// askFor is intercept for a call whose answer is of type T.
+// askFor is Call for a call whose answer is of type T.
 func askFor[T call.ClientResult](
 	ctx context.Context, n *Dispatcher, c call.Client, wait time.Duration,
 ) (answer T, err error) {
-	result, failure := n.intercept(ctx, c, wait)
+	result, failure := n.Call(ctx, c, wait)
 	if failure != nil {
 		return answer, n.WireError(failure)
 	}

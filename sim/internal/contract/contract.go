@@ -30,16 +30,19 @@ type contract struct {
 	run  func(*cluster)
 }
 
-var modelCheck = contract{"responses match the model", modelRun}
+var (
+	modelCheck     = contract{"responses match the model", modelRun}
+	generatedCheck = contract{"generated requests survive faults", generatedUnderFaults}
+)
 
-// contracts are numbered from 1 in scenario files, so new ones go at the end, and the model takes
-// the place of any that it covers.
+// contracts are numbered from 1 in scenario files, so new ones go at the end, and generatedCheck takes
+// the place of any that the model covers.
 var contracts = [config.Contracts]contract{
 	{"invalid requests change nothing", invalidRequests},
-	modelCheck,
-	modelCheck,
+	generatedCheck,
+	generatedCheck,
 	{"producers are remembered until they expire", producerMemory},
-	modelCheck,
+	generatedCheck,
 	{"cursor snapshots are exact", cursorSnapshots},
 	{"blocked dead letters wait", blockedDeadLetters},
 	{"undecodable batches stay apart", undecodableBatches},
@@ -51,7 +54,7 @@ var contracts = [config.Contracts]contract{
 	{"malformed packets have no effect", malformedPackets},
 	{"the producer reports every outcome", producerOutcomes},
 	{"the consumer withholds recalled messages", consumerRecalls},
-	modelCheck,
+	generatedCheck,
 	{"placement is even", placement},
 	{"a misconfigured node does no harm", misconfiguredNode},
 	{"a deleted subscription leaves nothing", deletionRaces},
@@ -66,14 +69,14 @@ var contracts = [config.Contracts]contract{
 	{"the policy has exactly the valid changes", policyChanges},
 	{"operators control rebalancing", rebalanceControl},
 	{"descriptions match the state", descriptions},
-	modelCheck,
+	generatedCheck,
 	{"racing requests get a response", stalledRaces},
 	{"full queues lose nothing", fixedLimits},
 	{"invalid peer messages are rejected", invalidPeerMessages},
 	{"traffic is bounded", traffic},
 	{"many messages are served", (*cluster).manyMessages},
 	{"many partitions are served", (*cluster).manyPartitions},
-	modelCheck,
+	generatedCheck,
 	{"disk errors lose nothing", diskErrors},
 	{"slow links only slow down", slowLinks},
 	{"clock steps age nothing", clockSteps},

@@ -21,8 +21,9 @@ func run(c contract, seed uint64) *world.World {
 }
 
 func TestContracts(t *testing.T) {
-	for i, c := range contracts {
-		if slices.ContainsFunc(contracts[:i], func(earlier contract) bool { return earlier.name == c.name }) {
+	all := append(contracts[:], modelCheck)
+	for i, c := range all {
+		if slices.ContainsFunc(all[:i], func(earlier contract) bool { return earlier.name == c.name }) {
 			continue
 		}
 		t.Run(c.name, func(t *testing.T) {

@@ -44,6 +44,12 @@ func record(c *cluster) *recorder {
 	l.SegmentBytes, l.HotBytes = random.Pick[int64](c.rand, 0, 2<<10), random.Pick(c.rand, 0, 1<<10)
 	l.WindowEntries, l.CheckpointBytes = random.Pick(c.rand, 0, 8), random.Pick[int64](c.rand, 0, 16<<10)
 	c.options.Harm.MixedSettings = 0 // the model knows only the default limits
+	restoreAt := -1
+	if c.rand.IntN(3) == 0 {
+		c.options.Objects.Latency, l.ObjectBlockBytes = 2*time.Millisecond, random.Pick(c.rand, 0, 200)
+		l.ObjectPageEntries, l.SegmentAge = random.Pick(c.rand, 0, 2), random.Pick(c.rand, 0, time.Second, 5*time.Second)
+		restoreAt = steps/3 + c.rand.IntN(steps)
+	}
 	c.create()
 	c.startNodes()
 	r := newRecorder(c)
@@ -57,7 +63,9 @@ func record(c *cluster) *recorder {
 		if c.rand.IntN(4) == 0 {
 			r.run(c.rand.Between(0, pace), nil)
 		}
-		if c.rand.Hit(faults) {
+		if i == restoreAt {
+			r.replaceCluster()
+		} else if c.rand.Hit(faults) {
 			r.disturb()
 		}
 	}
@@ -69,16 +77,21 @@ func record(c *cluster) *recorder {
 }
 
 func newRecorder(c *cluster) *recorder {
-	r := &recorder{cluster: c, generator: generator.New(c.rand, world.Compress), terms: map[model.GroupID]uint64{},
-		generations: map[model.SubscriptionID]model.Generation{}}
+	r := &recorder{cluster: c, generator: generator.New(c.rand, world.Compress)}
 	r.history = refmodel.History{Epoch: c.Nodes[0].Now().Wall - model.Wall(c.Loop.Now), Filters: r.generator.Filters,
 		Decompress: world.Decompress}
-	for _, g := range c.Nodes[0].Host.Shard().Catalog().Groups() {
+	r.watchCluster()
+	return r
+}
+
+// watchCluster prepares observe for a new cluster.
+func (r *recorder) watchCluster() {
+	r.terms, r.applied, r.generations = map[model.GroupID]uint64{}, 0, map[model.SubscriptionID]model.Generation{}
+	for _, g := range r.Nodes[0].Host.Shard().Catalog().Groups() {
 		if g.Kind == model.GroupCoordinator {
 			r.coordinator = g.ID
 		}
 	}
-	return r
 }
 
 func (r *recorder) wall() model.Wall { return r.history.Epoch + model.Wall(r.Loop.Now) }
@@ -254,52 +267,6 @@ func (r *recorder) awaitLeaders() {
 	}
 }
 
-// disturb injects a fault between requests, and heals it.
-func (r *recorder) disturb() {
-	r.cancel(func(call.Client) bool { return true })
-	r.run(patience, func() bool { return len(r.pending) == 0 })
-	at := len(r.history.Disturbances)
-	r.history.Disturbances = append(r.history.Disturbances, refmodel.Window{From: r.Loop.Now - refmodel.Slack})
-	n := r.anyNode()
-	if leader := r.LeaderOf(r.coordinator); leader != nil && r.rand.IntN(4) > 0 {
-		n = leader
-	}
-	down := r.rand.Between(0, 3*time.Second)
-	others := slices.DeleteFunc(slices.Clone(r.Nodes), func(other *world.Node) bool { return other == n })
-	switch r.rand.IntN(5) {
-	case 0:
-		for _, other := range others {
-			other.Crash(r.DrawUnsynced(r.rand))
-		}
-		fallthrough
-	case 1:
-		n.Crash(r.DrawUnsynced(r.rand))
-		r.run(down, nil)
-	case 2:
-		n.Pause()
-		r.run(down, nil)
-		n.Resume()
-	default:
-		for _, other := range others {
-			r.CutBoth(n.ID, other.ID)
-		}
-		r.run(down, nil)
-		for _, other := range others {
-			r.HealBoth(n.ID, other.ID)
-		}
-	}
-	for _, n := range r.Nodes {
-		if !n.Up {
-			n.Start()
-		}
-	}
-	for range 2 { // a former leader needs a heartbeat to learn of its successor
-		r.run(time.Second/3, nil)
-		r.awaitLeaders()
-	}
-	r.history.Disturbances[at].To = r.Loop.Now + time.Second/4
-}
-
 func (r *recorder) check() {
 	h := &r.history
 	if c := r.uncertain; c != nil {
@@ -316,6 +283,7 @@ func (r *recorder) check() {
 		}
 		h.Calls = slices.DeleteFunc(h.Calls, func(c *refmodel.Call) bool { return c.From >= end })
 		h.Assignments = slices.DeleteFunc(h.Assignments, func(a refmodel.Assignment) bool { return a.At >= end })
+		h.Restores = slices.DeleteFunc(h.Restores, func(r refmodel.Restore) bool { return r.At >= end })
 		h.Failovers = slices.DeleteFunc(h.Failovers, func(at time.Duration) bool { return at >= end })
 	}
 	if m := refmodel.Check(h); m != nil && m.Call != nil {

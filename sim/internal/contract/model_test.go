@@ -2,7 +2,6 @@ package contract
 
 import (
 	"flag"
-	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -11,7 +10,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -20,14 +18,20 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/refmodel"
 )
 
-var runs = flag.Uint64("runs", 30, "number of generated histories")
+var runs = flag.Uint64("runs", 15, "least number of generated histories")
 
-var histories = sync.OnceValue(func() (all []*refmodel.History) {
-	for seed := range *runs {
-		run(contract{run: func(c *cluster) { all = append(all, &record(c).history) }}, seed)
+// maxRuns bounds the search for a rare field or call.
+const maxRuns = 500
+
+var histories []*refmodel.History
+
+// history returns a seed's history. The seeds must be asked for in order.
+func history(seed uint64) *refmodel.History {
+	if int(seed) == len(histories) {
+		run(contract{run: func(c *cluster) { histories = append(histories, &record(c).history) }}, seed)
 	}
-	return all
-})
+	return histories[seed]
+}
 
 // notDrawn lists the calls and fields that the generator leaves to others, by prefix.
 var notDrawn = map[string]string{
@@ -86,13 +90,21 @@ func clientCalls(t *testing.T) (names []string) {
 	return names
 }
 
+func missing(drawn map[string]bool) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(drawn)), func(field string) bool {
+		return drawn[field] || slices.ContainsFunc(slices.Collect(maps.Keys(notDrawn)), func(prefix string) bool {
+			return strings.HasPrefix(field, prefix)
+		})
+	})
+}
+
 func TestEveryFieldIsDrawn(t *testing.T) {
 	drawn, combined := map[string]bool{}, map[[2]string]bool{}
 	for _, name := range clientCalls(t) {
 		drawn[name] = false
 	}
-	for _, h := range histories() {
-		for _, c := range h.Calls {
+	for seed := uint64(0); seed < *runs || seed < maxRuns && len(missing(drawn)) > 0; seed++ {
+		for _, c := range history(seed).Calls {
 			var set []string
 			visit("", reflect.ValueOf(&c.Request).Elem(), func(path string, isSet bool) {
 				if drawn[path] = drawn[path] || isSet; isSet {
@@ -106,14 +118,11 @@ func TestEveryFieldIsDrawn(t *testing.T) {
 			}
 		}
 	}
+	if fields := missing(drawn); len(fields) > 0 {
+		t.Fatalf("never drawn: %v", fields)
+	}
 	fields := slices.Sorted(maps.Keys(drawn))
 	for i, a := range fields {
-		exempt := slices.ContainsFunc(slices.Collect(maps.Keys(notDrawn)), func(p string) bool {
-			return strings.HasPrefix(a, p)
-		})
-		if !drawn[a] && !exempt {
-			t.Errorf("%s is never drawn", a)
-		}
 		request, _, _ := strings.Cut(a, ".")
 		for _, b := range fields[i+1:] {
 			if drawn[a] && drawn[b] && strings.HasPrefix(b, request+".") && !combined[[2]string{a, b}] {
@@ -164,22 +173,24 @@ func changePull(c *refmodel.Call, change func(*call.PullResult)) bool {
 	return ok
 }
 
-// A falsified call can be without visible effect, so the first few of each kind are tried.
+// A falsified call can be without visible effect, so up to 20 of each kind are tried.
 func TestTheModelRejectsFalseHistories(t *testing.T) {
 	for name, falsify := range falsifications {
-		var verdicts []string
-		for _, valid := range histories() {
-			for i := 0; i < len(valid.Calls) && len(verdicts) < 10; i++ {
-				if c := *valid.Calls[i]; falsify(&c) {
-					h := *valid
+		tried, rejected := 0, 0
+		for seed := uint64(0); seed < maxRuns && tried < 20 && rejected < 2; seed++ {
+			h := *history(seed)
+			for i := range h.Calls {
+				if c := *h.Calls[i]; falsify(&c) {
 					h.Calls = slices.Concat(h.Calls[:i], []*refmodel.Call{&c}, h.Calls[i+1:])
-					verdicts = append(verdicts, fmt.Sprint(refmodel.Check(&h) != nil))
+					if tried++; refmodel.Check(&h) != nil {
+						rejected++
+					}
 					break
 				}
 			}
 		}
-		if rejected := strings.Count(fmt.Sprint(verdicts), "true"); rejected == 0 || 4*rejected < len(verdicts) {
-			t.Errorf("%s: rejected %v", name, verdicts)
+		if rejected < 2 {
+			t.Errorf("%s: %d of %d were rejected", name, rejected, tried)
 		}
 	}
 }

@@ -36,7 +36,8 @@ type Generator struct {
 	subscriptions []string
 	mode          model.Mode // of most subscriptions
 	callers       []*auth.Caller
-	rules         []auth.Rule // that may have been granted
+	rules         []auth.Rule   // that may have been granted
+	policy        []call.Client // the changes that set it up
 	published     int
 	partitions    map[string]uint32 // by topic, as last heard
 	missing       []call.Client     // creations of topics and subscriptions that were deleted
@@ -125,9 +126,15 @@ func (g *Generator) Setup(now model.Wall) (requests []call.Client) {
 		requests = append(requests, g.createSubscriptionNamed(ref, true))
 	}
 	if g.rand.IntN(3) == 0 {
-		requests = append(requests, g.enableAccessControl()...)
+		g.policy = g.enableAccessControl()
 	}
-	return requests
+	return append(requests, g.policy...)
+}
+
+// Restored returns the first requests after a restore, which has lost the policy.
+func (g *Generator) Restored() []call.Client {
+	g.deliveries = g.deliveries[:min(1, len(g.deliveries))]
+	return g.policy
 }
 
 // Next returns a request, or several that are to be sent together.

@@ -19,7 +19,7 @@ type producer struct {
 }
 
 func (g *Generator) messages() []batch.Message {
-	messages := make([]batch.Message, random.Pick(g.rand, 1, 1, 2, 4))
+	messages := make([]batch.Message, random.Pick(g.rand, 1, 2, 3, 4+optional(g, "large batch", 4)))
 	for i := range messages {
 		g.published++
 		m := &messages[i]

@@ -199,7 +199,7 @@ func (st *state) mayRetain(rs rules, t *topic, name string, o *call.Options) boo
 
 func (st *state) mayUseProducer(principal string, id model.ProducerID) bool {
 	p := st.producer(id)
-	return id == 0 || p != nil && (p.owner == "" || p.owner == principal)
+	return p == nil || p.owner == "" || p.owner == principal
 }
 
 func (s *step) changePolicy(c *auth.Change) {

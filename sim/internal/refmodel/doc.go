@@ -1,5 +1,5 @@
 // Package refmodel is an executable specification of the client API: topics, subscriptions,
-// producers, delivery, leases, attempts, membership, dead letters and access.
+// producers, delivery, leases, attempts, membership, dead letters, access and restores.
 //
 // Check decides whether a History could have come from the specification. It bounds every value
 // and time from both sides: a message must be neither redelivered early nor withheld from a pull
@@ -21,5 +21,5 @@
 //     ends when all nodes have applied it.
 //  4. Use one coordinator group, equal clocks, no expiry or retention that takes effect, and
 //     DeadLetterTopic, with one partition, for dead letters alone.
-//  5. Report disturbances, failovers and partition assignments.
+//  5. Report disturbances, failovers, partition assignments and restores.
 package refmodel

@@ -52,7 +52,8 @@ type History struct {
 	Calls        []*Call
 	Assignments  []Assignment
 	Failovers    []time.Duration // when a coordinator began to lead
-	Disturbances []Window        // faults and elections, during which anything may be late
+	Restores     []Restore
+	Disturbances []Window // faults and elections, during which anything may be late
 }
 
 // deadline postpones t until grace after a disturbance that it falls into.
@@ -108,6 +109,9 @@ func (h *History) operations() (ops []*operation) {
 	for _, a := range h.Assignments {
 		add(Window{a.At, a.At}, nil, func(s *step) { s.assign(a) })
 	}
+	for _, r := range h.Restores {
+		add(Window{r.At, r.At}, nil, func(s *step) { s.restore(r) })
+	}
 	for _, at := range h.Failovers {
 		add(Window{at, at}, nil, (*step).failover)
 	}
@@ -117,7 +121,7 @@ func (h *History) operations() (ops []*operation) {
 // MismatchError describes the first part of a history that the specification does not allow.
 type MismatchError struct {
 	At      time.Duration
-	Call    *Call // nil if a failover or assignment revealed it
+	Call    *Call // nil if another event revealed it
 	Reasons []string
 	steps   int
 }

@@ -77,6 +77,7 @@ func (s *step) openProducer(q *call.OpenProducerCall) {
 func (s *step) needWritable(name string, messages []batch.Message, n numbering, partitions ...model.Partition) *topic {
 	t, p := s.needTopic(name, partitions...), s.producer(n.id)
 	s.refuseIf(n.id != 0 && (p == nil || n.epoch > p.epoch), model.InvalidArgument)
+	s.refuseIf(n.id != 0 && p == nil && s.caller() != nil, model.PermissionDenied)
 	for _, m := range messages {
 		s.refuseIf(t != nil && m.Size()-batch.Overhead > int(t.settings.MaxMessageBytes), model.InvalidArgument)
 	}

@@ -151,8 +151,8 @@ func (s *step) nackOrdered(d *sub, q *call.Nack, m *member, named positions) (ou
 	}
 	if number.session != 0 {
 		part.nacked = number
-		d.unknown = d.unknown || len(outcomes) > 1
 	}
+	d.unknown = d.unknown || len(outcomes) > 1 && s.Err != nil // it may be this partition's error
 	var failed []int
 	for _, offset := range named.distinct() {
 		x := &part.messages[offset]

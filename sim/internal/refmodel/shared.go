@@ -164,7 +164,7 @@ func (s *step) ackInKeyOrder(d *sub, p, offset int) {
 	switch {
 	case x.ackState != ackOpen:
 	case !x.detached || len(earlier) == 0:
-		x.acked = true
+		x.acked, x.maybeAcked = true, false
 	case slices.ContainsFunc(earlier, func(o int) bool { return part.messages[o].maybeAcked }):
 		d.unknown = true
 	case x.holder != 0:

@@ -109,7 +109,7 @@ type nackNumber struct {
 // message is a subscription's view of one message.
 type message struct {
 	acked      bool
-	maybeAcked bool // by the broker
+	maybeAcked bool // by the broker; it stays set if the broker did
 	attempts   uint32
 	nacked     bool // the last attempt was
 	notBefore  Window
@@ -177,9 +177,28 @@ func (st *state) clone() *state {
 
 // key identifies a state among those that the same operations can lead to.
 func (st *state) key() string {
-	if st.printed == "" {
-		st.printed = fmt.Sprint(st.subscriptions, st.letters, st.anyLetters, st.ended)
+	if st.printed != "" {
+		return st.printed
 	}
+	b := fmt.Append(nil, st.letters, st.anyLetters, st.ended)
+	for _, d := range st.subscriptions {
+		b = fmt.Append(b, d.settings, d.generation, d.members, d.pulls, d.snapshots, d.unknown, d.uneven, d.reassigned)
+		for _, p := range d.partitions {
+			for _, m := range p.messages {
+				switch {
+				case m.acked:
+					b = append(b, 'a')
+				case m == message{}:
+					b = append(b, '.')
+				default:
+					b = fmt.Append(b, m)
+				}
+			}
+			p.messages = nil
+			b = fmt.Append(b, p)
+		}
+	}
+	st.printed = string(b)
 	return st.printed
 }
 

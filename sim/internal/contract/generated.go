@@ -1,0 +1,62 @@
+package contract
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/faults"
+	"github.com/tapedeck/tapedeck/sim/internal/generator"
+	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/internal/refmodel"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
+)
+
+// generatedUnderFaults sends generated requests where the model cannot follow: they overlap freely,
+// faults hit them in the middle, and the cluster may be in an upgrade. The invariants and audits
+// must hold, and no request may end in an internal error.
+func generatedUnderFaults(c *cluster) {
+	const steps = 200
+	from := compat.V1 + compat.Version(c.rand.IntN(int(compat.Latest())))
+	c.options.Operator.Upgrade.From, c.options.Objects.Latency = from, random.Pick(c.rand, 0, 2*time.Millisecond)
+	c.create()
+	c.startNodes()
+	g := generator.New(c.rand, world.Compress)
+	for created := false; !created; { // an older version refuses some settings
+		for _, q := range g.Setup(c.Nodes[0].Now().Wall) {
+			if r := c.try(q); r.err == nil {
+				g.Observe(q, r.result)
+			}
+		}
+		created = c.try(&call.GetSubscription{Subscription: sub}).err == nil
+	}
+	nemesis := faults.StartAtPoints(c.World, random.Pick(c.rand, time.Second, 4*time.Second))
+	pace := random.Pick(c.rand, 10*time.Millisecond, 100*time.Millisecond)
+	for step := range steps {
+		n := c.Nodes[c.rand.IntN(len(c.Nodes))]
+		requests := g.Next(n.Now().Wall)
+		switch {
+		case from == compat.Latest() || c.rand.IntN(steps/12) > 0:
+		case len(c.Outdated()) > 0:
+			random.Pick(c.rand, c.Outdated()...).SwitchRelease(compat.Latest(), c.rand)
+		case step > steps/2:
+			c.Versions.Requested, requests = true, append(requests, &call.UpgradeCluster{})
+		}
+		for _, q := range requests {
+			c.Call(n, "generated", q, 3*time.Second, func(result call.ClientResult, err *model.Error) {
+				if c.CheckError(q, err); err == nil {
+					g.Observe(q, result)
+				} else if err.Code == model.Internal || err.Code == model.DataLoss {
+					c.Violate(c.name, "%s", describeCall(&refmodel.Call{Request: q, Err: err}))
+				}
+			})
+		}
+		c.wait(c.rand.Between(0, pace))
+		c.require(true, "")
+	}
+	nemesis.Stop()
+	c.wait(3 * time.Second)
+	c.settle()
+	c.must(admin(&call.CreateTopic{Name: refmodel.DeadLetterTopic}))
+}

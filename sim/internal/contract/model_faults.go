@@ -1,0 +1,99 @@
+package contract
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription"
+	"github.com/tapedeck/tapedeck/sim/internal/refmodel"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
+)
+
+func (r *recorder) endCalls() {
+	r.cancel(func(call.Client) bool { return true })
+	r.run(patience, func() bool { return len(r.pending) == 0 })
+}
+
+// disturb injects a fault between requests, and heals it.
+func (r *recorder) disturb() {
+	r.endCalls()
+	at := len(r.history.Disturbances)
+	r.history.Disturbances = append(r.history.Disturbances, refmodel.Window{From: r.Loop.Now - refmodel.Slack})
+	n := r.anyNode()
+	if leader := r.LeaderOf(r.coordinator); leader != nil && r.rand.IntN(4) > 0 {
+		n = leader
+	}
+	down := r.rand.Between(0, 3*time.Second)
+	others := slices.DeleteFunc(slices.Clone(r.Nodes), func(other *world.Node) bool { return other == n })
+	switch r.rand.IntN(6) {
+	case 0:
+		for _, other := range others {
+			other.Crash(r.DrawUnsynced(r.rand))
+		}
+		fallthrough
+	case 1:
+		n.Crash(r.DrawUnsynced(r.rand))
+		r.run(down, nil)
+	case 2:
+		if n.Crash(r.DrawUnsynced(r.rand)); r.MayHarm(n) {
+			n.Wipe()
+		}
+	case 3:
+		n.Pause()
+		r.run(down, nil)
+		n.Resume()
+	default:
+		for _, other := range others {
+			r.CutBoth(n.ID, other.ID)
+		}
+		r.run(down, nil)
+		for _, other := range others {
+			r.HealBoth(n.ID, other.ID)
+		}
+	}
+	for _, n := range r.Nodes {
+		if !n.Up {
+			n.Start()
+		}
+	}
+	for range 2 { // a former leader needs a heartbeat to learn of its successor
+		r.run(time.Second/3, nil)
+		r.awaitLeaders()
+	}
+	r.history.Disturbances[at].To = r.Loop.Now + time.Second/4
+	r.run(time.Second/4+2*refmodel.Slack, nil) // with fewer timers in doubt, the model has far fewer states
+}
+
+// replaceCluster loses all nodes once the latest changes are saved, and restores the backup in a new cluster.
+func (r *recorder) replaceCluster() {
+	r.endCalls()
+	r.run(3*r.options.Timing.BackupEvery, nil)
+	event := refmodel.Restore{At: r.Loop.Now, Ends: map[string][]model.Offset{},
+		Subscriptions: map[string]refmodel.Assignment{}}
+	backup := r.Objects.Store.Clone()
+	r.create()
+	r.Objects.Attach(backup)
+	r.Objects.Restored = true
+	r.startNodes()
+	err := r.restore(0)
+	r.require(err == nil, "restore: %v", err)
+	for _, p := range r.must(&call.Restore{}).(*call.RestoreStatus).Partitions {
+		r.require(p.Warning == "", "restore of %s/%d: %s", p.Topic, p.Partition, p.Warning)
+		event.Ends[p.Topic] = append(event.Ends[p.Topic], p.End)
+	}
+	r.settle()
+	r.watchCluster()
+	leader := r.LeaderOf(r.coordinator).Host.Shard()
+	v := leader.Replica(r.coordinator).View()
+	r.leaderTerm = v.Term
+	v.Machine.(*subscription.Machine).Each(func(id model.SubscriptionID, s subscription.View) {
+		t, _ := leader.Catalog().TopicByID(s.Topic)
+		event.Subscriptions[s.Ref], event.Ends[s.Ref] = refmodel.Assignment{ID: id, View: s}, event.Ends[t.Name]
+	})
+	r.history.Restores = append(r.history.Restores, event)
+	for _, q := range r.generator.Restored() {
+		r.send(q)
+	}
+}

@@ -27,6 +27,15 @@ func (d *sharedDelivery) superseded(mb *member, sequence uint64) bool {
 	return sequence != 0 && (sequence < d.worker(mb.id).sequence || len(d.replay(mb, sequence)) > 0)
 }
 
+// keyHolder returns the session whose keys a pull may continue, or 0 for a pull that holds its
+// messages by itself.
+func keyHolder(req *call.Grant, session uint64) uint64 {
+	if req.Detached != nil && req.PullSequence == 0 {
+		return 0
+	}
+	return session
+}
+
 // expires reports whether a slot has a running deadline. A held ack has none: it ends with the
 // lease that it waits for.
 func (s *slot) expires() bool { return s.out() && s.ack != ackHeld }

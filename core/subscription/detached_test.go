@@ -85,3 +85,16 @@ func TestDetachedPullIsValidated(t *testing.T) {
 	_ = newBench(t, 1).fails(req, model.FailedPrecondition, "")
 	_ = sharedBench(t, 1, model.SubscriptionSettings{}).fails(req, model.InvalidArgument, "")
 }
+
+func TestAnUnnumberedDetachedPullIsNotOfferedItsMembersKeys(t *testing.T) {
+	b, _ := detachedBench(t)
+	b.grant("b", 1)
+	other := b.detachedRead(1, 3, 5)
+	other.Member = "b"
+	must[*call.Delivered](b, other) // it gets nothing, and the coordinator learns the keys
+	granted := must[*call.Granted](b, &call.Grant{Target: target(), Member: "a", MaxMessages: 1,
+		Detached: &call.Detached{Lease: time.Minute}})
+	if len(granted.Ranges) != 1 || granted.Ranges[0].From != 5 {
+		t.Errorf("granted %+v, want the messages from offset 5", granted.Ranges)
+	}
+}

@@ -75,7 +75,7 @@ func (d *sharedDelivery) admit(w *wait, b *backlog, now model.Mono, t *terms) bo
 	if b.isolates(s.joined) {
 		return false
 	}
-	if b.member(s.joined).keyReady {
+	if b.member(keyHolder(req, s.joined)).keyReady {
 		return true // no other member can take these messages
 	}
 	supply, open := d.supply(b, t)

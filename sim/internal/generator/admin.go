@@ -44,7 +44,8 @@ func (g *Generator) topicSettings(valid bool) model.TopicSettings {
 		RetentionTime:   optional(g, "retention", 2*time.Hour, 10*day, model.RetentionForever),
 		RetentionBytes:  optional[uint64](g, "retention bytes", 1<<30, math.MaxUint64),
 		MaxMessageBytes: optional[uint32](g, "max message bytes", 1<<10, 2<<20)}
-	if s.LocalRetentionTime = optional(g, "local retention", time.Second, time.Second, time.Hour); !valid && g.rarely("long local retention") {
+	s.LocalRetentionTime = optional(g, "local retention", time.Second, time.Second, time.Hour)
+	if !valid && g.rarely("long local retention") {
 		s.LocalRetentionTime = day
 	}
 	return s

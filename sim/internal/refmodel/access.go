@@ -94,7 +94,7 @@ func (st *state) denial(request call.Client) model.Code {
 		(caller.Token != "" && !slices.Contains(st.tokens, caller.Token) || caller.Expires != 0 && caller.Expires <= a.Now) {
 		return model.Unauthenticated
 	}
-	if rs := st.rulesOf(caller); !rs.allow(auth.Admin, "") && !st.allowed(rs, caller.Principal, q) {
+	if caller != nil && caller.Builtin != auth.Admin && !st.allowed(st.rulesOf(caller), caller.Principal, q) {
 		return model.PermissionDenied
 	}
 	return 0
@@ -108,7 +108,7 @@ func (st *state) allowed(rs rules, principal string, q call.Client) bool {
 		return rs.allow(auth.Publish, q.Topic) && st.mayUseProducer(principal, batch.View(q.Batch).Producer())
 	case *call.OpenProducerCall:
 		return slices.ContainsFunc(rs, func(r auth.Rule) bool {
-			return r.Permission == auth.Publish && (!q.Fence || covers(r, q.Topic))
+			return r.Permission == auth.Admin || r.Permission == auth.Publish && (!q.Fence || covers(r, q.Topic))
 		})
 	case *call.Fetch:
 		return rs.allow(auth.Consume, q.Topic)
@@ -184,7 +184,7 @@ func (st *state) mayChange(rs rules, q call.Request, o *call.Options) bool {
 		name, _, _ := strings.Cut(q.Subscription, "/")
 		return rs.mayDefine(q.Subscription, target) && st.mayRetain(rs, t, name, o)
 	}
-	return false
+	return rs.allow(auth.Admin, "")
 }
 
 func (rs rules) mayDefine(ref, deadLetterTopic string) bool {

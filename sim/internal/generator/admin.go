@@ -167,8 +167,9 @@ func (g *Generator) observeChange(q call.Request) {
 }
 
 func (g *Generator) describe() call.Client {
+	moment := &model.Start{Kind: model.StartTime, Time: random.Pick(g.rand, g.moments...)}
 	return g.asAnyone(random.Pick[call.Client](g.rand, &call.ListTopics{}, &call.GetCluster{},
-		&call.GetTopic{Name: g.topic(), Locate: optional(g, "locate", new(g.start()))},
+		&call.GetTopic{Name: g.topic(), Locate: random.Pick(g.rand, nil, new(g.start()), moment, moment)},
 		&call.ListSubscriptions{Topic: optional(g, "topic", g.topic())},
 		&call.ListSnapshots{Subscription: g.subscription()},
 		&call.Lookup{Topic: g.topic(), Alias: optional(g, "alias", "first", "second"), Fresh: g.option("fresh")}))

@@ -68,7 +68,7 @@ var kinds = []kind{
 	{(*Generator).seek, 3, true, true},
 	{(*Generator).snapshot, 2, false, true},
 	{(*Generator).getSubscription, 10, true, true},
-	{(*Generator).describe, 3, false, false},
+	{(*Generator).describe, 6, false, false},
 	{(*Generator).updateSubscription, 4, false, false},
 	{(*Generator).changeTopic, 2, false, false},
 	{(*Generator).createSubscription, 1, false, false},

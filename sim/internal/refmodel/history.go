@@ -25,6 +25,8 @@ type Window struct{ From, To time.Duration }
 
 func (w Window) add(d time.Duration) Window { return Window{w.From + d, w.To + d} }
 
+func (w Window) overlaps(other Window) bool { return w.From <= other.To && other.From <= w.To }
+
 // Call is a request and its outcome.
 type Call struct {
 	Window
@@ -67,7 +69,7 @@ func (h *History) deadline(t, grace time.Duration) time.Duration {
 }
 
 func (h *History) disturbed(w Window) bool {
-	return slices.ContainsFunc(h.Disturbances, func(d Window) bool { return d.From <= w.To && w.From <= d.To })
+	return slices.ContainsFunc(h.Disturbances, w.overlaps)
 }
 
 // overlapsRequest reports whether a call overlaps another that is not just waiting.
@@ -89,13 +91,18 @@ func (h *History) operations() (ops []*operation) {
 		ops = append(ops, &operation{Window: w, call: c, apply: apply})
 	}
 	for _, c := range h.Calls {
-		first, last := Window{c.From, min(c.To, c.From+Slack)}, Window{max(c.From, c.To-Slack), c.To}
-		if h.disturbed(first) {
-			first = c.Window
+		first, last := Window{c.From, c.From + Slack}, Window{c.To - Slack, c.To}
+		for _, d := range h.Disturbances {
+			if d.overlaps(first) {
+				first.To = max(first.To, d.To+Slack)
+			}
 		}
-		if h.disturbed(last) {
-			last = c.Window
+		for _, d := range slices.Backward(h.Disturbances) {
+			if d.overlaps(last) {
+				last.From = min(last.From, d.From-Slack)
+			}
 		}
+		first.To, last.From = min(first.To, c.To), max(last.From, c.From)
 		switch _, q := unwrap(c.Request); q.(type) {
 		case *call.Pull:
 			add(first, c, (*step).beginPull)
@@ -133,7 +140,8 @@ func Check(h *History) *MismatchError {
 	ops := h.operations()
 	history := make([]porcupine.Operation, len(ops))
 	for i, op := range ops {
-		history[i] = porcupine.Operation{Input: op, Call: int64(op.From), Return: int64(op.To)}
+		// A call that starts when another ends comes after it.
+		history[i] = porcupine.Operation{Input: op, Call: int64(min(op.From+1, op.To)), Return: int64(op.To)}
 	}
 	m := &MismatchError{}
 	specification := porcupine.NondeterministicModel{

@@ -59,8 +59,8 @@ func (s *step) takeSequence(d *sub, m *member, q *call.Pull) bool {
 	if m.unsure {
 		// Only a pull that starts over has a known effect.
 		d.unknown = d.unknown || q.PullSequence != 1 || s.Err != nil || s.Canceled || d.shared()
-		if s.Err != nil && s.Err.Code != model.PermissionDenied && s.Err.Code != model.Unauthenticated {
-			s.refusals = append(s.refusals, model.ReasonFenced, model.ReasonStreamEnded, model.InvalidArgument, model.NotFound)
+		if s.Err != nil && s.To <= s.now.To && s.Err.Code != model.NotFound {
+			s.refusals = append(s.refusals, model.ReasonFenced, model.ReasonStreamEnded, model.InvalidArgument)
 			return false
 		}
 		m.unsure, m.sequence, m.repeatsMaybe = s.Canceled, q.PullSequence, true

@@ -2,7 +2,6 @@ package refmodel
 
 import (
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
@@ -53,7 +52,7 @@ func (d *sub) restore(a Assignment, ends []model.Offset) {
 	}
 	d.snapshots = maps.Clone(d.snapshots)
 	for name, cursors := range d.snapshots { // order: each by itself
-		d.snapshots[name] = slices.Clone(cursors)
+		d.snapshots[name] = make([]model.Offset, len(ends)) // later partitions are at 0
 		for p := range cursors {
 			d.snapshots[name][p] = min(cursors[p], ends[p])
 		}

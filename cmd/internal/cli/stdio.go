@@ -17,7 +17,7 @@ type Stdio struct {
 }
 
 // Notef prints a line to standard error, where it does not disturb scripts.
-func (s *Stdio) Notef(format string, args ...any) { fmt.Fprintf(s.Err, format+"\n", args...) }
+func (s *Stdio) Notef(format string, args ...any) { _, _ = fmt.Fprintf(s.Err, format+"\n", args...) }
 
 // ErrInterrupted is what a command ends with when it is stopped before it is done.
 var ErrInterrupted = errors.New("interrupted")

@@ -165,7 +165,7 @@ func (c *Cluster) Stop(within time.Duration) error {
 	each(func(_ int, n *LocalNode) { n.Drain(ctx) })
 	each(func(i int, n *LocalNode) { errs[i] = n.Shutdown(ctx) })
 	if c.temp != "" {
-		errs = append(errs, temporary.remove(c.temp))
+		return errors.Join(errors.Join(errs...), temporary.remove(c.temp))
 	}
 	return errors.Join(errs...)
 }

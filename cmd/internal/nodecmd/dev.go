@@ -52,8 +52,8 @@ func (c *DevCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		return fmt.Errorf("--listen: %w", err)
 	}
 	if left := c.leftOut(); len(left) > 0 {
-		fmt.Fprintf(std.Err, "%s also contains data for %s, which --nodes %d leaves offline; use --nodes %d to start all "+
-			"nodes\n", c.Data, strings.Join(left, ", "), c.Nodes, c.Nodes+len(left))
+		std.Notef("%s also contains data for %s, which --nodes %d leaves offline; use --nodes %d to start all "+
+			"nodes", c.Data, strings.Join(left, ", "), c.Nodes, c.Nodes+len(left))
 	}
 	origins := c.AllowedOrigin
 	if len(origins) == 0 {
@@ -74,9 +74,9 @@ func (c *DevCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		return errors.Join(err, cl.Stop(c.DrainTimeout))
 	}
 	for _, n := range cl.Nodes {
-		fmt.Fprintln(std.Out, "ready", n.URL())
+		_, _ = fmt.Fprintln(std.Out, "ready", n.URL())
 	}
-	fmt.Fprintf(std.Err, "console: %s/console/\n", cl.Nodes[0].URL()) // scripts parse stdout
+	std.Notef("console: %s/console/", cl.Nodes[0].URL()) // scripts parse stdout
 	for {
 		select {
 		case <-ctx.Done():
@@ -86,7 +86,7 @@ func (c *DevCmd) Run(ctx context.Context, std *cli.Stdio) error {
 			if !errors.As(n.Failure(), &refused) || !refused.Removed {
 				return errors.Join(fmt.Errorf("node %s stopped: %w", n.ID(), n.Failure()), cl.Stop(c.DrainTimeout))
 			}
-			fmt.Fprintf(std.Err, "node %s was removed from the cluster and has stopped\n", n.ID())
+			std.Notef("node %s was removed from the cluster and has stopped", n.ID())
 			cl.Kill(n)
 		}
 	}

@@ -17,8 +17,8 @@ import (
 // A batch comes as its producer made it. One whose attributes are no text must not make
 // every answer fail that has it: its partition would stand still for good.
 func TestAttributesThatAreNoTextArriveAllTheSame(t *testing.T) {
-	v := batch.View(batch.Encode([]batch.Message{{Attributes: []batch.Attribute{{Name: "a\xff", Value: "\xfe!"}}}},
-		batch.Options{}))
+	v := batch.Encode([]batch.Message{{Attributes: []batch.Attribute{{Name: "a\xff", Value: "\xfe!"}}}},
+		batch.Options{})
 	res, failure := fromPull(nil, false, &call.PullResult{Ranges: []call.PulledRange{
 		{Range: call.Range{To: 1}, Batches: []batch.View{v}}}})
 	if failure != nil {

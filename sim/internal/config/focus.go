@@ -45,6 +45,9 @@ func focus(s *random.Stream, mixed Options) Options {
 	if f.oneIn(4) { // this stops nothing for long, so it suits any feature
 		f.Choices[choice.HandOver] = random.Pick[uint64](f.s, 4, 8, 16)
 	}
+	if f.oneIn(5) && o.Operator.WrongStore == 0 {
+		o.Load.SetupFaults = f.between(30, 300)
+	}
 	drawScattered(&o)
 	return o
 }

@@ -155,6 +155,8 @@ type LoadFields[R ~int] struct {
 	// of actions of its own; 0: the usual intervals and mix.
 	Pace  int
 	Brief int // 1: the liveness phase loses no node and waits less
+	// SetupFaults is the mean time between faults while the cluster and its topics are created; 0: none.
+	SetupFaults time.Duration
 }
 
 // String prints the options one concern a line.

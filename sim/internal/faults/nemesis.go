@@ -15,10 +15,11 @@ import (
 // with a random stream of its own, so that taking one away leaves the others'
 // strikes where they were. Given strikes take the place of all habits.
 type Nemesis struct {
-	w       *world.World
-	began   time.Duration
-	stopped bool
-	Struck  []config.Strike // what was done, in order
+	w        *world.World
+	began    time.Duration
+	stopped  bool
+	harmless bool            // see During
+	Struck   []config.Strike // what was done, in order
 
 	Points *faultpoints.Injector
 	alone  *random.Stream // whether what is damaged is left alone with it
@@ -48,6 +49,17 @@ func StartAtPoints(w *world.World, every time.Duration) *Nemesis {
 	w.Nemesis = m
 	w.Objects.StartFaults()
 	return m
+}
+
+// During injects faults at the nodes' operations while a procedure runs, unless every is 0. They
+// destroy no data, because World.MayHarm cannot know what the procedure creates, and end by themselves.
+func During(w *world.World, every time.Duration, procedure func()) {
+	if every > 0 {
+		m := newNemesis(w, every)
+		w.Nemesis, m.harmless = m, true
+		defer m.Points.Stop()
+	}
+	procedure()
 }
 
 // Start injects the faults of the world's options until Stop.
@@ -122,7 +134,7 @@ func (m *Nemesis) strike(k config.Strike) {
 }
 
 func (m *Nemesis) inject(k config.Strike) {
-	if m.stopped {
+	if m.stopped || m.harmless && k.Kind == config.StrikeWipe {
 		return
 	}
 	mend := m.CarryOut(&k)

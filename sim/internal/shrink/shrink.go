@@ -233,7 +233,7 @@ func (s *Shrinker) knobs() {
 	}
 	for j, k := range s.Best.LoadKnobs() {
 		switch k.Name {
-		case "keys", "payload", "session", "restart":
+		case "keys", "payload", "session", "restart", "setup_faults":
 			at := slices.IndexFunc(s.Best.Knobs(), func(g config.KnobGroup) bool { return g.Name == "load" })
 			s.try("calm "+k.Name, func(o *config.Options) { toCalm(o, at, j) })
 		}

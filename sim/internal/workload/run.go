@@ -200,7 +200,8 @@ func (r *Runner) phases() (stuck string) {
 	for _, n := range w.Nodes {
 		w.Loop.After(w.Disks.Between(0, 20*time.Millisecond), n.Start)
 	}
-	if stuck := r.setup(); stuck != "" || w.Broken != nil {
+	faults.During(w, w.Opts.Load.SetupFaults, func() { stuck = r.setup() })
+	if stuck != "" || w.Broken != nil {
 		return stuck
 	}
 	r.nemesis = faults.Start(w)

@@ -54,7 +54,11 @@ func (o *operator) loseNode(s *random.Stream) func() {
 	w.Harmed++
 	w.Retire(n)
 	w.Loop.After(s.About(2*time.Second), func() {
-		o.replace(n, w.AddNode())
+		added := w.AddNode()
+		if o.stopped { // it has the first release, and the upgrade may be complete by now
+			o.completeUpgrade()
+		}
+		o.replace(n, added)
 	})
 	return nil
 }

@@ -29,7 +29,7 @@ func (s *scenario) cluster(c *command) {
 	if c.has("topic") {
 		s.makeTopic(c, c.str("topic", ""))
 	}
-	s.points = faults.New(w).Points
+	s.nemesis = faults.New(w)
 }
 
 // calm is a world in which nothing happens by chance: fixed delays, no faults.
@@ -95,6 +95,9 @@ func (s *scenario) choose(c *command) {
 // every log and cursor, and prints the verdicts' line.
 func (s *scenario) check(c *command) {
 	s.endPoints()
+	if len(s.nemesis.Struck) > 0 { // the script may not expect a refused directory then, so an operator rebuilds it
+		s.World.Nemesis = s.nemesis
+	}
 	s.World.Net.HealAll(s.World.IDs)
 	s.World.Choices = nil
 	s.World.HealHarm()

@@ -145,7 +145,7 @@ func (s *scenario) destroy(c *command) {
 	s.World.CloseEngines()
 	s.sources = append(s.sources, b.ClusterID)
 	s.Runner, s.copyNext, s.cold = s.Successor(store.Clone(), s.see.Line), nil, nil
-	s.points, s.counts = faults.New(s.World).Points, nil
+	s.nemesis, s.counts = faults.New(s.World), nil
 	clear(s.calls)
 }
 

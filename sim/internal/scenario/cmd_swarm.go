@@ -76,7 +76,7 @@ func (s *scenario) strike(c *command) {
 		}
 	}
 	if s.plan == nil {
-		s.points.Plan(k)
+		s.nemesis.Points.Plan(k)
 		return
 	}
 	s.plan.Strikes = append(s.plan.Strikes, k)

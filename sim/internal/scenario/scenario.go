@@ -11,7 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
-	"github.com/tapedeck/tapedeck/sim/internal/faultpoints"
+	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/workload"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -51,10 +51,10 @@ type scenario struct {
 	groups    map[string]model.GroupID // by name
 	see       world.View
 	journal   config.JournalOptions
-	version   compat.Version        // of a cluster command without version=
-	plan      *config.Options       // of a swarm; nil: there is a cluster
-	hash      uint64                // of the plan's run
-	points    *faultpoints.Injector // of the cluster
+	version   compat.Version  // of a cluster command without version=
+	plan      *config.Options // of a swarm; nil: there is a cluster
+	hash      uint64          // of the plan's run
+	nemesis   *faults.Nemesis // of the cluster
 	cold      world.ColdCopy
 	copyNext  func() bool // of the copy of the store; nil: there is none
 	sources   []uint64    // the clusters that were destroyed
@@ -115,8 +115,8 @@ func WatchScenario(text string, see world.View, journal config.JournalOptions) (
 
 // endPoints cancels the faults at operations. A strike at the cluster's start cannot reach later ones.
 func (s *scenario) endPoints() {
-	if s.points.Cancel(); s.counts == nil {
-		s.counts = s.points.Counts()
+	if s.nemesis.Points.Cancel(); s.counts == nil {
+		s.counts = s.nemesis.Points.Counts()
 	}
 }
 

@@ -17,6 +17,7 @@ type timerKind int
 const (
 	sessionTimer timerKind = iota
 	leaseTimer
+	detachedTimer
 )
 
 // advance returns the states that timers can lead to by some moment in now.
@@ -88,6 +89,8 @@ func (d *sub) leaseTimer(p int, m *message) timer {
 	switch part := &d.partitions[p]; {
 	case d.unknown || m.holder == 0 || m.ackState == ackHeld:
 		return noTimer
+	case m.detached:
+		return timer{Window: m.deadline, kind: detachedTimer}
 	case d.shared():
 		return timer{Window: m.deadline, kind: leaseTimer}
 	case part.inherited:

@@ -199,7 +199,9 @@ func (s *step) try(apply func(*step)) (reason string) {
 	}()
 	s.checkOverdue()
 	apply(s)
-	s.settle()
+	for i := range s.subscriptions {
+		s.settle(&s.subscriptions[i])
+	}
 	return ""
 }
 

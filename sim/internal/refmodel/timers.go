@@ -34,7 +34,7 @@ func (h *History) advance(from *state, now Window) []*state {
 			for _, t := range next {
 				s := &step{state: states[0].clone(), history: h, now: Window{t.From, h.latest(t)}}
 				s.fire(&s.subscriptions[i], t)
-				s.settle()
+				s.settle(&s.subscriptions[i])
 				if only := len(next)+len(states) == 2; only { // saves the cost of a key
 					states = append(states, s.state)
 				} else if !seen[s.key()] {
@@ -170,21 +170,18 @@ func (s *step) failover() {
 	}
 }
 
-// settle derives what follows from a step without another event.
-func (s *step) settle() {
-	for i := range s.subscriptions {
-		d := &s.subscriptions[i]
-		s.markFiltered(d)
-		s.startDeadLetters(d)
-		s.releaseHeldAcks(d)
-		if d.even() {
-			d.uneven = never
-		} else {
-			d.uneven = min(d.uneven, s.now.From)
-		}
-		for k := range d.pulls {
-			s.updateReady(d, &d.pulls[k])
-		}
+// settle derives what follows for a subscription from a step, without another event.
+func (s *step) settle(d *sub) {
+	s.markFiltered(d)
+	s.startDeadLetters(d)
+	s.releaseHeldAcks(d)
+	if d.even() {
+		d.uneven = never
+	} else {
+		d.uneven = min(d.uneven, s.now.From)
+	}
+	for k := range d.pulls {
+		s.updateReady(d, &d.pulls[k])
 	}
 }
 

@@ -298,7 +298,11 @@ func (d *drill) compare(old, got *checker.FinalLog) {
 		d.World.Violate(restoredMessages, "%s/%d ends at %d, beyond the source's %d", old.Topic, old.Partition,
 			r.End, old.HighWatermark)
 	}
-	if got.HighWatermark < r.End || !d.retains() && got.LogStart > 0 ||
+	start := old.LogStart
+	if r.Warning != "" { // without a manifest, a failed upload can leave only the later objects
+		start = r.Start
+	}
+	if got.HighWatermark < r.End || !d.retains() && got.LogStart > start ||
 		len(got.Messages) != int(got.HighWatermark-got.LogStart) {
 		d.World.Violate(restoredMessages, "%s/%d has %d messages in [%d, %d), but the report says [%d, %d)",
 			old.Topic, old.Partition, len(got.Messages), got.LogStart, got.HighWatermark, r.Start, r.End)

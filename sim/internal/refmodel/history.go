@@ -82,8 +82,9 @@ func (h *History) overlapsRequest(c *Call) bool {
 // operation is one atomic step of the specification.
 type operation struct {
 	Window
-	call  *Call // nil for an event
-	apply func(*step)
+	call    *Call // nil for an event
+	apply   func(*step)
+	reasons []string // for which it was rejected
 }
 
 func (h *History) operations() (ops []*operation) {
@@ -155,14 +156,14 @@ func Check(h *History) *MismatchError {
 	return m
 }
 
-// note keeps the rejections of the operation that had to follow the longest valid order.
+// note blames the operation that had to follow the longest valid order, for its reasons in all orders.
 func (m *MismatchError) note(steps int, op *operation, reason string) {
-	const maxReasons = 3
-	if m.Reasons == nil || steps > m.steps || steps == m.steps && op.To < m.At {
-		*m = MismatchError{At: op.To, Call: op.call, steps: steps}
+	const maxReasons = 4
+	if len(op.reasons) < maxReasons && !slices.Contains(op.reasons, reason) {
+		op.reasons = append(op.reasons, reason)
 	}
-	if steps == m.steps && op.To == m.At && len(m.Reasons) < maxReasons && !slices.Contains(m.Reasons, reason) {
-		m.Reasons = append(m.Reasons, reason)
+	if steps > m.steps || steps == m.steps && op.To <= m.At || op.call != nil && op.call == m.Call {
+		*m = MismatchError{At: op.To, Call: op.call, Reasons: op.reasons, steps: max(steps, m.steps)}
 	}
 }
 

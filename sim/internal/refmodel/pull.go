@@ -63,7 +63,7 @@ func (s *step) takeSequence(d *sub, m *member, q *call.Pull) bool {
 			s.refusals = append(s.refusals, model.ReasonFenced, model.ReasonStreamEnded, model.InvalidArgument)
 			return false
 		}
-		m.unsure, m.sequence, m.repeatsMaybe = s.Canceled, q.PullSequence, true
+		m.unsure, m.sequence, m.recorded, m.repeatsMaybe = s.Canceled, q.PullSequence, q.PullSequence, true
 		d.forgetResponse(m)
 		return true
 	}

@@ -107,9 +107,10 @@ func (f *focused) replicated(nodes int) {
 	f.Nodes, f.Topics[0].Replicas = max(f.Nodes, nodes), max(f.Topics[0].Replicas, 3)
 }
 
-// smallSegments makes a segment hold a few messages.
+// smallSegments makes a segment hold a few messages, and mostly the list a few segments.
 func (f *focused) smallSegments() {
 	f.Limits.SegmentBytes = max(1<<10, 2*int64(f.Load.Payload))
+	f.Limits.MaxSegments = random.Pick(f.s, 8, 8, f.Limits.MaxSegments)
 	f.Limits.SegmentQueueBytes = 4 * max(2<<10, f.Limits.SegmentBytes)
 }
 

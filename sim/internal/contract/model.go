@@ -273,7 +273,6 @@ func (r *recorder) check() {
 		r.require(slices.ContainsFunc(h.Disturbances, func(d refmodel.Window) bool {
 			return d.From <= c.To && c.From <= d.To
 		}), "in a healthy cluster, %s", describeCall(c))
-		r.Probe("model run ends at an unknown outcome")
 		// A call that overlaps the end could depend on the part that is left out.
 		end := c.From
 		for _, other := range slices.Backward(h.Calls) {

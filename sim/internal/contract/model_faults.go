@@ -62,6 +62,9 @@ func (r *recorder) disturb() {
 		r.run(time.Second/3, nil)
 		r.awaitLeaders()
 	}
+	for start := r.Loop.Now; r.Diverging() != ""; r.run(refmodel.Slack, nil) { // lost appends are resent late
+		r.require(r.Loop.Now < start+patience, "after %v: %s", patience, r.Diverging())
+	}
 	r.history.Disturbances[at].To = r.Loop.Now + time.Second/4
 	r.run(time.Second/4+2*refmodel.Slack, nil) // with fewer timers in doubt, the model has far fewer states
 }

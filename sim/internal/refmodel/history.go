@@ -159,6 +159,9 @@ func Check(h *History) *MismatchError {
 // note blames the operation that had to follow the longest valid order, for its reasons in all orders.
 func (m *MismatchError) note(steps int, op *operation, reason string) {
 	const maxReasons = 4
+	if reason == notBegun {
+		return
+	}
 	if len(op.reasons) < maxReasons && !slices.Contains(op.reasons, reason) {
 		op.reasons = append(op.reasons, reason)
 	}

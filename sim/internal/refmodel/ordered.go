@@ -153,8 +153,11 @@ func (s *step) nackOrdered(d *sub, q *call.Nack, m *member, named positions) (ou
 		part.nacked = number
 	}
 	d.unknown = d.unknown || len(outcomes) > 1 && s.Err != nil // it may be this partition's error
-	// Which of its messages are leased is decided before a nack takes effect, and a pull can come between.
-	d.unknown = d.unknown || s.history.overlapsRequest(s.Call)
+	// Which of its messages are leased is decided before a nack takes effect, and a pull or an
+	// expiry can come between.
+	d.unknown = d.unknown || s.history.overlapsRequest(s.Call) || slices.ContainsFunc(part.messages, func(x message) bool {
+		return !x.acked && d.leaseTimer(named.partition, &x).From <= s.now.To
+	})
 	var failed []int
 	for _, offset := range named.distinct() {
 		x := &part.messages[offset]

@@ -88,6 +88,9 @@ type delivery struct {
 	attempt           uint32
 }
 
+// notBegun rejects an order of operations, not a response.
+const notBegun = "the pull has not begun"
+
 // endPull checks a pull's response and leases its messages.
 func (s *step) endPull() {
 	got, _ := s.Result.(*call.PullResult)
@@ -98,7 +101,7 @@ func (s *step) endPull() {
 	}
 	own := func(p *pull) bool { return p.call == s.Call }
 	d := find(s.subscriptions, func(d *sub) bool { return find(d.pulls, own) != nil })
-	expect(d != nil, "the pull has not begun")
+	expect(d != nil, notBegun)
 	p := *find(d.pulls, own)
 	d.pulls = slices.DeleteFunc(d.pulls, func(other pull) bool { return own(&other) })
 	q, m := p.request(), d.member(p.member)

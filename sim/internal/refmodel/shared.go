@@ -117,6 +117,7 @@ func (s *step) leaseShared(d *sub, m *member, q *call.Pull, got []delivery) {
 	}
 	own, _ := d.leases(m.session)
 	bytes, largest := s.heldBytes(d, m, false), uint64(0)
+	expect(!atByteLimit(q, bytes), "the member held %d bytes", bytes)
 	for _, g := range got {
 		part := &d.partitions[g.partition]
 		x := &part.messages[g.offset]
@@ -132,7 +133,9 @@ func (s *step) leaseShared(d *sub, m *member, q *call.Pull, got []delivery) {
 		size := uint64(s.stored(d, g.partition, g.offset).Size())
 		bytes, largest = bytes+size, max(largest, size)
 	}
-	expect(!atByteLimit(q, bytes-largest), "the member holds %d bytes", bytes)
+	// A response is sized by the first messages that were read, which others can replace.
+	skips := d.settings.KeyOrdered || d.settings.MaxAttempts != 0 || len(d.pulls) > 0 || s.history.overlapsRequest(s.Call)
+	expect(skips || !atByteLimit(q, bytes-largest), "the member holds %d bytes", bytes)
 }
 
 // release ends leases. Later messages of the partition in ordered mode, or of the key, return with them.

@@ -1,6 +1,7 @@
 package refmodel
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -31,9 +32,9 @@ func (h *History) advance(from *state, now Window) []*state {
 			if !overdue {
 				reached = append(reached, states[0])
 			}
-			for _, t := range next {
-				s := &step{state: states[0].clone(), history: h, now: Window{t.From, h.latest(t)}}
-				s.fire(&s.subscriptions[i], t)
+			for _, due := range next {
+				s := &step{state: states[0].clone(), history: h, now: Window{due[0].From, h.latest(due[0])}}
+				s.fire(&s.subscriptions[i], due)
 				s.settle(&s.subscriptions[i])
 				if only := len(next)+len(states) == 2; only { // saves the cost of a key
 					states = append(states, s.state)
@@ -47,8 +48,8 @@ func (h *History) advance(from *state, now Window) []*state {
 	return states
 }
 
-// nextTimers returns the timers that can fire first by now, and whether one of them must.
-func (h *History) nextTimers(d *sub, now Window) (next []timer, overdue bool) {
+// nextTimers returns the sets of timers that can fire first by now, and whether one of them must.
+func (h *History) nextTimers(d *sub, now Window) (next [][]timer, overdue bool) {
 	timers, due, first := d.timers(), never, never
 	for _, t := range timers {
 		due, first = min(due, h.latest(t)), min(first, t.To+Slack)
@@ -56,7 +57,19 @@ func (h *History) nextTimers(d *sub, now Window) (next []timer, overdue bool) {
 	if !d.shared() || d.settings.KeyOrdered {
 		first = due // timers that a disturbance delays fire together, which equals another order
 	}
-	return slices.DeleteFunc(timers, func(t timer) bool { return t.From > min(first, now.To) }), due < now.From
+	var leases []timer
+	for _, t := range timers {
+		if t.From <= min(first, now.To) {
+			if next = append(next, []timer{t}); t.kind == leaseTimer {
+				leases = append(leases, t)
+			}
+		}
+	}
+	slices.SortStableFunc(leases, func(a, b timer) int { return cmp.Compare(a.From, b.From) })
+	for n := 2; d.settings.KeyOrdered && n <= len(leases); n++ {
+		next = append(next, leases[:n]) // one after another, each could release messages of the others
+	}
+	return next, due < now.From
 }
 
 func (h *History) latest(t timer) time.Duration { return h.deadline(t.To+Slack, Slack) }
@@ -99,10 +112,11 @@ func (d *sub) leaseTimer(p int, m *message) timer {
 	return timer{m.deadline, leaseTimer, p}
 }
 
-func (s *step) fire(d *sub, t timer) {
-	if t.kind == sessionTimer {
+func (s *step) fire(d *sub, timers []timer) {
+	d.contend()
+	if timers[0].kind == sessionTimer {
 		for _, m := range slices.Clone(d.members) {
-			if d.sessionTimer(&m) == t {
+			if d.sessionTimer(&m) == timers[0] {
 				s.endSession(d, m.id, true)
 			}
 		}
@@ -110,7 +124,7 @@ func (s *step) fire(d *sub, t timer) {
 	}
 	due := make([][]int, len(d.partitions))
 	d.each(func(p, offset int, m *message) {
-		if d.leaseTimer(p, m) == t {
+		if slices.Contains(timers, d.leaseTimer(p, m)) {
 			due[p] = append(due[p], offset)
 		}
 	})

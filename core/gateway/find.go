@@ -97,6 +97,19 @@ func lookTopic(name string, n named) func(model.Catalog) (*model.Topic, *model.E
 	}
 }
 
+// deletedSince returns an error if a topic of the given catalog version has been deleted. Its
+// partitions then only seem to lack a leader.
+func (g *Gateway) deletedSince(t *model.Topic, version uint64) *model.Error {
+	catalog := g.h.Catalog()
+	if catalog == nil || catalog.Version() < version { // a rebuilt replica starts empty
+		return nil
+	}
+	if _, ok := catalog.TopicByID(t.ID); ok {
+		return nil
+	}
+	return model.Errorf(model.NotFound, "topic %q was deleted during the request", t.Name)
+}
+
 // subscribed is a subscription with its topic.
 type subscribed struct {
 	s *model.Subscription

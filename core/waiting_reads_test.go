@@ -32,3 +32,23 @@ func TestAWaitingPullUsesAnUpdatedFilter(t *testing.T) {
 		}
 	}
 }
+
+func TestAWaitingFetchReportsThatItsTopicWasDeleted(t *testing.T) {
+	r := newRig(t, 3, Limits{})
+	r.startAll()
+	r.createTopic("orders", 1, 3)
+	r.publish("n1", "orders", "first")
+	for _, n := range r.nodes {
+		n.step(Request{ID: 1, Deadline: r.now.Add(time.Minute),
+			Call: &call.Fetch{Topic: "orders", Offset: 1, Wait: time.Second}})
+	}
+	if _, err := r.call("n1", &call.Admin{Request: &call.DeleteTopic{Name: "orders"}}); err != nil {
+		t.Fatal(err)
+	}
+	for id, n := range r.nodes {
+		r.until("the fetch to end", func() bool { _, ok := n.replies[1]; return ok })
+		if err := n.replies[1].Err; err != nil && err.Code != model.NotFound { // or empty, at the leader
+			t.Errorf("%s: the fetch ended with %v", id, err)
+		}
+	}
+}

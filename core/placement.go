@@ -68,6 +68,8 @@ func (p *placement) tick() {
 	}
 	if m.Leading() {
 		p.propose(m, p.reconciler.Next(p.probe))
+	} else {
+		p.reconciler.DiscardPlan()
 	}
 }
 

@@ -102,6 +102,9 @@ func (r *Reconciler) Next(probe Probe) *call.Reconcile {
 	return cmd
 }
 
+// DiscardPlan forgets the last plan, which would be outdated when this node leads again.
+func (r *Reconciler) DiscardPlan() { r.status, r.planAt = call.RebalanceStatus{}, 0 }
+
 func (r *Reconciler) logProgress(starting bool) {
 	s := &r.status
 	switch pending := s.Running + s.Queued; {

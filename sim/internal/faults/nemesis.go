@@ -58,6 +58,11 @@ func During(w *world.World, every time.Duration, procedure func()) {
 		m := newNemesis(w, every)
 		w.Nemesis, m.harmless = m, true
 		defer m.Points.Stop()
+		w.Loop.After(10*time.Second, func() { // frequent restarts can prevent all progress
+			if w.Nemesis == m {
+				m.Points.Stop()
+			}
+		})
 	}
 	procedure()
 }

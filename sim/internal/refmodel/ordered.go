@@ -118,7 +118,7 @@ func (s *step) leaseOrdered(d *sub, m *member, q *call.Pull, got []delivery) {
 			expect(x.acked || x.notBefore.From <= s.now.To, "%v overtakes the delayed offset %d", g, offset)
 		}
 		if x := &part.messages[g.offset]; x.holder == 0 {
-			x.lease = lease{holder: m.session, deadline: deadline}
+			x.lease = lease{holder: m.session, delivery: uint64(s.To), deadline: deadline}
 		}
 		next, part.delivered = g.offset+1, max(part.delivered, g.offset+1)
 		if q.PullSequence != 0 {

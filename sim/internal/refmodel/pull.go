@@ -108,8 +108,8 @@ func (s *step) endPull() {
 	expect(m != nil, "%s has left", p.member)
 	// Each round of a waiting pull renews the session.
 	m.heard = Window{max(m.heard.From, s.To-time.Second-2*Slack), max(m.heard.To, s.To)}
-	if s.authorize(); m.unsure && q.Follows {
-		s.refusals = append(s.refusals, nil, model.ReasonStreamEnded) // after a failover
+	if s.authorize() && m.unsure && q.PullSequence != 0 { // a new coordinator may not know the sequence
+		s.refusals = append(s.refusals, nil, model.ReasonStreamEnded, model.ReasonFenced, model.InvalidArgument)
 	}
 	if s.Canceled || s.refused() {
 		if s.ready(d, &p, false) <= s.now.To+Slack {

@@ -121,8 +121,8 @@ type message struct {
 }
 
 type lease struct {
-	holder   int // a session; 0: not leased
-	delivery uint64
+	holder   int    // a session; 0: not leased
+	delivery uint64 // its ID, or in ordered mode its time
 	deadline Window
 	counted  bool // its size counts toward Detached.MaxInFlightBytes
 }

@@ -10,7 +10,8 @@ import (
 type timer struct {
 	Window
 	kind      timerKind
-	partition int // of an ordered lease
+	partition int    // of an ordered lease
+	delivery  uint64 // likewise
 }
 
 type timerKind int
@@ -107,9 +108,10 @@ func (d *sub) leaseTimer(p int, m *message) timer {
 	case d.shared():
 		return timer{Window: m.deadline, kind: leaseTimer}
 	case part.inherited:
-		return timer{Window{max(m.deadline.From, m.extended.From), max(m.deadline.To, part.extendedTo)}, leaseTimer, p}
+		w := Window{max(m.deadline.From, m.extended.From), max(m.deadline.To, part.extendedTo)}
+		return timer{w, leaseTimer, p, m.delivery}
 	}
-	return timer{m.deadline, leaseTimer, p}
+	return timer{m.deadline, leaseTimer, p, m.delivery}
 }
 
 func (s *step) fire(d *sub, timers []timer) {

@@ -18,13 +18,23 @@ var regressionSeeds = []uint64{5, 23, 197, 210, 219, 1077, 5085,
 	136800, 137884, 138332, 138536, 300759, 301203, 301404, 29, 7000143, 400248, 410642, 420104,
 	430082, 440600, 450568, 510050, 510082, 510132, 520082, 610251, 701650, 701699, 702089, 704971,
 	820211, 821861, 25, 41, 1000034, 1000231,
-	1000425, 1000465, 1000601, 2001432, 260572012}
+	1000425, 1000465, 1000601, 2001432, 260572012, 3000554, 3000829}
+
+// focusedRegressionSeeds failed once as they are drawn by default.
+var focusedRegressionSeeds = []uint64{5196, 7006, 4000367, 5000122, 5000338, 5000431, 5000518, 6000027, 6000081,
+	7000029, 7000068, 7001222, 7001318, 7001830}
 
 func TestIntegrationRegressionSeeds(t *testing.T) {
 	for _, seed := range regressionSeeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			replay(t, sim.MixedFromSeed(seed), nil)
+		})
+	}
+	for _, seed := range focusedRegressionSeeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			replay(t, sim.FromSeed(seed), nil)
 		})
 	}
 }

@@ -180,7 +180,9 @@ func (s *step) lease(d *sub, m *member, q *call.Pull, got []delivery) {
 	expect(len(got) <= int(cmp.Or(q.MaxMessages, 1000)), "more than max_messages")
 	room, fresh := d.room(m.session, q), 0
 	if own, _ := d.leases(m.session); own == 0 || q.Detached != nil {
-		m.progress = s.now
+		if m.progress.To = s.now.To; !slices.ContainsFunc(got, func(g delivery) bool { return g.attempt > 1 }) {
+			m.progress.From = s.now.From // otherwise, its leases may have ended only during the pull
+		}
 	}
 	for _, g := range got {
 		x := &d.partitions[g.partition].messages[g.offset]

@@ -159,6 +159,10 @@ func (n *Node) failPending() {
 // copyCall copies the bytes that the gateway will own, as the wire would.
 func copyCall(c call.Client) call.Client {
 	switch c := c.(type) {
+	case *call.Authenticated:
+		d := *c
+		d.Call = copyCall(c.Call)
+		return &d
 	case *call.PublishBatch:
 		d := *c
 		d.Batch = bytes.Clone(c.Batch)

@@ -126,12 +126,13 @@ func (l *Loaded) record(rec *JournalRecord) error {
 
 // fresh is the state of a replica that has written nothing yet.
 func (l *Loaded) fresh(d *definition) *replica.Loader {
-	r, _ := d.group.On(l.self, l.disk)
+	self := l.self
 	for _, x := range d.group.Replicas {
 		if l.self == "" && x.Disk == l.disk {
-			r = x
+			self = x.Node
 		}
 	}
+	r, _ := d.group.On(self, l.disk) // during a rebuild, the group has two replicas here
 	return replica.NewLoader(d.group, r.ID)
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/tapedeck/tapedeck/net/connectnet"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/services"
 )
 
 // Config is what a node needs.
@@ -78,6 +79,23 @@ type Config struct {
 	// Intercept, if set, wraps each decoded client request; handle executes the request.
 	// Tests use it to record histories and inject faults. It is called concurrently.
 	Intercept func(request call.Client, handle func() (call.ClientResult, *model.Error)) (call.ClientResult, *model.Error)
+	// InterceptContext is Intercept with the request's context, which identifies the caller. It runs before Intercept.
+	InterceptContext func(ctx context.Context, request call.Client, handle func() (call.ClientResult, *model.Error),
+	) (call.ClientResult, *model.Error)
+}
+
+// interceptor combines InterceptContext and Intercept. It returns nil if neither is set.
+func (cfg Config) interceptor() services.Interceptor {
+	if cfg.Intercept == nil {
+		return cfg.InterceptContext
+	}
+	return func(ctx context.Context, request call.Client, handle services.Handle) (call.ClientResult, *model.Error) {
+		inner := func() (call.ClientResult, *model.Error) { return cfg.Intercept(request, handle) }
+		if cfg.InterceptContext == nil {
+			return inner()
+		}
+		return cfg.InterceptContext(ctx, request, inner)
+	}
 }
 
 // AuthConfig turns on authentication, permissions, quotas and the audit log. A cluster of several

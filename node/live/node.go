@@ -137,7 +137,7 @@ func (n *Node) start(h engine.Host) {
 	}
 	d := &services.Dispatcher{
 		Engine: e, Guard: n.guard, Control: n.control, Directory: n.directory, Metrics: n.metrics, Log: n.log,
-		ObjectStore: cfg.ObjectStore, Intercept: cfg.Intercept,
+		ObjectStore: cfg.ObjectStore, Intercept: cfg.interceptor(),
 	}
 	n.server = httpapi.New(httpapi.Config{
 		Listener: cfg.Listener, Credentials: n.credentials, Adapter: cfg.adapter(d),

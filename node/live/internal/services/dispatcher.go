@@ -29,8 +29,15 @@ type Dispatcher struct {
 	Log       *slog.Logger
 	// The fields of live.Config with these names; both may be nil:
 	ObjectStore objectstore.Store
-	Intercept   func(call.Client, func() (call.ClientResult, *model.Error)) (call.ClientResult, *model.Error)
+	Intercept   Interceptor
 }
+
+type (
+	// Handle executes a request.
+	Handle = func() (call.ClientResult, *model.Error)
+	// Interceptor wraps the execution of a request.
+	Interceptor = func(context.Context, call.Client, Handle) (call.ClientResult, *model.Error)
+)
 
 // Names lists the services that Register adds.
 var Names = []string{tapedeckv1connect.AdminServiceName, tapedeckv1connect.PubSubServiceName,
@@ -50,7 +57,7 @@ func (d *Dispatcher) Call(ctx context.Context, c call.Client, wait time.Duration
 	if d.Intercept == nil {
 		return d.Guard.Ask(ctx, c, wait)
 	}
-	return d.Intercept(c, func() (call.ClientResult, *model.Error) { return d.Guard.Ask(ctx, c, wait) })
+	return d.Intercept(ctx, c, func() (call.ClientResult, *model.Error) { return d.Guard.Ask(ctx, c, wait) })
 }
 
 // askFor is Call for a call whose answer is of type T.

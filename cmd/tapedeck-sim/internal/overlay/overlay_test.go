@@ -20,8 +20,9 @@ func TestUnsupportedGoIsRefused(t *testing.T) {
 		"go1.26.9": `runtime/rand.go has "globalRand.state.Init(*seed)" 0 times`,
 	} {
 		root := t.TempDir()
+		env := `{"GOROOT": "` + root + `", "GOVERSION": "` + version + `"}`
 		for name, text := range map[string]string{
-			"go":                             "#!/bin/sh\necho '" + `{"GOROOT": "` + root + `", "GOVERSION": "` + version + `"}'`,
+			"go":                             "#!/bin/sh\necho '" + env + "'",
 			"src/" + mapsPackage + "/map.go": "typ.Hasher(", "src/runtime/rand.go": "package runtime",
 		} {
 			path := filepath.Join(root, name)

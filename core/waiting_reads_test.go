@@ -33,22 +33,26 @@ func TestAWaitingPullUsesAnUpdatedFilter(t *testing.T) {
 	}
 }
 
-func TestAWaitingFetchReportsThatItsTopicWasDeleted(t *testing.T) {
+func TestCallsEndPromptlyWhenTheirTopicIsDeleted(t *testing.T) {
 	r := newRig(t, 3, Limits{})
 	r.startAll()
 	r.createTopic("orders", 1, 3)
 	r.publish("n1", "orders", "first")
 	for _, n := range r.nodes {
 		n.step(Request{ID: 1, Deadline: r.now.Add(time.Minute),
-			Call: &call.Fetch{Topic: "orders", Offset: 1, Wait: time.Second}})
+			Call: &call.Fetch{Topic: "orders", Offset: 1, Wait: 30 * time.Second}})
 	}
 	if _, err := r.call("n1", &call.Admin{Request: &call.DeleteTopic{Name: "orders"}}); err != nil {
 		t.Fatal(err)
 	}
+	deleted := r.now
 	for id, n := range r.nodes {
 		r.until("the fetch to end", func() bool { _, ok := n.replies[1]; return ok })
 		if err := n.replies[1].Err; err != nil && err.Code != model.NotFound { // or empty, at the leader
 			t.Errorf("%s: the fetch ended with %v", id, err)
 		}
+	}
+	if took := r.now.Sub(deleted); took > 500*time.Millisecond {
+		t.Errorf("the fetches ended %v after the deletion", took)
 	}
 }

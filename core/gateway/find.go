@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
@@ -97,17 +98,15 @@ func lookTopic(name string, n named) func(model.Catalog) (*model.Topic, *model.E
 	}
 }
 
-// deletedSince returns an error if a topic of the given catalog version has been deleted. Its
-// partitions then only seem to lack a leader.
-func (g *Gateway) deletedSince(t *model.Topic, version uint64) *model.Error {
-	catalog := g.h.Catalog()
-	if catalog == nil || catalog.Version() < version { // a rebuilt replica starts empty
-		return nil
+// deleted reports whether a group belonged to a topic that has been deleted. Callers take groups from
+// this node's catalog, so one that is missing is gone, unless the catalog is being rebuilt.
+func (g *Gateway) deleted(id model.GroupID) bool {
+	cat := g.h.Catalog()
+	if id < model.FirstPartitionGroup || cat == nil || cat.Version() < g.newest {
+		return false
 	}
-	if _, ok := catalog.TopicByID(t.ID); ok {
-		return nil
-	}
-	return model.Errorf(model.NotFound, "topic %q was deleted during the request", t.Name)
+	_, exists := cat.Group(id)
+	return !exists
 }
 
 // subscribed is a subscription with its topic.

@@ -40,6 +40,7 @@ type Gateway struct {
 	requests map[uint64]*request
 	asks     map[uint64]*ask
 	lastAsk  uint64
+	newest   uint64 // the highest catalog version that an ask may be based on
 	dues     dues
 	waiters  []waiter
 	leaders  map[model.GroupID]model.NodeID
@@ -212,6 +213,13 @@ func (g *Gateway) Tick() {
 // CatalogChanged says that meta applied something.
 func (g *Gateway) CatalogChanged() {
 	g.followPolicy()
+	for _, a := range slices.Clone(g.dues) {
+		// A write in flight waits for its response, which may tell its outcome.
+		if (!a.inFlight || !changes(a.req)) && g.deleted(a.group) {
+			a.due = g.h.Now()
+			g.schedule(a)
+		}
+	}
 	if cat := g.h.Catalog(); cat != nil && len(g.leaders) > 2*len(cat.Groups())+64 {
 		maps.DeleteFunc(g.leaders, func(id model.GroupID, _ model.NodeID) bool {
 			_, there := cat.Group(id)

@@ -272,10 +272,9 @@ func (g *Gateway) fetch(rq *request, c *call.Fetch) {
 		wait := g.readWait(rq, c.Wait)
 		req := &call.Read{Offset: c.Offset, MaxBytes: bytesOr(c.MaxBytes), MaxMessages: c.MaxMessages, Wait: wait,
 			Leader: true}
-		known := g.h.Catalog().Version()
 		g.ask(rq, t.Partitions[c.Partition], req, wait, func(resp call.Response, err *model.Error) {
 			if err != nil {
-				g.reply(rq, nil, cmp.Or(g.deletedSince(t, known), err))
+				g.reply(rq, nil, err)
 				return
 			}
 			r := resp.(*call.ReadResult)

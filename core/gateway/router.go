@@ -82,6 +82,9 @@ func (g *Gateway) ask(rq *request, group model.GroupID, req call.Request, wait t
 
 // newAsk makes an ask that has nobody tried yet, and does nothing at its end.
 func (g *Gateway) newAsk(rq *request, group model.GroupID, req call.Request, wait time.Duration) *ask {
+	if cat := g.h.Catalog(); cat != nil {
+		g.newest = max(g.newest, cat.Version())
+	}
 	g.lastAsk++
 	a := &ask{id: g.lastAsk, owner: rq, group: group, req: req, wait: wait, started: g.h.Now(),
 		deadline: rq.deadline, pos: -1}
@@ -476,7 +479,7 @@ func (g *Gateway) silent(gr *model.Group) string {
 func readOnly(req call.Request) bool {
 	switch req.(type) {
 	case *call.Read, *call.Locate, *call.Describe, *call.ListCursors, *call.Barrier, *call.DescribeTier,
-		*call.GetRebalance, *call.NodeReport, *call.WatchGrant:
+		*call.GetRebalance, *call.NodeReport, *call.WatchGrant, *call.FollowerRead:
 		return true
 	}
 	return false
@@ -484,6 +487,12 @@ func readOnly(req call.Request) bool {
 
 // expire handles an ask whose moment has come: the next try, or the end of one.
 func (g *Gateway) expire(a *ask) {
+	if g.deleted(a.group) {
+		a.open = a.open || a.inFlight
+		g.withdraw(a)
+		a.then(nil, a.judged(model.Errorf(model.NotFound, "the topic was deleted during the request"), g.cfg.Probe))
+		return
+	}
 	if !a.inFlight {
 		g.try(a)
 		return

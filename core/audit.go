@@ -3,6 +3,7 @@ package core
 import (
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
+	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 )
 
 // AuditReport is the result of Shard.Audit.
@@ -30,7 +31,7 @@ func (s *Shard) Audit() *AuditReport {
 	a.Pending("copy requests", len(s.copier.asks))
 	a.Pending("replica removals", len(s.leaving))
 	a.Pending("a checkpoint", audit.Count(s.journal.checkpoint != 0))
-	a.Pending("disk backpressure", audit.Count(s.behind, s.journal.disk.hangs))
+	a.Pending("disk backpressure", audit.Count(s.behind, s.journal.disk.Hangs))
 	for _, p := range s.peers.all {
 		a.Require("a peer confirms only bytes that were sent", p.reads.sent.Bytes() >= 0 && p.link.backlog.Bytes() >= 0)
 		a.Pending("forwarded reads", len(p.reads.waiting)+len(p.reads.repeating))
@@ -42,21 +43,19 @@ func (s *Shard) Audit() *AuditReport {
 }
 
 func (s *Shard) auditGroups(a *audit.Report) {
-	var caching, candidates, cachedBytes int
+	candidates, shares := 0, make([]*nodelimit.Share, len(s.members))
 	for i, m := range s.members {
 		a.Require("replicas are indexed and sorted", s.byGroup[m.id] == m && !m.gone && (i == 0 || s.members[i-1].id < m.id))
 		m.r.Audit(a)
 		m.machine.Audit(a)
-		caching += audit.Count(m.recent.waiting)
 		candidates += audit.Count(m.runs)
-		cachedBytes += m.recent.bytes
+		shares[i] = &m.recent
 		a.Pending("copies and repairs", audit.Count(m.copying != nil, m.repair != nil, m.emptying))
 	}
 	a.Equal("indexed replicas", len(s.byGroup), len(s.members))
-	a.Equal("cached bytes", s.recent.bytes, cachedBytes)
-	a.Equal("replicas in the eviction queue", len(s.recent.turns), caching)
-	a.Equal("queued campaigns", audit.Sum(s.elections.waiting, func(m *member) int { return audit.Count(!m.gone) }),
+	s.recent.Audit(a, shares)
+	a.Equal("queued campaigns", audit.Sum(s.elections.Waiting, func(m *member) int { return audit.Count(!m.gone) }),
 		candidates)
-	a.AtMost("campaigns", len(s.elections.under), maxCampaigns)
-	a.Pending("queued campaigns", len(s.elections.waiting))
+	a.AtMost("campaigns", len(s.elections.Running), nodelimit.MaxCampaigns)
+	a.Pending("queued campaigns", len(s.elections.Waiting))
 }

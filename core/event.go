@@ -63,6 +63,8 @@ type (
 		Group model.GroupID
 		Err   *model.Error
 	}
+	// ComputeDone answers Compute.
+	ComputeDone struct{ ID uint64 }
 	// Request is a client's; answered by one Reply with the same ID, unless
 	// cancelled. Deadline is on this node's clock.
 	Request struct {
@@ -88,6 +90,7 @@ func (DiskSpace) event()      {}
 func (SegmentsBehind) event() {}
 func (ReadDone) event()       {}
 func (RepairDone) event()     {}
+func (ComputeDone) event()    {}
 func (Request) event()        {}
 func (Cancel) event()         {}
 
@@ -223,6 +226,12 @@ type (
 		Group model.GroupID
 		At    model.Wall
 	}
+	// Compute asks the host to call Run on another thread and then to step ComputeDone.
+	// Run touches no state of the shard. At most Config.Workers are outstanding.
+	Compute struct {
+		ID  uint64
+		Run func()
+	}
 	// Peer says where a node is: one that joined, or whose address changed; without
 	// an address, that it need not be looked for any more.
 	Peer struct{ Node model.Node }
@@ -240,6 +249,16 @@ type (
 		Result call.ClientResult
 		Err    *model.Error
 	}
+)
+
+// NoteLevel is the severity of a Note.
+type NoteLevel int8
+
+// Levels of notes.
+const (
+	NoteInfo  NoteLevel = iota - 1 // an expected change, or a recovery
+	NoteWarn                       // a fault that the cluster tolerates
+	NoteError                      // a fault that needs an operator
 )
 
 // SegmentMark is what a checkpoint says of a partition's files: recovery cuts
@@ -262,6 +281,7 @@ func (SegmentRepair) effect() {}
 func (Checkpoint) effect()    {}
 func (Read) effect()          {}
 func (ReadAt) effect()        {}
+func (Compute) effect()       {}
 func (Reply) effect()         {}
 func (Note) effect()          {}
 func (Refuse) effect()        {}

@@ -3,6 +3,7 @@ package core
 import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -23,12 +24,7 @@ func (h gateHost) Self() model.NodeID { return h.s.cfg.Self }
 func (h gateHost) Rand() uint64 { return h.s.random() }
 
 // Catalog implements gateway.Host.
-func (h gateHost) Catalog() model.Catalog {
-	if h.s.meta == nil {
-		return nil
-	}
-	return h.s.meta.Catalog()
-}
+func (h gateHost) Catalog() model.Catalog { return h.s.Catalog() }
 
 // Leader implements gateway.Host.
 func (h gateHost) Leader(g model.GroupID) (model.NodeID, bool) {
@@ -97,7 +93,7 @@ func (h gateHost) Reachable(n model.NodeID) bool {
 }
 
 // DiskHangs implements gateway.Host.
-func (h gateHost) DiskHangs() bool { return h.s.journal.disk.hangs }
+func (h gateHost) DiskHangs() bool { return h.s.journal.disk.Hangs }
 
 // DiskLow implements gateway.Host.
 func (h gateHost) DiskLow(n model.NodeID) bool { return h.s.lowDisk(n) }
@@ -124,3 +120,6 @@ func (h gateHost) InTransit(n model.NodeID, mark *uint64) bool { return h.s.peer
 func (h gateHost) Responsive(n model.NodeID) bool {
 	return n == h.s.cfg.Self || h.s.peers.responsive(h.s.peers.get(n))
 }
+
+// Submit implements host.Node.
+func (h gateHost) Submit(j *work.Job) { h.s.work.Submit(j) }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -14,7 +15,7 @@ func TestReleasedFormats(t *testing.T) {
 	fixtures.CheckFormats(t, "core", map[string]fixtures.Codec{
 		"checkpoint": fixtures.Wire[checkpointState],
 		"definition": fixtures.Wire[definition],
-		"lives":      fixtures.Wire[lives],
+		"lives":      fixtures.Wire[boots.Lives],
 		"packet":     recodePacket,
 	})
 }
@@ -29,7 +30,7 @@ type goldenPacket struct {
 	ask     uint64
 	err     *model.Error
 	body    []byte
-	life    life
+	life    boots.Life
 	version uint64
 }
 

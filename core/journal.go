@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/choice"
+	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
+	"github.com/tapedeck/tapedeck/core/internal/stall"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -39,8 +41,8 @@ type journalState struct {
 	*env
 	space    *diskspace.Budget
 	upgrade  *upgrade.State
-	overload *overload
-	disk     diskWatch
+	overload *stall.Overload
+	disk     stall.Disk
 
 	sequence   uint64 // of the last record appended, counted from this start
 	base       uint64 // of the last record found at this start, counted over all
@@ -73,7 +75,7 @@ func (j *journalState) append(rec JournalRecord, sync bool, m *member, then func
 	j.records++
 	if sync {
 		j.synced = j.sequence
-		j.disk.begin(j.now.Mono)
+		j.disk.Begin(j.now.Mono)
 		if rec.Type != RecordMark {
 			j.markAt = j.now.Mono.Add(j.cfg.Timing.MarkAfter)
 			if j.cfg.Choice.Rare(choice.MarkNow) {
@@ -103,7 +105,11 @@ func (j *journalState) done(upto uint64) {
 		panic(fmt.Sprintf("journal says record %d is durable; %d were written", upto, j.sequence))
 	}
 	j.durable = max(j.durable, j.base+upto)
-	j.diskGoesOn()
+	j.overload.ObserveDelay(j.now.Mono, j.disk.Stalled())
+	if j.disk.Hangs {
+		j.info("the disk has recovered")
+	}
+	j.disk.Progress()
 	var thens []func()
 	for len(j.queue) > 0 && j.queue[0].sequence <= upto {
 		q := takeNext(&j.queue, false)
@@ -132,6 +138,14 @@ func (j *journalState) tick() {
 	}
 }
 
+func (j *journalState) lookAtDisk() {
+	if j.disk.Look(j.now.Mono, j.base+j.synced, j.durable, j.overload.Active(j.now.Mono)) {
+		j.cfg.Probe.Hit(probe.DiskHangs)
+		j.logError("the disk has been stalled for %v: transferring leadership to other nodes; "+
+			"check the system log for disk errors, and stop this node if the disk does not recover", j.disk.Stalled())
+	}
+}
+
 // next returns when a mark or a checkpoint is due. A node without a cluster writes no checkpoint.
 func (j *journalState) next(founded bool) model.Mono {
 	if founded && j.checkpoint == 0 && j.records > 0 {
@@ -153,7 +167,7 @@ func (j *journalState) resume(rec *Recovered) {
 type checkpointState struct {
 	founding *meta.Founding
 	seen     uint64
-	lives    lives
+	lives    boots.Lives
 	members  []memberState
 }
 
@@ -257,4 +271,14 @@ func (j *journalState) checkpointDone(ev CheckpointDone) bool {
 	}
 	j.space.CheckpointDone()
 	return j.releases
+}
+
+// saveLives writes what is known to the journal. Nobody waits for it.
+func (s *Shard) saveLives() {
+	s.livesAt = model.Never
+	if s.founding == nil {
+		return // nothing depends on this folder yet
+	}
+	s.lives.Saved()
+	s.journal.write(JournalRecord{Type: RecordLives, Payload: wire.Pieces{wire.Encode(&s.lives)}}, false)
 }

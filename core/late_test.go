@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -185,14 +186,14 @@ func TestElectionsDoNotFeedThemselves(t *testing.T) {
 func TestHopelessCampaignsTakeNoTurn(t *testing.T) {
 	r := newRig(t, 3, Limits{})
 	r.startAll()
-	r.createTopic("orders", 3*maxCampaigns, 3)
+	r.createTopic("orders", 3*nodelimit.MaxCampaigns, 3)
 	r.run(15 * time.Second)
 	r.cut = func(_, to model.NodeID) bool { return to == "n1" }
 	n1 := r.nodes["n1"]
 	n1.step(PeerDown{Peer: "n2"})
 	n1.step(PeerDown{Peer: "n3"})
 	r.run(time.Second)
-	if n := len(n1.s.elections.waiting); n > 0 {
+	if n := len(n1.s.elections.Waiting); n > 0 {
 		t.Errorf("%d groups wait for others that nobody can vote for", n)
 	}
 }

@@ -1,11 +1,14 @@
 package core
 
 import (
+	"time"
+
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/link"
+	"github.com/tapedeck/tapedeck/core/internal/stall"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -149,4 +152,23 @@ func (ps *peerSet) linkRoom(m *member, size int) *model.Error {
 func (ps *peerSet) linkThrottled(to model.NodeID) *model.Error {
 	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
 		"node %s sends data faster than node %s receives it; retry later", ps.cfg.Self, to)
+}
+
+// observePacket is called before a packet counts as contact with its sender.
+func (s *Shard) observePacket(p *peer, bytes int) {
+	s.overload.CountTraffic(s.now.Mono, bytes)
+	if expected := s.beatAt != model.Never && p.beaten == s.beats; expected && !p.down && s.peers.reachable(p) {
+		s.overload.ObserveDelay(s.now.Mono, s.now.Mono.Sub(p.heard)-s.cfg.Timing.Heartbeat)
+	}
+}
+
+// grace returns how much longer than the election timeout a node may be silent.
+func (ps *peerSet) grace(node model.NodeID) time.Duration {
+	if !ps.overload.Active(ps.now.Mono) {
+		return 0
+	}
+	if p := ps.get(node); p == nil || p.down {
+		return 0
+	}
+	return stall.Grace
 }

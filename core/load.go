@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -22,7 +23,7 @@ type Loaded struct {
 	groups     map[model.GroupID]*loadedGroup
 	generation uint64
 	seen       uint64 // newest catalog version acted on
-	lives      lives
+	lives      boots.Lives
 }
 
 // Founded says that the folder is part of a cluster.

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +14,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
+	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
@@ -51,7 +54,7 @@ type member struct {
 	resetAt  *model.Offset
 	storedTo model.Offset
 	emptying bool // the store is about to be; the journal's word of it is not durable yet
-	recent   memory
+	recent   nodelimit.Share
 	dirty    bool
 	runs     bool // for leader, but its turn to campaign has not come
 	gone     bool
@@ -136,7 +139,7 @@ func (s *Shard) replicaHere(g *model.Group) (model.ReplicaID, bool) {
 func (s *Shard) addMember(d definition, l *replica.Loader) error {
 	id, _ := s.replicaHere(&d.group)
 	m := &member{s: s, id: d.group.ID, g: d, wakeAt: model.Never, alarm: model.Never}
-	m.machine = s.newMachine(d.group)
+	m.machine, m.recent.Group = s.newMachine(d.group), m
 	lim, t := s.cfg.Limits, s.cfg.Timing
 	r, err := replica.New(replica.Config{Group: d.group, Self: id, Seed: s.cfg.Seed,
 		Heartbeat: t.Heartbeat, Election: t.Election, ReadIndexWait: t.ReadIndexWait,
@@ -149,13 +152,8 @@ func (s *Shard) addMember(d definition, l *replica.Loader) error {
 	}
 	m.r = r
 	s.byGroup[m.id] = m
-	at := len(s.members)
-	for at > 0 && s.members[at-1].id > m.id {
-		at--
-	}
-	s.members = append(s.members, nil)
-	copy(s.members[at+1:], s.members[at:])
-	s.members[at] = m
+	at, _ := slices.BinarySearchFunc(s.members, m.id, func(m *member, g model.GroupID) int { return cmp.Compare(m.id, g) })
+	s.members = slices.Insert(s.members, at, m)
 	s.touch(m)
 	s.plan(m)
 	return nil
@@ -232,7 +230,7 @@ func (s *Shard) dropMember(m *member, version uint64) {
 func (s *Shard) endMember(m *member) {
 	m.r.Stop()
 	m.gone = true
-	s.recent.end(m)
+	s.recent.Remove(&m.recent)
 	s.reader.dropRepair(m)
 	s.copier.endCopy(m)
 	delete(s.byGroup, m.id)
@@ -295,7 +293,9 @@ func (m *member) Wake(at model.Mono) {
 func (m *member) Rand() uint64 { return m.s.random() }
 
 // Ask implements group.Host.
-func (m *member) Ask(id uint64, g model.GroupID, req call.Request) { m.s.askGroup(m, id, g, req) }
+func (m *member) Ask(id uint64, g model.GroupID, req call.Request) {
+	m.s.startAsk(groupAsk{member: m, id: id}, g, req)
+}
 
 // Catalog implements group.Host.
 func (m *member) Catalog() model.Catalog { return m.s.meta.Catalog() }
@@ -336,6 +336,51 @@ func (m *member) Read(id uint64, offset model.Offset, maxBytes int) {
 // ReadAt implements group.Host.
 func (m *member) ReadAt(id uint64, at model.Wall) {
 	m.s.reader.read(storedRead{member: m, id: id, byTime: true, at: at})
+}
+
+// Exhausted implements host.Group.
+func (m *member) Exhausted() bool { return m.s.work.Exhausted() }
+
+// Backlogged implements host.Group.
+func (m *member) Backlogged(f work.Flow) bool { return m.s.work.Backlogged(f) }
+
+// Submit implements host.Group. Removing the replica cancels its jobs.
+func (m *member) Submit(j *work.Job) {
+	done, canceled := j.Done, j.Canceled
+	j.Canceled = func() bool { return m.gone || canceled() }
+	j.Done = func() {
+		done()
+		m.s.touch(m)
+	}
+	m.s.work.Submit(j)
+}
+
+// Info implements host.Group.
+func (m *member) Info(text string) { m.s.info("%s", text) }
+
+// CachedBytes implements nodelimit.Cached. A partition's batches are the very bytes of
+// its log's entries, and both reach back from the log's end: the longer counts.
+func (m *member) CachedBytes() int {
+	if p, ok := m.machine.(*partition.Machine); ok {
+		return max(m.r.KeptBytes(), p.HotBytes())
+	}
+	return m.r.KeptBytes()
+}
+
+// LogEnd implements nodelimit.Cached.
+func (m *member) LogEnd() (index uint64, offset model.Offset) {
+	if p, ok := m.partition(); ok {
+		offset = p.Next()
+	}
+	return m.r.Applied(), offset
+}
+
+// Forget implements nodelimit.Cached.
+func (m *member) Forget(index uint64, offset model.Offset) {
+	m.r.Forget(index)
+	if p, ok := m.partition(); ok {
+		p.Forget(offset)
+	}
 }
 
 // raftServices is the replica's side of a member.

@@ -32,11 +32,7 @@ type groupAsk struct {
 	then   func(call.Response, *model.Error) // if set, it takes the place of member and id
 }
 
-// askGroup asks for a group here; the answer comes after the machine's turn.
-func (s *Shard) askGroup(m *member, id uint64, g model.GroupID, req call.Request) {
-	s.startAsk(groupAsk{member: m, id: id}, g, req)
-}
-
+// startAsk asks for a group here; the answer comes after the machine's turn.
 func (s *Shard) startAsk(a groupAsk, g model.GroupID, req call.Request) {
 	s.inner++
 	inner := s.inner | innerRequest

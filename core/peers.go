@@ -12,7 +12,10 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
+	"github.com/tapedeck/tapedeck/core/internal/link"
+	"github.com/tapedeck/tapedeck/core/internal/stall"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -47,8 +50,8 @@ type peer struct {
 	room       diskspace.Room    // the same
 	toldStop   bool              // it answered since this node is stopping
 	wall       model.Wall        // its wall clock when last heard
-	tells      []tell            // that wait, by the moment they are due; one of a group
-	beaten     uint64            // the last of this node's beats that it hears of
+	tells      link.Notices
+	beaten     uint64 // the last of this node's beats that it hears of
 
 	link  peerLink
 	reads readWindow
@@ -67,7 +70,7 @@ type peerSet struct {
 		header(to model.Incarnation) header
 		sendHello(p *peer, answer bool)
 	}
-	overload *overload
+	overload *stall.Overload
 
 	all     []*peer    // by name
 	tellAt  model.Mono // when appends that wait are looked at
@@ -128,7 +131,7 @@ func (h *header) Code(c *wire.Codec) {
 // header is of a packet to the given incarnation.
 func (s *Shard) header(to model.Incarnation) header {
 	return header{from: s.self, to: to, wall: s.clock.Steady(s.now), base: s.journal.base, durable: s.journal.durable,
-		low: s.diskLow, stopping: s.stopping || s.journal.disk.hangs, room: s.space.Room(),
+		low: s.diskLow, stopping: s.stopping || s.journal.disk.Hangs, room: s.space.Room(),
 		version: s.upgrade.Directory().InUse}
 }
 
@@ -174,8 +177,12 @@ func (h *hello) Code(c *wire.Codec) {
 	}
 }
 
+func (ps *peerSet) find(n model.NodeID) (int, bool) {
+	return slices.BinarySearchFunc(ps.all, n, func(p *peer, n model.NodeID) int { return compare(p.node.ID, n) })
+}
+
 func (ps *peerSet) get(n model.NodeID) *peer {
-	i, ok := slices.BinarySearchFunc(ps.all, n, func(p *peer, n model.NodeID) int { return compare(p.node.ID, n) })
+	i, ok := ps.find(n)
 	if !ok {
 		return nil
 	}
@@ -207,9 +214,9 @@ func (ps *peerSet) sendPacket(p *peer, on lane) {
 	}
 	if on == dataLane {
 		p.link.backlog.Add(out.Len())
-		ps.overload.countTraffic(out.Len())
+		ps.overload.CountTraffic(ps.now.Mono, out.Len())
 	}
-	ps.emit(Send{To: p.node.ID, Data: sealPacket(out), Control: on == controlLane})
+	ps.emit(Send{To: p.node.ID, Data: link.Seal(out), Control: on == controlLane})
 	*out = wire.Codec{}
 }
 
@@ -230,8 +237,22 @@ func (ps *peerSet) sendRaft(g model.GroupID, to model.Replica, m *pb.Message) {
 	if p == nil || p.inc.Disk != to.Disk {
 		return // a wiped node is not the replica this message is for
 	}
-	if !ps.hold(p, g, m) {
-		ps.putRaft(p, g, m)
+	if m.GetType() == pb.MsgApp && ps.cfg.Timing.Tell >= 0 {
+		if len(m.GetEntries()) == 0 && g != model.MetaGroup && !ps.cfg.Choice.Rare(choice.TellNow) {
+			ps.tellAt = min(ps.tellAt, p.tells.Hold(g, m, ps.now.Mono.Add(ps.cfg.Timing.Tell)))
+			return
+		}
+		p.tells.Drop(g)
+	}
+	ps.putRaft(p, g, m)
+}
+
+// tellAll sends what waited for its time. The alarm stays when what it was for is
+// gone: moving it with each message would cost more than a tick for nothing.
+func (ps *peerSet) tellAll() {
+	ps.tellAt = model.Never
+	for _, p := range ps.all {
+		ps.tellAt = min(ps.tellAt, p.tells.Flush(ps.now.Mono, func(g model.GroupID, m *pb.Message) { ps.putRaft(p, g, m) }))
 	}
 }
 
@@ -350,7 +371,7 @@ func (s *Shard) verifiedPacket(from model.NodeID, body []byte) {
 			return
 		}
 	}
-	if s.lives.setBack(&h) {
+	if s.lives.Find(h.from.Disk).Beats(h.from, h.base) {
 		s.tellSetBack(p, h.from)
 		return
 	}
@@ -457,7 +478,7 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec) {
 		wire.Uint(c, &ask)
 		s.calls.withdrawn(askKey{p.node.ID, ask})
 	case itemSetBack:
-		var l life
+		var l boots.Life
 		if l.Code(c); c.Err == nil {
 			s.toldSetBack(p, &l)
 		}
@@ -528,12 +549,17 @@ func (ps *peerSet) leaderHeard(m *member) model.Mono {
 // known to the host before a Peer effect tells it.
 func (ps *peerSet) add(id model.NodeID) *peer {
 	p := &peer{node: model.Node{ID: id}, later: true}
-	at := 0
-	for at < len(ps.all) && ps.all[at].node.ID < id {
-		at++
-	}
-	ps.all = append(ps.all, nil)
-	copy(ps.all[at+1:], ps.all[at:])
-	ps.all[at] = p
+	at, _ := ps.find(id)
+	ps.all = slices.Insert(ps.all, at, p)
 	return p
+}
+
+// mostAreThere says that a group's campaign may be decided. One that cannot be ends with
+// a question, and takes no turn from those that can.
+func (ps *peerSet) mostAreThere(m *member) bool {
+	g := m.r.Group()
+	return g.GoesOnWithout(0, func(r model.Replica) bool {
+		p := ps.get(r.Node)
+		return p == nil || !p.down
+	})
 }

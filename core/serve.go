@@ -107,7 +107,7 @@ func (ct *callTable) deliver(o origin, g model.GroupID, req call.Request) {
 		ct.replyOrigin(o, resp, err)
 		return
 	}
-	if m.r.Transferring() || (ct.s.stopping || ct.s.journal.disk.hangs) && m.r.Leading() && ct.s.peers.hasHeir(m) {
+	if m.r.Transferring() || (ct.s.stopping || ct.s.journal.disk.Hangs) && m.r.Leading() && ct.s.peers.hasHeir(m) {
 		ct.replyOrigin(o, nil, m.NotLeader()) // a moment later another leads
 		return
 	}

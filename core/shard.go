@@ -2,6 +2,7 @@ package core
 
 import (
 	"container/heap"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -10,7 +11,10 @@ import (
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/gateway"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
+	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
+	"github.com/tapedeck/tapedeck/core/internal/stall"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/meta"
@@ -44,7 +48,7 @@ type Shard struct {
 	alarms  alarms
 	// heard: whatever arrived until then has been taken up. Groups' clocks run by it.
 	heard     model.Mono
-	elections elections
+	elections nodelimit.Campaigns[*member]
 	beatAt    model.Mono
 	beats     uint64 // intervals that have passed
 	late      uint64 // of them, how many in one go
@@ -69,16 +73,16 @@ type Shard struct {
 
 	placement placement
 	clock     wallClock
-	overload  overload
+	overload  stall.Overload
 
-	lives   lives
+	lives   boots.Lives
 	livesAt model.Mono // when they go to the journal
 	refused string     // why this folder must not be used any more; "": it may
 
 	journal  journalState
 	reader   segmentReader
 	copier   copier
-	recent   recent
+	recent   nodelimit.Cache
 	space    diskspace.Budget
 	diskLow  bool // as last logged
 	fitness  fitness
@@ -98,6 +102,14 @@ type env struct {
 
 func (e *env) emit(effect Effect) { e.effects = append(e.effects, effect) }
 
+func (e *env) log(level NoteLevel, format string, args ...any) {
+	e.emit(Note{Text: fmt.Sprintf(format, args...), Level: level})
+}
+
+func (e *env) info(format string, args ...any)     { e.log(NoteInfo, format, args...) }
+func (e *env) note(format string, args ...any)     { e.log(NoteWarn, format, args...) }
+func (e *env) logError(format string, args ...any) { e.log(NoteError, format, args...) }
+
 // answer is a group's answer on its way to this node's own gateway.
 type answer struct {
 	ask  uint64
@@ -113,10 +125,11 @@ func New(cfg Config) *Shard {
 		helloAt: model.Never, announceAt: model.Never, livesAt: model.Never,
 		groupAsks: map[uint64]groupAsk{}, leaving: map[model.GroupID]bool{}}
 	e := &s.env
-	s.overload.env, s.recent.env, s.clock.env, s.clock.peers = e, e, e, &s.peers
+	s.clock.env, s.clock.peers = e, &s.peers
+	s.overload = stall.Overload{WindowBytes: cfg.Limits.InflightBytes, Tolerance: cfg.Timing.Election / 4}
 	s.peers = peerSet{env: e, local: s, overload: &s.overload, tellAt: model.Never}
 	s.journal = journalState{env: e, space: &s.space, upgrade: &s.upgrade, overload: &s.overload,
-		markAt: model.Never, disk: diskWatch{at: model.Never}}
+		markAt: model.Never, disk: stall.Disk{At: model.Never}}
 	s.calls = callTable{env: e, s: s, refs: map[group.Ref]origin{}, asked: map[askKey]group.Ref{}}
 	s.reader = segmentReader{env: e, s: s, reads: map[uint64]storedRead{}}
 	s.copier = copier{env: e, s: s, asks: map[uint64]*member{}, syncs: map[uint64]*member{}}
@@ -156,7 +169,7 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 		s.start(&ev.Recovered)
 	case Tick:
 		s.heard = now.Mono.Add(-ev.Behind)
-		s.overload.observeDelay(ev.Behind)
+		s.overload.ObserveDelay(s.now.Mono, ev.Behind)
 	case Packet:
 		s.packet(ev.From, ev.Data)
 	case VerifiedPacket:
@@ -202,7 +215,7 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 	}
 	s.tick()
 	s.settle()
-	s.recent.forgetOldest()
+	s.recent.Evict(s.cfg.Limits.RecentBytes, s.cfg.Probe)
 	s.maybeCheckpoint()
 	s.peers.flush()
 	s.wake()
@@ -225,7 +238,7 @@ func (s *Shard) settle() {
 			if s.stopping {
 				s.bequeath(m)
 			}
-			s.recent.recount(m)
+			s.recent.Recount(&m.recent)
 			s.touched = append(s.touched, m.id)
 			s.plan(m)
 		case s.campaign():
@@ -242,6 +255,19 @@ func (s *Shard) settle() {
 			return
 		}
 	}
+}
+
+// campaign begins the next campaign if there may be one more.
+func (s *Shard) campaign() bool {
+	m, ok := s.elections.Next(func(m *member) bool { return m.gone || !m.r.Campaigns() })
+	if !ok {
+		return false
+	}
+	if m.runs = false; !m.gone && m.r.Campaign() && s.peers.mostAreThere(m) {
+		s.elections.Running = append(s.elections.Running, m)
+	}
+	s.plan(m)
+	return true
 }
 
 // takeNext takes the first of a list, or the last: their order promises nothing.
@@ -290,8 +316,8 @@ func (s *Shard) tick() {
 			continue
 		}
 		m.alarm = model.Never
-		if m.r.Tick(s.heard, s.peers.leaderHeard(m)) {
-			s.elections.runs(m)
+		if m.r.Tick(s.heard, s.peers.leaderHeard(m)) && !m.runs {
+			m.runs, s.elections.Waiting = true, append(s.elections.Waiting, m)
 		}
 		s.giveUpStranded(m)
 		if now >= m.wakeAt {
@@ -339,7 +365,7 @@ func (s *Shard) tick() {
 // to one peer share a packet. A node that is late beats once for all the intervals that
 // have passed, and again only when it has read what was answered.
 func (s *Shard) beat() {
-	s.overload.observeDelay(s.now.Mono.Sub(s.beatAt))
+	s.overload.ObserveDelay(s.now.Mono, s.now.Mono.Sub(s.beatAt))
 	s.late = 1 + uint64(s.now.Mono.Sub(s.beatAt)/s.cfg.Timing.Heartbeat)
 	s.beatAt = model.Never
 	s.beats += s.late
@@ -353,7 +379,7 @@ func (s *Shard) beat() {
 			continue
 		}
 		m.r.Beat()
-		if s.journal.disk.hangs {
+		if s.journal.disk.Hangs {
 			s.yield(m)
 			continue
 		}
@@ -480,7 +506,7 @@ func (s *Shard) plan(m *member) {
 // wake asks for a Tick at the next moment that matters.
 func (s *Shard) wake() {
 	at := min(s.beatAt, s.helloAt, s.gate.Next(), s.journal.next(s.founding != nil), s.livesAt, s.reader.scrub.at,
-		s.announceAt, s.peers.tellAt, s.journal.disk.at, s.tiering.next(), s.placement.tickAt)
+		s.announceAt, s.peers.tellAt, s.journal.disk.At, s.tiering.next(), s.placement.tickAt)
 	for len(s.alarms) > 0 && (s.alarms[0].member.gone || s.alarms[0].member.alarm != s.alarms[0].at) {
 		heap.Pop(&s.alarms) // overtaken by a later plan
 	}

@@ -81,3 +81,9 @@ func (s *Shard) HandedOver() bool {
 	}
 	return true
 }
+
+// yield hands a group over whatever is under way in it: nothing of that can end here. Its
+// callers are told that the outcome is not known, and the next leader brings it about.
+func (s *Shard) yield(m *member) {
+	s.toHeir(m, int(s.random()%uint64(len(m.r.Group().Replicas))), m.r.YieldTo)
+}

@@ -99,7 +99,7 @@ func (t *tiering) tick() {
 		return
 	}
 	if leads && !settings.Marked && t.service.Ready() {
-		s.askGroup(s.byGroup[model.MetaGroup], 0, model.MetaGroup, &call.EnableTiering{Marked: true})
+		s.byGroup[model.MetaGroup].Ask(0, model.MetaGroup, &call.EnableTiering{Marked: true})
 	}
 	if !leads && !settings.Enabled() && s.Ready() { // a metadata leader without a store then hands over
 		t.ask(model.MetaGroup, &call.EnableTiering{}, func(call.Response, *model.Error) {})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
 	"github.com/tapedeck/tapedeck/core/subscription"
@@ -62,8 +63,7 @@ func (s *Shard) JournalEnd() uint64 { return s.journal.base + s.journal.sequence
 // Remembers says that an earlier state of a peer's folder would be known for one
 // here: that with which the given start was made and whose journal ends at end.
 func (s *Shard) Remembers(start model.Incarnation, end uint64) bool {
-	i, ok := s.lives.find(start.Disk)
-	return ok && s.lives[i].beats(model.Incarnation{Disk: start.Disk, Boot: start.NextBoot(0)}, end)
+	return s.lives.Find(start.Disk).Beats(model.Incarnation{Disk: start.Disk, Boot: start.NextBoot(0)}, end)
 }
 
 // Load is what waits in the shard, for metrics and bounds.
@@ -98,7 +98,7 @@ func (s *Shard) Load() Load {
 		JournalQueue: len(s.journal.queue),
 		Checkpoints:  s.journal.checkpoints, Damaged: s.reader.damage.found, Repaired: s.reader.damage.repaired,
 		Unrepaired: s.reader.damage.unrepaired, Scrubbed: s.reader.scrub.bytes, PacketsDamaged: s.peers.packetsDamaged,
-		DiskLow: s.diskLow, DiskHangs: s.journal.disk.hangs, Unfit: s.fitness.unfit, Behind: s.behind}
+		DiskLow: s.diskLow, DiskHangs: s.journal.disk.Hangs, Unfit: s.fitness.unfit, Behind: s.behind}
 	l.RecentBytes, l.ClockUntrusted = s.RecentBytes(), !s.clock.awaitsPeerClocks() && !s.clock.trusted()
 	l.PacketsTooNew = s.peers.packetsTooNew
 	l.SupportedVersion, l.PreparedVersion = s.cfg.MaxVersion, s.upgrade.Advertisement().Prepared
@@ -240,7 +240,7 @@ func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID), called
 		case itemCancel, itemRemoved:
 			wire.Uint(c, &n)
 		case itemSetBack:
-			(&life{}).Code(c)
+			(&boots.Life{}).Code(c)
 		default:
 			c.Fail(fmt.Errorf("packet item %d is unknown", kind))
 		}
@@ -258,4 +258,41 @@ func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID), called
 func skipError(c *wire.Codec) {
 	var err *model.Error
 	call.CodeError(c, &err)
+}
+
+// Overloaded reports whether the node currently waits longer for silent peers.
+func (s *Shard) Overloaded() bool { return s.overload.Active(s.now.Mono) }
+
+// ClusterID returns the id of this node's cluster, or false if the node has not
+// created or joined one yet. The id never changes afterwards.
+func (s *Shard) ClusterID() (uint64, bool) {
+	if s.founding == nil {
+		return 0, false
+	}
+	return s.founding.Cluster, true
+}
+
+// RecentBytes is what the groups keep in memory of what they have applied, added up
+// afresh.
+func (s *Shard) RecentBytes() (sum int) {
+	for _, m := range s.members {
+		sum += m.CachedBytes()
+	}
+	return sum
+}
+
+// WorkStats describes the computation of a shard.
+type WorkStats struct {
+	// StepBytes is the size of the messages that the last step read, encoded or verified.
+	// LastBytes is the part of its last operation, the only one that may cross Limits.StepBytes.
+	StepBytes, LastBytes int
+	Waiting              int    // jobs that wait for a worker
+	Started              uint64 // jobs passed to workers since the start
+}
+
+// Work returns the current WorkStats.
+func (s *Shard) Work() (w WorkStats) {
+	w.StepBytes, w.LastBytes = s.work.Spent()
+	w.Waiting, w.Started = s.work.Jobs()
+	return w
 }

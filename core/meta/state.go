@@ -104,11 +104,12 @@ func (s *state) reindex() {
 // Version implements model.Catalog.
 func (s *state) Version() uint64 { return s.version }
 
-// model.Catalog cannot gain methods. compat.Active, auth.PolicyOf and the SettingsOf functions look
-// for these, and return defaults for other catalogs.
+// model.Catalog cannot gain methods. compat.Active, auth.PolicyOf, authz and the SettingsOf functions
+// look for these, and return defaults for other catalogs.
 var _ interface {
 	ClusterVersion() compat.Version
 	Policy() auth.Policy
+	ProducerName(id model.ProducerID) (name, owner string, issued bool)
 	Reconciler() reconcile.Settings
 	Tiering() tier.Settings
 } = (*state)(nil)

@@ -1,4 +1,4 @@
-package core
+package link
 
 import (
 	"bytes"
@@ -10,7 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-func TestSealPacketMatchesTheCodec(t *testing.T) {
+func TestSealMatchesTheCodec(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		fast, plain := wire.NewSplit(), wire.NewSplit()
 		for range rapid.IntRange(0, 3).Draw(t, "fields") {
@@ -21,7 +21,7 @@ func TestSealPacketMatchesTheCodec(t *testing.T) {
 			fast.Bytes(&field)
 			plain.Bytes(&field)
 		}
-		if !bytes.Equal(sealPacket(&fast).Join(), plain.Sealed().Join()) {
+		if !bytes.Equal(Seal(&fast).Join(), plain.Sealed().Join()) {
 			t.Fatal("the packets differ")
 		}
 	})
@@ -32,7 +32,7 @@ func TestBatchCorruptedInMemoryFailsThePacketChecksum(t *testing.T) {
 	field[5000]++
 	c := wire.NewSplit()
 	c.Bytes(&field)
-	if _, ok := wire.Unseal(sealPacket(&c).Join()); ok {
+	if _, ok := wire.Unseal(Seal(&c).Join()); ok {
 		t.Fatal("a follower would accept the batch")
 	}
 }

@@ -1,4 +1,4 @@
-package core
+package link
 
 import (
 	"encoding/binary"
@@ -10,9 +10,9 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// sealPacket returns the same bytes as c.Sealed, but does not read large batches again. It derives
+// Seal returns the same bytes as c.Sealed, but does not read large batches again. It derives
 // the packet's checksum from theirs, which was verified before they were proposed.
-func sealPacket(c *wire.Codec) wire.Pieces {
+func Seal(c *wire.Codec) wire.Pieces {
 	c.Buf = append(c.Buf, 0, 0, 0, 0)
 	pieces, sum := c.Pieces(), uint32(0)
 	for _, piece := range pieces[:len(pieces)-1] {

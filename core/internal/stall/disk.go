@@ -1,0 +1,67 @@
+package stall
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// A disk that hangs completes nothing and reports nothing, for seconds or for good: a
+// controller that resets, a network volume without its network. Heartbeats need no disk, so
+// raft keeps a leader whose log nobody can extend, and its partitions would stand still for
+// as long. Whoever finds that of its own disk lets others lead until the disk is back.
+
+// Looks are what counts, not time: a process that was itself stopped for a while has
+// looked once, and then reads that the disk was done long ago.
+const (
+	diskLookEvery = 500 * time.Millisecond
+	diskHangsFrom = 4 // looks in a row at which a sync is owed and nothing has become durable since the one before
+	// overloadDiskFactor multiplies the time after which a disk counts as stalled.
+	overloadDiskFactor = 5
+)
+
+// Disk looks at the journal while it owes a sync.
+type Disk struct {
+	At    model.Mono // of the next look; starts at model.Never
+	Hangs bool
+
+	durable uint64 // as it was at the last look
+	looks   int    // that saw the same
+}
+
+// Begin is called when a sync was asked for.
+func (d *Disk) Begin(now model.Mono) {
+	if d.At == model.Never {
+		d.At = now.Add(diskLookEvery)
+	}
+}
+
+// Look takes the sequences of the last record that asked for a sync and of the last durable one.
+// It reports whether the disk has just begun to count as hanging.
+func (d *Disk) Look(now model.Mono, synced, durable uint64, overloaded bool) bool {
+	if now < d.At {
+		return false
+	}
+	if synced <= durable {
+		d.At, d.looks = model.Never, 0
+		return false
+	}
+	if d.At = now.Add(diskLookEvery); d.durable != durable {
+		d.durable, d.looks = durable, 0
+		return false
+	}
+	limit := diskHangsFrom
+	if overloaded {
+		limit *= overloadDiskFactor
+	}
+	d.looks++
+	began := d.looks >= limit && !d.Hangs
+	d.Hangs = d.Hangs || began
+	return began
+}
+
+// Stalled returns for how long no record has become durable.
+func (d *Disk) Stalled() time.Duration { return time.Duration(d.looks) * diskLookEvery }
+
+// Progress is called when records became durable.
+func (d *Disk) Progress() { d.looks, d.Hangs = 0, false }

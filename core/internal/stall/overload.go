@@ -1,0 +1,54 @@
+// Package stall detects that a node is overloaded or that its disk hangs. The caller supplies the time.
+package stall
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// A saturated node, or one with a saturated disk, responds late without having failed. Elections
+// would move its load to nodes that are just as busy, and add their own. A node that moves bulk
+// data and sees delays therefore waits longer for silent peers and for its disk, and starts no
+// leadership transfers for balance. A closed connection is still acted on at once.
+
+const (
+	// Grace is added to the election timeout during overload.
+	Grace = 3 * time.Second
+	// overloadMemory is how long bulk traffic, and a delay during it, count.
+	overloadMemory = 10 * time.Second
+	// minBulkBytes per second are needed for bulk traffic, however small the replication window is.
+	minBulkBytes = 128 << 10
+)
+
+// Overload detects delays that coincide with bulk traffic. A delay alone may be a pause or a
+// network fault, which must not slow down the next failover.
+type Overload struct {
+	WindowBytes int           // of replication; so much in a second is bulk traffic
+	Tolerance   time.Duration // the longest delay that does not count
+
+	bytes     int // exchanged with peers in the second that ends at secondEnd
+	secondEnd model.Mono
+	busyUntil model.Mono
+	until     model.Mono
+}
+
+// Active reports whether the node is overloaded.
+func (o *Overload) Active(now model.Mono) bool { return now < o.until }
+
+// CountTraffic takes the size of a packet to or from a peer.
+func (o *Overload) CountTraffic(now model.Mono, bytes int) {
+	if now >= o.secondEnd {
+		o.bytes, o.secondEnd = 0, now.Add(time.Second)
+	}
+	if o.bytes += bytes; o.bytes >= max(o.WindowBytes, minBulkBytes) {
+		o.busyUntil = now.Add(overloadMemory)
+	}
+}
+
+// ObserveDelay takes the time by which a timer, a peer's response or an fsync was late.
+func (o *Overload) ObserveDelay(now model.Mono, late time.Duration) {
+	if late > o.Tolerance && now < o.busyUntil {
+		o.until = now.Add(overloadMemory)
+	}
+}

@@ -24,12 +24,8 @@ func (g *Gateway) sendChange(rq *request, req call.Request, then func()) {
 	if w, ok := req.(*call.WithOptions); ok && w.Exclusive {
 		w.Token = g.h.Rand() | 1 // w is the copy that KnownSince made
 	}
-	g.ask(rq, model.MetaGroup, req, 0, func(resp call.Response, err *model.Error) {
-		if err != nil {
-			g.reply(rq, nil, err)
-			return
-		}
-		version := resp.(*call.Done).MapVersion
+	askFor(g, rq, model.MetaGroup, req, func(resp *call.Done) {
+		version := resp.MapVersion
 		g.waitCatalog(rq, version, func(err *model.Error) {
 			if _, known := call.Unwrap(req).(*call.CreateSubscription); err != nil && known {
 				g.reply(rq, nil, model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, retryPause,
@@ -205,12 +201,8 @@ func (g *Gateway) getSubscription(rq *request, c *call.GetSubscription) {
 	}
 	fresh(g, rq, lookSubscription(c.Subscription, named{}), func(f subscribed) {
 		s := f.s
-		g.ask(rq, s.Coordinator, &call.Describe{Target: g.targetOf(s)}, 0, func(resp call.Response, err *model.Error) {
-			if err != nil {
-				g.reply(rq, nil, err)
-				return
-			}
-			g.joinSubscription(rq, f, resp.(*call.Description))
+		askFor(g, rq, s.Coordinator, &call.Describe{Target: g.targetOf(s)}, func(resp *call.Description) {
+			g.joinSubscription(rq, f, resp)
 		})
 	})
 }
@@ -258,6 +250,10 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 		req := &call.Locate{Where: model.Start{Kind: model.StartOffsets}, Offset: cur.Cursor}
 		g.ask(rq, group, req, 0, done)
 	}
+}
+
+func (g *Gateway) getRebalance(rq *request, c *call.GetRebalance) {
+	g.requireFeature(rq, call.FeatureOf(c), func() { g.forward(rq, model.MetaGroup, c) })
 }
 
 // getCluster says what this node knows by itself; it needs nobody's answer. Before

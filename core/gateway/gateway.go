@@ -92,7 +92,24 @@ func (g *Gateway) Request(id uint64, c call.Client, deadline model.Mono) {
 func (g *Gateway) RequestGroup(id uint64, to model.GroupID, req call.Request, deadline model.Mono) {
 	rq := &request{id: id, deadline: deadline, asks: map[uint64]*ask{}}
 	g.requests[id] = rq
-	g.ask(rq, to, req, 0, func(resp call.Response, err *model.Error) { g.reply(rq, resp, err) })
+	g.forward(rq, to, req)
+}
+
+// askFor asks a group and runs then with the response. An error is the request's reply.
+func askFor[T call.Response](g *Gateway, rq *request, group model.GroupID, req call.Request, then func(T)) {
+	g.ask(rq, group, req, 0, func(resp call.Response, err *model.Error) {
+		if err != nil {
+			g.reply(rq, nil, err)
+			return
+		}
+		typed, _ := resp.(T) // fits has checked it; a response without content may be nil
+		then(typed)
+	})
+}
+
+// forward asks a group and replies with its response.
+func (g *Gateway) forward(rq *request, group model.GroupID, req call.Request) {
+	g.ask(rq, group, req, 0, func(resp call.Response, err *model.Error) { g.reply(rq, resp, err) })
 }
 
 func (g *Gateway) dispatch(rq *request, c call.Client) {

@@ -54,12 +54,8 @@ func (g *Gateway) resolveStart(rq *request, c *call.CreateSubscriptionCall, t *m
 		return
 	}
 	describe := &call.Describe{Target: g.targetOf(source)}
-	g.ask(rq, source.Coordinator, describe, 0, func(resp call.Response, err *model.Error) {
-		if err != nil {
-			g.reply(rq, nil, err)
-			return
-		}
-		for _, p := range resp.(*call.Description).Cursors {
+	askFor(g, rq, source.Coordinator, describe, func(resp *call.Description) {
+		for _, p := range resp.Cursors {
 			offsets = append(offsets, p.Cursor)
 		}
 		then(offsets)

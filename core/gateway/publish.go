@@ -233,15 +233,9 @@ func (g *Gateway) publishBatch(rq *request, c *call.PublishBatch) {
 			}
 		}
 		g.verify(rq, c, t, func() {
-			g.ask(rq, t.Partitions[c.Partition], &call.Append{Batch: v, Start: c.Start}, 0,
-				func(resp call.Response, err *model.Error) {
-					if err != nil {
-						g.reply(rq, nil, err)
-						return
-					}
-					a := resp.(*call.Appended)
-					g.reply(rq, &call.PublishBatchResult{Base: a.Base, AppendTime: a.AppendTime, Duplicate: a.Duplicate}, nil)
-				})
+			askFor(g, rq, t.Partitions[c.Partition], &call.Append{Batch: v, Start: c.Start}, func(a *call.Appended) {
+				g.reply(rq, &call.PublishBatchResult{Base: a.Base, AppendTime: a.AppendTime, Duplicate: a.Duplicate}, nil)
+			})
 		})
 	})
 }
@@ -322,12 +316,7 @@ func (g *Gateway) openProducer(rq *request, c *call.OpenProducerCall) {
 func (g *Gateway) openThen(rq *request, c *call.OpenProducerCall,
 	then func(*call.ProducerOpened, *call.OpenProducerCallResult)) {
 	g.producerRequest(rq, c.Name, func(req call.Request) {
-		g.ask(rq, model.MetaGroup, req, 0, func(resp call.Response, err *model.Error) {
-			if err != nil {
-				g.reply(rq, nil, err)
-				return
-			}
-			o := resp.(*call.ProducerOpened)
+		askFor(g, rq, model.MetaGroup, req, func(o *call.ProducerOpened) {
 			then(o, &call.OpenProducerCallResult{ID: o.ID, Epoch: o.Epoch})
 		})
 	})
@@ -356,11 +345,7 @@ func (g *Gateway) onEach(rq *request, t *model.Topic, parts []model.Partition,
 			g.reply(rq, nil, err) // an answer named it, not the client
 			return
 		}
-		g.ask(rq, t.Partitions[p], req(p), 0, func(resp call.Response, err *model.Error) {
-			if err != nil {
-				g.reply(rq, nil, err)
-				return
-			}
+		askFor(g, rq, t.Partitions[p], req(p), func(resp call.Response) {
 			out[i] = resp
 			if left--; left == 0 && !rq.done {
 				then(out)

@@ -23,12 +23,8 @@ func (g *Gateway) listSnapshots(rq *request, c *call.ListSnapshots) {
 }
 
 func (g *Gateway) kept(rq *request, s *model.Subscription, req call.Request) {
-	g.ask(rq, s.Coordinator, req, 0, func(resp call.Response, err *model.Error) {
-		if err != nil {
-			g.reply(rq, nil, err)
-			return
-		}
-		g.reply(rq, &call.SnapshotsResult{Snapshots: resp.(*call.KeptCursors).Snapshots}, nil)
+	askFor(g, rq, s.Coordinator, req, func(resp *call.KeptCursors) {
+		g.reply(rq, &call.SnapshotsResult{Snapshots: resp.Snapshots}, nil)
 	})
 }
 
@@ -40,14 +36,9 @@ func (g *Gateway) restore(rq *request, c *call.Seek) {
 		return
 	}
 	g.subscription(rq, c.Subscription, highestOf("partitions", c.Partitions), func(s *model.Subscription, _ *model.Topic) {
-		g.ask(rq, s.Coordinator, &call.MoveCursors{Target: g.targetOf(s), Snapshot: c.Snapshot, Only: c.Partitions}, 0,
-			func(resp call.Response, err *model.Error) {
-				if err != nil {
-					g.reply(rq, nil, err)
-					return
-				}
-				moved := resp.(*call.Moved)
-				g.reply(rq, &call.SeekResult{Generation: moved.Generation, Cursors: moved.To}, nil)
-			})
+		req := &call.MoveCursors{Target: g.targetOf(s), Snapshot: c.Snapshot, Only: c.Partitions}
+		askFor(g, rq, s.Coordinator, req, func(moved *call.Moved) {
+			g.reply(rq, &call.SeekResult{Generation: moved.Generation, Cursors: moved.To}, nil)
+		})
 	})
 }

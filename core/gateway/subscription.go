@@ -176,12 +176,8 @@ func (g *Gateway) moveCursors(rq *request, c *call.Seek, s *model.Subscription, 
 		}
 		req.To = append(req.To, call.PartitionOffset{Partition: p, Offset: to})
 	}
-	g.ask(rq, s.Coordinator, req, 0, func(resp call.Response, err *model.Error) {
-		if err != nil {
-			g.reply(rq, nil, err)
-			return
-		}
-		g.reply(rq, &call.SeekResult{Generation: resp.(*call.Moved).Generation, Cursors: req.To}, nil)
+	askFor(g, rq, s.Coordinator, req, func(resp *call.Moved) {
+		g.reply(rq, &call.SeekResult{Generation: resp.Generation, Cursors: req.To}, nil)
 	})
 }
 

@@ -15,13 +15,7 @@ func (g *Gateway) enableTiering(rq *request, req call.Request, then func()) {
 		then()
 		return
 	}
-	g.ask(rq, model.MetaGroup, &call.EnableTiering{}, 0, func(_ call.Response, err *model.Error) {
-		if err != nil {
-			g.reply(rq, nil, err)
-			return
-		}
-		then()
-	})
+	askFor(g, rq, model.MetaGroup, &call.EnableTiering{}, func(call.Response) { then() })
 }
 
 func (g *Gateway) topicTiering(t *model.Topic) call.TopicTiering {
@@ -49,7 +43,5 @@ func (g *Gateway) describeTier(rq *request, id model.GroupID, st *call.Partition
 }
 
 func (g *Gateway) restoreCluster(rq *request, c *call.Restore) {
-	g.requireFeature(rq, tier.Feature, func() {
-		g.ask(rq, model.MetaGroup, c, 0, func(resp call.Response, err *model.Error) { g.reply(rq, resp, err) })
-	})
+	g.requireFeature(rq, tier.Feature, func() { g.forward(rq, model.MetaGroup, c) })
 }

@@ -21,6 +21,8 @@ const (
 	defaultReadBytes = 1 << 20
 	maxReadBytes     = 8 << 20
 	minSegmentRead   = 16 << 10
+	// backlogBytes of unread messages make a read worth serving locally, however large it is.
+	backlogBytes = 256 << 10
 )
 
 // reader is a Read or a Locate that is under way, or an Append about to be refused.
@@ -57,13 +59,13 @@ const (
 
 // Holds says whether this replica, leading or not, answers a read as its leader
 // would. It may lag by a little: of the newest, which are in memory, it has to have as
-// many bytes or messages as are asked for.
+// many bytes or messages as are asked for, or backlogBytes.
 func (m *Machine) Holds(req *call.Read) bool {
 	if req.Offset < m.st.logStart() || req.Offset >= m.st.next {
 		return false
 	}
 	i := m.hot.find(req.Offset)
-	return i < 0 || readEnd(req) <= m.st.next || m.hot.reach(i, readBytes(req))
+	return i < 0 || readEnd(req) <= m.st.next || m.hot.reach(i, min(readBytes(req), backlogBytes))
 }
 
 // readEnd returns the offset after the last message that a read asks for.

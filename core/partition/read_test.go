@@ -268,6 +268,16 @@ func TestWhatAFollowerHolds(t *testing.T) {
 	}
 }
 
+func TestAFollowerServesALargeReadOfItsBacklog(t *testing.T) {
+	h, _ := lead(t, Limits{})
+	for size := 0; size < backlogBytes; {
+		size += 100 * tens(t, h, 100)
+	}
+	if _, f := follower(h); !f.Holds(&call.Read{MaxBytes: maxReadBytes}) {
+		t.Error("the read goes to the leader")
+	}
+}
+
 func TestLocate(t *testing.T) {
 	const step = 10 * time.Second
 	at := func(i int) model.Wall { return grouptest.Epoch + model.Wall(i)*model.Wall(step) }

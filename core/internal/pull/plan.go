@@ -40,17 +40,26 @@ type plan struct {
 	taken     amount
 	spare     uint64 // messages to read beyond the limit, until the first is taken
 	readBytes uint64 // limit for one window; 0: none
+	filtered  bool   // a read yields only a part of its bytes
 }
 
 // satisfied reports whether the response is not worth another window. Half of the bytes are
 // enough, because a further batch would probably be cut and be read again by the next pull.
+// A filtered response is filled further, because each one costs the coordinator a log entry.
 func (p plan) satisfied() bool {
-	return p.taken.messages >= p.limit.messages || 2*p.taken.bytes > p.limit.bytes
+	enough := p.limit.bytes / 2
+	if p.filtered {
+		enough = p.limit.bytes - p.limit.bytes/8
+	}
+	return p.taken.messages >= p.limit.messages || p.taken.bytes > enough
 }
 
 // missing returns what the next window reads in total. The plan must not be satisfied.
 func (p plan) missing() amount {
 	a := amount{p.limit.messages - p.taken.messages, p.limit.bytes - p.taken.bytes}
+	if p.filtered {
+		a.bytes = p.limit.bytes
+	}
 	if p.taken.messages == 0 {
 		if a.messages += p.spare; p.spare > p.limit.messages {
 			a.bytes = min(a.bytes, spareBytes)

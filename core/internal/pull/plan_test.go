@@ -20,6 +20,7 @@ func TestPlanSizesTheNextWindow(t *testing.T) {
 		"by bytes":        {plan{limit: limit, taken: amount{1, 1 << 18}}, 2, 6, amount{99, 3 << 18}},
 		"node's limit":    {plan{limit: limit, taken: amount{1, 500}, readBytes: 1000}, 1, 2, amount{99, 1000}},
 		"spare":           {plan{limit: limit, spare: 256}, 0, 1, amount{356, spareBytes}},
+		"filtered":        {plan{limit: limit, filtered: true, taken: amount{20, 1 << 19}}, 1, 2, amount{80, 1 << 20}},
 		"spare only once": {plan{limit: limit, spare: 256, taken: amount{60, 1}}, 1, 1, amount{40, 1<<20 - 1}},
 	} {
 		if width, missing := c.plan.width(c.read), c.plan.missing(); width != c.width || missing != c.missing {
@@ -39,5 +40,13 @@ func TestSpanCoversExcludedOffsets(t *testing.T) {
 		if got := span(c.granted, excluded, c.count); got != c.want {
 			t.Errorf("%d messages of %v span %d offsets, want %d", c.count, c.granted, got, c.want)
 		}
+	}
+}
+
+func TestAFilteredResponseIsFilledFurther(t *testing.T) {
+	p := plan{limit: amount{100, 800}, taken: amount{1, 700}}
+	plain := p.satisfied()
+	if p.filtered = true; !plain || p.satisfied() {
+		t.Errorf("with 700 of 800 bytes, satisfied is %t without a filter and %t with one", plain, p.satisfied())
 	}
 }

@@ -64,9 +64,9 @@ const (
 	StrikeRestart = "restart"
 	// StrikeDowngrade restarts a node on an older release.
 	StrikeDowngrade = "downgrade"
-	// StrikeError fails an operation or loses its packet. It needs On.
+	// StrikeError fails an operation or loses its packet; with For, also the later ones of its kind. It needs On.
 	StrikeError = "error"
-	// StrikeDelay delays the completion of disk or store work. It needs On.
+	// StrikeDelay delays a packet, a response, or the completion of disk, store or compute work. It needs On.
 	StrikeDelay = "delay"
 )
 

@@ -46,9 +46,7 @@ func (c *cluster) finiteDisks() {
 	c.equal("publishes were refused", refused, second.Harm.Capacity > 0)
 	c.checkReports()
 	c.startNodes()
-	if !refused && c.coin() {
-		c.restart(first)
-	}
+	c.disrupt()
 	c.makeRoom()
 	c.eventually("no disk is low", func() bool { return !reports.Firing(c.Nodes...)[reports.DiskLow] })
 	c.resolves(c.Diverging)

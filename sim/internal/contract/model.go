@@ -59,7 +59,11 @@ func record(c *cluster) *recorder {
 	faults := random.Pick[random.Rate](c.rand, 0, 150, 400)
 	pace := random.Pick(c.rand, time.Second/10, time.Second/2, 2*time.Second)
 	for i := 0; i < steps && r.uncertain == nil; i++ {
-		r.send(r.generator.Next(r.wall())...)
+		if requests := r.generator.Next(r.wall()); len(requests) == 1 && extendsCatalog(requests[0]) && c.coin() {
+			r.sendPastStaleNode(requests[0])
+		} else {
+			r.send(requests...)
+		}
 		if c.rand.IntN(4) == 0 {
 			r.run(c.rand.Between(0, pace), nil)
 		}
@@ -156,16 +160,23 @@ func (r *recorder) send(requests ...call.Client) {
 		}
 	}
 	var calls []*refmodel.Call
+	var gap time.Duration
+	if len(requests) > 1 {
+		if gap = 3 * time.Millisecond; r.coin() {
+			gap = r.delayOneOperation() / 2
+		}
+	}
 	for i, q := range requests {
 		ref, id := refmodel.MemberOf(q)
 		if !slices.ContainsFunc(requests[:i], func(p call.Client) bool {
 			otherRef, other := refmodel.MemberOf(p)
 			return ref != "" && otherRef == ref && other == id
 		}) {
-			calls = append(calls, r.start(q))
-			r.run(time.Duration(min(1, len(requests)-1))*r.rand.Between(0, 3*time.Millisecond), nil)
+			calls = append(calls, r.start(r.anyNode(), q))
+			r.run(r.rand.Between(0, gap), nil)
 		}
 	}
+	r.Tap = nil
 	for _, c := range calls {
 		wait := patience
 		if waits(c.Request) {
@@ -177,9 +188,7 @@ func (r *recorder) send(requests ...call.Client) {
 }
 
 func waits(q call.Client) bool {
-	switch q := q.(type) {
-	case *call.Authenticated:
-		return waits(q.Call)
+	switch q := unwrapCaller(q).(type) {
 	case *call.Pull:
 		return q.Wait > 0
 	case *call.Fetch:
@@ -188,13 +197,13 @@ func waits(q call.Client) bool {
 	return false
 }
 
-func (r *recorder) start(q call.Client) *refmodel.Call {
+func (r *recorder) start(n *world.Node, q call.Client) *refmodel.Call {
 	c := &refmodel.Call{Window: refmodel.Window{From: r.Loop.Now}, Request: q}
 	r.history.Calls = append(r.history.Calls, c)
 	if pull, ok := q.(*call.Pull); ok {
 		q = new(*pull) // the node fills in defaults
 	}
-	cancel := r.Call(r.anyNode(), "model", q, requestTimeout, func(result call.ClientResult, err *model.Error) {
+	cancel := r.Call(n, "model", q, requestTimeout, func(result call.ClientResult, err *model.Error) {
 		r.CheckError(q, err)
 		if c.Err = err; err == nil {
 			c.Result = result
@@ -254,12 +263,14 @@ func (r *recorder) awaitChange(c *refmodel.Call) {
 	}
 }
 
-func unwrapAdmin(q call.Client) call.Request {
+func unwrapCaller(q call.Client) call.Client {
 	if a, ok := q.(*call.Authenticated); ok {
-		q = a.Call
+		return a.Call
 	}
-	return q.(*call.Admin).Request
+	return q
 }
+
+func unwrapAdmin(q call.Client) call.Request { return unwrapCaller(q).(*call.Admin).Request }
 
 func (r *recorder) awaitLeaders() {
 	for start := r.Loop.Now; !r.settled(); r.run(refmodel.Slack, nil) {

@@ -9,11 +9,87 @@ import (
 	"github.com/tapedeck/tapedeck/core/subscription"
 	"github.com/tapedeck/tapedeck/sim/internal/refmodel"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
+	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
 
 func (r *recorder) endCalls() {
 	r.cancel(func(call.Client) bool { return true })
 	r.run(patience, func() bool { return len(r.pending) == 0 })
+}
+
+// delayOneOperation delays one of the next packets or jobs, so that a request overlaps others in any of
+// its steps. It returns the delay, which is within the model's slack.
+func (r *recorder) delayOneOperation() time.Duration {
+	const delay = refmodel.Slack * 2 / 5
+	left := 1 + r.rand.IntN(8)
+	r.Tap = func(op world.Operation) simdisk.Fate {
+		hold := op.Node.DelayWork
+		if op.Class == world.ClassSend && op.Object == "" { // a call, not a raft message
+			hold = op.Node.DelaySend
+		} else if op.Class != world.ClassCompute {
+			return simdisk.Proceed
+		}
+		if left--; left == 0 {
+			r.Loop.After(delay, hold().End)
+		}
+		return simdisk.Proceed
+	}
+	return delay
+}
+
+func extendsCatalog(q call.Client) bool {
+	switch q := unwrapCaller(q).(type) {
+	case *call.CreateSubscriptionCall:
+		return true
+	case *call.Admin:
+		switch call.Unwrap(q.Request).(type) {
+		case *call.CreateTopic, *call.UpdateTopic:
+			return true
+		}
+	}
+	return false
+}
+
+// seesExtensions reports whether a request must see every earlier extension of the catalog, at any node.
+func seesExtensions(q call.Client) bool {
+	switch q := unwrapCaller(q).(type) {
+	case *call.Fetch:
+		return q.Wait == 0 && !q.NoForward
+	case *call.OpenProducerCall, *call.Seek, *call.Snapshot, *call.GetSubscription, *call.GetTopic, *call.ListTopics,
+		*call.ListSubscriptions, *call.CreateSubscriptionCall:
+		return true
+	}
+	return false
+}
+
+// sendPastStaleNode makes a change while one node hears nothing from the metadata leader, and then
+// sends that node the next request that must not depend on that.
+func (r *recorder) sendPastStaleNode(change call.Client) {
+	r.endCalls()
+	leader, stale := r.LeaderOf(model.MetaGroup), r.anyNode()
+	if leader == nil || stale == leader || stale == r.LeaderOf(r.coordinator) {
+		r.send(change)
+		return
+	}
+	at := len(r.history.Disturbances)
+	r.history.Disturbances = append(r.history.Disturbances, refmodel.Window{From: r.Loop.Now - refmodel.Slack})
+	r.Net.Hold(leader.ID, stale.ID)
+	released := false
+	r.Loop.After(3*refmodel.Slack, func() { released = true; r.Net.Release(leader.ID, stale.ID) })
+	calls := []*refmodel.Call{r.start(leader, change)}
+	r.run(patience, func() bool { return calls[0].To != 0 })
+	r.run(refmodel.Slack/5, nil)
+	next := r.generator.Next(r.wall())
+	if len(next) == 1 && seesExtensions(next[0]) {
+		calls, next = append(calls, r.start(stale, next[0])), nil
+	}
+	last := calls[len(calls)-1]
+	r.run(patience, func() bool { return released && last.To != 0 })
+	r.run(refmodel.Slack, nil)
+	r.awaitChange(last)
+	r.awaitLeaders()
+	r.history.Disturbances[at].To = r.Loop.Now
+	r.send(next...)
 }
 
 // disturb injects a fault between requests, and heals it.

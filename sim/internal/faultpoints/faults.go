@@ -34,11 +34,12 @@ func applies(o *config.Options, fault, class string) bool {
 
 // Fits reports whether a fault may be planned for an operation of the class.
 func Fits(fault, class string) bool {
+	instant := class == world.ClassRequest || class == world.ClassLog || class == world.ClassStep
 	switch fault {
 	case config.StrikeError:
-		return class != world.ClassRequest && class != world.ClassLog && class != world.ClassStep
+		return !instant && class != world.ClassCompute
 	case config.StrikeDelay:
-		return class == world.ClassDisk || class == world.ClassStore
+		return !instant && class != world.ClassRecovery
 	}
 	return true
 }

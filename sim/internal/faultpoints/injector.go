@@ -1,6 +1,7 @@
 package faultpoints
 
 import (
+	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/sim/internal/config"
@@ -26,6 +27,18 @@ type kind struct {
 	name  string
 	count uint64
 	history
+	outages []outage
+}
+
+// outage fails all operations of a kind that a node performs, or that are sent to it.
+type outage struct {
+	node   *world.Node
+	onPeer bool
+	until  time.Duration
+}
+
+func (o outage) covers(op world.Operation) bool {
+	return op.Node.World.Loop.Now < o.until && (o.onPeer && op.Peer == o.node || !o.onPeer && op.Node == o.node)
 }
 
 // Start counts operations from now on, and draws faults with the given mean interval unless that is 0.
@@ -42,9 +55,12 @@ func (in *Injector) Plan(f config.Strike) {
 	in.planned[f.On] = append(in.planned[f.On], f)
 }
 
-// Cancel ends all delays and drops the planned faults.
+// Cancel ends all delays and lasting errors, and drops the planned faults.
 func (in *Injector) Cancel() {
 	clear(in.planned)
+	for _, k := range in.kinds { // order: each is cleared
+		k.outages = nil
+	}
 	for _, d := range in.delays {
 		d.End()
 	}
@@ -74,24 +90,27 @@ func (in *Injector) observe(op world.Operation) (fate simdisk.Fate) {
 		in.picker.discover(k)
 	}
 	k.count++
+	if slices.ContainsFunc(k.outages, func(o outage) bool { return o.covers(op) }) {
+		return simdisk.Fails
+	}
 	for _, f := range in.planned[k.name] {
 		if f.Nth == k.count {
 			in.record(f)
-			fate = max(fate, in.inject(op, f))
+			fate = max(fate, in.inject(op, k, f))
 		}
 	}
 	if f, ok := in.picker.pick(op, k); ok {
 		in.record(f)
-		fate = max(fate, in.inject(op, f))
+		fate = max(fate, in.inject(op, k, f))
 	}
 	if f, ok := in.picker.interrupt(op, k); ok {
-		fate = max(fate, in.inject(op, f))
+		fate = max(fate, in.inject(op, k, f))
 	}
 	return fate
 }
 
 // inject runs inside a node's step, so whatever stops a node waits for the end of that step.
-func (in *Injector) inject(op world.Operation, f config.Strike) simdisk.Fate {
+func (in *Injector) inject(op world.Operation, k *kind, f config.Strike) simdisk.Fate {
 	w, n, peer := in.w, op.Node, op.Peer
 	w.Probe(world.PointProbe(op.Class))
 	w.Fault(n.ID, world.KindNotice, "fault point %s #%d: %s", f.On, f.Nth, f.Kind)
@@ -104,10 +123,17 @@ func (in *Injector) inject(op world.Operation, f config.Strike) simdisk.Fate {
 	onDisk := op.Class == world.ClassDisk || op.Class == world.ClassRecovery
 	switch {
 	case f.Kind == config.StrikeError:
+		if f.For > 0 {
+			k.outages = append(k.outages, outage{w.Node(f.Node), f.OnPeer, w.Loop.Now + f.For})
+		}
 		w.Objects.FailWith(f.Draw)
 		return simdisk.Fails
 	case f.Kind == config.StrikeDelay:
-		d := n.DelayWork()
+		delay := n.DelayWork
+		if op.Class == world.ClassSend || op.Class == world.ClassReply {
+			delay = n.DelaySend
+		}
+		d := delay()
 		in.delays = append(in.delays, d)
 		w.Loop.After(f.For, d.End)
 	case f.Kind == config.StrikeCrash && onDisk && !f.OnPeer:

@@ -134,8 +134,8 @@ func (p *picker) draw(s *random.Stream, op world.Operation, k *kind, faults []st
 	f.For = random.Pick(s, short, short, short, election, election, election, election, long)
 	f.Draw = s.Uint64N(6)
 	switch f.Kind {
-	case config.StrikeError:
-		f.For = 0
+	case config.StrikeError: // a lasting one leaves a node reachable, but behind or unable to do one thing
+		f.For, f.OnPeer = random.Pick(s, 0, 0, f.For, long), op.Peer != nil && s.IntN(2) == 0
 	case config.StrikeDelay: // it stops little else
 		f.For = random.Pick(s, f.For, long)
 	case config.StrikeHold:

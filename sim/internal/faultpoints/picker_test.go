@@ -6,6 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
+	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
 
 // Of 20 kinds, one makes up 97% of the operations. It must not attract the faults.
@@ -36,5 +37,25 @@ func TestAllCoversEveryOperationOnce(t *testing.T) {
 	if len(got) != 11 || got[4] != "strike crash on=step/elected/meta nth=1 for=1s unsynced=torn" ||
 		got[8] != "strike error on=disk/sync/journal nth=2 draw=2" {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestALastingErrorFailsOneKindToOnePeer(t *testing.T) {
+	w := world.New(config.Calm(1), world.View{})
+	in := Start(w, 0, func(config.Strike) {}, func(config.Strike) {})
+	in.Plan(config.Strike{Kind: config.StrikeError, On: "send/MsgApp", Nth: 1, For: time.Second, OnPeer: true})
+	for _, c := range []struct {
+		after    time.Duration
+		verb     string
+		from, to int
+		fails    bool
+	}{{0, "MsgApp", 0, 1, true}, {0, "MsgApp", 2, 1, true}, {0, "MsgApp", 0, 2, false}, {0, "MsgVote", 0, 1, false},
+		{time.Second, "MsgApp", 0, 1, false}} {
+		w.Loop.Now += c.after
+		op := world.Operation{OperationKind: world.OperationKind{Class: world.ClassSend, Verb: c.verb},
+			Node: w.Nodes[c.from], Peer: w.Nodes[c.to]}
+		if fails := in.observe(op) == simdisk.Fails; fails != c.fails {
+			t.Errorf("%+v: fails is %t", c, fails)
+		}
 	}
 }

@@ -290,7 +290,8 @@ func kindOfFile(name string) string {
 func victim(n *world.Node, s *random.Stream, where string) (name string, off, size int64, ok bool) {
 	files, kinds := map[string][]string{}, []string(nil)
 	for _, f := range n.Disk.Files() {
-		if f.Size > 0 && strings.HasPrefix(f.Name, where) && !strings.HasSuffix(f.Name, ".tmp") {
+		if f.Size > 0 && strings.HasPrefix(f.Name, where) && !strings.HasSuffix(f.Name, ".tmp") &&
+			!strings.HasPrefix(f.Name, "journal/spare/") {
 			kind := kindOfFile(f.Name)
 			if files[kind] == nil {
 				kinds = append(kinds, kind)
@@ -298,7 +299,7 @@ func victim(n *world.Node, s *random.Stream, where string) (name string, off, si
 			files[kind] = append(files[kind], f.Name)
 		}
 	}
-	which, at := s.Uint64(), s.Uint64()
+	which := s.Uint64()
 	if len(kinds) == 0 {
 		return "", 0, 0, false
 	}
@@ -307,15 +308,21 @@ func victim(n *world.Node, s *random.Stream, where string) (name string, off, si
 	name = names[which/uint64(len(kinds))%uint64(len(names))]
 	data := n.Disk.Bytes(name)
 	if !strings.HasPrefix(name, "journal/") {
-		off = int64(at % uint64(len(data)))
+		off = int64(nearEdge(s, len(data)))
 		return name, off, min(512, int64(len(data))-off), true
 	}
 	frames := witnessed(data, n.Engine.Unwrap)
 	if len(frames) == 0 {
 		return "", 0, 0, false
 	}
-	f := frames[at%uint64(len(frames))]
+	f := frames[nearEdge(s, len(frames))]
 	return name, f[0], f[1], true
+}
+
+// nearEdge draws an index below n. Half are the first or the last ones, where rules have their limits.
+func nearEdge(s *random.Stream, n int) int {
+	edge := min(n-1, random.Pick(s, 0, 0, s.IntN(16)))
+	return random.Pick(s, edge, n-1-edge, n-1-edge, s.IntN(n), s.IntN(n), s.IntN(n))
 }
 
 // witnessed lists the frames of a journal's file, as [start, length), that later

@@ -55,6 +55,9 @@ type kind struct {
 	concurrent bool // it may overlap other requests
 }
 
+// featuredWeight is that of the few kinds that a run features, so that rare requests also follow each other.
+const featuredWeight = 20
+
 var kinds = []kind{
 	{(*Generator).publish, 12, true, false},
 	{(*Generator).publishBatch, 4, false, false},
@@ -87,7 +90,11 @@ func New(rand *random.Stream, compress func(dst, raw []byte) []byte) *Generator 
 		if k.essential {
 			factor = max(factor, 1)
 		}
-		for range k.weight * factor {
+		weight := k.weight * factor
+		if rand.IntN(8) == 0 {
+			weight = max(weight, featuredWeight)
+		}
+		for range weight {
 			g.kinds = append(g.kinds, k)
 		}
 	}

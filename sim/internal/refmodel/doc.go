@@ -18,7 +18,7 @@
 //  1. Record every call, each with a definite outcome. Only a pull may be canceled.
 //  2. Let a member have one pull at a time, and end it before the member leaves.
 //  3. Overlap only reads and calls to a subscription's coordinator. A change of metadata
-//     ends when all nodes have applied it.
+//     ends when all nodes have applied it, unless the next request must see it at any node.
 //  4. Use one coordinator group, equal clocks, no expiry or retention that takes effect, and
 //     DeadLetterTopic, with one partition, for dead letters alone.
 //  5. Report disturbances, failovers, partition assignments and restores.

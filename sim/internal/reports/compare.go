@@ -73,6 +73,22 @@ func (t truth) voters(g *model.Group) (present, quorum int) {
 	return present, world.Voters(g)/2 + 1
 }
 
+// behind returns how many of a group's serving voters lack more entries than can be under way.
+func (t truth) behind(g *model.Group) (count int) {
+	const underWay = 4
+	leader := t.w.LeaderOf(g.ID)
+	for _, r := range g.Replicas {
+		if leader == nil || r.Learner || !t.serves(r.Node) || t.w.Node(r.Node).Host.Disk() != r.Disk {
+			continue
+		}
+		own := t.w.Node(r.Node).Host.Shard().Replica(g.ID)
+		if own != nil && own.View().Last+underWay < leader.Host.Shard().Replica(g.ID).View().Commit {
+			count++
+		}
+	}
+	return count
+}
+
 func (t truth) lowOnSpace(id model.NodeID) bool {
 	free, err := t.w.Node(id).Disk.FS().Free()
 	return err == nil && t.serves(id) && free < t.w.Opts.Limits.FreeLow
@@ -137,15 +153,16 @@ func (t truth) compareTopic(cat model.Catalog, r *call.GetTopicResult) string {
 			continue
 		}
 		present, quorum := t.voters(g)
+		current := present - t.behind(g)
 		var wrong string
 		switch {
 		case p.Leader != "" && !t.serves(p.Leader):
 			wrong = "is led by " + string(p.Leader)
 		case present < quorum && p.Err == nil:
 			wrong = "is available"
-		case present < world.Voters(g) && !p.AtRisk:
+		case current < world.Voters(g) && !p.AtRisk:
 			wrong = "is not at risk"
-		case int(p.LossesTolerated) > max(0, present-quorum) && g.Change.ID == 0:
+		case int(p.LossesTolerated) > max(0, current-quorum) && g.Change.ID == 0:
 			wrong = fmt.Sprintf("tolerates %d more losses", p.LossesTolerated)
 		default:
 			continue

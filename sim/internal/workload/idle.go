@@ -3,6 +3,7 @@ package workload
 import (
 	"cmp"
 
+	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
@@ -12,6 +13,9 @@ func (r *Runner) checkIdle() (stuck string) {
 	random.Pick(w.Stream("directory check"), w.Nodes...).CheckDirectory(r.Final.Logs)
 	for _, n := range w.Nodes {
 		stuck = cmp.Or(stuck, r.Eventually(w.Opts.Liveness, n.LeftoverWork()))
+	}
+	if s := w.Stream("verification"); stuck == "" {
+		faults.CheckVerification(random.Pick(s, w.Nodes...), s, r.Final.Logs)
 	}
 	return stuck
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/reports"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
+	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
 
 // oneLost is a cluster at rest that loses one node, as by kill -9. What the healed cluster
@@ -75,6 +76,10 @@ func (r *Runner) losesOne() (stuck string) {
 	if n == nil {
 		return ""
 	}
+	if s.IntN(4) == 0 {
+		l.fallsBehind(n, s)
+		return ""
+	}
 	r.World.Fault(n.ID, world.KindNotice, "single failure after recovery: %s", way.kind)
 	r.probe("lost at rest: " + way.kind)
 	terms, moves := r.World.HighestTerms(), reports.Moves{}
@@ -89,18 +94,35 @@ func (r *Runner) losesOne() (stuck string) {
 		}
 	}
 	if stuck == "" && way.kind != config.StrikeHang {
-		l.checkReports(n, s)
+		l.checkReports(n, s, n)
 	}
 	mend()
 	return stuck
 }
 
+// fallsBehind keeps new messages from a node that stays reachable. The status must show that.
+func (l *oneLost) fallsBehind(n *world.Node, s *random.Stream) {
+	w := l.r.World
+	w.Fault(n.ID, world.KindNotice, "single failure after recovery: it receives no messages")
+	l.r.probe("lost at rest: behind")
+	w.Tap = func(op world.Operation) simdisk.Fate {
+		if op.Peer == n && op.Object == "partition" && (op.Verb == "MsgApp" || op.Verb == "MsgSnap") {
+			return simdisk.Fails
+		}
+		return simdisk.Proceed
+	}
+	w.Run(time.Second, nil)
+	l.checkReports(n, s)
+	w.Tap = nil
+}
+
 // checkReports requires that the status and the alerts show the loss.
-func (l *oneLost) checkReports(lost *world.Node, s *random.Stream) {
+func (l *oneLost) checkReports(lost *world.Node, s *random.Stream, absent ...*world.Node) {
 	w := l.r.World
 	others := slices.DeleteFunc(slices.Clone(w.Nodes), func(n *world.Node) bool { return !n.Up || n == lost })
 	observer := random.Pick(s, others...)
-	if wrong := l.r.Eventually(5*time.Second, func() string { return reports.Compare(w, observer, lost) }); wrong != "" {
+	wrong := l.r.Eventually(5*time.Second, func() string { return reports.Compare(w, observer, absent...) })
+	if wrong != "" {
 		w.Violate(reports.Invariant, "%s", wrong)
 	}
 }

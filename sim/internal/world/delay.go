@@ -2,7 +2,7 @@ package world
 
 import "github.com/tapedeck/tapedeck/node"
 
-// Delay holds back the completions of one lane of a node, in order, until it ends.
+// Delay holds back a packet, a response or the completions of one lane of a node, until it ends.
 type Delay struct {
 	waiting []func()
 	ended   bool
@@ -11,14 +11,25 @@ type Delay struct {
 // journalKey stands for the journal among the lanes.
 var journalKey = node.Lane{}
 
-// DelayWork delays the completion of the disk or store work that is running, and of later work
+// DelayWork delays the completion of the disk, store or compute work that is running, and of later work
 // in its lane. The node's other lanes go on.
 func (n *Node) DelayWork() *Delay {
 	n.nextDelay = &Delay{}
 	return n.nextDelay
 }
 
-// End delivers the completions.
+// DelaySend delays the packet or response that the node is sending. Later ones overtake it.
+func (n *Node) DelaySend() *Delay {
+	n.sendDelay = &Delay{}
+	return n.sendDelay
+}
+
+func (n *Node) takeSendDelay() (d *Delay) {
+	d, n.sendDelay = n.sendDelay, nil
+	return d
+}
+
+// End delivers what was held back, in order.
 func (d *Delay) End() {
 	waiting := d.waiting
 	d.waiting, d.ended = nil, true
@@ -27,7 +38,7 @@ func (d *Delay) End() {
 	}
 }
 
-// delayed reports whether the work that has just run in a lane must go to postpone.
+// delayed reports whether the work that has just run in a lane must wait for its delay.
 func (n *Node) delayed(l node.Lane) bool {
 	if len(n.delays) == 0 && n.nextDelay == nil {
 		return false
@@ -42,11 +53,12 @@ func (n *Node) delayed(l node.Lane) bool {
 	return n.delays[l] != nil
 }
 
-func (n *Node) postpone(l node.Lane, complete func()) {
+// add runs a function when the delay ends, unless the node has stopped by then.
+func (d *Delay) add(n *Node, run func()) {
 	boot := n.Boot
-	n.delays[l].waiting = append(n.delays[l].waiting, func() {
+	d.waiting = append(d.waiting, func() {
 		if n.Boot == boot {
-			complete()
+			run()
 		}
 	})
 }
@@ -56,7 +68,7 @@ func (n *Node) complete(l node.Lane, k Kind, then func()) {
 	switch delayed := n.delayed(l); {
 	case then == nil:
 	case delayed:
-		n.postpone(l, func() { n.continueLater(k, then) })
+		n.delays[l].add(n, func() { n.continueLater(k, then) })
 	default:
 		n.continueLater(k, then)
 	}

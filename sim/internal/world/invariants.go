@@ -42,6 +42,8 @@ type Invariants struct {
 	// ends is where the durable log of each replica ended when its node stopped.
 	ends map[logOf]logEnd
 	skim core.Skimmer
+
+	retention retention
 	// AuditEvery is the number of steps between audits; 0: defaultAuditEvery.
 	AuditEvery int
 	steps      int // since the last audit
@@ -79,7 +81,7 @@ func newInvariants(w *World) *Invariants {
 	return &Invariants{w: w, window: uint64(limits.WindowEntries), recent: limits.RecentBytes,
 		stepBytes: limits.StepBytes, maxBytes: map[[2]string]uint32{},
 		watch: checker.NewInvariants(), leaders: map[leadership]bool{},
-		ends: map[logOf]logEnd{}, Limits: map[string]OutLimits{},
+		ends: map[logOf]logEnd{}, Limits: map[string]OutLimits{}, retention: retention{},
 		seen: make([]map[model.GroupID]*lastLook, w.Opts.Nodes)}
 }
 
@@ -273,7 +275,11 @@ func (v *Invariants) machine(n *Node, view *replica.View) {
 	case *meta.Machine:
 		v.w.Objects.observeCatalog(m)
 		v.w.checkPlacement(m.Cluster(), m.Catalog())
+		for _, t := range m.Catalog().Topics() {
+			v.retention.observeTopic(t)
+		}
 	case *partition.Machine:
+		v.retention.check(n, view.Group, view.Applied, m)
 		v.w.Objects.checkPartition(n, view.Group, view.Applied, m)
 		v.judge(n, v.watch.HighWatermark(view.Group, view.Replica, m.HighWatermark()))
 	case *subscription.Machine:

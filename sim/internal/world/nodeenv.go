@@ -63,6 +63,7 @@ type Node struct {
 	wake      wake
 	delays    map[node.Lane]*Delay
 	nextDelay *Delay              // for the work that is running
+	sendDelay *Delay              // for the packet or response that is being sent
 	pending   map[uint64]*request // client requests under way here
 
 	freeTasks []*task
@@ -293,13 +294,16 @@ func (n *Node) send(to model.NodeID, parts [][]byte, transmit func(from, to mode
 	packet := wire.Pieces(parts).Join()
 	n.World.Trace.Note(n.World.Loop.Now, n.Index, kindSend, xxhash.Sum64(packet))
 	n.SentPackets, n.SentBytes = n.SentPackets+1, n.SentBytes+len(packet)
+	lost := false
 	if v := n.World.Invariants; !n.Harm.Unchecked {
 		heads := v.sending(n, to, packet)
-		if n.World.Tap != nil && n.reportPacket(n.World.Node(to), heads, v.skim.Calls()) {
-			return
-		}
+		lost = n.World.Tap != nil && n.reportPacket(n.World.Node(to), heads, v.skim.Calls())
 	}
-	if n.canDial(to) && !n.Harm.stopping && !n.refusedAsForeign(n.World.Node(to)) {
+	switch d := n.takeSendDelay(); {
+	case lost || !n.canDial(to) || n.Harm.stopping || n.refusedAsForeign(n.World.Node(to)):
+	case d != nil:
+		d.add(n, func() { transmit(n.ID, to, packet) })
+	default:
 		transmit(n.ID, to, packet)
 	}
 }
@@ -425,7 +429,9 @@ func (n *Node) Run(name node.Lane, work node.Work) {
 func (n *Node) doWork(t taskArgs) {
 	n.computing = t.lane.Kind == node.LaneCompute
 	then := t.work()
-	n.computing = false
+	if n.computing = false; t.lane.Kind == node.LaneCompute {
+		n.report(ClassCompute, "job", "", nil)
+	}
 	n.complete(t.lane, kindLane, then)
 	if t.lane.Kind == node.LaneCheckpoint {
 		n.replayLater()
@@ -440,8 +446,8 @@ func (n *Node) Reply(id uint64, result call.ClientResult, err *model.Error) {
 		n.World.Violate("one response per request", "%s responds to request %d, which has ended", n.ID, id)
 	default:
 		delete(n.pending, id)
-		if n.reportClient(ClassReply, r.call) == simdisk.Proceed {
-			r.reply(result, err)
+		if fate, d := n.reportClient(ClassReply, r.call), n.takeSendDelay(); fate == simdisk.Proceed {
+			r.reply(result, err, d)
 		}
 	}
 }

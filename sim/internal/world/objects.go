@@ -186,7 +186,7 @@ func (b *Objects) request(n *Node, work node.Work) {
 			b.checkCache(n)
 		})
 		if l := (node.Lane{Kind: node.LaneObject}); n.delayed(l) {
-			n.postpone(l, func() { b.w.Loop.After(0, respond) })
+			n.delays[l].add(n, func() { b.w.Loop.After(0, respond) })
 			return
 		}
 		b.w.Loop.After(b.delay(), respond)

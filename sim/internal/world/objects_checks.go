@@ -22,7 +22,6 @@ const (
 	objectsOutlive   = "objects outlive their references"
 	lossIsReal       = "only lost objects are reported lost"
 	outageIsIsolated = "a store outage blocks only remote reads"
-	retentionByBytes = "retention keeps its bytes"
 )
 
 // TieredPartition is the newest state that a replica of a partition has applied.
@@ -82,23 +81,9 @@ func (b *Objects) checkPartition(n *Node, g model.GroupID, applied uint64, m *pa
 			b.w.Violate(uploadVerified, "%s group %d lists %s, which is missing or corrupt", n.ID, g, key)
 		}
 	}
-	if imported := (b.Restored || b.RolledBack) && was.TieredEnd == 0; now.logStart > was.logStart && !imported {
-		b.checkRetention(n, g, m)
-	}
 	copying := func(o *Node) bool { return o.Up && o.Host.Shard().Load().Copies > 0 }
 	if now.localStart > max(was.localStart, now.logStart) && slices.ContainsFunc(b.w.Nodes, copying) {
 		b.w.Probe(probeEvictedInCopy)
-	}
-}
-
-// checkRetention checks a trim of a topic that only a fixed size limit can trim.
-func (b *Objects) checkRetention(n *Node, g model.GroupID, m *partition.Machine) {
-	for _, t := range b.w.Opts.Topics {
-		known, ok := n.Host.Shard().Catalog().Topic(t.Name)
-		if ok && slices.Contains(known.Partitions, g) && t.RetentionTime == 0 && b.w.Opts.Operator.Retention == 0 &&
-			m.Bytes() < t.RetentionBytes {
-			b.w.Violate(retentionByBytes, "%s group %d keeps %d of %d bytes", n.ID, g, m.Bytes(), t.RetentionBytes)
-		}
 	}
 }
 

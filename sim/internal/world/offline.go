@@ -24,13 +24,13 @@ func (n *Node) CheckDirectory(logs []checker.FinalLog) {
 	if !n.Up || n.Harm.Damaged {
 		return
 	}
-	if err := n.compareDirectory(logs); err != nil {
+	if err := n.CompareDirectory(n.Disk.Clone().FS(), logs); err != nil {
 		n.World.Violate(directoryHasLog, "%s: %v", n.ID, err)
 	}
 }
 
-func (n *Node) compareDirectory(logs []checker.FinalLog) (err error) {
-	fs := n.Disk.Clone().FS()
+// CompareDirectory returns the first difference between a copy of the node's directory and the final logs.
+func (n *Node) CompareDirectory(fs disk.FS, logs []checker.FinalLog) (err error) {
 	engine := n.World.NewEngine(fs)
 	defer func() { err = errors.Join(err, engine.Close()) }()
 	loaded, findings, err := node.LoadOffline(fs, engine)

@@ -22,12 +22,14 @@ const (
 	ClassSend     = "send"     // a raft message or a call in a packet to another node
 	ClassReply    = "reply"    // a response to a client
 	ClassRequest  = "request"  // a client's request has arrived
+	ClassCompute  = "compute"  // a worker has filtered, decompressed or encoded messages
 	ClassLog      = "log"      // a log entry has become durable
 	ClassStep     = "step"     // an election was won, or the core passed a probe
 )
 
 // Classes lists all classes of operations.
-var Classes = []string{ClassDisk, ClassRecovery, ClassStore, ClassSend, ClassReply, ClassRequest, ClassLog, ClassStep}
+var Classes = []string{ClassDisk, ClassRecovery, ClassStore, ClassSend, ClassReply, ClassRequest,
+	ClassCompute, ClassLog, ClassStep}
 
 // OperationKind describes an operation without its node, offsets and IDs. The verbs and objects
 // come from what the nodes do, so a new file, call or command needs no change here.

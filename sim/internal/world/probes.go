@@ -19,6 +19,7 @@ var ownProbes = []string{
 	"crash after a checkpoint of this boot", "crash during a journal write",
 	"every node restarted in turn", "handed over before a stop",
 	"lost at rest: crash", "lost at rest: hanging-disk", "lost at rest: pause", "lost at rest: isolate",
+	"lost at rest: behind",
 	"disk full", "disk fails", "stopped by its disk", "start failed by the disk",
 	"flipped bit", "lost write", "misdirected write", "damaged folder refused", "wiped", "set back", "own folder back",
 	"damage mended by another replica", "damage gone with its file", "damage to what retention let go of",

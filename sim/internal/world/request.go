@@ -109,8 +109,8 @@ func (r *request) arrive(c call.Client) {
 	})()
 }
 
-// reply carries the node's answer back, if the link does not lose it.
-func (r *request) reply(result call.ClientResult, err *model.Error) {
+// reply carries the node's answer back, if the link does not lose it. The delay may be nil.
+func (r *request) reply(result call.ClientResult, err *model.Error, delay *Delay) {
 	o := &r.w.Opts.Network
 	d, lost := r.w.links.Near(o.ClientMinDelay, o.ClientMaxDelay), r.w.links.Hit(o.ClientLossOfReply)
 	if lost {
@@ -120,7 +120,12 @@ func (r *request) reply(result call.ClientResult, err *model.Error) {
 	r.w.Objects.checkResponse(r.call, result, err)
 	result = copyResult(result)
 	r.w.checkSentBytes(result)
-	r.w.Loop.After(d, func() { r.finish(result, err) })
+	finish := func() { r.finish(result, err) }
+	if delay != nil {
+		delay.waiting = append(delay.waiting, func() { r.w.Loop.After(d, finish) })
+		return
+	}
+	r.w.Loop.After(d, finish)
 }
 
 // cancel tells the node that nobody waits any more, as a closed connection does.

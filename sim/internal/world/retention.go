@@ -1,0 +1,66 @@
+package world
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/partition"
+)
+
+const retentionKeeps = "retention keeps its time and bytes"
+
+// retention checks every deletion of messages, whether or not a client reads them. It measures ages
+// in the log's own time; the history check compares that time with the true one.
+type retention map[model.GroupID]*retainedLog
+
+type retainedLog struct {
+	// The strictest limits that the topic has had.
+	time  time.Duration
+	bytes uint64
+
+	applied uint64
+	next    model.Offset
+	appends []appended // of the messages that are kept, oldest first
+}
+
+// appended is the append time of the message before an offset.
+type appended struct {
+	next model.Offset
+	at   model.Wall
+}
+
+func (r retention) observeTopic(t *model.Topic) {
+	for _, g := range t.Partitions {
+		if r[g] == nil {
+			r[g] = &retainedLog{time: math.MaxInt64, bytes: math.MaxUint64}
+		}
+		l := r[g]
+		l.time = min(l.time, cmp.Or(t.Settings.RetentionTime, model.DefaultRetention))
+		l.bytes = min(l.bytes, cmp.Or(t.Settings.RetentionBytes, math.MaxUint64))
+	}
+}
+
+// check runs after a replica has applied entries.
+func (r retention) check(n *Node, g model.GroupID, applied uint64, m *partition.Machine) {
+	l := r[g]
+	if l == nil || applied <= l.applied || n.World.Objects.RolledBack {
+		return
+	}
+	deleted := 0
+	for deleted < len(l.appends) && l.appends[deleted].next <= m.LogStart() {
+		deleted++
+	}
+	if deleted > 0 && m.Bytes() < l.bytes {
+		newest := l.appends[deleted-1]
+		if age := time.Duration(m.LogTime() - newest.at); age < l.time {
+			n.World.Violate(retentionKeeps, "%s group %d deleted offset %d at the age of %v, and keeps %d bytes",
+				n.ID, g, newest.next-1, age, m.Bytes())
+		}
+	}
+	if l.appends = l.appends[deleted:]; m.Next() > max(l.next, m.LogStart()) {
+		l.appends = append(l.appends, appended{m.Next(), m.LastAppendTime()})
+	}
+	l.applied, l.next = applied, m.Next()
+}

@@ -277,6 +277,7 @@ func (f *focused) fullDisks() {
 	}
 	h.Capacity, f.Operator.FreeSpace, f.Load.Payload = 160<<10, f.between(1000, 3000), 2000
 	l.FreeLow, l.FreeHigh = 64<<10, 96<<10
+	l.StraightBytes = random.Pick(f.s, l.StraightBytes, f.Load.Payload/2)
 }
 
 func (f *focused) lostData() {

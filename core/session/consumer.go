@@ -511,15 +511,15 @@ func (c *Consumer) beaten(now model.Mono, err *model.Error) {
 
 func (c *Consumer) pulled(now model.Mono, result call.ClientResult, err *model.Error) {
 	c.pullTimeout.end(now, err != nil)
+	r, ok := c.Decode(result).(*decodedPull)
 	if c.leaving {
 		c.pull.id, c.cancelAt = 0, model.Never
-		if r, ok := result.(*call.PullResult); ok && err == nil {
+		if ok && err == nil {
 			c.member = r.Member
 		}
 		c.left = c.left || c.member == ""
 		return
 	}
-	r, ok := result.(*call.PullResult)
 	if err == nil && !ok {
 		err = answered(nil)
 	}

@@ -9,16 +9,51 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
+// decodedPull is a pull's response with the messages of each range.
+type decodedPull struct {
+	*call.PullResult
+	all    []Delivery
+	ranges [][]Delivery // parts of all
+	err    *model.Error
+}
+
+// Decode does the costly part of Done in advance, and returns the result to pass to Done. Unlike the
+// other methods it may be called concurrently, so that a driver need not hold its lock meanwhile.
+func (c *Consumer) Decode(result call.ClientResult) call.ClientResult {
+	r, ok := result.(*call.PullResult)
+	if !ok || r == nil {
+		return result
+	}
+	count := 0
+	for _, x := range r.Ranges {
+		for _, v := range x.Batches {
+			first, end := v.Span(x.From, cmp.Or(x.To, v.Next()))
+			count += end - first
+		}
+	}
+	d := &decodedPull{PullResult: r, all: make([]Delivery, 0, count), ranges: make([][]Delivery, len(r.Ranges))}
+	for i := range r.Ranges {
+		x, first := &r.Ranges[i], len(d.all)
+		for _, v := range x.Batches {
+			messages, err := v.Messages(c.cfg.Unpack)
+			if err != nil {
+				d.err = model.Errorf(model.DataLoss, "partition %d, batch at offset %d: %v", x.Partition, v.Base(), err)
+				return d
+			}
+			d.all = appendDeliveries(d.all, x, v, messages, r.Generation)
+		}
+		d.ranges[i] = d.all[first:]
+	}
+	return d
+}
+
 // receive takes a pull's messages in. It changes nothing when one of them
 // cannot be read, or when the same pull is to be made again: it brings what is
 // left of the same ranges.
-func (c *Consumer) receive(now model.Mono, r *call.PullResult) (again bool, err *model.Error) {
-	ranges, count := make([][]Delivery, len(r.Ranges)), 0
-	for i := range r.Ranges {
-		if ranges[i], err = c.unpack(&r.Ranges[i], r.Generation); err != nil {
-			return false, err
-		}
-		count += len(ranges[i])
+func (c *Consumer) receive(now model.Mono, decoded *decodedPull) (again bool, err *model.Error) {
+	r, ranges := decoded.PullResult, decoded.ranges
+	if decoded.err != nil {
+		return false, decoded.err
 	}
 	if c.crossed(ranges) {
 		return true, nil
@@ -26,7 +61,9 @@ func (c *Consumer) receive(now model.Mono, r *call.PullResult) (again bool, err 
 	if c.cfg.Shared {
 		c.displace(r.Delivery, ranges)
 	}
-	c.buffer = slices.Grow(c.buffer, count)
+	if len(c.buffer) == 0 {
+		c.buffer = decoded.all[:0] // the accepted messages stay in place, or move forward
+	}
 	for i := range ranges {
 		c.arrive(now, r, &r.Ranges[i], ranges[i])
 	}
@@ -36,26 +73,10 @@ func (c *Consumer) receive(now model.Mono, r *call.PullResult) (again bool, err 
 	return false, nil
 }
 
-func (c *Consumer) unpack(r *call.PulledRange, generation model.Generation) ([]Delivery, *model.Error) {
-	count := 0
-	for _, v := range r.Batches {
-		first, end := v.Span(r.From, cmp.Or(r.To, v.Next()))
-		count += end - first
-	}
-	out := make([]Delivery, 0, count)
-	for _, v := range r.Batches {
-		messages, err := v.Messages(c.cfg.Unpack)
-		if err != nil {
-			return nil, model.Errorf(model.DataLoss, "partition %d, batch at offset %d: %v", r.Partition, v.Base(), err)
-		}
-		out = appendDeliveries(out, r, v, messages, generation)
-	}
-	return out, nil
-}
-
 func appendDeliveries(out []Delivery, r *call.PulledRange, v batch.View, messages []batch.Message,
 	generation model.Generation) []Delivery {
-	for i, m := range messages {
+	appended := v.AppendTime()
+	for i := range messages {
 		at := v.Base() + model.Offset(i)
 		if at < r.From || (r.To > 0 && at >= r.To) {
 			continue
@@ -65,8 +86,8 @@ func appendDeliveries(out []Delivery, r *call.PulledRange, v batch.View, message
 			attempt = max(r.Attempt, 1)
 		}
 		out = append(out, Delivery{
-			Partition: r.Partition, Offset: at, Message: m, Attempt: attempt,
-			AppendTime: v.AppendTime(), Generation: generation,
+			Partition: r.Partition, Offset: at, Message: messages[i], Attempt: attempt,
+			AppendTime: appended, Generation: generation,
 		})
 	}
 	return out

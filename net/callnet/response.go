@@ -48,21 +48,67 @@ func encodeResponse(head []byte, msg any) (buf *[]byte, parts [][]byte, err erro
 
 // largeRuns returns the message and its two fields, or nil if it has no large runs.
 func largeRuns(msg any) (m protoreflect.Message, ranges, run protoreflect.FieldDescriptor) {
+	m, ranges, run = runFields(msg)
+	if m == nil || !m.Has(ranges) || proto.Size(m.Interface()) < minSharedBytes*m.Get(ranges).List().Len() {
+		return nil, nil, nil
+	}
+	return m, ranges, run
+}
+
+// runFields returns the message and its fields ranges and ranges.run, or nil if it lacks them.
+func runFields(msg any) (m protoreflect.Message, ranges, run protoreflect.FieldDescriptor) {
 	p, ok := msg.(proto.Message)
 	if !ok {
 		return nil, nil, nil
 	}
 	m = p.ProtoReflect()
 	ranges = m.Descriptor().Fields().ByName("ranges")
-	if ranges == nil || !ranges.IsList() || ranges.Message() == nil || !m.Has(ranges) {
+	if ranges == nil || !ranges.IsList() || ranges.Message() == nil {
 		return nil, nil, nil
 	}
 	run = ranges.Message().Fields().ByName("run")
-	if run == nil || run.Kind() != protoreflect.BytesKind || run.IsList() ||
-		proto.Size(p) < minSharedBytes*m.Get(ranges).List().Len() {
+	if run == nil || run.Kind() != protoreflect.BytesKind || run.IsList() {
 		return nil, nil, nil
 	}
 	return m, ranges, run
+}
+
+// decodeResponse is decode, except that the runs refer to b, which the caller must not reuse.
+func decodeResponse(b []byte, msg any) error {
+	m, ranges, run := runFields(msg)
+	if m == nil {
+		return decode(b, msg)
+	}
+	proto.Reset(m.Interface())
+	return mergeExcept(b, m, ranges, func(encoded []byte) error {
+		r := m.Mutable(ranges).List().AppendMutable().Message()
+		return mergeExcept(encoded, r, run, func(data []byte) error {
+			r.Set(run, protoreflect.ValueOfBytes(slices.Clip(data)))
+			return nil
+		})
+	})
+}
+
+// mergeExcept decodes b into m, but passes each value of one length-delimited field to take.
+func mergeExcept(b []byte, m protoreflect.Message, field protoreflect.FieldDescriptor, take func([]byte) error) error {
+	var others []byte
+	for len(b) > 0 {
+		number, kind, n := protowire.ConsumeField(b)
+		if n < 0 {
+			return protowire.ParseError(n)
+		}
+		if number == field.Number() && kind == protowire.BytesType {
+			_, _, tagBytes := protowire.ConsumeTag(b)
+			value, _ := protowire.ConsumeBytes(b[tagBytes:])
+			if err := take(value); err != nil {
+				return err
+			}
+		} else {
+			others = append(others, b[:n]...)
+		}
+		b = b[n:]
+	}
+	return proto.UnmarshalOptions{Merge: true}.Unmarshal(others, m.Interface())
 }
 
 // without returns a shallow copy of m that lacks one field.

@@ -33,8 +33,31 @@ func TestLargeRunsAreNotCopied(t *testing.T) {
 		if size := int(binary.LittleEndian.Uint32(whole)); size != len(whole)-sizeBytes {
 			t.Errorf("%s: the length is %d, want %d", name, size, len(whole)-sizeBytes)
 		}
-		if err := decode(whole[answerBytes:], got); err != nil || !proto.Equal(got, want) {
-			t.Errorf("%s: the decoded response differs (error: %v)", name, err)
+		for _, decode := range []func([]byte, any) error{decode, decodeResponse} {
+			if err := decode(whole[answerBytes:], got); err != nil || !proto.Equal(got, want) {
+				t.Errorf("%s: the decoded response differs (error: %v)", name, err)
+			}
+		}
+		if clear(whole); name != "no ranges" && proto.Equal(got, want) {
+			t.Errorf("%s: decoding copied the runs", name)
 		}
 	}
+}
+
+func FuzzDecodeResponse(f *testing.F) {
+	valid, err := proto.Marshal(&tapedeckv1.PullResponse{Member: "m", PullSequence: 2,
+		Ranges: []*tapedeckv1.BatchRange{{To: 1, Run: []byte("run")}, {Partition: 1}}})
+	if err != nil {
+		f.Fatal(err)
+	}
+	for i := range len(valid) + 1 {
+		f.Add(valid[:i])
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		var got, want tapedeckv1.PullResponse
+		err, wantErr := decodeResponse(b, &got), proto.Unmarshal(b, &want)
+		if (err == nil) != (wantErr == nil) || err == nil && !proto.Equal(&got, &want) {
+			t.Errorf("got %v, %v; want %v, %v", &got, err, &want, wantErr)
+		}
+	})
 }

@@ -233,21 +233,20 @@ func (s *asking) Receive(msg any) error {
 		_ = s.Close()
 		return err
 	}
-	defer giveBack(b)
 	if s.unwatch() {
 		s.of.giveBack(s.conn)
 		s.conn = nil
 	}
 	if how == failed {
-		return refusal(*b)
+		return refusal(b)
 	}
-	if err := decode(*b, msg); err != nil {
+	if err := decodeResponse(b, msg); err != nil {
 		return connect.NewError(connect.CodeInternal, "the response cannot be decoded").WithCause(err)
 	}
 	return nil
 }
 
-func (s *asking) answer() (how byte, b *[]byte, err error) {
+func (s *asking) answer() (how byte, b []byte, err error) {
 	var head [answerBytes]byte
 	if _, err := io.ReadFull(s.conn.in, head[:]); err != nil {
 		return 0, nil, broken(s.ctx, err)
@@ -257,10 +256,8 @@ func (s *asking) answer() (how byte, b *[]byte, err error) {
 		return 0, nil, connect.Errorf(connect.CodeResourceExhausted,
 			"the response has %d bytes; at most %d are allowed", size, s.of.MaxBytes)
 	}
-	b = borrow(int(size))
-	*b = (*b)[:size]
-	if _, err := io.ReadFull(s.conn.in, *b); err != nil {
-		giveBack(b)
+	b = make([]byte, size) // not pooled: the delivered messages refer to it
+	if _, err := io.ReadFull(s.conn.in, b); err != nil {
 		return 0, nil, broken(s.ctx, err)
 	}
 	return head[sizeBytes], b, nil

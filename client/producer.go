@@ -107,7 +107,17 @@ type Producer struct {
 // waiting is a message without a result.
 type waiting struct {
 	then   func(Result, error)
-	number uint64 // among the accepted
+	all    *batchResults // takes the place of then
+	index  int           // in all
+	number uint64        // among the accepted
+}
+
+func (w *waiting) finish(r Result, err error) {
+	if w.all != nil {
+		w.all.set(w.index, r, err)
+	} else if w.then != nil {
+		w.then(r, err)
+	}
 }
 
 // flushing is a Flush that waits for the results of all that came before it, however
@@ -217,11 +227,15 @@ func (p *Producer) Publish(ctx context.Context, m *Message) (Result, error) {
 	case a := <-got:
 		return a.r, a.err
 	case <-ctx.Done():
-		e := wrap(ctx.Err())
-		e.Maybe = true
-		e.Message = "gave up waiting for the result; the message may be stored: " + e.Message
-		return Result{}, e
+		return Result{}, abandoned(ctx)
 	}
+}
+
+func abandoned(ctx context.Context) *Error {
+	e := wrap(ctx.Err())
+	e.Maybe = true
+	e.Message = "gave up waiting for the result; the message may be stored: " + e.Message
+	return e
 }
 
 // PublishAsync hands a message over and returns; then is told its result later,
@@ -247,24 +261,26 @@ func (p *Producer) publish(ctx context.Context, m *Message, then func(Result, er
 	if m == nil {
 		return missing("message", "the message to publish")
 	}
-	if then == nil {
-		then = func(Result, error) {}
-	}
-	var token uint64
 	p.mu.Lock()
-	for {
-		if p.closed {
-			p.mu.Unlock()
-			return ErrClosed
-		}
-		token = p.token(then)
+	defer p.mu.Unlock()
+	return p.accept(ctx, waiting{then: then}, add)
+}
+
+// accept adds one message to the session. It is called with mu held, and releases it while it waits for room.
+func (p *Producer) accept(ctx context.Context, w waiting, add func(uint64) *model.Error) error {
+	for !p.closed {
+		token := p.token(w)
 		err := add(token)
 		if err == nil {
-			break
+			p.accepted++
+			p.untold++
+			if p.waiting[token].number = p.accepted; p.s.Sooner() {
+				p.nudge()
+			}
+			return nil
 		}
 		p.release(token)
 		if err.Reason != model.ReasonThrottled {
-			p.mu.Unlock()
 			p.nudge() // a rejection can schedule a refresh of the topic
 			return fromModel(err, false)
 		}
@@ -272,31 +288,24 @@ func (p *Producer) publish(ctx context.Context, m *Message, then func(Result, er
 		p.mu.Unlock()
 		select {
 		case <-changed:
+			p.mu.Lock()
 		case <-ctx.Done():
+			p.mu.Lock()
 			return &Error{Code: connect.CodeResourceExhausted, Reason: ReasonThrottled, Message: err.Message, cause: ctx.Err()}
 		}
-		p.mu.Lock()
 	}
-	sooner := p.s.Sooner()
-	p.accepted++
-	p.untold++
-	p.waiting[token].number = p.accepted
-	p.mu.Unlock()
-	if sooner {
-		p.nudge()
-	}
-	return nil
+	return ErrClosed
 }
 
-// token keeps then until its outcome; mu is held.
-func (p *Producer) token(then func(Result, error)) uint64 {
+// token keeps w until its outcome; mu is held.
+func (p *Producer) token(w waiting) uint64 {
 	if n := len(p.free); n > 0 {
 		t := p.free[n-1]
 		p.free = p.free[:n-1]
-		p.waiting[t] = waiting{then: then}
+		p.waiting[t] = w
 		return t
 	}
-	p.waiting = append(p.waiting, waiting{then: then})
+	p.waiting = append(p.waiting, w)
 	return uint64(len(p.waiting) - 1)
 }
 
@@ -353,9 +362,7 @@ func (p *Producer) Close(ctx context.Context) error {
 	p.waiting = nil
 	p.mu.Unlock()
 	for _, w := range left {
-		if w.then != nil {
-			w.then(Result{}, ErrClosed)
-		}
+		w.finish(Result{}, ErrClosed)
 	}
 	return err
 }
@@ -455,7 +462,7 @@ func (p *Producer) tell() {
 			p.mu.Unlock()
 			defer p.mu.Lock() // when one of them panics, too
 			for i := range done {
-				told[i].then(resultOf(&done[i]))
+				told[i].finish(resultOf(&done[i]))
 			}
 		}()
 		p.untold -= len(told)

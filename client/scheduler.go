@@ -92,12 +92,13 @@ func popJob(jobs *[]job) job {
 	return j
 }
 
-// orderKey returns the order that the subscription's mode requires for a message.
-func (c *subscriberConfig) orderKey(d *session.Delivery) orderKey {
+// orderKey returns the order that the subscription's mode requires for a message. Batches keep
+// the order of whole partitions, because one key's messages are rarely adjacent.
+func (c *subscriberConfig) orderKey(d *session.Delivery, batched bool) orderKey {
 	switch {
 	case c.concurrency <= 1:
 		return orderKey{ordered: true} // order of arrival
-	case !c.session.Shared:
+	case !c.session.Shared, batched && c.session.KeyOrdered:
 		return orderKey{ordered: true, partition: d.Partition}
 	case c.session.KeyOrdered && len(d.Message.Key) > 0:
 		return orderKey{ordered: true, partition: d.Partition, key: string(d.Message.Key)}
@@ -106,15 +107,15 @@ func (c *subscriberConfig) orderKey(d *session.Delivery) orderKey {
 }
 
 // schedule moves messages from the session to the scheduler until ctx ends.
-func (s *Subscriber) schedule(ctx context.Context, q *scheduler) error {
+func (s *Subscriber) schedule(ctx context.Context, q *scheduler, size int, batched bool) error {
 	for {
-		ds, recalls, err := s.take(ctx, maxJobMessages)
+		ds, recalls, err := s.take(ctx, size)
 		if len(ds) == 0 || err != nil {
 			return err
 		}
 		for len(ds) > 0 {
-			key, n := s.cfg.orderKey(&ds[0]), 1
-			for key.ordered && n < len(ds) && s.cfg.orderKey(&ds[n]) == key {
+			key, n := s.cfg.orderKey(&ds[0], batched), 1
+			for (key.ordered || batched) && n < len(ds) && s.cfg.orderKey(&ds[n], batched) == key {
 				n++
 			}
 			q.add(job{key, ds[:n:n], recalls})

@@ -157,7 +157,7 @@ func (s *Subscriber) Messages(ctx context.Context) iter.Seq2[*Message, error] {
 			if len(ds) == 0 {
 				return
 			}
-			m := s.message(&ds[0])
+			m := new(handedOut).fill(s, &ds[0])
 			if !yield(m, nil) {
 				return
 			}
@@ -177,6 +177,12 @@ func (s *Subscriber) Run(ctx context.Context, f func(context.Context, *Message) 
 	if f == nil {
 		return missing("f", "a message handler")
 	}
+	return s.run(ctx, maxJobMessages, false, func(ctx context.Context, j job) error { return s.play(ctx, j, f) })
+}
+
+// run passes jobs of up to size messages to handle. If batched is false, messages that need no order
+// are jobs of their own.
+func (s *Subscriber) run(ctx context.Context, size int, batched bool, handle func(context.Context, job) error) error {
 	if err := s.begin(ctx); err != nil {
 		return err
 	}
@@ -187,13 +193,13 @@ func (s *Subscriber) Run(ctx context.Context, f func(context.Context, *Message) 
 	for range max(s.cfg.concurrency, 1) {
 		workers.Go(func() {
 			for j, ok := jobs.next(orderKey{}); ok; j, ok = jobs.next(j.key) {
-				if err := s.play(work, j, f); err != nil {
+				if err := handle(work, j); err != nil {
 					stop(err)
 				}
 			}
 		})
 	}
-	err := s.schedule(work, jobs)
+	err := s.schedule(work, jobs, size, batched)
 	jobs.close()
 	workers.Wait()
 	s.end()
@@ -206,6 +212,7 @@ func (s *Subscriber) Run(ctx context.Context, f func(context.Context, *Message) 
 // play calls f with the messages of a job, one by one. What is left when ctx ends, or
 // after an error, is not acked, so it comes again.
 func (s *Subscriber) play(ctx context.Context, h job, f func(context.Context, *Message) error) error {
+	out := make([]handedOut, len(h.ds))
 	for i := range h.ds {
 		if ctx.Err() != nil {
 			return nil
@@ -213,7 +220,7 @@ func (s *Subscriber) play(ctx context.Context, h job, f func(context.Context, *M
 		if s.recalls.Load() != h.recalls && !s.counts(&h.ds[i]) {
 			continue
 		}
-		m := s.message(&h.ds[i])
+		m := out[i].fill(s, &h.ds[i])
 		if err := f(ctx, m); err != nil {
 			if ctx.Err() == nil {
 				m.Nack(0)
@@ -297,8 +304,8 @@ type handedOut struct {
 	r receipt
 }
 
-func (s *Subscriber) message(d *session.Delivery) *Message {
-	h := &handedOut{r: receipt{s: s, d: d}}
+func (h *handedOut) fill(s *Subscriber, d *session.Delivery) *Message {
+	h.r.s, h.r.d = s, d
 	h.m.deliver(s.topic, d)
 	h.m.from = &h.r
 	return &h.m
@@ -389,9 +396,10 @@ func (s *Subscriber) dispatch(ctx context.Context, send session.Send) {
 	s.wg.Go(func() {
 		defer cancel()
 		result, err := s.c.carry(ctx, send)
+		decoded := s.s.Decode(result)
 		s.mu.Lock()
 		delete(s.cancels, send.ID)
-		s.s.Done(s.c.now(), send.ID, result, err)
+		s.s.Done(s.c.now(), send.ID, decoded, err)
 		s.recalls.Store(s.s.Recalls())
 		trouble, skipped := s.trouble(send.Call, err), s.s.Skipped()
 		s.mu.Unlock()

@@ -159,6 +159,9 @@ func (p *Producer) Add(now model.Mono, m batch.Message, token uint64) *model.Err
 // MaxMessageBytes is the topic's limit as last read, or the default until the producer is ready.
 func (p *Producer) MaxMessageBytes() int { return p.maxMessage }
 
+// Rejected says that the driver has refused a message by MaxMessageBytes, which is then read again.
+func (p *Producer) Rejected(now model.Mono) { p.refreshAfter(now, rejectionRefresh) }
+
 // AddTo is Add for a partition chosen by the caller.
 func (p *Producer) AddTo(now model.Mono, to model.Partition, m batch.Message, token uint64) *model.Error {
 	if p.known && uint32(to) >= p.partitions {

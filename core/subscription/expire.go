@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -112,6 +113,9 @@ func (m *Machine) expired(h host.Group, st *subscription, after time.Duration) b
 	sameAck := func(w *wait) bool { return w.id == st.id }
 	if _, to := m.letterTopic(h, st); to && len(m.lead.subscription(st.id).burials) > 0 {
 		return false // a message that is out of attempts waits to be moved
+	}
+	if tier.SettingsOf(h.Catalog()).Restoring {
+		return false // no client can use it yet
 	}
 	return after > 0 && !st.ending && len(st.members) == 0 && h.WallTrusted() && h.Now() >= m.returned(after) &&
 		(m.unused(h, st) >= after || m.lead.clock.Untrusted) && !slices.ContainsFunc(m.lead.acks, sameAck)

@@ -155,7 +155,7 @@ func (m *importer) queueSubscriptions() {
 		out := &m.report.Subscriptions[i]
 		d, ok := catalog.Subscription(out.Ref)
 		if !ok {
-			continue // it has expired
+			continue // it was deleted
 		}
 		req := &call.ImportCursors{Target: call.Target{Subscription: out.Ref, MapVersion: catalog.Version()}}
 		req.Saved, out.Clamped = clamp(m.savedCursors(d, out), m.ends[d.Topic])

@@ -170,7 +170,7 @@ bench-peers: build-v1 ## run bench and compare with Kafka, NATS JetStream and re
 		$(MAKE) bench COMPARE="--kafka '$$jars' --baseline bin/tapedeck-v1 --baseline-client bin/suite-v1"
 
 bench-tiering: build ## benchmark replay from a local S3 server (builds versitygw on first use)
-	$(GO) run ./tools/chaos -bin bin/tapedeck -scenario bench-tiering -gib 2.5 $(CHAOS)
+	$(GO) run ./bench/suite --tiering 2.5 $(BENCH)
 
 bench-security: build ## compare the throughput of a secured and a plaintext cluster (about 90 seconds)
 	$(GO) run ./bench/suite --secured --systems 'tapedeck|secured' --only '^(eight-partitions|consume-segments)$$' --rounds 7 \

@@ -51,8 +51,9 @@ suite)
 	extract "$version"
 	rm -r "$tmp/source/bench/suite"
 	cp -R bench/internal bench/suite "$tmp/source/bench"
-	rm "$tmp/source/bench/suite/secured.go"
-	go build -C "$tmp/source" -buildvcs=false -trimpath -o "$root/bin/suite-v$version" ./bench/suite
+	mkdir -p "$tmp/source/internal"
+	cp -R internal/harness "$tmp/source/internal"
+	go build -C "$tmp/source" -tags release1 -buildvcs=false -trimpath -o "$root/bin/suite-v$version" ./bench/suite
 	;;
 api)
 	apidiff=$(sh tools/tool.sh apidiff)

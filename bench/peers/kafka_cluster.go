@@ -28,7 +28,7 @@ var jvmFlags = strings.Fields(`-Xms1g -Xmx1g -XX:+AlwaysPreTouch -XX:+UseG1GC -X
 
 // kafka is three combined broker and controller nodes.
 type kafka struct {
-	processes
+	workload.Processes
 	jars, dir string
 	brokers   []string
 	noLinger  map[string]bool // by system: whether a window of 256 is faster without linger
@@ -37,7 +37,7 @@ type kafka struct {
 // serveKafka is the driver process for both Kafka configurations.
 func serveKafka(jars string, warmup time.Duration, dir string) error {
 	k := &kafka{jars: jars, dir: dir, noLinger: map[string]bool{}}
-	defer k.stop()
+	defer k.Stop()
 	if err := k.start(); err != nil {
 		log, _ := os.ReadFile(k.path(0, ".log")) // absent if Java did not start
 		return fmt.Errorf("start Kafka: %w\n%s", err, log[max(0, len(log)-2000):])
@@ -58,7 +58,7 @@ func serveKafka(jars string, warmup time.Duration, dir string) error {
 }
 
 func (k *kafka) signal(s os.Signal) (err error) {
-	for _, cmd := range k.cmds {
+	for _, cmd := range k.Cmds {
 		err = errors.Join(err, cmd.Process.Signal(s))
 	}
 	return err
@@ -91,10 +91,9 @@ func (k *kafka) start() error {
 		}
 		cmd := k.java(jvmFlags, "kafka.Kafka", k.path(i, ".properties"))
 		cmd.Stdout, cmd.Stderr = log, log
-		if err := errors.Join(cmd.Start(), log.Close()); err != nil {
+		if err := errors.Join(k.Start(cmd), log.Close()); err != nil {
 			return err
 		}
-		k.cmds = append(k.cmds, cmd)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()

@@ -17,7 +17,7 @@ import (
 // withNATS starts a cluster and calls use when it is ready.
 func withNATS(sync, dir string, use func(*workload.Runner) error) error {
 	c := &cluster{dir: dir, sync: sync}
-	defer c.stop()
+	defer c.Stop()
 	if err := c.start(); err != nil {
 		return err
 	}

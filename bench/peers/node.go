@@ -35,7 +35,7 @@ func serve(args []string) error {
 type cluster struct {
 	dir, sync string
 	urls      []string
-	processes
+	workload.Processes
 }
 
 // configuration is a node's; sync is left out for the default.
@@ -71,30 +71,10 @@ func (c *cluster) start() error {
 		}
 		cmd := exec.Command(os.Args[0], "node", "--config", file)
 		cmd.Stderr = os.Stderr
-		if err := cmd.Start(); err != nil {
+		if err := c.Start(cmd); err != nil {
 			return err
 		}
-		c.cmds = append(c.cmds, cmd)
 		c.urls = append(c.urls, "nats://"+ports[i])
 	}
 	return nil
-}
-
-// processes are the nodes of a cluster.
-type processes struct{ cmds []*exec.Cmd }
-
-func (c *processes) PIDs() (pids []int) {
-	for _, cmd := range c.cmds {
-		pids = append(pids, cmd.Process.Pid)
-	}
-	return pids
-}
-
-func (c *processes) stop() {
-	for _, cmd := range c.cmds {
-		_ = cmd.Process.Kill()
-	}
-	for _, cmd := range c.cmds {
-		_ = cmd.Wait() // it was killed
-	}
 }

@@ -5,7 +5,6 @@ package main
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -19,12 +18,13 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/tapedeck/tapedeck/bench"
+	"github.com/tapedeck/tapedeck/bench/internal/workload"
 )
 
 // run starts three nodes, loads them, and looks at each round.
 func (l *line) run(ctx context.Context, dir string, warmup, duration time.Duration, rounds int) (*bench.Result, error) {
 	c := &cluster{dir: dir, logs: l.logs}
-	defer c.stop()
+	defer func() { c.Stop(); _ = os.RemoveAll(dir) }()
 	address, err := c.start()
 	if err != nil {
 		return nil, err
@@ -35,48 +35,28 @@ func (l *line) run(ctx context.Context, dir string, warmup, duration time.Durati
 	}
 	defer conn.Close()
 	s := &sender{line: l, conn: conn, due: make([]time.Time, l.window), free: make(chan uint64, l.window),
-		ack: bench.NewHistogram(), failed: make(chan error, 2)}
+		ack: bench.NewHistogram()}
 	for i := range l.window {
 		s.free <- uint64(i)
 	}
-	work, stop := context.WithCancel(ctx)
-	defer stop()
-	go s.send(work)
-	go s.hear(work)
-	meter := bench.ProcessMeter(c.pids)
+	ctx, s.fail = context.WithCancelCause(ctx)
+	defer s.fail(nil)
+	go s.send(ctx)
+	go s.hear()
+	if err := workload.Sleep(ctx, warmup); err != nil {
+		return nil, err
+	}
 	r := &bench.Result{Name: l.name, Kind: "publish", Settings: fmt.Sprintf("%+v", *l)}
-	for i := -1; i < rounds; i++ {
+	for range rounds {
+		var used workload.Cost
 		s.swap()
-		before, err := meter(ctx)
-		if err != nil {
+		began := time.Now()
+		if err := used.Add(ctx, c.PIDs, func() error { return workload.Sleep(ctx, duration) }); err != nil {
 			return nil, err
-		}
-		began, self, length := time.Now(), bench.SelfCPU(), duration
-		if i < 0 {
-			length = warmup
-		}
-		select {
-		case <-time.After(length):
-		case err := <-s.failed:
-			return nil, err
-		case <-ctx.Done():
-			return nil, ctx.Err()
 		}
 		frames, ack := s.swap()
-		took := time.Since(began).Seconds()
-		after, err := meter(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if i < 0 {
-			continue
-		}
-		f := bench.Figures{Seconds: took, Messages: float64(frames) * float64(l.frame) / message, Ack: bench.LatencyOf(ack),
-			NodesCPU: after.CPU - before.CPU, ClientCPU: bench.SelfCPU() - self}
-		f.PerSecond = f.Messages / took
-		f.MBps = f.PerSecond * message / 1e6
-		f.PerNodesSecond, f.PerCoreSecond = f.Messages/f.NodesCPU, f.Messages/(f.NodesCPU+f.ClientCPU)
-		f.WrittenPerAcked = (after.Written - before.Written) / (f.Messages * message)
+		f := used.Figures(&workload.Spec{MessageBytes: message}, int64(frames*l.frame/message), time.Since(began))
+		f.Ack = bench.LatencyOf(ack)
 		r.Rounds = append(r.Rounds, f)
 	}
 	r.Summarize()
@@ -87,7 +67,7 @@ func (l *line) run(ctx context.Context, dir string, warmup, duration time.Durati
 type cluster struct {
 	dir  string
 	logs int
-	cmds []*exec.Cmd
+	workload.Processes
 }
 
 func (c *cluster) start() (leader string, err error) {
@@ -103,10 +83,9 @@ func (c *cluster) start() (leader string, err error) {
 		if err != nil {
 			return "", err
 		}
-		if err := cmd.Start(); err != nil {
+		if err := c.Start(cmd); err != nil {
 			return "", err
 		}
-		c.cmds = append(c.cmds, cmd)
 		address, err := bufio.NewReader(out).ReadString('\n')
 		if err != nil {
 			return "", fmt.Errorf("node %d did not start: %w", i, err)
@@ -116,29 +95,12 @@ func (c *cluster) start() (leader string, err error) {
 	return leader, nil
 }
 
-func (c *cluster) pids() (pids []int) {
-	for _, cmd := range c.cmds {
-		pids = append(pids, cmd.Process.Pid)
-	}
-	return pids
-}
-
-func (c *cluster) stop() {
-	for _, cmd := range c.cmds {
-		_ = cmd.Process.Kill()
-	}
-	for _, cmd := range c.cmds {
-		_ = cmd.Wait() // it was killed
-	}
-	_ = os.RemoveAll(c.dir)
-}
-
 // sender keeps the window full, or sends at a rate. A frame's number is its place in the window.
 type sender struct {
-	line   *line
-	conn   net.Conn
-	free   chan uint64
-	failed chan error
+	line *line
+	conn net.Conn
+	free chan uint64
+	fail context.CancelCauseFunc
 
 	mu     sync.Mutex
 	due    []time.Time
@@ -193,24 +155,18 @@ func (s *sender) send(ctx context.Context) {
 		le.PutUint32(frame[4:], uint32(n%s.line.parts))
 		le.PutUint64(frame[8:], place)
 		if _, err := w.Write(frame); err != nil {
-			s.fail(ctx, err)
+			s.fail(fmt.Errorf("the connection to the leader broke: %w", err))
 			return
 		}
 	}
 }
 
-func (s *sender) fail(ctx context.Context, err error) {
-	if ctx.Err() == nil {
-		s.failed <- errors.Join(errors.New("the connection to the leader broke"), err)
-	}
-}
-
-func (s *sender) hear(ctx context.Context) {
+func (s *sender) hear() {
 	r := bufio.NewReader(s.conn)
 	var answer [answerBytes]byte
 	for {
 		if _, err := io.ReadFull(r, answer[:]); err != nil {
-			s.fail(ctx, err)
+			s.fail(fmt.Errorf("the connection to the leader broke: %w", err))
 			return
 		}
 		place := le.Uint64(answer[4:])

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/bench"
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
+	"github.com/tapedeck/tapedeck/internal/harness"
 	"github.com/tapedeck/tapedeck/node/live/timers"
 )
 
@@ -34,6 +36,7 @@ type options struct {
 	warmup, duration          time.Duration
 	kafkaWarmup, budget       time.Duration
 	rounds, kills             int
+	tieringGiB                float64
 }
 
 func main() {
@@ -76,6 +79,8 @@ func parseFlags() *options {
 	flag.DurationVar(&o.duration, "duration", 1500*time.Millisecond, "duration of a round")
 	flag.DurationVar(&o.budget, "budget", 940*time.Second,
 		"run fewer rounds of the last workloads to finish within this time; 0 means no limit")
+	flag.Float64Var(&o.tieringGiB, "tiering", 0,
+		"instead of the workloads, measure the replay of this many GiB from a local S3 server")
 	flag.Parse()
 	if o.quick {
 		o.warmup, o.duration, o.rounds = 250*time.Millisecond, 750*time.Millisecond, 1
@@ -103,7 +108,7 @@ func (o *options) plan() (plan []workload.Spec, err error) {
 	nats, kafka := o.peers != "", o.peers != "" && o.kafka != ""
 	available := map[string]bool{
 		workload.Tapedeck: true, workload.Baseline: o.baseline != "", workload.Physical: o.physical != "",
-		workload.Secured:    o.secured && newSecurity != nil,
+		workload.Secured:    o.secured,
 		workload.NATSAlways: nats, workload.NATSDefault: nats, workload.KafkaFsync: kafka, workload.KafkaDefault: kafka,
 	}
 	for _, system := range workload.Systems {
@@ -152,6 +157,9 @@ func run(o *options) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
+	if o.tieringGiB != 0 {
+		return benchTiering(ctx, harness.New(o.tapedeck, dir, rand.Uint64()), int64(o.tieringGiB*(1<<30)))
+	}
 	s, err := newScheduler(o, dir)
 	if err := errors.Join(err, os.MkdirAll(o.out, 0o777)); err != nil {
 		return err

@@ -20,7 +20,7 @@ import (
 func profileFile(prefix, process string) string { return prefix + "-" + process + ".pprof" }
 
 // profile records CPU profiles of the nodes and the client if the request asks for them.
-func (c *cluster) profile(ctx context.Context, req *workload.Request) (wait func() error) {
+func (b *tapedeck) profile(ctx context.Context, req *workload.Request) (wait func() error) {
 	if req.Profile == "" {
 		return func() error { return nil }
 	}
@@ -30,8 +30,8 @@ func (c *cluster) profile(ctx context.Context, req *workload.Request) (wait func
 	go func() {
 		done <- workload.Parallel(nodeCount, func(i int) error {
 			seconds := max(1, int((req.Warmup + req.Duration).Seconds()))
-			url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", c.pprof[i], seconds)
-			return download(ctx, url, profileFile(req.Profile, nodeName(i)))
+			url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", b.pprof[i], seconds)
+			return download(ctx, url, profileFile(req.Profile, b.cluster.Nodes[i].ID))
 		})
 	}()
 	return func() error {
@@ -72,7 +72,7 @@ type shardCPU struct {
 func readShardCPU(ctx context.Context, prefix string) ([]shardCPU, error) {
 	nodes := make([]shardCPU, nodeCount)
 	for i := range nodes {
-		file := profileFile(prefix, nodeName(i))
+		file := profileFile(prefix, fmt.Sprint("n", i+1))
 		out, err := exec.CommandContext(ctx, "go", "tool", "pprof", "-traces", "-symbolize=none", "-unit=ms", file).Output()
 		if err != nil {
 			return nil, fmt.Errorf("go tool pprof %s: %w", file, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
@@ -13,56 +14,54 @@ import (
 	"github.com/tapedeck/tapedeck/bench"
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/harness"
 )
+
+const nodeCount = workload.Replicas
 
 // tapedeck runs workloads against a Tapedeck cluster with the Go client.
 type tapedeck struct {
-	cluster *cluster
+	*harness.Stage
+	cluster *harness.Cluster
+	pprof   []string // the addresses of the nodes' profiles
 	client  *client.Client
 	runner  workload.Runner
 }
 
-// startTapedeck starts a cluster in dir and connects to it. sec may be nil.
-func startTapedeck(ctx context.Context, binary, dir string, sec security) (*tapedeck, error) {
-	cl, err := startCluster(ctx, binary, dir, sec)
-	if err != nil {
+// startTapedeck starts a cluster in dir and connects to it.
+func startTapedeck(ctx context.Context, binary, dir string, secured bool) (_ *tapedeck, err error) {
+	b := &tapedeck{Stage: harness.New(binary, dir, rand.Uint64())}
+	defer func() {
+		if err != nil {
+			b.Close()
+		}
+	}()
+	b.Secured, b.runner = secured, workload.Runner{Broker: b, Profile: b.profile}
+	if b.cluster, err = b.NewCluster(nodeCount); err != nil {
 		return nil, err
 	}
-	b, cfg := &tapedeck{cluster: cl}, client.Config{Addresses: cl.addresses[:]}
-	b.runner = workload.Runner{Broker: b, Profile: cl.profile}
-	if sec != nil {
-		err = sec.authorize(ctx, &cfg)
+	b.pprof, err = workload.FreeAddresses(nodeCount)
+	for i, address := range b.pprof {
+		b.cluster.Nodes[i].Flags = []string{"--pprof", address}
 	}
-	if err == nil {
-		b.client, err = client.New(cfg)
-	}
-	if err != nil {
-		cl.stop()
+	if err := errors.Join(err, os.MkdirAll(dir, 0o777), b.cluster.Start(ctx)); err != nil {
 		return nil, err
 	}
-	return b, nil
-}
-
-func (b *tapedeck) stop() {
-	b.client.Close()
-	b.cluster.stop()
+	if b.client, err = client.New(b.cluster.Security.LoadConfig(b.cluster.Addresses()...)); err == nil {
+		b.Defer(b.client.Close)
+	}
+	return b, err
 }
 
 // serveTapedeck is the driver process for a Tapedeck binary.
-func serveTapedeck(binary, dir string, secured bool) (err error) {
+func serveTapedeck(binary, dir string, secured bool) error {
 	bench.HoldGarbage()
 	ctx := context.Background()
-	var sec security
-	if secured {
-		if sec, err = newSecurity(ctx, binary, filepath.Join(dir, "certs")); err != nil {
-			return err
-		}
-	}
-	b, err := startTapedeck(ctx, binary, filepath.Join(dir, "data"), sec)
+	b, err := startTapedeck(ctx, binary, dir, secured)
 	if err != nil {
 		return err
 	}
-	defer b.stop()
+	defer b.Close()
 	if err := b.runner.WarmUp(ctx); err != nil {
 		return err
 	}
@@ -71,15 +70,15 @@ func serveTapedeck(binary, dir string, secured bool) (err error) {
 
 // runFresh runs a workload that measures memory, on nodes that have done nothing else.
 func (b *tapedeck) runFresh(ctx context.Context, req *workload.Request) (*bench.Result, error) {
-	dir := filepath.Join(b.cluster.dir, "fresh")
+	dir := filepath.Join(b.Dir, "fresh")
 	defer func() { _ = os.RemoveAll(dir) }()
-	fresh, err := startTapedeck(ctx, b.cluster.binary, dir, nil)
+	fresh, err := startTapedeck(ctx, b.Bin, dir, false)
 	if err != nil {
 		return nil, err
 	}
-	defer fresh.stop()
+	defer fresh.Close()
 	if req.Spec.Kind == workload.Idle {
-		return idle(ctx, req, fresh.cluster, fresh.client)
+		return fresh.idle(ctx, req)
 	}
 	drain := *req.Spec
 	drain.Kind = workload.Consume
@@ -87,13 +86,20 @@ func (b *tapedeck) runFresh(ctx context.Context, req *workload.Request) (*bench.
 	if err != nil {
 		return nil, err
 	}
-	peak, err := memory("VmHWM:", fresh.PIDs())
+	peak, err := fresh.memory("VmHWM")
 	r.Notes = append(r.Notes, fmt.Sprintf("the nodes used %.2f core-seconds and at most %.0f MiB",
 		r.Median.NodesCPU, peak/(1<<20)))
 	return r, err
 }
 
-func (b *tapedeck) PIDs() []int { return b.cluster.pids() }
+func (b *tapedeck) PIDs() (pids []int) {
+	for _, n := range b.cluster.Nodes {
+		if p := n.Process(); p.Alive() {
+			pids = append(pids, p.Cmd.Process.Pid)
+		}
+	}
+	return pids
+}
 
 // run handles a request. Workloads that only Tapedeck runs use the generators of package bench.
 func (b *tapedeck) run(ctx context.Context, req *workload.Request) (_ *bench.Result, err error) {
@@ -114,13 +120,15 @@ func (b *tapedeck) run(ctx context.Context, req *workload.Request) (_ *bench.Res
 		return bench.Behind(ctx, b.client, load, int64(s.Backlog), meter)
 	case workload.Failover:
 		return bench.Failover{Load: load, Times: req.Rounds, Settle: 1500 * time.Millisecond,
-			Kill: b.cluster.kill, Restore: b.cluster.restore}.Run(ctx, b.client)
+			Kill:    func(_ context.Context, id string) error { b.cluster.Node(id).Kill(); return nil },
+			Restore: func(ctx context.Context, id string) error { return b.cluster.Node(id).Start(ctx) },
+		}.Run(ctx, b.client)
 	case workload.Zipf:
 		load.Zipf = 1.2
 	case workload.Publishers:
 		load.Publishers, load.Producers = 100, 4
 	}
-	waitForProfile := b.cluster.profile(ctx, req)
+	waitForProfile := b.profile(ctx, req)
 	result, err := bench.Publish(ctx, b.client, load, meter)
 	return result, errors.Join(err, waitForProfile())
 }
@@ -129,10 +137,10 @@ func (b *tapedeck) run(ctx context.Context, req *workload.Request) (_ *bench.Res
 // which would overlap the next system's round, so it removes those files itself.
 func (b *tapedeck) deleteTopic(ctx context.Context, name string) error {
 	bench.RemoveTopic(ctx, b.client, name)
-	if err := workload.AwaitNoMatch(ctx, filepath.Join(b.cluster.dir, "*", "segments", "*", "*")); err != nil {
+	if err := workload.AwaitNoMatch(ctx, filepath.Join(b.Dir, "*", "segments", "*", "*")); err != nil {
 		return err
 	}
-	files, err := filepath.Glob(filepath.Join(b.cluster.dir, "*", "REMOVED", "*"))
+	files, err := filepath.Glob(filepath.Join(b.Dir, "*", "REMOVED", "*"))
 	for _, file := range files {
 		_ = errors.Join(os.Truncate(file, 0), os.Remove(file)) // the node may have it open, or have deleted it
 	}
@@ -168,7 +176,7 @@ func (b *tapedeck) CreateTopic(ctx context.Context, name string, req *workload.R
 	}
 	t := &topic{tapedeck: b, name: name, spec: s, producer: producer, slots: make([]slot, s.Window)}
 	if s.Connect {
-		return newConnectTopic(ctx, t), led(ctx, b.client, name)
+		return newConnectTopic(ctx, t), b.awaitLeaders(ctx, name)
 	}
 	return t, nil
 }

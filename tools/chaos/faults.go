@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 // wholePatience is how long a rebuilt node may take to be whole again.
@@ -21,13 +21,12 @@ const wholePatience = 3 * time.Minute
 
 // nemesis breaks a cluster and heals it, one fault at a time.
 type nemesis struct {
+	*stage
 	l    *load
-	c    *cluster
-	rng  *rand.Rand
-	say  func(format string, args ...any)
-	full *node // the node on a small file system; nil: none
+	c    *harness.Cluster
+	full *harness.Node // the node on a small file system; nil: none
 
-	faults    []fault
+	kinds     []fault
 	counts    map[string]int
 	failovers []time.Duration
 	rebuilds  []rebuild
@@ -60,19 +59,19 @@ var faults = []fault{
 // run makes faults until ctx ends, and ends with all healed.
 func (n *nemesis) run(ctx context.Context) error {
 	total := 0
-	for _, f := range n.faults {
+	for _, f := range n.kinds {
 		total += f.weight
 	}
 	if total == 0 {
 		return errors.New("-faults contains no known fault kind")
 	}
-	for sleep(ctx, 500*time.Millisecond+time.Duration(n.rng.Int64N(int64(2500*time.Millisecond)))) {
-		at := n.rng.IntN(total)
+	for harness.Sleep(ctx, 500*time.Millisecond+time.Duration(n.RNG.Int64N(int64(2500*time.Millisecond)))) {
+		at := n.RNG.IntN(total)
 		k := 0
-		for ; at >= n.faults[k].weight; k++ {
-			at -= n.faults[k].weight
+		for ; at >= n.kinds[k].weight; k++ {
+			at -= n.kinds[k].weight
 		}
-		f := n.faults[k]
+		f := n.kinds[k]
 		if f.name == "full" && n.full == nil {
 			continue
 		}
@@ -81,49 +80,27 @@ func (n *nemesis) run(ctx context.Context) error {
 		if err := f.do(n, context.WithoutCancel(ctx)); err != nil {
 			return fmt.Errorf("%s: %w", f.name, err)
 		}
-		if err := n.c.dead(); err != nil {
+		if err := n.c.Dead(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (n *nemesis) pick() *node { return n.c.nodes[n.rng.IntN(len(n.c.nodes))] }
+func (n *nemesis) pick() *harness.Node { return n.c.Nodes[n.RNG.IntN(len(n.c.Nodes))] }
 
 // between draws a time.
 func (n *nemesis) between(from, to time.Duration) time.Duration {
-	return from + time.Duration(n.rng.Int64N(int64(to-from)))
-}
-
-// ledBy lists the partitions that a node leads, as another node knows it.
-func (c *cluster) ledBy(ctx context.Context, id string) (led []uint32) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	for _, n := range c.nodes {
-		if n.id == id {
-			continue
-		}
-		s, err := n.client.GetCluster(ctx)
-		if err != nil {
-			continue
-		}
-		for _, g := range s.GetGroups() {
-			if g.GetKind() == tapedeckv1.GroupKind_GROUP_KIND_PARTITION && g.GetTopic() == topicName && g.GetLeader() == id {
-				led = append(led, g.GetPartition())
-			}
-		}
-		return led
-	}
-	return nil
+	return from + time.Duration(n.RNG.Int64N(int64(to-from)))
 }
 
 // crash kills a node and returns what measures the failover once enough time
 // has passed.
-func (n *nemesis) crash(ctx context.Context, x *node) (measure func()) {
-	led := n.c.ledBy(ctx, x.id)
+func (n *nemesis) crash(ctx context.Context, x *harness.Node) (measure func()) {
+	led := n.c.LedBy(ctx, topicName, x.ID)
 	at := time.Since(n.l.began)
-	x.kill()
-	n.say("kill -9 %s, leader of the partitions %v", x.id, led)
+	x.Kill()
+	n.Say("kill -9 %s, leader of the partitions %v", x.ID, led)
 	return func() {
 		if len(led) == 0 {
 			return
@@ -132,7 +109,7 @@ func (n *nemesis) crash(ctx context.Context, x *node) (measure func()) {
 		for _, p := range led {
 			longest = max(longest, n.l.gapAfter(p, at))
 		}
-		n.say("failover of %s: %d ms without a publish", x.id, longest.Milliseconds())
+		n.Say("failover of %s: %d ms without a publish", x.ID, longest.Milliseconds())
 		n.failovers = append(n.failovers, longest)
 	}
 }
@@ -140,7 +117,7 @@ func (n *nemesis) crash(ctx context.Context, x *node) (measure func()) {
 func (n *nemesis) killOne(ctx context.Context) error {
 	x := n.pick()
 	for range 3 { // leaders are more interesting
-		if len(n.c.ledBy(ctx, x.id)) > 0 {
+		if len(n.c.LedBy(ctx, topicName, x.ID)) > 0 {
 			break
 		}
 		x = n.pick()
@@ -148,10 +125,10 @@ func (n *nemesis) killOne(ctx context.Context) error {
 	measure := n.crash(ctx, x)
 	// Back at once, or only after the others have gone on without it.
 	down := n.between(0, 200*time.Millisecond)
-	if n.rng.IntN(3) > 0 {
+	if n.RNG.IntN(3) > 0 {
 		down = n.between(2*time.Second, 6*time.Second)
 	}
-	sleep(ctx, down)
+	harness.Sleep(ctx, down)
 	if err := n.restore(ctx, x); err != nil {
 		return err
 	}
@@ -160,34 +137,25 @@ func (n *nemesis) killOne(ctx context.Context) error {
 }
 
 // restore starts a node and waits until every partition takes publishes.
-func (n *nemesis) restore(ctx context.Context, x *node) error {
+func (n *nemesis) restore(ctx context.Context, x *harness.Node) error {
 	began := time.Now()
-	if err := x.start(ctx); err != nil {
+	if err := x.Start(ctx); err != nil {
 		return err
 	}
 	ready := time.Since(began)
 	if err := n.l.awaitProgress(ctx, time.Minute); err != nil {
 		return err
 	}
-	n.say("%s restarted: ready after %d ms, all partitions accept publishes after %d ms", x.id,
+	n.Say("%s restarted: ready after %d ms, all partitions accept publishes after %d ms", x.ID,
 		ready.Milliseconds(), time.Since(began).Milliseconds())
 	return nil
 }
 
 func (n *nemesis) killAll(ctx context.Context) error {
-	n.say("kill -9 all nodes")
-	for _, x := range n.c.nodes {
-		x.kill()
-	}
-	for _, x := range n.c.nodes {
-		if err := x.launch(); err != nil {
-			return err
-		}
-	}
-	for _, x := range n.c.nodes {
-		if err := x.awaitReady(ctx); err != nil {
-			return err
-		}
+	n.Say("kill -9 all nodes")
+	n.c.Stop()
+	if err := n.c.Launch(ctx); err != nil {
+		return err
 	}
 	return n.l.awaitProgress(ctx, time.Minute)
 }
@@ -195,98 +163,81 @@ func (n *nemesis) killAll(ctx context.Context) error {
 func (n *nemesis) pauseOne(ctx context.Context) error {
 	x := n.pick()
 	d := n.between(100*time.Millisecond, 8*time.Second)
-	n.say("stop %s for %v (SIGSTOP)", x.id, d.Round(time.Millisecond))
-	x.pause()
-	sleep(ctx, d)
-	x.resume()
+	n.Say("stop %s for %v (SIGSTOP)", x.ID, d.Round(time.Millisecond))
+	x.Pause()
+	harness.Sleep(ctx, d)
+	x.Resume()
 	return nil
 }
 
 func (n *nemesis) restartOne(ctx context.Context) error {
 	x := n.pick()
-	n.say("restart %s (SIGTERM)", x.id)
-	if err := x.stop(); err != nil {
+	n.Say("restart %s (SIGTERM)", x.ID)
+	if err := x.Stop(); err != nil {
 		return err
 	}
-	sleep(ctx, n.between(0, time.Second))
-	return x.start(ctx)
+	harness.Sleep(ctx, n.between(0, time.Second))
+	return x.Start(ctx)
 }
 
 // wipeOne removes everything a node has. Nothing else may be broken then and
 // until it is whole: it is the one lost machine that three replicas survive.
 func (n *nemesis) wipeOne(ctx context.Context) error {
-	if err := n.c.awaitWhole(ctx, wholePatience, nil); err != nil {
+	if err := n.c.AwaitWhole(ctx, wholePatience, nil); err != nil {
 		return err
 	}
-	return n.rebuildOne(ctx, n.pick(), nil)
+	return n.rebuildOne(ctx, n.pick())
 }
 
 // rebuildOne kills a node, removes its data, starts it and waits until it is
-// whole. more: further nodes that share its fate.
-func (n *nemesis) rebuildOne(ctx context.Context, x *node, more []*node) error {
-	s, err := n.c.describe(ctx)
+// whole.
+func (n *nemesis) rebuildOne(ctx context.Context, x *harness.Node) error {
+	s, err := n.c.Describe(ctx)
 	if err != nil {
 		return err
 	}
-	lost := append([]*node{x}, more...)
-	gone := map[string]identity{}
-	for _, y := range lost {
-		gone[y.id] = identityOf(s, y.id)
-		y.kill()
+	x.Kill()
+	if err := x.Wipe(); err != nil {
+		return err
 	}
-	for _, y := range lost {
-		if err := y.wipe(); err != nil {
-			return err
-		}
-		n.say("rm -r the data of %s", y.id)
-	}
-	sleep(ctx, n.between(0, 2*time.Second))
-	return n.replace(ctx, lost, gone)
+	n.Say("rm -r the data of %s", x.ID)
+	harness.Sleep(ctx, n.between(0, 2*time.Second))
+	return n.replace(ctx, []*harness.Node{x}, map[string]harness.Identity{x.ID: harness.IdentityOf(s, x.ID)})
 }
 
 // replace starts wiped nodes and waits until they are whole.
-func (n *nemesis) replace(ctx context.Context, lost []*node, gone map[string]identity) error {
+func (n *nemesis) replace(ctx context.Context, lost []*harness.Node, gone map[string]harness.Identity) error {
 	began := time.Now()
 	for _, y := range lost {
-		if err := y.start(ctx); err != nil {
+		if err := y.Start(ctx); err != nil {
 			return err
 		}
 		if y == n.full { // has no room for the old and the new
-			if err := y.removeAside(); err != nil {
+			if err := y.RemoveAside(); err != nil {
 				return err
 			}
 		}
 	}
-	if err := n.c.awaitWhole(ctx, wholePatience, gone); err != nil {
+	if err := n.c.AwaitWhole(ctx, wholePatience, gone); err != nil {
 		return err
 	}
 	for _, y := range lost {
-		if err := y.removeAside(); err != nil {
+		if err := y.RemoveAside(); err != nil {
 			return err
 		}
 	}
 	r := rebuild{took: time.Since(began)}
 	for _, y := range lost {
-		r.bytes += folderBytes(filepath.Join(y.data, "segments"))
+		r.bytes += harness.FolderBytes(filepath.Join(y.Data, "segments"))
 	}
 	n.rebuilds = append(n.rebuilds, r)
-	n.say("fully replicated after %v: %s copied, %s/s", r.took.Round(10*time.Millisecond), size(r.bytes), size(r.speed()))
+	n.Say("fully replicated after %v: %s copied, %s/s", r.took.Round(10*time.Millisecond),
+		harness.Size(r.bytes), harness.Size(r.speed()))
 	return nil
 }
 
 func (r rebuild) speed() int64 {
 	return int64(float64(r.bytes) / max(r.took.Seconds(), 0.001))
-}
-
-// size is a number of bytes for people.
-func size(n int64) string {
-	switch {
-	case n >= 1<<30:
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	case n >= 1<<20:
-		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-	}
-	return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
 }
 
 // spareTail is how much of the journal's end is left alone by flips: the last
@@ -298,59 +249,59 @@ const spareTail = 256 << 10
 // start, or serves without ever giving wrong data; in the end its data is
 // removed and it is rebuilt, since a damaged copy counts as a lost one.
 func (n *nemesis) flipOne(ctx context.Context) error {
-	if err := n.c.awaitWhole(ctx, wholePatience, nil); err != nil {
+	if err := n.c.AwaitWhole(ctx, wholePatience, nil); err != nil {
 		return err
 	}
 	x := n.pick()
-	s, err := n.c.describe(ctx)
+	s, err := n.c.Describe(ctx)
 	if err != nil {
 		return err
 	}
-	gone := map[string]identity{x.id: identityOf(s, x.id)}
-	if err := x.stop(); err != nil {
+	gone := map[string]harness.Identity{x.ID: harness.IdentityOf(s, x.ID)}
+	if err := x.Stop(); err != nil {
 		return err
 	}
-	where, err := flipIn(x.data, n.rng)
+	where, err := flipIn(x.Data, n.RNG)
 	if err != nil {
 		return err
 	}
-	if err := x.launch(); err != nil {
+	if err := x.Launch(); err != nil {
 		return err
 	}
-	if err := x.awaitReady(ctx); err != nil {
-		p := x.down()
-		if p.alive() {
-			p.kill()
-			return fmt.Errorf("after a flipped bit in %s %s neither refuses nor serves: %w", where, x.id, err)
+	if err := x.AwaitReady(ctx); err != nil {
+		p := x.Down()
+		if p.Alive() {
+			p.Kill()
+			return fmt.Errorf("after a flipped bit in %s %s neither refuses nor serves: %w", where, x.ID, err)
 		}
 		n.counts["flip refused"]++
-		n.say("flipped a bit in %s of %s: it refuses to start", where, x.id)
+		n.Say("flipped a bit in %s of %s: it refuses to start", where, x.ID)
 		if err := n.setAside(ctx, x, p); err != nil {
 			return err
 		}
-		return n.replace(ctx, []*node{x}, gone)
+		return n.replace(ctx, []*harness.Node{x}, gone)
 	}
-	n.say("flipped a bit in %s of %s: it starts", where, x.id)
-	sleep(ctx, n.between(time.Second, 3*time.Second))
-	x.kill()
-	if err := x.wipe(); err != nil {
+	n.Say("flipped a bit in %s of %s: it starts", where, x.ID)
+	harness.Sleep(ctx, n.between(time.Second, 3*time.Second))
+	x.Kill()
+	if err := x.Wipe(); err != nil {
 		return err
 	}
-	return n.replace(ctx, []*node{x}, gone)
+	return n.replace(ctx, []*harness.Node{x}, gone)
 }
 
 // setAside does what a node that refused its folder says is to be done. What was
 // set aside is there still when the node starts again.
-func (n *nemesis) setAside(ctx context.Context, x *node, p *process) error {
-	if !strings.Contains(p.lastWords(), "tapedeck node rebuild --data "+x.data) {
-		return fmt.Errorf("%s refuses to start without recovery advice: %s", x.id, p.lastWords())
+func (n *nemesis) setAside(ctx context.Context, x *harness.Node, p *harness.Process) error {
+	if !strings.Contains(p.LastWords(), "tapedeck node rebuild --data "+x.Data) {
+		return fmt.Errorf("%s refuses to start without recovery advice: %s", x.ID, p.LastWords())
 	}
-	out, err := exec.CommandContext(ctx, n.c.bin, "node", "rebuild", "--data", x.data, "--yes").CombinedOutput()
+	out, err := exec.CommandContext(ctx, n.c.Bin, "node", "rebuild", "--data", x.Data, "--yes").CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("node rebuild of %s: %w\n%s", x.id, err, out)
+		return fmt.Errorf("node rebuild of %s: %w\n%s", x.ID, err, out)
 	}
-	if aside, err := x.aside(); err != nil || len(aside) == 0 {
-		return fmt.Errorf("node rebuild set nothing of %s aside: %s", x.id, out)
+	if aside, err := x.Aside(); err != nil || len(aside) == 0 {
+		return fmt.Errorf("node rebuild set nothing of %s aside: %s", x.ID, out)
 	}
 	return nil
 }
@@ -423,13 +374,13 @@ const lowRoom = 20 << 20
 
 // fillOne leaves the node on the small file system without room for a while.
 func (n *nemesis) fillOne(ctx context.Context) error {
-	ballast := filepath.Join(filepath.Dir(n.full.data), "ballast")
-	free := freeBytes(filepath.Dir(n.full.data))
-	n.say("fill the disk of %s, which has %s left", n.full.id, size(free))
-	if err := fill(ballast, free-lowRoom-n.rng.Int64N(lowRoom)); err != nil {
+	ballast := filepath.Join(filepath.Dir(n.full.Data), "ballast")
+	free := freeBytes(filepath.Dir(n.full.Data))
+	n.Say("fill the disk of %s, which has %s left", n.full.ID, harness.Size(free))
+	if err := fill(ballast, free-lowRoom-n.RNG.Int64N(lowRoom)); err != nil {
 		return err
 	}
-	sleep(ctx, n.between(3*time.Second, 6*time.Second))
+	harness.Sleep(ctx, n.between(3*time.Second, 6*time.Second))
 	if err := os.Remove(ballast); err != nil {
 		return err
 	}

@@ -13,10 +13,10 @@ import (
 
 func TestIntegrationRetentionGetsPastABatchThatOnlyTheLeaderStores(t *testing.T) {
 	c := newOperated(t, "--disk-low", "8MiB")
-	n1 := c.nodes[0]
-	c.limitDisk(c.nodes[1], 52)
-	c.limitDisk(c.nodes[2], 52)
-	c.must(c.start(t.Context()))
+	n1 := c.Nodes[0]
+	c.limitDisk(c.Nodes[1], 52)
+	c.limitDisk(c.Nodes[2], 52)
+	c.must(c.Start(t.Context()))
 	c.do(n1, "topic create t --max-message-bytes 10MiB")
 	c.must(c.publish(n1, 18))
 	if _, err := c.try(n1, "pub t --timeout 5s", strings.Repeat("x", 8e6)); err == nil {
@@ -25,16 +25,16 @@ func TestIntegrationRetentionGetsPastABatchThatOnlyTheLeaderStores(t *testing.T)
 	c.do(n1, "topic update t --retention 1s")
 	c.await(n1, "topic get t", "survives the loss of 1 node")
 	c.must(c.publish(n1, 1))
-	c.must(c.dead())
+	c.must(c.Dead())
 }
 
 func TestIntegrationADiskWithFewInodesIsLow(t *testing.T) {
 	c := newOperated(t, "--disk-low", "8MiB")
-	n1, small := c.nodes[0], c.nodes[2]
+	n1, small := c.Nodes[0], c.Nodes[2]
 	c.limitDisk(small, 100)
-	c.must(exec.CommandContext(t.Context(), "mount", "-o", "remount,nr_inodes=100", small.data).Run())
-	c.must(c.start(t.Context()))
-	other := filepath.Join(small.data, "other")
+	c.must(exec.CommandContext(t.Context(), "mount", "-o", "remount,nr_inodes=100", small.Data).Run())
+	c.must(c.Start(t.Context()))
+	other := filepath.Join(small.Data, "other")
 	c.must(os.Mkdir(other, 0o750))
 	for i := range 65 {
 		c.must(os.WriteFile(filepath.Join(other, fmt.Sprint(i)), nil, 0o600))
@@ -43,5 +43,5 @@ func TestIntegrationADiskWithFewInodesIsLow(t *testing.T) {
 	c.await(n1, "cluster wait --json", `"lowDisks":["n3"]`)
 	c.must(os.RemoveAll(other))
 	c.await(n1, "cluster wait --json", `"lowDisks":[]`)
-	c.must(c.dead())
+	c.must(c.Dead())
 }

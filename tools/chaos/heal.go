@@ -11,6 +11,7 @@ import (
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 const (
@@ -20,91 +21,87 @@ const (
 
 // healing is a cluster under load that has to repair or balance itself.
 type healing struct {
-	*stage
-	c      *cluster
-	l      *load
-	spares []*node // not started yet
+	*nemesis
+	spares []*harness.Node // not started yet
 }
 
 // heal starts the first nodes of a cluster, calls change under load, and checks the history.
 func (s *stage) heal(ctx context.Context, nodes, spares, racks int, change func(healing) error) error {
-	c, err := s.cluster(ctx, nodes+spares, "--repair-after", "5s", "--segment-size", "1MiB")
+	c, err := s.NewCluster(nodes+spares, "--repair-after", "5s", "--segment-size", "1MiB")
 	if err != nil {
 		return err
 	}
-	for i := 0; i < len(c.nodes) && racks > 0; i++ {
-		c.nodes[i].flags = append(c.nodes[i].flags, "--rack", fmt.Sprint("r", i%racks+1))
+	for i := 0; i < len(c.Nodes) && racks > 0; i++ {
+		c.Nodes[i].Flags = append(c.Nodes[i].Flags, "--rack", fmt.Sprint("r", i%racks+1))
 	}
-	h := healing{stage: s, c: c, spares: c.nodes[nodes:]}
-	c.nodes = slices.Clip(c.nodes[:nodes])
-	if h.l, err = s.begin(ctx, c, s.steady(3, 2)); err != nil {
+	h := healing{spares: c.Nodes[nodes:]}
+	c.Nodes = slices.Clip(c.Nodes[:nodes])
+	if h.nemesis, err = s.begin(ctx, c, s.steady(3, 2)); err != nil {
 		return err
 	}
-	if err := h.cli().runAll(ctx, "topic create "+idleTopic+" --partitions 18", "cluster rebalance"); err != nil {
+	if err := h.c.CLI().RunAll(ctx, "topic create "+idleTopic+" --partitions 18", "cluster rebalance"); err != nil {
 		return err
 	}
 	if err := change(h); err != nil {
-		return errors.Join(err, h.c.dead())
+		return errors.Join(err, h.c.Dead())
 	}
 	if err := h.l.awaitProgress(ctx, time.Minute); err != nil {
 		return err
 	}
-	return s.end(ctx, h.l, s.nemesis(h.l, c))
+	return h.end(ctx)
 }
 
-func (h healing) cli() cli { return cli{bin: h.bin, nodes: h.c.nodes} }
-
 func (s *stage) oneOfFour(ctx context.Context) error {
-	return s.heal(ctx, 4, 0, 0, func(h healing) error { return h.lose(ctx, h.c.nodes[0]) })
+	return s.heal(ctx, 4, 0, 0, func(h healing) error { return h.lose(ctx, h.c.Nodes[0]) })
 }
 
 func (s *stage) loseRack(ctx context.Context) error {
 	return s.heal(ctx, 6, 0, 3, func(h healing) error {
-		if err := h.cli().expectOutput(ctx, "topic get "+topicName, "survives the loss of any one rack"); err != nil {
+		if err := h.c.CLI().ExpectOutput(ctx, "topic get "+topicName, "survives the loss of any one rack"); err != nil {
 			return err
 		}
-		if err := h.lose(ctx, h.c.nodes[0], h.c.nodes[3]); err != nil {
+		if err := h.lose(ctx, h.c.Nodes[0], h.c.Nodes[3]); err != nil {
 			return err
 		}
-		return h.cli().expectOutput(ctx, "topic get "+topicName, "does NOT survive the loss of a rack")
+		return h.c.CLI().ExpectOutput(ctx, "topic get "+topicName, "does NOT survive the loss of a rack")
 	})
 }
 
 // grow adds three nodes, and then changes the replication factor of the loaded topic.
 func (s *stage) grow(ctx context.Context) error {
 	return s.heal(ctx, 3, 3, 0, func(h healing) error {
-		h.c.nodes = append(h.c.nodes, h.spares...)
+		h.c.Nodes = append(h.c.Nodes, h.spares...)
 		for _, n := range h.spares {
-			if err := n.start(ctx); err != nil {
+			if err := n.Start(ctx); err != nil {
 				return err
 			}
 		}
-		s.say("started three more nodes")
+		s.Say("started three more nodes")
 		if err := h.awaitEven(ctx); err != nil {
 			return err
 		}
 		for _, replicas := range []string{"5", "1", "3"} {
-			if err := h.cli().runAll(ctx, "topic update "+topicName+" --replicas "+replicas, "cluster wait"); err != nil {
+			if err := h.c.CLI().RunAll(ctx, "topic update "+topicName+" --replicas "+replicas, "cluster wait"); err != nil {
 				return err
 			}
-			s.say("%s has a replication factor of %s", topicName, replicas)
+			s.Say("%s has a replication factor of %s", topicName, replicas)
 		}
 		return h.awaitEven(ctx)
 	})
 }
 
 // lose destroys nodes and issues no command until the cluster has healed.
-func (h healing) lose(ctx context.Context, lost ...*node) error {
-	h.c.nodes = slices.DeleteFunc(slices.Clone(h.c.nodes), func(n *node) bool { return slices.Contains(lost, n) })
+func (h healing) lose(ctx context.Context, lost ...*harness.Node) error {
+	h.c.Nodes = slices.DeleteFunc(slices.Clone(h.c.Nodes), func(n *harness.Node) bool { return slices.Contains(lost, n) })
 	for _, n := range lost {
-		n.kill()
-		if err := n.wipe(); err != nil {
+		n.Kill()
+		if err := n.Wipe(); err != nil {
 			return err
 		}
-		h.say("killed %s and deleted its data", n.id)
+		h.Say("killed %s and deleted its data", n.ID)
 	}
 	for _, want := range []bool{true, false} {
-		if err := h.atRisk(ctx, h.c.nodes[0], want); err != nil {
+		if err := h.atRisk(ctx, h.c.Nodes[0], want); err != nil {
 			return err
 		}
 	}
@@ -112,7 +109,7 @@ func (h healing) lose(ctx context.Context, lost ...*node) error {
 		return err
 	}
 	for _, n := range lost {
-		if err := h.cli().runAll(ctx, "node remove "+n.id); err != nil {
+		if err := h.c.CLI().RunAll(ctx, "node remove "+n.ID); err != nil {
 			return err
 		}
 	}
@@ -120,22 +117,17 @@ func (h healing) lose(ctx context.Context, lost ...*node) error {
 }
 
 func (h healing) awaitEven(ctx context.Context) error {
-	for deadline := time.Now().Add(healTimeout); ; {
-		err := h.checkEven(ctx)
-		if err == nil || time.Now().After(deadline) || !sleep(ctx, 500*time.Millisecond) {
-			return err
-		}
-	}
+	return h.c.Await(ctx, healTimeout, h.checkEven)
 }
 
 // checkEven requires that only running nodes vote, that every partition is fully replicated, and that
 // replicas and actual leaders are within 10% or one of even.
 func (h healing) checkEven(ctx context.Context) error {
 	replicas, leaders := map[string]int{}, map[string]int{}
-	for _, n := range h.c.nodes {
-		replicas[n.id], leaders[n.id] = 0, 0
+	for _, n := range h.c.Nodes {
+		replicas[n.ID], leaders[n.ID] = 0, 0
 	}
-	view, err := h.c.describe(ctx)
+	view, err := h.c.Describe(ctx)
 	if err != nil {
 		return err
 	}
@@ -147,7 +139,7 @@ func (h healing) checkEven(ctx context.Context) error {
 		}
 	}
 	for _, name := range []string{topicName, idleTopic} {
-		t, err := h.c.nodes[0].client.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: name})
+		t, err := h.c.Nodes[0].Client.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: name})
 		if err != nil {
 			return err
 		}
@@ -165,7 +157,7 @@ func (h healing) checkEven(ctx context.Context) error {
 	if !even(replicas) || !even(leaders) {
 		return errors.New("not even: " + counts)
 	}
-	h.say("fully replicated and even: %s", counts)
+	h.Say("fully replicated and even: %s", counts)
 	return nil
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 // Patience at the end of a run, when nothing is broken any more.
@@ -117,28 +118,22 @@ func writeHistory(name string, h *checker.History, final checker.Final) error {
 
 // drain waits until every subscription has been read and acked to its end.
 func (l *load) drain(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, drainPatience)
-	defer cancel()
-	c := l.newClient(false, l.cluster.addresses()...)
+	c := l.newClient(false, l.cluster.Addresses()...)
 	defer c.Close()
-	for _, ref := range l.refs() {
-		for {
+	return l.cluster.Await(ctx, drainPatience, func(ctx context.Context) error {
+		for _, ref := range l.refs() {
 			s, err := c.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: ref})
-			left, known := uint64(0), err == nil
 			for _, p := range s.GetPartitions() {
-				left += p.GetLag()
-				known = known && p.GetError() == nil
+				if p.GetLag() > 0 || p.GetError() != nil {
+					err = fmt.Errorf("%v", p)
+				}
 			}
-			if known && left == 0 {
-				break
-			}
-			if !sleep(ctx, 100*time.Millisecond) {
-				return fmt.Errorf("%s is not drained %v after healing: %d messages are left (%v)",
-					ref, drainPatience, left, err)
+			if err != nil {
+				return fmt.Errorf("%s is not drained: %w", ref, err)
 			}
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 func (l *load) refs() []string {
@@ -163,11 +158,11 @@ type raw struct {
 	admin  tapedeckv1connect.AdminServiceClient
 }
 
-func newRaw(n *node) raw {
-	web := &http.Client{Transport: n.c.security.transport(&http.Transport{})}
-	c := connect.NewClient(connecthttp.NewTransport(web, "http://"+n.address,
+func newRaw(n *harness.Node) raw {
+	web := &http.Client{Transport: n.Cluster.Security.Transport(&http.Transport{})}
+	c := connect.NewClient(connecthttp.NewTransport(web, "http://"+n.Address,
 		connecthttp.WithReadMaxBytes(64<<20)))
-	return raw{n.id, topicName, tapedeckv1connect.NewPubSubServiceClient(c), tapedeckv1connect.NewAdminServiceClient(c)}
+	return raw{n.ID, topicName, tapedeckv1connect.NewPubSubServiceClient(c), tapedeckv1connect.NewAdminServiceClient(c)}
 }
 
 // stored is a message as read back.
@@ -181,16 +176,16 @@ type stored struct {
 // readBack reads every partition through every node, holds the copies against
 // each other, the first against what was acknowledged, and returns the final state.
 func (l *load) readBack(ctx context.Context, o *outcome) (checker.Final, error) {
-	ctx, cancel := context.WithTimeout(ctx, readPatience*time.Duration(len(l.cluster.nodes)))
+	ctx, cancel := context.WithTimeout(ctx, readPatience*time.Duration(len(l.cluster.Nodes)))
 	defer cancel()
 	final := checker.Final{Drained: len(l.refs()) > 0}
 	var logs [partitions][]stored
-	for i, n := range l.cluster.nodes {
+	for i, n := range l.cluster.Nodes {
 		r := newRaw(n)
 		for p := range partitions {
 			log, messages, err := r.readLog(ctx, uint32(p))
 			if err != nil {
-				return final, fmt.Errorf("read partition %d back through %s: %w", p, n.id, err)
+				return final, fmt.Errorf("read partition %d back through %s: %w", p, n.ID, err)
 			}
 			if i == 0 {
 				final.Logs = append(final.Logs, log)
@@ -198,12 +193,12 @@ func (l *load) readBack(ctx context.Context, o *outcome) (checker.Final, error) 
 				continue
 			}
 			if at, same := sameWhereBoth(logs[p], messages); !same {
-				o.problem("partition %d differs between %s and %s at offset %d", p, l.cluster.nodes[0].id, n.id, at)
+				o.problem("partition %d differs between %s and %s at offset %d", p, l.cluster.Nodes[0].ID, n.ID, at)
 			}
 		}
 	}
 	for _, ref := range l.refs() {
-		s, err := newRaw(l.cluster.nodes[0]).admin.GetSubscription(ctx,
+		s, err := newRaw(l.cluster.Nodes[0]).admin.GetSubscription(ctx,
 			&tapedeckv1.GetSubscriptionRequest{Subscription: ref})
 		if err != nil {
 			return final, fmt.Errorf("read the cursors of %s back: %w", ref, err)
@@ -303,7 +298,7 @@ func (r raw) readLog(ctx context.Context, p uint32) (log checker.FinalLog, messa
 		res, err := r.pubsub.Fetch(ctx, &tapedeckv1.FetchRequest{Topic: r.topic, Partition: p, Offset: at,
 			MaxBytes: 4 << 20, RawBatches: true})
 		if err != nil || res.GetNextOffset() <= at {
-			if last = err; !sleep(ctx, 100*time.Millisecond) {
+			if last = err; !harness.Sleep(ctx, 100*time.Millisecond) {
 				return log, nil, fmt.Errorf("at offset %d of %d: %w", at, end, errors.Join(ctx.Err(), last))
 			}
 			start, _, err := r.bounds(ctx, p)
@@ -337,7 +332,7 @@ func (r raw) bounds(ctx context.Context, p uint32) (start, end uint64, err error
 		if err == nil && t.GetPartitions()[p].GetError() == nil {
 			return t.GetPartitions()[p].GetLogStart(), t.GetPartitions()[p].GetHighWatermark(), nil
 		}
-		if !sleep(ctx, 100*time.Millisecond) {
+		if !harness.Sleep(ctx, 100*time.Millisecond) {
 			return 0, 0, fmt.Errorf("describe the topic: %w", err)
 		}
 	}
@@ -355,13 +350,4 @@ func storedIn(x *tapedeckv1.BatchRange) (out []stored, err error) {
 		out = append(out, m)
 	})
 	return out, err
-}
-
-// percentile of a list of times; 0 of an empty one.
-func percentile(times []time.Duration, p int) time.Duration {
-	if len(times) == 0 {
-		return 0
-	}
-	sorted := slices.Sorted(slices.Values(times))
-	return sorted[(len(sorted)-1)*p/100]
 }

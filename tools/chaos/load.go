@@ -19,6 +19,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 // Shape of the load.
@@ -67,7 +68,7 @@ type sentMessage struct {
 type load struct {
 	cfg     loadConfig
 	rec     *recorder
-	cluster *cluster
+	cluster *harness.Cluster
 	began   time.Time
 	seed    uint64
 
@@ -86,7 +87,7 @@ type load struct {
 	writers, readers         sync.WaitGroup
 }
 
-func newLoad(cfg loadConfig, c *cluster, seed uint64) *load {
+func newLoad(cfg loadConfig, c *harness.Cluster, seed uint64) *load {
 	l := &load{cfg: cfg, rec: newRecorder(), cluster: c, seed: seed,
 		sent: map[uint64]sentMessage{}, failures: map[string]int{}, processed: map[string]map[uint64]bool{}}
 	for _, ref := range subscriptions {
@@ -100,7 +101,7 @@ func newLoad(cfg loadConfig, c *cluster, seed uint64) *load {
 func (l *load) newClient(noDirect bool, addresses ...string) *client.Client {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
-	web := &http.Client{Transport: l.cluster.security.transport(&http.Transport{
+	web := &http.Client{Transport: l.cluster.Security.Transport(&http.Transport{
 		DialContext:         (&net.Dialer{Timeout: 2 * time.Second, KeepAlive: 15 * time.Second}).DialContext,
 		MaxIdleConnsPerHost: 64, IdleConnTimeout: 30 * time.Second, DisableCompression: true, Protocols: protocols,
 	})}
@@ -110,8 +111,8 @@ func (l *load) newClient(noDirect bool, addresses ...string) *client.Client {
 // actorClient makes the client of a producer or consumer. Even numbers get the client's default
 // transport, unless they will have to switch to TLS while they run.
 func (l *load) actorClient(number int, rng *rand.Rand) *client.Client {
-	if s := l.cluster.security; number%2 == 0 && (s == nil || s.forClients()) {
-		return l.recorded(s.loadConfig(l.shuffled(rng)...))
+	if s := l.cluster.Security; number%2 == 0 && (s == nil || s.ForClients()) {
+		return l.recorded(s.LoadConfig(l.shuffled(rng)...))
 	}
 	return l.newClient(false, l.shuffled(rng)...)
 }
@@ -128,14 +129,14 @@ func (l *load) recorded(cfg client.Config) *client.Client {
 
 // shuffled lists the nodes in an order of this client's own.
 func (l *load) shuffled(rng *rand.Rand) []string {
-	all := slices.Clone(l.cluster.addresses())
+	all := slices.Clone(l.cluster.Addresses())
 	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
 }
 
 // define makes topic and subscriptions.
 func (l *load) define(ctx context.Context) error {
-	c := l.newClient(false, l.cluster.addresses()...)
+	c := l.newClient(false, l.cluster.Addresses()...)
 	defer c.Close()
 	if _, err := c.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{
 		Name: topicName, Partitions: partitions, Replicas: l.cfg.replicas, RetentionBytes: l.cfg.retention,
@@ -215,7 +216,7 @@ func (w *writer) life(ctx context.Context) {
 	p, err := c.NewProducer(ctx, topicName, client.WithProducerName(fmt.Sprintf("p%d", w.number)),
 		client.WithDeliveryTimeout(90*time.Second), client.WithLinger(2*time.Millisecond))
 	if err != nil {
-		sleep(ctx, 200*time.Millisecond)
+		harness.Sleep(ctx, 200*time.Millisecond)
 		return
 	}
 	life := ctx
@@ -332,7 +333,7 @@ func (l *load) consume(ctx context.Context, ref string, number int) {
 	for life := 0; ctx.Err() == nil; life++ {
 		c := l.actorClient(number+number/10+life, rng) // differs between members, subscriptions and lives
 		l.consumeLife(ctx, ref, fmt.Sprintf("c%d.%d", number, life), rng, c)
-		sleep(ctx, time.Duration(rng.Int64N(int64(300*time.Millisecond))))
+		harness.Sleep(ctx, time.Duration(rng.Int64N(int64(300*time.Millisecond))))
 	}
 }
 
@@ -366,7 +367,7 @@ func (l *load) seek(ctx context.Context) {
 	rng := l.rng(2000)
 	c := l.newClient(false, l.shuffled(rng)...)
 	defer c.Close()
-	for sleep(ctx, 3*time.Second+time.Duration(rng.Int64N(int64(8*time.Second)))) {
+	for harness.Sleep(ctx, 3*time.Second+time.Duration(rng.Int64N(int64(8*time.Second)))) {
 		req := &tapedeckv1.SeekRequest{Subscription: seekRef}
 		switch rng.IntN(3) {
 		case 0:
@@ -384,8 +385,8 @@ func (l *load) read(ctx context.Context) {
 	rng := l.rng(3000)
 	var ends [partitions]uint64
 	var clients []*client.Client
-	for _, n := range l.cluster.nodes {
-		clients = append(clients, l.newClient(true, n.address))
+	for _, n := range l.cluster.Nodes {
+		clients = append(clients, l.newClient(true, n.Address))
 	}
 	for ctx.Err() == nil {
 		p := rng.IntN(partitions)
@@ -398,7 +399,7 @@ func (l *load) read(ctx context.Context) {
 		} else if l.acked.Load() > 0 {
 			ends[p] = max(ends[p], l.startOf(err))
 		}
-		sleep(ctx, 5*time.Millisecond)
+		harness.Sleep(ctx, 5*time.Millisecond)
 	}
 }
 
@@ -416,7 +417,7 @@ func (l *load) look(ctx context.Context) {
 	rng := l.rng(4000)
 	c := l.newClient(false, l.shuffled(rng)...)
 	defer c.Close()
-	for sleep(ctx, 500*time.Millisecond) {
+	for harness.Sleep(ctx, 500*time.Millisecond) {
 		_, _ = c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topicName})
 		for _, ref := range subscriptions {
 			_, _ = c.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: ref})
@@ -427,18 +428,13 @@ func (l *load) look(ctx context.Context) {
 // awaitProgress waits until messages that were published after this call are
 // acknowledged in every partition.
 func (l *load) awaitProgress(ctx context.Context, within time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, within)
-	defer cancel()
 	since := time.Since(l.began)
-	for {
-		waiting := l.silentSince(since)
-		if len(waiting) == 0 {
-			return nil
+	return l.cluster.Await(ctx, within, func(context.Context) error {
+		if waiting := l.silentSince(since); len(waiting) > 0 {
+			return fmt.Errorf("no publish to the partitions %v was acknowledged", waiting)
 		}
-		if !sleep(ctx, 50*time.Millisecond) {
-			return fmt.Errorf("no publish to the partitions %v was acknowledged for %v", waiting, within)
-		}
-	}
+		return nil
+	})
 }
 
 // silentSince lists partitions without an acknowledgement since a moment.

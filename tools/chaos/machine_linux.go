@@ -1,21 +1,13 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 )
-
-// childAttributes puts a process into a group of its own, so that ^C reaches
-// this one alone, and ends it should this one die.
-func childAttributes() *syscall.SysProcAttr {
-	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-}
 
 // mountTmpfs mounts an empty file system of so many bytes; undo unmounts it.
 func mountTmpfs(dir string, bytes int64) (undo func(), err error) {
@@ -37,17 +29,25 @@ func freeBytes(dir string) int64 {
 	return int64(st.Bavail) * st.Bsize
 }
 
-// residentBytes is how much memory a process holds now.
-func residentBytes(pid int) int64 {
-	text, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "status"))
+// fsIocShutdown is FS_IOC_SHUTDOWN, _IOR('X', 125, __u32), on amd64 and arm64.
+const fsIocShutdown = 0x8004587d
+
+// shutDownFileSystem stops the file system that is mounted at dir without flushing its data or journal.
+func shutDownFileSystem(dir string) error {
+	f, err := os.Open(dir)
 	if err != nil {
-		return 0
+		return err
 	}
-	for line := range strings.Lines(string(text)) {
-		if rest, ok := strings.CutPrefix(line, "VmRSS:"); ok {
-			kb, _ := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
-			return kb << 10
-		}
+	defer func() { _ = f.Close() }()
+	var own, parent unix.Stat_t
+	if err := errors.Join(unix.Fstat(int(f.Fd()), &own), unix.Stat(filepath.Dir(dir), &parent)); err != nil {
+		return err
 	}
-	return 0
+	if own.Dev == parent.Dev { // the call would stop one of the machine's own file systems
+		return fmt.Errorf("%s is not a mount point", dir)
+	}
+	if err := unix.IoctlSetPointerInt(int(f.Fd()), fsIocShutdown, unix.FS_SHUTDOWN_FLAGS_NOLOGFLUSH); err != nil {
+		return fmt.Errorf("shut down the file system at %s: %w", dir, err)
+	}
+	return nil
 }

@@ -4,10 +4,7 @@ package main
 
 import (
 	"errors"
-	"syscall"
 )
-
-func childAttributes() *syscall.SysProcAttr { return nil }
 
 func mountTmpfs(string, int64) (undo func(), err error) {
 	return nil, errors.New("only on Linux")
@@ -15,4 +12,4 @@ func mountTmpfs(string, int64) (undo func(), err error) {
 
 func freeBytes(string) int64 { return 0 }
 
-func residentBytes(int) int64 { return 0 }
+func shutDownFileSystem(string) error { return errors.ErrUnsupported }

@@ -18,7 +18,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"math/rand/v2"
+	"maps"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -27,6 +27,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 // options are the command line's.
@@ -64,7 +66,7 @@ func main() {
 	flag.IntVar(&o.losses, "losses", 5, "number of power losses in the power-loss scenario")
 	flag.BoolVar(&o.keep, "keep", false, "keep the run's directory even if it passes")
 	flag.BoolVar(&o.tmpfs, "tmpfs", os.Geteuid() == 0, "put one node on a small file system and fill it (needs root)")
-	flag.Float64Var(&gib, "gib", 1, "data size of the scenarios big-reopen, tiering and bench-tiering, in GiB")
+	flag.Float64Var(&gib, "gib", 1, "data size of the scenarios big-reopen and tiering, in GiB")
 	flag.DurationVar(&o.outage, "outage", time.Minute, "how long the tiering scenario stops the S3 server")
 	flag.Int64Var(&o.mbit, "mbit", 200, "bandwidth into each node in the slow-links scenario, in Mbit/s")
 	flag.BoolVar(&o.pprof, "pprof", false, "nodes serve Go's profiles at their port plus 10000")
@@ -87,16 +89,9 @@ func main() {
 // stage is what every scenario plays on.
 type stage struct {
 	options
-	dir   string
-	rng   *rand.Rand
-	began time.Time
-	undo  []func()
+	*harness.Stage
 	// history writes what clients saw so far, for a run that fails before it is judged.
 	history func() error
-}
-
-func (s *stage) say(format string, args ...any) {
-	fmt.Printf("%7.1fs  %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
 // scenarios by name.
@@ -120,18 +115,11 @@ var scenarios = map[string]func(*stage, context.Context) error{
 	"grow":        (*stage).grow,
 	"lose-rack":   (*stage).loseRack,
 
-	"bench-tiering": (*stage).benchTiering,
-
 	"tls":       (*stage).moveToTLS,
 	"addresses": (*stage).changeAddresses,
 }
 
-func scenarioNames() []string {
-	return []string{"random", "two-of-five", "one-of-three", "kill-leader", "dev-restart", "flood", "big-reopen",
-		"one-of-four", "grow", "lose-rack", "slow-links",
-		"disk-full", "noisy-neighbor", "upgrade", "power-loss", "tiering", "bench-tiering",
-		"tls", "addresses"}
-}
+func scenarioNames() []string { return slices.Sorted(maps.Keys(scenarios)) }
 
 func run(ctx context.Context, o options) (err error) {
 	if !slices.Contains(scenarioNames(), o.scenario) {
@@ -146,57 +134,32 @@ func run(ctx context.Context, o options) (err error) {
 	if o.tiered && o.scenario != "random" && o.scenario != "upgrade" {
 		return errors.New("-tiered applies only to the scenarios random and upgrade")
 	}
-	s := &stage{options: o, rng: rand.New(rand.NewPCG(o.seed, 1)), began: time.Now()}
-	if s.dir, err = os.MkdirTemp("", "tapedeck-chaos-"); err != nil {
+	s := &stage{options: o, Stage: harness.New(o.bin, "", o.seed)}
+	s.Secured, s.Profiles = o.secure, o.pprof
+	if s.Dir, err = os.MkdirTemp("", "tapedeck-chaos-"); err != nil {
 		return err
 	}
 	defer func() {
-		for _, undo := range slices.Backward(s.undo) {
-			undo()
-		}
+		s.Close()
 		if (err == nil || errors.Is(err, errSkipped)) && !o.keep || ctx.Err() != nil {
-			err = errors.Join(err, os.RemoveAll(s.dir))
+			err = errors.Join(err, os.RemoveAll(s.Dir))
 			return
 		}
 		if err != nil && s.history != nil {
 			err = errors.Join(err, s.history())
 		}
-		fmt.Println("data, logs and history are kept in", s.dir)
+		fmt.Println("data, logs and history are kept in", s.Dir)
 	}()
-	if s.bin == "" {
-		s.bin = filepath.Join(s.dir, "tapedeck")
-		build := exec.CommandContext(ctx, "go", "build", "-o", s.bin, "./cmd/tapedeck")
+	if s.Bin == "" {
+		s.Bin = filepath.Join(s.Dir, "tapedeck")
+		build := exec.CommandContext(ctx, "go", "build", "-o", s.Bin, "./cmd/tapedeck")
 		if out, err := build.CombinedOutput(); err != nil {
 			return fmt.Errorf("build tapedeck (run this from the repository root): %w\n%s", err, out)
 		}
 	}
-	fmt.Printf("scenario %s, seed %d, directory %s\n", o.scenario, o.seed, s.dir)
+	fmt.Printf("scenario %s, seed %d, directory %s\n", o.scenario, o.seed, s.Dir)
 	if err = scenarios[o.scenario](s, ctx); ctx.Err() != nil {
 		err = errors.New("interrupted; everything is stopped and removed")
 	}
 	return err
-}
-
-// cluster starts nodes that are stopped with the stage.
-func (s *stage) cluster(ctx context.Context, count int, flags ...string) (*cluster, error) {
-	c, err := newCluster(s.bin, s.dir, count, s.rng, flags...) // the ports are drawn, too
-	if err != nil {
-		return nil, err
-	}
-	c.profiles = s.pprof
-	s.undo = append(s.undo, c.stop)
-	if s.secure {
-		return c, c.secure()
-	}
-	return c, nil
-}
-
-// nemesis is one for this stage.
-func (s *stage) nemesis(l *load, c *cluster) *nemesis {
-	n := &nemesis{l: l, c: c, rng: s.rng, say: s.say, counts: map[string]int{}, faults: faults}
-	if s.faults != "" {
-		chosen := strings.Split(s.faults, ",")
-		n.faults = slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !slices.Contains(chosen, f.name) })
-	}
-	return n
 }

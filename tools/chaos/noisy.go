@@ -5,12 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"runtime"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/tapedeck/tapedeck/internal/harness"
 	"github.com/tapedeck/tapedeck/tools/chaos/internal/neighbor"
 )
 
@@ -46,29 +45,29 @@ func (s *stage) noisyNeighbor(ctx context.Context) error {
 	if runtime.GOOS != "linux" {
 		return errors.New("this scenario reads /proc and needs Linux")
 	}
-	c, err := s.cluster(ctx, s.nodes, "--memory", fmt.Sprint(noisyMemoryMiB, "MiB"))
+	c, err := s.NewCluster(s.nodes, "--memory", fmt.Sprint(noisyMemoryMiB, "MiB"))
 	if err != nil {
 		return err
 	}
-	c.openFiles = noisyOpenFiles
-	l, err := s.begin(ctx, c, loadConfig{producers: 4, rate: max(s.rate/4, 1), size: 400, replicas: 3, consumers: 1})
+	c.OpenFiles = noisyOpenFiles
+	n, err := s.begin(ctx, c, loadConfig{producers: 4, rate: max(s.rate/4, 1), size: 400, replicas: 3, consumers: 1})
 	if err != nil {
 		return err
 	}
-	neighbors, err := neighbor.New(c.security.loadConfig(c.addresses()...), c.security.transport(&http.Transport{}),
-		s.say)
+	neighbors, err := neighbor.New(c.Security.LoadConfig(c.Addresses()...), c.Security.Transport(&http.Transport{}),
+		s.Say)
 	if err != nil {
 		return err
 	}
 	defer neighbors.Close()
-	r := &noisyRun{stage: s, steady: l}
+	r := &noisyRun{stage: s, steady: n.l}
 	defer r.report()
 	var failures []error
 	for _, p := range []struct {
 		name string
 		run  func(context.Context) error
 	}{
-		{"quiet", func(ctx context.Context) error { sleep(ctx, s.time); return nil }},
+		{"quiet", func(ctx context.Context) error { harness.Sleep(ctx, s.time); return nil }},
 		{"noisy", neighbors.Run},
 		{"bulk", neighbors.Bulk},
 		{"connections", func(ctx context.Context) error { return neighbors.Connections(ctx, noisyOpenFiles*3/2) }},
@@ -77,12 +76,12 @@ func (s *stage) noisyNeighbor(ctx context.Context) error {
 		if err := r.measure(ctx, p.name, p.run); err != nil {
 			failures = append(failures, fmt.Errorf("phase %s: %w", p.name, err))
 		}
-		if err := errors.Join(c.dead(), ctx.Err()); err != nil {
+		if err := errors.Join(c.Dead(), ctx.Err()); err != nil {
 			return errors.Join(append(failures, err)...)
 		}
 	}
-	failures = append(failures, s.end(ctx, l, s.nemesis(l, c)))
-	if failed := l.failed.Load(); failed > 0 {
+	failures = append(failures, n.end(ctx))
+	if failed := n.l.failed.Load(); failed > 0 {
 		failures = append(failures, fmt.Errorf("%d publishes of the steady publisher failed", failed))
 	}
 	return errors.Join(failures...)
@@ -90,8 +89,8 @@ func (s *stage) noisyNeighbor(ctx context.Context) error {
 
 // measure runs one phase. It ends early if a node exits, and fails if one exceeds its memory.
 func (r *noisyRun) measure(ctx context.Context, name string, run func(context.Context) error) error {
-	r.say("phase %s", name)
-	before, err := r.steady.cluster.terms(ctx)
+	r.Say("phase %s", name)
+	before, err := r.steady.cluster.Terms(ctx)
 	if err != nil {
 		return err
 	}
@@ -103,19 +102,16 @@ func (r *noisyRun) measure(ctx context.Context, name string, run func(context.Co
 		done <- run(running)
 		cancel()
 	}()
-	for more := true; more && r.steady.cluster.dead() == nil; {
-		more = sleep(running, 50*time.Millisecond)
-		for _, n := range r.steady.cluster.nodes {
-			phase.peakMiB = max(phase.peakMiB, peakResidentMiB(n.process().cmd.Process.Pid))
+	for more := true; more && r.steady.cluster.Dead() == nil; {
+		more = harness.Sleep(running, 50*time.Millisecond)
+		for _, n := range r.steady.cluster.Nodes {
+			phase.peakMiB = max(phase.peakMiB, (n.Process().Memory("VmHWM")+1<<20-1)>>20)
 		}
 	}
 	cancel()
 	runErr := <-done
 	phase.to = time.Since(r.steady.began)
-	after, err := r.steady.cluster.terms(ctx)
-	for group, term := range before {
-		phase.elections += max(after[group], term) - term
-	}
+	phase.elections, err = r.steady.cluster.Elections(ctx, before)
 	r.phases = append(r.phases, phase)
 	if phase.peakMiB == 0 || phase.peakMiB > noisyMemoryMiB {
 		err = errors.Join(err, fmt.Errorf("the peak RSS is %d MiB; want 1 to %d", phase.peakMiB, noisyMemoryMiB))
@@ -123,33 +119,15 @@ func (r *noisyRun) measure(ctx context.Context, name string, run func(context.Co
 	return errors.Join(runErr, err)
 }
 
-// terms returns the highest Raft term of each group. A busy node gets a few attempts to respond.
-func (c *cluster) terms(ctx context.Context) (map[uint64]uint64, error) {
-	terms := map[uint64]uint64{}
-	for _, n := range c.nodes {
-		status, err := n.client.GetCluster(ctx)
-		for attempt := 0; err != nil && attempt < 5 && sleep(ctx, time.Second); attempt++ {
-			status, err = n.client.GetCluster(ctx)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read the terms of node %s: %w", n.id, err)
-		}
-		for _, g := range status.GetGroups() {
-			terms[g.GetId()] = max(terms[g.GetId()], g.GetTerm())
-		}
-	}
-	return terms, nil
-}
-
 func (r *noisyRun) restartAll(ctx context.Context) error {
-	for _, n := range r.steady.cluster.nodes {
-		if err := n.stop(); err != nil {
+	for _, n := range r.steady.cluster.Nodes {
+		if err := n.Stop(); err != nil {
 			return err
 		}
-		if err := n.start(ctx); err != nil {
+		if err := n.Start(ctx); err != nil {
 			return err
 		}
-		if err := r.steady.cluster.awaitWhole(ctx, wholePatience, nil); err != nil {
+		if err := r.steady.cluster.AwaitWhole(ctx, wholePatience, nil); err != nil {
 			return err
 		}
 	}
@@ -180,21 +158,4 @@ func (r *noisyRun) report() {
 		}
 		fmt.Println()
 	}
-}
-
-// peakResidentMiB returns the kernel's high-water mark of a process's RSS, or 0 if it has ended.
-func peakResidentMiB(pid int) int64 {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	_, rest, _ := strings.Cut(string(status), "VmHWM:")
-	var kib int64
-	_, _ = fmt.Sscan(rest, &kib)
-	return (kib + 1023) >> 10
-}
-
-// withFileLimit returns a command that runs the given one under ulimit -n, unless limit is 0.
-func withFileLimit(limit int, name string, args []string) (string, []string) {
-	if limit == 0 {
-		return name, args
-	}
-	return "sh", append([]string{"-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, limit), name}, args...)
 }

@@ -10,6 +10,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"time"
+
+	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 // imageBytes is the size of each node's sparse image, well above the default --disk-low.
@@ -28,52 +30,51 @@ type image struct {
 func (s *stage) powerLoss(ctx context.Context) error {
 	var images []*image
 	for i := range s.nodes {
-		dir := filepath.Join(s.dir, fmt.Sprint("disk", i+1))
+		dir := filepath.Join(s.Dir, fmt.Sprint("disk", i+1))
 		m := &image{file: dir + ".img", dir: dir}
-		s.undo = append(s.undo, m.detach) // runs after the nodes are stopped
+		s.Defer(m.detach) // runs after the nodes are stopped
 		if err := m.create(ctx); err != nil {
 			return fmt.Errorf("%w: it needs Linux, mkfs.ext4 and permission to mount loop devices: %w", errSkipped, err)
 		}
 		images = append(images, m)
 	}
-	c, err := s.cluster(ctx, s.nodes, "--segment-size", "1MiB")
+	c, err := s.NewCluster(s.nodes, "--segment-size", "1MiB")
 	if err != nil {
 		return err
 	}
-	for i, n := range c.nodes {
-		n.data = filepath.Join(images[i].dir, "data")
+	for i, n := range c.Nodes {
+		n.Data = filepath.Join(images[i].dir, "data")
 	}
 	cfg := s.steady(s.nodes, 2)
 	cfg.queue = true
-	l, err := s.begin(ctx, c, cfg)
+	n, err := s.begin(ctx, c, cfg)
 	if err != nil {
 		return err
 	}
-	n := s.nemesis(l, c)
 	for i := range s.losses {
-		sleep(ctx, time.Duration((0.5+s.rng.Float64())*float64(s.time)/float64(s.losses)))
+		harness.Sleep(ctx, time.Duration((0.5+s.RNG.Float64())*float64(s.time)/float64(s.losses)))
 		if err := cutPower(ctx, c, images, fmt.Sprint("unsynced-", i)); err != nil {
 			return err
 		}
-		s.say("power loss %d of %d: every node lost its unsynced control file", i+1, s.losses)
-		if err := c.start(ctx); err != nil {
+		s.Say("power loss %d of %d: every node lost its unsynced control file", i+1, s.losses)
+		if err := c.Start(ctx); err != nil {
 			return err
 		}
-		if err := l.awaitProgress(ctx, time.Minute); err != nil {
+		if err := n.l.awaitProgress(ctx, time.Minute); err != nil {
 			return err
 		}
 	}
-	return s.end(ctx, l, n)
+	return n.end(ctx)
 }
 
 // cutPower discards what the nodes have not synced, kills them and mounts their images again. Each
 // image also gets an unsynced control file: if that survives, the run would prove nothing.
-func cutPower(ctx context.Context, c *cluster, images []*image, control string) error {
-	if err := c.dead(); err != nil {
+func cutPower(ctx context.Context, c *harness.Cluster, images []*image, control string) error {
+	if err := c.Dead(); err != nil {
 		return err
 	}
-	for _, n := range c.nodes {
-		n.pause() // a node without power cannot react to I/O errors
+	for _, n := range c.Nodes {
+		n.Pause() // a node without power cannot react to I/O errors
 	}
 	content := bytes.Repeat([]byte(control), 1000)
 	for _, m := range images {
@@ -84,7 +85,7 @@ func cutPower(ctx context.Context, c *cluster, images []*image, control string) 
 			return err
 		}
 	}
-	c.stop()
+	c.Stop()
 	for _, m := range images {
 		if err := m.remount(ctx); err != nil {
 			return err
@@ -137,7 +138,7 @@ func (m *image) detach() {
 
 func runProgram(ctx context.Context, name string, args ...string) error {
 	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.SysProcAttr = childAttributes()
+	cmd.SysProcAttr = harness.ChildAttributes()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", cmd, err, bytes.TrimSpace(out))
 	}

@@ -65,7 +65,7 @@ func (l *load) defineQueue(ctx context.Context, c *client.Client) error {
 
 // readDeadLetters returns the dead-letter topic's log for the checker.
 func (l *load) readDeadLetters(ctx context.Context, o *outcome) (checker.FinalLog, error) {
-	r := newRaw(l.cluster.nodes[0])
+	r := newRaw(l.cluster.Nodes[0])
 	r.topic = deadLetterTopic
 	log, _, err := r.readLog(ctx, 0)
 	if err != nil {

@@ -8,11 +8,12 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/harness"
 	"github.com/tapedeck/tapedeck/node/livetest"
 )
 
 func TestBothTransportsAreRecorded(t *testing.T) {
-	c := &cluster{nodes: []*node{{address: livetest.Start(t, 1).Addresses()[0]}}}
+	c := &harness.Cluster{Nodes: []*harness.Node{{Address: livetest.Start(t, 1).Addresses()[0]}}}
 	for number, direct := range []bool{true, false} {
 		l := newLoad(loadConfig{}, c, 1)
 		cl := l.actorClient(number, rand.New(rand.NewPCG(1, 1)))

@@ -4,13 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 // smallDisk is the size of the file system that is filled.
@@ -25,15 +27,15 @@ func smallFlags() []string {
 func (s *stage) random(ctx context.Context) error {
 	var small string
 	if s.tmpfs {
-		small = filepath.Join(s.dir, "small")
+		small = filepath.Join(s.Dir, "small")
 		if undo, err := mountTmpfs(small, smallDisk); err == nil {
-			s.undo = append(s.undo, undo)
+			s.Defer(undo)
 		} else {
-			s.say("skipping disk-full faults: %v", err)
+			s.Say("skipping disk-full faults: %v", err)
 			small = ""
 		}
 	}
-	c, err := s.cluster(ctx, s.nodes, smallFlags()...)
+	c, err := s.NewCluster(s.nodes, smallFlags()...)
 	if err != nil {
 		return err
 	}
@@ -41,24 +43,23 @@ func (s *stage) random(ctx context.Context) error {
 		seeker: true, reader: true, restarts: true}
 	s.configureTiering(c, &cfg)
 	if small != "" {
-		c.nodes[len(c.nodes)-1].data = filepath.Join(small, "data")
+		c.Nodes[len(c.Nodes)-1].Data = filepath.Join(small, "data")
 		// The small disk must hold what is not yet dropped.
 		cfg.retention = 8 << 20
 	}
-	l, err := s.begin(ctx, c, cfg)
+	n, err := s.begin(ctx, c, cfg)
 	if err != nil {
 		return err
 	}
-	n := s.nemesis(l, c)
 	if small != "" {
-		n.full = c.nodes[len(c.nodes)-1]
+		n.full = c.Nodes[len(c.Nodes)-1]
 	}
 	breaking, cancel := context.WithTimeout(ctx, s.time)
 	defer cancel()
 	if err := n.run(breaking); err != nil {
 		return err
 	}
-	return s.end(ctx, l, n)
+	return n.end(ctx)
 }
 
 // steady is a load without clients that end.
@@ -68,54 +69,54 @@ func (s *stage) steady(replicas, consumers int) loadConfig {
 }
 
 // begin starts nodes and load, and waits until messages flow.
-func (s *stage) begin(ctx context.Context, c *cluster, cfg loadConfig) (*load, error) {
-	if err := c.start(ctx); err != nil {
+func (s *stage) begin(ctx context.Context, c *harness.Cluster, cfg loadConfig) (*nemesis, error) {
+	if err := c.Start(ctx); err != nil {
 		return nil, err
 	}
-	l, err := s.load(ctx, c, cfg)
-	if err != nil {
-		return nil, err
-	}
-	s.say("%d nodes, %d partitions of %d replicas, %d producers at %d messages/s", len(c.nodes), partitions,
-		cfg.replicas, cfg.producers, cfg.rate)
-	return l, nil
+	return s.load(ctx, c, cfg)
 }
 
 // load starts a load on a running cluster and waits until messages flow.
-func (s *stage) load(ctx context.Context, c *cluster, cfg loadConfig) (*load, error) {
+func (s *stage) load(ctx context.Context, c *harness.Cluster, cfg loadConfig) (*nemesis, error) {
 	l := newLoad(cfg, c, s.seed)
 	if err := l.define(ctx); err != nil {
 		return nil, err
 	}
-	s.history = func() error { return l.keepHistory(s.dir) }
+	s.history = func() error { return l.keepHistory(s.Dir) }
 	l.start()
-	s.undo = append(s.undo, func() { l.stopWriters(); l.stopReaders() })
-	return l, l.awaitProgress(ctx, time.Minute)
+	s.Defer(func() { l.stopWriters(); l.stopReaders() })
+	s.Say("%d nodes, %d partitions of %d replicas, %d producers at %d messages/s", len(c.Nodes), partitions,
+		cfg.replicas, cfg.producers, cfg.rate)
+	kinds := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool {
+		return s.faults != "" && !slices.Contains(strings.Split(s.faults, ","), f.name)
+	})
+	return &nemesis{stage: s, l: l, c: c, kinds: kinds, counts: map[string]int{}}, l.awaitProgress(ctx, time.Minute)
 }
 
 // end heals, stops the load, judges and prints.
-func (s *stage) end(ctx context.Context, l *load, n *nemesis) error {
-	if err := n.c.awaitWhole(ctx, wholePatience, nil); err != nil {
+func (n *nemesis) end(ctx context.Context) error {
+	if err := n.c.AwaitWhole(ctx, wholePatience, nil); err != nil {
 		return err
 	}
-	s.say("all healed; reading to the end")
-	o, err := l.finish(ctx, s.dir)
+	n.Say("all healed; reading to the end")
+	o, err := n.l.finish(ctx, n.Dir)
 	if err != nil {
 		return err
 	}
-	s.say("read back through every node: %d messages", o.read)
-	if s.tiered {
-		s.say("all were evicted: %s in the object store, %s downloaded to read them", size(o.tiered), size(o.downloaded))
+	n.Say("read back through every node: %d messages", o.read)
+	if n.tiered {
+		n.Say("all were evicted: %s in the object store, %s downloaded to read them",
+			harness.Size(o.tiered), harness.Size(o.downloaded))
 	}
-	print(l, n, o)
-	if err := n.c.dead(); err != nil {
+	n.print(o)
+	if err := n.c.Dead(); err != nil {
 		o.problem("%v", err)
 	}
 	if len(o.problems) > 0 {
 		return errors.New("FAILED\n  " + strings.Join(o.problems, "\n  "))
 	}
-	for _, x := range n.c.nodes {
-		if err := x.stop(); err != nil {
+	for _, x := range n.c.Nodes {
+		if err := x.Stop(); err != nil {
 			return err
 		}
 	}
@@ -124,17 +125,11 @@ func (s *stage) end(ctx context.Context, l *load, n *nemesis) error {
 }
 
 // print shows what a run did and found.
-func print(l *load, n *nemesis, o *outcome) {
+func (n *nemesis) print(o *outcome) {
+	l := n.l
 	var kinds []string
-	for _, f := range faults {
-		if k := n.counts[f.name]; k > 0 {
-			kinds = append(kinds, fmt.Sprintf("%s %d", f.name, k))
-		}
-	}
-	for _, name := range []string{"flip refused"} {
-		if k := n.counts[name]; k > 0 {
-			kinds = append(kinds, fmt.Sprintf("%s %d", name, k))
-		}
+	for _, name := range slices.Sorted(maps.Keys(n.counts)) {
+		kinds = append(kinds, fmt.Sprintf("%s %d", name, n.counts[name]))
 	}
 	if len(kinds) > 0 {
 		fmt.Println("faults:", strings.Join(kinds, ", "))
@@ -150,7 +145,8 @@ func print(l *load, n *nemesis, o *outcome) {
 		l.rec.reasons, len(l.rec.history.Ops), l.rec.direct.Load())
 	if len(n.failovers) > 0 {
 		fmt.Printf("killed leaders: %d, longest time without an acknowledged publish p50 %d ms, max %d ms\n",
-			len(n.failovers), percentile(n.failovers, 50).Milliseconds(), percentile(n.failovers, 100).Milliseconds())
+			len(n.failovers), harness.Percentile(n.failovers, 50).Milliseconds(),
+			harness.Percentile(n.failovers, 100).Milliseconds())
 	}
 	if len(n.rebuilds) > 0 {
 		var all rebuild
@@ -158,8 +154,8 @@ func print(l *load, n *nemesis, o *outcome) {
 			all.bytes += r.bytes
 			all.took += r.took
 		}
-		fmt.Printf("rebuilt nodes: %d, copied %s in %v, %s/s\n", len(n.rebuilds), size(all.bytes),
-			all.took.Round(time.Millisecond), size(all.speed()))
+		fmt.Printf("rebuilt nodes: %d, copied %s in %v, %s/s\n", len(n.rebuilds), harness.Size(all.bytes),
+			all.took.Round(time.Millisecond), harness.Size(all.speed()))
 	}
 	fmt.Println("checkers:", o.report.Line())
 }
@@ -167,40 +163,39 @@ func print(l *load, n *nemesis, o *outcome) {
 // loseMachines takes nodes away for good, data and all, under load: as many as
 // the topic survives.
 func (s *stage) loseMachines(ctx context.Context, nodes, lost int) error {
-	c, err := s.cluster(ctx, nodes)
+	c, err := s.NewCluster(nodes)
 	if err != nil {
 		return err
 	}
-	l, err := s.begin(ctx, c, s.steady(nodes, 2))
+	n, err := s.begin(ctx, c, s.steady(nodes, 2))
 	if err != nil {
 		return err
 	}
-	n := s.nemesis(l, c)
-	sleep(ctx, 5*time.Second)
-	before, err := c.describe(ctx)
+	harness.Sleep(ctx, 5*time.Second)
+	before, err := c.Describe(ctx)
 	if err != nil {
 		return err
 	}
-	order := s.rng.Perm(nodes)
-	var gone []*node
-	identities := map[string]identity{}
+	order := s.RNG.Perm(nodes)
+	var gone []*harness.Node
+	identities := map[string]harness.Identity{}
 	var measures []func()
 	for _, i := range order[:lost] {
-		x := c.nodes[i]
+		x := c.Nodes[i]
 		gone = append(gone, x)
-		identities[x.id] = identityOf(before, x.id)
+		identities[x.ID] = harness.IdentityOf(before, x.ID)
 		measures = append(measures, n.crash(ctx, x))
-		if err := x.wipe(); err != nil {
+		if err := x.Wipe(); err != nil {
 			return err
 		}
-		s.say("rm -r the data of %s", x.id)
+		s.Say("rm -r the data of %s", x.ID)
 	}
-	if err := l.awaitProgress(ctx, 30*time.Second); err != nil {
+	if err := n.l.awaitProgress(ctx, 30*time.Second); err != nil {
 		return err
 	}
-	s.say("publishing continues with %d of %d nodes", nodes-lost, nodes)
-	sleep(ctx, 6*time.Second)
-	if err := s.atRisk(ctx, c.nodes[order[nodes-1]], true); err != nil {
+	s.Say("publishing continues with %d of %d nodes", nodes-lost, nodes)
+	harness.Sleep(ctx, 6*time.Second)
+	if err := s.atRisk(ctx, c.Nodes[order[nodes-1]], true); err != nil {
 		return err
 	}
 	if err := n.replace(ctx, gone, identities); err != nil {
@@ -209,70 +204,65 @@ func (s *stage) loseMachines(ctx context.Context, nodes, lost int) error {
 	for _, m := range measures {
 		m()
 	}
-	after, err := c.describe(ctx)
+	after, err := c.Describe(ctx)
 	if err != nil {
 		return err
 	}
 	for _, x := range gone {
-		s.say("%s rejoined: it had %d replicas and now has %d new ones", x.id, len(identities[x.id].replicas),
-			len(identityOf(after, x.id).replicas))
+		s.Say("%s rejoined: it had %d replicas and now has %d new ones", x.ID, len(identities[x.ID].Replicas),
+			len(harness.IdentityOf(after, x.ID).Replicas))
 	}
-	if err := s.atRisk(ctx, c.nodes[order[nodes-1]], false); err != nil {
+	if err := s.atRisk(ctx, c.Nodes[order[nodes-1]], false); err != nil {
 		return err
 	}
-	sleep(ctx, 3*time.Second)
-	return s.end(ctx, l, n)
+	harness.Sleep(ctx, 3*time.Second)
+	return n.end(ctx)
 }
 
 // atRisk asks GetTopic and expects an answer; it may take a moment to become true.
-func (s *stage) atRisk(ctx context.Context, n *node, want bool) error {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	for {
-		t, err := n.client.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topicName})
-		if err == nil && t.GetDurability().GetAtRisk() == want {
-			s.say("GetTopic says at_risk %v", want)
-			return nil
+func (s *stage) atRisk(ctx context.Context, n *harness.Node, want bool) error {
+	return n.Cluster.Await(ctx, 30*time.Second, func(ctx context.Context) error {
+		t, err := n.Client.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topicName})
+		if err != nil || t.GetDurability().GetAtRisk() != want {
+			return errors.Join(fmt.Errorf("GetTopic does not say at_risk %v: %v", want, t.GetDurability()), err)
 		}
-		if !sleep(ctx, 200*time.Millisecond) {
-			return fmt.Errorf("GetTopic does not say at_risk %v: %v, %w", want, t.GetDurability(), err)
-		}
-	}
+		s.Say("GetTopic says at_risk %v", want)
+		return nil
+	})
 }
 
 // killLeader kills whoever leads most partitions, again and again, and wants
 // publishing to go on within failoverBound.
 func (s *stage) killLeader(ctx context.Context) error {
-	c, err := s.cluster(ctx, s.nodes)
+	c, err := s.NewCluster(s.nodes)
 	if err != nil {
 		return err
 	}
-	l, err := s.begin(ctx, c, s.steady(s.nodes, 1))
+	n, err := s.begin(ctx, c, s.steady(s.nodes, 1))
 	if err != nil {
 		return err
 	}
-	n := s.nemesis(l, c)
 	for end := time.Now().Add(s.time); time.Now().Before(end) && ctx.Err() == nil; {
-		sleep(ctx, 2*time.Second)
-		most := c.nodes[0]
-		for _, x := range c.nodes {
-			if len(c.ledBy(ctx, x.id)) > len(c.ledBy(ctx, most.id)) {
+		harness.Sleep(ctx, 2*time.Second)
+		most := c.Nodes[0]
+		for _, x := range c.Nodes {
+			if len(c.LedBy(ctx, topicName, x.ID)) > len(c.LedBy(ctx, topicName, most.ID)) {
 				most = x
 			}
 		}
 		n.counts["kill"]++
 		measure := n.crash(ctx, most)
-		sleep(ctx, 5*time.Second)
+		harness.Sleep(ctx, 5*time.Second)
 		if err := n.restore(ctx, most); err != nil {
 			return err
 		}
 		measure()
-		if err := c.awaitWhole(ctx, wholePatience, nil); err != nil {
+		if err := c.AwaitWhole(ctx, wholePatience, nil); err != nil {
 			return err
 		}
 	}
-	err = s.end(ctx, l, n)
-	if worst := percentile(n.failovers, 100); worst > failoverBound {
+	err = n.end(ctx)
+	if worst := harness.Percentile(n.failovers, 100); worst > failoverBound {
 		err = errors.Join(err, fmt.Errorf("publishing paused for %v; the limit is %v", worst, failoverBound))
 	}
 	return err
@@ -285,117 +275,104 @@ const failoverBound = 3 * time.Second
 // heals them by a change of retention, without restarting anything.
 func (s *stage) diskFull(ctx context.Context) error {
 	for i := range s.nodes {
-		undo, err := mountTmpfs(filepath.Join(s.dir, fmt.Sprintf("small%d", i+1)), smallDisk)
+		undo, err := mountTmpfs(filepath.Join(s.Dir, fmt.Sprintf("small%d", i+1)), smallDisk)
 		if err != nil {
 			return err
 		}
-		s.undo = append(s.undo, undo)
+		s.Defer(undo)
 	}
-	c, err := s.cluster(ctx, s.nodes, smallFlags()...)
+	c, err := s.NewCluster(s.nodes, smallFlags()...)
 	if err != nil {
 		return err
 	}
-	for i, x := range c.nodes {
-		x.data = filepath.Join(s.dir, fmt.Sprintf("small%d", i+1), "data")
+	for i, x := range c.Nodes {
+		x.Data = filepath.Join(s.Dir, fmt.Sprintf("small%d", i+1), "data")
 	}
-	l, err := s.begin(ctx, c, loadConfig{producers: 4, rate: max(s.rate, 4000), size: 4000, replicas: uint32(s.nodes),
+	n, err := s.begin(ctx, c, loadConfig{producers: 4, rate: max(s.rate, 4000), size: 4000, replicas: uint32(s.nodes),
 		consumers: 1, reader: true})
 	if err != nil {
 		return err
 	}
-	n := s.nemesis(l, c)
 	n.counts["full"]++
-	if err := s.awaitFull(ctx, l, c); err != nil {
+	if err := n.l.awaitFull(ctx); err != nil {
 		return err
 	}
-	before := l.delivered.Load()
-	s.say("publishes fail with DISK_FULL; reads continue")
-	reader := newRaw(c.nodes[0])
+	before := n.l.delivered.Load()
+	s.Say("publishes fail with DISK_FULL; reads continue")
+	reader := newRaw(c.Nodes[0])
 	if _, messages, err := reader.readLog(ctx, 0); err != nil {
 		return fmt.Errorf("reading from a full disk: %w", err)
 	} else {
-		s.say("read %d messages of partition 0 from its start", len(messages))
+		s.Say("read %d messages of partition 0 from its start", len(messages))
 	}
-	sleep(ctx, 3*time.Second)
+	harness.Sleep(ctx, 3*time.Second)
 	bytes := uint64(2 << 20)
-	admin := l.newClient(false, c.addresses()...)
+	admin := n.l.newClient(false, c.Addresses()...)
 	defer admin.Close()
 	change := &tapedeckv1.UpdateTopicRequest{Topic: topicName, RetentionBytes: &bytes}
 	if _, err := admin.UpdateTopic(ctx, change); err != nil {
 		return fmt.Errorf("change the retention of a full cluster: %w", err)
 	}
 	healing := time.Now()
-	s.say("retention is now %s per partition", size(int64(bytes)))
-	if err := l.awaitProgress(ctx, 90*time.Second); err != nil {
+	s.Say("retention is now %s per partition", harness.Size(int64(bytes)))
+	if err := n.l.awaitProgress(ctx, 90*time.Second); err != nil {
 		return err
 	}
-	s.say("publishing resumed after %v without a restart; %d messages were delivered meanwhile",
-		time.Since(healing).Round(time.Millisecond), l.delivered.Load()-before)
-	return s.end(ctx, l, n)
+	s.Say("publishing resumed after %v without a restart; %d messages were delivered meanwhile",
+		time.Since(healing).Round(time.Millisecond), n.l.delivered.Load()-before)
+	return n.end(ctx)
 }
 
 // awaitFull waits until publishes are refused for lack of room.
-func (s *stage) awaitFull(ctx context.Context, l *load, c *cluster) error {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
-	defer cancel()
-	for {
+func (l *load) awaitFull(ctx context.Context) error {
+	return l.cluster.Await(ctx, 3*time.Minute, func(context.Context) error {
 		l.rec.mu.Lock()
-		seen := l.rec.reasons["DISK_FULL"]
-		l.rec.mu.Unlock()
-		if seen > 20 {
-			return nil
-		}
-		if err := c.dead(); err != nil {
-			return err
-		}
-		if !sleep(ctx, 100*time.Millisecond) {
+		defer l.rec.mu.Unlock()
+		if l.rec.reasons["DISK_FULL"] <= 20 {
 			return errors.New("no publish was refused with DISK_FULL")
 		}
-	}
+		return nil
+	})
 }
 
 // flood publishes as fast as it goes with one follower stopped, and watches how
 // much memory the nodes take.
 func (s *stage) flood(ctx context.Context) error {
-	c, err := s.cluster(ctx, s.nodes)
+	c, err := s.NewCluster(s.nodes)
 	if err != nil {
 		return err
 	}
-	c.env = append(os.Environ(), fmt.Sprintf("GOMEMLIMIT=%d", floodLimit))
-	l, err := s.begin(ctx, c, loadConfig{producers: 4, size: 8000, replicas: uint32(s.nodes)})
+	c.Env = append(os.Environ(), fmt.Sprintf("GOMEMLIMIT=%d", floodLimit))
+	n, err := s.begin(ctx, c, loadConfig{producers: 4, size: 8000, replicas: uint32(s.nodes)})
 	if err != nil {
 		return err
 	}
-	n := s.nemesis(l, c)
-	stopped := c.nodes[len(c.nodes)-1]
-	stopped.pause()
-	s.say("%s is stopped (SIGSTOP); flooding the others", stopped.id)
-	var mu sync.Mutex
+	stopped := c.Nodes[len(c.Nodes)-1]
+	stopped.Pause()
+	s.Say("%s is stopped (SIGSTOP); flooding the others", stopped.ID)
 	peak := map[string]int64{}
 	end := time.Now().Add(s.time)
-	for time.Now().Before(end) && sleep(ctx, 200*time.Millisecond) {
-		for _, x := range c.nodes {
-			mu.Lock()
-			peak[x.id] = max(peak[x.id], residentBytes(x.process().cmd.Process.Pid))
-			mu.Unlock()
+	for time.Now().Before(end) && harness.Sleep(ctx, 200*time.Millisecond) {
+		for _, x := range c.Nodes {
+			peak[x.ID] = max(peak[x.ID], x.Process().Memory("VmRSS"))
 		}
-		if err := c.dead(); err != nil {
+		if err := c.Dead(); err != nil {
 			return err
 		}
 	}
-	acked := l.acked.Load()
-	stopped.resume()
-	s.say("flooded for %v: %d messages acknowledged, %d/s", s.time, acked, int64(float64(acked)/s.time.Seconds()))
+	acked := n.l.acked.Load()
+	stopped.Resume()
+	s.Say("flooded for %v: %d messages acknowledged, %d/s", s.time, acked, int64(float64(acked)/s.time.Seconds()))
 	worst := int64(0)
-	for _, x := range c.nodes {
-		s.say("%s: at most %s resident", x.id, size(peak[x.id]))
-		worst = max(worst, peak[x.id])
+	for _, x := range c.Nodes {
+		s.Say("%s: at most %s resident", x.ID, harness.Size(peak[x.ID]))
+		worst = max(worst, peak[x.ID])
 	}
 	if worst > floodLimit {
-		return fmt.Errorf("a node used %s; the limit is %s", size(worst), size(floodLimit))
+		return fmt.Errorf("a node used %s; the limit is %s", harness.Size(worst), harness.Size(floodLimit))
 	}
-	s.say("memory stayed within %s", size(floodLimit))
-	return s.end(ctx, l, n)
+	s.Say("memory stayed within %s", harness.Size(floodLimit))
+	return n.end(ctx)
 }
 
 // floodLimit is the memory that the nodes are configured with in a flood, and

@@ -10,6 +10,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 const (
@@ -23,7 +24,7 @@ const (
 // slowLinks publishes the largest messages while each node receives from its peers through a proxy
 // with limited bandwidth. It fails on an election, or if the messages are sent again.
 func (s *stage) slowLinks(ctx context.Context) error {
-	c, err := s.cluster(ctx, s.nodes)
+	c, err := s.NewCluster(s.nodes)
 	if err != nil {
 		return err
 	}
@@ -31,55 +32,51 @@ func (s *stage) slowLinks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cl := c.nodes[0].client
+	cl := c.Nodes[0].Client
 	if _, err := cl.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{
 		Name: slowLinkTopic, Partitions: 1, MaxMessageBytes: 10 << 20,
 	}); err != nil {
 		return err
 	}
-	sleep(ctx, balanceTime)
-	before, err := c.terms(ctx)
+	harness.Sleep(ctx, balanceTime)
+	before, err := c.Terms(ctx)
 	if err != nil {
 		return err
 	}
 	mbit := cmp.Or(s.mbit, 200)
 	for _, p := range proxies {
-		p.uploadRate.Store(mbit * 1_000_000 / 8)
+		p.UploadRate.Store(mbit * 1_000_000 / 8)
 	}
 	failure := s.publishLarge(ctx, cl)
-	sleep(ctx, time.Second)
-	after, err := c.terms(ctx)
-	var elections uint64
-	for group, term := range before {
-		elections += max(after[group], term) - term
-	}
+	harness.Sleep(ctx, time.Second)
+	elections, err := c.Elections(ctx, before)
 	var sent int64
 	for _, p := range proxies {
-		sent += p.uploaded.Load()
+		sent += p.Uploaded.Load()
 	}
 	copies := float64(sent) / (slowLinkMessages * slowLinkBytes)
-	s.say("%d Mbit/s: %d elections; each message crossed a link %.1f times", mbit, elections, copies)
+	s.Say("%d Mbit/s: %d elections; each message crossed a link %.1f times", mbit, elections, copies)
 	// A message goes to two followers, and perhaps first to the leader.
 	if elections > 0 || copies < 1 || copies > 3.5 {
 		failure = errors.Join(failure, errors.New("want no election and at most three transfers of each message"))
 	}
-	return errors.Join(failure, err, c.dead())
+	return errors.Join(failure, err, c.Dead())
 }
 
 // startBehindProxies starts the nodes with the proxies' addresses in --peers.
-func (s *stage) startBehindProxies(ctx context.Context, c *cluster) (proxies []*slowProxy, err error) {
+func (s *stage) startBehindProxies(ctx context.Context, c *harness.Cluster) (proxies []*harness.Proxy, err error) {
 	var peers []string
-	for _, n := range c.nodes {
-		p, err := s.startProxy(n.address, 0, 0)
+	for _, n := range c.Nodes {
+		p, err := s.StartProxy(n.Address, 0, 0)
 		if err != nil {
 			return nil, err
 		}
-		proxies, peers = append(proxies, p), append(peers, n.id+"="+p.Addr().String())
+		proxies, peers = append(proxies, p), append(peers, n.ID+"="+p.Addr().String())
 	}
-	for _, n := range c.nodes {
-		n.membership = "--peers=" + strings.Join(peers, ",")
+	for _, n := range c.Nodes {
+		n.Membership = "--peers=" + strings.Join(peers, ",")
 	}
-	return proxies, c.start(ctx)
+	return proxies, c.Start(ctx)
 }
 
 func (s *stage) publishLarge(ctx context.Context, cl *client.Client) error {
@@ -92,7 +89,7 @@ func (s *stage) publishLarge(ctx context.Context, cl *client.Client) error {
 		if err != nil || result.Offset != uint64(i) {
 			return errors.Join(fmt.Errorf("message %d got offset %d", i, result.Offset), err, producer.Close(ctx))
 		}
-		s.say("message %d is stored", i)
+		s.Say("message %d is stored", i)
 	}
 	return producer.Close(ctx)
 }

@@ -15,6 +15,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/checker"
+	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 const (
@@ -25,9 +26,9 @@ const (
 )
 
 // configureTiering applies -tiered to the nodes and the load.
-func (s *stage) configureTiering(c *cluster, cfg *loadConfig) {
+func (s *stage) configureTiering(c *harness.Cluster, cfg *loadConfig) {
 	if s.tiered {
-		c.flags = append(c.flags, "--object-store", "file://"+filepath.Join(s.dir, "objects"))
+		c.Flags = append(c.Flags, "--object-store", "file://"+filepath.Join(s.Dir, "objects"))
 		cfg.localRetention = durationpb.New(tieredLocalRetention)
 	}
 }
@@ -35,11 +36,11 @@ func (s *stage) configureTiering(c *cluster, cfg *loadConfig) {
 // readBackFromStore is readBack for -tiered. It requires that all messages come from the object store.
 func (l *load) readBackFromStore(ctx context.Context, o *outcome) (final checker.Final, err error) {
 	c := l.cluster
-	if _, err := c.awaitFullEviction(ctx); err != nil {
+	if _, err := awaitFullEviction(ctx, c); err != nil {
 		return final, err
 	}
-	for _, n := range c.nodes { // empties the cache and resets the metrics
-		if err := n.restartGracefully(ctx); err != nil {
+	for _, n := range c.Nodes { // empties the cache and resets the metrics
+		if err := n.RestartGracefully(ctx); err != nil {
 			return final, err
 		}
 	}
@@ -47,13 +48,13 @@ func (l *load) readBackFromStore(ctx context.Context, o *outcome) (final checker
 		return final, err
 	}
 	// The size is taken after the read, because retention can still reduce it.
-	if o.tiered, err = c.awaitFullEviction(ctx); err != nil {
+	if o.tiered, err = awaitFullEviction(ctx, c); err != nil {
 		return final, err
 	}
-	for _, n := range c.nodes {
-		bytes, err := n.counter(ctx, fmt.Sprintf(downloadedSeries, n.id))
+	for _, n := range c.Nodes {
+		bytes, err := counter(ctx, n, fmt.Sprintf(downloadedSeries, n.ID))
 		if err != nil {
-			return final, fmt.Errorf("metrics of %s: %w", n.id, err)
+			return final, fmt.Errorf("metrics of %s: %w", n.ID, err)
 		}
 		o.downloaded += int64(bytes)
 	}
@@ -64,10 +65,10 @@ func (l *load) readBackFromStore(ctx context.Context, o *outcome) (final checker
 }
 
 // awaitFullEviction waits until every partition has messages in the store and none on disk, and returns their size.
-func (c *cluster) awaitFullEviction(ctx context.Context) (int64, error) {
-	for deadline := time.Now().Add(evictionTimeout); ; {
-		var bytes int64
-		topic, err := c.nodes[0].client.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topicName})
+func awaitFullEviction(ctx context.Context, c *harness.Cluster) (bytes int64, err error) {
+	err = c.Await(ctx, evictionTimeout, func(ctx context.Context) error {
+		topic, err := c.Nodes[0].Client.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topicName})
+		bytes = 0
 		for _, p := range topic.GetPartitions() {
 			t := p.GetTiering()
 			if t.GetTieredBytes() == 0 || t.GetLocalStart() != p.GetHighWatermark() {
@@ -75,19 +76,19 @@ func (c *cluster) awaitFullEviction(ctx context.Context) (int64, error) {
 			}
 			bytes += int64(t.GetTieredBytes())
 		}
-		if dead := c.dead(); err == nil || dead != nil || time.Now().After(deadline) || !sleep(ctx, 200*time.Millisecond) {
-			return bytes, errors.Join(err, dead)
-		}
-	}
+		return err
+	})
+	return bytes, err
 }
 
 // counter returns the value of a series in the node's metrics, or 0 if it is absent.
-func (n *node) counter(ctx context.Context, series string) (float64, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.address+"/metrics", nil)
+func counter(ctx context.Context, n *harness.Node, series string) (float64, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Address+"/metrics", nil)
 	if err != nil {
 		return 0, err
 	}
-	web := &http.Client{Transport: n.c.security.transport(&http.Transport{DisableKeepAlives: true}), Timeout: callTime}
+	web := &http.Client{Transport: n.Cluster.Security.Transport(&http.Transport{DisableKeepAlives: true}),
+		Timeout: callTime}
 	res, err := web.Do(req)
 	if err != nil {
 		return 0, err

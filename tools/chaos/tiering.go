@@ -15,6 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
+	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 // backupDelay exceeds the interval at which cursors are saved to the store.
@@ -22,7 +23,8 @@ const backupDelay = 12 * time.Second
 
 // tieringRun is the scenario "tiering", which docs/internals/chaos.md describes.
 type tieringRun struct {
-	*archive
+	*harness.Archive
+	outage  time.Duration
 	quarter uint64    // messages per partition in a quarter of a round's data
 	seekTo  time.Time // falls just before the offset quarter
 	acked   time.Time // when archive/resume had acknowledged the first round
@@ -30,76 +32,76 @@ type tieringRun struct {
 
 func (s *stage) tiering(ctx context.Context) error {
 	const partitions = 3
-	a, err := s.newArchive(ctx, partitions)
+	a, err := s.NewArchive(s.nodes, partitions, s.bytes)
 	if err != nil {
 		return err
 	}
-	a.c.flags = []string{"--object-store", a.s3.URL("chaos"),
+	a.Timeout += s.outage
+	a.Cluster.Flags = []string{"--object-store", a.S3.URL("chaos"),
 		"--segment-size", fmt.Sprint(min(max(s.bytes/32, 1<<20), 64<<20))}
-	r := &tieringRun{archive: a, quarter: uint64(s.bytes/archiveMessageBytes/partitions/4) + 1}
-	err = a.runSteps(ctx, []archiveStep{
-		{"start the cluster", r.restart},
-		{"publish " + size(s.bytes), r.publishFirstRound},
-		{"evict", r.awaitEviction},
-		{"seek to a time and replay", func(ctx context.Context) error { return r.replay(ctx, checkPayload) }},
-		{"advance a consumer's cursor", r.advanceCursor},
-		{"filter and dead-letter evicted messages", r.filterAndDeadLetter},
-		{"publish " + size(s.bytes) + " with leaders killed and the S3 server stopped", r.publishWithFaults},
-		{"evict", r.awaitEviction},
-		{"seek to a time and replay with leaders and the S3 server killed", r.replayWithFaults},
-		{"delete all data directories", r.destroy},
-		{"restore, and resume the consumer", r.restore},
-		{"seek to a time and replay", func(ctx context.Context) error { return r.replay(ctx, checkPayload) }},
-		{"check the logs for credentials", r.checkLogs},
-	})
-	if err == nil {
-		s.say("passed: %d messages, %s in the store", a.end*partitions, size(folderBytes(a.s3.Dir)))
+	r := &tieringRun{Archive: a, outage: s.outage, quarter: uint64(s.bytes/harness.ArchiveMessageBytes/partitions/4) + 1}
+	replay := func(ctx context.Context) error { return r.replay(ctx, harness.CheckPayload) }
+	r.Step(ctx, "start the cluster", r.Restart)
+	r.Step(ctx, "publish "+harness.Size(s.bytes), r.publishFirstRound)
+	r.Step(ctx, "evict", r.AwaitEviction)
+	r.Step(ctx, "seek to a time and replay", replay)
+	r.Step(ctx, "advance a consumer's cursor", r.advanceCursor)
+	r.Step(ctx, "filter and dead-letter evicted messages", r.filterAndDeadLetter)
+	r.Step(ctx, "publish "+harness.Size(s.bytes)+" with leaders killed and the S3 server stopped", r.publishWithFaults)
+	r.Step(ctx, "evict", r.AwaitEviction)
+	r.Step(ctx, "seek to a time and replay with leaders and the S3 server killed", r.replayWithFaults)
+	r.Step(ctx, "delete all data directories", r.destroy)
+	r.Step(ctx, "restore, and resume the consumer", r.restore)
+	r.Step(ctx, "seek to a time and replay", replay)
+	r.Step(ctx, "check the logs for credentials", r.checkLogs)
+	if a.Err == nil {
+		s.Say("passed: %d messages, %s in the store", a.End*partitions, harness.Size(harness.FolderBytes(a.S3.Dir)))
 	}
-	return err
+	return a.Err
 }
 
 func (r *tieringRun) publishFirstRound(ctx context.Context) error {
-	if err := r.cli().runAll(ctx, "topic create dead",
-		fmt.Sprint("topic create archive --local-retention 2s --partitions ", r.partitions),
+	if err := r.Cluster.CLI().RunAll(ctx, "topic create dead",
+		fmt.Sprint("topic create archive --local-retention 2s --partitions ", r.Partitions),
 		"subscription create archive/replay", "subscription create archive/resume"); err != nil {
 		return err
 	}
-	if err := r.publish(ctx, r.quarter); err != nil {
+	if err := r.Publish(ctx, r.quarter); err != nil {
 		return err
 	}
-	sleep(ctx, 50*time.Millisecond)
+	harness.Sleep(ctx, 50*time.Millisecond)
 	r.seekTo = time.Now()
-	sleep(ctx, 50*time.Millisecond)
-	return r.publish(ctx, 3*r.quarter)
+	harness.Sleep(ctx, 50*time.Millisecond)
+	return r.Publish(ctx, 3*r.quarter)
 }
 
 func (r *tieringRun) replay(ctx context.Context, handle func(*client.Message) error) error {
-	if err := r.seek(ctx, "archive/replay", r.seekTo); err != nil {
+	if err := r.Seek(ctx, "archive/replay", r.seekTo); err != nil {
 		return err
 	}
-	return r.consume(ctx, "archive/replay", offsets{r.quarter, r.end, 1}, handle)
+	return r.Consume(ctx, "archive/replay", r.quarter, r.End, 1, handle)
 }
 
 func (r *tieringRun) advanceCursor(ctx context.Context) error {
 	defer func() { r.acked = time.Now() }()
-	return r.consume(ctx, "archive/resume", offsets{0, r.end, 1}, checkPayload)
+	return r.Consume(ctx, "archive/resume", 0, r.End, 1, harness.CheckPayload)
 }
 
 func (r *tieringRun) filterAndDeadLetter(ctx context.Context) error {
-	if err := r.cli().runAll(ctx, "subscription create dead/all",
+	if err := r.Cluster.CLI().RunAll(ctx, "subscription create dead/all",
 		"subscription create archive/marked --filter has(attributes.marked) --max-attempts 1 --dead-letter-topic dead",
 	); err != nil {
 		return err
 	}
-	if err := r.consume(ctx, "archive/marked", offsets{0, r.end, markEvery}, func(m *client.Message) error {
+	if err := r.Consume(ctx, "archive/marked", 0, r.End, harness.MarkEvery, func(m *client.Message) error {
 		if m.Offset == 0 {
 			m.Nack(0)
 		}
-		return checkPayload(m)
+		return harness.CheckPayload(m)
 	}); err != nil {
 		return err
 	}
-	s, err := r.client.Subscribe(ctx, "dead/all")
+	s, err := r.Client.Subscribe(ctx, "dead/all")
 	if err != nil {
 		return err
 	}
@@ -109,24 +111,24 @@ func (r *tieringRun) filterAndDeadLetter(ctx context.Context) error {
 			return err
 		}
 		partition, _ := strconv.Atoi(m.Attributes["tapedeck.dead-letter.partition"])
-		if !bytes.Equal(m.Payload, archivePayload(uint32(partition), 0)) {
+		if !bytes.Equal(m.Payload, harness.ArchivePayload(uint32(partition), 0)) {
 			return fmt.Errorf("unexpected dead letter with attributes %v", m.Attributes)
 		}
-		if seen[partition] = true; len(seen) == int(r.partitions) {
+		if seen[partition] = true; len(seen) == int(r.Partitions) {
 			return nil
 		}
 	}
-	return fmt.Errorf("got %d of %d dead letters: %w", len(seen), r.partitions, ctx.Err())
+	return fmt.Errorf("got %d of %d dead letters: %w", len(seen), r.Partitions, ctx.Err())
 }
 
 func (r *tieringRun) restartLeader(ctx context.Context) error {
-	n, err := r.leader(ctx)
+	n, err := r.Leader(ctx)
 	if err != nil {
 		return err
 	}
-	r.say("  kill and restart the leader %s", n.id)
-	n.kill()
-	return n.start(ctx)
+	r.Say("  kill and restart the leader %s", n.ID)
+	n.Kill()
+	return n.Start(ctx)
 }
 
 // publishWithFaults kills a leader in each quarter. The store is down for the middle two.
@@ -135,22 +137,22 @@ func (r *tieringRun) publishWithFaults(ctx context.Context) error {
 	for i := range 4 {
 		switch i {
 		case 1:
-			r.say("  kill the S3 server")
-			r.s3.Stop()
+			r.Say("  kill the S3 server")
+			r.S3.Stop()
 			stopped = time.Now()
 		case 3:
 			if err := r.checkOutage(ctx); err != nil {
 				return err
 			}
-			sleep(ctx, r.outage-time.Since(stopped))
-			r.say("  start the S3 server after %s", time.Since(stopped).Round(time.Second))
-			if err := r.s3.Start(); err != nil {
+			harness.Sleep(ctx, r.outage-time.Since(stopped))
+			r.Say("  start the S3 server after %s", time.Since(stopped).Round(time.Second))
+			if err := r.S3.Start(); err != nil {
 				return err
 			}
 		}
 		published := make(chan error, 1)
-		go func() { published <- r.publish(ctx, r.quarter) }()
-		sleep(ctx, time.Duration(r.rng.Uint64N(r.quarter))*40*time.Microsecond) // within the time to publish
+		go func() { published <- r.Publish(ctx, r.quarter) }()
+		harness.Sleep(ctx, time.Duration(r.RNG.Uint64N(r.quarter))*40*time.Microsecond) // within the time to publish
 		if err := errors.Join(r.restartLeader(ctx), <-published); err != nil {
 			return err
 		}
@@ -160,47 +162,47 @@ func (r *tieringRun) publishWithFaults(ctx context.Context) error {
 
 // checkOutage expects the outage to be visible, and to affect only evicted messages.
 func (r *tieringRun) checkOutage(ctx context.Context) error {
-	if err := r.restart(ctx); err != nil {
+	if err := r.Restart(ctx); err != nil {
 		return err
 	}
-	if err := r.await(ctx, func() error {
-		out, err := r.cli().run(ctx, "topic get archive", "")
-		if err == nil && strings.Count(out, "connection refused") < int(r.partitions) {
+	if err := r.Cluster.Await(ctx, r.Timeout, func(ctx context.Context) error {
+		out, err := r.Cluster.CLI().Run(ctx, "topic get archive", "")
+		if err == nil && strings.Count(out, "connection refused") < int(r.Partitions) {
 			err = fmt.Errorf("topic get does not show the outage:\n%s", out)
 		}
 		return err
 	}); err != nil {
 		return err
 	}
-	local, err := r.client.Fetch(ctx, client.FetchRequest{Topic: archiveTopic, Offset: r.end - 2*r.quarter})
+	local, err := r.Client.Fetch(ctx, client.FetchRequest{Topic: harness.ArchiveTopic, Offset: r.End - 2*r.quarter})
 	if err != nil || len(local.Messages) == 0 {
 		return errors.Join(errors.New("cannot read local messages during the outage"), err)
 	}
 	short, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if _, err := r.client.Fetch(short, client.FetchRequest{Topic: archiveTopic}); !strings.Contains(fmt.Sprint(err),
-		string(model.ReasonObjectStore)) {
+	_, err = r.Client.Fetch(short, client.FetchRequest{Topic: harness.ArchiveTopic})
+	if !strings.Contains(fmt.Sprint(err), string(model.ReasonObjectStore)) {
 		return errors.Join(errors.New("a read of evicted messages did not report the outage"), err)
 	}
-	return checkPayload(local.Messages[0])
+	return harness.CheckPayload(local.Messages[0])
 }
 
 func (r *tieringRun) replayWithFaults(ctx context.Context) error {
 	var received uint64
 	var restarted chan error
-	quarter := r.quarter * uint64(r.partitions)
+	quarter := r.quarter * uint64(r.Partitions)
 	err := r.replay(ctx, func(m *client.Message) (err error) {
 		switch received++; received {
 		case quarter:
-			r.say("  kill the S3 server for %s", r.outage)
-			r.s3.Stop()
+			r.Say("  kill the S3 server for %s", r.outage)
+			r.S3.Stop()
 			restarted = make(chan error, 1)
-			go func() { sleep(ctx, r.outage); restarted <- r.s3.Start() }()
+			go func() { harness.Sleep(ctx, r.outage); restarted <- r.S3.Start() }()
 			err = r.restartLeader(ctx)
 		case 4 * quarter:
 			err = r.restartLeader(ctx)
 		}
-		return errors.Join(err, checkPayload(m))
+		return errors.Join(err, harness.CheckPayload(m))
 	})
 	if restarted != nil {
 		err = errors.Join(err, <-restarted)
@@ -209,41 +211,41 @@ func (r *tieringRun) replayWithFaults(ctx context.Context) error {
 }
 
 func (r *tieringRun) destroy(ctx context.Context) error {
-	err := r.awaitTiering(ctx, func(t *tapedeckv1.PartitionTiering) bool { return t.GetBackupEnd() == r.end })
+	err := r.AwaitTiering(ctx, func(t *tapedeckv1.PartitionTiering) bool { return t.GetBackupEnd() == r.End })
 	if err != nil {
 		return err
 	}
-	sleep(ctx, backupDelay-time.Since(r.acked))
-	r.c.stop()
-	for _, n := range r.c.nodes {
-		r.say("  %s had %s of segment files", n.id, size(folderBytes(filepath.Join(n.data, "segments"))))
-		if err := os.RemoveAll(n.data); err != nil {
+	harness.Sleep(ctx, backupDelay-time.Since(r.acked))
+	r.Cluster.Stop()
+	for _, n := range r.Cluster.Nodes {
+		r.Say("  %s had %s of segment files", n.ID, harness.Size(harness.FolderBytes(filepath.Join(n.Data, "segments"))))
+		if err := os.RemoveAll(n.Data); err != nil {
 			return err
 		}
 	}
-	return r.restart(ctx)
+	return r.Restart(ctx)
 }
 
 func (r *tieringRun) restore(ctx context.Context) error {
-	report, err := r.cli().run(ctx, "restore --take-ownership --from "+r.s3.URL("chaos"), "")
+	report, err := r.Cluster.CLI().Run(ctx, "restore --take-ownership --from "+r.S3.URL("chaos"), "")
 	if err != nil {
 		return err
 	}
 	fmt.Print(report)
-	if err := r.publish(ctx, markEvery); err != nil {
+	if err := r.Publish(ctx, harness.MarkEvery); err != nil {
 		return err
 	}
-	return r.consume(ctx, "archive/resume", offsets{4 * r.quarter, r.end, 1}, checkPayload)
+	return r.Consume(ctx, "archive/resume", 4*r.quarter, r.End, 1, harness.CheckPayload)
 }
 
 func (r *tieringRun) checkLogs(context.Context) error {
-	for _, n := range r.c.nodes {
-		log, err := os.ReadFile(n.process().log)
+	for _, n := range r.Cluster.Nodes {
+		log, err := os.ReadFile(n.Process().Log)
 		if err != nil {
 			return err
 		}
 		if bytes.Contains(log, []byte(s3test.SecretKey)) || bytes.Contains(log, []byte(s3test.AccessKey)) {
-			return fmt.Errorf("the log of %s contains a credential", n.id)
+			return fmt.Errorf("the log of %s contains a credential", n.ID)
 		}
 	}
 	return nil

@@ -13,6 +13,8 @@ import (
 	"reflect"
 	"slices"
 	"time"
+
+	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 // admissionWindow is how long a rejected node keeps trying to join. It exceeds the 5 s for
@@ -21,8 +23,8 @@ const admissionWindow = 8 * time.Second
 
 // excludeOldRelease checks that the old release can neither open n's directory nor join
 // the finalized cluster, and then restarts n with the new release.
-func (u *rollingUpgrade) excludeOldRelease(ctx context.Context, n *node) error {
-	if err := n.stop(); err != nil {
+func (u *rollingUpgrade) excludeOldRelease(ctx context.Context, n *harness.Node) error {
+	if err := n.Stop(); err != nil {
 		return err
 	}
 	if err := u.checkDirectoryRefused(ctx, n); err != nil {
@@ -34,25 +36,25 @@ func (u *rollingUpgrade) excludeOldRelease(ctx context.Context, n *node) error {
 	return u.startWith(ctx, n, u.newBin)
 }
 
-func (u *rollingUpgrade) checkDirectoryRefused(ctx context.Context, n *node) error {
-	before, err := hashDirectory(n.data)
+func (u *rollingUpgrade) checkDirectoryRefused(ctx context.Context, n *harness.Node) error {
+	before, err := hashDirectory(n.Data)
 	if err != nil {
 		return err
 	}
-	n.bin = u.oldBin
-	err = n.start(ctx)
-	p := n.down()
-	if err == nil || p.alive() || p.err == nil || !bytes.Contains(p.said(), []byte("IDENTITY")) {
-		return fmt.Errorf("the old release did not refuse the directory's IDENTITY file: %s", p.lastWords())
+	n.Bin = u.oldBin
+	err = n.Start(ctx)
+	p := n.Down()
+	if err == nil || p.Alive() || p.Err == nil || !bytes.Contains(p.Said(), []byte("IDENTITY")) {
+		return fmt.Errorf("the old release did not refuse the directory's IDENTITY file: %s", p.LastWords())
 	}
-	after, err := hashDirectory(n.data)
+	after, err := hashDirectory(n.Data)
 	if err != nil {
 		return err
 	}
 	if !maps.Equal(before, after) {
-		return fmt.Errorf("the old release changed %s:\nbefore: %v\nafter:  %v", n.data, before, after)
+		return fmt.Errorf("the old release changed %s:\nbefore: %v\nafter:  %v", n.Data, before, after)
 	}
-	u.say("the old release refused the directory and left its %d entries unchanged", len(after))
+	u.Say("the old release refused the directory and left its %d entries unchanged", len(after))
 	return nil
 }
 
@@ -73,26 +75,26 @@ func hashDirectory(dir string) (map[string]string, error) {
 
 // checkNotAdmitted starts two old nodes with empty directories: one in place of the stopped
 // node n, and one with a new name.
-func (u *rollingUpgrade) checkNotAdmitted(ctx context.Context, n *node) error {
+func (u *rollingUpgrade) checkNotAdmitted(ctx context.Context, n *harness.Node) error {
 	before, err := u.membership(ctx)
 	if err != nil {
 		return err
 	}
-	ports, err := freePorts(1, u.rng)
+	free, err := u.FreeAddresses(1)
 	if err != nil {
 		return err
 	}
-	added := &node{id: "n4", address: fmt.Sprintf("127.0.0.1:%d", ports[0])}
-	added.c = &cluster{dir: u.c.dir, nodes: append(slices.Clone(u.c.nodes), added)}
-	joiners := []*node{{c: u.c, id: n.id, address: n.address}, added}
+	added := &harness.Node{ID: "n4", Address: free[0]}
+	added.Cluster = &harness.Cluster{Dir: u.c.Dir, Nodes: append(slices.Clone(u.c.Nodes), added)}
+	joiners := []*harness.Node{{Cluster: u.c, ID: n.ID, Address: n.Address}, added}
 	for _, j := range joiners {
-		j.bin, j.data = u.oldBin, filepath.Join(u.c.dir, "empty-"+j.id)
-		if err := j.launch(); err != nil {
+		j.Bin, j.Data = u.oldBin, filepath.Join(u.c.Dir, "empty-"+j.ID)
+		if err := j.Launch(); err != nil {
 			return err
 		}
-		defer j.kill()
+		defer j.Kill()
 	}
-	sleep(ctx, admissionWindow)
+	harness.Sleep(ctx, admissionWindow)
 	for _, j := range joiners {
 		if err := u.checkRejected(j); err != nil {
 			return err
@@ -105,32 +107,33 @@ func (u *rollingUpgrade) checkNotAdmitted(ctx context.Context, n *node) error {
 	if !reflect.DeepEqual(before, after) {
 		return fmt.Errorf("old nodes changed the membership from %v to %v", before, after)
 	}
-	u.say("old nodes with empty directories were not admitted as %s or %s", n.id, added.id)
-	return errors.Join(u.l.awaitProgress(ctx, time.Minute), u.c.dead())
+	u.Say("old nodes with empty directories were not admitted as %s or %s", n.ID, added.ID)
+	return errors.Join(u.l.awaitProgress(ctx, time.Minute), u.c.Dead())
 }
 
 // checkRejected checks that a joining node is still waiting and that a member logged why.
-func (u *rollingUpgrade) checkRejected(j *node) error {
+func (u *rollingUpgrade) checkRejected(j *harness.Node) error {
 	select {
-	case <-j.process().ready:
-		return fmt.Errorf("old node %s was admitted", j.id)
-	case <-j.process().ended:
-		return fmt.Errorf("old node %s exited: %s", j.id, j.process().lastWords())
+	case <-j.Process().Ready:
+		return fmt.Errorf("old node %s was admitted", j.ID)
+	case <-j.Process().Ended:
+		return fmt.Errorf("old node %s exited: %s", j.ID, j.Process().LastWords())
 	default:
 	}
-	want := "node " + j.id + " needs a newer release"
-	if !slices.ContainsFunc(u.c.nodes, func(n *node) bool { return bytes.Contains(n.process().said(), []byte(want)) }) {
+	want := "node " + j.ID + " needs a newer release"
+	logged := func(n *harness.Node) bool { return bytes.Contains(n.Process().Said(), []byte(want)) }
+	if !slices.ContainsFunc(u.c.Nodes, logged) {
 		return fmt.Errorf("no node logged %q", want)
 	}
 	return nil
 }
 
 // membership returns the disk id and replicas of every node in the catalog.
-func (u *rollingUpgrade) membership(ctx context.Context) (map[string]identity, error) {
-	status, err := u.c.describe(ctx)
-	members := map[string]identity{}
+func (u *rollingUpgrade) membership(ctx context.Context) (map[string]harness.Identity, error) {
+	status, err := u.c.Describe(ctx)
+	members := map[string]harness.Identity{}
 	for _, n := range status.GetNodes() {
-		members[n.GetId()] = identityOf(status, n.GetId())
+		members[n.GetId()] = harness.IdentityOf(status, n.GetId())
 	}
 	return members, err
 }

@@ -63,6 +63,7 @@ var targets = []target{
 	{"darwin", "arm64", "integration"},
 	{"js", "wasm", "integration"},
 	{"windows", "amd64", "integration"},
+	{runtime.GOOS, runtime.GOARCH, "release1"}, // see tools/release.sh
 }
 
 // job is one run of golangci-lint.

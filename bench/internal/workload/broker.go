@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"net"
+	"os/exec"
 	"path/filepath"
 	"time"
 
@@ -104,4 +105,34 @@ func FreeAddresses(n int) (addresses []string, err error) {
 		addresses = append(addresses, l.Addr().String())
 	}
 	return addresses, nil
+}
+
+// Processes are the nodes of a cluster.
+type Processes struct{ Cmds []*exec.Cmd }
+
+// Start starts a node.
+func (c *Processes) Start(cmd *exec.Cmd) error {
+	err := cmd.Start()
+	if err == nil {
+		c.Cmds = append(c.Cmds, cmd)
+	}
+	return err
+}
+
+// PIDs implements Broker.
+func (c *Processes) PIDs() (pids []int) {
+	for _, cmd := range c.Cmds {
+		pids = append(pids, cmd.Process.Pid)
+	}
+	return pids
+}
+
+// Stop kills the nodes.
+func (c *Processes) Stop() {
+	for _, cmd := range c.Cmds {
+		_ = cmd.Process.Kill()
+	}
+	for _, cmd := range c.Cmds {
+		_ = cmd.Wait() // it was killed
+	}
 }

@@ -159,7 +159,7 @@ func Parallel(n int, f func(int) error) error {
 
 // drains accumulates the passes over a backlog.
 type drains struct {
-	cost
+	Cost
 	messages int64
 	elapsed  time.Duration
 	active   int64 // workers that received messages in the last pass
@@ -182,7 +182,7 @@ func (r *Runner) consume(ctx context.Context, req *Request, result *bench.Result
 			break
 		}
 	}
-	result.Rounds = append(result.Rounds, total.figures(req.Spec, total.messages, total.elapsed))
+	result.Rounds = append(result.Rounds, total.Figures(req.Spec, total.messages, total.elapsed))
 	if total.active < int64(req.Spec.Workers) {
 		result.Notes = []string{fmt.Sprintf("%d of %d workers received messages", total.active, req.Spec.Workers)}
 	}
@@ -225,7 +225,7 @@ func (r *Runner) drain(ctx context.Context, topic Topic, s *Spec, total *drains)
 		want /= filterStride
 	}
 	bench.CollectGarbage()
-	err = total.add(ctx, r.Broker, func() error {
+	err = total.Add(ctx, r.Broker.PIDs, func() error {
 		c.start(ctx, fail, want)
 		c.workers.Wait()
 		total.elapsed += time.Since(c.first)

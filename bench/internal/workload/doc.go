@@ -10,6 +10,6 @@
 //   - With a rate, latency is measured from the intended send time.
 //   - A driver responds only after its cluster has finished deleting the round's files.
 //
-// This package, loadgen and bench/suite (except secured.go) are also compiled in the source tree of
-// release 1 to measure that release's client, so they may use only its API and dependencies.
+// This package, loadgen, internal/harness and bench/suite are also compiled in the source tree of release 1,
+// with the build tag release1, to measure that release's client. They may use only its API and dependencies.
 package workload

@@ -105,12 +105,12 @@ func cleanUp(ctx context.Context, f func(context.Context) error) error {
 	return f(ctx)
 }
 
-// cost accumulates resource usage.
-type cost struct{ nodesCPU, clientCPU, writtenBytes float64 }
+// Cost accumulates resource usage.
+type Cost struct{ NodesCPU, clientCPU, writtenBytes float64 }
 
-// add adds the resources that are used while f runs.
-func (c *cost) add(ctx context.Context, b Broker, f func() error) error {
-	meter := bench.ProcessMeter(b.PIDs)
+// Add adds the resources that this process and the nodes use while f runs.
+func (c *Cost) Add(ctx context.Context, nodes func() []int, f func() error) error {
+	meter := bench.ProcessMeter(nodes)
 	before, err := meter(ctx)
 	if err != nil {
 		return err
@@ -121,18 +121,19 @@ func (c *cost) add(ctx context.Context, b Broker, f func() error) error {
 	}
 	after, err := meter(ctx)
 	c.clientCPU += bench.SelfCPU() - self
-	c.nodesCPU += after.CPU - before.CPU
+	c.NodesCPU += after.CPU - before.CPU
 	c.writtenBytes += after.Written - before.Written
 	return err
 }
 
-func (c *cost) figures(s *Spec, messages int64, elapsed time.Duration) bench.Figures {
+// Figures relates the cost to the messages of a round.
+func (c *Cost) Figures(s *Spec, messages int64, elapsed time.Duration) bench.Figures {
 	f := bench.Figures{Seconds: elapsed.Seconds(), Messages: float64(messages),
-		NodesCPU: c.nodesCPU, ClientCPU: c.clientCPU}
+		NodesCPU: c.NodesCPU, ClientCPU: c.clientCPU}
 	f.PerSecond = f.Messages / f.Seconds
 	f.MBps = f.PerSecond * float64(s.MessageBytes) / 1e6
-	if c.nodesCPU > 0 {
-		f.PerNodesSecond, f.PerCoreSecond = f.Messages/c.nodesCPU, f.Messages/(c.nodesCPU+c.clientCPU)
+	if c.NodesCPU > 0 {
+		f.PerNodesSecond, f.PerCoreSecond = f.Messages/c.NodesCPU, f.Messages/(c.NodesCPU+c.clientCPU)
 	}
 	if messages > 0 && s.Kind != Consume {
 		f.WrittenPerAcked = c.writtenBytes / (f.Messages * float64(s.MessageBytes))

@@ -1,4 +1,4 @@
-package main
+package harness
 
 import (
 	"bytes"
@@ -12,29 +12,29 @@ import (
 
 var requestLine = regexp.MustCompile(`^(GET|HEAD|PUT|DELETE) /\S* HTTP/1\.1\r\n`)
 
-// slowProxy delays the HTTP/1.1 requests to a server. It forwards TCP streams, which the kernel
+// Proxy delays the HTTP/1.1 requests to a server. It forwards TCP streams, which the kernel
 // can splice, so that it takes little CPU time from a benchmark.
-type slowProxy struct {
+type Proxy struct {
 	net.Listener
 	target   string
 	delay    time.Duration
 	rate     int64        // bytes per second for all responses together; 0: unlimited
-	dataGets atomic.Int64 // GET requests for data objects and pages
+	DataGets atomic.Int64 // GET requests for data objects and pages
 
-	uploadRate atomic.Int64 // bytes per second towards the server, for all connections together; 0: unlimited
-	uploaded   atomic.Int64
+	UploadRate atomic.Int64 // bytes per second towards the server, for all connections together; 0: unlimited
+	Uploaded   atomic.Int64
 
 	mu       sync.Mutex
 	linkFree time.Time
 }
 
-func (s *stage) startProxy(target string, delay time.Duration, rate int64) (*slowProxy, error) {
+func (s *Stage) StartProxy(target string, delay time.Duration, rate int64) (*Proxy, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	s.undo = append(s.undo, func() { _ = l.Close() })
-	p := &slowProxy{Listener: l, target: target, delay: delay, rate: rate}
+	s.Defer(func() { _ = l.Close() })
+	p := &Proxy{Listener: l, target: target, delay: delay, rate: rate}
 	go func() {
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
 			go p.forwardRequests(conn)
@@ -43,7 +43,7 @@ func (s *stage) startProxy(target string, delay time.Duration, rate int64) (*slo
 	return p, nil
 }
 
-func (p *slowProxy) forwardRequests(client net.Conn) {
+func (p *Proxy) forwardRequests(client net.Conn) {
 	server, err := net.Dial("tcp", p.target)
 	if err != nil {
 		_ = client.Close()
@@ -60,19 +60,19 @@ func (p *slowProxy) forwardRequests(client net.Conn) {
 		// Go's client does not pipeline, so each request starts a read.
 		if line := requestLine.Find(buf[:n]); line != nil {
 			if bytes.HasPrefix(line, []byte("GET")) && bytes.Contains(line, []byte("/data/")) {
-				p.dataGets.Add(1)
+				p.DataGets.Add(1)
 			}
 			time.Sleep(p.delay)
 		}
-		p.uploaded.Add(int64(n))
-		p.pace(n, p.uploadRate.Load())
+		p.Uploaded.Add(int64(n))
+		p.pace(n, p.UploadRate.Load())
 		if _, err := server.Write(buf[:n]); err != nil {
 			return
 		}
 	}
 }
 
-func (p *slowProxy) forwardResponses(client, server net.Conn) {
+func (p *Proxy) forwardResponses(client, server net.Conn) {
 	const chunk = 512 << 10
 	defer func() { _ = client.Close() }()
 	for {
@@ -84,7 +84,7 @@ func (p *slowProxy) forwardResponses(client, server net.Conn) {
 }
 
 // pace waits until the link is free, and occupies it for the given bytes.
-func (p *slowProxy) pace(bytes int, rate int64) {
+func (p *Proxy) pace(bytes int, rate int64) {
 	if rate == 0 {
 		return
 	}

@@ -1,3 +1,5 @@
+//go:build !release1
+
 package main
 
 import (
@@ -10,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 const (
@@ -20,8 +23,8 @@ const (
 
 // stopOwner kills the partition's node and returns the CPU time that it has used.
 func (b *tieringBench) stopOwner() time.Duration {
-	b.owner.kill()
-	state := b.owner.process().cmd.ProcessState
+	b.owner.Kill()
+	state := b.owner.Process().Cmd.ProcessState
 	return state.UserTime() + state.SystemTime()
 }
 
@@ -33,7 +36,7 @@ func (b *tieringBench) measureUpload(ctx context.Context) error {
 	b.result("Upload and verification", "%.0f MB/s; %.0f MB per core-second of the node",
 		b.rate(10, time.Since(began)), b.rate(10, b.stopOwner()))
 	b.result("Stored bytes per payload byte", "%.3f",
-		float64(folderBytes(b.s3.Dir))/float64(b.end*archiveMessageBytes))
+		float64(harness.FolderBytes(b.S3.Dir))/float64(b.End*harness.ArchiveMessageBytes))
 	return nil
 }
 
@@ -44,14 +47,14 @@ func (b *tieringBench) measureSeeks(ctx context.Context) error {
 	var gets []int64
 	var times []time.Duration
 	for _, at := range b.starts[1:] {
-		before, began := b.proxy.dataGets.Load(), time.Now()
-		if err := b.seek(ctx, "archive/replay", at); err != nil {
+		before, began := b.proxy.DataGets.Load(), time.Now()
+		if err := b.Seek(ctx, "archive/replay", at); err != nil {
 			return err
 		}
-		gets, times = append(gets, b.proxy.dataGets.Load()-before), append(times, time.Since(began))
+		gets, times = append(gets, b.proxy.DataGets.Load()-before), append(times, time.Since(began))
 	}
 	b.result("Cold time seek, 30 ms per request", "at most %d GETs in %d seeks; median %d ms", slices.Max(gets),
-		len(gets), percentile(times, 50).Milliseconds())
+		len(gets), harness.Percentile(times, 50).Milliseconds())
 	return nil
 }
 
@@ -62,9 +65,9 @@ func (b *tieringBench) measureMemory(ctx context.Context, flags ...string) error
 	var peaks [10]int64
 	if _, err := b.replay(ctx, 0, 10, func(m *client.Message) error {
 		if i := m.Offset / b.tenth; m.Offset%4096 == 0 {
-			peaks[i] = max(peaks[i], residentBytes(b.owner.process().cmd.Process.Pid))
+			peaks[i] = max(peaks[i], b.owner.Process().Memory("VmRSS"))
 		}
-		return checkPayload(m)
+		return harness.CheckPayload(m)
 	}); err != nil {
 		return err
 	}
@@ -93,12 +96,13 @@ func (b *tieringBench) measureLive(ctx context.Context) error {
 			if err := errors.Join(err, <-replayed); err != nil {
 				return err
 			}
-			p99[i] = append(p99[i], percentile(latencies, 99))
+			p99[i] = append(p99[i], harness.Percentile(latencies, 99))
 		}
 	}
 	for i, name := range []string{"alone", "beside a replay at 50 MB/s", "beside a replay at full speed"} {
-		median := percentile(p99[i], 50).Seconds()
-		b.result("Live subscriber's p99 "+name, "%.1f ms; ratio %.2f", median*1000, median/percentile(p99[0], 50).Seconds())
+		median := harness.Percentile(p99[i], 50).Seconds()
+		b.result("Live subscriber's p99 "+name, "%.1f ms; ratio %.2f",
+			median*1000, median/harness.Percentile(p99[0], 50).Seconds())
 	}
 	return nil
 }
@@ -109,7 +113,7 @@ func (b *tieringBench) replayUntilCanceled(ctx context.Context, rate float64) (e
 		began := time.Now()
 		_, err = b.replay(ctx, 0, 10, func(m *client.Message) error {
 			if m.Offset%256 == 0 {
-				time.Sleep(time.Duration(float64(m.Offset*archiveMessageBytes)/rate*1e9) - time.Since(began))
+				time.Sleep(time.Duration(float64(m.Offset*harness.ArchiveMessageBytes)/rate*1e9) - time.Since(began))
 			}
 			return nil
 		})
@@ -125,11 +129,11 @@ func (b *tieringBench) replayUntilCanceled(ctx context.Context, rate float64) (e
 func (b *tieringBench) liveLatencies(ctx context.Context) (latencies []time.Duration, _ error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	s, err := b.client.Subscribe(ctx, "live/all")
+	s, err := b.Client.Subscribe(ctx, "live/all")
 	if err != nil {
 		return nil, err
 	}
-	p, err := b.client.NewProducer(ctx, "live")
+	p, err := b.Client.NewProducer(ctx, "live")
 	if err != nil {
 		return nil, err
 	}
@@ -140,8 +144,9 @@ func (b *tieringBench) liveLatencies(ctx context.Context) (latencies []time.Dura
 		}
 	}
 	go func() {
-		for i, due := 0, time.Now(); i < liveMessages && sleep(ctx, time.Until(due)); i, due = i+1, due.Add(liveInterval) {
-			m := &client.Message{Payload: make([]byte, archiveMessageBytes), EventTime: due}
+		due := time.Now()
+		for i := 0; i < liveMessages && harness.Sleep(ctx, time.Until(due)); i, due = i+1, due.Add(liveInterval) {
+			m := &client.Message{Payload: make([]byte, harness.ArchiveMessageBytes), EventTime: due}
 			report(client.Result{}, p.PublishAsync(ctx, m, report))
 		}
 	}()

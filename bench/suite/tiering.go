@@ -1,3 +1,5 @@
+//go:build !release1
+
 package main
 
 import (
@@ -14,6 +16,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/disk/objectstore/s3store"
+	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 const (
@@ -25,47 +28,49 @@ const (
 	downloadPartBytes = 8 << 20
 )
 
-// tieringBench is the scenario "bench-tiering". docs/operations/tiered-storage.md describes the method.
+// tieringBench measures replay from an object store. docs/operations/tiered-storage.md describes the method.
 type tieringBench struct {
-	*archive
-	tenth          uint64      // messages
-	starts         []time.Time // just before each tenth was published
-	url            string      // of the store that the nodes use
-	proxy          *slowProxy  // in that URL; nil: none
-	owner          *node       // has the only replica
+	*harness.Archive
+	tenth          uint64         // messages
+	starts         []time.Time    // just before each tenth was published
+	url            string         // of the store that the nodes use
+	proxy          *harness.Proxy // in that URL; nil: none
+	owner          *harness.Node  // has the only replica
 	direct         *client.Client
 	rates, results strings.Builder // rows of the two tables
 }
 
-func (s *stage) benchTiering(ctx context.Context) error {
-	if s.bytes < 1<<30 {
-		return errors.New("-gib must be at least 1; with less data, the replays would hit the node's cache")
+// benchTiering runs in place of the workloads if --tiering is set.
+func benchTiering(ctx context.Context, s *harness.Stage, total int64) error {
+	if total < 1<<30 {
+		return errors.New("--tiering must be at least 1; with less data, the replays would hit the node's cache")
 	}
+	defer s.Close()
 	debug.SetGCPercent(800) // the client's heap is so small that every response would start a collection
-	a, err := s.newArchive(ctx, 1)
+	a, err := s.NewArchive(nodeCount, 1, total)
 	if err != nil {
 		return err
 	}
-	b := &tieringBench{archive: a, tenth: uint64(s.bytes/archiveMessageBytes/10) + 1}
-	compare := func(name string, delay time.Duration, rate int64) archiveStep {
-		return archiveStep{"replay: " + name, func(ctx context.Context) error { return b.compare(ctx, name, delay, rate) }}
+	b := &tieringBench{Archive: a, tenth: uint64(total/harness.ArchiveMessageBytes/10) + 1}
+	compare := func(name string, delay time.Duration, rate int64) {
+		b.Step(ctx, "replay: "+name, func(ctx context.Context) error { return b.compare(ctx, name, delay, rate) })
 	}
-	if err := a.runSteps(ctx, []archiveStep{
-		{"start without a store", b.restart},
-		{"publish " + size(s.bytes), b.fill},
-		{"replay: local disk", b.measureLocal},
-		{"upload and evict", b.measureUpload},
-		{"time seeks", b.measureSeeks},
-		compare("Loopback", 0, 0),
-		compare("30 ms per request", requestDelay, 0),
-		compare("30 ms per request, 2 Gbit/s", requestDelay, 250e6),
-		{"memory", func(ctx context.Context) error { return b.measureMemory(ctx) }},
-		{"memory with a limit", func(ctx context.Context) error { return b.measureMemory(ctx, "--memory", "512MiB") }},
-		{"live subscriber", b.measureLive},
-	}); err != nil {
-		return err
+	b.Step(ctx, "start without a store", b.Restart)
+	b.Step(ctx, "publish "+harness.Size(total), b.fill)
+	b.Step(ctx, "replay: local disk", b.measureLocal)
+	b.Step(ctx, "upload and evict", b.measureUpload)
+	b.Step(ctx, "time seeks", b.measureSeeks)
+	compare("Loopback", 0, 0)
+	compare("30 ms per request", requestDelay, 0)
+	compare("30 ms per request, 2 Gbit/s", requestDelay, 250e6)
+	b.Step(ctx, "memory", func(ctx context.Context) error { return b.measureMemory(ctx) })
+	b.Step(ctx, "memory with a limit",
+		func(ctx context.Context) error { return b.measureMemory(ctx, "--memory", "512MiB") })
+	b.Step(ctx, "live subscriber", b.measureLive)
+	if b.Err != nil {
+		return b.Err
 	}
-	fmt.Printf("\n%s of 1 KiB messages in one partition; %d cores, %s.\n\n", size(s.bytes), runtime.NumCPU(),
+	fmt.Printf("\n%s of 1 KiB messages in one partition; %d cores, %s.\n\n", harness.Size(total), runtime.NumCPU(),
 		runtime.Version())
 	fmt.Printf("| Store | Plain download, MB/s | Fetch, MB/s | Ratio | Subscriber, MB/s | Ratio |\n"+
 		"| --- | --- | --- | --- | --- | --- |\n%s\n| Measurement | Result |\n| --- | --- |\n%s", &b.rates, &b.results)
@@ -78,44 +83,44 @@ func (b *tieringBench) result(name, format string, args ...any) {
 
 // rate converts the time for some tenths of the data to MB/s.
 func (b *tieringBench) rate(tenths uint64, d time.Duration) float64 {
-	return float64(tenths*b.tenth*archiveMessageBytes) / 1e6 / d.Seconds()
+	return float64(tenths*b.tenth*harness.ArchiveMessageBytes) / 1e6 / d.Seconds()
 }
 
 func (b *tieringBench) fill(ctx context.Context) error {
-	err := b.cli().runAll(ctx, "topic create archive --replicas 1 --local-retention 1h", "topic create live",
+	err := b.Cluster.CLI().RunAll(ctx, "topic create archive --replicas 1 --local-retention 1h", "topic create live",
 		"subscription create archive/replay", "subscription create live/all")
 	for i := 0; i < 10 && err == nil; i++ {
-		sleep(ctx, 20*time.Millisecond)
+		harness.Sleep(ctx, 20*time.Millisecond)
 		b.starts = append(b.starts, time.Now())
-		sleep(ctx, 20*time.Millisecond)
-		err = b.publish(ctx, b.tenth)
+		harness.Sleep(ctx, 20*time.Millisecond)
+		err = b.Publish(ctx, b.tenth)
 	}
 	if err == nil {
-		b.owner, err = b.leader(ctx)
+		b.owner, err = b.Leader(ctx)
 	}
 	if err == nil {
-		b.direct, err = client.New(b.c.security.loadConfig(b.owner.address))
+		b.direct, err = client.New(b.Cluster.Security.LoadConfig(b.owner.Address))
 	}
 	return err
 }
 
 // useStore restarts the nodes with empty caches and this path to the S3 server.
 func (b *tieringBench) useStore(ctx context.Context, delay time.Duration, rate int64, flags ...string) (err error) {
-	b.url, b.proxy = b.s3.URL("bench"), nil
+	b.url, b.proxy = b.S3.URL("bench"), nil
 	if delay > 0 {
-		if b.proxy, err = b.startProxy(b.s3.Address, delay, rate); err != nil {
+		if b.proxy, err = b.StartProxy(b.S3.Address, delay, rate); err != nil {
 			return err
 		}
-		b.url = strings.Replace(b.url, b.s3.Address, b.proxy.Addr().String(), 1)
+		b.url = strings.Replace(b.url, b.S3.Address, b.proxy.Addr().String(), 1)
 	}
-	b.c.flags = append([]string{"--object-store", b.url}, flags...)
-	if err := b.restart(ctx); err != nil {
+	b.Cluster.Flags = append([]string{"--object-store", b.url}, flags...)
+	if err := b.Restart(ctx); err != nil {
 		return err
 	}
-	if err := b.cli().runAll(ctx, "topic update archive --local-retention 1s"); err != nil {
+	if err := b.Cluster.CLI().RunAll(ctx, "topic update archive --local-retention 1s"); err != nil {
 		return err
 	}
-	return b.awaitEviction(ctx)
+	return b.AwaitEviction(ctx)
 }
 
 // reader reads the tenths [from, to) of the data and returns the time that it took.
@@ -134,7 +139,7 @@ func (b *tieringBench) medianRates(ctx context.Context, readers ...reader) (rate
 		times[i%len(readers)] = append(times[i%len(readers)], d)
 	}
 	for _, t := range times {
-		rates = append(rates, b.rate(2, percentile(t, 50)))
+		rates = append(rates, b.rate(2, harness.Percentile(t, 50)))
 	}
 	return rates, nil
 }
@@ -161,7 +166,7 @@ func (b *tieringBench) compare(ctx context.Context, name string, delay time.Dura
 func (b *tieringBench) fetch(ctx context.Context, from, to uint64) (time.Duration, error) {
 	began := time.Now()
 	for offset := from * b.tenth; offset < to*b.tenth; {
-		r, err := b.direct.Fetch(ctx, client.FetchRequest{Topic: archiveTopic, Offset: offset, MaxBytes: fetchBytes})
+		r, err := b.direct.Fetch(ctx, client.FetchRequest{Topic: harness.ArchiveTopic, Offset: offset, MaxBytes: fetchBytes})
 		if err != nil {
 			return 0, err
 		}
@@ -176,11 +181,11 @@ func (b *tieringBench) subscribe(ctx context.Context, from, to uint64) (time.Dur
 
 func (b *tieringBench) replay(ctx context.Context, from, to uint64, handle func(*client.Message) error,
 ) (time.Duration, error) {
-	if err := b.seek(ctx, "archive/replay", b.starts[from]); err != nil {
+	if err := b.Seek(ctx, "archive/replay", b.starts[from]); err != nil {
 		return 0, err
 	}
 	began := time.Now()
-	err := b.consume(ctx, "archive/replay", offsets{from * b.tenth, to * b.tenth, 1}, handle, client.WithBuffer(10_000))
+	err := b.Consume(ctx, "archive/replay", from*b.tenth, to*b.tenth, 1, handle, client.WithBuffer(10_000))
 	return time.Since(began), err
 }
 

@@ -45,7 +45,7 @@ func (a *ruleArgs) apply(ctx context.Context, std *cli.Stdio, verb string,
 			}
 			err := change(cl, ctx, rule)
 			if err == nil {
-				err = p.proto(rule, func() error { return p.value(nil, "%s: %s", verb, r) })
+				err = p.value(rule, "%s: %s", verb, r)
 			}
 			failures = append(failures, err)
 		}
@@ -101,15 +101,13 @@ type aclListCmd struct {
 	Principal string `arg:"" optional:"" help:"List only this principal's permissions."`
 }
 
-// Run lists rules.
-func (c *aclListCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		rules, err := cl.ListRules(ctx, c.Principal)
-		if err != nil {
-			return err
-		}
-		return p.proto(&tapedeckv1.ListRulesResponse{Rules: rules}, func() error { return p.rules(rules) })
-	})
+// run lists rules.
+func (c *aclListCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	rules, err := cl.ListRules(ctx, c.Principal)
+	if err != nil {
+		return err
+	}
+	return p.proto(&tapedeckv1.ListRulesResponse{Rules: rules}, func() error { return p.rules(rules) })
 }
 
 func (p *printer) rules(rules []*tapedeckv1.Rule) error {

@@ -8,7 +8,6 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 )
 
 type clusterCommands struct {
@@ -27,15 +26,13 @@ type clusterStatusCmd struct {
 	Groups bool `help:"Also list every Raft group."`
 }
 
-// Run shows the cluster.
-func (c *clusterStatusCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		s, err := cl.GetCluster(ctx)
-		if err != nil {
-			return err
-		}
-		return p.proto(s, func() error { return c.show(p, s) })
-	})
+// run shows the cluster.
+func (c *clusterStatusCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	s, err := cl.GetCluster(ctx)
+	if err != nil {
+		return err
+	}
+	return p.proto(s, func() error { return c.show(p, s) })
 }
 
 func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) error {

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/alecthomas/kong"
+
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 )
@@ -66,6 +68,16 @@ func (f *Flags) connect() (*client.Client, error) {
 	return c, nil
 }
 
+// command is a command that needs only a client. It gets its Run method from the Flags that it embeds.
+type command interface {
+	run(context.Context, *client.Client, *printer) error
+}
+
+// Run runs the selected command.
+func (f *Flags) Run(ctx context.Context, std *cli.Stdio, parsed *kong.Context) error {
+	return f.with(ctx, std, parsed.Selected().Target.Addr().Interface().(command).run)
+}
+
 // with runs one command against the cluster and makes its error say what to do.
 func (f *Flags) with(ctx context.Context, std *cli.Stdio,
 	do func(context.Context, *client.Client, *printer) error) error {
@@ -74,5 +86,5 @@ func (f *Flags) with(ctx context.Context, std *cli.Stdio,
 		return err
 	}
 	defer c.Close()
-	return f.explain(do(ctx, c, newPrinter(std.Out, f.JSON)))
+	return f.explain(do(ctx, c, newPrinter(std, f.JSON)))
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -156,4 +157,28 @@ func TestHints(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Flags.Run finds a command's method at run time.
+func TestEveryCommandCanRun(t *testing.T) {
+	var check func(reflect.Type)
+	check = func(group reflect.Type) {
+		for f := range group.Fields() {
+			if _, isCommand := f.Tag.Lookup("cmd"); !isCommand {
+				continue
+			}
+			target := reflect.New(f.Type).Interface()
+			_, ownRun := target.(interface {
+				Run(context.Context, *cli.Stdio) error
+			})
+			_, needsClient := target.(command)
+			_, fetches := target.(*fetchCmd) // its own Run has the signature of Flags.Run
+			if strings.HasSuffix(f.Type.Name(), "Commands") {
+				check(f.Type)
+			} else if (ownRun || fetches) == needsClient {
+				t.Errorf("%s must have either Run or run", f.Type)
+			}
+		}
+	}
+	check(reflect.TypeFor[Commands]())
 }

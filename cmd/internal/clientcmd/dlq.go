@@ -48,37 +48,35 @@ type dlqListCmd struct {
 	Max   int    `help:"Maximum number of messages to list." default:"1000" least:"1"`
 }
 
-// Run lists dead letters, partition by partition.
-func (c *dlqListCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: c.Topic})
-		if err != nil {
-			return err
-		}
-		state, err := c.redriveStates(ctx, cl)
-		if err != nil {
-			return err
-		}
-		var rows [][]any
-		for _, part := range t.GetPartitions() {
-			left := c.Max - len(rows)
-			err := eachLetter(ctx, cl, c.Topic, part.GetPartition(), part.GetLogStart(), left, func(m *client.Message) error {
-				rows = append(rows, []any{m.Partition, m.Offset, origin(m), m.Attributes[letterAttempts], state(m),
-					readable(m.Key), m.Attributes[letterReason]})
-				if p.json {
-					return p.value(letterLine{cli.LineOf(m), state(m)}, "")
-				}
-				return nil
-			})
-			if err != nil {
-				return err
+// run lists dead letters, partition by partition.
+func (c *dlqListCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: c.Topic})
+	if err != nil {
+		return err
+	}
+	state, err := c.redriveStates(ctx, cl)
+	if err != nil {
+		return err
+	}
+	var rows [][]any
+	for _, part := range t.GetPartitions() {
+		left := c.Max - len(rows)
+		err := eachLetter(ctx, cl, c.Topic, part.GetPartition(), part.GetLogStart(), left, func(m *client.Message) error {
+			rows = append(rows, []any{m.Partition, m.Offset, origin(m), m.Attributes[letterAttempts], state(m),
+				readable(m.Key), m.Attributes[letterReason]})
+			if p.json {
+				return p.value(letterLine{cli.LineOf(m), state(m)}, "")
 			}
-		}
-		if p.json {
 			return nil
+		})
+		if err != nil {
+			return err
 		}
-		return p.table("PARTITION OFFSET FROM ATTEMPTS REDRIVE KEY REASON", rows)
-	})
+	}
+	if p.json {
+		return nil
+	}
+	return p.table("PARTITION OFFSET FROM ATTEMPTS REDRIVE KEY REASON", rows)
 }
 
 // letterLine is a dead letter in JSON.
@@ -229,34 +227,32 @@ func letterAt(ctx context.Context, cl *client.Client, topic, text string) (lette
 	return letter, err
 }
 
-// Run shows a dead letter.
-func (c *dlqShowCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		m, err := letterAt(ctx, cl, c.Topic, strings.Join(c.At, "/"))
-		if err != nil {
-			return err
+// run shows a dead letter.
+func (c *dlqShowCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	m, err := letterAt(ctx, cl, c.Topic, strings.Join(c.At, "/"))
+	if err != nil {
+		return err
+	}
+	if p.json {
+		return p.message(m)
+	}
+	isSource, err := deadLetterSources(ctx, cl, c.Topic)
+	if err != nil {
+		return err
+	}
+	from := origin(m)
+	if topic := m.Attributes[letterTopic]; topic != "" && !isSource(topic) {
+		from += " (unconfirmed: that topic " + errNoSource.Error() + ")"
+	}
+	facts := []any{"from", from, "attempts", m.Attributes[letterAttempts], "reason", m.Attributes[letterReason],
+		"moved", m.AppendTime.Format(time.RFC3339), "key", readable(m.Key), "payload", readable(m.Payload)}
+	for _, name := range slices.Sorted(maps.Keys(m.Attributes)) {
+		if !strings.HasPrefix(name, letterPrefix) {
+			facts = append(facts, "attribute "+cellText(name), m.Attributes[name])
 		}
-		if p.json {
-			return p.message(m)
-		}
-		isSource, err := deadLetterSources(ctx, cl, c.Topic)
-		if err != nil {
-			return err
-		}
-		from := origin(m)
-		if topic := m.Attributes[letterTopic]; topic != "" && !isSource(topic) {
-			from += " (unconfirmed: that topic " + errNoSource.Error() + ")"
-		}
-		facts := []any{"from", from, "attempts", m.Attributes[letterAttempts], "reason", m.Attributes[letterReason],
-			"moved", m.AppendTime.Format(time.RFC3339), "key", readable(m.Key), "payload", readable(m.Payload)}
-		for _, name := range slices.Sorted(maps.Keys(m.Attributes)) {
-			if !strings.HasPrefix(name, letterPrefix) {
-				facts = append(facts, "attribute "+cellText(name), m.Attributes[name])
-			}
-		}
-		p.facts(facts...)
-		return nil
-	})
+	}
+	p.facts(facts...)
+	return nil
 }
 
 type dlqRedriveCmd struct {
@@ -268,35 +264,33 @@ type dlqRedriveCmd struct {
 	Wait  time.Duration `help:"Stop when no message arrives for this long." default:"5s" least:"1ms"`
 }
 
-// Run sends dead letters back, each at least once: how far it got is remembered by a
+// run sends dead letters back, each at least once: how far it got is remembered by a
 // subscription of the dead-letter topic, so that the next run goes on there. Letters
 // that cannot be sent back hold up nobody: they are passed over and named at the end.
-func (c *dlqRedriveCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		r := &redrive{cl: cl, topic: c.Topic, to: c.To, producers: map[string]*client.Producer{},
-			kept: map[string][]string{}}
-		var err error
-		if r.isSource, err = deadLetterSources(ctx, cl, c.Topic); err != nil {
+func (c *dlqRedriveCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	r := &redrive{cl: cl, topic: c.Topic, to: c.To, producers: map[string]*client.Producer{},
+		kept: map[string][]string{}}
+	var err error
+	if r.isSource, err = deadLetterSources(ctx, cl, c.Topic); err != nil {
+		return err
+	}
+	if c.To != "" { // a mistyped name must not make the redrive pass every letter
+		if r.producers[c.To], err = cl.NewProducer(ctx, c.To); err != nil {
 			return err
 		}
-		if c.To != "" { // a mistyped name must not make the redrive pass every letter
-			if r.producers[c.To], err = cl.NewProducer(ctx, c.To); err != nil {
-				return err
-			}
-		}
-		if len(c.At) > 0 {
-			err = r.these(ctx, strings.Split(strings.Join(c.At, ","), ","))
-		} else {
-			err = c.all(ctx, std, r)
-		}
-		if err != nil {
-			err = fmt.Errorf("%s republished, then: %w", cli.Count(r.sent, "message"), err)
-		}
-		if err = errors.Join(err, r.notSent()); err != nil {
-			return err
-		}
-		return p.value(map[string]int{"redriven": r.sent}, "sent %s back", cli.Count(r.sent, "message"))
-	})
+	}
+	if len(c.At) > 0 {
+		err = r.these(ctx, strings.Split(strings.Join(c.At, ","), ","))
+	} else {
+		err = c.all(ctx, p.std, r)
+	}
+	if err != nil {
+		err = fmt.Errorf("%s republished, then: %w", cli.Count(r.sent, "message"), err)
+	}
+	if err = errors.Join(err, r.notSent()); err != nil {
+		return err
+	}
+	return p.value(map[string]int{"redriven": r.sent}, "sent %s back", cli.Count(r.sent, "message"))
 }
 
 // all sends what the subscription has not passed yet.

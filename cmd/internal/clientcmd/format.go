@@ -34,7 +34,7 @@ func (f *formatFlag) AfterApply(ctx *kong.Context) error {
 // messageWriter returns a function that prints one message. If the messages do not appear on
 // the terminal, their count is shown there until stop is called.
 func (f *formatFlag) messageWriter(std *cli.Stdio) (write func(*client.Message) error, stop func()) {
-	p, terminal := newPrinter(std.Out, f.Format == "jsonl"), progress.IsTerminal(std.Out)
+	p, terminal := newPrinter(std, f.Format == "jsonl"), progress.IsTerminal(std.Out)
 	var written atomic.Uint64
 	write = func(m *client.Message) (err error) {
 		written.Add(1)

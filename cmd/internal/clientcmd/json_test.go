@@ -8,12 +8,13 @@ import (
 	"unicode"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 )
 
 func TestJSONOutputHasNoControlCharacters(t *testing.T) {
 	const text = "\x1b[2J \u009b2J \\\u009d \x7f é\u00a0"
 	var out strings.Builder
-	p := newPrinter(&out, true)
+	p := newPrinter(&cli.Stdio{Out: &out}, true)
 	err := errors.Join(p.value(map[string]string{"id": text}, ""), p.proto(&tapedeckv1.NodeInfo{Id: text}, nil))
 	if err != nil || strings.Count(out.String(), "\n") != 2 {
 		t.Fatalf("%v: %q", err, &out)

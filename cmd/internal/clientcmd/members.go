@@ -114,31 +114,29 @@ type partitionMoveCmd struct {
 	To        string `help:"Node to move the replica to." required:"" placeholder:"NODE" env:"-"`
 }
 
-// Run moves the replica.
-func (c *partitionMoveCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		err := cl.MovePartition(ctx, &tapedeckv1.MovePartitionRequest{
-			Topic: c.Topic, Partition: c.Partition, FromNode: c.From, ToNode: c.To,
-		})
-		if err != nil {
-			return err
-		}
-		noteBlocker := blockerNotes(ctx, std, cl, c.From)
-		err = c.until(ctx, std, cl, "moving the replica", func(s *tapedeckv1.GetClusterResponse) bool {
-			noteBlocker()
-			for _, g := range s.GetGroups() {
-				if g.GetTopic() == c.Topic && g.GetPartition() == c.Partition && g.GetKind() == partitionKind {
-					return !g.GetChanging() && !on(g, c.From) && on(g, c.To)
-				}
-			}
-			return false
-		})
-		if err != nil {
-			return err
-		}
-		return p.value(map[string]any{"topic": c.Topic, "partition": c.Partition, "from": c.From, "to": c.To},
-			"partition %d of %s: %s from %s to %s", c.Partition, c.Topic, c.done("moving", "moved"), c.From, c.To)
+// run moves the replica.
+func (c *partitionMoveCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	err := cl.MovePartition(ctx, &tapedeckv1.MovePartitionRequest{
+		Topic: c.Topic, Partition: c.Partition, FromNode: c.From, ToNode: c.To,
 	})
+	if err != nil {
+		return err
+	}
+	noteBlocker := blockerNotes(ctx, p.std, cl, c.From)
+	err = c.until(ctx, p.std, cl, "moving the replica", func(s *tapedeckv1.GetClusterResponse) bool {
+		noteBlocker()
+		for _, g := range s.GetGroups() {
+			if g.GetTopic() == c.Topic && g.GetPartition() == c.Partition && g.GetKind() == partitionKind {
+				return !g.GetChanging() && !on(g, c.From) && on(g, c.To)
+			}
+		}
+		return false
+	})
+	if err != nil {
+		return err
+	}
+	return p.value(map[string]any{"topic": c.Topic, "partition": c.Partition, "from": c.From, "to": c.To},
+		"partition %d of %s: %s from %s to %s", c.Partition, c.Topic, c.done("moving", "moved"), c.From, c.To)
 }
 
 const partitionKind = tapedeckv1.GroupKind_GROUP_KIND_PARTITION
@@ -168,16 +166,14 @@ type partitionTransferCmd struct {
 	To        string `help:"Node that becomes the leader." required:"" placeholder:"NODE" env:"-"`
 }
 
-// Run asks the leader to hand over.
-func (c *partitionTransferCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		err := cl.TransferLeader(ctx, &tapedeckv1.TransferLeaderRequest{Topic: c.Topic, Partition: c.Partition, ToNode: c.To})
-		if err != nil {
-			return err
-		}
-		return p.value(map[string]any{"topic": c.Topic, "partition": c.Partition, "to": c.To},
-			"partition %d of %s: handed over to %s", c.Partition, c.Topic, c.To)
-	})
+// run asks the leader to hand over.
+func (c *partitionTransferCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	err := cl.TransferLeader(ctx, &tapedeckv1.TransferLeaderRequest{Topic: c.Topic, Partition: c.Partition, ToNode: c.To})
+	if err != nil {
+		return err
+	}
+	return p.value(map[string]any{"topic": c.Topic, "partition": c.Partition, "to": c.To},
+		"partition %d of %s: handed over to %s", c.Partition, c.Topic, c.To)
 }
 
 type nodeListCmd struct{ Flags }
@@ -194,30 +190,28 @@ type nodeLine struct {
 	Rack      string `json:"rack,omitempty"`
 }
 
-// Run lists the nodes.
-func (c *nodeListCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		s, err := cl.GetCluster(ctx)
-		if err != nil {
-			return err
+// run lists the nodes.
+func (c *nodeListCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	s, err := cl.GetCluster(ctx)
+	if err != nil {
+		return err
+	}
+	lines := nodeLines(s)
+	if p.json {
+		return p.value(lines, "")
+	}
+	rows := make([][]any, 0, len(lines))
+	for _, l := range lines {
+		rows = append(rows, []any{l.Node, l.Address, l.State, l.Replicas, l.Leads, l.Changing, l.DataIDHex})
+	}
+	header := "NODE ADDRESS STATE REPLICAS LEADS CHANGING DATA"
+	if slices.ContainsFunc(lines, func(l nodeLine) bool { return l.Rack != "" }) {
+		header += " RACK"
+		for i, l := range lines {
+			rows[i] = append(rows[i], l.Rack)
 		}
-		lines := nodeLines(s)
-		if p.json {
-			return p.value(lines, "")
-		}
-		rows := make([][]any, 0, len(lines))
-		for _, l := range lines {
-			rows = append(rows, []any{l.Node, l.Address, l.State, l.Replicas, l.Leads, l.Changing, l.DataIDHex})
-		}
-		header := "NODE ADDRESS STATE REPLICAS LEADS CHANGING DATA"
-		if slices.ContainsFunc(lines, func(l nodeLine) bool { return l.Rack != "" }) {
-			header += " RACK"
-			for i, l := range lines {
-				rows[i] = append(rows[i], l.Rack)
-			}
-		}
-		return p.table(header, rows)
-	})
+	}
+	return p.table(header, rows)
 }
 
 // nodeLines sums the groups up by node.
@@ -264,31 +258,29 @@ type nodeDrainCmd struct {
 	Undo bool   `help:"Stop draining and allow replicas on the node again."`
 }
 
-// Run drains the node.
-func (c *nodeDrainCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		if err := cl.DrainNode(ctx, c.Node, c.Undo); err != nil {
-			return err
-		}
-		if c.Undo {
-			return p.value(map[string]any{"node": c.Node}, "node %s takes replicas again", c.Node)
-		}
-		noteBlocker := blockerNotes(ctx, std, cl, c.Node)
-		// Of the meta group every node has a replica until it is removed.
-		err := c.until(ctx, std, cl, "draining "+c.Node, func(s *tapedeckv1.GetClusterResponse) bool {
-			noteBlocker()
-			for _, g := range s.GetGroups() {
-				if g.GetKind() != tapedeckv1.GroupKind_GROUP_KIND_META && on(g, c.Node) {
-					return false
-				}
+// run drains the node.
+func (c *nodeDrainCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	if err := cl.DrainNode(ctx, c.Node, c.Undo); err != nil {
+		return err
+	}
+	if c.Undo {
+		return p.value(map[string]any{"node": c.Node}, "node %s takes replicas again", c.Node)
+	}
+	noteBlocker := blockerNotes(ctx, p.std, cl, c.Node)
+	// Of the meta group every node has a replica until it is removed.
+	err := c.until(ctx, p.std, cl, "draining "+c.Node, func(s *tapedeckv1.GetClusterResponse) bool {
+		noteBlocker()
+		for _, g := range s.GetGroups() {
+			if g.GetKind() != tapedeckv1.GroupKind_GROUP_KIND_META && on(g, c.Node) {
+				return false
 			}
-			return true
-		})
-		if err != nil {
-			return err
 		}
-		return p.value(map[string]any{"node": c.Node}, "node %s: %s", c.Node, c.done("draining", "empty; it can be removed"))
+		return true
 	})
+	if err != nil {
+		return err
+	}
+	return p.value(map[string]any{"node": c.Node}, "node %s: %s", c.Node, c.done("draining", "empty; it can be removed"))
 }
 
 type nodeRemoveCmd struct {
@@ -297,25 +289,23 @@ type nodeRemoveCmd struct {
 	Node string `arg:"" help:"Node ID."`
 }
 
-// Run removes the node.
-func (c *nodeRemoveCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		others := c.besides(ctx, cl, c.Node, std, directView) // a removed node stops relaying
-		if err := cl.RemoveNode(ctx, c.Node); err != nil {
-			return err
-		}
-		noteBlocker := blockerNotes(ctx, std, cl, c.Node)
-		err := c.until(ctx, std, others, "removing "+c.Node, func(s *tapedeckv1.GetClusterResponse) bool {
-			noteBlocker()
-			return s.GetSelf() != c.Node &&
-				!slices.ContainsFunc(s.GetNodes(), func(n *tapedeckv1.NodeInfo) bool { return n.GetId() == c.Node })
-		})
-		if err != nil {
-			return err
-		}
-		return p.value(map[string]any{"node": c.Node}, "node %s: %s", c.Node,
-			c.done("being removed", "removed; its process exits automatically and its data can be deleted"))
+// run removes the node.
+func (c *nodeRemoveCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	others := c.besides(ctx, cl, c.Node, p.std, directView) // a removed node stops relaying
+	if err := cl.RemoveNode(ctx, c.Node); err != nil {
+		return err
+	}
+	noteBlocker := blockerNotes(ctx, p.std, cl, c.Node)
+	err := c.until(ctx, p.std, others, "removing "+c.Node, func(s *tapedeckv1.GetClusterResponse) bool {
+		noteBlocker()
+		return s.GetSelf() != c.Node &&
+			!slices.ContainsFunc(s.GetNodes(), func(n *tapedeckv1.NodeInfo) bool { return n.GetId() == c.Node })
 	})
+	if err != nil {
+		return err
+	}
+	return p.value(map[string]any{"node": c.Node}, "node %s: %s", c.Node,
+		c.done("being removed", "removed; its process exits automatically and its data can be deleted"))
 }
 
 type nodeRebuildCmd struct {

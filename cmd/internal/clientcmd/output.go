@@ -28,9 +28,10 @@ import (
 type printer struct {
 	out  io.Writer
 	json bool
+	std  *cli.Stdio // for notes and warnings
 }
 
-func newPrinter(out io.Writer, asJSON bool) *printer { return &printer{out, asJSON} }
+func newPrinter(std *cli.Stdio, asJSON bool) *printer { return &printer{std.Out, asJSON, std} }
 
 // proto prints an answer as the API's JSON, or calls text.
 func (p *printer) proto(m proto.Message, text func() error) error {
@@ -49,6 +50,9 @@ func (p *printer) value(v any, format string, args ...any) error {
 	if !p.json {
 		_, err := fmt.Fprintf(p.out, format+"\n", args...)
 		return err
+	}
+	if m, ok := v.(proto.Message); ok {
+		return p.proto(m, nil)
 	}
 	return cli.WriteJSON(p.out, v)
 }

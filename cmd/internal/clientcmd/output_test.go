@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -44,7 +45,7 @@ func TestTheClusterTellsLostLeadersFromThoseNeverAskedFor(t *testing.T) {
 		return g
 	}
 	var out bytes.Buffer
-	if err := new(clusterStatusCmd).show(newPrinter(&out, false), &tapedeckv1.GetClusterResponse{
+	if err := new(clusterStatusCmd).show(newPrinter(&cli.Stdio{Out: &out}, false), &tapedeckv1.GetClusterResponse{
 		Self:   "n1",
 		Groups: []*tapedeckv1.GroupInfo{group("n2", "n1", "n2"), group("", "n1", "n2"), group("", "n2"), group("", "n3")},
 	}); err != nil {
@@ -67,7 +68,7 @@ func TestReadableKeepsTerminalsSafe(t *testing.T) {
 		}
 	}
 	var out strings.Builder
-	p := newPrinter(&out, false)
+	p := newPrinter(&cli.Stdio{Out: &out}, false)
 	p.facts("reason", "\x1b[2J")
 	if err := p.table("A B", [][]any{{"\x1b[2J", "in\ttwo"}}); err != nil {
 		t.Fatal(err)

@@ -60,15 +60,13 @@ func (c *quotaSetCmd) Run(ctx context.Context, std *cli.Stdio) error {
 
 type quotaListCmd struct{ Flags }
 
-// Run lists quotas.
-func (c *quotaListCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		quotas, err := cl.ListQuotas(ctx)
-		if err != nil {
-			return err
-		}
-		return p.proto(&tapedeckv1.ListQuotasResponse{Quotas: quotas}, func() error { return p.quotas(quotas...) })
-	})
+// run lists quotas.
+func (c *quotaListCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	quotas, err := cl.ListQuotas(ctx)
+	if err != nil {
+		return err
+	}
+	return p.proto(&tapedeckv1.ListQuotasResponse{Quotas: quotas}, func() error { return p.quotas(quotas...) })
 }
 
 type quotaDeleteCmd struct{ quotaArgs }

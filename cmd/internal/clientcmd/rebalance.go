@@ -24,30 +24,28 @@ type clusterRebalanceCmd struct {
 	Unpin  string `help:"Balance this topic's manually moved partitions again." placeholder:"TOPIC" xor:"action" env:"-"`
 }
 
-// Run applies the flags and prints the plan. Without flags it first waits for the moves.
-func (c *clusterRebalanceCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		update := &tapedeckv1.UpdateRebalanceRequest{UnpinTopic: c.Unpin}
-		if c.Pause || c.Resume {
-			update.Paused = &c.Pause
-		}
-		if !c.DryRun {
-			update.RefillNow = update.Paused == nil && c.Unpin == ""
-			if _, err := cl.UpdateRebalance(ctx, update); err != nil {
-				return err
-			}
-		}
-		plan, err := cl.GetRebalance(ctx)
-		if err != nil {
+// run applies the flags and prints the plan. Without flags it first waits for the moves.
+func (c *clusterRebalanceCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	update := &tapedeckv1.UpdateRebalanceRequest{UnpinTopic: c.Unpin}
+	if c.Pause || c.Resume {
+		update.Paused = &c.Pause
+	}
+	if !c.DryRun {
+		update.RefillNow = update.Paused == nil && c.Unpin == ""
+		if _, err := cl.UpdateRebalance(ctx, update); err != nil {
 			return err
 		}
-		if update.GetRefillNow() && !c.NoWait {
-			plan, err = c.wait(ctx, std, cl, plan)
-		}
-		err = errors.Join(p.proto(plan, func() error { return showPlan(p, plan) }), err)
-		noteUnreachable(ctx, std, cl)
+	}
+	plan, err := cl.GetRebalance(ctx)
+	if err != nil {
 		return err
-	})
+	}
+	if update.GetRefillNow() && !c.NoWait {
+		plan, err = c.wait(ctx, p.std, cl, plan)
+	}
+	err = errors.Join(p.proto(plan, func() error { return showPlan(p, plan) }), err)
+	noteUnreachable(ctx, p.std, cl)
+	return err
 }
 
 // noteUnreachable names the nodes that are down, which the plan omits once their replicas are replaced.

@@ -22,20 +22,18 @@ type routingFlags struct {
 
 type clusterIDCmd struct{ Flags }
 
-// Run prints the cluster ID.
-func (c *clusterIDCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		view, err := cl.GetCluster(ctx)
-		switch {
-		case err != nil:
-			return err
-		case view.GetClusterId() != "":
-			return p.value(map[string]any{"clusterId": view.GetClusterId()}, "%s", view.GetClusterId())
-		case len(view.GetGroups()) == 0:
-			return fmt.Errorf("node %s has not joined a cluster yet", view.GetSelf())
-		}
-		return fmt.Errorf("node %s runs a release that does not report the cluster ID; upgrade it first", view.GetSelf())
-	})
+// run prints the cluster ID.
+func (c *clusterIDCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	view, err := cl.GetCluster(ctx)
+	switch {
+	case err != nil:
+		return err
+	case view.GetClusterId() != "":
+		return p.value(map[string]any{"clusterId": view.GetClusterId()}, "%s", view.GetClusterId())
+	case len(view.GetGroups()) == 0:
+		return fmt.Errorf("node %s has not joined a cluster yet", view.GetSelf())
+	}
+	return fmt.Errorf("node %s runs a release that does not report the cluster ID; upgrade it first", view.GetSelf())
 }
 
 // viewTimeout limits one request for a particular node's view of the cluster.

@@ -7,7 +7,6 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 )
 
 type snapshotCommands struct {
@@ -22,17 +21,13 @@ type snapshotCreateCmd struct {
 	Name string `arg:"" help:"Snapshot name."`
 }
 
-// Run keeps the cursors.
-func (c *snapshotCreateCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		s, err := cl.CreateSnapshot(ctx, c.Ref, c.Name)
-		if err != nil {
-			return err
-		}
-		return p.proto(s, func() error {
-			return p.value(nil, "snapshot %s of %s: %s", s.GetName(), c.Ref, placesOf(s))
-		})
-	})
+// run keeps the cursors.
+func (c *snapshotCreateCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	s, err := cl.CreateSnapshot(ctx, c.Ref, c.Name)
+	if err != nil {
+		return err
+	}
+	return p.value(s, "snapshot %s of %s: %s", s.GetName(), c.Ref, placesOf(s))
 }
 
 // placesOf is a snapshot as subscription seek takes offsets.
@@ -49,20 +44,18 @@ type snapshotListCmd struct {
 	Ref string `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
 }
 
-// Run lists the snapshots.
-func (c *snapshotListCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		list, err := cl.ListSnapshots(ctx, c.Ref)
-		if err != nil {
-			return err
+// run lists the snapshots.
+func (c *snapshotListCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	list, err := cl.ListSnapshots(ctx, c.Ref)
+	if err != nil {
+		return err
+	}
+	return p.proto(&tapedeckv1.ListSnapshotsResponse{Snapshots: list}, func() error {
+		rows := make([][]any, 0, len(list))
+		for _, s := range list {
+			rows = append(rows, []any{s.GetName(), moment(s.GetCreateTime()), placesOf(s)})
 		}
-		return p.proto(&tapedeckv1.ListSnapshotsResponse{Snapshots: list}, func() error {
-			rows := make([][]any, 0, len(list))
-			for _, s := range list {
-				rows = append(rows, []any{s.GetName(), moment(s.GetCreateTime()), placesOf(s)})
-			}
-			return p.table("SNAPSHOT CREATED CURSORS", rows)
-		})
+		return p.table("SNAPSHOT CREATED CURSORS", rows)
 	})
 }
 
@@ -72,12 +65,10 @@ type snapshotDeleteCmd struct {
 	Name string `arg:"" help:"Snapshot name."`
 }
 
-// Run forgets the snapshot.
-func (c *snapshotDeleteCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		if err := cl.DeleteSnapshot(ctx, c.Ref, c.Name); err != nil {
-			return err
-		}
-		return p.value(struct{}{}, "snapshot %s of %s deleted", c.Name, c.Ref)
-	})
+// run forgets the snapshot.
+func (c *snapshotDeleteCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	if err := cl.DeleteSnapshot(ctx, c.Ref, c.Name); err != nil {
+		return err
+	}
+	return p.value(struct{}{}, "snapshot %s of %s deleted", c.Name, c.Ref)
 }

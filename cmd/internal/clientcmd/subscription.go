@@ -50,28 +50,26 @@ type subscriptionCreateCmd struct {
 	Expire         time.Duration `help:"Delete the subscription if unused for this long, such as 30d (0: never)."`
 }
 
-// Run creates the subscription.
-func (c *subscriptionCreateCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		req, err := createRequest(std, c.Ref, c.From)
-		if err != nil {
-			return err
-		}
-		req.AckDeadline, req.SessionTimeout = optional(c.AckDeadline), optional(c.SessionTimeout)
-		req.MaxDeliveryAttempts, req.DeadLetterTopic = c.MaxAttempts, c.DeadLetter
-		req.MinBackoff, req.MaxBackoff = optional(c.MinBackoff), optional(c.MaxBackoff)
-		req.Mode, req.KeyOrdered = tapedeckv1.Mode_MODE_ORDERED, c.KeyOrdered
-		if c.Mode == "shared" {
-			req.Mode = tapedeckv1.Mode_MODE_SHARED
-		}
-		req.MaxInFlightPerMember, req.MaxInFlight = c.MemberLimit, c.Limit
-		req.Filter, req.ExpireWhenUnusedIn = c.Filter, optional(c.Expire)
-		resp, err := cl.CreateSubscription(ctx, req)
-		if err != nil {
-			return err
-		}
-		return p.proto(resp, func() error { return p.value(nil, "subscription %s begins at %s", c.Ref, c.From) })
-	})
+// run creates the subscription.
+func (c *subscriptionCreateCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	req, err := createRequest(p.std, c.Ref, c.From)
+	if err != nil {
+		return err
+	}
+	req.AckDeadline, req.SessionTimeout = optional(c.AckDeadline), optional(c.SessionTimeout)
+	req.MaxDeliveryAttempts, req.DeadLetterTopic = c.MaxAttempts, c.DeadLetter
+	req.MinBackoff, req.MaxBackoff = optional(c.MinBackoff), optional(c.MaxBackoff)
+	req.Mode, req.KeyOrdered = tapedeckv1.Mode_MODE_ORDERED, c.KeyOrdered
+	if c.Mode == "shared" {
+		req.Mode = tapedeckv1.Mode_MODE_SHARED
+	}
+	req.MaxInFlightPerMember, req.MaxInFlight = c.MemberLimit, c.Limit
+	req.Filter, req.ExpireWhenUnusedIn = c.Filter, optional(c.Expire)
+	resp, err := cl.CreateSubscription(ctx, req)
+	if err != nil {
+		return err
+	}
+	return p.value(resp, "subscription %s begins at %s", c.Ref, c.From)
 }
 
 func createRequest(std *cli.Stdio, ref, from string) (*tapedeckv1.CreateSubscriptionRequest, error) {
@@ -102,15 +100,13 @@ type subscriptionGetCmd struct {
 	Ref string `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
 }
 
-// Run describes the subscription.
-func (c *subscriptionGetCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		s, err := cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: c.Ref})
-		if err != nil {
-			return err
-		}
-		return p.proto(s, func() error { return describeSubscription(p, s) })
-	})
+// run describes the subscription.
+func (c *subscriptionGetCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	s, err := cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: c.Ref})
+	if err != nil {
+		return err
+	}
+	return p.proto(s, func() error { return describeSubscription(p, s) })
 }
 
 func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) error {
@@ -189,23 +185,21 @@ type subscriptionListCmd struct {
 	Topic string `arg:"" optional:"" help:"List only this topic's subscriptions."`
 }
 
-// Run lists subscriptions.
-func (c *subscriptionListCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		all, err := cl.ListSubscriptions(ctx, c.Topic)
-		if err != nil {
-			return err
+// run lists subscriptions.
+func (c *subscriptionListCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	all, err := cl.ListSubscriptions(ctx, c.Topic)
+	if err != nil {
+		return err
+	}
+	return p.proto(&tapedeckv1.ListSubscriptionsResponse{Subscriptions: all}, func() error {
+		rows := make([][]any, 0, len(all))
+		states := subscriptionStates(ctx, cl, all, c.Timeout)
+		for i, s := range all {
+			rows = append(rows, []any{s.GetTopic() + "/" + s.GetName(), modeName(s.GetMode()), ago(s.GetAckDeadline()),
+				attempts(s.GetMaxDeliveryAttempts()), s.GetDeadLetterTopic(), moment(s.GetCreateTime()), s.GetFilter(),
+				states[i].lag, states[i].state})
 		}
-		return p.proto(&tapedeckv1.ListSubscriptionsResponse{Subscriptions: all}, func() error {
-			rows := make([][]any, 0, len(all))
-			states := subscriptionStates(ctx, cl, all, c.Timeout)
-			for i, s := range all {
-				rows = append(rows, []any{s.GetTopic() + "/" + s.GetName(), modeName(s.GetMode()), ago(s.GetAckDeadline()),
-					attempts(s.GetMaxDeliveryAttempts()), s.GetDeadLetterTopic(), moment(s.GetCreateTime()), s.GetFilter(),
-					states[i].lag, states[i].state})
-			}
-			return p.table("SUBSCRIPTION MODE ACK-DEADLINE ATTEMPTS DEAD-LETTERS CREATED FILTER LAG STATE", rows)
-		})
+		return p.table("SUBSCRIPTION MODE ACK-DEADLINE ATTEMPTS DEAD-LETTERS CREATED FILTER LAG STATE", rows)
 	})
 }
 
@@ -225,24 +219,22 @@ type subscriptionUpdateCmd struct {
 	Expire         *time.Duration `help:"Delete the subscription if unused for this long, such as 30d (0: never)."`
 }
 
-// Run changes what flags were given for.
-func (c *subscriptionUpdateCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		req := &tapedeckv1.UpdateSubscriptionRequest{
-			Filter: c.Filter, DeadLetterTopic: c.DeadLetter, MaxDeliveryAttempts: c.MaxAttempts,
-			MaxInFlightPerMember: c.MemberLimit, MaxInFlight: c.Limit,
-			AckDeadline: given(c.AckDeadline), SessionTimeout: given(c.SessionTimeout),
-			MinBackoff: given(c.MinBackoff), MaxBackoff: given(c.MaxBackoff), ExpireWhenUnusedIn: given(c.Expire),
-		}
-		if proto.Size(req) == 0 {
-			return errors.New("nothing changed: pass a setting, such as --ack-deadline; " +
-				"tapedeck help subscription update lists them")
-		}
-		req.Subscription = c.Ref
-		return c.apply(std, p, "subscription "+c.Ref,
-			func() ([]setting, error) { return subscriptionSettings(ctx, cl, c.Ref) },
-			func() (proto.Message, error) { return cl.UpdateSubscription(ctx, req) })
-	})
+// run changes what flags were given for.
+func (c *subscriptionUpdateCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	req := &tapedeckv1.UpdateSubscriptionRequest{
+		Filter: c.Filter, DeadLetterTopic: c.DeadLetter, MaxDeliveryAttempts: c.MaxAttempts,
+		MaxInFlightPerMember: c.MemberLimit, MaxInFlight: c.Limit,
+		AckDeadline: given(c.AckDeadline), SessionTimeout: given(c.SessionTimeout),
+		MinBackoff: given(c.MinBackoff), MaxBackoff: given(c.MaxBackoff), ExpireWhenUnusedIn: given(c.Expire),
+	}
+	if proto.Size(req) == 0 {
+		return errors.New("nothing changed: pass a setting, such as --ack-deadline; " +
+			"tapedeck help subscription update lists them")
+	}
+	req.Subscription = c.Ref
+	return c.apply(p.std, p, "subscription "+c.Ref,
+		func() ([]setting, error) { return subscriptionSettings(ctx, cl, c.Ref) },
+		func() (proto.Message, error) { return cl.UpdateSubscription(ctx, req) })
 }
 
 // given is a flag's duration; nil: it was not given.
@@ -258,14 +250,12 @@ type subscriptionDeleteCmd struct {
 	Ref string `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
 }
 
-// Run deletes the subscription.
-func (c *subscriptionDeleteCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		if err := cl.DeleteSubscription(ctx, c.Ref); err != nil {
-			return err
-		}
-		return p.value(struct{}{}, "subscription %s deleted", c.Ref)
-	})
+// run deletes the subscription.
+func (c *subscriptionDeleteCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	if err := cl.DeleteSubscription(ctx, c.Ref); err != nil {
+		return err
+	}
+	return p.value(struct{}{}, "subscription %s deleted", c.Ref)
 }
 
 type subscriptionSeekCmd struct {
@@ -277,23 +267,21 @@ type subscriptionSeekCmd struct {
 	DryRun     bool     `help:"Show what the seek would skip or replay, and change nothing." env:"-"`
 }
 
-// Run moves the cursors.
-func (c *subscriptionSeekCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		if (c.Target == "") == (c.Snapshot == "") {
-			return errors.New("pass either a seek target or --snapshot")
+// run moves the cursors.
+func (c *subscriptionSeekCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	if (c.Target == "") == (c.Snapshot == "") {
+		return errors.New("pass either a seek target or --snapshot")
+	}
+	resp, err := c.seek(ctx, cl, p.std)
+	if err != nil {
+		return err
+	}
+	return p.proto(resp, func() error {
+		rows := make([][]any, 0, len(resp.GetCursors()))
+		for _, x := range resp.GetCursors() {
+			rows = append(rows, []any{x.GetPartition(), x.GetCursor()})
 		}
-		resp, err := c.seek(ctx, cl, std)
-		if err != nil {
-			return err
-		}
-		return p.proto(resp, func() error {
-			rows := make([][]any, 0, len(resp.GetCursors()))
-			for _, x := range resp.GetCursors() {
-				rows = append(rows, []any{x.GetPartition(), x.GetCursor()})
-			}
-			return p.table("PARTITION CURSOR", rows)
-		})
+		return p.table("PARTITION CURSOR", rows)
 	})
 }
 

@@ -72,21 +72,19 @@ type tokenListCmd struct {
 	Principal string `arg:"" optional:"" help:"List only this principal's tokens."`
 }
 
-// Run lists tokens.
-func (c *tokenListCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		tokens, err := cl.ListTokens(ctx, c.Principal)
-		if err != nil {
-			return err
+// run lists tokens.
+func (c *tokenListCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	tokens, err := cl.ListTokens(ctx, c.Principal)
+	if err != nil {
+		return err
+	}
+	return p.proto(&tapedeckv1.ListTokensResponse{Tokens: tokens}, func() error {
+		var rows [][]any
+		for _, t := range tokens {
+			rows = append(rows, []any{t.GetId(), t.GetPrincipal(), moment(t.GetCreateTime()), t.GetCreator(),
+				expiryOf(t), t.GetDescription()})
 		}
-		return p.proto(&tapedeckv1.ListTokensResponse{Tokens: tokens}, func() error {
-			var rows [][]any
-			for _, t := range tokens {
-				rows = append(rows, []any{t.GetId(), t.GetPrincipal(), moment(t.GetCreateTime()), t.GetCreator(),
-					expiryOf(t), t.GetDescription()})
-			}
-			return p.table("ID PRINCIPAL CREATED CREATOR EXPIRES DESCRIPTION", rows)
-		})
+		return p.table("ID PRINCIPAL CREATED CREATOR EXPIRES DESCRIPTION", rows)
 	})
 }
 
@@ -107,22 +105,20 @@ func (c *tokenRevokeCmd) Run(ctx context.Context, std *cli.Stdio) error {
 
 type whoamiCmd struct{ Flags }
 
-// Run describes the caller.
-func (c *whoamiCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		me, err := cl.WhoAmI(ctx)
-		if err != nil {
+// run describes the caller.
+func (c *whoamiCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	me, err := cl.WhoAmI(ctx)
+	if err != nil {
+		return err
+	}
+	return p.proto(me, func() error {
+		if !me.GetAuthenticationEnabled() {
+			return p.value(nil, "authentication is off; every request is allowed")
+		}
+		p.facts("principal", me.GetPrincipal(), "token", me.GetTokenId(), "expires", moment(me.GetExpireTime()))
+		if err := p.rules(me.GetRules()); err != nil || me.GetQuota() == nil {
 			return err
 		}
-		return p.proto(me, func() error {
-			if !me.GetAuthenticationEnabled() {
-				return p.value(nil, "authentication is off; every request is allowed")
-			}
-			p.facts("principal", me.GetPrincipal(), "token", me.GetTokenId(), "expires", moment(me.GetExpireTime()))
-			if err := p.rules(me.GetRules()); err != nil || me.GetQuota() == nil {
-				return err
-			}
-			return p.quotas(me.GetQuota())
-		})
+		return p.quotas(me.GetQuota())
 	})
 }

@@ -41,23 +41,19 @@ type topicCreateCmd struct {
 	Owner           string        `help:"Contact for this topic (free text)."`
 }
 
-// Run creates the topic.
-func (c *topicCreateCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		resp, err := cl.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{
-			Name: c.Name, Partitions: c.Partitions, Replicas: c.Replicas, RetentionTime: optional(c.Retention),
-			RetentionBytes: uint64(c.RetentionBytes), MaxMessageBytes: uint32(c.MaxMessageBytes), Owner: c.Owner,
-			LocalRetentionTime: optional(c.LocalRetention),
-		})
-		if err != nil {
-			return err
-		}
-		warn(std, resp.GetWarnings())
-		return p.proto(resp, func() error {
-			return p.value(nil, "topic %s: %s, %s each", c.Name,
-				cli.Count(c.Partitions, "partition"), cli.Count(c.Replicas, "replica"))
-		})
+// run creates the topic.
+func (c *topicCreateCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	resp, err := cl.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{
+		Name: c.Name, Partitions: c.Partitions, Replicas: c.Replicas, RetentionTime: optional(c.Retention),
+		RetentionBytes: uint64(c.RetentionBytes), MaxMessageBytes: uint32(c.MaxMessageBytes), Owner: c.Owner,
+		LocalRetentionTime: optional(c.LocalRetention),
 	})
+	if err != nil {
+		return err
+	}
+	warn(p.std, resp.GetWarnings())
+	return p.value(resp, "topic %s: %s, %s each", c.Name,
+		cli.Count(c.Partitions, "partition"), cli.Count(c.Replicas, "replica"))
 }
 
 // optional leaves a zero duration out of a request.
@@ -73,16 +69,14 @@ type topicGetCmd struct {
 	Name string `arg:"" help:"Topic name."`
 }
 
-// Run describes the topic.
-func (c *topicGetCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: c.Name})
-		if err != nil {
-			return err
-		}
-		warn(std, t.GetWarnings())
-		return p.proto(t, func() error { return describeTopic(p, t) })
-	})
+// run describes the topic.
+func (c *topicGetCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: c.Name})
+	if err != nil {
+		return err
+	}
+	warn(p.std, t.GetWarnings())
+	return p.proto(t, func() error { return describeTopic(p, t) })
 }
 
 func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
@@ -137,21 +131,19 @@ func labelText(labels map[string]string) string {
 
 type topicListCmd struct{ Flags }
 
-// Run lists the topics.
-func (c *topicListCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		topics, err := cl.ListTopics(ctx)
-		if err != nil {
-			return err
+// run lists the topics.
+func (c *topicListCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	topics, err := cl.ListTopics(ctx)
+	if err != nil {
+		return err
+	}
+	return p.proto(&tapedeckv1.ListTopicsResponse{Topics: topics}, func() error {
+		rows := make([][]any, 0, len(topics))
+		for _, t := range topics {
+			rows = append(rows, []any{t.GetName(), t.GetPartitions(), t.GetReplicas(), exactDuration(t.GetRetentionTime()),
+				moment(t.GetCreateTime()), t.GetOwner()})
 		}
-		return p.proto(&tapedeckv1.ListTopicsResponse{Topics: topics}, func() error {
-			rows := make([][]any, 0, len(topics))
-			for _, t := range topics {
-				rows = append(rows, []any{t.GetName(), t.GetPartitions(), t.GetReplicas(), exactDuration(t.GetRetentionTime()),
-					moment(t.GetCreateTime()), t.GetOwner()})
-			}
-			return p.table("TOPIC PARTITIONS REPLICAS RETENTION CREATED OWNER", rows)
-		})
+		return p.table("TOPIC PARTITIONS REPLICAS RETENTION CREATED OWNER", rows)
 	})
 }
 
@@ -167,41 +159,39 @@ type topicUpdateCmd struct {
 	MaxMessageBytes *messageSize   `help:"${largest_help}" placeholder:"SIZE"`
 }
 
-// Run changes what flags were given for.
-func (c *topicUpdateCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		req := &tapedeckv1.UpdateTopicRequest{
-			Topic: c.Name, Partitions: c.Partitions, RetentionBytes: (*uint64)(c.RetentionBytes),
-			MaxMessageBytes: (*uint32)(c.MaxMessageBytes), Replicas: c.Replicas,
-		}
-		if c.Retention != nil {
-			req.RetentionTime = durationpb.New(*c.Retention)
-		}
-		if c.LocalRetention != nil {
-			req.LocalRetentionTime = durationpb.New(*c.LocalRetention)
-		}
-		if len(c.requested) == 0 {
-			return errors.New("nothing changed: pass --partitions, --retention, --local-retention, " +
-				"--replicas, --retention-bytes or --max-message-bytes")
-		}
-		err := c.apply(std, p, "topic "+c.Name,
-			func() ([]setting, error) { return topicSettings(ctx, cl, c.Name) },
-			func() (proto.Message, error) {
-				resp, err := cl.UpdateTopic(ctx, req)
-				warn(std, resp.GetWarnings())
-				return resp, err
-			})
-		if err == nil && c.Retention != nil && *c.Retention == 0 {
-			std.Notef("--retention 0 keeps the current value; use --retention forever to remove the time limit")
-		}
-		if err == nil && c.Replicas != nil {
-			std.Notef("replicas are added or removed in the background; wait for that with: tapedeck cluster rebalance")
-		}
-		if err == nil && req.GetRetentionBytes() > 0 {
-			std.Notef("retention deletes whole segments, oldest first, so a partition can temporarily exceed its size limit")
-		}
-		return err
-	})
+// run changes what flags were given for.
+func (c *topicUpdateCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	req := &tapedeckv1.UpdateTopicRequest{
+		Topic: c.Name, Partitions: c.Partitions, RetentionBytes: (*uint64)(c.RetentionBytes),
+		MaxMessageBytes: (*uint32)(c.MaxMessageBytes), Replicas: c.Replicas,
+	}
+	if c.Retention != nil {
+		req.RetentionTime = durationpb.New(*c.Retention)
+	}
+	if c.LocalRetention != nil {
+		req.LocalRetentionTime = durationpb.New(*c.LocalRetention)
+	}
+	if len(c.requested) == 0 {
+		return errors.New("nothing changed: pass --partitions, --retention, --local-retention, " +
+			"--replicas, --retention-bytes or --max-message-bytes")
+	}
+	err := c.apply(p.std, p, "topic "+c.Name,
+		func() ([]setting, error) { return topicSettings(ctx, cl, c.Name) },
+		func() (proto.Message, error) {
+			resp, err := cl.UpdateTopic(ctx, req)
+			warn(p.std, resp.GetWarnings())
+			return resp, err
+		})
+	if err == nil && c.Retention != nil && *c.Retention == 0 {
+		p.std.Notef("--retention 0 keeps the current value; use --retention forever to remove the time limit")
+	}
+	if err == nil && c.Replicas != nil {
+		p.std.Notef("replicas are added or removed in the background; wait for that with: tapedeck cluster rebalance")
+	}
+	if err == nil && req.GetRetentionBytes() > 0 {
+		p.std.Notef("retention deletes whole segments, oldest first, so a partition can temporarily exceed its size limit")
+	}
+	return err
 }
 
 // topicOf is a topic's definition; nil if there is none.
@@ -220,15 +210,13 @@ type topicDeleteCmd struct {
 	Force bool   `help:"Also delete the topic's subscriptions."`
 }
 
-// Run deletes the topic.
-func (c *topicDeleteCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		resp, err := cl.DeleteTopic(ctx, &tapedeckv1.DeleteTopicRequest{Topic: c.Name, Force: c.Force})
-		if err != nil {
-			return err
-		}
-		return p.proto(resp, func() error { return p.value(nil, "topic %s deleted", c.Name) })
-	})
+// run deletes the topic.
+func (c *topicDeleteCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	resp, err := cl.DeleteTopic(ctx, &tapedeckv1.DeleteTopicRequest{Topic: c.Name, Force: c.Force})
+	if err != nil {
+		return err
+	}
+	return p.value(resp, "topic %s deleted", c.Name)
 }
 
 // warn prints the warnings of a response.

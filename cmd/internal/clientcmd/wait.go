@@ -22,35 +22,33 @@ type clusterWaitCmd struct {
 	Within time.Duration `help:"Maximum time to wait." default:"10m" least:"1ms"`
 }
 
-// Run waits.
-func (c *clusterWaitCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		ctx, cancel := context.WithTimeout(ctx, c.Within)
-		defer cancel()
-		var last *tapedeckv1.GetClusterResponse
-		var withoutStore []string
-		lacks := "the nodes did not respond in time"
-		wait := waitFlags{Within: c.Within}
-		if err := wait.until(ctx, std, cl, "waiting for all replicas", func(s *tapedeckv1.GetClusterResponse) bool {
-			newest, unfit, lack := clusterLacks(ctx, cl, s)
-			// Near the deadline, a missing response says nothing about the node.
-			deadline, _ := ctx.Deadline()
-			if lack == "" || ctx.Err() == nil && (last == nil || time.Until(deadline) > watchEvery) {
-				last, withoutStore, lacks = newest, unfit, lack
-			}
-			return lack == ""
-		}); hasReason(err, client.ReasonWrongCluster) {
-			return err
-		} else if err != nil {
-			return fmt.Errorf("not complete after %v: %s", c.Within, lacks)
+// run waits.
+func (c *clusterWaitCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Within)
+	defer cancel()
+	var last *tapedeckv1.GetClusterResponse
+	var withoutStore []string
+	lacks := "the nodes did not respond in time"
+	wait := waitFlags{Within: c.Within}
+	if err := wait.until(ctx, p.std, cl, "waiting for all replicas", func(s *tapedeckv1.GetClusterResponse) bool {
+		newest, unfit, lack := clusterLacks(ctx, cl, s)
+		// Near the deadline, a missing response says nothing about the node.
+		deadline, _ := ctx.Deadline()
+		if lack == "" || ctx.Err() == nil && (last == nil || time.Until(deadline) > watchEvery) {
+			last, withoutStore, lacks = newest, unfit, lack
 		}
-		nodes, groups := len(last.GetNodes()), len(last.GetGroups())
-		if len(withoutStore) > 0 { // no failure: an outage of the store must not block a rolling restart
-			warn(std, []string{strings.Join(withoutStore, ", ") + " cannot use the object store; the log gives the cause"})
-		}
-		return p.value(map[string]any{"nodes": nodes, "groups": groups, "lowDisks": warnOfLowDisks(std, last),
-			"withoutObjectStore": withoutStore}, "complete: %s, %s", cli.Count(nodes, "node"), cli.Count(groups, "group"))
-	})
+		return lack == ""
+	}); hasReason(err, client.ReasonWrongCluster) {
+		return err
+	} else if err != nil {
+		return fmt.Errorf("not complete after %v: %s", c.Within, lacks)
+	}
+	nodes, groups := len(last.GetNodes()), len(last.GetGroups())
+	if len(withoutStore) > 0 { // no failure: an outage of the store must not block a rolling restart
+		warn(p.std, []string{strings.Join(withoutStore, ", ") + " cannot use the object store; the log gives the cause"})
+	}
+	return p.value(map[string]any{"nodes": nodes, "groups": groups, "lowDisks": warnOfLowDisks(p.std, last),
+		"withoutObjectStore": withoutStore}, "complete: %s, %s", cli.Count(nodes, "node"), cli.Count(groups, "group"))
 }
 
 // warnOfLowDisks returns the nodes whose disks are low. They do not fail the wait, because the

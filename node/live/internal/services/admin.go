@@ -2,6 +2,7 @@ package services
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,7 +17,7 @@ type admin struct{ *Dispatcher }
 
 // change asks meta for a change and returns the map version that knows it.
 func (n admin) change(ctx context.Context, req call.Request) (uint64, error) {
-	done, err := askFor[*call.Done](ctx, n.Dispatcher, &call.Admin{Request: req}, 0)
+	done, err := askFor[*call.Done](ctx, n.Dispatcher, &call.Admin{Request: req})
 	if err != nil {
 		return 0, err
 	}
@@ -48,30 +49,23 @@ func (n admin) GetTopic(ctx context.Context, req *tapedeckv1.GetTopicRequest) (*
 		}
 		c.Locate = &model.Start{Kind: model.StartTime, Time: at}
 	}
-	r, err := askFor[*call.GetTopicResult](ctx, n.Dispatcher, c, 0)
-	if err != nil {
-		return nil, err
-	}
-	return withTiering(n.fromGetTopic(r), r), nil
+	return respond(ctx, n.Dispatcher, c, n.fromGetTopic)
 }
 
 // ListTopics implements AdminService.
 func (n admin) ListTopics(
 	ctx context.Context, req *tapedeckv1.ListTopicsRequest,
 ) (*tapedeckv1.ListTopicsResponse, error) {
-	r, err := askFor[*call.ListTopicsResult](ctx, n.Dispatcher, &call.ListTopics{}, 0)
+	r, err := askFor[*call.ListTopicsResult](ctx, n.Dispatcher, &call.ListTopics{})
 	if err != nil {
 		return nil, err
 	}
 	topics, next, failure := Page(req, "topics", r.Topics, func(t *model.Topic) string { return t.Name })
-	if failure != nil {
-		return nil, n.WireError(failure)
-	}
 	out := &tapedeckv1.ListTopicsResponse{NextPageToken: next}
 	for i := range topics {
 		out.Topics = append(out.Topics, fromTopic(&topics[i]))
 	}
-	return out, nil
+	return out, n.WireError(failure)
 }
 
 // UpdateTopic implements AdminService.
@@ -94,25 +88,17 @@ func (n admin) DeleteTopic(
 	ctx context.Context, req *tapedeckv1.DeleteTopicRequest,
 ) (*tapedeckv1.DeleteTopicResponse, error) {
 	version, err := n.change(ctx, &call.DeleteTopic{Name: req.GetTopic(), Force: req.GetForce()})
-	if err != nil {
-		return nil, err
-	}
-	return &tapedeckv1.DeleteTopicResponse{MapVersion: version}, nil
+	return &tapedeckv1.DeleteTopicResponse{MapVersion: version}, err
 }
 
 // CreateSubscription implements AdminService.
 func (n admin) CreateSubscription(
 	ctx context.Context, req *tapedeckv1.CreateSubscriptionRequest,
 ) (*tapedeckv1.CreateSubscriptionResponse, error) {
-	c, failure := toCreateSubscription(req)
-	if failure != nil {
-		return nil, n.WireError(failure)
-	}
-	r, err := askFor[*call.CreateSubscriptionCallResult](ctx, n.Dispatcher, c, 0)
-	if err != nil {
-		return nil, err
-	}
-	return &tapedeckv1.CreateSubscriptionResponse{SubscriptionId: uint64(r.Subscription.ID)}, nil
+	return translate(ctx, n.Dispatcher, req, toCreateSubscription,
+		func(r *call.CreateSubscriptionCallResult) *tapedeckv1.CreateSubscriptionResponse {
+			return &tapedeckv1.CreateSubscriptionResponse{SubscriptionId: uint64(r.Subscription.ID)}
+		})
 }
 
 // GetSubscription implements AdminService.
@@ -120,7 +106,7 @@ func (n admin) GetSubscription(
 	ctx context.Context, req *tapedeckv1.GetSubscriptionRequest,
 ) (*tapedeckv1.GetSubscriptionResponse, error) {
 	r, err := askFor[*call.GetSubscriptionResult](ctx, n.Dispatcher,
-		&call.GetSubscription{Subscription: req.GetSubscription()}, 0)
+		&call.GetSubscription{Subscription: req.GetSubscription()})
 	if err != nil {
 		return nil, err
 	}
@@ -133,14 +119,10 @@ func (n admin) GetSubscription(
 
 // retentionOf is the retention time of a subscription's topic; 0 if nobody needs it.
 func (n admin) retentionOf(ctx context.Context, r *call.GetSubscriptionResult) (time.Duration, error) {
-	unacked := false
-	for i := range r.Partitions {
-		unacked = unacked || r.Partitions[i].OldestTime != 0
-	}
-	if !unacked {
+	if !slices.ContainsFunc(r.Partitions, func(p call.SubscriptionPartition) bool { return p.OldestTime != 0 }) {
 		return 0, nil
 	}
-	topics, err := askFor[*call.ListTopicsResult](ctx, n.Dispatcher, &call.ListTopics{}, 0)
+	topics, err := askFor[*call.ListTopicsResult](ctx, n.Dispatcher, &call.ListTopics{})
 	if err != nil {
 		return 0, err
 	}
@@ -156,20 +138,17 @@ func (n admin) retentionOf(ctx context.Context, r *call.GetSubscriptionResult) (
 func (n admin) ListSubscriptions(
 	ctx context.Context, req *tapedeckv1.ListSubscriptionsRequest,
 ) (*tapedeckv1.ListSubscriptionsResponse, error) {
-	r, err := askFor[*call.ListSubscriptionsResult](ctx, n.Dispatcher, &call.ListSubscriptions{Topic: req.GetTopic()}, 0)
+	r, err := askFor[*call.ListSubscriptionsResult](ctx, n.Dispatcher, &call.ListSubscriptions{Topic: req.GetTopic()})
 	if err != nil {
 		return nil, err
 	}
 	subscriptions, next, failure := Page(req, "subscriptions/"+req.GetTopic(), r.Subscriptions,
 		func(s *model.Subscription) string { return s.TopicName + keySeparator + s.Name })
-	if failure != nil {
-		return nil, n.WireError(failure)
-	}
 	out := &tapedeckv1.ListSubscriptionsResponse{NextPageToken: next}
 	for i := range subscriptions {
 		out.Subscriptions = append(out.Subscriptions, fromSubscription(&subscriptions[i]))
 	}
-	return out, nil
+	return out, n.WireError(failure)
 }
 
 // UpdateSubscription implements AdminService.
@@ -181,10 +160,7 @@ func (n admin) UpdateSubscription(
 		return nil, n.WireError(failure)
 	}
 	version, err := n.change(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	return &tapedeckv1.UpdateSubscriptionResponse{MapVersion: version}, nil
+	return &tapedeckv1.UpdateSubscriptionResponse{MapVersion: version}, err
 }
 
 // DeleteSubscription implements AdminService.
@@ -192,10 +168,7 @@ func (n admin) DeleteSubscription(
 	ctx context.Context, req *tapedeckv1.DeleteSubscriptionRequest,
 ) (*tapedeckv1.DeleteSubscriptionResponse, error) {
 	version, err := n.change(ctx, &call.DeleteSubscription{Subscription: req.GetSubscription()})
-	if err != nil {
-		return nil, err
-	}
-	return &tapedeckv1.DeleteSubscriptionResponse{MapVersion: version}, nil
+	return &tapedeckv1.DeleteSubscriptionResponse{MapVersion: version}, err
 }
 
 // GetCluster implements AdminService.
@@ -208,7 +181,7 @@ func (n admin) GetCluster(
 	case req.GetIdentityOnly():
 		return n.identify(ctx)
 	}
-	r, err := askFor[*call.GetClusterResult](ctx, n.Dispatcher, &call.GetCluster{}, 0)
+	r, err := askFor[*call.GetClusterResult](ctx, n.Dispatcher, &call.GetCluster{})
 	if err != nil {
 		return nil, err
 	}
@@ -245,7 +218,7 @@ func (n admin) CreateSnapshot(
 	ctx context.Context, req *tapedeckv1.CreateSnapshotRequest,
 ) (*tapedeckv1.CreateSnapshotResponse, error) {
 	r, err := askFor[*call.SnapshotsResult](ctx, n.Dispatcher,
-		&call.Snapshot{Subscription: req.GetSubscription(), Name: req.GetName()}, 0)
+		&call.Snapshot{Subscription: req.GetSubscription(), Name: req.GetName()})
 	if err != nil {
 		return nil, err
 	}
@@ -256,16 +229,14 @@ func (n admin) CreateSnapshot(
 func (n admin) ListSnapshots(
 	ctx context.Context, req *tapedeckv1.ListSnapshotsRequest,
 ) (*tapedeckv1.ListSnapshotsResponse, error) {
-	r, err := askFor[*call.SnapshotsResult](ctx, n.Dispatcher, &call.ListSnapshots{Subscription: req.GetSubscription()}, 0)
+	r, err := askFor[*call.SnapshotsResult](ctx, n.Dispatcher, &call.ListSnapshots{Subscription: req.GetSubscription()})
 	if err != nil {
 		return nil, err
 	}
 	snapshots, next, failure := Page(req, "snapshots/"+req.GetSubscription(), r.Snapshots,
 		func(s *call.CursorSnapshot) string { return s.Name })
-	if failure != nil {
-		return nil, n.WireError(failure)
-	}
-	return &tapedeckv1.ListSnapshotsResponse{Snapshots: fromSnapshots(snapshots), NextPageToken: next}, nil
+	out := &tapedeckv1.ListSnapshotsResponse{Snapshots: fromSnapshots(snapshots), NextPageToken: next}
+	return out, n.WireError(failure)
 }
 
 // DeleteSnapshot implements AdminService.
@@ -273,11 +244,8 @@ func (n admin) DeleteSnapshot(
 	ctx context.Context, req *tapedeckv1.DeleteSnapshotRequest,
 ) (*tapedeckv1.DeleteSnapshotResponse, error) {
 	_, err := askFor[*call.SnapshotsResult](ctx, n.Dispatcher,
-		&call.Snapshot{Subscription: req.GetSubscription(), Name: req.GetName(), Forget: true}, 0)
-	if err != nil {
-		return nil, err
-	}
-	return &tapedeckv1.DeleteSnapshotResponse{}, nil
+		&call.Snapshot{Subscription: req.GetSubscription(), Name: req.GetName(), Forget: true})
+	return &tapedeckv1.DeleteSnapshotResponse{}, err
 }
 
 func fromSnapshots(list []call.CursorSnapshot) (out []*tapedeckv1.Snapshot) {
@@ -299,10 +267,7 @@ func (n admin) MovePartition(
 		Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()),
 		From: model.NodeID(req.GetFromNode()), To: model.NodeID(req.GetToNode()),
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &tapedeckv1.MovePartitionResponse{}, nil
+	return &tapedeckv1.MovePartitionResponse{}, err
 }
 
 // TransferLeader implements AdminService.
@@ -311,37 +276,28 @@ func (n admin) TransferLeader(
 ) (*tapedeckv1.TransferLeaderResponse, error) {
 	_, err := askFor[*call.Empty](ctx, n.Dispatcher, &call.TransferPartition{
 		Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()), To: model.NodeID(req.GetToNode()),
-	}, 0)
-	if err != nil {
-		return nil, err
-	}
-	return &tapedeckv1.TransferLeaderResponse{}, nil
+	})
+	return &tapedeckv1.TransferLeaderResponse{}, err
 }
 
 // DrainNode implements AdminService.
 func (n admin) DrainNode(ctx context.Context, req *tapedeckv1.DrainNodeRequest) (*tapedeckv1.DrainNodeResponse, error) {
-	if _, err := n.change(ctx, &call.DrainNode{Node: model.NodeID(req.GetNode()), Undo: req.GetUndo()}); err != nil {
-		return nil, err
-	}
-	return &tapedeckv1.DrainNodeResponse{}, nil
+	_, err := n.change(ctx, &call.DrainNode{Node: model.NodeID(req.GetNode()), Undo: req.GetUndo()})
+	return &tapedeckv1.DrainNodeResponse{}, err
 }
 
 // RemoveNode implements AdminService.
 func (n admin) RemoveNode(
 	ctx context.Context, req *tapedeckv1.RemoveNodeRequest,
 ) (*tapedeckv1.RemoveNodeResponse, error) {
-	if _, err := n.change(ctx, &call.RemoveNode{Node: model.NodeID(req.GetNode())}); err != nil {
-		return nil, err
-	}
-	return &tapedeckv1.RemoveNodeResponse{}, nil
+	_, err := n.change(ctx, &call.RemoveNode{Node: model.NodeID(req.GetNode())})
+	return &tapedeckv1.RemoveNodeResponse{}, err
 }
 
 // RebuildNode implements AdminService.
 func (n admin) RebuildNode(
 	ctx context.Context, req *tapedeckv1.RebuildNodeRequest,
 ) (*tapedeckv1.RebuildNodeResponse, error) {
-	if _, err := n.change(ctx, &call.RebuildNode{Node: model.NodeID(req.GetNode())}); err != nil {
-		return nil, err
-	}
-	return &tapedeckv1.RebuildNodeResponse{}, nil
+	_, err := n.change(ctx, &call.RebuildNode{Node: model.NodeID(req.GetNode())})
+	return &tapedeckv1.RebuildNodeResponse{}, err
 }

@@ -41,7 +41,7 @@ func (s authService) WhoAmI(
 	if caller == nil {
 		return &tapedeckv1.WhoAmIResponse{}, nil
 	}
-	policy, err := askFor[*auth.Policy](ctx, s.dispatcher, &call.CheckAccess{Action: "WhoAmI"}, 0)
+	policy, err := askFor[*auth.Policy](ctx, s.dispatcher, &call.CheckAccess{Action: "WhoAmI"})
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (s authService) CreateToken(
 func (s authService) ListTokens(
 	ctx context.Context, req *tapedeckv1.ListTokensRequest,
 ) (*tapedeckv1.ListTokensResponse, error) {
-	policy, err := askFor[*auth.Policy](ctx, s.dispatcher, &call.GetPolicy{}, 0)
+	policy, err := askFor[*auth.Policy](ctx, s.dispatcher, &call.GetPolicy{})
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func (s authService) RevokePermission(
 func (s authService) ListRules(
 	ctx context.Context, req *tapedeckv1.ListRulesRequest,
 ) (*tapedeckv1.ListRulesResponse, error) {
-	policy, err := askFor[*auth.Policy](ctx, s.dispatcher, &call.GetPolicy{}, 0)
+	policy, err := askFor[*auth.Policy](ctx, s.dispatcher, &call.GetPolicy{})
 	if err != nil {
 		return nil, err
 	}
@@ -170,7 +170,7 @@ func (s authService) DeleteQuota(
 func (s authService) ListQuotas(
 	ctx context.Context, _ *tapedeckv1.ListQuotasRequest,
 ) (*tapedeckv1.ListQuotasResponse, error) {
-	policy, err := askFor[*auth.Policy](ctx, s.dispatcher, &call.GetPolicy{}, 0)
+	policy, err := askFor[*auth.Policy](ctx, s.dispatcher, &call.GetPolicy{})
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,7 @@ type clusterService struct{ dispatcher *Dispatcher }
 func (s clusterService) UpgradeCluster(
 	ctx context.Context, req *tapedeckv1.UpgradeClusterRequest,
 ) (*tapedeckv1.UpgradeClusterResponse, error) {
-	r, err := askFor[*call.UpgradeClusterResult](ctx, s.dispatcher, &call.UpgradeCluster{DryRun: req.GetDryRun()}, 0)
+	r, err := askFor[*call.UpgradeClusterResult](ctx, s.dispatcher, &call.UpgradeCluster{DryRun: req.GetDryRun()})
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +33,7 @@ func topicUpdate(c *call.UpdateTopic) call.Request {
 func (s clusterService) GetRebalance(
 	ctx context.Context, _ *tapedeckv1.GetRebalanceRequest,
 ) (*tapedeckv1.GetRebalanceResponse, error) {
-	r, err := askFor[*call.RebalanceStatus](ctx, s.dispatcher, &call.GetRebalance{}, 0)
+	r, err := askFor[*call.RebalanceStatus](ctx, s.dispatcher, &call.GetRebalance{})
 	if err != nil {
 		return nil, err
 	}
@@ -53,8 +53,5 @@ func (s clusterService) UpdateRebalance(
 ) (*tapedeckv1.UpdateRebalanceResponse, error) {
 	version, err := admin{s.dispatcher}.change(ctx, &call.UpdateRebalance{Pause: req.GetPaused(),
 		Resume: req.Paused != nil && !req.GetPaused(), ResetFailures: req.GetRefillNow(), UnpinTopic: req.GetUnpinTopic()})
-	if err != nil {
-		return nil, err
-	}
-	return &tapedeckv1.UpdateRebalanceResponse{MapVersion: version}, nil
+	return &tapedeckv1.UpdateRebalanceResponse{MapVersion: version}, err
 }

@@ -88,6 +88,10 @@ func toPublishBatch(req *tapedeckv1.PublishBatchRequest) *call.PublishBatch {
 	}
 }
 
+func position(partition uint32, offset uint64) call.PartitionOffset {
+	return call.PartitionOffset{Partition: model.Partition(partition), Offset: model.Offset(offset)}
+}
+
 // toAck keeps one entry per offset; partitions are in the order named.
 func toAck(req *tapedeckv1.AckRequest) *call.Ack {
 	c := &call.Ack{
@@ -95,15 +99,11 @@ func toAck(req *tapedeckv1.AckRequest) *call.Ack {
 		Generation: model.Generation(req.GetGeneration()),
 	}
 	for _, u := range req.GetUpTo() {
-		c.UpTo = append(c.UpTo, call.PartitionOffset{
-			Partition: model.Partition(u.GetPartition()), Offset: model.Offset(u.GetNextOffset()),
-		})
+		c.UpTo = append(c.UpTo, position(u.GetPartition(), u.GetNextOffset()))
 	}
 	for _, s := range req.GetOffsets() {
 		for _, o := range s.GetOffsets() {
-			c.Offsets = append(c.Offsets, call.PartitionOffset{
-				Partition: model.Partition(s.GetPartition()), Offset: model.Offset(o),
-			})
+			c.Offsets = append(c.Offsets, position(s.GetPartition(), o))
 		}
 	}
 	return c
@@ -160,9 +160,7 @@ func delivered(
 				"has %d entries for %d offsets; give none or one for each", d, len(s.GetOffsets()))
 		}
 		for _, o := range s.GetOffsets() {
-			out = append(out, call.PartitionOffset{
-				Partition: model.Partition(s.GetPartition()), Offset: model.Offset(o),
-			})
+			out = append(out, position(s.GetPartition(), o))
 		}
 		deliveries = append(deliveries, s.GetDeliveries()...)
 	}
@@ -170,10 +168,7 @@ func delivered(
 }
 
 func toSeek(req *tapedeckv1.SeekRequest) (*call.Seek, *model.Error) {
-	c := &call.Seek{Subscription: req.GetSubscription()}
-	for _, p := range req.GetPartitions() {
-		c.Partitions = append(c.Partitions, model.Partition(p))
-	}
+	c := &call.Seek{Subscription: req.GetSubscription(), Partitions: numbers[model.Partition](req.GetPartitions())}
 	switch t := req.GetTarget().(type) {
 	case *tapedeckv1.SeekRequest_Earliest:
 		c.To.Kind = model.StartEarliest
@@ -188,9 +183,7 @@ func toSeek(req *tapedeckv1.SeekRequest) (*call.Seek, *model.Error) {
 	case *tapedeckv1.SeekRequest_Offsets:
 		c.To.Kind = model.StartOffsets
 		for _, o := range t.Offsets.GetOffsets() {
-			c.Offsets = append(c.Offsets, call.PartitionOffset{
-				Partition: model.Partition(o.GetPartition()), Offset: model.Offset(o.GetOffset()),
-			})
+			c.Offsets = append(c.Offsets, position(o.GetPartition(), o.GetOffset()))
 		}
 		if len(c.Offsets) == 0 {
 			return nil, model.Invalid("offsets", "is empty; name a partition and an offset")

@@ -61,9 +61,14 @@ func (d *Dispatcher) Call(ctx context.Context, c call.Client, wait time.Duration
 }
 
 // askFor is Call for a call whose answer is of type T.
-func askFor[T call.ClientResult](
-	ctx context.Context, n *Dispatcher, c call.Client, wait time.Duration,
-) (answer T, err error) {
+func askFor[T call.ClientResult](ctx context.Context, n *Dispatcher, c call.Client) (answer T, err error) {
+	var wait time.Duration
+	switch c := c.(type) {
+	case *call.Pull:
+		wait = c.Wait
+	case *call.Fetch:
+		wait = c.Wait
+	}
 	result, failure := n.Call(ctx, c, wait)
 	if failure != nil {
 		return answer, n.WireError(failure)
@@ -74,3 +79,28 @@ func askFor[T call.ClientResult](
 	}
 	return answer, nil
 }
+
+// respond makes a call and encodes its answer.
+func respond[T call.ClientResult, Response any](
+	ctx context.Context, d *Dispatcher, c call.Client, encode func(T) *Response,
+) (*Response, error) {
+	answer, err := askFor[T](ctx, d, c)
+	if err != nil {
+		return nil, err
+	}
+	return encode(answer), nil
+}
+
+// translate is respond for a request that can fail to decode.
+func translate[Request any, C call.Client, T call.ClientResult, Response any](
+	ctx context.Context, d *Dispatcher, req Request, decode func(Request) (C, *model.Error), encode func(T) *Response,
+) (*Response, error) {
+	c, failure := decode(req)
+	if failure != nil {
+		return nil, d.WireError(failure)
+	}
+	return respond(ctx, d, c, encode)
+}
+
+// empty encodes a response without fields.
+func empty[Response any](call.ClientResult) *Response { return new(Response) }

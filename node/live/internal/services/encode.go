@@ -35,10 +35,9 @@ func span(d time.Duration) *durationpb.Duration {
 }
 
 // numbers changes the type of each element.
-func numbers[To, From ~uint32](in []From) []To {
-	out := make([]To, len(in))
-	for i := range in {
-		out[i] = To(in[i])
+func numbers[To, From ~uint32](in []From) (out []To) {
+	for _, n := range in {
+		out = append(out, To(n))
 	}
 	return out
 }
@@ -248,7 +247,7 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 			Bytes: p.Bytes, AtRisk: p.AtRisk, Error: d.wireStatus(p.Err), OffsetAtTime: (*uint64)(p.Located),
 		})
 	}
-	return out
+	return withTiering(out, r)
 }
 
 func mode(m model.Mode) tapedeckv1.Mode {

@@ -74,8 +74,11 @@ func (d *Dispatcher) metadata(e *model.Error) map[string]string {
 	return nil
 }
 
-// WireError is an error as a failed call carries it.
+// WireError is an error as a failed call carries it; nil: none.
 func (d *Dispatcher) WireError(e *model.Error) error {
+	if e == nil {
+		return nil
+	}
 	e = d.forWire(e)
 	out := connect.NewError(connect.Code(e.Code), e.Message)
 	for _, d := range d.details(e) {

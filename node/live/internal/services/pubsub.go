@@ -1,6 +1,7 @@
 package services
 
 import (
+	"cmp"
 	"context"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
@@ -17,22 +18,14 @@ type pubsub struct{ *Dispatcher }
 
 // Publish implements PubSubService.
 func (n pubsub) Publish(ctx context.Context, req *tapedeckv1.PublishRequest) (*tapedeckv1.PublishResponse, error) {
-	c, failure := toPublish(req)
-	if failure != nil {
-		return nil, n.WireError(failure)
-	}
-	r, err := askFor[*call.PublishResult](ctx, n.Dispatcher, c, 0)
-	if err != nil {
-		return nil, err
-	}
-	return n.fromPublish(r), nil
+	return translate(ctx, n.Dispatcher, req, toPublish, n.fromPublish)
 }
 
 // PublishBatch implements PubSubService.
 func (n pubsub) PublishBatch(
 	ctx context.Context, req *tapedeckv1.PublishBatchRequest,
 ) (*tapedeckv1.PublishBatchResponse, error) {
-	r, err := askFor[*call.PublishBatchResult](ctx, n.Dispatcher, preverify(toPublishBatch(req)), 0)
+	r, err := askFor[*call.PublishBatchResult](ctx, n.Dispatcher, preverify(toPublishBatch(req)))
 	if err != nil {
 		return nil, err
 	}
@@ -52,25 +45,21 @@ func (n pubsub) Fetch(ctx context.Context, req *tapedeckv1.FetchRequest) (*taped
 		Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()), Offset: model.Offset(req.GetOffset()),
 		MaxMessages: req.GetMaxMessages(), MaxBytes: n.Control.ReadLimit(req.GetMaxBytes()), Wait: wait,
 		NoForward: req.GetNoForward(), Unpacked: !req.GetRawBatches(),
-	}, wait)
+	})
 	if err != nil {
 		return nil, err
 	}
-	res, failure := n.fetchResponse(ctx, req, r)
-	if failure != nil {
-		return nil, n.WireError(failure)
-	}
-	return res, nil
+	ranges := []call.PulledRange{{Range: call.Range{From: r.Offset, To: r.Next}, Batches: r.Batches}}
+	res, failure := admission.WithSlot(ctx, n.Control, req.GetRawBatches(), ranges,
+		func() (*tapedeckv1.FetchResponse, *model.Error) { return fromFetch(req, r) })
+	return res, n.WireError(failure)
 }
 
 // Pull implements PubSubService.
 func (n pubsub) Pull(ctx context.Context, req *tapedeckv1.PullRequest) (*tapedeckv1.PullResponse, error) {
 	wait, failure := duration("wait", req.GetWait())
-	if failure != nil {
-		return nil, n.WireError(failure)
-	}
-	started, failure := moment("started", req.GetStarted())
-	if failure != nil {
+	started, badStart := moment("started", req.GetStarted())
+	if failure = cmp.Or(failure, badStart); failure != nil {
 		return nil, n.WireError(failure)
 	}
 	wait = engine.BoundWait(ctx, wait)
@@ -79,76 +68,41 @@ func (n pubsub) Pull(ctx context.Context, req *tapedeckv1.PullRequest) (*tapedec
 		PullSequence: req.GetPullSequence(), MaxMessages: req.GetMaxMessages(),
 		MaxBytes: n.Control.ReadLimit(req.GetMaxBytes()),
 		Wait:     wait, Started: started, Unpacked: !req.GetRawBatches(), Rack: req.GetRack(),
-	}, wait)
+	})
 	if err != nil {
 		return nil, err
 	}
-	res, failure := n.pullResponse(ctx, req.GetRawBatches(), r)
-	if failure != nil {
-		return nil, n.WireError(failure)
-	}
-	return res, nil
+	return n.pullResponse(ctx, req.GetRawBatches(), r)
 }
 
 // Ack implements PubSubService.
 func (n pubsub) Ack(ctx context.Context, req *tapedeckv1.AckRequest) (*tapedeckv1.AckResponse, error) {
-	r, err := askFor[*call.AckCallResult](ctx, n.Dispatcher, toAck(req), 0)
-	if err != nil {
-		return nil, err
-	}
-	return n.fromAck(r), nil
+	return respond(ctx, n.Dispatcher, toAck(req), n.fromAck)
 }
 
 // Nack implements PubSubService.
 func (n pubsub) Nack(ctx context.Context, req *tapedeckv1.NackRequest) (*tapedeckv1.NackResponse, error) {
-	c, failure := toNack(req)
-	if failure != nil {
-		return nil, n.WireError(failure)
-	}
-	if _, err := askFor[*call.Empty](ctx, n.Dispatcher, c, 0); err != nil {
-		return nil, err
-	}
-	return &tapedeckv1.NackResponse{}, nil
+	return translate(ctx, n.Dispatcher, req, toNack, empty[tapedeckv1.NackResponse])
 }
 
 // ExtendLease implements PubSubService.
 func (n pubsub) ExtendLease(
 	ctx context.Context, req *tapedeckv1.ExtendLeaseRequest,
 ) (*tapedeckv1.ExtendLeaseResponse, error) {
-	c, failure := toExtendLease(req)
-	if failure != nil {
-		return nil, n.WireError(failure)
-	}
-	if _, err := askFor[*call.Empty](ctx, n.Dispatcher, c, 0); err != nil {
-		return nil, err
-	}
-	return &tapedeckv1.ExtendLeaseResponse{}, nil
+	return translate(ctx, n.Dispatcher, req, toExtendLease, empty[tapedeckv1.ExtendLeaseResponse])
 }
 
 // Seek implements PubSubService.
 func (n pubsub) Seek(ctx context.Context, req *tapedeckv1.SeekRequest) (*tapedeckv1.SeekResponse, error) {
-	c, failure := toSeek(req)
-	if failure != nil {
-		return nil, n.WireError(failure)
-	}
-	r, err := askFor[*call.SeekResult](ctx, n.Dispatcher, c, 0)
-	if err != nil {
-		return nil, err
-	}
-	return fromSeek(r), nil
+	return translate(ctx, n.Dispatcher, req, toSeek, fromSeek)
 }
 
 // LeaveSubscription implements PubSubService.
 func (n pubsub) LeaveSubscription(
 	ctx context.Context, req *tapedeckv1.LeaveSubscriptionRequest,
 ) (*tapedeckv1.LeaveSubscriptionResponse, error) {
-	_, err := askFor[*call.Empty](ctx, n.Dispatcher, &call.LeaveSubscription{
-		Subscription: req.GetSubscription(), Member: model.MemberID(req.GetMember()),
-	}, 0)
-	if err != nil {
-		return nil, err
-	}
-	return &tapedeckv1.LeaveSubscriptionResponse{}, nil
+	c := &call.LeaveSubscription{Subscription: req.GetSubscription(), Member: model.MemberID(req.GetMember())}
+	return respond(ctx, n.Dispatcher, c, empty[tapedeckv1.LeaveSubscriptionResponse])
 }
 
 // OpenProducer implements PubSubService.
@@ -158,28 +112,19 @@ func (n pubsub) OpenProducer(
 	r, err := askFor[*call.OpenProducerCallResult](ctx, n.Dispatcher, &call.OpenProducerCall{
 		Name: req.GetName(), Fence: req.GetFence(), Topic: req.GetTopic(),
 		Partitions: numbers[model.Partition](req.GetPartitions()),
-	}, 0)
+	})
 	if err != nil {
 		return nil, err
 	}
 	return &tapedeckv1.OpenProducerResponse{Id: uint64(r.ID), Epoch: uint64(r.Epoch)}, nil
 }
 
-func (d *Dispatcher) pullResponse(ctx context.Context, raw bool, r *call.PullResult) (
-	*tapedeckv1.PullResponse, *model.Error) {
+func (d *Dispatcher) pullResponse(ctx context.Context, raw bool, r *call.PullResult) (*tapedeckv1.PullResponse, error) {
 	d.Metrics.ObserveRackBytes(r.RackBytes)
-	return admission.WithSlot(ctx, d.Control, raw, r.Ranges, func() (*tapedeckv1.PullResponse, *model.Error) {
+	res, failure := admission.WithSlot(ctx, d.Control, raw, r.Ranges, func() (*tapedeckv1.PullResponse, *model.Error) {
 		return fromPull(d.Directory, raw, r)
 	})
-}
-
-func (d *Dispatcher) fetchResponse(ctx context.Context, req *tapedeckv1.FetchRequest, r *call.FetchResult) (
-	*tapedeckv1.FetchResponse, *model.Error) {
-	ranges := []call.PulledRange{{Range: call.Range{From: r.Offset, To: r.Next}, Batches: r.Batches}}
-	raw := req.GetRawBatches()
-	return admission.WithSlot(ctx, d.Control, raw, ranges, func() (*tapedeckv1.FetchResponse, *model.Error) {
-		return fromFetch(req, r)
-	})
+	return res, d.WireError(failure)
 }
 
 // preverify verifies an uncompressed batch on the request's own goroutine, which saves the

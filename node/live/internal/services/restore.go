@@ -19,7 +19,7 @@ func (s clusterService) RestoreCluster(
 	if failure != nil {
 		return nil, s.dispatcher.WireError(failure)
 	}
-	r, err := askFor[*call.RestoreStatus](ctx, s.dispatcher, c, 0)
+	r, err := askFor[*call.RestoreStatus](ctx, s.dispatcher, c)
 	if err != nil {
 		return nil, err
 	}

@@ -43,14 +43,14 @@ func (n pubsub) StreamPull(
 		if next.Wait = engine.BoundWait(ctx, streamWait); next.Wait == 0 {
 			return n.WireError(n.spent(ctx))
 		}
-		r, err := askFor[*call.PullResult](ctx, n.Dispatcher, &next, next.Wait)
+		r, err := askFor[*call.PullResult](ctx, n.Dispatcher, &next)
 		if err != nil {
 			return err
 		}
 		pull.Member, pull.Follows = r.Member, true
-		res, failure := n.pullResponse(ctx, req.GetRawBatches(), r)
-		if failure != nil {
-			return n.WireError(failure)
+		res, err := n.pullResponse(ctx, req.GetRawBatches(), r)
+		if err != nil {
+			return err
 		}
 		res.PullSequence = pull.PullSequence
 		if err := out.Send(res); err != nil {

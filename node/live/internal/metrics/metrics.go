@@ -100,170 +100,117 @@ type Sources struct {
 // Watch registers the metrics of a running node and starts to sample its health.
 func (m *Metrics) Watch(s Sources) {
 	m.sources = s
-	e := s.Engine
-	m.gauge("tapedeck_shard_inbox_requests", "Requests queued for the core.",
-		func() int64 { return e.Stats().QueuedRequests })
-	m.gauge("tapedeck_shard_inbox_packet_bytes", "Bytes of peer packets queued for the core.",
-		func() int64 { return e.Stats().QueuedPacketBytes })
-	m.gauge("tapedeck_shard_requests", "Requests in progress in the core.",
-		func() int64 { return e.Stats().PendingRequests })
-	m.counter("tapedeck_shard_steps_total", "Events processed by the core.", func() int64 { return e.Stats().Steps })
-	m.counter("tapedeck_shard_packets_dropped_total", "Peer packets dropped because the core's queue was full.",
-		func() int64 { return e.Stats().DroppedPackets })
-	m.counter("tapedeck_peer_packets_dropped_total", "Outgoing packets dropped because a send queue was full.",
-		func() int64 { return int64(s.Network.Dropped()) })
-	m.Registerer.MustRegister(uncheckedCollector(m.collectQueues), lags{m})
-	m.watchShard(watermarks, cursors, loads, computeMetrics, rebalanceMetrics)
+	m.monitor = monitor.New(s.Log, time.Now())
+	m.watch(m.collectQueues, m.collectLags, m.collectBudgets, m.collectHealth, m.collectProcess)
+	m.watchShard(watermarks, cursors, loads, rebalanceMetrics)
 	if s.Tiered {
 		m.watchShard(tierMetrics)
 	}
-	m.watchBudgets()
-	m.watchHealth()
-	e.Go(m.runMonitor)
+	s.Engine.Go(m.runMonitor)
 }
 
-func (m *Metrics) gauge(name, help string, read func() int64) {
-	m.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help},
-		func() float64 { return float64(read()) }))
-}
-
-func (m *Metrics) counter(name, help string, read func() int64) {
-	m.Registerer.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help},
-		func() float64 { return float64(read()) }))
+func (m *Metrics) watch(collectors ...monitor.Collector) {
+	for _, c := range collectors {
+		m.Registerer.MustRegister(c)
+	}
 }
 
 // watchShard registers functions that run on the event loop at each scrape. Their metrics are
 // omitted if the loop does not respond within a second.
-func (m *Metrics) watchShard(readers ...func(*core.Shard) []prometheus.Metric) {
+func (m *Metrics) watchShard(readers ...func(monitor.Sink, *core.Shard)) {
 	for _, read := range readers {
-		m.Registerer.MustRegister(uncheckedCollector(func(to chan<- prometheus.Metric) {
+		m.watch(func(to monitor.Sink) {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			defer cancel()
-			var found []prometheus.Metric
-			if m.sources.Engine.Inspect(ctx, func(s *core.Shard) { found = read(s) }) {
+			var found []prometheus.Metric // the loop must not wait for the scrape
+			keep := func(one prometheus.Metric) { found = append(found, one) }
+			if m.sources.Engine.Inspect(ctx, func(s *core.Shard) { read(keep, s) }) {
 				for _, one := range found {
-					to <- one
+					to(one)
 				}
 			}
-		}))
+		})
 	}
 }
 
-var queueHelp = prometheus.NewDesc("tapedeck_peer_queue_bytes", "Bytes queued for sending to a peer.",
-	[]string{"peer"}, nil)
-
-func (m *Metrics) collectQueues(to chan<- prometheus.Metric) {
-	network := m.sources.Network
+func (m *Metrics) collectQueues(to monitor.Sink) {
+	s, network := m.sources.Engine.Stats(), m.sources.Network
+	to.Gauge("tapedeck_shard_inbox_requests", "Requests queued for the core.")(float64(s.QueuedRequests))
+	to.Gauge("tapedeck_shard_inbox_packet_bytes",
+		"Bytes of peer packets queued for the core.")(float64(s.QueuedPacketBytes))
+	to.Gauge("tapedeck_shard_requests", "Requests in progress in the core.")(float64(s.PendingRequests))
+	to.Counter("tapedeck_shard_steps_total", "Events processed by the core.")(float64(s.Steps))
+	to.Counter("tapedeck_shard_packets_dropped_total",
+		"Peer packets dropped because the core's queue was full.")(float64(s.DroppedPackets))
+	to.Counter("tapedeck_peer_packets_dropped_total",
+		"Outgoing packets dropped because a send queue was full.")(float64(network.Dropped()))
+	queued := to.Gauge("tapedeck_peer_queue_bytes", "Bytes queued for sending to a peer.", "peer")
 	for _, p := range network.Peers() {
-		to <- prometheus.MustNewConstMetric(queueHelp, prometheus.GaugeValue, float64(network.Queued(p)), string(p))
+		queued(float64(network.Queued(p)), string(p))
 	}
 }
 
 // maxWatermarks bounds the partitions described one by one in metrics.
 const maxWatermarks = 1000
 
-var watermarkHelp = prometheus.NewDesc("tapedeck_high_watermark",
-	"Offset after the last message applied by this node's replica of a partition.",
-	[]string{"topic", "partition"}, nil)
-
 // watermarks describes the partitions that have a replica here.
-func watermarks(s *core.Shard) (found []prometheus.Metric) {
-	catalog := s.Catalog()
-	if catalog == nil {
-		return nil
-	}
+func watermarks(to monitor.Sink, s *core.Shard) {
+	watermark := to.Gauge("tapedeck_high_watermark",
+		"Offset after the last message applied by this node's replica of a partition.", "topic", "partition")
+	catalog, count := s.Catalog(), 0
 	for _, id := range s.Replicas() {
-		machine, isPartition := s.Replica(id).Machine().(*partition.Machine)
-		if !isPartition || len(found) == maxWatermarks {
-			continue
+		if p, ok := s.Replica(id).Machine().(*partition.Machine); ok && catalog != nil && count < maxWatermarks {
+			g := s.Replica(id).Group()
+			watermark(float64(p.HighWatermark()), topicName(catalog, g.Topic), fmt.Sprint(g.Partition))
+			count++
 		}
-		g := s.Replica(id).Group()
-		topic := fmt.Sprint(g.Topic)
-		if t, known := catalog.TopicByID(g.Topic); known {
-			topic = t.Name
-		}
-		found = append(found, prometheus.MustNewConstMetric(watermarkHelp, prometheus.GaugeValue,
-			float64(machine.HighWatermark()), topic, fmt.Sprint(g.Partition)))
 	}
-	return found
 }
 
-// loadMetrics are read from core.Load.
-var loadMetrics = []struct {
-	desc *prometheus.Desc
-	kind prometheus.ValueType
-	read func(l *core.Load) float64
-}{
-	{prometheus.NewDesc("tapedeck_segment_damaged_total", "Corrupt batches found in segments.", nil, nil),
-		prometheus.CounterValue, func(l *core.Load) float64 { return float64(l.Damaged) }},
-	{prometheus.NewDesc("tapedeck_segment_repaired_total", "Corrupt batches repaired from another replica.", nil, nil),
-		prometheus.CounterValue, func(l *core.Load) float64 { return float64(l.Repaired) }},
-	{prometheus.NewDesc("tapedeck_segment_unrepaired_total", "Corrupt batches that could not be repaired.", nil, nil),
-		prometheus.CounterValue, func(l *core.Load) float64 { return float64(l.Unrepaired) }},
-	{prometheus.NewDesc("tapedeck_scrubbed_bytes_total", "Bytes verified by the background scrub.", nil, nil),
-		prometheus.CounterValue, func(l *core.Load) float64 { return float64(l.Scrubbed) }},
-	{prometheus.NewDesc("tapedeck_packets_damaged_total",
-		"Peer packets dropped because they were corrupt.", nil, nil),
-		prometheus.CounterValue, func(l *core.Load) float64 { return float64(l.PacketsDamaged) }},
-	{prometheus.NewDesc("tapedeck_packets_too_new_total",
-		"Received packets dropped because they need a newer release.", nil, nil),
-		prometheus.CounterValue, func(l *core.Load) float64 { return float64(l.PacketsTooNew) }},
-	{prometheus.NewDesc("tapedeck_cluster_version",
-		"The cluster version; 0 until the node has joined.", nil, nil),
-		prometheus.GaugeValue, func(l *core.Load) float64 { return float64(l.ClusterVersion) }},
-	{prometheus.NewDesc("tapedeck_cluster_version_supported",
-		"The highest cluster version that this node's release supports.", nil, nil),
-		prometheus.GaugeValue, func(l *core.Load) float64 { return float64(l.SupportedVersion) }},
-	{prometheus.NewDesc("tapedeck_cluster_version_prepared",
-		"The cluster version that this node's data directory requires.", nil, nil),
-		prometheus.GaugeValue, func(l *core.Load) float64 { return float64(l.PreparedVersion) }},
-	{prometheus.NewDesc("tapedeck_recent_bytes",
-		"Memory used to cache recent messages and raft entries.", nil, nil),
-		prometheus.GaugeValue, func(l *core.Load) float64 { return float64(l.RecentBytes) }},
-	{prometheus.NewDesc("tapedeck_dead_letters_waiting",
-		"Messages whose dead-letter topic is missing or has been unavailable for ten seconds.", nil, nil),
-		prometheus.GaugeValue, func(l *core.Load) float64 { return float64(l.DeadLetters) }},
-	{prometheus.NewDesc("tapedeck_disk_low", "1 while free disk space is too low to accept publishes.", nil, nil),
-		prometheus.GaugeValue, func(l *core.Load) float64 { return one(l.DiskLow) }},
-	{prometheus.NewDesc("tapedeck_disk_hangs",
-		"1 while the disk is stalled and the node avoids leadership.", nil, nil),
-		prometheus.GaugeValue, func(l *core.Load) float64 { return one(l.DiskHangs) }},
-	{prometheus.NewDesc("tapedeck_clock_untrusted",
-		"1 while the system clock has stepped or differs from the other nodes', which pauses retention by time.", nil, nil),
-		prometheus.GaugeValue, func(l *core.Load) float64 { return one(l.ClockUntrusted) }},
-	{prometheus.NewDesc("tapedeck_node_unfit",
-		"1 while the node cannot use the cluster's object store and avoids leadership.", nil, nil),
-		prometheus.GaugeValue, func(l *core.Load) float64 { return one(l.Unfit) }},
-}
-
-// one is 1 for yes.
-func one(yes bool) float64 {
-	if yes {
-		return 1
+// topicName returns the ID of a topic that the catalog does not know.
+func topicName(catalog model.Catalog, id model.TopicID) string {
+	if t, known := catalog.TopicByID(id); known {
+		return t.Name
 	}
-	return 0
+	return fmt.Sprint(id)
 }
 
 // loads describes what the shard counts.
-func loads(s *core.Shard) (found []prometheus.Metric) {
-	limits := s.DeliveryLimits()
+func loads(to monitor.Sink, s *core.Shard) {
+	limited := to.Gauge("tapedeck_delivery_limited_partitions",
+		"Partitions in which a limit stops delivery, of the subscriptions that this node coordinates.", "limit")
+	limits, l, w := s.DeliveryLimits(), s.Load(), s.Work()
 	for name, n := range limits.All {
-		found = append(found, prometheus.MustNewConstMetric(deliveryLimited, prometheus.GaugeValue, float64(n), name))
+		limited(float64(n), name)
 	}
-	l := s.Load()
-	for _, m := range loadMetrics {
-		found = append(found, prometheus.MustNewConstMetric(m.desc, m.kind, m.read(&l)))
-	}
-	return found
-}
-
-func computeMetrics(s *core.Shard) []prometheus.Metric {
-	w := s.Work()
-	return []prometheus.Metric{
-		metric(prometheus.GaugeValue, "tapedeck_compute_jobs_waiting",
-			"Filter, decompression and encoding jobs, and postponed reads, that wait for a worker.", float64(w.Waiting)),
-		metric(prometheus.CounterValue, "tapedeck_compute_jobs_total", "Jobs passed to compute workers.", float64(w.Started)),
-	}
+	to.Counter("tapedeck_segment_damaged_total", "Corrupt batches found in segments.")(float64(l.Damaged))
+	to.Counter("tapedeck_segment_repaired_total", "Corrupt batches repaired from another replica.")(float64(l.Repaired))
+	to.Counter("tapedeck_segment_unrepaired_total",
+		"Corrupt batches that could not be repaired.")(float64(l.Unrepaired))
+	to.Counter("tapedeck_scrubbed_bytes_total", "Bytes verified by the background scrub.")(float64(l.Scrubbed))
+	to.Counter("tapedeck_packets_damaged_total",
+		"Peer packets dropped because they were corrupt.")(float64(l.PacketsDamaged))
+	to.Counter("tapedeck_packets_too_new_total",
+		"Received packets dropped because they need a newer release.")(float64(l.PacketsTooNew))
+	to.Gauge("tapedeck_cluster_version", "The cluster version; 0 until the node has joined.")(float64(l.ClusterVersion))
+	to.Gauge("tapedeck_cluster_version_supported",
+		"The highest cluster version that this node's release supports.")(float64(l.SupportedVersion))
+	to.Gauge("tapedeck_cluster_version_prepared",
+		"The cluster version that this node's data directory requires.")(float64(l.PreparedVersion))
+	to.Gauge("tapedeck_recent_bytes", "Memory used to cache recent messages and raft entries.")(float64(l.RecentBytes))
+	to.Gauge("tapedeck_dead_letters_waiting",
+		"Messages whose dead-letter topic is missing or has been unavailable for ten seconds.")(float64(l.DeadLetters))
+	to.Gauge("tapedeck_disk_low", "1 while free disk space is too low to accept publishes.")(monitor.One(l.DiskLow))
+	to.Gauge("tapedeck_disk_hangs",
+		"1 while the disk is stalled and the node avoids leadership.")(monitor.One(l.DiskHangs))
+	to.Gauge("tapedeck_clock_untrusted",
+		"1 while the system clock has stepped or differs from the other nodes', which pauses retention by time.")(
+		monitor.One(l.ClockUntrusted))
+	to.Gauge("tapedeck_node_unfit",
+		"1 while the node cannot use the cluster's object store and avoids leadership.")(monitor.One(l.Unfit))
+	to.Gauge("tapedeck_compute_jobs_waiting",
+		"Filter, decompression and encoding jobs, and postponed reads, that wait for a worker.")(float64(w.Waiting))
+	to.Counter("tapedeck_compute_jobs_total", "Jobs passed to compute workers.")(float64(w.Started))
 }
 
 // ObserveRackBytes counts the bytes of a pull that names a rack.
@@ -283,8 +230,3 @@ func (m *Metrics) Observe(procedure string, err error, took time.Duration) {
 	m.calls.WithLabelValues(procedure, code).Inc()
 	m.latency.WithLabelValues(procedure).Observe(took.Seconds())
 }
-
-var deliveryLimited = prometheus.NewDesc("tapedeck_delivery_limited_partitions",
-	"Partitions in which a limit stops delivery, of the subscriptions that this node coordinates.", []string{"limit"}, nil)
-
-// deliveryError returns the reason why a subscription's partition does not advance, or nil.

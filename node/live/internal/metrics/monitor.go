@@ -7,8 +7,6 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
 )
@@ -55,7 +53,7 @@ func (m *Metrics) runMonitor() {
 }
 
 // collectHealth omits the monitor's metrics if they would be stale.
-func (m *Metrics) collectHealth(to chan<- prometheus.Metric) {
+func (m *Metrics) collectHealth(to monitor.Sink) {
 	ctx, cancel := context.WithTimeout(m.sources.Engine.Context(), lagPatience)
 	defer cancel()
 	if m.sample(ctx) {
@@ -63,43 +61,22 @@ func (m *Metrics) collectHealth(to chan<- prometheus.Metric) {
 	}
 }
 
-// uncheckedCollector has no fixed set of descriptors. Unlike prometheus.CollectorFunc, it is
-// not called at registration, when the node does not run yet.
-type uncheckedCollector func(chan<- prometheus.Metric)
-
-// Describe implements prometheus.Collector.
-func (uncheckedCollector) Describe(chan<- *prometheus.Desc) {}
-
-// Collect implements prometheus.Collector.
-func (f uncheckedCollector) Collect(to chan<- prometheus.Metric) { f(to) }
-
-// watchHealth creates the monitor and registers its metrics, free disk space and the version.
-func (m *Metrics) watchHealth() {
-	m.monitor = monitor.New(m.sources.Log, time.Now())
-	labels := prometheus.Labels{"version": "(devel)", "goversion": runtime.Version()}
+// collectProcess reports the version and free disk space.
+func (m *Metrics) collectProcess(to monitor.Sink) {
+	version := "(devel)"
 	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
-		labels["version"] = info.Main.Version
+		version = info.Main.Version
 	}
-	build := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "tapedeck_build_info", Help: "Always 1; the labels identify the binary.", ConstLabels: labels,
-	})
-	build.Set(1)
-	process := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "tapedeck_process_instance", Help: "A random number that is equal for all nodes in one process.",
-	})
-	process.Set(processInstance)
-	m.Registerer.MustRegister(uncheckedCollector(m.collectHealth), uncheckedCollector(m.collectDisk), build, process)
+	build := to.Gauge("tapedeck_build_info", "Always 1; the labels identify the binary.", "version", "goversion")
+	build(1, version, runtime.Version())
+	to.Gauge("tapedeck_process_instance", "A random number that is equal for all nodes in one process.")(processInstance)
+	if usage := m.sources.Engine.DiskUsage(); usage != nil {
+		to.Gauge("tapedeck_disk_free_bytes", "Free space on the data directory's file system.")(float64(usage.FreeBytes))
+	}
 }
 
 // processInstance is random because process IDs repeat across containers.
 var processInstance = float64(1 + rand.Uint64N(1<<52))
-
-func (m *Metrics) collectDisk(to chan<- prometheus.Metric) {
-	if usage := m.sources.Engine.DiskUsage(); usage != nil {
-		to <- metric(prometheus.GaugeValue, "tapedeck_disk_free_bytes", "Free space on the data directory's file system.",
-			float64(usage.FreeBytes))
-	}
-}
 
 // Stuck reports whether the event loop has not been sampled for so long that a restart may help.
 func (m *Metrics) Stuck() bool { return time.Since(m.monitor.Last().Time) > livenessTimeout }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/disk/objectstore"
+	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
 )
 
 // meteredStore measures the requests to an object store.
@@ -79,33 +80,23 @@ func (s meteredStore) Delete(key string) error {
 	return s.observe("delete", start, 0, s.Store.Delete(key))
 }
 
-func metric(kind prometheus.ValueType, name, help string, value float64) prometheus.Metric {
-	return prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, nil, nil), kind, value)
-}
-
-func tierMetrics(shard *core.Shard) []prometheus.Metric {
+func tierMetrics(to monitor.Sink, shard *core.Shard) {
 	s := shard.Tier()
-	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
-	ages := prometheus.NewDesc("tapedeck_backup_age_seconds",
-		"How long the oldest change that is not in the backup has waited, in the groups that this node leads.",
-		[]string{"data"}, nil)
-	age := func(data string, d time.Duration) prometheus.Metric {
-		return prometheus.MustNewConstMetric(ages, gauge, d.Seconds(), data)
-	}
-	return []prometheus.Metric{
-		metric(gauge, "tapedeck_object_store_up", "1 while the node can read and write the object store.", one(s.Available)),
-		age("messages", s.MessagesAge), age("cursors", s.CursorsAge), age("catalog", s.CatalogAge),
-		metric(gauge, "tapedeck_tier_cache_bytes", "Memory used for downloads from the object store.", float64(s.CacheBytes)),
-		metric(counter, "tapedeck_tier_cache_hits_total", "Indexes and blocks found in the cache.", float64(s.CacheHits)),
-		metric(counter, "tapedeck_tier_cache_misses_total", "Indexes and blocks that a read had to wait for.",
-			float64(s.CacheMisses)),
-		metric(counter, "tapedeck_tier_uploaded_bytes_total", "Message bytes uploaded and verified.",
-			float64(s.UploadedBytes)),
-		metric(gauge, "tapedeck_tier_pending_bytes", "Bytes of closed segments that this node has yet to upload.",
-			float64(s.PendingBytes)),
-		metric(counter, "tapedeck_tier_failures_total", "Failed uploads, manifests and deletions. They are retried.",
-			float64(s.Failures)),
-		metric(counter, "tapedeck_tier_lost_reads_total", "Reads that failed because an object is missing or corrupt.",
-			float64(s.LostReads)),
-	}
+	age := to.Gauge("tapedeck_backup_age_seconds",
+		"How long the oldest change that is not in the backup has waited, in the groups that this node leads.", "data")
+	age(s.MessagesAge.Seconds(), "messages")
+	age(s.CursorsAge.Seconds(), "cursors")
+	age(s.CatalogAge.Seconds(), "catalog")
+	to.Gauge("tapedeck_object_store_up", "1 while the node can read and write the object store.")(monitor.One(s.Available))
+	to.Gauge("tapedeck_tier_cache_bytes", "Memory used for downloads from the object store.")(float64(s.CacheBytes))
+	to.Counter("tapedeck_tier_cache_hits_total", "Indexes and blocks found in the cache.")(float64(s.CacheHits))
+	to.Counter("tapedeck_tier_cache_misses_total",
+		"Indexes and blocks that a read had to wait for.")(float64(s.CacheMisses))
+	to.Counter("tapedeck_tier_uploaded_bytes_total", "Message bytes uploaded and verified.")(float64(s.UploadedBytes))
+	to.Gauge("tapedeck_tier_pending_bytes",
+		"Bytes of closed segments that this node has yet to upload.")(float64(s.PendingBytes))
+	to.Counter("tapedeck_tier_failures_total",
+		"Failed uploads, manifests and deletions. They are retried.")(float64(s.Failures))
+	to.Counter("tapedeck_tier_lost_reads_total",
+		"Reads that failed because an object is missing or corrupt.")(float64(s.LostReads))
 }

@@ -1,35 +1,26 @@
 package metrics
 
 import (
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/tapedeck/tapedeck/net/tlsnet"
+	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
 )
 
 // WatchTLS registers the metrics of a node's certificates. public says whether it has one for clients.
 func (m *Metrics) WatchTLS(c *tlsnet.Credentials, public bool) {
-	registry := m.Registerer
-	expiry := func(certificate string) prometheus.GaugeOpts {
-		return prometheus.GaugeOpts{
-			Name: "tapedeck_tls_certificate_expiry_timestamp_seconds", Help: "Unix time at which a certificate in use expires.",
-			ConstLabels: prometheus.Labels{"certificate": certificate},
+	m.watch(func(to monitor.Sink) {
+		s := c.Stats()
+		expiry := to.Gauge("tapedeck_tls_certificate_expiry_timestamp_seconds",
+			"Unix time at which a certificate in use expires.", "certificate")
+		expiry(float64(s.Expiry.Unix()), "node")
+		expiry(float64(s.CAExpiry.Unix()), "ca")
+		if public {
+			expiry(float64(s.PublicExpiry.Unix()), "public")
 		}
-	}
-	if public {
-		registry.MustRegister(
-			prometheus.NewGaugeFunc(expiry("public"), func() float64 { return float64(c.Stats().PublicExpiry.Unix()) }))
-	}
-	registry.MustRegister(
-		prometheus.NewGaugeFunc(expiry("node"), func() float64 { return float64(c.Stats().Expiry.Unix()) }),
-		prometheus.NewGaugeFunc(expiry("ca"), func() float64 { return float64(c.Stats().CAExpiry.Unix()) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "tapedeck_tls_reload_failing", Help: "1 if the TLS files are unusable and their previous contents are in use.",
-		}, func() float64 { return one(c.Stats().ReloadFailing) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "tapedeck_tls_plaintext_connections", Help: "Open incoming connections that do not use TLS.",
-		}, func() float64 { return float64(c.Stats().PlaintextConns) }),
-		prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Name: "tapedeck_tls_handshake_failures_total", Help: "Incoming TLS handshakes that failed.",
-		}, func() float64 { return float64(c.Stats().HandshakeFailures) }),
-	)
+		to.Gauge("tapedeck_tls_reload_failing",
+			"1 if the TLS files are unusable and their previous contents are in use.")(monitor.One(s.ReloadFailing))
+		to.Gauge("tapedeck_tls_plaintext_connections",
+			"Open incoming connections that do not use TLS.")(float64(s.PlaintextConns))
+		to.Counter("tapedeck_tls_handshake_failures_total",
+			"Incoming TLS handshakes that failed.")(float64(s.HandshakeFailures))
+	})
 }

@@ -46,7 +46,7 @@ func (h *harness) run(seconds int) string {
 // scrape returns the values by metric name and label values, separated by spaces.
 func (h *harness) scrape() map[string]float64 {
 	registry := prometheus.NewPedanticRegistry()
-	registry.MustRegister(prometheus.CollectorFunc(h.monitor.Collect))
+	registry.MustRegister(Collector(h.monitor.Collect))
 	families, err := registry.Gather()
 	if err != nil {
 		h.Fatal(err)

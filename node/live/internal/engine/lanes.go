@@ -33,57 +33,22 @@ func Together(works []func() error) error {
 	return errors.Join(errs...)
 }
 
-// mailbox is an unbounded list that one goroutine takes from. Whoever puts
-// bounds what is put.
-type mailbox[T any] struct {
-	mu     sync.Mutex
-	items  []T
-	closed bool
-	wake   chan struct{} // has an element while items may be there or closed was set
-}
-
-func newMailbox[T any]() *mailbox[T] {
-	return &mailbox[T]{wake: make(chan struct{}, 1)}
-}
-
-func (m *mailbox[T]) put(v T) {
-	m.mu.Lock()
-	m.items = append(m.items, v)
-	m.mu.Unlock()
-	m.signal()
-}
-
-func (m *mailbox[T]) signal() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
-}
-
-// close lets the taker end once everything put before is taken.
-func (m *mailbox[T]) close() {
-	m.mu.Lock()
-	m.closed = true
-	m.mu.Unlock()
-	m.signal()
-}
-
-// take swaps the list for an empty one that reuses spare, which must be what the
-// previous take returned, empty or not: the mailbox has the other one. It does
-// not wait.
-func (m *mailbox[T]) take(spare []T) (items []T, closed bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	items = m.items
-	m.items = spare[:0]
-	return items, m.closed
-}
-
-// journalLane gathers steps' journal work and hands it over together.
+// journalLane gathers steps' journal work and hands it over together. The shard bounds that work.
 type journalLane struct {
-	box *mailbox[*node.JournalWork]
 	// held is what the loop queued since its last flush; touched by the loop only.
 	held []*node.JournalWork
+
+	mu     sync.Mutex
+	items  []*node.JournalWork
+	closed bool
+	wake   chan struct{} // of capacity 1; has an element while items may be there or closed was set
+}
+
+func (j *journalLane) signal() {
+	select {
+	case j.wake <- struct{}{}:
+	default:
+	}
 }
 
 // flush passes on what was held: the loop calls it after each run of steps, so
@@ -92,18 +57,26 @@ func (j *journalLane) flush() {
 	if len(j.held) == 0 {
 		return
 	}
-	j.box.mu.Lock()
-	j.box.items = append(j.box.items, j.held...)
-	j.box.mu.Unlock()
-	j.box.signal()
+	j.mu.Lock()
+	j.items = append(j.items, j.held...)
+	j.mu.Unlock()
+	j.signal()
 	clear(j.held)
 	j.held = j.held[:0]
+}
+
+// close lets run end once everything flushed before is done.
+func (j *journalLane) close() {
+	j.mu.Lock()
+	j.closed = true
+	j.mu.Unlock()
+	j.signal()
 }
 
 // run is the lane's goroutine.
 func (j *journalLane) run(do func([]*node.JournalWork) func(), post func(func())) {
 	var spare []*node.JournalWork
-	for range j.box.wake {
+	for range j.wake {
 		var closed bool
 		if spare, closed = j.turn(spare, do, post); closed {
 			return
@@ -111,11 +84,14 @@ func (j *journalLane) run(do func([]*node.JournalWork) func(), post func(func())
 	}
 }
 
-// turn does what is queued, and returns the list to pass to the next turn.
+// turn does what is queued, and returns the list to pass to the next turn. spare must be what the
+// previous turn returned, empty or not: the lane has the other list.
 func (j *journalLane) turn(
 	spare []*node.JournalWork, do func([]*node.JournalWork) func(), post func(func()),
-) (_ []*node.JournalWork, closed bool) {
-	items, closed := j.box.take(spare)
+) (items []*node.JournalWork, closed bool) {
+	j.mu.Lock()
+	items, closed, j.items = j.items, j.closed, spare[:0]
+	j.mu.Unlock()
 	if len(items) > 0 {
 		if then := do(items); then != nil {
 			post(then)
@@ -125,82 +101,45 @@ func (j *journalLane) turn(
 	return items, closed
 }
 
-// keyed runs work on a fixed number of workers, in order per group and never two
-// of one group at a time.
+// keyed runs work on a pool, in order per group and never two of one group at a time.
 type keyed struct {
-	mu     sync.Mutex
-	ready  sync.Cond
-	lanes  map[model.GroupID]*lane // lanes with work waiting or under way
-	queue  []*lane                 // lanes with work waiting and none under way
-	closed bool
-	done   sync.WaitGroup
-	post   func(func())
-}
-
-type lane struct {
-	group model.GroupID
-	work  []node.Work
+	*pool
+	post  func(func())
+	mu    sync.Mutex
+	lanes map[model.GroupID][]node.Work // what waits, of the groups that have a turn queued or under way
 }
 
 func newKeyed(workers int, post func(func())) *keyed {
-	k := &keyed{lanes: map[model.GroupID]*lane{}, post: post}
-	k.ready.L = &k.mu
-	for range workers {
-		k.done.Go(k.run)
-	}
-	return k
+	return &keyed{pool: newPool(workers, post), post: post, lanes: map[model.GroupID][]node.Work{}}
 }
 
 func (k *keyed) put(group model.GroupID, w node.Work) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	l := k.lanes[group]
-	if l == nil {
-		l = &lane{group: group}
-		k.lanes[group] = l
-		k.queue = append(k.queue, l)
-		k.ready.Signal()
+	waiting, busy := k.lanes[group]
+	if k.lanes[group] = append(waiting, w); !busy {
+		k.pool.put(func() func() { k.turn(group); return nil })
 	}
-	l.work = append(l.work, w)
 }
 
-func (k *keyed) run() {
+// turn does a group's waiting work. What has come meanwhile queues behind the other groups.
+func (k *keyed) turn(group model.GroupID) {
+	k.mu.Lock()
+	work := k.lanes[group]
+	k.lanes[group] = nil
+	k.mu.Unlock()
+	for _, w := range work {
+		if then := w(); then != nil {
+			k.post(then)
+		}
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for {
-		for len(k.queue) == 0 {
-			if k.closed {
-				return
-			}
-			k.ready.Wait()
-		}
-		l := k.queue[0]
-		k.queue = k.queue[1:]
-		work := l.work
-		l.work = nil
-		k.mu.Unlock()
-		for _, w := range work {
-			if then := w(); then != nil {
-				k.post(then)
-			}
-		}
-		k.mu.Lock()
-		if len(l.work) == 0 {
-			delete(k.lanes, l.group)
-			continue
-		}
-		k.queue = append(k.queue, l)
-		k.ready.Signal()
+	if len(k.lanes[group]) == 0 {
+		delete(k.lanes, group)
+	} else {
+		k.pool.put(func() func() { k.turn(group); return nil }) // even a closed pool runs it: this worker is still there
 	}
-}
-
-// close waits until everything queued is done. Nothing may be put any more.
-func (k *keyed) close() {
-	k.mu.Lock()
-	k.closed = true
-	k.mu.Unlock()
-	k.ready.Broadcast()
-	k.done.Wait()
 }
 
 // pool runs work in the order put on a fixed number of workers: with one of

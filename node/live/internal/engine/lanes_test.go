@@ -53,7 +53,7 @@ func TestASegmentLaneKeepsItsOrderAndNeverRunsTwice(t *testing.T) {
 // TestATurnWithoutWorkHarmsNothing: an empty turn once made the journal's lane
 // read from the list it was being filled with.
 func TestATurnWithoutWorkHarmsNothing(t *testing.T) {
-	j := &journalLane{box: newMailbox[*node.JournalWork]()}
+	j := &journalLane{wake: make(chan struct{}, 1)}
 	put := func() *node.JournalWork {
 		w := &node.JournalWork{}
 		j.held = append(j.held, w)

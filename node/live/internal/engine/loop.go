@@ -107,7 +107,7 @@ func newLoop(h Host, send func(outgoing, bool), fail func(error)) *loop {
 		calls: map[uint64]*request{},
 		ended: make(chan struct{}),
 	}
-	l.journal = &journalLane{box: newMailbox[*node.JournalWork]()}
+	l.journal = &journalLane{wake: make(chan struct{}, 1)}
 	l.segment = newKeyed(segmentWorkers, l.post)
 	l.read = newPool(readWorkers, l.post)
 	l.compute = newPool(ComputeWorkers, l.post)
@@ -155,7 +155,7 @@ func (l *loop) run() {
 	defer close(l.ended)
 	journaled := make(chan struct{})
 	go func() { defer close(journaled); l.journal.run(l.host.DoJournal, l.post) }()
-	defer func() { l.journal.box.close(); <-journaled }()
+	defer func() { l.journal.close(); <-journaled }()
 
 	l.now = l.clock()
 	l.host.Start(l)

@@ -9,6 +9,7 @@ import (
 	"io"
 	"mime"
 	"net/http"
+	"net/url"
 	"os"
 	"strings"
 
@@ -150,8 +151,7 @@ func sendsJSON(r *http.Request) bool {
 func (p *path) respond(w http.ResponseWriter, r *http.Request, codec compactJSON) {
 	res, err := p.call(r)
 	if err != nil {
-		var authored *connect.Error
-		if errors.As(err, &authored) {
+		if authored, ok := errors.AsType[*connect.Error](err); ok {
 			err = rebuild(authored)
 		}
 		p.server.writeError(w, r, err)
@@ -174,13 +174,7 @@ func (p *path) respond(w http.ResponseWriter, r *http.Request, codec compactJSON
 }
 
 // plainRequest makes the error writer answer in JSON, whatever the caller sent.
-var plainRequest = func() *http.Request {
-	r, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "/", http.NoBody)
-	if err != nil {
-		panic(err)
-	}
-	return r
-}()
+var plainRequest = &http.Request{Method: http.MethodGet, URL: &url.URL{Path: "/"}}
 
 func (p *path) call(r *http.Request) (proto.Message, error) {
 	ctx, cancel, failure := withTimeout(r)

@@ -14,8 +14,8 @@ import (
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
 )
 
-// withNATS starts a cluster and calls use when it is ready.
-func withNATS(sync, dir string, use func(*workload.Runner) error) error {
+// serveNATS is the driver process for one fsync policy.
+func serveNATS(sync, dir string) error {
 	c := &cluster{dir: dir, sync: sync}
 	defer c.Stop()
 	if err := c.start(); err != nil {
@@ -25,7 +25,7 @@ func withNATS(sync, dir string, use func(*workload.Runner) error) error {
 	if err := r.WarmUp(context.Background()); err != nil {
 		return err
 	}
-	return use(r)
+	return workload.Serve(c, "", r.Run)
 }
 
 // natsTopic has one stream per partition. A consumer reads only one stream, so workloads

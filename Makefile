@@ -36,7 +36,7 @@ export GORACE ?= atexit_sleep_ms=0
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure check check-million vet house wasm lint format \
 	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration test-pubsub bench-pubsub \
-	sim sim-scale sweep coverage mutate probes scenarios bugs shrink chaos bench bench-peers bench-tiering bench-security sqlstore stampede bench-sim bench-go bench-disk generate generate-check fuzz fuzz-tape clean
+	sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench bench-peers bench-tiering bench-security sqlstore stampede bench-sim bench-go bench-disk generate generate-check fuzz fuzz-tape clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -125,6 +125,9 @@ sim: build ## run one seed of the simulator: SEED=1
 
 sweep: build ## run many seeds: SEEDS=1..2000
 	bin/tapedeck-sim sweep --seeds $(SEEDS)
+
+replay: ## measure exact replay with the example application's bugs and those planted in client, node/live and net
+	$(GO) test -tags integration -count 1 -timeout 1h -v -run '^TestIntegrationReplay' ./cmd/tapedeck-sim -args -full
 
 coverage: ## run many seeds and report the statement coverage of core: SEEDS=1..2000
 	@GO='$(GO)' sh tools/coverage.sh $(SEEDS)

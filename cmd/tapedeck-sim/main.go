@@ -34,6 +34,7 @@ const (
 type cli struct {
 	Run      runCommand      `cmd:"" help:"Run one seed and print the result."`
 	Sweep    sweepCommand    `cmd:"" help:"Run a range of seeds."`
+	Test     testCommand     `cmd:"" help:"Run your application's apptest tests with exact replay, and shrink failures."`
 	Scenario scenarioCommand `cmd:"" help:"Replay scenario files."`
 	Points   pointsCommand   `cmd:"" help:"Repeat a seed or scenario with a fault at each of its operations."`
 	Bugs     bugsCommand     `cmd:"" help:"Inject each known bug and report how many seeds it takes to detect."`
@@ -123,6 +124,9 @@ func asMeant(args []string) []string {
 	}
 	if args[0] == "help" {
 		return append(slices.Clone(args[1:]), "--help")
+	}
+	if args[0] == "test" {
+		return testArguments(args)
 	}
 	if len(args) == 1 && args[0] == "--version" {
 		return []string{"version"}

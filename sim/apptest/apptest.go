@@ -1,20 +1,20 @@
 package apptest
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"runtime/debug"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/appreplay"
+	"github.com/tapedeck/tapedeck/sim"
 	"github.com/tapedeck/tapedeck/sim/apptest/internal/memnet"
-	"github.com/tapedeck/tapedeck/sim/internal/testrun"
+	"github.com/tapedeck/tapedeck/sim/apptest/internal/memstore"
 )
 
 const (
@@ -28,6 +28,7 @@ const (
 type Options struct {
 	// Seeds is the number of runs, with seeds from 1 (default 1). The environment variable
 	// TAPEDECK_SEEDS overrides it with one seed, such as 7, or a range, such as 1..100.
+	// tapedeck-sim test has its own range.
 	Seeds uint64
 	// Nodes is the size of the cluster, at most 9 (default 3). Nodes are named n1, n2 and so on.
 	Nodes int
@@ -37,22 +38,41 @@ type Options struct {
 	Timeout time.Duration
 	// Pubsub makes the nodes also serve the Google Cloud Pub/Sub API, as tapedeck dev --pubsub does.
 	Pubsub bool
+	// TLS secures all connections. The cluster's clients trust its certificate authority.
+	TLS bool
+	// Auth turns on authentication, and TLS with it. The cluster's clients have an admin token.
+	// To test with fewer permissions, create a token and set it in a client's configuration.
+	Auth bool
+	// ObjectStore gives the nodes a simulated object store, for backups and tiered storage.
+	// A topic's local retention time determines when messages move there.
+	ObjectStore bool
 }
 
-// Cluster is a cluster in virtual time. Context, Client and ClientConfig are safe for concurrent
-// use. The other methods may end the test, so they must be called from the test's goroutine.
+// Cluster is a cluster in virtual time. Context, Client, ClientConfig and Explain are safe for
+// concurrent use. The other methods may end the test, so they must be called from the test's goroutine.
 type Cluster struct {
-	t       *testing.T
-	options Options
-	seed    uint64
-	ctx     context.Context
-	network *memnet.Network
-	history *recorder
-	log     eventLog
-	admin   *client.Client // no fault targets its host
+	t        *testing.T
+	options  Options
+	ctx      context.Context
+	network  *memnet.Network
+	history  *recorder
+	log      eventLog
+	admin    *client.Client  // no fault targets its host
+	store    *memstore.Store // nil without Options.ObjectStore
+	security security
+
+	request *appreplay.Request // nil under plain go test
+	plan    appreplay.Plan     // the seed and, if fixed, the faults that are still to come
+	fixed   bool
+
+	exit      atomic.Int32 // of the first failure, unless that is an assertion of the test
+	explained []message    // guarded by history.mu
+	verdicts  checker.Report
+	film      sim.Film
 
 	producers   map[string]*client.Producer // of Publish, by topic
 	faultRandom *rand.Rand
+	faultCalls  int    // of StartFaults
 	stopFaults  func() // nil unless the schedule is running
 	workers     sync.WaitGroup
 
@@ -60,50 +80,31 @@ type Cluster struct {
 	nodes     []*node
 	clients   []string // hosts
 	apps      []*app
+	armed     []*appreplay.Fault // crash points that wait for a request
 	processes []*memnet.Process
 }
 
-// Run calls test once per seed, each time as a subtest with a new, healthy cluster. When test
-// returns, Run heals the cluster, stops the functions started with Go, and checks the history.
-// A failure logs the faults and the replay command, and saves the history and the nodes' log.
-func Run(t *testing.T, options Options, test func(t *testing.T, c *Cluster)) {
-	t.Helper()
-	if options.Nodes < 0 || options.Nodes > maxNodes || options.FaultInterval < 0 || options.Timeout < 0 {
-		t.Fatalf("invalid options %+v: Nodes must be 1 to %d, and durations must not be negative", options, maxNodes)
-	}
-	options.Nodes = cmp.Or(options.Nodes, 3)
-	options.FaultInterval = cmp.Or(options.FaultInterval, 2*time.Second)
-	options.Timeout = cmp.Or(options.Timeout, 30*time.Minute)
-	testrun.Seeds(t, 1, cmp.Or(options.Seeds, 1), func(t *testing.T, seed uint64) {
-		defer reportLeak(t)
-		synctest.Test(t, func(t *testing.T) {
-			c := &Cluster{t: t, options: options, seed: seed, producers: map[string]*client.Producer{}}
-			c.run(test)
-		})
-	})
-}
-
-// reportLeak turns synctest's panic about leftover goroutines into a failure, so that other tests still run.
-func reportLeak(t *testing.T) {
-	if p := recover(); strings.HasPrefix(fmt.Sprint(p), "deadlock: main bubble goroutine has exited") {
-		t.Error("goroutines outlived the test: close every producer and end every subscriber")
-		testrun.NewArtifacts(t).Write("goroutines.txt", writeGoroutines)
-	} else if p != nil {
-		panic(p)
-	}
-}
-
 func (c *Cluster) run(test func(*testing.T, *Cluster)) {
+	c.respond(appreplay.Report{Started: true})
+	if c.options.ObjectStore {
+		c.store = memstore.New(c.random(streamStore))
+	}
+	c.checkPlan()
+	c.createCredentials()
 	var cancel context.CancelFunc
 	c.ctx, cancel = context.WithCancel(context.Background())
 	latency := c.random(streamNetwork)
-	c.network = memnet.New(func() time.Duration { return between(latency, 100*time.Microsecond, time.Millisecond) })
+	c.network = memnet.New(func() time.Duration {
+		c.film.Bars.Add(c.log.now(), false)
+		return between(latency, 100*time.Microsecond, time.Millisecond)
+	})
 	c.history = newRecorder(c.random(streamResponses))
 	c.faultRandom = c.random(streamFaults)
 	c.log.start = time.Now()
 
 	timeout := time.AfterFunc(c.options.Timeout, func() {
-		c.t.Errorf("the test did not finish within %v of virtual time (Options.Timeout)", c.options.Timeout)
+		c.fail(sim.LivenessBroken, "the test did not finish within %v of virtual time (Options.Timeout)",
+			c.options.Timeout)
 		cancel()
 	})
 	// The nodes' timers keep the bubble busy, so synctest cannot detect a test that is stuck.
@@ -113,6 +114,7 @@ func (c *Cluster) run(test func(*testing.T, *Cluster)) {
 	})
 	// Cleanups run in reverse order, so the cluster is still up during those of the test.
 	c.t.Cleanup(func() {
+		c.film.End = c.log.now()
 		c.shutDown()
 		stuck.Stop()
 		c.report()
@@ -129,6 +131,8 @@ func (c *Cluster) run(test func(*testing.T, *Cluster)) {
 	}
 	c.admin = newClient(c.clientConfig(c.process("admin")))
 	c.Heal()
+	monitor := newClient(c.clientConfig(c.process("monitor")))
+	c.workers.Go(func() { c.watchLeaders(monitor) })
 	defer c.Heal()
 	test(c.t, c)
 }
@@ -144,7 +148,7 @@ func (c *Cluster) shutDown() {
 }
 
 // Seed returns the seed of this run.
-func (c *Cluster) Seed() uint64 { return c.seed }
+func (c *Cluster) Seed() uint64 { return c.plan.Seed }
 
 // Context returns a context that ends when the test function returns or Options.Timeout expires.
 func (c *Cluster) Context() context.Context { return c.ctx }
@@ -155,9 +159,10 @@ const (
 	streamNetwork
 	streamResponses
 	streamDisks // plus the node's index
+	streamStore = streamDisks + 1<<32
 )
 
-func (c *Cluster) random(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(c.seed, stream)) }
+func (c *Cluster) random(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(c.Seed(), stream)) }
 
 // between returns a duration in [low, high].
 func between(random *rand.Rand, low, high time.Duration) time.Duration {

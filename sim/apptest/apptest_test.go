@@ -25,7 +25,8 @@ func TestSeedFixesTheSchedule(t *testing.T) {
 			c.StartFaults()
 			time.Sleep(4 * time.Second)
 			c.Heal()
-			schedules = append(schedules, strings.Join(c.log.events[:len(c.log.events)-1], ""))
+			faults := c.log.faults()
+			schedules = append(schedules, formatEvents(faults[:len(faults)-1], printedEvents))
 		})
 	}
 	if schedules[0] != schedules[1] || schedules[1] == schedules[2] {
@@ -36,6 +37,9 @@ func TestSeedFixesTheSchedule(t *testing.T) {
 // Each fault must be noticeable: as a redelivery, or as a message that takes long to be acknowledged.
 func TestEachFaultHasAnEffect(t *testing.T) {
 	for kind := range injectors {
+		if strings.HasPrefix(string(kind), "crash ") || kind == StoreErrors {
+			continue // see TestCrashPoints and TestObjectStore
+		}
 		t.Run(string(kind), func(t *testing.T) {
 			Run(t, Options{Nodes: 1}, func(t *testing.T, c *Cluster) {
 				var deliveries, troubles atomic.Int64
@@ -91,8 +95,10 @@ func TestCheckerFindsALostWrite(t *testing.T) {
 			c.Heal()
 			c.CreateTopic("orders", 1)
 		})
-	}, "lost write", "crash n1", "replay: TAPEDECK_SEEDS=1 go test")
-	if !strings.Contains(files["history.jsonl"], `"publish"`) || !strings.Contains(files["cluster.log"], "node=n1") {
+	}, "lost write", "crash n1", "replay: TAPEDECK_SEEDS=1 go test", `story of orders "lamp"`,
+		"published by admin: partition 0, offset 0", "sim/apptest --run '^TestCheckerFindsALostWrite$' --seeds 1")
+	if !strings.Contains(files["history.jsonl"], `"publish"`) || !strings.Contains(files["cluster.log"], "node=n1") ||
+		!strings.Contains(files["run.html"], `"orders \"lamp\""`) {
 		t.Errorf("the saved files are %q", files)
 	}
 }
@@ -102,6 +108,7 @@ func TestMistakesAreReported(t *testing.T) {
 		for _, mistake := range []func(*Cluster){
 			func(c *Cluster) { c.Crash("n7") },
 			func(c *Cluster) { c.StartFaults("flood") },
+			func(c *Cluster) { c.StartFaults(StoreErrors) },
 			func(c *Cluster) { c.Publish("missing", "", "") },
 			func(c *Cluster) { _, _ = c.Client().NewProducer(c.Context(), "t") },
 			func(c *Cluster) { c.AwaitAcked("t/s") },
@@ -114,7 +121,7 @@ func TestMistakesAreReported(t *testing.T) {
 		}
 		Run(t, Options{Nodes: 10}, nil)
 	}, `unknown node "n7"`, `unknown fault "flood"`, "open a producer for missing", "close every producer",
-		"did not finish within 10s", "unacknowledged messages: 1", "Nodes must be 1 to 9")
+		"did not finish within 10s", "unacknowledged messages: 1", "Nodes must be 1 to 9", "needs Options.ObjectStore")
 	stacks := files["goroutines.txt"]
 	if !strings.Contains(stacks, "Producer") || strings.Contains(stacks, "reportLeak") {
 		t.Errorf("want only the leaked goroutines, got:\n%s", stacks)
@@ -130,7 +137,7 @@ func TestHandlerPanicFailsTheTest(t *testing.T) {
 				if !panicked.Swap(true) {
 					panic("planted")
 				}
-				return decode(v)
+				return c.history.decode(v)
 			})
 			c.CreateTopic("t", 1)
 			c.Publish("t", "", "")

@@ -14,6 +14,7 @@ import (
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim"
 	"github.com/tapedeck/tapedeck/sim/internal/testrun"
 )
 
@@ -29,15 +30,25 @@ func (c *Cluster) check() {
 		r.final, err = c.readFinal(ctx, s)
 		return err
 	}); err != nil {
-		c.t.Errorf("the cluster is not readable %v after healing: %v", recoveryTimeout, err)
+		c.fail(sim.LivenessBroken, "the cluster is not readable %v after healing: %v", recoveryTimeout, err)
 		return
 	}
 	report := checker.Check(r.checked, r.final)
 	report.Verdicts = slices.DeleteFunc(report.Verdicts, func(v checker.Verdict) bool { return s.skipped[v.Name] != "" })
-	if report.Result() != checker.OK {
-		c.t.Errorf("the history violates the broker's guarantees: %s", report)
-	} else {
+	switch c.verdicts = report; report.Result() {
+	case checker.OK:
 		testrun.Printf(c.t, "broker: %s", report.Line())
+	case checker.Failed:
+		c.fail(sim.SafetyBroken, "the history violates the broker's guarantees: %s", report)
+	default:
+		c.fail(sim.Undecided, "the history cannot be checked: %s", report)
+	}
+	for _, verdict := range report.Failures() {
+		for _, i := range verdict.Ops {
+			for _, m := range messagesOf(&r.checked.Ops[i]) {
+				c.explain(m)
+			}
+		}
 	}
 	for _, reasons := range []map[string]string{s.excluded, s.skipped} {
 		for _, name := range slices.Sorted(maps.Keys(reasons)) {

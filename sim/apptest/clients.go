@@ -28,6 +28,7 @@ func (c *Cluster) clientConfig(p *memnet.Process) client.Config {
 	for _, peer := range c.peers() {
 		cfg.Addresses = append(cfg.Addresses, peer.Address)
 	}
+	c.security.configure(&cfg)
 	return cfg
 }
 
@@ -59,26 +60,39 @@ func (c *Cluster) process(host string) *memnet.Process {
 // app is a function started with Go.
 type app struct {
 	host string
-	kill chan struct{} // has a receiver while the function runs
+	kill chan Fault // has a receiver while the function runs
+}
+
+// crash kills the function, unless it is down.
+func (a *app) crash(cause Fault) {
+	select {
+	case a.kill <- cause:
+	default:
+	}
 }
 
 // Go runs part of the application as a supervisor runs a process. The function gets its own
 // client. If it returns an error, the error is logged and the function starts again a second
-// later. An AppCrash cuts its connections, cancels its context and restarts it too. Variables
+// later. A crash cuts its connections, cancels its context and restarts it too. Variables
 // outside the function survive, like a database. It must return when its context ends.
 func (c *Cluster) Go(run func(context.Context, *client.Client) error) {
-	a := &app{host: c.newClientHost(), kill: make(chan struct{})}
+	c.GoWithConfig(func(ctx context.Context, cfg client.Config) error { return run(ctx, newClient(cfg)) })
+}
+
+// GoWithConfig is Go for a function that creates its own clients, with client.New or DialPubsub.
+func (c *Cluster) GoWithConfig(run func(context.Context, client.Config) error) {
+	a := &app{host: c.newClientHost(), kill: make(chan Fault)}
 	c.mu.Lock()
 	c.apps = append(c.apps, a)
 	c.mu.Unlock()
 	c.workers.Go(func() {
 		for c.runApp(a, run) && sleep(c.ctx, restartDelay) {
-			c.log.event("%s restarts", a.host)
+			c.log.event(markNotice, a.host, "%s restarts", a.host)
 		}
 	})
 }
 
-func (c *Cluster) runApp(a *app, run func(context.Context, *client.Client) error) (restart bool) {
+func (c *Cluster) runApp(a *app, run func(context.Context, client.Config) error) (restart bool) {
 	ctx, cancel := context.WithCancel(c.ctx)
 	defer cancel()
 	process := c.network.Process(a.host)
@@ -86,16 +100,17 @@ func (c *Cluster) runApp(a *app, run func(context.Context, *client.Client) error
 	done := make(chan error, 1)
 	go func() {
 		defer close(done) // run may call t.Fatal
-		done <- run(ctx, newClient(c.clientConfig(process)))
+		done <- run(ctx, c.clientConfig(process))
 	}()
 	select {
 	case err := <-done:
 		if err != nil && ctx.Err() == nil {
-			c.log.event("%s failed: %v", a.host, err)
+			c.log.event(markAppCrash, a.host, "%s failed: %v", a.host, err)
 		}
 		return err != nil
-	case <-a.kill:
+	case cause := <-a.kill:
 		process.Kill() // first, so that the shutdown sends no acks
+		c.log.event(markAppCrash, a.host, "%s: %s is killed", cause, a.host)
 		cancel()
 		_ = <-done //nolint:staticcheck // the error of a killed function is expected
 		return true

@@ -35,14 +35,14 @@
 //		})
 //	}
 //
-// A seed fixes the fault schedule, but not the order of goroutines or the random numbers of
-// nodes and clients. A failing seed is therefore likely, but not certain, to fail again.
-// Package simtest is deterministic, but cannot run application code.
+// Under go test, a seed fixes only the faults, so a failing seed may pass next time. The command
+// tapedeck-sim test runs the same tests with a seeded order of goroutines. It replays a failure
+// exactly, and shrinks it to a fault file that can be committed in the directory testdata.
 //
 // The rules of synctest apply to the test and the application:
 //   - Virtual time advances only while every goroutine waits for a channel, timer, WaitGroup
-//     or Cond. Waiting for a sync.Mutex or a real socket stops the clock, so do not hold a
-//     contended mutex across a client call or a sleep.
+//     or Cond. Waiting for a real socket stops the clock. Under go test, so does waiting for a
+//     sync.Mutex: do not hold a contended mutex across a client call or a sleep.
 //   - All goroutines must end with the test. Close producers, and run consumers with
 //     [Cluster.Go] or [Cluster.Context].
 //   - The test cannot call t.Run or t.Parallel.

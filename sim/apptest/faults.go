@@ -2,14 +2,13 @@ package apptest
 
 import (
 	"context"
-	"fmt"
-	"maps"
-	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/appreplay"
 )
 
 // Fault is a kind of failure that StartFaults injects.
@@ -39,103 +38,101 @@ const (
 	Rebalance Fault = "rebalance"
 	// AppCrash kills a function started with Go. Its last acks are lost, so it gets those messages again.
 	AppCrash Fault = "application crash"
+	// StoreErrors makes many requests to the object store fail. It needs Options.ObjectStore.
+	StoreErrors Fault = "object store errors"
 )
 
-// injectors gives each kind's longest duration, and a function that injects and undoes it.
-var injectors = map[Fault]struct {
+// These faults wait up to four seconds for a request from any function started with Go, and kill that function.
+const (
+	// CrashAfterDelivery strikes 2 to 200 ms after a delivery.
+	CrashAfterDelivery Fault = "crash after delivery"
+	// CrashBeforeAck strikes when an ack has been sent, and loses it.
+	CrashBeforeAck Fault = "crash before ack"
+	// CrashAfterAck strikes as soon as an ack is stored.
+	CrashAfterAck Fault = "crash after ack"
+	// CrashBeforePublish loses a publish, and strikes up to 600 ms later. Acks can pass meanwhile.
+	CrashBeforePublish Fault = "crash before publish"
+	// CrashAfterPublish strikes when a publish is stored, before the response arrives.
+	CrashAfterPublish Fault = "crash after publish"
+)
+
+// injector describes a kind of fault.
+type injector struct {
 	longest time.Duration
-	inject  func(injection)
-}{
-	NodeCrash:       {8 * time.Second, func(f injection) { f.takeDown((*node).crash) }},
-	NodeRestart:     {4 * time.Second, func(f injection) { f.takeDown((*node).stop) }},
-	PowerLoss:       {2 * time.Second, injection.powerLoss},
-	DiskStall:       {8 * time.Second, injection.diskStall},
-	NodePartition:   {8 * time.Second, injection.nodePartition},
-	ClientPartition: {20 * time.Second, injection.clientPartition},
-	ConnectionReset: {time.Second, injection.connectionReset},
-	LostResponses:   {4 * time.Second, injection.lostResponses},
-	LostAcks:        {8 * time.Second, injection.lostAcks},
-	Rebalance:       {8 * time.Second, injection.rebalance},
-	AppCrash:        {2 * time.Second, injection.appCrash},
+	inject  func(injection)         // injects and undoes it
+	targets func(*Cluster) []string // nil if it has no target
+	delays  []time.Duration         // the choices for Fault.After
 }
 
-// StartFaults injects faults of the given kinds, or of all kinds, until Heal or the end of
-// the test. The seed determines their order, times, durations and targets. Faults of different
-// kinds overlap. They come in rounds that hold each kind once.
-func (c *Cluster) StartFaults(kinds ...Fault) {
-	c.t.Helper()
-	if c.stopFaults != nil {
-		c.t.Fatal("faults are already running: call Heal first")
-	}
-	all := slices.Sorted(maps.Keys(injectors))
-	for _, kind := range kinds {
-		if !slices.Contains(all, kind) {
-			c.t.Fatalf("unknown fault %q: the faults are %q", kind, all)
-		}
-	}
-	if len(kinds) > 0 {
-		all = slices.DeleteFunc(all, func(kind Fault) bool { return !slices.Contains(kinds, kind) })
-	}
-	ctx, cancel := context.WithCancel(c.ctx)
-	var running sync.WaitGroup
-	c.stopFaults = func() {
-		cancel()
-		running.Wait()
-	}
-	running.Go(func() { c.injectFaults(ctx, c.faultRandom, all, &running) })
+const ms = time.Millisecond
+
+var injectors = map[Fault]injector{
+	NodeCrash:       {8 * time.Second, func(f injection) { f.outage((*node).crash, f.node()) }, (*Cluster).nodeNames, nil},
+	NodeRestart:     {4 * time.Second, func(f injection) { f.outage((*node).stop, f.node()) }, (*Cluster).nodeNames, nil},
+	PowerLoss:       {2 * time.Second, func(f injection) { f.outage((*node).crash, f.allNodes()...) }, nil, nil},
+	DiskStall:       {8 * time.Second, func(f injection) { f.hold(f.node().disk.Stall) }, (*Cluster).nodeNames, nil},
+	NodePartition:   {8 * time.Second, injection.nodePartition, (*Cluster).partitions, nil},
+	ClientPartition: {20 * time.Second, injection.isolate, (*Cluster).clientHosts, nil},
+	ConnectionReset: {time.Second, injection.connectionReset, (*Cluster).nodeNames, nil},
+	LostResponses:   {4 * time.Second, func(f injection) { f.hold(f.history.loseResponses.Store) }, nil, nil},
+	LostAcks:        {8 * time.Second, func(f injection) { f.hold(f.history.dropAcks) }, nil, nil},
+	Rebalance:       {8 * time.Second, injection.rebalance, nil, nil},
+	AppCrash:        {2 * time.Second, injection.appCrash, (*Cluster).appHosts, nil},
+	StoreErrors:     {8 * time.Second, func(f injection) { f.hold(f.store.Fail) }, nil, nil},
+
+	// The delays range from the network's latency to beyond the client's interval between acks.
+	CrashAfterDelivery: {4 * time.Second, injection.crashPoint, nil, []time.Duration{2 * ms, 10 * ms, 50 * ms, 200 * ms}},
+	CrashBeforeAck:     {4 * time.Second, injection.crashPoint, nil, nil},
+	CrashAfterAck:      {4 * time.Second, injection.crashPoint, nil, nil},
+	CrashBeforePublish: {4 * time.Second, injection.crashPoint, nil, []time.Duration{0, 200 * ms, 200 * ms, 600 * ms}},
+	CrashAfterPublish:  {4 * time.Second, injection.crashPoint, nil, nil},
 }
 
-func (c *Cluster) injectFaults(ctx context.Context, random *rand.Rand, kinds []Fault, running *sync.WaitGroup) {
-	for {
-		// A round begins after the previous one has ended, which lets the application make progress.
-		end := time.Now()
-		for _, i := range random.Perm(len(kinds)) {
-			injector := injectors[kinds[i]]
-			f := injection{Cluster: c, healed: ctx, kind: kinds[i], draw: int(random.Int32()),
-				duration: between(random, injector.longest/4, injector.longest).Round(time.Millisecond)}
-			if !sleep(ctx, between(random, 0, 2*c.options.FaultInterval)) {
-				return
-			}
-			if time.Until(end) < f.duration {
-				end = time.Now().Add(f.duration)
-			}
-			running.Go(func() { injector.inject(f) })
-		}
-		sleep(ctx, time.Until(end))
+// The suffixes of a NodePartition's target. A plain name isolates the node from all hosts.
+const (
+	toPeers   = "->peers"
+	withPeers = "<->peers"
+)
+
+func (c *Cluster) partitions() (targets []string) {
+	for _, name := range c.nodeNames() {
+		targets = append(targets, name, name+toPeers, name+withPeers)
 	}
+	return targets
 }
 
-// injection is one occurrence of a fault.
+func (c *Cluster) clientHosts() []string { return snapshot(c, &c.clients) }
+
+func (c *Cluster) appHosts() (hosts []string) {
+	for _, a := range snapshot(c, &c.apps) {
+		hosts = append(hosts, a.host)
+	}
+	return hosts
+}
+
+// injection is one occurrence of a fault. Its target is valid.
 type injection struct {
 	*Cluster
-	healed   context.Context // ends the fault early
-	kind     Fault
-	duration time.Duration
-	draw     int // selects the target
+	healed context.Context // ends the fault early
+	appreplay.Fault
 }
 
 // hold logs the fault and keeps it switched on for its duration.
-func (f injection) hold(target string, set func(on bool)) {
-	f.log.event("%s: %s for %v", f.kind, target, f.duration)
+func (f injection) hold(set func(on bool)) {
+	f.log.event(markFault, f.host(), "%s for %v", strings.TrimSuffix(f.Kind+": "+f.Target, ": "), f.For)
 	set(true)
-	sleep(f.healed, f.duration)
+	sleep(f.healed, f.For)
 	set(false)
 }
 
-func (f injection) node() *node {
-	nodes := f.allNodes()
-	return nodes[f.draw%len(nodes)]
+func (f injection) host() string {
+	return strings.TrimSuffix(strings.TrimSuffix(f.Target, withPeers), toPeers)
 }
 
-func (f injection) takeDown(down func(*node)) {
-	n := f.node()
-	f.outage(n.name, down, n)
-}
+func (f injection) node() *node { return f.allNodes()[f.nodeIndex(f.host())] }
 
-func (f injection) powerLoss() { f.outage("all nodes", (*node).crash, f.allNodes()...) }
-
-func (f injection) outage(target string, down func(*node), nodes ...*node) {
-	f.hold(target, func(on bool) {
+func (f injection) outage(down func(*node), nodes ...*node) {
+	f.hold(func(on bool) {
 		change := (*node).start
 		if on {
 			change = down
@@ -148,54 +145,33 @@ func (f injection) outage(target string, down func(*node), nodes ...*node) {
 	})
 }
 
-func (f injection) diskStall() {
-	n := f.node()
-	f.hold(n.name, n.disk.Stall)
-}
-
-func (f injection) isolate(host string) { f.hold(host, func(on bool) { f.network.Isolate(host, on) }) }
+func (f injection) isolate() { f.hold(func(on bool) { f.network.Isolate(f.Target, on) }) }
 
 func (f injection) nodePartition() {
-	name, nodes := f.node().name, f.allNodes()
-	variant := f.draw / len(nodes) % 3
-	if variant == 0 {
-		f.isolate(name)
+	name, peers := f.host(), f.nodeNames()
+	if name == f.Target {
+		f.isolate()
 		return
 	}
-	both, direction := variant == 1, "to"
-	if both {
-		direction = "to and from"
-	}
-	f.hold(fmt.Sprintf("%s %s its peers", name, direction), func(on bool) {
-		for _, peer := range nodes {
-			f.network.Cut(name, peer.name, on)
-			f.network.Cut(peer.name, name, on && both)
+	f.hold(func(on bool) {
+		for _, peer := range peers {
+			f.network.Cut(name, peer, on)
+			f.network.Cut(peer, name, on && f.Target == name+withPeers)
 		}
 	})
 }
 
-func (f injection) clientPartition() {
-	if hosts := snapshot(f.Cluster, &f.clients); len(hosts) > 0 {
-		f.isolate(hosts[f.draw%len(hosts)])
-	}
-}
-
 func (f injection) connectionReset() {
-	name := f.node().name
-	f.log.event("%s: %s", f.kind, name)
-	f.network.Reset(name)
+	f.log.event(markFault, f.Target, "%s: %s", f.Kind, f.Target)
+	f.network.Reset(f.Target)
 }
-
-func (f injection) lostResponses() { f.hold("all clients", f.history.loseResponses.Store) }
-
-func (f injection) lostAcks() { f.hold("all clients", f.history.dropAcks) }
 
 func (f injection) rebalance() {
-	ctx, cancel := context.WithTimeout(f.healed, f.duration)
+	ctx, cancel := context.WithTimeout(f.healed, f.For)
 	defer cancel()
 	var members sync.WaitGroup
 	for _, name := range f.history.subscriptionsInUse() {
-		f.log.event("%s: %s for %v", f.kind, name, f.duration)
+		f.log.event(markFault, "", "%s: %s for %v", f.Kind, name, f.For)
 		members.Go(func() {
 			// Other faults may keep the member from joining, which is no error.
 			if s, err := f.admin.Subscribe(ctx, name); err == nil {
@@ -209,19 +185,11 @@ func (f injection) rebalance() {
 	members.Wait()
 }
 
-// appCrash aims at the worst moment: after a message was processed and before its ack is stored.
+// appCrash drops acks for the fault's duration, and then kills the function.
 func (f injection) appCrash() {
-	apps := snapshot(f.Cluster, &f.apps)
-	if len(apps) == 0 {
-		return
-	}
-	a := apps[f.draw%len(apps)]
-	f.log.event("%s: %s, after %v of lost acks", f.kind, a.host, f.duration)
+	f.log.event(markFault, f.Target, "%s: %s, after %v of lost acks", f.Kind, f.Target, f.For)
 	f.history.dropAcks(true)
 	defer f.history.dropAcks(false)
-	sleep(f.healed, f.duration)
-	select {
-	case a.kill <- struct{}{}:
-	default:
-	}
+	sleep(f.healed, f.For)
+	snapshot(f.Cluster, &f.apps)[slices.Index(f.appHosts(), f.Target)].crash(AppCrash)
 }

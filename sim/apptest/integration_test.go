@@ -3,7 +3,6 @@
 package apptest_test
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,12 +14,16 @@ import (
 	"github.com/tapedeck/tapedeck/sim/apptest"
 )
 
-func TestIntegrationMixedWorkload(t *testing.T) {
-	for _, options := range []apptest.Options{
-		{Nodes: 3, Seeds: 6}, {Nodes: 5, Seeds: 2, FaultInterval: time.Second / 2},
-	} {
-		t.Run(fmt.Sprint("nodes=", options.Nodes), func(t *testing.T) { apptest.Run(t, options, mixedWorkload) })
-	}
+// TestSweep is for tapedeck-sim test; see TestIntegrationReplayBroker there.
+func TestSweep(t *testing.T) {
+	t.Run("plain", func(t *testing.T) { apptest.Run(t, apptest.Options{}, mixedWorkload) })
+	t.Run("secured", func(t *testing.T) {
+		apptest.Run(t, apptest.Options{Auth: true, ObjectStore: true}, mixedWorkload)
+	})
+}
+
+func TestIntegrationFiveNodes(t *testing.T) {
+	apptest.Run(t, apptest.Options{Nodes: 5, Seeds: 2, FaultInterval: time.Second / 2}, mixedWorkload)
 }
 
 // The examples must work in a user's module, and the manual must show them as they are.

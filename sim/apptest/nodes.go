@@ -8,9 +8,14 @@ import (
 	"net"
 	"time"
 
+	"connectrpc.com/connect/v2"
+
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/pubsub"
+	"github.com/tapedeck/tapedeck/net/tlsnet"
 	"github.com/tapedeck/tapedeck/node/live"
+	"github.com/tapedeck/tapedeck/sim"
 	"github.com/tapedeck/tapedeck/sim/apptest/internal/memdisk"
 	"github.com/tapedeck/tapedeck/sim/apptest/internal/memnet"
 )
@@ -27,6 +32,7 @@ type node struct {
 	cluster *Cluster
 	name    string
 	disk    *memdisk.Disk
+	tls     *tlsnet.Config
 
 	// busy guards the fields below. It is a channel because starts and stops take virtual time.
 	busy    chan struct{}
@@ -35,15 +41,24 @@ type node struct {
 }
 
 func (c *Cluster) newNode() *node {
+	index := len(c.allNodes())
+	name := fmt.Sprint("n", index+1)
+	n := &node{cluster: c, name: name, busy: make(chan struct{}, 1), tls: c.nodeTLS(name),
+		disk: memdisk.New(c.random(streamDisks + uint64(index)))}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n := &node{cluster: c, name: fmt.Sprint("n", len(c.nodes)+1), busy: make(chan struct{}, 1),
-		disk: memdisk.New(c.random(streamDisks + uint64(len(c.nodes))))}
 	c.nodes = append(c.nodes, n)
 	return n
 }
 
 func (c *Cluster) allNodes() []*node { return snapshot(c, &c.nodes) }
+
+func (c *Cluster) nodeNames() (names []string) {
+	for _, n := range c.allNodes() {
+		names = append(names, n.name)
+	}
+	return names
+}
 
 func (c *Cluster) peers() (peers []model.Node) {
 	for _, n := range c.allNodes() {
@@ -58,7 +73,7 @@ func (c *Cluster) target(action, name string) *node {
 	nodes := c.allNodes()
 	for _, n := range nodes {
 		if n.name == name {
-			c.log.event("%s %s", action, name)
+			c.log.event(markFault, name, "%s %s", action, name)
 			return n
 		}
 	}
@@ -96,7 +111,7 @@ func (c *Cluster) Isolate(name string) {
 func (c *Cluster) Add() string {
 	c.t.Helper()
 	n := c.newNode()
-	c.log.event("add %s", n.name)
+	c.log.event(markNotice, n.name, "add %s", n.name)
 	n.start()
 	if err := n.awaitReady(); err != nil {
 		c.t.Fatal(err)
@@ -111,7 +126,7 @@ func (c *Cluster) Heal() {
 	if c.stopFaults != nil {
 		c.stopFaults()
 		c.stopFaults = nil
-		c.log.event("heal")
+		c.log.event(markNotice, "", "heal")
 	}
 	c.network.Heal()
 	for _, n := range c.allNodes() {
@@ -119,7 +134,7 @@ func (c *Cluster) Heal() {
 	}
 	for _, n := range c.allNodes() {
 		if err := n.awaitReady(); err != nil {
-			c.t.Error(err)
+			c.fail(sim.LivenessBroken, "%v", err)
 		}
 	}
 }
@@ -137,21 +152,33 @@ func (n *node) start() {
 	}
 	n.process = c.network.Process(n.name)
 	files, journal := n.disk.Open()
-	var err error
-	var adapter func(live.Backend) live.Adapter
-	if c.options.Pubsub {
-		adapter = pubsub.Config{Partitions: pubsubPartitions}.Adapter
-	}
-	n.running, err = live.Start(live.Config{
+	cfg := live.Config{
 		ID: model.NodeID(n.name), Peers: c.peers(), FS: files, Journal: journal,
-		Listener: n.process.Listen(port), Dial: n.process.Dial, Intercept: c.history.intercept,
+		Listener: n.process.Listen(port), Dial: n.process.Dial, InterceptContext: n.intercept,
 		Log:       slog.New(slog.NewTextHandler(&c.log, nil)),
-		OpenFiles: 1 << 16, Adapter: adapter,
-	})
-	if err != nil {
+		OpenFiles: 1 << 16, TLS: n.tls, Auth: c.security.auth,
+	}
+	if c.options.Pubsub {
+		cfg.Adapter = pubsub.Config{Partitions: pubsubPartitions}.Adapter
+	}
+	if c.store != nil {
+		cfg.ObjectStore = c.store
+	}
+	c.log.event(markUp, n.name, "%s starts", n.name)
+	var err error
+	if n.running, err = live.Start(cfg); err != nil {
 		n.process.Kill()
 		n.reportError(err)
 	}
+}
+
+func (n *node) intercept(ctx context.Context, request call.Client, handle func() (call.ClientResult, *model.Error),
+) (call.ClientResult, *model.Error) {
+	via := route{node: n.name}
+	if info, ok := connect.CallInfoForServerContext(ctx); ok {
+		via.client, _, _ = net.SplitHostPort(info.PeerAddr)
+	}
+	return n.cluster.serve(via, request, handle)
 }
 
 func (n *node) awaitReady() error {
@@ -173,6 +200,7 @@ func (n *node) crash() {
 	// The network goes first, so that nothing sees how the node reacts to its dead disk.
 	n.process.Kill()
 	n.disk.Crash()
+	n.cluster.log.event(markDown, n.name, "%s loses power", n.name)
 	n.running.Kill()
 	n.running = nil
 }
@@ -186,12 +214,13 @@ func (n *node) stop() {
 	defer cancel()
 	n.reportError(errors.Join(n.running.Stop(ctx), n.running.Failure()))
 	n.process.Kill()
+	n.cluster.log.event(markDown, n.name, "%s has stopped", n.name)
 	n.running = nil
 }
 
 // reportError fails the test, unless the node exits because it was removed from the cluster.
 func (n *node) reportError(err error) {
 	if err != nil && !n.cluster.history.removed(n.name) {
-		n.cluster.t.Errorf("node %s failed: %v", n.name, err)
+		n.cluster.fail(sim.Crashed, "node %s failed: %v", n.name, err)
 	}
 }

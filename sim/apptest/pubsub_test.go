@@ -1,29 +1,20 @@
 package apptest_test
 
 import (
-	"context"
 	"fmt"
-	"net"
 	"testing"
 	"time"
 
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/tapedeck/tapedeck/sim/apptest"
 )
 
 func TestPubsubClientSurvivesACrash(t *testing.T) {
 	const topic, subscription, count = "projects/shop/topics/orders", "projects/shop/subscriptions/billing", 20
-	apptest.Run(t, apptest.Options{Pubsub: true, Timeout: 5 * time.Minute}, func(t *testing.T, c *apptest.Cluster) {
-		ctx, cfg := c.Context(), c.ClientConfig()
-		conn := must(grpc.NewClient("passthrough:///"+cfg.Addresses[0],
-			grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-				return cfg.Dial(ctx, "tcp", address)
-			})))
-		defer func() { _ = conn.Close() }()
+	options := apptest.Options{Pubsub: true, Auth: true, Timeout: 5 * time.Minute}
+	apptest.Run(t, options, func(t *testing.T, c *apptest.Cluster) {
+		ctx, conn := c.Context(), must(apptest.DialPubsub(c.Context(), c.ClientConfig()))
 		publisher, subscriber := pubsubpb.NewPublisherClient(conn), pubsubpb.NewSubscriberClient(conn)
 		must(publisher.CreateTopic(ctx, &pubsubpb.Topic{Name: topic}))
 		must(subscriber.CreateSubscription(ctx, &pubsubpb.Subscription{Name: subscription, Topic: topic}))

@@ -3,12 +3,16 @@ package apptest
 import (
 	"cmp"
 	"encoding/binary"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/batch"
@@ -18,8 +22,7 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/history"
 )
 
-// recorder intercepts the requests at all nodes. It writes the history and injects
-// the faults that concern single requests.
+// recorder writes the history of the requests at all nodes, and loses their responses during a fault.
 type recorder struct {
 	loseResponses atomic.Bool
 	ackFaults     atomic.Int32 // acks are dropped while it is positive
@@ -31,6 +34,8 @@ type recorder struct {
 	mu           sync.Mutex
 	closed       bool
 	calls        *history.Recorder
+	exchanges    []exchange        // in the order of their responses
+	labels       map[uint64]string // of messages, by the hash of their identity
 	start        time.Time
 	random       *rand.Rand
 	consumers    map[consumer]checker.ClientID
@@ -51,11 +56,13 @@ type consumer struct {
 }
 
 func newRecorder(random *rand.Rand) *recorder {
-	return &recorder{
-		calls: history.NewExternal(decode), start: time.Now(), random: random,
+	r := &recorder{
+		labels: map[uint64]string{}, start: time.Now(), random: random,
 		consumers: map[consumer]checker.ClientID{}, served: map[member]checker.ClientID{},
 		changed: map[string]bool{}, removedNodes: map[string]bool{},
 	}
+	r.calls = history.NewExternal(r.decode)
+	return r
 }
 
 func (r *recorder) dropAcks(on bool) {
@@ -70,14 +77,53 @@ func lost(what string) *model.Error {
 	return model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, 0, "injected fault: the %s was lost", what)
 }
 
-// intercept implements live.Config.Intercept.
-func (r *recorder) intercept(request call.Client, handle func() (call.ClientResult, *model.Error),
-) (call.ClientResult, *model.Error) {
-	if _, isAck := request.(*call.Ack); isAck && r.ackFaults.Load() > 0 {
-		return nil, lost("ack")
+// route names the hosts at both ends of a request.
+type route struct{ client, node string }
+
+// exchange is an operation with the details that the checker's history lacks.
+type exchange struct {
+	route
+	op         checker.Op
+	start, end time.Duration
+	// dropped and responseLost are the injected faults.
+	dropped, responseLost bool
+}
+
+func (x *exchange) outcome() string {
+	switch {
+	case x.dropped:
+		return "lost"
+	case x.responseLost:
+		return "response lost"
 	}
+	return strings.TrimSpace(fmt.Sprint(x.op.Outcome, " ", x.op.Reason))
+}
+
+// drop notes a request that is lost before the node executes it. The checker never sees it.
+func (r *recorder) drop(via route, arrived time.Duration, request call.Client) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.closed {
+		return
+	}
+	scratch := *r.calls
+	scratch.History.Ops = nil
+	scratch.Invoke(0, r.withIdentities(request), 0)
+	r.keep(exchange{route: via, start: arrived, dropped: true}, scratch.History.Ops)
+}
+
+func (r *recorder) keep(x exchange, ops []checker.Op) {
+	x.end = time.Since(r.start)
+	for _, x.op = range ops {
+		r.exchanges = append(r.exchanges, x)
+	}
+}
+
+// record executes a request and adds it to the history.
+func (r *recorder) record(via route, request call.Client, handle func() (call.ClientResult, *model.Error),
+) (call.ClientResult, *model.Error) {
 	request = nativeForm(request)
-	id, record := r.begin(request)
+	x, p := exchange{route: via, start: time.Since(r.start)}, r.begin(request)
 	result, err := handle()
 
 	r.mu.Lock()
@@ -86,16 +132,17 @@ func (r *recorder) intercept(request call.Client, handle func() (call.ClientResu
 		return result, err
 	}
 	if outcome, _ := checker.OutcomeOf(err); outcome != checker.OutcomeRefused {
-		r.observe(id, request)
+		r.observe(p.client, request)
 	}
 	switch request.(type) {
 	case *call.Publish, *call.PublishBatch, *call.Pull, *call.Ack, *call.Nack:
-		if r.loseResponses.Load() && r.random.IntN(2) == 0 {
+		if x.responseLost = r.loseResponses.Load() && r.random.IntN(2) == 0; x.responseLost {
 			result, err = nil, lost("response")
 		}
 	}
 	r.calls.SetTime(time.Since(r.start))
-	record(result, err)
+	p.respond(result, err)
+	r.keep(x, r.calls.History.Ops[p.first:p.end])
 	return result, err
 }
 
@@ -112,16 +159,24 @@ func nativeForm(request call.Client) call.Client {
 	return request
 }
 
-// begin adds a request to the history and returns the function that adds its response.
-func (r *recorder) begin(request call.Client) (checker.ClientID, func(call.ClientResult, *model.Error)) {
+// pending is a request in the history that has no response yet.
+type pending struct {
+	client     checker.ClientID
+	first, end int // the indexes of its operations
+	respond    func(call.ClientResult, *model.Error)
+}
+
+func (r *recorder) begin(request call.Client) (p pending) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
-		return 0, nil
+		return p
 	}
-	id := r.clientOf(request)
+	p.client, p.first = r.clientOf(request), len(r.calls.History.Ops)
 	r.calls.SetTime(time.Since(r.start))
-	return id, r.calls.Invoke(id, withIdentities(request), 0)
+	p.respond = r.calls.Invoke(p.client, r.withIdentities(request), 0)
+	p.end = len(r.calls.History.Ops)
+	return p
 }
 
 // clientOf numbers the consumer processes. The checker does not need to tell other callers apart.
@@ -191,25 +246,37 @@ func identity(key, payload []byte) []byte {
 	return slices.Concat(binary.AppendUvarint(nil, uint64(len(key))), key, payload)
 }
 
-func identify(messages []batch.Message) []batch.Message {
+// label returns a message's identity, and remembers a short description of it.
+func (r *recorder) label(key, payload []byte) []byte {
+	id := identity(key, payload)
+	if hash := xxhash.Sum64(id); r.labels[hash] == "" {
+		r.labels[hash] = fmt.Sprintf("%.60q", payload)
+		if len(key) > 0 {
+			r.labels[hash] += fmt.Sprintf(" (key %.30q)", key)
+		}
+	}
+	return id
+}
+
+func (r *recorder) identify(messages []batch.Message) []batch.Message {
 	out := make([]batch.Message, len(messages))
 	for i, m := range messages {
-		out[i] = batch.Message{Key: m.Key, Payload: identity(m.Key, m.Payload)}
+		out[i] = batch.Message{Key: m.Key, Payload: r.label(m.Key, m.Payload)}
 	}
 	return out
 }
 
 // withIdentities covers the only request whose messages do not pass through decode.
-func withIdentities(request call.Client) call.Client {
+func (r *recorder) withIdentities(request call.Client) call.Client {
 	if publish, ok := request.(*call.Publish); ok {
 		clone := *publish
-		clone.Messages = identify(publish.Messages)
+		clone.Messages = r.identify(publish.Messages)
 		return &clone
 	}
 	return request
 }
 
-func decode(v batch.View) ([]batch.Message, error) {
+func (r *recorder) decode(v batch.View) ([]batch.Message, error) {
 	messages, err := live.DecodeBatch(v)
-	return identify(messages), err
+	return r.identify(messages), err
 }

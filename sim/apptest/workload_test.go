@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/sim/apptest"
@@ -78,7 +80,8 @@ func (r *reader) stream(ctx context.Context, c *client.Client) error {
 func mixedWorkload(t *testing.T, c *apptest.Cluster) {
 	const count = 150
 	ctx, cl := c.Context(), c.Client()
-	c.CreateTopic("orders", 3)
+	must(cl.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{Name: "orders", Partitions: 3,
+		LocalRetentionTime: durationpb.New(5 * time.Second)})) // has an effect only with an object store
 	var readers []*reader
 	for _, settings := range []*tapedeckv1.CreateSubscriptionRequest{
 		{Name: "ordered"}, {Name: "stream"}, {Name: "shared", Mode: tapedeckv1.Mode_MODE_SHARED},

@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/tapedeck/tapedeck/internal/appreplay"
 )
 
 const (
@@ -60,21 +62,24 @@ func parseRange(text string) (first, last uint64, err error) {
 
 // Command returns the shell command that runs only this test, from any directory of its module.
 func Command(t testing.TB) string {
-	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
-	command := "go test -run " + Quote(pattern)
+	return "go test -run " + Quote(appreplay.Pattern(t.Name())) + Package()
+}
+
+// Package returns the arguments that select this test binary's package and build tags, each after a space.
+func Package() (arguments string) {
 	build, ok := debug.ReadBuildInfo()
 	if !ok {
-		return command
+		return ""
 	}
 	for _, setting := range build.Settings {
 		if setting.Key == "-tags" {
-			command += " -tags " + setting.Value
+			arguments += " --tags " + setting.Value
 		}
 	}
 	if path, ok := strings.CutSuffix(build.Path, ".test"); ok && path != "command-line-arguments" {
-		command += " " + path
+		arguments += " " + path
 	}
-	return command
+	return arguments
 }
 
 // Quote quotes a word for a POSIX shell.
@@ -107,6 +112,9 @@ func NewArtifacts(t testing.TB) Artifacts {
 	}
 	return Artifacts{t, dir}
 }
+
+// ArtifactsIn uses a directory that exists.
+func ArtifactsIn(t testing.TB, dir string) Artifacts { return Artifacts{t, dir} }
 
 // Write creates a file and logs its path.
 func (a Artifacts) Write(name string, write func(io.Writer) error) {

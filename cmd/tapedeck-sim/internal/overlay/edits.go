@@ -8,8 +8,13 @@ import (
 //go:embed replay.go.txt
 var runtimeSource string
 
-// CurrentMarker is in the stack trace of the goroutine whose turn it is.
-const CurrentMarker = ", has the turn"
+// Texts in the output of a binary.
+const (
+	// CurrentMarker is in the stack trace of the goroutine whose turn it is.
+	CurrentMarker = ", has the turn"
+	// FailureMarker is a line after each message that fails a test. It tells t.Error from t.Log.
+	FailureMarker = "=== FAILURE"
+)
 
 // edit changes a file below GOROOT/src. In replacement, $0 stands for text. No edit adds a line,
 // except at the end of a file, so stack traces match the installed source.
@@ -27,6 +32,8 @@ var edits = []edit{
 	{"runtime/rand.go", "globalRand.state.Init(*seed)", "*seed = [32]byte{1}; $0"},
 	{"runtime/rand.go", "func rand() uint64 {", "$0 if true { return replayRand() }"},
 	{"runtime/rand.go", "mp.chacha8.Init64(seed)", "$0; if true { mp.cheaprand = 1; return }"},
+	{"runtime/runtime2.go", "bubble  *synctestBubble", "$0; replayRandom uint64"},
+	{"runtime/proc.go", "newg.bubble = callergp.bubble", "$0; newg.replayRandom = replayNext(&callergp.replayRandom)"},
 	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "randn(uint32(norder + 1))"},
 	// A select starts its timers in the order of their addresses, so the tie-breaker is drawn earlier.
 	{"runtime/time.go", "t.rand = cheaprand()", ""},
@@ -43,12 +50,14 @@ var edits = []edit{
 	{"runtime/proc.go", "// Poll network.\n", pick + "\n"},
 	{"runtime/proc.go", "func park_m(gp *g) {", "$0 replayPark(gp)"},
 	{"runtime/proc.go", "execute(gp, true) // Schedule it back", "replayResume(gp); $0"},
-	{"runtime/proc.go", "func goyield_m(gp *g) {", "$0 replayRelease(gp)"},
+	{"runtime/proc.go", "func goyield_m(gp *g) {", "$0 if replayOwns(gp) { replayRelease(gp) }"},
 	{"runtime/proc.go", "func goexit0(gp *g) {", "$0 replayRelease(gp)"},
 	{"runtime/proc.go", "func Gosched() {", "$0 if replayCanYield() { goyield(); return }"},
 	{"runtime/coro.go", "setGNoWB(&mp.curg, gnext)", "if replayOwns(gnext) { replay.current.set(gnext) }; $0"},
 	{"runtime/traceback.go", `print(", synctest bubble ", bubble.id)`,
 		`$0; if gp == replay.current.ptr() { print("` + CurrentMarker + `") }`},
+
+	{"testing/testing.go", "func (c *common) Fail() {", `$0 if c.parent == nil { println("` + FailureMarker + `") }`},
 
 	// Points at which a goroutine may lose its turn.
 	{"runtime/chan.go", "block bool, callerpc uintptr) bool {", "$0 replayYield()"},
@@ -63,8 +72,9 @@ var edits = []edit{
 	{"runtime/runtime2.go", "func (w waitReason) isIdleInSynctest() bool {",
 		"$0 if replay.bubble != 0 && w.isMutexWait() { return true }"},
 
-	// Garbage collection must not show in pools or in the order of maps; see also hashCalls.
+	// Garbage collection must not show in pools, in weak pointers or in the order of maps; see also hashCalls.
 	{"sync/pool.go", "runtime_registerPoolCleanup(poolCleanup)", ""},
+	{"runtime/mheap.go", "return unsafe.Pointer(getOrAddWeakHandle(p))", "replayKeep(p); $0"},
 	{"runtime/mheap.go", "case _KindSpecialBubble:", "case _KindSpecialBubble, replayKindIdentity:"},
 	{mapsPackage + "/runtime.go", "", `
 //go:linkname replayHash

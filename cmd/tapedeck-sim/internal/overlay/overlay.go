@@ -123,7 +123,8 @@ func (t *Toolchain) editedFiles() (map[string]string, error) {
 
 // BuildTest compiles a package's tests into the file binary. flags are build flags of the go command.
 func (t *Toolchain) BuildTest(ctx context.Context, pkg, binary string, flags ...string) error {
-	args := slices.Concat([]string{"test", "-c", "-vet=off", "-ldflags=-w", "-overlay", t.config, "-o", binary},
+	args := slices.Concat([]string{"test", "-c", "-vet=off", "-overlay", t.config, "-o", binary},
+		[]string{"-gcflags=all=-dwarf=false", "-ldflags=-w"}, // debug information only slows the build
 		flags, []string{pkg})
 	cmd := exec.CommandContext(ctx, filepath.Join(t.root, "bin", "go"), args...)
 	cmd.Env = append(os.Environ(), "GOROOT="+t.root, "GOTOOLCHAIN=local")

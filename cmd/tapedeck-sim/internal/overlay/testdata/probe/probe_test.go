@@ -14,6 +14,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 )
 
 var garbage []byte
@@ -25,6 +26,8 @@ func TestProbe(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 	}()
+	time.Sleep(5 * time.Millisecond)
+	before := mapOrder()
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		digest, counter := sha256.New(), 0
@@ -33,9 +36,11 @@ func TestProbe(t *testing.T) {
 			defer mu.Unlock()
 			fmt.Fprintln(digest, values...)
 		}
+		note(before)
 		pool := sync.Pool{New: func() any { return rand.Int() }}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
+		cached := weak.Make(new([100]int))
 		var all sync.WaitGroup
 		for i := range 300 {
 			all.Go(func() {
@@ -65,7 +70,7 @@ func TestProbe(t *testing.T) {
 				time.Sleep(time.Millisecond) // would stop the clock of an ordinary runtime
 				mu.Unlock()
 				<-child.Done()
-				note(i)
+				note(i, cached.Value() == nil)
 			})
 		}
 		all.Wait()

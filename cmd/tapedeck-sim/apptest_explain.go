@@ -1,0 +1,142 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/testproc"
+	"github.com/tapedeck/tapedeck/internal/appreplay"
+	"github.com/tapedeck/tapedeck/sim"
+)
+
+const maxPrintedLines = 200
+
+const nondeterminismCauses = `          The usual causes are real sockets, files, databases or processes;
+          state left by an earlier run; goroutines or times from outside apptest.Run; printed addresses;
+          finalizers; and ranging over a sync.Map with pointer keys.
+`
+
+// explain shrinks a failure if it can, and prints and saves the result.
+func (s *testSweep) explain(ctx context.Context, r *testRun) error {
+	fmt.Fprintln(s.out)
+	defer fmt.Fprintln(s.out)
+	if r.difference != nil {
+		fmt.Fprintf(s.out, "differs   two runs of %s first differ here:\n          1: %.400s\n          2: %.400s\n%s",
+			r.name(), r.difference[0], r.difference[1], nondeterminismCauses)
+	}
+	if r.Hung {
+		fmt.Fprintf(s.out, "%sstopped   no further seeds of %s were started\n", r.Output, r.request.Plan.Test)
+		s.printReplay(r.request)
+		return nil
+	}
+	request := r.request
+	if r.Exit != sim.Passed && r.difference == nil && !request.Fixed && r.Started {
+		var err error
+		if request, err = s.shrink(ctx, r); err != nil {
+			return err
+		}
+	}
+	return s.save(ctx, r, request)
+}
+
+// shrink returns a request with fewer faults that fails in the same way, or else the run's own.
+func (s *testSweep) shrink(ctx context.Context, r *testRun) (request appreplay.Request, err error) {
+	defer progress.Label(s.out.stderr, "shrinking "+r.name())()
+	runs := 0
+	fails := func(plan appreplay.Plan) bool {
+		if err != nil {
+			return false
+		}
+		runs++
+		result, failure := s.binary.Run(ctx, appreplay.Request{Plan: plan, Fixed: true})
+		if !errors.Is(failure, testproc.ErrInvalidPlan) { // without some faults, a target may not exist yet
+			err = failure
+		}
+		return failure == nil && result.FailsLike(&r.Result)
+	}
+	plan := r.request.Plan
+	if plan.Faults = r.Faults; !fails(plan) {
+		fmt.Fprintf(s.out, "shrunk    nothing: %s does not fail in the same way when its faults come from a file\n", r.name())
+		return r.request, err
+	}
+	plan = testproc.Shrink(plan, s.Tries, fails)
+	fmt.Fprintf(s.out, "shrunk    %s from %d faults to %d in %d runs\n", r.name(), len(r.Faults), len(plan.Faults), runs)
+	return appreplay.Request{Plan: plan, Fixed: true}, err
+}
+
+// save runs the request once more, for its output and files.
+func (s *testSweep) save(ctx context.Context, r *testRun, request appreplay.Request) (err error) {
+	name := fmt.Sprintf("%.100s", regexp.MustCompile(`\W+`).ReplaceAllString(r.name(), "-"))
+	parent := cmp.Or(s.Out, os.Getenv("TAPEDECK_ARTIFACTS"), os.TempDir())
+	if parent, err = filepath.Abs(parent); err == nil {
+		err = os.MkdirAll(parent, 0o755)
+	}
+	if err == nil {
+		request.Files, err = os.MkdirTemp(parent, "tapedeck-"+name+"-")
+	}
+	if err != nil {
+		return err
+	}
+	result, err := s.binary.Run(ctx, request)
+	if err != nil {
+		return err
+	}
+	if r.Exit != result.Exit || r.Exit != sim.Passed && !result.FailsLike(&r.Result) {
+		s.out.worsen(result.Exit)
+		fmt.Fprintf(s.out, "%sdiffers   another run, with the files in %s, ended as %s %s\n", r.Output, request.Files,
+			sim.ExitName(result.Exit), result.Why)
+		s.printReplay(r.request)
+		return nil
+	}
+	if err := s.printOutput(result.Output, request.Files); err != nil {
+		return err
+	}
+	if request.Fixed && request.Plan.Path == "" {
+		request.Plan.Path = filepath.Join(request.Files, name+appreplay.Extension)
+		text := fmt.Sprintf("# %.200s\n%s", result.Why, request.Plan)
+		if err := os.WriteFile(request.Plan.Path, []byte(text), 0o644); err != nil {
+			return err
+		}
+		fmt.Fprintf(s.out, "written   %s\n          Copy it to %s to keep it as a regression test.\n", request.Plan.Path,
+			filepath.Join(s.pkg.dir, "testdata"))
+	}
+	s.printReplay(request)
+	return nil
+}
+
+// printOutput prints the beginning of a long output, and writes all of it into dir.
+func (s *testSweep) printOutput(text, dir string) error {
+	lines := strings.SplitAfter(text, "\n")
+	if len(lines) <= maxPrintedLines {
+		fmt.Fprint(s.out, text)
+		return nil
+	}
+	path := filepath.Join(dir, "output.txt")
+	fmt.Fprintf(s.out, "%somitted   the remaining lines of %s\n", strings.Join(lines[:maxPrintedLines], ""), path)
+	return os.WriteFile(path, []byte(text), 0o644)
+}
+
+func (s *testSweep) printReplay(request appreplay.Request) {
+	words := []string{"tapedeck-sim", "test", s.pkg.path, "--replay", request.Plan.Path}
+	if !request.Fixed {
+		words = append(words[:3], "--run", appreplay.Pattern(request.Plan.Test), "--seeds", fmt.Sprint(request.Plan.Seed))
+	}
+	for _, flag := range [][]string{{"--tags", s.Tags}, {"--bug", s.Bug}, append([]string{"--"}, s.Arg...)} {
+		if len(flag) > 1 && flag[1] != "" {
+			words = append(words, flag...)
+		}
+	}
+	for i, word := range words {
+		if !regexp.MustCompile(`^[\w./=,-]+$`).MatchString(word) {
+			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+	}
+	fmt.Fprintf(s.out, "replay    %s\n", strings.Join(words, " "))
+}

@@ -1,0 +1,149 @@
+//go:build integration
+
+package main
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/tapedeck/tapedeck/internal/appreplay"
+	"github.com/tapedeck/tapedeck/sim"
+)
+
+var full = flag.Bool("full", false, "measure exact replay at full size (make replay)")
+
+// size chooses between the reduced and the full run.
+func size[T any](reduced, whole T) T {
+	if *full {
+		return whole
+	}
+	return reduced
+}
+
+func mustSucceed(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// enterShop copies the example application into a module of its own, as a user would have it.
+func enterShop(t *testing.T) {
+	const module = "github.com/tapedeck/tapedeck"
+	root, err := moduleRoot()
+	mustSucceed(t, err)
+	dir := t.TempDir()
+	mustSucceed(t, os.CopyFS(dir, os.DirFS(filepath.Join(root, "sim/apptest/testdata/shop"))))
+	t.Chdir(dir)
+	t.Setenv("GOWORK", "off")
+	t.Setenv("TAPEDECK_ARTIFACTS", t.TempDir())
+	for _, name := range []string{"go.mod", "go.sum"} { // pins the same dependencies
+		text, err := os.ReadFile(filepath.Join(root, name))
+		mustSucceed(t, err)
+		mustSucceed(t, os.WriteFile(name, text, 0o600))
+	}
+	mustSucceed(t, exec.CommandContext(t.Context(), "go", "mod", "edit", "-module=example.com/shop",
+		"-require="+module+"@v0.0.0", "-replace="+module+"="+root).Run())
+}
+
+// linesOf returns the lines of an output that begin with one of the labels, such as "verdict|swept".
+func linesOf(printed, labels string) string {
+	return strings.Join(regexp.MustCompile(`(?m)^(`+labels+`) .*`).FindAllString(printed, -1), "\n")
+}
+
+func TestIntegrationReplayIsExact(t *testing.T) {
+	enterShop(t)
+	seeds := size(4, 50)
+	t.Log(expectTest(t, []string{"--seeds", fmt.Sprint("1..", seeds), "--repeat", size("2", "5")}, sim.Passed,
+		fmt.Sprintf("repeated  %d distinct histories; 0 seeds", seeds)))
+	if *full {
+		t.Log(expectTest(t, []string{"--seeds=1..200"}, sim.Passed, "200 seeds or files, 0 failed, 0 skipped"))
+	}
+}
+
+func TestIntegrationReplayApplicationBugs(t *testing.T) {
+	bugs := []string{"charge", "memory-dedup", "early-ack", "lost-update", "key-order"}
+	for _, bug := range size(bugs[:1], bugs) {
+		t.Run(bug, func(t *testing.T) {
+			enterShop(t)
+			withBug := func(args ...string) []string { return append(args, "--", "-bug="+bug) }
+			printed := expectTest(t, withBug("--seeds=1..20", "--first"), sim.SafetyBroken, "; 0 seeds or files did not replay")
+			t.Log(linesOf(printed, "verdict|shrunk"))
+			plan, err := appreplay.ReadPlan(strings.TrimPrefix(linesOf(printed, "written"), "written   "))
+			if err != nil || len(plan.Faults) > 3 || bug != "lost-update" && !strings.Contains(printed, "story of orders") {
+				t.Fatalf("want a story and at most three faults, got %v:\n%s", err, printed)
+			}
+			t.Log(plan)
+			_, err = os.Stat(filepath.Join(filepath.Dir(plan.Path), "run.html"))
+			mustSucceed(t, err)
+			expectTest(t, withBug("--replay", plan.Path, "--repeat", size("2", "10")), sim.SafetyBroken,
+				"1 distinct histories; 0 seeds")
+
+			// As a regression test, the file fails until the bug is fixed.
+			mustSucceed(t, os.Mkdir("testdata", 0o700))
+			mustSucceed(t, os.Rename(plan.Path, "testdata/found.faults"))
+			expectTest(t, withBug("--seeds=1..2", "--first", "--workers=1"), sim.SafetyBroken, "TestShop found.faults safety")
+			expectTest(t, []string{"--seeds=1..2"}, sim.Passed, "3 seeds or files, 0 failed")
+		})
+	}
+}
+
+func TestIntegrationReplayVerdicts(t *testing.T) {
+	enterShop(t)
+	mistake := func(name string, args ...string) []string {
+		return append(args, "--run=Mistake", "--seeds=1..2", "--workers=1", "--", "-mistake="+name)
+	}
+	expectTest(t, mistake(""), usageExit, "has called apptest.Run")
+	expectTest(t, append(mistake("none"), "-unknown"), usageExit, "flag provided but not defined")
+	expectTest(t, mistake("skip"), sim.Undecided, "every run of TestMistake", "2 skipped: undecided")
+	expectTest(t, mistake("setup"), sim.SafetyBroken, "outside apptest.Run: mistakes_test.go", "cannot set up")
+	expectTest(t, mistake("panic", "--first"), sim.Crashed, "panic: a planted panic", " faults to 0 ", "; 0 seeds")
+	expectTest(t, mistake("stuck", "--first"), sim.LivenessBroken, "did not finish within 1m0s")
+	expectTest(t, mistake("spin", "--timeout=3s"), sim.LivenessBroken, "a goroutine spins", "shop.spin(",
+		"1 seeds or files,")
+	expectTest(t, mistake("process", "--repeat=2"), sim.Undecided, "first differ here", `1: 5.`, "The usual causes")
+	expectTest(t, mistake("process-fails"), sim.SafetyBroken, "it failed", "2 seeds or files did not replay exactly")
+
+	mustSucceed(t, os.WriteFile("bad.faults", []byte("test TestShop\nseed 1\nfault \"flood\" for=1s"), 0o600))
+	expectTest(t, []string{"--replay=bad.faults"}, usageExit, `bad.faults: invalid fault: unknown fault "flood"`)
+	mustSucceed(t, os.WriteFile("broken.go", []byte("package shop\nvar _ = missing"), 0o600))
+	expectTest(t, nil, usageExit, "cannot build the tests of example.com/shop", "undefined: missing")
+}
+
+var brokerSweep = []string{"../../sim/apptest", "--tags=integration", "--run=^TestSweep$"}
+
+func TestIntegrationReplayBroker(t *testing.T) {
+	t.Log(expectTest(t, append(brokerSweep, size("--seeds=1..4", "--seeds=1..50")), sim.Passed, " 0 skipped"))
+	t.Log(expectTest(t, append(brokerSweep, size("--seeds=5..6", "--seeds=51..55"), "--repeat=2"),
+		sim.Passed, "; 0 seeds"))
+}
+
+func TestIntegrationReplayGoogleClient(t *testing.T) {
+	if !*full {
+		t.Skip("its dependencies add half to the build: run make replay")
+	}
+	t.Chdir("../../tools/pubsubtest")
+	t.Log(expectTest(t, []string{"./replay", "--tags=integration", "--seeds=1..25", "--repeat=2"},
+		sim.Passed, " 0 skipped"))
+}
+
+// This is a measurement: it logs the bugs that the sweep misses, and fails only if it cannot run.
+func TestIntegrationReplayOuterBugs(t *testing.T) {
+	if !*full {
+		t.Skip("each bug needs a build of its own: run make replay")
+	}
+	for _, path := range outerBugs(t) {
+		printed, exit := runTest(append(brokerSweep, "--bug", path, "--seeds=1..20", "--first", "--tries=0",
+			"--out", t.TempDir())...)
+		if exit == usageExit || exit == sim.Undecided {
+			t.Error(printed)
+		}
+		t.Logf("%s\n%s", filepath.Base(path), linesOf(printed, "verdict|swept"))
+	}
+}

@@ -1,0 +1,211 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"hash/fnv"
+	"iter"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/testproc"
+	"github.com/tapedeck/tapedeck/internal/appreplay"
+	"github.com/tapedeck/tapedeck/sim"
+)
+
+// testSweep is the state of the test command.
+type testSweep struct {
+	*testCommand
+	out    *output
+	pkg    testPackage
+	binary *testproc.Binary
+
+	mu                             sync.Mutex // guards out and the fields below while workers run
+	runs, failed, skipped, differs int
+	histories                      map[uint64]bool // hashes of the traces
+}
+
+// testRun is a seed or fault file with its result.
+type testRun struct {
+	testproc.Result
+	request    appreplay.Request
+	index      int      // in the order of the test's runs
+	difference []string // between two repetitions
+}
+
+func (r *testRun) name() string {
+	if plan := r.request.Plan; plan.Path != "" {
+		return plan.Test + " " + filepath.Base(plan.Path)
+	}
+	return fmt.Sprintf("%s seed %d", r.request.Plan.Test, r.request.Plan.Seed)
+}
+
+// runPackage finds the tests that call apptest.Run and runs each of them.
+func (s *testSweep) runPackage(ctx context.Context) error {
+	listed, err := s.binary.List(ctx, s.Tests)
+	if err != nil {
+		return err
+	}
+	if strings.Contains(listed.Output, "flag provided but not defined") {
+		line, _, _ := strings.Cut(listed.Output, "\n")
+		return fmt.Errorf("%s: %s", s.pkg.path, line)
+	}
+	if listed.Exit != sim.Passed {
+		s.out.worsen(listed.Exit)
+		fmt.Fprintf(s.out, "verdict   %s outside apptest.Run: %s\n%s", sim.ExitName(listed.Exit), listed.Why, listed.Output)
+	}
+	saved, err := appreplay.Saved(s.pkg.dir)
+	if err != nil {
+		return err
+	}
+	for _, plan := range saved {
+		if s.Tests == "" && !slices.Contains(listed.Tests, plan.Test) {
+			s.out.worsen(sim.Undecided)
+			fmt.Fprintf(s.out, "unused    %s: no test %s has called apptest.Run\n", plan.Path, plan.Test)
+		}
+	}
+	for _, test := range listed.Tests {
+		if s.plan != nil && s.plan.Test != test {
+			continue
+		}
+		shown, err := s.sweep(ctx, test, saved)
+		if err == nil && shown != nil {
+			err = s.explain(ctx, shown)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// single reports whether the command line asks for one run per test.
+func (s *testSweep) single() bool { return s.from == s.to }
+
+// requests yields a test's saved fault files and then its seeds.
+func (s *testSweep) requests(test string, saved []appreplay.Plan) iter.Seq[appreplay.Request] {
+	return func(yield func(appreplay.Request) bool) {
+		if s.plan != nil {
+			yield(appreplay.Request{Plan: *s.plan, Fixed: true})
+			return
+		}
+		for _, plan := range saved {
+			if plan.Test == test && !s.single() && !yield(appreplay.Request{Plan: plan, Fixed: true}) {
+				return
+			}
+		}
+		for seed := s.from; yield(appreplay.Request{Plan: appreplay.Plan{Test: test, Seed: seed}}) && seed < s.to; {
+			seed++
+		}
+	}
+}
+
+// sweep runs a test's requests in parallel. It returns the first run that went wrong, or the only run.
+func (s *testSweep) sweep(ctx context.Context, test string, saved []appreplay.Plan) (shown *testRun, err error) {
+	status := test
+	var done, failed, skipped int
+	var stop bool
+	defer progress.Show(s.out.stderr, func() string {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return status
+	})()
+	finish := func(r *testRun, failure error) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if err = cmp.Or(err, failure); err != nil {
+			return
+		}
+		bad := s.count(r)
+		if done++; bad {
+			failed++
+		} else if r.Skipped() {
+			skipped++
+		}
+		if (bad || s.single()) && (shown == nil || r.index < shown.index) {
+			shown = r
+		}
+		stop = stop || r.Hung || bad && s.First
+		status = fmt.Sprintf("%s: %d runs done (seeds %s), %d failed", test, done, s.Seeds, failed)
+	}
+	var workers sync.WaitGroup
+	slots, index := make(chan struct{}, cmp.Or(s.Workers, runtime.GOMAXPROCS(0))), 0
+	for request := range s.requests(test, saved) {
+		slots <- struct{}{}
+		s.mu.Lock()
+		over := stop || err != nil
+		s.mu.Unlock()
+		if over {
+			break
+		}
+		r := &testRun{request: request, index: index}
+		index++
+		workers.Go(func() {
+			finish(r, s.repeat(ctx, r))
+			<-slots
+		})
+	}
+	workers.Wait()
+	if err == nil && skipped == done {
+		s.out.worsen(sim.Undecided)
+		fmt.Fprintf(s.out, "skipped   every run of %s\n", test)
+	}
+	return shown, err
+}
+
+// repeat runs a request as often as asked, and at least twice if it fails.
+func (s *testSweep) repeat(ctx context.Context, r *testRun) (err error) {
+	if r.Result, err = s.binary.Run(ctx, r.request); err != nil {
+		return err
+	}
+	for n := 1; (n < s.Repeat || n == 1 && r.Exit != sim.Passed) && !r.Hung && r.difference == nil; n++ {
+		again, err := s.binary.Run(ctx, r.request)
+		if err != nil {
+			return err
+		}
+		if !again.Hung { // real time is not expected to repeat
+			r.difference = r.Difference(&again)
+		}
+		if r.Exit == sim.Passed || again.Hung {
+			r.Result = again
+		}
+	}
+	return nil
+}
+
+// count adds a run to the totals, and reports whether it failed or was not repeatable. It requires s.mu.
+func (s *testSweep) count(r *testRun) (bad bool) {
+	s.runs++
+	if r.Skipped() {
+		s.skipped++
+	} else if len(r.Trace) > 0 {
+		hash := fnv.New64a()
+		fmt.Fprint(hash, r.Trace)
+		s.histories[hash.Sum64()] = true
+	}
+	if r.Exit != sim.Passed {
+		s.failed++
+		s.out.worsen(r.Exit)
+		fmt.Fprintf(s.out, "verdict   %s %s: %.200s\n", r.name(), sim.ExitName(r.Exit), r.Why)
+	}
+	if r.difference != nil {
+		s.differs++
+		s.out.worsen(sim.Undecided)
+		fmt.Fprintf(s.out, "differs   %s does not replay exactly\n", r.name())
+	}
+	return r.Exit != sim.Passed || r.difference != nil
+}
+
+func (s *testSweep) printSummary() {
+	if s.Repeat > 1 || s.failed > 0 {
+		fmt.Fprintf(s.out, "repeated  %d distinct histories; %d seeds or files did not replay exactly\n",
+			len(s.histories), s.differs)
+	}
+	fmt.Fprintf(s.out, "swept     %d seeds or files, %d failed, %d skipped: %s\n", s.runs, s.failed, s.skipped,
+		sim.ExitName(s.out.exit))
+}

@@ -1,0 +1,73 @@
+package apptest
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/appreplay"
+)
+
+// crashPoint arms a fault that waits for a request of any function started with Go.
+func (f injection) crashPoint() {
+	c, armed := f.Cluster, &f.Fault
+	c.mu.Lock()
+	c.armed = append(c.armed, armed)
+	c.mu.Unlock()
+	sleep(f.healed, f.For)
+	c.mu.Lock()
+	c.armed = slices.DeleteFunc(c.armed, func(other *appreplay.Fault) bool { return other == armed })
+	c.mu.Unlock()
+}
+
+// trigger crashes the application on host if a fault of the kind is armed. A delivery goes on
+// meanwhile, and other requests wait for the crash.
+func (c *Cluster) trigger(kind Fault, host string) bool {
+	c.mu.Lock()
+	app := slices.IndexFunc(c.apps, func(a *app) bool { return a.host == host })
+	at := slices.IndexFunc(c.armed, func(f *appreplay.Fault) bool { return f.Kind == string(kind) })
+	if app < 0 || at < 0 {
+		c.mu.Unlock()
+		return false
+	}
+	a, delay := c.apps[app], c.armed[at].After
+	c.armed = slices.Delete(c.armed, at, at+1)
+	c.mu.Unlock()
+	if kind == CrashAfterDelivery {
+		time.AfterFunc(delay, func() { a.crash(kind) })
+	} else {
+		time.Sleep(delay)
+		a.crash(kind)
+	}
+	return true
+}
+
+// crashPoints returns the kinds of faults that strike before and after a request.
+func crashPoints(request call.Client) (before, after Fault) {
+	switch request.(type) {
+	case *call.Pull:
+		return "", CrashAfterDelivery
+	case *call.Ack:
+		return CrashBeforeAck, CrashAfterAck
+	case *call.Publish, *call.PublishBatch:
+		return CrashBeforePublish, CrashAfterPublish
+	}
+	return "", ""
+}
+
+// serve executes a client's request at a node, with the faults that concern it.
+func (c *Cluster) serve(via route, request call.Client, handle func() (call.ClientResult, *model.Error),
+) (call.ClientResult, *model.Error) {
+	before, after := crashPoints(request)
+	arrived := c.log.now()
+	if before != "" && c.trigger(before, via.client) || before == CrashBeforeAck && c.history.ackFaults.Load() > 0 {
+		c.history.drop(via, arrived, request)
+		return nil, lost("request")
+	}
+	result, err := c.history.record(via, request, handle)
+	if pull, ok := result.(*call.PullResult); after != "" && err == nil && (!ok || len(pull.Ranges) > 0) {
+		c.trigger(after, via.client)
+	}
+	return result, err
+}

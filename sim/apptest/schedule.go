@@ -1,0 +1,141 @@
+package apptest
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tapedeck/tapedeck/internal/appreplay"
+)
+
+// StartFaults injects faults of the given kinds, or of all kinds, until Heal or the end of
+// the test. The seed determines their order, times, durations and targets. Faults of different
+// kinds overlap. They come in rounds that hold each kind once. In the replay of a fault file,
+// StartFaults injects the file's faults instead.
+func (c *Cluster) StartFaults(kinds ...Fault) {
+	c.t.Helper()
+	if c.stopFaults != nil {
+		c.t.Fatal("faults are already running: call Heal first")
+	}
+	for _, kind := range kinds {
+		if err := c.checkKind(kind); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	s := &schedule{c: c, call: c.faultCalls, kinds: slices.DeleteFunc(allKinds(), func(kind Fault) bool {
+		return c.checkKind(kind) != nil || len(kinds) > 0 && !slices.Contains(kinds, kind)
+	})}
+	c.faultCalls++
+	ctx, cancel := context.WithCancel(c.ctx)
+	var running sync.WaitGroup
+	c.stopFaults = func() {
+		cancel()
+		running.Wait()
+	}
+	running.Go(func() { s.run(ctx, &running) })
+}
+
+func allKinds() []Fault { return slices.Sorted(maps.Keys(injectors)) }
+
+func (c *Cluster) checkKind(kind Fault) error {
+	if _, known := injectors[kind]; !known {
+		return fmt.Errorf("unknown fault %q: the faults are %q", kind, allKinds())
+	}
+	if kind == StoreErrors && c.store == nil {
+		return fmt.Errorf("the fault %q needs Options.ObjectStore", kind)
+	}
+	return nil
+}
+
+// schedule is the sequence of faults after one call of StartFaults.
+type schedule struct {
+	c     *Cluster
+	call  int
+	kinds []Fault
+
+	round    []int         // indexes of the kinds that this round still lacks
+	last     time.Duration // start of the last fault
+	roundEnd time.Duration
+}
+
+// run performs the same synchronizing operations for drawn and planned faults. A plan with all of
+// a seed's faults therefore also has its goroutine schedule.
+func (s *schedule) run(ctx context.Context, running *sync.WaitGroup) {
+	c, start := s.c, time.Now()
+	for {
+		f, draw := s.next()
+		if !sleep(ctx, f.At-time.Since(start)) {
+			return
+		}
+		var targets []string
+		injector := injectors[Fault(f.Kind)]
+		if injector.targets != nil {
+			targets = injector.targets(c)
+		}
+		if !c.fixed && len(targets) > 0 {
+			f.Target = targets[draw%len(targets)]
+		}
+		c.respond(appreplay.Report{Faults: []appreplay.Fault{f}})
+		if slices.Contains(targets, f.Target) || injector.targets == nil && f.Target == "" {
+			running.Go(func() { injector.inject(injection{c, ctx, f}) })
+		} else if len(targets) > 0 || f.Target != "" {
+			c.rejectPlan(fmt.Errorf("%v: the possible targets are %q", f, targets))
+		}
+	}
+}
+
+// next returns the next fault, and a number that selects its target.
+func (s *schedule) next() (appreplay.Fault, int) {
+	c := s.c
+	if !c.fixed {
+		return s.draw(c.faultRandom)
+	}
+	for len(c.plan.Faults) > 0 && c.plan.Faults[0].Call <= s.call {
+		f := c.plan.Faults[0]
+		if c.plan.Faults = c.plan.Faults[1:]; f.Call == s.call {
+			return f, 0
+		}
+	}
+	return appreplay.Fault{At: c.options.Timeout + time.Hour}, 0 // never
+}
+
+func (s *schedule) draw(random *rand.Rand) (appreplay.Fault, int) {
+	if len(s.round) == 0 {
+		// A round begins after the previous one has ended, which lets the application make progress.
+		s.round, s.last = random.Perm(len(s.kinds)), s.roundEnd
+	}
+	kind := s.kinds[s.round[0]]
+	injector := injectors[kind]
+	s.round = s.round[1:]
+	s.last += between(random, 0, 2*s.c.options.FaultInterval).Round(time.Millisecond)
+	f := appreplay.Fault{Kind: string(kind), Call: s.call, At: s.last,
+		For: between(random, injector.longest/4, injector.longest).Round(time.Millisecond)}
+	if len(injector.delays) > 0 {
+		f.After = injector.delays[random.IntN(len(injector.delays))]
+	}
+	s.roundEnd = max(s.roundEnd, f.At+f.For)
+	return f, int(random.Int32())
+}
+
+// checkPlan rejects the faults of a file that no run of the test could inject.
+func (c *Cluster) checkPlan() {
+	for _, f := range c.plan.Faults {
+		err := c.checkKind(Fault(f.Kind))
+		if err == nil && f.After != 0 && injectors[Fault(f.Kind)].delays == nil {
+			err = fmt.Errorf("the fault %q has no field after", f.Kind)
+		}
+		if err != nil {
+			c.rejectPlan(err)
+			c.t.FailNow()
+		}
+	}
+}
+
+func (c *Cluster) rejectPlan(err error) {
+	c.respond(appreplay.Report{Invalid: err.Error()})
+	c.t.Errorf("%s: %v", c.plan.Path, err)
+}

@@ -43,6 +43,7 @@ type Store struct {
 	trash   []doomed // to remove
 	shut    bool     // nothing goes straight to files any more
 	held    bool     // … or to the active part: the writer is at it
+	syncErr error    // of the first sync that failed, the writer's or the journal's
 
 	ahead   ahead
 	rolled  int64    // bytes between the last two rolls; 0: not known
@@ -80,6 +81,8 @@ type part struct {
 	full    bool   // under mu: it takes no more, and is completed once all of it was appended
 	entered bool   // under mu: its folder's entry is known to be durable
 	frozen  bool   // behind its batches is what a journal may name: it is completed later
+
+	syncing sync.Mutex // see syncFile
 
 	file  disk.File // under mu; nil: closed
 	users int       // under mu: reads under way
@@ -308,12 +311,32 @@ func (s *Store) seal(p *part, from string) error {
 }
 
 func (s *Store) sync(p *part, name string) error {
-	if err := p.file.Sync(); err != nil {
-		s.broken = fmt.Errorf("sync segment file %s: %w", name, err)
-		return s.broken
+	if err := s.syncFile(p, name); err != nil {
+		s.broken = err
+		return err
 	}
 	p.dirty = false
 	return nil
+}
+
+// syncFile fails if any sync of the store has failed. The kernel reports lost pages to only one
+// fsync, and both the writer and the journal sync the active file, so they also take turns.
+func (s *Store) syncFile(p *part, name string) error {
+	p.syncing.Lock()
+	defer p.syncing.Unlock()
+	return s.synced("segment file", name, p.file.Sync())
+}
+
+func (s *Store) syncDir(dir string) error { return s.synced("directory", dir, s.fs.SyncDir(dir)) }
+
+// synced records the result of a sync, and returns the first failure.
+func (s *Store) synced(kind, name string, err error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil && s.syncErr == nil {
+		s.syncErr = fmt.Errorf("sync %s %s: %w", kind, name, err)
+	}
+	return s.syncErr
 }
 
 // Broken is why the store takes no more writes: a sync failed, or it was closed; nil
@@ -371,17 +394,17 @@ func (s *Store) BeginSync() (rest func() error, err error) {
 	s.entries, s.newDir = false, false
 	return func() error {
 		if p != nil {
-			err := p.file.Sync()
+			err := s.syncFile(p, name)
 			s.mu.Lock()
 			s.unuse(p)
 			s.mu.Unlock()
 			if err != nil {
-				return fmt.Errorf("sync segment file %s: %w", name, err)
+				return err
 			}
 		}
 		for _, dir := range dirs {
-			if err := s.fs.SyncDir(dir); err != nil {
-				return fmt.Errorf("sync directory %s: %w", dir, err)
+			if err := s.syncDir(dir); err != nil {
+				return err
 			}
 		}
 		return nil
@@ -498,7 +521,7 @@ func (s *Store) sweep() error {
 		if left.name != "" {
 			if err = s.fs.Rename(path.Join(s.dir, f.name), path.Join(s.dir, left.name)); err == nil {
 				// Before the old name is used again, and its entry takes this one's place.
-				if err = s.fs.SyncDir(s.dir); err != nil {
+				if err = s.syncDir(s.dir); err != nil {
 					s.broken = err
 				}
 			}

@@ -197,15 +197,10 @@ func (s *Store) SyncStraight() error {
 	s.mu.Unlock()
 	var err error
 	for _, p := range written {
-		if serr := p.file.Sync(); serr != nil && err == nil {
-			err = fmt.Errorf("sync segment file %s: %w", s.dir, serr)
-		}
+		err = s.syncFile(p, s.dir)
 	}
 	for dir := s.dir; newFile && err == nil; dir = path.Dir(dir) {
-		if err = s.fs.SyncDir(dir); err != nil {
-			err = fmt.Errorf("sync directory %s: %w", dir, err)
-		}
-		newFile = dir != "."
+		err, newFile = s.syncDir(dir), dir != "."
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

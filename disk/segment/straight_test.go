@@ -240,3 +240,22 @@ func TestNothingGoesStraightWhereTheWriterIs(t *testing.T) {
 		t.Errorf("%d writes", wrote)
 	}
 }
+
+// An fsync reports lost pages only once, and the writer and the journal sync the same file.
+func TestAFailedSyncFailsTheOtherWritersSyncs(t *testing.T) {
+	for _, writerFirst := range []bool{true, false} {
+		d, s := filled(t)
+		must(t, s.Append(make1(35, at(35), 1, 20)))
+		if _, ok, err := s.Straight(make1(36, at(36), 1, 100), 1, Rule{Batch: 100}); err != nil || !ok {
+			t.Fatal(ok, err)
+		}
+		first, second := s.Sync, s.SyncStraight
+		if !writerFirst {
+			first, second = second, first
+		}
+		d.FailSync(dir, 1)
+		if a, b := first(), second(); !errors.Is(a, simdisk.ErrFault) || !errors.Is(b, simdisk.ErrFault) {
+			t.Errorf("the writer syncs first: %t; the errors are %v and %v", writerFirst, a, b)
+		}
+	}
+}

@@ -35,7 +35,7 @@ func TestBlindSampleApplies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	bugs, err := readSample(filepath.Join(root, "scenarios", "blind", "1"))
+	bugs, err := readSample(filepath.Join(root, "scenarios", "blind", "3"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
 // clientSession is a session.Producer or a session.Consumer.
@@ -108,7 +109,7 @@ func consumerRecalls(c *cluster) {
 	c.subscribe("s", settings{Mode: mode, KeyOrdered: shared, AckDeadline: timeout, SessionTimeout: timeout})
 	c.must(publishTo(0, slices.Repeat([]batch.Message{{Key: []byte("key")}}, count)...))
 	s := session.NewConsumer(session.ConsumerConfig{Subscription: sub, Shared: shared, KeyOrdered: shared,
-		Wait: time.Second, MaxBuffered: count, LowMark: count})
+		Wait: time.Second, MaxBuffered: count, LowMark: count, MaxMessages: random.Pick[uint32](c.rand, 1, 2, count)})
 	s.SetSessionTimeout(timeout)
 	receive := func(n int) { c.drive(s, fmt.Sprint(n, " buffered messages"), func() bool { return s.Buffered() == n }) }
 	process := func(deliveries []session.Delivery, from int) {

@@ -321,8 +321,11 @@ func (d *drill) settle() string {
 		func() string { return cmp.Or(d.World.Objects.Unfinished(), d.World.Diverging()) })
 }
 
-// restoreAgain destroys the restored cluster at the moment when its restore was done.
+// restoreAgain destroys the restored cluster at the moment when its restore was done, or now that it is idle.
 func (d *drill) restoreAgain() string {
+	if d.c.rand.IntN(2) == 0 {
+		d.World.Objects.AtDisaster = nil
+	}
 	d.probe(world.ProbeRestoredTwice)
 	d.World.Opts.Objects.Disaster, d.World.Opts.Objects.Interrupt = 1, d.source.World.Opts.Objects.Interrupt
 	return d.restoreDrill()

@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 )
@@ -63,4 +64,17 @@ func (r retention) check(n *Node, g model.GroupID, applied uint64, m *partition.
 		l.appends = append(l.appends, appended{m.Next(), m.LastAppendTime()})
 	}
 	l.applied, l.next = applied, m.Next()
+}
+
+// checkLag checks that a subscription's lag counts the kept messages from its cursor on.
+func (w *World) checkLag(result call.ClientResult) {
+	r, ok := result.(*call.GetSubscriptionResult)
+	if !ok {
+		return
+	}
+	for _, p := range r.Partitions {
+		if from := min(max(p.Cursor, p.LogStart), p.HighWatermark); p.Err == nil && p.Lag != uint64(p.HighWatermark-from) {
+			w.Violate("lag counts kept messages", "%s reports %+v", r.Subscription.Ref(), p)
+		}
+	}
 }

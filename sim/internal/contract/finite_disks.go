@@ -47,6 +47,7 @@ func (c *cluster) finiteDisks() {
 	c.checkReports()
 	c.startNodes()
 	c.disrupt()
+	c.wait(time.Second) // a replay of the journal fills the disk again
 	c.makeRoom()
 	c.eventually("no disk is low", func() bool { return !reports.Firing(c.Nodes...)[reports.DiskLow] })
 	c.resolves(c.Diverging)

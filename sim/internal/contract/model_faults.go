@@ -1,6 +1,7 @@
 package contract
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -138,11 +139,23 @@ func (r *recorder) disturb() {
 		r.run(time.Second/3, nil)
 		r.awaitLeaders()
 	}
-	for start := r.Loop.Now; r.Diverging() != ""; r.run(refmodel.Slack, nil) { // lost appends are resent late
-		r.require(r.Loop.Now < start+patience, "after %v: %s", patience, r.Diverging())
+	for start := r.Loop.Now; r.lagging() != ""; r.run(refmodel.Slack, nil) { // lost appends are resent late
+		r.require(r.Loop.Now < start+patience, "after %v: %s", patience, r.lagging())
 	}
 	r.history.Disturbances[at].To = r.Loop.Now + time.Second/4
 	r.run(time.Second/4+2*refmodel.Slack, nil) // with fewer timers in doubt, the model has far fewer states
+}
+
+// lagging names a group whose replicas differ, or that has not committed all its entries.
+func (r *recorder) lagging() string {
+	for _, n := range r.Nodes {
+		for _, g := range n.Host.Shard().Replicas() {
+			if v := n.Host.Shard().Replica(g).View(); v.Leading && v.Commit < v.Last {
+				return fmt.Sprintf("group %d has not committed entry %d", g, v.Last)
+			}
+		}
+	}
+	return r.Diverging()
 }
 
 // replaceCluster loses all nodes once the latest changes are saved, and restores the backup in a new cluster.

@@ -16,9 +16,11 @@ import (
 // check, which applies the rules of recovery, must name the file. Segment files can hold data that is
 // deleted or that the journal replaces; if their damage is not reported, the copy must hold the final logs.
 func CheckVerification(n *world.Node, s *random.Stream, logs []checker.FinalLog) {
-	for _, where := range []string{"journal/", "segments/", ""} {
+	journal := newestGeneration(n) // earlier ones may only wait for their deletion
+	for _, where := range []string{journal, "segments/", ""} {
 		name, off, size, ok := victim(n, s, where)
-		if !ok || !n.Up || n.Harm.Damaged || name == "RESERVE" {
+		if !ok || !n.Up || n.Harm.Damaged || name == "RESERVE" ||
+			kindOfFile(name) == "journal" && !strings.HasPrefix(name, journal) {
 			continue
 		}
 		copied, bit := n.Disk.Clone(), 8*off+int64(nearEdge(s, 8*int(size)))
@@ -36,4 +38,15 @@ func CheckVerification(n *world.Node, s *random.Stream, logs []checker.FinalLog)
 			n.World.Violate("verification finds damage", "%s after a flip of bit %d of %s: %v", n.ID, bit, name, err)
 		}
 	}
+}
+
+// newestGeneration returns the prefix of the paths of the journal's last generation.
+func newestGeneration(n *world.Node) string {
+	newest := "journal/"
+	for _, f := range n.Disk.Files() {
+		if prefix, _, ok := strings.Cut(f.Name, "."); ok && strings.HasPrefix(prefix, "journal/0") {
+			newest = max(newest, prefix)
+		}
+	}
+	return newest
 }

@@ -66,6 +66,9 @@ func (c *Cluster) writeTimeline(w io.Writer) error {
 		f.Nodes = append(f.Nodes, model.NodeID(name))
 	}
 	for _, e := range c.log.events {
+		if e.at >= f.End { // the cluster's shutdown
+			break
+		}
 		node := c.nodeIndex(e.host)
 		f.Marks.Add(sim.Mark{At: e.at, Node: node, Kind: e.mark, Text: e.text, Group: -1}, maxFilmItems)
 		for _, lead := range f.Leads.List {

@@ -130,7 +130,7 @@ func (c *testCommand) run(ctx context.Context, out *output, temp string) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "package   %s, built with %s\n", s.pkg.path, toolchain.Version)
+		out.printf("package   %s, built with %s\n", s.pkg.path, toolchain.Version)
 		if err := s.runPackage(ctx); err != nil {
 			return err
 		}

@@ -25,14 +25,14 @@ const nondeterminismCauses = `          The usual causes are real sockets, files
 
 // explain shrinks a failure if it can, and prints and saves the result.
 func (s *testSweep) explain(ctx context.Context, r *testRun) error {
-	fmt.Fprintln(s.out)
-	defer fmt.Fprintln(s.out)
+	s.out.printf("\n")
+	defer s.out.printf("\n")
 	if r.difference != nil {
-		fmt.Fprintf(s.out, "differs   two runs of %s first differ here:\n          1: %.400s\n          2: %.400s\n%s",
+		s.out.printf("differs   two runs of %s first differ here:\n          1: %.400s\n          2: %.400s\n%s",
 			r.name(), r.difference[0], r.difference[1], nondeterminismCauses)
 	}
 	if r.Hung {
-		fmt.Fprintf(s.out, "%sstopped   no further seeds of %s were started\n", r.Output, r.request.Plan.Test)
+		s.out.printf("%sstopped   no further seeds of %s were started\n", r.Output, r.request.Plan.Test)
 		s.printReplay(r.request)
 		return nil
 	}
@@ -63,11 +63,11 @@ func (s *testSweep) shrink(ctx context.Context, r *testRun) (request appreplay.R
 	}
 	plan := r.request.Plan
 	if plan.Faults = r.Faults; !fails(plan) {
-		fmt.Fprintf(s.out, "shrunk    nothing: %s does not fail in the same way when its faults come from a file\n", r.name())
+		s.out.printf("shrunk    nothing: %s does not fail in the same way when its faults come from a file\n", r.name())
 		return r.request, err
 	}
 	plan = testproc.Shrink(plan, s.Tries, fails)
-	fmt.Fprintf(s.out, "shrunk    %s from %d faults to %d in %d runs\n", r.name(), len(r.Faults), len(plan.Faults), runs)
+	s.out.printf("shrunk    %s from %d faults to %d in %d runs\n", r.name(), len(r.Faults), len(plan.Faults), runs)
 	return appreplay.Request{Plan: plan, Fixed: true}, err
 }
 
@@ -90,7 +90,7 @@ func (s *testSweep) save(ctx context.Context, r *testRun, request appreplay.Requ
 	}
 	if r.Exit != result.Exit || r.Exit != sim.Passed && !result.FailsLike(&r.Result) {
 		s.out.worsen(result.Exit)
-		fmt.Fprintf(s.out, "%sdiffers   another run, with the files in %s, ended as %s %s\n", r.Output, request.Files,
+		s.out.printf("%sdiffers   another run, with the files in %s, ended as %s %s\n", r.Output, request.Files,
 			sim.ExitName(result.Exit), result.Why)
 		s.printReplay(r.request)
 		return nil
@@ -104,7 +104,7 @@ func (s *testSweep) save(ctx context.Context, r *testRun, request appreplay.Requ
 		if err := os.WriteFile(request.Plan.Path, []byte(text), 0o644); err != nil {
 			return err
 		}
-		fmt.Fprintf(s.out, "written   %s\n          Copy it to %s to keep it as a regression test.\n", request.Plan.Path,
+		s.out.printf("written   %s\n          Copy it to %s to keep it as a regression test.\n", request.Plan.Path,
 			filepath.Join(s.pkg.dir, "testdata"))
 	}
 	s.printReplay(request)
@@ -115,11 +115,11 @@ func (s *testSweep) save(ctx context.Context, r *testRun, request appreplay.Requ
 func (s *testSweep) printOutput(text, dir string) error {
 	lines := strings.SplitAfter(text, "\n")
 	if len(lines) <= maxPrintedLines {
-		fmt.Fprint(s.out, text)
+		s.out.printf("%s", text)
 		return nil
 	}
 	path := filepath.Join(dir, "output.txt")
-	fmt.Fprintf(s.out, "%somitted   the remaining lines of %s\n", strings.Join(lines[:maxPrintedLines], ""), path)
+	s.out.printf("%somitted   the remaining lines of %s\n", strings.Join(lines[:maxPrintedLines], ""), path)
 	return os.WriteFile(path, []byte(text), 0o644)
 }
 
@@ -138,5 +138,5 @@ func (s *testSweep) printReplay(request appreplay.Request) {
 			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 		}
 	}
-	fmt.Fprintf(s.out, "replay    %s\n", strings.Join(words, " "))
+	s.out.printf("replay    %s\n", strings.Join(words, " "))
 }

@@ -57,7 +57,7 @@ func (s *testSweep) runPackage(ctx context.Context) error {
 	}
 	if listed.Exit != sim.Passed {
 		s.out.worsen(listed.Exit)
-		fmt.Fprintf(s.out, "verdict   %s outside apptest.Run: %s\n%s", sim.ExitName(listed.Exit), listed.Why, listed.Output)
+		s.out.printf("verdict   %s outside apptest.Run: %s\n%s", sim.ExitName(listed.Exit), listed.Why, listed.Output)
 	}
 	saved, err := appreplay.Saved(s.pkg.dir)
 	if err != nil {
@@ -66,7 +66,7 @@ func (s *testSweep) runPackage(ctx context.Context) error {
 	for _, plan := range saved {
 		if s.Tests == "" && !slices.Contains(listed.Tests, plan.Test) {
 			s.out.worsen(sim.Undecided)
-			fmt.Fprintf(s.out, "unused    %s: no test %s has called apptest.Run\n", plan.Path, plan.Test)
+			s.out.printf("unused    %s: no test %s has called apptest.Run\n", plan.Path, plan.Test)
 		}
 	}
 	for _, test := range listed.Tests {
@@ -153,7 +153,7 @@ func (s *testSweep) sweep(ctx context.Context, test string, saved []appreplay.Pl
 	workers.Wait()
 	if err == nil && skipped == done {
 		s.out.worsen(sim.Undecided)
-		fmt.Fprintf(s.out, "skipped   every run of %s\n", test)
+		s.out.printf("skipped   every run of %s\n", test)
 	}
 	return shown, err
 }
@@ -185,27 +185,29 @@ func (s *testSweep) count(r *testRun) (bad bool) {
 		s.skipped++
 	} else if len(r.Trace) > 0 {
 		hash := fnv.New64a()
-		fmt.Fprint(hash, r.Trace)
+		_, _ = fmt.Fprint(hash, r.Trace)
 		s.histories[hash.Sum64()] = true
 	}
 	if r.Exit != sim.Passed {
 		s.failed++
 		s.out.worsen(r.Exit)
-		fmt.Fprintf(s.out, "verdict   %s %s: %.200s\n", r.name(), sim.ExitName(r.Exit), r.Why)
+		s.out.printf("verdict   %s %s: %.200s\n", r.name(), sim.ExitName(r.Exit), r.Why)
 	}
 	if r.difference != nil {
 		s.differs++
 		s.out.worsen(sim.Undecided)
-		fmt.Fprintf(s.out, "differs   %s does not replay exactly\n", r.name())
+		s.out.printf("differs   %s does not replay exactly\n", r.name())
 	}
 	return r.Exit != sim.Passed || r.difference != nil
 }
 
 func (s *testSweep) printSummary() {
 	if s.Repeat > 1 || s.failed > 0 {
-		fmt.Fprintf(s.out, "repeated  %d distinct histories; %d seeds or files did not replay exactly\n",
+		s.out.printf("repeated  %d distinct histories; %d seeds or files did not replay exactly\n",
 			len(s.histories), s.differs)
 	}
-	fmt.Fprintf(s.out, "swept     %d seeds or files, %d failed, %d skipped: %s\n", s.runs, s.failed, s.skipped,
+	s.out.printf("swept     %d seeds or files, %d failed, %d skipped: %s\n", s.runs, s.failed, s.skipped,
 		sim.ExitName(s.out.exit))
 }
+
+func (o *output) printf(format string, args ...any) { _, _ = fmt.Fprintf(o, format, args...) }

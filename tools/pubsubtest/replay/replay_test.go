@@ -1,6 +1,7 @@
 //go:build integration
 
-// Package replay runs Google's Go client under faults in virtual time. make replay also runs it with exact replay.
+// Package replay runs Google's Go client under faults in virtual time. It needs tapedeck-sim test
+// (make replay): the subscriber holds a mutex while it reconnects, which stops the clock under plain go test.
 package replay
 
 import (
@@ -55,7 +56,7 @@ func (r *consumer) run(ctx context.Context, cfg client.Config) error {
 	})
 }
 
-func TestIntegrationGoogleClient(t *testing.T) {
+func TestGoogleClient(t *testing.T) {
 	const count, topic = 60, "projects/shop/topics/orders"
 	options := apptest.Options{Pubsub: true, Auth: true, FaultInterval: time.Second / 2, Timeout: 5 * time.Minute}
 	apptest.Run(t, options, func(t *testing.T, c *apptest.Cluster) {

@@ -34,7 +34,7 @@ func TestProbe(t *testing.T) {
 		note := func(values ...any) {
 			mu.Lock()
 			defer mu.Unlock()
-			fmt.Fprintln(digest, values...)
+			_, _ = fmt.Fprintln(digest, values...)
 		}
 		note(before)
 		pool := sync.Pool{New: func() any { return rand.Int() }}

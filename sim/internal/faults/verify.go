@@ -27,8 +27,11 @@ func CheckVerification(n *world.Node, s *random.Stream, logs []checker.FinalLog)
 		flipErr := copied.FlipBit(name, bit)
 		engine := n.World.NewEngine(copied.FS())
 		report, err := node.Verify(copied.FS(), engine)
+		// A journal's reference does not say which of a segment's files holds the batch.
+		base, _, _ := strings.Cut(name, ".")
+		names := func(f node.Finding) bool { return f.File == name || strings.HasPrefix(f.File, base+".") }
 		switch err = errors.Join(flipErr, err, engine.Close()); {
-		case err != nil, slices.ContainsFunc(report.Findings, func(f node.Finding) bool { return f.File == name }):
+		case err != nil, slices.ContainsFunc(report.Findings, names):
 		case strings.HasPrefix(name, "segments/"):
 			err = n.CompareDirectory(copied.FS(), logs)
 		default:

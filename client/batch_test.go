@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"connectrpc.com/connect/v2"
+
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/sim/apptest"
@@ -31,10 +33,19 @@ func testPublishBatch(t *testing.T, cluster *apptest.Cluster) {
 		t.Fatal(err)
 	}
 	var e *client.Error
-	for _, invalid := range []*client.Message{nil, {Payload: make([]byte, p.MaxMessageBytes()+1)}} {
+	for _, invalid := range []*client.Message{nil, {Payload: make([]byte, p.MaxMessageBytes()+1)},
+		{EventTime: time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)}} {
+		if _, err := p.Publish(ctx, invalid); !errors.As(err, &e) || e.Code != connect.CodeInvalidArgument {
+			t.Errorf("an invalid message: %v", err)
+		}
 		if _, err := p.PublishBatch(ctx, append(numbered(2), invalid)); !errors.As(err, &e) || e.Field != "messages[2]" {
 			t.Errorf("an invalid third message: %v", err)
 		}
+	}
+	canceled, cancel := context.WithCancel(ctx)
+	cancel()
+	if _, err := p.PublishBatch(canceled, numbered(100)); !errors.Is(err, context.Canceled) {
+		t.Errorf("with a canceled context: %v", err)
 	}
 	results, err := p.PublishBatch(ctx, numbered(100)) // ten times what may be pending
 	if err != nil || len(results) != 100 {
@@ -44,11 +55,6 @@ func testPublishBatch(t *testing.T, cluster *apptest.Cluster) {
 		if r.Offset != uint64(i) {
 			t.Fatalf("message %d has offset %d", i, r.Offset)
 		}
-	}
-	canceled, cancel := context.WithCancel(ctx)
-	cancel()
-	if _, err := p.PublishBatch(canceled, numbered(100)); !errors.Is(err, context.Canceled) {
-		t.Errorf("with a canceled context: %v", err)
 	}
 	if err := p.Close(ctx); err != nil {
 		t.Fatal(err)

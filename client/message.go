@@ -16,7 +16,7 @@ type Message struct {
 	Key        []byte // messages of one key keep their order
 	Payload    []byte
 	Attributes map[string]string
-	EventTime  time.Time // the publisher's own moment; zero: none
+	EventTime  time.Time // the publisher's own moment; the zero time and the Unix epoch: none
 
 	// What follows is set on received messages.
 	Topic      string
@@ -62,6 +62,17 @@ func (m *Message) Extend(by time.Duration) {
 	if m.from != nil {
 		m.from.extend(by)
 	}
+}
+
+// check rejects what encode would change.
+func (m *Message) check(field string) error {
+	if m == nil {
+		return missing(field, "the message to publish")
+	}
+	if t := m.EventTime; !t.IsZero() && !time.Unix(0, t.UnixNano()).Equal(t) {
+		return fromModel(model.Invalid(field, "has the event time %v; use one between the years 1678 and 2261", t), false)
+	}
+	return nil
 }
 
 func (m *Message) encode() batch.Message {

@@ -258,8 +258,8 @@ func (p *Producer) PublishTo(ctx context.Context, partition uint32, m *Message, 
 
 func (p *Producer) publish(ctx context.Context, m *Message, then func(Result, error),
 	add func(uint64) *model.Error) error {
-	if m == nil {
-		return missing("message", "the message to publish")
+	if err := m.check("message"); err != nil {
+		return err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

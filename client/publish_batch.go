@@ -49,16 +49,19 @@ func (b *batchResults) set(i int, r Result, err error) {
 // several goroutines.
 //
 // If a message is invalid, none is published. Otherwise the call is not atomic: a *BatchError says
-// which messages failed. If ctx ends first, any of them may be stored, and the producer may still
-// read their keys and payloads.
+// which messages failed, and later messages of their keys may be stored. If ctx ends first, any of
+// them may be stored, and the producer may still read their keys and payloads.
 func (p *Producer) PublishBatch(ctx context.Context, messages []*Message) ([]Result, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, wrap(err)
+	}
 	if len(messages) == 0 {
 		return nil, nil
 	}
 	encoded, limit := make([]batch.Message, len(messages)), p.MaxMessageBytes()
 	for i, m := range messages {
-		if m == nil {
-			return nil, missing(fmt.Sprintf("messages[%d]", i), "the message to publish")
+		if m.check("") != nil {
+			return nil, m.check(fmt.Sprintf("messages[%d]", i))
 		}
 		if encoded[i] = m.encode(); encoded[i].Check("message", limit) != nil {
 			return nil, p.reject(&encoded[i], fmt.Sprintf("messages[%d]", i), limit)

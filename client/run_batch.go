@@ -12,8 +12,9 @@ import (
 // and not key-ordered.
 //
 // When f returns nil, RunBatch acks the messages that f has neither acked nor nacked. When f returns an
-// error, it nacks them and returns the error. In ordered mode that counts an attempt for the first
-// of each partition, and in shared mode for all. The slice and the messages stay valid after f returns.
+// error, it nacks them and returns the error. That counts an attempt for the first message of each
+// partition in ordered mode, for the first of each key with key ordering, and otherwise for all. To fail
+// one message, call its Nack and return nil. The slice and the messages stay valid after f returns.
 func (s *Subscriber) RunBatch(ctx context.Context, maxMessages int, f func(context.Context, []*Message) error) error {
 	if f == nil {
 		return missing("f", "a batch handler")

@@ -135,7 +135,9 @@ func (c *testCommand) run(ctx context.Context, out *output, temp string) error {
 			return err
 		}
 	}
-	if s.runs == 0 && out.exit == sim.Passed {
+	if s.runs == 0 && out.exit == sim.Passed && c.plan != nil {
+		return fmt.Errorf("%s names the test %s, which has not called apptest.Run", c.Replay, c.plan.Test)
+	} else if s.runs == 0 && out.exit == sim.Passed {
 		return fmt.Errorf("no test that matches %q has called apptest.Run: check --run and --tags, and whether the "+
 			"tests skip themselves", c.Tests)
 	}

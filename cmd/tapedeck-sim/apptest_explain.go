@@ -36,14 +36,20 @@ func (s *testSweep) explain(ctx context.Context, r *testRun) error {
 		s.printReplay(r.request)
 		return nil
 	}
+	var err error
 	request := r.request
 	if r.Exit != sim.Passed && r.difference == nil && !request.Fixed && r.Started {
-		var err error
-		if request, err = s.shrink(ctx, r); err != nil {
-			return err
-		}
+		request, err = s.shrink(ctx, r)
 	}
-	return s.save(ctx, r, request)
+	if err == nil {
+		err = s.save(ctx, r, request)
+	}
+	if err == nil || r.Exit == sim.Passed {
+		return err
+	}
+	s.out.printf("unsaved   %v\n", err) // the verdict stands
+	s.printReplay(r.request)
+	return ctx.Err()
 }
 
 // shrink returns a request with fewer faults that fails in the same way, or else the run's own.
@@ -87,6 +93,10 @@ func (s *testSweep) save(ctx context.Context, r *testRun, request appreplay.Requ
 	result, err := s.binary.Run(ctx, request)
 	if err != nil {
 		return err
+	}
+	if _, why, ok := strings.Cut(result.Output, "cannot write "+request.Files); ok {
+		why, _, _ = strings.Cut(why, "\n")
+		return fmt.Errorf("cannot write %s%s", request.Files, why)
 	}
 	if r.Exit != result.Exit || r.Exit != sim.Passed && !result.FailsLike(&r.Result) {
 		s.out.worsen(result.Exit)

@@ -63,7 +63,7 @@ func TestIntegrationReplayIsExact(t *testing.T) {
 	t.Log(expectTest(t, []string{"--seeds", fmt.Sprint("1..", seeds), "--repeat", size("2", "5")}, sim.Passed,
 		fmt.Sprintf("repeated  %d distinct histories; 0 seeds", seeds)))
 	if *full {
-		t.Log(expectTest(t, []string{"--seeds=1..200"}, sim.Passed, "200 seeds or files, 0 failed, 0 skipped"))
+		t.Log(expectTest(t, []string{"--seeds=1..200"}, sim.Passed, "200 seeds or files, 0 failed, 1 skipped"))
 	}
 }
 
@@ -110,6 +110,12 @@ func TestIntegrationReplayVerdicts(t *testing.T) {
 	expectTest(t, mistake("process", "--repeat=2"), sim.Undecided, "first differ here", `1: 5.`, "The usual causes")
 	expectTest(t, mistake("process-fails"), sim.SafetyBroken, "it failed", "2 seeds or files did not replay exactly")
 
+	t.Setenv("TZ", "America/New_York")
+	expectTest(t, mistake("local-time"), sim.Passed, "2 seeds or files, 0 failed")
+	expectTest(t, []string{"--seeds=1"}, sim.Passed, "skipped   TestMistake, before", "1 skipped")
+	late := "\ufefftest TestShop\nseed 1\nfault \"power loss\" at=9h for=1s"
+	mustSucceed(t, os.WriteFile("late.faults", []byte(late), 0o600))
+	expectTest(t, []string{"--replay=late.faults"}, sim.Undecided, "ended after 0 of its 1 faults")
 	mustSucceed(t, os.WriteFile("bad.faults", []byte("test TestShop\nseed 1\nfault \"flood\" for=1s"), 0o600))
 	expectTest(t, []string{"--replay=bad.faults"}, usageExit, `bad.faults: invalid fault: unknown fault "flood"`)
 	mustSucceed(t, os.WriteFile("broken.go", []byte("package shop\nvar _ = missing"), 0o600))

@@ -25,6 +25,8 @@ type testSweep struct {
 	pkg    testPackage
 	binary *testproc.Binary
 
+	untested bool // a package ran no test, although --run excludes none
+
 	mu                             sync.Mutex // guards out and the fields below while workers run
 	runs, failed, skipped, differs int
 	histories                      map[uint64]bool // hashes of the traces
@@ -58,6 +60,14 @@ func (s *testSweep) runPackage(ctx context.Context) error {
 	if listed.Exit != sim.Passed {
 		s.out.worsen(listed.Exit)
 		s.out.printf("verdict   %s outside apptest.Run: %s\n%s", sim.ExitName(listed.Exit), listed.Why, listed.Output)
+	}
+	for _, test := range listed.SkippedEarly() { // it may have nothing to do with apptest
+		s.skipped++
+		s.out.printf("skipped   %s, before any call of apptest.Run\n", test)
+	}
+	if len(listed.Tests) == 0 {
+		s.untested = s.untested || s.Tests == ""
+		s.out.printf("untested  no test of %s has called apptest.Run\n", s.pkg.path)
 	}
 	saved, err := appreplay.Saved(s.pkg.dir)
 	if err != nil {
@@ -193,6 +203,12 @@ func (s *testSweep) count(r *testRun) (bad bool) {
 		s.out.worsen(r.Exit)
 		s.out.printf("verdict   %s %s: %.200s\n", r.name(), sim.ExitName(r.Exit), r.Why)
 	}
+	if plan := r.request.Plan; r.Exit == sim.Passed && len(r.Faults) < len(plan.Faults) {
+		s.out.printf("unused    %s ended after %d of its %d faults\n", r.name(), len(r.Faults), len(plan.Faults))
+		if len(r.Faults) == 0 {
+			s.out.worsen(sim.Undecided)
+		}
+	}
 	if r.difference != nil {
 		s.differs++
 		s.out.worsen(sim.Undecided)
@@ -202,6 +218,9 @@ func (s *testSweep) count(r *testRun) (bad bool) {
 }
 
 func (s *testSweep) printSummary() {
+	if s.untested {
+		s.out.worsen(sim.Undecided)
+	}
 	if s.Repeat > 1 || s.failed > 0 {
 		s.out.printf("repeated  %d distinct histories; %d seeds or files did not replay exactly\n",
 			len(s.histories), s.differs)

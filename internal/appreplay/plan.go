@@ -108,7 +108,7 @@ func ReadPlan(path string) (Plan, error) {
 func parsePlan(path, text string) (p Plan, err error) {
 	p.Path = path
 	hasSeed := false
-	for i, line := range strings.Split(text, "\n") {
+	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
 		switch word, rest, _ := strings.Cut(strings.TrimSpace(line), " "); {
 		case word == "" || word[0] == '#':
 		case word == "test" && p.Test == "":

@@ -65,7 +65,8 @@ func (b *Binary) start(ctx context.Context, pattern string, request appreplay.Re
 	cmd := exec.CommandContext(limited, b.Path, slices.Concat([]string{"-test.v", "-test.parallel=1",
 		"-test.paniconexit0", "-test.timeout=" + b.Timeout.String(), "-test.run=" + pattern}, b.Args)...)
 	// Processes draw the same names for temporary files, so each gets its own directory.
-	cmd.Env = slices.Concat([]string{"GOGC=400"}, os.Environ(), env, []string{variable, "TMPDIR=" + dir, "PWD=" + b.Dir})
+	cmd.Env = slices.Concat([]string{"GOGC=400"}, os.Environ(), env,
+		[]string{variable, "TMPDIR=" + dir, "PWD=" + b.Dir, "TZ=UTC"})
 	var output boundedOutput
 	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = b.Dir, &output, &output, time.Second
 	if err := cmd.Run(); cmd.ProcessState == nil || ctx.Err() != nil {

@@ -34,6 +34,7 @@ var (
 	progress  = regexp.MustCompile(`(?m)^(=== .*|PASS|FAIL)\n`)
 	durations = regexp.MustCompile(`(?m)^( *--- \w+: \S+) \(.*s\)$`)
 	numbers   = regexp.MustCompile(`0x[0-9a-f]+|\d+`)
+	skips     = regexp.MustCompile(`(?m)^ *--- SKIP: (\S+)`)
 	seedTest  = regexp.MustCompile(`(?m)^=== RUN +\S+/seed=\d+$`)
 )
 
@@ -43,6 +44,16 @@ func tidy(output string) string {
 
 // Skipped reports whether the test passed without running to its end.
 func (r *Result) Skipped() bool { return r.Exit == sim.Passed && !r.Finished }
+
+// SkippedEarly returns the tests that skipped themselves in Binary.List before they could call apptest.Run.
+func (r *Result) SkippedEarly() (names []string) {
+	for _, match := range skips.FindAllStringSubmatch(r.Output, -1) {
+		if !slices.Contains(r.Tests, match[1]) {
+			names = append(names, match[1])
+		}
+	}
+	return names
+}
 
 func (r *Result) classify(output string, status int, killed bool) {
 	r.Output = tidy(output)

@@ -26,6 +26,10 @@ func TestMistake(t *testing.T) {
 		switch *mistake {
 		case "skip":
 			t.Skip("skipped inside")
+		case "local-time":
+			if zone, offset := time.Now().Zone(); offset != 0 {
+				t.Errorf("the time zone is %s", zone)
+			}
 		case "spin":
 			spin()
 		case "panic":

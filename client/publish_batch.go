@@ -10,7 +10,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// BatchError reports that some messages of PublishBatch failed. The others are stored.
+// BatchError reports that some messages of PublishBatch failed. The others are stored. A failed
+// message may be stored too, if its error is an *Error with Maybe set.
 type BatchError struct {
 	// Errors has an element for each message, which is nil if the message is stored.
 	Errors []error

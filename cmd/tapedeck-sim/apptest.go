@@ -34,7 +34,7 @@ type testCommand struct {
 	Replay   string        `xor:"runs" type:"path" placeholder:"FILE" help:"Run only this fault file."`
 	Tests    string        `name:"run" placeholder:"REGEXP" help:"Run only the tests that match, as in go test."`
 	Tags     string        `help:"Build tags, as in go test."`
-	Repeat   int           `default:"1" help:"Runs per seed, which must be equal. A failing seed runs at least twice."`
+	Repeat   int           `default:"1" help:"Runs per seed; histories must match. A failing seed runs at least twice."`
 	First    bool          `help:"Stop each test at its first failure."`
 	Tries    int           `default:"200" help:"Maximum number of runs to shrink a failure."`
 	Timeout  time.Duration `default:"1m" help:"Real time after which a run counts as hung."`

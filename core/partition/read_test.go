@@ -273,7 +273,11 @@ func TestAFollowerServesALargeReadOfItsBacklog(t *testing.T) {
 	for size := 0; size < backlogBytes; {
 		size += 100 * tens(t, h, 100)
 	}
-	if _, f := follower(h); !f.Holds(&call.Read{MaxBytes: maxReadBytes}) {
+	_, f := follower(h)
+	if f.hot.find(0) < 0 {
+		t.Fatal("the backlog is not in memory, so any read would be served")
+	}
+	if !f.Holds(&call.Read{MaxBytes: maxReadBytes}) {
 		t.Error("the read goes to the leader")
 	}
 }

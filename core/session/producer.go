@@ -159,7 +159,7 @@ func (p *Producer) Add(now model.Mono, m batch.Message, token uint64) *model.Err
 // MaxMessageBytes is the topic's limit as last read, or the default until the producer is ready.
 func (p *Producer) MaxMessageBytes() int { return p.maxMessage }
 
-// Rejected says that the driver has refused a message by MaxMessageBytes, which is then read again.
+// Rejected reports a message larger than MaxMessageBytes. The producer then reads the topic's limit again.
 func (p *Producer) Rejected(now model.Mono) { p.refreshAfter(now, rejectionRefresh) }
 
 // AddTo is Add for a partition chosen by the caller.

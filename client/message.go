@@ -50,7 +50,7 @@ const NackNow = call.AtOnce
 // After Ack or Nack it does nothing.
 func (m *Message) Nack(delay time.Duration) {
 	if m.from != nil {
-		m.from.nack(delay)
+		m.from.nack(delay, call.NackDetail{})
 	}
 }
 

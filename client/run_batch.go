@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -39,10 +40,14 @@ func (s *Subscriber) handleBatch(ctx context.Context, j job, f func(context.Cont
 		return nil
 	}
 	if err := f(ctx, messages); err != nil {
-		for i := 0; i < len(out) && ctx.Err() == nil; i++ {
-			out[i].r.nack(0)
+		if ctx.Err() != nil {
+			return err
 		}
-		return err
+		detail := call.NackDetail{Error: errorText(err)}
+		for i := range out {
+			out[i].r.nack(0, detail)
+		}
+		return s.handlerFailed(err)
 	}
 	now := s.c.now()
 	s.mu.Lock()

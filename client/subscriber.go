@@ -22,10 +22,11 @@ const leavePatience = 5 * time.Second
 type SubscriberOption func(*subscriberConfig)
 
 type subscriberConfig struct {
-	session     session.ConsumerConfig
-	concurrency int
-	skipped     func(partition uint32, from, to uint64)
-	trouble     func(error)
+	session       session.ConsumerConfig
+	concurrency   int
+	skipped       func(partition uint32, from, to uint64)
+	trouble       func(error)
+	handlerErrors func(error) // if set, Run continues after them
 }
 
 // WithMember names this subscriber within its subscription; by default the name
@@ -72,7 +73,7 @@ func WithSkipped(told func(partition uint32, from, to uint64)) SubscriberOption 
 	return func(c *subscriberConfig) { c.skipped = told }
 }
 
-// WithTrouble is told of errors that pulling is retried after.
+// WithTrouble is told of errors that pulling is retried after, and of a refused Message.Reject.
 func WithTrouble(told func(error)) SubscriberOption {
 	return func(c *subscriberConfig) { c.trouble = told }
 }
@@ -167,7 +168,8 @@ func (s *Subscriber) Messages(ctx context.Context) iter.Seq2[*Message, error] {
 }
 
 // Run calls f with each message and acks it when f returns nil. When f returns
-// an error, Run nacks the message, which counts an attempt, and returns the error. An
+// an error, Run nacks the message, which counts an attempt, and returns the error, unless
+// WithContinueOnError is set. A dead letter carries the error's text. An
 // error that f returns after its context has ended counts no attempt. Run returns nil
 // when ctx ends. Running calls are waited for.
 // After a Nack f gets nothing of what comes again with that message until it has come;
@@ -222,10 +224,14 @@ func (s *Subscriber) play(ctx context.Context, h job, f func(context.Context, *M
 		}
 		m := out[i].fill(s, &h.ds[i])
 		if err := f(ctx, m); err != nil {
-			if ctx.Err() == nil {
-				m.Nack(0)
+			if ctx.Err() != nil {
+				return err
 			}
-			return err
+			m.NackWithError(0, err)
+			if err = s.handlerFailed(err); err != nil {
+				return err
+			}
+			continue
 		}
 		m.Ack()
 	}
@@ -319,10 +325,10 @@ func (r *receipt) ack() {
 	}
 }
 
-func (r *receipt) nack(delay time.Duration) {
+func (r *receipt) nack(delay time.Duration, detail call.NackDetail) {
 	if !r.told.Swap(true) {
 		r.s.mu.Lock()
-		r.s.s.Nack(r.s.c.now(), *r.d, delay)
+		r.s.s.NackWith(r.s.c.now(), *r.d, delay, detail)
 		r.s.settle()
 	}
 }
@@ -468,6 +474,9 @@ func (s *Subscriber) tell(trouble *Error, skipped []call.Range) {
 // trouble is the error of a pull that is made again; nil: there is none, or no
 // repetition heals it, and who takes messages gets it. mu is held.
 func (s *Subscriber) trouble(r call.Client, err *model.Error) *Error {
+	if nack, ok := r.(*call.Nack); ok && nack.Reject && session.RejectRefused(err) {
+		return fromModel(err, false)
+	}
 	if _, pull := r.(*call.Pull); !pull || err == nil || s.ending || s.s.Err() != nil {
 		return nil
 	}

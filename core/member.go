@@ -80,6 +80,7 @@ type coordinator interface {
 	clockRecorder
 	BackupState() []byte
 	DeadLettersWaiting(h group.Host) int
+	CountDeadLetters(counts *subscription.DeadLetterCounts)
 	CountLimits(h group.Host, counts *subscription.LimitCounts)
 }
 

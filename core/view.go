@@ -90,6 +90,8 @@ type Load struct {
 	ClusterVersion compat.Version // as applied here; 0: the node has not joined a cluster
 	// The highest cluster version that this node supports, and the one that its data directory requires.
 	SupportedVersion, PreparedVersion compat.Version
+
+	DeadLettersWritten subscription.DeadLetterCounts // by the coordinators here, since the start
 }
 
 // Load describes what waits.
@@ -111,6 +113,9 @@ func (s *Shard) Load() Load {
 			if c, ok := m.machine.(coordinator); ok {
 				l.DeadLetters += c.DeadLettersWaiting(m)
 			}
+		}
+		if c, ok := m.machine.(coordinator); ok {
+			c.CountDeadLetters(&l.DeadLettersWritten)
 		}
 		if m.copying != nil {
 			l.Copies++

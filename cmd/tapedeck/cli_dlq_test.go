@@ -62,16 +62,16 @@ func TestDeadLettersAndBack(t *testing.T) {
 			t.Fatalf("attempt %d: %+v", attempt, pulled)
 		}
 		s.post("Nack", `{"subscription":"orders/mail","member":"m","generation":"`+pulled.Generation+
-			`","offsets":[{"partition":0,"offsets":["0"]}]}`, &struct{}{})
+			`","offsets":[{"partition":0,"offsets":["0"]}],"error":"no\u001b[2Jmail"}`, &struct{}{})
 	}
 	s.post("LeaveSubscription", `{"subscription":"orders/mail","member":"m"}`, &struct{}{})
 	if out := s.ok("", "sub orders/mail --max 1"); !strings.Contains(out, "good") {
 		t.Fatalf("the message behind the dead one did not come:\n%s", out)
 	}
 
-	list := s.ok("", "dlq list dead", "orders/0@0", "2         waiting  ann", "not acknowledged in 2 deliveries")
+	list := s.ok("", "dlq list dead", "orders/0@0", "2         waiting  ann", "nacked on attempt 2 of 2", `no\x1b[2Jmail`)
 	fields := strings.Fields(strings.Split(list, "\n")[1])
-	s.ok("", "dlq show dead "+fields[0]+" "+fields[1], "orders/0@0", "bad", "attribute till  4")
+	s.ok("", "dlq show dead "+fields[0]+" "+fields[1], "orders/0@0", "bad", "attribute till  4", `no\x1b[2Jmail`)
 	s.ok("", "dlq list dead --json", `"tapedeck.dead-letter.attempts"`, `"redrive":"waiting"`)
 	s.ok("", "dlq show dead "+fields[0]+"/"+fields[1], "orders/0@0", "bad")
 	s.fails("dlq show dead zero", "PARTITION/OFFSET")

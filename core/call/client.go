@@ -151,6 +151,11 @@ type (
 		// Unsent marks shared-mode messages that never reached a consumer. From cluster version 3 on,
 		// they use no attempt and have no delay.
 		Unsent bool
+		// Error says why processing failed. It is shortened as by NackError, and a dead letter carries
+		// that of its last attempt. It is dropped before cluster version 3.
+		Error string
+		// Reject dead-letters the messages at once. It needs a dead-letter topic and cluster version 3.
+		Reject bool
 	}
 	// ExtendLease without offsets is the heartbeat.
 	ExtendLease struct {

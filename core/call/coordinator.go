@@ -125,6 +125,8 @@ type NackCursors struct {
 	Ends       []PartitionOffset
 	Sequence   uint64 // ordered: the nack's number; made again it counts nothing; 0: none
 	Unsent     bool   // see Nack; selects the kind, which needs cluster version 3
+
+	Detail *NackDetail // likewise; it has no effect with Unsent
 }
 
 // ExtendLeases sets the time left for the leases up to those that hold the
@@ -296,6 +298,10 @@ func (m *NackCursors) Code(c *wire.Codec) {
 	c.Duration(&m.Delay)
 	wire.Slice(c, &m.Ends, codePartitionOffset)
 	wire.Uint(c, &m.Sequence)
+	if m.Detail != nil {
+		m.Detail.code(c)
+		c.Bool(&m.Unsent)
+	}
 }
 
 // Code implements wire.Coder.

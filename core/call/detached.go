@@ -45,6 +45,9 @@ func (m *Deliver) Kind() Kind {
 
 // Kind implements Request.
 func (m *NackCursors) Kind() Kind {
+	if m != nil && m.Detail != nil {
+		return 170
+	}
 	if m != nil && m.Unsent {
 		return 148
 	}

@@ -83,6 +83,7 @@ var table = [...]struct {
 		{148, 148, V3}, // NackCursors of unsent messages
 		{149, 150, V3}, // Read and FollowerRead with a message count
 		{160, 160, V3}, // OwnAncestor
+		{170, 170, V3}, // NackCursors with a detail
 	}},
 
 	MetaCommand:  {"metadata command format", []numbers{{1, 1, V1}}},
@@ -93,8 +94,8 @@ var table = [...]struct {
 	PartitionSnapshot:    {"partition snapshot format", []numbers{{1, 1, V1}, {2, 2, V2}}},
 
 	CoordinatorCommand:     {"coordinator command format", []numbers{{5, 5, V1}}},
-	CoordinatorCommandKind: {"coordinator command", []numbers{{1, 19, V1}, {20, 23, V2}}},
-	CoordinatorSnapshot:    {"coordinator snapshot format", []numbers{{7, 8, V1}, {9, 9, V2}}},
+	CoordinatorCommandKind: {"coordinator command", []numbers{{1, 19, V1}, {20, 23, V2}, {24, 24, V3}}},
+	CoordinatorSnapshot:    {"coordinator snapshot format", []numbers{{7, 8, V1}, {9, 9, V2}, {10, 10, V3}}},
 
 	TieredObject: {"object format", []numbers{{1, 1, V2}}},
 }

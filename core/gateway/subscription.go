@@ -36,17 +36,41 @@ func (g *Gateway) ack(rq *request, c *call.Ack) {
 // nack gives messages back. The first partition's error is the call's.
 func (g *Gateway) nack(rq *request, c *call.Nack) {
 	names := partitionsOf("offsets.partition", c.Offsets)
-	g.subscription(rq, c.Subscription, names, func(s *model.Subscription, t *model.Topic) {
+	if _, _, err := model.SplitRef("subscription", c.Subscription); err != nil {
+		g.reply(rq, nil, err)
+		return
+	}
+	look := func(catalog model.Catalog) (subscribed, *model.Error) {
+		found, err := lookSubscription(c.Subscription, names)(catalog)
+		if err == nil && c.Reject {
+			err = checkReject(catalog, found.s)
+		}
+		return found, err
+	}
+	find(g, rq, look, func(f subscribed) {
+		s, t, v3 := f.s, f.t, compat.Active(g.h.Catalog()) >= compat.V3
+		var detail *call.NackDetail
+		if !c.Unsent && (c.Reject || c.Error != "" && v3) {
+			detail = &call.NackDetail{Error: call.NackError(c.Error), Reject: c.Reject}
+		}
 		req := func(parts []model.Partition, ends []call.PartitionOffset) call.Request {
 			offsets, deliveries := within(parts, c.Offsets, c.Deliveries)
 			return &call.NackCursors{Target: g.targetOf(s), Member: c.Member, Generation: c.Generation,
 				Offsets: offsets, Deliveries: deliveries, Delay: c.Delay, Ends: ends,
-				Sequence: c.Sequence, Unsent: c.Unsent && compat.Active(g.h.Catalog()) >= compat.V3}
+				Sequence: c.Sequence, Unsent: c.Unsent && v3, Detail: detail}
 		}
 		g.askChecked(rq, s, t, req, func(results []call.AckResult) {
 			g.reply(rq, &call.Empty{}, firstFailed(results))
 		})
 	})
+}
+
+func checkReject(catalog model.Catalog, s *model.Subscription) *model.Error {
+	if s.Settings.MaxAttempts == 0 {
+		return model.Errorf(model.FailedPrecondition,
+			"cannot reject: subscription %s has no dead-letter topic; set one, or nack the message", s.Ref())
+	}
+	return compat.Feature{Name: "rejecting a message", Since: compat.V3}.Check(catalog)
 }
 
 func firstFailed(rs []call.AckResult) *model.Error {

@@ -391,7 +391,8 @@ func (c *Consumer) Next() model.Mono {
 }
 
 func (c *Consumer) pullReady() model.Mono {
-	if c.leaving || c.fatal != nil || c.held >= c.cfg.LowMark || c.cfg.KeyOrdered && len(c.nacks) > 0 {
+	if c.leaving || c.fatal != nil || c.held >= c.cfg.LowMark || c.cfg.KeyOrdered && len(c.nacks) > 0 ||
+		len(c.nacks) >= c.cfg.MaxBuffered { // each error text takes a request, and their leases run meanwhile
 		return model.Never
 	}
 	return c.pull.next()

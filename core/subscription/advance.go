@@ -42,9 +42,9 @@ func (m *Machine) applied(h host.Group, p *proposal, out outcome) {
 	case *returnCommand:
 		m.returnApplied(h, p, c, out)
 	case *letterCommand:
-		m.letterApplied(h, c.id, c.source)
+		m.letterApplied(h, c.id, c.source, false)
 	case *letteredCommand:
-		m.letterApplied(h, c.id, c.source)
+		m.letterApplied(h, c.id, c.source, !c.lost)
 	case *initCommand:
 		m.structuralApplied(h, c.id)
 	case *growCommand:

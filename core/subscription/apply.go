@@ -52,13 +52,13 @@ func (v *dropCommand) apply(s *state) outcome {
 	return outcome{}
 }
 
-func (v *membersCommand) apply(s *state) outcome {
+func (v *membersCommand) applyWith(s *state, why reason) outcome {
 	sub := s.use(v.id)
 	if sub == nil {
 		return outcome{err: gone(v.id)}
 	}
 	for _, l := range v.lapses {
-		_, _ = sub.lapse(l) // who is gone is told nothing
+		_, _ = sub.lapse(l, why) // who is gone is told nothing
 	}
 	next, raised := sub.generation+1, false
 	for _, l := range v.leaves {
@@ -66,7 +66,7 @@ func (v *membersCommand) apply(s *state) outcome {
 		if !ok || sub.members[i].joined != l.joined {
 			continue
 		}
-		sub.endSession(l.joined, slices.Contains(v.died, l.joined))
+		sub.endSession(l.joined, slices.Contains(v.died, l.joined), why)
 		sub.members = slices.Delete(sub.members, i, i+1)
 		for p := range sub.partitions {
 			if part := &sub.partitions[p]; part.owner == l.member {
@@ -247,7 +247,7 @@ func (v *skipCommand) apply(s *state) outcome {
 	return out
 }
 
-func (v *lapseCommand) apply(s *state) outcome {
+func (v *lapseCommand) applyWith(s *state, why reason) outcome {
 	sub := s.subscriptions[v.id]
 	if sub == nil {
 		return outcome{err: gone(v.id)}
@@ -261,7 +261,7 @@ func (v *lapseCommand) apply(s *state) outcome {
 		case full[l.partition]:
 			out.lapses[i] = tooManyFailed(l.partition, l.limit)
 		default:
-			out.ended[i], out.lapses[i] = sub.lapse(l)
+			out.ended[i], out.lapses[i] = sub.lapse(l, why)
 		}
 	}
 	return out
@@ -269,7 +269,7 @@ func (v *lapseCommand) apply(s *state) outcome {
 
 // lapse counts that a message came back, unless it is acked, or was counted since
 // the lapse was proposed: then ended.
-func (s *subscription) lapse(l lapse) (ended bool, err *model.Error) {
+func (s *subscription) lapse(l lapse, why reason) (ended bool, err *model.Error) {
 	if err := s.inRange(l.partition); err != nil {
 		return false, err
 	}
@@ -280,14 +280,14 @@ func (s *subscription) lapse(l lapse) (ended bool, err *model.Error) {
 	if !part.isAcked(l.offset) && part.attempts(l.offset) != l.before {
 		return true, nil
 	}
-	if !part.fail(l.offset, int(l.limit)) {
+	if !part.fail(l.offset, int(l.limit), why) {
 		return false, tooManyFailed(l.partition, l.limit)
 	}
 	return false, nil
 }
 
 // fail counts an attempt of a message that is not acked. False: there is no room.
-func (p *partition) fail(o model.Offset, limit int) bool {
+func (p *partition) fail(o model.Offset, limit int, why reason) bool {
 	i := p.failedAt(o)
 	switch {
 	case p.isAcked(o):
@@ -300,6 +300,7 @@ func (p *partition) fail(o model.Offset, limit int) bool {
 	default:
 		p.failed = slices.Insert(p.failed, i, failure{offset: o, attempts: 1})
 	}
+	p.failed[i].record(why)
 	p.returned++
 	p.extension.to = min(p.extension.to, o)
 	return true

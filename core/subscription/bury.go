@@ -26,6 +26,8 @@ const (
 	AttributeReason       = "tapedeck.dead-letter.reason"
 	AttributeAppendTime   = "tapedeck.dead-letter.append-time"
 	AttributeAlias        = "tapedeck.dead-letter.subscription-alias" // only if it has one
+	AttributeCause        = "tapedeck.dead-letter.cause"
+	AttributeError        = "tapedeck.dead-letter.error" // only if the last nack had one
 )
 
 // buryRetry is the pause after a step that failed: a topic without a leader may
@@ -49,6 +51,7 @@ type burial struct {
 	offset   model.Offset // of the message it is about
 	since    model.Mono   // works on that one
 	size     int          // of its letter; 0: not known yet
+	cause    cause        // of its last attempt
 	moving   bool         // the letter is part of the state
 }
 
@@ -81,6 +84,9 @@ func (m *Machine) bury(h host.Group, st *subscription, ls *leadSubscription) {
 		}
 		if offset != b.offset {
 			b.offset, b.since, b.size = offset, h.Now(), 0
+		}
+		if f := part.failure(offset); f != nil {
+			b.cause = f.cause
 		}
 		if b.moving = part.letters.move != nil; b.moving {
 			b.size = len(part.letters.move.batch)
@@ -248,7 +254,7 @@ func (m *Machine) beginLetter(h host.Group, st *subscription, p model.Partition,
 	if l.producer == 0 {
 		l = letters{producer: b.producer, epoch: b.epoch}
 	}
-	msg.Attributes = letterAttributes(h, st, p, res, part.attempts(offset), &t)
+	msg.Attributes = letterAttributes(h, st, p, res, part.failure(offset), &t)
 	sequence := l.sequence(to.ID, target)
 	c := &letterCommand{id: st.id, source: p, fence: part.fence, producer: l.producer, epoch: l.epoch,
 		move: move{offset: offset, topic: to.ID, born: h.Catalog().Version(), partition: target, sequence: sequence,
@@ -266,7 +272,7 @@ func (m *Machine) beginLetter(h host.Group, st *subscription, p model.Partition,
 	return nil
 }
 
-func letterAttributes(h host.Group, st *subscription, p model.Partition, res *extracted, attempts uint32,
+func letterAttributes(h host.Group, st *subscription, p model.Partition, res *extracted, f *failure,
 	t *terms) []batch.Attribute {
 	ref, topic, offset, own := st.ref, "", res.offset, res.message.Attributes
 	if source, ok := h.Catalog().TopicByID(st.topic); ok {
@@ -275,12 +281,18 @@ func letterAttributes(h host.Group, st *subscription, p model.Partition, res *ex
 	added := map[string]string{
 		AttributeSubscription: ref, AttributeTopic: topic,
 		AttributePartition: strconv.FormatUint(uint64(p), 10), AttributeOffset: strconv.FormatUint(uint64(offset), 10),
-		AttributeAttempts:   strconv.FormatUint(uint64(attempts), 10),
-		AttributeReason:     fmt.Sprintf("not acknowledged in %d deliveries; %d are allowed", attempts, t.attempts),
+		AttributeAttempts:   strconv.FormatUint(uint64(f.attempts), 10),
+		AttributeReason:     f.describe(t.attempts),
 		AttributeAppendTime: time.Unix(0, int64(res.appendTime)).UTC().Format(time.RFC3339Nano),
 	}
 	if def, ok := h.Catalog().SubscriptionByID(st.id); ok && def.Alias != "" {
 		added[AttributeAlias] = def.Alias
+	}
+	if f.cause != causeUnknown {
+		added[AttributeCause] = causeNames[f.cause]
+	}
+	if f.text != "" {
+		added[AttributeError] = f.text
 	}
 	// The publisher's values would pass for the broker's.
 	out := slices.DeleteFunc(slices.Clone(own), deadletter.IsOrigin)
@@ -304,11 +316,13 @@ func (m *Machine) endLetter(h host.Group, st *subscription, p model.Partition, b
 	}
 }
 
-// letterApplied goes on after a move's beginning or end.
-func (m *Machine) letterApplied(h host.Group, id model.SubscriptionID, p model.Partition) {
+// letterApplied goes on after a move's beginning or end. written: the letter is in its topic.
+func (m *Machine) letterApplied(h host.Group, id model.SubscriptionID, p model.Partition, written bool) {
 	if ls := m.lead.subscriptions[id]; ls != nil {
 		if b := ls.burials[p]; b != nil {
-			b.busy = false
+			if b.busy = false; written {
+				m.deadLetters[b.cause]++
+			}
 		}
 	}
 	m.advance(h, id)
@@ -387,7 +401,7 @@ func (m *Machine) DeadLettersWaiting(given group.Host) int {
 				continue
 			}
 			for _, f := range st.partitions[i].failed {
-				if t.attempts > 0 && f.attempts >= t.attempts {
+				if f.exhausted(t.attempts) {
 					n++
 				}
 			}

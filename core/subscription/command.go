@@ -43,6 +43,9 @@ const (
 	kindImport kind = 22
 
 	kindDetachedLease kind = 23
+
+	// Cluster version 3.
+	kindReason kind = 24
 )
 
 // command is what an entry does to the state.
@@ -244,6 +247,8 @@ func newCommand(k kind) command {
 		return &importCommand{}
 	case kindExtend:
 		return &extendCommand{}
+	case kindReason:
+		return &reasonCommand{}
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ import (
 
 // nackCommand applies a nack and records when its messages may be redelivered.
 type nackCommand struct {
-	nack                   command // *returnCommand in shared mode, *lapseCommand in ordered mode
+	nack                   failingCommand // *returnCommand in shared mode, *lapseCommand in ordered mode
 	minBackoff, maxBackoff time.Duration
 }
 
@@ -61,8 +61,8 @@ func (v *extendCommand) Code(c *wire.Codec) {
 	c.Duration(&v.by)
 }
 
-func (v *nackCommand) apply(s *state) outcome {
-	out := v.nack.apply(s)
+func (v *nackCommand) applyWith(s *state, why reason) outcome {
+	out := v.nack.applyWith(s, why)
 	t := terms{minBackoff: v.minBackoff, maxBackoff: v.maxBackoff}
 	for _, f := range s.counted(v.nack, &out) {
 		f.notBefore = s.clock.Aged + model.Wall(t.backoff(f.attempts))
@@ -133,7 +133,7 @@ func (m *Machine) nackTerms(h host.Group, id model.SubscriptionID, delay time.Du
 }
 
 // proposeNack proposes a nack, with its delay if the cluster version allows that.
-func (m *Machine) proposeNack(h host.Group, w *wait, nack command, delay time.Duration) {
+func (m *Machine) proposeNack(h host.Group, w *wait, nack failingCommand, delay time.Duration) {
 	if compat.Active(h.Catalog()) >= compat.V2 {
 		t := m.nackTerms(h, w.id, delay)
 		nack = &nackCommand{nack, t.minBackoff, t.maxBackoff}

@@ -17,6 +17,7 @@
 //	grant.go, ack.go, manage.go   pulls; acks, nacks and extensions; seeks and sessions
 //	linger.go   pulls that wait for something to get
 //	letters.go  dead letters in the state; bury.go the leader's work on them
+//	cause.go    why attempts failed
 //	pass.go     what a filter does not want; delay.go  timers that survive a failover
 //	kept.go     snapshots of cursors; expire.go  subscriptions that nobody uses
 //	health.go, limits.go   what is told of members; which limit stops a partition

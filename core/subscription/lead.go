@@ -128,7 +128,7 @@ func (m *Machine) propose(h host.Group, c command, waits ...*wait) bool {
 	l := m.lead
 	l.sequence++
 	at, untrusted := l.source.Stamp(h, &l.clock)
-	e := entry{header{l.origin, l.sequence, at, untrusted}, c}
+	e := entry{header{l.origin, l.sequence, at, untrusted}, m.withReason(h, c, waits)}
 	l.pending[l.sequence] = &proposal{command: c, waits: waits}
 	if !h.Propose(encode(&e)) {
 		delete(l.pending, l.sequence)

@@ -212,7 +212,7 @@ func (p *partition) condemned(t *terms) (model.Offset, bool) {
 		return mv.offset, true
 	}
 	for _, f := range p.failed {
-		if t.attempts > 0 && f.attempts >= t.attempts {
+		if f.exhausted(t.attempts) {
 			return f.offset, true
 		}
 	}

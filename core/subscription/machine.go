@@ -39,6 +39,8 @@ type Machine struct {
 	lead   *lead // nil: not leading
 	// lastAsk numbers asks of other groups over all leaderships of this replica.
 	lastAsk uint64
+
+	deadLetters DeadLetterCounts // completed by this replica as the leader
 }
 
 var (

@@ -14,10 +14,11 @@ import (
 )
 
 // snapshotVersion 7 had no state.dropped. timersVersion adds delays, lease extensions and
-// detached leases, and is written only if there are any.
+// detached leases, and is written only if there are any. causesVersion likewise adds why attempts failed.
 const (
 	snapshotVersion = 8
 	timersVersion   = 9
+	causesVersion   = 10
 )
 
 // state is what the group replicates. Subscriptions are keyed by id: one
@@ -90,6 +91,8 @@ type failure struct {
 	// note of it. Both are 0 if the last attempt ended without a nack.
 	notBefore model.Wall
 	until     model.Mono
+	cause     cause  // of the last attempt
+	text      string // the consumer's error, if that attempt was the last one allowed
 }
 
 // settle moves the cursor over what is acked there, and forgets what lies below.
@@ -171,7 +174,9 @@ type snapshot struct {
 // Code implements wire.Coder.
 func (v *snapshot) Code(c *wire.Codec) {
 	version := uint8(snapshotVersion)
-	if c.Decoding || slices.ContainsFunc(v.subscriptions, (*subscription).hasTimers) {
+	if c.Decoding || slices.ContainsFunc(v.subscriptions, (*subscription).hasCauses) {
+		version = causesVersion
+	} else if slices.ContainsFunc(v.subscriptions, (*subscription).hasTimers) {
 		version = timersVersion
 	}
 	version = c.VersionFrom(7, version)
@@ -186,6 +191,9 @@ func (v *snapshot) Code(c *wire.Codec) {
 		(*s).code(c)
 		if version >= timersVersion {
 			(*s).codeTimers(c)
+		}
+		if version >= causesVersion {
+			(*s).codeCauses(c)
 		}
 	})
 }

@@ -1762,7 +1762,13 @@ type NackRequest struct {
 	// Deduplicates retried nacks in ordered mode. Increment it for each new nack and reuse
 	// it for retries. A process that reuses a member name should start at a random or
 	// time-based value. If 0, every nack counts as a failed attempt.
-	NackSequence  uint64 `protobuf:"varint,6,opt,name=nack_sequence,json=nackSequence,proto3" json:"nack_sequence,omitempty"`
+	NackSequence uint64 `protobuf:"varint,6,opt,name=nack_sequence,json=nackSequence,proto3" json:"nack_sequence,omitempty"`
+	// Why processing failed. A dead letter carries the text of its last attempt, shortened
+	// to 1,024 bytes. The text is dropped before cluster version 3.
+	Error string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	// Dead-letters the messages at once, whatever attempts they have left. Fails with
+	// FAILED_PRECONDITION without a dead-letter topic or before cluster version 3.
+	Reject        bool `protobuf:"varint,8,opt,name=reject,proto3" json:"reject,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1837,6 +1843,20 @@ func (x *NackRequest) GetNackSequence() uint64 {
 		return x.NackSequence
 	}
 	return 0
+}
+
+func (x *NackRequest) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *NackRequest) GetReject() bool {
+	if x != nil {
+		return x.Reject
+	}
+	return false
 }
 
 type NackResponse struct {
@@ -2674,7 +2694,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\aoffsets\x18\x02 \x03(\x04R\aoffsets\x12\x1e\n" +
 	"\n" +
 	"deliveries\x18\x03 \x03(\x04R\n" +
-	"deliveries\"\xf8\x01\n" +
+	"deliveries\"\xa6\x02\n" +
 	"\vNackRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x1e\n" +
@@ -2683,7 +2703,9 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"generation\x127\n" +
 	"\aoffsets\x18\x04 \x03(\v2\x1d.tapedeck.v1.DeliveredOffsetsR\aoffsets\x12/\n" +
 	"\x05delay\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x05delay\x12#\n" +
-	"\rnack_sequence\x18\x06 \x01(\x04R\fnackSequence\"\x0e\n" +
+	"\rnack_sequence\x18\x06 \x01(\x04R\fnackSequence\x12\x14\n" +
+	"\x05error\x18\a \x01(\tR\x05error\x12\x16\n" +
+	"\x06reject\x18\b \x01(\bR\x06reject\"\x0e\n" +
 	"\fNackResponse\"\xe2\x01\n" +
 	"\x12ExtendLeaseRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x16\n" +

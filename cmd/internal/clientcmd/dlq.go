@@ -18,6 +18,7 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	"github.com/tapedeck/tapedeck/internal/errtext"
 )
 
 // Attributes by which a dead letter says where it came from.
@@ -28,6 +29,7 @@ const (
 	letterOffset      = letterPrefix + "offset"
 	letterAttempts    = letterPrefix + "attempts"
 	letterReason      = letterPrefix + "reason"
+	letterError       = letterPrefix + "error"
 	letterDecodeError = letterPrefix + "decode-error"
 )
 
@@ -35,6 +37,9 @@ const (
 // has got. Its cursor passes letters that cannot be sent back, too, and anybody may
 // seek it: what is below it was passed, no more is known.
 const redriver = "redrive"
+
+// listedErrorBytes bounds an error text in a table; dlq show prints all of it.
+const listedErrorBytes = 80
 
 type dlqCommands struct {
 	List    dlqListCmd    `cmd:"" help:"List dead letters with their origin, reason and redrive state."`
@@ -63,7 +68,7 @@ func (c *dlqListCmd) run(ctx context.Context, cl *client.Client, p *printer) err
 		left := c.Max - len(rows)
 		err := eachLetter(ctx, cl, c.Topic, part.GetPartition(), part.GetLogStart(), left, func(m *client.Message) error {
 			rows = append(rows, []any{m.Partition, m.Offset, origin(m), m.Attributes[letterAttempts], state(m),
-				readable(m.Key), m.Attributes[letterReason]})
+				readable(m.Key), m.Attributes[letterReason], errtext.Shorten(m.Attributes[letterError], listedErrorBytes)})
 			if p.json {
 				return p.value(letterLine{cli.LineOf(m), state(m)}, "")
 			}
@@ -76,7 +81,7 @@ func (c *dlqListCmd) run(ctx context.Context, cl *client.Client, p *printer) err
 	if p.json {
 		return nil
 	}
-	return p.table("PARTITION OFFSET FROM ATTEMPTS REDRIVE KEY REASON", rows)
+	return p.table("PARTITION OFFSET FROM ATTEMPTS REDRIVE KEY REASON ERROR", rows)
 }
 
 // letterLine is a dead letter in JSON.
@@ -245,6 +250,7 @@ func (c *dlqShowCmd) run(ctx context.Context, cl *client.Client, p *printer) err
 		from += " (unconfirmed: that topic " + errNoSource.Error() + ")"
 	}
 	facts := []any{"from", from, "attempts", m.Attributes[letterAttempts], "reason", m.Attributes[letterReason],
+		"error", m.Attributes[letterError],
 		"moved", m.AppendTime.Format(time.RFC3339), "key", readable(m.Key), "payload", readable(m.Payload)}
 	for _, name := range slices.Sorted(maps.Keys(m.Attributes)) {
 		if !strings.HasPrefix(name, letterPrefix) {

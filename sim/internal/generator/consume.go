@@ -2,6 +2,7 @@ package generator
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/auth"
@@ -127,7 +128,9 @@ func (g *Generator) nack() call.Client {
 	g.nacks++
 	return g.as(d.caller, &call.Nack{Subscription: d.subscription, Member: d.member, Generation: d.generation,
 		Offsets: d.positions, Deliveries: ids, Delay: optional(g, "delay", call.AtOnce, time.Second/3, 3*time.Second),
-		Sequence: optional(g, "nack sequence", g.nacks), Unsent: g.option("unsent") && g.rand.IntN(2) == 0})
+		Sequence: optional(g, "nack sequence", g.nacks), Unsent: g.option("unsent") && g.rand.IntN(2) == 0,
+		Error:  optional(g, "nack error", "no such user", "\xff<b>", strings.Repeat("ü", call.MaxNackErrorBytes)),
+		Reject: g.option("reject") && g.rand.IntN(3) == 0})
 }
 
 func (g *Generator) extend() call.Client {

@@ -104,6 +104,7 @@ func (s *step) ack(q *call.Ack) {
 func (s *step) nack(q *call.Nack) {
 	named, partitions := group(nil, q.Offsets, q.Deliveries)
 	d := s.needSub(q.Subscription, partitions...)
+	s.refuseIf(q.Reject && d != nil && d.settings.MaxAttempts == 0, model.FailedPrecondition)
 	if s.refuseIf(len(named) == 0, model.InvalidArgument); s.refusedEarly() {
 		return
 	}

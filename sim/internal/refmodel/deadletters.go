@@ -25,12 +25,30 @@ type letterState struct {
 // letterCount bounds the copies of one message with one number of attempts.
 type letterCount struct{ least, most int }
 
+// failure is how a delivery ended, in the words of a dead letter's attributes.
+type failure struct{ cause, text string }
+
+var (
+	timedOut   = failure{cause: "timed-out"}
+	memberLost = failure{cause: "member-lost"}
+)
+
+const rejected = "rejected"
+
+func nackFailure(q *call.Nack) failure {
+	if q.Reject {
+		return failure{rejected, call.NackError(q.Error)}
+	}
+	return failure{"nacked", call.NackError(q.Error)}
+}
+
 func (d *sub) exhausted(m *message) bool {
-	return d.settings.MaxAttempts != 0 && m.attempts >= d.settings.MaxAttempts
+	return d.settings.MaxAttempts != 0 && (m.attempts >= d.settings.MaxAttempts || m.failure.cause == rejected)
 }
 
 func (st *state) letterKey(d *sub, p, offset int) string {
-	return fmt.Sprintln(d.ref, d.alias, p, offset, d.partitions[p].messages[offset].attempts,
+	m := &d.partitions[p].messages[offset]
+	return fmt.Sprintln(d.ref, d.alias, p, offset, m.attempts, m.failure.cause, m.failure.text,
 		digest(st.stored(d, p, offset).Message))
 }
 
@@ -73,7 +91,8 @@ func (s *step) fetchDeadLetters(q *call.Fetch) {
 		})
 		key := fmt.Sprintln(added[subscription.AttributeSubscription], added[subscription.AttributeAlias],
 			added[subscription.AttributePartition], added[subscription.AttributeOffset],
-			added[subscription.AttributeAttempts], digest(m))
+			added[subscription.AttributeAttempts], added[subscription.AttributeCause], added[subscription.AttributeError],
+			digest(m))
 		found[key]++
 		expect(s.anyLetters || found[key] <= s.letters[key].most, "unexpected dead letter %s", key)
 	}

@@ -38,7 +38,7 @@ func (s *step) endSession(d *sub, id model.MemberID, expired bool) {
 	})
 	for p, offsets := range held {
 		for i := 0; expired && i < len(offsets); i++ {
-			s.failAttempt(d, p, offsets[i], false, 0)
+			s.failAttempt(d, p, offsets[i], memberLost, false, 0)
 		}
 		if s.release(d, p, offsets); d.partitions[p].owner == id {
 			d.partitions[p].changeOwner("")

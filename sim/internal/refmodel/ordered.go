@@ -168,7 +168,7 @@ func (s *step) nackOrdered(d *sub, q *call.Nack, m *member, named positions) (ou
 		}
 		if leased && !x.acked {
 			failed = append(failed, offset)
-			s.failAttempt(d, named.partition, offset, true, q.Delay)
+			s.failAttempt(d, named.partition, offset, nackFailure(q), true, q.Delay)
 		}
 	}
 	for _, offset := range failed {

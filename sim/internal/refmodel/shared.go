@@ -210,7 +210,7 @@ func (d *sub) current(generation model.Generation, named positions) (offsets []i
 func (s *step) nackShared(d *sub, q *call.Nack, named positions) []any {
 	offsets, outcomes := d.current(q.Generation, named)
 	for i := 0; !q.Unsent && i < len(offsets); i++ {
-		s.failAttempt(d, named.partition, offsets[i], true, q.Delay)
+		s.failAttempt(d, named.partition, offsets[i], nackFailure(q), true, q.Delay)
 	}
 	s.release(d, named.partition, offsets)
 	return outcomes

@@ -111,7 +111,8 @@ type message struct {
 	acked      bool
 	maybeAcked bool // by the broker; it stays set if the broker did
 	attempts   uint32
-	nacked     bool // the last attempt was
+	nacked     bool    // the last attempt was
+	failure    failure // of the last attempt
 	notBefore  Window
 	lease
 	extended Window // a deadline that survives failovers

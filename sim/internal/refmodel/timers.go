@@ -135,17 +135,20 @@ func (s *step) fire(d *sub, timers []timer) {
 			offsets = offsets[:min(1, len(offsets))] // the others return with the first
 		}
 		for _, offset := range offsets {
-			s.failAttempt(d, p, offset, d.partitions[p].messages[offset].detached, 0)
+			s.failAttempt(d, p, offset, timedOut, d.partitions[p].messages[offset].detached, 0)
 		}
 		s.release(d, p, offsets)
 	}
 }
 
 // failAttempt counts a failed delivery. After a nack, the message waits for the delay or the backoff.
-func (s *step) failAttempt(d *sub, p, offset int, nacked bool, delay time.Duration) {
+func (s *step) failAttempt(d *sub, p, offset int, why failure, nacked bool, delay time.Duration) {
 	part := &d.partitions[p]
 	m := &part.messages[offset]
 	m.attempts++
+	if m.failure = why; !d.exhausted(m) {
+		m.failure.text = ""
+	}
 	part.returned++
 	part.expired = part.expired || !nacked
 	if m.nacked, m.notBefore = nacked, (Window{}); nacked && delay == 0 {

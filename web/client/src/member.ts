@@ -25,9 +25,14 @@ export interface MemberOptions {
   onSkipped?: (range: { partition: number; from: bigint; to: bigint }) => void;
 }
 
-interface Nack {
-  lease: Lease;
+interface NackOptions {
   delayMs: number | undefined;
+  error: string;
+  reject: boolean;
+}
+
+interface Nack extends NackOptions {
+  lease: Lease;
   /** The leases that the nack ends. They are renewed until then, because an expiry would count an attempt for each. */
   released: Lease[];
 }
@@ -100,9 +105,9 @@ export class Member {
     this.changed.notify();
   }
 
-  nack(lease: Lease, delayMs: number | undefined): void {
+  nack(lease: Lease, options: NackOptions): void {
     if (!this.leases.holds(lease)) return;
-    this.#nacks.push({ lease, delayMs, released: this.leases.releaseFrom(lease) });
+    this.#nacks.push({ ...options, lease, released: this.leases.releaseFrom(lease) });
     if (this.leases.ordering !== "none") this.#nackedDuringPull.set(lease.group, lease.message.offset);
     this.changed.notify();
   }
@@ -333,13 +338,15 @@ export class Member {
         continue;
       }
       // A response has only one error, so each request covers one partition.
-      const { delayMs, lease: first } = this.#nacks[0]!;
+      const { delayMs, error: text, reject, lease: first } = this.#nacks[0]!;
       const { generation, message } = first;
       const batch = new Set(
         this.#nacks
           .filter(
             (nack) =>
               nack.delayMs === delayMs &&
+              nack.error === text &&
+              nack.reject === reject &&
               nack.lease.generation === generation &&
               nack.lease.message.partition === message.partition,
           )
@@ -351,11 +358,18 @@ export class Member {
         offsets: this.#offsets([...batch].map(({ lease }) => lease)),
         delay: delayMs === undefined ? undefined : durationFromMs(delayMs),
         nackSequence: ++nackSequence,
+        error: text,
+        reject,
       };
       try {
         await this.#connection.retry((call) => this.#connection.pubsubOnce.nack(request, call), { signal });
       } catch (cause) {
         const error = TapedeckError.from(cause);
+        if (reject && error.code === Code.FailedPrecondition && !error.reason) {
+          for (const nack of batch) nack.reject = false;
+          this.#options.onError?.(error);
+          continue;
+        }
         if (signal.aborted || (error.reason !== "FENCED" && !error.retryable)) throw error;
         // The messages return when their leases expire, or in ordered mode with a pull from the cursors.
         this.#restart ||= this.leases.ordering === "partition";

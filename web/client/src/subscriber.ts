@@ -11,7 +11,7 @@ export interface SubscriberOptions extends MemberOptions {
   signal?: AbortSignal;
 }
 
-/** A message from a subscription. Its lease is renewed until the first call of `ack` or `nack`. */
+/** A message from a subscription. Its lease is renewed until the first call of `ack`, `nack` or `reject`. */
 export class Delivery extends Message {
   /** The delivery attempt, starting at 1. */
   readonly attempt: number;
@@ -33,11 +33,28 @@ export class Delivery extends Message {
   /**
    * Requests redelivery after a delay of up to an hour, by default the subscription's backoff. If the
    * subscription keeps an order, the later unacknowledged messages of the partition or key are redelivered too.
+   * If this was the last attempt, the dead letter carries up to 1,024 bytes of the error's message.
    */
-  nack({ delayMs }: { delayMs?: number } = {}): void {
+  nack({ delayMs, error }: { delayMs?: number; error?: unknown } = {}): void {
     if (delayMs !== undefined) integer("delayMs", delayMs, 0, 3_600_000);
-    this.#member.nack(this.#lease, delayMs);
+    this.#member.nack(this.#lease, { delayMs, error: errorText(error), reject: false });
   }
+
+  /**
+   * Dead-letters the message at once, with the error's message. If the subscription has no dead-letter topic or
+   * the cluster version is below 3, the message is nacked instead and `onError` gets the broker's error.
+   */
+  reject(error?: unknown): void {
+    this.#member.nack(this.#lease, { delayMs: undefined, error: errorText(error), reject: true });
+  }
+}
+
+/** The broker keeps 1,024 bytes, and marks a longer text as shortened. */
+const maxErrorLength = 1025;
+
+function errorText(error: unknown): string {
+  const text: unknown = typeof error === "object" && error !== null && "message" in error ? error.message : error;
+  return typeof text === "string" ? text.slice(0, maxErrorLength) : "";
 }
 
 /** One member of a subscription. Consume it once, with either `for await` or `run`. */
@@ -130,7 +147,7 @@ export class Subscriber implements AsyncIterable<Delivery> {
       await handler(message);
       message.ack();
     } catch (error) {
-      message.nack();
+      message.nack({ error });
       // Without a callback, a bug in the handler would cause silent redelivery forever.
       (this.#options.onError ?? console.error)(error);
     } finally {

@@ -255,6 +255,16 @@ for (const [name, mode] of Object.entries(modes)) {
       expect(await state()).toMatchObject({ lag: 0n, members: [] });
     });
 
+    test("nacks a rejected message if there is no dead-letter topic", async () => {
+      const { subscription } = await setUp(1, mode);
+      const errors: unknown[] = [];
+      for await (const message of client.subscribe(subscription, { onError: (error) => errors.push(error) })) {
+        if (message.attempt === 2) break;
+        message.reject("malformed");
+      }
+      expect(errors).toMatchObject([{ code: Code.FailedPrecondition }]);
+    });
+
     test("reports a nack's delay, and fails when the subscription is deleted", async () => {
       const { subscription, state } = await setUp(1, mode);
       const running = client

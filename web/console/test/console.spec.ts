@@ -203,7 +203,7 @@ test("redrive dead letters, sharing progress with the CLI", async ({ page }) => 
   await publish("jobs.dead", [99]);
   await publish("jobs", range(6));
   const failing = client.subscribe("jobs/run");
-  void failing.run((message) => message.nack());
+  void failing.run((message) => message.reject(new Error("<b>no stock</b>")));
   await expect.poll(async () => (await client.admin.getSubscription({ subscription: "jobs/run" })).lag).toBe(0n);
   await failing.close();
 
@@ -222,6 +222,8 @@ test("redrive dead letters, sharing progress with the CLI", async ({ page }) => 
   expect((await cluster.cli("dlq", "list", "jobs.dead")).match(/ passed /g)).toHaveLength(6);
 
   await rows(page).filter({ hasText: '"id":3' }).click();
+  await expect(page.locator(".letter-error")).toHaveText("<b>no stock</b>");
+  await expect(page.getByText("Reason: rejected on attempt 1 of 1")).toBeVisible();
   await screenshot(page, "dead-letter");
   await button(page, "Redrive this message").click();
   await button(page, "Redrive").click();

@@ -130,7 +130,7 @@ func toNack(req *tapedeckv1.NackRequest) (*call.Nack, *model.Error) {
 		Subscription: req.GetSubscription(), Member: model.MemberID(req.GetMember()),
 		Generation: model.Generation(req.GetGeneration()),
 		Offsets:    offsets, Deliveries: deliveries, Delay: nackDelay(req, delay),
-		Sequence: req.GetNackSequence(),
+		Sequence: req.GetNackSequence(), Error: req.GetError(), Reject: req.GetReject(),
 	}, nil
 }
 

@@ -194,6 +194,7 @@ function RedriveOne({ letter, sources }: { letter: Message; sources: string[] })
   const [, set] = useParams();
   const topic = letterAttribute(letter, "topic");
   if (!topic) return <Notice tone="info">This message is not a dead letter.</Notice>;
+  const error = letterAttribute(letter, "error");
   const redrive = async () => {
     const { partition, offset } = await redriveOne(letter, sources);
     set({ message: "" });
@@ -203,6 +204,12 @@ function RedriveOne({ letter, sources }: { letter: Message; sources: string[] })
     <div className="row">
       <p>
         <strong>Reason:</strong> {letterAttribute(letter, "reason")}
+        {error && (
+          <>
+            <br />
+            <strong>Error:</strong> <code className="letter-error">{error}</code>
+          </>
+        )}
       </p>
       <div className="actions">
         <Action label="Redrive this message" Icon={Undo2} needs={[Permission.PUBLISH, topic]}>

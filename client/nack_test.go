@@ -1,0 +1,99 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/sim/apptest"
+)
+
+func subscribeTo(t *testing.T, c *client.Client, req *tapedeckv1.CreateSubscriptionRequest,
+	opts ...client.SubscriberOption) *client.Subscriber {
+	t.Helper()
+	if _, err := c.CreateSubscription(t.Context(), req); err != nil {
+		t.Fatal(err)
+	}
+	s, err := c.Subscribe(t.Context(), req.GetTopic()+"/"+req.GetName(), opts...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestDeadLettersCarryHandlerErrors(t *testing.T) {
+	for _, mode := range []tapedeckv1.Mode{tapedeckv1.Mode_MODE_ORDERED, tapedeckv1.Mode_MODE_SHARED} {
+		t.Run(mode.String(), func(t *testing.T) {
+			apptest.Run(t, apptest.Options{}, func(t *testing.T, cluster *apptest.Cluster) {
+				testHandlerErrors(t, cluster.Client(), mode)
+			})
+		})
+	}
+}
+
+func testHandlerErrors(t *testing.T, c *client.Client, mode tapedeckv1.Mode) {
+	createTopic(t, c, "orders", 1)
+	createTopic(t, c, "dead", 1)
+	letters, reported := subscribeTo(t, c, &tapedeckv1.CreateSubscriptionRequest{Topic: "dead", Name: "read"}), 0
+	s := subscribeTo(t, c, &tapedeckv1.CreateSubscriptionRequest{Topic: "orders", Name: "work", Mode: mode,
+		MaxDeliveryAttempts: 2, DeadLetterTopic: "dead"}, client.WithContinueOnError(func(error) { reported++ }))
+	publishMany(t, c, "orders", 4)
+	ctx, stop := context.WithCancel(t.Context())
+	done := make(chan error)
+	go func() {
+		done <- s.Run(ctx, func(_ context.Context, m *client.Message) error {
+			switch m.Offset {
+			case 1:
+				return fmt.Errorf("try %d \xff", m.Attempt)
+			case 3:
+				m.Reject(errors.New(strings.Repeat("ü", 600)))
+			}
+			return nil
+		})
+	}()
+	var got []string
+	for m, err := range letters.Messages(ctx) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		of := func(name string) string { return m.Attributes["tapedeck.dead-letter."+name] + "|" }
+		if got = append(got, of("offset")+of("attempts")+of("cause")+of("error")); len(got) == 2 {
+			break
+		}
+	}
+	stop()
+	if err := <-done; err != nil || reported != 2 {
+		t.Errorf("Run returned %v and reported %d errors", err, reported)
+	}
+	want := []string{"1|2|nacked|try 2 \uFFFD|", "3|1|rejected|" + strings.Repeat("ü", 510) + "...|"}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		t.Errorf("dead letters: %q", got)
+	}
+}
+
+func TestRejectWithoutADeadLetterTopicNacks(t *testing.T) {
+	apptest.Run(t, apptest.Options{}, func(t *testing.T, cluster *apptest.Cluster) {
+		c, trouble := cluster.Client(), make(chan error, 1)
+		createTopic(t, c, "orders", 1)
+		s := subscribeTo(t, c, &tapedeckv1.CreateSubscriptionRequest{Topic: "orders", Name: "work"},
+			client.WithTrouble(func(err error) { trouble <- err }))
+		publishMany(t, c, "orders", 1)
+		for m, err := range s.Messages(t.Context()) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if m.Attempt == 2 {
+				break
+			}
+			m.Reject(nil)
+		}
+		if err := <-trouble; !strings.Contains(err.Error(), "no dead-letter topic") {
+			t.Error(err)
+		}
+	})
+}

@@ -1,0 +1,193 @@
+package subscription
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// cause says how a delivery failed. The numbers are stored.
+type cause uint8
+
+const (
+	causeUnknown cause = iota // before cluster version 3
+	causeNacked
+	causeTimedOut
+	causeMemberLost
+	causeRejected
+)
+
+// causeNames are the values of AttributeCause.
+var causeNames = [...]string{"unknown", "nacked", "timed-out", "member-lost", "rejected"}
+
+func (k *cause) code(c *wire.Codec) {
+	if wire.Uint(c, k); c.Decoding && *k > causeRejected {
+		c.Fail(fmt.Errorf("failure cause %d is unknown to this build", *k))
+	}
+}
+
+// reason is what an entry records of the deliveries that it ends.
+type reason struct {
+	cause cause
+	text  string // the consumer's error
+	// attempts is the subscription's limit. Only messages that reach it keep the text.
+	attempts uint32
+}
+
+// failingCommand is a command that can count attempts. Its apply passes the zero reason.
+type failingCommand interface {
+	command
+	applyWith(s *state, why reason) outcome
+}
+
+// reasonCommand applies another command and records why its deliveries failed.
+type reasonCommand struct {
+	inner failingCommand
+	why   reason
+}
+
+func (*reasonCommand) kind() kind               { return kindReason }
+func (v *reasonCommand) apply(s *state) outcome { return v.inner.applyWith(s, v.why) }
+
+func (v *membersCommand) apply(s *state) outcome { return v.applyWith(s, reason{}) }
+func (v *lapseCommand) apply(s *state) outcome   { return v.applyWith(s, reason{}) }
+func (v *returnCommand) apply(s *state) outcome  { return v.applyWith(s, reason{}) }
+func (v *nackCommand) apply(s *state) outcome    { return v.applyWith(s, reason{}) }
+
+// Code implements wire.Coder.
+func (v *reasonCommand) Code(c *wire.Codec) {
+	var k kind
+	if !c.Decoding {
+		k = v.inner.kind()
+	}
+	if wire.Uint(c, &k); c.Decoding {
+		if v.inner, _ = newCommand(k).(failingCommand); v.inner == nil {
+			c.Fail(fmt.Errorf("coordinator command %d cannot have a reason", k))
+			return
+		}
+	}
+	v.inner.Code(c)
+	v.why.cause.code(c)
+	wire.String(c, &v.why.text)
+	wire.Uint(c, &v.why.attempts)
+}
+
+// withReason returns the entry for a command. A command that counts attempts is a nack if a
+// request waits for it, and an expiry otherwise.
+func (m *Machine) withReason(h host.Group, c command, waits []*wait) command {
+	inner, ok := c.(failingCommand)
+	if !ok {
+		return c
+	}
+	why, supported := reason{cause: causeTimedOut}, compat.Active(h.Catalog()) >= compat.V3
+	if members, ok := c.(*membersCommand); ok {
+		why.cause, supported = causeMemberLost, supported && len(members.died) > 0
+	} else if len(waits) > 0 {
+		req := waits[0].req.(*call.NackCursors)
+		// A detail proves that the version is active, even if the local catalog lags.
+		why, supported = m.nackReason(h, waits[0], req.Detail), supported || req.Detail != nil
+	}
+	if !supported {
+		return c
+	}
+	return &reasonCommand{inner, why}
+}
+
+// nackReason leaves the text out while the state is half full. Texts stay in the state for as long
+// as a dead-letter topic accepts nothing.
+func (m *Machine) nackReason(h host.Group, w *wait, detail *call.NackDetail) reason {
+	why := reason{cause: causeNacked, attempts: m.terms(h, w.id).attempts}
+	if detail == nil {
+		return why
+	}
+	if detail.Reject {
+		why.cause = causeRejected
+	}
+	if why.attempts > 0 && !m.full(h) && m.weight.bytes <= m.config.StateBytes/2 {
+		why.text = call.NackError(detail.Error)
+	}
+	return why
+}
+
+// record notes the reason of the attempt that was just counted.
+func (f *failure) record(why reason) {
+	if f.cause, f.text = why.cause, ""; f.exhausted(why.attempts) {
+		f.text = why.text
+	}
+}
+
+// exhausted reports whether a message must be dead-lettered under an attempt limit; 0: there is
+// no dead-letter topic. f may be nil.
+func (f *failure) exhausted(limit uint32) bool {
+	return f != nil && limit > 0 && (f.attempts >= limit || f.cause == causeRejected)
+}
+
+// describe returns the value of AttributeReason.
+func (f *failure) describe(limit uint32) string {
+	var what string
+	switch f.cause {
+	case causeNacked:
+		what = "nacked"
+	case causeTimedOut:
+		what = "ack deadline passed"
+	case causeMemberLost:
+		what = "member's session expired"
+	case causeRejected:
+		what = "rejected"
+	default:
+		return fmt.Sprintf("not acknowledged in %d deliveries; %d are allowed", f.attempts, limit)
+	}
+	return fmt.Sprintf("%s on attempt %d of %d", what, f.attempts, limit)
+}
+
+// hasCauses reports whether a snapshot of the subscription needs cluster version 3.
+func (s *subscription) hasCauses() bool {
+	return slices.ContainsFunc(s.partitions, func(p partition) bool {
+		return slices.ContainsFunc(p.failed, func(f failure) bool { return f.cause != causeUnknown })
+	})
+}
+
+// codeCauses codes the fields that follow a subscription's timers in snapshot format 10. One nack
+// can give many messages the same text, so each text appears once and is then named by its number.
+func (s *subscription) codeCauses(c *wire.Codec) {
+	texts, numbers := []string{""}, map[string]uint32{"": 0}
+	for p := range s.partitions {
+		for i := range s.partitions[p].failed {
+			f := &s.partitions[p].failed[i]
+			f.cause.code(c)
+			n, known := numbers[f.text]
+			if !known {
+				n = uint32(len(texts))
+			}
+			if wire.Uint(c, &n); int(n) > len(texts) {
+				c.Fail(fmt.Errorf("error text %d follows %d", n, len(texts)-1))
+				return
+			} else if int(n) == len(texts) {
+				wire.String(c, &f.text)
+				texts, numbers[f.text] = append(texts, f.text), n
+			}
+			f.text = texts[n]
+		}
+	}
+}
+
+// DeadLetterCounts counts dead letters by cause.
+type DeadLetterCounts [len(causeNames)]uint64
+
+// Each calls f with the name and count of every cause.
+func (c *DeadLetterCounts) Each(f func(cause string, n uint64)) {
+	for k, n := range c {
+		f(causeNames[k], n)
+	}
+}
+
+// CountDeadLetters adds the dead letters that this replica has completed as the leader.
+func (m *Machine) CountDeadLetters(counts *DeadLetterCounts) {
+	for k, n := range m.deadLetters {
+		counts[k] += n
+	}
+}

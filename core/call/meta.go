@@ -103,8 +103,6 @@ type Done struct{ MapVersion uint64 }
 func (*CreateTopic) Kind() Kind        { return 64 }
 func (*UpdateTopic) Kind() Kind        { return 65 }
 func (*DeleteTopic) Kind() Kind        { return 66 }
-func (*CreateSubscription) Kind() Kind { return 67 }
-func (*UpdateSubscription) Kind() Kind { return 68 }
 func (*DeleteSubscription) Kind() Kind { return 69 }
 func (*OpenProducer) Kind() Kind       { return 70 }
 func (*ProducerOpened) Kind() Kind     { return 71 }
@@ -121,7 +119,7 @@ func CodeTopicSettings(c *wire.Codec, v *model.TopicSettings) {
 	wire.Uint(c, &v.MaxMessageBytes)
 }
 
-// CodeSubscriptionSettings codes every field of the settings.
+// CodeSubscriptionSettings codes every field of the settings except Push.
 func CodeSubscriptionSettings(c *wire.Codec, v *model.SubscriptionSettings) {
 	wire.Uint(c, &v.Mode)
 	c.Bool(&v.KeyOrdered)
@@ -168,12 +166,14 @@ func (m *CreateSubscription) Code(c *wire.Codec) {
 	wire.Slice(c, &m.StartsAt, func(c *wire.Codec, o *model.Offset) { wire.Uint(c, o) })
 	CodeSubscriptionSettings(c, &m.Settings)
 	wire.Uint(c, &m.Known)
+	codePushIfSet(c, &m.Settings.Push)
 }
 
 // Code implements wire.Coder.
 func (m *UpdateSubscription) Code(c *wire.Codec) {
 	wire.String(c, &m.Subscription)
 	CodeSubscriptionSettings(c, &m.Settings)
+	codePushIfSet(c, &m.Settings.Push)
 }
 
 // Code implements wire.Coder.

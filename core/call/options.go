@@ -50,21 +50,25 @@ func (m *WithOptions) KnownSince(version uint64) Request {
 type DetachTopic struct{ Name string }
 
 // Kind implements Request.
-func (*WithOptions) Kind() Kind { return 128 }
 func (*DetachTopic) Kind() Kind { return 129 }
 
 // Code implements wire.Coder.
 func (m *WithOptions) Code(c *wire.Codec) {
 	var kind Kind
+	own := m.Kind()
 	if m.Request != nil {
 		kind = m.Request.Kind()
 	}
 	if wire.Uint(c, &kind); c.Decoding && kind != 0 {
-		if kind == m.Kind() || makers[kind] == nil {
+		if makers[kind] == nil || kind == withOptionsKind || kind == withPushOptionsKind {
 			c.Fail(fmt.Errorf("call kind %d takes no options", kind))
 			return
 		}
 		m.Request = makers[kind]()
+	}
+	if c.Decoding && (m.Kind() != own || kind == 0 && own != withOptionsKind) {
+		c.Fail(fmt.Errorf("call kind %d cannot hold kind %d", own, kind))
+		return
 	}
 	if m.Request != nil {
 		m.Request.Code(c)

@@ -34,6 +34,9 @@ const maxRetentionV1 = 30 * 24 * time.Hour
 // FeatureOf returns the newest feature that a metadata request uses. The gateway checks it
 // before it sends the request, and the metadata group checks it again in Apply.
 func FeatureOf(req Request) compat.Feature {
+	if PushOf(req) != (model.Push{}) {
+		return compat.Feature{Name: "push delivery", Since: compat.V3}
+	}
 	switch r := req.(type) {
 	case *ChangePolicy, *OpenOwnedProducer:
 		return compat.Feature{Name: "access control", Since: compat.V2}

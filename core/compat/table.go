@@ -84,6 +84,7 @@ var table = [...]struct {
 		{149, 150, V3}, // Read and FollowerRead with a message count
 		{160, 160, V3}, // OwnAncestor
 		{170, 170, V3}, // NackCursors with a detail
+		{200, 202, V3}, // subscriptions with push settings
 	}},
 
 	MetaCommand:  {"metadata command format", []numbers{{1, 1, V1}}},

@@ -78,7 +78,7 @@ func (g *Gateway) authorize(rq *request, c call.Client) {
 func (g *Gateway) admit(rq *request, err *model.Error) {
 	u, c := rq.guard, rq.guard.Call
 	if err == nil {
-		c, err = authz.ScopeMember(u.Caller, c, g.h.Rand)
+		c, err = authz.ScopeMember(u.Caller, authz.OwnPush(u.Caller, c), g.h.Rand)
 	}
 	if err == nil {
 		quota := auth.PolicyOf(g.h.Catalog()).QuotaOf(u.Caller)

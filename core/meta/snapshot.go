@@ -39,6 +39,9 @@ func (s *state) Code(c *wire.Codec) {
 	if s.clusterVersion >= compat.V2 {
 		s.codeOptions(c)
 	}
+	if s.clusterVersion >= compat.V3 {
+		s.codePush(c)
+	}
 	wire.Slice(c, &s.producers, func(c *wire.Codec, p *producer) {
 		wire.String(c, &p.name)
 		wire.Uint(c, &p.epoch)

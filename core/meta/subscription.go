@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +20,7 @@ func (s *state) createSubscription(r *call.CreateSubscription) *model.Error {
 		return err
 	}
 	ref, settings := r.Topic+"/"+r.Name, subscriptionDefaults(r.Settings)
+	settings.Push, _ = model.Push{}.Patch(settings.Push) // validate has checked it
 	if d, ok := s.Subscription(ref); ok {
 		if err := sameSubscription(d, r.Start, settings); err != nil {
 			return err
@@ -38,6 +40,9 @@ func (s *state) createSubscription(r *call.CreateSubscription) *model.Error {
 	}
 	if len(s.subscriptions) >= maxSubscriptions {
 		return full("subscriptions", maxSubscriptions, "delete some")
+	}
+	if err := s.checkPushLimit(model.Push{}, settings.Push); err != nil {
+		return err
 	}
 	s.putSubscription(&model.Subscription{
 		ID: s.nextSubscription, Topic: t.ID, TopicName: t.Name, Name: r.Name,
@@ -68,6 +73,7 @@ func sameSubscription(d *model.Subscription, start model.Start, asked model.Subs
 	differs(&diff, "max_in_flight", there.MaxInFlight, asked.MaxInFlight)
 	differs(&diff, "filter", strconv.Quote(there.Filter), strconv.Quote(asked.Filter))
 	differs(&diff, "expire_when_unused_in", there.ExpireWhenUnusedIn, asked.ExpireWhenUnusedIn)
+	comparePush(&diff, there.Push, asked.Push)
 	return diff.err("subscription", d.Ref())
 }
 
@@ -123,7 +129,9 @@ func (s *state) updateSubscription(r *call.UpdateSubscription) *model.Error {
 	update(&set.Filter, asked.Filter)
 	update(&set.ExpireWhenUnusedIn, asked.ExpireWhenUnusedIn)
 	*set = subscriptionDefaults(*set)
-	if err := validateTogether(*set); err != nil {
+	var err *model.Error
+	set.Push, err = set.Push.Patch(asked.Push)
+	if err := cmp.Or(err, validateTogether(*set), s.checkPushLimit(old.Settings.Push, set.Push)); err != nil {
 		return err
 	}
 	if err := s.validateDeadLetters(d.TopicName, *set); err != nil {

@@ -29,6 +29,7 @@ func (m *Machine) BackupState() []byte {
 	}
 	s := *m.state
 	s.policy = auth.Policy{} // a restore must not bring back revoked access
+	s.subscriptions = withoutPushCredentials(s.subscriptions)
 	// No restore imports the report, so its place carries what DescribeSource returns.
 	_, ancestors := s.origin.Report.Notes()
 	s.origin.Report = call.RestoreStatus{Done: true}

@@ -165,6 +165,9 @@ func validateNewSubscription(r *call.CreateSubscription) *model.Error {
 	if err := validateSettings(r.Settings); err != nil {
 		return err
 	}
+	if _, err := (model.Push{}).Patch(r.Settings.Push); err != nil {
+		return err
+	}
 	return validateTogether(r.Settings)
 }
 
@@ -199,6 +202,9 @@ func validateSettings(s model.SubscriptionSettings) *model.Error {
 			return model.Invalid(n.field, "%d exceeds the maximum of %d", n.value, n.most)
 		}
 	}
+	if err := s.Push.Validate(); err != nil {
+		return err
+	}
 	if s.Filter != "" {
 		if _, err := filter.Parse(s.Filter); err != nil {
 			return model.Invalid("filter", "%v", err)
@@ -222,6 +228,8 @@ func validateTogether(s model.SubscriptionSettings) *model.Error {
 		return model.Invalid("min_backoff", "%v exceeds the max_backoff of %v", s.MinBackoff, s.MaxBackoff)
 	case s.KeyOrdered && s.Mode != model.ModeShared:
 		return model.Invalid("key_ordered", "requires shared mode; ordered mode already preserves key order")
+	case s.Push.URL.IsSet() && s.Mode != model.ModeShared:
+		return model.Invalid("push", "requires shared mode; add key order to keep the order of each key")
 	}
 	return nil
 }

@@ -113,6 +113,7 @@ type SubscriptionSettings struct {
 	MaxInFlight        uint32
 	Filter             string
 	ExpireWhenUnusedIn time.Duration // 0: never
+	Push               Push
 }
 
 // In changes of a subscription 0 leaves a setting as it is; these take it away.

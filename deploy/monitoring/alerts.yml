@@ -177,6 +177,20 @@ groups:
         annotations:
           summary: "{{ $value }} messages cannot be dead-lettered"
           runbook: docs/operations/runbook.md#tapedeckdeadlettersblocked
+      - alert: TapedeckPushStopped
+        expr: max by (job, subscription) (tapedeck_push_stopped) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Push delivery of {{ $labels.subscription }} has stopped"
+          runbook: docs/operations/runbook.md#tapedeckpushstopped
+      - alert: TapedeckPushAllowlistsDiffer
+        expr: max by (job) (tapedeck_push_allowlist_checksum) != min by (job) (tapedeck_push_allowlist_checksum)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The nodes have different --push-allow lists
+          runbook: docs/operations/runbook.md#tapedeckpushallowlistsdiffer
       - alert: TapedeckDeliveryLimited
         expr: sum by (job, limit) (tapedeck_delivery_limited_partitions) > 0
         for: 5m

@@ -55,6 +55,11 @@ TapedeckConsumerStalled:
   - ['tapedeck_subscription_stalled_members', 0+0x200, 1+0x200]
 TapedeckDeadLettersBlocked:
   - ['tapedeck_dead_letters_waiting', 0+0x200, 1+0x200]
+TapedeckPushStopped:
+  - ['tapedeck_push_stopped', 0+0x200, 1+0x200]
+TapedeckPushAllowlistsDiffer:
+  - ['tapedeck_push_allowlist_checksum{node="a"}', 7+0x200, 7+0x200]
+  - ['tapedeck_push_allowlist_checksum{node="b"}', 7+0x200, 0+0x200]
 TapedeckDeliveryLimited:
   - ['tapedeck_delivery_limited_partitions', 0+0x200, 1+0x200]
 TapedeckSubscriptionsUnmonitored:

@@ -144,8 +144,10 @@ func TestSubscriptionSettings(t *testing.T) {
 	c.fails("UpdateSubscription", "subscription{name:'S/Billing'} update_mask{paths:'filter'}",
 		codes.InvalidArgument, "filter")
 	c.must("ModifyPushConfig", "subscription:'S/Billing' push_config{}")
-	c.fails("ModifyPushConfig", "subscription:'S/Billing' push_config{push_endpoint:'x'}", codes.Unimplemented,
+	c.fails("ModifyPushConfig", "subscription:'S/Billing' push_config{push_endpoint:'x'}", codes.InvalidArgument,
 		"push_endpoint")
+	c.fails("ModifyPushConfig", "subscription:'S/Billing' push_config{push_endpoint:'http://127.0.0.1:1'}",
+		codes.FailedPrecondition, "--push-allow")
 	c.must("DeleteSubscription", "subscription:'S/Billing'")
 	c.want("CreateSubscription", fixed, defaults)
 
@@ -157,7 +159,7 @@ func TestSubscriptionSettings(t *testing.T) {
 		"dead_letter_policy:{max_delivery_attempts:5}": codes.InvalidArgument,
 		"filter:'a = b'":                               codes.InvalidArgument,
 		"enable_exactly_once_delivery:true":            codes.Unimplemented,
-		"push_config:{push_endpoint:'x'}":              codes.Unimplemented,
+		"push_config:{oidc_token{}}":                   codes.Unimplemented,
 		"bigquery_config:{table:'x'}":                  codes.Unimplemented,
 		"detached:true":                                codes.Unimplemented,
 	} {

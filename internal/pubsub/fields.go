@@ -15,7 +15,7 @@ import (
 // Fields that Google adds later are therefore refused rather than ignored. Output-only fields pass.
 //
 // "retry_policy" allows that field with any content, "retry_policy.minimum_backoff" allows it with
-// the listed subfields, and "push_config." allows it only if it is empty.
+// the listed subfields, and "bigquery_config." allows it only if it is empty.
 func onlyFields(m proto.Message, supported ...string) error {
 	return checkFields(m.ProtoReflect(), "", supported)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strconv"
 
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
 	"google.golang.org/protobuf/proto"
@@ -12,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/messageid"
 )
 
 // Google's limits.
@@ -23,13 +23,6 @@ const (
 	maxAttributeValueBytes = 1024
 	maxOrderingKeyBytes    = 1024
 )
-
-// messageID returns a decimal number that is unique within a topic. It is never 0, which
-// programs may take for a missing ID.
-func messageID(partition model.Partition, offset model.Offset) string {
-	const offsetDigits = 100_000_000_000_000
-	return strconv.FormatUint((uint64(partition)+1)*offsetDigits+uint64(offset), 10)
-}
 
 // publish fails if any message fails. The client then retries all of them, which duplicates
 // those that other partitions have stored.
@@ -53,7 +46,7 @@ func (s *server) publish(ctx context.Context, request *pubsubpb.PublishRequest) 
 		if r.Err != nil {
 			return nil, r.Err
 		}
-		ids[i] = messageID(r.Partition, r.Offset)
+		ids[i] = messageid.Of(r.Partition, r.Offset)
 	}
 	return &pubsubpb.PublishResponse{MessageIds: ids}, nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/messageid"
 	"github.com/tapedeck/tapedeck/node/live"
 )
 
@@ -74,12 +75,12 @@ func TestPublish(t *testing.T) {
 		}
 		return ids
 	}
-	spread := []string{messageID(0, 0), messageID(0, 1), messageID(1, 0), messageID(1, 1)}
+	spread := []string{messageid.Of(0, 0), messageid.Of(0, 1), messageid.Of(1, 0), messageid.Of(1, 1)}
 	if got := slices.Sorted(slices.Values(twice(valid))); !slices.Equal(got, spread) {
 		t.Errorf("IDs without a key: %v; want %v", got, spread)
 	}
 	keyed := twice(&pubsubpb.PubsubMessage{Data: valid.Data, OrderingKey: "k"})
-	if !slices.IsSorted(keyed) || keyed[3] != messageID(0, 5) && keyed[3] != messageID(1, 5) {
+	if !slices.IsSorted(keyed) || keyed[3] != messageid.Of(0, 5) && keyed[3] != messageid.Of(1, 5) {
 		t.Errorf("IDs of one key are not consecutive: %v", keyed)
 	}
 }

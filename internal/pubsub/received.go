@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/deadletter"
+	"github.com/tapedeck/tapedeck/internal/messageid"
 	"github.com/tapedeck/tapedeck/node/live"
 )
 
@@ -61,7 +62,7 @@ func (c *converter) appendBatch(r call.Range, view batch.View, messages []batch.
 	received, bodies := make([]pubsubpb.ReceivedMessage, len(messages)), make([]pubsubpb.PubsubMessage, len(messages))
 	for i, m := range messages {
 		bodies[i] = pubsubpb.PubsubMessage{Data: m.Payload, Attributes: receivedAttributes(m.Attributes),
-			MessageId: messageID(id.Partition, id.Offset), PublishTime: published, OrderingKey: validText(string(m.Key))}
+			MessageId: messageid.Of(id.Partition, id.Offset), PublishTime: published, OrderingKey: validText(string(m.Key))}
 		received[i] = pubsubpb.ReceivedMessage{AckId: c.ids.format(id), Message: &bodies[i]}
 		if c.countsAttempts {
 			received[i].DeliveryAttempt = 1

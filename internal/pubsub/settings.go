@@ -33,6 +33,7 @@ var (
 type subscriptionChange struct {
 	labelPatch
 	topic    *model.Topic
+	push     model.Push // before the change
 	settings model.SubscriptionSettings
 }
 
@@ -42,7 +43,7 @@ func (c *subscriptionChange) convert(sub *pubsubpb.Subscription, fields fieldSet
 		"retain_acked_messages", "message_retention_duration", "expiration_policy.ttl",
 		"dead_letter_policy.dead_letter_topic", "dead_letter_policy.max_delivery_attempts",
 		"retry_policy.minimum_backoff", "retry_policy.maximum_backoff",
-		"push_config.", "bigquery_config.", "cloud_storage_config.", "bigtable_config.")
+		"push_config", "bigquery_config.", "cloud_storage_config.", "bigtable_config.")
 	wanted := func(field string) bool { return err == nil && (fields == nil || fields[field]) }
 	if wanted("labels") {
 		err = c.replace(sub.GetLabels())
@@ -68,6 +69,9 @@ func (c *subscriptionChange) convert(sub *pubsubpb.Subscription, fields fieldSet
 	}
 	if wanted("dead_letter_policy") {
 		err = c.setDeadLetterPolicy(sub.GetDeadLetterPolicy(), fields != nil)
+	}
+	if wanted("push_config") {
+		c.settings.Push, err = convertPush(sub.GetPushConfig(), c.push)
 	}
 	if wanted("retry_policy") {
 		err = c.setRetryPolicy(sub.GetRetryPolicy())
@@ -145,7 +149,7 @@ func subscriptionProto(d *model.Subscription, t *model.Topic) *pubsubpb.Subscrip
 		Name: d.Alias, Topic: topicNameOf(d), Labels: visibleLabels(d.Labels), Filter: settings.Filter,
 		AckDeadlineSeconds: int32(settings.AckDeadline / time.Second), EnableMessageOrdering: settings.KeyOrdered,
 		RetainAckedMessages: d.Labels.Get(retainAckedLabel) != "", State: pubsubpb.Subscription_ACTIVE,
-		PushConfig: &pubsubpb.PushConfig{}, ExpirationPolicy: &pubsubpb.ExpirationPolicy{}, RetryPolicy: retryPolicyOf(d),
+		PushConfig: pushProto(settings.Push), ExpirationPolicy: &pubsubpb.ExpirationPolicy{}, RetryPolicy: retryPolicyOf(d),
 	}
 	if native, err := translateFilter(d.Labels.Get(filterLabel)); err == nil && native == settings.Filter {
 		out.Filter = d.Labels.Get(filterLabel)

@@ -79,7 +79,7 @@ func (s *server) updateSubscription(
 	if err != nil {
 		return nil, err
 	}
-	c := subscriptionChange{labelPatch: labelPatch{old: d.Labels}, topic: &found.Topic}
+	c := subscriptionChange{labelPatch: labelPatch{old: d.Labels}, topic: &found.Topic, push: d.Settings.Push}
 	if err := c.convert(sub, fields); err != nil {
 		return nil, err
 	}
@@ -94,13 +94,4 @@ func (s *server) deleteSubscription(
 	ctx context.Context, req *pubsubpb.DeleteSubscriptionRequest,
 ) (*emptypb.Empty, error) {
 	return s.deleteByAlias(ctx, "subscription", req.GetSubscription(), subscriptions)
-}
-
-// modifyPushConfig accepts only the empty configuration, which every subscription already has.
-func (s *server) modifyPushConfig(ctx context.Context, req *pubsubpb.ModifyPushConfigRequest) (*emptypb.Empty, error) {
-	if err := onlyFields(req, "subscription", "push_config."); err != nil {
-		return nil, err
-	}
-	_, err := s.getSubscription(ctx, &pubsubpb.GetSubscriptionRequest{Subscription: req.GetSubscription()})
-	return &emptypb.Empty{}, err
 }

@@ -74,6 +74,8 @@ type Config struct {
 	ObjectStore objectstore.Store
 	// Placement configures repair and balancing. Zero fields mean no rack, 10 minutes and 64 MiB per second.
 	Placement core.Placement
+	// Push turns on the delivery of push subscriptions.
+	Push PushConfig
 	// Adapter, if set, is called once at startup and adds another client API.
 	Adapter func(Backend) Adapter
 	// Intercept, if set, wraps each decoded client request; handle executes the request.
@@ -129,7 +131,7 @@ func (cfg Config) ObjectStoreDescriptors() int {
 
 func (cfg Config) resources() admission.Resources {
 	r := admission.Resources{Memory: cfg.Memory, OpenFiles: cfg.OpenFiles, Peers: len(cfg.Peers), TLS: cfg.TLS != nil,
-		Limits: cfg.Limits}
+		Limits: cfg.Limits, PushFiles: cfg.pushConnections()}
 	if cfg.ObjectStore != nil {
 		r.StoreFiles = max(cfg.ObjectStoreDescriptors(), 1)
 	}

@@ -19,10 +19,13 @@ import (
 	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/egress"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/httpapi"
 	"github.com/tapedeck/tapedeck/node/live/internal/metrics"
+	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
 	"github.com/tapedeck/tapedeck/node/live/internal/peers"
+	"github.com/tapedeck/tapedeck/node/live/internal/pusher"
 	"github.com/tapedeck/tapedeck/node/live/internal/services"
 )
 
@@ -45,6 +48,8 @@ type Node struct {
 	guard     *access.Guard
 	metrics   *metrics.Metrics
 	server    *httpapi.Server
+	egress    *egress.Dialer
+	push      *pusher.Pusher
 
 	stopOnce sync.Once
 	stopErr  error
@@ -106,6 +111,9 @@ func newNode(cfg Config) (n *Node, err error) {
 		Log: cfg.Log}); err != nil {
 		return nil, err
 	}
+	if n.egress, err = cfg.Push.dialer(); err != nil {
+		return nil, err
+	}
 	if err := completePlacement(&cfg.Placement); err != nil {
 		return nil, err
 	}
@@ -135,9 +143,12 @@ func (n *Node) start(h engine.Host) {
 		n.metrics.WatchTLS(n.credentials, cfg.TLS.PublicCert != "")
 		e.Go(func() { n.credentials.Watch(e.Context()) })
 	}
+	n.push = pusher.Start(pusher.Config{Engine: e, Ask: n.guard.AskAs, Dialer: n.egress, Log: n.log,
+		Connections: cfg.pushConnections(), Bytes: int(n.control.Budgets.PushBytes)})
+	n.metrics.Registerer.MustRegister(monitor.Collector(n.push.Collect))
 	d := &services.Dispatcher{
 		Engine: e, Guard: n.guard, Control: n.control, Directory: n.directory, Metrics: n.metrics, Log: n.log,
-		ObjectStore: cfg.ObjectStore, Intercept: cfg.interceptor(),
+		ObjectStore: cfg.ObjectStore, Intercept: cfg.interceptor(), Push: n.push,
 	}
 	n.server = httpapi.New(httpapi.Config{
 		Listener: cfg.Listener, Credentials: n.credentials, Adapter: cfg.adapter(d),
@@ -192,6 +203,7 @@ func (n *Node) URL() string {
 // node goes on serving its peers: whoever stops several drains all of them first, for
 // their calls need each other.
 func (n *Node) Drain(ctx context.Context) {
+	n.push.Stop(ctx)
 	n.refuseCalls()
 	select {
 	case <-n.control.Idle():
@@ -210,6 +222,7 @@ func (n *Node) refuseCalls() {
 // What is on its way to the disk gets there.
 func (n *Node) Stop(ctx context.Context) error {
 	n.stopOnce.Do(func() {
+		n.push.Stop(ctx)
 		select {
 		case <-n.engine.Draining(): // so are others: see Drain
 		default:

@@ -1435,8 +1435,10 @@ type CreateSubscriptionRequest struct {
 	// member, acks, seeks, updates and snapshot changes count as use. Describing the
 	// subscription does not.
 	ExpireWhenUnusedIn *durationpb.Duration `protobuf:"bytes,17,opt,name=expire_when_unused_in,json=expireWhenUnusedIn,proto3" json:"expire_when_unused_in,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// If set, the broker posts the messages to a URL.
+	Push          *PushConfig `protobuf:"bytes,18,opt,name=push,proto3" json:"push,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateSubscriptionRequest) Reset() {
@@ -1601,6 +1603,13 @@ func (x *CreateSubscriptionRequest) GetExpireWhenUnusedIn() *durationpb.Duration
 	return nil
 }
 
+func (x *CreateSubscriptionRequest) GetPush() *PushConfig {
+	if x != nil {
+		return x.Push
+	}
+	return nil
+}
+
 type isCreateSubscriptionRequest_Start interface {
 	isCreateSubscriptionRequest_Start()
 }
@@ -1754,7 +1763,10 @@ type GetSubscriptionResponse struct {
 	// If set, the topic's retention time is extended to at least this.
 	MinRetentionTime *durationpb.Duration `protobuf:"bytes,28,opt,name=min_retention_time,json=minRetentionTime,proto3" json:"min_retention_time,omitempty"`
 	// If the topic was deleted, the name under which its remaining messages are kept.
-	DeletedTopic  string `protobuf:"bytes,29,opt,name=deleted_topic,json=deletedTopic,proto3" json:"deleted_topic,omitempty"`
+	DeletedTopic string `protobuf:"bytes,29,opt,name=deleted_topic,json=deletedTopic,proto3" json:"deleted_topic,omitempty"`
+	// Both are set only for a push subscription.
+	Push          *PushSettings `protobuf:"bytes,30,opt,name=push,proto3" json:"push,omitempty"`
+	PushStatus    *PushStatus   `protobuf:"bytes,31,opt,name=push_status,json=pushStatus,proto3" json:"push_status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2003,6 +2015,20 @@ func (x *GetSubscriptionResponse) GetDeletedTopic() string {
 		return x.DeletedTopic
 	}
 	return ""
+}
+
+func (x *GetSubscriptionResponse) GetPush() *PushSettings {
+	if x != nil {
+		return x.Push
+	}
+	return nil
+}
+
+func (x *GetSubscriptionResponse) GetPushStatus() *PushStatus {
+	if x != nil {
+		return x.PushStatus
+	}
+	return nil
 }
 
 type isGetSubscriptionResponse_Start interface {
@@ -2409,7 +2435,9 @@ type Subscription struct {
 	// If set, the topic's retention time is extended to at least this.
 	MinRetentionTime *durationpb.Duration `protobuf:"bytes,22,opt,name=min_retention_time,json=minRetentionTime,proto3" json:"min_retention_time,omitempty"`
 	// If the topic was deleted, the name under which its remaining messages are kept.
-	DeletedTopic  string `protobuf:"bytes,23,opt,name=deleted_topic,json=deletedTopic,proto3" json:"deleted_topic,omitempty"`
+	DeletedTopic string `protobuf:"bytes,23,opt,name=deleted_topic,json=deletedTopic,proto3" json:"deleted_topic,omitempty"`
+	// Set only for a push subscription.
+	Push          *PushSettings `protobuf:"bytes,24,opt,name=push,proto3" json:"push,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2618,6 +2646,13 @@ func (x *Subscription) GetDeletedTopic() string {
 	return ""
 }
 
+func (x *Subscription) GetPush() *PushSettings {
+	if x != nil {
+		return x.Push
+	}
+	return nil
+}
+
 type isSubscription_Start interface {
 	isSubscription_Start()
 }
@@ -2658,6 +2693,7 @@ type UpdateSubscriptionRequest struct {
 	Filter      *string `protobuf:"bytes,10,opt,name=filter,proto3,oneof" json:"filter,omitempty"`
 	// 0 disables expiry.
 	ExpireWhenUnusedIn *durationpb.Duration `protobuf:"bytes,11,opt,name=expire_when_unused_in,json=expireWhenUnusedIn,proto3" json:"expire_when_unused_in,omitempty"`
+	Push               *PushConfig          `protobuf:"bytes,12,opt,name=push,proto3" json:"push,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -2765,6 +2801,13 @@ func (x *UpdateSubscriptionRequest) GetFilter() string {
 func (x *UpdateSubscriptionRequest) GetExpireWhenUnusedIn() *durationpb.Duration {
 	if x != nil {
 		return x.ExpireWhenUnusedIn
+	}
+	return nil
+}
+
+func (x *UpdateSubscriptionRequest) GetPush() *PushConfig {
+	if x != nil {
+		return x.Push
 	}
 	return nil
 }
@@ -3270,9 +3313,12 @@ type GetClusterRequest struct {
 	// field, so compare it with self in the response.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Return only self, cluster_id and each node's id and disk. This needs no quorum.
-	IdentityOnly  bool `protobuf:"varint,2,opt,name=identity_only,json=identityOnly,proto3" json:"identity_only,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	IdentityOnly bool `protobuf:"varint,2,opt,name=identity_only,json=identityOnly,proto3" json:"identity_only,omitempty"`
+	// If set, return only self, cluster_id and push, with the status of this subscription.
+	// Nodes use it to answer GetSubscription. It cannot be relayed.
+	PushSubscriptionId uint64 `protobuf:"varint,3,opt,name=push_subscription_id,json=pushSubscriptionId,proto3" json:"push_subscription_id,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *GetClusterRequest) Reset() {
@@ -3319,6 +3365,13 @@ func (x *GetClusterRequest) GetIdentityOnly() bool {
 	return false
 }
 
+func (x *GetClusterRequest) GetPushSubscriptionId() uint64 {
+	if x != nil {
+		return x.PushSubscriptionId
+	}
+	return 0
+}
+
 type GetClusterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The responding node.
@@ -3338,8 +3391,10 @@ type GetClusterResponse struct {
 	DiskUsage *DiskUsage `protobuf:"bytes,7,opt,name=disk_usage,json=diskUsage,proto3" json:"disk_usage,omitempty"`
 	// True if the responding node cannot use the cluster's object store.
 	ObjectStoreUnusable bool `protobuf:"varint,8,opt,name=object_store_unusable,json=objectStoreUnusable,proto3" json:"object_store_unusable,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Unset with identity_only, and from releases up to cluster version 2.
+	Push          *NodePush `protobuf:"bytes,9,opt,name=push,proto3" json:"push,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetClusterResponse) Reset() {
@@ -3426,6 +3481,13 @@ func (x *GetClusterResponse) GetObjectStoreUnusable() bool {
 		return x.ObjectStoreUnusable
 	}
 	return false
+}
+
+func (x *GetClusterResponse) GetPush() *NodePush {
+	if x != nil {
+		return x.Push
+	}
+	return nil
 }
 
 // DiskUsage describes the file system of a node's data directory.
@@ -4266,7 +4328,7 @@ var File_tapedeck_v1_admin_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x17tapedeck/v1/admin.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17tapedeck/v1/types.proto\"\xde\x02\n" +
+	"\x17tapedeck/v1/admin.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x16tapedeck/v1/push.proto\x1a\x17tapedeck/v1/types.proto\"\xde\x02\n" +
 	"\x12CreateTopicRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -4402,7 +4464,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"6\n" +
 	"\x13DeleteTopicResponse\x12\x1f\n" +
 	"\vmap_version\x18\x01 \x01(\x04R\n" +
-	"mapVersion\"\xcc\x06\n" +
+	"mapVersion\"\xf9\x06\n" +
 	"\x19CreateSubscriptionRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -4424,12 +4486,13 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x18max_in_flight_per_member\x18\x0e \x01(\rR\x14maxInFlightPerMember\x12\"\n" +
 	"\rmax_in_flight\x18\x0f \x01(\rR\vmaxInFlight\x12\x16\n" +
 	"\x06filter\x18\x10 \x01(\tR\x06filter\x12L\n" +
-	"\x15expire_when_unused_in\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\x12expireWhenUnusedInB\a\n" +
+	"\x15expire_when_unused_in\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\x12expireWhenUnusedIn\x12+\n" +
+	"\x04push\x18\x12 \x01(\v2\x17.tapedeck.v1.PushConfigR\x04pushB\a\n" +
 	"\x05start\"E\n" +
 	"\x1aCreateSubscriptionResponse\x12'\n" +
 	"\x0fsubscription_id\x18\x01 \x01(\x04R\x0esubscriptionId\"<\n" +
 	"\x16GetSubscriptionRequest\x12\"\n" +
-	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"\xe5\v\n" +
+	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"\xce\f\n" +
 	"\x17GetSubscriptionResponse\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -4469,7 +4532,10 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x06labels\x18\x1a \x03(\v20.tapedeck.v1.GetSubscriptionResponse.LabelsEntryR\x06labels\x12\x14\n" +
 	"\x05alias\x18\x1b \x01(\tR\x05alias\x12G\n" +
 	"\x12min_retention_time\x18\x1c \x01(\v2\x19.google.protobuf.DurationR\x10minRetentionTime\x12#\n" +
-	"\rdeleted_topic\x18\x1d \x01(\tR\fdeletedTopic\x1a9\n" +
+	"\rdeleted_topic\x18\x1d \x01(\tR\fdeletedTopic\x12-\n" +
+	"\x04push\x18\x1e \x01(\v2\x19.tapedeck.v1.PushSettingsR\x04push\x128\n" +
+	"\vpush_status\x18\x1f \x01(\v2\x17.tapedeck.v1.PushStatusR\n" +
+	"pushStatus\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
@@ -4507,7 +4573,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x19ListSubscriptionsResponse\x12?\n" +
 	"\rsubscriptions\x18\x01 \x03(\v2\x19.tapedeck.v1.SubscriptionR\rsubscriptions\x12+\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tH\x00R\rnextPageToken\x88\x01\x01B\x12\n" +
-	"\x10_next_page_token\"\xa3\t\n" +
+	"\x10_next_page_token\"\xd2\t\n" +
 	"\fSubscription\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -4536,11 +4602,12 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x06labels\x18\x14 \x03(\v2%.tapedeck.v1.Subscription.LabelsEntryR\x06labels\x12\x14\n" +
 	"\x05alias\x18\x15 \x01(\tR\x05alias\x12G\n" +
 	"\x12min_retention_time\x18\x16 \x01(\v2\x19.google.protobuf.DurationR\x10minRetentionTime\x12#\n" +
-	"\rdeleted_topic\x18\x17 \x01(\tR\fdeletedTopic\x1a9\n" +
+	"\rdeleted_topic\x18\x17 \x01(\tR\fdeletedTopic\x12-\n" +
+	"\x04push\x18\x18 \x01(\v2\x19.tapedeck.v1.PushSettingsR\x04push\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
-	"\x05start\"\xde\x05\n" +
+	"\x05start\"\x8b\x06\n" +
 	"\x19UpdateSubscriptionRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12<\n" +
 	"\fack_deadline\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\vackDeadline\x12B\n" +
@@ -4555,7 +4622,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\rmax_in_flight\x18\t \x01(\rH\x03R\vmaxInFlight\x88\x01\x01\x12\x1b\n" +
 	"\x06filter\x18\n" +
 	" \x01(\tH\x04R\x06filter\x88\x01\x01\x12L\n" +
-	"\x15expire_when_unused_in\x18\v \x01(\v2\x19.google.protobuf.DurationR\x12expireWhenUnusedInB\x18\n" +
+	"\x15expire_when_unused_in\x18\v \x01(\v2\x19.google.protobuf.DurationR\x12expireWhenUnusedIn\x12+\n" +
+	"\x04push\x18\f \x01(\v2\x17.tapedeck.v1.PushConfigR\x04pushB\x18\n" +
 	"\x16_max_delivery_attemptsB\x14\n" +
 	"\x12_dead_letter_topicB\x1b\n" +
 	"\x19_max_in_flight_per_memberB\x10\n" +
@@ -4591,10 +4659,11 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x15DeleteSnapshotRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x18\n" +
-	"\x16DeleteSnapshotResponse\"L\n" +
+	"\x16DeleteSnapshotResponse\"~\n" +
 	"\x11GetClusterRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
-	"\ridentity_only\x18\x02 \x01(\bR\fidentityOnly\"\xd9\x02\n" +
+	"\ridentity_only\x18\x02 \x01(\bR\fidentityOnly\x120\n" +
+	"\x14push_subscription_id\x18\x03 \x01(\x04R\x12pushSubscriptionId\"\x84\x03\n" +
 	"\x12GetClusterResponse\x12\x12\n" +
 	"\x04self\x18\x01 \x01(\tR\x04self\x12\x1f\n" +
 	"\vmap_version\x18\x02 \x01(\x04R\n" +
@@ -4606,7 +4675,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x0fcluster_version\x18\x06 \x01(\rR\x0eclusterVersion\x125\n" +
 	"\n" +
 	"disk_usage\x18\a \x01(\v2\x16.tapedeck.v1.DiskUsageR\tdiskUsage\x122\n" +
-	"\x15object_store_unusable\x18\b \x01(\bR\x13objectStoreUnusable\"I\n" +
+	"\x15object_store_unusable\x18\b \x01(\bR\x13objectStoreUnusable\x12)\n" +
+	"\x04push\x18\t \x01(\v2\x15.tapedeck.v1.NodePushR\x04push\"I\n" +
 	"\tDiskUsage\x12\x1d\n" +
 	"\n" +
 	"free_bytes\x18\x01 \x01(\x04R\tfreeBytes\x12\x1d\n" +
@@ -4774,132 +4844,142 @@ var file_tapedeck_v1_admin_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),      // 58: google.protobuf.Timestamp
 	(*status.Status)(nil),              // 59: google.rpc.Status
 	(*emptypb.Empty)(nil),              // 60: google.protobuf.Empty
-	(*SeekCursor)(nil),                 // 61: tapedeck.v1.SeekCursor
+	(*PushConfig)(nil),                 // 61: tapedeck.v1.PushConfig
+	(*PushSettings)(nil),               // 62: tapedeck.v1.PushSettings
+	(*PushStatus)(nil),                 // 63: tapedeck.v1.PushStatus
+	(*SeekCursor)(nil),                 // 64: tapedeck.v1.SeekCursor
+	(*NodePush)(nil),                   // 65: tapedeck.v1.NodePush
 }
 var file_tapedeck_v1_admin_proto_depIdxs = []int32{
-	57, // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	57, // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
-	58, // 2: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
-	57, // 3: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
-	57, // 4: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
-	58, // 5: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
-	6,  // 6: tapedeck.v1.GetTopicResponse.partitions:type_name -> tapedeck.v1.PartitionInfo
-	9,  // 7: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
-	7,  // 8: tapedeck.v1.GetTopicResponse.tiering:type_name -> tapedeck.v1.TopicTiering
-	53, // 9: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
-	57, // 10: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
-	59, // 11: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
-	8,  // 12: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
-	57, // 13: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
-	12, // 14: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
-	57, // 15: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
-	57, // 16: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
-	58, // 17: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
-	54, // 18: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
-	57, // 19: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
-	57, // 20: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	57, // 21: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
-	60, // 22: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
-	60, // 23: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
-	58, // 24: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
-	0,  // 25: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
-	57, // 26: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	57, // 27: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	57, // 28: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	57, // 29: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	57, // 30: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	60, // 31: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
-	60, // 32: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
-	58, // 33: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
-	0,  // 34: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
-	57, // 35: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
-	57, // 36: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
-	57, // 37: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
-	57, // 38: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
-	57, // 39: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
-	58, // 40: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
-	21, // 41: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
-	22, // 42: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
-	57, // 43: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
-	57, // 44: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
-	55, // 45: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	57, // 46: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
-	58, // 47: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
-	57, // 48: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
-	57, // 49: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
-	57, // 50: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
-	59, // 51: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
-	57, // 52: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
-	25, // 53: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
-	60, // 54: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
-	60, // 55: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
-	58, // 56: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
-	0,  // 57: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
-	57, // 58: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
-	57, // 59: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
-	57, // 60: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	57, // 61: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
-	57, // 62: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
-	58, // 63: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	56, // 64: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
-	57, // 65: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
-	57, // 66: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	57, // 67: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	57, // 68: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	57, // 69: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	57, // 70: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	34, // 71: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
-	34, // 72: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
-	58, // 73: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
-	61, // 74: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
-	40, // 75: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
-	41, // 76: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
-	39, // 77: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
-	1,  // 78: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	42, // 79: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	2,  // 80: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	4,  // 81: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	10, // 82: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	13, // 83: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	15, // 84: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	17, // 85: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	19, // 86: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	23, // 87: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	26, // 88: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	28, // 89: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	30, // 90: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	32, // 91: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	35, // 92: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	37, // 93: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	43, // 94: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	45, // 95: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	47, // 96: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	49, // 97: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	51, // 98: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	3,  // 99: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	5,  // 100: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	11, // 101: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	14, // 102: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	16, // 103: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	18, // 104: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	20, // 105: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	24, // 106: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	27, // 107: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	29, // 108: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	31, // 109: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	33, // 110: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	36, // 111: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	38, // 112: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	44, // 113: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	46, // 114: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	48, // 115: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	50, // 116: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	52, // 117: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	99, // [99:118] is the sub-list for method output_type
-	80, // [80:99] is the sub-list for method input_type
-	80, // [80:80] is the sub-list for extension type_name
-	80, // [80:80] is the sub-list for extension extendee
-	0,  // [0:80] is the sub-list for field type_name
+	57,  // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	57,  // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	58,  // 2: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
+	57,  // 3: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
+	57,  // 4: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
+	58,  // 5: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
+	6,   // 6: tapedeck.v1.GetTopicResponse.partitions:type_name -> tapedeck.v1.PartitionInfo
+	9,   // 7: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
+	7,   // 8: tapedeck.v1.GetTopicResponse.tiering:type_name -> tapedeck.v1.TopicTiering
+	53,  // 9: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
+	57,  // 10: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
+	59,  // 11: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
+	8,   // 12: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
+	57,  // 13: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
+	12,  // 14: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
+	57,  // 15: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
+	57,  // 16: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
+	58,  // 17: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
+	54,  // 18: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
+	57,  // 19: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
+	57,  // 20: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	57,  // 21: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	60,  // 22: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
+	60,  // 23: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
+	58,  // 24: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
+	0,   // 25: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
+	57,  // 26: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	57,  // 27: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	57,  // 28: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	57,  // 29: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	57,  // 30: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	61,  // 31: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	60,  // 32: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
+	60,  // 33: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
+	58,  // 34: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
+	0,   // 35: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
+	57,  // 36: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
+	57,  // 37: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
+	57,  // 38: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
+	57,  // 39: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
+	57,  // 40: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
+	58,  // 41: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
+	21,  // 42: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
+	22,  // 43: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
+	57,  // 44: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
+	57,  // 45: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
+	55,  // 46: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	57,  // 47: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
+	62,  // 48: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
+	63,  // 49: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
+	58,  // 50: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
+	57,  // 51: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
+	57,  // 52: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
+	57,  // 53: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
+	59,  // 54: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
+	57,  // 55: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
+	25,  // 56: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
+	60,  // 57: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
+	60,  // 58: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
+	58,  // 59: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
+	0,   // 60: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
+	57,  // 61: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
+	57,  // 62: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
+	57,  // 63: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	57,  // 64: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	57,  // 65: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
+	58,  // 66: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
+	56,  // 67: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
+	57,  // 68: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
+	62,  // 69: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
+	57,  // 70: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	57,  // 71: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	57,  // 72: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	57,  // 73: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	57,  // 74: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	61,  // 75: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	34,  // 76: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
+	34,  // 77: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
+	58,  // 78: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
+	64,  // 79: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
+	40,  // 80: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
+	41,  // 81: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
+	39,  // 82: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
+	65,  // 83: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
+	1,   // 84: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	42,  // 85: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	2,   // 86: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	4,   // 87: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	10,  // 88: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	13,  // 89: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	15,  // 90: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	17,  // 91: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	19,  // 92: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	23,  // 93: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	26,  // 94: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	28,  // 95: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	30,  // 96: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	32,  // 97: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	35,  // 98: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	37,  // 99: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	43,  // 100: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	45,  // 101: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	47,  // 102: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	49,  // 103: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	51,  // 104: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	3,   // 105: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	5,   // 106: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	11,  // 107: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	14,  // 108: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	16,  // 109: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	18,  // 110: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	20,  // 111: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	24,  // 112: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	27,  // 113: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	29,  // 114: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	31,  // 115: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	33,  // 116: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	36,  // 117: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	38,  // 118: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	44,  // 119: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	46,  // 120: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	48,  // 121: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	50,  // 122: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	52,  // 123: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	105, // [105:124] is the sub-list for method output_type
+	86,  // [86:105] is the sub-list for method input_type
+	86,  // [86:86] is the sub-list for extension type_name
+	86,  // [86:86] is the sub-list for extension extendee
+	0,   // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }
@@ -4907,6 +4987,7 @@ func file_tapedeck_v1_admin_proto_init() {
 	if File_tapedeck_v1_admin_proto != nil {
 		return
 	}
+	file_tapedeck_v1_push_proto_init()
 	file_tapedeck_v1_types_proto_init()
 	file_tapedeck_v1_admin_proto_msgTypes[4].OneofWrappers = []any{}
 	file_tapedeck_v1_admin_proto_msgTypes[7].OneofWrappers = []any{}

@@ -12,6 +12,7 @@ var helpTexts = map[string]string{
 		"start, and only if some peers are permanently unavailable.",
 	"dev_data_help":       "Data directory (default: a temporary directory that is deleted on exit).",
 	"disk_high_help":      "Free disk space at which publishing resumes (default: 1.5 times --disk-low).",
+	"push_allow_help":     "Where push subscriptions may post: CIDR ranges, host names, loopback or public.",
 	"disk_low_help":       "Free disk space below which publishes are rejected (default: 256MiB).",
 	"dlq_redrive_at_help": "Republish only these messages, even if they were republished before.",
 	"filter_help": "Deliver only messages whose attributes match, for example attributes.region == " +

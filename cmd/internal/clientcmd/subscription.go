@@ -48,6 +48,7 @@ type subscriptionCreateCmd struct {
 	MaxBackoff     time.Duration `help:"Maximum redelivery delay (default: 1m)."`
 	Filter         string        `help:"${filter_help}" placeholder:"TEXT" everything:"true"`
 	Expire         time.Duration `help:"Delete the subscription if unused for this long, such as 30d (0: never)."`
+	pushFlags
 }
 
 // run creates the subscription.
@@ -65,6 +66,9 @@ func (c *subscriptionCreateCmd) run(ctx context.Context, cl *client.Client, p *p
 	}
 	req.MaxInFlightPerMember, req.MaxInFlight = c.MemberLimit, c.Limit
 	req.Filter, req.ExpireWhenUnusedIn = c.Filter, optional(c.Expire)
+	if req.Push, err = c.config(); err != nil {
+		return err
+	}
 	resp, err := cl.CreateSubscription(ctx, req)
 	if err != nil {
 		return err
@@ -129,15 +133,16 @@ func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) err
 	if s.GetMaxInFlight() > 0 {
 		limit = fmt.Sprint(s.GetMaxInFlight())
 	}
-	p.facts("subscription", s.GetTopic()+"/"+s.GetName(), "created", moment(s.GetCreateTime()), "mode", mode,
+	facts := []any{"subscription", s.GetTopic() + "/" + s.GetName(), "created", moment(s.GetCreateTime()), "mode", mode,
 		"ack deadline", ago(s.GetAckDeadline()), "session timeout", ago(s.GetSessionTimeout()),
-		"backoff", ago(durationpb.New(minBackoff))+" to "+ago(durationpb.New(maxBackoff)),
+		"backoff", ago(durationpb.New(minBackoff)) + " to " + ago(durationpb.New(maxBackoff)),
 		"limit", limit, "member limit", cmp.Or(s.GetMaxInFlightPerMember(), model.DefaultInFlight),
 		"max attempts", attempts(s.GetMaxDeliveryAttempts()), "dead-letter topic", cmp.Or(s.GetDeadLetterTopic(), "none"),
 		"filter", cmp.Or(s.GetFilter(), "none"), "expires", expires(s), "generation", s.GetGeneration(),
 		"members", len(s.GetMembers()), "lag", s.GetLag(), "oldest unacked", cmp.Or(ago(s.GetOldestUnackedAge()), "none"),
 		"alias", s.GetAlias(), "min retention", ago(s.GetMinRetentionTime()), "deleted topic", s.GetDeletedTopic(),
-		"labels", labelText(s.GetLabels()))
+		"labels", labelText(s.GetLabels())}
+	p.facts(append(facts, pushFacts(s)...)...)
 	if err := p.table("PARTITION CURSOR END LAG LEASED REDELIVERED OLDEST KEPT-FOR OWNER STATE", rows); err != nil {
 		return err
 	}
@@ -217,6 +222,7 @@ type subscriptionUpdateCmd struct {
 	MemberLimit    *uint32        `help:"Maximum unacknowledged messages per member (0: 10000)." placeholder:"N"`
 	Limit          *uint32        `help:"Maximum unacknowledged messages in total (0: no limit)." placeholder:"N"`
 	Expire         *time.Duration `help:"Delete the subscription if unused for this long, such as 30d (0: never)."`
+	pushFlags
 }
 
 // run changes what flags were given for.
@@ -226,6 +232,10 @@ func (c *subscriptionUpdateCmd) run(ctx context.Context, cl *client.Client, p *p
 		MaxInFlightPerMember: c.MemberLimit, MaxInFlight: c.Limit,
 		AckDeadline: given(c.AckDeadline), SessionTimeout: given(c.SessionTimeout),
 		MinBackoff: given(c.MinBackoff), MaxBackoff: given(c.MaxBackoff), ExpireWhenUnusedIn: given(c.Expire),
+	}
+	var err error
+	if req.Push, err = c.config(); err != nil {
+		return err
 	}
 	if proto.Size(req) == 0 {
 		return errors.New("nothing changed: pass a setting, such as --ack-deadline; " +
@@ -327,6 +337,8 @@ func stateOf(s *tapedeckv1.GetSubscriptionResponse) subscriptionState {
 		return subscriptionState{"", "unknown"}
 	case slices.ContainsFunc(s.GetPartitions(), failed):
 		return subscriptionState{lag + "+", "error"} // that partition's lag may be missing
+	case s.GetPush() != nil:
+		return subscriptionState{lag, "push-" + pushStateText(s.GetPushStatus())}
 	case slices.ContainsFunc(s.GetMembers(), stalled):
 		return subscriptionState{lag, "stalled"}
 	case len(s.GetMembers()) == 0:

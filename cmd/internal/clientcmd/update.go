@@ -53,6 +53,9 @@ func onCommandLine(ctx *kong.Context, flag string) bool {
 // setting is a flag name and the stored value, formatted without rounding.
 type setting struct{ name, value string }
 
+// partlyHidden names the settings that can change although their text stays the same.
+var partlyHidden = []string{"push-url", "push-secret-file"}
+
 // apply runs update and prints the settings as read before and after it. The request alone
 // does not determine them: the server substitutes defaults and clears dependent settings.
 func (u *settingsUpdate) apply(std *cli.Stdio, p *printer, subject string, read func() ([]setting, error),
@@ -71,13 +74,16 @@ func (u *settingsUpdate) apply(std *cli.Stdio, p *printer, subject string, read 
 		after = nil
 	}
 	err = p.proto(resp, func() error {
-		if slices.Equal(before, after) {
+		hidden := slices.ContainsFunc(partlyHidden, func(name string) bool { return slices.Contains(u.requested, name) })
+		if slices.Equal(before, after) && !hidden {
 			return p.value(nil, "%s: nothing changed", subject)
 		}
 		return p.value(nil, "%s changed", subject)
 	})
 	for i, s := range after {
-		if s != before[i] || slices.Contains(u.requested, s.name) {
+		if s == before[i] && slices.Contains(u.requested, s.name) && slices.Contains(partlyHidden, s.name) {
+			std.Notef("  %s: %s", s.name, s.value)
+		} else if s != before[i] || slices.Contains(u.requested, s.name) {
 			std.Notef("  %s: %s", s.name, transition(before[i].value, s.value))
 		}
 	}
@@ -118,7 +124,7 @@ func subscriptionSettings(ctx context.Context, cl *client.Client, ref string) ([
 	if n := s.GetMaxInFlightPerMember(); n > 0 {
 		memberLimit = fmt.Sprint(n)
 	}
-	return []setting{
+	return append([]setting{
 		{"ack-deadline", exactDuration(s.GetAckDeadline())},
 		{"session-timeout", exactDuration(s.GetSessionTimeout())},
 		{"filter", cmp.Or(cellText(s.GetFilter()), "none")},
@@ -129,7 +135,7 @@ func subscriptionSettings(ctx context.Context, cl *client.Client, ref string) ([
 		{"member-limit", memberLimit},
 		{"limit", orNone(int(s.GetMaxInFlight()), strconv.Itoa)},
 		{"expire", orNone(s.GetExpireWhenUnusedIn().AsDuration(), input.FormatDuration)},
-	}, err
+	}, pushSettings(s.GetPush())...), err
 }
 
 func orNone[T comparable](v T, format func(T) string) string {

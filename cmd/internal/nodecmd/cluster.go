@@ -55,6 +55,8 @@ type ClusterData struct {
 	memory  int64 // bytes for all nodes together; 0: unlimited
 	storage storageFlags
 	pubsub  pubsubFlags
+
+	pushAllow []string
 }
 
 // StartCluster starts one node per address, with data in folders of data's.
@@ -89,6 +91,7 @@ func StartCluster(addresses []string, data ClusterData, origins []string, log *s
 		n, err := data.storage.startNode(live.Config{
 			ID: peers[i].ID, Peers: peers, Listener: l, AllowedOrigins: origins, Log: log,
 			GuardBrowsers: true, AllowedHosts: hosts, Adapter: data.pubsub.adapter(),
+			Push:   live.PushConfig{Allow: data.pushAllow},
 			Memory: data.memory / int64(len(peers)), OpenFiles: osdisk.DescriptorLimit() / len(peers),
 		}, filepath.Join(dir, string(peers[i].ID)), data.Journal)
 		if err != nil {

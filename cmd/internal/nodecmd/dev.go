@@ -14,6 +14,7 @@ import (
 	"github.com/tapedeck/tapedeck/cmd/internal/datadir"
 	"github.com/tapedeck/tapedeck/disk/record"
 	"github.com/tapedeck/tapedeck/node"
+	"github.com/tapedeck/tapedeck/node/live"
 )
 
 // DevCmd runs a cluster in this process.
@@ -24,13 +25,16 @@ type DevCmd struct {
 	Listen    string `help:"Address of the first node; the others use the next ports." default:"127.0.0.1:7070"`
 
 	AllowedHost []string `help:"Host names by which browsers may address the nodes, or * for all." placeholder:"HOST"`
+	PushAllow   []string `help:"${push_allow_help}" default:"loopback" placeholder:"DEST"`
 }
 
 // maxDevNodes bounds a cluster in one process.
 const maxDevNodes = 9
 
 // Validate is called by the flag parser.
-func (c *DevCmd) Validate() error { return c.validatePubsub() }
+func (c *DevCmd) Validate() error {
+	return errors.Join(c.validatePubsub(), live.PushConfig{Allow: c.PushAllow}.Validate())
+}
 
 // Run serves until ctx ends or a node fails.
 func (c *DevCmd) Run(ctx context.Context, std *cli.Stdio) error {
@@ -62,7 +66,8 @@ func (c *DevCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	if err := c.checkStorage(log); err != nil {
 		return err
 	}
-	data := ClusterData{Dir: c.Data, Journal: c.Journal, memory: memory, storage: c.storageFlags, pubsub: c.pubsubFlags}
+	data := ClusterData{Dir: c.Data, Journal: c.Journal, memory: memory, storage: c.storageFlags, pubsub: c.pubsubFlags,
+		pushAllow: c.PushAllow}
 	cl, err := StartCluster(addresses, data, origins, log, append(c.AllowedHost, c.Listen)...)
 	if err != nil {
 		return err

@@ -67,6 +67,7 @@ type ServeCmd struct {
 	serverAuthFlags
 	DisableAuth bool `help:"Run without authentication even if the data directory or the peers require it."`
 	placementFlags
+	PushAllow []string `help:"${push_allow_help} Without it, push is off." placeholder:"DEST"`
 }
 
 // Validate is called by the flag parser.
@@ -80,7 +81,8 @@ func (c *ServeCmd) Validate() error {
 	if err := connectnet.ValidateAdvertise(c.Advertise); c.Advertise != "" && err != nil {
 		return fmt.Errorf("--advertise: %w", err)
 	}
-	return errors.Join(c.validateTLS(), c.validateAuth(), c.validatePubsub())
+	return errors.Join(c.validateTLS(), c.validateAuth(), c.validatePubsub(),
+		live.PushConfig{Allow: c.PushAllow}.Validate())
 }
 
 // resolveSizes applies the default of --disk-high and checks the size flags.
@@ -138,6 +140,7 @@ func (c *ServeCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		AllowedOrigins: c.AllowedOrigin, Log: log, Memory: memory, Advertise: c.Advertise, Auth: c.authConfig(),
 		Placement: c.placement(), DisableAuth: c.DisableAuth, Adapter: c.adapter(),
 		Join: c.Join, JoinClusterID: c.JoinClusterID, AwaitCluster: !c.Bootstrap,
+		Push: live.PushConfig{Allow: c.PushAllow},
 		Limits: core.Limits{
 			FreeLow: uint64(c.DiskLow), FreeHigh: uint64(c.DiskHigh),
 			RecentBytes: recentBytes(c.Recent, memory, log),

@@ -107,7 +107,7 @@ func (k checker) change(req call.Request) *model.Error {
 				target = cmp.Or(target, s.Settings.DeadLetterTopic)
 			}
 		}
-		return k.defineSubscription(r.Subscription, target)
+		return cmp.Or(k.defineSubscription(r.Subscription, target), k.push(r.Subscription, r.Settings))
 	}
 	return k.needCluster(auth.Admin)
 }

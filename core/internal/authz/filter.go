@@ -20,6 +20,11 @@ func FilterResult(policy auth.Policy, caller auth.Caller, result call.ClientResu
 		r.Subscriptions = slices.DeleteFunc(r.Subscriptions, func(s model.Subscription) bool {
 			return !rules.ShowSubscription(s.Ref())
 		})
+		for i := range r.Subscriptions {
+			hidePushURL(policy, caller, &r.Subscriptions[i])
+		}
+	case *call.LookupResult:
+		hidePushURL(policy, caller, &r.Subscription)
 	case *call.GetTopicResult:
 		rules := policy.RulesOf(caller)
 		r.DeadLetterSources = slices.DeleteFunc(r.DeadLetterSources, func(t string) bool { return !rules.ShowTopic(t) })
@@ -31,6 +36,7 @@ func FilterResult(policy auth.Policy, caller auth.Caller, result call.ClientResu
 	case *call.PullResult:
 		trim(&r.Member, memberSuffix(caller))
 	case *call.GetSubscriptionResult:
+		hidePushURL(policy, caller, &r.Subscription)
 		suffix := memberSuffix(caller)
 		for i := range r.Description.Members {
 			trim(&r.Description.Members[i].ID, suffix)

@@ -11,6 +11,7 @@ import (
 
 func (k checker) createSubscription(c *call.CreateSubscriptionCall) *model.Error {
 	err := cmp.Or(k.defineSubscription(c.Topic+"/"+c.Name, c.Settings.DeadLetterTopic),
+		k.push(c.Topic+"/"+c.Name, model.SubscriptionSettings{Push: c.Settings.Push}),
 		k.describe(c.From == "" || k.rules.ShowSubscription(c.From), c.From))
 	if err != nil || c.Options == nil {
 		return err

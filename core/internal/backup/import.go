@@ -201,6 +201,11 @@ func clamp(saved call.SavedCursors, ends []model.Offset) (out call.SavedCursors,
 }
 
 func (m *importer) queueFinish() {
+	for _, s := range m.catalog().Subscriptions() {
+		if s.Settings.Push.Restored {
+			m.report.AddWarning("subscription " + s.Ref() + " posts nothing until you set its push URL and secret again")
+		}
+	}
 	for _, cluster := range slices.Compact(slices.Sorted(slices.Values(m.source.Ancestors))) {
 		if cluster != m.s.Cluster && !slices.Contains(m.origin().Clusters, cluster) {
 			m.report.AddAncestor(cluster)

@@ -139,6 +139,7 @@ type LoadFields[R ~int] struct {
 	Describers    int // reading cursors
 	Keepers       int // taking snapshots of cursors and seeking back to them
 	Rivals        int // pairs of producers that fence each other, per topic
+	Push          int // the concurrency of a push subscription on the first topic; 0: there is none
 	Visitors      int // per topic, each with a subscription that expires when it is not used for
 	Unused        time.Duration
 	Latecomers    int // per topic, each with a subscription that is made meanwhile and starts there
@@ -232,6 +233,7 @@ func drawMixed(seed uint64, tape *random.Reader) Options {
 	drawFilters(tape.Stream(seed, "options filters"), &o)
 	drawVisitors(tape.Stream(seed, "options visitors"), &o)
 	o.Load.Latecomers = random.Pick(tape.Stream(seed, "options latecomers"), 0, 0, 0, 1)
+	o.Load.Push = random.Pick(tape.Stream(seed, "options push"), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 8)
 	drawHarm(tape.Stream(seed, "options harm"), &o)
 	drawAstray(tape.Stream(seed, "options astray"), &o)
 	drawOperator(tape.Stream(seed, "options operator"), &o)

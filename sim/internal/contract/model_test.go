@@ -35,7 +35,11 @@ func history(seed uint64) *refmodel.History {
 
 // notDrawn lists the calls and fields that the generator leaves to others, by prefix.
 var notDrawn = map[string]string{
-	"TransferPartition": "the operator workload", "GetRebalance": "the operator workload",
+	"CreateSubscriptionCall.Settings.Push.Principal": "the gateway sets it",
+	"CreateSubscriptionCall.Settings.Push.Restored":  "only a backup sets it",
+	"UpdateSubscription.Settings.Push.Principal":     "the gateway sets it",
+	"UpdateSubscription.Settings.Push.Restored":      "only a backup sets it",
+	"TransferPartition":                              "the operator workload", "GetRebalance": "the operator workload",
 	"UpgradeCluster": "the upgrade workload", "Restore": "the restore workload",
 	"GetPolicy": "the access workload", "CheckAccess": "the policy contract",
 	"ChangePolicy.Change.Quota": "the access contract", "ChangePolicy.Change.Token.": "the policy contract",

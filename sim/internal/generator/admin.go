@@ -110,6 +110,7 @@ func (g *Generator) createSubscriptionNamed(ref string, valid bool) call.Client 
 	q.Topic, q.Name, _ = strings.Cut(ref, "/")
 	set := &q.Settings
 	set.Mode, set.KeyOrdered = g.mode, g.mode == model.ModeShared && g.rand.IntN(2) == 0
+	set.Push = g.push(valid)
 	if set.AckDeadline == 0 && g.rand.IntN(8) > 0 {
 		set.AckDeadline = 2 * time.Second // the default outlasts most runs
 	}
@@ -128,6 +129,7 @@ func (g *Generator) createSubscriptionNamed(ref string, valid bool) call.Client 
 func (g *Generator) updateSubscription() call.Client {
 	q := &call.UpdateSubscription{Subscription: g.subscription(), Settings: g.subscriptionSettings()}
 	set := &q.Settings
+	set.Push = g.push(false)
 	switch g.rand.IntN(12) {
 	case 0:
 		set.MaxAttempts, set.DeadLetterTopic = model.Unlimited, ""

@@ -128,6 +128,7 @@ func (st *state) allowed(rs rules, principal string, q call.Client) bool {
 		return rs.allow(auth.Manage, q.Subscription)
 	case *call.CreateSubscriptionCall:
 		return rs.mayDefine(q.Topic+"/"+q.Name, q.Settings.DeadLetterTopic) && (q.From == "" || rs.show(q.From)) &&
+			rs.mayPush(q.Topic+"/"+q.Name, nil, q.Settings) &&
 			(q.Options == nil || st.mayRetain(rs, st.topicNamed(q.Topic), q.Topic, q.Options))
 	case *call.Admin:
 		return st.mayChange(rs, q.Request, &call.Options{})
@@ -182,7 +183,8 @@ func (st *state) mayChange(rs rules, q call.Request, o *call.Options) bool {
 			}
 		}
 		name, _, _ := strings.Cut(q.Subscription, "/")
-		return rs.mayDefine(q.Subscription, target) && st.mayRetain(rs, t, name, o)
+		return rs.mayDefine(q.Subscription, target) && st.mayRetain(rs, t, name, o) &&
+			rs.mayPush(q.Subscription, st.subNamed(q.Subscription), set)
 	}
 	return rs.allow(auth.Admin, "")
 }

@@ -168,6 +168,8 @@ func (s *step) patchSubscription(set, update model.SubscriptionSettings) model.S
 	patch(&set.MaxInFlight, update.MaxInFlight, model.Unlimited)
 	patch(&set.Filter, update.Filter, "")
 	patch(&set.ExpireWhenUnusedIn, update.ExpireWhenUnusedIn, model.NeverExpires)
+	set.Push = s.patchPush(set.Push, update.Push)
+	s.refuseIf(set.Push.URL != "" && set.Mode != model.ModeShared, model.InvalidArgument)
 	if update.MaxAttempts == model.Unlimited {
 		set.DeadLetterTopic = ""
 	}
@@ -192,7 +194,7 @@ func (s *step) createSubscription(q *call.CreateSubscriptionCall) {
 	if d == nil {
 		s.needDeadLetterTopic(set)
 	} else if t != nil {
-		s.refuseIf(d.topic != t.id || d.start != q.Start || d.settings != set || o.Exclusive ||
+		s.refuseIf(d.topic != t.id || d.start != q.Start || !sameSettings(d.settings, set) || o.Exclusive ||
 			cmp.Or(o.Alias, d.alias) != d.alias || cmp.Or(o.Retention, d.retention) != d.retention ||
 			!maps.Equal(patchLabels(d.labels, *o), d.labels), model.AlreadyExists)
 	}

@@ -57,7 +57,8 @@ func (s *step) checkSubscription(got *model.Subscription) {
 	expect(d != nil, "subscription %s does not exist", got.Ref())
 	expectEqual("ID, alias, start, settings, retention, labels and detachment",
 		[]any{got.ID, got.Alias, got.Start, got.Settings, got.Retention, got.Labels, got.DetachedTopic != ""},
-		[]any{d.id, d.alias, d.start, d.settings, d.retention, model.LabelsOf(d.labels), s.topicOf(d).name == ""})
+		[]any{d.id, d.alias, d.start, s.visibleSettings(d), d.retention, model.LabelsOf(d.labels),
+			s.topicOf(d).name == ""})
 }
 
 func (s *step) listTopics() {

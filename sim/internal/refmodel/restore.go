@@ -42,6 +42,7 @@ func (s *step) restore(r Restore) {
 func (d *sub) restore(a Assignment, ends []model.Offset) {
 	expect(a.View.Generation > d.generation, "%s is at generation %d again", d.ref, a.View.Generation)
 	d.id, d.generation, d.members, d.delivery = a.ID, a.View.Generation, nil, 0
+	d.settings.Push = restoredPush(d.settings.Push)
 	for p, old := range d.partitions {
 		d.partitions[p] = partition{messages: make([]message, ends[p]), fence: a.View.Partitions[p].Fence}
 		for offset := range ends[p] {

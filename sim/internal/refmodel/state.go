@@ -184,6 +184,7 @@ func (st *state) key() string {
 	b := fmt.Append(nil, st.letters, st.anyLetters, st.ended)
 	for _, d := range st.subscriptions {
 		b = fmt.Append(b, d.settings, d.generation, d.members, d.pulls, d.snapshots, d.unknown, d.uneven, d.reassigned)
+		b = append(append(b, d.settings.Push.URL...), d.settings.Push.Secret...) // they print only in part
 		for _, p := range d.partitions {
 			for _, m := range p.messages {
 				switch {

@@ -80,6 +80,7 @@ type Runner struct {
 	consumers  []*consumer
 	Refs       []string // subscriptions
 	visitors   []*visitor
+	push       *pushLoad        // nil without a push subscription
 	processed  map[message]bool // by some consumer's user
 	owed       []*bool          // creations that must succeed before the cluster can be at rest
 	healed     bool             // the liveness phase has begun
@@ -314,6 +315,7 @@ func (r *Runner) startLoad() {
 	actors := len(o.Topics) * (l.Producers + l.Plain + l.Readers + l.Subscriptions*(l.Raw+l.Describers+2*l.Consumers))
 	every := o.Safety * time.Duration(max(actors, 1)) / time.Duration(max(l.Operations, 1))
 	r.startWork()
+	r.startPush()
 	for _, t := range o.Topics {
 		for i := range l.Producers {
 			r.startProducer(t.Name, i+1, every)
@@ -393,6 +395,9 @@ func (r *Runner) liveness() string {
 			return stuck
 		}
 	}
+	if stuck := r.drainPush(); stuck != "" {
+		return stuck
+	}
 	r.Final.Drained = r.World.Broken == nil
 	for _, k := range r.consumers {
 		if !k.dead {
@@ -403,6 +408,7 @@ func (r *Runner) liveness() string {
 	if stuck := r.ReadBack(c); stuck != "" {
 		return stuck
 	}
+	r.checkPushed()
 	if stuck := r.Eventually(keepsFor, r.keeps); stuck != "" {
 		return stuck
 	}

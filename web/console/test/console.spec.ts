@@ -1,3 +1,6 @@
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { expect, type Page } from "@playwright/test";
 import { Mode } from "../../client/src/api.js";
 import { Client } from "../../client/src/index.js";
@@ -12,6 +15,7 @@ test.beforeAll(async () => {
   await cluster.start(3, (id) => [
     `--object-store=file://${cluster.directory}/objects`,
     "--segment-size=1MiB",
+    "--push-allow=loopback",
     `--rack=zone-${id[1]}`,
   ]);
   client = new Client({ servers: cluster.urls });
@@ -436,4 +440,28 @@ test("with 2,000 topics, only the visible rows are loaded", async ({ page }) => 
   await expect(page.getByRole("region", { name: "Placement" }).locator("tbody tr")).toHaveCount(20);
   await expect(page.getByRole("region", { name: "Placement" }).getByRole("cell", { name: "–" })).toHaveCount(0);
   await screenshot(page, "cluster-large");
+});
+
+test("a push subscription shows its endpoint's failure and can become a pull subscription", async ({ page }) => {
+  const server = createServer((_, response) => response.writeHead(503).end()).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  try {
+    await client.admin.createTopic({ name: "hooks" });
+    await publish("hooks", [1]);
+    await open(page, "/subscriptions");
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/in?token=hidden`;
+    await fillDialog(page, "Create subscription", { Topic: "hooks", Name: "push", "Push URL": url });
+    await page.getByRole("dialog").getByRole("combobox", { name: "Mode" }).selectOption("key");
+    await button(page, "Create").click();
+    await expect(page.getByRole("main")).toContainText("The endpoint is failing: HTTP 503");
+    await expect(page.getByRole("main")).not.toContainText("hidden");
+    await screenshot(page, "push", true);
+    await fillDialog(page, "Edit", { "Push URL": "" });
+    await button(page, "Save").click();
+    await expect(stat(page, "Endpoint")).toHaveCount(0);
+    expect(await consume("hooks/push", 1)).toEqual([1]);
+  } finally {
+    server.closeAllConnections();
+    server.close();
+  }
 });

@@ -94,6 +94,16 @@ func (g *Guard) Ask(ctx context.Context, c call.Client, wait time.Duration) (cal
 	return result, err
 }
 
+// AskAs runs a call of the node itself with a principal's permissions and quota. The call is
+// unrestricted if the principal is empty or authentication is off.
+func (g *Guard) AskAs(ctx context.Context, principal string, c call.Client, wait time.Duration,
+) (call.ClientResult, *model.Error) {
+	if g.auth != nil && principal != "" {
+		c = &call.Authenticated{Caller: auth.Caller{Principal: principal}, Call: c, Now: WallNow(), MaxLag: g.auth.maxLag}
+	}
+	return g.engine.Submit(ctx, c, wait)
+}
+
 // record counts and audits a call that failed or is a change.
 func (a *authenticator) record(s *session, c call.Client, err *model.Error) {
 	r := audit.Record{Event: audit.Change, Principal: s.Principal, TokenID: s.TokenID, Remote: s.remote}

@@ -27,6 +27,7 @@ const (
 type Budgets struct {
 	RequestBytes, ResponseBytes, PacketBytes int64
 	Core                                     core.Limits
+	PushBytes                                int64 // of the messages that push workers hold
 
 	StorageFiles int
 	ClientConns  int
@@ -41,6 +42,7 @@ type Resources struct {
 	OpenFiles  int   // 0 means the process's limit
 	Peers      int
 	StoreFiles int // descriptors of the object store; 0 without one
+	PushFiles  int // connections to push endpoints
 	TLS        bool
 	Limits     core.Limits // zero fields are derived from Memory
 }
@@ -54,12 +56,13 @@ func NewBudgets(cfg Resources) Budgets {
 		}
 		return min(max(cfg.Memory/divisor, least), most)
 	}
-	// The shares add up to 7/16, or 9/16 with an object store. The rest is for copies made while decoding and
-	// encoding, for the state of partitions and subscriptions, and for garbage between collections.
+	// The shares add up to 7/16, plus 1/8 with an object store and 1/32 with push. The rest is for copies made while
+	// decoding and encoding, for the state of partitions and subscriptions, and for garbage between collections.
 	b := Budgets{
 		RequestBytes:  share(16, minRequestBytes, MaxRequestBytes),
 		ResponseBytes: share(16, minQueueBytes, MaxResponseBytes),
 		PacketBytes:   share(16, minQueueBytes, engine.MaxInboxPacketBytes),
+		PushBytes:     share(32, model.MaxRequestBytes, 256<<20),
 		Core:          cfg.Limits,
 	}
 	l, most := &b.Core, core.Config{}.WithDefaults().Limits
@@ -71,7 +74,7 @@ func NewBudgets(cfg Resources) Budgets {
 
 	files := cmp.Or(cfg.OpenFiles, osdisk.DescriptorLimit())
 	// For the journal, locks, the listener, outgoing peer connections, DNS and the Go runtime.
-	fixed := max(files/16, 24+(3+peers.RelayConnsPerPeer)*cfg.Peers)
+	fixed := max(files/16, 24+(3+peers.RelayConnsPerPeer)*cfg.Peers) + cfg.PushFiles
 	if cfg.StoreFiles > 0 {
 		l.ObjectCacheBytes = cmp.Or(l.ObjectCacheBytes, int(share(8, minQueueBytes, int64(most.ObjectCacheBytes))))
 		fixed += cfg.StoreFiles

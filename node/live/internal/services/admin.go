@@ -114,7 +114,9 @@ func (n admin) GetSubscription(
 	if err != nil {
 		return nil, err
 	}
-	return n.fromGetSubscription(r, keep, time.Now()), nil
+	out := n.fromGetSubscription(r, keep, time.Now())
+	out.PushStatus = n.pushStatus(ctx, &r.Subscription)
+	return out, nil
 }
 
 // retentionOf is the retention time of a subscription's topic; 0 if nobody needs it.
@@ -176,6 +178,10 @@ func (n admin) GetCluster(
 	ctx context.Context, req *tapedeckv1.GetClusterRequest,
 ) (*tapedeckv1.GetClusterResponse, error) {
 	switch {
+	case req.GetPushSubscriptionId() != 0 && req.GetNode() != "":
+		return nil, n.WireError(model.Invalid("push_subscription_id", "cannot be used with node"))
+	case req.GetPushSubscriptionId() != 0:
+		return n.reportPush(ctx, req.GetPushSubscriptionId())
 	case req.GetNode() != "" && req.GetNode() != string(n.Engine.ID()):
 		return n.relayGetCluster(ctx, req)
 	case req.GetIdentityOnly():
@@ -197,6 +203,7 @@ func (n admin) GetCluster(
 	}
 	view := fromCluster(r, topics)
 	view.ObjectStoreUnusable = unfit.Load()
+	view.Push = &tapedeckv1.NodePush{Allowlist: n.Push.Allowlist()}
 	if usage := n.Engine.DiskUsage(); usage != nil {
 		view.DiskUsage = &tapedeckv1.DiskUsage{FreeBytes: usage.FreeBytes, SizeBytes: usage.SizeBytes}
 	}

@@ -261,6 +261,9 @@ func toCreateSubscription(req *tapedeckv1.CreateSubscriptionRequest) (*call.Crea
 		durationField{"max_backoff", req.GetMaxBackoff(), &s.MaxBackoff},
 		durationField{"expire_when_unused_in", req.GetExpireWhenUnusedIn(), &s.ExpireWhenUnusedIn},
 	)
+	if err == nil {
+		s.Push, err = toPush(req.GetPush())
+	}
 	return c, err
 }
 
@@ -320,6 +323,9 @@ func toUpdateSubscription(req *tapedeckv1.UpdateSubscriptionRequest) (*call.Upda
 	)
 	if req.GetExpireWhenUnusedIn() != nil && s.ExpireWhenUnusedIn == 0 {
 		s.ExpireWhenUnusedIn = model.NeverExpires
+	}
+	if err == nil {
+		s.Push, err = toPush(req.GetPush())
 	}
 	return c, err
 }

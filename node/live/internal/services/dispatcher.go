@@ -16,6 +16,7 @@ import (
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/metrics"
 	"github.com/tapedeck/tapedeck/node/live/internal/peers"
+	"github.com/tapedeck/tapedeck/node/live/internal/pusher"
 )
 
 // Dispatcher passes the requests of all client APIs to the shard and converts its errors. Its fields
@@ -26,6 +27,7 @@ type Dispatcher struct {
 	Control   *admission.Control
 	Directory *peers.Directory
 	Metrics   *metrics.Metrics
+	Push      *pusher.Pusher
 	Log       *slog.Logger
 	// The fields of live.Config with these names; both may be nil:
 	ObjectStore objectstore.Store
@@ -54,6 +56,9 @@ func (d *Dispatcher) Register(server *connect.Server) {
 // Call is Guard.Ask through Intercept.
 func (d *Dispatcher) Call(ctx context.Context, c call.Client, wait time.Duration,
 ) (call.ClientResult, *model.Error) {
+	if err := d.checkPush(ctx, c); err != nil {
+		return nil, err
+	}
 	if d.Intercept == nil {
 		return d.Guard.Ask(ctx, c, wait)
 	}

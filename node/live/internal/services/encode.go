@@ -276,6 +276,7 @@ func fromSubscription(s *model.Subscription) *tapedeckv1.Subscription {
 		ExpireWhenUnusedIn: span(v.ExpireWhenUnusedIn),
 		SubscriptionId:     uint64(s.ID), CreateTime: wall(s.Created),
 		Labels: s.Labels.Map(), Alias: s.Alias, MinRetentionTime: span(s.Retention), DeletedTopic: s.DetachedTopic,
+		Push: fromPush(v.Push),
 	}
 	switch s.Start.Kind {
 	case model.StartLatest:
@@ -301,6 +302,7 @@ func (d *Dispatcher) fromGetSubscription(
 		ExpireWhenUnusedIn: s.ExpireWhenUnusedIn, SubscriptionId: s.SubscriptionId, CreateTime: s.CreateTime,
 		Generation: uint64(r.Description.Generation), ExpiresIn: span(r.Description.ExpiresIn),
 		Labels: s.Labels, Alias: s.Alias, MinRetentionTime: s.MinRetentionTime, DeletedTopic: s.DeletedTopic,
+		Push: s.Push,
 	}
 	switch at := s.Start.(type) {
 	case *tapedeckv1.Subscription_Latest:

@@ -1,4 +1,4 @@
-import { Mode, type GetSubscriptionResponse } from "@tapedeck/client/api";
+import { Mode, PushState, type GetSubscriptionResponse, type PushStatus } from "@tapedeck/client/api";
 import { duration, plural } from "../format";
 import type { Tone } from "../ui/status";
 import { isUnavailable } from "./queries";
@@ -9,8 +9,20 @@ export interface Finding {
   text: string;
 }
 
+function diagnosePush({ state, reason, lastError, warnings }: PushStatus): Finding[] {
+  const byState: Partial<Record<PushState, Finding>> = {
+    [PushState.UNSPECIFIED]: { tone: "warn", label: "Push state unknown", text: `${reason}.` },
+    [PushState.FAILING]: { tone: "warn", label: "Push failing", text: `The last request failed: ${lastError}.` },
+    [PushState.PAUSED]: { tone: "bad", label: "Push paused", text: `The endpoint is failing: ${lastError}.` },
+    [PushState.BLOCKED]: { tone: "bad", label: "Push blocked", text: `Nothing is posted: ${reason}.` },
+  };
+  const findings = byState[state] ? [byState[state]] : [];
+  if (warnings.length > 0) findings.push({ tone: "warn", label: "Check allowlists", text: `${warnings.join("; ")}.` });
+  return findings;
+}
+
 /** Explains why a subscription does not advance, most serious cause first. */
-export function diagnose({ partitions, members, lag, mode }: GetSubscriptionResponse): Finding[] {
+export function diagnose({ partitions, members, lag, mode, pushStatus }: GetSubscriptionResponse): Finding[] {
   const findings: Finding[] = [];
   function add<T>(tone: Tone, label: string, noun: string, [first, ...others]: T[], explain: (item: T) => string) {
     if (!first) return;
@@ -20,6 +32,7 @@ export function diagnose({ partitions, members, lag, mode }: GetSubscriptionResp
   const explainError = (p: (typeof partitions)[number]) => `Partition ${p.partition}: ${p.error?.message}.`;
 
   add("bad", "Unavailable", "partition", partitions.filter(isUnavailable), explainError);
+  if (pushStatus) findings.push(...diagnosePush(pushStatus));
   add(
     "bad",
     "Stalled",
@@ -48,7 +61,7 @@ export function diagnose({ partitions, members, lag, mode }: GetSubscriptionResp
         ? "Until it is acknowledged, lag also counts the acknowledged messages after it."
         : "Later messages of the partition wait for it."),
   );
-  if (members.length === 0 && lag > 0n)
+  if (members.length === 0 && lag > 0n && !pushStatus)
     findings.push({
       tone: "warn",
       label: "No members",

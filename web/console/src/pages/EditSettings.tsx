@@ -1,11 +1,12 @@
 import type { Duration } from "@bufbuild/protobuf/wkt";
-import { Permission, type GetSubscriptionResponse, type GetTopicResponse } from "@tapedeck/client/api";
+import { Mode, Permission, type GetSubscriptionResponse, type GetTopicResponse } from "@tapedeck/client/api";
 import { Pencil } from "lucide-react";
 import { useState, type ReactNode } from "react";
 import { client } from "../data/session";
 import { exactBytes, exactDuration, parseBytes, parseCount, parseDuration } from "../data/units";
 import { Action, Field, FormDialog } from "../ui/dialog";
 import { Notice } from "../ui/status";
+import { endpointText } from "./Push";
 import { fullName } from "./Subscriptions";
 
 /** A field of an update request, as text. */
@@ -16,7 +17,7 @@ interface Setting<T> {
   parse: (text: string) => T;
 }
 type Settings = Record<string, Setting<unknown>>;
-type Changes<S extends Settings> = { [K in keyof S]?: ReturnType<S[K]["parse"]> };
+type Changes<S extends Settings> = { [K in keyof S]?: ReturnType<NonNullable<S[K]>["parse"]> };
 
 const period = (label: string, value: Duration | undefined, hint?: string) => ({
   label,
@@ -157,6 +158,17 @@ export function EditSubscription({ state }: { state: GetSubscriptionResponse }) 
     maxInFlightPerMember: number("In-flight limit per member", state.maxInFlightPerMember, "0 is the default"),
     filter: text("Filter", state.filter, "Empty for all messages"),
     expireWhenUnusedIn: period("Expires when unused for", state.expireWhenUnusedIn, "0 is never"),
+    ...(state.mode === Mode.SHARED && {
+      pushUrl: {
+        label: "Push URL",
+        hint: "Empty for a pull subscription",
+        text: state.push ? endpointText(state.push) : "",
+        parse: (url: string) => {
+          if (url.includes("…")) throw new Error("has hidden parts; enter the whole URL");
+          return url;
+        },
+      },
+    }),
   };
   return (
     <EditAction name={name}>
@@ -164,7 +176,9 @@ export function EditSubscription({ state }: { state: GetSubscriptionResponse }) 
         name={name}
         settings={settings}
         loss={({ filter }) => !!filter && "Skip the messages that the new filter excludes."}
-        save={(changes) => client.admin.updateSubscription({ subscription: name, ...changes })}
+        save={({ pushUrl: url, ...changes }) =>
+          client.admin.updateSubscription({ subscription: name, ...changes, push: url === undefined ? url : { url } })
+        }
       />
     </EditAction>
   );

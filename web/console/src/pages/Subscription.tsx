@@ -12,6 +12,7 @@ import { Bar, Card, Facts, Page, Stats } from "../ui/layout";
 import { Badge, current, Empty, Loaded, Notice } from "../ui/status";
 import { PagedTable } from "../ui/table";
 import { EditSubscription } from "./EditSettings";
+import { PushCard } from "./Push";
 import { Replay } from "./Replay";
 import { fullName, modeName, SubscriptionStatus, topicOf, totalLag } from "./Subscriptions";
 
@@ -66,6 +67,7 @@ export function SubscriptionPage({ name }: { name: string }) {
             <Card title="Lag" note="Recorded while this page is open">
               <Chart samples={state.lagHistory} unit="messages" />
             </Card>
+            {state.push && <PushCard push={state.push} status={state.pushStatus} />}
             <Members state={state} />
             <Partitions state={state} />
             <Settings state={state} />
@@ -117,7 +119,8 @@ function Members({ state }: Props) {
 function onlyPartition(state: SubscriptionState, p: SubscriptionPartition): SubscriptionState {
   const members =
     p.error || p.redeliveryIn || p.lag === 0n ? [] : state.members.filter(({ id }) => !p.owner || id === p.owner);
-  return { ...state, partitions: [p], lag: p.lag, members };
+  const pushStatus = p.error || p.lag === 0n ? undefined : state.pushStatus;
+  return { ...state, partitions: [p], lag: p.lag, members, pushStatus };
 }
 
 function Partitions({ state }: Props) {

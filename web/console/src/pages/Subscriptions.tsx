@@ -101,6 +101,7 @@ export function CreateSubscriptionAction({ topic }: { topic?: string }) {
 function CreateSubscription({ topic }: { topic?: string }) {
   const [, navigate] = useLocation();
   const [deadLetterTopic, setDeadLetterTopic] = useState("");
+  const [pushUrl, setPushUrl] = useState("");
   const topics = useTopics().data;
   const create = async (field: (name: string) => string) => {
     const id = { topic: topic ?? field("topic"), name: field("name") };
@@ -113,6 +114,7 @@ function CreateSubscription({ topic }: { topic?: string }) {
       filter: field("filter"),
       deadLetterTopic,
       maxDeliveryAttempts: Number(field("attempts")),
+      push: pushUrl ? { url: pushUrl, signingSecret: field("secret") } : undefined,
     });
     navigate(`/subscriptions/${fullName(id)}`);
     return `Created ${fullName(id)}`;
@@ -168,6 +170,14 @@ function CreateSubscription({ topic }: { topic?: string }) {
         </Field>
         <Field label="Maximum attempts">
           <input name="attempts" type="number" required min={1} defaultValue={5} disabled={!deadLetterTopic} />
+        </Field>
+      </div>
+      <div className="columns">
+        <Field label="Push URL" hint="Needs a shared mode">
+          <input placeholder="None" value={pushUrl} onChange={(event) => setPushUrl(event.target.value)} />
+        </Field>
+        <Field label="Signing secret" hint="whsec_…; empty for unsigned requests">
+          <input name="secret" type="password" autoComplete="off" disabled={!pushUrl} />
         </Field>
       </div>
     </FormDialog>

@@ -1,0 +1,76 @@
+package call
+
+import (
+	"errors"
+
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// A request with push settings has a kind of its own, whose layout appends them to the released one.
+
+// Kind implements Request.
+func (m *CreateSubscription) Kind() Kind {
+	if m != nil && m.Settings.Push != (model.Push{}) {
+		return 200
+	}
+	return 67
+}
+
+// Kind implements Request.
+func (m *UpdateSubscription) Kind() Kind {
+	if m != nil && m.Settings.Push != (model.Push{}) {
+		return 201
+	}
+	return 68
+}
+
+// Kind implements Request.
+func (m *WithOptions) Kind() Kind {
+	if m != nil && PushOf(m.Request) != (model.Push{}) {
+		return withPushOptionsKind
+	}
+	return withOptionsKind
+}
+
+const withOptionsKind, withPushOptionsKind Kind = 128, 202
+
+// withPush selects the kinds above for decoding.
+var withPush = model.SubscriptionSettings{Push: model.Push{URL: model.NoPush}}
+
+// PushOf returns the push settings in a Client call or Request, or the zero value.
+func PushOf(request any) model.Push {
+	switch r := request.(type) {
+	case *Admin:
+		return PushOf(r.Request)
+	case *WithOptions:
+		return PushOf(r.Request)
+	case *CreateSubscriptionCall:
+		return r.Settings.Push
+	case *CreateSubscription:
+		return r.Settings.Push
+	case *UpdateSubscription:
+		return r.Settings.Push
+	}
+	return model.Push{}
+}
+
+// CodePush encodes or decodes push settings.
+func CodePush(c *wire.Codec, p *model.Push) {
+	wire.String(c, &p.URL)
+	wire.Uint(c, &p.Format)
+	wire.String(c, &p.Secret)
+	wire.Uint(c, &p.Concurrency)
+	wire.String(c, &p.Principal)
+	c.Bool(&p.Restored)
+}
+
+// codePushIfSet codes the end of a request whose kind has push settings.
+func codePushIfSet(c *wire.Codec, p *model.Push) {
+	if *p == (model.Push{}) {
+		return
+	}
+	if CodePush(c, p); *p == (model.Push{}) {
+		c.Fail(errors.New("the push settings are empty"))
+	}
+}

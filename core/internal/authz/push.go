@@ -1,0 +1,63 @@
+package authz
+
+import (
+	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// push lets only a caller that could read the messages itself decide what is posted, and where.
+func (k checker) push(ref string, asked model.SubscriptionSettings) *model.Error {
+	posts := asked.Push != model.Push{} && asked.Push.URL != model.NoPush
+	if asked.Push == (model.Push{}) && asked.Filter != "" && k.catalog != nil {
+		s, ok := k.catalog.Subscription(ref)
+		posts = ok && s.Settings.Push.URL != ""
+	}
+	if !posts {
+		return nil
+	}
+	err := k.need(auth.Consume, ref)
+	if err != nil {
+		err.Message += ", which push delivery requires"
+	}
+	return err
+}
+
+// OwnPush returns the call with its caller as the principal of the push URL that it sets, if any.
+// It does not modify c.
+func OwnPush(caller auth.Caller, c call.Client) call.Client {
+	if caller.Builtin != 0 || !call.PushOf(c).URL.IsSet() {
+		return c
+	}
+	switch c := c.(type) {
+	case *call.CreateSubscriptionCall:
+		c = new(*c)
+		c.Settings.Push.Principal = caller.Principal
+		return c
+	case *call.Admin:
+		return &call.Admin{Request: ownUpdate(caller.Principal, c.Request)}
+	}
+	return c
+}
+
+func ownUpdate(principal string, req call.Request) call.Request {
+	switch r := req.(type) {
+	case *call.WithOptions:
+		r = new(*r)
+		r.Request = ownUpdate(principal, r.Request)
+		return r
+	case *call.UpdateSubscription:
+		r = new(*r)
+		r.Settings.Push.Principal = principal
+		return r
+	}
+	return req
+}
+
+// hidePushURL reduces a URL to its origin for a caller that may not manage the subscription.
+// No API returns the signing secret.
+func hidePushURL(policy auth.Policy, caller auth.Caller, s *model.Subscription) {
+	if p := &s.Settings.Push; p.URL != "" && !policy.RulesOf(caller).Allow(auth.Manage, s.Ref()) {
+		p.URL = p.URL.Origin()
+	}
+}

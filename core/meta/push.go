@@ -1,0 +1,58 @@
+package meta
+
+import (
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// maxPushSubscriptions bounds the workers of a node, which may coordinate all subscriptions.
+const maxPushSubscriptions = 1000
+
+// checkPushLimit refuses a change that would add a push subscription beyond the limit.
+func (s *state) checkPushLimit(before, after model.Push) *model.Error {
+	if before.URL != "" || after.URL == "" {
+		return nil
+	}
+	count := 0
+	for _, d := range s.subscriptions {
+		if d.Settings.Push.URL != "" {
+			count++
+		}
+	}
+	if count >= maxPushSubscriptions {
+		return full("push subscriptions", maxPushSubscriptions, "delete some")
+	}
+	return nil
+}
+
+// comparePush names no values, because the caller may not be allowed to see them.
+func comparePush(diff *differences, there, asked model.Push) {
+	if there.Principal = asked.Principal; there != asked {
+		*diff = append(*diff, "push differs")
+	}
+}
+
+// codePush encodes or decodes the version 3 fields of subscriptions.
+func (s *state) codePush(c *wire.Codec) {
+	for _, d := range s.subscriptions {
+		set := d.Settings.Push.URL != ""
+		if c.Bool(&set); set {
+			call.CodePush(c, &d.Settings.Push)
+		}
+	}
+}
+
+// withoutPushCredentials returns the subscriptions as a backup holds them.
+func withoutPushCredentials(subscriptions []*model.Subscription) []*model.Subscription {
+	subscriptions = slices.Clone(subscriptions)
+	for i, d := range subscriptions {
+		if d.Settings.Push.URL != "" {
+			subscriptions[i] = new(*d)
+			subscriptions[i].Settings.Push = d.Settings.Push.ForBackup()
+		}
+	}
+	return subscriptions
+}

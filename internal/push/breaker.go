@@ -1,0 +1,93 @@
+package push
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	// pauseAfter is the number of consecutive endpoint failures that pauses delivery.
+	pauseAfter = 3
+	// The delay between the probes of a paused worker doubles from minPause to maxPause.
+	minPause, maxPause = 250 * time.Millisecond, 10 * time.Second
+	maxRetryAfter      = time.Minute
+	// maxSuspects bounds the remembered failures. Forgetting one costs a request, but no attempt.
+	maxSuspects = 4096
+)
+
+// Result classifies the end of a request.
+type Result uint8
+
+// Results.
+const (
+	// Accepted acks the message.
+	Accepted Result = iota
+	// Rejected means that a working endpoint refused this message. It uses an attempt.
+	Rejected
+	// Unavailable is a failure that no message can cause. It uses no attempt.
+	Unavailable
+	// Ambiguous is a failure that the endpoint or the message may have caused, such as a timeout.
+	// It uses an attempt only if the message failed so before, and the endpoint accepted another since.
+	Ambiguous
+)
+
+// Outcome is the end of a request.
+type Outcome struct {
+	Result Result
+	// Error describes a failure for the status. Detail is part of the response, for the dead letter only.
+	Error, Detail string
+	// RetryAfter, if set with Unavailable or Ambiguous, pauses delivery at once.
+	RetryAfter time.Duration
+}
+
+// breaker is a circuit breaker that tells an endpoint's failures from those of single messages.
+type breaker struct {
+	started      uint64 // requests, which are numbered from 1
+	lastAccepted uint64 // the highest number among the accepted requests
+	// suspects has the value of started at each message's latest ambiguous failure.
+	suspects map[call.PartitionOffset]uint64
+
+	failures int           // of the endpoint, since its last answer
+	pause    time.Duration // the latest delay between probes; 0: not paused
+	probeAt  model.Mono
+	probe    *Message // in flight
+}
+
+func (b *breaker) paused() bool { return b.pause > 0 }
+
+// record takes a request's outcome and reports whether it uses an attempt of the message.
+func (b *breaker) record(now model.Mono, m *Message, o Outcome) (counts bool) {
+	probed := b.probe == m
+	if probed {
+		b.probe = nil
+	}
+	switch o.Result {
+	case Accepted, Rejected:
+		if o.Result == Accepted {
+			b.lastAccepted = max(b.lastAccepted, m.request)
+		}
+		delete(b.suspects, m.PartitionOffset)
+		b.failures, b.pause, b.probeAt = 0, 0, 0
+		return o.Result == Rejected
+	case Ambiguous:
+		previous, failed := b.suspects[m.PartitionOffset]
+		counts = failed && b.lastAccepted > previous
+		if !failed && len(b.suspects) >= maxSuspects {
+			clear(b.suspects)
+		}
+		b.suspects[m.PartitionOffset] = b.started
+	}
+	if !counts {
+		b.failures++
+	}
+	if probed && b.paused() || !b.paused() && (b.failures >= pauseAfter || o.RetryAfter > 0) {
+		b.pause = min(max(2*b.pause, minPause), maxPause)
+		b.probeAt = now.Add(b.pause)
+	}
+	if o.RetryAfter > 0 {
+		b.probeAt = max(b.probeAt, now.Add(min(o.RetryAfter, maxRetryAfter)))
+	}
+	return counts
+}

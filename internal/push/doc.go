@@ -1,0 +1,22 @@
+// Package push is the state machine that delivers one push subscription. It is a consumer in
+// shared mode with detached leases, so the coordinator provides backoff, attempt limits and dead
+// letters, and two workers of one subscription may overlap. It has no clock and does no I/O: a node
+// runs it against HTTP, and the simulator against a simulated endpoint.
+//
+// The caller must:
+//
+//  1. Call Poll at first, after every other call, and at the time that Poll last returned.
+//  2. Execute each Call and pass its outcome to CallDone. A call that is canceled early can lose
+//     leases, which uses up an attempt of their messages.
+//  3. Post each Message, give up after Timeout, and pass the outcome to RequestDone.
+//
+// Invariants:
+//
+//   - A message is acked only after the endpoint accepted it.
+//   - With key order, a key has one request in flight, and a message is posted only after the
+//     earlier ones of its key were accepted or dead-lettered.
+//   - A request starts only if the message's lease outlasts the request's timeout.
+//   - A message that was not posted, or whose failure may be the endpoint's, is returned without
+//     using an attempt.
+//   - A paused worker starts one request at a time.
+package push

@@ -1,0 +1,166 @@
+package push
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// fixture is a worker with a broker of one partition that leases in order and has no backoff.
+type fixture struct {
+	*Worker
+	now        model.Mono
+	keys       []string
+	leased     map[model.Offset]bool
+	acked      map[model.Offset]bool
+	attempts   map[model.Offset]int
+	posted     []model.Offset
+	generation model.Generation
+	respond    func(model.Offset) Outcome
+}
+
+func newFixture(respond func(model.Offset) Outcome, keys ...string) *fixture {
+	sub := &model.Subscription{ID: 1, TopicName: "t", Name: "s",
+		Settings: model.SubscriptionSettings{KeyOrdered: true, Push: model.Push{Concurrency: 2}}}
+	return &fixture{Worker: New(sub, "push", nil), keys: keys, respond: respond, generation: model.FirstGeneration(1),
+		leased: map[model.Offset]bool{}, acked: map[model.Offset]bool{}, attempts: map[model.Offset]int{}}
+}
+
+// run advances in steps of 10 ms, which every request and call takes.
+func (f *fixture) run(d time.Duration) {
+	for end := f.now.Add(d); f.now < end; {
+		e := f.Poll(f.now)
+		f.now = f.now.Add(10 * time.Millisecond)
+		for _, m := range e.Requests {
+			f.posted = append(f.posted, m.Offset)
+			f.RequestDone(f.now, m, f.respond(m.Offset))
+		}
+		for _, c := range e.Calls {
+			f.CallDone(f.now, c, f.serve(c.Request), nil)
+		}
+	}
+}
+
+func (f *fixture) serve(q call.Client) call.ClientResult {
+	switch q := q.(type) {
+	case *call.Ack:
+		for _, at := range q.Offsets {
+			f.acked[at.Offset] = true
+		}
+	case *call.Nack:
+		for _, at := range q.Offsets {
+			if f.leased[at.Offset] = false; !q.Unsent {
+				f.attempts[at.Offset]++
+			}
+		}
+	case *call.Pull:
+		return f.lease(int(q.MaxMessages))
+	}
+	return nil
+}
+
+// lease treats a message as dead-lettered after two attempts.
+func (f *fixture) lease(count int) *call.PullResult {
+	result, held := &call.PullResult{Generation: f.generation}, map[string]bool{}
+	var messages []batch.Message
+	for _, key := range f.keys {
+		messages = append(messages, batch.Message{Key: []byte(key)})
+	}
+	for i, key := range f.keys {
+		switch o := model.Offset(i); {
+		case f.acked[o] || f.attempts[o] == 2:
+		case f.leased[o]:
+			held[key] = true
+		case !held[key] && len(result.Ranges) < count:
+			f.leased[o] = true
+			result.Ranges = append(result.Ranges, call.PulledRange{Range: call.Range{From: o, To: o + 1, Attempt: 1},
+				Batches: []batch.View{batch.Encode(messages, batch.Options{})}})
+		}
+	}
+	return result
+}
+
+func always(r Result) func(model.Offset) Outcome {
+	return func(model.Offset) Outcome { return Outcome{Result: r, Error: "failed"} }
+}
+
+func TestOutagePausesWithoutUsingAttempts(t *testing.T) {
+	for _, result := range []Result{Unavailable, Ambiguous} {
+		f := newFixture(always(result), "a", "b", "a", "c", "d")
+		f.run(time.Minute)
+		if s := f.Status(); !s.Paused || s.LastError != "failed" || len(f.attempts) > 0 || len(f.posted) > 16 {
+			t.Errorf("result %d: status %+v, attempts %v, %d requests", result, s, f.attempts, len(f.posted))
+		}
+		f.respond = always(Accepted)
+		f.run(maxPause + time.Second)
+		if s := f.Status(); s.Paused || s.Failing || len(f.acked) != 5 || len(f.attempts) > 0 {
+			t.Errorf("result %d: after the outage: status %+v, acked %v, attempts %v", result, s, f.acked, f.attempts)
+		}
+	}
+}
+
+func TestRejectionUsesAnAttemptAndHoldsOnlyItsKey(t *testing.T) {
+	f := newFixture(func(o model.Offset) Outcome {
+		if o == 0 {
+			return Outcome{Result: Rejected}
+		}
+		return Outcome{}
+	}, "a", "a", "b")
+	f.run(time.Second)
+	if want := []model.Offset{0, 2, 0, 1}; !slices.Equal(f.posted, want) || f.attempts[0] != 2 || f.attempts[1] != 0 {
+		t.Errorf("posted %v, want %v; attempts %v", f.posted, want, f.attempts)
+	}
+}
+
+func TestMessageThatAlwaysTimesOutIsDeadLetteredWhileOthersSucceed(t *testing.T) {
+	f := newFixture(func(o model.Offset) Outcome {
+		if o == 0 {
+			return Outcome{Result: Ambiguous}
+		}
+		return Outcome{}
+	}, "a", "a", "a", "a")
+	f.run(time.Minute)
+	if !f.Status().Paused || len(f.attempts) > 0 {
+		t.Fatalf("without other messages: status %+v, attempts %v", f.Status(), f.attempts)
+	}
+	for _, key := range []string{"b", "c"} {
+		f.keys = append(f.keys, key)
+		f.run(maxPause + time.Second)
+	}
+	if f.attempts[0] != 2 || len(f.acked) != 5 {
+		t.Errorf("attempts %v, acked %v", f.attempts, f.acked)
+	}
+}
+
+func TestRetryAfterPausesAtOnce(t *testing.T) {
+	f := newFixture(func(model.Offset) Outcome { return Outcome{Result: Unavailable, RetryAfter: time.Hour} }, "a")
+	if f.run(maxRetryAfter); len(f.posted) != 1 {
+		t.Errorf("%d requests during the delay", len(f.posted))
+	}
+	if f.run(time.Second); len(f.posted) != 2 {
+		t.Errorf("%d requests after the longest delay", len(f.posted))
+	}
+}
+
+func TestMessagesOfARecreatedSubscriptionAreNotPosted(t *testing.T) {
+	f := newFixture(always(Accepted), "a")
+	f.generation = model.FirstGeneration(2)
+	if f.run(time.Second); len(f.posted) > 0 || f.leased[0] || len(f.attempts) > 0 || !f.Stopped() {
+		t.Errorf("posted %v, leased %v, attempts %v, stopped %v", f.posted, f.leased, f.attempts, f.Stopped())
+	}
+}
+
+func TestMessageIsReturnedWhenItsLeaseCannotCoverARequest(t *testing.T) {
+	f := newFixture(always(Accepted), "a")
+	f.run(10 * time.Millisecond)
+	f.now = f.now.Add(maxQueueTime)
+	if e := f.Poll(f.now); len(e.Requests) > 0 || !slices.ContainsFunc(e.Calls, func(c *Call) bool {
+		return c.kind == unsent
+	}) {
+		t.Errorf("effects %+v", e)
+	}
+}

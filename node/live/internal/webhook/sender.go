@@ -1,0 +1,175 @@
+// Package webhook posts the messages of a push subscription over HTTP, signs them by the Standard
+// Webhooks convention and classifies the responses. It uses no proxy and follows no redirect.
+// No text that it returns contains a signing secret, or the user, path or query of the URL.
+package webhook
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/push"
+)
+
+const (
+	maxHeaderBytes = 16 << 10
+	maxBodyBytes   = 16 << 10 // read of a response; a longer one costs the connection
+	maxErrorBytes  = 200
+	tlsTimeout     = 10 * time.Second
+	idleTimeout    = 30 * time.Second
+)
+
+// Config describes a Sender.
+type Config struct {
+	Subscription *model.Subscription
+	ClusterID    string
+	Timeout      time.Duration // of a request, including its connection and response
+	Connections  int           // open at most
+	Dial         func(ctx context.Context, network, address string) (net.Conn, error)
+}
+
+// Sender posts to one endpoint. It is safe for concurrent use.
+type Sender struct {
+	cfg       Config
+	url       *url.URL
+	keys      [][]byte
+	transport *http.Transport
+	scrubber  scrubber
+}
+
+// ParseURL parses an endpoint. Its error does not quote it.
+func ParseURL(endpoint model.PushURL) (*url.URL, error) {
+	u, err := url.Parse(string(endpoint))
+	if err != nil || u.Hostname() == "" {
+		return nil, errors.New("is not a valid URL; percent-encode special characters")
+	}
+	return u, nil
+}
+
+// New returns a sender, which the caller must close.
+func New(cfg Config) (*Sender, error) {
+	settings := cfg.Subscription.Settings.Push
+	u, err := ParseURL(settings.URL)
+	if err != nil {
+		return nil, fmt.Errorf("the endpoint %w", err)
+	}
+	// A Transport, unlike a Client, follows no redirects and keeps the URL out of its errors.
+	transport := &http.Transport{DialContext: cfg.Dial, DisableCompression: true, TLSHandshakeTimeout: tlsTimeout,
+		MaxConnsPerHost: cfg.Connections, MaxIdleConnsPerHost: cfg.Connections, IdleConnTimeout: idleTimeout,
+		MaxResponseHeaderBytes: maxHeaderBytes}
+	return &Sender{cfg, u, settings.Secret.Keys(), transport, newScrubber(u, settings.Secret)}, nil
+}
+
+// Close closes the idle connections.
+func (s *Sender) Close() { s.transport.CloseIdleConnections() }
+
+// Send posts a message. If ctx ends first, the result is push.Unavailable.
+func (s *Sender) Send(ctx context.Context, m *push.Message) push.Outcome {
+	limited, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
+	defer cancel()
+	var connected atomic.Bool
+	trace := &httptrace.ClientTrace{GetConn: func(string) { connected.Store(false) },
+		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	resp, err := s.transport.RoundTrip(s.request(m).WithContext(httptrace.WithClientTrace(limited, trace)))
+	switch {
+	case err == nil:
+		return s.classify(resp)
+	case ctx.Err() != nil:
+		return push.Outcome{Result: push.Unavailable, Error: "the worker stopped during the request"}
+	case !connected.Load():
+		return push.Outcome{Result: push.Unavailable, Error: "cannot connect: " + s.scrubber.clean(err.Error())}
+	case limited.Err() != nil:
+		return push.Outcome{Result: push.Ambiguous, Error: fmt.Sprintf("no response within %v", s.cfg.Timeout)}
+	}
+	return push.Outcome{Result: push.Ambiguous, Error: "no valid response: " + s.scrubber.clean(err.Error())}
+}
+
+func (s *Sender) request(m *push.Message) *http.Request {
+	header := http.Header{"User-Agent": {"Tapedeck"}}
+	body := encode(s.cfg.Subscription, m, header)
+	id := fmt.Sprintf("msg_%s_%d_%d_%d", s.cfg.ClusterID, s.cfg.Subscription.ID, m.Partition, m.Offset)
+	timestamp := strconv.FormatInt(time.Now().Unix(), 10)
+	header.Set("Webhook-Id", id)
+	header.Set("Webhook-Timestamp", timestamp)
+	if len(s.keys) > 0 {
+		header.Set("Webhook-Signature", sign(s.keys, id, timestamp, body))
+	}
+	// This entry is not sent. It lets the transport repeat a request on a connection that the endpoint had closed.
+	header["X-Idempotency-Key"] = nil
+	req := &http.Request{Method: http.MethodPost, URL: s.url, Header: header, ContentLength: int64(len(body)),
+		Body: http.NoBody}
+	if len(body) > 0 {
+		req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
+		req.Body = io.NopCloser(bytes.NewReader(body))
+	}
+	if user := s.url.User; user != nil {
+		password, _ := user.Password()
+		req.SetBasicAuth(user.Username(), password)
+	}
+	return req
+}
+
+func sign(keys [][]byte, id, timestamp string, body []byte) string {
+	signatures := make([]string, len(keys))
+	for i, key := range keys {
+		mac := hmac.New(sha256.New, key)
+		mac.Write([]byte(id + "." + timestamp + "."))
+		mac.Write(body)
+		signatures[i] = "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
+	}
+	return strings.Join(signatures, " ")
+}
+
+func (s *Sender) classify(resp *http.Response) push.Outcome {
+	defer func() { _ = resp.Body.Close() }()
+	var body []byte
+	code := resp.StatusCode
+	if code >= http.StatusOK { // the body of a protocol switch has no timeout
+		body, _ = io.ReadAll(io.LimitReader(resp.Body, maxBodyBytes)) // the status alone decides
+	}
+	o := push.Outcome{Result: resultOf(code)}
+	if o.Result == push.Accepted {
+		return o
+	}
+	o.Error = fmt.Sprintf("HTTP %d %s", code, cmp.Or(http.StatusText(code), "(unknown status)"))
+	o.Detail = s.scrubber.clean(string(body))
+	seconds, err := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 32)
+	if err == nil && (code == http.StatusTooManyRequests || code == http.StatusServiceUnavailable) {
+		o.RetryAfter = time.Duration(seconds) * time.Second
+	}
+	return o
+}
+
+func resultOf(status int) push.Result {
+	switch status {
+	case http.StatusTooManyRequests:
+		return push.Unavailable
+	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed,
+		http.StatusRequestTimeout, http.StatusGone:
+		return push.Ambiguous
+	case http.StatusInternalServerError:
+		return push.Rejected
+	}
+	switch status / 100 {
+	case 2:
+		return push.Accepted
+	case 4:
+		return push.Rejected
+	}
+	return push.Ambiguous
+}

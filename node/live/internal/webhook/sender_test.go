@@ -1,0 +1,130 @@
+package webhook
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/push"
+)
+
+var message = &push.Message{PartitionOffset: call.PartitionOffset{Partition: 1, Offset: 7},
+	AppendTime: 1e18, Attempt: 2,
+	Message: batch.Message{Key: []byte("k"), Payload: []byte("hi"), EventTime: 2e18, Attributes: []batch.Attribute{
+		{Name: "Authorization", Value: "forged"}, {Name: "bad name", Value: "x"}, {Name: "color", Value: "red"},
+		{Name: "webhook_signature", Value: "forged"}}}}
+
+// send posts the message to a loopback server, to which the dialer connects whatever the URL says.
+// Without a handler, the dialer fails.
+func send(t *testing.T, format model.PushFormat, timeout time.Duration, handler http.HandlerFunc) push.Outcome {
+	t.Helper()
+	server := httptest.NewServer(handler)
+	defer server.Close()
+	sub := &model.Subscription{TopicName: "t", Name: "s", Settings: model.SubscriptionSettings{Push: model.Push{
+		URL: "http://ann:hidden1@endpoint.test/in/hidden2?token=hidden%2F3", Format: format}}}
+	s, err := New(Config{Subscription: sub, Timeout: timeout, Connections: 1,
+		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			if handler == nil || address != "endpoint.test:80" {
+				return nil, errors.New("refused")
+			}
+			return new(net.Dialer).DialContext(ctx, network, server.Listener.Addr().String())
+		}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	return s.Send(t.Context(), message)
+}
+
+func TestStatusDecidesTheResult(t *testing.T) {
+	t.Setenv("HTTP_PROXY", "http://proxy.test:1")
+	for status, want := range map[int]push.Result{200: push.Accepted, 204: push.Accepted, 307: push.Ambiguous,
+		400: push.Rejected, 401: push.Ambiguous, 404: push.Ambiguous, 429: push.Unavailable, 500: push.Rejected,
+		503: push.Ambiguous} {
+		o := send(t, model.PushRaw, time.Minute, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/moved" {
+				t.Error("a redirect was followed")
+			}
+			w.Header().Set("Location", "/moved")
+			w.Header().Set("Retry-After", "3")
+			w.WriteHeader(status)
+		})
+		if o.Result != want || (o.RetryAfter == 3*time.Second) != (status == 429 || status == 503) {
+			t.Errorf("status %d: %+v", status, o)
+		}
+	}
+}
+
+func TestResponsesAreBounded(t *testing.T) {
+	o := send(t, model.PushRaw, time.Minute, nil)
+	if o.Result != push.Unavailable || o.Error != "cannot connect: refused" {
+		t.Errorf("no connection: %+v", o)
+	}
+	o = send(t, model.PushRaw, 100*time.Millisecond, func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.ReadAll(r.Body)
+		<-r.Context().Done()
+	})
+	if o.Result != push.Ambiguous && o.Result != push.Unavailable { // a busy machine may not even connect in time
+		t.Errorf("no response: %+v", o)
+	}
+	o = send(t, model.PushRaw, time.Hour, func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusBadRequest)
+		for err := error(nil); err == nil; {
+			_, err = io.WriteString(w, "endless\x1b\n")
+		}
+	})
+	if o.Result != push.Rejected || len(o.Detail) > 2*maxErrorBytes || strings.ContainsAny(o.Detail, "\x1b\n") {
+		t.Errorf("endless body: %+v", o)
+	}
+}
+
+func TestEchoedCredentialsAreRemoved(t *testing.T) {
+	o := send(t, model.PushRaw, time.Minute, func(w http.ResponseWriter, r *http.Request) {
+		_, password, _ := r.BasicAuth()
+		if password != "hidden1" {
+			t.Errorf("password %q", password)
+		}
+		http.Error(w, fmt.Sprintln("cannot POST", r.RequestURI, r.URL.Path, r.URL.Query().Get("token"), password,
+			r.Header.Get("Authorization")), http.StatusInternalServerError)
+	})
+	if want := "cannot POST REDACTED /in/REDACTED REDACTED REDACTED Basic REDACTED"; o.Detail != want {
+		t.Errorf("got %q, want %q", o.Detail, want)
+	}
+}
+
+func TestJSONBodyIsThePushMessageOfTheAPI(t *testing.T) {
+	var got tapedeckv1.PushMessage
+	err := errors.New("no request")
+	send(t, model.PushJSON, time.Minute, func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		err = protojson.Unmarshal(body, &got)
+	})
+	text := fmt.Sprintln(got.GetSubscription(), got.GetPartition(), got.GetOffset(), got.GetAttempt(),
+		string(got.GetKey()), string(got.GetPayload()), got.GetAttributes()["color"], got.GetAppendTime().GetSeconds(),
+		got.GetEventTime().GetSeconds())
+	if err != nil || text != "t/s 1 7 2 k hi red 1000000000 2000000000\n" {
+		t.Errorf("got %q, %v", text, err)
+	}
+}
+
+func TestAttributesCannotSetReservedHeaders(t *testing.T) {
+	var header http.Header
+	send(t, model.PushPubSubMetadata, time.Minute, func(_ http.ResponseWriter, r *http.Request) { header = r.Header })
+	if header.Get("Color") != "red" || header.Get("X-Goog-Pubsub-Ordering-Key") != "k" ||
+		strings.Contains(fmt.Sprint(header), "forged") {
+		t.Errorf("headers %v", header)
+	}
+}

@@ -1,0 +1,181 @@
+package workload
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/push"
+	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
+)
+
+// pushLoad is a push subscription on the first topic. As in production, each node runs a worker while
+// it leads the coordinator. Its calls are not in the history; the endpoint checks them.
+type pushLoad struct {
+	run      *Runner
+	rand     *random.Stream
+	sub      *model.Subscription // nil until it is created
+	endpoint *endpoint
+	workers  map[model.NodeID]*pushWorker
+	finished bool
+}
+
+func (r *Runner) startPush() {
+	w := r.World
+	if w.Opts.Load.Push == 0 {
+		return
+	}
+	p := &pushLoad{run: r, rand: w.Stream("push"), workers: map[model.NodeID]*pushWorker{}}
+	r.push = p
+	p.create(&call.CreateSubscriptionCall{Topic: w.Opts.Topics[0].Name, Name: "push", Settings: model.SubscriptionSettings{
+		Mode: model.ModeShared, KeyOrdered: p.rand.IntN(4) > 0, AckDeadline: time.Second,
+		MinBackoff: 20 * time.Millisecond, MaxBackoff: 200 * time.Millisecond,
+		Push: model.Push{URL: "https://endpoint.example/credential", Concurrency: uint32(w.Opts.Load.Push),
+			Secret: "whsec_c2ltdWxhdGVkIHNpZ25pbmcgc2VjcmV0"}}})
+}
+
+// create tries until the cluster version allows push, which may be never.
+func (p *pushLoad) create(q *call.CreateSubscriptionCall) {
+	w := p.run.World
+	w.Call(random.Pick(p.rand, w.Nodes...), "push", q, 3*time.Second, func(result call.ClientResult, err *model.Error) {
+		switch w.CheckError(q, err); {
+		case p.finished:
+		case err != nil:
+			w.Loop.After(500*time.Millisecond, func() { p.create(q) })
+		case w.Opts.Operator.Upgrade.From != 0 && w.Versions.Allowed < compat.V3:
+			w.Violate(world.FeatureGated, "push was accepted at cluster version %d", w.Versions.Allowed)
+		default:
+			p.sub = &result.(*call.CreateSubscriptionCallResult).Subscription
+			p.endpoint = newEndpoint(p.run, p.sub)
+			p.assign()
+		}
+	})
+}
+
+// assign starts and stops workers by each node's own view, so that they overlap after a failover.
+func (p *pushLoad) assign() {
+	w := p.run.World
+	for _, n := range w.Nodes {
+		leads := false
+		if n.Up && !p.finished {
+			replica := n.Host.Shard().Replica(p.sub.Coordinator)
+			leads = replica != nil && replica.Leading()
+		}
+		switch k := p.workers[n.ID]; {
+		case k != nil && k.alive() && !k.Stopped():
+			if !leads {
+				k.Stop()
+				k.poll()
+			}
+		case leads:
+			k = &pushWorker{Worker: push.New(p.sub, "push-"+model.MemberID(n.ID), world.Decompress), load: p, node: n,
+				boot: n.Boot, wake: model.Never}
+			p.workers[n.ID] = k
+			k.poll()
+		}
+	}
+	if !p.finished {
+		w.Loop.After(200*time.Millisecond, p.assign)
+	}
+}
+
+// pushWorker executes a worker's effects until its node crashes.
+type pushWorker struct {
+	*push.Worker
+	load *pushLoad
+	node *world.Node
+	boot uint64
+	wake model.Mono // of the earliest timer
+	seen senderState
+}
+
+func (k *pushWorker) alive() bool { return k.node.Up && k.node.Boot == k.boot }
+
+func (k *pushWorker) now() model.Mono { return model.Mono(k.load.run.World.Loop.Now) }
+
+func (k *pushWorker) poll() {
+	if !k.alive() {
+		return
+	}
+	w, endpoint := k.load.run.World, k.load.endpoint
+	effects := k.Poll(k.now())
+	for _, c := range effects.Calls {
+		endpoint.checkCall(c.Request)
+		w.Call(k.node, "push", c.Request, c.Wait+time.Second, func(result call.ClientResult, err *model.Error) {
+			w.CheckError(c.Request, err)
+			k.CallDone(k.now(), c, result, err)
+			k.poll()
+		})
+	}
+	for _, m := range effects.Requests {
+		endpoint.post(&k.seen, m, k.Timeout(), func(o push.Outcome) {
+			k.RequestDone(k.now(), m, o)
+			k.poll()
+		})
+	}
+	if at := effects.Wake; at < k.wake {
+		k.wake = at
+		w.Loop.At(time.Duration(at), func() {
+			if k.wake == at {
+				k.wake = model.Never
+				k.poll()
+			}
+		})
+	}
+}
+
+// drainPush waits until the push subscription has no backlog, and then stops its workers.
+func (r *Runner) drainPush() string {
+	p := r.push
+	if p == nil {
+		return ""
+	}
+	defer func() { p.finished = true }()
+	if p.sub == nil {
+		return ""
+	}
+	lag, asking := "not asked", false
+	return r.Eventually(r.World.Opts.Liveness, func() string {
+		if lag == "" {
+			return ""
+		}
+		if !asking {
+			asking = true
+			r.World.Call(random.Pick(p.rand, r.World.Nodes...), "push", &call.GetSubscription{Subscription: p.sub.Ref()},
+				3*time.Second, func(result call.ClientResult, err *model.Error) { lag, asking = lagOf(result, err), false })
+		}
+		return fmt.Sprintf("undrained: subscription %s does not drain: %s", p.sub.Ref(), lag)
+	})
+}
+
+// checkPushed requires that the endpoint accepted every message of the final logs.
+func (r *Runner) checkPushed() {
+	if r.push == nil || r.push.sub == nil {
+		return
+	}
+	for _, log := range r.Final.Logs {
+		for _, m := range log.Messages {
+			at := call.PartitionOffset{Partition: log.Partition, Offset: m.Offset}
+			if log.Topic == r.push.sub.TopicName && !r.push.endpoint.message(at).accepted {
+				r.World.Violate(pushLosesNothing, "%d@%d was never accepted", at.Partition, at.Offset)
+			}
+		}
+	}
+}
+
+// checkPushRestored requires that a restored cluster has no credentials and posts nothing.
+func (d *drill) checkPushRestored() string {
+	catalog, why := d.World.Catalog()
+	if why != "" {
+		return ""
+	}
+	for _, s := range catalog.Subscriptions() {
+		if p := s.Settings.Push; p.URL != "" && (!p.Restored || p.URL != p.URL.Origin() || p.Secret.Keys() != nil) {
+			d.World.Violate("a restore resumes no push delivery", "%s can post, or has credentials", s.Ref())
+		}
+	}
+	return ""
+}

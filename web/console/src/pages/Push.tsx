@@ -1,0 +1,33 @@
+import { PushFormat, type PushSettings, type PushStatus } from "@tapedeck/client/api";
+import { none, time } from "../format";
+import { Card, Facts } from "../ui/layout";
+
+/** Omits the user and the query, which often hold credentials. */
+export function endpointText({ url }: PushSettings): string {
+  return url.replace(/\/\/[^/?]*@/, "//…@").replace(/\?.*/, "?…");
+}
+
+const formats: Partial<Record<PushFormat, string>> = {
+  [PushFormat.JSON]: "JSON",
+  [PushFormat.RAW]: "Payload only",
+  [PushFormat.PUBSUB]: "Pub/Sub envelope",
+  [PushFormat.PUBSUB_METADATA]: "Payload with Pub/Sub headers",
+};
+
+export function PushCard({ push, status }: { push: PushSettings; status?: PushStatus }) {
+  return (
+    <Card title="Push">
+      <Facts
+        items={{
+          Endpoint: <code>{endpointText(push)}</code>,
+          Format: `${formats[push.format] ?? "Unknown"}, ${push.signed ? "signed" : "unsigned"}`,
+          Principal: push.principal || none,
+          Node: status?.node || none,
+          "Requests in flight": `${status?.inFlight ?? 0} of ${push.concurrency}`,
+          "Last success": status?.lastSuccessTime ? time(status.lastSuccessTime) : "None",
+          "Last error": status?.lastError ? `${time(status.lastErrorTime)}: ${status.lastError}` : "None",
+        }}
+      />
+    </Card>
+  );
+}

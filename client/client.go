@@ -73,6 +73,8 @@ type Client struct {
 	nodes   *nodes
 	start   time.Time
 	silence time.Duration // of a stream, after which its node is given up
+
+	scheduleProducers producerPool
 }
 
 // New makes a client. It does not connect yet.

@@ -55,6 +55,8 @@ type node struct {
 
 	clusterService tapedeckv1connect.ClusterServiceClient
 	auth           tapedeckv1connect.AuthServiceClient
+	schedule       tapedeckv1connect.ScheduleServiceClient
+	redrive        tapedeckv1connect.RedriveServiceClient
 
 	endpoint *identity.Endpoint
 	insecure error // why the token must not be sent here
@@ -198,6 +200,8 @@ func (n *nodes) at(base string) *node {
 	made.admin = tapedeckv1connect.NewAdminServiceClient(over(plain))
 	made.clusterService = tapedeckv1connect.NewClusterServiceClient(over(plain))
 	made.auth = tapedeckv1connect.NewAuthServiceClient(over(plain))
+	made.schedule = tapedeckv1connect.NewScheduleServiceClient(over(plain))
+	made.redrive = tapedeckv1connect.NewRedriveServiceClient(over(plain))
 	framed := n.ownHTTP && !n.shut // a proxy may not let an upgrade through
 	if u, err := url.Parse(base); err == nil && framed && endpoint.Dials() && u.Path == "" {
 		port := u.Port()

@@ -257,7 +257,7 @@ func TestSubFailsWhenItCannotRead(t *testing.T) {
 		}
 	}))
 	t.Cleanup(proxy.Close)
-	for _, command := range []string{"sub t/s", "sub t/shared", "dlq redrive t"} {
+	for _, command := range []string{"sub t/s", "sub t/shared"} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
 			shell{t, proxy.URL}.fails(command+" --no-direct --wait 100ms --timeout 2s",

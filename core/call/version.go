@@ -50,6 +50,8 @@ func FeatureOf(req Request) compat.Feature {
 		return compat.Feature{Name: "changing the replication factor", Since: compat.V2}
 	case *GetRebalance, *UpdateRebalance:
 		return compat.Feature{Name: "rebalancing", Since: compat.V2}
+	case *CreateStaging:
+		return compat.Feature{Name: "scheduling messages", Since: compat.V3}
 	case *OwnAncestor:
 		return compat.Feature{Name: "taking ownership of an earlier source", Since: compat.V3}
 	case *UpdateTopic:

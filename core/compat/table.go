@@ -83,6 +83,7 @@ var table = [...]struct {
 		{148, 148, V3}, // NackCursors of unsent messages
 		{149, 150, V3}, // Read and FollowerRead with a message count
 		{160, 160, V3}, // OwnAncestor
+		{180, 184, V3}, // transfers between partitions, CreateStaging
 		{170, 170, V3}, // NackCursors with a detail
 		{200, 202, V3}, // subscriptions with push settings
 	}},
@@ -91,8 +92,8 @@ var table = [...]struct {
 	MetaSnapshot: {"metadata snapshot format", []numbers{{3, 3, V1}, {4, 4, V2}, {5, 5, V3}}},
 
 	PartitionCommand:     {"partition command format", []numbers{{1, 1, V1}}},
-	PartitionCommandKind: {"partition command", []numbers{{1, 6, V1}, {7, 12, V2}}},
-	PartitionSnapshot:    {"partition snapshot format", []numbers{{1, 1, V1}, {2, 2, V2}}},
+	PartitionCommandKind: {"partition command", []numbers{{1, 6, V1}, {7, 12, V2}, {13, 16, V3}}},
+	PartitionSnapshot:    {"partition snapshot format", []numbers{{1, 1, V1}, {2, 2, V2}, {3, 3, V3}}},
 
 	CoordinatorCommand:     {"coordinator command format", []numbers{{5, 5, V1}}},
 	CoordinatorCommandKind: {"coordinator command", []numbers{{1, 19, V1}, {20, 23, V2}, {24, 24, V3}}},

@@ -164,7 +164,9 @@ func (g *Gateway) listTopics(rq *request) {
 	g.refresh(rq, func(err *model.Error) {
 		out := &call.ListTopicsResult{}
 		for _, t := range g.h.Catalog().Topics() {
-			out.Topics = append(out.Topics, *t)
+			if !t.IsStaging() {
+				out.Topics = append(out.Topics, *t)
+			}
 		}
 		g.reply(rq, out, err)
 	})
@@ -177,7 +179,7 @@ func (g *Gateway) listSubscriptions(rq *request, c *call.ListSubscriptions) {
 			return
 		}
 		t, ok := g.h.Catalog().Topic(c.Topic)
-		if c.Topic != "" && !ok {
+		if c.Topic != "" && (!ok || t.IsStaging()) {
 			g.reply(rq, nil, model.TopicNotFound(g.h.Catalog(), c.Topic))
 			return
 		}

@@ -167,6 +167,24 @@ func (g *Gateway) dispatch(rq *request, c call.Client) {
 	case *call.Nack:
 		g.nack(rq, c)
 	default:
+		g.dispatchTransfer(rq, c)
+	}
+}
+
+// dispatchTransfer dispatches the calls for scheduled messages and redrive.
+func (g *Gateway) dispatchTransfer(rq *request, c call.Client) {
+	switch c := c.(type) {
+	case *call.Schedule:
+		g.scheduleMessages(rq, c)
+	case *call.ListScheduled:
+		g.listScheduled(rq, c)
+	case *call.CancelScheduled:
+		g.cancelScheduled(rq, c)
+	case *call.Redrive:
+		g.redrive(rq, c)
+	case *call.GetRedrive:
+		g.getRedrive(rq, c)
+	default:
 		g.reply(rq, nil, model.Errorf(model.Unimplemented, "%T is not supported by this version", c))
 	}
 }

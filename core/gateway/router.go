@@ -64,7 +64,7 @@ func repeatable(req call.Request) bool {
 		return repeatable(r.Request)
 	case *call.MoveCursors, *call.KeepCursors, *call.OpenProducer, *call.OpenOwnedProducer, *call.ChangePolicy,
 		*call.UpdateTopic, *call.DeleteTopic, *call.UpdateSubscription, *call.DeleteSubscription,
-		*call.ResizeTopic, *call.UpdateRebalance, *call.DetachTopic,
+		*call.ResizeTopic, *call.UpdateRebalance, *call.DetachTopic, *call.Transfer,
 		*call.JoinNode, *call.DrainNode, *call.RemoveNode, *call.RebuildNode, *call.MovePartition:
 		return false
 	}
@@ -324,6 +324,10 @@ func fits(req call.Request, resp call.Response) (ok bool) {
 		_, ok = resp.(*call.ReadResult)
 	case *call.Locate:
 		_, ok = resp.(*call.Located)
+	case *call.Transfer:
+		_, ok = resp.(*call.Transferred)
+	case *call.ListOpen:
+		_, ok = resp.(*call.OpenOffsets)
 	case *call.DescribeTier:
 		_, ok = resp.(*call.TierStatus)
 	case *call.Grant:
@@ -479,7 +483,7 @@ func (g *Gateway) silent(gr *model.Group) string {
 func readOnly(req call.Request) bool {
 	switch req.(type) {
 	case *call.Read, *call.Locate, *call.Describe, *call.ListCursors, *call.Barrier, *call.DescribeTier,
-		*call.GetRebalance, *call.NodeReport, *call.WatchGrant, *call.FollowerRead:
+		*call.GetRebalance, *call.NodeReport, *call.WatchGrant, *call.FollowerRead, *call.ListOpen:
 		return true
 	}
 	return false

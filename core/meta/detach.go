@@ -18,6 +18,7 @@ func (s *state) detachTopic(r *call.DetachTopic) *model.Error {
 	if err := old.CheckAttached(); err != nil {
 		return err
 	}
+	s.dropStaging(old)
 	t := *old
 	t.Name, t.Detached = s.detachedName(old), true
 	s.deleted = s.version

@@ -104,6 +104,7 @@ func (s *state) finishRestore(r *call.FinishRestore) {
 		return
 	}
 	s.tiering.Restoring, s.origin.Report, s.origin.Finished = false, r.Report, s.version
+	s.restoreStaging(r.Report.Partitions)
 	// The coordinators have the cursors now, and the source's start offsets may be beyond the end.
 	s.subscriptions = slices.Clone(s.subscriptions)
 	for i, old := range s.subscriptions {

@@ -97,7 +97,7 @@ func changes(req call.Request) bool {
 		*call.MovePartition, *call.ReportChange, *call.ReportOut, *call.SetClusterVersion, *call.EnableTiering,
 		*call.ChangePolicy, *call.OpenOwnedProducer, *call.WithOptions, *call.DetachTopic,
 		*call.Reconcile, *call.UpdateRebalance, *call.ResizeTopic,
-		*call.BeginRestore, *call.FinishRestore, *call.OwnSource, *call.OwnAncestor:
+		*call.BeginRestore, *call.FinishRestore, *call.OwnSource, *call.OwnAncestor, *call.CreateStaging:
 		return true
 	}
 	return false

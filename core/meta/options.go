@@ -163,6 +163,9 @@ func (s *state) codeOptions(c *wire.Codec) {
 		wire.Uint(c, &t.Token)
 		c.Duration(&t.SubscriptionRetention)
 		c.Bool(&t.Detached)
+		if t.IsStaging() { // from cluster version 3 on
+			wire.Slice(c, &t.RestoredEnds, wire.Uint[model.Offset])
+		}
 	}
 	for _, d := range s.subscriptions {
 		call.CodeLabels(c, &d.Labels)

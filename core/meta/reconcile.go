@@ -174,8 +174,10 @@ func (s *state) resizeTopic(r *call.ResizeTopic) *model.Error {
 	_, err := s.apply(&r.UpdateTopic)
 	if err != nil {
 		s.putTopic(old)
+		return err
 	}
-	return err
+	s.resizeStaging(&t)
+	return nil
 }
 
 // neededForResize returns an error if a topic could not reach its replication factor on the other

@@ -40,6 +40,8 @@ func (s *state) apply(req call.Request) (call.Response, *model.Error) {
 		err = s.deleteTopic(r)
 	case *call.DetachTopic:
 		err = s.detachTopic(r)
+	case *call.CreateStaging:
+		err = s.createStaging(r)
 	case *call.WithOptions:
 		err = s.applyWithOptions(r)
 	case *call.CreateSubscription:

@@ -44,6 +44,9 @@ type Topic struct {
 	Token                 uint64        // of the exclusive request that created it
 	SubscriptionRetention time.Duration // the longest Retention of its subscriptions
 	Detached              bool          // deleted, and kept under another name for its remaining subscriptions
+
+	// RestoredEnds has, for a staging topic, the end of its log after each restore. Later offsets were reused.
+	RestoredEnds []Offset
 }
 
 // Retention returns how long the topic keeps messages, for itself or for a subscription.

@@ -61,9 +61,11 @@ func editDistance(a, b string, limit int) int {
 // TopicNotFound is the NOT_FOUND of a topic; it names the closest one there is.
 func TopicNotFound(c Catalog, name string) *Error {
 	topics := c.Topics()
-	names := make([]string, len(topics))
-	for i, t := range topics {
-		names[i] = t.Name
+	names := make([]string, 0, len(topics))
+	for _, t := range topics {
+		if !t.IsStaging() {
+			names = append(names, t.Name)
+		}
 	}
 	return notFound("topic", name, Closest(name, names))
 }

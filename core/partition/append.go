@@ -67,6 +67,12 @@ func (m *Machine) admitOne(h host.Group, ref group.Ref, req *call.Append, how ma
 		h.Reply(ref, nil, err)
 		return nil
 	}
+	if r := l.transfers.releaser; r != nil {
+		if err := r.Admit(v, l.next); err != nil {
+			h.Reply(ref, nil, err)
+			return nil
+		}
+	}
 	if !m.proposeBatch(h, ref, v, req.Start, to) {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -34,6 +35,12 @@ const (
 	cmdTrimEvicted commandKind = 10 // move the log start within the evicted offsets
 	cmdMerge       commandKind = 11 // shorten the segment list
 	cmdImport      commandKind = 12 // start an empty partition from a backup
+
+	// Cluster version 3.
+	cmdTransfer     commandKind = 13 // close offsets and fill the outbox
+	cmdSent         commandKind = 14 // empty the outbox, whose last batch has epoch
+	cmdCompact      commandKind = 15 // move the start of a staging log to offset
+	cmdImportOutbox commandKind = 16 // cmdImport of a backup with an outbox
 )
 
 // command is every entry but a batch. at is its log time.
@@ -52,6 +59,8 @@ type command struct {
 	cut    tier.Cut
 	backup tier.Backup
 	parts  uint32
+
+	transfer call.Transfer
 }
 
 // Code implements wire.Coder.
@@ -66,7 +75,11 @@ func (m *command) Code(c *wire.Codec) {
 		wire.Uint(c, &m.epoch)
 	case cmdConfigure:
 		codeSettings(c, &m.settings)
-	case cmdRoll, cmdTrim, cmdEvict:
+	case cmdTransfer:
+		m.transfer.Code(c)
+	case cmdSent:
+		wire.Uint(c, &m.epoch)
+	case cmdRoll, cmdTrim, cmdEvict, cmdCompact:
 		wire.Uint(c, &m.offset)
 	case cmdCrowded:
 		wire.Int(c, &m.since)
@@ -74,7 +87,7 @@ func (m *command) Code(c *wire.Codec) {
 		tier.CodeRef(c, &m.ref)
 	case cmdTrimEvicted:
 		m.cut.Code(c)
-	case cmdImport:
+	case cmdImport, cmdImportOutbox:
 		m.backup.Code(c)
 	case cmdMerge:
 		wire.Uint(c, &m.parts)

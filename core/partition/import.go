@@ -1,9 +1,12 @@
 package partition
 
 import (
+	"fmt"
+
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -24,10 +27,31 @@ func (m *Machine) importLog(h host.Group, ref group.Ref, req *call.ImportLog) {
 		h.Reply(ref, nil, model.Invalid("manifest", "%v", err))
 		return
 	}
+	if err := m.importOutbox(h, &c); err != nil {
+		h.Reply(ref, nil, model.Invalid("manifest", "%v", err))
+		return
+	}
 	if m.propose(h, nobody, c) != nil {
 		m.lead.broken = true // the leader's view is rebuilt from the imported state
 	}
 	h.Reply(ref, nil, unavailable("the partition is being restored"))
+}
+
+// importOutbox adapts the outbox of an import command to the restored log.
+func (m *Machine) importOutbox(h host.Group, c *command) error {
+	var restored outbox.State
+	if c.backup.Outbox != nil {
+		if err := wire.Decode(c.backup.Outbox, &restored); err != nil {
+			return err
+		}
+		restored.Restored(c.backup.End)
+	} else if t, ok := h.Catalog().TopicByID(m.cfg.Topic); ok && t.IsStaging() {
+		restored.Open.CloseBelow(c.backup.Log.Start) // a manifest that was rebuilt from the objects
+	}
+	if c.backup.Outbox = nil; restored.Used() {
+		c.kind, c.backup.Outbox = cmdImportOutbox, wire.Encode(&restored)
+	}
+	return nil
 }
 
 // applyImport makes a backup the evicted part of an empty partition.
@@ -35,6 +59,11 @@ func (m *Machine) applyImport(h host.Group, b *tier.Backup) {
 	s := &m.st
 	if s.next > 0 {
 		return
+	}
+	if b.Outbox != nil {
+		if err := wire.Decode(b.Outbox, &s.outbox); err != nil {
+			panic(fmt.Sprintf("partition group %d cannot import its outbox: %v", m.cfg.Group, err))
+		}
 	}
 	s.next, s.remote, s.evictedBytes = b.End, b.Log, b.Log.Bytes()
 	if !b.Log.Empty() {

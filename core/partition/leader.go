@@ -45,6 +45,8 @@ type leader struct {
 	tendAt   model.Mono
 	tier     tierWork
 
+	transfers transferWork
+
 	early      []early // wait for their predecessor, in order of arrival
 	earlyBytes int
 

@@ -28,6 +28,8 @@ type Limits struct {
 	SegmentAge    time.Duration // log time since a segment's first batch at which it does, 1 h
 	MaxBatchBytes int           // of one append, 11 MiB
 	MaxSegments   int           // entries of the segment list, beyond which adjacent ones are merged, 4,096
+	ScheduleBytes int           // scheduled messages that a leader keeps in memory, 16 MiB
+	MaxScheduled  int           // pending messages of a topic, model.MaxScheduled
 }
 
 // Config is one replica's.
@@ -176,7 +178,13 @@ func (m *Machine) Apply(given group.Host, e group.Entry) {
 		m.st.producers.expire(minus(m.st.clock.Aged, model.ProducerExpiry))
 	case cmdCrowded:
 		m.st.producers.expire(min(c.since, minus(m.st.clock.Aged, model.CrowdedExpiry)))
-	case cmdImport:
+	case cmdTransfer:
+		m.applyTransfer(&c.transfer)
+	case cmdSent:
+		m.applySent(c.epoch)
+	case cmdCompact:
+		m.applyCompact(h, c.offset)
+	case cmdImport, cmdImportOutbox:
 		m.applyImport(h, &c.backup)
 	case cmdMerge:
 		m.st.merge(c.parts)
@@ -184,6 +192,7 @@ func (m *Machine) Apply(given group.Host, e group.Entry) {
 		m.applyTier(h, &c)
 	}
 	m.settle(h, e.Data, true)
+	m.wakeTransfers(h)
 }
 
 func (m *Machine) applyBatch(h host.Group, e group.Entry) {
@@ -195,12 +204,14 @@ func (m *Machine) applyBatch(h host.Group, e group.Entry) {
 	ok := m.st.acceptBatch(v)
 	if ok {
 		m.hot.push(v)
+		m.closeOwn(v)
 		h.SegmentAppend(v)
 	}
 	m.settle(h, e.Data, ok)
 	if ok {
 		m.countPublished(v)
 		m.wakeParked(h)
+		m.wakeTransfers(h)
 	}
 }
 
@@ -218,6 +229,10 @@ func (m *Machine) Handle(given group.Host, ref group.Ref, req call.Request) {
 		m.read(h, ref, &req.Read, true)
 	case *call.ImportLog:
 		m.importLog(h, ref, req)
+	case *call.Transfer:
+		m.handleTransfer(h, ref, req)
+	case *call.ListOpen:
+		m.listOpen(h, ref, req)
 	case *call.Locate:
 		m.locate(h, ref, req)
 	default:
@@ -241,6 +256,7 @@ func (m *Machine) Cancel(h group.Host, ref group.Ref) {
 func (m *Machine) LeaderStart(given group.Host) {
 	h := m.host.Of(given)
 	m.lead = newLeader()
+	m.lead.transfers.at = model.Never
 	from := m.st.clock.Time
 	if t, ok := h.Catalog().TopicByID(m.cfg.Topic); ok {
 		from = max(from, min(t.Created, h.Wall())) // the catalog's time stays ahead after a corrected step
@@ -252,6 +268,7 @@ func (m *Machine) LeaderStart(given group.Host) {
 		m.RecordClock(h)
 	}
 	m.tend(h)
+	m.startTransfers(h)
 	m.arm(h)
 }
 
@@ -264,6 +281,7 @@ func (m *Machine) LeaderStop(given group.Host) {
 		return
 	}
 	l.dropEarly(h)
+	l.transfers.stop()
 	for _, p := range l.live() {
 		for _, ref := range p.refs {
 			if ref == nobody {
@@ -289,6 +307,7 @@ func (m *Machine) CatalogChanged(given group.Host) {
 		m.lead.tendAt = min(m.lead.tendAt, h.Now().Add(tendMin))
 		m.wake(h, m.lead.tendAt)
 	}
+	m.startTransfers(h)
 }
 
 // Tick implements group.Machine.
@@ -300,6 +319,9 @@ func (m *Machine) Tick(given group.Host) {
 		m.expireEarly(h)
 		if l.tendAt <= h.Now() {
 			m.tend(h)
+		}
+		if l.transfers.at <= h.Now() {
+			m.advanceTransfers(h)
 		}
 	}
 	m.arm(h)
@@ -317,7 +339,7 @@ func (m *Machine) wake(h host.Group, at model.Mono) {
 func (m *Machine) arm(h host.Group) {
 	at := model.Never
 	if m.lead != nil {
-		at = m.lead.tendAt
+		at = min(m.lead.tendAt, m.lead.transfers.at)
 		if len(m.lead.early) > 0 {
 			at = min(at, m.lead.early[0].until)
 		}

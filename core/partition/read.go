@@ -32,6 +32,7 @@ type reader struct {
 	led    bool // taken on as leader: ends with leadership
 	locate *call.Locate
 	append *call.Append
+	open   *call.ListOpen
 
 	offset   model.Offset
 	end      model.Offset // no batch that starts here or later is wanted
@@ -165,6 +166,8 @@ func (m *Machine) ReadIndexDone(given group.Host, ref group.Ref) {
 		m.admit(h, ref, r.append, manner{sure: true})
 	case r.locate != nil:
 		m.place(h, r)
+	case r.open != nil:
+		m.finish(h, r, m.openOffsets(h, r.open), nil)
 	default:
 		m.judge(h, r)
 	}

@@ -17,6 +17,9 @@ func (s *state) Code(c *wire.Codec) {
 	if !s.remote.Empty() {
 		version = compat.V2
 	}
+	if s.outbox.Used() {
+		version = compat.V3
+	}
 	version = compat.PartitionSnapshot.Code(c, version)
 	wire.Uint(c, &s.next)
 	wire.Int(c, &s.lastAppend)
@@ -36,7 +39,13 @@ func (s *state) Code(c *wire.Codec) {
 			c.Fail(err)
 		}
 	}
-	if version >= compat.V2 {
+	tiered := version == compat.V2
+	if version >= compat.V3 {
+		s.outbox.Code(c)
+		tiered = !s.remote.Empty()
+		c.Bool(&tiered)
+	}
+	if tiered {
 		s.codeTier(c)
 	}
 }

@@ -1,11 +1,10 @@
 package partition
 
 import (
-	"cmp"
-	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -40,6 +39,8 @@ type state struct {
 	remote       tier.Log   // see tier_state.go
 	evictedBytes uint64     // of [logStart, localStart)
 	evictedTime  model.Wall // append time of the last evicted batch; 0 if there is none
+
+	outbox outbox.State // see transfer.go
 }
 
 func newState() state { return state{segments: []Segment{{}}} }
@@ -119,8 +120,7 @@ func (s *state) trim(before model.Offset) bool {
 	if before <= s.logStart() || before > s.trimBound(s.clock.Aged) {
 		return false
 	}
-	i, ok := slices.BinarySearchFunc(s.segments, before,
-		func(g Segment, o model.Offset) int { return cmp.Compare(g.Base, o) })
+	i, ok := s.segmentAt(before)
 	if !ok {
 		return false
 	}
@@ -152,8 +152,7 @@ func (s *state) trimBound(aged model.Wall) model.Offset {
 
 // segmentOf returns the segment that holds the offset, which must be in [localStart, next).
 func (s *state) segmentOf(o model.Offset) *Segment {
-	i, ok := slices.BinarySearchFunc(s.segments, o,
-		func(g Segment, o model.Offset) int { return cmp.Compare(g.Base, o) })
+	i, ok := s.segmentAt(o)
 	if !ok {
 		i--
 	}

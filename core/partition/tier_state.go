@@ -129,5 +129,9 @@ func (m *Machine) BackupState() []byte {
 	if m.st.tieredEnd() == 0 {
 		return nil
 	}
-	return wire.Encode(&tier.Backup{Log: m.st.remote, End: m.st.tieredEnd()})
+	b := tier.Backup{Log: m.st.remote, End: m.st.tieredEnd()}
+	if m.st.outbox.Used() {
+		b.Outbox = wire.Encode(&m.st.outbox)
+	}
+	return wire.Encode(&b)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/deadletter"
 )
@@ -145,13 +146,11 @@ func (ls *leadSubscription) lettersUnderWay() (n int) {
 // named the topic may say that it is gone.
 func (m *Machine) publishLetter(h host.Group, st *subscription, p model.Partition, b *burial) {
 	mv := st.partitions[p].letters.move
-	topic, ok := h.Catalog().TopicByID(mv.topic)
-	switch {
-	case ok && int(mv.partition) < len(topic.Partitions):
+	switch target, status := outbox.Resolve(h.Catalog(), mv.topic, mv.partition, mv.born); status {
+	case outbox.TargetFound:
 		// The leader there stamps the bytes it is given: it gets its own.
-		m.ask(h, st.id, p, b, topic.Partitions[mv.partition],
-			&call.Append{Batch: slices.Clone(mv.batch), Start: b.start})
-	case !ok && h.Catalog().Version() >= mv.born:
+		m.ask(h, st.id, p, b, target, &call.Append{Batch: slices.Clone(mv.batch), Start: b.start})
+	case outbox.TargetDeleted:
 		m.endLetter(h, st, p, b, true)
 	default:
 		b.retryAt = h.Now().Add(buryRetry)

@@ -177,6 +177,13 @@ groups:
         annotations:
           summary: "{{ $value }} messages cannot be dead-lettered"
           runbook: docs/operations/runbook.md#tapedeckdeadlettersblocked
+      - alert: TapedeckScheduledOverdue
+        expr: tapedeck_scheduled_overdue_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Scheduled messages on {{ $labels.node }} are more than a minute late"
+          runbook: docs/operations/runbook.md#tapedeckscheduledoverdue
       - alert: TapedeckPushStopped
         expr: max by (job, subscription) (tapedeck_push_stopped) > 0
         for: 10m

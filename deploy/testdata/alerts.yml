@@ -83,3 +83,5 @@ TapedeckIssuerUnavailable:
   - ['tapedeck_oidc_fetch_failures_total', 3+0x200, 0+1x200]
 TapedeckRequestsDenied:
   - ['tapedeck_auth_refusals_total{reason="denied"}', 5+0x200, 5+600x200]
+TapedeckScheduledOverdue:
+  - ['tapedeck_scheduled_overdue_seconds', 0+0x200, 90+0x200]

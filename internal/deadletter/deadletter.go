@@ -22,7 +22,7 @@ func IsOrigin(a batch.Attribute) bool {
 // WithGoogleAttributes returns a dead letter's attributes with Google's derived from the native ones.
 // It returns those of other messages unchanged, and never modifies its argument.
 func WithGoogleAttributes(attributes []batch.Attribute) []batch.Attribute {
-	attempts := native(attributes, "attempts")
+	attempts := Native(attributes, "attempts")
 	if attempts == "" {
 		return attributes
 	}
@@ -31,20 +31,21 @@ func WithGoogleAttributes(attributes []batch.Attribute) []batch.Attribute {
 	})
 	add := func(name, value string) { out = append(out, batch.Attribute{Name: GooglePrefix + name, Value: value}) }
 	add("DeliveryCount", attempts)
-	alias, isGoogle := strings.CutPrefix(native(attributes, "subscription-alias"), "projects/")
+	alias, isGoogle := strings.CutPrefix(Native(attributes, "subscription-alias"), "projects/")
 	if project, id, ok := strings.Cut(alias, "/subscriptions/"); ok && isGoogle {
 		add("Subscription", id)
 		add("SubscriptionProject", project)
 	} else {
-		add("Subscription", native(attributes, "subscription"))
+		add("Subscription", Native(attributes, "subscription"))
 	}
-	if at, err := time.Parse(time.RFC3339Nano, native(attributes, "append-time")); err == nil {
+	if at, err := time.Parse(time.RFC3339Nano, Native(attributes, "append-time")); err == nil {
 		add("TopicPublishTime", at.Format("2006-01-02T15:04:05.000-07:00"))
 	}
 	return out
 }
 
-func native(attributes []batch.Attribute, suffix string) string {
+// Native returns the value of the attribute NativePrefix+suffix, or "".
+func Native(attributes []batch.Attribute, suffix string) string {
 	for _, a := range attributes {
 		if name, ok := strings.CutPrefix(a.Name, NativePrefix); ok && name == suffix {
 			return a.Value

@@ -49,9 +49,11 @@ var helpTexts = map[string]string{
 	"recent_help": "Cache for recently written messages, shared by all partitions " +
 		"(default: 256MiB, reduced to an eighth of --memory if that is less). " +
 		"It serves consumers and replicas that are near the end of the log.",
-	"redrive_help": "Republish dead letters to their original topic. Every subscription of that topic " +
-		"receives them again. Progress is stored in a subscription named redrive.",
-	"retention_help": "How long to retain messages, such as 12h, 30d or forever (default: 7d).",
+	"redrive_help": "Republish dead letters to their original topic. Without --only-failed, every " +
+		"subscription of that topic receives them again. An interrupted redrive resumes without duplicates.",
+	"redrive_to_help": "Republish to this topic, whichever one a message names as its origin.",
+	"pub_at_help":     "Schedule the messages for this time, such as \"2026-12-24 10:00\", at most 366 days ahead.",
+	"retention_help":  "How long to retain messages, such as 12h, 30d or forever (default: 7d).",
 	"seek_help": "earliest, latest, now, a time (\"2026-12-24 10:00\"), a duration before now (10m, " +
 		"-1h, 7d), an offset (0), or offsets by partition (0:17,1:5).",
 	"segment_age_help": "Age at which a partition starts a new segment file. Only closed segments are uploaded, " +

@@ -22,6 +22,7 @@ type Commands struct {
 	Fetch        fetchCmd             `cmd:"" help:"Read a partition from an offset, without a subscription."`
 	Search       searchCmd            `cmd:"" help:"Find messages by key, attribute or text in a range of time."`
 	Subscription subscriptionCommands `cmd:"" help:"Create, describe, update, seek and delete subscriptions."`
+	Scheduled    scheduledCommands    `cmd:"" help:"List and cancel scheduled messages."`
 	Dlq          dlqCommands          `cmd:"" name:"dlq" help:"Inspect and republish dead letters."`
 	Cluster      clusterCommands      `cmd:"" help:"Inspect and manage the cluster."`
 	Partition    partitionCommands    `cmd:"" help:"Move partition replicas and transfer leadership."`

@@ -1,7 +1,6 @@
 package clientcmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -17,26 +15,20 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/internal/errtext"
 )
 
 // Attributes by which a dead letter says where it came from.
 const (
-	letterPrefix      = "tapedeck.dead-letter."
-	letterTopic       = letterPrefix + "topic"
-	letterPartition   = letterPrefix + "partition"
-	letterOffset      = letterPrefix + "offset"
-	letterAttempts    = letterPrefix + "attempts"
-	letterReason      = letterPrefix + "reason"
-	letterError       = letterPrefix + "error"
-	letterDecodeError = letterPrefix + "decode-error"
+	letterPrefix    = "tapedeck.dead-letter."
+	letterTopic     = letterPrefix + "topic"
+	letterPartition = letterPrefix + "partition"
+	letterOffset    = letterPrefix + "offset"
+	letterAttempts  = letterPrefix + "attempts"
+	letterReason    = letterPrefix + "reason"
+	letterError     = letterPrefix + "error"
 )
-
-// redriver is the subscription of a dead-letter topic that remembers how far redrive
-// has got. Its cursor passes letters that cannot be sent back, too, and anybody may
-// seek it: what is below it was passed, no more is known.
-const redriver = "redrive"
 
 // listedErrorBytes bounds an error text in a table; dlq show prints all of it.
 const listedErrorBytes = 80
@@ -64,19 +56,34 @@ func (c *dlqListCmd) run(ctx context.Context, cl *client.Client, p *printer) err
 		return err
 	}
 	var rows [][]any
-	for _, part := range t.GetPartitions() {
-		left := c.Max - len(rows)
-		err := eachLetter(ctx, cl, c.Topic, part.GetPartition(), part.GetLogStart(), left, func(m *client.Message) error {
-			rows = append(rows, []any{m.Partition, m.Offset, origin(m), m.Attributes[letterAttempts], state(m),
+	var letters []*client.Message // whose state is not known yet
+	show := func() error {
+		passed, err := c.passed(ctx, cl, letters)
+		for i := 0; i < len(letters) && err == nil; i++ {
+			m := letters[i]
+			rows = append(rows, []any{m.Partition, m.Offset, origin(m), m.Attributes[letterAttempts], state(m, passed[i]),
 				readable(m.Key), m.Attributes[letterReason], errtext.Shorten(m.Attributes[letterError], listedErrorBytes)})
 			if p.json {
-				return p.value(letterLine{cli.LineOf(m), state(m)}, "")
+				err = p.value(letterLine{cli.LineOf(m), state(m, passed[i])}, "")
+			}
+		}
+		letters = nil
+		return err
+	}
+	for _, part := range t.GetPartitions() {
+		left := c.Max - len(rows) - len(letters)
+		err := eachLetter(ctx, cl, c.Topic, part.GetPartition(), part.GetLogStart(), left, func(m *client.Message) error {
+			if letters = append(letters, m); len(letters) == 250 {
+				return show()
 			}
 			return nil
 		})
 		if err != nil {
 			return err
 		}
+	}
+	if err := show(); err != nil {
+		return err
 	}
 	if p.json {
 		return nil
@@ -93,11 +100,8 @@ type letterLine struct {
 // redriveStates says what redrive makes of a letter: "waiting" for it, "passed" by it,
 // "no topic": where it came from is not there now, or "no source": that topic sends no
 // dead letters here.
-func (c *dlqListCmd) redriveStates(ctx context.Context, cl *client.Client) (func(*client.Message) string, error) {
-	passed, err := c.passed(ctx, cl)
-	if err != nil {
-		return nil, err
-	}
+func (c *dlqListCmd) redriveStates(ctx context.Context, cl *client.Client,
+) (func(m *client.Message, passed bool) string, error) {
 	topics, err := cl.ListTopics(ctx)
 	if err != nil {
 		return nil, err
@@ -110,22 +114,40 @@ func (c *dlqListCmd) redriveStates(ctx context.Context, cl *client.Client) (func
 	for _, t := range topics {
 		there[t.GetName()] = true
 	}
-	return func(m *client.Message) string {
+	return func(m *client.Message, passed bool) string {
 		switch {
 		case !there[m.Attributes[letterTopic]] && !hidden(m.Attributes[letterTopic]):
 			return "no topic"
 		case !isSource(m.Attributes[letterTopic]):
 			return "no source"
-		case m.Offset < passed[m.Partition]:
+		case passed:
 			return "passed"
 		}
 		return "waiting"
 	}, nil
 }
 
-// passed says up to which offset redrive has passed each partition's letters.
-func (c *dlqListCmd) passed(ctx context.Context, cl *client.Client) (map[uint32]uint64, error) {
-	ref := c.Topic + "/" + redriver
+// passed reports for each letter whether a redrive has passed it.
+func (c *dlqListCmd) passed(ctx context.Context, cl *client.Client, letters []*client.Message) ([]bool, error) {
+	req := &tapedeckv1.GetRedriveStateRequest{Topic: c.Topic}
+	for _, m := range letters {
+		req.Positions = append(req.Positions, &tapedeckv1.LetterPosition{Partition: m.Partition, Offset: m.Offset})
+	}
+	state, err := cl.GetRedriveState(ctx, req)
+	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != connect.CodeUnimplemented {
+		return state.GetPassed(), err
+	}
+	cursors, err := c.cursors(ctx, cl)
+	passed := make([]bool, len(letters))
+	for i, m := range letters {
+		passed[i] = m.Offset < cursors[m.Partition]
+	}
+	return passed, err
+}
+
+// cursors returns the progress of redrives as earlier releases record it, by partition.
+func (c *dlqListCmd) cursors(ctx context.Context, cl *client.Client) (map[uint32]uint64, error) {
+	ref := c.Topic + "/" + call.RedriveSubscription
 	s, err := cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: ref})
 	var e *client.Error
 	if errors.As(err, &e) && e.Code == connect.CodeNotFound {
@@ -259,175 +281,6 @@ func (c *dlqShowCmd) run(ctx context.Context, cl *client.Client, p *printer) err
 	}
 	p.facts(facts...)
 	return nil
-}
-
-type dlqRedriveCmd struct {
-	Flags
-	Topic string        `arg:"" help:"Dead-letter topic."`
-	At    []string      `arg:"" optional:"" name:"partition/offset" help:"${dlq_redrive_at_help}"`
-	To    string        `help:"Republish to this topic, whichever one a message names as its origin." placeholder:"TOPIC"`
-	Max   int           `help:"Stop after this many messages (0: all current messages)."`
-	Wait  time.Duration `help:"Stop when no message arrives for this long." default:"5s" least:"1ms"`
-}
-
-// run sends dead letters back, each at least once: how far it got is remembered by a
-// subscription of the dead-letter topic, so that the next run goes on there. Letters
-// that cannot be sent back hold up nobody: they are passed over and named at the end.
-func (c *dlqRedriveCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
-	r := &redrive{cl: cl, topic: c.Topic, to: c.To, producers: map[string]*client.Producer{},
-		kept: map[string][]string{}}
-	var err error
-	if r.isSource, err = deadLetterSources(ctx, cl, c.Topic); err != nil {
-		return err
-	}
-	if c.To != "" { // a mistyped name must not make the redrive pass every letter
-		if r.producers[c.To], err = cl.NewProducer(ctx, c.To); err != nil {
-			return err
-		}
-	}
-	if len(c.At) > 0 {
-		err = r.these(ctx, strings.Split(strings.Join(c.At, ","), ","))
-	} else {
-		err = c.all(ctx, p.std, r)
-	}
-	if err != nil {
-		err = fmt.Errorf("%s republished, then: %w", cli.Count(r.sent, "message"), err)
-	}
-	if err = errors.Join(err, r.notSent()); err != nil {
-		return err
-	}
-	return p.value(map[string]int{"redriven": r.sent}, "sent %s back", cli.Count(r.sent, "message"))
-}
-
-// all sends what the subscription has not passed yet.
-func (c *dlqRedriveCmd) all(ctx context.Context, std *cli.Stdio, r *redrive) error {
-	read := subCmd{Flags: c.Flags, Ref: c.Topic + "/" + redriver, Max: c.Max, Wait: c.Wait}
-	req, err := createRequest(std, read.Ref, "earliest")
-	if err != nil {
-		return err
-	}
-	var e *client.Error
-	_, err = r.cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: read.Ref})
-	first := errors.As(err, &e) && e.Code == connect.CodeNotFound
-	if _, err = r.cl.CreateSubscription(ctx, req); err != nil &&
-		(!errors.As(err, &e) || e.Code != connect.CodeAlreadyExists) {
-		return err
-	}
-	var seen atomic.Uint64
-	defer progress.Show(std.Err, func() string { return cli.Count(seen.Load(), "dead letter") + " read" })()
-	err = read.each(ctx, r.cl, std, func(m *client.Message) error {
-		seen.Add(1)
-		return r.take(ctx, m)
-	})
-	if first && r.sent == 0 {
-		err = errors.Join(err, r.forget(context.WithoutCancel(ctx), read.Ref))
-	}
-	return err
-}
-
-// forget deletes a subscription that has no place to remember, unless somebody else
-// has begun to redrive with it.
-func (r *redrive) forget(ctx context.Context, ref string) error {
-	s, err := r.cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: ref})
-	if err == nil && len(s.GetMembers()) == 0 {
-		err = r.cl.DeleteSubscription(ctx, ref)
-	}
-	if err != nil {
-		return fmt.Errorf("delete unused subscription %s: %w", ref, err)
-	}
-	return nil
-}
-
-// redrive sends letters of a dead-letter topic back.
-type redrive struct {
-	cl        *client.Client
-	topic     string
-	to        string // the target that the operator named, if any
-	isSource  func(topic string) bool
-	producers map[string]*client.Producer // by topic
-	sent      int
-	kept      map[string][]string // places of letters that cannot be sent back, by cause
-}
-
-// these sends the letters at the given places.
-func (r *redrive) these(ctx context.Context, places []string) error {
-	for _, at := range places {
-		m, err := letterAt(ctx, r.cl, r.topic, at)
-		if err != nil {
-			return err
-		}
-		if err := r.take(ctx, m); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// take sends a letter back or notes why it never can be; an error may pass.
-func (r *redrive) take(ctx context.Context, m *client.Message) error {
-	err := errNoOrigin
-	if m.Attributes[letterDecodeError] != "" {
-		err = errFragment
-	} else if m.Attributes[letterTopic] != "" {
-		err = r.sendBack(ctx, m)
-	}
-	var e *client.Error
-	switch {
-	case err == nil:
-		r.sent++
-		return nil
-	case errors.Is(err, errNoOrigin), errors.Is(err, errFragment), errors.Is(err, errNoSource),
-		errors.As(err, &e) && (e.Code == connect.CodeNotFound || e.Code == connect.CodeInvalidArgument):
-		r.kept[err.Error()] = append(r.kept[err.Error()], fmt.Sprintf("%d/%d", m.Partition, m.Offset))
-		return nil
-	case e != nil && e.Code == connect.CodePermissionDenied:
-		return fmt.Errorf("publish to %q: %w", cmp.Or(r.to, m.Attributes[letterTopic]), err)
-	}
-	return err
-}
-
-var errNoOrigin = errors.New("not a dead letter (no source topic attribute)")
-
-var errFragment = errors.New("part of a batch that cannot be decoded, not a message")
-
-// sendBack publishes a dead letter as it was.
-func (r *redrive) sendBack(ctx context.Context, m *client.Message) error {
-	topic := cmp.Or(r.to, m.Attributes[letterTopic])
-	if r.to == "" && !r.isSource(topic) {
-		return fmt.Errorf("topic %.200q %w", topic, errNoSource)
-	}
-	if r.producers[topic] == nil {
-		p, err := r.cl.NewProducer(ctx, topic)
-		if err != nil {
-			return err
-		}
-		r.producers[topic] = p
-	}
-	back := &client.Message{Key: m.Key, Payload: m.Payload, Attributes: maps.Clone(m.Attributes), EventTime: m.EventTime}
-	maps.DeleteFunc(back.Attributes, func(name, _ string) bool { return strings.HasPrefix(name, letterPrefix) })
-	_, err := r.producers[topic].Publish(ctx, back)
-	return err
-}
-
-// notSent names the letters that were passed over, and what to do about them.
-func (r *redrive) notSent() error {
-	if len(r.kept) == 0 {
-		return nil
-	}
-	const most = 10 // places to name for each cause
-	var text strings.Builder
-	n := 0
-	for _, cause := range slices.Sorted(maps.Keys(r.kept)) {
-		places := r.kept[cause]
-		n += len(places)
-		fmt.Fprintf(&text, "\n  %s: %s", cause, strings.Join(places[:min(most, len(places))], " "))
-		if more := len(places) - most; more > 0 {
-			fmt.Fprintf(&text, " and %d more", more)
-		}
-	}
-	return fmt.Errorf("%s republished, %d skipped and left in %s:%s\n"+
-		"  fix the cause or choose a topic with --to, then run: tapedeck dlq redrive %s PARTITION/OFFSET ...",
-		cli.Count(r.sent, "message"), n, r.topic, text.String(), r.topic)
 }
 
 var errNoSource = errors.New("has no subscription that sends dead letters here")

@@ -26,6 +26,8 @@ type pubCmd struct {
 	Partition    *uint32           `help:"Publish to this partition, regardless of the key." placeholder:"N" env:"-"`
 	Attribute    map[string]string `help:"Attribute to set on every message; repeatable." placeholder:"NAME=VALUE"`
 	Compression  string            `help:"Compression: none, zstd or s2." enum:"none,zstd,s2" default:"none"`
+	At           string            `help:"${pub_at_help}" placeholder:"TIME" env:"-" xor:"due"`
+	Delay        *time.Duration    `help:"Schedule the messages after this delay, such as 10m or 7d." env:"-" xor:"due"`
 
 	maxBytes int // of a message in the input
 }
@@ -45,6 +47,9 @@ func (c *pubCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
 		if err := c.partitionIsThere(ctx, cl); err != nil {
 			return err
+		}
+		if c.At != "" || c.Delay != nil {
+			return c.schedule(ctx, cl, p)
 		}
 		packed := map[string]client.Compression{"none": client.NoCompression, "zstd": client.Zstd, "s2": client.S2}
 		delivery := max(c.Timeout, model.MaxLeaderWait)

@@ -37,6 +37,16 @@ func (k checker) call(c call.Client) *model.Error {
 			return k.publish(c.Topic, v.Producer())
 		}
 		return k.publish(c.Topic, 0) // the gateway rejects the batch
+	case *call.Schedule:
+		return k.publish(c.Topic, c.Producer)
+	case *call.CancelScheduled:
+		return k.need(auth.Publish, c.Topic)
+	case *call.ListScheduled:
+		return k.need(auth.Consume, c.Topic)
+	case *call.Redrive: // the gateway also checks each target topic
+		return k.need(auth.Consume, c.Topic+"/"+call.RedriveSubscription)
+	case *call.GetRedrive:
+		return k.describe(k.rules.ShowTopic(c.Topic), c.Topic)
 	case *call.OpenProducerCall:
 		return k.openProducer(c)
 	case *call.Fetch:

@@ -53,12 +53,13 @@ type Charge struct {
 func (m *Meter) Admit(principal string, q auth.Quota, c call.Client, now model.Mono) (Charge, *model.Error) {
 	key, rate := bucketKey{principal, auth.Consume}, q.ConsumeBytesPerSecond
 	switch c := c.(type) {
-	case *call.Publish, *call.PublishBatch:
+	case *call.Publish, *call.PublishBatch, *call.Schedule:
 		key.direction, rate = auth.Publish, q.PublishBytesPerSecond
 	case *call.Pull:
 		limitRead(&c.MaxBytes, rate)
 	case *call.Fetch:
 		limitRead(&c.MaxBytes, rate)
+	case *call.ListScheduled:
 	default:
 		rate = 0
 	}
@@ -107,6 +108,10 @@ func (c Charge) Settle(result call.ClientResult, err *model.Error, now model.Mon
 	switch r := result.(type) {
 	case *call.FetchResult:
 		b.bytes += messageBytes(r.Batches, r.Offset, r.Next)
+	case *call.ListScheduledResult:
+		for i := range r.Messages {
+			b.bytes += uint64(r.Messages[i].Size())
+		}
 	case *call.PullResult:
 		for _, part := range r.Ranges {
 			b.bytes += messageBytes(part.Batches, part.From, part.To)
@@ -123,6 +128,10 @@ func (m *Meter) Prune(policy auth.Policy) {
 
 func publishedBytes(c call.Client) (n uint64) {
 	switch c := c.(type) {
+	case *call.Schedule:
+		for i := range c.Messages {
+			n += uint64(c.Messages[i].Size())
+		}
 	case *call.Publish:
 		for i := range c.Messages {
 			n += uint64(c.Messages[i].Size())

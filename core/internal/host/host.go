@@ -6,6 +6,7 @@
 package host
 
 import (
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
@@ -32,6 +33,10 @@ type Group interface {
 	Tier() *tier.Service
 	// SegmentSkip makes the segments of an empty partition start at an offset.
 	SegmentSkip(to model.Offset)
+	// Call is Ask with a function for the response. It runs later, whether the replica still leads or not.
+	Call(g model.GroupID, req call.Request, then func(call.Response, *model.Error))
+	// ClusterTime returns the lower median of the nodes' clocks, and whether enough of them are known.
+	ClusterTime() (model.Wall, bool)
 }
 
 // Node is what a gateway needs beyond gateway.Host.
@@ -49,6 +54,8 @@ type Node interface {
 	Ping(n model.NodeID, since model.Mono) bool
 	// PrepareUpgrade starts an upgrade, which then continues without the gateway.
 	PrepareUpgrade(v compat.Version)
+	// DelayStart returns the time from which the delay of a scheduled message counts, and whether it is known.
+	DelayStart() (model.Wall, bool)
 }
 
 // Adapter completes the host of one state machine without allocating. Its zero value is ready.
@@ -87,6 +94,12 @@ func (*basicGroup) Backlogged(work.Flow) bool { return false }
 func (*basicGroup) Tier() *tier.Service       { return nil }
 func (*basicGroup) SegmentSkip(model.Offset)  {}
 
+func (b *basicGroup) ClusterTime() (model.Wall, bool) { return b.Wall(), b.WallTrusted() }
+
+func (*basicGroup) Call(_ model.GroupID, _ call.Request, then func(call.Response, *model.Error)) {
+	then(nil, model.Errorf(model.Unimplemented, "this host reaches no other group"))
+}
+
 func (b *basicGroup) LastForwardStep() model.Wall {
 	if w, ok := b.Host.(group.StepWatcher); ok {
 		return w.LastForwardStep()
@@ -109,4 +122,5 @@ func (basicNode) InTransit(model.NodeID, *uint64) bool       { return false }
 func (basicNode) Responsive(model.NodeID) bool               { return false }
 func (basicNode) Versions(*model.Node) (_, _ compat.Version) { return 0, 0 }
 func (basicNode) Ping(model.NodeID, model.Mono) bool         { return false }
+func (basicNode) DelayStart() (model.Wall, bool)             { return 0, false }
 func (basicNode) PrepareUpgrade(compat.Version)              {}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -220,6 +221,7 @@ func (r *round) take(s *scan, res *call.ReadResult) bool {
 	if err != nil || len(views)+len(res.Filtered) == 0 {
 		return false // after a damaged response, the next round reads again
 	}
+	res.Filtered = outbox.Exclude(res.Filtered, views, r.sub)
 	from := s.rest.From
 	all := r.takeBetweenGaps(s, views, res)
 	at := s.rest.From

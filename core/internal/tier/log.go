@@ -163,6 +163,9 @@ func search(refs []Ref, p Position) int {
 type Backup struct {
 	Log Log
 	End model.Offset // also known if retention has emptied the log
+	// Outbox is the encoded state of the partition's transfers. It is stored only if there were
+	// any, which needs cluster version 3, so a Backup must be the end of its encoding.
+	Outbox []byte
 }
 
 // Code implements wire.Coder.
@@ -170,5 +173,8 @@ func (b *Backup) Code(c *wire.Codec) {
 	b.Log.Code(c)
 	if wire.Uint(c, &b.End); c.Decoding && !b.Log.Empty() && b.Log.End() != b.End {
 		c.Fail(fmt.Errorf("the objects end at offset %d instead of %d", b.Log.End(), b.End))
+	}
+	if len(b.Outbox) > 0 || c.Decoding && len(c.Buf) > 0 {
+		c.Bytes(&b.Outbox)
 	}
 }

@@ -80,6 +80,8 @@ var contracts = [config.Contracts]contract{
 	{"disk errors lose nothing", diskErrors},
 	{"slow links only slow down", slowLinks},
 	{"clock steps age nothing", clockSteps},
+	{"scheduled messages appear once, when due", scheduledMessages},
+	{"redrive republishes once", redrives},
 }
 
 // Run runs the reference model, the contract that the parent's options select and the one half the

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription"
@@ -28,6 +29,10 @@ type recorder struct {
 	leaderTerm  uint64                   // of the coordinator's latest leader
 	applied     uint64
 	generations map[model.SubscriptionID]model.Generation
+
+	scanned map[model.GroupID]uint64 // the last entry of each partition that observeCopies has seen
+	letters []batch.Message          // of the dead-letter topic; after a restore, it can have fewer
+	dueBy   time.Duration            // of the scheduled messages that are released during the run
 }
 
 type pendingCall struct {
@@ -64,7 +69,7 @@ func record(c *cluster) *recorder {
 		} else {
 			r.send(requests...)
 		}
-		if c.rand.IntN(4) == 0 {
+		if r.awaitRelease(); c.rand.IntN(4) == 0 {
 			r.run(c.rand.Between(0, pace), nil)
 		}
 		if i == restoreAt {
@@ -91,6 +96,7 @@ func newRecorder(c *cluster) *recorder {
 // watchCluster prepares observe for a new cluster.
 func (r *recorder) watchCluster() {
 	r.terms, r.applied, r.generations = map[model.GroupID]uint64{}, 0, map[model.SubscriptionID]model.Generation{}
+	r.scanned = map[model.GroupID]uint64{}
 	for _, g := range r.Nodes[0].Host.Shard().Catalog().Groups() {
 		if g.Kind == model.GroupCoordinator {
 			r.coordinator = g.ID
@@ -122,6 +128,9 @@ func (r *recorder) observe() {
 				continue
 			}
 			v := replica.View()
+			if v.Kind == model.GroupPartition && v.Applied > r.scanned[g] {
+				r.observeCopies(n, g, v.Applied)
+			}
 			if v.Term > r.terms[g] {
 				r.terms[g] = v.Term
 				h.Disturbances = append(h.Disturbances, refmodel.Window{From: now - refmodel.Slack, To: now + time.Second/4})
@@ -199,14 +208,15 @@ func waits(q call.Client) bool {
 
 func (r *recorder) start(n *world.Node, q call.Client) *refmodel.Call {
 	c := &refmodel.Call{Window: refmodel.Window{From: r.Loop.Now}, Request: q}
-	r.history.Calls = append(r.history.Calls, c)
+	r.history.Calls, c.EarlierLetters = append(r.history.Calls, c), len(r.lettersFor(q))
 	if pull, ok := q.(*call.Pull); ok {
 		q = new(*pull) // the node fills in defaults
 	}
 	cancel := r.Call(n, "model", q, requestTimeout, func(result call.ClientResult, err *model.Error) {
 		r.CheckError(q, err)
-		if c.Err = err; err == nil {
+		if c.Err, c.Letters = err, r.lettersFor(q); err == nil {
 			c.Result = result
+			r.observeSchedule(result)
 			r.generator.Observe(q, result)
 		} else if r.uncertain == nil && (err.Code == model.Unavailable || err.Code == model.DeadlineExceeded) {
 			r.uncertain = c
@@ -252,6 +262,9 @@ func (r *recorder) awaitChange(c *refmodel.Call) {
 			deletion = q.Force
 		}
 	case *call.CreateSubscriptionCallResult:
+	case *call.ScheduleResult: // the first one creates a partition
+		r.awaitLeaders()
+		return
 	default:
 		return
 	}
@@ -293,6 +306,7 @@ func (r *recorder) check() {
 		}
 		h.Calls = slices.DeleteFunc(h.Calls, func(c *refmodel.Call) bool { return c.From >= end })
 		h.Assignments = slices.DeleteFunc(h.Assignments, func(a refmodel.Assignment) bool { return a.At >= end })
+		h.Copies = slices.DeleteFunc(h.Copies, func(c refmodel.Copy) bool { return c.From >= end })
 		h.Restores = slices.DeleteFunc(h.Restores, func(r refmodel.Restore) bool { return r.At >= end })
 		h.Failovers = slices.DeleteFunc(h.Failovers, func(at time.Duration) bool { return at >= end })
 	}

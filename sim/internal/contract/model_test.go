@@ -44,6 +44,7 @@ var notDrawn = map[string]string{
 	"GetPolicy": "the access workload", "CheckAccess": "the policy contract",
 	"ChangePolicy.Change.Quota": "the access contract", "ChangePolicy.Change.Token.": "the policy contract",
 	"CreateTopic.Known": "the gateway", "ChangePolicy.Change.Known": "the gateway", "WithOptions.Token": "the gateway",
+	"Schedule.Messages[].ID":                      "only a listing sets it",
 	"WithOptions.Options.Alias":                   "subscriptions are created by their own call",
 	"CreateSubscriptionCall.Options.RemoveLabels": "the labels contract",
 }
@@ -152,6 +153,13 @@ var falsifications = map[string]func(c *refmodel.Call) bool{
 		if ok = ok && c.Err == nil && q.Delay == call.AtOnce && !q.Unsent; ok {
 			slow := *q
 			slow.Delay, c.Request = time.Hour, &slow
+		}
+		return ok
+	},
+	"a release after a cancellation": func(c *refmodel.Call) bool {
+		q, ok := c.Request.(*call.CancelScheduled)
+		if ok = ok && c.Err == nil && len(c.Result.(*call.CancelScheduledResult).Canceled) == 0; ok {
+			c.Result = &call.CancelScheduledResult{Canceled: q.IDs}
 		}
 		return ok
 	},

@@ -45,6 +45,7 @@ type Generator struct {
 	sequences     map[string]uint64 // of pulls, by subscription and member
 	nacks         uint64
 	deliveries    []delivery
+	scheduled     []string // IDs
 }
 
 // kind is a kind of request.
@@ -77,6 +78,9 @@ var kinds = []kind{
 	{(*Generator).createSubscription, 1, false, false},
 	{(*Generator).deleteSubscription, 1, false, false},
 	{(*Generator).changePolicy, 2, false, false},
+	{(*Generator).schedule, 2, false, false},
+	{(*Generator).ListOrCancel, 2, false, false},
+	{(*Generator).redrive, 3, false, false},
 }
 
 // New returns a generator whose compressed batches use the given function.
@@ -184,6 +188,8 @@ func (g *Generator) Observe(request call.Client, result call.ClientResult) {
 		g.observePull(caller, q, result.(*call.PullResult))
 	case *call.OpenProducerCall:
 		g.producers = append(g.producers, &producer{caller, *result.(*call.OpenProducerCallResult), map[string]int{}})
+	case *call.Schedule:
+		g.scheduled = append(g.scheduled, result.(*call.ScheduleResult).IDs...)
 	case *call.Seek:
 		if g.rand.IntN(3) > 0 { // otherwise, outdated deliveries are used for a while
 			g.deliveries = slices.DeleteFunc(g.deliveries, func(d delivery) bool { return d.subscription == q.Subscription })

@@ -133,7 +133,24 @@ func (st *state) allowed(rs rules, principal string, q call.Client) bool {
 	case *call.Admin:
 		return st.mayChange(rs, q.Request, &call.Options{})
 	}
-	return st.mayDescribe(rs, q)
+	return st.mayCopy(rs, principal, q) || st.mayDescribe(rs, q)
+}
+
+// mayCopy covers the calls for scheduled messages and redrive.
+func (st *state) mayCopy(rs rules, principal string, q call.Client) bool {
+	switch q := q.(type) {
+	case *call.Schedule:
+		return rs.allow(auth.Publish, q.Topic) && st.mayUseProducer(principal, q.Producer)
+	case *call.CancelScheduled:
+		return rs.allow(auth.Publish, q.Topic)
+	case *call.ListScheduled:
+		return rs.allow(auth.Consume, q.Topic)
+	case *call.Redrive:
+		return rs.allow(auth.Consume, q.Topic+"/redrive")
+	case *call.GetRedrive:
+		return rs.show(q.Topic)
+	}
+	return false
 }
 
 func (st *state) mayDescribe(rs rules, q call.Client) bool {

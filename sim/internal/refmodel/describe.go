@@ -37,6 +37,10 @@ func (s *step) describe(q call.Client) {
 		s.listSubscriptions(q)
 	case *call.Lookup:
 		s.lookup(q)
+	case *call.ListScheduled:
+		s.listScheduled(q)
+	case *call.GetRedrive:
+		s.getRedrive(q)
 	case *call.GetCluster:
 		s.refused()
 	default:

@@ -1,5 +1,6 @@
 // Package refmodel is an executable specification of the client API: topics, subscriptions,
-// producers, delivery, leases, attempts, membership, dead letters, access and restores.
+// producers, delivery, leases, attempts, membership, dead letters, redrive, scheduled messages,
+// access and restores.
 //
 // Check decides whether a History could have come from the specification. It bounds every value
 // and time from both sides: a message must be neither redelivered early nor withheld from a pull
@@ -21,5 +22,6 @@
 //     ends when all nodes have applied it, unless the next request must see it at any node.
 //  4. Use one coordinator group, equal clocks, no expiry or retention that takes effect, and
 //     DeadLetterTopic, with one partition, for dead letters alone.
-//  5. Report disturbances, failovers, partition assignments and restores.
+//  5. Report disturbances, failovers, partition assignments, restores and the broker's copies.
+//     While messages are due, send only calls that list or cancel them.
 package refmodel

@@ -34,6 +34,10 @@ type Call struct {
 	Result   call.ClientResult
 	Err      *model.Error
 	Canceled bool
+
+	// For a redrive or its state: the messages of DeadLetterTopic at the end, and their number at the start.
+	Letters        []batch.Message
+	EarlierLetters int
 }
 
 // Assignment is a subscription's state at the coordinator when its generation changed.
@@ -55,6 +59,7 @@ type History struct {
 	Assignments  []Assignment
 	Failovers    []time.Duration // when a coordinator began to lead
 	Restores     []Restore
+	Copies       []Copy
 	Disturbances []Window // faults and elections, during which anything may be late
 }
 
@@ -116,6 +121,9 @@ func (h *History) operations() (ops []*operation) {
 	}
 	for _, a := range h.Assignments {
 		add(Window{a.At, a.At}, nil, func(s *step) { s.assign(a) })
+	}
+	for _, c := range h.Copies {
+		add(c.Window, nil, func(s *step) { s.appendCopy(c) })
 	}
 	for _, r := range h.Restores {
 		add(Window{r.At, r.At}, nil, func(s *step) { s.restore(r) })
@@ -260,6 +268,12 @@ func (s *step) request() {
 		s.publishBatch(q)
 	case *call.Fetch:
 		s.fetch(q)
+	case *call.Schedule:
+		s.schedule(q)
+	case *call.CancelScheduled:
+		s.cancelScheduled(q)
+	case *call.Redrive:
+		s.redrive(q)
 	case *call.Ack:
 		s.ack(q)
 	case *call.Nack:

@@ -116,7 +116,7 @@ func (s *step) appendBatch(t *topic, p int, messages []batch.Message, n numberin
 	}
 	l.messages = slices.Clip(l.messages)
 	for _, m := range messages {
-		l.messages = append(l.messages, stored{m, s.now})
+		l.messages = append(l.messages, stored{Message: m, appended: s.now})
 	}
 	for i := range s.subscriptions {
 		if d := &s.subscriptions[i]; d.topic == t.id {

@@ -204,6 +204,9 @@ func (s *step) lease(d *sub, m *member, q *call.Pull, got []delivery) {
 }
 
 func (s *step) matches(d *sub, p, offset int) bool {
+	if audience := s.stored(d, p, offset).audience; audience != "" && audience != d.ref {
+		return false
+	}
 	if d.settings.Filter == "" {
 		return true
 	}

@@ -22,6 +22,7 @@ func (s *step) restore(r Restore) {
 	}
 	for i := range s.topics {
 		t := &s.topics[i]
+		t.restorePending(r.Ends)
 		ends := r.Ends[t.name]
 		if d := find(s.subscriptions, func(d *sub) bool { return d.topic == t.id }); d != nil {
 			ends = r.Ends[d.ref]

@@ -29,6 +29,7 @@ type state struct {
 	letters       map[string]letterCount // expected in DeadLetterTopic
 	anyLetters    bool                   // a subscription with unknown deliveries may have added some
 	ended         []*Call                // pulls that were refused or whose subscription was deleted
+	issued        []string               // IDs of scheduled messages
 
 	steps   int    // operations so far
 	printed string // see key
@@ -42,6 +43,11 @@ type topic struct {
 	labels   map[string]string
 	logs     []partitionLog
 	created  Window
+
+	pending []pending
+	staging partitionLog   // every message that was scheduled, for the producers' sequences
+	ids     []string       // of those
+	passed  []model.Offset // by redrives
 }
 
 type partitionLog struct {
@@ -52,6 +58,7 @@ type partitionLog struct {
 type stored struct {
 	batch.Message
 	appended Window
+	audience string // the only subscription that receives it; empty: all
 }
 
 type sub struct {

@@ -206,6 +206,7 @@ func (s *step) settle(d *sub) {
 
 // checkOverdue completes or rejects what had to happen before this step.
 func (s *step) checkOverdue() {
+	s.checkReleased()
 	for i := range s.subscriptions {
 		d := &s.subscriptions[i]
 		s.finishDeadLetters(d)

@@ -73,6 +73,12 @@ var handlers = map[string]handler{
 	"publish": {inCluster, (*scenario).publish},
 	"fetch":   {inCluster, (*scenario).fetch},
 
+	// cmd_scheduled.go
+	"schedule":  {inCluster, (*scenario).schedule},
+	"scheduled": {inCluster, (*scenario).listScheduled},
+	"cancel":    {inCluster, (*scenario).cancelScheduled},
+	"redrive":   {inCluster, (*scenario).redrive},
+
 	// cmd_subscriptions.go
 	"subscribe": {inCluster, (*scenario).subscribe},
 	"pull":      {inCluster, (*scenario).pull},

@@ -33,6 +33,9 @@ type appended struct {
 }
 
 func (r retention) observeTopic(t *model.Topic) {
+	if t.IsStaging() { // it trims finished messages; a contract checks that the others survive
+		return
+	}
 	for _, g := range t.Partitions {
 		if r[g] == nil {
 			r[g] = &retainedLog{time: math.MaxInt64, bytes: math.MaxUint64}

@@ -4,4 +4,6 @@ export * from "./gen/tapedeck/v1/auth_pb.js";
 export * from "./gen/tapedeck/v1/cluster_pb.js";
 export * from "./gen/tapedeck/v1/pubsub_pb.js";
 export * from "./gen/tapedeck/v1/push_pb.js";
+export * from "./gen/tapedeck/v1/redrive_pb.js";
+export * from "./gen/tapedeck/v1/schedule_pb.js";
 export * from "./gen/tapedeck/v1/types_pb.js";

@@ -1,10 +1,20 @@
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { Code, createClient, type Client as ServiceClient } from "@connectrpc/connect";
-import { AuthService, ClusterService, PubSubService, type AdminService, type SeekResponse } from "./api.js";
+import {
+  AuthService,
+  ClusterService,
+  PubSubService,
+  RedriveService,
+  ScheduleService,
+  type AdminService,
+  type SeekResponse,
+} from "./api.js";
 import { Connection, type ClientOptions } from "./connection.js";
 import { integer, TapedeckError } from "./errors.js";
 import { Message, toTimestamp } from "./message.js";
 import { Producer, type ProducerOptions } from "./producer.js";
+import { redrive, type RedriveOptions, type RedriveResult } from "./redrive.js";
+import { Scheduler, type ScheduledMessage } from "./schedule.js";
 import { seek, type SeekOptions, type SeekTarget } from "./seek.js";
 import { Subscriber, type SubscriberOptions } from "./subscriber.js";
 
@@ -33,7 +43,11 @@ export class Client {
   readonly cluster: ServiceClient<typeof ClusterService>;
   /** The RPCs that producers and subscribers are built on. */
   readonly pubsub: ServiceClient<typeof PubSubService>;
+  /** The RPCs that list and cancel scheduled messages. */
+  readonly scheduled: ServiceClient<typeof ScheduleService>;
+  readonly redrives: ServiceClient<typeof RedriveService>;
   readonly #connection: Connection;
+  readonly #scheduler: Scheduler;
 
   constructor(options: ClientOptions) {
     this.#connection = new Connection(options);
@@ -41,6 +55,9 @@ export class Client {
     this.auth = createClient(AuthService, this.#connection.retrying);
     this.cluster = createClient(ClusterService, this.#connection.retrying);
     this.pubsub = createClient(PubSubService, this.#connection.retrying);
+    this.scheduled = createClient(ScheduleService, this.#connection.retrying);
+    this.redrives = createClient(RedriveService, this.#connection.retrying);
+    this.#scheduler = new Scheduler(this.#connection);
   }
 
   /** Opens a batching, idempotent producer for an existing topic. */
@@ -51,6 +68,26 @@ export class Client {
   /** Returns a member of the subscription "topic/name". It joins when you iterate over it or call `run`. */
   subscribe(subscription: string, options: SubscriberOptions = {}): Subscriber {
     return new Subscriber(this.#connection, subscription, options);
+  }
+
+  /**
+   * Stores up to 10,000 messages, all or none, until they are due, and returns their IDs.
+   * Retries create no duplicates. It needs cluster version 3.
+   */
+  schedule(
+    topic: string,
+    messages: ScheduledMessage | ScheduledMessage[],
+    options: { signal?: AbortSignal } = {},
+  ): Promise<string[]> {
+    return this.#scheduler.schedule(topic, Array.isArray(messages) ? messages : [messages], options.signal);
+  }
+
+  /**
+   * Has the broker republish the dead letters that wait in a topic, each exactly once. After an
+   * interruption, a new call continues with the rest. It needs cluster version 3.
+   */
+  redrive(topic: string, options?: RedriveOptions): Promise<RedriveResult> {
+    return redrive(this.#connection, topic, options);
   }
 
   /** Moves a subscription's cursors to replay or skip messages. */

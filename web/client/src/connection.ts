@@ -1,6 +1,6 @@
 import { Code, ConnectError, createClient, type Interceptor, type Transport } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-web";
-import { AdminService, PubSubService } from "./api.js";
+import { AdminService, PubSubService, RedriveService, ScheduleService } from "./api.js";
 import { backoffMs, ranOutOfTime, sleep } from "./async.js";
 import { canceled, integer, invalid, TapedeckError } from "./errors.js";
 import { checkRequest } from "./request.js";
@@ -86,6 +86,8 @@ export class Connection {
   readonly admin = createClient(AdminService, this.retrying);
   /** For producers and subscribers, which have their own retry rules. */
   readonly pubsubOnce = createClient(PubSubService, this.#once);
+  readonly scheduleOnce = createClient(ScheduleService, this.#once);
+  readonly redriveOnce = createClient(RedriveService, this.#once);
 
   constructor(options: ClientOptions) {
     this.#options = options;

@@ -5,5 +5,7 @@ export { TapedeckError } from "./errors.js";
 export { keyHash, partitionFor } from "./hash.js";
 export { Message, type OutgoingMessage } from "./message.js";
 export type { Producer, ProducerOptions, Published } from "./producer.js";
+export type { RedriveOptions, RedriveResult } from "./redrive.js";
+export type { Due, ScheduledMessage } from "./schedule.js";
 export type { SeekOptions, SeekTarget } from "./seek.js";
 export type { Delivery, Subscriber, SubscriberOptions } from "./subscriber.js";

@@ -362,3 +362,22 @@ test("values that JavaScript callers get wrong are named", async () => {
   );
   await expect(client.admin.getTopic({ topic, time: new Date() as never })).rejects.toThrow(/time must be a timestamp/);
 });
+
+test("a scheduled message is stored once although a response is lost", async () => {
+  const { topic } = await setUp();
+  let lost = false;
+  const flaky = intercept("Schedule", (next) => async (request) => {
+    const response = await next(request);
+    if (lost) return response;
+    lost = true;
+    throw lostResponse();
+  });
+  const [later] = await flaky.schedule(topic, [
+    { payload: "later", at: new Date(Date.now() + 3_600_000) },
+    { payload: "soon", delayMs: 50 },
+  ]);
+  const { messages } = await client.fetch(topic, { partition: 0, offset: 0n, waitMs: 10_000 });
+  expect(messages.map((message) => message.text())).toEqual(["soon"]);
+  expect((await client.scheduled.listScheduled({ topic })).messages.map(({ id }) => id)).toEqual([later]);
+  await expect(client.schedule(topic, { payload: "x" } as never)).rejects.toMatchObject({ field: "at" });
+});

@@ -221,6 +221,7 @@ test("redrive dead letters, sharing progress with the CLI", async ({ page }) => 
   await expect(page.getByRole("status")).toHaveText("Republished 6 messages");
   await expect(page.getByText("0: not a dead letter")).toBeVisible();
   await expect(page.getByText("None waiting")).toBeVisible();
+  await expect(page.getByText("Passed", { exact: true })).toHaveCount(7);
   await screenshot(page, "redriven");
   expect(await consume("jobs/run", 6)).toEqual(range(6));
   expect((await cluster.cli("dlq", "list", "jobs.dead")).match(/ passed /g)).toHaveLength(6);
@@ -235,6 +236,21 @@ test("redrive dead letters, sharing progress with the CLI", async ({ page }) => 
     expect([message.keyText(), message.attributes]).toEqual(["customer-3", { region: "eu" }]);
     break;
   }
+});
+
+test("schedule and cancel a message", async ({ page }) => {
+  await client.admin.createTopic({ name: "reminders" });
+  await open(page, "/topics/reminders/scheduled");
+  await expect(page.getByText("No scheduled messages")).toBeVisible();
+  await button(page, "Publish").click();
+  await page.getByLabel("Payload").fill("water the plants");
+  await page.getByLabel("Delay").fill("2d");
+  await page.getByRole("dialog").getByRole("button", { name: "Publish" }).click();
+  await expect(rows(page)).toContainText(["water the plants"]);
+  await screenshot(page, "scheduled");
+  await rows(page).getByRole("button", { name: "Cancel" }).click();
+  await button(page, "Delete message").click();
+  await expect(page.getByText("No scheduled messages")).toBeVisible();
 });
 
 test("search by text, key, attribute and time; continue and cancel", async ({ page }) => {

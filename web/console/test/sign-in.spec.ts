@@ -94,11 +94,11 @@ test("a denied redrive names the original topic", async ({ page }) => {
   await (await admin.producer("failed")).publish({ payload: "bonus", attributes });
   await admin.auth.grantPermission({ rule: { principal: "ops", permission: Permission.CONSUME, resource: "*" } });
   await page.goto(`${cluster.urls[0]}/console/dead-letters/failed`);
-  await signIn(page, (await createToken("ops", Permission.MANAGE, "failed/redrive")).secret);
+  await signIn(page, (await createToken("ops", Permission.CONSUME, "failed")).secret);
   await button(page, "Redrive all").click();
   await button(page, "Redrive").click();
-  await expect(page.getByRole("alert")).toContainText("Cannot republish to salaries");
-  expect(await admin.admin.getSubscription({ subscription: "failed/redrive" })).toMatchObject({ lag: 1n });
+  await expect(page.getByRole("alert")).toContainText('publish to "salaries"');
+  expect(await admin.redrives.getRedriveState({ topic: "failed" })).toMatchObject({ waiting: 1n });
 });
 
 test("a redrive skips a message with a forged origin", async ({ page }) => {
@@ -110,6 +110,6 @@ test("a redrive skips a message with a forged origin", async ({ page }) => {
   await signIn(page, (await createToken("root", Permission.ADMIN, "")).secret);
   await button(page, "Redrive all").click();
   await button(page, "Redrive").click();
-  await expect(page.getByText("bonuses has no subscription that sends dead letters here")).toBeVisible();
+  await expect(page.getByText('"bonuses" has no subscription that sends dead letters here')).toBeVisible();
   expect((await admin.fetch("bonuses", { partition: 0, offset: 0n })).messages).toEqual([]);
 });

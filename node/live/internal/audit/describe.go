@@ -17,6 +17,7 @@ func IsChange(c call.Client) bool {
 	case *call.Publish, *call.PublishBatch, *call.OpenProducerCall, *call.Fetch, *call.Pull, *call.Ack, *call.Nack,
 		*call.ExtendLease, *call.LeaveSubscription, *call.GetTopic, *call.ListTopics, *call.GetSubscription,
 		*call.ListSubscriptions, *call.ListSnapshots, *call.GetCluster, *call.GetPolicy, *call.CheckAccess,
+		*call.Schedule, *call.ListScheduled, *call.CancelScheduled, *call.GetRedrive,
 		*call.GetRebalance, *call.Lookup:
 		return false
 	}
@@ -53,6 +54,8 @@ func fields(prefix string, v reflect.Value) (out []string) {
 		case field.Type == reflect.TypeFor[model.Start]():
 			out = append(out, name+"="+describeStart(value.Interface().(model.Start)))
 		case value.IsZero():
+		case field.Type == reflect.TypeFor[*model.Offset]():
+			out = append(out, fmt.Sprintf("%s=%v", name, value.Elem()))
 		case reflect.Indirect(value).Kind() == reflect.Struct:
 			out = append(out, fields(name+".", reflect.Indirect(value))...)
 		case field.Name == "Filter", value.Kind() == reflect.Slice && name != "Offsets" && name != "Partitions":

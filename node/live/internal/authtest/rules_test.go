@@ -43,6 +43,12 @@ var methodRules = map[string]struct {
 	"LeaveSubscription": {"consume", `{"subscription":"t/s","member":"m"}`, success},
 	"Seek":              {"manage", `{"subscription":"t/x","earliest":{}}`, notFound},
 
+	"Schedule":        {"publish", `{"topic":"t","messages":[{"message":{},"delay":"9000s"}]}`, success},
+	"ListScheduled":   {"consume", `{"topic":"t"}`, success},
+	"CancelScheduled": {"publish", `{"topic":"t","ids":["0-0-0"]}`, success},
+	"Redrive":         {"consume", `{"topic":"tx"}`, notFound},
+	"GetRedriveState": {"publish consume manage monitor", `{"topic":"t"}`, success},
+
 	"CreateTopic":        {"manage", `{"name":"t2","replicas":1}`, success},
 	"GetTopic":           {"publish consume manage monitor", `{"topic":"t"}`, success},
 	"ListTopics":         {anyPrincipal, `{}`, success},

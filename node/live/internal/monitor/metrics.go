@@ -68,6 +68,8 @@ func (m *Monitor) collectTopics(to Sink) {
 		published(float64(c.bytes), name)
 		read(float64(c.readBytes), name)
 	}
+	to.Counter("tapedeck_scheduled_released_total", "Scheduled messages released as leader.")(float64(m.traffic.released))
+	to.Counter("tapedeck_dead_letters_redriven_total", "Dead letters redriven as leader.")(float64(m.traffic.redriven))
 	sendTopic(otherTopics, &m.traffic.other)
 	for name, topic := range m.traffic.topics {
 		if topic.own != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core"
@@ -40,6 +41,8 @@ type traffic struct {
 	other       counters
 	windowStart time.Time
 	hot         []hotPartition // of the last complete window
+
+	released, redriven uint64 // messages
 }
 
 func (t *traffic) add(before *groupState, g *core.GroupHealth) {
@@ -60,6 +63,11 @@ func (t *traffic) add(before *groupState, g *core.GroupHealth) {
 	c.messages += g.PublishedMessages - before.PublishedMessages
 	c.bytes += published
 	c.readBytes += read
+	if n := g.TransferredMessages - before.TransferredMessages; strings.HasSuffix(g.Topic, model.StagingName("")) {
+		t.released += n
+	} else {
+		t.redriven += n
+	}
 	before.windowBytes += published
 	topic.score += float64(published + read)
 	topic.present = true

@@ -43,7 +43,8 @@ type (
 
 // Names lists the services that Register adds.
 var Names = []string{tapedeckv1connect.AdminServiceName, tapedeckv1connect.PubSubServiceName,
-	tapedeckv1connect.ClusterServiceName, tapedeckv1connect.AuthServiceName}
+	tapedeckv1connect.ClusterServiceName, tapedeckv1connect.AuthServiceName,
+	tapedeckv1connect.ScheduleServiceName, tapedeckv1connect.RedriveServiceName}
 
 // Register adds Tapedeck's services to a server.
 func (d *Dispatcher) Register(server *connect.Server) {
@@ -51,6 +52,8 @@ func (d *Dispatcher) Register(server *connect.Server) {
 	tapedeckv1connect.RegisterAdminServiceHandler(server, admin{d})
 	tapedeckv1connect.RegisterClusterServiceHandler(server, clusterService{d})
 	tapedeckv1connect.RegisterAuthServiceHandler(server, authService{d})
+	tapedeckv1connect.RegisterScheduleServiceHandler(server, scheduleService{d})
+	tapedeckv1connect.RegisterRedriveServiceHandler(server, redriveService{d})
 }
 
 // Call is Guard.Ask through Intercept.

@@ -4,14 +4,8 @@ import { MailWarning, Undo2 } from "lucide-react";
 import { useEffect, useState } from "react";
 import { Link } from "wouter";
 import { listPollMs, useSubscriptions, useTopic } from "../data/queries";
-import {
-  countWaiting,
-  letterAttribute,
-  redriveAll,
-  redriveOne,
-  useRedriveProgress,
-  type RedriveReport,
-} from "../data/redrive";
+import { letterAttribute, usePassed, useWaiting } from "../data/redrive";
+import { client } from "../data/session";
 import { count, none, plural } from "../format";
 import { Action, FormDialog } from "../ui/dialog";
 import { Card, Name, Page } from "../ui/layout";
@@ -23,12 +17,41 @@ import { fullName } from "./Subscriptions";
 import { Problems } from "./Topic";
 import { retainedMessages } from "./Topics";
 
-const fanOutWarning = (
-  <Notice tone="warn">
-    Every subscription of the original topic receives a redriven message, including those that have already processed
-    it.
-  </Notice>
-);
+interface RedriveReport {
+  skipped: number;
+  /** The positions and causes of the first skipped messages. */
+  examples: string[];
+}
+
+function Receivers() {
+  const [onlyFailed, setOnlyFailed] = useState(false);
+  return (
+    <>
+      <label className="row">
+        <input type="checkbox" name="onlyFailed" onChange={(event) => setOnlyFailed(event.target.checked)} /> Deliver
+        only to the subscription that failed
+      </label>
+      {!onlyFailed && (
+        <Notice tone="warn">
+          Every subscription of the original topic receives a redriven message, including those that have already
+          processed it.
+        </Notice>
+      )}
+    </>
+  );
+}
+
+function RedriveState({ topic, letter }: { topic: string; letter: Message }) {
+  const passed = current(usePassed(topic, letter));
+  if (passed === undefined) return none;
+  return passed ? (
+    <Badge tone="plain" title="A redrive has republished or skipped this message">
+      Passed
+    </Badge>
+  ) : (
+    <Badge tone="warn">Waiting</Badge>
+  );
+}
 
 export function DeadLettersPage() {
   const query = useSubscriptions();
@@ -71,18 +94,18 @@ export function DeadLettersPage() {
 
 function useDeadLetters(name: string, intervalMs?: number) {
   const query = useTopic(name, intervalMs);
-  const progress = useRedriveProgress(name, intervalMs);
+  const progress = useWaiting(name, intervalMs);
   const topic = current(query);
   const unavailable = topic?.partitions.find((p) => p.error)?.error;
   const error = query.error ?? progress.error ?? (unavailable ? new Error(unavailable.message) : null);
-  const waiting = topic && progress.data !== undefined && !error ? countWaiting(topic, progress.data) : undefined;
+  const waiting = topic && !error ? progress.data : undefined;
   const status =
     waiting === undefined ? (
       <Unknown error={error} />
     ) : (
       <Badge tone={waiting ? "warn" : "good"}>{waiting ? count(waiting) : "None"} waiting</Badge>
     );
-  return { query, topic, progress: progress.data, waiting, status };
+  return { query, topic, waiting, status };
 }
 
 function DeadLetterRow({ name, sources }: { name: string; sources: string[] }) {
@@ -109,21 +132,12 @@ function DeadLetterRow({ name, sources }: { name: string; sources: string[] }) {
 }
 
 export function DeadLetterTopicPage({ name }: { name: string }) {
-  const { query, topic, progress, waiting, status } = useDeadLetters(name);
+  const { query, topic, waiting, status } = useDeadLetters(name);
   const [report, setReport] = useState<RedriveReport>();
   const columns = {
     Subscription: (letter: Message) => letterAttribute(letter, "subscription") || none,
     Attempts: (letter: Message) => letterAttribute(letter, "attempts") || none,
-    Redrive: ({ partition, offset }: Message) =>
-      progress === undefined ? (
-        none
-      ) : offset < (progress?.partitions[partition]?.cursor ?? 0n) ? (
-        <Badge tone="plain" title="Redrive all has republished or skipped this message">
-          Passed
-        </Badge>
-      ) : (
-        <Badge tone="warn">Waiting</Badge>
-      ),
+    Redrive: (letter: Message) => <RedriveState topic={name} letter={letter} />,
   };
   return (
     <Page
@@ -132,7 +146,7 @@ export function DeadLetterTopicPage({ name }: { name: string }) {
       badge={topic && status}
       actions={
         topic && (
-          <Action label="Redrive all" Icon={Undo2} primary needs={[Permission.MANAGE, `${name}/redrive`]}>
+          <Action label="Redrive all" Icon={Undo2} primary needs={[Permission.CONSUME, `${name}/redrive`]}>
             <RedriveAll topic={name} waiting={waiting} onProgress={setReport} />
           </Action>
         )
@@ -155,7 +169,7 @@ export function DeadLetterTopicPage({ name }: { name: string }) {
             <MessageBrowser
               topic={topic}
               columns={columns}
-              actions={(letter) => <RedriveOne letter={letter} sources={topic.deadLetterSources} />}
+              actions={(letter) => <RedriveOne letter={letter} from={name} />}
             />
           </>
         )}
@@ -175,8 +189,19 @@ function RedriveAll({
 }) {
   const [controller] = useState(() => new AbortController());
   useEffect(() => () => controller.abort(), [controller]);
-  const redrive = async () =>
-    `Republished ${plural((await redriveAll(topic, controller.signal, onProgress)).published, "message")}`;
+  const redrive = async (field: (name: string) => string) => {
+    let report: RedriveReport = { skipped: 0, examples: [] };
+    const { redriven } = await client.redrive(topic, {
+      onlyFailed: field("onlyFailed") !== "",
+      signal: controller.signal,
+      onProgress: ({ skipped }) => {
+        const examples = skipped.map((s) => `Partition ${s.partition}, offset ${s.offset}: ${s.reason}`);
+        report = { skipped: report.skipped + skipped.length, examples: [...report.examples, ...examples].slice(0, 10) };
+        onProgress(report);
+      },
+    });
+    return `Republished ${plural(redriven, "message")}`;
+  };
   return (
     <FormDialog title={`Redrive ${topic}`} submit="Redrive" disabled={waiting === 0n} onSubmit={redrive}>
       <p>
@@ -185,20 +210,26 @@ function RedriveAll({
         {waiting === 1n ? "its original topic" : "their original topics"}. Closing this dialog stops the redrive, and
         the next one continues from there.
       </p>
-      {fanOutWarning}
+      <Receivers />
     </FormDialog>
   );
 }
 
-function RedriveOne({ letter, sources }: { letter: Message; sources: string[] }) {
+function RedriveOne({ letter, from }: { letter: Message; from: string }) {
   const [, set] = useParams();
   const topic = letterAttribute(letter, "topic");
   if (!topic) return <Notice tone="info">This message is not a dead letter.</Notice>;
   const error = letterAttribute(letter, "error");
-  const redrive = async () => {
-    const { partition, offset } = await redriveOne(letter, sources);
+  const redrive = async (field: (name: string) => string) => {
+    await client.redrive(from, {
+      message: letter,
+      onlyFailed: field("onlyFailed") !== "",
+      onProgress: ({ skipped }) => {
+        if (skipped[0]) throw new Error(`The message was skipped: ${skipped[0].reason}`);
+      },
+    });
     set({ message: "" });
-    return `Republished to ${topic}, partition ${partition}, offset ${offset}`;
+    return `Republished to ${topic}`;
   };
   return (
     <div className="row">
@@ -215,10 +246,9 @@ function RedriveOne({ letter, sources }: { letter: Message; sources: string[] })
         <Action label="Redrive this message" Icon={Undo2} needs={[Permission.PUBLISH, topic]}>
           <FormDialog title="Redrive one message" submit="Redrive" onSubmit={redrive}>
             <p>
-              This republishes the message to <strong>{topic}</strong>. If it is waiting, “Redrive all” will still
-              include it.
+              This republishes the message to <strong>{topic}</strong>, even if it was redriven before.
             </p>
-            {fanOutWarning}
+            <Receivers />
           </FormDialog>
         </Action>
       </div>

@@ -1,5 +1,7 @@
 import type { GetTopicResponse } from "@tapedeck/client/api";
 import { publishOne } from "../data/messages";
+import { client } from "../data/session";
+import { parseDuration } from "../data/units";
 import { Field, FormDialog } from "../ui/dialog";
 
 function parseAttributes(text: string): Record<string, string> {
@@ -25,14 +27,29 @@ function parsePayload(text: string, format: string): string | Uint8Array {
   }
 }
 
+function parseDelayMs(text: string): number {
+  try {
+    const { seconds, nanos } = parseDuration(text);
+    if (seconds > 366n * 86_400n) throw new Error("must be at most 366d");
+    return Number(seconds) * 1000 + Math.ceil(nanos / 1e6);
+  } catch (cause) {
+    throw new Error(`The delay ${(cause as Error).message}.`, { cause });
+  }
+}
+
 export function Publish({ topic }: { topic: GetTopicResponse }) {
   const publish = async (field: (name: string) => string) => {
-    const { partition, offset } = await publishOne(topic.name, {
+    const message = {
       key: field("key"),
       partition: field("partition") ? Number(field("partition")) : undefined,
       payload: parsePayload(field("payload"), field("format")),
       attributes: parseAttributes(field("pairs")),
-    });
+    };
+    if (field("delay").trim()) {
+      const [id] = await client.schedule(topic.name, { ...message, delayMs: parseDelayMs(field("delay").trim()) });
+      return `Scheduled with the ID ${id}`;
+    }
+    const { partition, offset } = await publishOne(topic.name, message);
     return `Published to partition ${partition} at offset ${offset}`;
   };
   return (
@@ -57,6 +74,9 @@ export function Publish({ topic }: { topic: GetTopicResponse }) {
       </Field>
       <Field label="Attributes" hint="One name=value per line.">
         <textarea name="pairs" rows={2} />
+      </Field>
+      <Field label="Delay" hint="Schedules the message, for example 90s or 7d.">
+        <input name="delay" placeholder="None" />
       </Field>
     </FormDialog>
   );

@@ -14,6 +14,7 @@ import { PagedTable } from "../ui/table";
 import { EditTopic } from "./EditSettings";
 import { MessageBrowser } from "./Messages";
 import { Publish } from "./Publish";
+import { Scheduled } from "./Scheduled";
 import { Search } from "./Search";
 import { CreateSubscriptionAction, SubscriptionList } from "./Subscriptions";
 import { Health, retainedMessages } from "./Topics";
@@ -24,6 +25,7 @@ const tabs = [
   { path: "", label: "Overview", View: Overview },
   { path: "messages", label: "Messages", View: MessageBrowser },
   { path: "search", label: "Search", View: Search },
+  { path: "scheduled", label: "Scheduled", View: Scheduled },
   {
     path: "subscriptions",
     label: "Subscriptions",

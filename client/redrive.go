@@ -1,0 +1,87 @@
+package client
+
+import (
+	"context"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/session"
+)
+
+// RedriveRequest selects the dead letters to republish, and their receivers.
+type RedriveRequest struct {
+	Topic string // the dead-letter topic
+	To    string // the target topic; empty: each message's origin
+	// OnlyFailed delivers each message only to the subscription in which it failed.
+	OnlyFailed bool
+	// Positions names messages to republish even if a redrive has passed them. Empty: all that wait now.
+	Positions []*tapedeckv1.LetterPosition
+	// Max stops the redrive after so many messages, skipped ones included. 0: no limit.
+	Max int
+	// OnProgress, if set, gets the outcome of each request, with the reasons for skipped messages.
+	OnProgress func(*tapedeckv1.RedriveResponse)
+}
+
+// RedriveResult counts the messages whose outcome the broker reported. It misses those of a request
+// whose response was lost.
+type RedriveResult struct{ Redriven, Skipped int }
+
+// Redrive has the broker republish dead letters, each exactly once. After an interruption, a new
+// call without Positions continues with those that still wait. It needs cluster version 3.
+func (c *Client) Redrive(ctx context.Context, r RedriveRequest) (result RedriveResult, err error) {
+	invoke := repeat[*tapedeckv1.RedriveResponse]
+	if r.Max > 0 || len(r.Positions) > 0 { // a request whose response was lost may have used up the limit
+		invoke = do[*tapedeckv1.RedriveResponse]
+	}
+	run := func(req *tapedeckv1.RedriveRequest) error {
+		req.Topic, req.ToTopic, req.OnlyFailedSubscription = r.Topic, r.To, r.OnlyFailed
+		for r.Max <= 0 || result.Redriven+result.Skipped < r.Max {
+			req.MaxMessages = uint32(min(max(r.Max-result.Redriven-result.Skipped, 0), 1000))
+			resp, err := invoke(ctx, c, session.Route{},
+				func(ctx context.Context, n *node) (*tapedeckv1.RedriveResponse, error) {
+					return n.redrive.Redrive(ctx, req)
+				})
+			if err != nil {
+				return needsVersion3(err, "redrive")
+			}
+			result.Redriven += int(resp.GetRedriven())
+			if result.Skipped += len(resp.GetSkipped()); r.OnProgress != nil {
+				r.OnProgress(resp)
+			}
+			if resp.GetRemaining() == 0 {
+				break
+			}
+		}
+		return nil
+	}
+	requests, err := c.redriveRequests(ctx, &r)
+	for i := 0; i < len(requests) && err == nil; i++ {
+		err = run(requests[i])
+	}
+	return result, err
+}
+
+// redriveRequests returns the first request for each position, or else for each partition with messages.
+func (c *Client) redriveRequests(ctx context.Context, r *RedriveRequest) (all []*tapedeckv1.RedriveRequest, _ error) {
+	for _, at := range r.Positions {
+		all = append(all, &tapedeckv1.RedriveRequest{Partition: at.GetPartition(), Offset: new(at.GetOffset())})
+	}
+	if all != nil {
+		return all, nil
+	}
+	t, err := c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: r.Topic})
+	for _, p := range t.GetPartitions() { // the end of a partition without a leader is not known
+		if p.GetHighWatermark() > p.GetLogStart() || p.GetError() != nil {
+			all = append(all, &tapedeckv1.RedriveRequest{Partition: p.GetPartition(), EndOffset: p.GetHighWatermark()})
+		}
+	}
+	return all, err
+}
+
+// GetRedriveState counts the dead letters that wait for a redrive, and tells whether given ones do.
+func (c *Client) GetRedriveState(ctx context.Context, r *tapedeckv1.GetRedriveStateRequest,
+) (*tapedeckv1.GetRedriveStateResponse, error) {
+	return repeat(ctx, c, session.Route{},
+		func(ctx context.Context, n *node) (*tapedeckv1.GetRedriveStateResponse, error) {
+			return n.redrive.GetRedriveState(ctx, r)
+		})
+}

@@ -1,0 +1,126 @@
+package clientcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+)
+
+type dlqRedriveCmd struct {
+	Flags
+	Topic      string        `arg:"" help:"Dead-letter topic."`
+	At         []string      `arg:"" optional:"" name:"partition/offset" help:"${dlq_redrive_at_help}"`
+	To         string        `help:"${redrive_to_help}" placeholder:"TOPIC" xor:"target"`
+	OnlyFailed bool          `help:"Deliver each message only to the subscription in which it failed." xor:"target"`
+	Max        int           `help:"Stop after this many messages (0: all current messages)."`
+	Wait       time.Duration `help:"Keep retrying for this long when the cluster is unavailable." default:"5s" least:"1ms"`
+}
+
+// run has the broker redrive the topic. Letters that cannot be republished are named at the end.
+func (c *dlqRedriveCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	report := &redriveReport{skipped: map[string]*skippedLetters{}, progressed: time.Now()}
+	r := client.RedriveRequest{Topic: c.Topic, To: c.To, OnlyFailed: c.OnlyFailed, Max: c.Max, OnProgress: report.add}
+	if len(c.At) > 0 {
+		for at := range strings.SplitSeq(strings.Join(c.At, ","), ",") {
+			m, err := letterAt(ctx, cl, c.Topic, at)
+			if err != nil {
+				return err
+			}
+			r.Positions = append(r.Positions, &tapedeckv1.LetterPosition{Partition: m.Partition, Offset: m.Offset})
+		}
+	}
+	stop := progress.Show(p.std.Err, func() string { return cli.Count(report.sent.Load(), "message") + " republished" })
+	err := c.resume(ctx, cl, r, report)
+	stop()
+	sent := cli.Count(report.sent.Load(), "message")
+	if err != nil {
+		err = fmt.Errorf("%s republished, then: %w", sent, err)
+	}
+	if err = errors.Join(err, report.skippedError(c.Topic)); err != nil {
+		return err
+	}
+	return p.value(map[string]uint64{"redriven": report.sent.Load()}, "sent %s back", sent)
+}
+
+// resume repeats a redrive after transient errors, as long as that cannot exceed --max or repeat a named message.
+func (c *dlqRedriveCmd) resume(ctx context.Context, cl *client.Client, r client.RedriveRequest, report *redriveReport,
+) error {
+	for {
+		result, err := cl.Redrive(ctx, r)
+		e, failed := errors.AsType[*client.Error](err)
+		if !failed || !e.Retryable() || e.Maybe && (r.Max > 0 || r.Positions != nil) ||
+			time.Since(report.progressed) >= c.Wait {
+			return err
+		}
+		done := result.Redriven + result.Skipped
+		if r.Max = max(r.Max-done, 0); r.Positions != nil {
+			r.Positions = r.Positions[done:]
+		}
+		select {
+		case <-time.After(200 * time.Millisecond):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// redriveReport sums up the responses of a redrive.
+type redriveReport struct {
+	sent       atomic.Uint64
+	progressed time.Time
+	count      int                        // of skipped letters
+	skipped    map[string]*skippedLetters // by reason
+}
+
+type skippedLetters struct {
+	count  int
+	places []string // of the first ones
+}
+
+// maxListed bounds the reasons in a report, and the positions for each.
+const maxListed = 10
+
+func (r *redriveReport) add(resp *tapedeckv1.RedriveResponse) {
+	r.sent.Add(uint64(resp.GetRedriven()))
+	r.progressed, r.count = time.Now(), r.count+len(resp.GetSkipped())
+	for _, letter := range resp.GetSkipped() {
+		reason := letter.GetReason()
+		if r.skipped[reason] == nil && len(r.skipped) >= maxListed {
+			reason = "other reasons"
+		}
+		if r.skipped[reason] == nil {
+			r.skipped[reason] = &skippedLetters{}
+		}
+		s := r.skipped[reason]
+		if s.count++; s.count <= maxListed {
+			s.places = append(s.places, fmt.Sprintf("%d/%d", letter.GetPartition(), letter.GetOffset()))
+		}
+	}
+}
+
+func (r *redriveReport) skippedError(topic string) error {
+	if r.count == 0 {
+		return nil
+	}
+	var text strings.Builder
+	for _, reason := range slices.Sorted(maps.Keys(r.skipped)) {
+		s := r.skipped[reason]
+		fmt.Fprintf(&text, "\n  %s: %s", reason, strings.Join(s.places, " "))
+		if more := s.count - len(s.places); more > 0 {
+			fmt.Fprintf(&text, " and %d more", more)
+		}
+	}
+	return fmt.Errorf("%s republished, %d skipped and left in %s:%s\n"+
+		"  fix the cause or choose a topic with --to, then run: tapedeck dlq redrive %s PARTITION/OFFSET ...",
+		cli.Count(r.sent.Load(), "message"), r.count, topic, text.String(), topic)
+}

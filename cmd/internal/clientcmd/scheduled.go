@@ -1,0 +1,196 @@
+package clientcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// Bounds of one request of pub --at or --delay.
+const (
+	scheduleBatchMessages = 256
+	scheduleBatchBytes    = 256 << 10
+)
+
+// dueTime returns a message without content that has the time and partition of pub's flags.
+func (c *pubCmd) dueTime() (client.ScheduledMessage, error) {
+	m := client.ScheduledMessage{Partition: c.Partition}
+	if c.Compression != "none" {
+		return m, errors.New("--compression does not apply to scheduled messages")
+	}
+	if c.Delay != nil {
+		m.Delay = *c.Delay
+	} else if _, err := input.ParseDuration(strings.TrimPrefix(c.At, "+")); err == nil {
+		return m, fmt.Errorf("--at: %q is a duration; use --delay", c.At)
+	} else if at, ok := input.ParseTime(c.At, time.Now()); ok {
+		m.At = at
+	} else {
+		return m, fmt.Errorf("--at: %q is not a time such as \"2026-12-24 10:00\"", c.At)
+	}
+	if m.Delay < 0 {
+		return m, errors.New("--delay is negative")
+	} else if max(m.Delay, time.Until(m.At)) > model.MaxScheduleAhead {
+		return m, fmt.Errorf("the messages must be due within %s from now", input.FormatDuration(model.MaxScheduleAhead))
+	}
+	return m, nil
+}
+
+// schedule is pub with --at or --delay. Each request takes the messages that have been read so far.
+func (c *pubCmd) schedule(ctx context.Context, cl *client.Client, p *printer) error {
+	due, err := c.dueTime()
+	if err != nil {
+		return err
+	}
+	t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: c.Topic})
+	if err != nil {
+		return err
+	}
+	c.maxBytes = max(int(t.GetMaxMessageBytes()), model.MaxMessageBytes)
+	var count atomic.Uint64
+	if c.File != "" && c.File != "-" || !progress.IsTerminal(p.std.In) {
+		defer progress.Show(p.std.Err, func() string { return cli.Count(count.Load(), "message") + " scheduled" })()
+	}
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
+	messages, readErr := c.readAhead(reading, p.std)
+	var ids []string
+	for batch := nextBatch(ctx, messages, due); len(batch) > 0; batch = nextBatch(ctx, messages, due) {
+		ids, err = cl.Schedule(context.WithoutCancel(ctx), c.Topic, batch...)
+		count.Add(uint64(len(ids)))
+		for i := 0; i < len(ids) && p.json && err == nil; i++ {
+			err = p.value(map[string]string{"id": ids[i]}, "")
+		}
+		if err != nil {
+			break
+		}
+	}
+	if err = cmp.Or(err, ctx.Err()); err == nil {
+		err = <-readErr
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("%s scheduled, then: %w", cli.Count(count.Load(), "message"), err)
+	case p.json:
+		return nil
+	case count.Load() == 1:
+		return p.value(nil, "scheduled 1 message in %s with the ID %s", c.Topic, ids[0])
+	}
+	return p.value(nil, "scheduled %s in %s", cli.Count(count.Load(), "message"), c.Topic)
+}
+
+// readAhead reads the input in the background. The error follows once the messages are closed.
+func (c *pubCmd) readAhead(ctx context.Context, std *cli.Stdio) (<-chan *client.Message, <-chan error) {
+	messages, result := make(chan *client.Message, scheduleBatchMessages), make(chan error, 1)
+	go func() {
+		defer close(messages)
+		result <- c.readInput(std.In, func(m *client.Message) error {
+			select {
+			case messages <- m:
+				return nil
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		})
+	}()
+	return messages, result
+}
+
+// nextBatch waits for one message and adds those that are ready. It is empty at the end of the input.
+func nextBatch(ctx context.Context, messages <-chan *client.Message, due client.ScheduledMessage,
+) (batch []client.ScheduledMessage) {
+	for bytes := 0; len(batch) == 0 || len(messages) > 0 && len(batch) < scheduleBatchMessages &&
+		bytes < scheduleBatchBytes; {
+		select {
+		case due.Message = <-messages:
+		case <-ctx.Done():
+			return batch
+		}
+		if due.Message == nil {
+			break
+		}
+		batch, bytes = append(batch, due), bytes+len(due.Message.Key)+len(due.Message.Payload)
+		for name, value := range due.Message.Attributes {
+			bytes += len(name) + len(value)
+		}
+	}
+	return batch
+}
+
+type scheduledCommands struct {
+	List   scheduledListCmd   `cmd:"" help:"List a topic's pending messages."`
+	Cancel scheduledCancelCmd `cmd:"" help:"Delete pending messages."`
+}
+
+type scheduledListCmd struct {
+	Flags
+	Topic string `arg:"" help:"Topic name."`
+	Max   int    `help:"Maximum number of messages to list." default:"1000" least:"1"`
+}
+
+// run lists the first messages in storage order, sorted by time.
+func (c *scheduledListCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	out, seen := &tapedeckv1.ListScheduledResponse{}, map[string]bool{}
+	for more := true; more; more = out.GetNextPageToken() != "" && len(out.Messages) < c.Max {
+		page, err := cl.ListScheduled(ctx, &tapedeckv1.ListScheduledRequest{Topic: c.Topic,
+			PageToken: out.GetNextPageToken(), PageSize: int32(min(c.Max-len(out.Messages), model.MaxScheduleMessages))})
+		if err != nil {
+			return err
+		}
+		out.NextPageToken, out.Pending, out.Problem = page.GetNextPageToken(), page.GetPending(), page.GetProblem()
+		for _, m := range page.GetMessages() {
+			if !seen[m.GetId()] {
+				out.Messages, seen[m.GetId()] = append(out.Messages, m), true
+			}
+		}
+	}
+	slices.SortStableFunc(out.Messages, func(a, b *tapedeckv1.ScheduledMessage) int {
+		return a.GetDueTime().AsTime().Compare(b.GetDueTime().AsTime())
+	})
+	return p.proto(out, func() error {
+		var rows [][]any
+		for _, m := range out.GetMessages() {
+			rows = append(rows, []any{m.GetId(), moment(m.GetDueTime()), readable(m.GetMessage().GetKey()),
+				fmt.Sprintf("%.80s", readable(m.GetMessage().GetPayload()))})
+		}
+		if out.GetProblem() != "" {
+			p.std.Notef("due messages are not being released: %s", out.GetProblem())
+		}
+		if out.GetNextPageToken() != "" && out.GetPending() > uint64(len(rows)) {
+			p.std.Notef("showing %d of %d pending messages, not necessarily the earliest; raise --max for more",
+				len(rows), out.GetPending())
+		}
+		return p.table("ID DUE KEY PAYLOAD", rows)
+	})
+}
+
+type scheduledCancelCmd struct {
+	Flags
+	Topic string   `arg:"" help:"Topic name."`
+	IDs   []string `arg:"" name:"id" help:"IDs from pub or scheduled list."`
+}
+
+// run fails unless it canceled every message.
+func (c *scheduledCancelCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	canceled, err := cl.CancelScheduled(ctx, c.Topic, c.IDs...)
+	if err != nil {
+		return err
+	}
+	if rest := slices.DeleteFunc(c.IDs, func(id string) bool { return slices.Contains(canceled, id) }); len(rest) > 0 {
+		return fmt.Errorf("canceled %s; not pending in %s (already released or canceled): %.400s",
+			cli.Count(len(canceled), "message"), c.Topic, strings.Join(rest, " "))
+	}
+	return p.value(&tapedeckv1.CancelScheduledResponse{CanceledIds: canceled}, "canceled %s",
+		cli.Count(len(canceled), "message"))
+}

@@ -1,0 +1,46 @@
+package call
+
+import "github.com/tapedeck/tapedeck/core/model"
+
+// RedriveSubscription is the subscription of a dead-letter topic in which the clients of earlier
+// releases recorded their progress. Offsets below its cursors count as passed.
+const RedriveSubscription = "redrive"
+
+// Redrive republishes the next dead letters of one partition that no redrive has passed.
+type Redrive struct {
+	Topic       string
+	Partition   model.Partition
+	End         model.Offset  // stop before this offset; 0: the end of the log
+	Only        *model.Offset // republish only this message, even if it was passed
+	MaxMessages uint32        // 0: 1,000, which is also the maximum
+	To          string        // the target topic; empty: each message's origin
+	OnlyFailed  bool          // deliver each message only to the subscription in which it failed
+}
+
+// RedriveResult is the outcome of one Redrive.
+type RedriveResult struct {
+	Redriven  uint32
+	Skipped   []SkippedLetter
+	Remaining uint64 // before End
+}
+
+// SkippedLetter is a message that cannot be republished. It counts as passed.
+type SkippedLetter struct {
+	Offset model.Offset
+	Reason string
+}
+
+// GetRedrive asks how far redrives of a dead-letter topic have come.
+type GetRedrive struct {
+	Topic     string
+	Positions []PartitionOffset
+}
+
+// GetRedriveResult answers GetRedrive.
+type GetRedriveResult struct {
+	Waiting uint64
+	Passed  []bool // one per position
+}
+
+func (*Redrive) client()    {}
+func (*GetRedrive) client() {}

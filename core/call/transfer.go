@@ -1,0 +1,109 @@
+package call
+
+import (
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// Transfer closes offsets of a partition and, in the same log entry, commits it to append batches
+// to other partitions exactly once. Every offset is open until a transfer closes it.
+//
+// A transfer with batches is refused while an earlier one is being sent, and unless all its offsets
+// are open. It is answered once its batches are stored.
+type Transfer struct {
+	Offsets []model.Offset
+	Below   model.Offset // all lower offsets are closed too
+	Again   bool         // accept offsets that are closed already
+	Batches []Outgoing
+	Catalog uint64 // a catalog version that has the batches' topics
+}
+
+// Outgoing is a batch without a producer, and its destination.
+type Outgoing struct {
+	Topic     model.TopicID
+	Partition model.Partition
+	Batch     []byte
+}
+
+// Transferred answers Transfer with those of its Offsets that were open.
+type Transferred struct{ Closed []model.Offset }
+
+// ListOpen asks a partition's leader, linearizably, for open offsets.
+type ListOpen struct {
+	From, To model.Offset   // To is 0 for the end of the log
+	Retained bool           // raise From to the log start
+	Limit    uint32         // list this many offsets of the range
+	Among    []model.Offset // also list those of these that are open and in the range
+}
+
+// OpenOffsets answers ListOpen.
+type OpenOffsets struct {
+	Offsets       []model.Offset
+	Count         uint64 // of the whole range
+	LogStart, End model.Offset
+	Sending       bool   // a transfer's batches are not all stored yet
+	Problem       string // why transfers make no progress, if they do not
+}
+
+// CreateStaging is the metadata command that gives a topic its staging topic, unless it has one.
+type CreateStaging struct{ Topic model.TopicID }
+
+// Kind implements Request.
+func (*Transfer) Kind() Kind { return 180 }
+
+// Kind implements Response.
+func (*Transferred) Kind() Kind { return 181 }
+
+// Kind implements Request.
+func (*ListOpen) Kind() Kind { return 182 }
+
+// Kind implements Response.
+func (*OpenOffsets) Kind() Kind { return 183 }
+
+// Kind implements Request.
+func (*CreateStaging) Kind() Kind { return 184 }
+
+func codeOffsets(c *wire.Codec, offsets *[]model.Offset) {
+	wire.Slice(c, offsets, wire.Uint[model.Offset])
+}
+
+// Code implements wire.Coder.
+func (m *Transfer) Code(c *wire.Codec) {
+	codeOffsets(c, &m.Offsets)
+	wire.Uint(c, &m.Below)
+	c.Bool(&m.Again)
+	wire.Slice(c, &m.Batches, CodeOutgoing)
+	wire.Uint(c, &m.Catalog)
+}
+
+// CodeOutgoing encodes or decodes an Outgoing.
+func CodeOutgoing(c *wire.Codec, o *Outgoing) {
+	wire.Uint(c, &o.Topic)
+	wire.Uint(c, &o.Partition)
+	c.Bytes(&o.Batch)
+}
+
+// Code implements wire.Coder.
+func (m *Transferred) Code(c *wire.Codec) { codeOffsets(c, &m.Closed) }
+
+// Code implements wire.Coder.
+func (m *ListOpen) Code(c *wire.Codec) {
+	wire.Uint(c, &m.From)
+	wire.Uint(c, &m.To)
+	c.Bool(&m.Retained)
+	wire.Uint(c, &m.Limit)
+	codeOffsets(c, &m.Among)
+}
+
+// Code implements wire.Coder.
+func (m *OpenOffsets) Code(c *wire.Codec) {
+	codeOffsets(c, &m.Offsets)
+	wire.Uint(c, &m.Count)
+	wire.Uint(c, &m.LogStart)
+	wire.Uint(c, &m.End)
+	c.Bool(&m.Sending)
+	wire.String(c, &m.Problem)
+}
+
+// Code implements wire.Coder.
+func (m *CreateStaging) Code(c *wire.Codec) { wire.Uint(c, &m.Topic) }

@@ -1,0 +1,287 @@
+package gateway
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/authz"
+	"github.com/tapedeck/tapedeck/core/internal/outbox"
+	"github.com/tapedeck/tapedeck/core/internal/pull"
+	"github.com/tapedeck/tapedeck/core/internal/work"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/deadletter"
+)
+
+var redriveFeature = compat.Feature{Name: "redrive", Since: compat.V3}
+
+// maxRedriveMessages bounds the messages of one Redrive.
+const maxRedriveMessages = 1000
+
+// deadLetterTopic runs then with a topic and, by partition, the offsets up to which the clients of
+// earlier releases have redriven it.
+func (g *Gateway) deadLetterTopic(rq *request, name string, n named,
+	then func(*model.Topic, map[model.Partition]model.Offset)) {
+	if err := model.ValidateName("topic", name); err != nil {
+		g.reply(rq, nil, err)
+		return
+	}
+	fresh(g, rq, lookTopic(name, n), func(t *model.Topic) {
+		passed := map[model.Partition]model.Offset{}
+		s, ok := g.h.Catalog().Subscription(name + "/" + call.RedriveSubscription)
+		if !ok || s.Topic != t.ID {
+			then(t, passed)
+			return
+		}
+		askFor(g, rq, s.Coordinator, &call.Describe{Target: g.targetOf(s)}, func(d *call.Description) {
+			for _, c := range d.Cursors {
+				passed[c.Partition] = c.Cursor
+			}
+			then(t, passed)
+		})
+	})
+}
+
+func (g *Gateway) getRedrive(rq *request, c *call.GetRedrive) {
+	names := partitionsOf("positions", c.Positions)
+	g.deadLetterTopic(rq, c.Topic, names, func(t *model.Topic, passed map[model.Partition]model.Offset) {
+		among := map[model.Partition][]model.Offset{}
+		for _, at := range c.Positions {
+			among[at.Partition] = append(among[at.Partition], at.Offset)
+		}
+		ask := func(p model.Partition) call.Request {
+			return &call.ListOpen{From: passed[p], Retained: true, Among: among[p]}
+		}
+		if redriveFeature.Check(g.h.Catalog()) != nil { // no offset is closed yet
+			ask = func(p model.Partition) call.Request { return bounds(p) }
+		}
+		g.onEach(rq, t, allPartitions(t), ask, func(responses []call.Response) {
+			out, open := &call.GetRedriveResult{}, map[call.PartitionOffset]bool{}
+			for i, resp := range responses {
+				p := model.Partition(i)
+				o, ok := resp.(*call.OpenOffsets)
+				if !ok {
+					o = allOpen(resp.(*call.Located), passed[p], among[p])
+				}
+				out.Waiting += o.Count
+				for _, offset := range o.Offsets {
+					open[call.PartitionOffset{Partition: p, Offset: offset}] = true
+				}
+			}
+			for _, at := range c.Positions {
+				out.Passed = append(out.Passed, !open[at])
+			}
+			g.reply(rq, out, nil)
+		})
+	})
+}
+
+func allOpen(l *call.Located, from model.Offset, among []model.Offset) *call.OpenOffsets {
+	from = min(max(from, l.LogStart), l.HighWatermark)
+	return &call.OpenOffsets{Count: uint64(l.HighWatermark - from),
+		Offsets: slices.DeleteFunc(among, func(o model.Offset) bool { return o < from || o >= l.HighWatermark })}
+}
+
+// redrive reads open dead letters and has their partition transfer them. The partition refuses if
+// another redrive has closed one of them meanwhile.
+func (g *Gateway) redrive(rq *request, c *call.Redrive) {
+	if c.To != "" {
+		err := model.ValidateName("to_topic", c.To)
+		if c.OnlyFailed {
+			err = model.Invalid("to_topic", "cannot be combined with delivery to only the failed subscription")
+		}
+		if err != nil {
+			g.reply(rq, nil, err)
+			return
+		}
+	}
+	g.requireFeature(rq, redriveFeature, func() {
+		names := named{"partition", c.Partition}
+		g.deadLetterTopic(rq, c.Topic, names, func(t *model.Topic, passed map[model.Partition]model.Offset) {
+			r := &redriving{g: g, rq: rq, c: c, topic: t, keyless: map[model.TopicID]model.Partition{}}
+			req := &call.ListOpen{From: passed[c.Partition], To: c.End, Retained: true,
+				Limit: min(cmp.Or(c.MaxMessages, maxRedriveMessages), maxRedriveMessages)}
+			askFor(g, rq, t.Partitions[c.Partition], req, r.read)
+		})
+	})
+}
+
+// redriving is a Redrive in progress.
+type redriving struct {
+	g       *Gateway
+	rq      *request
+	c       *call.Redrive
+	topic   *model.Topic
+	sources []string
+	keyless map[model.TopicID]model.Partition
+}
+
+// letter is a decoded dead letter.
+type letter struct {
+	batch.Message
+	offset model.Offset
+	err    error
+}
+
+func (r *redriving) read(open *call.OpenOffsets) {
+	g, offsets := r.g, open.Offsets
+	if r.c.Only != nil {
+		offsets = []model.Offset{*r.c.Only}
+	}
+	switch {
+	case open.Sending:
+		g.reply(r.rq, nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, noLeaderPause,
+			"an earlier redrive of partition %d is not finished; %s", r.c.Partition, cmp.Or(open.Problem, "try again")))
+		return
+	case len(offsets) == 0:
+		g.reply(r.rq, &call.RedriveResult{}, nil)
+		return
+	case offsets[0] < open.LogStart || offsets[0] >= open.End:
+		g.reply(r.rq, nil, model.Errorf(model.NotFound, "partition %d of %s has no message at offset %d",
+			r.c.Partition, r.c.Topic, offsets[0]))
+		return
+	}
+	req := &call.Read{Offset: offsets[0], MaxBytes: outbox.MaxBytes, MaxMessages: maxRedriveMessages}
+	askFor(g, r.rq, r.topic.Partitions[r.c.Partition], req, func(res *call.ReadResult) {
+		views, err := batch.Split(res.Run)
+		if err != nil {
+			g.reply(r.rq, nil, model.Errorf(model.DataLoss, "read partition %d: %v", r.c.Partition, err))
+			return
+		}
+		var letters []letter
+		size, unpack := 0, g.cfg.Unpack
+		for _, v := range views {
+			size = max(size, v.ExpandedSize())
+		}
+		g.node.Submit(&work.Job{Flow: work.Flow{Topic: r.topic.ID}, Bytes: size, Held: len(res.Run), Canceled: r.rq.ended,
+			Run:  func() { letters = decodeLetters(views, offsets, unpack) },
+			Done: func() { r.transfer(letters, open) },
+		})
+	})
+}
+
+// decodeLetters returns the messages at the first offsets, as many as the batches and one transfer hold.
+func decodeLetters(views []batch.View, offsets []model.Offset, unpack batch.Unpack) (letters []letter) {
+	slicer, bytes := batch.Slicer{Unpack: unpack}, 0
+	for _, offset := range offsets {
+		holding := pull.Overlapping(views, offset, offset+1)
+		if len(holding) == 0 || bytes > outbox.MaxBytes {
+			break
+		}
+		messages, err := slicer.Messages(holding[0], offset, offset+1)
+		if err != nil {
+			return append(letters, letter{offset: offset, err: errors.New("its batch cannot be decoded")})
+		}
+		letters, bytes = append(letters, letter{Message: messages[0], offset: offset}), bytes+messages[0].Size()
+	}
+	return letters
+}
+
+func (r *redriving) transfer(letters []letter, open *call.OpenOffsets) {
+	g, catalog := r.g, r.g.h.Catalog()
+	if catalog == nil || catalog.Version() < g.newest { // it is being rebuilt, and lacks the origins
+		g.reply(r.rq, nil, g.behind())
+		return
+	}
+	r.sources = deadLetterSources(catalog, r.c.Topic)
+	t := &call.Transfer{Below: open.LogStart, Again: r.c.Only != nil, Catalog: catalog.Version()}
+	out := &call.RedriveResult{}
+	var batches outbox.Builder
+	for i := range letters {
+		l := &letters[i]
+		to, stop := r.route(l)
+		if stop != nil && i == 0 {
+			g.reply(r.rq, nil, stop)
+			return
+		}
+		if stop != nil || l.err == nil && !batches.Add(to, l.Message) {
+			break
+		}
+		if t.Offsets = append(t.Offsets, l.offset); l.err == nil {
+			out.Redriven++
+		} else {
+			out.Skipped = append(out.Skipped, call.SkippedLetter{Offset: l.offset, Reason: l.err.Error()})
+		}
+	}
+	if t.Batches = batches.Batches(); !t.Again {
+		out.Remaining = open.Count - uint64(len(t.Offsets))
+	} else if out.Redriven == 0 { // a message that was named and skipped keeps waiting
+		g.reply(r.rq, out, nil)
+		return
+	}
+	askFor(g, r.rq, r.topic.Partitions[r.c.Partition], t, func(*call.Transferred) { g.reply(r.rq, out, nil) })
+}
+
+// route restores a letter's original attributes and returns its destination. It sets the letter's
+// error if that is to be skipped, and returns an error if the redrive has to stop before it.
+func (r *redriving) route(l *letter) (to outbox.Destination, stop *model.Error) {
+	catalog, origin := r.g.h.Catalog(), deadletter.Native(l.Attributes, "topic")
+	switch {
+	case l.err != nil:
+	case deadletter.Native(l.Attributes, "decode-error") != "":
+		l.err = errors.New("part of a batch that cannot be decoded, not a message")
+	case origin == "":
+		l.err = errors.New("not a dead letter (no source topic attribute)")
+	case r.c.To == "" && !slices.Contains(r.sources, origin) && r.check(&call.GetTopic{Name: origin}) == nil:
+		// Any publisher can set the attribute. A topic that the caller cannot see is denied below, source or not.
+		l.err = fmt.Errorf("topic %.200q has no subscription that sends dead letters here", origin)
+	}
+	name := cmp.Or(r.c.To, origin)
+	if l.err != nil && r.c.To == "" {
+		return to, nil
+	}
+	if denied := r.check(&call.Publish{Topic: name}); denied != nil {
+		return to, model.Errorf(denied.Code, "publish to %.200q: %s", name, denied.Message)
+	}
+	t, missing := lookTopic(name, named{})(catalog)
+	if missing == nil {
+		missing = t.CheckAttached()
+	}
+	switch {
+	case missing != nil && r.c.To != "": // a mistyped name must not pass every letter
+		return to, missing
+	case missing != nil:
+		l.err = fmt.Errorf("topic %q was deleted", name)
+	case l.err == nil:
+		to = r.address(l, t)
+	}
+	return to, nil
+}
+
+// check returns an error if the caller may not make a call.
+func (r *redriving) check(c call.Client) *model.Error {
+	if u := r.rq.guard; u != nil {
+		return authz.Check(r.g.h.Catalog(), u.Caller, c, u.Now)
+	}
+	return nil
+}
+
+func (r *redriving) address(l *letter, t *model.Topic) outbox.Destination {
+	to := outbox.Destination{Topic: t.ID}
+	if r.c.OnlyFailed {
+		ref := deadletter.Native(l.Attributes, "subscription")
+		if s, ok := r.g.h.Catalog().Subscription(ref); ok && s.Topic == t.ID {
+			to.Audience = outbox.AudienceOf(s)
+		} else {
+			l.err = fmt.Errorf("subscription %.260q does not exist", ref)
+		}
+	}
+	l.Attributes = slices.DeleteFunc(l.Attributes, func(a batch.Attribute) bool {
+		return strings.HasPrefix(a.Name, deadletter.NativePrefix)
+	})
+	if err := l.Check("message", maxMessage(t)); err != nil {
+		l.err = err
+	}
+	if _, chosen := r.keyless[t.ID]; !chosen {
+		r.keyless[t.ID] = r.g.keyless(t)
+	}
+	if to.Partition = r.keyless[t.ID]; len(l.Key) > 0 {
+		to.Partition = batch.PartitionFor(l.Key, uint32(len(t.Partitions)))
+	}
+	return to
+}

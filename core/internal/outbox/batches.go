@@ -1,0 +1,92 @@
+package outbox
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	// firstProducer is above every ID that the metadata group can issue.
+	firstProducer model.ProducerID = 1 << 63
+	// MaxBytes bounds the messages of one transfer, unless it has only one.
+	MaxBytes = 1 << 20
+)
+
+// Producer returns the ID under which a partition appends to others.
+func Producer(source model.GroupID) model.ProducerID { return firstProducer | model.ProducerID(source) }
+
+// Audience identifies the subscription of a topic that receives a batch. 0 stands for all of them.
+type Audience model.Sequence
+
+// AudienceOf uses the subscription's name, because a restore changes its ID.
+func AudienceOf(s *model.Subscription) Audience { return Audience(xxhash.Sum64String(s.Name)>>1 | 1) }
+
+// Exclude adds the batches that are meant for other subscriptions to a read's filtered ranges.
+func Exclude(filtered []call.Range, views []batch.View, s *model.Subscription) []call.Range {
+	var others []call.Range
+	for _, v := range views {
+		if v.Producer() >= firstProducer && v.Sequence() != 0 && Audience(v.Sequence()) != AudienceOf(s) {
+			others = append(others, call.Range{From: v.Base(), To: v.Next()})
+		}
+	}
+	if others == nil {
+		return filtered
+	}
+	others = append(others, filtered...)
+	slices.SortFunc(others, func(a, b call.Range) int { return cmp.Compare(a.From, b.From) })
+	merged := others[:1]
+	for _, r := range others[1:] {
+		if last := &merged[len(merged)-1]; r.From <= last.To {
+			last.To = max(last.To, r.To)
+		} else {
+			merged = append(merged, r)
+		}
+	}
+	return merged
+}
+
+// Destination is where a message goes.
+type Destination struct {
+	Topic     model.TopicID
+	Partition model.Partition
+	Audience  Audience
+}
+
+// Builder groups the messages of a transfer into one batch per destination. Its zero value is ready.
+type Builder struct {
+	order    []Destination
+	messages map[Destination][]batch.Message
+	bytes    int
+}
+
+// Add adds a message, unless the transfer is full.
+func (b *Builder) Add(to Destination, m batch.Message) bool {
+	size := m.Size() + batch.TableEntry
+	if b.bytes > 0 && b.bytes+size > MaxBytes {
+		return false
+	}
+	if b.messages == nil {
+		b.messages = map[Destination][]batch.Message{}
+	}
+	if b.messages[to] == nil {
+		b.order = append(b.order, to)
+	}
+	b.messages[to], b.bytes = append(b.messages[to], m), b.bytes+size
+	return true
+}
+
+// Batches encodes the messages.
+func (b *Builder) Batches() (out []call.Outgoing) {
+	for _, to := range b.order {
+		v := batch.Encode(b.messages[to], batch.Options{Sequence: model.Sequence(to.Audience)})
+		v.StampWith(0, 0, batch.StampVerified)
+		out = append(out, call.Outgoing{Topic: to.Topic, Partition: to.Partition, Batch: v})
+	}
+	return out
+}

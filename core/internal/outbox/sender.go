@@ -1,0 +1,124 @@
+package outbox
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	maxInFlight = 64 // appends
+	retryPause  = 100 * time.Millisecond
+	// stalledAfter is longer than an election.
+	stalledAfter = 10 * time.Second
+)
+
+type progress uint8
+
+const (
+	unsent progress = iota
+	inFlight
+	finished
+)
+
+// TargetStatus is what a catalog says about the destination of a replicated copy.
+type TargetStatus uint8
+
+// The values of TargetStatus.
+const (
+	TargetFound   TargetStatus = iota
+	TargetUnknown              // the catalog is too old to tell
+	TargetDeleted              // or missing from a restored catalog
+)
+
+// Resolve returns the group of a partition that existed in the catalog version since.
+func Resolve(c model.Catalog, id model.TopicID, p model.Partition, since uint64) (model.GroupID, TargetStatus) {
+	if t, ok := c.TopicByID(id); ok && int(p) < len(t.Partitions) {
+		return t.Partitions[p], TargetFound
+	}
+	if c.Version() < since {
+		return 0, TargetUnknown
+	}
+	return 0, TargetDeleted
+}
+
+// Sender is a leader's work on the batches of one transfer.
+type Sender struct {
+	// Dropped is set if a batch was discarded because its topic was deleted.
+	Dropped bool
+
+	state    State // without Open
+	producer model.ProducerID
+	wake     func()
+	progress []progress
+	began    model.Mono
+	retryAt  model.Mono
+	failure  string
+}
+
+// NewSender starts on a state's batches. It calls wake when Advance has something to do.
+func NewSender(now model.Mono, source model.GroupID, s *State, wake func()) *Sender {
+	return &Sender{state: State{Batches: s.Batches, Epoch: s.Epoch, Catalog: s.Catalog}, producer: Producer(source),
+		wake: wake, progress: make([]progress, len(s.Batches)), began: now, failure: "no response"}
+}
+
+// Advance sends the batches that can be sent. It reports whether all are finished, and otherwise
+// when to call it again at the latest.
+func (s *Sender) Advance(h host.Group) (done bool, next model.Mono) {
+	if h.Now() < s.retryAt {
+		return false, s.retryAt
+	}
+	busy := map[Destination]bool{}
+	for i := 0; i < len(s.progress) && len(busy) < maxInFlight; i++ {
+		to := Destination{Topic: s.state.Batches[i].Topic, Partition: s.state.Batches[i].Partition}
+		if s.progress[i] == unsent && !busy[to] {
+			s.send(h, i)
+		}
+		if s.progress[i] != finished {
+			busy[to] = true
+		}
+	}
+	if h.Now() < s.retryAt {
+		return false, s.retryAt
+	}
+	return len(busy) == 0, model.Never
+}
+
+func (s *Sender) send(h host.Group, i int) {
+	out := &s.state.Batches[i]
+	target, status := Resolve(h.Catalog(), out.Topic, out.Partition, s.state.Catalog)
+	switch status {
+	case TargetUnknown:
+		s.failure, s.retryAt = "this node's metadata is behind", h.Now().Add(retryPause)
+		return
+	case TargetDeleted:
+		s.progress[i], s.Dropped = finished, true
+		return
+	case TargetFound:
+	}
+	s.progress[i] = inFlight
+	epoch := s.state.Epoch - model.Epoch(len(s.progress)-1-i)
+	req := &call.Append{Batch: batch.View(out.Batch).WithProducer(s.producer, epoch), Start: true}
+	h.Call(target, req, func(_ call.Response, err *model.Error) {
+		if s.progress[i] = finished; err != nil && err.Reason != model.ReasonFenced {
+			s.progress[i], s.retryAt = unsent, h.Now().Add(retryPause)
+			s.failure = fmt.Sprintf("partition %d: %s", out.Partition, err.Message)
+		}
+		s.wake()
+	})
+}
+
+// Age returns how long this leader has been sending the batches.
+func (s *Sender) Age(now model.Mono) time.Duration { return now.Sub(s.began) }
+
+// Problem returns why the batches are still not stored after an unusually long time, or "".
+func (s *Sender) Problem(now model.Mono) string {
+	if s.Age(now) < stalledAfter {
+		return ""
+	}
+	return fmt.Sprintf("the target topic has not accepted messages for %v: %s", s.Age(now).Round(time.Second), s.failure)
+}

@@ -1,0 +1,181 @@
+package outbox
+
+import (
+	"errors"
+	"iter"
+	"math"
+	"math/bits"
+	"slices"
+	"sort"
+
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+const (
+	wordBits = 64
+	allOpen  = math.MaxUint64
+	// maxRuns bounds a set to about 12 MiB in memory and 7 MiB in a snapshot.
+	maxRuns = 500_000
+)
+
+// Set holds the open offsets as a run-length encoded bitmap. In the zero value all offsets are open.
+type Set struct {
+	runs   []run  // ascending, below tail; words that no run covers are closed
+	tail   uint64 // this word and all later ones are open
+	closed uint64 // offsets
+}
+
+// run is the words [from, to). Only a run of one word has closed bits.
+type run struct{ from, to, bits uint64 }
+
+// Closed returns the number of closed offsets.
+func (s *Set) Closed() uint64 { return s.closed }
+
+// Fragmented reports whether the set is too large to take on more work.
+func (s *Set) Fragmented() bool { return len(s.runs) >= maxRuns }
+
+// find returns the index of the first run that ends after a word.
+func (s *Set) find(word uint64) int {
+	return sort.Search(len(s.runs), func(i int) bool { return s.runs[i].to > word })
+}
+
+func (s *Set) word(w uint64) uint64 {
+	if w >= s.tail {
+		return allOpen
+	}
+	if i := s.find(w); i < len(s.runs) && s.runs[i].from <= w {
+		return s.runs[i].bits
+	}
+	return 0
+}
+
+// Contains reports whether an offset is open.
+func (s *Set) Contains(o model.Offset) bool { return s.word(uint64(o)/wordBits)>>(o%wordBits)&1 != 0 }
+
+// isolate gives a word with open bits a run of its own, and returns the run's index.
+func (s *Set) isolate(w uint64) int {
+	if w >= s.tail {
+		s.runs, s.tail = append(s.runs, run{s.tail, w + 1, allOpen}), w+1
+	}
+	i := s.find(w)
+	if r := s.runs[i]; r.from < w {
+		s.runs[i].from = w
+		s.runs = slices.Insert(s.runs, i, run{r.from, w, allOpen})
+		i++
+	}
+	if r := s.runs[i]; r.to > w+1 {
+		s.runs[i].to = w + 1
+		s.runs = slices.Insert(s.runs, i+1, run{w + 1, r.to, allOpen})
+	}
+	return i
+}
+
+// Close closes offsets and returns those that were open.
+func (s *Set) Close(offsets []model.Offset) (closed []model.Offset) {
+	emptied := false
+	for _, o := range offsets {
+		if s.Contains(o) {
+			i := s.isolate(uint64(o) / wordBits)
+			s.runs[i].bits &^= 1 << (o % wordBits)
+			closed, emptied = append(closed, o), emptied || s.runs[i].bits == 0
+		}
+	}
+	if s.closed += uint64(len(closed)); emptied {
+		s.runs = slices.DeleteFunc(s.runs, func(r run) bool { return r.bits == 0 })
+	}
+	return closed
+}
+
+// CloseBelow closes all offsets below end.
+func (s *Set) CloseBelow(end model.Offset) {
+	if end == 0 {
+		return
+	}
+	w := uint64(end) / wordBits
+	if s.word(w) != 0 {
+		s.isolate(w)
+	}
+	s.runs = slices.Delete(s.runs, 0, s.find(w))
+	s.Close(slices.Collect(s.Between(0, end)))
+	s.recount()
+}
+
+// ReopenFrom opens all offsets from start on.
+func (s *Set) ReopenFrom(start model.Offset) {
+	w := uint64(start) / wordBits
+	last := run{w, w + 1, s.word(w) | allOpen<<(start%wordBits)}
+	if w >= s.tail {
+		return
+	}
+	if s.word(w) != 0 {
+		s.isolate(w)
+	}
+	s.runs, s.tail = append(s.runs[:s.find(w)], last), w+1
+	s.recount()
+}
+
+func (s *Set) recount() {
+	s.closed = s.tail*wordBits - s.Count(0, model.Offset(s.tail*wordBits))
+}
+
+// overlapping yields the runs, the tail included, that overlap [from, to), with the offsets that they share.
+func (s *Set) overlapping(from, to model.Offset, yield func(bits, from, to uint64) bool) {
+	for i := s.find(uint64(from) / wordBits); i <= len(s.runs); i++ {
+		r := run{s.tail, uint64(to)/wordBits + 1, allOpen}
+		if i < len(s.runs) {
+			r = s.runs[i]
+		}
+		first, end := max(r.from*wordBits, uint64(from)), min(r.to*wordBits, uint64(to))
+		if first >= end || !yield(r.bits, first, end) {
+			return
+		}
+	}
+}
+
+// Count returns the number of open offsets in [from, to).
+func (s *Set) Count(from, to model.Offset) (n uint64) {
+	s.overlapping(from, to, func(word, first, end uint64) bool {
+		if word == allOpen {
+			n += end - first
+		} else {
+			n += uint64(bits.OnesCount64(word >> (first % wordBits) << (wordBits - (end - first))))
+		}
+		return true
+	})
+	return n
+}
+
+// Between returns the open offsets in [from, to), ascending.
+func (s *Set) Between(from, to model.Offset) iter.Seq[model.Offset] {
+	return func(yield func(model.Offset) bool) {
+		s.overlapping(from, to, func(word, first, end uint64) bool {
+			for o := first; o < end; o++ {
+				if word>>(o%wordBits)&1 != 0 && !yield(model.Offset(o)) {
+					return false
+				}
+			}
+			return true
+		})
+	}
+}
+
+// Code implements wire.Coder.
+func (s *Set) Code(c *wire.Codec) {
+	wire.Uint(c, &s.tail)
+	var end uint64
+	wire.Slice(c, &s.runs, func(c *wire.Codec, r *run) {
+		gap, length, closed := r.from-end, r.to-r.from, ^r.bits
+		wire.Uint(c, &gap)
+		wire.Uint(c, &length)
+		wire.Uint(c, &closed)
+		*r = run{end + gap, end + gap + length, ^closed}
+		if r.from < end || r.to <= r.from || r.to > s.tail || r.bits == 0 || length > 1 && closed != 0 {
+			c.Fail(errors.New("invalid set of open offsets"))
+		}
+		end = r.to
+	})
+	if c.Decoding && c.Err == nil {
+		s.recount()
+	}
+}

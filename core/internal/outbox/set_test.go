@@ -1,0 +1,76 @@
+package outbox_test
+
+import (
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/tapedeck/tapedeck/core/internal/outbox"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+func TestSetMatchesABitmap(t *testing.T) {
+	const size = 400
+	offset := rapid.Custom(func(t *rapid.T) model.Offset { return model.Offset(rapid.IntRange(0, size-1).Draw(t, "")) })
+	rapid.Check(t, func(t *rapid.T) {
+		var set outbox.Set
+		var closed [size]bool
+		open := func(from, to model.Offset) (out []model.Offset) {
+			for o := from; o < to; o++ {
+				if !closed[o] {
+					out = append(out, o)
+				}
+			}
+			return out
+		}
+		fill := func(from, to model.Offset, v bool) {
+			for o := from; o < to; o++ {
+				closed[o] = v
+			}
+		}
+		t.Repeat(map[string]func(*rapid.T){
+			"close": func(t *rapid.T) {
+				from := offset.Draw(t, "from")
+				to := min(size, from+model.Offset(rapid.SampledFrom([]int{1, 3, 64, 150}).Draw(t, "length")))
+				var all []model.Offset
+				for o := from; o < to; o++ {
+					all = append(all, o, o)
+				}
+				if got, want := set.Close(all), open(from, to); !slices.Equal(got, want) {
+					t.Fatalf("closed %v, want %v", got, want)
+				}
+				fill(from, to, true)
+			},
+			"close below": func(t *rapid.T) {
+				end := offset.Draw(t, "end")
+				set.CloseBelow(end)
+				fill(0, end, true)
+			},
+			"reopen": func(t *rapid.T) {
+				start := offset.Draw(t, "start")
+				set.ReopenFrom(start)
+				fill(start, size, false)
+			},
+			"snapshot": func(t *rapid.T) {
+				var decoded outbox.Set
+				if err := wire.Decode(wire.Encode(&set), &decoded); err != nil {
+					t.Fatal(err)
+				}
+				set = decoded
+			},
+			"": func(t *rapid.T) {
+				from, to := offset.Draw(t, "from"), offset.Draw(t, "to")
+				want := open(from, to)
+				if got := slices.Collect(set.Between(from, to)); !slices.Equal(got, want) {
+					t.Fatalf("open in [%d, %d): %v, want %v", from, to, got, want)
+				}
+				if set.Count(from, to) != uint64(len(want)) || set.Contains(from) == closed[from] ||
+					set.Closed() != uint64(size-len(open(0, size))) {
+					t.Fatalf("the counts of %+v are wrong for [%d, %d)", set, from, to)
+				}
+			},
+		})
+	})
+}

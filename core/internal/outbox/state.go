@@ -1,0 +1,73 @@
+package outbox
+
+import (
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// State is a partition's replicated record of transfers.
+type State struct {
+	Open    Set
+	Batches []call.Outgoing // not known to be stored; the last one has Epoch
+	Epoch   model.Epoch     // the number of batches so far
+	Catalog uint64          // see call.Transfer
+}
+
+// Used reports whether the state differs from that of a new partition.
+func (s *State) Used() bool { return s.Open.tail > 0 || s.Epoch > 0 }
+
+// Sending reports whether the outbox holds batches.
+func (s *State) Sending() bool { return len(s.Batches) > 0 }
+
+// Accepts reports whether a transfer can take effect in a log that ends at end.
+func (s *State) Accepts(t *call.Transfer, end model.Offset) bool {
+	if len(t.Batches) == 0 {
+		return true
+	}
+	return !s.Sending() && !slices.ContainsFunc(t.Offsets, func(o model.Offset) bool {
+		return o >= end || !t.Again && !s.Open.Contains(o)
+	})
+}
+
+// Apply carries out a transfer that the state accepts, and returns the offsets that it closed.
+func (s *State) Apply(t *call.Transfer, end model.Offset) []model.Offset {
+	if len(t.Batches) > 0 {
+		s.Batches, s.Catalog = t.Batches, t.Catalog
+		s.Epoch += model.Epoch(len(t.Batches))
+	}
+	closed := s.Open.Close(slices.DeleteFunc(slices.Clone(t.Offsets), func(o model.Offset) bool { return o >= end }))
+	s.Open.CloseBelow(min(t.Below, end))
+	return closed
+}
+
+// Sent empties the outbox if its last batch has the given epoch.
+func (s *State) Sent(epoch model.Epoch) {
+	if epoch == s.Epoch {
+		s.Batches, s.Catalog = nil, 0
+	}
+}
+
+// Restored adapts a backup's state to a log that ends at end, in a cluster with other catalog versions.
+func (s *State) Restored(end model.Offset) {
+	s.Open.ReopenFrom(end)
+	s.Catalog = 0
+}
+
+// Code implements wire.Coder.
+func (s *State) Code(c *wire.Codec) {
+	s.Open.Code(c)
+	wire.Slice(c, &s.Batches, func(c *wire.Codec, o *call.Outgoing) {
+		if call.CodeOutgoing(c, o); c.Decoding && c.Err == nil {
+			o.Batch = slices.Clone(o.Batch)
+			if _, err := batch.ParseHeader(o.Batch); err != nil {
+				c.Fail(err)
+			}
+		}
+	})
+	wire.Uint(c, &s.Epoch)
+	wire.Uint(c, &s.Catalog)
+}

@@ -1,0 +1,20 @@
+// Package schedule holds messages back until they are due.
+//
+// A topic's scheduled messages are records in the only partition of its staging topic
+// (model.StagingName). A message's ID is the offset of its first record. It is pending while that
+// offset is open (package outbox); a release or a cancellation closes it. That bitmap is the only
+// replicated state, so neither the order of releases nor any clock can lose or repeat a message.
+//
+// The partition's leader runs a Releaser. It keeps the messages that are due next in a window of
+// bounded size, and for each chunk of the log the earliest due time of the others. A pass over the
+// chunks refills the window. When the start of the log is mostly finished messages, the Releaser
+// appends copies of the pending ones and trims it.
+//
+// Invariants:
+//   - A message is released only once the median of the nodes' clocks has reached its due time.
+//   - Messages that are pending together are released in the order of due time, then ID.
+//   - Every pending message has a record in the log. With an object store, a record is trimmed
+//     only after its copy is uploaded.
+//   - A pending message that was indexed is in the window, or sorts no earlier than both
+//     Releaser.unloaded and the earliest key of a chunk that holds it.
+package schedule

@@ -1,0 +1,220 @@
+package schedule
+
+import (
+	"math"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	// A pass starts passAhead before an unloaded message is due, and loads those due within loadAhead.
+	passAhead = model.Wall(30 * time.Second)
+	loadAhead = model.Wall(10 * time.Minute)
+)
+
+// index is a Releaser's knowledge of the log.
+type index struct {
+	chunks   []chunk // cover [log start, indexed)
+	indexed  model.Offset
+	window   window
+	unloaded key // no pending message outside the window sorts before it
+	pass     *pass
+
+	firstAfterPass key // of the window
+
+	reading bool // one read runs at a time
+	readAt  model.Mono
+	turn    int
+	problem string
+}
+
+// chunk is a range of whole batches within one segment.
+type chunk struct {
+	from, to model.Offset
+	bytes    int
+	live     int // bytes of the records that were pending when it was last read
+	earliest key // of those that were not loaded
+}
+
+// pass reads the chunks that have messages to load.
+type pass struct {
+	at, end model.Offset
+	limit   key  // messages from here on are not loaded
+	inside  bool // at is within a chunk that is partly read
+	survey  bool // it reads all chunks with live records, to count them
+}
+
+func (r *Releaser) readBytes() int { return r.limits.WindowBytes / 16 }
+
+// chunkAt returns the index of the first chunk that ends after an offset.
+func (x *index) chunkAt(o model.Offset) int {
+	return sort.Search(len(x.chunks), func(i int) bool { return x.chunks[i].to > o })
+}
+
+func (r *Releaser) dropTrimmed() {
+	r.chunks = slices.Delete(r.chunks, 0, r.chunkAt(r.log.LogStart()))
+}
+
+// read starts the next read. New records, a pass and a compaction take turns.
+func (r *Releaser) read(h host.Group, now model.Wall) {
+	if r.reading || h.Now() < r.readAt {
+		return
+	}
+	for range 3 {
+		r.turn++
+		switch {
+		case r.insideChunk(): // nothing may extend the chunk before the pass has finished it
+			r.readPass(h)
+		case r.turn%3 == 0 && r.indexed < r.log.Next():
+			r.fetch(h, r.indexed, r.log.SegmentEnd(r.indexed), func(records []Record) { r.indexNew(records, now) })
+		case r.turn%3 == 1:
+			r.startPass(h, now)
+			r.readPass(h)
+		case r.turn%3 == 2:
+			r.readCopies(h)
+		}
+		if r.reading {
+			return
+		}
+	}
+}
+
+// fetch reads records from the start of [from, to), which are both boundaries of batches.
+// It calls then with at least one record, unless the read fails.
+func (r *Releaser) fetch(h host.Group, from, to model.Offset, then func([]Record)) {
+	r.reading = true
+	req := &call.Read{Offset: from, MaxBytes: uint32(r.readBytes()), MaxMessages: uint32(min(to-from, 1<<20))}
+	h.Call(r.group, req, func(resp call.Response, failure *model.Error) {
+		defer r.log.Wake()
+		r.reading = false
+		var records []Record
+		err := error(failure)
+		if failure == nil {
+			records, err = RecordsFrom(resp.(*call.ReadResult).Run, from)
+		}
+		if err != nil {
+			r.problem, r.readAt = "cannot read the scheduled messages: "+err.Error(), h.Now().Add(retryPause)
+			return
+		}
+		if r.problem = ""; from >= r.log.LogStart() {
+			then(records[:min(len(records), int(to-from))])
+		}
+	})
+}
+
+// indexNew takes the records at the end of the index.
+func (r *Releaser) indexNew(records []Record, now model.Wall) {
+	if n := len(r.chunks); n == 0 || r.chunks[n-1].bytes >= r.readBytes()/2 || r.log.StartsSegment(r.indexed) {
+		r.chunks = append(r.chunks, chunk{from: r.indexed, earliest: never})
+	}
+	c := &r.chunks[len(r.chunks)-1]
+	r.indexed += model.Offset(len(records))
+	c.to = r.indexed
+	for i := range records {
+		c.bytes += records[i].size()
+	}
+	limit := key{due: now + loadAhead}
+	limit.lower(r.unloaded)
+	r.load(c, records, limit)
+}
+
+// load puts a chunk's pending records below a limit into the window, and accounts for the others.
+func (r *Releaser) load(c *chunk, records []Record, limit key) {
+	wanted := records[:0]
+	for _, record := range records {
+		if !r.log.Outbox().Open.Contains(record.ID) {
+			continue
+		}
+		if c.live += record.size(); record.key().before(limit) {
+			wanted = append(wanted, record)
+		} else {
+			c.earliest.lower(record.key())
+		}
+	}
+	r.unloaded.lower(c.earliest)
+	r.window.add(wanted)
+	for r.window.bytes > r.limits.WindowBytes && len(r.window.records) > 1 {
+		evicted := r.window.removeLast()
+		r.unloaded.lower(evicted.key())
+		if r.pass != nil {
+			r.pass.limit.lower(evicted.key())
+		}
+		if i := r.chunkAt(evicted.Offset); i < len(r.chunks) {
+			r.chunks[i].earliest.lower(evicted.key())
+		}
+	}
+}
+
+// startPass starts a pass if the window needs one and has room to make it worthwhile, or if a survey is due.
+func (r *Releaser) startPass(h host.Group, now model.Wall) {
+	if r.pass != nil || r.cutoff == math.MinInt64 { // the first indexing loads the window too
+		return
+	}
+	releasable, _ := r.window.search(len(r.window.records), r.unloaded)
+	bytes := r.window.bytes / max(1, len(r.window.records)) * releasable // an estimate
+	refill := r.unloaded.due <= now+passAhead && (releasable == 0 || bytes <= r.limits.WindowBytes/2 && r.refillable())
+	if survey := r.surveyDue(h); refill || survey {
+		r.pass = &pass{at: r.log.LogStart(), end: r.indexed, limit: key{due: now + loadAhead}, survey: survey}
+	}
+}
+
+// refillable reports whether the window has moved on since the last pass. A few large messages
+// can fill it to less than half.
+func (r *Releaser) refillable() bool {
+	return r.window.records[0].key() != r.firstAfterPass
+}
+
+func (r *Releaser) insideChunk() bool {
+	return r.pass != nil && r.pass.inside && r.pass.at > r.log.LogStart()
+}
+
+// readPass continues the pass, if there is one.
+func (r *Releaser) readPass(h host.Group) {
+	p := r.pass
+	if p == nil {
+		return
+	}
+	i := r.chunkAt(p.at)
+	if !r.insideChunk() {
+		p.inside = false
+		for i < len(r.chunks) && (r.chunks[i].from < p.at || !p.wants(&r.chunks[i])) {
+			i++
+		}
+		if i == len(r.chunks) || r.chunks[i].from >= p.end {
+			r.endPass()
+			return
+		}
+		p.at = r.chunks[i].from
+	}
+	r.fetch(h, p.at, r.chunks[i].to, func(records []Record) {
+		c := &r.chunks[r.chunkAt(p.at)]
+		if p.at == c.from {
+			c.live, c.earliest = 0, never
+		}
+		p.at += model.Offset(len(records))
+		p.inside = p.at < c.to
+		r.load(c, records, p.limit)
+	})
+}
+
+func (p *pass) wants(c *chunk) bool { return c.earliest.before(p.limit) || p.survey && c.live > 0 }
+
+func (r *Releaser) endPass() {
+	r.unloaded = never
+	for i := range r.chunks {
+		r.unloaded.lower(r.chunks[i].earliest)
+	}
+	if len(r.window.records) > 0 {
+		r.firstAfterPass = r.window.records[0].key()
+	}
+	if r.pass.survey {
+		r.planCompaction()
+	}
+	r.pass = nil
+	r.log.Wake()
+}

@@ -1,0 +1,226 @@
+package schedule
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/outbox"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	// releaseEvery lets messages that are due in quick succession share their log entries.
+	releaseEvery = 50 * time.Millisecond
+	// pollEvery bounds the time until a step of the clocks is noticed.
+	pollEvery  = time.Second
+	retryPause = 100 * time.Millisecond
+)
+
+// Limits bound a Releaser's memory and its topic's messages. Zero fields take the default.
+type Limits struct {
+	WindowBytes int // 16 MiB; a read is a sixteenth of it
+	Pending     int // model.MaxScheduled
+}
+
+// Log is the staging partition, at its leader.
+type Log interface {
+	LogStart() model.Offset
+	ClosedEnd() model.Offset
+	TieredEnd() model.Offset
+	Next() model.Offset
+	StartsSegment(o model.Offset) bool
+	// SegmentEnd returns the next start of a segment after an offset, or the end of the log.
+	SegmentEnd(o model.Offset) model.Offset
+	Outbox() *outbox.State
+	// Transfer proposes a transfer, and calls done once it is refused or its batches are stored.
+	Transfer(t *call.Transfer, done func(ok bool))
+	// Roll and Trim propose to close the active segment, and to delete the segments below an offset.
+	Roll()
+	Trim(before model.Offset)
+	// Wake asks for a call of Advance.
+	Wake()
+}
+
+// Releaser appends a staging log's messages to their topic when they are due. It lasts for one leadership.
+type Releaser struct {
+	log    Log
+	group  model.GroupID
+	topic  model.TopicID // the staging topic
+	limits Limits
+	index
+
+	// Messages that are due up to cutoff can be released: all that were stored by then are indexed.
+	// It moves to markTime once the index reaches markEnd.
+	cutoff, markTime model.Wall
+	markEnd          model.Offset
+
+	troubledSince model.Wall // the last time without a problem
+	transferring  bool
+	releaseAt     model.Mono
+	releasedLast  bool // a compaction has the next turn
+	compactor
+}
+
+// NewReleaser returns the Releaser of a staging topic.
+func NewReleaser(log Log, staging *model.Topic, l Limits) *Releaser {
+	l.WindowBytes, l.Pending = cmp.Or(l.WindowBytes, 16<<20), cmp.Or(l.Pending, model.MaxScheduled)
+	return &Releaser{log: log, group: staging.Partitions[0], topic: staging.ID, limits: l,
+		index: index{indexed: log.LogStart(), unloaded: never}, cutoff: math.MinInt64, markTime: math.MinInt64}
+}
+
+// Pending returns the number of messages that are neither released nor canceled.
+func (r *Releaser) Pending() uint64 { return uint64(r.log.Next()) - r.log.Outbox().Open.Closed() }
+
+// Admit returns an error if a batch that would start at base exceeds the topic's limit.
+func (r *Releaser) Admit(v batch.View, base model.Offset) *model.Error {
+	open := &r.log.Outbox().Open
+	pending := uint64(base) - open.Closed()
+	switch {
+	case v.Producer() == outbox.Producer(r.group):
+	case pending+uint64(v.Count()) > uint64(r.limits.Pending):
+		return model.Errorf(model.ResourceExhausted, "the topic has %d scheduled messages and allows %d; "+
+			"cancel some, or wait until they are released", pending, r.limits.Pending)
+	case open.Fragmented():
+		return model.Errorf(model.ResourceExhausted, "the topic's %d scheduled messages are too scattered among "+
+			"finished ones to track more; cancel some, or schedule distant messages in another topic", pending)
+	}
+	return nil
+}
+
+// Advance does the work that is possible now, and returns when to call it again at the latest.
+func (r *Releaser) Advance(h host.Group) model.Mono {
+	now, known := h.ClusterTime()
+	if !known {
+		return h.Now().Add(pollEvery)
+	}
+	if r.dropTrimmed(); r.problem == "" {
+		r.troubledSince = now
+	}
+	for len(r.window.records) > 0 && !r.log.Outbox().Open.Contains(r.window.records[0].ID) {
+		r.window.removeFirst()
+	}
+	if r.markEnd <= r.indexed {
+		r.cutoff, r.markTime, r.markEnd = r.markTime, now, r.log.Next()
+	}
+	if r.cutoff = min(r.cutoff, now); r.indexed == r.log.Next() {
+		r.cutoff = now
+	}
+	r.compact(h)
+	if !r.transferring && !r.log.Outbox().Sending() {
+		if r.releasedLast = (!r.releasedLast || r.copies == nil) && r.release(h); !r.releasedLast {
+			r.sendCopies(h)
+		}
+	}
+	r.read(h, now)
+	return r.next(h.Now(), now)
+}
+
+// next returns when time alone gives the Releaser something to do.
+func (r *Releaser) next(now model.Mono, wall model.Wall) model.Mono {
+	next := model.Never
+	if r.Pending() > 0 || r.log.ClosedEnd() > r.log.LogStart() {
+		next = now.Add(pollEvery)
+	}
+	if len(r.window.records) > 0 && r.window.records[0].Due > wall {
+		next = min(next, now.Add(min(pollEvery, time.Duration(r.window.records[0].Due-wall)+time.Millisecond)))
+	}
+	for _, at := range []model.Mono{r.releaseAt, r.readAt} {
+		if at > now {
+			next = min(next, at)
+		}
+	}
+	return next
+}
+
+// release starts a transfer of due messages, and reports whether there were any.
+func (r *Releaser) release(h host.Group) bool {
+	staging, ok := h.Catalog().TopicByID(r.topic)
+	if !ok || h.Now() < r.releaseAt {
+		return false
+	}
+	topic, _ := h.Catalog().Topic(staging.StagedTopic())
+	partitions := uint32(len(topic.Partitions))
+	keyless := model.Partition(uint64(r.log.Outbox().Epoch) * 0x9e3779b97f4a7c15 >> 32 % uint64(partitions))
+	t, full := &call.Transfer{Catalog: h.Catalog().Version()}, false
+	var batches outbox.Builder
+	for i := range r.window.records {
+		record := &r.window.records[i]
+		if record.Due > r.cutoff || !record.key().before(r.unloaded) {
+			break
+		}
+		if !r.log.Outbox().Open.Contains(record.ID) {
+			continue
+		}
+		m, err := record.Message()
+		if err != nil {
+			r.problem = err.Error()
+			break
+		}
+		to := outbox.Destination{Topic: topic.ID, Partition: keyless}
+		if m.HasPartition {
+			to.Partition = m.Partition
+		} else if len(m.Key) > 0 {
+			to.Partition = batch.PartitionFor(m.Key, partitions)
+		}
+		if uint32(to.Partition) >= partitions { // this node's catalog is behind
+			break
+		}
+		if full = !batches.Add(to, m.Message); full {
+			break
+		}
+		t.Offsets = append(t.Offsets, record.ID)
+	}
+	if len(t.Offsets) == 0 {
+		return false
+	}
+	if t.Batches = batches.Batches(); !full {
+		r.releaseAt = h.Now().Add(releaseEvery)
+	}
+	r.transfer(h, t, func() {})
+	return true
+}
+
+func (r *Releaser) transfer(h host.Group, t *call.Transfer, succeeded func()) {
+	r.transferring = true
+	r.log.Transfer(t, func(ok bool) {
+		if r.transferring = false; ok {
+			succeeded()
+			r.log.Wake()
+		} else {
+			r.releaseAt = h.Now().Add(releaseEvery)
+		}
+	})
+}
+
+// Overdue returns how long the earliest known message has been due, or the log has been unreadable.
+func (r *Releaser) Overdue(now model.Wall) time.Duration {
+	if r.problem != "" { // messages that cannot be read may be due
+		return time.Duration(now - min(now, r.troubledSince))
+	}
+	first := r.unloaded
+	if len(r.window.records) > 0 {
+		first.lower(r.window.records[0].key())
+	}
+	return time.Duration(now - min(now, first.due))
+}
+
+// Problem returns why the staging log cannot be read, or "".
+func (r *Releaser) Problem() string { return r.problem }
+
+// Audit checks the Releaser's counters and limits.
+func (r *Releaser) Audit(a *audit.Report) {
+	records := r.window.records
+	a.Equal("bytes of loaded scheduled messages", r.window.bytes,
+		audit.Sum(records, func(r Record) int { return r.size() }))
+	for i := 1; i < len(records); i++ {
+		a.Require("loaded scheduled messages are sorted", records[i-1].key().before(records[i].key()))
+		a.AtMost("bytes of loaded scheduled messages", r.window.bytes, r.limits.WindowBytes)
+	}
+	a.Pending("a scan of scheduled messages", audit.Count(r.pass != nil))
+	a.Pending("a compaction of scheduled messages", audit.Count(r.trimTo != 0))
+}

@@ -1,0 +1,283 @@
+package partition
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/outbox"
+	"github.com/tapedeck/tapedeck/core/internal/schedule"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// This file connects core/internal/outbox and core/internal/schedule to the partition.
+
+// transferDone takes the offsets that a transfer closed.
+type transferDone func(closed []model.Offset, err *model.Error)
+
+// transferWork is a leader's progress in transfers. It runs in ticks, never within Apply.
+type transferWork struct {
+	proposed []transferDone     // in the order of the log
+	reserved bool               // one of them has batches
+	sending  func(*model.Error) // waits for the outbox to be emptied
+	sender   *outbox.Sender
+	sentAll  bool               // cmdSent is proposed
+	releaser *schedule.Releaser // of a staging partition
+	at       model.Mono         // of the next advanceTransfers
+}
+
+func (m *Machine) handleTransfer(h host.Group, ref group.Ref, req *call.Transfer) {
+	switch {
+	case m.lead == nil:
+		h.Reply(ref, nil, h.NotLeader())
+		return
+	case req.Again && m.st.outbox.Open.Fragmented():
+		h.Reply(ref, nil, model.Errorf(model.ResourceExhausted,
+			"too many single messages of this partition were redriven; redrive the whole topic"))
+		return
+	}
+	for _, out := range req.Batches {
+		if _, err := m.checkBatch(out.Batch); err != nil {
+			h.Reply(ref, nil, err)
+			return
+		}
+	}
+	m.transfer(h, req, func(closed []model.Offset, err *model.Error) {
+		h.Reply(ref, &call.Transferred{Closed: closed}, err)
+	})
+}
+
+func errConflict() *model.Error {
+	return throttled(retrySoon, "another redrive of this partition is running")
+}
+
+func (m *Machine) transfer(h host.Group, t *call.Transfer, done transferDone) {
+	w := &m.lead.transfers
+	switch {
+	case len(t.Batches) > 0 && w.reserved || !m.st.outbox.Accepts(t, m.st.next):
+		done(nil, errConflict())
+	case len(w.proposed) >= m.cfg.Limits.Waiting || m.propose(h, nobody, command{kind: cmdTransfer, transfer: *t}) == nil:
+		done(nil, throttled(retrySoon, "replication is behind"))
+	default:
+		w.proposed, w.reserved = append(w.proposed, done), w.reserved || len(t.Batches) > 0
+	}
+}
+
+func (m *Machine) applyTransfer(t *call.Transfer) {
+	var closed []model.Offset
+	accepted := m.st.outbox.Accepts(t, m.st.next)
+	if accepted {
+		closed = m.st.outbox.Apply(t, m.st.next)
+	}
+	if m.lead == nil || len(m.lead.transfers.proposed) == 0 {
+		return
+	}
+	w := &m.lead.transfers
+	done := w.proposed[0]
+	w.proposed, w.reserved = slices.Delete(w.proposed, 0, 1), w.reserved && len(t.Batches) == 0
+	switch {
+	case !accepted:
+		done(nil, errConflict())
+	case len(t.Batches) == 0:
+		done(closed, nil)
+	default:
+		for i := 0; i < len(t.Batches) && len(t.Offsets) > 0; i++ { // a compaction's copies close no offset
+			m.usage.TransferredMessages += uint64(batch.View(t.Batches[i].Batch).Count())
+		}
+		w.sending = func(err *model.Error) { done(closed, err) }
+	}
+}
+
+func (m *Machine) applySent(epoch model.Epoch) {
+	if m.st.outbox.Sent(epoch); m.lead == nil || m.lead.transfers.sender == nil {
+		return
+	}
+	w := &m.lead.transfers
+	done, dropped := w.sending, w.sender.Dropped
+	w.sending, w.sender, w.sentAll = nil, nil, false
+	switch {
+	case done == nil:
+	case dropped:
+		done(model.Errorf(model.NotFound, "a target topic was deleted during the request"))
+	default:
+		done(nil)
+	}
+}
+
+// closeOwn closes the offsets of a batch that the partition sent to itself. They are not new work.
+func (m *Machine) closeOwn(v batch.View) {
+	if v.Producer() == outbox.Producer(m.cfg.Group) {
+		m.st.outbox.Open.Close(slices.Collect(m.st.outbox.Open.Between(v.Base(), v.Next())))
+	}
+}
+
+// applyCompact deletes the segments below an offset, whatever the retention.
+func (m *Machine) applyCompact(h host.Group, before model.Offset) {
+	if i, ok := m.st.segmentAt(before); ok && before > m.st.logStart() {
+		m.st.trimSegments(i)
+		m.hot.dropBelow(before)
+		h.SegmentDrop(before)
+	}
+}
+
+func (s *state) segmentAt(base model.Offset) (int, bool) {
+	return slices.BinarySearchFunc(s.segments, base, func(g Segment, o model.Offset) int { return cmp.Compare(g.Base, o) })
+}
+
+// wakeTransfers asks for advanceTransfers if the partition has any such work.
+func (m *Machine) wakeTransfers(h host.Group) {
+	if l := m.lead; l != nil && (l.transfers.releaser != nil || m.st.outbox.Sending()) {
+		l.transfers.at = h.Now()
+		m.wake(h, l.transfers.at)
+	}
+}
+
+// startTransfers follows a change of the leadership or the catalog.
+func (m *Machine) startTransfers(h host.Group) {
+	l := m.lead
+	if l == nil || tier.SettingsOf(h.Catalog()).Restoring {
+		return
+	}
+	if t, ok := h.Catalog().TopicByID(m.cfg.Topic); ok && t.IsStaging() && l.transfers.releaser == nil {
+		limits := schedule.Limits{WindowBytes: m.cfg.Limits.ScheduleBytes, Pending: m.cfg.Limits.MaxScheduled}
+		l.transfers.releaser = schedule.NewReleaser(stagingLog{m, h}, t, limits)
+	}
+	m.wakeTransfers(h)
+}
+
+func (m *Machine) advanceTransfers(h host.Group) {
+	w, next := &m.lead.transfers, model.Never
+	if w.at = model.Never; tier.SettingsOf(h.Catalog()).Restoring { // an append would keep its target from being restored
+		return
+	}
+	if m.st.outbox.Sending() && !w.sentAll {
+		if w.sender == nil {
+			w.sender = outbox.NewSender(h.Now(), m.cfg.Group, &m.st.outbox, func() { m.wakeTransfers(h) })
+		}
+		var done bool
+		if done, next = w.sender.Advance(h); done {
+			w.sentAll = m.propose(h, nobody, command{kind: cmdSent, epoch: m.st.outbox.Epoch}) != nil
+			next = h.Now().Add(retrySoon)
+		}
+	}
+	if w.releaser != nil {
+		next = min(next, w.releaser.Advance(h))
+	}
+	w.at = min(w.at, next)
+}
+
+// stop answers the transfers of a leadership that has ended.
+func (w *transferWork) stop() {
+	err := model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, retrySoon,
+		"leadership was lost, and the request may have taken effect")
+	for _, done := range w.proposed {
+		done(nil, err)
+	}
+	if w.sending != nil {
+		w.sending(err)
+	}
+}
+
+func (w *transferWork) problem(now model.Mono) (problem string) {
+	if w.sender != nil {
+		problem = w.sender.Problem(now)
+	}
+	if w.releaser != nil {
+		problem = cmp.Or(problem, w.releaser.Problem())
+	}
+	return problem
+}
+
+func (w *transferWork) audit(a *audit.Report) {
+	a.HeldCalls += len(w.proposed) + audit.Count(w.sending != nil)
+	a.Pending("transfers", len(w.proposed)+audit.Count(w.sender != nil))
+	if w.releaser != nil {
+		w.releaser.Audit(a)
+	}
+}
+
+// listOpen takes a ListOpen.
+func (m *Machine) listOpen(h host.Group, ref group.Ref, req *call.ListOpen) {
+	if m.lead == nil {
+		h.Reply(ref, nil, h.NotLeader())
+	} else if r := (&reader{ref: ref, led: true, open: req}); m.take(h, r) {
+		m.index(h, r)
+	}
+}
+
+func (m *Machine) openOffsets(h host.Group, req *call.ListOpen) *call.OpenOffsets {
+	open, from, to := &m.st.outbox.Open, req.From, min(cmp.Or(req.To, m.st.next), m.st.next)
+	if req.Retained {
+		from = max(from, m.st.logStart())
+	}
+	out := &call.OpenOffsets{Count: open.Count(from, to), LogStart: m.st.logStart(), End: m.st.next,
+		Sending: m.st.outbox.Sending(), Problem: m.lead.transfers.problem(h.Now())}
+	for o := range open.Between(from, to) {
+		if len(out.Offsets) >= int(req.Limit) {
+			break
+		}
+		out.Offsets = append(out.Offsets, o)
+	}
+	for _, o := range req.Among {
+		if from <= o && o < to && open.Contains(o) {
+			out.Offsets = append(out.Offsets, o)
+		}
+	}
+	return out
+}
+
+// ScheduleStatus describes a topic's scheduled messages.
+type ScheduleStatus struct {
+	Pending uint64
+	Overdue time.Duration // how long the earliest due message has waited for its release
+}
+
+// ScheduleStatus returns false unless this replica leads a staging partition.
+func (m *Machine) ScheduleStatus(given group.Host) (ScheduleStatus, bool) {
+	if m.lead == nil || m.lead.transfers.releaser == nil {
+		return ScheduleStatus{}, false
+	}
+	h, w := m.host.Of(given), &m.lead.transfers
+	now, _ := h.ClusterTime()
+	s := ScheduleStatus{Pending: w.releaser.Pending(), Overdue: w.releaser.Overdue(now)}
+	if w.sender != nil {
+		s.Overdue = max(s.Overdue, w.sender.Age(h.Now()))
+	}
+	return s, true
+}
+
+// stagingLog implements schedule.Log.
+type stagingLog struct {
+	*Machine
+	h host.Group
+}
+
+func (s stagingLog) Outbox() *outbox.State { return &s.st.outbox }
+func (s stagingLog) Roll()                 { s.proposeRoll(s.h) }
+func (s stagingLog) Wake()                 { s.wakeTransfers(s.h) }
+
+func (s stagingLog) StartsSegment(o model.Offset) bool {
+	_, ok := s.st.segmentAt(o)
+	return ok
+}
+
+func (s stagingLog) SegmentEnd(o model.Offset) model.Offset {
+	if i, _ := s.st.segmentAt(o + 1); i < len(s.st.segments) {
+		return s.st.segments[i].Base
+	}
+	return s.st.next
+}
+
+func (s stagingLog) Transfer(t *call.Transfer, done func(ok bool)) {
+	s.transfer(s.h, t, func(_ []model.Offset, err *model.Error) { done(err == nil) })
+}
+
+func (s stagingLog) Trim(before model.Offset) {
+	s.propose(s.h, nobody, command{kind: cmdCompact, offset: before})
+}

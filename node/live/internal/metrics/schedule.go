@@ -1,0 +1,24 @@
+package metrics
+
+import (
+	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
+)
+
+// maxScheduleTopics bounds the topics whose scheduled messages are described one by one.
+const maxScheduleTopics = 1000
+
+// schedules describes the scheduled messages that this node releases.
+func schedules(to monitor.Sink, s *core.Shard) {
+	pending := to.Gauge("tapedeck_scheduled_pending",
+		"Scheduled messages that are neither released nor canceled.", "topic")
+	count, overdue := 0, 0.0
+	for topic, status := range s.Schedules {
+		if count++; count <= maxScheduleTopics {
+			pending(float64(status.Pending), topic)
+		}
+		overdue = max(overdue, status.Overdue.Seconds())
+	}
+	to.Gauge("tapedeck_scheduled_overdue_seconds",
+		"The longest that a due message has waited for its release, in the topics that this node releases.")(overdue)
+}

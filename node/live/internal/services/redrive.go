@@ -1,0 +1,42 @@
+package services
+
+import (
+	"context"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// redriveService serves RedriveService.
+type redriveService struct{ dispatcher *Dispatcher }
+
+// Redrive implements RedriveService.
+func (s redriveService) Redrive(
+	ctx context.Context, req *tapedeckv1.RedriveRequest,
+) (*tapedeckv1.RedriveResponse, error) {
+	c := &call.Redrive{Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()),
+		End: model.Offset(req.GetEndOffset()), Only: (*model.Offset)(req.Offset), MaxMessages: req.GetMaxMessages(),
+		To: req.GetToTopic(), OnlyFailed: req.GetOnlyFailedSubscription()}
+	return respond(ctx, s.dispatcher, c, func(r *call.RedriveResult) *tapedeckv1.RedriveResponse {
+		out := &tapedeckv1.RedriveResponse{Redriven: r.Redriven, Remaining: r.Remaining}
+		for _, skipped := range r.Skipped {
+			out.Skipped = append(out.Skipped, &tapedeckv1.SkippedLetter{Partition: req.GetPartition(),
+				Offset: uint64(skipped.Offset), Reason: text(skipped.Reason)})
+		}
+		return out
+	})
+}
+
+// GetRedriveState implements RedriveService.
+func (s redriveService) GetRedriveState(
+	ctx context.Context, req *tapedeckv1.GetRedriveStateRequest,
+) (*tapedeckv1.GetRedriveStateResponse, error) {
+	c := &call.GetRedrive{Topic: req.GetTopic()}
+	for _, at := range req.GetPositions() {
+		c.Positions = append(c.Positions, position(at.GetPartition(), at.GetOffset()))
+	}
+	return respond(ctx, s.dispatcher, c, func(r *call.GetRedriveResult) *tapedeckv1.GetRedriveStateResponse {
+		return &tapedeckv1.GetRedriveStateResponse{Waiting: r.Waiting, Passed: r.Passed}
+	})
+}

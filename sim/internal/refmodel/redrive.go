@@ -1,0 +1,110 @@
+package refmodel
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription"
+)
+
+// This file follows docs/guides/dead-letters.md. Dead letters can arrive during a call.
+
+// waiting returns the offsets below end that no redrive has passed, and how many of them the call must see.
+func (s *step) waiting(t *topic, end model.Offset) (offsets []model.Offset, certain int) {
+	for o := range min(cmp.Or(end, model.Offset(len(s.Letters))), model.Offset(len(s.Letters))) {
+		if !slices.Contains(t.passed, o) {
+			if offsets = append(offsets, o); int(o) < s.EarlierLetters {
+				certain++
+			}
+		}
+	}
+	return offsets, certain
+}
+
+func (s *step) getRedrive(q *call.GetRedrive) {
+	var named []model.Partition
+	for _, at := range q.Positions {
+		named = append(named, at.Partition)
+	}
+	t := s.needTopic(q.Topic, named...)
+	if s.refused() {
+		return
+	}
+	got := s.Result.(*call.GetRedriveResult)
+	offsets, certain := s.waiting(t, 0)
+	expect(certain <= int(got.Waiting) && int(got.Waiting) <= len(offsets), "%d are waiting, not %v", got.Waiting, offsets)
+	for i, at := range q.Positions {
+		expectEqual("passed", got.Passed[i], !slices.Contains(offsets[:got.Waiting], at.Offset))
+	}
+}
+
+func (s *step) redrive(q *call.Redrive) {
+	t := s.needTopic(q.Topic, q.Partition)
+	if s.refuseIf(q.To != "" && q.OnlyFailed, model.InvalidArgument); s.refusedEarly() {
+		return
+	}
+	offsets, certain := s.waiting(t, q.End)
+	if q.Only != nil {
+		late := int(*q.Only) >= s.EarlierLetters && s.Err != nil && s.Err.Code == model.NotFound
+		if s.refuseIf(int(*q.Only) >= len(s.Letters) || late, model.NotFound); s.refusedEarly() {
+			return
+		}
+		offsets, certain = []model.Offset{*q.Only}, 1
+	}
+	if len(offsets) > 0 && (certain > 0 || s.Err != nil) {
+		s.route(q, s.Letters[offsets[0]])
+	}
+	if s.refused() {
+		return
+	}
+	got := s.Result.(*call.RedriveResult)
+	n := int(got.Redriven) + len(got.Skipped)
+	seen := n + int(got.Remaining)
+	expect(min(1, seen) <= n && n <= int(cmp.Or(q.MaxMessages, 1000)) && certain <= seen && seen <= len(offsets),
+		"%d were passed and %d remain of %v", n, got.Remaining, offsets)
+	for _, o := range offsets[:n] {
+		to, p := s.route(q, s.Letters[o])
+		skipped := slices.ContainsFunc(got.Skipped, func(l call.SkippedLetter) bool { return l.Offset == o })
+		expect(!s.refused() && skipped == (to == nil), "offset %d was skipped: %v", o, got.Skipped)
+		if to != nil {
+			to.pending = append(slices.Clip(to.pending), p)
+		}
+		if to != nil || q.Only == nil {
+			t.passed = append(slices.Clip(t.passed), o)
+		}
+	}
+}
+
+// route returns a dead letter's target, or nil if it is skipped. It adds a refusal if the redrive must stop.
+func (s *step) route(q *call.Redrive, letter batch.Message) (*topic, pending) {
+	p, added := pending{due: s.From}, map[string]string{}
+	p.Message = letter
+	p.Attributes = slices.DeleteFunc(slices.Clone(letter.Attributes), func(a batch.Attribute) bool {
+		added[a.Name] = a.Value
+		return strings.HasPrefix(a.Name, "tapedeck.dead-letter.")
+	})
+	name, rs := cmp.Or(q.To, added[subscription.AttributeTopic]), s.rulesOf(s.caller())
+	t := s.topicNamed(name)
+	isSource := t != nil && find(s.subscriptions, func(d *sub) bool {
+		return d.topic == t.id && d.settings.DeadLetterTopic == q.Topic
+	}) != nil
+	if q.To == "" && !isSource && rs.show(name) {
+		return nil, p
+	}
+	s.refuseIf(!rs.allow(auth.Publish, name), model.PermissionDenied)
+	if s.refuseIf(t == nil, model.NotFound); t == nil || p.Size()-batch.Overhead > int(t.settings.MaxMessageBytes) {
+		return nil, p
+	}
+	if q.OnlyFailed {
+		p.audience = added[subscription.AttributeSubscription]
+		if d := s.subNamed(p.audience); d == nil || d.topic != t.id {
+			return nil, p
+		}
+	}
+	return t, p
+}

@@ -219,7 +219,7 @@ func open(cfg Config) (*Host, error) {
 		return nil, err
 	}
 	mark := record.Mark{Sequence: h.manifest.durable}
-	log, records, err := record.Open(cfg.Journal, h.manifest.generation, mark, h.nextID())
+	log, records, err := record.OpenChecked(cfg.Journal, h.manifest.generation, mark, h.nextID(), h.recoverTail)
 	if err != nil {
 		return nil, inJournal(err)
 	}

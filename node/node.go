@@ -9,6 +9,7 @@
 package node
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core"
@@ -272,7 +273,8 @@ func (h *Host) DoJournal(ws []*JournalWork) (then func()) {
 	var barrier *checkpoint
 	sync, founding := false, false
 	err := func() error {
-		if err := h.writeStraight(ws); err != nil {
+		syncs, err := h.writeBatches(ws)
+		if err != nil {
 			return err
 		}
 		for _, w := range ws {
@@ -304,10 +306,10 @@ func (h *Host) DoJournal(ws []*JournalWork) (then func()) {
 				}
 			}
 		}
-		if !sync {
-			return nil
+		if sync { // first, so that a host without goroutines crashes in the worse order
+			syncs = slices.Insert(syncs, 0, h.log.Sync)
 		}
-		if err := h.log.Sync(); err != nil || !founding {
+		if err := h.together(syncs); err != nil || !sync || !founding {
 			return err
 		}
 		return h.setFounded()

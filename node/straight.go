@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/batch"
@@ -11,10 +12,10 @@ import (
 	"github.com/tapedeck/tapedeck/disk/segment"
 )
 
-// A large batch is written once: straight to its segment, before it is committed. It is
-// durable there before the journal takes the record that it came in, with the place in the
-// batch's stead. A start puts the record together again; the rest of the node knows
-// nothing of it.
+// A large batch is written once: straight to its segment, before it is committed. The
+// journal takes the record that it came in, with the place in the batch's stead, and the record
+// is durable once both are synced (see tail.go). A start puts the record together again; the rest
+// of the node knows nothing of it.
 
 // flagNamed says that a record's payload begins with the names of batches that belong in
 // it.
@@ -64,12 +65,16 @@ func stamped(piece []byte) batch.View {
 	return v
 }
 
-// writeStraight writes batches to their segments, durably, and has the records name them.
-// The journal's lane.
-func (h *Host) writeStraight(ws []*JournalWork) error {
+// writeStraight writes batches to their segments, concurrently by partition, and has the records name
+// them with the given flags. It returns the syncs that make them durable. The journal's lane.
+func (h *Host) writeStraight(ws []*JournalWork, flags uint8) (syncs []func() error, _ error) {
+	type write struct {
+		op         *journalOp
+		generation uint64
+	}
 	generation := h.log.Generation()
-	var last *store
-	var syncs []func() error // of each store that was written to; twice does no harm
+	var stores []*store
+	var writes map[*store][]write
 	for _, w := range ws {
 		for i := range w.ops {
 			op := &w.ops[i]
@@ -79,20 +84,41 @@ func (h *Host) writeStraight(ws []*JournalWork) error {
 			if op.store == nil {
 				continue
 			}
-			named, err := h.nameBatches(op, generation)
-			if err != nil {
-				return err
+			if writes == nil {
+				writes = map[*store][]write{}
 			}
-			if named && op.store != last {
-				last, syncs = op.store, append(syncs, op.store.SyncStraight)
+			if writes[op.store] == nil {
+				stores = append(stores, op.store)
 			}
+			writes[op.store] = append(writes[op.store], write{op, generation})
 		}
 	}
-	if h.cfg.Together != nil && len(syncs) > 1 {
-		return h.cfg.Together(syncs)
+	works := make([]func() error, len(stores))
+	syncs = make([]func() error, len(stores))
+	for i, st := range stores {
+		works[i] = func() error {
+			for _, w := range writes[st] {
+				named, err := h.nameBatches(w.op, w.generation)
+				if err != nil {
+					return err
+				}
+				if named {
+					w.op.record.Flags, syncs[i] = flags, st.SyncStraight
+				}
+			}
+			return nil
+		}
 	}
-	for _, sync := range syncs {
-		if err := sync(); err != nil {
+	err := h.together(works)
+	return slices.DeleteFunc(syncs, func(sync func() error) bool { return sync == nil }), err
+}
+
+func (h *Host) together(works []func() error) error {
+	if h.cfg.Together != nil && len(works) > 1 {
+		return h.cfg.Together(works)
+	}
+	for _, work := range works {
+		if err := work(); err != nil {
 			return err
 		}
 	}
@@ -125,7 +151,6 @@ func (h *Host) nameBatches(op *journalOp, generation uint64) (bool, error) {
 	}
 	c := wire.Codec{}
 	wire.Slice(&c, &names, codeName)
-	op.record.Flags |= flagNamed
 	op.record.Payload, op.record.Parts = c.Buf, rest
 	return true, nil
 }

@@ -102,7 +102,8 @@ func (h *Host) manifestOnly(r *Report) error {
 }
 
 func (h *Host) verifyJournal(r *Report, e record.Engine) error {
-	records, torn, err := record.Examine(e, h.manifest.generation, record.Mark{Sequence: h.manifest.durable})
+	mark := record.Mark{Sequence: h.manifest.durable}
+	records, torn, err := record.ExamineChecked(e, h.manifest.generation, mark, h.completeRecords)
 	if err != nil {
 		return r.refused(inJournal(err))
 	}

@@ -55,7 +55,7 @@ var table = [...]struct {
 	Checkpoint:      {"checkpoint format", []numbers{{2, 2, V1}}},
 	JournalFrame:    {"journal frame format", []numbers{{1, 1, V1}}},
 	RecordType:      {"journal record type", []numbers{{0, 8, V1}}},
-	RecordFlags:     {"journal record flag set", []numbers{{0, 1, V1}}},
+	RecordFlags:     {"journal record flag set", []numbers{{0, 1, V1}, {3, 3, V3}}},
 	RaftRecord:      {"raft record format", []numbers{{1, 1, V1}}},
 	GroupDefinition: {"group definition format", []numbers{{1, 1, V1}}},
 	GroupKind:       {"group kind", []numbers{{1, 3, V1}}},

@@ -33,7 +33,12 @@ var errClosed = errors.New("the journal is closed")
 // given id, which must be random and not 0. Generations below from are removed.
 // Damage that may hide durable records gives *Refused, and nothing is changed.
 func Open(e Engine, from uint64, mark Mark, id uint64) (*Log, []Record, error) {
-	l, records, err := open(e, from, mark, id)
+	return OpenChecked(e, from, mark, id, nil)
+}
+
+// OpenChecked is Open for a journal whose records refer to data in other files.
+func OpenChecked(e Engine, from uint64, mark Mark, id uint64, check TailCheck) (*Log, []Record, error) {
+	l, records, err := open(&survey{e: e, from: from, mark: mark.Sequence, check: check}, id)
 	if err != nil {
 		_ = e.Close() // the first error is the one that counts
 		return nil, nil, err
@@ -41,8 +46,8 @@ func Open(e Engine, from uint64, mark Mark, id uint64) (*Log, []Record, error) {
 	return l, records, nil
 }
 
-func open(e Engine, from uint64, mark Mark, id uint64) (*Log, []Record, error) {
-	s := &survey{e: e, from: from, mark: mark.Sequence}
+func open(s *survey, id uint64) (*Log, []Record, error) {
+	e, from := s.e, s.from
 	if err := s.run(); err != nil {
 		return nil, nil, err
 	}
@@ -58,7 +63,7 @@ func open(e Engine, from uint64, mark Mark, id uint64) (*Log, []Record, error) {
 	if newest := s.newest(); newest.Number > 0 {
 		next.Number, next.Part = newest.Number, newest.Part+1
 	}
-	if err := l.start(next); err != nil {
+	if err := l.start(next, s.startFlags); err != nil {
 		return nil, nil, errors.Join(err, j.Close())
 	}
 	// A node that starts again and again must not leave a part each time. The
@@ -84,7 +89,12 @@ func open(e Engine, from uint64, mark Mark, id uint64) (*Log, []Record, error) {
 // that Open would cut, nil if there is none. A journal that Open would refuse
 // gives *Refused.
 func Examine(e Engine, from uint64, mark Mark) (records []Record, torn *Torn, err error) {
-	s := &survey{e: e, from: from, mark: mark.Sequence}
+	return ExamineChecked(e, from, mark, nil)
+}
+
+// ExamineChecked is to OpenChecked what Examine is to Open.
+func ExamineChecked(e Engine, from uint64, mark Mark, check TailCheck) (records []Record, torn *Torn, err error) {
+	s := &survey{e: e, from: from, mark: mark.Sequence, check: check}
 	err = s.run()
 	if cerr := e.Close(); err == nil {
 		err = cerr
@@ -105,7 +115,7 @@ type Torn struct {
 }
 
 // start rolls to a generation and makes its start durable.
-func (l *Log) start(g disk.Generation) error {
+func (l *Log) start(g disk.Generation, flags uint8) error {
 	if g.ID == 0 {
 		return errors.New("a generation's id must be random, not 0")
 	}
@@ -113,7 +123,7 @@ func (l *Log) start(g disk.Generation) error {
 		return fmt.Errorf("start generation %d.%d: %w", g.Number, g.Part, err)
 	}
 	l.gen, l.durable = g, l.last
-	start := Record{Type: TypeStart, Sequence: l.last, Group: g.Number, Index: uint64(g.Part)}
+	start := Record{Type: TypeStart, Flags: flags, Sequence: l.last, Group: g.Number, Index: uint64(g.Part)}
 	if err := l.frame(&start, l.last, g.ID); err != nil {
 		return fmt.Errorf("write the start of generation %d.%d: %w", g.Number, g.Part, err)
 	}
@@ -192,7 +202,7 @@ func (l *Log) Roll(number, id uint64) error {
 	if number <= l.gen.Number {
 		return l.poison(fmt.Errorf("generation %d cannot follow generation %d", number, l.gen.Number))
 	}
-	return l.poison(l.start(disk.Generation{Number: number, ID: id}))
+	return l.poison(l.start(disk.Generation{Number: number, ID: id}, 0))
 }
 
 // Drop removes all generations whose number is below before, which a durable

@@ -43,6 +43,8 @@
 //  5. A journal that ends below the manifest's mark is refused.
 //  6. An intact frame of a newer format is refused wherever it is, and never cut. Future
 //     formats keep the positions of checksum, length, generation and version.
+//  7. Intact records above the witnesses are discarded if the caller's TailCheck says so. The next
+//     start frame records that.
 //
 // New records never go behind a cut: opening starts a fresh part.
 //

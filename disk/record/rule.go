@@ -22,6 +22,10 @@ type survey struct {
 	last    uint64 // sequence of the last record kept
 	known   bool   // last is meaningful
 	cut     *cut
+
+	check      TailCheck // may be nil
+	synced     uint64    // the greatest synced bound of any frame
+	startFlags uint8     // of the next start frame
 }
 
 // cut is the one tail that may be thrown away: bytes at and after size.
@@ -80,7 +84,7 @@ func (s *survey) run() error {
 		file, size := s.end()
 		return refuse(file, size, "the journal ends at record %d; record %d was durable", s.last, s.mark)
 	}
-	return nil
+	return s.checkTail()
 }
 
 // checkFirst holds the oldest live generation to the manifest.
@@ -115,7 +119,7 @@ func (s *survey) end() (file string, size int) {
 
 // generation reads the i-th live generation.
 func (s *survey) generation(i int) error {
-	g, before := s.live[i], len(s.records)
+	g := s.live[i]
 	frames := 0
 	for j, f := range g.Files {
 		if f.First != uint64(frames)+1 {
@@ -148,7 +152,7 @@ func (s *survey) generation(i int) error {
 			inFile++
 		}
 	}
-	if len(s.records) == before {
+	if frames <= 1 {
 		s.bare = append(s.bare, g)
 	}
 	return nil
@@ -179,17 +183,20 @@ func (s *survey) frame(g Found, f File, data []byte, pos, frames int) (size int,
 		if fr.Group != g.Number || fr.Index != uint64(g.Part) {
 			return 0, "", refuse(f.Name, pos, "the start frame declares generation %d.%d", fr.Group, fr.Index)
 		}
+		if s.known && fr.Flags&flagDiscards != 0 && s.synced <= fr.Sequence && fr.Sequence < s.last {
+			s.discardAfter(fr.Sequence)
+		}
 		if s.known && fr.Sequence != s.last {
 			return 0, "", refuse(f.Name, pos, "the generation follows record %d, but the one before ends at %d",
 				fr.Sequence, s.last)
 		}
-		s.last, s.known = fr.Sequence, true
+		s.last, s.known, s.synced = fr.Sequence, true, fr.synced
 		return end, "", nil
 	}
 	if fr.Sequence != s.last+1 {
 		return 0, "", refuse(f.Name, pos, "record %d follows record %d", fr.Sequence, s.last)
 	}
-	s.last = fr.Sequence
+	s.last, s.synced, s.startFlags = fr.Sequence, fr.synced, 0
 	fr.Generation = g.Number
 	s.records = append(s.records, fr.Record)
 	return end, "", nil
@@ -205,6 +212,7 @@ func (s *survey) judge(g Found, f File, data []byte, pos, frames int, lastFile b
 	if err != nil {
 		return Newer(f.Name, int64(pos), err)
 	}
+	s.synced = max(s.synced, synced)
 	if frames == 0 {
 		// A start is durable before anything follows it, and before a manifest
 		// names its generation.

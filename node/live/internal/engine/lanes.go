@@ -22,13 +22,15 @@ func Together(works []func() error) error {
 	errs := make([]error, len(works))
 	var next atomic.Int64
 	var all sync.WaitGroup
-	for range min(len(works), syncWorkers) {
-		all.Go(func() {
-			for i := next.Add(1) - 1; i < int64(len(works)); i = next.Add(1) - 1 {
-				errs[i] = works[i]()
-			}
-		})
+	work := func() {
+		for i := next.Add(1) - 1; i < int64(len(works)); i = next.Add(1) - 1 {
+			errs[i] = works[i]()
+		}
 	}
+	for range min(len(works), syncWorkers) - 1 {
+		all.Go(work)
+	}
+	work()
 	all.Wait()
 	return errors.Join(errs...)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/backlog"
 	"github.com/tapedeck/tapedeck/node/live/internal/egress"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/httpapi"
@@ -71,16 +72,17 @@ func Start(cfg Config) (*Node, error) {
 	if files, ok := cfg.FS.(admission.DescriptorCache); ok {
 		files.SetMaxOpenFiles(budgets.StorageFiles)
 	}
+	pacer := backlog.NewPacer(engine.ComputeWorkers, n.metrics.ObserveBacklogDelay)
 	h, err := node.Open(node.Config{
 		Core: core.Config{
 			Self: cfg.ID, Peers: cfg.Peers, Bootstrap: cfg.Bootstrap, Seed: randomID(), Placement: cfg.Placement,
 			Timing: cfg.Timing, Limits: budgets.Core, Unpack: engine.Unpack, Workers: engine.ComputeWorkers,
 			Join: len(cfg.Join) > 0, AwaitCluster: cfg.AwaitCluster,
 		},
-		FS: n.metrics.Files(cfg.FS), Journal: n.metrics.Journal(cfg.Journal),
+		FS: pacer.Files(n.metrics.Files(cfg.FS)), Journal: n.metrics.Journal(cfg.Journal),
 		NewDisk: model.DiskID(randomID()), Random: randomID(),
 		ReserveBytes: reserveBytes,
-		ObjectStore:  n.metrics.Objects(cfg.ObjectStore),
+		ObjectStore:  pacer.Objects(n.metrics.Objects(cfg.ObjectStore)),
 		Peer:         n.directory.Set,
 		Log:          logNotes(n.log),
 		Together:     engine.Together,

@@ -35,6 +35,7 @@ type Metrics struct {
 	journalSyncs *prometheus.HistogramVec
 	journalBytes prometheus.Counter
 	fileBytes    prometheus.Counter
+	backlogDelay prometheus.Counter
 	syncSeconds  prometheus.Observer
 	rackBytes    *prometheus.CounterVec
 
@@ -66,15 +67,21 @@ func New(id model.NodeID) *Metrics {
 		rackBytes: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "tapedeck_rack_read_bytes_total", Help: "Bytes read for pulls that name a rack, by the rack that served them.",
 		}, []string{"source"}),
+		backlogDelay: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "tapedeck_backlog_delay_seconds_total", Help: "Time that reads of stored messages yielded to publishing.",
+		}),
 		fileBytes: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "tapedeck_file_bytes_total", Help: "Bytes written to segments and other non-journal files.",
 		}),
 	}
 	m.syncSeconds = m.journalSyncs.WithLabelValues()
-	reg.MustRegister(m.calls, m.latency, m.journalSyncs, m.journalBytes, m.fileBytes, m.rackBytes,
+	reg.MustRegister(m.calls, m.latency, m.journalSyncs, m.journalBytes, m.fileBytes, m.rackBytes, m.backlogDelay,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
+
+// ObserveBacklogDelay records that a read waited.
+func (m *Metrics) ObserveBacklogDelay(d time.Duration) { m.backlogDelay.Add(d.Seconds()) }
 
 // Handler serves the metrics. What cannot be told, such as a subscription that is there
 // twice for a moment, having been deleted and made again, must not hide all others.

@@ -131,7 +131,7 @@ type copyAt struct {
 
 func newJudge(h *History, final *Final) *judge {
 	j := &judge{
-		h: h, final: final,
+		h: inSequenceOrder(h), final: final,
 		byName:    map[string]int{},
 		names:     map[string]int32{"": 0},
 		topics:    map[int32]*topic{},

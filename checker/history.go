@@ -105,6 +105,8 @@ type (
 		Subscription string         `json:"subscription"` // topic/name
 		Member       model.MemberID `json:"member"`
 		Sequence     uint64         `json:"pull_sequence,omitempty"` // 0: starts at the cursor
+		// Ahead: sent before the response to the previous sequence, and taken in only after it.
+		Ahead bool `json:"ahead,omitempty"`
 		// Detached leases outlive the member's session. Lease is their guaranteed duration; 0 if unknown.
 		Detached bool   `json:"detached,omitempty"`
 		Lease    Moment `json:"lease,omitempty"`

@@ -66,6 +66,31 @@ func testPublishBatch(t *testing.T, cluster *apptest.Cluster) {
 	}
 }
 
+func TestPublishBatchPartlyFailed(t *testing.T) {
+	apptest.Run(t, apptest.Options{}, testPublishBatchPartlyFailed)
+}
+
+func testPublishBatchPartlyFailed(t *testing.T, cluster *apptest.Cluster) {
+	c, ctx := cluster.Client(), t.Context()
+	createTopic(t, c, "orders", 1)
+	p, err := c.NewProducer(ctx, "orders", client.WithBatchLimits(1<<20, 1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close(ctx)
+	// The producer does not know the lower limit, so the broker refuses the third message.
+	_, err = c.UpdateTopic(ctx, &tapedeckv1.UpdateTopicRequest{Topic: "orders", MaxMessageBytes: new(uint32(1024))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(time.Second) // of virtual time, for every node to have the setting
+	results, err := p.PublishBatch(ctx, append(numbered(2), &client.Message{Payload: make([]byte, 2048)}))
+	failed, ok := errors.AsType[*client.BatchError](err)
+	if !ok || failed.Errors[0] != nil || failed.Errors[1] != nil || failed.Errors[2] == nil || results[1].Offset != 1 {
+		t.Errorf("results %v, error %v", results, err)
+	}
+}
+
 func TestRunBatch(t *testing.T) { apptest.Run(t, apptest.Options{}, testRunBatch) }
 
 // The handler nacks one message. All others are handled once, and keys keep their order where they must.

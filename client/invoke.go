@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/session"
 )
 
 // invoke makes one request of a session at one node. With stay, one that does not
@@ -103,15 +104,20 @@ func (c *Client) invokePull(ctx context.Context, n *node, r *call.Pull) (call.Cl
 	resp, err := n.pubsub.Pull(ctx, &tapedeckv1.PullRequest{
 		Subscription: r.Subscription, Member: string(r.Member), Static: r.Static, PullSequence: r.PullSequence,
 		MaxMessages: r.MaxMessages, MaxBytes: r.MaxBytes, Wait: duration(r.Wait), RawBatches: true,
-		Started: timestamppb.New(time.Unix(0, int64(r.Started))), Rack: c.cfg.Rack,
+		Started: timestamppb.New(time.Unix(0, int64(r.Started))), Rack: c.cfg.Rack, Ahead: r.Ahead,
 	})
 	if err != nil {
 		return nil, err
 	}
+	more := resp.GetMore()
 	if at := resp.GetNearerAddress(); at != "" {
 		c.nodes.approach(r.Subscription, resp.GetMember(), at)
+		// Another node would decline the pulls that overlap.
+		route := session.Route{Subscription: r.Subscription, Member: model.MemberID(resp.GetMember())}
+		more = more && c.nodes.order(route)[0] == n
 	}
-	out := &call.PullResult{Member: model.MemberID(resp.GetMember()), Generation: model.Generation(resp.GetGeneration())}
+	out := &call.PullResult{Member: model.MemberID(resp.GetMember()), Generation: model.Generation(resp.GetGeneration()),
+		More: more, Declined: resp.GetDeclined()}
 	for _, s := range resp.GetSkipped() {
 		out.Skipped = append(out.Skipped, call.Range{
 			Partition: model.Partition(s.GetPartition()), From: model.Offset(s.GetFrom()), To: model.Offset(s.GetTo()),

@@ -94,6 +94,7 @@ type Subscriber struct {
 	mu      sync.Mutex
 	s       *session.Consumer
 	next    model.Mono // when the loop looks again by itself
+	now     model.Mono // when the loop last ran; spares each ack a clock read, and can only make it due sooner
 	cancels map[uint64]context.CancelFunc
 	used    bool
 	ending  bool
@@ -320,7 +321,7 @@ func (h *handedOut) fill(s *Subscriber, d *session.Delivery) *Message {
 func (r *receipt) ack() {
 	if !r.told.Swap(true) {
 		r.s.mu.Lock()
-		r.s.s.Processed(r.s.c.now(), *r.d)
+		r.s.s.Processed(r.s.now, *r.d)
 		r.s.settle()
 	}
 }
@@ -370,7 +371,7 @@ func (s *Subscriber) loop(ctx context.Context) {
 		s.mu.Lock()
 		sends := s.s.Poll(now)
 		next, left := s.s.Next(), s.s.Left()
-		s.next = next
+		s.now, s.next = now, next
 		for _, id := range s.s.Cancels() {
 			if stop := s.cancels[id]; stop != nil {
 				stop()
@@ -405,7 +406,8 @@ func (s *Subscriber) dispatch(ctx context.Context, send session.Send) {
 		decoded := s.s.Decode(result)
 		s.mu.Lock()
 		delete(s.cancels, send.ID)
-		s.s.Done(s.c.now(), send.ID, decoded, err)
+		s.now = s.c.now()
+		s.s.Done(s.now, send.ID, decoded, err)
 		s.recalls.Store(s.s.Recalls())
 		trouble, skipped := s.trouble(send.Call, err), s.s.Skipped()
 		s.mu.Unlock()

@@ -135,6 +135,9 @@ func (ct *callTable) deliver(o origin, g model.GroupID, req call.Request) {
 	if f, ok := req.(*call.FollowerRead); ok {
 		o.read = &f.Read
 	}
+	if o.read != nil && o.node != ct.cfg.Self {
+		o.read.Unjoined = true // the result is only encoded
+	}
 	ct.refs[ct.lastRef] = o
 	ct.asked[askKey{o.node, o.ask}] = ct.lastRef
 	m.machine.Handle(m, ct.lastRef, req)
@@ -174,8 +177,8 @@ func (ct *callTable) replyRef(ref group.Ref, resp call.Response, err *model.Erro
 		return
 	}
 	if r, ok := resp.(*call.ReadResult); ok && err == nil {
-		ct.s.work.Charge(len(r.Run))
-		if !ct.admitRead(ref, o, len(r.Run)) {
+		ct.s.work.Charge(r.Size())
+		if !ct.admitRead(ref, o, r.Size()) {
 			return
 		}
 	}
@@ -228,21 +231,25 @@ func (ct *callTable) replyOrigin(o origin, resp call.Response, err *model.Error)
 }
 
 func (ps *peerSet) respond(to model.NodeID, ask uint64, resp call.Response, err *model.Error) {
-	var body []byte
+	body := wire.Codec{Buf: ps.callBuf[:0]}
 	if err == nil {
 		if resp == nil {
 			resp = &call.Empty{}
 		}
-		body = call.Encode(ps.callBuf[:0], resp)
+		if _, ok := resp.(*call.ReadResult); ok {
+			body.Split = wire.SplitBytes // batches never change, so the packet can refer to them
+		}
+		body.Buf = append(body.Buf, byte(resp.Kind()))
+		resp.Code(&body)
 	}
-	c := ps.to(ps.get(to), callLane(ask, resp, len(body)))
+	c := ps.to(ps.get(to), callLane(ask, resp, body.Len()))
 	if c == nil {
 		return
 	}
 	item(c, itemResponse)
 	wire.Uint(c, &ask)
 	call.CodeError(c, &err)
-	c.Bytes(&body)
+	c.Concat(body.Pieces())
 }
 
 // forgetAsks drops what a node's former life asked: its next life counts its

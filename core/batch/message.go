@@ -118,12 +118,15 @@ type Unpack func(c Compression, packed []byte, rawSize int) ([]byte, error)
 
 // Messages decodes all messages; they alias the batch, or what unpack returned.
 // unpack may be nil if the batch is not packed.
-func (v View) Messages(unpack Unpack) ([]Message, error) {
+func (v View) Messages(unpack Unpack) ([]Message, error) { return v.MessagesInto(nil, unpack) }
+
+// MessagesInto is Messages, and reuses buf for the result if it is large enough.
+func (v View) MessagesInto(buf []Message, unpack Unpack) ([]Message, error) {
 	body, err := v.rawBody(unpack)
 	if err != nil {
 		return nil, err
 	}
-	out := make([]Message, v.Count())
+	out := append(buf[:0], make([]Message, v.Count())...)
 	for i := range out {
 		_, n := v.Entry(i)
 		if err := decodeMessage(body[:n:n], &out[i]); err != nil {

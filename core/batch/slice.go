@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"errors"
 	"hash/crc32"
 
 	"github.com/tapedeck/tapedeck/core/model"
@@ -64,19 +65,16 @@ func (s *Slicer) Run(batches []View, from, to model.Offset) ([]byte, error) {
 	if len(batches) == 0 {
 		return nil, nil
 	}
-	total, adjacent := 0, true
-	for _, v := range batches {
-		first, end := v.Span(from, to)
-		size, whole := v.sliceSize(first, end), v.sendWhole(first, end)
-		if whole {
-			size = len(v)
-		}
-		rest := batches[0][:cap(batches[0])]
-		adjacent = adjacent && whole && total+size <= len(rest) && &rest[total] == &v[0]
-		total += size
+	if n, size := adjacent(batches, from, to); n == len(batches) {
+		return batches[0][:size:size], nil
 	}
-	if adjacent {
-		return batches[0][:total:total], nil
+	total := 0
+	for _, v := range batches {
+		if first, end := v.Span(from, to); v.sendWhole(first, end) {
+			total += len(v)
+		} else {
+			total += v.sliceSize(first, end)
+		}
 	}
 	run := make([]byte, 0, total)
 	for _, v := range batches {
@@ -92,6 +90,49 @@ func (s *Slicer) Run(batches []View, from, to model.Offset) ([]byte, error) {
 		}
 	}
 	return run, nil
+}
+
+// MinSharedRun is the size from which adjacent batches are worth a run of their own to save a copy.
+const MinSharedRun = 64 << 10
+
+// Runs is Run in consecutive parts. It passes each part and its offsets to yield. Adjacent whole
+// batches of at least MinSharedRun are a part that aliases the input, and the rest is copied.
+func (s *Slicer) Runs(batches []View, from, to model.Offset, yield func(from, to model.Offset, run []byte)) error {
+	done := 0
+	flush := func(n int) error {
+		if n == done {
+			return nil
+		}
+		end := min(to, batches[n-1].Next())
+		run, err := s.Run(batches[done:n], from, end)
+		if err == nil {
+			yield(from, end, run)
+		}
+		from, done = end, n
+		return err
+	}
+	for i := 0; i < len(batches); {
+		n, size := adjacent(batches[i:], from, to)
+		if size >= MinSharedRun {
+			if err := errors.Join(flush(i), flush(i+n)); err != nil {
+				return err
+			}
+		}
+		i += max(n, 1)
+	}
+	return flush(len(batches))
+}
+
+// adjacent counts the leading batches that can be sent whole and follow each other in memory.
+func adjacent(batches []View, from, to model.Offset) (n, size int) {
+	rest := batches[0][:cap(batches[0])]
+	for _, v := range batches {
+		if !v.sendWhole(v.Span(from, to)) || size+len(v) > len(rest) || &rest[size] != &v[0] {
+			break
+		}
+		n, size = n+1, size+len(v)
+	}
+	return n, size
 }
 
 // Messages decodes the batch's messages with offsets in [from, to). They do not keep

@@ -81,6 +81,36 @@ func TestRunJoinsOnlyAdjacentBatchesInPlace(t *testing.T) {
 	}
 }
 
+func TestRunsCoverTheRangeAndShareLargeBatches(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var views []View
+		for i, size := range rapid.SliceOfN(rapid.SampledFrom([]int{1, MinSharedRun}), 1, 6).Draw(t, "sizes") {
+			v := Encode([]Message{{Payload: make([]byte, size)}, {Payload: make([]byte, size)}}, Options{})
+			v.StampWith(model.Offset(2*i), 7, Stamped)
+			views = append(views, v)
+		}
+		next := model.Offset(rapid.IntRange(0, 1).Draw(t, "from"))
+		end := max(model.Offset(2*len(views)-rapid.IntRange(0, 1).Draw(t, "cut")), next+1)
+		want, _ := new(Slicer).Run(views, next, end)
+		var got []byte
+		err := new(Slicer).Runs(views, next, end, func(from, to model.Offset, run []byte) {
+			parts, err := SplitShared(run)
+			if err != nil || from != next || parts[0].Base() > from || parts[len(parts)-1].Next() < to {
+				t.Fatalf("part [%d, %d) after %d: %v", from, to, next, err)
+			}
+			for _, v := range parts {
+				if v.Count() == 2 && len(v) > MinSharedRun && &v[0] != &views[v.Base()/2][0] {
+					t.Fatalf("the large batch at offset %d was copied", v.Base())
+				}
+			}
+			got, next = append(got, run...), to
+		})
+		if err != nil || next != end || !bytes.Equal(got, want) {
+			t.Fatalf("ended at %d of %d, with %d of %d bytes: %v", next, end, len(got), len(want), err)
+		}
+	})
+}
+
 func TestVerifyAgreesWithMessages(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		v := drawStamped(t, None)

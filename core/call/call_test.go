@@ -33,7 +33,9 @@ func fill(v reflect.Value, n *int) {
 		v.Set(reflect.ValueOf(&CreateTopic{Name: "wrapped"}))
 	case reflect.Struct:
 		for i := range v.NumField() {
-			fill(v.Field(i), n)
+			if name := v.Type().Field(i).Name; name != "Unjoined" && name != "Cached" { // local to a node
+				fill(v.Field(i), n)
+			}
 		}
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 2, 2))
@@ -80,6 +82,13 @@ func TestEveryKindRoundTrips(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestCachedBatchesAreEncodedAsOneRun(t *testing.T) {
+	got := Encode(nil, &ReadResult{Cached: wire.Pieces{[]byte("ab"), []byte("c")}, Next: 2})
+	if want := Encode(nil, &ReadResult{Run: []byte("abc"), Next: 2}); !bytes.Equal(got, want) {
+		t.Errorf("got %x, want %x", got, want)
 	}
 }
 

@@ -108,6 +108,9 @@ type (
 		Started model.Wall
 
 		Detached *Detached // nil: the leases end with the member's session
+		// Ahead marks a pull that was sent before the response to the previous one arrived. It is
+		// served after that pull if its response had More, and is otherwise Declined.
+		Ahead bool
 	}
 	// PullResult holds whole batches per range; only [From, To) is delivered.
 	PullResult struct {
@@ -121,6 +124,10 @@ type (
 		// For a pull with a rack it can also be any node there that has a replica.
 		Nearer    model.NodeID
 		RackBytes RackBytes
+		// More says that there is a backlog, and that this node accepts pulls with Ahead.
+		More bool
+		// Declined is the whole response to a pull with Ahead that was not served. Its sequence is unused.
+		Declined bool
 	}
 	// PulledRange is what one partition gave.
 	PulledRange struct {

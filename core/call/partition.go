@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -35,6 +36,8 @@ type Read struct {
 	// MaxMessages ends the read with the batch that reaches Offset+MaxMessages; 0: no limit.
 	// It selects the kind, which needs cluster version 3.
 	MaxMessages uint32
+	// Unjoined lets the result have Cached instead of Run. It is not sent to other nodes.
+	Unjoined bool
 }
 
 // ReadResult answers Read. Run is stamped batches laid end to end; the first may
@@ -46,6 +49,23 @@ type ReadResult struct {
 	Next          model.Offset // after the last batch read; the offset asked for when there is none
 	HighWatermark model.Offset
 	LogStart      model.Offset
+	// Cached holds the batches instead of Run, without a copy. It is encoded as Run.
+	Cached wire.Pieces
+}
+
+// Size returns the bytes of the batches.
+func (m *ReadResult) Size() int { return len(m.Run) + m.Cached.Len() }
+
+// Batches returns the batches, as batch.SplitShared does.
+func (m *ReadResult) Batches() ([]batch.View, error) {
+	if m.Cached == nil {
+		return batch.SplitShared(m.Run)
+	}
+	views := make([]batch.View, len(m.Cached))
+	for i, b := range m.Cached {
+		views[i] = b
+	}
+	return views, nil
 }
 
 // Locate asks, linearizably, where earliest, latest or a moment is: for a moment
@@ -120,7 +140,11 @@ func (m *Read) Code(c *wire.Codec) {
 
 // Code implements wire.Coder.
 func (m *ReadResult) Code(c *wire.Codec) {
-	c.Bytes(&m.Run)
+	if m.Cached != nil && !c.Decoding {
+		c.Concat(m.Cached)
+	} else {
+		c.Bytes(&m.Run)
+	}
 	wire.Slice(c, &m.Filtered, codeRange)
 	wire.Uint(c, &m.Next)
 	wire.Uint(c, &m.HighWatermark)

@@ -265,14 +265,14 @@ func (g *Gateway) fetch(rq *request, c *call.Fetch) {
 	g.topic(rq, c.Topic, named{"partition", c.Partition}, func(t *model.Topic) {
 		wait := g.readWait(rq, c.Wait)
 		req := &call.Read{Offset: c.Offset, MaxBytes: bytesOr(c.MaxBytes), MaxMessages: c.MaxMessages, Wait: wait,
-			Leader: true}
+			Leader: true, Unjoined: true}
 		g.ask(rq, t.Partitions[c.Partition], req, wait, func(resp call.Response, err *model.Error) {
 			if err != nil {
 				g.reply(rq, nil, err)
 				return
 			}
 			r := resp.(*call.ReadResult)
-			views, perr := batch.SplitShared(r.Run)
+			views, perr := r.Batches()
 			if perr != nil {
 				g.reply(rq, nil, model.Errorf(model.DataLoss, "read partition %d at offset %d: %v", c.Partition, c.Offset, perr))
 				return

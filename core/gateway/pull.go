@@ -56,12 +56,13 @@ func (h *pullHost) MayLead(g model.GroupID) bool                { return h.g.may
 func (h *pullHost) Usable(n model.NodeID) bool                  { return h.Up(n) && !h.g.muted(n) }
 func (h *pullHost) Withdraw(p pull.Pending)                     { h.g.withdraw(p.(*ask)) }
 func (h *pullHost) Deadline() model.Mono                        { return h.rq.deadline }
+func (h *pullHost) Ended() bool                                 { return h.rq.done }
 func (h *pullHost) LimitWait(d time.Duration) time.Duration     { return h.g.readWait(h.rq, d) }
 func (h *pullHost) Reply(r call.ClientResult, err *model.Error) { h.g.reply(h.rq, r, err) }
 
-func (h *pullHost) HasReplica(id model.GroupID) bool {
+func (h *pullHost) Replicates(n model.NodeID, id model.GroupID) bool {
 	g, ok := h.Catalog().Group(id)
-	return ok && slices.ContainsFunc(g.Replicas, func(r model.Replica) bool { return r.Node == h.Self() && !r.Learner })
+	return ok && slices.ContainsFunc(g.Replicas, func(r model.Replica) bool { return r.Node == n && !r.Learner })
 }
 
 func (h *pullHost) Send(c pull.Call) pull.Pending {

@@ -128,7 +128,7 @@ func (r *pullRig) serve(a try) call.Response {
 	h.Settle()
 	res := h.Answers[ref].Resp.(*call.ReadResult)
 	delete(h.Answers, ref)
-	r.read, r.reads = r.read+len(res.Run), r.reads+1
+	r.read, r.reads = r.read+res.Size(), r.reads+1
 	return res
 }
 

@@ -1,11 +1,11 @@
 package partition
 
 import (
-	"bytes"
 	"sort"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // hot keeps the newest batches, contiguous and ending at the applied next
@@ -75,20 +75,17 @@ func (r *hot) reach(i, bytes int) bool {
 }
 
 // read returns batches from position i on, as many as maxBytes and end allow but at
-// least one, and the offset after them. A single one is not copied.
-func (r *hot) read(i, maxBytes int, end model.Offset) ([]byte, model.Offset) {
+// least one, and the offset after them.
+func (r *hot) read(i, maxBytes int, end model.Offset) (wire.Pieces, model.Offset) {
 	l := r.live()[i:]
 	n, size := 1, len(l[0])
 	for n < len(l) && l[n].Base() < end && size+len(l[n]) <= maxBytes {
 		size += len(l[n])
 		n++
 	}
-	if n == 1 {
-		return l[0], l[0].Next()
-	}
-	parts := make([][]byte, n)
+	parts := make(wire.Pieces, n)
 	for i := range parts {
 		parts[i] = l[i]
 	}
-	return bytes.Join(parts, nil), l[n-1].Next()
+	return parts, l[n-1].Next()
 }

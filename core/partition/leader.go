@@ -226,6 +226,15 @@ func (m *Machine) propose(h host.Group, ref group.Ref, c command) *proposal {
 	return m.lead.push(proposal{data: data, producer: c.producer, fence: c.kind == cmdFence, kind: c.kind}, ref)
 }
 
+// is reports whether an entry is the proposal. A batch is known by its header, which has its stamp
+// and its checksum.
+func (p *proposal) is(entry []byte) bool {
+	if p.batch && len(entry) == len(p.data) {
+		return bytes.Equal(p.data[:batch.HeaderSize], entry[:batch.HeaderSize])
+	}
+	return bytes.Equal(p.data, entry)
+}
+
 // settle answers who waits for an applied entry and takes it off the queue. An
 // entry that was not accepted, or is not the one expected, breaks the view.
 func (m *Machine) settle(h host.Group, data []byte, accepted bool) {
@@ -233,7 +242,7 @@ func (m *Machine) settle(h host.Group, data []byte, accepted bool) {
 	if l == nil {
 		return
 	}
-	if len(l.live()) == 0 || !bytes.Equal(l.live()[0].data, data) {
+	if len(l.live()) == 0 || !l.live()[0].is(data) {
 		l.broken = len(l.live()) > 0
 		if !l.broken {
 			l.rebuild(&m.st)

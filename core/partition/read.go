@@ -42,6 +42,7 @@ type reader struct {
 	bounds   bool           // the answer's bounds are the caller's to go by
 	fresh    bool           // a ReadIndex was done for the present judgement
 	follower bool           // see call.FollowerRead
+	unjoined bool           // see call.Read
 	stage    stage
 	storeID  uint64
 
@@ -92,7 +93,7 @@ func (m *Machine) read(h host.Group, ref group.Ref, req *call.Read, follower boo
 		return
 	}
 	r := &reader{ref: ref, led: m.lead != nil, bounds: req.Leader, offset: req.Offset, maxBytes: readBytes(req)}
-	r.end, r.follower = readEnd(req), follower
+	r.end, r.follower, r.unjoined = readEnd(req), follower, req.Unjoined && req.Filter == ""
 	if req.Wait > 0 {
 		r.until = h.Now().Add(req.Wait)
 	}
@@ -182,8 +183,14 @@ func (m *Machine) serve(h host.Group, r *reader) {
 		r.maxBytes = 1
 	}
 	if i := m.hot.find(r.offset); i >= 0 && !m.cfg.Choice.Rare(choice.ReadStored) {
-		run, next := m.hot.read(i, r.maxBytes, r.end)
-		m.give(h, r, run, next)
+		batches, next := m.hot.read(i, r.maxBytes, r.end)
+		res := m.result(nil, next)
+		if r.unjoined {
+			res.Cached = batches
+		} else {
+			res.Run = batches.Join()
+		}
+		m.give(h, r, res)
 		return
 	}
 	if r.offset < m.st.localStart() {
@@ -242,20 +249,20 @@ func (m *Machine) readDone(h host.Group, r *reader, data []byte, err *model.Erro
 		m.finish(h, r, nil, unavailable("this offset is not readable yet"))
 		return
 	}
-	m.give(h, r, run, next)
+	m.give(h, r, m.result(run, next))
 }
 
 // give answers with what was read. If that is all there is, it tells where the log ends.
-func (m *Machine) give(h host.Group, r *reader, run []byte, next model.Offset) {
-	if r.bounds && !r.fresh && next == m.st.next && m.lead != nil {
+func (m *Machine) give(h host.Group, r *reader, res *call.ReadResult) {
+	if r.bounds && !r.fresh && res.Next == m.st.next && m.lead != nil {
 		m.index(h, r)
 		return
 	}
 	if r.filter != nil {
-		m.sift(h, r, m.result(run, next))
+		m.sift(h, r, res)
 		return
 	}
-	m.finish(h, r, m.result(run, next), nil)
+	m.finish(h, r, res, nil)
 }
 
 // clip cuts a run of stored batches to those from the one that holds the offset

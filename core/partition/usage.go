@@ -30,6 +30,6 @@ func (m *Machine) countPublished(v batch.View) {
 
 func (m *Machine) countRead(resp call.Response) {
 	if r, ok := resp.(*call.ReadResult); ok && r != nil {
-		m.usage.ReadBytes += uint64(len(r.Run))
+		m.usage.ReadBytes += uint64(r.Size())
 	}
 }

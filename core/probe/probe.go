@@ -115,6 +115,7 @@ const (
 	PullOvertaken       Point = "place in the subscription lost between grant and delivery"
 	PullAnew            Point = "grant of a former coordinator asked for anew"
 	PullSkips           Point = "pull told of messages that retention took"
+	PullOverlapped      Point = "pull served that was sent ahead of the previous response"
 	PullNearer          Point = "pull told which node leads all that it reads"
 )
 
@@ -163,7 +164,8 @@ func Points() []Point {
 		BatchWaitedInVain, EpochFenced, StaleMap, TimeHeld, TimeUntrusted, ReadStored, ReadParked,
 		ReadOvertaken, SegmentRolledBySize, SegmentRolledByAge, Trimmed,
 		TriedAgain, OutcomeUnknown, HintFollowed, ReadNear, NotForwarded, RefusedAfterUnknown, NoLeader, SplitAnew,
-		PullReplayed, PullOvertaken, PullAnew, PullSkips, PullNearer, SubscriptionExpired, NackProposed, StateFull,
+		PullReplayed, PullOvertaken, PullAnew, PullSkips, PullNearer, PullOverlapped,
+		SubscriptionExpired, NackProposed, StateFull,
 		MemberTaken,
 	}
 }

@@ -36,7 +36,7 @@ type ConsumerConfig struct {
 	LowMark     int           // pulls again below it, half of MaxBuffered
 
 	AckInterval    time.Duration // from the first processed message to the ack, 100 ms; negative: none
-	AckMessages    int           // processed messages that make an ack due at once, a quarter of MaxBuffered, at least 500
+	AckMessages    int           // processed messages that make an ack due at once, a quarter of MaxBuffered; 500 to 2,500
 	SessionTimeout time.Duration // the subscription's; heartbeats come each third of it, 10 s
 	TryTimeout     time.Duration // of one request, beside Wait, 5 s
 	MinBackoff     time.Duration // 20 ms
@@ -60,7 +60,7 @@ func (c ConsumerConfig) withDefaults() ConsumerConfig {
 	}
 	def(&c.LowMark, max(c.MaxBuffered/2, 1))
 	def(&c.AckInterval, 100*time.Millisecond)
-	def(&c.AckMessages, max(c.MaxBuffered/4, 500))
+	def(&c.AckMessages, max(min(c.MaxBuffered, model.DefaultInFlight)/4, 500))
 	def(&c.SessionTimeout, model.DefaultSessionTimeout)
 	def(&c.TryTimeout, 5*time.Second)
 	def(&c.MinBackoff, 20*time.Millisecond)
@@ -87,6 +87,7 @@ type Delivery struct {
 // Consumer is one member of a subscription.
 type Consumer struct {
 	pullTimeout pullTimeout
+	overlap     overlap
 
 	cfg     ConsumerConfig
 	backoff backoff
@@ -109,6 +110,7 @@ type Consumer struct {
 	ack       task
 	acking    []acking // what the ack under way says
 	pulls     uint64   // made
+	pulling   uint64   // of them, the one under way; overlap holds those after it
 	nack      task
 	nacks     []named // to be given back
 	nacking   int     // of them, in the nack under way
@@ -308,8 +310,8 @@ func (c *Consumer) Leave(now model.Mono) {
 	c.leaving = true
 	c.Drop()
 	c.FlushAcks(now)
-	if c.pull.id != 0 {
-		c.cancelAt = max(now, c.pulledAt.Add(arrivalTime))
+	if c.pullsOpen() {
+		c.cancelAt = max(now, max(c.pulledAt, c.overlap.lastSent).Add(arrivalTime))
 	}
 	if c.fatal != nil && c.fatal.Reason != model.ReasonObjectLost || (c.member == "" && c.pull.id == 0) {
 		c.left = true // there is no session to end
@@ -340,18 +342,19 @@ func (c *Consumer) Poll(now model.Mono) []Send {
 	}
 	if c.pullReady() <= now {
 		if c.restart {
-			c.restart, c.sequence = false, 1
+			c.restart, c.sequence, c.overlap.size = false, 1, 0
 		}
+		c.overlap.credit = c.credit()
 		c.pull.id = c.nextID()
 		c.pulls++
+		c.pulling = c.pulls
 		c.claims.back = nil
 		c.pulledAt, c.lastBeat = now, now
 		timeout := c.pullTimeout.begin(now, c.cfg.Wait, c.cfg.TryTimeout)
-		sends = append(sends, c.send(c.pull.id, timeout, &call.Pull{
-			Subscription: c.cfg.Subscription, Member: c.member, Static: c.cfg.Static, PullSequence: c.sequence,
-			MaxMessages: min(c.cfg.MaxMessages, uint32(c.cfg.MaxBuffered-c.held)), MaxBytes: c.cfg.MaxBytes,
-			Wait: c.cfg.Wait, Started: c.cfg.Started,
-		}))
+		sends = append(sends, c.send(c.pull.id, timeout, c.newPull(c.sequence, c.overlap.credit)))
+	}
+	for c.aheadReady() <= now {
+		sends = append(sends, c.sendAhead(now))
 	}
 	if c.beatReady() <= now {
 		c.beat.id = c.nextID()
@@ -361,7 +364,7 @@ func (c *Consumer) Poll(now model.Mono) []Send {
 		sends = append(sends, c.send(c.beat.id, c.cfg.TryTimeout, r))
 	}
 	if c.cancelAt <= now {
-		c.cancels, c.cancelAt = append(c.cancels, c.pull.id), model.Never
+		c.cancels, c.cancelAt = append(c.cancels, c.openPulls()...), model.Never
 	}
 	if c.leaveReady() <= now {
 		c.leave.id = c.nextID()
@@ -387,11 +390,13 @@ func (c *Consumer) Next() model.Mono {
 	if c.left || (c.fatal != nil && !c.leaving) {
 		return model.Never
 	}
-	return min(c.ackReady(), c.nackReady(), c.extendReady(), c.pullReady(), c.beatReady(), c.leaveReady(), c.cancelAt)
+	return min(c.ackReady(), c.nackReady(), c.extendReady(), c.pullReady(), c.aheadReady(), c.beatReady(),
+		c.leaveReady(), c.cancelAt)
 }
 
 func (c *Consumer) pullReady() model.Mono {
 	if c.leaving || c.fatal != nil || c.held >= c.cfg.LowMark || c.cfg.KeyOrdered && len(c.nacks) > 0 ||
+		len(c.overlap.ahead) > 0 ||
 		len(c.nacks) >= c.cfg.MaxBuffered { // each error text takes a request, and their leases run meanwhile
 		return model.Never
 	}
@@ -424,7 +429,7 @@ func (c *Consumer) leaveReady() model.Mono {
 // settled says that nothing keeps a consumer that leaves. The pull under way ends
 // first: until it has, it could join again.
 func (c *Consumer) settled() bool {
-	return c.leaving && len(c.nacks) == 0 && c.ackDue == model.Never && c.ack.id == 0 && c.pull.id == 0
+	return c.leaving && len(c.nacks) == 0 && c.ackDue == model.Never && c.ack.id == 0 && !c.pullsOpen()
 }
 
 // stays says that leaving does not end the session: a static member is expected back
@@ -479,7 +484,10 @@ func (c *Consumer) Done(now model.Mono, id uint64, result call.ClientResult, err
 		c.beaten(now, err)
 	case c.leave.id:
 		c.leaveDone(now, err)
+	default:
+		c.overlap.store(id, result, err)
 	}
+	c.advanceOverlap(now)
 	c.stay()
 }
 
@@ -508,76 +516,4 @@ func (c *Consumer) beaten(now model.Mono, err *model.Error) {
 		c.Drop()
 		c.restart = true
 	}
-}
-
-func (c *Consumer) pulled(now model.Mono, result call.ClientResult, err *model.Error) {
-	c.pullTimeout.end(now, err != nil)
-	r, ok := c.Decode(result).(*decodedPull)
-	if c.leaving {
-		c.pull.id, c.cancelAt = 0, model.Never
-		if ok && err == nil {
-			c.member = r.Member
-		}
-		c.left = c.left || c.member == ""
-		return
-	}
-	if err == nil && !ok {
-		err = answered(nil)
-	}
-	held := c.held
-	if err == nil {
-		var again bool
-		if again, err = c.receive(now, r); again {
-			c.pull.succeeded()
-			return
-		}
-	}
-	if err == nil {
-		c.pull.succeeded()
-		c.failure, c.ousted = nil, false
-		c.member = r.Member
-		if c.doubt && len(r.Ranges) == 0 && c.sequence > 1 {
-			// Nothing more to come, or given out to a pull that was given up.
-			c.restart, c.doubt = true, now < c.strays
-		}
-		c.sequence++
-		c.pace(now, c.held == held) // while a nack is under way answers may bring what is not heard
-		return
-	}
-	c.pull.failed(now, &c.backoff, err)
-	c.failure = err
-	switch {
-	case err.Reason == model.ReasonFenced:
-		c.Drop()
-		c.restart, c.ousted = true, true
-	case err.Field == "pull_sequence" && c.sequence > 1:
-		c.restart = true // an earlier pull that was given up arrived late
-	case judge(err) == final || err.Code == model.DataLoss:
-		c.fatal = err
-		c.Drop()
-	case judge(err) == open:
-		c.strays, c.doubt = now.Add(strayTime), true
-		c.givenUp = c.strays
-	}
-}
-
-// strayTime is how long a request that was given up may still be on its way.
-const strayTime = time.Minute
-
-// arrivalTime is how long a pull is given to reach the coordinator before it is
-// given up for a leave: one that arrives after the leave joins again, and holds
-// partitions until its session ends.
-const arrivalTime = 300 * time.Millisecond
-
-// maxPace is the longest pause between pulls that bring nothing and do not wait.
-const maxPace = 250 * time.Millisecond
-
-// pace keeps a consumer from asking in a tight loop when the broker does not wait.
-func (c *Consumer) pace(now model.Mono, empty bool) {
-	if !empty || (c.cfg.Wait > 0 && now.Sub(c.pulledAt) >= c.cfg.Wait/2) {
-		c.empties = 0
-		return
-	}
-	c.empties++
-	c.pull.at = now.Add(min(c.backoff.after(c.empties, nil), maxPace))
 }

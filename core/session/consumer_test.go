@@ -26,6 +26,8 @@ type coordinator struct {
 	acks       int
 	gone       *model.Error // the subscription is no more
 	batchSize  int
+	overlaps   bool // reports backlogs, and serves pulls with Ahead
+	overlapped int
 }
 
 type share struct {
@@ -83,6 +85,10 @@ func (c *coordinator) serve(r call.Client) (call.ClientResult, *model.Error) {
 
 func (c *coordinator) pull(r *call.Pull) (*call.PullResult, *model.Error) {
 	switch {
+	case r.Ahead && (c.last == nil || !c.last.More || r.PullSequence != c.sequence+1):
+		return &call.PullResult{Member: "m1", Declined: true}, nil
+	case r.Ahead:
+		c.overlapped++
 	case c.last != nil && r.PullSequence == c.sequence:
 		return c.last, nil
 	case c.sequence == 0 || r.PullSequence == 1:
@@ -106,6 +112,7 @@ func (c *coordinator) pull(r *call.Pull) (*call.PullResult, *model.Error) {
 			Batches: c.batches(s, from, to),
 		})
 	}
+	out.More = c.overlaps && room == 0
 	c.sequence, c.last = r.PullSequence, out
 	return out, nil
 }
@@ -243,6 +250,7 @@ func TestConsumerUnderFaults(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		co := newCoordinator(t, rapid.IntRange(0, 40).Draw(t, "p0"), rapid.IntRange(0, 40).Draw(t, "p1"), 7)
 		co.batchSize = rapid.IntRange(1, 5).Draw(t, "batch")
+		co.overlaps = rapid.Bool().Draw(t, "overlaps")
 		cfg := ConsumerConfig{
 			MaxMessages: uint32(rapid.IntRange(1, 10).Draw(t, "max")), MaxBuffered: rapid.IntRange(1, 15).Draw(t, "buffered"),
 			AckInterval: time.Duration(rapid.IntRange(-1, 50).Draw(t, "ack")) * time.Millisecond,

@@ -32,11 +32,12 @@ func (c *Consumer) Decode(result call.ClientResult) call.ClientResult {
 		}
 	}
 	d := &decodedPull{PullResult: r, all: make([]Delivery, 0, count), ranges: make([][]Delivery, len(r.Ranges))}
+	var messages []batch.Message
 	for i := range r.Ranges {
 		x, first := &r.Ranges[i], len(d.all)
 		for _, v := range x.Batches {
-			messages, err := v.Messages(c.cfg.Unpack)
-			if err != nil {
+			var err error
+			if messages, err = v.MessagesInto(messages, c.cfg.Unpack); err != nil {
 				d.err = model.Errorf(model.DataLoss, "partition %d, batch at offset %d: %v", x.Partition, v.Base(), err)
 				return d
 			}
@@ -147,7 +148,7 @@ func (c *Consumer) arrive(now model.Mono, p *call.PullResult, r *call.PulledRang
 	t.handed = slices.Grow(t.handed, len(ds))
 	for i := range ds {
 		d := &ds[i]
-		d.run, d.pull = t.run, c.pulls
+		d.run, d.pull = t.run, c.pulling
 		t.received = max(t.received, d.Offset+1)
 		t.handed = append(t.handed, handed{offset: d.Offset, generation: generation, pull: d.pull})
 	}

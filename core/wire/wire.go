@@ -251,12 +251,7 @@ func (c *Codec) Bool(v *bool) {
 func (c *Codec) Bytes(v *[]byte) {
 	if !c.Decoding {
 		c.Buf = binary.AppendUvarint(c.Buf, uint64(len(*v)))
-		if c.Split > 0 && len(*v) >= c.Split {
-			c.pieces = append(c.pieces, c.Buf[c.cut:len(c.Buf):len(c.Buf)], *v)
-			c.cut, c.large = len(c.Buf), c.large+len(*v)
-			return
-		}
-		c.Buf = append(c.Buf, *v...)
+		c.put(*v)
 		return
 	}
 	n := c.uvarint()
@@ -269,6 +264,23 @@ func (c *Codec) Bytes(v *[]byte) {
 		*v = c.Buf[:n:n]
 		c.Buf = c.Buf[n:]
 	}
+}
+
+// Concat encodes pieces as Bytes would encode their concatenation.
+func (c *Codec) Concat(p Pieces) {
+	c.Buf = binary.AppendUvarint(c.Buf, uint64(p.Len()))
+	for _, b := range p {
+		c.put(b)
+	}
+}
+
+func (c *Codec) put(b []byte) {
+	if c.Split > 0 && len(b) >= c.Split {
+		c.pieces = append(c.pieces, c.Buf[c.cut:len(c.Buf):len(c.Buf)], b)
+		c.cut, c.large = len(c.Buf), c.large+len(b)
+		return
+	}
+	c.Buf = append(c.Buf, b...)
 }
 
 // String codes any string type.

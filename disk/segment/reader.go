@@ -29,23 +29,27 @@ type reader struct {
 	file  disk.File
 	name  string
 	limit int64 // batches end here
-	ahead int   // bytes to read at a time, at least
+	ahead int   // size of the window, at least
 	buf   []byte
 	at    int64 // file position of buf[0]
 }
 
+// fillBytes of a window are read at a time, so that they are still in the CPU's cache when they are checked.
+const fillBytes = 256 << 10
+
 // window makes buf hold [position, position+n) and returns that part.
 func (r *reader) window(position int64, n int) ([]byte, error) {
-	if position < r.at || position+int64(n) > r.at+int64(len(r.buf)) {
-		size := min(int64(max(n, r.ahead)), r.limit-position)
-		if int64(cap(r.buf)) >= size {
-			r.buf = r.buf[:size]
-		} else {
+	end := position + int64(n)
+	if position < r.at || position > r.at+int64(len(r.buf)) || end > r.at+int64(cap(r.buf)) {
+		if size := min(int64(max(n, r.ahead)), r.limit-position); int64(cap(r.buf)) < size {
 			r.buf = make([]byte, size)
 		}
-		r.at = position
-		got, err := r.file.ReadAt(r.buf, position)
-		if r.buf = r.buf[:got]; got < n {
+		r.at, r.buf = position, r.buf[:0]
+	}
+	if filled := r.at + int64(len(r.buf)); filled < end {
+		size := min(max(end, filled+fillBytes), r.limit, r.at+int64(cap(r.buf))) - r.at
+		got, err := r.file.ReadAt(r.buf[len(r.buf):size], filled)
+		if r.buf = r.buf[:len(r.buf)+got]; filled+int64(got) < end {
 			return nil, fmt.Errorf("read segment file %s at byte %d: %w", r.name, position, err)
 		}
 	}

@@ -243,13 +243,9 @@ func (s *answering) write(how byte, msg any) error {
 	}
 	defer giveBack(b)
 	s.sent = true
-	for _, part := range parts {
-		if _, err := WritePatiently(s.to.conn, part); err != nil {
-			s.lost = errors.Join(s.lost, err)
-			return err
-		}
-	}
-	return nil
+	err = writeParts(s.to.conn, parts)
+	s.lost = errors.Join(s.lost, err)
+	return err
 }
 
 // statusOf is what a caller learns of an error: no more than was meant for it.

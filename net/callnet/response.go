@@ -2,16 +2,18 @@ package callnet
 
 import (
 	"encoding/binary"
+	"net"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// minSharedBytes is the average run size from which copying a run costs more than two
-// additional writes.
-const minSharedBytes = 128 << 10
+// minSharedBytes is the average run size from which copying a run costs more than encoding its
+// range by reflection.
+const minSharedBytes = 32 << 10
 
 // encodeResponse returns a frame as consecutive parts. The parts are valid until the caller
 // returns buf to the pool.
@@ -44,6 +46,30 @@ func encodeResponse(head []byte, msg any) (buf *[]byte, parts [][]byte, err erro
 	}
 	binary.LittleEndian.PutUint32(*buf, uint32(size))
 	return buf, parts, nil
+}
+
+// writeParts writes like WritePatiently, with one system call for each piece.
+func writeParts(conn net.Conn, parts [][]byte) (err error) {
+	var piece net.Buffers
+	for len(parts) > 0 && err == nil {
+		piece = piece[:0]
+		for room := PieceBytes; room > 0 && len(parts) > 0; {
+			n := min(room, len(parts[0]))
+			piece, room = append(piece, parts[0][:n]), room-n
+			if parts[0] = parts[0][n:]; len(parts[0]) == 0 {
+				parts = parts[1:]
+			}
+		}
+		_ = conn.SetWriteDeadline(time.Now().Add(piecePatience))
+		if secure, ok := conn.(interface{ WriteBuffers([][]byte) error }); ok {
+			err = secure.WriteBuffers(piece)
+		} else {
+			rest := piece // WriteTo consumes its receiver
+			_, err = rest.WriteTo(conn)
+		}
+	}
+	_ = conn.SetWriteDeadline(time.Time{})
+	return err
 }
 
 // largeRuns returns the message and its two fields, or nil if it has no large runs.

@@ -41,6 +41,8 @@ const (
 	silence   = pingAfter + pingTimeout
 	// pieceBytes must come within silence: that takes a link of 64 KiB/s.
 	pieceBytes = 256 << 10
+	// frameBufferBytes gathers small frames. Most of a larger one is read into place without a copy.
+	frameBufferBytes = 16 << 10
 	// refusalBytes of a peer's words are kept.
 	refusalBytes = 1 << 10
 )
@@ -217,7 +219,7 @@ func (r receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 func (r receiver) readFrames(conn net.Conn, from model.NodeID) error {
 	in := arriving{conn: conn, in: conn}
 	if r.net.cfg.TLS.AllowsPlaintext() { // TLS has its own buffer
-		in.in = bufio.NewReaderSize(conn, readBytes)
+		in.in = bufio.NewReaderSize(conn, frameBufferBytes)
 	}
 	var head [headBytes]byte
 	for {

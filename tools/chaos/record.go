@@ -308,8 +308,8 @@ func (t *tap) fetch(req *tapedeckv1.FetchRequest) ending {
 
 func (t *tap) pull(req *tapedeckv1.PullRequest) ending {
 	p := &checker.Pull{Subscription: req.GetSubscription(), Member: model.MemberID(req.GetMember()),
-		Sequence: req.GetPullSequence()}
-	return one(t, checker.Op{Pull: p}, func(op *checker.Op, res *tapedeckv1.PullResponse) {
+		Sequence: req.GetPullSequence(), Ahead: req.GetAhead()}
+	end := one(t, checker.Op{Pull: p}, func(op *checker.Op, res *tapedeckv1.PullResponse) {
 		op.Pull.Member, op.Pull.Generation = model.MemberID(res.GetMember()), model.Generation(res.GetGeneration())
 		t.ranged(&op.Pull.Messages, res.GetRanges(), true)
 		if ranges := res.GetRanges(); len(ranges) > 0 {
@@ -320,4 +320,10 @@ func (t *tap) pull(req *tapedeckv1.PullRequest) ending {
 				From: model.Offset(s.GetFrom()), To: model.Offset(s.GetTo())})
 		}
 	})
+	return func(answer any, err *model.Error) {
+		if res, _ := answer.(*tapedeckv1.PullResponse); err == nil && res.GetDeclined() {
+			err = model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, 0, "declined")
+		}
+		end(answer, err)
+	}
 }

@@ -900,7 +900,11 @@ type PullRequest struct {
 	Started *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=started,proto3" json:"started,omitempty"`
 	// The consumer's rack. A node in that rack reads from in-sync replicas there, and any
 	// other node names such a node in nearer_address.
-	Rack          string `protobuf:"bytes,10,opt,name=rack,proto3" json:"rack,omitempty"`
+	Rack string `protobuf:"bytes,10,opt,name=rack,proto3" json:"rack,omitempty"`
+	// Set on a pull that is sent before the response to the previous sequence has arrived, which
+	// a node allows after a response with more. It is served after that pull, or declined. Process
+	// responses in sequence order. If one is lost, discard the later ones and restart at 1.
+	Ahead         bool `protobuf:"varint,11,opt,name=ahead,proto3" json:"ahead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1005,6 +1009,13 @@ func (x *PullRequest) GetRack() string {
 	return ""
 }
 
+func (x *PullRequest) GetAhead() bool {
+	if x != nil {
+		return x.Ahead
+	}
+	return false
+}
+
 type PullResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Member string                 `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
@@ -1020,6 +1031,11 @@ type PullResponse struct {
 	// With raw_batches or rack, the address of a better node for the next pull: one in the
 	// consumer's rack, or the leader of all of the member's partitions. Using it is optional.
 	NearerAddress *string `protobuf:"bytes,7,opt,name=nearer_address,json=nearerAddress,proto3,oneof" json:"nearer_address,omitempty"`
+	// There is a backlog, and this node accepts up to 8 pulls with ahead. Only set with
+	// raw_batches, in ordered mode.
+	More bool `protobuf:"varint,8,opt,name=more,proto3" json:"more,omitempty"`
+	// A pull with ahead was not served. Repeat its sequence without ahead.
+	Declined      bool `protobuf:"varint,9,opt,name=declined,proto3" json:"declined,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1101,6 +1117,20 @@ func (x *PullResponse) GetNearerAddress() string {
 		return *x.NearerAddress
 	}
 	return ""
+}
+
+func (x *PullResponse) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *PullResponse) GetDeclined() bool {
+	if x != nil {
+		return x.Declined
+	}
+	return false
 }
 
 // PulledMessage is a message delivered to a member.
@@ -2607,7 +2637,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\x02to\x18\x03 \x01(\x04R\x02to\x12\x10\n" +
 	"\x03run\x18\x04 \x01(\fR\x03run\x12\x18\n" +
 	"\aattempt\x18\x05 \x01(\rR\aattempt\x12\x1a\n" +
-	"\bdelivery\x18\x06 \x01(\x04R\bdelivery\"\xe0\x02\n" +
+	"\bdelivery\x18\x06 \x01(\x04R\bdelivery\"\xf6\x02\n" +
 	"\vPullRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x16\n" +
@@ -2620,7 +2650,8 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"rawBatches\x124\n" +
 	"\astarted\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x12\x12\n" +
 	"\x04rack\x18\n" +
-	" \x01(\tR\x04rack\"\xc8\x02\n" +
+	" \x01(\tR\x04rack\x12\x14\n" +
+	"\x05ahead\x18\v \x01(\bR\x05ahead\"\xf8\x02\n" +
 	"\fPullResponse\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x1e\n" +
 	"\n" +
@@ -2630,7 +2661,9 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\askipped\x18\x04 \x03(\v2\x19.tapedeck.v1.SkippedRangeR\askipped\x12/\n" +
 	"\x06ranges\x18\x05 \x03(\v2\x17.tapedeck.v1.BatchRangeR\x06ranges\x12#\n" +
 	"\rpull_sequence\x18\x06 \x01(\x04R\fpullSequence\x12*\n" +
-	"\x0enearer_address\x18\a \x01(\tH\x00R\rnearerAddress\x88\x01\x01B\x11\n" +
+	"\x0enearer_address\x18\a \x01(\tH\x00R\rnearerAddress\x88\x01\x01\x12\x12\n" +
+	"\x04more\x18\b \x01(\bR\x04more\x12\x1a\n" +
+	"\bdeclined\x18\t \x01(\bR\bdeclinedB\x11\n" +
 	"\x0f_nearer_address\"\xaa\x03\n" +
 	"\rPulledMessage\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +

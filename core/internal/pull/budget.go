@@ -37,6 +37,7 @@ func NewBudget(maxBytes uint32, decoded, scattered bool) Budget {
 	default:
 		b.perRange, b.perBatch, b.perMessage = rangeBytes, batch.HeaderSize, batch.TableEntry
 		b.keepsBatches = true
+		b.limit -= b.limit / batch.MinSharedRun * 2 * rangeBytes // see batch.Slicer.Runs
 	}
 	return b
 }
@@ -60,6 +61,10 @@ func (b *Budget) Take(views []batch.View, from, to model.Offset) model.Offset {
 		if whole := framing + b.bodyBytes(v) + end*b.perMessage; end-first == int(v.Count()) && b.used+whole <= b.limit {
 			b.used, at, framing = b.used+whole, v.Next(), 0
 			continue
+		}
+		if b.keepsBatches && len(v) >= batch.MinSharedRun && b.used > b.limit-b.limit/8 && b.used+len(v) > b.limit {
+			b.closed = true // a cut batch is copied, and read again by the next pull
+			break
 		}
 		for i := first; i < end; i++ {
 			_, size := v.Entry(i)

@@ -75,7 +75,7 @@ func (r *round) onDelivered(_ model.NodeID, resp call.Response, err *model.Error
 	}
 	ranges, ok := selectRanges(r.ranges, d.Ranges)
 	if !ok { // if one were left out, the next pull would confirm it
-		r.h.Reply(nil, model.Errorf(model.Unavailable,
+		r.reply(nil, model.Errorf(model.Unavailable,
 			"the deliverable messages changed during the pull; pull again with the same pull_sequence"))
 		return
 	}
@@ -91,20 +91,21 @@ func (r *round) onDelivered(_ model.NodeID, resp call.Response, err *model.Error
 		r.retry(emptyRoundPause)
 		return
 	}
-	r.h.Reply(out, nil)
+	out.More = r.allowsOverlap(out)
+	r.reply(out, nil)
 }
 
 // deliveryFailed starts over if the coordinator lacks the grant, as it does after a failover.
 func (r *round) deliveryFailed(err *model.Error) {
 	switch {
 	case err.Reason != call.ReasonGrantAnew:
-		r.h.Reply(nil, err)
+		r.reply(nil, err)
 	case r.regrants < maxRegrants:
 		r.regrants++
 		r.Probe.Hit(probe.PullAnew)
 		r.startRound()
 	default:
-		r.h.Reply(nil, model.Errorf(model.Unavailable, "%s", err.Message))
+		r.reply(nil, model.Errorf(model.Unavailable, "%s", err.Message))
 	}
 }
 

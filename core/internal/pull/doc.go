@@ -1,6 +1,7 @@
 // Package pull serves a consumer's pull in rounds of grant, read and deliver.
 //
 //	round.go    the grant, and when a round starts, waits or ends the pull
+//	overlap.go  pulls that a member sends before it has the previous response
 //	read.go     the reads of one round, and which of their messages are taken
 //	plan.go     how many partitions to read at once and how much of each; pure arithmetic
 //	budget.go   the size of the response
@@ -33,8 +34,8 @@ type Host interface {
 	Self() model.NodeID
 	Rand() uint64
 	Catalog() model.Catalog
-	// HasReplica reports whether this node has a replica of a group.
-	HasReplica(g model.GroupID) bool
+	// Replicates reports whether a node has a voting replica of a group.
+	Replicates(n model.NodeID, g model.GroupID) bool
 	// Holds reports whether a local replica can answer a read as fully as the leader.
 	Holds(g model.GroupID, req *call.Read) bool
 	// Leader returns a group's leader if it is known and connected.
@@ -59,6 +60,8 @@ type Host interface {
 	Deadline() model.Mono
 	// LimitWait shortens a wait so that the response can be sent before the deadline.
 	LimitWait(d time.Duration) time.Duration
+	// Ended reports whether the request was answered or canceled.
+	Ended() bool
 	// Reply ends the request.
 	Reply(result call.ClientResult, err *model.Error)
 }
@@ -84,5 +87,6 @@ type Service struct {
 	Unpack    batch.Unpack // nil: compressed batches are not verified
 	ReadBytes int          // limit for the concurrent reads of one pull; 0: none
 
-	racks racks
+	racks     racks
+	pipelines pipelines
 }

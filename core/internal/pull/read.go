@@ -39,6 +39,7 @@ type reader struct {
 	waiting int  // reads of the window that have not ended
 	polling bool // the window waits for new messages
 	started int  // partitions read so far
+	more    bool // a read found more than the round took
 
 	wanted uint32 // messages to deliver at most
 	room   uint32 // messages that may still be offered to the coordinator
@@ -82,6 +83,9 @@ func (r *round) startReading(wanted uint32) {
 	}
 }
 
+// backlog reports whether the round was limited by the size of the response.
+func (r *round) backlog() bool { return r.more || r.plan.satisfied() }
+
 // ofPartition returns the adjacent ranges of one partition.
 func ofPartition(ranges []call.Range, p model.Partition) []call.Range {
 	first := slices.IndexFunc(ranges, func(r call.Range) bool { return r.Partition == p })
@@ -112,7 +116,7 @@ func (r *round) nextWindow() {
 	}
 	backlogs := 0
 	for i, s := range r.queue[:n] {
-		if s.backlog = s.advanced || !r.h.HasReplica(s.group) || r.holds(s, share); s.backlog {
+		if s.backlog = s.advanced || !r.h.Replicates(r.h.Self(), s.group) || r.holds(s, share); s.backlog {
 			if backlogs++; backlogs == width {
 				n = i + 1
 				break
@@ -139,7 +143,7 @@ func (r *round) readWindow(n int, small, large amount, wait time.Duration) {
 		if s.backlog {
 			each = large
 		}
-		req := &call.Read{Offset: s.rest.From, MaxBytes: uint32(each.bytes), Wait: wait}
+		req := &call.Read{Offset: s.rest.From, MaxBytes: uint32(each.bytes), Wait: wait, Unjoined: true}
 		if !r.granted.Replay { // recorded messages are repeated even if the filter has changed
 			req.Filter = r.sub.Settings.Filter
 		}
@@ -162,13 +166,13 @@ func (r *round) onRead(s *scan, resp call.Response, err *model.Error) {
 	switch {
 	case err == nil:
 		s.result = resp.(*call.ReadResult)
-		found = len(s.result.Run)+len(s.result.Filtered) > 0
+		found = s.result.Size()+len(s.result.Filtered) > 0
 	case err.Reason == model.ReasonOffsetTooOld && err.Start > s.rest.From && !s.advanced:
 		r.Probe.Hit(probe.PullSkips)
 		r.skips = append(r.skips, call.Range{Partition: s.rest.Partition, From: s.rest.From, To: err.Start})
 		found = true
 	case err.Reason == model.ReasonObjectLost:
-		r.h.Reply(nil, err)
+		r.reply(nil, err)
 		return
 	case err.Reason == model.ReasonObjectStore:
 		r.storeFailed(err)
@@ -217,7 +221,7 @@ func (r *round) endWindow() {
 
 // take adds the wanted messages of a read to the response, and reports whether the scan goes on.
 func (r *round) take(s *scan, res *call.ReadResult) bool {
-	views, err := batch.SplitShared(res.Run)
+	views, err := res.Batches()
 	if err != nil || len(views)+len(res.Filtered) == 0 {
 		return false // after a damaged response, the next round reads again
 	}
@@ -226,6 +230,7 @@ func (r *round) take(s *scan, res *call.ReadResult) bool {
 	all := r.takeBetweenGaps(s, views, res)
 	at := s.rest.From
 	s.advanced = s.advanced || at > from
+	r.more = r.more || at < max(res.Next, res.HighWatermark)
 	for _, f := range res.Filtered {
 		if f.From, f.To, f.Partition = max(f.From, from), min(f.To, at), s.rest.Partition; f.From < f.To {
 			r.filtered = append(r.filtered, f)

@@ -41,6 +41,7 @@ type pull struct {
 	regrants       int // see maxRegrants
 	overtaken      int // see maxOvertaken
 	waitedForStore bool
+	timed          bool // see watchQueue
 }
 
 // round is one grant, its reads and their delivery.
@@ -71,7 +72,11 @@ func (f *found) empty() bool { return len(f.ranges)+len(f.skips)+len(f.filtered)
 func (s *Service) Start(h Host, req *call.Pull, sub *model.Subscription, topic *model.Topic) {
 	p := &pull{Service: s, h: h, req: req, sub: sub, topic: topic, until: h.Now().Add(h.LimitWait(req.Wait)),
 		router: router{h: h, racks: &s.racks, rack: req.Rack}}
-	p.startRound()
+	if req.Ahead {
+		p.enqueue()
+	} else {
+		p.start()
+	}
 }
 
 func (p *pull) shared() bool { return p.sub.Settings.Mode == model.ModeShared }
@@ -101,14 +106,18 @@ func (p *pull) startRound() {
 	c, wait := p.req, p.roundWait()
 	r := &round{pull: p, began: p.h.Now(), ends: p.h.Now().Add(wait)}
 	req := &call.Grant{Target: p.target(), Member: c.Member, Static: c.Static, PullSequence: c.PullSequence,
-		MaxMessages: c.MaxMessages, MaxInFlight: c.MaxInFlight, Wait: wait, Follows: c.Follows, Started: c.Started,
-		Detached: c.Detached}
+		MaxMessages: c.MaxMessages, MaxInFlight: c.MaxInFlight, Wait: wait, Follows: c.Follows || c.Ahead,
+		Started: c.Started, Detached: c.Detached}
 	p.h.Send(Call{Group: p.sub.Coordinator, Request: req, Wait: wait, Done: r.onGrant})
 }
 
 func (r *round) onGrant(_ model.NodeID, resp call.Response, err *model.Error) {
+	if err != nil && r.req.Ahead { // the client repeats it as a plain pull, which may start a new run
+		r.reply(r.declined(), nil)
+		return
+	}
 	if err != nil {
-		r.h.Reply(nil, err)
+		r.reply(nil, err)
 		return
 	}
 	r.granted = resp.(*call.Granted)
@@ -190,16 +199,16 @@ func (r *round) retry(pause time.Duration) {
 func (r *round) replyEmpty() {
 	switch {
 	case r.storeErr != nil:
-		r.h.Reply(nil, r.storeErr)
+		r.reply(nil, r.storeErr)
 	case r.granted.Replay && len(r.granted.Ranges) > 0:
 		// After an empty response, the next pull would confirm messages that never arrived.
-		r.h.Reply(nil, model.Errorf(model.Unavailable,
+		r.reply(nil, model.Errorf(model.Unavailable,
 			"the messages of this repeated pull are temporarily unreadable; pull again with the same pull_sequence"))
 	case r.req.PullSequence != 0 || r.overtaken > 0:
 		// The next pull confirms whatever is recorded for this sequence, so an earlier attempt must
 		// not get messages later. An overtaken pull holds a reservation, which the delivery releases.
 		r.deliver()
 	default:
-		r.h.Reply(&call.PullResult{Member: r.granted.Member, Generation: r.granted.Generation, Skipped: r.skipped}, nil)
+		r.reply(&call.PullResult{Member: r.granted.Member, Generation: r.granted.Generation, Skipped: r.skipped}, nil)
 	}
 }

@@ -89,9 +89,9 @@ func (t *router) record(node model.NodeID, resp call.Response) {
 	t.local = t.local || node == t.h.Self()
 	if res, ok := resp.(*call.ReadResult); ok && t.rack != "" {
 		if t.inRack(node) && t.inRack(t.h.Self()) {
-			t.bytes.Same += uint64(len(res.Run))
+			t.bytes.Same += uint64(res.Size())
 		} else {
-			t.bytes.Other += uint64(len(res.Run))
+			t.bytes.Other += uint64(res.Size())
 		}
 	}
 }
@@ -164,6 +164,14 @@ func (r *round) sendRead(s *scan, c Call) {
 // rack, and never out of it.
 func (r *round) nextNode() model.NodeID {
 	t, leader := &r.router, r.soleLeader()
+	if node, ok := r.h.Leader(r.sub.Coordinator); ok && r.backlog() && r.replicatesAll(node) &&
+		(t.rack == "" || t.inRack(node)) {
+		// Any replica can serve a backlog, and this one needs no round trips to the coordinator.
+		if node == r.h.Self() {
+			return ""
+		}
+		return node
+	}
 	switch {
 	case t.rack == "" || t.inRack(leader):
 		return leader
@@ -176,6 +184,11 @@ func (r *round) nextNode() model.NodeID {
 		}
 	}
 	return leader
+}
+
+// replicatesAll reports whether a node has a replica of each of the round's partitions.
+func (r *round) replicatesAll(node model.NodeID) bool {
+	return !slices.ContainsFunc(r.open, func(s *scan) bool { return !r.h.Replicates(node, s.group) })
 }
 
 // soleLeader returns the other node that leads all of the member's partitions, or "". A member

@@ -111,7 +111,7 @@ func (r *round) nackUndecodable(d *call.Delivered) bool {
 		}
 		switch {
 		case err != nil: // after an empty response, the next pull would confirm the delivery
-			r.h.Reply(nil, model.Errorf(model.Unavailable,
+			r.reply(nil, model.Errorf(model.Unavailable,
 				"cannot nack undecodable messages: %s; pull again with the same pull_sequence", err.Message))
 		case !r.expired():
 			r.startRound()

@@ -217,12 +217,15 @@ func (r *Recorder) fetch(client checker.ClientID, c *call.Fetch) world.Answer {
 }
 
 func (r *Recorder) pull(client checker.ClientID, c *call.Pull) world.Answer {
-	pull := &checker.Pull{Subscription: c.Subscription, Member: c.Member, Sequence: c.PullSequence}
+	pull := &checker.Pull{Subscription: c.Subscription, Member: c.Member, Sequence: c.PullSequence, Ahead: c.Ahead}
 	if c.Detached != nil {
 		pull.Detached, pull.Lease = true, r.World.GuaranteedDelay(c.Detached.Lease)
 	}
 	i := r.begin(client, checker.Op{Pull: pull})
 	return func(result call.ClientResult, err *model.Error) {
+		if err == nil && result.(*call.PullResult).Declined {
+			err = model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, 0, "declined")
+		}
 		op, ok := r.end(i, err)
 		if !ok {
 			return

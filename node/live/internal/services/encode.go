@@ -132,7 +132,8 @@ func fromFetch(req *tapedeckv1.FetchRequest, r *call.FetchResult) (*tapedeckv1.F
 }
 
 func fromPull(book *peers.Directory, raw bool, r *call.PullResult) (*tapedeckv1.PullResponse, *model.Error) {
-	out := &tapedeckv1.PullResponse{Member: string(r.Member), Generation: uint64(r.Generation)}
+	out := &tapedeckv1.PullResponse{Member: string(r.Member), Generation: uint64(r.Generation),
+		More: r.More, Declined: r.Declined}
 	if (raw || r.RackBytes.Other > 0) && r.Nearer != "" {
 		out.NearerAddress = new(book.Address(r.Nearer))
 	}
@@ -145,14 +146,17 @@ func fromPull(book *peers.Directory, raw bool, r *call.PullResult) (*tapedeckv1.
 	for i := range r.Ranges {
 		p := &r.Ranges[i]
 		if raw {
-			run, err := slicer.Run(p.Batches, p.From, p.To)
+			attempt := p.Attempt // of the first message
+			err := slicer.Runs(p.Batches, p.From, p.To, func(from, to model.Offset, run []byte) {
+				out.Ranges = append(out.Ranges, &tapedeckv1.BatchRange{
+					Partition: uint32(p.Partition), From: uint64(from), To: uint64(to),
+					Attempt: attempt, Delivery: r.Delivery, Run: run,
+				})
+				attempt = min(attempt, 1)
+			})
 			if err != nil {
 				return nil, undecodable(p.From, err)
 			}
-			out.Ranges = append(out.Ranges, &tapedeckv1.BatchRange{
-				Partition: uint32(p.Partition), From: uint64(p.From), To: uint64(p.To),
-				Attempt: p.Attempt, Delivery: r.Delivery, Run: run,
-			})
 			continue
 		}
 		err := eachMessage(slicer, p.Batches, p.From, p.To, func(m received) {

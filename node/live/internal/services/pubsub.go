@@ -67,7 +67,7 @@ func (n pubsub) Pull(ctx context.Context, req *tapedeckv1.PullRequest) (*tapedec
 		Subscription: req.GetSubscription(), Member: model.MemberID(req.GetMember()), Static: req.GetStatic(),
 		PullSequence: req.GetPullSequence(), MaxMessages: req.GetMaxMessages(),
 		MaxBytes: n.Control.ReadLimit(req.GetMaxBytes()),
-		Wait:     wait, Started: started, Unpacked: !req.GetRawBatches(), Rack: req.GetRack(),
+		Wait:     wait, Started: started, Unpacked: !req.GetRawBatches(), Rack: req.GetRack(), Ahead: req.GetAhead(),
 	})
 	if err != nil {
 		return nil, err

@@ -1,0 +1,23 @@
+package checker
+
+import "testing"
+
+// overlapped has two pulls at once, whose responses arrive in reverse order.
+func overlapped() *book {
+	b := filled()
+	b.pull(span{1000, 1010}, "m1", 1, 0, 2)
+	b.pull(span{1020, 1050}, "m1", 1, 2, 6)
+	b.pull(span{1021, 1040}, "m1", 1, 6, 10).Pull.Ahead = true
+	return b
+}
+
+func TestOverlappingPullsCountInSequenceOrder(t *testing.T) {
+	b := overlapped()
+	if report := Check(&b.h, b.final); report.Result() != OK {
+		t.Error(report)
+	}
+	b.h.Ops[len(b.h.Ops)-1].Pull.Messages = messages(7, 10)
+	if Check(&b.h, b.final).Result() == OK {
+		t.Error("a skipped offset passes")
+	}
+}

@@ -1,0 +1,92 @@
+package session
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// pulled handles the outcome of the current pull.
+func (c *Consumer) pulled(now model.Mono, result call.ClientResult, err *model.Error) {
+	c.pullTimeout.end(now, err != nil)
+	r, ok := c.Decode(result).(*decodedPull)
+	c.overlap.size = 0
+	if c.leaving {
+		c.pull.id = 0
+		if ok && err == nil {
+			c.member = r.Member
+		}
+		c.left = c.left || c.member == ""
+		return
+	}
+	if err == nil && !ok {
+		err = answered(nil)
+	}
+	if err == nil && r.Declined {
+		c.pull.succeeded()
+		return
+	}
+	held := c.held
+	if err == nil {
+		var again bool
+		if again, err = c.receive(now, r); again {
+			c.pull.succeeded()
+			return
+		}
+	}
+	if err == nil {
+		c.pull.succeeded()
+		c.failure, c.ousted = nil, false
+		c.member = r.Member
+		if c.doubt && len(r.Ranges) == 0 && c.sequence > 1 {
+			// Nothing more to come, or given out to a pull that was given up.
+			c.restart, c.doubt = true, now < c.strays
+		}
+		c.sequence++
+		c.noteBacklog(now, r)
+		c.pace(now, c.held == held) // while a nack is under way answers may bring what is not heard
+		return
+	}
+	c.pull.failed(now, &c.backoff, err)
+	c.failure = err
+	switch {
+	case err.Reason == model.ReasonFenced:
+		c.Drop()
+		c.restart, c.ousted = true, true
+	case err.Field == "pull_sequence" && c.sequence > 1:
+		c.restart = true // an earlier pull that was given up arrived late
+	case judge(err) == final || err.Code == model.DataLoss:
+		c.fatal = err
+		c.Drop()
+	case judge(err) == open:
+		c.expectStray(now)
+	}
+}
+
+// expectStray notes that a pull with an unknown outcome may still reach a coordinator.
+func (c *Consumer) expectStray(now model.Mono) {
+	c.strays, c.doubt = now.Add(strayTime), true
+	c.givenUp = c.strays
+}
+
+// strayTime is how long a request that was given up may still be on its way.
+const strayTime = time.Minute
+
+// arrivalTime is how long a pull is given to reach the coordinator before it is
+// given up for a leave: one that arrives after the leave joins again, and holds
+// partitions until its session ends.
+const arrivalTime = 300 * time.Millisecond
+
+// maxPace is the longest pause between pulls that bring nothing and do not wait.
+const maxPace = 250 * time.Millisecond
+
+// pace keeps a consumer from asking in a tight loop when the broker does not wait.
+func (c *Consumer) pace(now model.Mono, empty bool) {
+	if !empty || (c.cfg.Wait > 0 && now.Sub(c.pulledAt) >= c.cfg.Wait/2) {
+		c.empties = 0
+		return
+	}
+	c.empties++
+	c.pull.at = now.Add(min(c.backoff.after(c.empties, nil), maxPace))
+}

@@ -27,7 +27,7 @@ func limitMemory(flag cli.ByteSize, log *slog.Logger) (int64, error) {
 	}
 	limit := chooseMemory(uint64(flag), memlimit.FromSystem, cgroupMemory(os.DirFS("/"), memlimit.FromCgroup), log)
 	if os.Getenv("GOGC") == "" {
-		tuneGC(0)
+		go tuneGC()
 	}
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(limit / 4 * 3) // a soft limit, which the heap can briefly exceed

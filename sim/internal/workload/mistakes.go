@@ -266,6 +266,8 @@ func (d *drill) checkWarnings() string {
 		return ""
 	}
 	warnings, _ := d.report.Notes()
+	// A push subscription is restored without its endpoint; checkPushRestored checks that.
+	warnings = slices.DeleteFunc(warnings, func(w string) bool { return strings.Contains(w, "its push URL") })
 	for _, p := range d.report.Partitions {
 		warnings = append(warnings, p.Warning)
 	}

@@ -74,6 +74,7 @@ var makers = func() (m [256]func() message) {
 		func() message { return &MovePartition{} }, func() message { return &ReportChange{} },
 		func() message { return &TransferLeader{} }, func() message { return &ReportOut{} },
 		func() message { return &SetClusterVersion{} },
+		func() message { return &RegisterBroker{} },
 		func() message { return &WithOptions{} }, func() message { return &DetachTopic{} },
 		func() message { return &ChangePolicy{} }, func() message { return &OpenOwnedProducer{} },
 		func() message { return &EnableTiering{} }, func() message { return &DescribeTier{} },

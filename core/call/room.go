@@ -10,6 +10,8 @@ func Room(limit int, c any) int {
 		waits = c.Wait > 0
 	case *Fetch:
 		waits = c.Wait > 0
+	case *LocatePartitions:
+		waits = c.Wait > 0
 	case *Grant:
 		waits = c.Wait > 0
 	case *Read:

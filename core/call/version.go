@@ -54,6 +54,8 @@ func FeatureOf(req Request) compat.Feature {
 		return compat.Feature{Name: "scheduling messages", Since: compat.V3}
 	case *OwnAncestor:
 		return compat.Feature{Name: "taking ownership of an earlier source", Since: compat.V3}
+	case *RegisterBroker:
+		return compat.Feature{Name: "the Kafka listener", Since: compat.V3}
 	case *UpdateTopic:
 		return topicFeature(r.Settings)
 	}

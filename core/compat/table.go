@@ -86,6 +86,7 @@ var table = [...]struct {
 		{180, 184, V3}, // transfers between partitions, CreateStaging
 		{170, 170, V3}, // NackCursors with a detail
 		{200, 202, V3}, // subscriptions with push settings
+		{210, 210, V3}, // RegisterBroker
 	}},
 
 	MetaCommand:  {"metadata command format", []numbers{{1, 1, V1}}},

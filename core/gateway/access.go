@@ -89,7 +89,7 @@ func (g *Gateway) admit(rq *request, err *model.Error) {
 		return
 	}
 	switch c.(type) {
-	case *call.Pull, *call.Fetch:
+	case *call.Pull, *call.Fetch, *call.LocatePartitions:
 		u.reading = true
 	}
 	g.dispatch(rq, c)

@@ -49,7 +49,7 @@ func (g *Gateway) admin(rq *request, c *call.Admin) {
 	case *call.CreateTopic, *call.UpdateTopic, *call.DeleteTopic, *call.UpdateSubscription, *call.DeleteSubscription,
 		*call.JoinNode, *call.DrainNode, *call.RemoveNode, *call.RebuildNode, *call.MovePartition, *call.ReportChange,
 		*call.ReportOut, *call.ResizeTopic, *call.UpdateRebalance, *call.ChangePolicy, *call.SetClusterVersion,
-		*call.DetachTopic:
+		*call.DetachTopic, *call.RegisterBroker:
 		g.change(rq, c.Request, func() {
 			g.reply(rq, &call.Done{MapVersion: g.h.Catalog().Version()}, nil)
 		})

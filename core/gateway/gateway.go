@@ -142,6 +142,10 @@ func (g *Gateway) dispatch(rq *request, c call.Client) {
 		g.getTopic(rq, c)
 	case *call.Lookup:
 		g.lookup(rq, c)
+	case *call.GetRouting:
+		g.getRouting(rq, c)
+	case *call.LocatePartitions:
+		g.locatePartitions(rq, c)
 	case *call.ListTopics:
 		g.listTopics(rq)
 	case *call.GetSubscription:

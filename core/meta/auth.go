@@ -23,6 +23,9 @@ func (s *state) openOwnedProducer(r *call.OpenOwnedProducer) (call.Response, *mo
 // ProducerName returns the name and owner of an issued id. The owner is empty if the producer was
 // opened without authentication, and both are empty if the name was forgotten.
 func (s *state) ProducerName(id model.ProducerID) (name, owner string, issued bool) {
+	if issuer, _, anonymous := id.Issuer(); anonymous {
+		id = issuer
+	}
 	i, _ := slices.BinarySearchFunc(s.producers, id,
 		func(p producer, id model.ProducerID) int { return cmp.Compare(p.id, id) })
 	if i == len(s.producers) {

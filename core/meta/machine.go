@@ -96,7 +96,7 @@ func changes(req call.Request) bool {
 		*call.ExpireSubscription, *call.OpenProducer, *call.JoinNode, *call.DrainNode, *call.RemoveNode, *call.RebuildNode,
 		*call.MovePartition, *call.ReportChange, *call.ReportOut, *call.SetClusterVersion, *call.EnableTiering,
 		*call.ChangePolicy, *call.OpenOwnedProducer, *call.WithOptions, *call.DetachTopic,
-		*call.Reconcile, *call.UpdateRebalance, *call.ResizeTopic,
+		*call.Reconcile, *call.UpdateRebalance, *call.ResizeTopic, *call.RegisterBroker,
 		*call.BeginRestore, *call.FinishRestore, *call.OwnSource, *call.OwnAncestor, *call.CreateStaging:
 		return true
 	}

@@ -480,4 +480,5 @@ func (s *state) replaceRemoved(g *model.Group, c *model.Change) {
 func (s *state) dropLeft() {
 	meta, _ := s.Group(model.MetaGroup)
 	s.nodes = drop(s.nodes, func(n *model.Node) bool { return n.Leaving && !holds(meta, n.ID) })
+	s.dropBrokers()
 }

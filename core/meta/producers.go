@@ -37,6 +37,10 @@ func (s *state) lastProducer() model.ProducerID {
 // Producer implements model.Catalog. Of an id whose name is forgotten any epoch may
 // have been given.
 func (s *state) Producer(id model.ProducerID) (model.Epoch, bool) {
+	if issuer, serial, anonymous := id.Issuer(); anonymous {
+		last, ok := s.Producer(issuer)
+		return math.MaxUint64, ok && serial <= last
+	}
 	if id <= s.origin.LastProducer || id > s.lastProducer() {
 		return 0, false
 	}

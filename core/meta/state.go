@@ -42,6 +42,8 @@ type state struct {
 	subscriptions []*model.Subscription // by reference
 	groups        []*model.Group        // by id
 	producers     []producer            // by id
+	brokers       []model.Broker        // by id
+	lastBroker    int32
 
 	index    indexes
 	batching bool // see batchGroups
@@ -107,6 +109,7 @@ func (s *state) Version() uint64 { return s.version }
 // model.Catalog cannot gain methods. compat.Active, auth.PolicyOf, authz and the SettingsOf functions
 // look for these, and return defaults for other catalogs.
 var _ interface {
+	Brokers() []model.Broker
 	ClusterVersion() compat.Version
 	Policy() auth.Policy
 	ProducerName(id model.ProducerID) (name, owner string, issued bool)

@@ -84,6 +84,8 @@ func (s *state) applyPlacement(req call.Request) (err *model.Error) {
 	switch r := req.(type) {
 	case *call.JoinNode:
 		err = s.joinNode(r)
+	case *call.RegisterBroker:
+		err = s.registerBroker(r)
 	case *call.DrainNode:
 		err = s.drainNode(r)
 	case *call.RemoveNode:

@@ -76,6 +76,8 @@ type Config struct {
 	Placement core.Placement
 	// Push turns on the delivery of push subscriptions.
 	Push PushConfig
+	// Kafka turns on the Kafka listener.
+	Kafka KafkaConfig
 	// Adapter, if set, is called once at startup and adds another client API.
 	Adapter func(Backend) Adapter
 	// Intercept, if set, wraps each decoded client request; handle executes the request.

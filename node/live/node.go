@@ -23,6 +23,7 @@ import (
 	"github.com/tapedeck/tapedeck/node/live/internal/egress"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/httpapi"
+	"github.com/tapedeck/tapedeck/node/live/internal/kafkaapi"
 	"github.com/tapedeck/tapedeck/node/live/internal/metrics"
 	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
 	"github.com/tapedeck/tapedeck/node/live/internal/peers"
@@ -49,6 +50,7 @@ type Node struct {
 	guard     *access.Guard
 	metrics   *metrics.Metrics
 	server    *httpapi.Server
+	kafka     *kafkaapi.Server
 	egress    *egress.Dialer
 	push      *pusher.Pusher
 
@@ -119,6 +121,9 @@ func newNode(cfg Config) (n *Node, err error) {
 	if err := completePlacement(&cfg.Placement); err != nil {
 		return nil, err
 	}
+	if err := cfg.Kafka.complete(); err != nil {
+		return nil, err
+	}
 	cfg.Log = n.guard.Log()
 	n.cfg, n.log = cfg, cfg.Log.With("node", cfg.ID)
 	n.control = admission.New(admission.NewBudgets(cfg.resources()))
@@ -159,6 +164,7 @@ func (n *Node) start(h engine.Host) {
 
 	e.Run(n.directory.Net)
 	e.Go(n.server.Run)
+	n.kafka = kafkaapi.Start(kafkaapi.Config(cfg.Kafka), d, n.credentials)
 	e.Go(func() { e.WatchDisk(cfg.FS, cfg.Limits.FreeLow) })
 	startup := peers.Startup{Engine: e, Directory: n.directory, Log: n.log, Peers: cfg.Peers, Join: cfg.Join,
 		JoinClusterID: cfg.JoinClusterID}
@@ -217,6 +223,7 @@ func (n *Node) Drain(ctx context.Context) {
 func (n *Node) refuseCalls() {
 	n.engine.Drain()
 	n.control.RefuseBodies()
+	n.kafka.Drain()
 }
 
 // Stop ends the node gracefully: what it leads is handed over, new calls are refused, streams and long-polls

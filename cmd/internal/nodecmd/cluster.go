@@ -57,6 +57,7 @@ type ClusterData struct {
 	pubsub  pubsubFlags
 
 	pushAllow []string
+	kafka     []live.KafkaConfig // by node; empty: no Kafka listeners
 }
 
 // StartCluster starts one node per address, with data in folders of data's.
@@ -66,6 +67,7 @@ func StartCluster(addresses []string, data ClusterData, origins []string, log *s
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, c.Stop(time.Second))
+			closeKafka(data.kafka)
 		}
 	}()
 	dir := data.Dir
@@ -88,9 +90,13 @@ func StartCluster(addresses []string, data ClusterData, origins []string, log *s
 		peers = append(peers, model.Node{ID: model.NodeID(fmt.Sprintf("n%d", i+1)), Address: l.Addr().String()})
 	}
 	for i, l := range listeners {
+		var kafka live.KafkaConfig
+		if len(data.kafka) > 0 {
+			kafka = data.kafka[i]
+		}
 		n, err := data.storage.startNode(live.Config{
 			ID: peers[i].ID, Peers: peers, Listener: l, AllowedOrigins: origins, Log: log,
-			GuardBrowsers: true, AllowedHosts: hosts, Adapter: data.pubsub.adapter(),
+			GuardBrowsers: true, AllowedHosts: hosts, Adapter: data.pubsub.adapter(), Kafka: kafka,
 			Push:   live.PushConfig{Allow: data.pushAllow},
 			Memory: data.memory / int64(len(peers)), OpenFiles: osdisk.DescriptorLimit() / len(peers),
 		}, filepath.Join(dir, string(peers[i].ID)), data.Journal)
@@ -112,7 +118,9 @@ func StartCluster(addresses []string, data ClusterData, origins []string, log *s
 
 func closeAll(listeners []net.Listener) {
 	for _, l := range listeners {
-		_ = l.Close()
+		if l != nil {
+			_ = l.Close()
+		}
 	}
 }
 

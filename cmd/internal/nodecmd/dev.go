@@ -26,6 +26,9 @@ type DevCmd struct {
 
 	AllowedHost []string `help:"Host names by which browsers may address the nodes, or * for all." placeholder:"HOST"`
 	PushAllow   []string `help:"${push_allow_help}" default:"loopback" placeholder:"DEST"`
+
+	Kafka       bool   `help:"Also serve Kafka clients, at 127.0.0.1:9092 and the next ports."`
+	KafkaListen string `help:"Kafka address of the first node; implies --kafka." placeholder:"HOST:PORT"`
 }
 
 // maxDevNodes bounds a cluster in one process.
@@ -33,7 +36,8 @@ const maxDevNodes = 9
 
 // Validate is called by the flag parser.
 func (c *DevCmd) Validate() error {
-	return errors.Join(c.validatePubsub(), live.PushConfig{Allow: c.PushAllow}.Validate())
+	return errors.Join(c.validatePubsub(), c.requireKafka(c.Kafka || c.KafkaListen != "", "--kafka"),
+		live.PushConfig{Allow: c.PushAllow}.Validate())
 }
 
 // Run serves until ctx ends or a node fails.
@@ -68,6 +72,9 @@ func (c *DevCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	}
 	data := ClusterData{Dir: c.Data, Journal: c.Journal, memory: memory, storage: c.storageFlags, pubsub: c.pubsubFlags,
 		pushAllow: c.PushAllow}
+	if data.kafka, err = c.listenKafka(); err != nil {
+		return err
+	}
 	cl, err := StartCluster(addresses, data, origins, log, append(c.AllowedHost, c.Listen)...)
 	if err != nil {
 		return err
@@ -82,6 +89,9 @@ func (c *DevCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		_, _ = fmt.Fprintln(std.Out, "ready", n.URL())
 	}
 	std.Notef("console: %s/console/", cl.Nodes[0].URL()) // scripts parse stdout
+	for _, k := range data.kafka {
+		std.Notef("kafka: %s", k.Advertise)
+	}
 	for {
 		select {
 		case <-ctx.Done():

@@ -33,6 +33,7 @@ type nodeFlags struct {
 	Memory        cli.ByteSize  `help:"${memory_help}" placeholder:"SIZE"`
 	storageFlags
 	pubsubFlags
+	kafkaFlags
 }
 
 // logger writes to w as the flags say.
@@ -68,6 +69,9 @@ type ServeCmd struct {
 	DisableAuth bool `help:"Run without authentication even if the data directory or the peers require it."`
 	placementFlags
 	PushAllow []string `help:"${push_allow_help} Without it, push is off." placeholder:"DEST"`
+
+	KafkaListen    string `help:"Address to listen on for Kafka clients (default: disabled)." placeholder:"HOST:PORT"`
+	KafkaAdvertise string `help:"Address given to Kafka clients (default: --kafka-listen)." placeholder:"HOST:PORT"`
 }
 
 // Validate is called by the flag parser.
@@ -81,7 +85,7 @@ func (c *ServeCmd) Validate() error {
 	if err := connectnet.ValidateAdvertise(c.Advertise); c.Advertise != "" && err != nil {
 		return fmt.Errorf("--advertise: %w", err)
 	}
-	return errors.Join(c.validateTLS(), c.validateAuth(), c.validatePubsub(),
+	return errors.Join(c.validateTLS(), c.validateAuth(), c.validatePubsub(), c.validateKafka(),
 		live.PushConfig{Allow: c.PushAllow}.Validate())
 }
 
@@ -133,6 +137,10 @@ func (c *ServeCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
 	}
+	kafka, err := c.listenKafka(log)
+	if err != nil {
+		return errors.Join(err, l.Close())
+	}
 	c.warnOfOpenAccess(log, l.Addr())
 	c.warnOfPlaintext(log, l.Addr())
 	n, err := c.startNode(live.Config{
@@ -140,16 +148,21 @@ func (c *ServeCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		AllowedOrigins: c.AllowedOrigin, Log: log, Memory: memory, Advertise: c.Advertise, Auth: c.authConfig(),
 		Placement: c.placement(), DisableAuth: c.DisableAuth, Adapter: c.adapter(),
 		Join: c.Join, JoinClusterID: c.JoinClusterID, AwaitCluster: !c.Bootstrap,
-		Push: live.PushConfig{Allow: c.PushAllow},
+		Push: live.PushConfig{Allow: c.PushAllow}, Kafka: kafka,
 		Limits: core.Limits{
 			FreeLow: uint64(c.DiskLow), FreeHigh: uint64(c.DiskHigh),
 			RecentBytes: recentBytes(c.Recent, memory, log),
 		},
 	}, c.Data, c.Journal)
 	if err != nil {
-		_ = l.Close()
+		closeAll([]net.Listener{l, kafka.Listener})
 		return err
 	}
+	return c.serve(ctx, n, std, log)
+}
+
+// serve waits until ctx ends or the node fails, and stops the node.
+func (c *ServeCmd) serve(ctx context.Context, n *LocalNode, std *cli.Stdio, log *slog.Logger) error {
 	go func() {
 		if n.WaitReady(ctx) == nil {
 			fmt.Fprintln(std.Out, "ready", n.URL())

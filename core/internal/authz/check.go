@@ -79,7 +79,9 @@ func (k checker) call(c call.Client) *model.Error {
 		return k.describe(k.rules.ShowSubscription(c.Subscription), c.Subscription)
 	case *call.ListSubscriptions:
 		return k.describe(c.Topic == "" || k.rules.ShowTopic(c.Topic), c.Topic)
-	case *call.ListTopics:
+	case *call.LocatePartitions:
+		return k.locate(c)
+	case *call.ListTopics, *call.GetRouting:
 		return nil // see FilterResult
 	case *call.GetCluster, *call.GetRebalance:
 		return k.needCluster(auth.Monitor)
@@ -142,6 +144,17 @@ func (k checker) openProducer(c *call.OpenProducerCall) *model.Error {
 		return nil
 	}
 	return k.needCluster(auth.Publish)
+}
+
+func (k checker) locate(c *call.LocatePartitions) (err *model.Error) {
+	for i := 0; i < len(c.Positions) && err == nil; i++ {
+		if topic := c.Positions[i].Topic; c.Poll {
+			err = k.need(auth.Consume, topic)
+		} else {
+			err = k.describe(k.rules.ShowTopic(topic), topic)
+		}
+	}
+	return err
 }
 
 type producerCatalog interface {

@@ -15,6 +15,9 @@ func FilterResult(policy auth.Policy, caller auth.Caller, result call.ClientResu
 	case *call.ListTopicsResult:
 		rules := policy.RulesOf(caller)
 		r.Topics = slices.DeleteFunc(r.Topics, func(t model.Topic) bool { return !rules.ShowTopic(t.Name) })
+	case *call.GetRoutingResult:
+		rules := policy.RulesOf(caller)
+		r.Topics = slices.DeleteFunc(r.Topics, func(t call.TopicRouting) bool { return !rules.ShowTopic(t.Name) })
 	case *call.ListSubscriptionsResult:
 		rules := policy.RulesOf(caller)
 		r.Subscriptions = slices.DeleteFunc(r.Subscriptions, func(s model.Subscription) bool {

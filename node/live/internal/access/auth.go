@@ -178,20 +178,28 @@ func (a *authenticator) authenticate(r *http.Request) (*session, *model.Error) {
 		if len(header) > 1 || !strings.EqualFold(scheme, "Bearer") {
 			return s, model.Errorf(model.Unauthenticated, "send one header of the form Authorization: Bearer TOKEN")
 		}
-		if err := a.resolveToken(r.Context(), s, strings.TrimSpace(token)); err != nil {
-			return s, err
-		}
-		return s, a.policy.Load().Verify(s.Caller, WallNow())
+		return s, a.identify(r.Context(), s, new(strings.TrimSpace(token)))
 	}
-	switch id := tlsnet.IdentityOf(r.Context()); {
+	return s, a.identify(r.Context(), s, nil)
+}
+
+// identify sets the session's caller from the token, or without one from the certificate of ctx's connection.
+func (a *authenticator) identify(ctx context.Context, s *session, token *string) *model.Error {
+	if token != nil {
+		if err := a.resolveToken(ctx, s, *token); err != nil {
+			return err
+		}
+		return a.policy.Load().Verify(s.Caller, WallNow())
+	}
+	switch id := tlsnet.IdentityOf(ctx); {
 	case id.Node != "":
 		s.Caller = auth.Caller{Principal: "node:" + string(id.Node), Builtin: auth.Monitor}
 	case auth.ValidatePrincipal(auth.CertificatePrefix+id.Principal) == nil:
 		s.Principal = auth.CertificatePrefix + id.Principal
 	default:
-		return s, model.Errorf(model.Unauthenticated, "this cluster requires a bearer token or a client certificate")
+		return model.Errorf(model.Unauthenticated, "this cluster requires a bearer token or a client certificate")
 	}
-	return s, nil
+	return nil
 }
 
 func (a *authenticator) resolveToken(ctx context.Context, s *session, token string) (err *model.Error) {

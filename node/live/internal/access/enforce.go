@@ -145,7 +145,9 @@ func (g *Guard) Admit(w http.ResponseWriter, r *http.Request, pattern string, is
 	if err == nil && peer {
 		err = model.Errorf(model.PermissionDenied, "this route requires a node certificate")
 	} else if err == nil {
-		err = g.auth.claimConnection(w, r, s)
+		if err = g.auth.claimConnection(r.Context(), s); err != nil {
+			w.Header().Set("Connection", "close")
+		}
 	}
 	r = r.WithContext(context.WithValue(r.Context(), sessionKey{}, s))
 	if err != nil {
@@ -156,12 +158,30 @@ func (g *Guard) Admit(w http.ResponseWriter, r *http.Request, pattern string, is
 	return r, err
 }
 
-func (a *authenticator) claimConnection(w http.ResponseWriter, r *http.Request, s *session) *model.Error {
+// Login authenticates a connection that does not carry HTTP, by its certificate if token is nil.
+// ctx must come from the ConnContext functions of tlsnet and connlimit. The result carries the session.
+func (g *Guard) Login(ctx context.Context, remote string, token *string, action string,
+) (context.Context, *model.Error) {
+	if g.auth == nil {
+		return ctx, nil
+	}
+	s := &session{remote: remote}
+	err := g.auth.identify(ctx, s, token)
+	if err == nil {
+		err = g.auth.claimConnection(ctx, s)
+	}
+	if err != nil {
+		g.auth.record(s, &call.CheckAccess{Action: action}, err)
+		return nil, err
+	}
+	return context.WithValue(ctx, sessionKey{}, s), nil
+}
+
+func (a *authenticator) claimConnection(ctx context.Context, s *session) *model.Error {
 	limit := a.policy.Load().QuotaOf(s.Caller).Connections
-	if conn := connlimit.FromContext(r.Context()); conn == nil || conn.Claim(s.Principal, int(limit)) {
+	if conn := connlimit.FromContext(ctx); conn == nil || conn.Claim(s.Principal, int(limit)) {
 		return nil
 	}
-	w.Header().Set("Connection", "close")
 	err := model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, connlimit.Grace,
 		"principal %q has reached its quota of %d connections to this node", s.Principal, limit)
 	err.Field = "connection_quota"

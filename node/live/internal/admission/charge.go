@@ -31,6 +31,16 @@ func (c *Charge) Add(size int) *model.Error {
 	return c.control.Refusal(c.control.Requests.take(int64(size), int64(size)))
 }
 
+// ReserveRequest charges size bytes to the request budget until release is called, unless it refuses them.
+func (c *Control) ReserveRequest(size int) (release func(), err *model.Error) {
+	release = func() { c.Requests.Add(-int64(size)) }
+	if err := c.Refusal(c.Requests.take(int64(size), int64(size))); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
 // Release ends the charge.
 func (c *Charge) Release() { c.control.Requests.Add(-c.bytes) }
 

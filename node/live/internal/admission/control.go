@@ -46,6 +46,12 @@ func (c *Control) Counted(h http.Handler) http.Handler {
 	})
 }
 
+// Enter counts a request that does not arrive over HTTP, until leave is called.
+func (c *Control) Enter() (leave func()) {
+	c.gate.enter()
+	return c.gate.leave
+}
+
 // Idle returns a channel that is closed as soon as no counted request is in progress.
 func (c *Control) Idle() <-chan struct{} { return c.gate.wait() }
 

@@ -18,7 +18,7 @@ func IsChange(c call.Client) bool {
 		*call.ExtendLease, *call.LeaveSubscription, *call.GetTopic, *call.ListTopics, *call.GetSubscription,
 		*call.ListSubscriptions, *call.ListSnapshots, *call.GetCluster, *call.GetPolicy, *call.CheckAccess,
 		*call.Schedule, *call.ListScheduled, *call.CancelScheduled, *call.GetRedrive,
-		*call.GetRebalance, *call.Lookup:
+		*call.GetRebalance, *call.Lookup, *call.GetRouting, *call.LocatePartitions:
 		return false
 	}
 	return true

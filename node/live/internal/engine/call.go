@@ -41,7 +41,8 @@ func changes(c call.Client) bool {
 	case *call.Authenticated:
 		return changes(c.Call)
 	case *call.Fetch, *call.Pull, *call.GetTopic, *call.ListTopics, *call.GetSubscription,
-		*call.ListSubscriptions, *call.ListSnapshots, *call.GetCluster, *call.GetPolicy, *call.CheckAccess:
+		*call.ListSubscriptions, *call.ListSnapshots, *call.GetCluster, *call.GetPolicy, *call.CheckAccess,
+		*call.GetRouting, *call.LocatePartitions:
 		return false
 	}
 	return true

@@ -1,0 +1,122 @@
+package gateway
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// stragglerWait is how long a poll with something to report waits for the bounds of its other
+// partitions. An election in one partition must not stall the reader's others.
+const stragglerWait = 50 * time.Millisecond
+
+// locator runs one LocatePartitions.
+type locator struct {
+	g       *Gateway
+	rq      *request
+	c       *call.LocatePartitions
+	results []call.LocatedPosition
+	pending int        // positions without a result
+	until   model.Mono // end of the poll
+	ready   bool       // the poll has something to report
+}
+
+func (g *Gateway) locatePartitions(rq *request, c *call.LocatePartitions) {
+	l := &locator{g: g, rq: rq, c: c, results: make([]call.LocatedPosition, len(c.Positions)),
+		pending: len(c.Positions), until: g.h.Now().Add(g.readWait(rq, c.Wait))}
+	unknown := func(p call.Position) bool {
+		_, err := l.group(p)
+		return err != nil
+	}
+	if slices.ContainsFunc(c.Positions, unknown) {
+		g.refresh(rq, l.start)
+	} else {
+		l.start(nil)
+	}
+}
+
+func (l *locator) group(p call.Position) (model.GroupID, *model.Error) {
+	t, err := lookTopic(p.Topic, named{"partition", p.Partition})(l.g.h.Catalog())
+	if err != nil {
+		// Not the error of lookTopic, which can suggest a name that the caller may not see.
+		if err.Code == model.NotFound {
+			err = model.Errorf(model.NotFound, "topic %.260q does not exist", p.Topic)
+		}
+		return 0, err
+	}
+	return t.Partitions[p.Partition], nil
+}
+
+// start asks every partition. stale is the error of the catalog's refresh, if that failed.
+func (l *locator) start(stale *model.Error) {
+	if l.pending == 0 {
+		l.replyAt(l.until)
+	}
+	for i, p := range l.c.Positions {
+		group, err := l.group(p)
+		switch {
+		case l.rq.done:
+			return
+		case err != nil:
+			l.located(i, 0, nil, cmp.Or(stale, err))
+		case !l.g.mayLead(group):
+			l.located(i, 0, nil, l.g.noLeader(group, 0))
+		default:
+			l.g.ask(l.rq, group, &p.Locate, 0, func(resp call.Response, err *model.Error) { l.located(i, group, resp, err) })
+		}
+	}
+}
+
+func (l *locator) located(i int, group model.GroupID, resp call.Response, err *model.Error) {
+	result, offset := &l.results[i], l.c.Positions[i].Offset
+	if result.Err = err; err == nil {
+		result.Located = resp.(*call.Located)
+	}
+	l.pending--
+	switch wait := l.until.Sub(l.g.h.Now()); {
+	case l.c.Poll && (err != nil || result.HighWatermark != offset):
+		l.report()
+	case l.c.Poll && wait > 0 && !l.ready:
+		read := &call.Read{Offset: offset, MaxBytes: 1, Wait: wait}
+		l.g.ask(l.rq, group, read, wait, func(resp call.Response, err *model.Error) {
+			if err != nil {
+				*result = call.LocatedPosition{Err: err}
+			} else {
+				r := resp.(*call.ReadResult)
+				result.Located = &call.Located{Offset: offset, LogStart: result.LogStart,
+					HighWatermark: max(r.HighWatermark, r.Next)}
+			}
+			l.report()
+		})
+	case l.pending == 0:
+		l.reply()
+	}
+}
+
+func (l *locator) report() {
+	if l.pending == 0 {
+		l.reply()
+	} else if !l.ready {
+		l.ready = true
+		l.replyAt(l.g.h.Now().Add(stragglerWait))
+	}
+}
+
+func (l *locator) replyAt(at model.Mono) {
+	if l.rq.done {
+		return
+	}
+	// No catalog has this version, so the waiter is a timer. A stalled disk ends it early.
+	l.g.waiters = append(l.g.waiters, waiter{rq: l.rq, version: math.MaxUint64, until: at, then: func(err *model.Error) {
+		if l.g.h.DiskHangs() {
+			l.g.reply(l.rq, nil, err)
+		}
+		l.reply()
+	}})
+}
+
+func (l *locator) reply() { l.g.reply(l.rq, &call.LocatePartitionsResult{Positions: l.results}, nil) }

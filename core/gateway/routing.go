@@ -1,0 +1,60 @@
+package gateway
+
+import (
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+func (g *Gateway) getRouting(rq *request, c *call.GetRouting) {
+	reply := func(*model.Error) { g.reply(rq, g.routing(c), nil) }
+	if (c.AllTopics || len(c.Topics) > 0) && g.mayLead(model.MetaGroup) {
+		g.refresh(rq, reply) // after a failure, stale routes are better than none
+	} else {
+		reply(nil)
+	}
+}
+
+func (g *Gateway) routing(c *call.GetRouting) *call.GetRoutingResult {
+	catalog := g.h.Catalog()
+	nodes := catalog.Nodes()
+	out := &call.GetRoutingResult{NodeCount: len(nodes), Isolated: !g.mayLead(model.MetaGroup)}
+	for _, b := range model.BrokersOf(catalog) {
+		if i := slices.IndexFunc(nodes, func(n *model.Node) bool { return n.ID == b.Node }); i >= 0 && b.Address != "" {
+			out.Brokers = append(out.Brokers, call.BrokerStatus{Broker: b, Rack: nodes[i].Rack, Reachable: g.serves(b.Node)})
+		}
+	}
+	var topics []*model.Topic
+	if c.AllTopics {
+		topics = catalog.Topics()
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(c.Topics))) {
+		if t, ok := catalog.Topic(name); ok {
+			topics = append(topics, t)
+		}
+	}
+	for _, t := range topics {
+		if !t.Detached {
+			out.Topics = append(out.Topics, g.topicRouting(t))
+		}
+	}
+	return out
+}
+
+func (g *Gateway) topicRouting(t *model.Topic) call.TopicRouting {
+	out := call.TopicRouting{Name: t.Name, Partitions: make([]call.PartitionRouting, len(t.Partitions))}
+	for i, id := range t.Partitions {
+		p := &out.Partitions[i]
+		if p.Leader, _ = g.h.Leader(id); p.Leader == "" {
+			p.Leader = g.leaders[id]
+		}
+		p.Offline = !g.mayLead(id)
+		if group, ok := g.h.Catalog().Group(id); ok {
+			for _, r := range group.Replicas {
+				p.Replicas = append(p.Replicas, r.Node)
+			}
+		}
+	}
+	return out
+}

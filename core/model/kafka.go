@@ -1,0 +1,35 @@
+package model
+
+// Broker is a node's identity for Kafka clients.
+type Broker struct {
+	ID      int32 // from 1; the node keeps it until it is removed
+	Node    NodeID
+	Address string // of the Kafka listener; empty: the node no longer has one
+}
+
+// BrokersOf returns the brokers of a catalog, by ID.
+func BrokersOf(c Catalog) []Broker {
+	if c, ok := c.(interface{ Brokers() []Broker }); ok {
+		return c.Brokers()
+	}
+	return nil
+}
+
+// An anonymous producer has no name in the catalog, and chooses its own epochs. Its ID consists of a
+// flag, the ID of a named producer and one epoch of that producer. Every OpenProducer thus yields a new
+// anonymous ID, which belongs to the principal that owns the name.
+const (
+	anonymousFlag       = 1 << 62 // Kafka's IDs are signed
+	anonymousSerialBits = 24
+)
+
+// AnonymousProducer returns the anonymous ID for a result of OpenProducer, or false if that is too large.
+func AnonymousProducer(issuer ProducerID, serial Epoch) (ProducerID, bool) {
+	return anonymousFlag | issuer<<anonymousSerialBits | ProducerID(serial),
+		issuer < anonymousFlag>>anonymousSerialBits && serial < 1<<anonymousSerialBits
+}
+
+// Issuer is the inverse of AnonymousProducer. It returns false for the ID of a named producer.
+func (id ProducerID) Issuer() (issuer ProducerID, serial Epoch, anonymous bool) {
+	return id &^ anonymousFlag >> anonymousSerialBits, Epoch(id % (1 << anonymousSerialBits)), id>>62 == 1
+}

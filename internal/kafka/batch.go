@@ -1,0 +1,215 @@
+package kafka
+
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// Positions in the header of a Kafka batch of format 2. Numbers are big-endian.
+const (
+	atBaseOffset    = 0
+	atLength        = 8 // of everything after this field
+	atLeaderEpoch   = 12
+	atMagic         = 16
+	atCRC           = 17 // of everything after this field
+	atAttributes    = 21
+	atLastDelta     = 23
+	atBaseTimestamp = 27
+	atMaxTimestamp  = 35
+	atProducer      = 43
+	atEpoch         = 51
+	atSequence      = 53
+	atCount         = 57
+	headerBytes     = 61
+
+	magic           = 2
+	compressionBits = 0x07
+	transactionBits = 0x30 // transactional, control
+)
+
+// Limits of one batch, checked before memory is allocated for it.
+const (
+	MaxBatchBytes   = 16 << 20 // of the records, decompressed
+	maxBatchRecords = 1 << 18
+	maxBatchHeaders = 1 << 20
+	minRecordBytes  = 7
+)
+
+// sequenceSpan is the number of Kafka's sequences, which then wrap to 0.
+const sequenceSpan = 1 << 31
+
+var (
+	be         = binary.BigEndian
+	castagnoli = crc32.MakeTable(crc32.Castagnoli)
+)
+
+// Compression is the codec of a Kafka batch.
+type Compression uint8
+
+// Codecs.
+const (
+	Uncompressed Compression = iota
+	Gzip
+	Snappy
+	LZ4
+	Zstd
+)
+
+// Decompress expands the records of a batch. It fails with MessageTooLarge beyond MaxBatchBytes.
+type Decompress func(c Compression, compressed []byte) ([]byte, *Error)
+
+// Batch is a decoded Kafka batch.
+type Batch struct {
+	BaseOffset  model.Offset
+	Producer    model.ProducerID // 0: not idempotent
+	Epoch       model.Epoch      // Kafka's plus 1
+	Sequence    model.Sequence   // see Widen
+	Compression Compression
+	Messages    []batch.Message // they alias the input or its decompressed form
+}
+
+// Errorf returns an Error.
+func Errorf(code Code, format string, args ...any) *Error {
+	return &Error{code, fmt.Sprintf(format, args...)}
+}
+
+// Idempotent reports whether an encoded batch has a producer ID. It does not validate the batch.
+func Idempotent(data []byte) bool {
+	return len(data) >= headerBytes && int64(be.Uint64(data[atProducer:])) >= 0
+}
+
+// DecodeBatch decodes exactly one batch. decompress may be nil if the batch is not compressed.
+func DecodeBatch(data []byte, decompress Decompress) (*Batch, *Error) {
+	b, err := decodeHeader(data)
+	if err != nil {
+		return nil, err
+	}
+	body, count := data[headerBytes:], int(be.Uint32(data[atCount:]))
+	if b.Compression != Uncompressed {
+		if body, err = decompress(b.Compression, body); err != nil {
+			return nil, err
+		}
+	}
+	switch {
+	case count <= 0 || count > len(body)/minRecordBytes || int(be.Uint32(data[atLastDelta:])) != count-1:
+		return nil, Errorf(InvalidRecord, "the batch's record count, %d, does not match its content", count)
+	case count > maxBatchRecords || len(body) > MaxBatchBytes:
+		return nil, Errorf(MessageTooLarge, "the batch has %d records in %d bytes; the limits are %d and %d",
+			count, len(body), maxBatchRecords, MaxBatchBytes)
+	}
+	b.Messages = make([]batch.Message, count)
+	d := recordDecoder{rest: body, baseTimestamp: int64(be.Uint64(data[atBaseTimestamp:]))}
+	for i := range b.Messages {
+		if err := d.next(i, &b.Messages[i]); err != nil {
+			return nil, Errorf(err.Code, "record %d: %s", i, err.Message)
+		}
+	}
+	if len(d.rest) > 0 {
+		return nil, Errorf(InvalidRecord, "%d bytes follow the batch's last record", len(d.rest))
+	}
+	return b, nil
+}
+
+func decodeHeader(data []byte) (*Batch, *Error) {
+	switch {
+	case len(data) > atMagic && data[atMagic] != magic:
+		return nil, Errorf(UnsupportedForMessageFormat, "message format %d is not supported; use a client for "+
+			"Kafka 0.11 or later", data[atMagic])
+	case len(data) < headerBytes || int(be.Uint32(data[atLength:])) != len(data)-atLeaderEpoch:
+		return nil, Errorf(InvalidRecord, "the records of a partition must be exactly one batch")
+	case crc32.Checksum(data[atAttributes:], castagnoli) != be.Uint32(data[atCRC:]):
+		return nil, Errorf(CorruptMessage, "the batch's checksum does not match")
+	}
+	attributes := be.Uint16(data[atAttributes:])
+	b := &Batch{BaseOffset: model.Offset(be.Uint64(data)), Compression: Compression(attributes & compressionBits)}
+	switch {
+	case attributes&transactionBits != 0:
+		return nil, Errorf(InvalidRecord, "transactions are not supported")
+	case b.Compression > Zstd:
+		return nil, Errorf(UnsupportedCompressionType, "compression type %d is unknown", b.Compression)
+	case !Idempotent(data):
+		return b, nil
+	}
+	epoch, sequence := int16(be.Uint16(data[atEpoch:])), int32(be.Uint32(data[atSequence:]))
+	b.Producer = model.ProducerID(be.Uint64(data[atProducer:]))
+	b.Epoch, b.Sequence = model.Epoch(epoch)+1, model.Sequence(sequence)
+	if _, _, anonymous := b.Producer.Issuer(); !anonymous {
+		return nil, Errorf(InvalidProducerIDMapping, "producer ID %d was not issued by this cluster", b.Producer)
+	}
+	if epoch < 0 || sequence < 0 {
+		return nil, Errorf(InvalidRecord, "an idempotent batch needs an epoch and a sequence")
+	}
+	return b, nil
+}
+
+// Encode returns the Tapedeck batch. The caller must not publish it with Start: a producer's
+// later batch could then overtake a first one that was refused.
+func (b *Batch) Encode(c batch.Compression, pack func(dst, raw []byte) []byte) batch.View {
+	return batch.Encode(b.Messages,
+		batch.Options{Producer: b.Producer, Epoch: b.Epoch, Sequence: b.Sequence, Compression: c, Pack: pack})
+}
+
+// Widen handles the wrap of Kafka's 31-bit sequences. If a refusal shows that a batch's sequence has
+// wrapped, it returns the 64-bit sequence with which to publish the batch again.
+func Widen(sequence model.Sequence, refusal *model.Error) (model.Sequence, bool) {
+	if refusal == nil || refusal.Reason != model.ReasonSequenceTooOld {
+		return 0, false
+	}
+	wraps := (model.Sequence(refusal.Expected) - sequence + sequenceSpan/2) / sequenceSpan
+	return sequence + wraps*sequenceSpan, wraps > 0
+}
+
+// Append appends b, which needs at least one message, as an uncompressed Kafka batch. Messages
+// without an event time get appendTime.
+func (b *Batch) Append(dst []byte, appendTime model.Wall) []byte {
+	start := len(dst)
+	dst = append(dst, make([]byte, headerBytes)...)
+	var r record
+	var baseTimestamp, maxTimestamp int64
+	for i := range b.Messages {
+		r.fromMessage(&b.Messages[i], appendTime)
+		if i == 0 {
+			baseTimestamp, maxTimestamp = r.timestamp, r.timestamp
+		}
+		maxTimestamp = max(maxTimestamp, r.timestamp)
+		dst = r.append(dst, i, baseTimestamp)
+	}
+	producer, epoch, sequence := int64(-1), int16(-1), int32(-1)
+	if b.Producer != 0 {
+		producer, epoch, sequence = int64(b.Producer), int16(b.Epoch-1), int32(b.Sequence%sequenceSpan)
+	}
+	h := dst[start:]
+	be.PutUint64(h[atBaseOffset:], uint64(b.BaseOffset))
+	be.PutUint32(h[atLength:], uint32(len(h)-atLeaderEpoch))
+	be.PutUint32(h[atLeaderEpoch:], 1<<32-1) // -1: consumers never see entries that raft truncates
+	h[atMagic] = magic
+	be.PutUint32(h[atLastDelta:], uint32(len(b.Messages)-1))
+	be.PutUint64(h[atBaseTimestamp:], uint64(baseTimestamp))
+	be.PutUint64(h[atMaxTimestamp:], uint64(maxTimestamp))
+	be.PutUint64(h[atProducer:], uint64(producer))
+	be.PutUint16(h[atEpoch:], uint16(epoch))
+	be.PutUint32(h[atSequence:], uint32(sequence))
+	be.PutUint32(h[atCount:], uint32(len(b.Messages)))
+	be.PutUint32(h[atCRC:], crc32.Checksum(h[atAttributes:], castagnoli))
+	return dst
+}
+
+// AppendStored appends the messages [from, to) of stored batches as Kafka batches.
+func AppendStored(dst []byte, stored []batch.View, from, to model.Offset, unpack batch.Unpack) ([]byte, error) {
+	slicer := batch.Slicer{Unpack: unpack}
+	for _, v := range stored {
+		messages, err := slicer.Messages(v, from, to)
+		if err != nil {
+			return nil, fmt.Errorf("decode the batch at offset %d: %w", v.Base(), err)
+		}
+		if len(messages) > 0 {
+			b := Batch{BaseOffset: max(from, v.Base()), Messages: messages}
+			dst = b.Append(dst, v.AppendTime())
+		}
+	}
+	return dst, nil
+}

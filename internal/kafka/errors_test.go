@@ -1,0 +1,112 @@
+package kafka
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/tapedeck/tapedeck/checker"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// nativeErrors has a row for every code, and for every reason with each code that it occurs with.
+var nativeErrors = []struct {
+	code                 model.Code
+	reason               model.Reason
+	field                string
+	produce, read, admin Code
+}{
+	{model.Canceled, "", "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},
+	{model.Unknown, "", "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},
+	{model.DeadlineExceeded, "", "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},
+	{model.Aborted, "", "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},
+	{model.Unimplemented, "", "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},
+	{model.Internal, "", "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},
+	{model.Unavailable, "", "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},
+	{model.Unauthenticated, "", "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},
+	{model.DataLoss, "", "", RequestTimedOut, CorruptMessage, RequestTimedOut},
+	{model.NotFound, "", "", UnknownTopicOrPartition, UnknownTopicOrPartition, UnknownTopicOrPartition},
+	{model.AlreadyExists, "", "", RequestTimedOut, NotLeaderOrFollower, TopicAlreadyExists},
+	{model.PermissionDenied, "", "", TopicAuthorizationFailed, TopicAuthorizationFailed, TopicAuthorizationFailed},
+	{model.ResourceExhausted, "", "", RequestTimedOut, NotLeaderOrFollower, PolicyViolation},
+	{model.FailedPrecondition, "", "", UnknownTopicOrPartition, NotLeaderOrFollower, PolicyViolation},
+	{model.InvalidArgument, "", "topic", InvalidTopic, UnknownTopicOrPartition, InvalidTopic},
+	{model.InvalidArgument, "", "partition", UnknownTopicOrPartition, UnknownTopicOrPartition, UnknownTopicOrPartition},
+	{model.InvalidArgument, "", "partitions", InvalidRecord, UnknownTopicOrPartition, InvalidPartitions},
+	{model.InvalidArgument, "", "replicas", InvalidRecord, UnknownTopicOrPartition, InvalidReplicationFactor},
+	{model.InvalidArgument, "", "producer.id", InvalidProducerIDMapping, UnknownTopicOrPartition, InvalidConfig},
+	{model.InvalidArgument, "", "producer.sequence", InvalidRecord, UnknownTopicOrPartition, InvalidConfig},
+	{model.InvalidArgument, "", "batch.messages[0]", MessageTooLarge, UnknownTopicOrPartition, InvalidConfig},
+
+	{model.Unavailable, model.ReasonUnknownOutcome, "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},
+	{model.DeadlineExceeded, model.ReasonUnknownOutcome, "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},
+	{model.ResourceExhausted, model.ReasonThrottled, "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},
+	{model.ResourceExhausted, model.ReasonDiskFull, "", KafkaStorageError, NotLeaderOrFollower, RequestTimedOut},
+	{model.Unavailable, model.ReasonNoLeader, "", NotLeaderOrFollower, NotLeaderOrFollower, RequestTimedOut},
+	{model.Unavailable, model.ReasonStaleMap, "", NotLeaderOrFollower, NotLeaderOrFollower, RequestTimedOut},
+	{model.FailedPrecondition, model.ReasonNotLeader, "", NotLeaderOrFollower, NotLeaderOrFollower, RequestTimedOut},
+	{model.Unavailable, model.ReasonRestoring, "", NotLeaderOrFollower, NotLeaderOrFollower, RequestTimedOut},
+	{model.Unavailable, model.ReasonStreamEnded, "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},
+	{model.Unavailable, model.ReasonObjectStore, "", RequestTimedOut, KafkaStorageError, RequestTimedOut},
+	{model.DataLoss, model.ReasonObjectLost, "", RequestTimedOut, CorruptMessage, RequestTimedOut},
+	{model.OutOfRange, model.ReasonOffsetTooOld, "", RequestTimedOut, OffsetOutOfRange, OffsetOutOfRange},
+	{model.OutOfRange, model.ReasonOffsetTooNew, "", RequestTimedOut, OffsetOutOfRange, OffsetOutOfRange},
+	{model.FailedPrecondition, model.ReasonSequenceGap, "", OutOfOrderSequenceNumber, NotLeaderOrFollower,
+		PolicyViolation},
+	{model.FailedPrecondition, model.ReasonSequenceTooOld, "", RequestTimedOut, NotLeaderOrFollower, PolicyViolation},
+	{model.FailedPrecondition, model.ReasonSequenceUnknown, "", UnknownProducerID, NotLeaderOrFollower, PolicyViolation},
+	{model.FailedPrecondition, model.ReasonFenced, "", InvalidProducerEpoch, NotLeaderOrFollower, PolicyViolation},
+}
+
+func TestErrorTable(t *testing.T) {
+	var codes []model.Code
+	var reasons []model.Reason
+	for _, row := range nativeErrors {
+		err := &model.Error{Code: row.code, Reason: row.reason, Field: row.field}
+		got := [...]Code{ProduceCode(err, false), ReadCode(err), AdminCode(err)}
+		if want := [...]Code{row.produce, row.read, row.admin}; got != want {
+			t.Errorf("%+v: got %v, want %v", row, got, want)
+		}
+		codes, reasons = append(codes, row.code), append(reasons, row.reason)
+	}
+	for code := model.Canceled; code <= model.Unauthenticated; code++ {
+		if !slices.Contains(codes, code) {
+			t.Errorf("code %d has no row", code)
+		}
+	}
+	for _, reason := range allReasons(t) {
+		if !slices.Contains(reasons, reason) {
+			t.Errorf("reason %s has no row", reason)
+		}
+	}
+}
+
+func allReasons(t *testing.T) (reasons []model.Reason) {
+	source, err := os.ReadFile("../../core/model/error.go")
+	for _, match := range regexp.MustCompile(`Reason = "(\w+)"`).FindAllSubmatch(source, -1) {
+		reasons = append(reasons, model.Reason(match[1]))
+	}
+	if len(reasons) == 0 {
+		t.Fatalf("found no reasons: %v", err)
+	}
+	return reasons
+}
+
+func TestUnknownOutcomeIsNeverADefiniteFailure(t *testing.T) {
+	errs := []*model.Error{}
+	for _, row := range nativeErrors {
+		errs = append(errs, &model.Error{Code: row.code, Reason: row.reason},
+			&model.Error{Code: row.code, Reason: model.ReasonUnknownOutcome})
+	}
+	for _, err := range errs {
+		if outcome, _ := checker.OutcomeOf(err); outcome != checker.OutcomeUnknown {
+			continue
+		}
+		for _, got := range []Code{ProduceCode(err, false), ProduceCode(err, true), AdminCode(err)} {
+			if got != RequestTimedOut {
+				t.Errorf("%+v: got code %d", *err, got)
+			}
+		}
+	}
+}

@@ -1,0 +1,210 @@
+package authtest
+
+import (
+	"crypto/tls"
+	"net"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"connectrpc.com/connect/v2"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/internal/kafkatest"
+	"github.com/tapedeck/tapedeck/node/live"
+)
+
+const describe = "publish consume manage monitor"
+
+// kafkaRules is methodRules for the Kafka listener. It needs a row for every advertised API.
+var kafkaRules = map[kmsg.Key]struct {
+	allowed string
+	request kmsg.Request
+	result  kafka.Code
+}{
+	kmsg.ApiVersions: {open, &kmsg.ApiVersionsRequest{Version: 3}, 0},
+	kmsg.SASLHandshake: {open, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "GSSAPI"},
+		kafka.UnsupportedSASLMechanism},
+	kmsg.SASLAuthenticate: {open, &kmsg.SASLAuthenticateRequest{}, kafka.IllegalSASLState},
+	kmsg.Produce:          {"publish", kafkatest.Produce("t", 0, kafkatest.Plain("x")), 0},
+	kmsg.InitProducerID:   {"publish", &kmsg.InitProducerIDRequest{}, 0},
+	kmsg.Fetch:            {"consume", kafkatest.Fetch("t", 0), 0},
+	kmsg.ListOffsets:      {describe, kafkatest.ListOffsets("t", -1), 0},
+	kmsg.Metadata:         {describe, kafkatest.Metadata("t"), 0},
+	kmsg.FindCoordinator:  {anyPrincipal, &kmsg.FindCoordinatorRequest{CoordinatorKey: "t"}, 0},
+}
+
+// kafkaDenials are the codes TOPIC_, GROUP_ and CLUSTER_AUTHORIZATION_FAILED.
+var kafkaDenials = []kafka.Code{29, 30, 31}
+
+type kafkaCluster struct {
+	*cluster
+	address string
+}
+
+func startKafka(t *testing.T) (c kafkaCluster) {
+	c.cluster = start(t, 1, func(cfg *live.Config) {
+		cfg.Kafka = live.KafkaConfig{Listener: must(net.Listen("tcp", "127.0.0.1:0")), AutoCreateTopics: true}
+		c.address = cfg.Kafka.Listener.Addr().String()
+	})
+	return c
+}
+
+func (u caller) token() string { return strings.TrimPrefix(u.header.Get("Authorization"), "Bearer ") }
+
+// dial connects with the caller's certificate, if any.
+func (c kafkaCluster) dial(u caller) *kafkatest.Conn {
+	conn := must(tls.Dial("tcp", c.address, u.tls))
+	c.t.Cleanup(func() { _ = conn.Close() })
+	return &kafkatest.Conn{Conn: conn}
+}
+
+func (c kafkaCluster) login(u caller) *kafkatest.Conn {
+	conn := c.dial(u)
+	if resp := must(conn.Login("PLAIN", u.token())); resp.ErrorCode != 0 {
+		c.t.Fatal(*resp.ErrorMessage)
+	}
+	return conn
+}
+
+// errorCodes returns the nonzero error codes at any depth of a response.
+func errorCodes(v reflect.Value) (codes []kafka.Code) {
+	switch v = reflect.Indirect(v); v.Kind() {
+	case reflect.Slice:
+		for i := range v.Len() {
+			codes = append(codes, errorCodes(v.Index(i))...)
+		}
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			if field.Name == "ErrorCode" && value.Int() != 0 {
+				codes = append(codes, kafka.Code(value.Int()))
+			}
+			codes = append(codes, errorCodes(value)...)
+		}
+	}
+	return codes
+}
+
+func firstCode(resp kmsg.Response) kafka.Code { return append(errorCodes(reflect.ValueOf(resp)), 0)[0] }
+
+func TestEveryKafkaAPIAndCredential(t *testing.T) {
+	c := startKafka(t)
+	credentials := c.credentials()
+	advertised := must(c.dial(credentials["none"].caller).Call(&kmsg.ApiVersionsRequest{})).(*kmsg.ApiVersionsResponse)
+	for i, api := range advertised.ApiKeys {
+		key := kmsg.Key(api.ApiKey)
+		rule, ok := kafkaRules[key]
+		if !ok {
+			t.Fatalf("%s has no row in kafkaRules", key.Name())
+		}
+		for who, u := range credentials {
+			conn, want := c.dial(u.caller), u.refusal(rule.allowed)
+			if who == "other names" && key == kmsg.InitProducerID {
+				want = success // any publish rule suffices
+			}
+			if u.token() != "" && rule.allowed != open {
+				got := kafka.Code(must(conn.Login([]string{"PLAIN", "OAUTHBEARER"}[i%2], u.token())).ErrorCode)
+				if (got == kafka.SASLAuthenticationFailed) != (u.permission == "") {
+					t.Errorf("login with credential %q: got code %d", who, got)
+				}
+			}
+			resp, err := conn.Call(rule.request)
+			switch {
+			case (err != nil) != (want == connect.CodeUnauthenticated):
+				t.Errorf("%s with credential %q: got %v, want %v", key.Name(), who, err, want)
+			case want == success && firstCode(resp) != rule.result,
+				want == connect.CodePermissionDenied && !slices.Contains(kafkaDenials, firstCode(resp)):
+				t.Errorf("%s with credential %q: got code %d, want %v", key.Name(), who, firstCode(resp), want)
+			}
+			_ = conn.Close()
+		}
+	}
+	if strings.Contains(c.log.String(), adminToken) {
+		t.Error("the log has a token")
+	}
+}
+
+func TestKafkaNeedsTLS(t *testing.T) {
+	conn := &kafkatest.Conn{Conn: must(net.Dial("tcp", startKafka(t).address))}
+	defer func() { _ = conn.Close() }()
+	if _, err := conn.Login("PLAIN", adminToken); err == nil {
+		t.Error("a plaintext client got a response")
+	}
+}
+
+func TestKafkaPrincipalsAreIsolated(t *testing.T) {
+	c := startKafka(t)
+	c.topics("secret")
+	alice, bob := c.login(c.user("alice", "publish t", "consume t", "publish new")), c.user("bob", "publish t")
+	expect := func(conn *kafkatest.Conn, req kmsg.Request, want ...kafka.Code) kmsg.Response {
+		t.Helper()
+		resp := must(conn.Call(req))
+		if got := errorCodes(reflect.ValueOf(resp)); !slices.Equal(got, want) {
+			t.Errorf("%T: got codes %v, want %v", req, got, want)
+		}
+		return resp
+	}
+	const denied = kafka.TopicAuthorizationFailed
+	if topics := expect(alice, kafkatest.Metadata()).(*kmsg.MetadataResponse).Topics; len(topics) != 1 {
+		t.Errorf("alice sees %d topics", len(topics))
+	}
+	expect(alice, kafkatest.Metadata("secret", "missing", "new"), denied, denied, denied)
+
+	id := expect(alice, &kmsg.InitProducerIDRequest{}).(*kmsg.InitProducerIDResponse).ProducerID
+	produce := kafkatest.Produce("t", 0, kafkatest.Batch(kmsg.RecordBatch{ProducerID: id}, nil, kmsg.Record{}))
+	expect(c.login(bob), produce, denied)
+	expect(alice, produce)
+
+	fetch := kafkatest.Fetch("secret", 0)
+	fetch.Topics = append(fetch.Topics, kafkatest.Fetch("t", 0).Topics...)
+	if topics := expect(alice, fetch,
+		denied).(*kmsg.FetchResponse).Topics; len(topics[1].Partitions[0].RecordBatches) == 0 {
+		t.Error("a denied topic kept alice from reading her own")
+	}
+	if must(alice.Login("PLAIN", bob.token())).ErrorCode == 0 {
+		t.Error("a connection changed its principal")
+	}
+}
+
+func TestKafkaSessionEndsWithItsToken(t *testing.T) {
+	c := startKafka(t)
+	c.grant("oidc:ann", "consume t")
+	conn := c.dial(c.caller(0, "", ""))
+	for range 2 { // clients authenticate again before the session expires
+		if resp := must(conn.Login("OAUTHBEARER", c.issuer.sign(nil))); resp.SessionLifetimeMillis <= 0 {
+			t.Errorf("got %+v, want a session lifetime", resp)
+		}
+		must(conn.Call(kafkatest.Fetch("t", 0)))
+	}
+	idle := c.login(c.user("alice", "consume t"))
+	c.revoke("alice")
+	if err := idle.Receive(0, nil); strings.Contains(err.Error(), "timeout") {
+		t.Error("the connection outlived its token")
+	}
+}
+
+func TestKafkaQuotas(t *testing.T) {
+	c := startKafka(t)
+	alice := c.user("alice", "publish t", "consume t")
+	check(t, c.admin.SetQuota(t.Context(), &tapedeckv1.Quota{Principal: "alice", PublishBytesPerSecond: 1,
+		ConsumeBytesPerSecond: 1, Connections: 1}), success)
+	conn := c.login(alice)
+	produce := kafkatest.Produce("t", 0, kafkatest.Plain(strings.Repeat("x", 4000)))
+	produce.TimeoutMillis = 1
+	for i, req := range []kmsg.Request{produce, kafkatest.Fetch("t", 0)} {
+		want := []kafka.Code{kafka.RequestTimedOut, 0}[i]
+		must(conn.Call(req))
+		resp := must(conn.Call(req))
+		if delay, _ := resp.(kmsg.ThrottleResponse).Throttle(); delay == 0 || firstCode(resp) != want {
+			t.Errorf("%T over the quota: got code %d and a delay of %d ms", req, firstCode(resp), delay)
+		}
+	}
+	// At the quota, a new connection is refused or replaces an idle one.
+	_, refused := c.dial(alice).Login("PLAIN", alice.token())
+	if _, closed := conn.Call(kafkatest.Metadata()); refused == nil && closed == nil {
+		t.Error("alice has two connections")
+	}
+}

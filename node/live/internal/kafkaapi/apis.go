@@ -1,0 +1,56 @@
+package kafkaapi
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tapedeck/tapedeck/internal/kafka"
+)
+
+// api is one request type. Its versions are [minVersion, maxVersion].
+type api struct {
+	minVersion, maxVersion int16
+	serve                  func(*request)
+	maxBytes               int  // of a request; 0: defaultRequestBytes
+	open                   bool // needs no authentication
+}
+
+// apis returns the table of served APIs. ApiVersions advertises exactly these.
+func apis() map[kmsg.Key]api {
+	return map[kmsg.Key]api{
+		kmsg.ApiVersions: open(handle(0, 3, (*request).apiVersions)),
+		// librdkafka needs version 0 of SaslHandshake and Produce in the list. Their handlers refuse it.
+		kmsg.SASLHandshake:    open(handle(0, 1, (*request).saslHandshake)),
+		kmsg.SASLAuthenticate: open(handle(0, 1, (*request).saslAuthenticate)),
+		kmsg.Produce:          handle(0, 8, (*request).produce),
+		kmsg.InitProducerID:   handle(0, 1, (*request).initProducerID),
+		kmsg.Fetch:            handle(4, 11, (*request).fetch),
+		kmsg.ListOffsets:      handle(1, 5, (*request).listOffsets),
+		kmsg.Metadata:         handle(0, 8, (*request).metadata),
+		kmsg.FindCoordinator:  handle(0, 2, (*request).findCoordinator),
+	}
+}
+
+// handle adapts a handler, which fills in a response that has kmsg's defaults.
+func handle[Q kmsg.Request, R kmsg.Response](minVersion, maxVersion int16, f func(*request, Q, R)) api {
+	return api{minVersion: minVersion, maxVersion: maxVersion,
+		serve: func(r *request) { f(r, r.body.(Q), r.response.(R)) }}
+}
+
+func open(a api) api {
+	a.open = true
+	return a
+}
+
+func (r *request) apiVersions(req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
+	if req.Version > r.api.maxVersion { // the client reads this in version 0 and tries again
+		resp.Version, resp.ErrorCode = 0, int16(kafka.UnsupportedVersion)
+	}
+	for _, key := range slices.Sorted(maps.Keys(r.server.apis)) {
+		a := r.server.apis[key]
+		resp.ApiKeys = append(resp.ApiKeys,
+			kmsg.ApiVersionsResponseApiKey{ApiKey: key.Int16(), MinVersion: a.minVersion, MaxVersion: a.maxVersion})
+	}
+}

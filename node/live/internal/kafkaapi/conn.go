@@ -1,0 +1,235 @@
+package kafkaapi
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tapedeck/tapedeck/net/callnet"
+	"github.com/tapedeck/tapedeck/net/tlsnet"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
+)
+
+const (
+	// maxInFlight is the number of requests that a connection reads ahead. Idempotent producers send five.
+	maxInFlight  = 8
+	idleTimeout  = 10 * time.Minute // as in Kafka
+	loginTimeout = 30 * time.Second
+	// memoryRetry is how often a connection checks whether the node has memory for its next request.
+	memoryRetry = 10 * time.Millisecond
+)
+
+// conn is a client's connection. Its reader goroutine owns the fields; the handlers of open
+// APIs may use them too, because the reader waits for those.
+type conn struct {
+	server *Server
+	socket net.Conn
+	reader *bufio.Reader
+	base   context.Context // has the connection's certificate and limiter entry
+	login
+
+	reading     context.Context // ends when the client has left or the node drains
+	stopReading context.CancelFunc
+	inFlight    chan struct{}
+	// These are closed when a request and all before it are complete.
+	last, lastExclusive chan struct{}
+	appends             map[topicPartition]*pendingAppend // the latest of each partition
+
+	refused sync.Once
+}
+
+func newConn(s *Server, socket net.Conn) *conn {
+	c := &conn{server: s, socket: socket, reader: bufio.NewReader(socket), inFlight: make(chan struct{}, maxInFlight),
+		last: make(chan struct{}), appends: map[topicPartition]*pendingAppend{}}
+	c.base = s.node.Control.Conns.ConnContext(tlsnet.ConnContext(s.node.Engine.Context(), socket), socket)
+	c.reading, c.stopReading = context.WithCancel(s.accepting)
+	c.lastExclusive = c.last
+	close(c.last)
+	return c
+}
+
+func (c *conn) serve() {
+	s := c.server
+	s.connections.Inc()
+	defer s.connections.Dec()
+	defer s.node.Control.Conns.ConnState(c.socket, http.StateClosed)
+	defer c.close()
+	defer context.AfterFunc(s.node.Engine.Context(), c.close)()
+	defer context.AfterFunc(c.reading, func() { _ = c.socket.SetReadDeadline(time.Unix(1, 0)) })()
+	defer c.logout()
+	if !s.awaitRegistration() {
+		c.refuse("not_registered", errors.New("the node's Kafka address is not in the cluster's metadata yet"))
+	}
+	// Before authentication, requests do not extend the deadline.
+	for loginDeadline := time.Now().Add(loginTimeout); c.readRequest(loginDeadline); {
+	}
+	c.stopReading()
+	<-c.last
+}
+
+func (c *conn) close() {
+	c.stopReading()
+	_ = c.socket.Close()
+}
+
+// refuse closes the connection, which is the protocol's only response to most invalid requests.
+func (c *conn) refuse(reason string, err error) bool {
+	c.refused.Do(func() {
+		c.server.refusals.WithLabelValues(reason).Inc()
+		c.server.node.Log.Debug("closing a Kafka connection", "remote", c.socket.RemoteAddr(), "error", err)
+	})
+	c.close()
+	return false
+}
+
+// readUntil sets the read deadline and reports whether to go on reading.
+func (c *conn) readUntil(deadline time.Time) bool {
+	return c.socket.SetReadDeadline(deadline) == nil && c.reading.Err() == nil
+}
+
+// awaitRequest waits for the first byte of a request. A connection that is owed a response is not idle.
+func (c *conn) awaitRequest(deadline time.Time) bool {
+	for {
+		if c.session != nil {
+			deadline = time.Now().Add(idleTimeout)
+		}
+		if !c.readUntil(deadline) {
+			return false
+		}
+		_, err := c.reader.Peek(1)
+		if timeout, ok := errors.AsType[net.Error](err); !ok || !timeout.Timeout() || len(c.inFlight) == 0 {
+			return err == nil
+		}
+	}
+}
+
+// readRequest reads and starts one request. It returns false when the connection must end.
+func (c *conn) readRequest(loginDeadline time.Time) bool {
+	if !c.awaitRequest(loginDeadline) {
+		return false
+	}
+	h, err := readFrameHeader(c.reader)
+	if err != nil {
+		return false
+	}
+	s := c.server
+	if !s.credentials.AllowsPlaintext() && !tlsnet.IdentityOf(c.base).Encrypted {
+		return c.refuse("plaintext", errors.New("this node requires TLS"))
+	}
+	r := &request{server: s, conn: c, header: h, api: s.apis[h.key]}
+	memory, err := h.check(r.api, int(min(maxProduceBytes, s.node.Control.Budgets.RequestBytes/8*3)))
+	if err != nil {
+		return c.refuse("invalid", err)
+	}
+	if !r.api.open && c.session == nil {
+		if err := c.authenticate(nil); err != nil {
+			return c.refuse("unauthenticated", err)
+		}
+	}
+	if !c.admit(r, memory) || !c.readBody(r) {
+		r.release()
+		return false
+	}
+	c.start(r)
+	return true
+}
+
+// admit waits until the connection and the node have room for a request.
+func (c *conn) admit(r *request, memory int) bool {
+	select {
+	case c.inFlight <- struct{}{}:
+		r.hold(func() { <-c.inFlight })
+	case <-c.reading.Done():
+		return false
+	}
+	if slot := connlimit.FromContext(c.base); !r.api.open {
+		if !slot.Begin(connlimit.Client) {
+			return c.refuse("connection_limit", errors.New("the node has too many connections"))
+		}
+		r.hold(func() { slot.End(connlimit.Client) })
+	}
+	for {
+		if release, err := c.server.node.Control.ReserveRequest(memory); err == nil {
+			r.hold(release)
+			return true
+		}
+		if !sleep(c.reading, memoryRetry) {
+			return false
+		}
+	}
+}
+
+func (c *conn) readBody(r *request) bool {
+	if c.session != nil && !c.readUntil(time.Now().Add(admission.BodyTimeout)) {
+		return false
+	}
+	data := make([]byte, r.header.size)
+	_, err := io.ReadFull(c.reader, data)
+	if err != nil {
+		return false
+	}
+	if r.body, r.clientID, err = r.header.decode(r.api, data); err != nil {
+		return c.refuse("invalid", err)
+	}
+	return true
+}
+
+// start runs a request on its own goroutine, so that the reader notices if the client leaves.
+func (c *conn) start(r *request) {
+	c.server.requests.WithLabelValues(r.header.key.Name()).Inc()
+	r.hold(c.server.node.Control.Enter())
+	r.response, r.ctx = r.body.ResponseKind(), c.reading
+	previous, turn, done := c.last, c.last, make(chan struct{})
+	if produce, ok := r.body.(*kmsg.ProduceRequest); ok {
+		// A producer with acks=0 may leave before its batches are written.
+		r.ctx, r.appends, turn = c.session, c.enqueue(produce), c.lastExclusive
+	} else {
+		if c.lastExclusive = done; !r.api.open {
+			ctx, cancel := context.WithCancel(c.session)
+			stop := context.AfterFunc(c.reading, cancel)
+			r.ctx = ctx
+			r.hold(func() { stop(); cancel() })
+		}
+	}
+	c.last = done
+	go func() {
+		defer close(done)
+		defer r.release()
+		<-turn
+		r.api.serve(r)
+		<-previous
+		c.respond(r)
+	}()
+	if r.api.open {
+		<-done
+	}
+}
+
+func (c *conn) respond(r *request) {
+	if r.response != nil {
+		if throttled, ok := r.response.(kmsg.SetThrottleResponse); ok {
+			throttled.SetThrottle(int32(r.throttled.Milliseconds()))
+		}
+		frame := appendResponse(make([]byte, 0, r.responseBytes+512), r.header.correlation, r.response)
+		release, _ := c.server.node.Control.ReserveResponse(len(frame) - r.responseBytes)
+		if frame == nil || release == nil {
+			c.refuse("response_limit", errors.New("the response is too large"))
+			return
+		}
+		r.hold(release)
+		if _, err := callnet.WritePatiently(c.socket, frame); err != nil {
+			c.close()
+		}
+	}
+	if r.closeAfter != nil {
+		c.refuse(r.closeAfter.reason, r.closeAfter.err)
+	}
+}

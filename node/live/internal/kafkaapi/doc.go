@@ -1,0 +1,14 @@
+// Package kafkaapi serves the Kafka protocol by translating it into core/call requests.
+// docs/guides/kafka.md lists the differences from Kafka; internal/kafka maps records and errors.
+//
+// To add an API, write a handler and add a line to the table in apis.go. A handler:
+//  1. reads and changes the cluster only through submit, which applies the caller's permissions and quotas;
+//  2. may block until request.ctx ends, and passes a wait to submit for a call that blocks;
+//  3. sets error codes through request.code or request.fail, which count them.
+//
+// Invariants:
+//   - The package keeps no durable state, so any node can serve any request.
+//   - A connection's responses are written in the order of its requests. Only Produce requests overlap.
+//   - Before authentication, only ApiVersions and the SASL requests are decoded.
+//   - A request is charged to the node's memory budget before its body is read.
+package kafkaapi

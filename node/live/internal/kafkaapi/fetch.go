@@ -1,0 +1,185 @@
+package kafkaapi
+
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
+)
+
+const (
+	maxFetchBytes = 16 << 20
+	maxFetchWait  = time.Minute
+	// minReadBytes is a partition's smallest share of a response. Smaller reads would cut most batches.
+	minReadBytes = 256 << 10
+)
+
+// fetcher builds one Fetch response.
+type fetcher struct {
+	*request
+	partitions []*fetchPartition
+	deadline   time.Time
+	limit      int  // bytes of records in the response
+	complete   bool // waiting for min_bytes is pointless: the response has an error or has reached a limit
+}
+
+type fetchPartition struct {
+	topic string
+	next  model.Offset // after the records in out
+	limit int          // bytes
+	out   *kmsg.FetchResponseTopicPartition
+}
+
+func (r *request) fetch(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
+	if req.SessionID != 0 { // responses decline sessions with ID 0
+		resp.ErrorCode = r.code(kafka.FetchSessionIDNotFound)
+		return
+	}
+	f := fetcher{request: r, deadline: time.Now().Add(min(millis(req.MaxWaitMillis), maxFetchWait)),
+		limit: int(min(max(req.MaxBytes, 1), maxFetchBytes))}
+	for _, t := range req.Topics {
+		out := make([]kmsg.FetchResponseTopicPartition, len(t.Partitions))
+		for i, p := range t.Partitions {
+			out[i].Default()
+			out[i].Partition, out[i].HighWatermark, out[i].RecordBatches = p.Partition, -1, []byte{}
+			f.partitions = append(f.partitions,
+				&fetchPartition{t.Topic, model.Offset(p.FetchOffset), int(max(p.PartitionMaxBytes, 1)), &out[i]})
+		}
+		resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: t.Topic, Partitions: out})
+	}
+	for {
+		wait := max(0, time.Until(f.deadline))
+		if req.MinBytes <= 0 {
+			wait = 0
+		}
+		ready := f.poll(wait)
+		f.read(ready)
+		if len(ready) == 0 || f.complete || r.responseBytes >= int(req.MinBytes) || time.Now().After(f.deadline) {
+			return
+		}
+	}
+}
+
+// poll waits for messages, and returns the partitions that are not at their end.
+func (f *fetcher) poll(wait time.Duration) (ready []*fetchPartition) {
+	c := &call.LocatePartitions{Poll: true, Wait: wait}
+	for _, p := range f.partitions {
+		c.Positions = append(c.Positions, call.Position{Topic: p.topic, Partition: model.Partition(p.out.Partition),
+			Locate: call.Locate{Where: model.Start{Kind: model.StartLatest}, Offset: p.next}})
+	}
+	for i, found := range f.locate(c) {
+		switch p := f.partitions[i]; {
+		case found.Err != nil:
+			f.failPartition(p, found.Err)
+		case found.Located != nil:
+			if p.setBounds(found.LogStart, found.HighWatermark); found.HighWatermark != p.next {
+				ready = append(ready, p)
+			}
+		}
+	}
+	return ready
+}
+
+func (p *fetchPartition) setBounds(start, end model.Offset) {
+	p.out.LogStartOffset = max(p.out.LogStartOffset, int64(start))
+	p.out.HighWatermark = max(p.out.HighWatermark, int64(end))
+	p.out.LastStableOffset = p.out.HighWatermark // librdkafka reads only up to this offset by default
+}
+
+// failPartition reports an error, unless the partition has records. The next fetch then meets the error.
+func (f *fetcher) failPartition(p *fetchPartition, err *model.Error) {
+	if f.complete = true; len(p.out.RecordBatches) == 0 {
+		p.out.ErrorCode = f.code(kafka.ReadCode(err))
+	}
+}
+
+// read adds records to the response, in the request's order of partitions, until it is full.
+func (f *fetcher) read(ready []*fetchPartition) {
+	for len(ready) > 0 {
+		room := f.limit - f.responseBytes
+		if room <= 0 {
+			f.complete = true
+			return
+		}
+		room = int(f.server.node.Control.ReadLimit(uint32(room)))
+		wave := ready[:min(len(ready), maxParallel, max(1, room/minReadBytes))]
+		ready = ready[len(wave):]
+		results := make([]readResult, len(wave))
+		parallel(len(wave), func(i int) {
+			p, result := wave[i], &results[i]
+			limit := max(1, min(p.limit-len(p.out.RecordBatches), room/len(wave)))
+			result.err = f.retryThrottled(f.deadline, func() *model.Error { return f.readPartition(p, limit, result) })
+		})
+		for i, p := range wave {
+			if !f.add(p, &results[i]) {
+				f.complete, ready = true, nil
+			}
+		}
+	}
+}
+
+type readResult struct {
+	*call.FetchResult
+	records []byte
+	err     *model.Error
+}
+
+// readPartition reads at least one record, and more up to about limit bytes.
+func (f *fetcher) readPartition(p *fetchPartition, limit int, result *readResult) *model.Error {
+	control := f.server.node.Control
+	release, err := control.ReserveResponse(limit)
+	if err != nil {
+		return err
+	}
+	read, err := submit[*call.FetchResult](f.ctx, f.request, &call.Fetch{Topic: p.topic,
+		Partition: model.Partition(p.out.Partition), Offset: p.next, MaxBytes: uint32(limit), Unpacked: true}, 0)
+	if release(); err != nil {
+		return err
+	}
+	ranges := []call.PulledRange{{Range: call.Range{From: read.Offset, To: read.Next}, Batches: read.Batches}}
+	records, err := admission.WithSlot(f.ctx, control, false, ranges, func() (*[]byte, *model.Error) {
+		size := 0
+		for _, v := range read.Batches {
+			size += v.ExpandedSize()
+		}
+		records, err := kafka.AppendStored(make([]byte, 0, min(size, limit)), read.Batches, read.Offset, read.Next,
+			engine.Unpack)
+		if err != nil {
+			return nil, model.Errorf(model.DataLoss, "%v", err)
+		}
+		return &records, nil
+	})
+	if err == nil {
+		release, err = control.ReserveResponse(len(*records))
+	}
+	if err == nil {
+		f.hold(release)
+		result.FetchResult, result.records = read, *records
+	}
+	return err
+}
+
+// add puts a partition's records into the response, and reports whether more can follow.
+func (f *fetcher) add(p *fetchPartition, read *readResult) bool {
+	switch {
+	case read.err != nil && read.err.Reason == model.ReasonThrottled:
+		return false // not an error: the client fetches again
+	case read.err != nil:
+		f.failPartition(p, read.err)
+		return true
+	case f.responseBytes > 0 && f.responseBytes+len(read.records) > f.limit:
+		return false
+	}
+	if f.responseBytes += len(read.records); len(p.out.RecordBatches) > 0 {
+		read.records = append(p.out.RecordBatches, read.records...)
+	}
+	p.next, p.out.RecordBatches = read.Next, read.records
+	p.setBounds(read.LogStart, read.HighWatermark)
+	f.complete = f.complete || read.Next < read.HighWatermark || len(read.records) >= p.limit
+	return true
+}

@@ -1,0 +1,73 @@
+package kafkaapi_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	core "github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/internal/kafkatest"
+	"github.com/tapedeck/tapedeck/node/live"
+)
+
+func TestFetchBoundsAndErrors(t *testing.T) {
+	c := start(t, 1)
+	c.produce(kafkatest.Produce("t", 0, kafkatest.Plain("a", "b", "c")), 0, 0)
+	var got []string
+	for _, p := range c.fetch(kafkatest.Fetch("t", 1, 0, 1, 0)) {
+		got = append(got, fmt.Sprintf("%d %d %d [%s]", p.ErrorCode, p.HighWatermark, p.LastStableOffset, values(p)))
+	}
+	equal(t, "code, high watermark, stable offset, records", strings.Join(got, "; "),
+		"0 3 3 [1=b 2=c]; 0 0 0 []; 1 0 0 []; 3 -1 -1 []")
+	equal(t, "negative offset", c.fetch(kafkatest.Fetch("t", -1))[0].ErrorCode, int16(kafka.OffsetOutOfRange))
+
+	for timestamp, want := range map[int64]int64{-2: 0, -1: 3, 0: 0, 1 << 62: -1} {
+		p := call[*kmsg.ListOffsetsResponse](c.conn, kafkatest.ListOffsets("t", timestamp)).Topics[0].Partitions[0]
+		equal(t, fmt.Sprint("offset at ", timestamp), [2]int64{int64(p.ErrorCode), p.Offset}, [2]int64{0, want})
+	}
+}
+
+func TestSizeLimitsSkipNothing(t *testing.T) {
+	c := start(t, 1)
+	large := strings.Repeat("x", 1000)
+	for partition := range int32(2) {
+		c.produce(kafkatest.Produce("t", partition, kafkatest.Plain(large, "b", large, "d")), 0, 0)
+	}
+	req := kafkatest.Fetch("t", 0, 0)
+	req.MaxBytes = 1
+	got := c.fetch(req)
+	equal(t, "the first record fits any limit", values(got[0])+";"+values(got[1]), "0=xxxxxxxx;")
+	req = kafkatest.Fetch("t", 1)
+	req.Topics[0].Partitions[0].PartitionMaxBytes = 500
+	equal(t, "a prefix", values(c.fetch(req)[0]), "1=b")
+}
+
+func TestLongPoll(t *testing.T) {
+	polls := make(chan struct{}, 10)
+	c := start(t, 3, func(cfg *live.Config) {
+		cfg.Intercept = func(req core.Client, handle handler) (core.ClientResult, *model.Error) {
+			if l, ok := req.(*core.LocatePartitions); ok && l.Wait > 1e9 {
+				polls <- struct{}{}
+			}
+			return handle()
+		}
+	})
+	req := kafkatest.Fetch("t", 0, 0, 0)
+	req.MaxWaitMillis = 20
+	equal(t, "an empty poll", c.fetch(req)[1].HighWatermark, 0)
+
+	req.MaxWaitMillis, req.MinBytes = 1<<31-1, 100 // more than one batch
+	correlation, other := must(c.Send(req)), c.dial("n2")
+	for partition := range int32(2) {
+		<-polls
+		other.produce(kafkatest.Produce("t", partition+1, kafkatest.Plain("a")), 0, 0)
+	}
+	resp := &kmsg.FetchResponse{Version: req.Version}
+	equal(t, "error", c.Receive(correlation, resp), nil)
+	got := resp.Topics[0].Partitions
+	equal(t, "records", values(got[0])+";"+values(got[1])+";"+values(got[2]), ";0=a;0=a")
+}

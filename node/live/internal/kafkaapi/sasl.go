@@ -1,0 +1,103 @@
+package kafkaapi
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/node/live/internal/access"
+)
+
+var mechanisms = []string{"PLAIN", "OAUTHBEARER"}
+
+// login is a connection's authentication state.
+type login struct {
+	session    context.Context // nil: not authenticated
+	endSession func()
+	mechanism  string // between the handshake and its authentication
+}
+
+func (l *login) logout() {
+	if l.session != nil {
+		l.endSession()
+	}
+}
+
+// authenticate starts a session for a token, or for the certificate if token is nil. The connection
+// closes when the token expires or is revoked, unless the client has authenticated again.
+func (c *conn) authenticate(token *string) *model.Error {
+	guard := c.server.node.Guard
+	ctx, err := guard.Login(c.base, c.socket.RemoteAddr().String(), token, "KafkaLogin")
+	if err != nil {
+		return err
+	}
+	if c.session != nil && guard.Enabled() && access.SessionOf(c.session).Principal != access.SessionOf(ctx).Principal {
+		return model.Errorf(model.Unauthenticated, "a connection cannot change its principal")
+	}
+	c.logout()
+	session, release := guard.SessionContext(ctx)
+	stop := context.AfterFunc(session, c.close)
+	c.session, c.endSession = session, func() {
+		stop()
+		release()
+	}
+	return nil
+}
+
+func (r *request) saslHandshake(req *kmsg.SASLHandshakeRequest, resp *kmsg.SASLHandshakeResponse) {
+	resp.SupportedMechanisms = mechanisms
+	switch {
+	case req.Version == 0: // its tokens are not Kafka requests
+		resp.ErrorCode = r.code(kafka.UnsupportedVersion)
+	case !slices.Contains(mechanisms, req.Mechanism):
+		resp.ErrorCode = r.code(kafka.UnsupportedSASLMechanism)
+	default:
+		r.conn.mechanism = req.Mechanism
+	}
+}
+
+func (r *request) saslAuthenticate(req *kmsg.SASLAuthenticateRequest, resp *kmsg.SASLAuthenticateResponse) {
+	c := r.conn
+	token, failure := parseToken(c.mechanism, string(req.SASLAuthBytes))
+	if c.mechanism = ""; failure == nil {
+		switch err := c.authenticate(&token); {
+		case err == nil:
+			if s := access.SessionOf(c.session); s != nil && s.Expires != 0 {
+				resp.SessionLifetimeMillis = max(1, kafka.Millis(s.Expires-access.WallNow()))
+			}
+			return
+		case err.Code != model.Unauthenticated: // clients give up after an error code, and retry after a disconnect
+			r.response, r.closeAfter = nil, &refusal{"unauthenticated", err}
+			return
+		default:
+			failure = &kafka.Error{Code: kafka.SASLAuthenticationFailed, Message: err.Message}
+		}
+	}
+	resp.ErrorCode, resp.ErrorMessage = r.fail(failure)
+	r.closeAfter = &refusal{"unauthenticated", errors.New("SASL authentication failed")}
+}
+
+// parseToken returns the token in a client's first message (RFC 4616, RFC 7628). The token alone
+// determines the principal.
+func parseToken(mechanism, message string) (string, *kafka.Error) {
+	switch mechanism {
+	case "":
+		return "", kafka.Errorf(kafka.IllegalSASLState, "SaslHandshake must come first")
+	case "PLAIN":
+		if fields := strings.SplitN(message, "\x00", 4); len(fields) == 3 && (fields[0] == "" || fields[0] == fields[1]) {
+			return fields[2], nil
+		}
+	default:
+		for field := range strings.SplitSeq(message, "\x01") {
+			if scheme, token, _ := strings.Cut(field, " "); strings.EqualFold(scheme, "auth=Bearer") {
+				return strings.TrimSpace(token), nil
+			}
+		}
+	}
+	return "", kafka.Errorf(kafka.SASLAuthenticationFailed, "the %s message is invalid", mechanism)
+}

@@ -72,9 +72,10 @@ func (c *Consumer) displace(delivery uint64, ranges [][]Delivery) {
 		for i := range ds {
 			d := &ds[i]
 			at := place{d.Partition, d.Offset}
-			old, there := c.claims.held[at]
+			old := c.claims.held.get(at)
+			there := old != nil
 			if there && old.delivery != delivery {
-				delete(c.claims.held, at)
+				c.claims.held.remove(at)
 				anew = true
 			}
 			if !c.cfg.KeyOrdered || !there && d.Attempt == 1 {
@@ -98,9 +99,9 @@ func (c *Consumer) displace(delivery uint64, ranges [][]Delivery) {
 // disclaim forgets messages of a shared subscription that are not this consumer's
 // any more.
 func (c *Consumer) disclaim(which func(place, *holding) bool) {
-	for at, h := range c.claims.held { // order: each is judged by itself
-		if which(at, &h) {
-			delete(c.claims.held, at)
+	for at, h := range c.claims.held.all {
+		if which(at, h) {
+			c.claims.held.remove(at)
 		}
 	}
 	c.dropUnheld()
@@ -121,10 +122,9 @@ func (c *Consumer) recall(d *Delivery) {
 		return
 	}
 	c.claims.back = append(c.claims.back, nacked)
-	for at, h := range c.claims.held { // order: each is judged by itself
-		if nacked.precedes(nacked.place, at, &h) {
+	for at, h := range c.claims.held.all {
+		if nacked.precedes(nacked.place, at, h) {
 			h.void = true
-			c.claims.held[at] = h
 		}
 	}
 	c.dropUnheld()

@@ -59,6 +59,7 @@ var makers = func() (m [256]func() message) {
 		func() message { return &NackCursors{} }, func() message { return &ExtendLeases{} },
 		func() message { return &Grant{Detached: &Detached{}} }, func() message { return &Deliver{Detached: &Detached{}} },
 		func() message { return &NackCursors{Unsent: true} }, func() message { return &NackCursors{Detail: &NackDetail{}} },
+		func() message { return &Deliver{Ends: []PartitionOffset{{}}} },
 		func() message { return &WatchGrant{} }, func() message { return &GrantWatched{} },
 		func() message { return &CreateTopic{} }, func() message { return &UpdateTopic{} },
 		func() message { return &DeleteTopic{} }, func() message { return &CreateSubscription{} },

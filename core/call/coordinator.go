@@ -1,6 +1,7 @@
 package call
 
 import (
+	"errors"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
@@ -41,6 +42,8 @@ type Grant struct {
 // the first answer, one per partition, to be read up to their ends; else the
 // gateway reads on from From, up to To if that is not 0. Either way it leaves out
 // what is Acked. Ranges rotate from grant to grant so that no partition starves.
+// From cluster version 3 on, a shared grant may have several ranges of a partition, in order of
+// preference, and its Deliver keeps that order.
 type Granted struct {
 	Member     model.MemberID
 	Generation model.Generation
@@ -70,6 +73,10 @@ type Deliver struct {
 
 	Detached *Detached // as in Grant
 	Sizes    []uint32  // with a byte limit: bytes by message of Ranges
+
+	// Ends has offsets that the logs have reached, in shared mode. If set, the request has another kind,
+	// which needs cluster version 3.
+	Ends []PartitionOffset
 }
 
 // Delivered answers Deliver: the ranges that may go out, each a part of one of
@@ -255,6 +262,16 @@ func (m *Deliver) Code(c *wire.Codec) {
 	wire.Slice(c, &m.Filtered, codeRange)
 	wire.Uint(c, &m.MaxInFlight)
 	wire.Uint(c, &m.Messages)
+	if len(m.Ends) > 0 {
+		wire.Slice(c, &m.Ends, codePartitionOffset)
+		detached := m.Detached != nil
+		if c.Bool(&detached); detached && c.Decoding {
+			m.Detached = &Detached{}
+		}
+		if c.Decoding && c.Err == nil && len(m.Ends) == 0 {
+			c.Fail(errors.New("a delivery of this kind must name the end of a log"))
+		}
+	}
 	if m.Detached != nil {
 		m.Detached.code(c)
 		wire.Slice(c, &m.Sizes, func(c *wire.Codec, n *uint32) { wire.Uint(c, n) })

@@ -37,6 +37,9 @@ func (m *Grant) Kind() Kind {
 
 // Kind implements Request.
 func (m *Deliver) Kind() Kind {
+	if m != nil && len(m.Ends) > 0 {
+		return 171
+	}
 	if m != nil && m.Detached != nil {
 		return 145
 	}

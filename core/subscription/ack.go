@@ -50,6 +50,9 @@ type want struct {
 func wantsOf(st *subscription, req *call.AckCursors) (wants []want) {
 	place := make(map[model.Partition]int, len(req.UpTo))
 	at := func(p model.Partition) *want {
+		if n := len(wants) - 1; n >= 0 && wants[n].partition == p {
+			return &wants[n]
+		}
 		i, ok := place[p]
 		if !ok {
 			i = len(wants)
@@ -62,16 +65,23 @@ func wantsOf(st *subscription, req *call.AckCursors) (wants []want) {
 		w := at(o.Partition)
 		w.next = max(w.next, o.Offset)
 	}
-	for _, o := range req.Offsets {
+	offsets, ascending := req.Offsets, true
+	for i, o := range offsets {
+		named := len(wants)
 		at(o.Partition)
+		if i > 0 && len(wants) == named && (offsets[i-1].Partition != o.Partition || offsets[i-1].Offset > o.Offset) {
+			ascending = false
+		}
 	}
-	offsets := slices.Clone(req.Offsets) // ascending, adding costs nothing
-	slices.SortFunc(offsets, func(a, b call.PartitionOffset) int { return cmp.Compare(a.Offset, b.Offset) })
+	if !ascending { // ascending, adding costs nothing
+		offsets = slices.Clone(offsets)
+		slices.SortFunc(offsets, func(a, b call.PartitionOffset) int { return cmp.Compare(a.Offset, b.Offset) })
+	}
 	for _, o := range offsets {
 		if w := at(o.Partition); o.Offset == math.MaxUint64 {
 			w.err = cmp.Or(w.err, model.Invalid("offsets", "%d is not a valid offset", o.Offset))
 		} else {
-			w.ahead.add(interval{o.Offset, o.Offset + 1})
+			w.ahead.addOne(o.Offset)
 		}
 	}
 	for i := range wants {
@@ -115,10 +125,12 @@ func (m *Machine) ackApplied(h host.Group, p *proposal, c *ackCommand, out outco
 	}
 	m.flushAcks(h)
 	// What was all acked may now be given away, and there is room for more.
+	woken := map[model.SubscriptionID]bool{}
 	for _, a := range c.acks {
 		if ls := m.lead.subscriptions[a.id]; ls != nil && ls.delivery != nil && ls.delivery.awaitsAcks() {
 			m.advance(h, a.id)
-		} else {
+		} else if !woken[a.id] {
+			woken[a.id] = true
 			m.wake(h, a.id)
 		}
 	}

@@ -153,7 +153,7 @@ func (s *state) ack(a *ack, item ackItem, limit int) call.AckResult {
 // ahead of the cursor than may be.
 func (p *partition) ack(item ackItem, limit int) *model.Error {
 	before := *p
-	if len(p.acked)+len(item.ahead)+len(p.slots) > limit { // slots may hold acks
+	if len(p.acked)+len(item.ahead)+p.tracked() > limit { // slots may hold acks
 		before.acked, before.failed = slices.Clone(p.acked), slices.Clone(p.failed)
 		before.slots = slices.Clone(p.slots)
 	}

@@ -17,13 +17,15 @@ type backlog struct {
 	members    map[uint64]*memberBacklog // by session number; only members with leases
 	partitions []partitionBacklog
 	suspects   map[place]bool // ready for their isolated last attempt
+	supply     *supply        // nil until needed, and after a pull has reported a read
 }
 
 type memberBacklog struct {
 	leased   uint64
-	bytes    uint64 // of the leased messages whose size is known
-	keyReady bool   // a message is ready whose key this member holds
-	isolated bool   // the member holds a suspect
+	bytes    uint64     // of the leased messages whose size is known
+	keyReady bool       // a message is ready whose key this member holds
+	isolated bool       // the member holds a suspect
+	since    model.Mono // when its oldest lease began; 0: it has none
 }
 
 type partitionBacklog struct {
@@ -33,6 +35,7 @@ type partitionBacklog struct {
 	// takers has, by slot, the session that may take the message: 0 for any, blocked for
 	// none. It is nil if every slot is leased.
 	takers []uint64
+	heads  intervals // with key order, the messages that ready counts, except suspects
 }
 
 // member returns a session's summary, which is zero if it holds no lease.
@@ -86,9 +89,12 @@ func (b *backlog) addLeases(p *partition, t *terms) (leased int) {
 			}
 			mb.isolated = mb.isolated || p.failure(s.offset).suspect(t)
 		}
-		mb.leased++
-		mb.bytes += uint64(s.bytes)
-		leased++
+		if mb.since == 0 || s.since < mb.since {
+			mb.since = s.since
+		}
+		mb.leased += s.count()
+		mb.bytes += uint64(s.bytes) * s.count()
+		leased += int(s.count())
 	}
 	b.leased += uint64(leased)
 	return leased
@@ -97,7 +103,7 @@ func (b *backlog) addLeases(p *partition, t *terms) (leased int) {
 func (b *backlog) addUnordered(p *partition, n model.Partition, now model.Mono, t *terms) {
 	edge, ready := p.edge(), &b.partitions[n].ready
 	// Messages that came back without an attempt have neither a slot nor a failure.
-	untracked := uint64(edge-p.cursor) - p.acked.within(p.cursor, edge) - uint64(len(p.slots))
+	untracked := uint64(edge-p.cursor) - p.acked.within(p.cursor, edge) - uint64(p.tracked())
 	for i := range p.failed {
 		f := &p.failed[i]
 		if _, leased := p.slotAt(f.offset); leased {
@@ -134,6 +140,7 @@ func (b *backlog) addKeyed(p *partition, n model.Partition, now model.Mono, t *t
 			takers.note(s, blocked)
 		case !seen:
 			pb.ready++
+			pb.heads.push(s.offset)
 			takers.note(s, 0)
 		}
 	}
@@ -146,7 +153,7 @@ func (p *partition) withheld(o model.Offset, now model.Mono, t *terms) bool {
 }
 
 // windowRoom returns the number of further messages that a partition can track.
-func (p *partition) windowRoom() uint64 { return uint64(max(0, maxFailed-len(p.slots)-len(p.failed))) }
+func (p *partition) windowRoom() uint64 { return uint64(max(0, maxFailed-p.tracked()-len(p.failed))) }
 
 // unavailable lists, in ascending order, the unacknowledged messages that a session
 // cannot take.
@@ -154,6 +161,7 @@ func (pb *partitionBacklog) unavailable(p *partition, session uint64, now model.
 	for i := range p.slots {
 		if pb.takers == nil || pb.takers[i] != 0 && pb.takers[i] != session {
 			out.push(p.slots[i].offset)
+			out[len(out)-1].to = p.slots[i].end()
 		}
 	}
 	var withheld intervals

@@ -38,6 +38,7 @@ var samples = []command{
 	&nackCommand{&lapseCommand{id: 1, lapses: []lapse{{0, 3, 7, 0, 10}}}, time.Second, time.Minute},
 	&nackCommand{&returnCommand{id: 1, items: []returned{{0, 1, 7, 2}}, count: true, limit: 10}, time.Second, time.Hour},
 	&reasonCommand{&lapseCommand{id: 1, lapses: []lapse{{2, 1, 8, 0, 10}}}, reason{causeRejected, "no such user", 5}},
+	&leaseCommand{scanning: true, pulls: []leasePull{{id: 1, scans: []leaseSpan{{0, 1, 7, 9, []uint32{4, 5}}}}}},
 	&extendCommand{id: 1, items: []returned{{0, 1, 7, 2}}, by: time.Minute},
 	&initCommand{id: 2, ref: ref + "2", topic: 2, born: 13, cursors: []model.Offset{0, 0}},
 	&initCommand{id: 3, ref: ref + "3", topic: 2, born: 14, cursors: []model.Offset{0, 0}}, // open to a fuzzed import

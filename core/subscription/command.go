@@ -45,7 +45,8 @@ const (
 	kindDetachedLease kind = 23
 
 	// Cluster version 3.
-	kindReason kind = 24
+	kindReason        kind = 24
+	kindScanningLease kind = 25
 )
 
 // command is what an entry does to the state.
@@ -235,6 +236,8 @@ func newCommand(k kind) command {
 		return &leaseCommand{}
 	case kindDetachedLease:
 		return &leaseCommand{detached: true}
+	case kindScanningLease:
+		return &leaseCommand{scanning: true}
 	case kindReturn:
 		return &returnCommand{}
 	case kindUse:

@@ -101,6 +101,7 @@ func (v *extendCommand) apply(s *state) outcome {
 	if v.by > 0 {
 		ends = s.clock.Aged + model.Wall(v.by)
 	}
+	var leased byPartition
 	for _, item := range v.items {
 		if sub.inRange(item.partition) != nil {
 			continue
@@ -108,7 +109,7 @@ func (v *extendCommand) apply(s *state) outcome {
 		switch part := &sub.partitions[item.partition]; {
 		case sub.shared():
 			if i, err := sub.returned(&item); err == nil && i >= 0 {
-				part.slots[i].extended = ends
+				leased.add(item.partition, item.offset)
 			}
 		case item.generation < part.fence:
 		case part.extended() && item.offset+1 < part.extension.to:
@@ -119,6 +120,7 @@ func (v *extendCommand) apply(s *state) outcome {
 			part.extension = extension{part.fence, item.offset + 1, ends}
 		}
 	}
+	sub.update(leased, func(s *slot) { s.extended = ends })
 	return outcome{}
 }
 
@@ -240,9 +242,11 @@ func (s *subscription) codeTimers(c *wire.Codec) {
 			wire.Int(c, &part.failed[i].notBefore)
 		}
 		for i := range part.slots {
-			wire.Int(c, &part.slots[i].extended)
-			c.Bool(&part.slots[i].detached)
-			wire.Uint(c, &part.slots[i].ack)
+			for range part.slots[i].count() {
+				wire.Int(c, &part.slots[i].extended)
+				c.Bool(&part.slots[i].detached)
+				wire.Uint(c, &part.slots[i].ack)
+			}
 		}
 	}
 }

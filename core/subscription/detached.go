@@ -103,28 +103,43 @@ func (p *partition) releaseAcks() bool {
 	return len(ready) > 0
 }
 
-// slotsIn returns the slots of a range.
-func (s *subscription) slotsIn(r call.Range) []slot {
-	part := &s.partitions[r.Partition]
-	first, _ := part.slotAt(r.From)
-	end, _ := part.slotAt(r.To)
-	return part.slots[first:max(first, end)]
+// startDetached notes the deadlines and sizes of a new delivery.
+func (s *subscription) startDetached(req *call.Deliver, got *leased, now, deadline model.Mono) {
+	sizes := req.Sizes
+	for _, r := range req.Ranges {
+		n := min(uint64(len(sizes)), uint64(r.To-r.From))
+		s.partitions[r.Partition].noteSizes(got.delivery, r.From, sizes[:n])
+		sizes = sizes[n:]
+	}
+	for _, r := range got.ranges {
+		part := &s.partitions[r.Partition]
+		for i, _ := part.slotAt(r.From); i < len(part.slots) && part.slots[i].offset < r.To; i++ {
+			part.slots[i].since, part.slots[i].deadline = now, deadline
+		}
+	}
 }
 
-// startDetached notes the deadlines and sizes of a new delivery.
-func (s *subscription) startDetached(req *call.Deliver, delivery uint64, deadline model.Mono) {
-	var before uint64 // messages in the earlier ranges
-	for _, r := range req.Ranges {
-		slots := s.slotsIn(r)
-		for i := range slots {
-			if sl := &slots[i]; sl.delivery == delivery {
-				sl.deadline = deadline
-				if n := before + uint64(sl.offset-r.From); n < uint64(len(req.Sizes)) {
-					sl.bytes = req.Sizes[n]
-				}
-			}
+// noteSizes gives a delivery's slots the sizes of the messages from an offset on. It splits runs
+// where the size changes.
+func (p *partition) noteSizes(delivery uint64, from model.Offset, sizes []uint32) {
+	if len(sizes) == 0 {
+		return
+	}
+	var alternate intervals // every other run of one size, whose bounds are all the changes
+	end, inside := from+model.Offset(len(sizes)), true
+	for i, size := range sizes {
+		if i > 0 && size != sizes[i-1] {
+			inside = !inside
 		}
-		before += uint64(r.To - r.From)
+		if k, ok := p.slotAt(from + model.Offset(i)); ok && inside && p.slots[k].delivery == delivery {
+			alternate.push(from + model.Offset(i))
+		}
+	}
+	p.split(alternate)
+	for _, i := range p.slotsOf(intervals{{from, end}}) {
+		if s := &p.slots[i]; s.delivery == delivery {
+			s.bytes = sizes[s.offset-from]
+		}
 	}
 }
 

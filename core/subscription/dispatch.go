@@ -15,6 +15,7 @@ import (
 // and admits only as many as the messages known to exist can satisfy. When none are known,
 // one pull watches the end of the log for all. Admission affects only cost: the lease
 // entry decides who gets a message, and a new leader starts without reservations.
+// A backlog is divided into ranges instead; see reserve.go.
 
 // reservationTimeout bounds how long a pull that failed, or that reads slowly, delays others.
 const reservationTimeout = 250 * time.Millisecond
@@ -24,6 +25,8 @@ type reservation struct {
 	session  uint64
 	messages uint64 // 0: the pull watches the end of the log
 	expires  model.Mono
+	ranges   []offered // if it reserves ranges; see reserve.go
+	read     bool      // its delivery has arrived
 }
 
 // readAhead is what pulls have reported of a partition's log.
@@ -32,8 +35,21 @@ type readAhead struct {
 	messages uint64       // in the latest read; concurrent pulls can share no more
 }
 
-// recordRead notes the ranges that a pull has read.
-func (d *sharedDelivery) recordRead(ranges []call.Range) {
+// recordRead notes what a session's pull has read.
+func (d *sharedDelivery) recordRead(session uint64, req *call.Deliver) {
+	if i := slices.IndexFunc(d.reservations, func(r reservation) bool { return r.session == session }); i >= 0 {
+		d.reservations[i].read = true
+	}
+	if d.summary != nil {
+		d.summary.supply = nil
+	}
+	for _, end := range req.Ends {
+		if d.st.inRange(end.Partition) == nil {
+			read := &d.at(end.Partition).read
+			read.end = max(read.end, end.Offset)
+		}
+	}
+	ranges := req.Ranges
 	for _, r := range ranges {
 		d.at(r.Partition).read.messages = 0
 	}
@@ -44,42 +60,64 @@ func (d *sharedDelivery) recordRead(ranges []call.Range) {
 	}
 }
 
-// available estimates the messages of a partition that concurrent pulls can share.
-func (d *sharedDelivery) available(b *backlog, p model.Partition) uint64 {
+// known counts the messages of a partition that are known to exist and can be leased.
+func (d *sharedDelivery) known(b *backlog, p model.Partition) uint64 {
 	part, read, n := &d.st.partitions[p], d.at(p).read, b.partitions[p].ready
 	if edge := part.edge(); edge < read.end {
 		n += min(uint64(read.end-edge)-part.acked.within(edge, read.end), part.windowRoom())
 	}
-	return min(n, max(read.messages, 1))
+	return n
 }
 
-// supply returns the estimate for all partitions, and whether any partition can deliver.
-func (d *sharedDelivery) supply(b *backlog, t *terms) (messages uint64, open bool) {
-	for i := range d.st.partitions {
-		messages += d.available(b, model.Partition(i))
-		open = open || d.st.partitions[i].windowRoom() > 0
+// supply estimates the messages of all partitions that pulls can take.
+type supply struct {
+	known  uint64
+	shared uint64 // among pulls without ranges of their own
+	open   bool   // some partition can deliver
+}
+
+// supply is computed once for all the pulls that an entry wakes.
+func (d *sharedDelivery) supply(b *backlog) *supply {
+	if b.supply == nil {
+		s := &supply{}
+		for i := range d.st.partitions {
+			known := d.known(b, model.Partition(i))
+			s.known += known
+			s.shared += min(known, max(d.at(model.Partition(i)).read.messages, 1))
+			s.open = s.open || d.st.partitions[i].windowRoom() > 0
+		}
+		b.supply = s
 	}
-	if t.total != 0 {
-		messages = min(messages, t.total-min(b.leased, t.total))
-	}
-	return messages, open || messages > 0
+	return b.supply
+}
+
+// waitsItsTurn reports whether a pull stays behind the reservations, which hold so many messages.
+// A pull without a wait queues only behind reads that are about to finish. A pull whose
+// wait ends in the queue checks the log itself, unless other pulls are draining it.
+func (d *sharedDelivery) waitsItsTurn(w *wait, reserved uint64, now model.Mono) bool {
+	return d.m.mayLinger(w, now) && (w.req.(*call.Grant).Wait > 0 || reserved > 0) || d.draining(w, now)
+}
+
+// draining reports whether other pulls got messages during a wait that has ended.
+func (d *sharedDelivery) draining(w *wait, now model.Mono) bool {
+	return w.until != 0 && now >= w.until && d.st.deliveries != d.worker(w.req.(*call.Grant).Member).queuedAfter
 }
 
 // admit reports whether a pull may read now, and reserves messages for it if so.
 func (d *sharedDelivery) admit(w *wait, b *backlog, now model.Mono, t *terms) bool {
 	req := w.req.(*call.Grant)
 	s, c := d.ls.sessions[req.Member], d.worker(req.Member)
-	d.reservations = slices.DeleteFunc(d.reservations, func(r reservation) bool {
-		return r.expires <= now || r.session == s.joined
-	})
 	if b.isolates(s.joined) {
 		return false
 	}
 	if b.member(keyHolder(req, s.joined)).keyReady {
 		return true // no other member can take these messages
 	}
-	supply, open := d.supply(b, t)
-	if !open {
+	supply := d.supply(b).shared
+	if t.total != 0 {
+		supply = min(supply, t.total-min(b.leased, t.total))
+	}
+	if supply == 0 && !d.supply(b).open {
 		return false
 	}
 	want, reserved := min(uint64(req.MaxMessages), b.room(s.joined, t)), uint64(0)
@@ -89,19 +127,16 @@ func (d *sharedDelivery) admit(w *wait, b *backlog, now model.Mono, t *terms) bo
 	for _, r := range d.reservations {
 		reserved += r.messages
 	}
-	// A pull without a wait queues only behind reads that are about to finish. A pull whose
-	// wait ends in the queue checks the log itself, unless other pulls are draining it.
-	queues := d.m.mayLinger(w, now) && (req.Wait > 0 || reserved > 0)
-	draining := w.until != 0 && now >= w.until && d.st.deliveries != c.queuedAfter
-	if len(d.reservations) > 0 && reserved >= supply && (queues || draining) {
+	if len(d.reservations) > 0 && reserved >= supply && d.waitsItsTurn(w, reserved, now) {
 		w.queued = true
 		return false
 	}
-	r := reservation{s.joined, min(want, supply-min(reserved, supply)), now.Add(reservationTimeout)}
-	if c.overtaken && req.Wait <= 0 {
+	r := reservation{session: s.joined, messages: min(want, supply-min(reserved, supply)),
+		expires: now.Add(reservationTimeout)}
+	if c.overtaken > 0 && req.Wait <= 0 {
 		r.messages = max(r.messages, min(want, 1)) // the pulls that lost with it retry one by one
 	}
-	if r.messages == 0 && !draining { // the gateway does not report a read that finds nothing
+	if r.messages == 0 && !d.draining(w, now) { // the gateway does not report a read that finds nothing
 		if r.expires = min(r.expires, now.Add(req.Wait)); w.until != 0 {
 			r.expires = min(r.expires, w.until)
 		}
@@ -114,11 +149,16 @@ func (d *sharedDelivery) admit(w *wait, b *backlog, now model.Mono, t *terms) bo
 // for each other member, which may lease them first and is admitted by what this pull reports.
 // It returns 0 if no count is known to be enough.
 func (d *sharedDelivery) demand(req *call.Grant, b *backlog) uint64 {
-	searches := d.st.keyed || d.ls.settings.Filter != "" || len(b.suspects) > 0 || d.worker(req.Member).overtaken
+	searches := d.searches(b) || d.worker(req.Member).overtaken > 0
 	if searches || req.Detached != nil { // any number of detached callers can use one member name
 		return 0
 	}
 	return uint64(req.MaxMessages) * uint64(2*len(d.st.members)-1)
+}
+
+// searches reports whether pulls need particular messages, which any number of others may precede.
+func (d *sharedDelivery) searches(b *backlog) bool {
+	return d.st.keyed || d.ls.settings.Filter != "" || len(b.suspects) > 0
 }
 
 // release ends a session's reservation.
@@ -156,8 +196,9 @@ func (d *sharedDelivery) hasUngranted(h host.Group, mb *member, granted grantedF
 		if pb.ready == 0 && !b.member(mb.joined).keyReady {
 			continue
 		}
-		o := part.opening(model.Partition(p), pb.unavailable(part, mb.joined, h.Now(), t))
-		if o.old && granted.misses(o.Partition, o.From) {
+		shut := pb.unavailable(part, mb.joined, h.Now(), t)
+		o, ok := part.opening(model.Partition(p), shut, interval{part.cursor, part.edge()})
+		if ok && granted.misses(o.Partition, o.From) {
 			return true
 		}
 	}

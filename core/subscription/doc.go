@@ -32,6 +32,8 @@
 //
 //	compete.go, giveback.go  pulls; nacks, extensions and ends of leases
 //	dispatch.go   which pulls may read; backlog.go  the summary that decides it
+//	offer.go      the order of a grant; reserve.go  ranges for one pull; lookahead.go  passing busy keys
+//	runs.go       leases of many messages
 //	leaseplan.go  which messages a lease entry may name
 //	shared.go     leases in the state; share.go  their entries; detached.go  leases without a session
 //
@@ -85,7 +87,7 @@
 //     failovers. A new leader restarts ack deadlines, and from cluster version 2 on
 //     resumes nack delays and longer extensions.
 //   - A message is open until it is acked, save while it is out, waits after a
-//     nack, or is a dead letter. What came back is offered before what is new.
+//     nack, or is a dead letter. What came back and what is new take turns.
 //   - A nack or an extension names the current delivery. An ack counts whatever
 //     became of its lease, up to the next seek.
 //   - Attempts are counted when a delivery ends by nack, deadline or the death of

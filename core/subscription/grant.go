@@ -132,7 +132,9 @@ func (m *Machine) outgrown(h host.Group, st *subscription, mb *member, req *call
 	t, granted := m.terms(h, st.id), make(grantedFrom, len(req.Ranges))
 	t.lower(req.MaxInFlight)
 	for _, r := range req.Ranges {
-		granted[r.Partition] = r.From
+		if granted.misses(r.Partition, r.From) {
+			granted[r.Partition] = r.From
+		}
 	}
 	return m.delivery(st).hasUngranted(h, mb, granted, &t)
 }

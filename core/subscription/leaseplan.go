@@ -15,10 +15,13 @@ type leasePlan struct {
 	wanted   uint64          // by the pulls so far
 	sessions map[uint64]bool // of the pulls so far; true if the pull takes a suspect
 	assigned map[place]bool  // suspects that those pulls take
+
+	claimed map[place]bool                      // heads that those pulls take
+	keys    map[model.Partition]map[uint32]bool // that have an unacknowledged message or a claimed head
 }
 
-// add trims a pull. overtaken says that the member's previous read yielded nothing.
-func (l *leasePlan) add(p *leasePull, overtaken bool) {
+// add trims a pull.
+func (l *leasePlan) add(p *leasePull, c *competing) {
 	mb := l.backlog.member(p.session)
 	isolated, again := l.sessions[p.session]
 	switch {
@@ -30,10 +33,15 @@ func (l *leasePlan) add(p *leasePull, overtaken bool) {
 		// Concurrent pulls have mostly read the same messages, and earlier ones go first.
 		need := l.wanted + p.messages
 		// With key order, any number of messages may belong to keys that are not free.
-		if l.sub.keyed && (overtaken || l.wanted == 0 && l.backlog.leased > mb.leased) {
+		if l.sub.keyed && (c.overtaken > 0 || l.wanted == 0 && l.backlog.leased > mb.leased) {
 			need += maxFailed
 		}
 		var spans []leaseSpan
+		if c.turn.lookAhead && l.sub.keyed {
+			var heads uint64
+			spans, heads = l.preferHeads(p)
+			need += heads
+		}
 		for i := range p.spans {
 			spans = l.appendEligible(spans, &p.spans[i], &need)
 		}
@@ -70,16 +78,16 @@ func (l *leasePlan) appendEligible(out []leaseSpan, span *leaseSpan, need *uint6
 			out, run = append(out, span.slice(run.from, run.to)), interval{}
 		}
 	}
-	for o := part.acked.free(max(span.from, part.cursor)); o < span.to && *need > 0; o = part.acked.free(o + 1) {
-		if !l.eligible(part, o) {
+	for x := part.runFrom(span.from, span.to); x.from < x.to && *need > 0; x = part.runFrom(x.to, span.to) {
+		if !l.eligible(part, x.from) {
 			flush()
 			continue
 		}
 		if run.to == 0 {
-			run.from = o
+			run.from = x.from
 		}
-		run.to = o + 1
-		*need--
+		n := min(x.count(), *need)
+		run.to, *need = x.from+model.Offset(n), *need-n
 	}
 	flush()
 	return out

@@ -46,9 +46,13 @@ func (m *Machine) linger(
 // enqueue holds a request until w.until. It is served again whenever messages may be available.
 func (m *Machine) enqueue(h host.Group, w *wait, ls *leadSubscription) {
 	m.hold(w)
+	m.requeue(h, w, ls, min(w.until, ls.delivery.nextChance(h)))
+}
+
+// requeue appends a held request to the queue, which is looked at again no later than at.
+func (m *Machine) requeue(h host.Group, w *wait, ls *leadSubscription, at model.Mono) {
 	ls.lingering = append(ls.lingering, w)
 	m.lead.lingering++
-	at := min(w.until, ls.delivery.nextChance(h))
 	ls.nextDeadline = min(ls.nextDeadline, at)
 	m.note(h, at)
 }
@@ -71,11 +75,21 @@ func (m *Machine) wake(h host.Group, id model.SubscriptionID) {
 	ls.lingering = nil
 	m.lead.lingering -= len(waits)
 	var elsewhere []model.SubscriptionID
+	stalled, now := false, h.Now()
 	for _, w := range waits {
 		if w.gone {
 			continue
 		}
+		// Without key order, the reservations that hold one queued pull back hold those behind it too.
+		// They end with another wake, so serving the whole queue now would only cost time.
+		if stalled && w.queued && now < w.until && w.req.(*call.Grant).Wait > 0 {
+			m.requeue(h, w, ls, w.until)
+			continue
+		}
 		m.serve(h, w)
+		if n := len(ls.lingering); w.queued && n > 0 && ls.lingering[n-1] == w {
+			stalled = !m.state.subscriptions[id].keyed
+		}
 		if w.parked && w.id != id && !slices.Contains(elsewhere, w.id) {
 			elsewhere = append(elsewhere, w.id) // its name means another subscription by now
 		}

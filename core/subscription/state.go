@@ -75,6 +75,7 @@ type partition struct {
 	returned uint64
 	// Shared mode: what is out, ascending, and the end of what was ever looked at.
 	slots     []slot
+	more      int // the sum of slot.more
 	frontier  model.Offset
 	extension extension // ordered mode
 	// The leader's notes in ordered mode: messages below suspectTo were in flight when a

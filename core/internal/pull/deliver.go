@@ -24,7 +24,7 @@ func (r *round) deliver() {
 	}
 	req := &call.Deliver{Target: r.target(), Member: r.granted.Member, Generation: r.granted.Generation,
 		PullSequence: r.req.PullSequence, Skips: r.skips, Filtered: r.filtered, MaxInFlight: r.req.MaxInFlight,
-		Detached: r.req.Detached}
+		Detached: r.req.Detached, Ends: r.logEnds}
 	if r.competes() {
 		req.Messages = r.wanted
 	}

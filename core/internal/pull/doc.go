@@ -4,6 +4,7 @@
 //	overlap.go  pulls that a member sends before it has the previous response
 //	read.go     the reads of one round, and which of their messages are taken
 //	plan.go     how many partitions to read at once and how much of each; pure arithmetic
+//	shared.go   what a round does because other members compete for its messages
 //	budget.go   the size of the response
 //	route.go    which replica serves a read, and which node should serve the next pull
 //	verify.go   batches that cannot be decoded

@@ -58,7 +58,7 @@ func (r *round) startReading(wanted uint32) {
 		filtered: r.sub.Settings.Filter != "" && !r.granted.Replay}
 	if r.wanted, r.room = wanted, wanted; r.competes() {
 		r.room += min(maxSpare, math.MaxUint32-wanted)
-		r.plan.spare = maxSpare
+		r.plan.spare = r.spare()
 	}
 	scans := make([]scan, len(r.granted.Ranges))
 	r.open = make([]*scan, 0, len(scans))
@@ -231,6 +231,7 @@ func (r *round) take(s *scan, res *call.ReadResult) bool {
 	at := s.rest.From
 	s.advanced = s.advanced || at > from
 	r.more = r.more || at < max(res.Next, res.HighWatermark)
+	r.noteLogEnd(s, res)
 	for _, f := range res.Filtered {
 		if f.From, f.To, f.Partition = max(f.From, from), min(f.To, at), s.rest.Partition; f.From < f.To {
 			r.filtered = append(r.filtered, f)

@@ -63,7 +63,8 @@ type found struct {
 	ranges      []call.PulledRange
 	skips       []call.Range // below the start of the log
 	filtered    []call.Range
-	undecodable bool // ranges holds only messages that cannot be decoded
+	logEnds     []call.PartitionOffset // see noteLogEnd
+	undecodable bool                   // ranges holds only messages that cannot be decoded
 }
 
 func (f *found) empty() bool { return len(f.ranges)+len(f.skips)+len(f.filtered) == 0 }

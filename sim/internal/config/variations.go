@@ -7,7 +7,7 @@ import (
 )
 
 // Contracts is the number of contracts in package contract.
-const Contracts = 44
+const Contracts = 45
 
 // drawLargeCluster grows a quarter of the five-node clusters beyond the number of metadata voters.
 func drawLargeCluster(s *random.Stream, o *Options) {

@@ -82,6 +82,7 @@ var contracts = [config.Contracts]contract{
 	{"clock steps age nothing", clockSteps},
 	{"scheduled messages appear once, when due", scheduledMessages},
 	{"redrive republishes once", redrives},
+	{"shared dispatch is fair", fairDispatch},
 }
 
 // Run runs the reference model, the contract that the parent's options select and the one half the

@@ -1,0 +1,91 @@
+package subscription
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// With key order, the backlog of one slow key can fill a member, and a failing key can take every pull.
+// A look-ahead pull therefore prefers heads: the first messages of keys that have no lease. It reads past
+// the messages of busy keys, and its lease entry records their keys without leasing them. That needs
+// cluster version 3, and reaches as far as a partition's window.
+
+const (
+	// slowLease is the age of a member's oldest lease from which its pulls look ahead. For faster
+	// members, tracking a full window would cost more than other keys would gain.
+	slowLease = 500 * time.Millisecond
+	// maxLookAheads bounds a member's reads in a row that find no head.
+	maxLookAheads = 8
+)
+
+// looksAhead reports whether a member's next pull prefers heads. A grant of heads alone may fill little
+// of the member's room, so an ordinary one follows it.
+func (d *sharedDelivery) looksAhead(c *competing, mb memberBacklog, now model.Mono) bool {
+	slow := mb.since != 0 && now.Sub(mb.since) >= slowLease
+	return (slow || d.redelivered) && !c.gotHeads && c.overtaken < maxLookAheads
+}
+
+// preferHeads returns spans with the heads that a pull has read, and their number. It sets the scans
+// that reach them, and sorts the pull's own spans so that they can fill the remaining room.
+func (l *leasePlan) preferHeads(p *leasePull) (heads []leaseSpan, n uint64) {
+	for _, span := range p.spans {
+		part, o := &l.sub.partitions[span.partition], span.from
+		edge := part.edge()
+		for ; o < span.to && n < p.messages; o++ {
+			if !l.claimHead(span.partition, o, edge, span.keys[o-span.from]) {
+				continue
+			}
+			from := o
+			if k := len(heads) - 1; k >= 0 && o > span.from && heads[k].partition == span.partition && heads[k].to == o &&
+				heads[k].from >= span.from {
+				from, heads = heads[k].from, heads[:k]
+			}
+			heads, n = append(heads, span.slice(from, o+1)), n+1
+		}
+		if from := max(span.from, edge); from < o {
+			p.scans = append(p.scans, span.slice(from, o))
+		}
+	}
+	slices.SortStableFunc(p.spans, func(a, b leaseSpan) int { return l.isNew(a) - l.isNew(b) })
+	return heads, n
+}
+
+func (l *leasePlan) isNew(span leaseSpan) int {
+	if span.from < l.sub.partitions[span.partition].edge() {
+		return 0
+	}
+	return 1
+}
+
+// claimHead reports whether a message is a head that no earlier pull of the entry takes.
+func (l *leasePlan) claimHead(n model.Partition, o, edge model.Offset, key uint32) bool {
+	part := &l.sub.partitions[n]
+	if l.claimed == nil {
+		l.claimed, l.keys = map[place]bool{}, map[model.Partition]map[uint32]bool{}
+	}
+	switch {
+	case l.claimed[place{n, o}] || part.isAcked(o):
+		return false
+	case o < edge:
+		if !l.backlog.partitions[n].heads.has(o) {
+			return false
+		}
+	case key != keyless:
+		keys := l.keys[n]
+		if keys == nil {
+			keys = map[uint32]bool{}
+			for i := range part.slots {
+				keys[part.slots[i].key] = true
+			}
+			l.keys[n] = keys
+		}
+		if keys[key] {
+			return false
+		}
+		keys[key] = true
+	}
+	l.claimed[place{n, o}] = true
+	return true
+}

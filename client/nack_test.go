@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
@@ -96,4 +99,56 @@ func TestRejectWithoutADeadLetterTopicNacks(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// Offsets 0 to 5 alternate between two keys. The handler acks offset 0 and fails each batch.
+func TestRunBatchErrorCountsOneAttemptPerOrder(t *testing.T) {
+	for name, test := range map[string]struct {
+		req  *tapedeckv1.CreateSubscriptionRequest
+		want []string // offset:attempt
+	}{
+		"ordered": {&tapedeckv1.CreateSubscriptionRequest{},
+			[]string{"0:1 1:1 2:1 3:1 4:1 5:1", "1:2 2:1 3:1 4:1 5:1"}},
+		"key-ordered": {&tapedeckv1.CreateSubscriptionRequest{Mode: tapedeckv1.Mode_MODE_SHARED, KeyOrdered: true},
+			[]string{"0:1 1:1 2:1 3:1 4:1 5:1", "1:2 2:2 3:1 4:1 5:1"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			apptest.Run(t, apptest.Options{}, func(t *testing.T, cluster *apptest.Cluster) {
+				c, req := cluster.Client(), proto.CloneOf(test.req)
+				req.Topic, req.Name = "orders", "work"
+				createTopic(t, c, "orders", 1)
+				publishKeys(t, c, 6, func(i int) string { return fmt.Sprint(i % 2) })
+				if _, err := c.CreateSubscription(t.Context(), req); err != nil {
+					t.Fatal(err)
+				}
+				for _, want := range test.want {
+					if got := failOneBatch(t, c); got != want {
+						t.Errorf("got %s, want %s", got, want)
+					}
+					<-time.After(time.Second) // virtual time; the backoffs end
+				}
+			})
+		})
+	}
+}
+
+func failOneBatch(t *testing.T, c *client.Client) string {
+	s, err := c.Subscribe(t.Context(), "orders/work")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	failed := errors.New("handler failed")
+	err = s.RunBatch(t.Context(), 10, func(_ context.Context, batch []*client.Message) error {
+		for _, m := range batch {
+			if got = append(got, fmt.Sprintf("%d:%d", m.Offset, m.Attempt)); m.Offset == 0 {
+				m.Ack()
+			}
+		}
+		return failed
+	})
+	if !errors.Is(err, failed) {
+		t.Errorf("RunBatch returned %v", err)
+	}
+	return strings.Join(got, " ")
 }

@@ -1,6 +1,7 @@
 package push
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -31,6 +32,9 @@ type settleQueue struct {
 	waiting []settlement
 	busy    bool
 	retry   retryTimer
+	// narrow limits the offsets per ack of partitions that have too many acked ranges. Such a partition
+	// refuses a whole ack that would add a range, so its lowest offsets must go alone.
+	narrow map[model.Partition]int
 }
 
 func (w *Worker) settle(kind settleKind, m *Message, text string) {
@@ -48,9 +52,16 @@ func (w *Worker) flush(now model.Mono, e *Effects) {
 		if e.wakeAt(now, q.retry.at); now < q.retry.at {
 			continue
 		}
-		c, first := &Call{kind: kind}, q.waiting[0]
+		if len(q.narrow) > 0 {
+			slices.SortStableFunc(q.waiting, func(a, b settlement) int { return cmp.Compare(a.Offset, b.Offset) })
+		}
+		c, first, named := &Call{kind: kind}, q.waiting[0], map[model.Partition]int{}
 		q.waiting = slices.DeleteFunc(q.waiting, func(s settlement) bool {
 			fits := s.generation == first.generation && s.text == first.text
+			if limit, narrowed := q.narrow[s.Partition]; narrowed && fits {
+				named[s.Partition]++
+				fits = named[s.Partition] <= limit
+			}
 			if fits {
 				c.settles = append(c.settles, s)
 			}
@@ -80,9 +91,13 @@ func (w *Worker) settled(now model.Mono, c *Call, result call.ClientResult, err 
 	q.busy = false
 	if acked, ok := result.(*call.AckCallResult); ok && err == nil {
 		for _, r := range acked.Results {
-			if r.Err != nil && r.Err.Retryable() {
+			if q.adjust(r, w.held); r.Err != nil && r.Err.Retryable() {
 				err = r.Err
 			}
+		}
+	} else if c.kind == ack && err != nil && err.Reason == model.ReasonThrottled { // every partition refused
+		for _, s := range c.settles {
+			q.adjust(call.AckResult{Partition: s.Partition, Err: err}, w.held)
 		}
 	}
 	w.held -= len(c.settles)
@@ -91,6 +106,22 @@ func (w *Worker) settled(now model.Mono, c *Call, result call.ClientResult, err 
 		return
 	}
 	q.retry.fail(now, err)
-	again := slices.DeleteFunc(c.settles, func(s settlement) bool { return s.expires <= now })
-	q.waiting, w.held = append(again, q.waiting...), w.held+len(again)
+	w.held -= len(q.waiting)
+	q.waiting = slices.DeleteFunc(append(c.settles, q.waiting...), func(s settlement) bool { return s.expires <= now })
+	w.held += len(q.waiting)
+}
+
+// adjust narrows a partition's acks to one offset after a refusal, and doubles them until they cover all held.
+func (q *settleQueue) adjust(r call.AckResult, held int) {
+	switch limit, narrowed := q.narrow[r.Partition]; {
+	case r.Err != nil && r.Err.Reason == model.ReasonThrottled:
+		if q.narrow == nil {
+			q.narrow = map[model.Partition]int{}
+		}
+		q.narrow[r.Partition] = 1
+	case narrowed && limit < held:
+		q.narrow[r.Partition] = 2 * limit
+	default:
+		delete(q.narrow, r.Partition)
+	}
 }

@@ -1,6 +1,7 @@
 package push
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -21,6 +22,7 @@ type fixture struct {
 	posted     []model.Offset
 	generation model.Generation
 	respond    func(model.Offset) Outcome
+	noGaps     bool // acks ahead of the cursor are refused
 }
 
 func newFixture(respond func(model.Offset) Outcome, keys ...string) *fixture {
@@ -48,9 +50,16 @@ func (f *fixture) run(d time.Duration) {
 func (f *fixture) serve(q call.Client) call.ClientResult {
 	switch q := q.(type) {
 	case *call.Ack:
+		acked, result := maps.Clone(f.acked), call.AckResult{}
 		for _, at := range q.Offsets {
-			f.acked[at.Offset] = true
+			acked[at.Offset] = true
 		}
+		if f.noGaps && int(slices.Max(slices.Collect(maps.Keys(acked)))) >= len(acked) {
+			result.Err = model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, 0, "too many ranges")
+		} else {
+			f.acked = acked
+		}
+		return &call.AckCallResult{Results: []call.AckResult{result}}
 	case *call.Nack:
 		for _, at := range q.Offsets {
 			if f.leased[at.Offset] = false; !q.Unsent {
@@ -162,5 +171,16 @@ func TestMessageIsReturnedWhenItsLeaseCannotCoverARequest(t *testing.T) {
 		return c.kind == unsent
 	}) {
 		t.Errorf("effects %+v", e)
+	}
+}
+
+func TestAckAtTheCursorPassesTheLimitOfAckedRanges(t *testing.T) {
+	f := newFixture(always(Accepted), "a", "b", "c", "d")
+	f.noGaps, f.leased[0], f.leased[2] = true, true, true
+	f.run(100 * time.Millisecond) // the acks of 1 and 3 are refused
+	f.leased[0] = false
+	f.run(5 * time.Second)
+	if len(f.acked) != 2 {
+		t.Errorf("acked %v; want offsets 0 and 1", f.acked)
 	}
 }

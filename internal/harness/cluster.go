@@ -131,8 +131,7 @@ func (n *Node) Launch() error {
 		cmp.Or(n.Membership, "--peers="+n.Cluster.Peers()), "--log-level", "info"},
 		slices.Concat(n.Cluster.Flags, n.Flags)...)
 	if n.Cluster.profiles {
-		host, port, _ := strings.Cut(n.Address, ":")
-		args = append(args, "--pprof", host+":3"+port[1:])
+		args = append(args, "--pprof", n.ProfileAddress())
 	}
 	secure, err := n.Cluster.Security.serveFlags(n.ID)
 	if err != nil {
@@ -332,6 +331,12 @@ func (c *Cluster) missing(ctx context.Context, gone map[string]Identity) string 
 		}
 	}
 	return ""
+}
+
+// ProfileAddress returns where the node serves Go's profiles; see Stage.Profiles.
+func (n *Node) ProfileAddress() string {
+	host, port, _ := strings.Cut(n.Address, ":")
+	return host + ":3" + port[1:]
 }
 
 // LedBy lists the partitions that a node leads, as another node knows it.

@@ -121,6 +121,6 @@ func (r *redriveReport) skippedError(topic string) error {
 		}
 	}
 	return fmt.Errorf("%s republished, %d skipped and left in %s:%s\n"+
-		"  fix the cause or choose a topic with --to, then run: tapedeck dlq redrive %s PARTITION/OFFSET ...",
+		"  fix the cause or choose a topic with --to, then run: tapedeck dlq redrive %s PARTITION/OFFSET",
 		cli.Count(r.sent.Load(), "message"), r.count, topic, text.String(), topic)
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -222,7 +223,33 @@ func (r *run) reportMemory(ctx context.Context) error {
 		}
 	}
 	r.Say("resident memory after a restart with %d pending%s", page.GetPending(), text)
+	if r.Profiles {
+		err = errors.Join(err, r.reportLiveHeap(ctx))
+	}
 	return err
+}
+
+// reportLiveHeap prints each node's heap after a garbage collection, which a request for a profile forces.
+func (r *run) reportLiveHeap(ctx context.Context) error {
+	text := ""
+	for _, n := range r.cluster.Nodes {
+		url := "http://" + n.ProfileAddress() + "/debug/pprof/heap?gc=1"
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+		if err != nil {
+			return err
+		}
+		resp, err := http.DefaultClient.Do(req)
+		if err != nil {
+			return err
+		}
+		heap, err := r.metric(ctx, n, fmt.Sprintf("go_memstats_heap_alloc_bytes{node=%q}", n.ID))
+		if err = errors.Join(err, resp.Body.Close()); err != nil {
+			return err
+		}
+		text += fmt.Sprintf(", %s %.1f MiB", n.ID, heap/(1<<20))
+	}
+	r.Say("live heap%s", text)
+	return nil
 }
 
 func (r *run) leads(ctx context.Context, n *harness.Node) bool {

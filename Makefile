@@ -166,7 +166,7 @@ bench: build ## benchmark three local nodes against the hardware baseline; QUICK
 	$(if $(wildcard bin/bench-peers),$(GO) build -C bench/peers -o ../../bin/bench-peers .)
 	bin/suite $(if $(QUICK),--quick,$(COMPARE)) $(if $(wildcard bin/bench-peers),--peers bin/bench-peers) $(BENCH)
 
-bench-peers: build-v1 ## run bench and compare with Kafka, NATS JetStream and release 1 (16 minutes; Kafka needs Java and Maven)
+bench-peers: build-v1 ## run bench and compare with Kafka, NATS JetStream and release 1 (about an hour; Kafka needs Java and Maven)
 	$(GO) build -C bench/peers -o ../../bin/bench-peers .
 	sh tools/release.sh suite
 	jars=$$(sh bench/peers/kafka.sh) && \

@@ -61,6 +61,9 @@ type Figures struct {
 	// WrittenPerAcked is bytes written by all nodes per byte of payload acknowledged.
 	WrittenPerAcked float64   `json:"writtenPerAckedByte,omitempty"`
 	Partitions      []float64 `json:"perSecondByPartition,omitempty"`
+	// Heap allocations per message, of the Go processes.
+	NodeAllocations   float64 `json:"nodeAllocationsPerMessage,omitempty"`
+	ClientAllocations float64 `json:"clientAllocationsPerMessage,omitempty"`
 	// Gap is the longest time without an ack, in milliseconds: failover only.
 	Gap float64 `json:"gapMs,omitempty"`
 }
@@ -112,19 +115,21 @@ func MedianOf(rounds []Figures) Figures {
 		return Median(values)
 	}
 	out := Figures{
-		Seconds:         of(func(f *Figures) float64 { return f.Seconds }),
-		Messages:        of(func(f *Figures) float64 { return f.Messages }),
-		PerSecond:       of(func(f *Figures) float64 { return f.PerSecond }),
-		MBps:            of(func(f *Figures) float64 { return f.MBps }),
-		Errors:          of(func(f *Figures) float64 { return f.Errors }),
-		NodesCPU:        of(func(f *Figures) float64 { return f.NodesCPU }),
-		ClientCPU:       of(func(f *Figures) float64 { return f.ClientCPU }),
-		PerCoreSecond:   of(func(f *Figures) float64 { return f.PerCoreSecond }),
-		PerNodesSecond:  of(func(f *Figures) float64 { return f.PerNodesSecond }),
-		WrittenPerAcked: of(func(f *Figures) float64 { return f.WrittenPerAcked }),
-		Gap:             of(func(f *Figures) float64 { return f.Gap }),
-		Ack:             medianLatency(rounds, func(f *Figures) *Latency { return f.Ack }),
-		EndToEnd:        medianLatency(rounds, func(f *Figures) *Latency { return f.EndToEnd }),
+		Seconds:           of(func(f *Figures) float64 { return f.Seconds }),
+		Messages:          of(func(f *Figures) float64 { return f.Messages }),
+		PerSecond:         of(func(f *Figures) float64 { return f.PerSecond }),
+		MBps:              of(func(f *Figures) float64 { return f.MBps }),
+		Errors:            of(func(f *Figures) float64 { return f.Errors }),
+		NodesCPU:          of(func(f *Figures) float64 { return f.NodesCPU }),
+		ClientCPU:         of(func(f *Figures) float64 { return f.ClientCPU }),
+		PerCoreSecond:     of(func(f *Figures) float64 { return f.PerCoreSecond }),
+		PerNodesSecond:    of(func(f *Figures) float64 { return f.PerNodesSecond }),
+		WrittenPerAcked:   of(func(f *Figures) float64 { return f.WrittenPerAcked }),
+		NodeAllocations:   of(func(f *Figures) float64 { return f.NodeAllocations }),
+		ClientAllocations: of(func(f *Figures) float64 { return f.ClientAllocations }),
+		Gap:               of(func(f *Figures) float64 { return f.Gap }),
+		Ack:               medianLatency(rounds, func(f *Figures) *Latency { return f.Ack }),
+		EndToEnd:          medianLatency(rounds, func(f *Figures) *Latency { return f.EndToEnd }),
 	}
 	for p := range rounds[0].Partitions {
 		out.Partitions = append(out.Partitions, of(func(f *Figures) float64 {

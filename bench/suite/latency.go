@@ -48,14 +48,17 @@ func (o *outcome) overloaded(system string) bool {
 	})
 }
 
-// highestRate returns the highest sustained rate with both p99 latencies under their limits.
+// highestRate returns the rate up to which every tested rate was sustained with both p99 latencies
+// under their limits.
 func highestRate(points []point, publish, endToEnd float64) string {
-	for _, p := range slices.Backward(points) {
-		if p.sustained() && ackP99(p.Figures) < publish && endToEndP99(p.Figures) < endToEnd {
-			return fmt.Sprint(p.offered)
+	highest := "none"
+	for _, p := range points {
+		if !p.sustained() || ackP99(p.Figures) >= publish || endToEndP99(p.Figures) >= endToEnd {
+			break
 		}
+		highest = fmt.Sprint(p.offered)
 	}
-	return "none"
+	return highest
 }
 
 func (o *outcome) limitsTable() table {
@@ -78,8 +81,10 @@ func (o *outcome) plot() string {
 		`<rect width="900" height="400" fill="#fff"/>` + "\n")
 	o.plotPanel(&b, 60, "Publish p99 (ms)", ackP99, publishLimit)
 	o.plotPanel(&b, 505, "End-to-end p99 (ms)", endToEndP99, endToEndLimit)
-	for i, s := range series {
+	i := -1
+	for _, s := range series {
 		if len(o.curve(s.system)) > 0 {
+			i++
 			fmt.Fprintf(&b, `<path d="M%d 380h30" stroke="%s" stroke-width="2" stroke-dasharray="%s"/>`+
 				`<text x="%d" y="384" text-anchor="start">%s</text>`+"\n", 90+150*i, s.color, s.dash, 126+150*i, o.label(s.system))
 		}

@@ -66,18 +66,18 @@ func parseFlags() *options {
 	flag.DurationVar(&o.kafkaWarmup, "kafka-warmup", 150*time.Second, "time limit for Kafka's rates to become stable")
 	flag.StringVar(&o.dir, "dir", "", "data directory on the disk to measure (default: a temporary directory)")
 	flag.StringVar(&o.out, "out", "bench/out", "directory for the results")
-	flag.StringVar(&o.only, "only", "", "run only workloads whose names match this regular expression")
+	flag.StringVar(&o.only, "only", "", "run only the workloads or --tiering steps that match this regular expression")
 	flag.StringVar(&o.systems, "systems", "", "run the systems that match this regular expression instead of "+
 		"each workload's defaults: "+strings.Join(workload.Systems, ", "))
 	flag.BoolVar(&o.quick, "quick", false, "run fewer and shorter workloads")
 	flag.BoolVar(&o.profile, "profile", false, "save CPU profiles of Tapedeck's last publish or consume round in -out")
-	flag.StringVar(&o.write, "write", "", "also write a summary to this Markdown file, and a plot beside it")
+	flag.StringVar(&o.write, "write", "", "run the manual's workloads, and write its page to this Markdown file")
 	flag.BoolVar(&o.again, "again", false, "show the last results in -out without measuring")
-	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds; the result is their median")
+	flag.IntVar(&o.rounds, "rounds", 5, "number of rounds; the result is their median")
 	flag.IntVar(&o.kills, "kills", 4, "number of leaders that the failover workload kills")
 	flag.DurationVar(&o.warmup, "warmup", 500*time.Millisecond, "warm-up before each publish round")
-	flag.DurationVar(&o.duration, "duration", 1500*time.Millisecond, "duration of a round")
-	flag.DurationVar(&o.budget, "budget", 940*time.Second,
+	flag.DurationVar(&o.duration, "duration", 5*time.Second, "duration of a round")
+	flag.DurationVar(&o.budget, "budget", 0,
 		"run fewer rounds of the last workloads to finish within this time; 0 means no limit")
 	flag.Float64Var(&o.tieringGiB, "tiering", 0,
 		"instead of the workloads, measure the replay of this many GiB from a local S3 server")
@@ -108,7 +108,7 @@ func (o *options) plan() (plan []workload.Spec, err error) {
 	nats, kafka := o.peers != "", o.peers != "" && o.kafka != ""
 	available := map[string]bool{
 		workload.Tapedeck: true, workload.Baseline: o.baseline != "", workload.Physical: o.physical != "",
-		workload.Secured:    o.secured,
+		workload.Secured: o.secured, workload.BatchAPI: true,
 		workload.NATSAlways: nats, workload.NATSDefault: nats, workload.KafkaFsync: kafka, workload.KafkaDefault: kafka,
 	}
 	for _, system := range workload.Systems {
@@ -127,7 +127,7 @@ func (o *options) plan() (plan []workload.Spec, err error) {
 		w.Systems = slices.DeleteFunc(slices.Clone(candidates), func(system string) bool {
 			return !available[system] || !systems.MatchString(system) || !w.Supports(system)
 		})
-		if len(w.Systems) > 0 && only.MatchString(w.Name) && (w.Quick || !o.quick || o.only != "") {
+		if len(w.Systems) > 0 && only.MatchString(w.Name) && (o.only != "" || o.selects(&w)) {
 			plan = append(plan, w)
 		}
 	}
@@ -136,6 +136,11 @@ func (o *options) plan() (plan []workload.Spec, err error) {
 			strings.Join(names, ", "), strings.Join(workload.Systems, ", "))
 	}
 	return plan, nil
+}
+
+// selects reports whether a workload runs without --only.
+func (o *options) selects(w *workload.Spec) bool {
+	return (w.Quick || !o.quick) && (o.write == "" || onPage(w))
 }
 
 func run(o *options) error {
@@ -148,17 +153,17 @@ func run(o *options) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	plan, err := o.plan()
-	if err != nil {
-		return err
-	}
 	dir, err := os.MkdirTemp(o.dir, "tapedeck-bench-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
 	if o.tieringGiB != 0 {
-		return benchTiering(ctx, harness.New(o.tapedeck, dir, rand.Uint64()), int64(o.tieringGiB*(1<<30)))
+		return benchTiering(ctx, harness.New(o.tapedeck, dir, rand.Uint64()), int64(o.tieringGiB*(1<<30)), o.only)
+	}
+	plan, err := o.plan()
+	if err != nil {
+		return err
 	}
 	s, err := newScheduler(o, dir)
 	if err := errors.Join(err, os.MkdirAll(o.out, 0o777)); err != nil {

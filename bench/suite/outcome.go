@@ -15,6 +15,7 @@ import (
 // outcome is the saved form of a run. It holds everything that the report needs.
 type outcome struct {
 	*bench.Report
+	BatchAPI     *bench.Report `json:"batch_api,omitempty"`
 	Baseline     *bench.Report `json:"baseline,omitempty"`
 	Secured      *bench.Report `json:"secured,omitempty"`
 	Physical     *bench.Report `json:"physical,omitempty"`
@@ -52,7 +53,7 @@ func (o *outcome) report(system string) **bench.Report {
 	return map[string]**bench.Report{
 		workload.Tapedeck: &o.Report, workload.Baseline: &o.Baseline, workload.Physical: &o.Physical,
 		workload.Secured: &o.Secured, workload.NATSAlways: &o.NATSAlways, workload.NATSDefault: &o.NATSDefault,
-		workload.KafkaFsync: &o.KafkaFsync, workload.KafkaDefault: &o.KafkaDefault,
+		workload.KafkaFsync: &o.KafkaFsync, workload.KafkaDefault: &o.KafkaDefault, workload.BatchAPI: &o.BatchAPI,
 	}[system]
 }
 
@@ -63,7 +64,7 @@ func (o *outcome) label(system string) string {
 	return map[string]string{
 		workload.Tapedeck: "Tapedeck", workload.Baseline: "baseline", workload.Physical: "physical",
 		workload.Secured: "secured", workload.NATSAlways: "NATS fsync", workload.NATSDefault: "NATS default",
-		workload.KafkaFsync: "Kafka fsync", workload.KafkaDefault: "Kafka default",
+		workload.KafkaFsync: "Kafka fsync", workload.KafkaDefault: "Kafka default", workload.BatchAPI: "batch API",
 	}[system]
 }
 
@@ -127,8 +128,11 @@ func (o *outcome) values(name, system string, m metric) (values []float64) {
 }
 
 // ratios divides Tapedeck's figure by the other system's, round by round.
-func (o *outcome) ratios(name, other string, m metric) (ratios []float64) {
-	ours, theirs := o.values(name, workload.Tapedeck, m), o.values(name, other, m)
+func (o *outcome) ratios(name, other string, m metric) []float64 {
+	return divide(o.values(name, workload.Tapedeck, m), o.values(name, other, m))
+}
+
+func divide(ours, theirs []float64) (ratios []float64) {
 	for i := range min(len(ours), len(theirs)) {
 		if theirs[i] > 0 {
 			ratios = append(ratios, ours[i]/theirs[i])

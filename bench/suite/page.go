@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"text/template"
@@ -28,8 +29,13 @@ var reportTemplate string
 
 // pageWorkloads are the rows of the manual's table. The report has all workloads.
 var pageWorkloads = []string{
-	"one-at-a-time", "256-in-flight", "one-partition", "eight-partitions", "100-bytes", "1000-partitions",
-	"consume-memory", "consume-segments", "shared-1", "shared-50", "fan-out-100", "filter",
+	"one-at-a-time", "256-in-flight", "one-partition", "eight-partitions", "eight-partitions-x10", "100-bytes",
+	"consume-memory", "consume-segments", "consume-segments-x10", "shared-50", "shared-50-x10",
+}
+
+// onPage reports whether the manual's page shows a workload.
+func onPage(w *workload.Spec) bool {
+	return slices.Contains(pageWorkloads, w.Name) || w.Kind == workload.EndToEnd || w.Kind == workload.Idle
 }
 
 // writeManualPage writes the manual's performance page to file, and its plot beside it.
@@ -41,17 +47,13 @@ func (o *outcome) writeManualPage(file string) error {
 		}
 		return ""
 	}
-	targets, targetsMet := o.targets()[1:], 0
-	for _, row := range targets {
-		if row[len(row)-1] == met {
-			targetsMet++
-		}
+	var idle []string
+	if x := o.find(workload.Tapedeck, "idle"); x != nil {
+		idle = x.Notes
 	}
 	err := render(file, pageTemplate+"\n"+notes, map[string]any{
 		"Run": o, "Plot": filepath.Base(plot), "IdlePercent": 100 * o.IdleCPU / max(o.IdleSeconds, 1),
-		"SmallSync": disk("disk-4KiB-sync"), "LargeSync": disk("disk-1MiB-sync"),
-		"Peers": o.peersTable(), "OwnRemarks": o.remarks(workload.Tapedeck), "Limits": o.limitsTable(),
-		"TargetsMet": targetsMet, "TargetCount": len(targets),
+		"SmallSync": disk("disk-4KiB-sync"), "LargeSync": disk("disk-1MiB-sync"), "Peers": o.peersTable(), "Idle": idle,
 	})
 	return errors.Join(err, os.WriteFile(plot, []byte(o.plot()), 0o666))
 }
@@ -60,8 +62,8 @@ func (o *outcome) writeManualPage(file string) error {
 func (o *outcome) writeReport(file string) error {
 	return render(file, reportTemplate, map[string]any{
 		"Run": o, "Baseline": o.label(workload.Baseline),
-		"Targets": o.targets(), "Results": o.resultsTable(), "Remarks": o.remarks(workload.Systems...),
-		"Comparison": o.comparison(), "Regressions": o.regressions(), "Shard": o.shardTable(),
+		"Targets": o.targets(), "Results": o.resultsTable(), "Remarks": o.remarks(),
+		"Comparison": o.comparison(), "Regressions": o.regressions(), "Shard": o.shardTable(), "Limits": o.limitsTable(),
 	})
 }
 
@@ -115,32 +117,37 @@ func (o *outcome) resultsTable() table {
 	return t
 }
 
-// peersTable gives Tapedeck's figures, and the ratios of its rate to Kafka's and NATS's.
+// peersTable gives Tapedeck's figures, and the ratios of its rate to the other systems'.
 func (o *outcome) peersTable() table {
-	peers := []string{workload.KafkaFsync, workload.KafkaDefault, workload.NATSAlways, workload.NATSDefault}
-	t := table{{"workload", "messages/s", "ack p50 / p99 ms", "messages per core-second", "bytes written per acked byte"}}
+	peers := []string{workload.KafkaDefault, workload.KafkaFsync, workload.NATSDefault, workload.Physical}
+	t := table{{"workload", "messages/s", "CPU µs per message", "allocations per message, nodes + client"}}
 	for _, peer := range peers {
 		t[0] = append(t[0], o.label(peer))
 	}
 	for _, name := range pageWorkloads {
-		x := o.find(workload.Tapedeck, name)
-		if x == nil {
-			continue
+		for i, system := range []string{workload.Tapedeck, workload.BatchAPI} {
+			x := o.find(system, name)
+			if x == nil {
+				continue
+			}
+			row := []string{name + []string{"", ", batch API"}[i], spread(o.values(name, system, rate), 0), "",
+				fmt.Sprintf("%.2f + %.2f", x.Median.NodeAllocations, x.Median.ClientAllocations)}
+			if x.Median.PerCoreSecond > 0 {
+				row[2] = figure(1e6/x.Median.PerCoreSecond, 1)
+			}
+			for _, peer := range peers {
+				row = append(row, spread(divide(o.values(name, system, rate), o.values(name, peer, rate)), 2))
+			}
+			t.add(row...)
 		}
-		row := []string{name, spread(o.values(name, workload.Tapedeck, rate), 0), percentiles(x.Median.Ack),
-			figure(x.Median.PerCoreSecond, 0), figure(x.Median.WrittenPerAcked, 1)}
-		for _, peer := range peers {
-			row = append(row, spread(o.ratios(name, peer, rate), 2))
-		}
-		t.add(row...)
 	}
 	return t
 }
 
 // remarks are the results that do not fit in a table.
-func (o *outcome) remarks(systems ...string) (remarks []string) {
+func (o *outcome) remarks() (remarks []string) {
 	for _, w := range workload.All() {
-		for _, system := range systems {
+		for _, system := range workload.Systems {
 			x := o.find(system, w.Name)
 			if x == nil || len(x.Notes) == 0 {
 				continue

@@ -31,10 +31,11 @@ func sampleOutcome() *outcome {
 	add("one-partition", workload.Physical, 1, 100, 100, 100)
 	add("one-partition", workload.Baseline, 1, 100, 125, 125)
 	add("eight-partitions", workload.Physical, 1, 300)
-	add("eight-partitions", workload.Baseline, 1, 125, 125, 125)
+	add("eight-partitions", workload.Baseline, 1, 125, 125, 105)
 	add("end-to-end-1000", workload.Tapedeck, 5, 1000)
 	add("end-to-end-5000", workload.Tapedeck, 50, 5000)
 	add("end-to-end-10000", workload.Tapedeck, 5, 8000)
+	add("end-to-end-20000", workload.Tapedeck, 5, 20_000)
 	return o
 }
 
@@ -53,19 +54,17 @@ func TestPageFromSavedResults(t *testing.T) {
 	wantText(t, o.write,
 		"- filter: timeout",
 		", at commit abc1234; do not edit it.",
-		"| one-partition | 100 (90–110) | 0.00 / 1.00 |  |  | 2.00 (1.10–3.00) | 0.50 (0.45–0.55) | - | - |",
-		"met 2 of the project's 11 ",
-		"| Tapedeck | 1000 | 5000 | 1000 |",
+		"| one-partition | 100 (90–110) |  | 0.00 + 0.00 | 0.50 (0.45–0.55) | 2.00 (1.10–3.00) | - | 1.00 (0.90–1.10) |",
 	)
 	wantText(t, filepath.Join(dir, "full.md"),
 		"- filter: timeout",
-		"| one-partition | 2.0 × Kafka fsync | 2.00 (1.10–3.00) | met |",
+		"| Tapedeck | 1000 | 5000 | 1000 |", // not 20000, because 5000 exceeds the limit
 		"| one-partition | 0.9 × physical | 1.00 (0.90–1.10) | met |",
-		"| eight-partitions | 2.0 × Kafka fsync | - | not enough data |",
+		"| 256-in-flight | 0.9 × physical | - | not enough data |",
 		"| eight-partitions | 1.0 × Kafka default | 0.50 (0.45–0.55) | **missed** |",
 		"| 25.0% (10–30) | **missed** |",
-		"| no worse than release 1 | 1 of 2 figures regressed | **missed** |",
-		"| one-partition | messages/s | 0.88 (0.80–0.90) | worse, within the noise |",
+		"| no worse than release 1 | 1 of 2 figures regressed, and 1 more were worse within the noise | **missed** |",
+		"| one-partition | messages/s | 0.88 (0.80–0.90) | **missed** |", // although the ranges overlap
 	)
 	svg, err := os.ReadFile(filepath.Join(dir, "page-latency.svg"))
 	if err != nil {
@@ -74,8 +73,8 @@ func TestPageFromSavedResults(t *testing.T) {
 	var plot struct {
 		Points []struct{} `xml:"g>circle"`
 	}
-	if err := xml.Unmarshal(svg, &plot); err != nil || len(plot.Points) != 6 {
-		t.Errorf("the plot has %d points, want 3 in each panel: %v", len(plot.Points), err)
+	if err := xml.Unmarshal(svg, &plot); err != nil || len(plot.Points) != 8 {
+		t.Errorf("the plot has %d points, want 4 in each panel: %v", len(plot.Points), err)
 	}
 }
 

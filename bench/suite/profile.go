@@ -31,7 +31,11 @@ func (b *tapedeck) profile(ctx context.Context, req *workload.Request) (wait fun
 		done <- workload.Parallel(nodeCount, func(i int) error {
 			seconds := max(1, int((req.Warmup + req.Duration).Seconds()))
 			url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", b.pprof[i], seconds)
-			return download(ctx, url, profileFile(req.Profile, b.cluster.Nodes[i].ID))
+			body, err := download(ctx, url)
+			if err != nil {
+				return err
+			}
+			return os.WriteFile(profileFile(req.Profile, b.cluster.Nodes[i].ID), body, 0o666)
 		})
 	}()
 	return func() error {
@@ -40,23 +44,37 @@ func (b *tapedeck) profile(ctx context.Context, req *workload.Request) (wait fun
 	}
 }
 
-func download(ctx context.Context, url, file string) error {
+// allocations sums the nodes' heap allocations.
+func (b *tapedeck) allocations(ctx context.Context) (sum float64, _ error) {
+	for _, address := range b.pprof {
+		body, err := download(ctx, "http://"+address+"/debug/pprof/heap?debug=1")
+		if err != nil {
+			return 0, err
+		}
+		_, rest, _ := strings.Cut(string(body), "\n# Mallocs = ")
+		var n float64
+		if _, err := fmt.Sscan(rest, &n); err != nil {
+			return 0, fmt.Errorf("the heap profile of %s has no allocation count: %w", address, err)
+		}
+		sum += n
+	}
+	return sum, nil
+}
+
+func download(ctx context.Context, url string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	body, err := io.ReadAll(resp.Body)
-	if err := errors.Join(err, resp.Body.Close()); err != nil {
-		return err
-	}
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", url, resp.Status)
+		err = fmt.Errorf("%s: %s", url, resp.Status)
 	}
-	return os.WriteFile(file, body, 0o666)
+	return body, errors.Join(err, resp.Body.Close())
 }
 
 // holdsShard matches the functions that run only while a goroutine holds the shard.

@@ -37,6 +37,7 @@ func newScheduler(o *options, dir string) (*scheduler, error) {
 			BaselineBinary: filepath.Base(o.baseline), BaselineClient: o.baselineClient != "", Shard: map[string][]shardCPU{}},
 		drivers: map[string]*driver{
 			workload.Tapedeck:     newDriver(workload.Tapedeck, self, workload.Tapedeck, o.tapedeck),
+			workload.BatchAPI:     newDriver(workload.BatchAPI, self, workload.BatchAPI, o.tapedeck),
 			workload.Secured:      newDriver(workload.Secured, self, workload.Secured, o.tapedeck),
 			workload.Baseline:     newDriver(workload.Baseline, cmp.Or(o.baselineClient, self), workload.Baseline, o.baseline),
 			workload.NATSAlways:   newDriver(workload.NATSAlways, o.peers, "nats", "always"),
@@ -75,7 +76,7 @@ func (s *scheduler) runAll(ctx context.Context, plan []workload.Spec) {
 		var err error
 		if system != workload.Physical {
 			err = s.drivers[system].start(ctx)
-		} else if s.only == "" && !s.quick {
+		} else if s.write != "" || s.only == "" && !s.quick {
 			s.run.Physical, err = runPhysical(ctx, s.physical, s.dataDir, "disk", &workload.Request{})
 		}
 		s.check("start", system, err)

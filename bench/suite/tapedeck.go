@@ -36,7 +36,7 @@ func startTapedeck(ctx context.Context, binary, dir string, secured bool) (_ *ta
 			b.Close()
 		}
 	}()
-	b.Secured, b.runner = secured, workload.Runner{Broker: b, Profile: b.profile}
+	b.Secured, b.runner = secured, workload.Runner{Broker: b, Profile: b.profile, NodeAllocations: b.allocations}
 	if b.cluster, err = b.NewCluster(nodeCount); err != nil {
 		return nil, err
 	}
@@ -175,6 +175,9 @@ func (b *tapedeck) CreateTopic(ctx context.Context, name string, req *workload.R
 		return nil, err
 	}
 	t := &topic{tapedeck: b, name: name, spec: s, producer: producer, slots: make([]slot, s.Window)}
+	if req.System == workload.BatchAPI {
+		return newBatchTopic(t), nil
+	}
 	if s.Connect {
 		return newConnectTopic(ctx, t), b.awaitLeaders(ctx, name)
 	}
@@ -210,6 +213,7 @@ func (t *topic) Delete(ctx context.Context) error {
 type subscription struct {
 	*topic
 	path string
+	run  func(stop context.Context, subscriber *client.Subscriber, handle func([]byte)) error
 
 	running sync.WaitGroup
 	acked   sync.Once
@@ -219,12 +223,21 @@ func (t *topic) Subscribe(ctx context.Context, name string) (workload.Subscripti
 	req := &tapedeckv1.CreateSubscriptionRequest{Topic: t.name, Name: name}
 	if t.spec.Shared {
 		req.Mode, req.KeyOrdered = tapedeckv1.Mode_MODE_SHARED, t.spec.OrderedKeys > 0
+	} else if t.spec.Buffer > 10_000 { // the default limit would leave the buffer unused
+		req.MaxInFlightPerMember = uint32(2 * t.spec.Buffer)
 	}
 	if t.spec.Filter {
 		req.Filter = `attributes.match == "true"`
 	}
 	_, err := t.client.CreateSubscription(ctx, req)
-	return &subscription{topic: t, path: t.name + "/" + name}, err
+	return &subscription{topic: t, path: t.name + "/" + name, run: runPerMessage}, err
+}
+
+func runPerMessage(stop context.Context, subscriber *client.Subscriber, handle func([]byte)) error {
+	return subscriber.Run(stop, func(_ context.Context, m *client.Message) error {
+		handle(m.Payload)
+		return nil
+	})
 }
 
 func (s *subscription) Consume(ctx, stop context.Context, _ int, handle func([]byte)) error {
@@ -234,10 +247,7 @@ func (s *subscription) Consume(ctx, stop context.Context, _ int, handle func([]b
 	}
 	failed := make(chan error, 1)
 	s.running.Go(func() {
-		if err := subscriber.Run(stop, func(_ context.Context, m *client.Message) error {
-			handle(m.Payload)
-			return nil
-		}); err != nil {
+		if err := s.run(stop, subscriber, handle); err != nil {
 			failed <- err
 		}
 	})
@@ -249,16 +259,19 @@ func (s *subscription) Consume(ctx, stop context.Context, _ int, handle func([]b
 	return err
 }
 
+// awaitAcks polls often, because its time counts. Other clients return from their last ack directly.
 func (s *subscription) awaitAcks(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	return workload.Retry(ctx, func() error {
+	for {
 		n, err := s.Unacked(ctx)
-		if err == nil && n > 0 {
-			err = fmt.Errorf("%d messages are unacknowledged", n)
+		if err == nil && n == 0 {
+			return nil
 		}
-		return err
-	})
+		if cause := workload.Sleep(ctx, 200*time.Microsecond); cause != nil {
+			return errors.Join(err, fmt.Errorf("%d messages are unacknowledged: %w", n, cause))
+		}
+	}
 }
 
 func (s *subscription) Unacked(ctx context.Context) (int64, error) {

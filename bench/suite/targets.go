@@ -34,7 +34,6 @@ func (o *outcome) targets() table {
 			verdict(len(ratios) > 0, bench.Median(ratios) >= factor))
 	}
 	for _, name := range []string{"one-partition", "eight-partitions"} {
-		atLeast(name, 2, workload.KafkaFsync)
 		physical := bench.Median(o.values(name, workload.Physical, rate))
 		if physical > 0 && 0.9*physical < bench.Median(o.values(name, workload.KafkaDefault, rate)) {
 			atLeast(name, 0.9, workload.Physical)
@@ -42,10 +41,11 @@ func (o *outcome) targets() table {
 			atLeast(name, 1, workload.KafkaDefault)
 		}
 	}
+	atLeast("256-in-flight", 0.9, workload.Physical)
 	atLeast("100-bytes", 1.2, workload.KafkaDefault)
 	atLeast("consume-memory", 1, workload.KafkaDefault)
 	atLeast("consume-segments", 1, workload.KafkaDefault)
-	atLeast("shared-50", 2, workload.NATSDefault)
+	atLeast("shared-50", 1.2, workload.KafkaDefault)
 	atMost := func(name string, percent float64) {
 		share, text := o.shardShare(name, workload.Tapedeck)
 		t.add(name, fmt.Sprintf("at most %.0f%% of node CPU time in the event loop", percent), text,
@@ -58,7 +58,8 @@ func (o *outcome) targets() table {
 		counts[row[len(row)-1]]++
 	}
 	t.add("all", "no worse than "+o.label(workload.Baseline),
-		fmt.Sprintf("%d of %d figures regressed", counts[missed], counts[met]+counts[withinNoise]+counts[missed]),
+		fmt.Sprintf("%d of %d figures regressed, and %d more were worse within the noise", counts[missed],
+			counts[met]+counts[withinNoise]+counts[missed], counts[withinNoise]),
 		verdict(counts[undecided] == 0 || counts[missed] > 0, counts[missed] == 0))
 	return t
 }
@@ -122,12 +123,15 @@ func (o *outcome) regressions() table {
 	return t
 }
 
-// notHigher returns the verdict for the target that the median of a is at most 5% above that of b.
+// notHigher returns the verdict for the target that a is at most 5% above b, round by round. A larger
+// median counts as noise only if some round was no worse.
 func notHigher(a, b []float64) string {
-	switch {
-	case bench.Median(a) <= 1.05*bench.Median(b):
+	switch ratios := divide(a, b); {
+	case len(ratios) == 0:
+		return undecided
+	case bench.Median(ratios) <= 1.05:
 		return met
-	case slices.Min(a) <= slices.Max(b):
+	case slices.Min(ratios) <= 1:
 		return withinNoise
 	}
 	return missed

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -41,9 +42,13 @@ type tieringBench struct {
 }
 
 // benchTiering runs in place of the workloads if --tiering is set.
-func benchTiering(ctx context.Context, s *harness.Stage, total int64) error {
+func benchTiering(ctx context.Context, s *harness.Stage, total int64, only string) error {
 	if total < 1<<30 {
 		return errors.New("--tiering must be at least 1; with less data, the replays would hit the node's cache")
+	}
+	selected, err := regexp.Compile(only)
+	if err != nil {
+		return fmt.Errorf("--only: %w", err)
 	}
 	defer s.Close()
 	debug.SetGCPercent(800) // the client's heap is so small that every response would start a collection
@@ -52,21 +57,31 @@ func benchTiering(ctx context.Context, s *harness.Stage, total int64) error {
 		return err
 	}
 	b := &tieringBench{Archive: a, tenth: uint64(total/harness.ArchiveMessageBytes/10) + 1}
+	step := func(name string, f func(context.Context) error) {
+		if selected.MatchString(name) {
+			b.Step(ctx, name, f)
+		}
+	}
 	compare := func(name string, delay time.Duration, rate int64) {
-		b.Step(ctx, "replay: "+name, func(ctx context.Context) error { return b.compare(ctx, name, delay, rate) })
+		step("replay: "+name, func(ctx context.Context) error { return b.compare(ctx, name, delay, rate) })
 	}
 	b.Step(ctx, "start without a store", b.Restart)
 	b.Step(ctx, "publish "+harness.Size(total), b.fill)
-	b.Step(ctx, "replay: local disk", b.measureLocal)
-	b.Step(ctx, "upload and evict", b.measureUpload)
-	b.Step(ctx, "time seeks", b.measureSeeks)
+	step("replay: local disk", b.measureLocal)
+	step("live subscriber: local disk", func(ctx context.Context) error { return b.measureLive(ctx, "segment files") })
+	step("upload and evict", b.measureUpload)
+	step("time seeks", b.measureSeeks)
 	compare("Loopback", 0, 0)
 	compare("30 ms per request", requestDelay, 0)
 	compare("30 ms per request, 2 Gbit/s", requestDelay, 250e6)
-	b.Step(ctx, "memory", func(ctx context.Context) error { return b.measureMemory(ctx) })
-	b.Step(ctx, "memory with a limit",
-		func(ctx context.Context) error { return b.measureMemory(ctx, "--memory", "512MiB") })
-	b.Step(ctx, "live subscriber", b.measureLive)
+	step("memory", func(ctx context.Context) error { return b.measureMemory(ctx) })
+	step("memory with a limit", func(ctx context.Context) error { return b.measureMemory(ctx, "--memory", "512MiB") })
+	step("live subscriber: store", func(ctx context.Context) error {
+		if err := b.useStore(ctx, 0, 0); err != nil {
+			return err
+		}
+		return b.measureLive(ctx, "the store")
+	})
 	if b.Err != nil {
 		return b.Err
 	}

@@ -16,6 +16,7 @@ import (
 )
 
 const (
+	liveRounds   = 5
 	liveMessages = 1500
 	liveInterval = 2 * time.Millisecond
 	pacedRate    = 50e6 // bytes per second
@@ -81,38 +82,40 @@ func (b *tieringBench) measureMemory(ctx context.Context, flags ...string) error
 	return nil
 }
 
-func (b *tieringBench) measureLive(ctx context.Context) error {
-	if err := b.useStore(ctx, 0, 0); err != nil {
-		return err
-	}
+func (b *tieringBench) measureLive(ctx context.Context, source string) error {
 	var p99 [3][]time.Duration
-	for range benchRounds {
+	var replayed [3]float64 // MB/s
+	for range liveRounds {
 		for i, rate := range []float64{0, pacedRate, 1e12} {
 			replaying, stop := context.WithCancel(ctx)
-			replayed := make(chan error, 1)
-			go func() { replayed <- b.replayUntilCanceled(replaying, rate) }()
+			ended, began, messages := make(chan error, 1), time.Now(), 0
+			go func() { ended <- b.replayUntilCanceled(replaying, rate, &messages) }()
 			latencies, err := b.liveLatencies(ctx)
+			took := time.Since(began)
 			stop()
-			if err := errors.Join(err, <-replayed); err != nil {
+			if err := errors.Join(err, <-ended); err != nil {
 				return err
 			}
 			p99[i] = append(p99[i], harness.Percentile(latencies, 99))
+			replayed[i] += float64(messages*harness.ArchiveMessageBytes) / 1e6 / took.Seconds() / liveRounds
 		}
 	}
-	for i, name := range []string{"alone", "beside a replay at 50 MB/s", "beside a replay at full speed"} {
-		median := harness.Percentile(p99[i], 50).Seconds()
-		b.result("Live subscriber's p99 "+name, "%.1f ms; ratio %.2f",
-			median*1000, median/harness.Percentile(p99[0], 50).Seconds())
+	quiet := harness.Percentile(p99[0], 50).Seconds()
+	b.result("Live subscriber's p99 alone", "%.1f ms", quiet*1000)
+	for i, name := range []string{"a paced replay", "an unpaced replay"} {
+		median := harness.Percentile(p99[i+1], 50).Seconds()
+		b.result("Live subscriber's p99 beside "+name+" from "+source, "%.1f ms at %.0f MB/s; ratio %.2f",
+			median*1000, replayed[i+1], median/quiet)
 	}
 	return nil
 }
 
 // replayUntilCanceled replays at up to rate bytes per second.
-func (b *tieringBench) replayUntilCanceled(ctx context.Context, rate float64) (err error) {
+func (b *tieringBench) replayUntilCanceled(ctx context.Context, rate float64, messages *int) (err error) {
 	for rate > 0 && err == nil {
 		began := time.Now()
 		_, err = b.replay(ctx, 0, 10, func(m *client.Message) error {
-			if m.Offset%256 == 0 {
+			if *messages++; m.Offset%256 == 0 {
 				time.Sleep(time.Duration(float64(m.Offset*harness.ArchiveMessageBytes)/rate*1e9) - time.Since(began))
 			}
 			return nil

@@ -174,15 +174,19 @@ func (r *Runner) consume(ctx context.Context, req *Request, result *bench.Result
 	waitForProfile := r.startProfile(ctx, req)
 	defer func() { err = errors.Join(err, waitForProfile()) }()
 	var total drains
-	for start, passes := time.Now(), 1.0; ; passes++ {
-		if err := r.drain(ctx, topic, req.Spec, &total); err != nil {
-			return err
+	figures, err := r.countAllocations(ctx, func() (_ bench.Figures, err error) {
+		for start, passes := time.Now(), 1.0; err == nil; passes++ {
+			err = r.drain(ctx, topic, req.Spec, &total)
+			if time.Since(start).Seconds()*(passes+1)/passes > req.Duration.Seconds() {
+				break
+			}
 		}
-		if time.Since(start).Seconds()*(passes+1)/passes > req.Duration.Seconds() {
-			break
-		}
+		return total.Figures(req.Spec, total.messages, total.elapsed), err
+	})
+	if err != nil {
+		return err
 	}
-	result.Rounds = append(result.Rounds, total.Figures(req.Spec, total.messages, total.elapsed))
+	result.Rounds = append(result.Rounds, figures)
 	if total.active < int64(req.Spec.Workers) {
 		result.Notes = []string{fmt.Sprintf("%d of %d workers received messages", total.active, req.Spec.Workers)}
 	}

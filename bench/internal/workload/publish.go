@@ -156,10 +156,12 @@ func (r *Runner) measure(ctx context.Context, req *Request, p *publisher, c *con
 	if err := Sleep(ctx, req.Warmup); err != nil {
 		return bench.Figures{}, err
 	}
-	var used Cost
-	p.latency.start()
-	c.latency.start()
-	start, before := time.Now(), p.acked.Load()
-	err = used.Add(ctx, r.Broker.PIDs, func() error { return Sleep(ctx, req.Duration) })
-	return used.Figures(req.Spec, p.acked.Load()-before, time.Since(start)), err
+	return r.countAllocations(ctx, func() (bench.Figures, error) {
+		var used Cost
+		p.latency.start()
+		c.latency.start()
+		start, before := time.Now(), p.acked.Load()
+		err := used.Add(ctx, r.Broker.PIDs, func() error { return Sleep(ctx, req.Duration) })
+		return used.Figures(req.Spec, p.acked.Load()-before, time.Since(start)), err
+	})
 }

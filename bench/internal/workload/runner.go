@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -52,6 +53,8 @@ type Runner struct {
 	Broker Broker
 	// Profile, if set, is called when the load starts. The round ends with a call of wait.
 	Profile func(context.Context, *Request) (wait func() error)
+	// NodeAllocations, if set, returns the number of heap allocations that the nodes have made.
+	NodeAllocations func(context.Context) (float64, error)
 
 	names    int
 	backlogs map[string]Topic // by system and workload
@@ -96,6 +99,25 @@ func (r *Runner) startProfile(ctx context.Context, req *Request) (wait func() er
 		return func() error { return nil }
 	}
 	return r.Profile(ctx, req)
+}
+
+// countAllocations runs f and adds the allocations per message to its figures.
+func (r *Runner) countAllocations(ctx context.Context, f func() (bench.Figures, error)) (bench.Figures, error) {
+	if r.NodeAllocations == nil {
+		return f()
+	}
+	var before, after runtime.MemStats
+	nodesBefore, err := r.NodeAllocations(ctx)
+	if err != nil {
+		return bench.Figures{}, err
+	}
+	runtime.ReadMemStats(&before)
+	figures, err := f()
+	runtime.ReadMemStats(&after)
+	nodesAfter, afterErr := r.NodeAllocations(ctx)
+	figures.NodeAllocations = (nodesAfter - nodesBefore) / max(figures.Messages, 1)
+	figures.ClientAllocations = float64(after.Mallocs-before.Mallocs) / max(figures.Messages, 1)
+	return figures, errors.Join(err, afterErr)
 }
 
 // cleanUp calls f even if ctx has ended.

@@ -9,6 +9,7 @@ import (
 // Names of the compared systems.
 const (
 	Tapedeck     = "tapedeck"
+	BatchAPI     = "batch-api" // Tapedeck with PublishBatch and RunBatch
 	Baseline     = "baseline"
 	Secured      = "secured" // Tapedeck with TLS, tokens and permissions
 	Physical     = "physical"
@@ -19,7 +20,8 @@ const (
 )
 
 // Systems lists the systems in the order of the report.
-var Systems = []string{Tapedeck, Baseline, Secured, Physical, KafkaFsync, KafkaDefault, NATSAlways, NATSDefault}
+var Systems = []string{Tapedeck, BatchAPI, Baseline, Secured, Physical, KafkaFsync, KafkaDefault,
+	NATSAlways, NATSDefault}
 
 // Kinds of workloads. Only the first three run on other brokers.
 const (
@@ -80,8 +82,8 @@ func (s *Spec) Supports(system string) bool {
 	switch system {
 	case Tapedeck, Baseline:
 		return true
-	case Physical:
-		return slices.Contains(s.Systems, Physical)
+	case Physical, BatchAPI:
+		return slices.Contains(s.Systems, system)
 	}
 	return s.Generic() && !s.Connect && !s.Profile && s.Partitions <= 8
 }
@@ -94,39 +96,46 @@ func Find(name string) Spec {
 
 var (
 	releases = []string{Tapedeck, Baseline}
-	brokers  = []string{Tapedeck, KafkaFsync, KafkaDefault, NATSAlways, NATSDefault}
+	brokers  = []string{Tapedeck, KafkaFsync, KafkaDefault, NATSDefault}
 	// Consumers are compared with each peer's faster configuration.
 	defaults            = []string{Tapedeck, KafkaDefault, NATSDefault}
-	defaultsAndBaseline = []string{Tapedeck, Baseline, KafkaDefault, NATSDefault}
+	defaultsAndBaseline = []string{Tapedeck, BatchAPI, Baseline, KafkaDefault, NATSDefault}
+	perMessage          = []string{Tapedeck, Baseline, Secured, Physical, KafkaFsync, KafkaDefault, NATSDefault}
 )
 
 // All returns the workloads in the order in which they run. Latency comes first, because a disk
 // can stall for a while after heavy writes.
 func All() []Spec {
 	all := []Spec{
-		{Name: "one-at-a-time", Window: 1, Systems: Systems, Scale: 2. / 3, Quick: true},
+		{Name: "one-at-a-time", Window: 1, Systems: perMessage, Scale: 2. / 3, Quick: true},
 		{Name: "steady-5000", Window: 8192, Rate: 5000, Systems: releases},
 	}
 	for _, rate := range []float64{1000, 5000, 10_000, 20_000, 40_000, 80_000} {
 		s := Spec{Name: fmt.Sprint("end-to-end-", rate), Kind: EndToEnd, Window: 8192, Rate: rate,
-			Systems: brokers, Scale: 2. / 3}
+			Systems: brokers, Scale: 0.3}
 		if rate == 5000 {
-			s.Systems, s.Scale, s.Quick = Systems, 1, true
+			s.Systems, s.Quick = perMessage, true
 		}
 		all = append(all, s)
 	}
 	all = append(all, []Spec{
-		{Name: "256-in-flight", Window: 256, Systems: Systems, Scale: 2. / 3, Quick: true},
-		{Name: "one-partition", Window: 8192, Systems: Systems, Quick: true},
-		{Name: "eight-partitions", Partitions: 8, Systems: Systems, Quick: true},
+		{Name: "256-in-flight", Window: 256, Systems: perMessage, Quick: true},
+		{Name: "one-partition", Window: 8192, Systems: perMessage, Quick: true},
+		{Name: "eight-partitions", Partitions: 8, Systems: append([]string{BatchAPI}, perMessage...), Quick: true},
 		{Name: "100-bytes", Partitions: 8, MessageBytes: 100,
-			Systems: []string{Tapedeck, KafkaFsync, KafkaDefault, NATSDefault}},
+			Systems: []string{Tapedeck, BatchAPI, KafkaFsync, KafkaDefault, NATSDefault}},
 		// 3,000 messages per partition fit in a leader's cache.
 		{Name: "consume-memory", Kind: Consume, Partitions: 8, Backlog: 24_000, Systems: defaultsAndBaseline, Quick: true},
 		{Name: "consume-segments", Kind: Consume, Partitions: 8, Backlog: 200_000, Systems: defaultsAndBaseline},
 		{Name: "shared-1", Kind: Consume, Partitions: 8, Backlog: 60_000, Shared: true, Buffer: 5000, Systems: defaults},
 		{Name: "shared-50", Kind: Consume, Partitions: 8, Backlog: 100_000, Shared: true, Workers: 50, Buffer: 500,
 			Systems: defaults},
+		// These have ten times the partitions, consumers and backlog.
+		{Name: "eight-partitions-x10", Partitions: 80, Window: 327_680, Systems: []string{Tapedeck}},
+		{Name: "consume-segments-x10", Kind: Consume, Partitions: 80, Backlog: 2_000_000, Workers: 10,
+			Window: 131_072, Systems: []string{Tapedeck}},
+		{Name: "shared-50-x10", Kind: Consume, Partitions: 80, Backlog: 1_000_000, Shared: true, Workers: 500, Buffer: 500,
+			Window: 131_072, Systems: []string{Tapedeck}},
 		{Name: "shard-8", Partitions: 8, Systems: releases, Scale: 2, Profile: true},
 		{Name: "shard-256", Partitions: 256, Window: 65_536, Systems: releases, Scale: 2, Profile: true},
 		{Name: "eight-partitions-zipf", Kind: Zipf, Partitions: 8, Systems: releases},

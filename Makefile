@@ -35,7 +35,7 @@ export GORACE ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure check check-million vet house wasm lint format \
-	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration test-pubsub bench-pubsub \
+	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration test-pubsub test-kafka bench-pubsub \
 	sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench bench-peers bench-tiering bench-security sqlstore stampede bench-sim bench-go bench-disk generate generate-check fuzz fuzz-tape clean
 
 help: ## list the targets
@@ -119,6 +119,9 @@ test-integration: setup build build-releases web-test ## run the slower tests an
 
 test-pubsub: build ## test and lint with Google's Pub/Sub clients in four languages (part of test-integration); RUN=Python limits it
 	cd tools/pubsubtest && sh testdata/setup-integration.sh && $(GO) test -tags integration -count 1 -run '$(RUN)' .
+
+test-kafka: build ## test with Kafka's clients and tools (part of test-integration); RUN=Java limits it
+	cd tools/kafkaclients && sh testdata/setup-integration.sh && $(GO) test -tags integration -count 1 -run '$(RUN)' .
 
 sim: build ## run one seed of the simulator: SEED=1
 	bin/tapedeck-sim run --seed $(SEED)

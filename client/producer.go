@@ -151,7 +151,7 @@ func (c *Client) NewProducer(ctx context.Context, topic string, opts ...Producer
 	for _, o := range opts {
 		o(&cfg)
 	}
-	if err := model.ValidateName("topic", topic); err != nil {
+	if err := model.ValidateTopicName("topic", topic); err != nil {
 		return nil, fromModel(err, false)
 	}
 	var err error

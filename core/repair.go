@@ -162,7 +162,7 @@ func (sr *segmentReader) askRepair(m *member) {
 	p.tried++
 	p.ask, p.mark = sr.s.copier.newAsk(m, 0), 0
 	p.retryAt = sr.now.Mono.Add(sr.cfg.Timing.TryTimeout)
-	sr.s.ask(p.from, p.ask, m.id, &call.Read{Offset: p.damage.Offset, MaxBytes: 1})
+	sr.s.ask(p.from, p.ask, m.id, sr.s.readStored(p.damage.Offset, 1))
 	sr.s.plan(m)
 }
 

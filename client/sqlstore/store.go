@@ -95,7 +95,7 @@ func New(db *sql.DB, cfg Config) (*Store, error) {
 	s := &Store{db: db, cfg: cfg, topic: topic}
 	const row = " WHERE subscription = ? AND part = ?"
 	s.create = s.query(`CREATE TABLE IF NOT EXISTS @ (
-	subscription VARCHAR(300) NOT NULL,
+	subscription VARCHAR(400) NOT NULL,
 	part BIGINT NOT NULL,
 	subscription_id BIGINT NOT NULL,
 	next_offset BIGINT NOT NULL,

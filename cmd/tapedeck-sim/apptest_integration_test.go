@@ -139,6 +139,12 @@ func TestIntegrationReplayGoogleClient(t *testing.T) {
 		sim.Passed, " 0 skipped"))
 }
 
+func TestIntegrationReplayFranzGo(t *testing.T) {
+	t.Chdir("../../tools/kafkaclients")
+	t.Log(expectTest(t, []string{"./replay", "--tags=integration", size("--seeds=1..3", "--seeds=1..25"), "--repeat=2"},
+		sim.Passed, " 0 skipped"))
+}
+
 // This is a measurement: it logs the bugs that the sweep misses, and fails only if it cannot run.
 func TestIntegrationReplayOuterBugs(t *testing.T) {
 	if !*full {

@@ -178,7 +178,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 
 	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.fails("topic create orders", "replicas")
-	s.fails("topic create Orders --replicas 1", "a-z 0-9")
+	s.fails("topic create or+ders --replicas 1", "a-z 0-9")
 	s.ok("", "topic create orders --replicas 1")
 	s.fails("fetch orders --offset 9", "there is no message to read; the next one gets offset 0")
 	s.fails("pub nothing", "tapedeck topic create")

@@ -325,7 +325,7 @@ func TestErrorsOfARealClusterSayWhatToDo(t *testing.T) {
 		{"/v1/topics/ordrs/publish", `{"messages":[{}]}`, 404, []string{"not_found", "orders"}},
 		{"/v1/subscriptions/orders/biling/pull", `{}`, 404, []string{"not_found", "orders/billing"}},
 		{"/v1/topics", `{"name":"orders","partitions":5}`, 409, []string{"already_exists"}},
-		{"/v1/topics", `{"name":"Orders"}`, 400, []string{"invalid_argument", "google.rpc.BadRequest", "name"}},
+		{"/v1/topics", `{"name":"my orders"}`, 400, []string{"invalid_argument", "google.rpc.BadRequest", "name"}},
 		{"/v1/topics", `{"name":"wide","replicas":5}`, 400, []string{"failed_precondition"}},
 		{"/v1/topics/orders/fetch", `{"offset":"7"}`, 400, []string{"out_of_range", "OFFSET_TOO_NEW", `"end":"1"`}},
 		{"/v1/subscriptions/orders/billing/seek", `{}`, 400, []string{"invalid_argument", "earliest"}},

@@ -208,7 +208,7 @@ func TestDocumentsNameOneServer(t *testing.T) {
 		}
 		for _, x := range steps(t, name, "") {
 			for _, port := range address.FindAllStringSubmatch(x.commands, -1) {
-				if found++; port[1] < "7070" || port[1] > "7079" {
+				if found++; (port[1] < "7070" || port[1] > "7079") && port[1] != "9092" { // dev --kafka
 					t.Errorf("%s:%d names %s, where no server is", name, x.line, port[0])
 				}
 			}

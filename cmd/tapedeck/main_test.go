@@ -151,6 +151,8 @@ func TestWhatCannotWorkFailsWithItsReason(t *testing.T) {
 		{[]string{"dev", "--nodes", "10"}, 1, "between 1 and"},
 		{[]string{"dev", "--listen", "127.0.0.1:65535"}, 1, "65535"},
 		{[]string{"dev", "--listen", "nowhere"}, 1, "--listen"},
+		{[]string{"dev", "--kafka-listen", "nowhere"}, 1, "--kafka-listen"},
+		{[]string{"dev", "--kafka-auto-create-topics"}, 2, "needs --kafka"},
 		{[]string{"serve", "--id", "n1", "--data", t.TempDir(), "--listen", "127.0.0.1:0", "--peers", "n2=127.0.0.1:1"},
 			1, "including this one"},
 		{[]string{"serve", "--id", "n1", "--data", t.TempDir(), "--listen", "127.0.0.1:0", "--peers", "n1=there"},

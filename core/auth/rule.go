@@ -99,10 +99,12 @@ func (r Rule) Validate() *model.Error {
 	case isPrefix && names[len(names)-1] == "":
 		names = names[:len(names)-1]
 	}
+	validate := model.ValidateTopicName
 	for _, name := range names {
-		if err := model.ValidateName("resource", name); err != nil {
+		if err := validate("resource", name); err != nil {
 			return err
 		}
+		validate = model.ValidateName
 	}
 	return nil
 }

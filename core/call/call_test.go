@@ -33,7 +33,8 @@ func fill(v reflect.Value, n *int) {
 		v.Set(reflect.ValueOf(&CreateTopic{Name: "wrapped"}))
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if name := v.Type().Field(i).Name; name != "Unjoined" && name != "Cached" { // local to a node
+			// Two fields are local to a node, and Stored is set by the kind.
+			if name := v.Type().Field(i).Name; name != "Unjoined" && name != "Cached" && name != "Stored" {
 				fill(v.Field(i), n)
 			}
 		}

@@ -36,6 +36,9 @@ type Read struct {
 	// MaxMessages ends the read with the batch that reaches Offset+MaxMessages; 0: no limit.
 	// It selects the kind, which needs cluster version 3.
 	MaxMessages uint32
+	// Stored also reads messages that were deleted but are still in segments, which replicas copy and
+	// repair whole. It selects the kind, which needs cluster version 3. A FollowerRead cannot have it.
+	Stored bool
 	// Unjoined lets the result have Cached instead of Run. It is not sent to other nodes.
 	Unjoined bool
 }
@@ -105,6 +108,9 @@ func (*Fence) Kind() Kind      { return 7 }
 
 // Kind implements Request.
 func (m *Read) Kind() Kind {
+	if m != nil && m.Stored {
+		return 212
+	}
 	if m != nil && m.MaxMessages != 0 {
 		return 149
 	}
@@ -131,8 +137,8 @@ func (m *Read) Code(c *wire.Codec) {
 	c.Duration(&m.Wait)
 	c.Bool(&m.Leader)
 	wire.String(c, &m.Filter)
-	if m.MaxMessages != 0 {
-		if wire.Uint(c, &m.MaxMessages); m.MaxMessages == 0 {
+	if m.MaxMessages != 0 || m.Stored {
+		if wire.Uint(c, &m.MaxMessages); m.MaxMessages == 0 && !m.Stored {
 			c.Fail(errors.New("a read with a message count asks for no message"))
 		}
 	}

@@ -1,6 +1,7 @@
 package call
 
 import (
+	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/compat"
@@ -37,6 +38,9 @@ func FeatureOf(req Request) compat.Feature {
 	if PushOf(req) != (model.Push{}) {
 		return compat.Feature{Name: "push delivery", Since: compat.V3}
 	}
+	if name := topicNamedBy(req); model.ValidateName("", name) != nil && model.ValidateTopicName("", name) == nil {
+		return compat.Feature{Name: "a topic name with capital letters or more than 128 characters", Since: compat.V3}
+	}
 	switch r := req.(type) {
 	case *ChangePolicy, *OpenOwnedProducer:
 		return compat.Feature{Name: "access control", Since: compat.V2}
@@ -60,6 +64,22 @@ func FeatureOf(req Request) compat.Feature {
 		return topicFeature(r.Settings)
 	}
 	return compat.Feature{}
+}
+
+// topicNamedBy returns a topic name that a request can store although the topic does not exist yet.
+func topicNamedBy(req Request) string {
+	switch r := Unwrap(req).(type) {
+	case *CreateTopic:
+		return r.Name
+	case *CreateSubscription:
+		return r.Settings.DeadLetterTopic
+	case *UpdateSubscription:
+		return r.Settings.DeadLetterTopic
+	case *ChangePolicy:
+		name, _, _ := strings.Cut(strings.TrimSuffix(r.Rule.Resource, "*"), "/")
+		return name
+	}
+	return ""
 }
 
 func topicFeature(s model.TopicSettings) compat.Feature {

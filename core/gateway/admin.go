@@ -90,7 +90,7 @@ func (g *Gateway) transfer(rq *request, c *call.TransferPartition) {
 
 // getTopic joins a topic's definition with what its partitions' leaders say.
 func (g *Gateway) getTopic(rq *request, c *call.GetTopic) {
-	if err := model.ValidateName("topic", c.Name); err != nil {
+	if err := model.ValidateTopicName("topic", c.Name); err != nil {
 		g.reply(rq, nil, err)
 		return
 	}

@@ -132,7 +132,7 @@ func lookSubscription(ref string, n named) func(model.Catalog) (subscribed, *mod
 
 // topic finds a topic that has the partitions.
 func (g *Gateway) topic(rq *request, name string, n named, then func(*model.Topic)) {
-	if err := model.ValidateName("topic", name); err != nil {
+	if err := model.ValidateTopicName("topic", name); err != nil {
 		g.reply(rq, nil, err)
 		return
 	}

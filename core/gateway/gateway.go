@@ -142,6 +142,8 @@ func (g *Gateway) dispatch(rq *request, c call.Client) {
 		g.getTopic(rq, c)
 	case *call.Lookup:
 		g.lookup(rq, c)
+	case *call.DeleteRecords:
+		g.deleteRecords(rq, c)
 	case *call.GetRouting:
 		g.getRouting(rq, c)
 	case *call.LocatePartitions:

@@ -26,7 +26,7 @@ func maxMessage(t *model.Topic) int {
 // else's, whose first messages would then pass for repetitions of these.
 func (g *Gateway) opened(rq *request, topic string, n named, p model.ProducerID, e model.Epoch,
 	then func(*model.Topic)) {
-	if err := model.ValidateName("topic", topic); err != nil {
+	if err := model.ValidateTopicName("topic", topic); err != nil {
 		g.reply(rq, nil, err)
 		return
 	}

@@ -27,7 +27,7 @@ const maxRedriveMessages = 1000
 // earlier releases have redriven it.
 func (g *Gateway) deadLetterTopic(rq *request, name string, n named,
 	then func(*model.Topic, map[model.Partition]model.Offset)) {
-	if err := model.ValidateName("topic", name); err != nil {
+	if err := model.ValidateTopicName("topic", name); err != nil {
 		g.reply(rq, nil, err)
 		return
 	}
@@ -91,7 +91,7 @@ func allOpen(l *call.Located, from model.Offset, among []model.Offset) *call.Ope
 // another redrive has closed one of them meanwhile.
 func (g *Gateway) redrive(rq *request, c *call.Redrive) {
 	if c.To != "" {
-		err := model.ValidateName("to_topic", c.To)
+		err := model.ValidateTopicName("to_topic", c.To)
 		if c.OnlyFailed {
 			err = model.Invalid("to_topic", "cannot be combined with delivery to only the failed subscription")
 		}

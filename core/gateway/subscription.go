@@ -228,7 +228,7 @@ func (g *Gateway) createSubscription(rq *request, c *call.CreateSubscriptionCall
 		g.reply(rq, nil, model.Invalid("start", "must be earliest, latest or a time"))
 		return
 	}
-	if err := model.ValidateName("topic", c.Topic); err != nil {
+	if err := model.ValidateTopicName("topic", c.Topic); err != nil {
 		g.reply(rq, nil, err)
 		return
 	}

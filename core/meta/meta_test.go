@@ -22,7 +22,7 @@ var refusals = []struct {
 	code model.Code
 	says string // part of the message
 }{
-	{"bad name", &call.CreateTopic{Name: "Orders"}, model.InvalidArgument, `"Orders"`},
+	{"bad name", &call.CreateTopic{Name: "my orders"}, model.InvalidArgument, `"my orders"`},
 	{"two replicas", &call.CreateTopic{Name: "x", Settings: model.TopicSettings{Replicas: 2}},
 		model.InvalidArgument, "use 1, 3 or 5"},
 	{"five replicas on three nodes", &call.CreateTopic{Name: "x", Settings: model.TopicSettings{Replicas: 5}},

@@ -26,7 +26,7 @@ const (
 func validate(req call.Request) *model.Error {
 	switch r := req.(type) {
 	case *call.CreateTopic:
-		if err := model.ValidateName("name", r.Name); err != nil {
+		if err := model.ValidateTopicName("name", r.Name); err != nil {
 			return err
 		}
 		if len(r.Owner) > model.MaxNameBytes || !utf8.ValidString(r.Owner) {
@@ -37,16 +37,16 @@ func validate(req call.Request) *model.Error {
 		}
 		return validateRetentions(topicDefaults(r.Settings))
 	case *call.UpdateTopic:
-		if err := model.ValidateName("topic", r.Name); err != nil {
+		if err := model.ValidateTopicName("topic", r.Name); err != nil {
 			return err
 		}
 		return validateTopic(r.Partitions, r.Settings)
 	case *call.ResizeTopic:
 		return validate(&r.UpdateTopic)
 	case *call.DeleteTopic:
-		return model.ValidateName("topic", r.Name)
+		return model.ValidateTopicName("topic", r.Name)
 	case *call.DetachTopic:
-		return model.ValidateName("topic", r.Name)
+		return model.ValidateTopicName("topic", r.Name)
 	case *call.WithOptions:
 		return validateOptions(r)
 	case *call.CreateSubscription:
@@ -147,7 +147,7 @@ func fill[T comparable](field *T, with T) {
 }
 
 func validateNewSubscription(r *call.CreateSubscription) *model.Error {
-	if err := model.ValidateName("topic", r.Topic); err != nil {
+	if err := model.ValidateTopicName("topic", r.Topic); err != nil {
 		return err
 	}
 	if err := model.ValidateName("name", r.Name); err != nil {
@@ -211,7 +211,7 @@ func validateSettings(s model.SubscriptionSettings) *model.Error {
 		}
 	}
 	if s.DeadLetterTopic != "" {
-		return model.ValidateName("dead_letter_topic", s.DeadLetterTopic)
+		return model.ValidateTopicName("dead_letter_topic", s.DeadLetterTopic)
 	}
 	return nil
 }

@@ -156,7 +156,7 @@ func SplitRef(field, ref string) (topic, name string, err *Error) {
 	if !ok {
 		return "", "", Invalid(field, "%q is not of the form topic/name", ref)
 	}
-	if err := ValidateName(field, topic); err != nil {
+	if err := ValidateTopicName(field, topic); err != nil {
 		return "", "", err
 	}
 	if err := ValidateName(field, name); err != nil {

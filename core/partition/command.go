@@ -40,7 +40,8 @@ const (
 	cmdTransfer     commandKind = 13 // close offsets and fill the outbox
 	cmdSent         commandKind = 14 // empty the outbox, whose last batch has epoch
 	cmdCompact      commandKind = 15 // move the start of a staging log to offset
-	cmdImportOutbox commandKind = 16 // cmdImport of a backup with an outbox
+	cmdImportOutbox commandKind = 16 // cmdImport of a backup with an outbox or deleted messages
+	cmdDelete       commandKind = 25 // hide the messages below offset
 )
 
 // command is every entry but a batch. at is its log time.
@@ -79,7 +80,7 @@ func (m *command) Code(c *wire.Codec) {
 		m.transfer.Code(c)
 	case cmdSent:
 		wire.Uint(c, &m.epoch)
-	case cmdRoll, cmdTrim, cmdEvict, cmdCompact:
+	case cmdRoll, cmdTrim, cmdDelete, cmdEvict, cmdCompact:
 		wire.Uint(c, &m.offset)
 	case cmdCrowded:
 		wire.Int(c, &m.since)

@@ -40,7 +40,10 @@ func (m *Machine) importLog(h host.Group, ref group.Ref, req *call.ImportLog) {
 // importOutbox adapts the outbox of an import command to the restored log.
 func (m *Machine) importOutbox(h host.Group, c *command) error {
 	var restored outbox.State
-	if c.backup.Outbox != nil {
+	if c.backup.DeletedBelow > 0 {
+		c.kind = cmdImportOutbox
+	}
+	if len(c.backup.Outbox) > 0 {
 		if err := wire.Decode(c.backup.Outbox, &restored); err != nil {
 			return err
 		}
@@ -60,7 +63,7 @@ func (m *Machine) applyImport(h host.Group, b *tier.Backup) {
 	if s.next > 0 {
 		return
 	}
-	if b.Outbox != nil {
+	if s.deletedBelow = b.DeletedBelow; len(b.Outbox) > 0 {
 		if err := wire.Decode(b.Outbox, &s.outbox); err != nil {
 			panic(fmt.Sprintf("partition group %d cannot import its outbox: %v", m.cfg.Group, err))
 		}

@@ -285,6 +285,8 @@ func (m *Machine) answer(h host.Group, p *proposal, accepted bool) {
 		switch {
 		case !accepted:
 			h.Reply(ref, nil, unknownOutcome("the batch came out of order and got no offset"))
+		case p.kind == cmdDelete:
+			h.Reply(ref, &call.LogStart{Offset: m.st.readStart()}, nil)
 		case p.fence:
 			h.Reply(ref, &call.Empty{}, nil)
 		default:

@@ -29,7 +29,7 @@ func (m *Machine) locate(h host.Group, ref group.Ref, req *call.Locate) {
 
 // place answers a Locate from what is in memory, or asks the segments.
 func (m *Machine) place(h host.Group, r *reader) {
-	offset := m.st.logStart()
+	offset := m.st.readStart()
 	switch r.locate.Where.Kind {
 	case model.StartLatest:
 		offset = m.st.next
@@ -130,9 +130,9 @@ func (m *Machine) placed(h host.Group, r *reader, data []byte, err *model.Error)
 		rest = rest[len(v):]
 	}
 	switch {
-	case found != nil && found.Next() <= m.st.logStart(), !byTime && r.offset < m.st.logStart():
-		at, _ := m.timeOf(m.st.logStart())
-		m.located(h, r, m.st.logStart(), at)
+	case found != nil && found.Next() <= m.st.readStart(), !byTime && r.offset < m.st.readStart():
+		at, _ := m.timeOf(m.st.readStart())
+		m.located(h, r, m.st.readStart(), at)
 	case err != nil:
 		m.finish(h, r, nil, err)
 	case found == nil || found.Next() > m.st.next:
@@ -146,6 +146,7 @@ func (m *Machine) placed(h host.Group, r *reader, data []byte, err *model.Error)
 
 func (m *Machine) located(h host.Group, r *reader, o model.Offset, at model.Wall) {
 	m.finish(h, r, &call.Located{
-		Offset: o, HighWatermark: m.st.next, LogStart: m.st.logStart(), Bytes: m.st.totalBytes(), OldestTime: at,
+		Offset: max(o, m.st.readStart()), HighWatermark: m.st.next, LogStart: m.st.readStart(), Bytes: m.st.totalBytes(),
+		OldestTime: at,
 	}, nil)
 }

@@ -174,6 +174,8 @@ func (m *Machine) Apply(given group.Host, e group.Entry) {
 			m.hot.dropBelow(c.offset)
 			h.SegmentDrop(c.offset)
 		}
+	case cmdDelete:
+		m.st.deletedBelow = max(m.st.deletedBelow, min(c.offset, m.st.next))
 	case cmdExpire:
 		m.st.producers.expire(minus(m.st.clock.Aged, model.ProducerExpiry))
 	case cmdCrowded:
@@ -221,6 +223,8 @@ func (m *Machine) Handle(given group.Host, ref group.Ref, req call.Request) {
 	switch req := req.(type) {
 	case *call.Append:
 		m.append(h, ref, req)
+	case *call.LogStart:
+		m.deleteRecords(h, ref, req)
 	case *call.Fence:
 		m.fence(h, ref, req)
 	case *call.Read:

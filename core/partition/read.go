@@ -43,6 +43,7 @@ type reader struct {
 	fresh    bool           // a ReadIndex was done for the present judgement
 	follower bool           // see call.FollowerRead
 	unjoined bool           // see call.Read
+	deleted  bool           // see call.Read.Stored
 	stage    stage
 	storeID  uint64
 
@@ -63,7 +64,7 @@ const (
 // would. It may lag by a little: of the newest, which are in memory, it has to have as
 // many bytes or messages as are asked for, or backlogBytes.
 func (m *Machine) Holds(req *call.Read) bool {
-	if req.Offset < m.st.logStart() || req.Offset >= m.st.next {
+	if req.Offset < m.st.readStart() || req.Offset >= m.st.next {
 		return false
 	}
 	i := m.hot.find(req.Offset)
@@ -94,6 +95,7 @@ func (m *Machine) read(h host.Group, ref group.Ref, req *call.Read, follower boo
 	}
 	r := &reader{ref: ref, led: m.lead != nil, bounds: req.Leader, offset: req.Offset, maxBytes: readBytes(req)}
 	r.end, r.follower, r.unjoined = readEnd(req), follower, req.Unjoined && req.Filter == ""
+	r.deleted = req.Stored
 	if req.Wait > 0 {
 		r.until = h.Now().Add(req.Wait)
 	}
@@ -124,7 +126,7 @@ func (m *Machine) take(h host.Group, r *reader) bool {
 // that was deposed without noticing would tell an old end.
 func (m *Machine) judge(h host.Group, r *reader) {
 	switch {
-	case r.offset < m.st.logStart():
+	case m.beforeStart(r):
 		m.tooOld(h, r)
 	case r.offset < m.st.next:
 		m.serve(h, r)
@@ -235,7 +237,7 @@ func (m *Machine) readDone(h host.Group, r *reader, data []byte, err *model.Erro
 		m.placed(h, r, data, err)
 		return
 	}
-	if r.offset < m.st.logStart() {
+	if m.beforeStart(r) {
 		h.Probe(probe.ReadOvertaken)
 		m.tooOld(h, r)
 		return
@@ -292,7 +294,7 @@ func clip(run []byte, o, end, bound model.Offset, maxBytes int) ([]byte, model.O
 func (m *Machine) result(run []byte, next model.Offset) *call.ReadResult {
 	res := &call.ReadResult{Run: run, Next: next}
 	if m.lead != nil {
-		res.HighWatermark, res.LogStart = m.st.next, m.st.logStart()
+		res.HighWatermark, res.LogStart = m.st.next, m.st.readStart()
 	}
 	return res
 }
@@ -307,8 +309,8 @@ func (m *Machine) tooOld(h host.Group, r *reader) {
 }
 
 func (m *Machine) outOfRange(reason model.Reason, format string, o model.Offset) *model.Error {
-	err := model.Reasoned(model.OutOfRange, reason, 0, format, o, m.st.logStart(), m.st.next)
-	err.Start, err.End = m.st.logStart(), m.st.next
+	err := model.Reasoned(model.OutOfRange, reason, 0, format, o, m.st.readStart(), m.st.next)
+	err.Start, err.End = m.st.readStart(), m.st.next
 	return err
 }
 

@@ -17,7 +17,7 @@ func (s *state) Code(c *wire.Codec) {
 	if !s.remote.Empty() {
 		version = compat.V2
 	}
-	if s.outbox.Used() {
+	if s.outbox.Used() || s.deletedBelow > 0 {
 		version = compat.V3
 	}
 	version = compat.PartitionSnapshot.Code(c, version)
@@ -42,6 +42,7 @@ func (s *state) Code(c *wire.Codec) {
 	tiered := version == compat.V2
 	if version >= compat.V3 {
 		s.outbox.Code(c)
+		wire.Uint(c, &s.deletedBelow)
 		tiered = !s.remote.Empty()
 		c.Bool(&tiered)
 	}

@@ -36,6 +36,8 @@ type state struct {
 	bytes      uint64    // of all segments
 	producers  producers
 
+	deletedBelow model.Offset // at most next; see readStart
+
 	remote       tier.Log   // see tier_state.go
 	evictedBytes uint64     // of [logStart, localStart)
 	evictedTime  model.Wall // append time of the last evicted batch; 0 if there is none
@@ -141,7 +143,7 @@ func (s *state) trimBound(aged model.Wall) model.Offset {
 		g := &s.segments[i]
 		old := g.LastAged <= minus(aged, s.settings.retentionTime)
 		much := s.settings.retentionBytes > 0 && left-g.Bytes >= s.settings.retentionBytes
-		if !old && !much {
+		if !old && !much && s.segments[i+1].Base > s.deletedBelow {
 			break
 		}
 		left -= g.Bytes

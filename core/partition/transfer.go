@@ -214,9 +214,9 @@ func (m *Machine) listOpen(h host.Group, ref group.Ref, req *call.ListOpen) {
 func (m *Machine) openOffsets(h host.Group, req *call.ListOpen) *call.OpenOffsets {
 	open, from, to := &m.st.outbox.Open, req.From, min(cmp.Or(req.To, m.st.next), m.st.next)
 	if req.Retained {
-		from = max(from, m.st.logStart())
+		from = max(from, m.st.readStart())
 	}
-	out := &call.OpenOffsets{Count: open.Count(from, to), LogStart: m.st.logStart(), End: m.st.next,
+	out := &call.OpenOffsets{Count: open.Count(from, to), LogStart: m.st.readStart(), End: m.st.next,
 		Sending: m.st.outbox.Sending(), Problem: m.lead.transfers.problem(h.Now())}
 	for o := range open.Between(from, to) {
 		if len(out.Offsets) >= int(req.Limit) {

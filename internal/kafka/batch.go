@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -146,11 +147,16 @@ func decodeHeader(data []byte) (*Batch, *Error) {
 	return b, nil
 }
 
-// Encode returns the Tapedeck batch. The caller must not publish it with Start: a producer's
-// later batch could then overtake a first one that was refused.
-func (b *Batch) Encode(c batch.Compression, pack func(dst, raw []byte) []byte) batch.View {
-	return batch.Encode(b.Messages,
+// Publish returns the call that stores the batch. It does not set Start: a producer's later batch
+// could then overtake a first one that was refused.
+func (b *Batch) Publish(topic string, partition model.Partition, c batch.Compression, pack func(dst, raw []byte) []byte,
+) *call.PublishBatch {
+	v := batch.Encode(b.Messages,
 		batch.Options{Producer: b.Producer, Epoch: b.Epoch, Sequence: b.Sequence, Compression: c, Pack: pack})
+	if cap(v) > 2*len(v) { // the log would keep the room for the uncompressed records
+		v = v.Clone()
+	}
+	return &call.PublishBatch{Topic: topic, Partition: partition, Batch: v, Verified: true}
 }
 
 // Widen handles the wrap of Kafka's 31-bit sequences. If a refusal shows that a batch's sequence has

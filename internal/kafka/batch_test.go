@@ -26,7 +26,7 @@ func roundTrip(t rapid.TB, data []byte, b *Batch) {
 			t.Fatalf("native clients could not publish this message: %v", err)
 		}
 	}
-	stored, err := batch.Parse(b.Encode(batch.None, nil))
+	stored, err := batch.Parse(b.Publish("t", 0, batch.None, nil).Batch)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -48,7 +48,7 @@ func nativePart(part string, forbidden *regexp.Regexp, limit int) string {
 // nativeTopic returns the native name of a topic, which need not exist.
 func nativeTopic(field, name string) (string, error) {
 	if native, ok := strings.CutPrefix(name, nativeTopicPrefix); ok {
-		if err := model.ValidateName(field, native); err != nil {
+		if err := model.ValidateTopicName(field, native); err != nil {
 			return "", err
 		}
 		return native, nil

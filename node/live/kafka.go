@@ -2,11 +2,13 @@ package live
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
 
 	"github.com/tapedeck/tapedeck/net/connectnet"
+	"github.com/tapedeck/tapedeck/node/live/internal/kafkaapi"
 )
 
 // KafkaConfig lets a node serve Kafka clients, with the node's TLS, authentication and limits.
@@ -19,6 +21,10 @@ type KafkaConfig struct {
 	// AutoCreateTopics creates a missing topic when a client that may manage it asks for its metadata.
 	AutoCreateTopics bool
 }
+
+// KafkaClient returns the client's address if ctx, as passed to Config.InterceptContext, belongs
+// to a Kafka request, and nil otherwise.
+func KafkaClient(ctx context.Context) net.Addr { return kafkaapi.Client(ctx) }
 
 // complete fills in the default address and validates the result.
 func (c *KafkaConfig) complete() error {

@@ -38,6 +38,8 @@ type Options struct {
 	Timeout time.Duration
 	// Pubsub makes the nodes also serve the Google Cloud Pub/Sub API, as tapedeck dev --pubsub does.
 	Pubsub bool
+	// Kafka makes the nodes also serve Kafka clients; see KafkaBrokers.
+	Kafka bool
 	// TLS secures all connections. The cluster's clients trust its certificate authority.
 	TLS bool
 	// Auth turns on authentication, and TLS with it. The cluster's clients have an admin token.

@@ -161,6 +161,9 @@ func (n *node) start() {
 	if c.options.Pubsub {
 		cfg.Adapter = pubsub.Config{Partitions: pubsubPartitions}.Adapter
 	}
+	if c.options.Kafka {
+		cfg.Kafka.Listener = n.process.Listen(kafkaPort)
+	}
 	if c.store != nil {
 		cfg.ObjectStore = c.store
 	}
@@ -177,6 +180,8 @@ func (n *node) intercept(ctx context.Context, request call.Client, handle func()
 	via := route{node: n.name}
 	if info, ok := connect.CallInfoForServerContext(ctx); ok {
 		via.client, _, _ = net.SplitHostPort(info.PeerAddr)
+	} else if address := live.KafkaClient(ctx); address != nil {
+		via.client, _, _ = net.SplitHostPort(address.String())
 	}
 	return n.cluster.serve(via, request, handle)
 }

@@ -136,7 +136,7 @@ func (GroupKind) EnumDescriptor() ([]byte, []int) {
 
 type CreateTopicRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 128 characters from a-z 0-9 . _ -
+	// 1 to 249 characters from A-Z a-z 0-9 . _ -
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The number of partitions (default 1).
 	Partitions uint32 `protobuf:"varint,2,opt,name=partitions,proto3" json:"partitions,omitempty"`

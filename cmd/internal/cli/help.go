@@ -65,7 +65,7 @@ var helpTexts = map[string]string{
 		"messages are acknowledged once written to stdout, even if the next program never reads them.",
 	"sub_wait_help": "Without --follow, idle time after which sub checks whether it has read the whole " +
 		"backlog.",
-	"topic_name_help": "Topic name: 1 to 128 characters from a-z 0-9 . _ - (put a name that starts with - " +
+	"topic_name_help": "Topic name: 1 to 249 characters from A-Z a-z 0-9 . _ - (put a name that starts with - " +
 		"after --).",
 }
 

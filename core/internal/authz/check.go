@@ -79,6 +79,8 @@ func (k checker) call(c call.Client) *model.Error {
 		return k.describe(k.rules.ShowSubscription(c.Subscription), c.Subscription)
 	case *call.ListSubscriptions:
 		return k.describe(c.Topic == "" || k.rules.ShowTopic(c.Topic), c.Topic)
+	case *call.DeleteRecords:
+		return k.need(auth.Manage, c.Topic)
 	case *call.LocatePartitions:
 		return k.locate(c)
 	case *call.ListTopics, *call.GetRouting:

@@ -166,6 +166,8 @@ type Backup struct {
 	// Outbox is the encoded state of the partition's transfers. It is stored only if there were
 	// any, which needs cluster version 3, so a Backup must be the end of its encoding.
 	Outbox []byte
+	// DeletedBelow hides the start of Log. It follows Outbox in the same way, if it is not 0.
+	DeletedBelow model.Offset
 }
 
 // Code implements wire.Coder.
@@ -174,7 +176,10 @@ func (b *Backup) Code(c *wire.Codec) {
 	if wire.Uint(c, &b.End); c.Decoding && !b.Log.Empty() && b.Log.End() != b.End {
 		c.Fail(fmt.Errorf("the objects end at offset %d instead of %d", b.Log.End(), b.End))
 	}
-	if len(b.Outbox) > 0 || c.Decoding && len(c.Buf) > 0 {
+	if len(b.Outbox) > 0 || b.DeletedBelow > 0 || c.Decoding && len(c.Buf) > 0 {
 		c.Bytes(&b.Outbox)
+	}
+	if b.DeletedBelow > 0 || c.Decoding && len(c.Buf) > 0 {
+		wire.Uint(c, &b.DeletedBelow)
 	}
 }

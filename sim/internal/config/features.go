@@ -25,6 +25,7 @@ func (o *Options) features() (names []string) {
 		{"snapshots", load.Keepers > 0},
 		{"expiry", load.Visitors > 0},
 		{"push", load.Push > 0},
+		{"kafka", load.Kafka > 0},
 		{"retention", op.Retention > 0 ||
 			topic(func(t TopicOptions) bool { return t.RetentionTime > 0 || t.RetentionBytes > 0 })},
 		{"topic-changes", op.Topic > 0 || op.Partitions > 0 || op.Names > 0},

@@ -140,6 +140,7 @@ type LoadFields[R ~int] struct {
 	Keepers       int // taking snapshots of cursors and seeking back to them
 	Rivals        int // pairs of producers that fence each other, per topic
 	Push          int // the concurrency of a push subscription on the first topic; 0: there is none
+	Kafka         int // 1: Kafka clients use the first topic; 2: they also delete records
 	Visitors      int // per topic, each with a subscription that expires when it is not used for
 	Unused        time.Duration
 	Latecomers    int // per topic, each with a subscription that is made meanwhile and starts there
@@ -234,6 +235,7 @@ func drawMixed(seed uint64, tape *random.Reader) Options {
 	drawVisitors(tape.Stream(seed, "options visitors"), &o)
 	o.Load.Latecomers = random.Pick(tape.Stream(seed, "options latecomers"), 0, 0, 0, 1)
 	o.Load.Push = random.Pick(tape.Stream(seed, "options push"), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 8)
+	o.Load.Kafka = random.Pick(tape.Stream(seed, "options kafka"), 0, 0, 0, 0, 0, 0, 0, 1, 1, 2)
 	drawHarm(tape.Stream(seed, "options harm"), &o)
 	drawAstray(tape.Stream(seed, "options astray"), &o)
 	drawOperator(tape.Stream(seed, "options operator"), &o)

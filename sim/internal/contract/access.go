@@ -27,7 +27,7 @@ func accessControl(c *cluster) {
 	for _, name := range []string{"a", "b"} {
 		c.admin(changePolicy(auth.Change{Op: auth.CreateToken, Token: auth.Token{Hash: auth.HashOf(name), Principal: name}}))
 	}
-	for _, resource := range []string{"", "*t", sub, "T"} {
+	for _, resource := range []string{"", "*t", sub, "t+"} {
 		c.refused("resource", admin(changePolicy(auth.Change{Op: auth.GrantPermission,
 			Rule: auth.Rule{Principal: "a", Permission: auth.Publish, Resource: resource}})))
 	}

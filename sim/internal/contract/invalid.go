@@ -28,7 +28,7 @@ func invalidRequests(c *cluster) {
 		return fmt.Sprint(c.must(&call.ListTopics{}), c.must(&call.ListSubscriptions{}), c.subscription().Partitions)
 	}
 	before := state()
-	c.invalidNames(random.Pick(c.rand, ".", "..", "Upper", "a b", "é", strings.Repeat("n", 129)))
+	c.invalidNames(random.Pick(c.rand, ".", "..", "a+b", "a b", "é", strings.Repeat("n", 250)))
 	c.invalidTopics()
 	c.invalidSubscriptions()
 	c.invalidPublishes()

@@ -134,7 +134,7 @@ func (p *faultyPeer) invalidCalls(group model.GroupID) {
 		p.failed(fmt.Sprint("undecodable call ", i), p.call(model.MetaGroup, body), model.Unimplemented)
 	}
 	p.rejected(model.MetaGroup, model.Internal, &call.Read{})
-	p.rejected(model.MetaGroup, model.InvalidArgument, &call.CreateSubscription{Topic: "T", Name: "s"},
+	p.rejected(model.MetaGroup, model.InvalidArgument, &call.CreateSubscription{Topic: "t+", Name: "s"},
 		&call.CreateSubscription{Topic: "t", Name: "S"}, &call.OpenProducer{Name: "P"},
 		&call.CreateSubscription{Topic: "t", Name: "s", Start: model.Start{Kind: 99}},
 		&call.CreateSubscription{Topic: "t", Name: "s", StartsAt: make([]model.Offset, 10_001)})

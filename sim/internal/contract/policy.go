@@ -73,7 +73,7 @@ func (c *cluster) invalidPolicyChanges() {
 	c.refused("op", ruleChange(0, "a", auth.Admin, ""))
 	c.refused("permission", ruleChange(auth.GrantPermission, "a", 0, "t"))
 	c.refused("resource", ruleChange(auth.GrantPermission, "a", auth.Admin, "t"),
-		ruleChange(auth.GrantPermission, "a", auth.Consume, "t/"), ruleChange(auth.GrantPermission, "a", auth.Consume, "T*"))
+		ruleChange(auth.GrantPermission, "a", auth.Consume, "t/"), ruleChange(auth.GrantPermission, "a", auth.Consume, "t+*"))
 	c.refused(model.AlreadyExists, createToken(auth.Token{Hash: auth.HashOf("a"), Principal: "b"}))
 	c.refused(model.NotFound, revokeToken(hash.ID()), ruleChange(auth.RevokePermission, "a", auth.Admin, ""),
 		admin(changePolicy(auth.Change{Op: auth.DeleteQuota, Quota: auth.Quota{Principal: "a"}})))

@@ -56,6 +56,8 @@ func (r *Recorder) Invoke(client checker.ClientID, c call.Client, partitions uin
 		if !c.Forget {
 			return r.snapshot(client, c)
 		}
+	case *call.DeleteRecords: // like a change of retention, it excuses a later log start
+		return r.create(client, checker.Create{Topic: c.Topic})
 	case *call.GetTopic:
 		return r.describeTopic(client, c)
 	case *call.OpenProducerCall:

@@ -39,7 +39,7 @@ func (r *Runner) Successor(store *simstore.Store, line func(string)) *Runner {
 	// A restore relies on complete listings. Frequent crashes interrupt it.
 	o.Objects.Stale, o.Objects.Disaster, o.Objects.Interrupt = 0, 0, 10*o.Objects.Interrupt
 	w := world.New(o, world.View{Line: line})
-	w.Loop.Now, w.Probes = r.World.Loop.Now, r.World.Probes
+	w.Loop.Now, w.Probes, w.Deletable = r.World.Loop.Now, r.World.Probes, r.World.Deletable
 	w.Objects.Attach(store)
 	w.Objects.Damaged, w.Objects.Restored = r.World.Objects.Damaged, true
 	for _, n := range w.Nodes {
@@ -201,7 +201,11 @@ func (d *drill) checkIDs() string {
 	}
 	for _, log := range d.source.Final.Logs {
 		for _, m := range log.Messages {
-			if _, valid := catalog.Producer(m.Producer); valid || m.Producer >= result.(*call.OpenProducerCallResult).ID {
+			id := m.Producer
+			if issuer, _, anonymous := id.Issuer(); anonymous {
+				id = issuer
+			}
+			if _, valid := catalog.Producer(m.Producer); valid || id >= result.(*call.OpenProducerCallResult).ID {
 				d.World.Violate(restoredIDs, "the source's producer id %d is valid or will be assigned again", m.Producer)
 			}
 		}

@@ -81,6 +81,7 @@ type Runner struct {
 	Refs       []string // subscriptions
 	visitors   []*visitor
 	push       *pushLoad        // nil without a push subscription
+	kafka      *kafkaLoad       // nil without Kafka clients
 	processed  map[message]bool // by some consumer's user
 	owed       []*bool          // creations that must succeed before the cluster can be at rest
 	healed     bool             // the liveness phase has begun
@@ -316,6 +317,7 @@ func (r *Runner) startLoad() {
 	every := o.Safety * time.Duration(max(actors, 1)) / time.Duration(max(l.Operations, 1))
 	r.startWork()
 	r.startPush()
+	r.startKafka(every)
 	for _, t := range o.Topics {
 		for i := range l.Producers {
 			r.startProducer(t.Name, i+1, every)
@@ -409,6 +411,7 @@ func (r *Runner) liveness() string {
 		return stuck
 	}
 	r.checkPushed()
+	r.checkKafka()
 	if stuck := r.Eventually(keepsFor, r.keeps); stuck != "" {
 		return stuck
 	}

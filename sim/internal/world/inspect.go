@@ -88,8 +88,8 @@ func (w *World) LogStart(topic string, p model.Partition) model.Offset {
 			continue
 		}
 		if r := n.Host.Shard().Replica(t.Partitions[p]); r != nil {
-			if m, ok := r.Machine().(Holder); ok {
-				start, told = max(start, m.LogStart()), true
+			if m, ok := r.Machine().(interface{ ReadStart() model.Offset }); ok {
+				start, told = max(start, m.ReadStart()), true
 			}
 		}
 	}

@@ -12,7 +12,7 @@ import (
 var ownProbes = []string{
 	"leader elected", "retry deduplicated", "publish timed out", "rival fenced", "seek",
 	"seek to a snapshot", "state replayed", "visitor finds its subscription expired", "latecomer",
-	"push probes a failing endpoint", "push resumes",
+	"push probes a failing endpoint", "push resumes", "kafka batch acknowledged",
 	"worker forgets", "message comes again", "nack refused: FENCED", "ack refused: THROTTLED",
 	"ack refused: not delivered", "batch decompressed by a worker",
 	"ack refused: FENCED", "ack refused: UNKNOWN_OUTCOME",

@@ -46,6 +46,16 @@ func (r retention) observeTopic(t *model.Topic) {
 	}
 }
 
+// deletedBelow returns the offset below which a group may lose messages at any age.
+func (n *Node) deletedBelow(g model.GroupID) model.Offset {
+	if catalog := n.Host.Shard().Catalog(); catalog != nil && n.World.Deletable > 0 {
+		if t, ok := catalog.Topic(n.World.Opts.Topics[0].Name); ok && t.Partitions[0] != g {
+			return 0
+		}
+	}
+	return n.World.Deletable
+}
+
 // check runs after a replica has applied entries.
 func (r retention) check(n *Node, g model.GroupID, applied uint64, m *partition.Machine) {
 	l := r[g]
@@ -56,7 +66,7 @@ func (r retention) check(n *Node, g model.GroupID, applied uint64, m *partition.
 	for deleted < len(l.appends) && l.appends[deleted].next <= m.LogStart() {
 		deleted++
 	}
-	if deleted > 0 && m.Bytes() < l.bytes {
+	if deleted > 0 && m.Bytes() < l.bytes && l.appends[deleted-1].next > n.deletedBelow(g) {
 		newest := l.appends[deleted-1]
 		if age := time.Duration(m.LogTime() - newest.at); age < l.time {
 			n.World.Violate(retentionKeeps, "%s group %d deleted offset %d at the age of %v, and keeps %d bytes",

@@ -17,6 +17,9 @@ import (
 // World is one simulated cluster with its clients' links: what runs and
 // scenarios are both made of.
 type World struct {
+	// Deletable is the highest offset of a DeleteRecords, which are all for the first topic's partition 0.
+	Deletable model.Offset
+
 	Opts  config.Options
 	Loop  Loop
 	Trace *Trace

@@ -65,7 +65,7 @@ test("create, publish, tail and delete; HTML stays text", async ({ page }) => {
   await open(page, "/topics");
   await fillDialog(page, "Create topic", { Name: "Web Events", Partitions: "3" });
   await page.keyboard.press("Enter");
-  await expect(page.getByRole("alert")).toContainText("only a-z");
+  await expect(page.getByRole("alert")).toContainText("only A-Z a-z");
   await screenshot(page, "create-topic");
   await page.getByLabel("Name").fill("web.events");
   await page.keyboard.press("Enter");

@@ -35,6 +35,20 @@ var kafkaRules = map[kmsg.Key]struct {
 	kmsg.ListOffsets:      {describe, kafkatest.ListOffsets("t", -1), 0},
 	kmsg.Metadata:         {describe, kafkatest.Metadata("t"), 0},
 	kmsg.FindCoordinator:  {anyPrincipal, &kmsg.FindCoordinatorRequest{CoordinatorKey: "t"}, 0},
+
+	kmsg.CreateTopics: {"manage", &kmsg.CreateTopicsRequest{Version: 4, ValidateOnly: true,
+		Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "t2", NumPartitions: 1, ReplicationFactor: 1}}}, 0},
+	kmsg.DeleteTopics: {"manage", &kmsg.DeleteTopicsRequest{TopicNames: []string{"tx"}}, kafka.UnknownTopicOrPartition},
+	kmsg.CreatePartitions: {"manage", &kmsg.CreatePartitionsRequest{ValidateOnly: true,
+		Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t", Count: 2}}}, 0},
+	kmsg.DeleteRecords: {"manage", &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{
+		{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{}}}}}, 0},
+	kmsg.DescribeConfigs: {describe, &kmsg.DescribeConfigsRequest{
+		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: 2, ResourceName: "t"}}}, 0},
+	kmsg.AlterConfigs: {"manage", &kmsg.AlterConfigsRequest{
+		Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: 2, ResourceName: "t"}}}, 0},
+	kmsg.IncrementalAlterConfigs: {"manage", &kmsg.IncrementalAlterConfigsRequest{
+		Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: 2, ResourceName: "t"}}}, 0},
 }
 
 // kafkaDenials are the codes TOPIC_, GROUP_ and CLUSTER_AUTHORIZATION_FAILED.

@@ -30,6 +30,14 @@ func apis() map[kmsg.Key]api {
 		kmsg.ListOffsets:      handle(1, 5, (*request).listOffsets),
 		kmsg.Metadata:         handle(0, 8, (*request).metadata),
 		kmsg.FindCoordinator:  handle(0, 2, (*request).findCoordinator),
+
+		kmsg.CreateTopics:            handle(0, 4, (*request).createTopics),
+		kmsg.DeleteTopics:            handle(0, 3, (*request).deleteTopics),
+		kmsg.CreatePartitions:        handle(0, 1, (*request).createPartitions),
+		kmsg.DeleteRecords:           handle(0, 1, (*request).deleteRecords),
+		kmsg.DescribeConfigs:         handle(0, 2, (*request).describeConfigs),
+		kmsg.AlterConfigs:            handle(0, 1, (*request).alterConfigs),
+		kmsg.IncrementalAlterConfigs: handle(0, 0, (*request).incrementalAlterConfigs),
 	}
 }
 

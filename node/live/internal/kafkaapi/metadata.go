@@ -105,7 +105,7 @@ func (r *request) explainMissing(names []string, routing *call.GetRoutingResult,
 		func(name string) bool { return failures[name] == kafka.None })
 	errs := make([]*model.Error, len(missing))
 	parallel(len(missing), func(i int) {
-		if errs[i] = model.ValidateName("topic", missing[i]); errs[i] != nil {
+		if errs[i] = model.ValidateTopicName("topic", missing[i]); errs[i] != nil {
 			return
 		}
 		if _, errs[i] = r.lookup(missing[i]); autoCreate && errs[i] != nil && errs[i].Code == model.NotFound {

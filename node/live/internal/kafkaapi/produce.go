@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
@@ -153,18 +152,17 @@ type publisher struct {
 func (p *publisher) publish(ctx context.Context) *model.Error {
 	deadline, _ := ctx.Deadline()
 	return p.retryThrottled(deadline, func() *model.Error {
-		encoded := p.transcode()
+		c := p.transcode()
 		if p.invalid != nil {
 			return nil
 		}
 		// The request's charge covers a batch as large as the original.
-		release, err := p.server.node.Control.ReserveRequest(max(0, len(encoded)-len(p.records)))
+		release, err := p.server.node.Control.ReserveRequest(max(0, len(c.Batch)-len(p.records)))
 		if err != nil {
 			return err
 		}
 		defer release()
-		result, err := submit[*call.PublishBatchResult](ctx, p.request,
-			&call.PublishBatch{Topic: p.topic, Partition: model.Partition(p.partition), Batch: encoded, Verified: true}, 0)
+		result, err := submit[*call.PublishBatchResult](ctx, p.request, c, 0)
 		if err == nil {
 			p.base = result.Base
 		}
@@ -172,7 +170,7 @@ func (p *publisher) publish(ctx context.Context) *model.Error {
 	})
 }
 
-func (p *publisher) transcode() batch.View {
+func (p *publisher) transcode() *call.PublishBatch {
 	p.server.transcoders <- struct{}{}
 	defer func() { <-p.server.transcoders }()
 	var b *kafka.Batch
@@ -180,14 +178,12 @@ func (p *publisher) transcode() batch.View {
 		return nil
 	}
 	p.sequence, b.Sequence = b.Sequence, max(b.Sequence, p.wide)
-	encoded := b.Encode(storedCompression(b.Compression))
-	if len(encoded) > model.MaxLargeRequestBytes {
-		p.invalid = kafka.Errorf(kafka.MessageTooLarge, "the batch takes %d bytes when stored", len(encoded))
+	compression, pack := storedCompression(b.Compression)
+	c := b.Publish(p.topic, model.Partition(p.partition), compression, pack)
+	if len(c.Batch) > model.MaxLargeRequestBytes {
+		p.invalid = kafka.Errorf(kafka.MessageTooLarge, "the batch takes %d bytes when stored", len(c.Batch))
 	}
-	if cap(encoded) > 2*len(encoded) { // the log would keep the room for the uncompressed records
-		return encoded.Clone()
-	}
-	return encoded
+	return c
 }
 
 // initProducerID derives a new ID from the next epoch of a producer name; see model.AnonymousProducer.

@@ -3,6 +3,7 @@ package kafkaapi
 import (
 	"context"
 	"errors"
+	"net"
 	"slices"
 	"strings"
 
@@ -20,6 +21,14 @@ type login struct {
 	session    context.Context // nil: not authenticated
 	endSession func()
 	mechanism  string // between the handshake and its authentication
+}
+
+type clientKey struct{}
+
+// Client returns the remote address of a request's context, or nil.
+func Client(ctx context.Context) net.Addr {
+	address, _ := ctx.Value(clientKey{}).(net.Addr)
+	return address
 }
 
 func (l *login) logout() {
@@ -42,7 +51,7 @@ func (c *conn) authenticate(token *string) *model.Error {
 	c.logout()
 	session, release := guard.SessionContext(ctx)
 	stop := context.AfterFunc(session, c.close)
-	c.session, c.endSession = session, func() {
+	c.session, c.endSession = context.WithValue(session, clientKey{}, c.socket.RemoteAddr()), func() {
 		stop()
 		release()
 	}

@@ -27,7 +27,7 @@ export const file_tapedeck_v1_admin: GenFile = /*@__PURE__*/
  */
 export type CreateTopicRequest = Message<"tapedeck.v1.CreateTopicRequest"> & {
   /**
-   * 1 to 128 characters from a-z 0-9 . _ -
+   * 1 to 249 characters from A-Z a-z 0-9 . _ -
    *
    * @generated from field: string name = 1;
    */

@@ -1,0 +1,33 @@
+package partition
+
+import (
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// readStart is the log start that clients see. Deleted messages stay stored, from logStart on,
+// until their whole segment or object can be trimmed.
+func (s *state) readStart() model.Offset { return max(s.logStart(), s.deletedBelow) }
+
+func (m *Machine) beforeStart(r *reader) bool {
+	return r.offset < m.st.logStart() || r.offset < m.st.deletedBelow && !r.deleted
+}
+
+// deleteRecords takes a LogStart.
+func (m *Machine) deleteRecords(h host.Group, ref group.Ref, req *call.LogStart) {
+	switch {
+	case m.lead == nil:
+		h.Reply(ref, nil, h.NotLeader())
+	case req.Offset <= m.st.readStart():
+		h.Reply(ref, &call.LogStart{Offset: m.st.readStart()}, nil)
+	case m.lead.waiting >= m.cfg.Limits.Waiting:
+		h.Reply(ref, nil, throttled(retrySoon, "too many publishes are waiting for this partition"))
+	case m.propose(h, ref, command{kind: cmdDelete, offset: req.Offset}) == nil:
+		h.Reply(ref, nil, throttled(retrySoon, "replication is behind"))
+	}
+}
+
+// ReadStart returns the first offset that clients can read. It is above LogStart after a deletion of records.
+func (m *Machine) ReadStart() model.Offset { return m.st.readStart() }

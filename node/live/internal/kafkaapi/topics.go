@@ -1,0 +1,123 @@
+package kafkaapi
+
+import (
+	"cmp"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/node/live/internal/access"
+)
+
+var errAssignment = kafka.Errorf(kafka.InvalidReplicaAssignment,
+	"Tapedeck places replicas itself; give only the partition count and the replication factor")
+
+func adminError(err *model.Error) *kafka.Error {
+	if err == nil {
+		return nil
+	}
+	return &kafka.Error{Code: kafka.AdminCode(err), Message: err.Message}
+}
+
+// apply makes a change to a topic. With validateOnly it only checks the caller's permission.
+func (r *request) apply(topic string, change call.Request, validateOnly bool) *kafka.Error {
+	session := access.SessionOf(r.ctx)
+	if !validateOnly {
+		return adminError(r.change(change))
+	} else if session == nil {
+		return nil
+	}
+	policy, err := submit[*auth.Policy](r.ctx, r, &call.CheckAccess{Action: r.header.key.Name()}, 0)
+	if err == nil && !policy.RulesOf(session.Caller).Allow(auth.Manage, topic) {
+		err = model.Errorf(model.PermissionDenied, "principal %q lacks the manage permission on %q", session.Principal, topic)
+	}
+	return adminError(err)
+}
+
+func (r *request) createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse) {
+	resp.Topics = make([]kmsg.CreateTopicsResponseTopic, len(req.Topics))
+	parallel(len(req.Topics), func(i int) {
+		out := &resp.Topics[i]
+		out.Topic = req.Topics[i].Topic
+		out.ErrorCode, out.ErrorMessage = r.fail(r.createTopic(&req.Topics[i], req.ValidateOnly))
+	})
+}
+
+func (r *request) createTopic(t *kmsg.CreateTopicsRequestTopic, validateOnly bool) *kafka.Error {
+	routing, err := submit[*call.GetRoutingResult](r.ctx, r, &call.GetRouting{Topics: []string{t.Topic}}, 0)
+	if err = cmp.Or(model.ValidateTopicName("topic", t.Topic), err); err != nil {
+		return adminError(err)
+	}
+	c := &call.CreateTopic{Name: t.Topic, Partitions: uint32(max(t.NumPartitions, 1)),
+		Settings: model.TopicSettings{Replicas: uint32(t.ReplicationFactor)}}
+	switch n := int(t.ReplicationFactor); {
+	case len(routing.Topics) > 0:
+		return kafka.Errorf(kafka.TopicAlreadyExists, "topic %q already exists", t.Topic)
+	case len(t.ReplicaAssignment) > 0:
+		return errAssignment
+	case t.NumPartitions < -1 || t.NumPartitions == 0 || t.NumPartitions > model.MaxPartitions:
+		return kafka.Errorf(kafka.InvalidPartitions, "the partition count must be 1 to %d", model.MaxPartitions)
+	case n == -1:
+		c.Settings.Replicas = defaultReplicas(routing.NodeCount)
+	case n != 1 && n != 3 && n != 5 || n > routing.NodeCount:
+		return kafka.Errorf(kafka.InvalidReplicationFactor,
+			"the replication factor must be 1, 3 or 5, and at most the number of nodes, %d", routing.NodeCount)
+	}
+	for _, config := range t.Configs {
+		if err := kafka.SetConfig(&c.Settings, config.Name, config.Value); err != nil {
+			return err
+		}
+	}
+	return r.apply(t.Topic, &call.WithOptions{Request: c, Options: call.Options{Exclusive: true}}, validateOnly)
+}
+
+func (r *request) deleteTopics(req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) {
+	resp.Topics = make([]kmsg.DeleteTopicsResponseTopic, len(req.TopicNames))
+	parallel(len(req.TopicNames), func(i int) {
+		out := &resp.Topics[i]
+		out.Topic = &req.TopicNames[i]
+		out.ErrorCode, _ = r.fail(adminError(r.change(&call.DeleteTopic{Name: *out.Topic})))
+	})
+}
+
+func (r *request) createPartitions(req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse) {
+	resp.Topics = make([]kmsg.CreatePartitionsResponseTopic, len(req.Topics))
+	parallel(len(req.Topics), func(i int) {
+		out := &resp.Topics[i]
+		out.Topic = req.Topics[i].Topic
+		out.ErrorCode, out.ErrorMessage = r.fail(r.addPartitions(&req.Topics[i], req.ValidateOnly))
+	})
+}
+
+func (r *request) addPartitions(t *kmsg.CreatePartitionsRequestTopic, validateOnly bool) *kafka.Error {
+	switch topic, err := r.lookup(t.Topic); {
+	case err != nil:
+		return adminError(err)
+	case len(t.Assignment) > 0:
+		return errAssignment
+	case int(t.Count) <= len(topic.Partitions) || t.Count > model.MaxPartitions:
+		return kafka.Errorf(kafka.InvalidPartitions, "the new partition count must be above the current %d and at most %d",
+			len(topic.Partitions), model.MaxPartitions)
+	}
+	return r.apply(t.Topic, &call.UpdateTopic{Name: t.Topic, Partitions: uint32(t.Count)}, validateOnly)
+}
+
+func (r *request) deleteRecords(req *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRecordsResponse) {
+	for _, t := range req.Topics {
+		out := make([]kmsg.DeleteRecordsResponseTopicPartition, len(t.Partitions))
+		parallel(len(out), func(i int) {
+			p := t.Partitions[i]
+			// Offset -1 converts to call.AllRecords, and other negative offsets are beyond the end.
+			start, err := submit[*call.LogStart](r.ctx, r,
+				&call.DeleteRecords{Topic: t.Topic, Partition: model.Partition(p.Partition), Before: model.Offset(p.Offset)}, 0)
+			out[i].Partition, out[i].LowWatermark = p.Partition, -1
+			if out[i].ErrorCode, _ = r.fail(adminError(err)); err == nil {
+				out[i].LowWatermark = int64(start.Offset)
+			}
+		})
+		resp.Topics = append(resp.Topics, kmsg.DeleteRecordsResponseTopic{Topic: t.Topic, Partitions: out})
+	}
+}

@@ -1,0 +1,33 @@
+package apptest_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/internal/kafkatest"
+	"github.com/tapedeck/tapedeck/sim/apptest"
+)
+
+func TestKafkaRecordsSurviveACrash(t *testing.T) {
+	apptest.Run(t, apptest.Options{Kafka: true}, func(t *testing.T, c *apptest.Cluster) {
+		cfg := c.ClientConfig()
+		must(c.Client().CreateTopic(c.Context(), &tapedeckv1.CreateTopicRequest{Name: "t"}))
+		call := func(node int, req kmsg.Request) kmsg.Response {
+			conn := kafkatest.Conn{Conn: must(cfg.Dial(c.Context(), "tcp", apptest.KafkaBrokers(cfg)[node]))}
+			defer func() { _ = conn.Close() }()
+			return must(conn.Call(req))
+		}
+		call(0, kafkatest.Produce("t", 0, kafkatest.Plain("a", "b")))
+		call(0, &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{
+			{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 1}}}}})
+		c.Crash("n1")
+		p := call(1, kafkatest.Fetch("t", 1)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
+		records := must(kafkatest.Records(p.RecordBatches))
+		if len(records) != 1 || fmt.Sprintf("%d %s", p.LogStartOffset, records[0].Value) != "1 b" {
+			t.Errorf("got %+v", p)
+		}
+	})
+}

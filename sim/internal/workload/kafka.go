@@ -1,0 +1,309 @@
+package workload
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
+)
+
+// The invariants that Kafka clients rely on. The history's checks also cover their calls.
+const (
+	kafkaOnce     = "a Kafka record is stored once"
+	kafkaOrder    = "a Kafka producer's batches keep their order"
+	kafkaReads    = "a Kafka consumer reads what was produced"
+	kafkaNoReset  = "a Kafka consumer is not reset"
+	kafkaFreshEnd = "a Kafka consumer sees the end of the log"
+)
+
+// kafkaLoad is Kafka clients on the first topic. They make the listener's calls, and see only
+// the batches and error codes that package kafka makes of the results.
+type kafkaLoad struct {
+	run   *Runner
+	topic string
+	sent  map[uint64][]byte // by hash of the value: the record as a batch of its own
+	acked []model.Offset    // by partition: the end of the last acknowledged batch
+}
+
+// startKafka registers a broker, which the cluster version may never allow, and then starts the clients.
+func (r *Runner) startKafka(every time.Duration) {
+	w := r.World
+	if w.Opts.Load.Kafka == 0 {
+		return
+	}
+	t, c := w.Opts.Topics[0], r.NewClient("kafka")
+	k := &kafkaLoad{run: r, topic: t.Name, sent: map[uint64][]byte{}, acked: make([]model.Offset, t.Partitions)}
+	r.kafka = k
+	var register func()
+	register = func() {
+		q := &call.Admin{Request: &call.RegisterBroker{Node: random.Pick(c.rand, w.Nodes...).ID, Address: "kafka:9092"}}
+		c.Ask(q, time.Second, func(_ call.ClientResult, err *model.Error) {
+			switch {
+			case r.resting():
+			case err != nil:
+				c.later(300*time.Millisecond, register)
+			case w.Opts.Operator.Upgrade.From != 0 && w.Versions.Allowed < compat.V3:
+				w.Violate(world.FeatureGated, "a Kafka broker registered at cluster version %d", w.Versions.Allowed)
+			default:
+				every = min(every, 200*time.Millisecond)
+				k.startProducer("kafka-idempotent", true, every)
+				k.startProducer("kafka-plain", false, every)
+				k.startConsumer()
+				if w.Opts.Load.Kafka > 1 {
+					k.startDeleter()
+				}
+			}
+		})
+	}
+	register()
+}
+
+// single encodes one record, for comparisons.
+func single(m batch.Message) []byte {
+	return (&kafka.Batch{Messages: []batch.Message{m}}).Append(nil, 0)
+}
+
+// kafkaProducer writes to one partition, and reacts to error codes as Kafka's clients do.
+type kafkaProducer struct {
+	*Client
+	load       *kafkaLoad
+	idempotent bool
+	opening    bool
+	partition  model.Partition
+	next       kafka.Batch   // the producer, epoch and sequence of the next batch
+	queue      []*kafkaBatch // without an outcome, oldest first
+	count      int           // of messages
+	batches    int
+}
+
+type kafkaBatch struct {
+	kafka.Batch
+	number   int
+	inFlight bool
+}
+
+func (k *kafkaLoad) startProducer(name string, idempotent bool, every time.Duration) {
+	p := &kafkaProducer{Client: k.run.NewClient(name), load: k, idempotent: idempotent}
+	p.repeat(every, func() {
+		if len(p.queue) == 0 && (!idempotent || p.rand.IntN(4) == 0) { // another process starts
+			p.next, p.partition = kafka.Batch{}, model.Partition(p.rand.IntN(len(k.acked)))
+		}
+		if idempotent && p.next.Producer == 0 {
+			p.open()
+			return
+		}
+		for range 1 + p.rand.IntN(3) {
+			if len(p.queue) == 0 || p.batches-p.queue[0].number < 5 {
+				p.enqueue(p.newMessages())
+			}
+		}
+		for _, b := range p.queue {
+			if !b.inFlight {
+				p.send(b)
+			}
+		}
+	})
+}
+
+func (p *kafkaProducer) open() {
+	if p.opening {
+		return
+	}
+	p.opening = true
+	p.Ask(&call.OpenProducerCall{Name: "kafka-producers.0"}, time.Second,
+		func(result call.ClientResult, err *model.Error) {
+			if p.opening = false; err == nil {
+				opened := result.(*call.OpenProducerCallResult)
+				p.next.Producer, _ = model.AnonymousProducer(opened.ID, opened.Epoch)
+				p.next.Epoch = 1
+				p.enqueue(p.newMessages())
+			}
+		})
+}
+
+func (p *kafkaProducer) newMessages() (messages []batch.Message) {
+	for range 1 + p.rand.IntN(3) {
+		p.count++
+		m := p.run.message(p.Client, p.count)
+		m.Key, m.EventTime = nil, kafka.Wall(int64(p.count)) // a key would belong to another partition
+		if extras := random.Pick(p.rand, "", "empty-key", "time:-1,null:YQ,bytes:YQ:_w"); extras != "" {
+			m.Attributes = append(slices.Clone(m.Attributes), batch.Attribute{Name: kafka.ExtrasAttribute, Value: extras})
+		}
+		p.load.sent[xxhash.Sum64(m.Payload)], messages = single(m), append(messages, m)
+	}
+	return messages
+}
+
+func (p *kafkaProducer) enqueue(messages []batch.Message) {
+	b := &kafkaBatch{Batch: p.next, number: p.batches}
+	p.batches++
+	b.Messages, p.queue = messages, append(p.queue, b)
+	if p.idempotent {
+		p.next.Sequence += model.Sequence(len(messages))
+	}
+}
+
+func (p *kafkaProducer) send(b *kafkaBatch) {
+	decoded, invalid := kafka.DecodeBatch(b.Append(nil, 0), nil)
+	if invalid != nil {
+		p.run.World.Violate(kafkaReads, "a valid batch was refused: %v", invalid)
+		return
+	}
+	first := b == p.queue[0]
+	b.inFlight = true
+	q := decoded.Publish(p.load.topic, p.partition, batch.None, nil)
+	p.Ask(q, random.Pick(p.rand, 300*time.Millisecond, 2*time.Second), func(result call.ClientResult, err *model.Error) {
+		i := slices.Index(p.queue, b)
+		if b.inFlight = false; i < 0 {
+			return
+		}
+		if err == nil {
+			end := result.(*call.PublishBatchResult).Base + model.Offset(len(b.Messages))
+			p.load.acked[p.partition], p.queue = max(p.load.acked[p.partition], end), slices.Delete(p.queue, i, i+1)
+			p.run.probe("kafka batch acknowledged")
+			return
+		}
+		switch code := kafka.ProduceCode(err, !first); {
+		case err.Reason == model.ReasonSequenceTooOld:
+			p.run.World.Violate(kafkaOrder, "%s: sequence %d was overtaken: %v", p.name, b.Sequence, err)
+		case !p.idempotent && code == kafka.RequestTimedOut: // after any other code, a retry must be safe
+			p.queue = slices.Delete(p.queue, i, i+1)
+		case code == kafka.UnknownProducerID, first && code == kafka.OutOfOrderSequenceNumber:
+			queue := p.queue
+			p.queue, p.next.Sequence, p.next.Epoch = nil, 0, p.next.Epoch+1
+			for _, old := range queue {
+				p.enqueue(old.Messages)
+			}
+		}
+	})
+}
+
+// kafkaConsumer polls all partitions and reads those with news.
+type kafkaConsumer struct {
+	*Client
+	load *kafkaLoad
+	next []model.Offset
+}
+
+func (k *kafkaLoad) startConsumer() {
+	(&kafkaConsumer{k.run.NewClient("kafka-consumer"), k, make([]model.Offset, len(k.acked))}).poll()
+}
+
+func (c *kafkaConsumer) poll() {
+	if c.run.resting() {
+		return
+	}
+	q, acked := &call.LocatePartitions{Poll: true, Wait: 500 * time.Millisecond}, slices.Clone(c.load.acked)
+	for p, offset := range c.next {
+		q.Positions = append(q.Positions, call.Position{Topic: c.load.topic, Partition: model.Partition(p),
+			Locate: call.Locate{Where: model.Start{Kind: model.StartLatest}, Offset: offset}})
+	}
+	c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
+		var ready []int
+		for p := range c.next {
+			if err != nil {
+				c.failed(p, err)
+			} else if found := result.(*call.LocatePartitionsResult).Positions[p]; found.Err != nil {
+				c.failed(p, found.Err)
+			} else if found.Located != nil && found.HighWatermark < acked[p] {
+				c.run.World.Violate(kafkaFreshEnd, "partition %d ends at %d, not %d", p, acked[p], found.HighWatermark)
+			} else if found.Located != nil && found.HighWatermark != c.next[p] {
+				ready = append(ready, p)
+			}
+		}
+		c.fetch(ready)
+	})
+}
+
+func (c *kafkaConsumer) failed(p int, err *model.Error) {
+	if kafka.ReadCode(err) != kafka.OffsetOutOfRange {
+		return
+	}
+	if err.Start <= c.next[p] {
+		c.run.World.Violate(kafkaNoReset, "offset %d of partition %d is out of range because of %v", c.next[p], p, err)
+	}
+	c.next[p] = err.Start
+}
+
+func (c *kafkaConsumer) fetch(ready []int) {
+	if len(ready) == 0 {
+		c.later(c.rand.About(30*time.Millisecond), c.poll)
+		return
+	}
+	p := ready[0]
+	q := &call.Fetch{Topic: c.load.topic, Partition: model.Partition(p), Offset: c.next[p], Unpacked: true,
+		MaxBytes: random.Pick[uint32](c.rand, 200, 1<<20)}
+	c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
+		if err != nil {
+			c.failed(p, err)
+		} else if problem := c.consume(p, result.(*call.FetchResult)); problem != "" {
+			c.run.World.Violate(kafkaReads, "partition %d at offset %d: %s", p, c.next[p], problem)
+		}
+		c.fetch(ready[1:])
+	})
+}
+
+func (c *kafkaConsumer) consume(p int, read *call.FetchResult) (problem string) {
+	data, err := kafka.AppendStored(nil, read.Batches, read.Offset, read.Next, world.Decompress)
+	if err != nil {
+		return err.Error()
+	}
+	for len(data) > 0 {
+		size := 12 + binary.BigEndian.Uint32(data[8:]) // base offset, length and the rest
+		b, invalid := kafka.DecodeBatch(data[:size], nil)
+		if data = data[size:]; invalid != nil || b.BaseOffset != c.next[p] {
+			return fmt.Sprintf("got %+v, %v", b, invalid)
+		}
+		for _, m := range b.Messages {
+			if sent, ok := c.load.sent[xxhash.Sum64(m.Payload)]; ok && !bytes.Equal(single(m), sent) {
+				return fmt.Sprintf("the record has changed to %+v", m)
+			}
+			c.next[p]++
+		}
+	}
+	return ""
+}
+
+// startDeleter deletes records of partition 0 that were acknowledged.
+func (k *kafkaLoad) startDeleter() {
+	c := k.run.NewClient("kafka-deleter")
+	c.repeat(2*time.Second, func() {
+		q := &call.DeleteRecords{Topic: k.topic, Before: k.acked[0] * model.Offset(c.rand.IntN(5)) / 4}
+		k.run.World.Deletable = max(k.run.World.Deletable, q.Before)
+		c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
+			if err == nil && result.(*call.LogStart).Offset < q.Before {
+				k.run.World.Violate(kafkaReads, "deleting below %d left the start at %v", q.Before, result)
+			}
+		})
+	})
+}
+
+// checkKafka looks for duplicates in the final logs.
+func (r *Runner) checkKafka() {
+	if r.kafka == nil {
+		return
+	}
+	seen := map[uint64]bool{}
+	for _, log := range r.Final.Logs {
+		for _, m := range log.Messages {
+			if log.Topic != r.kafka.topic || r.kafka.sent[m.Payload] == nil {
+				continue
+			}
+			if seen[m.Payload] {
+				r.World.Violate(kafkaOnce, "%d@%d repeats an earlier record", log.Partition, m.Offset)
+			}
+			seen[m.Payload] = true
+		}
+	}
+}

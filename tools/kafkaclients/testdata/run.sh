@@ -1,0 +1,39 @@
+#!/bin/sh
+# Runs a program with a pinned client library, which it installs in the tool cache on first use.
+#   run.sh python|node FILE
+#   run.sh java CLASS [ARGUMENT...]
+set -eu
+language=$1
+shift
+here=$(cd "$(dirname "$0")" && pwd)
+tools=${TAPEDECK_TOOLS:-${XDG_CACHE_HOME:-$HOME/.cache}/tapedeck/tools}
+
+case $language in
+python)
+	version=2.16.0
+	dir=$tools/confluent-kafka-$version
+	if [ ! -f "$dir/complete" ]; then
+		python3 -m venv "$dir"
+		"$dir/bin/pip" install -q --no-compile --disable-pip-version-check "confluent-kafka==$version" >&2
+		touch "$dir/complete"
+	fi
+	exec "$dir/bin/python" -u "$here/$1"
+	;;
+node)
+	version=2.2.4
+	dir=$tools/kafkajs-$version
+	if [ ! -f "$dir/complete" ]; then
+		npm install --prefix "$dir" --ignore-scripts --no-audit --no-fund --no-update-notifier "kafkajs@$version" >&2
+		touch "$dir/complete"
+	fi
+	NODE_PATH=$dir/node_modules exec node "$here/$1"
+	;;
+java)
+	jars=$(sh "$here/../../../bench/peers/kafka.sh")
+	exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dorg.slf4j.simpleLogger.defaultLogLevel=warn -cp "$jars/*" "$@"
+	;;
+*)
+	echo "usage: run.sh python|node|java PROGRAM" >&2
+	exit 2
+	;;
+esac

@@ -164,12 +164,28 @@ func (m *Machine) advanceTransfers(h host.Group) {
 		if done, next = w.sender.Advance(h); done {
 			w.sentAll = m.propose(h, nobody, command{kind: cmdSent, epoch: m.st.outbox.Epoch}) != nil
 			next = h.Now().Add(retrySoon)
+		} else {
+			w.reportStall(h.Now())
 		}
 	}
 	if w.releaser != nil {
 		next = min(next, w.releaser.Advance(h))
 	}
 	w.at = min(w.at, next)
+}
+
+// reportStall answers a redrive whose batches cannot be stored now, so that its caller learns the cause
+// instead of timing out. The batches stay in the outbox, so the error must not claim that nothing happened.
+func (w *transferWork) reportStall(now model.Mono) {
+	if w.sending == nil || w.releaser != nil {
+		return
+	}
+	if problem := w.sender.Problem(now); problem != "" {
+		done := w.sending
+		w.sending = nil
+		done(model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, retrySoon,
+			"the redrive has begun, and the broker keeps retrying its messages; %s", problem))
+	}
 }
 
 // stop answers the transfers of a leadership that has ended.

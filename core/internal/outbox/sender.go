@@ -58,6 +58,7 @@ type Sender struct {
 	began    model.Mono
 	retryAt  model.Mono
 	failure  string
+	diskFull bool // the last failure was DISK_FULL, which no election ends
 }
 
 // NewSender starts on a state's batches. It calls wake when Advance has something to do.
@@ -107,6 +108,7 @@ func (s *Sender) send(h host.Group, i int) {
 		if s.progress[i] = finished; err != nil && err.Reason != model.ReasonFenced {
 			s.progress[i], s.retryAt = unsent, h.Now().Add(retryPause)
 			s.failure = fmt.Sprintf("partition %d: %s", out.Partition, err.Message)
+			s.diskFull = err.Reason == model.ReasonDiskFull
 		}
 		s.wake()
 	})
@@ -115,9 +117,12 @@ func (s *Sender) send(h host.Group, i int) {
 // Age returns how long this leader has been sending the batches.
 func (s *Sender) Age(now model.Mono) time.Duration { return now.Sub(s.began) }
 
-// Problem returns why the batches are still not stored after an unusually long time, or "".
+// Problem returns why the batches are not stored, if a disk is full or it takes unusually long, or "".
 func (s *Sender) Problem(now model.Mono) string {
-	if s.Age(now) < stalledAfter {
+	switch {
+	case s.diskFull:
+		return "the target topic accepts no messages: " + s.failure
+	case s.Age(now) < stalledAfter:
 		return ""
 	}
 	return fmt.Sprintf("the target topic has not accepted messages for %v: %s", s.Age(now).Round(time.Second), s.failure)

@@ -55,13 +55,21 @@ func (s *scenario) cancelScheduled(c *command) {
 	}
 }
 
-// redrive TOPIC/P [offset=] [only_failed=false]
+// redrive TOPIC/P [offset=] [only_failed=false] [explain=false]
 func (s *scenario) redrive(c *command) {
 	q := &call.Redrive{OnlyFailed: c.choice("only_failed", "false", "true") == "true"}
 	if q.Topic, q.Partition = splitPartition(c); c.has("offset") {
 		q.Only = new(model.Offset(c.num("offset", 0)))
 	}
-	if r, ok := resultOf[call.RedriveResult](s, c, q); ok {
+	explain := c.choice("explain", "false", "true") == "true"
+	result, err := s.askNow(s.client(c, "c1"), q, c.duration("timeout", 5*time.Second))
+	switch {
+	case err == nil:
+		r := result.(*call.RedriveResult)
 		s.print("%d redriven, %d skipped", r.Redriven, len(r.Skipped))
+	case explain:
+		s.print("%s: %s", failure(err), err.Message)
+	default:
+		s.print("%s", failure(err))
 	}
 }

@@ -57,4 +57,6 @@ func TestCommandsExplainMissingAccess(t *testing.T) {
 	s.fails("sub dead/s --create --max 1"+ops, "manage")
 	s.ok("", "subscription create dead/s"+admin)
 	s.ok("", "sub dead/s --create --max 1"+ops, "aGk=")
+	s.fails("cluster wait --within 5s"+ops, "tapedeck whoami")
+	s.fails("cluster wait --within 5s --token-file "+save(strings.Repeat("b", 32)), "token")
 }

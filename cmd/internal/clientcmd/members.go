@@ -85,7 +85,7 @@ func (f *waitFlags) until(ctx context.Context, std *cli.Stdio, cl clusterViewer,
 		changing.Store(changingGroups(s))
 		if err == nil && done(s) {
 			return nil
-		} else if hasReason(err, client.ReasonWrongCluster) {
+		} else if endsWait(err) {
 			return err
 		}
 		select {

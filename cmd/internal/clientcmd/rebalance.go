@@ -77,10 +77,13 @@ func (c *clusterRebalanceCmd) wait(ctx context.Context, std *cli.Stdio, cl *clie
 		select {
 		case <-time.After(time.Second):
 		case <-ctx.Done():
+			if errors.Is(ctx.Err(), context.Canceled) {
+				return plan, fmt.Errorf("%w; rebalancing continues in the background", cli.ErrInterrupted)
+			}
 			return plan, fmt.Errorf("stopped waiting after %s (--within); rebalancing continues in the background", c.Within)
 		}
 		next, err := cl.GetRebalance(ctx)
-		if hasReason(err, client.ReasonWrongCluster) {
+		if endsWait(err) {
 			return plan, err
 		} else if err != nil {
 			continue

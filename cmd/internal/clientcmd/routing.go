@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"connectrpc.com/connect/v2"
+
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/bench"
 	"github.com/tapedeck/tapedeck/client"
@@ -98,6 +100,13 @@ func directView(ctx context.Context, cl *client.Client, node *tapedeckv1.NodeInf
 func hasReason(err error, reason string) bool {
 	failure, ok := errors.AsType[*client.Error](err)
 	return ok && failure.Reason == reason
+}
+
+// endsWait reports whether an error is in the command's own address or credentials, so that polling cannot help.
+func endsWait(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && (e.Reason == client.ReasonWrongCluster || e.Code == connect.CodeUnauthenticated ||
+		e.Code == connect.CodePermissionDenied)
 }
 
 // reachableMeter returns a meter of the nodes' resource use, or nil if some node's

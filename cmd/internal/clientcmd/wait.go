@@ -38,8 +38,10 @@ func (c *clusterWaitCmd) run(ctx context.Context, cl *client.Client, p *printer)
 			last, withoutStore, lacks = newest, unfit, lack
 		}
 		return lack == ""
-	}); hasReason(err, client.ReasonWrongCluster) {
+	}); endsWait(err) {
 		return err
+	} else if err != nil && errors.Is(ctx.Err(), context.Canceled) {
+		return cli.ErrInterrupted
 	} else if err != nil {
 		return fmt.Errorf("not complete after %v: %s", c.Within, lacks)
 	}

@@ -1033,9 +1033,9 @@ type PullResponse struct {
 	NearerAddress *string `protobuf:"bytes,7,opt,name=nearer_address,json=nearerAddress,proto3,oneof" json:"nearer_address,omitempty"`
 	// There is a backlog, and this node accepts up to 8 pulls with ahead. Only set with
 	// raw_batches, in ordered mode.
-	More bool `protobuf:"varint,8,opt,name=more,proto3" json:"more,omitempty"`
+	More *bool `protobuf:"varint,8,opt,name=more,proto3,oneof" json:"more,omitempty"`
 	// A pull with ahead was not served. Repeat its sequence without ahead.
-	Declined      bool `protobuf:"varint,9,opt,name=declined,proto3" json:"declined,omitempty"`
+	Declined      *bool `protobuf:"varint,9,opt,name=declined,proto3,oneof" json:"declined,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1120,15 +1120,15 @@ func (x *PullResponse) GetNearerAddress() string {
 }
 
 func (x *PullResponse) GetMore() bool {
-	if x != nil {
-		return x.More
+	if x != nil && x.More != nil {
+		return *x.More
 	}
 	return false
 }
 
 func (x *PullResponse) GetDeclined() bool {
-	if x != nil {
-		return x.Declined
+	if x != nil && x.Declined != nil {
+		return *x.Declined
 	}
 	return false
 }
@@ -2651,7 +2651,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\astarted\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x12\x12\n" +
 	"\x04rack\x18\n" +
 	" \x01(\tR\x04rack\x12\x14\n" +
-	"\x05ahead\x18\v \x01(\bR\x05ahead\"\xf8\x02\n" +
+	"\x05ahead\x18\v \x01(\bR\x05ahead\"\x98\x03\n" +
 	"\fPullResponse\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x1e\n" +
 	"\n" +
@@ -2661,10 +2661,12 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\askipped\x18\x04 \x03(\v2\x19.tapedeck.v1.SkippedRangeR\askipped\x12/\n" +
 	"\x06ranges\x18\x05 \x03(\v2\x17.tapedeck.v1.BatchRangeR\x06ranges\x12#\n" +
 	"\rpull_sequence\x18\x06 \x01(\x04R\fpullSequence\x12*\n" +
-	"\x0enearer_address\x18\a \x01(\tH\x00R\rnearerAddress\x88\x01\x01\x12\x12\n" +
-	"\x04more\x18\b \x01(\bR\x04more\x12\x1a\n" +
-	"\bdeclined\x18\t \x01(\bR\bdeclinedB\x11\n" +
-	"\x0f_nearer_address\"\xaa\x03\n" +
+	"\x0enearer_address\x18\a \x01(\tH\x00R\rnearerAddress\x88\x01\x01\x12\x17\n" +
+	"\x04more\x18\b \x01(\bH\x01R\x04more\x88\x01\x01\x12\x1f\n" +
+	"\bdeclined\x18\t \x01(\bH\x02R\bdeclined\x88\x01\x01B\x11\n" +
+	"\x0f_nearer_addressB\a\n" +
+	"\x05_moreB\v\n" +
+	"\t_declined\"\xaa\x03\n" +
 	"\rPulledMessage\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x1a\n" +

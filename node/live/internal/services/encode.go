@@ -132,8 +132,10 @@ func fromFetch(req *tapedeckv1.FetchRequest, r *call.FetchResult) (*tapedeckv1.F
 }
 
 func fromPull(book *peers.Directory, raw bool, r *call.PullResult) (*tapedeckv1.PullResponse, *model.Error) {
-	out := &tapedeckv1.PullResponse{Member: string(r.Member), Generation: uint64(r.Generation),
-		More: r.More, Declined: r.Declined}
+	out := &tapedeckv1.PullResponse{Member: string(r.Member), Generation: uint64(r.Generation)}
+	if r.More || r.Declined { // otherwise JSON omits them
+		out.More, out.Declined = &r.More, &r.Declined
+	}
 	if (raw || r.RackBytes.Other > 0) && r.Nearer != "" {
 		out.NearerAddress = new(book.Address(r.Nearer))
 	}

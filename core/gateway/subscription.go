@@ -50,14 +50,15 @@ func (g *Gateway) nack(rq *request, c *call.Nack) {
 	find(g, rq, look, func(f subscribed) {
 		s, t, v3 := f.s, f.t, compat.Active(g.h.Catalog()) >= compat.V3
 		var detail *call.NackDetail
-		if !c.Unsent && (c.Reject || c.Error != "" && v3) {
+		unsent := c.Unsent && s.Settings.Mode == model.ModeShared // in ordered mode every nack uses an attempt
+		if !unsent && (c.Reject || c.Error != "" && v3) {
 			detail = &call.NackDetail{Error: call.NackError(c.Error), Reject: c.Reject}
 		}
 		req := func(parts []model.Partition, ends []call.PartitionOffset) call.Request {
 			offsets, deliveries := within(parts, c.Offsets, c.Deliveries)
 			return &call.NackCursors{Target: g.targetOf(s), Member: c.Member, Generation: c.Generation,
 				Offsets: offsets, Deliveries: deliveries, Delay: c.Delay, Ends: ends,
-				Sequence: c.Sequence, Unsent: c.Unsent && v3, Detail: detail}
+				Sequence: c.Sequence, Unsent: unsent && v3, Detail: detail}
 		}
 		g.askChecked(rq, s, t, req, func(results []call.AckResult) {
 			g.reply(rq, &call.Empty{}, firstFailed(results))

@@ -137,7 +137,21 @@ func (r *Runner) drainPush() string {
 	if p.sub == nil {
 		return ""
 	}
-	lag, asking := "not asked", false
+	// One key is posted serially, so its backlog can outlast the liveness phase on a slow network.
+	for {
+		posted := len(p.endpoint.messages)
+		why := r.awaitPushDrained()
+		if why == "" || len(p.endpoint.messages)-posted <= minPushRate*int(r.World.Opts.Liveness/time.Second) {
+			return why
+		}
+	}
+}
+
+// minPushRate is the number of new messages per second from which a backlog counts as draining.
+const minPushRate = 4
+
+func (r *Runner) awaitPushDrained() string {
+	p, lag, asking := r.push, "not asked", false
 	return r.Eventually(r.World.Opts.Liveness, func() string {
 		if lag == "" {
 			return ""

@@ -55,6 +55,10 @@ func (h *fakeHost) Step(ev core.Event) {
 		}}, nil)
 		return
 	}
+	if _, ok := r.Call.(*call.GetRouting); ok { // a node checks at startup whether it had a Kafka listener
+		h.env.Reply(r.ID, &call.GetRoutingResult{}, nil)
+		return
+	}
 	if h.answer == nil {
 		return
 	}

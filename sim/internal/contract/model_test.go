@@ -41,6 +41,7 @@ var notDrawn = map[string]string{
 	"UpdateSubscription.Settings.Push.Restored":      "only a backup sets it",
 	"TransferPartition":                              "the operator workload", "GetRebalance": "the operator workload",
 	"UpgradeCluster": "the upgrade workload", "Restore": "the restore workload",
+	"GetRouting": "the tests of the Kafka listener", "LocatePartitions": "the tests of the Kafka listener",
 	"GetPolicy": "the access workload", "CheckAccess": "the policy contract",
 	"ChangePolicy.Change.Quota": "the access contract", "ChangePolicy.Change.Token.": "the policy contract",
 	"CreateTopic.Known": "the gateway", "ChangePolicy.Change.Known": "the gateway", "WithOptions.Token": "the gateway",

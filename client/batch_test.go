@@ -77,7 +77,7 @@ func testPublishBatchPartlyFailed(t *testing.T, cluster *apptest.Cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer p.Close(ctx)
+	defer func() { _ = p.Close(ctx) }()
 	// The producer does not know the lower limit, so the broker refuses the third message.
 	_, err = c.UpdateTopic(ctx, &tapedeckv1.UpdateTopicRequest{Topic: "orders", MaxMessageBytes: new(uint32(1024))})
 	if err != nil {

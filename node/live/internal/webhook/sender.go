@@ -88,6 +88,7 @@ func (s *Sender) Send(ctx context.Context, m *push.Message) push.Outcome {
 	resp, err := s.transport.RoundTrip(s.request(m).WithContext(httptrace.WithClientTrace(limited, trace)))
 	switch {
 	case err == nil:
+		defer func() { _ = resp.Body.Close() }()
 		return s.classify(resp)
 	case ctx.Err() != nil:
 		return push.Outcome{Result: push.Unavailable, Error: "the worker stopped during the request"}
@@ -136,7 +137,6 @@ func sign(keys [][]byte, id, timestamp string, body []byte) string {
 }
 
 func (s *Sender) classify(resp *http.Response) push.Outcome {
-	defer func() { _ = resp.Body.Close() }()
 	var body []byte
 	code := resp.StatusCode
 	if code >= http.StatusOK { // the body of a protocol switch has no timeout

@@ -96,7 +96,7 @@ func (r *Runner) readLog(c *Client, topic string, p model.Partition) (log checke
 					for _, m := range history.Delivered([]batch.View{v}, 0, at, f.Next, 0) {
 						log.Messages = append(log.Messages, checker.LogMessage{Offset: m.Offset, Payload: m.Payload,
 							AppendTime: m.AppendTime, Producer: v.Producer(), Epoch: v.Epoch(),
-							Sequence: v.Sequence() + model.Sequence(m.Offset-v.Base())})
+							Sequence: sequenceAt(v, m.Offset)})
 					}
 				}
 				at = f.Next
@@ -109,4 +109,12 @@ func (r *Runner) readLog(c *Client, topic string, p model.Partition) (log checke
 	}
 	read()
 	return log, r.Until(finished, what)
+}
+
+// sequenceAt returns a message's sequence. Without a producer it is 0, however the batch was cut.
+func sequenceAt(v batch.View, o model.Offset) model.Sequence {
+	if v.Producer() == 0 {
+		return 0
+	}
+	return v.Sequence() + model.Sequence(o-v.Base())
 }

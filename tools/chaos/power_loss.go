@@ -47,6 +47,8 @@ func (s *stage) powerLoss(ctx context.Context) error {
 	}
 	cfg := s.steady(s.nodes, 2)
 	cfg.queue = true
+	// Some of these batches go straight to their segments, and the others through the journal.
+	cfg.size, cfg.rate = 56<<10, max(s.rate/8, 1)
 	n, err := s.begin(ctx, c, cfg)
 	if err != nil {
 		return err

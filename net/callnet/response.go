@@ -50,6 +50,10 @@ func encodeResponse(head []byte, msg any) (buf *[]byte, parts [][]byte, err erro
 
 // writeParts writes like WritePatiently, with one system call for each piece.
 func writeParts(conn net.Conn, parts [][]byte) (err error) {
+	if len(parts) == 1 { // the race detector sees that write precedes the peer's read, but not writev
+		_, err = WritePatiently(conn, parts[0])
+		return err
+	}
 	var piece net.Buffers
 	for len(parts) > 0 && err == nil {
 		piece = piece[:0]

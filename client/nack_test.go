@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -105,12 +104,11 @@ func TestRejectWithoutADeadLetterTopicNacks(t *testing.T) {
 func TestRunBatchErrorCountsOneAttemptPerOrder(t *testing.T) {
 	for name, test := range map[string]struct {
 		req  *tapedeckv1.CreateSubscriptionRequest
-		want []string // offset:attempt
+		want string // offset:attempt of the redeliveries
 	}{
-		"ordered": {&tapedeckv1.CreateSubscriptionRequest{},
-			[]string{"0:1 1:1 2:1 3:1 4:1 5:1", "1:2 2:1 3:1 4:1 5:1"}},
+		"ordered": {&tapedeckv1.CreateSubscriptionRequest{}, "1:2 2:1 3:1 4:1 5:1"},
 		"key-ordered": {&tapedeckv1.CreateSubscriptionRequest{Mode: tapedeckv1.Mode_MODE_SHARED, KeyOrdered: true},
-			[]string{"0:1 1:1 2:1 3:1 4:1 5:1", "1:2 2:2 3:1 4:1 5:1"}},
+			"1:2 2:2 3:1 4:1 5:1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			apptest.Run(t, apptest.Options{}, func(t *testing.T, cluster *apptest.Cluster) {
@@ -121,15 +119,34 @@ func TestRunBatchErrorCountsOneAttemptPerOrder(t *testing.T) {
 				if _, err := c.CreateSubscription(t.Context(), req); err != nil {
 					t.Fatal(err)
 				}
-				for _, want := range test.want {
-					if got := failOneBatch(t, c); got != want {
-						t.Errorf("got %s, want %s", got, want)
-					}
-					<-time.After(time.Second) // virtual time; the backoffs end
+				if got := failOneBatch(t, c); got != "0:1 1:1 2:1 3:1 4:1 5:1" {
+					t.Fatalf("the first batch is %s", got)
+				}
+				if got := receiveAttempts(t, c, 5); got != test.want {
+					t.Errorf("got %s, want %s", got, test.want)
 				}
 			})
 		})
 	}
+}
+
+// receiveAttempts returns the next messages by offset. They can arrive in several pulls.
+func receiveAttempts(t *testing.T, c *client.Client, count int) string {
+	s, err := c.Subscribe(t.Context(), "orders/work")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for m, err := range s.Messages(t.Context()) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got = append(got, fmt.Sprintf("%d:%d", m.Offset, m.Attempt)); len(got) == count {
+			break
+		}
+	}
+	slices.Sort(got)
+	return strings.Join(got, " ")
 }
 
 func failOneBatch(t *testing.T, c *client.Client) string {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
 )
 
 // pushFlags are the push settings of create and update. A nil flag was not given.
@@ -60,7 +61,11 @@ func readPushSecret(path string) (string, error) {
 		return "", err
 	}
 	defer func() { _ = file.Close() }()
-	content, err := io.ReadAll(io.LimitReader(file, maxFileBytes))
+	text, err := input.Text(file)
+	if err != nil {
+		return "", err
+	}
+	content, err := io.ReadAll(io.LimitReader(text, maxFileBytes))
 	secret := strings.Join(strings.Fields(string(content)), " ")
 	if err == nil && secret == "" {
 		err = fmt.Errorf("%s is empty", path)

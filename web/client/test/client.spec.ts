@@ -69,7 +69,7 @@ test.describe("calls", () => {
   test("errors have codes, reasons and fields", async () => {
     const { topic } = await setUp(1);
     await expect(client.producer("missing")).rejects.toMatchObject({ code: Code.NotFound, outcomeUnknown: false });
-    await expect(client.admin.createTopic({ name: "A" })).rejects.toMatchObject({ field: "name" });
+    await expect(client.admin.createTopic({ name: "a b" })).rejects.toMatchObject({ field: "name" });
     await expect(client.admin.createTopic({ name: "a", partitions: -1 })).rejects.toMatchObject({
       code: Code.InvalidArgument,
     });

@@ -55,9 +55,9 @@ func (r *run) awaitBackup(ctx context.Context) error {
 	harness.Sleep(ctx, 2500*time.Millisecond) // a leader checks the age of its segment once a second
 	return r.cluster.Await(ctx, patience, func(ctx context.Context) error {
 		for _, n := range r.cluster.Nodes {
-			for _, name := range []string{"tapedeck_tiering_pending_bytes", "tapedeck_backup_groups_behind"} {
-				if v, err := r.metric(ctx, n, fmt.Sprintf("%s{node=%q}", name, n.ID)); err != nil || v != 0 {
-					return errors.Join(fmt.Errorf("%s of %s is %v", name, n.ID, v), err)
+			for _, name := range []string{"tapedeck_tiering_pending_bytes{", `tapedeck_backup_age_seconds{data="messages",`} {
+				if v, err := r.metric(ctx, n, fmt.Sprintf("%snode=%q}", name, n.ID)); err != nil || v != 0 {
+					return errors.Join(fmt.Errorf("%snode=%q} is %v", name, n.ID, v), err)
 				}
 			}
 		}

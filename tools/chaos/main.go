@@ -34,6 +34,7 @@ import (
 
 // options are the command line's.
 type options struct {
+	size     int
 	time     time.Duration
 	outage   time.Duration
 	nodes    int
@@ -66,6 +67,7 @@ func main() {
 	flag.StringVar(&o.bin, "bin", "", "the tapedeck binary to run (default: build it)")
 	flag.StringVar(&o.oldBin, "old-bin", "bin/tapedeck-v1",
 		"released binaries for the upgrade scenario, oldest first and separated by commas")
+	flag.IntVar(&o.size, "size", 0, "mean message size in the power-loss scenario (default 400)")
 	flag.IntVar(&o.losses, "losses", 5, "number of power losses in the power-loss scenario")
 	flag.BoolVar(&o.keep, "keep", false, "keep the run's directory even if it passes")
 	flag.BoolVar(&o.tmpfs, "tmpfs", os.Geteuid() == 0, "put one node on a small file system and fill it (needs root)")

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,8 +48,7 @@ func (s *stage) powerLoss(ctx context.Context) error {
 	}
 	cfg := s.steady(s.nodes, 2)
 	cfg.queue = true
-	// Some of these batches go straight to their segments, and the others through the journal.
-	cfg.size, cfg.rate = 56<<10, max(s.rate/8, 1)
+	cfg.size = cmp.Or(s.size, cfg.size)
 	n, err := s.begin(ctx, c, cfg)
 	if err != nil {
 		return err

@@ -289,7 +289,7 @@ func (s *Shard) hello() {
 				s.helloAt = min(s.helloAt, p.probeAt)
 				continue
 			}
-			p.probeAt = s.now.Mono.Add(reachableFor / 2)
+			p.probeAt = s.now.Mono.Add(bootstrapWait / 2) // before a wiped founder creates another cluster
 		}
 		if due {
 			s.sendHello(p, true)
@@ -316,10 +316,11 @@ func (s *Shard) sendHelloWith(p *peer, answer bool, join *model.Group) {
 	h.versions.NoStore = s.fitness.noStore
 	if join != nil {
 		h.version = s.meta.Catalog().Version()
-	} else if s.placement.active() && p.cluster == s.founding.Cluster {
+	} else if s.placement.active() && p.cluster == s.founding.Cluster && !p.down {
 		// A member reads only the cluster's id and version. All pairs of nodes exchange hellos, so
 		// listing the founders would make each node's traffic quadratic. No receiver can adopt
-		// the shortened founding, because it names only the sender.
+		// the shortened founding, because it names only the sender. A peer whose connection broke may
+		// have been wiped, and needs the list to notice that it belongs here.
 		h.founding = new(*s.founding)
 		h.founding.Nodes = []model.Node{s.selfNode()}
 	}

@@ -173,7 +173,6 @@ func TestIntegrationAWipedFounderCreatesNoSecondCluster(t *testing.T) {
 	_, err := os.Stat(filepath.Join(n1.Data, "CONFLICT"))
 	c.must(err)
 	c.do(joined[0], "node rebuild --yes --data "+n1.Data)
-	n1.Membership = "--join=" + joined[0].Address // as the error says
 	rejoins()
 }
 

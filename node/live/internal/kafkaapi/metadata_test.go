@@ -6,9 +6,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/kafkatest"
 	"github.com/tapedeck/tapedeck/node/live"
@@ -56,6 +58,12 @@ func topicCodes(m *kmsg.MetadataResponse) string {
 		all = append(all, fmt.Sprintf("%s:%d:%d", *t.Topic, t.ErrorCode, len(t.Partitions)))
 	}
 	return strings.Join(all, " ")
+}
+
+func TestMetadataHidesScheduledMessages(t *testing.T) {
+	c := start(t, 1)
+	must(c.native.Schedule(t.Context(), "t", client.ScheduledMessage{Message: &client.Message{}, Delay: time.Hour}))
+	equal(t, "topics", len(c.metadata().Topics), 1)
 }
 
 func TestMissingTopics(t *testing.T) {

@@ -62,6 +62,11 @@ func (c *Client) Redrive(ctx context.Context, r RedriveRequest) (result RedriveR
 
 // redriveRequests returns the first request for each position, or else for each partition with messages.
 func (c *Client) redriveRequests(ctx context.Context, r *RedriveRequest) (all []*tapedeckv1.RedriveRequest, _ error) {
+	if r.To != "" { // the broker checks the target only when it has a message to copy
+		if _, err := c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: r.To}); err != nil {
+			return nil, err
+		}
+	}
 	for _, at := range r.Positions {
 		all = append(all, &tapedeckv1.RedriveRequest{Partition: at.GetPartition(), Offset: new(at.GetOffset())})
 	}

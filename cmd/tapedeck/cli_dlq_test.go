@@ -108,6 +108,7 @@ func TestALetterWithoutATopicIsPassedOver(t *testing.T) {
 	s.ok("", "dlq list dead", "no topic", "passed")
 	s.ok("", "dlq redrive dead", "sent 0 messages back")
 
+	s.fails("dlq redrive dead --to gone", `topic "gone" does not exist`)
 	s.fails("dlq redrive dead 0/0 --to gone", `topic "gone" does not exist`)
 	s.fails("dlq redrive dead 0/9", "offsets 0 to 4")
 	s.ok("", "topic create gone --replicas 1")

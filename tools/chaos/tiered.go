@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +54,7 @@ func (l *load) readBackFromStore(ctx context.Context, o *outcome) (final checker
 	}
 	for _, n := range c.Nodes {
 		bytes, err := counter(ctx, n, fmt.Sprintf(downloadedSeries, n.ID))
-		if err != nil {
+		if err != nil && !errors.Is(err, errNoSeries) { // it appears with the first download
 			return final, fmt.Errorf("metrics of %s: %w", n.ID, err)
 		}
 		o.downloaded += int64(bytes)
@@ -103,5 +104,7 @@ func counter(ctx context.Context, n *harness.Node, series string) (float64, erro
 			return strconv.ParseFloat(value, 64)
 		}
 	}
-	return 0, lines.Err()
+	return 0, cmp.Or(lines.Err(), fmt.Errorf("%w: %s", errNoSeries, series))
 }
+
+var errNoSeries = errors.New("the node has no such metric")

@@ -55,9 +55,12 @@ func (r *run) awaitBackup(ctx context.Context) error {
 	harness.Sleep(ctx, 2500*time.Millisecond) // a leader checks the age of its segment once a second
 	return r.cluster.Await(ctx, patience, func(ctx context.Context) error {
 		for _, n := range r.cluster.Nodes {
-			for _, name := range []string{"tapedeck_tiering_pending_bytes{", `tapedeck_backup_age_seconds{data="messages",`} {
-				if v, err := r.metric(ctx, n, fmt.Sprintf("%snode=%q}", name, n.ID)); err != nil || v != 0 {
-					return errors.Join(fmt.Errorf("%snode=%q} is %v", name, n.ID, v), err)
+			for _, format := range []string{
+				`tapedeck_tier_pending_bytes{node=%q}`, `tapedeck_backup_age_seconds{data="messages",node=%q}`,
+			} {
+				series := fmt.Sprintf(format, n.ID)
+				if v, err := r.metric(ctx, n, series); err != nil || v != 0 {
+					return errors.Join(fmt.Errorf("%s is %v", series, v), err)
 				}
 			}
 		}

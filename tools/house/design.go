@@ -15,11 +15,11 @@ var (
 	scenarioName = regexp.MustCompile(`\bscenarios/\w+\.txt`)
 )
 
-// Design checks the package map in DESIGN.md: it lists every package except nested
+// Design checks the package map in docs/internals/packages.md: it lists every package except nested
 // internal ones, and every directory that it lists exists.
 func Design(t *Tree, design string) ([]Breach, error) {
 	var breaches []Breach
-	breach := func(what string) { breaches = append(breaches, Breach{"DESIGN.md", what}) }
+	breach := func(what string) { breaches = append(breaches, Breach{"docs/internals/packages.md", what}) }
 	mapped := map[string]bool{}
 	for _, row := range tableRows(design, "Package") {
 		for _, folder := range strings.Split(row[0], ", ") {

@@ -123,7 +123,7 @@ func TestWords(t *testing.T) {
 
 func TestDocs(t *testing.T) { report(t, Docs(loaded(t))) }
 
-func TestDesign(t *testing.T) { checkPage(t, "DESIGN.md", Design) }
+func TestDesign(t *testing.T) { checkPage(t, "docs/internals/packages.md", Design) }
 
 func TestInvariants(t *testing.T) { checkPage(t, "docs/internals/invariants.md", Invariants) }
 

@@ -88,12 +88,14 @@ func dashboardQueries(t *testing.T) (queries []string) {
 func TestIntegrationPrometheus(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	nodes := startCompose(t, dir, "TAPEDECK_OBJECT_STORE=file://"+t.TempDir())
+	nodes := startCompose(t, dir, "TAPEDECK_OBJECT_STORE=file://"+t.TempDir(), "TAPEDECK_PUSH_ALLOW=loopback")
 	awaitStatus(t, anonymousClient(t, dir), "https://"+nodes[0].address+"/metrics", http.StatusUnauthorized)
 	p := startPrometheus(t, dir, nodes)
 	admin := adminShell(t, dir, nodes[0].address)
 	admin.run(`tapedeck topic create orders --partitions 12; tapedeck topic create single --partitions 3 --replicas 1
 		tapedeck subscription create orders/mail; seq 500 | tapedeck pub orders --no-direct; tapedeck sub orders/mail`)
+	// The push metrics exist per subscription. Its topic stays empty, so nothing is posted.
+	admin.run("tapedeck subscription create single/hook --mode shared --push-url https://" + nodes[0].address)
 	p.await(`sum(tapedeck_topic_published_messages_total{topic="orders"}) == 500`,
 		`sum(tapedeck_topic_read_bytes_total) >= sum(tapedeck_topic_published_bytes_total) > 0`)
 	for _, query := range dashboardQueries(t) {

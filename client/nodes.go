@@ -57,6 +57,7 @@ type node struct {
 	auth           tapedeckv1connect.AuthServiceClient
 	schedule       tapedeckv1connect.ScheduleServiceClient
 	redrive        tapedeckv1connect.RedriveServiceClient
+	groups         tapedeckv1connect.GroupServiceClient
 
 	endpoint *identity.Endpoint
 	insecure error // why the token must not be sent here
@@ -202,6 +203,7 @@ func (n *nodes) at(base string) *node {
 	made.auth = tapedeckv1connect.NewAuthServiceClient(over(plain))
 	made.schedule = tapedeckv1connect.NewScheduleServiceClient(over(plain))
 	made.redrive = tapedeckv1connect.NewRedriveServiceClient(over(plain))
+	made.groups = tapedeckv1connect.NewGroupServiceClient(over(plain))
 	framed := n.ownHTTP && !n.shut // a proxy may not let an upgrade through
 	if u, err := url.Parse(base); err == nil && framed && endpoint.Dials() && u.Path == "" {
 		port := u.Port()

@@ -72,8 +72,7 @@ type machine interface {
 	Audit(a *audit.Report)
 }
 
-// coordinator is the machine of a coordinator group. The shard uses it only through this
-// interface, so one group can hold several state machines behind a dispatcher.
+// coordinator is the machine of a coordinator group.
 type coordinator interface {
 	machine
 	group.Asker

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -36,6 +37,9 @@ const (
 	OIDCPrefix        = "oidc:"
 )
 
+// GroupPrefix starts the resources that are Kafka consumer groups.
+const GroupPrefix = "group:"
+
 const maxPrincipalBytes = 320
 
 // ValidatePrincipal checks the name of a principal that rules and quotas can refer to.
@@ -57,8 +61,8 @@ func ValidatePrincipal(principal string) *model.Error {
 type Rule struct {
 	Principal  string
 	Permission Permission
-	// Resource is "topic", which includes the topic's subscriptions, or "topic/subscription".
-	// A final * makes it a prefix. It is empty for Monitor and Admin.
+	// Resource is "topic", which includes the topic's subscriptions, "topic/subscription", or
+	// "group:name". A final * makes it a prefix. It is empty for Monitor and Admin.
 	Resource string
 }
 
@@ -94,6 +98,8 @@ func (r Rule) Validate() *model.Error {
 		return model.Invalid("resource", "is empty; name a topic or a subscription, or use * for all")
 	case strings.Contains(pattern, "*"):
 		return model.Invalid("resource", "may have * only at its end")
+	case strings.HasPrefix(pattern, GroupPrefix):
+		return r.validateGroup()
 	case len(names) == 2 && r.Permission == Publish:
 		return model.Invalid("resource", "names subscriptions, but publish applies to topics")
 	case isPrefix && names[len(names)-1] == "":
@@ -109,7 +115,24 @@ func (r Rule) Validate() *model.Error {
 	return nil
 }
 
+func (r Rule) validateGroup() *model.Error {
+	if r.Permission == Publish {
+		return model.Invalid("resource", "names consumer groups, but publish applies to topics")
+	}
+	return model.ValidateGroupName("resource", strings.TrimPrefix(r.Resource, GroupPrefix))
+}
+
+// coversGroup is separate from covers, so that a rule for the topics "g*" does not match "group:name".
+func (r Rule) coversGroup(name string) bool {
+	pattern, isGroup := strings.CutPrefix(r.Resource, GroupPrefix)
+	prefix, isPrefix := strings.CutSuffix(pattern, "*")
+	return r.Resource == "*" || isGroup && (name == pattern || isPrefix && strings.HasPrefix(name, prefix))
+}
+
 func (r Rule) covers(resource string) bool {
+	if strings.HasPrefix(r.Resource, GroupPrefix) {
+		return false
+	}
 	if prefix, ok := strings.CutSuffix(r.Resource, "*"); ok {
 		return strings.HasPrefix(resource, prefix)
 	}
@@ -151,4 +174,16 @@ func (rs Rules) ShowSubscription(ref string) bool {
 		}
 	}
 	return false
+}
+
+// AllowGroup is Allow for a consumer group.
+func (rs Rules) AllowGroup(p Permission, name string) bool {
+	return slices.ContainsFunc(rs, func(r Rule) bool {
+		return r.Permission == Admin || r.Permission == p && r.coversGroup(name)
+	})
+}
+
+// ShowGroup is ShowTopic for a consumer group.
+func (rs Rules) ShowGroup(name string) bool {
+	return rs.Allow(Monitor, "") || rs.AllowGroup(Consume, name) || rs.AllowGroup(Manage, name)
 }

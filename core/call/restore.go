@@ -83,7 +83,7 @@ type SavedSnapshot struct {
 	Cursors []model.Offset // by partition
 }
 
-// CursorBackup is the content of a coordinator's manifest.
+// CursorBackup is the subscriptions' part of a coordinator's manifest.
 type CursorBackup []SavedCursors
 
 // Kind implements Request or Response.

@@ -12,6 +12,8 @@ func Room(limit int, c any) int {
 		waits = c.Wait > 0
 	case *LocatePartitions:
 		waits = c.Wait > 0
+	case *JoinGroup, *SyncGroup:
+		waits = true
 	case *Grant:
 		waits = c.Wait > 0
 	case *Read:

@@ -34,6 +34,7 @@ type GetRouting struct {
 type GetRoutingResult struct {
 	Brokers   []BrokerStatus // by ID
 	Topics    []TopicRouting
+	Self      model.NodeID
 	NodeCount int
 	Isolated  bool // this node cannot reach a metadata quorum
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -43,6 +44,9 @@ func FeatureOf(req Request) compat.Feature {
 	}
 	switch r := req.(type) {
 	case *ChangePolicy, *OpenOwnedProducer:
+		if change, ok := r.(*ChangePolicy); ok && strings.HasPrefix(change.Rule.Resource, auth.GroupPrefix) {
+			return ConsumerGroups()
+		}
 		return compat.Feature{Name: "access control", Since: compat.V2}
 	case *CreateTopic:
 		return topicFeature(r.Settings)

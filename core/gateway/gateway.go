@@ -173,13 +173,17 @@ func (g *Gateway) dispatch(rq *request, c call.Client) {
 	case *call.Nack:
 		g.nack(rq, c)
 	default:
-		g.dispatchTransfer(rq, c)
+		g.dispatchV3(rq, c)
 	}
 }
 
-// dispatchTransfer dispatches the calls for scheduled messages and redrive.
-func (g *Gateway) dispatchTransfer(rq *request, c call.Client) {
+// dispatchV3 dispatches the calls for scheduled messages, redrive and consumer groups.
+func (g *Gateway) dispatchV3(rq *request, c call.Client) {
 	switch c := c.(type) {
+	case call.GroupCall:
+		g.consumerGroup(rq, c)
+	case *call.ListGroups:
+		g.listGroups(rq, c)
 	case *call.Schedule:
 		g.scheduleMessages(rq, c)
 	case *call.ListScheduled:

@@ -62,9 +62,12 @@ func repeatable(req call.Request) bool {
 		return r.Sequence != 0
 	case *call.WithOptions:
 		return repeatable(r.Request)
+	case *call.LeaveGroup:
+		return r.Member != ""
 	case *call.MoveCursors, *call.KeepCursors, *call.OpenProducer, *call.OpenOwnedProducer, *call.ChangePolicy,
 		*call.UpdateTopic, *call.DeleteTopic, *call.UpdateSubscription, *call.DeleteSubscription,
 		*call.ResizeTopic, *call.UpdateRebalance, *call.DetachTopic, *call.Transfer,
+		*call.CommitOffsets, *call.DeleteGroup,
 		*call.JoinNode, *call.DrainNode, *call.RemoveNode, *call.RebuildNode, *call.MovePartition:
 		return false
 	}
@@ -354,6 +357,14 @@ func fits(req call.Request, resp call.Response) (ok bool) {
 		_, ok = resp.(*call.Description)
 	case *call.OpenProducer, *call.OpenOwnedProducer:
 		_, ok = resp.(*call.ProducerOpened)
+	case *call.JoinGroup:
+		_, ok = resp.(*call.GroupJoined)
+	case *call.SyncGroup:
+		_, ok = resp.(*call.GroupSynced)
+	case *call.GetGroup:
+		_, ok = resp.(*call.GroupDescription)
+	case *call.ListGroups:
+		_, ok = resp.(*call.GroupList)
 	case *call.Fence, *call.Heartbeat, *call.Leave, *call.TransferLeader:
 		ok = true // nothing is read from it
 	default:
@@ -377,7 +388,8 @@ func (a *ask) judged(err *model.Error, probes probe.Func) *model.Error {
 // changes says whether a call leaves something behind that its caller relies on.
 func changes(req call.Request) bool {
 	switch req.(type) {
-	case *call.Grant, *call.Deliver, *call.Heartbeat, *call.ExtendLeases, *call.Leave:
+	case *call.Grant, *call.Deliver, *call.Heartbeat, *call.ExtendLeases, *call.Leave,
+		*call.JoinGroup, *call.SyncGroup, *call.LeaveGroup:
 		return false
 	}
 	return !readOnly(req)
@@ -485,7 +497,8 @@ func (g *Gateway) silent(gr *model.Group) string {
 func readOnly(req call.Request) bool {
 	switch req.(type) {
 	case *call.Read, *call.Locate, *call.Describe, *call.ListCursors, *call.Barrier, *call.DescribeTier,
-		*call.GetRebalance, *call.NodeReport, *call.WatchGrant, *call.FollowerRead, *call.ListOpen:
+		*call.GetRebalance, *call.NodeReport, *call.WatchGrant, *call.FollowerRead, *call.ListOpen,
+		*call.GetGroup, *call.ListGroups, *call.GroupHeartbeat:
 		return true
 	}
 	return false

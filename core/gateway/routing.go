@@ -19,7 +19,7 @@ func (g *Gateway) getRouting(rq *request, c *call.GetRouting) {
 func (g *Gateway) routing(c *call.GetRouting) *call.GetRoutingResult {
 	catalog := g.h.Catalog()
 	nodes := catalog.Nodes()
-	out := &call.GetRoutingResult{NodeCount: len(nodes), Isolated: !g.mayLead(model.MetaGroup)}
+	out := &call.GetRoutingResult{Self: g.h.Self(), NodeCount: len(nodes), Isolated: !g.mayLead(model.MetaGroup)}
 	for _, b := range model.BrokersOf(catalog) {
 		if i := slices.IndexFunc(nodes, func(n *model.Node) bool { return n.ID == b.Node }); i >= 0 && b.Address != "" {
 			out.Brokers = append(out.Brokers, call.BrokerStatus{Broker: b, Rack: nodes[i].Rack, Reachable: g.serves(b.Node)})

@@ -28,7 +28,7 @@ func (*state) DescribeSource(manifest []byte) backup.Source {
 	}
 	_, ancestors := s.origin.Report.Notes()
 	source := backup.Source{Complete: s.origin.Report.Done, Ancestors: append(ancestors, s.origin.Clusters...),
-		Coordinators: map[model.SubscriptionID]model.GroupID{}}
+		Coordinators: map[model.SubscriptionID]model.GroupID{}, Kafka: len(model.BrokersOf(s)) > 0}
 	for _, d := range s.subscriptions {
 		source.Coordinators[d.ID] = d.Coordinator
 	}

@@ -4,6 +4,7 @@ import "github.com/tapedeck/tapedeck/core/internal/audit"
 
 // Audit checks that the state would load from a snapshot, and that the leader's memory agrees with it.
 func (m *Machine) Audit(a *audit.Report) {
+	m.groups.Audit(a)
 	for _, st := range m.state.subscriptions { // order: see audit.Report
 		if err := st.check(); err != nil {
 			a.Require(st.ref+": "+err.Error(), false)

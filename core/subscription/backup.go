@@ -6,10 +6,10 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// BackupState returns the coordinator's manifest, or nil if it has no subscriptions. Members,
+// BackupState returns the coordinator's manifest, or nil if it has nothing to restore. Members,
 // leases, delivery attempts and dead-letter producers are not part of it.
 func (m *Machine) BackupState() []byte {
-	var all call.CursorBackup
+	var all call.CoordinatorBackup
 	for _, id := range m.state.ids() {
 		sub, saved := m.state.subscriptions[id], call.SavedCursors{ID: id}
 		for p := range sub.partitions {
@@ -21,9 +21,9 @@ func (m *Machine) BackupState() []byte {
 		for _, k := range sub.kept {
 			saved.Snapshots = append(saved.Snapshots, call.SavedSnapshot{Name: k.name, Created: k.created, Cursors: k.cursors})
 		}
-		all = append(all, saved)
+		all.Cursors = append(all.Cursors, saved)
 	}
-	if all == nil {
+	if m.groups.Backup(&all); all.Cursors == nil && all.Groups == nil && !all.Imported {
 		return nil
 	}
 	return wire.Encode(&all)

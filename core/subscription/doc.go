@@ -21,6 +21,7 @@
 //	pass.go     what a filter does not want; delay.go  timers that survive a failover
 //	kept.go     snapshots of cursors; expire.go  subscriptions that nobody uses
 //	health.go, limits.go   what is told of members; which limit stops a partition
+//	groups.go   the Kafka consumer groups that share the raft group
 //
 // It leaves the rest to the interface in delivery.go. Ordered mode implements it in:
 //

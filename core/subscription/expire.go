@@ -96,6 +96,7 @@ func (v *expireCommand) apply(s *state) outcome {
 // RecordClock proposes an entry that changes nothing but the log's time, if that is needed.
 func (m *Machine) RecordClock(given group.Host) {
 	h := m.host.Of(given)
+	m.groups.RecordClock(h)
 	if l := m.lead; l != nil && len(m.state.subscriptions) > 0 && l.source.NeedsEntry(h, &l.clock) {
 		m.propose(h, &useCommand{}) // no subscription has the ID 0
 	}

@@ -158,7 +158,7 @@ func (m *Machine) full(h host.Group) bool {
 	w, limit := &m.weight, m.config.StateBytes
 	grown := w.since > max(w.bytes/4, limit/16)
 	if grown || w.bytes > limit && w.since > 0 && h.Now() >= w.at.Add(holesRetry) {
-		*w = weight{bytes: len(m.state.encode()), at: h.Now()}
+		*w = weight{bytes: len(m.state.encode(nil)), at: h.Now()}
 	}
 	return w.bytes > limit
 }

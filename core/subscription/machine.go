@@ -8,6 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/consumergroup"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -41,6 +42,9 @@ type Machine struct {
 	lastAsk uint64
 
 	deadLetters DeadLetterCounts // completed by this replica as the leader
+
+	groups     *consumergroup.Machine
+	groupsHost groupsHost
 }
 
 var (
@@ -62,7 +66,9 @@ func New(config Config) *Machine {
 	if config.StateBytes == 0 {
 		config.StateBytes = 32 << 20
 	}
-	return &Machine{config: config, state: state{subscriptions: map[model.SubscriptionID]*subscription{}}}
+	groups := consumergroup.New(consumergroup.Config{MaxMembers: config.MaxMembers, Waiting: config.Waiting,
+		StateBytes: max(config.StateBytes/2, 64<<10)})
+	return &Machine{config: config, groups: groups, state: state{subscriptions: map[model.SubscriptionID]*subscription{}}}
 }
 
 // wait is a request held until something happens.
@@ -96,6 +102,10 @@ type said struct {
 // Apply implements group.Machine. An entry this build cannot read is fatal:
 // going on without it would make this replica differ from the others.
 func (m *Machine) Apply(h group.Host, e group.Entry) {
+	if consumergroup.OwnsEntry(e.Data) {
+		m.groups.Apply(m.forGroups(h), e)
+		return
+	}
 	cmd, err := decodeEntry(e.Data)
 	if err != nil {
 		panic(fmt.Sprintf("coordinator group %d: entry %d of term %d: %v", m.config.Group, e.Index, e.Term, err))
@@ -116,7 +126,7 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 }
 
 // Snapshot implements group.Machine.
-func (m *Machine) Snapshot() []byte { return m.state.encode() }
+func (m *Machine) Snapshot() []byte { return m.state.encode(m.groups.Snapshot()) }
 
 // Restore implements group.Machine.
 func (m *Machine) Restore(snapshot []byte) error {
@@ -124,7 +134,10 @@ func (m *Machine) Restore(snapshot []byte) error {
 		panic("a leading coordinator cannot be restored")
 	}
 	m.weight = weight{bytes: len(snapshot)}
-	return m.state.decode(snapshot)
+	return m.state.decode(snapshot, func(groups []byte) error {
+		m.weight.bytes -= len(groups)
+		return m.groups.Restore(groups)
+	})
 }
 
 // LeaderStart implements group.Machine. Every member gets its session timeout in full.
@@ -142,10 +155,12 @@ func (m *Machine) LeaderStart(given group.Host) {
 		m.settle(h, id)
 	}
 	m.watch(h)
+	m.groups.LeaderStart(m.forGroups(h))
 }
 
 // LeaderStop implements group.Machine.
 func (m *Machine) LeaderStop(h group.Host) {
+	m.groups.LeaderStop(h)
 	l := m.lead
 	m.lead = nil
 	if l == nil {
@@ -164,6 +179,10 @@ func (m *Machine) LeaderStop(h group.Host) {
 // Handle implements group.Machine.
 func (m *Machine) Handle(given group.Host, ref group.Ref, req call.Request) {
 	h := m.host.Of(given)
+	if consumergroup.Serves(req) {
+		m.groups.Handle(m.forGroups(h), ref, req)
+		return
+	}
 	if m.lead == nil || !h.Leading() {
 		h.Reply(ref, nil, h.NotLeader())
 		return
@@ -334,6 +353,7 @@ func (m *Machine) Cancel(h group.Host, ref group.Ref) {
 	}
 	w := m.lead.waits[ref]
 	if w == nil {
+		m.groups.Cancel(h, ref)
 		return
 	}
 	w.gone = true
@@ -353,6 +373,7 @@ func (m *Machine) Cancel(h group.Host, ref group.Ref) {
 func (m *Machine) ReadIndexDone(given group.Host, ref group.Ref) {
 	h := m.host.Of(given)
 	if m.lead == nil || m.lead.waits[ref] == nil {
+		m.groups.ReadIndexDone(m.forGroups(h), ref)
 		return
 	}
 	w := m.lead.waits[ref]
@@ -389,6 +410,7 @@ func (m *Machine) CatalogChanged(given group.Host) {
 		m.advance(h, id)
 	}
 	m.watch(h)
+	m.groups.CatalogChanged(m.forGroups(h))
 }
 
 // Tick implements group.Machine.
@@ -399,6 +421,7 @@ func (m *Machine) Tick(given group.Host) {
 		return
 	}
 	l.wakeAt = model.Never
+	m.groups.Tick(m.forGroups(h))
 	for _, id := range sortedIDs(l.subscriptions) {
 		ls := l.subscriptions[id]
 		if st := m.state.subscriptions[id]; st != nil && ls.nextDeadline <= h.Now() {

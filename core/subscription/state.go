@@ -170,12 +170,13 @@ type snapshot struct {
 	clock         logtime.Clock
 	dropped       uint64
 	subscriptions []*subscription
+	groups        []byte // the snapshot of the consumer groups
 }
 
 // Code implements wire.Coder.
 func (v *snapshot) Code(c *wire.Codec) {
 	version := uint8(snapshotVersion)
-	if c.Decoding || slices.ContainsFunc(v.subscriptions, (*subscription).hasCauses) {
+	if c.Decoding || len(v.groups) > 0 || slices.ContainsFunc(v.subscriptions, (*subscription).hasCauses) {
 		version = causesVersion
 	} else if slices.ContainsFunc(v.subscriptions, (*subscription).hasTimers) {
 		version = timersVersion
@@ -197,6 +198,9 @@ func (v *snapshot) Code(c *wire.Codec) {
 			(*s).codeCauses(c)
 		}
 	})
+	if version >= causesVersion {
+		c.Bytes(&v.groups)
+	}
 }
 
 func (s *subscription) code(c *wire.Codec) {
@@ -237,8 +241,8 @@ func (s *subscription) code(c *wire.Codec) {
 	c.Bool(&s.ending)
 }
 
-func (s *state) encode() []byte {
-	v := snapshot{clock: s.clock, dropped: s.dropped}
+func (s *state) encode(groups []byte) []byte {
+	v := snapshot{clock: s.clock, dropped: s.dropped, groups: groups}
 	for _, id := range s.ids() {
 		v.subscriptions = append(v.subscriptions, s.subscriptions[id])
 	}
@@ -246,7 +250,7 @@ func (s *state) encode() []byte {
 }
 
 // decode replaces the state; on an error it is as before.
-func (s *state) decode(buf []byte) error {
+func (s *state) decode(buf []byte, restoreGroups func([]byte) error) error {
 	v := snapshot{}
 	if err := wire.Decode(buf, &v); err != nil {
 		return fmt.Errorf("coordinator snapshot: %w", err)
@@ -262,6 +266,9 @@ func (s *state) decode(buf []byte) error {
 			return fmt.Errorf("coordinator snapshot: subscription %d: %w", sub.id, err)
 		}
 		read[sub.id] = sub
+	}
+	if err := restoreGroups(v.groups); err != nil {
+		return fmt.Errorf("coordinator snapshot: %w", err)
 	}
 	s.clock, s.dropped, s.subscriptions = v.clock, v.dropped, read
 	return nil

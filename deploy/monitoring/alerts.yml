@@ -170,6 +170,39 @@ groups:
         annotations:
           summary: "A consumer of {{ $labels.subscription }} makes no progress"
           runbook: docs/operations/runbook.md#tapedeckconsumerstalled
+      - alert: TapedeckGroupStalled
+        expr: >-
+          count by (job, group) (
+            max by (job, group, topic, partition) (tapedeck_consumer_group_lag) > 0
+            and max by (job, group, topic, partition) (tapedeck_consumer_group_offset)
+              == max by (job, group, topic, partition) (tapedeck_consumer_group_offset offset 5m)
+          ) and max by (job, group) (max_over_time(tapedeck_consumer_group_members[1h])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Consumer group {{ $labels.group }} has lag and commits nothing in {{ $value }} partitions"
+          runbook: docs/operations/runbook.md#tapedeckgroupstalled
+      - alert: TapedeckGroupRebalancing
+        expr: max by (job, group) (tapedeck_consumer_group_rebalancing) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Consumer group {{ $labels.group }} does not finish rebalancing"
+          runbook: docs/operations/runbook.md#tapedeckgrouprebalancing
+      - alert: TapedeckGroupsNearLimit
+        expr: max by (job) (tapedeck_consumer_groups_used_ratio) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Consumer groups use {{ $value | humanizePercentage }} of their room"
+          runbook: docs/operations/runbook.md#tapedeckgroupsnearlimit
+      - alert: TapedeckGroupsUnmonitored
+        expr: sum by (job) (tapedeck_consumer_groups_omitted) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} consumer groups have no metrics"
+          runbook: docs/operations/runbook.md#tapedeckgroupsunmonitored
       - alert: TapedeckDeadLettersBlocked
         expr: sum by (job) (tapedeck_dead_letters_waiting) > 0
         for: 5m

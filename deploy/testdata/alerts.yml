@@ -55,6 +55,16 @@ TapedeckConsumerStalled:
   - ['tapedeck_subscription_stalled_members', 0+0x200, 1+0x200]
 TapedeckDeadLettersBlocked:
   - ['tapedeck_dead_letters_waiting', 0+0x200, 1+0x200]
+TapedeckGroupStalled:
+  - ['tapedeck_consumer_group_lag', 5+0x200, 5+0x200]
+  - ['tapedeck_consumer_group_offset', 0+1x200, 7+0x200]
+  - ['tapedeck_consumer_group_members', 1+0x200, 1+0x200]
+TapedeckGroupRebalancing:
+  - ['tapedeck_consumer_group_rebalancing', 0+0x200, 1+0x200]
+TapedeckGroupsNearLimit:
+  - ['tapedeck_consumer_groups_used_ratio', 0.5+0x200, 0.9+0x200]
+TapedeckGroupsUnmonitored:
+  - ['tapedeck_consumer_groups_omitted', 0+0x200, 1+0x200]
 TapedeckPushStopped:
   - ['tapedeck_push_stopped', 0+0x200, 1+0x200]
 TapedeckPushAllowlistsDiffer:

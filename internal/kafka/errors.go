@@ -19,11 +19,20 @@ const (
 	NotLeaderOrFollower                Code = 6
 	RequestTimedOut                    Code = 7
 	MessageTooLarge                    Code = 10
+	OffsetMetadataTooLarge             Code = 12
 	CoordinatorLoadInProgress          Code = 14
 	CoordinatorNotAvailable            Code = 15
 	InvalidTopic                       Code = 17
 	InvalidRequiredAcks                Code = 21
+	IllegalGeneration                  Code = 22
+	InconsistentGroupProtocol          Code = 23
+	InvalidGroupID                     Code = 24
+	UnknownMemberID                    Code = 25
+	InvalidSessionTimeout              Code = 26
+	RebalanceInProgress                Code = 27
+	InvalidCommitOffsetSize            Code = 28
 	TopicAuthorizationFailed           Code = 29
+	GroupAuthorizationFailed           Code = 30
 	ClusterAuthorizationFailed         Code = 31
 	UnsupportedSASLMechanism           Code = 33
 	IllegalSASLState                   Code = 34
@@ -43,8 +52,14 @@ const (
 	KafkaStorageError                  Code = 56
 	SASLAuthenticationFailed           Code = 58
 	UnknownProducerID                  Code = 59
+	NonEmptyGroup                      Code = 68
+	GroupIDNotFound                    Code = 69
 	FetchSessionIDNotFound             Code = 70
 	UnsupportedCompressionType         Code = 76
+	MemberIDRequired                   Code = 79
+	GroupMaxSizeReached                Code = 81
+	FencedInstanceID                   Code = 82
+	GroupSubscribedToTopic             Code = 86
 	InvalidRecord                      Code = 87
 )
 

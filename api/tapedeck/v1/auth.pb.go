@@ -95,8 +95,8 @@ type Rule struct {
 	// NAME for tokens, cert:NAME for client certificates, or oidc:SUBJECT.
 	Principal  string     `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`
 	Permission Permission `protobuf:"varint,2,opt,name=permission,proto3,enum=tapedeck.v1.Permission" json:"permission,omitempty"`
-	// TOPIC, which includes its subscriptions, or TOPIC/SUBSCRIPTION. A final * makes it a prefix.
-	// Empty for monitor and admin.
+	// TOPIC, which includes its subscriptions, TOPIC/SUBSCRIPTION, or group:NAME for a Kafka
+	// consumer group. A final * makes it a prefix. Empty for monitor and admin.
 	Resource      string `protobuf:"bytes,3,opt,name=resource,proto3" json:"resource,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -22,7 +22,7 @@ type ruleArgs struct {
 	Flags
 	Principal   string `arg:"" help:"NAME for tokens, cert:NAME for client certificates, or oidc:SUBJECT."`
 	Permissions string `arg:"" help:"Comma-separated: publish, consume, manage; or for the cluster: monitor, admin."`
-	Resource    string `arg:"" optional:"" help:"TOPIC or TOPIC/SUBSCRIPTION; a final * matches a prefix."`
+	Resource    string `arg:"" optional:"" help:"TOPIC, TOPIC/SUBSCRIPTION or group:NAME; a final * matches a prefix."`
 }
 
 // apply validates all rules before it changes the first, and prints each change.

@@ -83,7 +83,9 @@ func (k checker) call(c call.Client) *model.Error {
 		return k.need(auth.Manage, c.Topic)
 	case *call.LocatePartitions:
 		return k.locate(c)
-	case *call.ListTopics, *call.GetRouting:
+	case call.GroupCall:
+		return k.group(c)
+	case *call.ListTopics, *call.GetRouting, *call.ListGroups:
 		return nil // see FilterResult
 	case *call.GetCluster, *call.GetRebalance:
 		return k.needCluster(auth.Monitor)
@@ -183,6 +185,10 @@ func (k checker) need(p auth.Permission, resource string) *model.Error {
 	if k.rules.Allow(p, resource) {
 		return nil
 	}
+	return k.lacks(p, resource)
+}
+
+func (k checker) lacks(p auth.Permission, resource string) *model.Error {
 	return model.Errorf(model.PermissionDenied, "principal %q lacks the %s permission on %.260q", k.principal, p, resource)
 }
 

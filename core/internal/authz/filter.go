@@ -26,6 +26,11 @@ func FilterResult(policy auth.Policy, caller auth.Caller, result call.ClientResu
 		for i := range r.Subscriptions {
 			hidePushURL(policy, caller, &r.Subscriptions[i])
 		}
+	case *call.GroupList:
+		rules := policy.RulesOf(caller)
+		r.Groups = slices.DeleteFunc(r.Groups, func(g call.GroupSummary) bool { return !rules.ShowGroup(g.Name) })
+	case *call.GroupDescription:
+		filterGroup(policy.RulesOf(caller), r)
 	case *call.LookupResult:
 		hidePushURL(policy, caller, &r.Subscription)
 	case *call.GetTopicResult:

@@ -31,12 +31,13 @@ type importer struct {
 	source   Source
 	ends     map[model.TopicID][]model.Offset
 	cursors  map[model.GroupID]cursorManifest // by the source's group
-	imported call.CursorBackup
+	imported call.CoordinatorBackup
 }
 
 // cursorManifest is a coordinator's manifest, decoded.
 type cursorManifest struct {
 	loaded
+	call.CoordinatorBackup
 	saved map[model.SubscriptionID]call.SavedCursors
 }
 
@@ -112,12 +113,12 @@ func (m *importer) save(g model.GroupID, data []byte, logStart model.Offset, don
 func (m *importer) loadCursors(g model.GroupID) step {
 	return func(done func(error)) {
 		load(m.s, m.report.Source, g, func(l loaded, err error) {
-			var all call.CursorBackup
+			var all call.CoordinatorBackup
 			if err == nil && l.data != nil {
 				err = wire.Decode(l.data, &all)
 			}
-			m.cursors[g] = cursorManifest{l, map[model.SubscriptionID]call.SavedCursors{}}
-			for _, c := range all {
+			m.cursors[g] = cursorManifest{l, all, map[model.SubscriptionID]call.SavedCursors{}}
+			for _, c := range all.Cursors {
 				m.cursors[g].saved[c.ID] = c
 			}
 			done(err)
@@ -160,7 +161,7 @@ func (m *importer) queueSubscriptions() {
 		req := &call.ImportCursors{Target: call.Target{Subscription: out.Ref, MapVersion: catalog.Version()}}
 		req.Saved, out.Clamped = clamp(m.savedCursors(d, out), m.ends[d.Topic])
 		req.Saved.ID = d.ID
-		m.imported = append(m.imported, req.Saved)
+		m.imported.Cursors = append(m.imported.Cursors, req.Saved)
 		m.queue = append(m.queue, func(done func(error)) {
 			m.Ask(d.Coordinator, req, func(_ call.Response, err *model.Error) {
 				if err != nil && err.Code != model.NotFound {
@@ -171,6 +172,7 @@ func (m *importer) queueSubscriptions() {
 			})
 		})
 	}
+	m.queueGroups()
 	m.queue = append(m.queue, func(done func(error)) { m.save(importedCursors, wire.Encode(&m.imported), 0, done) })
 }
 

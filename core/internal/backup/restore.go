@@ -38,6 +38,7 @@ type Source struct {
 	Complete     bool
 	Ancestors    []uint64 // the clusters that it was restored from, directly or not
 	Coordinators map[model.SubscriptionID]model.GroupID
+	Kafka        bool // a node had a Kafka listener
 }
 
 // restoreCatalog is the part of the catalog that only restores use.

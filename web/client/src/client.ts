@@ -4,6 +4,7 @@ import {
   AuthService,
   ClusterService,
   PubSubService,
+  GroupService,
   RedriveService,
   ScheduleService,
   type AdminService,
@@ -46,6 +47,8 @@ export class Client {
   /** The RPCs that list and cancel scheduled messages. */
   readonly scheduled: ServiceClient<typeof ScheduleService>;
   readonly redrives: ServiceClient<typeof RedriveService>;
+  /** The RPCs that show and delete Kafka consumer groups. */
+  readonly groups: ServiceClient<typeof GroupService>;
   readonly #connection: Connection;
   readonly #scheduler: Scheduler;
 
@@ -57,6 +60,7 @@ export class Client {
     this.pubsub = createClient(PubSubService, this.#connection.retrying);
     this.scheduled = createClient(ScheduleService, this.#connection.retrying);
     this.redrives = createClient(RedriveService, this.#connection.retrying);
+    this.groups = createClient(GroupService, this.#connection.retrying);
     this.#scheduler = new Scheduler(this.#connection);
   }
 

@@ -13,12 +13,17 @@ import (
 
 // IsChange reports whether a call is an administrative change. A call that is not listed counts as one.
 func IsChange(c call.Client) bool {
-	switch c.(type) {
+	switch c := c.(type) {
+	case *call.CommitOffsets:
+		return c.Delete // consumers that assign their own partitions commit like an operator who resets offsets
+	case *call.LeaveGroup:
+		return c.Member == ""
 	case *call.Publish, *call.PublishBatch, *call.OpenProducerCall, *call.Fetch, *call.Pull, *call.Ack, *call.Nack,
 		*call.ExtendLease, *call.LeaveSubscription, *call.GetTopic, *call.ListTopics, *call.GetSubscription,
 		*call.ListSubscriptions, *call.ListSnapshots, *call.GetCluster, *call.GetPolicy, *call.CheckAccess,
 		*call.Schedule, *call.ListScheduled, *call.CancelScheduled, *call.GetRedrive,
-		*call.GetRebalance, *call.Lookup, *call.GetRouting, *call.LocatePartitions:
+		*call.GetRebalance, *call.Lookup, *call.GetRouting, *call.LocatePartitions,
+		*call.JoinGroup, *call.SyncGroup, *call.GroupHeartbeat, *call.GetGroup, *call.ListGroups:
 		return false
 	}
 	return true
@@ -56,9 +61,12 @@ func fields(prefix string, v reflect.Value) (out []string) {
 		case value.IsZero():
 		case field.Type == reflect.TypeFor[*model.Offset]():
 			out = append(out, fmt.Sprintf("%s=%v", name, value.Elem()))
+		case field.Type == reflect.TypeFor[call.GroupRef](), field.Type == reflect.TypeFor[call.GroupMemberRef]():
+			out = append(out, fields(prefix, value)...)
 		case reflect.Indirect(value).Kind() == reflect.Struct:
 			out = append(out, fields(name+".", reflect.Indirect(value))...)
-		case field.Name == "Filter", value.Kind() == reflect.Slice && name != "Offsets" && name != "Partitions":
+		case field.Name == "Filter", field.Type == reflect.TypeFor[[]call.GroupOffset](),
+			value.Kind() == reflect.Slice && name != "Offsets" && name != "Partitions":
 			out = append(out, name+"=(set)")
 		default:
 			out = append(out, fmt.Sprintf("%s=%v", name, value))

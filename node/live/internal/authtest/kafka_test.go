@@ -36,6 +36,18 @@ var kafkaRules = map[kmsg.Key]struct {
 	kmsg.Metadata:         {describe, kafkatest.Metadata("t"), 0},
 	kmsg.FindCoordinator:  {anyPrincipal, &kmsg.FindCoordinatorRequest{CoordinatorKey: "t"}, 0},
 
+	kmsg.JoinGroup:    {"consume", kafkatest.Join("t"), kafka.MemberIDRequired},
+	kmsg.SyncGroup:    {"consume", &kmsg.SyncGroupRequest{Group: "t"}, kafka.UnknownMemberID},
+	kmsg.Heartbeat:    {"consume", &kmsg.HeartbeatRequest{Group: "t"}, kafka.UnknownMemberID},
+	kmsg.LeaveGroup:   {"consume", &kmsg.LeaveGroupRequest{Group: "t"}, kafka.UnknownMemberID},
+	kmsg.OffsetCommit: {"consume manage", kafkatest.Commit("t", "t", 9, 0), kafka.UnknownTopicOrPartition},
+	kmsg.OffsetFetch:  {"consume manage monitor", &kmsg.OffsetFetchRequest{Version: 5, Group: "t"}, 0},
+	kmsg.OffsetDelete: {"consume manage", &kmsg.OffsetDeleteRequest{Group: "t",
+		Topics: []kmsg.OffsetDeleteRequestTopic{{Topic: "t"}}}, kafka.GroupIDNotFound},
+	kmsg.DescribeGroups: {"consume manage monitor", &kmsg.DescribeGroupsRequest{Groups: []string{"t"}}, 0},
+	kmsg.ListGroups:     {anyPrincipal, &kmsg.ListGroupsRequest{}, 0},
+	kmsg.DeleteGroups:   {"manage", &kmsg.DeleteGroupsRequest{Groups: []string{"t"}}, kafka.GroupIDNotFound},
+
 	kmsg.CreateTopics: {"manage", &kmsg.CreateTopicsRequest{Version: 4, ValidateOnly: true,
 		Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "t2", NumPartitions: 1, ReplicationFactor: 1}}}, 0},
 	kmsg.DeleteTopics: {"manage", &kmsg.DeleteTopicsRequest{TopicNames: []string{"tx"}}, kafka.UnknownTopicOrPartition},
@@ -166,6 +178,17 @@ func TestKafkaPrincipalsAreIsolated(t *testing.T) {
 		t.Errorf("alice sees %d topics", len(topics))
 	}
 	expect(alice, kafkatest.Metadata("secret", "missing", "new"), denied, denied, denied)
+
+	c.grant("alice", "consume group:g")
+	expect(alice, kafkatest.Commit("g", "secret", 0, 1), denied)
+	expect(alice, kafkatest.Commit("other", "t", 0, 1), kafka.GroupAuthorizationFailed)
+	expect(c.login(c.user("carol", "consume *")), kafkatest.Commit("g", "secret", 0, 1))
+	offsets := &kmsg.OffsetFetchRequest{Version: 5, Group: "g"}
+	if topics := expect(alice, offsets).(*kmsg.OffsetFetchResponse).Topics; len(topics) != 0 {
+		t.Errorf("alice sees the offsets %+v", topics)
+	}
+	offsets.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: "secret", Partitions: []int32{0}}}
+	expect(alice, offsets, denied)
 
 	id := expect(alice, &kmsg.InitProducerIDRequest{}).(*kmsg.InitProducerIDResponse).ProducerID
 	produce := kafkatest.Produce("t", 0, kafkatest.Batch(kmsg.RecordBatch{ProducerID: id}, nil, kmsg.Record{}))

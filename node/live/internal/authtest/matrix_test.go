@@ -27,19 +27,20 @@ func (c *cluster) credentials() map[string]credential {
 	revoked := c.user("revoked", "admin")
 	must(revoked.call("WhoAmI", "{}"))
 	c.revoke("revoked")
-	c.grant("cert:carl", "consume t*")
+	c.grant("cert:carl", "consume t*", "consume group:t")
 	c.grant("oidc:ann", "publish t*")
 	expired := must(c.admin.CreateToken(c.t.Context(),
 		&tapedeckv1.CreateTokenRequest{Principal: "root", Ttl: durationpb.New(1)}))
 	return map[string]credential{
-		"none":         {c.caller(0, "", ""), ""},
-		"invalid":      {c.caller(0, adminToken+"x", ""), ""},
-		"expired":      {c.caller(0, expired.GetSecret(), ""), ""},
-		"revoked":      {revoked, ""},
-		"other names":  {c.user("other", "publish u*", "consume u*", "manage u*"), "none"},
+		"none":    {c.caller(0, "", ""), ""},
+		"invalid": {c.caller(0, adminToken+"x", ""), ""},
+		"expired": {c.caller(0, expired.GetSecret(), ""), ""},
+		"revoked": {revoked, ""},
+		"other names": {c.user("other", "publish u*", "consume u*", "manage u*", "consume g*",
+			"manage g*", "consume group:u*"), "none"},
 		"publish":      {c.user("publisher", "publish t*"), "publish"},
-		"consume":      {c.user("consumer", "consume t*"), "consume"},
-		"manage":       {c.user("manager", "manage t*"), "manage"},
+		"consume":      {c.user("consumer", "consume t*", "consume group:t*"), "consume"},
+		"manage":       {c.user("manager", "manage t*", "manage group:t*"), "manage"},
 		"monitor":      {c.user("observer", "monitor"), "monitor"},
 		"admin":        {c.user("root", "admin"), "admin"},
 		"admin file":   {c.caller(0, adminToken, ""), "admin"},

@@ -49,6 +49,10 @@ var methodRules = map[string]struct {
 	"Redrive":         {"consume", `{"topic":"tx"}`, notFound},
 	"GetRedriveState": {"publish consume manage monitor", `{"topic":"t"}`, success},
 
+	"ListGroups":  {anyPrincipal, `{}`, success},
+	"GetGroup":    {"consume manage monitor", `{"group":"t"}`, notFound},
+	"DeleteGroup": {"manage", `{"group":"t"}`, notFound},
+
 	"CreateTopic":        {"manage", `{"name":"t2","replicas":1}`, success},
 	"GetTopic":           {"publish consume manage monitor", `{"topic":"t"}`, success},
 	"ListTopics":         {anyPrincipal, `{}`, success},

@@ -122,6 +122,9 @@ func (u caller) plain(m method, body string) error {
 		return err
 	}
 	verb, template := route(m)
+	if group, ok := fields["group"].(string); ok {
+		template += "?group=" + group
+	}
 	_, _, err := u.request(verb, pathVariable.ReplaceAllStringFunc(template, func(v string) string {
 		return fields[pathVariable.FindStringSubmatch(v)[1]].(string)
 	}), body)

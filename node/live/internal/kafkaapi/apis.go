@@ -31,6 +31,17 @@ func apis() map[kmsg.Key]api {
 		kmsg.Metadata:         handle(0, 8, (*request).metadata),
 		kmsg.FindCoordinator:  handle(0, 2, (*request).findCoordinator),
 
+		kmsg.JoinGroup:      handle(0, 9, (*request).joinGroup),
+		kmsg.SyncGroup:      handle(0, 3, (*request).syncGroup),
+		kmsg.Heartbeat:      handle(0, 3, (*request).heartbeat),
+		kmsg.LeaveGroup:     handle(0, 3, (*request).leaveGroup),
+		kmsg.OffsetCommit:   handle(0, 7, (*request).offsetCommit),
+		kmsg.OffsetFetch:    handle(0, 5, (*request).offsetFetch),
+		kmsg.OffsetDelete:   handle(0, 0, (*request).offsetDelete),
+		kmsg.DescribeGroups: handle(0, 4, (*request).describeGroups),
+		kmsg.ListGroups:     handle(0, 5, (*request).listGroups),
+		kmsg.DeleteGroups:   handle(0, 1, (*request).deleteGroups),
+
 		kmsg.CreateTopics:            handle(0, 4, (*request).createTopics),
 		kmsg.DeleteTopics:            handle(0, 3, (*request).deleteTopics),
 		kmsg.CreatePartitions:        handle(0, 1, (*request).createPartitions),

@@ -101,8 +101,7 @@ func (r *request) explainMissing(names []string, routing *call.GetRoutingResult,
 	for _, t := range routing.Topics {
 		delete(failures, t.Name)
 	}
-	missing := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))),
-		func(name string) bool { return failures[name] == kafka.None })
+	missing := slices.DeleteFunc(distinct(names), func(name string) bool { return failures[name] == kafka.None })
 	errs := make([]*model.Error, len(missing))
 	parallel(len(missing), func(i int) {
 		if errs[i] = model.ValidateTopicName("topic", missing[i]); errs[i] != nil {
@@ -170,7 +169,11 @@ func (r *request) describePartition(b *brokers, index int, p call.PartitionRouti
 	return out
 }
 
-// findCoordinator spreads groups over the brokers. Any broker works, because gateways forward.
+// coordinator spreads groups over the brokers. Any broker works, because gateways forward.
+func (b *brokers) coordinator(group string) call.BrokerStatus {
+	return b.usable[xxhash.Sum64String(group)%uint64(len(b.usable))]
+}
+
 func (r *request) findCoordinator(req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse) {
 	resp.NodeID, resp.Port = -1, -1
 	if req.CoordinatorType != 0 {
@@ -182,7 +185,7 @@ func (r *request) findCoordinator(req *kmsg.FindCoordinatorRequest, resp *kmsg.F
 		resp.ErrorCode = r.code(kafka.CoordinatorNotAvailable)
 		return
 	}
-	broker := b.usable[xxhash.Sum64String(req.CoordinatorKey)%uint64(len(b.usable))]
+	broker := b.coordinator(req.CoordinatorKey)
 	resp.NodeID = broker.ID
 	resp.Host, resp.Port = hostPort(broker)
 }

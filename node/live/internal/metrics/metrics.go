@@ -108,7 +108,7 @@ type Sources struct {
 func (m *Metrics) Watch(s Sources) {
 	m.sources = s
 	m.monitor = monitor.New(s.Log, time.Now())
-	m.watch(m.collectQueues, m.collectLags, m.collectBudgets, m.collectHealth, m.collectProcess)
+	m.watch(m.collectQueues, m.collectLags, m.collectGroups, m.collectBudgets, m.collectHealth, m.collectProcess)
 	m.watchShard(watermarks, cursors, loads, schedules, rebalanceMetrics)
 	if s.Tiered {
 		m.watchShard(tierMetrics)

@@ -1,0 +1,244 @@
+package call
+
+import (
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// The calls in this file serve Kafka's classic consumer groups. Each request is both a client call
+// and the request that the gateway sends to the group's coordinator.
+
+// Reasons of the FAILED_PRECONDITION errors of consumer groups.
+const (
+	ReasonUnknownMember        model.Reason = "UNKNOWN_MEMBER"
+	ReasonIllegalGeneration    model.Reason = "ILLEGAL_GENERATION"
+	ReasonRebalancing          model.Reason = "REBALANCING"
+	ReasonFencedInstance       model.Reason = "FENCED_INSTANCE"
+	ReasonInconsistentProtocol model.Reason = "INCONSISTENT_PROTOCOL"
+	ReasonGroupInUse           model.Reason = "GROUP_IN_USE"
+	ReasonGroupFull            model.Reason = "GROUP_FULL"
+)
+
+// MaxGroupWait is the longest that a coordinator holds a JoinGroup or SyncGroup.
+const MaxGroupWait = 2 * time.Second
+
+// GroupCall is a request about one consumer group.
+type GroupCall interface {
+	Client
+	Request
+	GroupName() string
+}
+
+// ConsumerGroups returns the feature that all these calls need.
+func ConsumerGroups() compat.Feature {
+	return compat.Feature{Name: "using consumer groups", Since: compat.V3}
+}
+
+// GroupCoordinator returns which of a cluster's coordinators holds a consumer group.
+func GroupCoordinator(name string, coordinators uint32) model.GroupID {
+	return model.FirstCoordinatorGroup + model.GroupID(xxhash.Sum64String(name)%uint64(coordinators))
+}
+
+// CountCoordinators returns the number of a cluster's coordinators, which never changes.
+func CountCoordinators(c model.Catalog) (n uint32) {
+	for n = 1; ; n++ {
+		if g, ok := c.Group(model.FirstCoordinatorGroup + model.GroupID(n)); !ok || g.Kind != model.GroupCoordinator {
+			return n
+		}
+	}
+}
+
+// GroupRef names a consumer group.
+type GroupRef struct{ Group string }
+
+// GroupName implements GroupCall.
+func (r *GroupRef) GroupName() string { return r.Group }
+
+// GroupMemberRef identifies the sender of a request.
+type GroupMemberRef struct {
+	GroupRef
+	Member     string
+	Instance   string // of a static member
+	Generation int32  // unused by JoinGroup and LeaveGroup
+}
+
+// Code implements wire.Coder.
+func (m *GroupMemberRef) Code(c *wire.Codec) {
+	wire.String(c, &m.Group)
+	wire.String(c, &m.Member)
+	wire.String(c, &m.Instance)
+	wire.Int(c, &m.Generation)
+}
+
+// Sender returns m, for the requests that embed it.
+func (m *GroupMemberRef) Sender() *GroupMemberRef { return m }
+
+// NamedBytes is a protocol with its metadata, or a member's ID with its assignment.
+type NamedBytes struct {
+	Name string
+	Data []byte
+}
+
+// CodeNamedBytes codes a NamedBytes.
+func CodeNamedBytes(c *wire.Codec, v *NamedBytes) {
+	wire.String(c, &v.Name)
+	c.Bytes(&v.Data)
+}
+
+// JoinGroup adds a member to a group's next generation. Without a Member, it only allocates an ID.
+// The response is a *GroupJoined.
+type JoinGroup struct {
+	GroupMemberRef
+	ClientID, Host                   string
+	SessionTimeout, RebalanceTimeout time.Duration
+	ProtocolType                     string
+	Protocols                        []NamedBytes // in order of preference
+}
+
+// Code implements wire.Coder.
+func (m *JoinGroup) Code(c *wire.Codec) {
+	m.GroupMemberRef.Code(c)
+	wire.String(c, &m.ClientID)
+	wire.String(c, &m.Host)
+	c.Duration(&m.SessionTimeout)
+	c.Duration(&m.RebalanceTimeout)
+	wire.String(c, &m.ProtocolType)
+	wire.Slice(c, &m.Protocols, CodeNamedBytes)
+}
+
+// GroupJoined is the response to JoinGroup.
+type GroupJoined struct {
+	Member string
+	// Pending tells the caller to repeat the request with Member. The other fields are empty.
+	Pending          bool
+	Generation       int32
+	Protocol, Leader string
+	Members          []GroupMember // only for the leader
+	SkipAssignment   bool          // the leader is a restarted static member, and the assignments stay
+}
+
+// Code implements wire.Coder.
+func (m *GroupJoined) Code(c *wire.Codec) {
+	wire.String(c, &m.Member)
+	c.Bool(&m.Pending)
+	wire.Int(c, &m.Generation)
+	wire.String(c, &m.Protocol)
+	wire.String(c, &m.Leader)
+	wire.Slice(c, &m.Members, codeGroupMember)
+	c.Bool(&m.SkipAssignment)
+}
+
+// SyncGroup asks for the sender's assignment. The leader's request carries those of all members.
+// The response is a *GroupSynced.
+type SyncGroup struct {
+	GroupMemberRef
+	Assignments []NamedBytes
+}
+
+// Code implements wire.Coder.
+func (m *SyncGroup) Code(c *wire.Codec) {
+	m.GroupMemberRef.Code(c)
+	wire.Slice(c, &m.Assignments, CodeNamedBytes)
+}
+
+// GroupSynced is the response to SyncGroup.
+type GroupSynced struct {
+	Pending    bool // the caller must repeat the request
+	Assignment []byte
+}
+
+// Code implements wire.Coder.
+func (m *GroupSynced) Code(c *wire.Codec) {
+	c.Bool(&m.Pending)
+	c.Bytes(&m.Assignment)
+}
+
+// GroupHeartbeat renews a member's session. It fails with ReasonRebalancing if the member must join
+// again. The response is a *Done.
+type GroupHeartbeat struct{ GroupMemberRef }
+
+// LeaveGroup removes a member, which may be named by Instance alone. The response is a *Done.
+type LeaveGroup struct{ GroupMemberRef }
+
+// NoOffset is the offset of a partition for which a group has committed none.
+const NoOffset = -1
+
+// GroupOffset is a committed offset. Clients name the topic, and coordinators store only its ID.
+type GroupOffset struct {
+	Topic     string
+	TopicID   model.TopicID
+	Partition model.Partition
+	Offset    int64 // of the next message to read
+	Metadata  string
+}
+
+// CodeGroupOffset codes a GroupOffset.
+func CodeGroupOffset(c *wire.Codec, o *GroupOffset) {
+	wire.String(c, &o.Topic)
+	wire.Uint(c, &o.TopicID)
+	wire.Uint(c, &o.Partition)
+	wire.Int(c, &o.Offset)
+	wire.String(c, &o.Metadata)
+}
+
+// CommitOffsets stores or deletes offsets. A commit without a Member and with a negative Generation
+// needs a group without members. The coordinator responds with a *Done, and the gateway with an *OffsetsCommitted.
+type CommitOffsets struct {
+	GroupMemberRef
+	Offsets    []GroupOffset
+	Delete     bool   // needs no Member, and fails if a member subscribes to one of the topics
+	MapVersion uint64 // set by the gateway: the catalog that has the topic IDs
+}
+
+// Code implements wire.Coder.
+func (m *CommitOffsets) Code(c *wire.Codec) {
+	m.GroupMemberRef.Code(c)
+	wire.Slice(c, &m.Offsets, CodeGroupOffset)
+	c.Bool(&m.Delete)
+	wire.Uint(c, &m.MapVersion)
+}
+
+// OffsetsCommitted has an entry for each offset of the request: nil, or why it was left out.
+type OffsetsCommitted struct{ Errs []*model.Error }
+
+// DeleteGroup deletes a group that has no members. The response is a *Done.
+type DeleteGroup struct{ GroupRef }
+
+// Code implements wire.Coder.
+func (m *DeleteGroup) Code(c *wire.Codec) { wire.String(c, &m.Group) }
+
+// Kind implements Request.
+func (*JoinGroup) Kind() Kind { return 225 }
+
+// Kind implements Response.
+func (*GroupJoined) Kind() Kind { return 226 }
+
+// Kind implements Request.
+func (*SyncGroup) Kind() Kind { return 227 }
+
+// Kind implements Response.
+func (*GroupSynced) Kind() Kind { return 228 }
+
+// Kind implements Request.
+func (*GroupHeartbeat) Kind() Kind { return 229 }
+
+// Kind implements Request.
+func (*LeaveGroup) Kind() Kind { return 230 }
+
+// Kind implements Request.
+func (*CommitOffsets) Kind() Kind { return 231 }
+
+// Kind implements Request.
+func (*DeleteGroup) Kind() Kind { return 232 }
+
+func (*JoinGroup) client()      {}
+func (*SyncGroup) client()      {}
+func (*GroupHeartbeat) client() {}
+func (*LeaveGroup) client()     {}
+func (*CommitOffsets) client()  {}
+func (*DeleteGroup) client()    {}

@@ -1,0 +1,170 @@
+package call
+
+import (
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// GroupState is the phase of a consumer group's membership protocol. The numbers are stored.
+type GroupState uint8
+
+// The states of a consumer group.
+const (
+	GroupEmpty      GroupState = iota // it has no members
+	GroupPreparing                    // it waits for its members to join again
+	GroupCompleting                   // it waits for its leader's assignments
+	GroupStable
+)
+
+// String returns Kafka's name of the state.
+func (s GroupState) String() string {
+	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"}[min(s, GroupStable)]
+}
+
+// GroupSummary is a consumer group without its members and offsets.
+type GroupSummary struct {
+	Name                   string
+	State                  GroupState
+	Generation             int32
+	ProtocolType, Protocol string
+}
+
+// CodeGroupSummary codes a GroupSummary.
+func CodeGroupSummary(c *wire.Codec, g *GroupSummary) {
+	wire.String(c, &g.Name)
+	wire.Uint(c, &g.State)
+	wire.Int(c, &g.Generation)
+	wire.String(c, &g.ProtocolType)
+	wire.String(c, &g.Protocol)
+}
+
+// GroupMember describes a member of a consumer group.
+type GroupMember struct {
+	ID, Instance, ClientID, Host string
+	Metadata, Assignment         []byte // for the group's protocol
+}
+
+func codeGroupMember(c *wire.Codec, m *GroupMember) {
+	wire.String(c, &m.ID)
+	wire.String(c, &m.Instance)
+	wire.String(c, &m.ClientID)
+	wire.String(c, &m.Host)
+	c.Bytes(&m.Metadata)
+	c.Bytes(&m.Assignment)
+}
+
+// GetGroup reads a consumer group. The response is a *GroupDescription, or NOT_FOUND.
+type GetGroup struct {
+	GroupRef
+	Members, Offsets bool
+	// Topics must be visible to the caller. The offsets of other topics are left out if they are not.
+	Topics []string
+	Lag    bool // fill in Partitions; needs Members and Offsets
+}
+
+// GetGroupLag returns the request for all that is known of a group.
+func GetGroupLag(name string) *GetGroup {
+	return &GetGroup{GroupRef: GroupRef{name}, Members: true, Offsets: true, Lag: true}
+}
+
+// Code implements wire.Coder.
+func (m *GetGroup) Code(c *wire.Codec) {
+	wire.String(c, &m.Group)
+	c.Bool(&m.Members)
+	c.Bool(&m.Offsets)
+	wire.Slice(c, &m.Topics, wire.String[string])
+	c.Bool(&m.Lag)
+}
+
+// GroupDescription is the response to GetGroup.
+type GroupDescription struct {
+	GroupSummary
+	Members    []GroupMember
+	Offsets    []GroupOffset
+	Partitions []GroupPartition // those that are assigned or have an offset, by topic and number
+}
+
+// Code implements wire.Coder. The gateway adds Partitions.
+func (m *GroupDescription) Code(c *wire.Codec) {
+	CodeGroupSummary(c, &m.GroupSummary)
+	wire.Slice(c, &m.Members, codeGroupMember)
+	wire.Slice(c, &m.Offsets, CodeGroupOffset)
+}
+
+// GroupPartition is a group's progress in one partition.
+type GroupPartition struct {
+	GroupOffset
+	Member          string // empty: not assigned
+	LocatedPosition        // the bounds of the log
+}
+
+// Lag returns how many stored messages follow the committed offset, and whether that is known.
+func (p *GroupPartition) Lag() (uint64, bool) {
+	if p.Located == nil || p.GroupOffset.Offset < 0 {
+		return 0, false
+	}
+	return uint64(p.HighWatermark - min(p.HighWatermark, max(p.LogStart, model.Offset(p.GroupOffset.Offset)))), true
+}
+
+// ListGroups lists the consumer groups of a cluster or a coordinator. The response is a *GroupList.
+type ListGroups struct{}
+
+// Code implements wire.Coder.
+func (*ListGroups) Code(*wire.Codec) {}
+
+// GroupList is sorted by name.
+type GroupList struct{ Groups []GroupSummary }
+
+// Code implements wire.Coder.
+func (m *GroupList) Code(c *wire.Codec) { wire.Slice(c, &m.Groups, CodeGroupSummary) }
+
+// ImportGroup gives a consumer group the offsets of a backup. The response is a *Done.
+type ImportGroup struct {
+	Name, ProtocolType string
+	Offsets            []GroupOffset
+	MapVersion         uint64 // of a catalog in which the restore has begun
+}
+
+// Code implements wire.Coder.
+func (m *ImportGroup) Code(c *wire.Codec) {
+	wire.String(c, &m.Name)
+	wire.String(c, &m.ProtocolType)
+	wire.Slice(c, &m.Offsets, CodeGroupOffset)
+	wire.Uint(c, &m.MapVersion)
+}
+
+// CoordinatorBackup is the content of a coordinator's manifest. Without consumer groups, it is encoded
+// like the CursorBackup of cluster version 2.
+type CoordinatorBackup struct {
+	Cursors CursorBackup
+	Groups  []ImportGroup
+	// Imported says that Groups takes the place of the groups that a restore gave this coordinator.
+	Imported bool
+}
+
+// Code implements wire.Coder.
+func (m *CoordinatorBackup) Code(c *wire.Codec) {
+	if m.Cursors.Code(c); c.Decoding && len(c.Buf) > 0 || len(m.Groups) > 0 || m.Imported {
+		c.Version(1)
+		wire.Slice(c, &m.Groups, func(c *wire.Codec, g *ImportGroup) { g.Code(c) })
+		c.Bool(&m.Imported)
+	}
+}
+
+// Kind implements Request.
+func (*GetGroup) Kind() Kind { return 233 }
+
+// Kind implements Response.
+func (*GroupDescription) Kind() Kind { return 234 }
+
+// Kind implements Request.
+func (*ListGroups) Kind() Kind { return 235 }
+
+// Kind implements Response.
+func (*GroupList) Kind() Kind { return 236 }
+
+// Kind implements Request.
+func (*ImportGroup) Kind() Kind { return 237 }
+
+func (*GetGroup) client()   {}
+func (*ListGroups) client() {}

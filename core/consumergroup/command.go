@@ -1,0 +1,197 @@
+package consumergroup
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// entryVersion is the format of all entries of a coordinator. The kind follows it.
+const entryVersion = 5
+
+// kind tells commands apart. Subscriptions use lower numbers.
+type kind uint8
+
+const (
+	kindRequest kind = 36 // a client's or a restore's
+	kindEvict   kind = 37 // a member's session has ended
+	kindTimeout kind = 38 // a phase of a rebalance has ended
+	kindExpire  kind = 39 // an empty group has been idle
+	kindPrune   kind = 40 // topics were deleted; without any, the entry only records the time
+)
+
+// OwnsEntry reports whether a coordinator's raft entry belongs to the consumer groups.
+func OwnsEntry(data []byte) bool {
+	return len(data) > 1 && data[0] == entryVersion && kind(data[1]) >= kindRequest && kind(data[1]) <= kindPrune
+}
+
+// limits are the leader's settings for one command, because apply reads no configuration.
+type limits struct {
+	members, bytes int
+	newMember      bool // the leader has allocated the ID with which a member joins
+	room           int  // bytes that the command may add; computed by apply
+}
+
+// command is a raft entry.
+type command struct {
+	kind             kind
+	origin, sequence uint64 // tell the proposing leader which request waits
+	at               model.Wall
+	untrusted        bool // see logtime
+
+	request call.Request
+	limits  limits
+
+	group  string
+	member string
+	round  uint64
+	active model.Wall
+	topics []model.TopicID // sorted
+}
+
+// Code implements wire.Coder.
+func (v *command) Code(c *wire.Codec) {
+	c.Version(entryVersion)
+	wire.Uint(c, &v.kind)
+	wire.Uint(c, &v.origin)
+	wire.Uint(c, &v.sequence)
+	wire.Int(c, &v.at)
+	c.Bool(&v.untrusted)
+	if v.kind != kindRequest {
+		wire.String(c, &v.group)
+		wire.String(c, &v.member)
+		wire.Uint(c, &v.round)
+		wire.Int(c, &v.active)
+		wire.Slice(c, &v.topics, wire.Uint[model.TopicID])
+		return
+	}
+	wire.Int(c, &v.limits.members)
+	wire.Int(c, &v.limits.bytes)
+	c.Bool(&v.limits.newMember)
+	var request []byte
+	if !c.Decoding {
+		request = call.Encode(nil, v.request)
+	}
+	if c.Bytes(&request); c.Decoding && c.Err == nil {
+		var err error
+		// The state keeps parts of the request, and must not pin the packet that carried the entry.
+		if v.request, err = call.Decode(bytes.Clone(request)); err != nil {
+			c.Fail(err)
+		} else if v.group, _ = target(v.request); v.group == "" {
+			c.Fail(fmt.Errorf("%T names no consumer group", v.request))
+		}
+	}
+}
+
+// target returns the group that a request names, and its sender, which may be nil.
+func target(req call.Request) (string, *call.GroupMemberRef) {
+	switch req := req.(type) {
+	case interface{ Sender() *call.GroupMemberRef }:
+		return req.Sender().Group, req.Sender()
+	case call.GroupCall:
+		return req.GroupName(), nil
+	case *call.ImportGroup:
+		return req.Name, nil
+	}
+	return "", nil
+}
+
+// outcome is the result of a command.
+type outcome struct {
+	group   *consumerGroup // nil if the command was about none
+	resumed bool           // see consumerGroup.join
+	err     *model.Error
+}
+
+func errFull() *model.Error {
+	return refuse(call.ReasonGroupFull, "the coordinator has no room for more consumer group data; delete unused groups")
+}
+
+func notFound(name string) *model.Error {
+	return model.Errorf(model.NotFound, "consumer group %q does not exist", name)
+}
+
+func (s *state) apply(c *command) (out outcome) {
+	s.used = true
+	s.clock.Move(c.at, c.untrusted)
+	if c.kind == kindPrune {
+		s.prune(c.topics)
+		return out
+	}
+	g, exists := s.group(c.group)
+	_, deletes := c.request.(*call.DeleteGroup)
+	commit, _ := c.request.(*call.CommitOffsets)
+	switch out.group = g; {
+	case !exists && (c.kind != kindRequest || deletes || commit != nil && commit.Delete):
+		out.err = notFound(g.Name)
+	case deletes && len(g.members) > 0:
+		out.err = refuse(call.ReasonGroupInUse, "consumer group %q has %d members; stop them first", g.Name, len(g.members))
+	case deletes, c.kind == kindExpire && len(g.members) == 0 && g.active == c.active:
+		s.remove(g)
+	case c.kind != kindExpire:
+		out = s.change(g, exists, c)
+	}
+	return out
+}
+
+// change applies a command to a group, and creates the group if the command gives it any content.
+func (s *state) change(g *consumerGroup, exists bool, c *command) outcome {
+	out, before, l := outcome{group: g}, g.size(), c.limits
+	if l.room = max(0, l.bytes-s.bytes); !exists {
+		before, l.room = 0, max(0, l.room-l.bytes/4-before) // existing groups must be able to rebalance
+	}
+	switch req := c.request.(type) {
+	case *call.JoinGroup:
+		out.resumed, out.err = g.join(req, l)
+	case *call.SyncGroup:
+		out.err = g.assign(req, l)
+	case *call.LeaveGroup:
+		out.err = g.leave(req)
+	case *call.CommitOffsets:
+		if s.mapVersion = max(s.mapVersion, req.MapVersion); req.Delete {
+			out.err = g.deleteOffsets(req.Offsets)
+		} else {
+			out.err = g.commit(req, l)
+		}
+	case *call.ImportGroup:
+		s.mapVersion, s.imported = max(s.mapVersion, req.MapVersion), true
+		g.ProtocolType = cmp.Or(g.ProtocolType, req.ProtocolType)
+		g.store(req.Offsets, false)
+	default:
+		if m := g.member(c.member); c.kind == kindEvict && m != nil {
+			g.evict(m)
+		} else if c.kind == kindTimeout && g.round == c.round && g.inRebalance() {
+			g.timeOut()
+		}
+	}
+	if out.err != nil || !exists && len(g.members)+len(g.offsets) == 0 {
+		return out
+	}
+	if g.active, s.bytes = s.clock.Aged, s.bytes+g.size()-before; !exists {
+		i, _ := s.search(g.Name)
+		s.groups = slices.Insert(s.groups, i, g)
+	}
+	return out
+}
+
+func (g *consumerGroup) inRebalance() bool {
+	return g.State == call.GroupPreparing || g.State == call.GroupCompleting
+}
+
+// prune drops the offsets of deleted topics.
+func (s *state) prune(topics []model.TopicID) {
+	for i := 0; len(topics) > 0 && i < len(s.groups); i++ {
+		g := s.groups[i]
+		s.bytes -= g.size()
+		g.offsets = slices.DeleteFunc(g.offsets, func(o call.GroupOffset) bool {
+			_, deleted := slices.BinarySearch(topics, o.TopicID)
+			return deleted
+		})
+		s.bytes += g.size()
+	}
+}

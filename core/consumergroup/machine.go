@@ -1,0 +1,189 @@
+package consumergroup
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/logtime"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// Config is one coordinator's. Apply reads none of it.
+type Config struct {
+	MaxMembers int // of a group; 0: 1,000
+	Waiting    int // requests held at once; 0: 4,096
+	StateBytes int // of all groups; 0: 16 MiB
+}
+
+// Machine holds the consumer groups of one coordinator.
+type Machine struct {
+	config Config
+	state  state
+	lead   *lead // nil: not leading
+}
+
+var _ group.Machine = (*Machine)(nil)
+
+// lead is the leader's memory.
+type lead struct {
+	origin, sequence uint64
+	clock            logtime.Clock // as it will be after the last proposal
+	source           logtime.Source
+	waits            map[group.Ref]*wait
+	proposed         map[uint64]*wait // by sequence
+	allocated        []allocatedID    // member IDs that have not joined yet, oldest first
+	wakeAt           model.Mono
+	pruneAt          model.Mono // when to look for deleted topics
+}
+
+// New returns a machine without groups.
+func New(c Config) *Machine {
+	return &Machine{config: Config{cmp.Or(c.MaxMembers, 1000), cmp.Or(c.Waiting, 4096), cmp.Or(c.StateBytes, 16<<20)}}
+}
+
+// Apply implements group.Machine. An unreadable entry is fatal, because skipping it would make replicas differ.
+func (m *Machine) Apply(h group.Host, e group.Entry) {
+	var c command
+	if err := wire.Decode(e.Data, &c); err != nil {
+		panic(fmt.Sprintf("consumer groups: entry %d of term %d: %v", e.Index, e.Term, err))
+	}
+	out := m.state.apply(&c)
+	l := m.lead
+	if l == nil || out.group == nil {
+		return
+	}
+	if w := l.proposed[c.sequence]; w != nil && c.origin == l.origin {
+		delete(l.proposed, c.sequence)
+		m.applied(h, w, out)
+	}
+	m.release(h, out.group)
+	m.watch(h, out.group)
+}
+
+// Snapshot implements group.Machine. It is empty until an entry was applied, as before cluster version 3.
+func (m *Machine) Snapshot() []byte {
+	if !m.state.used {
+		return nil
+	}
+	return wire.Encode(&m.state)
+}
+
+// Restore implements group.Machine.
+func (m *Machine) Restore(snapshot []byte) error {
+	s, err := decodeState(snapshot)
+	if err == nil {
+		m.state = s
+	}
+	return err
+}
+
+// LeaderStart implements group.Machine.
+func (m *Machine) LeaderStart(h group.Host) {
+	m.lead = &lead{clock: m.state.clock, source: logtime.NewSource(h, m.state.clock.Time), wakeAt: model.Never,
+		pruneAt: model.Never, waits: map[group.Ref]*wait{}, proposed: map[uint64]*wait{}}
+	for _, g := range m.state.groups {
+		g.timers = groupTimers{}
+		for _, mb := range g.members {
+			mb.expires = 0
+		}
+		m.watch(h, g)
+	}
+	m.CatalogChanged(h)
+}
+
+// LeaderStop implements group.Machine.
+func (m *Machine) LeaderStop(h group.Host) {
+	l := m.lead
+	if m.lead = nil; l == nil {
+		return
+	}
+	for _, ref := range slices.Sorted(maps.Keys(l.waits)) {
+		if l.waits[ref].sequence != 0 {
+			h.Reply(ref, nil, model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, 0,
+				"the coordinator lost leadership before the outcome was known"))
+		} else {
+			h.Reply(ref, nil, h.NotLeader())
+		}
+	}
+}
+
+// ReadDone implements group.Machine; a coordinator reads no batches.
+func (*Machine) ReadDone(group.Host, uint64, []byte, *model.Error) {}
+
+func (m *Machine) propose(h group.Host, c *command) bool {
+	l := m.lead
+	if l.sequence++; l.origin == 0 {
+		l.origin = h.Rand() | 1
+	}
+	c.origin, c.sequence = l.origin, l.sequence
+	c.at, c.untrusted = l.source.Stamp(h, &l.clock)
+	if !h.Propose(wire.Encode(c)) {
+		return false
+	}
+	l.clock.Move(c.at, c.untrusted)
+	return true
+}
+
+// RecordClock proposes an entry that changes nothing but the log's time, if that is needed.
+func (m *Machine) RecordClock(h group.Host) {
+	if l := m.lead; l != nil && len(m.state.groups) > 0 && l.source.NeedsEntry(h, &l.clock) {
+		m.propose(h, &command{kind: kindPrune})
+	}
+}
+
+// List returns this replica's groups by name.
+func (m *Machine) List() []call.GroupSummary {
+	out := make([]call.GroupSummary, len(m.state.groups))
+	for i, g := range m.state.groups {
+		out[i] = g.GroupSummary
+	}
+	return out
+}
+
+// Describe returns a group as this replica has it.
+func (m *Machine) Describe(req *call.GetGroup) (*call.GroupDescription, *model.Error) {
+	g, exists := m.state.group(req.Group)
+	if !exists {
+		return nil, notFound(req.Group)
+	}
+	out := &call.GroupDescription{GroupSummary: g.GroupSummary}
+	if req.Members {
+		out.Members = g.describeMembers()
+	}
+	if req.Offsets {
+		out.Offsets = slices.Clone(g.offsets)
+	}
+	return out, nil
+}
+
+// UsedRatio returns the share of the room for new groups that is taken.
+func (m *Machine) UsedRatio() float64 {
+	return float64(m.state.bytes) / float64(m.config.StateBytes-m.config.StateBytes/4)
+}
+
+// Audit checks the state, and the leader's memory against it.
+func (m *Machine) Audit(a *audit.Report) {
+	for _, g := range m.state.groups {
+		if err := g.check(); err != nil {
+			a.Require(err.Error(), false)
+		}
+	}
+	a.Equal("bytes of consumer groups", m.state.bytes, audit.Sum(m.state.groups, (*consumerGroup).size))
+	if l := m.lead; l != nil {
+		a.AtMost("consumer group requests", len(l.waits), m.config.Waiting)
+		a.HeldCalls += len(l.waits)
+		a.Pending("consumer group requests", len(l.waits)+len(l.proposed)+
+			audit.Sum(m.state.groups, func(g *consumerGroup) int { return len(g.timers.waiting) }))
+	}
+}
+
+func throttled(format string, args ...any) *model.Error {
+	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, 100*time.Millisecond, format, args...)
+}

@@ -1,0 +1,219 @@
+package consumergroup
+
+import (
+	"bytes"
+	"math"
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+func refuse(reason model.Reason, format string, args ...any) *model.Error {
+	return model.Reasoned(model.FailedPrecondition, reason, 0, format, args...)
+}
+
+func (g *consumerGroup) rebalancing() *model.Error {
+	return refuse(call.ReasonRebalancing, "consumer group %q is rebalancing", g.Name)
+}
+
+// sender returns the member that a request names.
+func (g *consumerGroup) sender(ref *call.GroupMemberRef) (*member, *model.Error) {
+	m := g.member(ref.Member)
+	if holder := g.static(ref.Instance); holder != nil && holder != m {
+		return nil, refuse(call.ReasonFencedInstance, "another member has taken the instance ID %q", ref.Instance)
+	}
+	if m == nil || ref.Instance != "" && m.instance != ref.Instance {
+		return nil, refuse(call.ReasonUnknownMember, "consumer group %q has no member %q", g.Name, ref.Member)
+	}
+	return m, nil
+}
+
+// current is sender for a request that must be of the current generation.
+func (g *consumerGroup) current(ref *call.GroupMemberRef) (*member, *model.Error) {
+	m, err := g.sender(ref)
+	if err == nil && ref.Generation != g.Generation {
+		return nil, refuse(call.ReasonIllegalGeneration, "consumer group %q has generation %d, not %d",
+			g.Name, g.Generation, ref.Generation)
+	}
+	return m, err
+}
+
+// supports reports whether all members but one, which may be nil, offer a protocol.
+func (g *consumerGroup) supports(except *member, protocol string) bool {
+	return g.find(func(m *member) bool {
+		_, ok := m.protocol(protocol)
+		return !ok && m != except
+	}) == nil
+}
+
+func (g *consumerGroup) accepts(except *member, protocols []call.NamedBytes) bool {
+	return slices.ContainsFunc(protocols, func(p call.NamedBytes) bool { return g.supports(except, p.Name) })
+}
+
+// join adds or updates a member. It reports whether the member took a place in the current generation.
+func (g *consumerGroup) join(req *call.JoinGroup, l limits) (resumed bool, err *model.Error) {
+	old, err := g.sender(&req.GroupMemberRef)
+	if err != nil && !l.newMember {
+		return false, err
+	} else if err != nil {
+		old = g.static(req.Instance)
+	}
+	m := &member{id: req.Member, instance: req.Instance, clientID: req.ClientID, host: req.Host,
+		session: req.SessionTimeout, rebalance: req.RebalanceTimeout, protocols: req.Protocols}
+	growth := m.size()
+	if old != nil {
+		m.instance, m.assignment = old.instance, old.assignment
+		growth = m.size() - old.size()
+	}
+	switch alone := g.find(func(o *member) bool { return o != old }) == nil; {
+	case !alone && (req.ProtocolType != g.ProtocolType || !g.accepts(old, req.Protocols)):
+		return false, refuse(call.ReasonInconsistentProtocol,
+			"the members of consumer group %q support none of the offered protocols", g.Name)
+	case old == nil && len(g.members) >= l.members:
+		return false, refuse(call.ReasonGroupFull, "consumer group %q has its limit of %d members", g.Name, l.members)
+	case growth > l.room:
+		return false, errFull()
+	}
+	keep := old != nil && req.ProtocolType == g.ProtocolType && g.keepsGeneration(old, m)
+	if g.ProtocolType = req.ProtocolType; old == nil {
+		g.members = append(g.members, m)
+	} else if g.members[slices.Index(g.members, old)] = m; g.leader == old.id {
+		g.leader = m.id
+	}
+	if !keep {
+		g.rebalance()
+		m.joined = true
+		g.completeIfJoined()
+	}
+	return keep, nil
+}
+
+// keepsGeneration reports whether m can replace old without a rebalance.
+func (g *consumerGroup) keepsGeneration(old, m *member) bool {
+	if old.id == m.id { // it has missed a response, unless it is the leader and asks for new assignments
+		return old.offers(m.protocols) && (g.State == call.GroupCompleting || g.State == call.GroupStable && g.leader != m.id)
+	}
+	// A static member has restarted. Its metadata differs in any case, because that lists its partitions.
+	before, _ := old.protocol(g.Protocol)
+	after, _ := m.protocol(g.Protocol)
+	sameName := func(a, b call.NamedBytes) bool { return a.Name == b.Name }
+	return g.State == call.GroupStable && slices.EqualFunc(old.protocols, m.protocols, sameName) &&
+		(g.ProtocolType != consumerProtocol || slices.Equal(subscribedTopics(before), subscribedTopics(after)))
+}
+
+func (g *consumerGroup) enter(state call.GroupState) {
+	g.initial = g.State == call.GroupEmpty
+	g.State = state
+	g.round++
+}
+
+func (g *consumerGroup) rebalance() {
+	if g.State != call.GroupPreparing {
+		g.enter(call.GroupPreparing)
+	}
+}
+
+func (g *consumerGroup) completeIfJoined() {
+	if len(g.members) == 0 || !g.initial && g.find(func(m *member) bool { return !m.joined }) == nil {
+		g.nextGeneration()
+	}
+}
+
+// nextGeneration ends the join phase. Unless the group has no members, one of them has joined.
+func (g *consumerGroup) nextGeneration() {
+	if g.Generation = g.Generation%math.MaxInt32 + 1; len(g.members) == 0 {
+		g.enter(call.GroupEmpty)
+		g.leader, g.Protocol = "", ""
+		return
+	}
+	g.enter(call.GroupCompleting)
+	if m := g.member(g.leader); m == nil || !m.joined {
+		g.leader = g.find(func(m *member) bool { return m.joined }).id
+	}
+	g.Protocol = g.vote()
+	for _, m := range g.members {
+		m.joined, m.assignment = false, nil
+	}
+}
+
+// vote returns the protocol that most members prefer among those that all support.
+func (g *consumerGroup) vote() (winner string) {
+	votes := map[string]int{}
+	for _, p := range g.members[0].protocols {
+		if g.supports(nil, p.Name) {
+			votes[p.Name] = 1
+		}
+	}
+	for _, m := range g.members {
+		name := m.protocols[slices.IndexFunc(m.protocols, func(p call.NamedBytes) bool { return votes[p.Name] > 0 })].Name
+		if votes[name]++; votes[name] > votes[winner] {
+			winner = name
+		}
+	}
+	return winner
+}
+
+// timeOut ends a phase that has lasted too long. Static members keep their places while their sessions last.
+func (g *consumerGroup) timeOut() {
+	if g.State == call.GroupCompleting {
+		g.evict(g.member(g.leader))
+		return
+	}
+	g.members = slices.DeleteFunc(g.members, func(m *member) bool { return !m.joined && m.instance == "" })
+	if len(g.members) == 0 || g.find(func(m *member) bool { return m.joined }) != nil {
+		g.nextGeneration()
+	} else {
+		g.enter(call.GroupPreparing)
+	}
+}
+
+func (g *consumerGroup) evict(m *member) {
+	g.members = slices.DeleteFunc(g.members, func(o *member) bool { return o == m })
+	g.rebalance()
+	g.completeIfJoined()
+}
+
+func (g *consumerGroup) leave(req *call.LeaveGroup) *model.Error {
+	m, err := g.sender(&req.GroupMemberRef)
+	if holder := g.static(req.Instance); req.Member == "" && holder != nil {
+		m, err = holder, nil
+	}
+	if err == nil {
+		g.evict(m)
+	}
+	return err
+}
+
+// awaitsAssignments reports whether a request is the one that completes the rebalance.
+func (g *consumerGroup) awaitsAssignments(req *call.SyncGroup) bool {
+	_, err := g.current(&req.GroupMemberRef)
+	return err == nil && g.State == call.GroupCompleting && g.leader == req.Member
+}
+
+func (g *consumerGroup) assign(req *call.SyncGroup, l limits) *model.Error {
+	if !g.awaitsAssignments(req) {
+		return nil // the response follows from the state
+	}
+	assignments, growth := map[string][]byte{}, 0
+	for _, a := range req.Assignments {
+		assignments[a.Name], growth = a.Data, growth+len(a.Data)
+	}
+	if growth > l.room {
+		return errFull()
+	}
+	for _, m := range g.members {
+		m.assignment = bytes.Clone(assignments[m.id])
+	}
+	g.enter(call.GroupStable)
+	return nil
+}
+
+func (g *consumerGroup) describeMembers() (out []call.GroupMember) {
+	for _, m := range g.members {
+		metadata, _ := m.protocol(g.Protocol)
+		out = append(out, call.GroupMember{ID: m.id, Instance: m.instance, ClientID: m.clientID, Host: m.host,
+			Metadata: metadata, Assignment: m.assignment})
+	}
+	return out
+}

@@ -1,0 +1,81 @@
+package consumergroup
+
+import (
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+func (g *consumerGroup) commit(req *call.CommitOffsets, l limits) *model.Error {
+	if req.Member != "" || req.Generation >= 0 || len(g.members) > 0 {
+		if _, err := g.current(&req.GroupMemberRef); err != nil {
+			return err
+		}
+		if g.State == call.GroupCompleting { // the sender does not know its partitions yet
+			return g.rebalancing()
+		}
+	}
+	growth := 0
+	for _, o := range req.Offsets {
+		if i, ok := slices.BinarySearchFunc(g.offsets, o, compareOffsets); ok {
+			growth += max(0, len(o.Metadata)-len(g.offsets[i].Metadata))
+		} else {
+			growth += offsetBytes + len(o.Metadata)
+		}
+	}
+	if growth > l.room {
+		return errFull()
+	}
+	g.store(req.Offsets, true)
+	return nil
+}
+
+// store adds offsets, and replaces existing ones if overwrite is set.
+func (g *consumerGroup) store(offsets []call.GroupOffset, overwrite bool) {
+	sorted := len(g.offsets)
+	for _, o := range slices.Backward(offsets) { // the last offset of a partition wins
+		if _, ok := slices.BinarySearchFunc(g.offsets[:sorted], o, compareOffsets); !ok {
+			o.Topic = ""
+			g.offsets = append(g.offsets, o)
+		}
+	}
+	if len(g.offsets) > sorted {
+		slices.SortStableFunc(g.offsets, compareOffsets)
+		g.offsets = slices.CompactFunc(g.offsets, func(a, b call.GroupOffset) bool { return compareOffsets(a, b) == 0 })
+	}
+	for i := 0; overwrite && i < len(offsets); i++ {
+		at, _ := slices.BinarySearchFunc(g.offsets, offsets[i], compareOffsets)
+		g.offsets[at].Offset, g.offsets[at].Metadata = offsets[i].Offset, offsets[i].Metadata
+	}
+}
+
+func (g *consumerGroup) deleteOffsets(offsets []call.GroupOffset) *model.Error {
+	named := map[string]bool{}
+	for _, o := range offsets {
+		named[o.Topic] = true
+	}
+	for _, m := range g.members {
+		topics := subscribedTopics(m.protocols[0].Data)
+		if g.ProtocolType != consumerProtocol || topics == nil ||
+			slices.ContainsFunc(topics, func(t string) bool { return named[t] }) {
+			return refuse(call.ReasonGroupInUse, "member %q of consumer group %q uses the topic", m.id, g.Name)
+		}
+	}
+	slices.SortFunc(offsets, compareOffsets)
+	g.offsets = slices.DeleteFunc(g.offsets, func(o call.GroupOffset) bool {
+		_, found := slices.BinarySearchFunc(offsets, o, compareOffsets)
+		return found
+	})
+	return nil
+}
+
+// Backup adds the groups' offsets to a coordinator's manifest. The result shares memory with the machine.
+func (m *Machine) Backup(to *call.CoordinatorBackup) {
+	to.Imported = m.state.imported
+	for _, g := range m.state.groups {
+		if len(g.offsets) > 0 {
+			to.Groups = append(to.Groups, call.ImportGroup{Name: g.Name, ProtocolType: g.ProtocolType, Offsets: g.offsets})
+		}
+	}
+}

@@ -1,0 +1,233 @@
+package consumergroup
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// wait is a request that has no response yet.
+type wait struct {
+	ref      group.Ref
+	req      call.Request
+	sequence uint64         // of its entry, until that is applied
+	group    *consumerGroup // set while it waits for a rebalance
+	until    model.Mono     // end of that wait
+	resumed  bool           // see consumerGroup.join
+}
+
+type allocatedID struct{ group, member string }
+
+// Serves reports whether a coordinator's request belongs to the consumer groups.
+func Serves(req call.Request) bool {
+	switch req.(type) {
+	case call.GroupCall, *call.ListGroups, *call.ImportGroup:
+		return true
+	}
+	return false
+}
+
+// Handle implements group.Machine.
+func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
+	l := m.lead
+	if l == nil || !h.Leading() {
+		h.Reply(ref, nil, h.NotLeader())
+		return
+	}
+	if err := Validate(req); err != nil {
+		h.Reply(ref, nil, err)
+		return
+	}
+	if len(l.waits) >= m.config.Waiting {
+		h.Reply(ref, nil, throttled("the coordinator has reached its limit of %d pending requests", len(l.waits)))
+		return
+	}
+	w := &wait{ref: ref, req: req}
+	l.waits[ref] = w
+	name, sender := target(req)
+	g, _ := m.state.group(name)
+	if sender != nil {
+		if mb, err := g.current(sender); err == nil {
+			mb.expires = h.Now().Add(mb.session)
+		}
+	}
+	switch req := req.(type) {
+	case *call.JoinGroup:
+		m.join(h, w, g, req)
+	case *call.SyncGroup:
+		if g.awaitsAssignments(req) {
+			m.submit(h, w, false)
+		} else {
+			h.ReadIndex(ref)
+		}
+	case *call.ImportGroup:
+		m.importGroup(h, w, req)
+	case *call.LeaveGroup, *call.CommitOffsets, *call.DeleteGroup:
+		m.submit(h, w, false)
+	default:
+		h.ReadIndex(ref)
+	}
+}
+
+func (m *Machine) join(h group.Host, w *wait, g *consumerGroup, req *call.JoinGroup) {
+	l := m.lead
+	if req.Member == "" { // a member whose first response is lost does not remain in the group
+		id := fmt.Sprintf("%s-%016x", cmp.Or(req.Instance, req.ClientID), h.Rand())
+		l.allocated = append(l.allocated[max(0, len(l.allocated)+1-m.config.Waiting):], allocatedID{req.Group, id})
+		m.finish(h, w, &call.GroupJoined{Member: id, Pending: true}, nil)
+		return
+	}
+	mb, err := g.sender(&req.GroupMemberRef)
+	if err == nil {
+		if mb.expires = h.Now().Add(mb.session); mb.joined && mb.offers(req.Protocols) {
+			m.await(h, w, g)
+			return
+		}
+	}
+	i := slices.Index(l.allocated, allocatedID{req.Group, req.Member})
+	if m.submit(h, w, i >= 0) && i >= 0 {
+		l.allocated = slices.Delete(l.allocated, i, i+1)
+	}
+}
+
+// importGroup ignores a request that arrives after the restore, because the group may have been deleted since.
+func (m *Machine) importGroup(h group.Host, w *wait, req *call.ImportGroup) {
+	switch catalog := h.Catalog(); {
+	case catalog.Version() < req.MapVersion:
+		m.finish(h, w, nil, model.Reasoned(model.Unavailable, model.ReasonStaleMap, 20*time.Millisecond,
+			"the coordinator has metadata version %d, but the request used version %d", catalog.Version(), req.MapVersion))
+	case tier.SettingsOf(catalog).Restoring:
+		m.submit(h, w, false)
+	default:
+		m.finish(h, w, &call.Done{}, nil)
+	}
+}
+
+func (m *Machine) submit(h group.Host, w *wait, newMember bool) bool {
+	c := &command{kind: kindRequest, request: w.req,
+		limits: limits{members: m.config.MaxMembers, bytes: m.config.StateBytes, newMember: newMember}}
+	if !m.propose(h, c) {
+		m.finish(h, w, nil, throttled("the coordinator is not accepting changes right now; try again"))
+		return false
+	}
+	w.sequence, m.lead.proposed[c.sequence] = c.sequence, w
+	return true
+}
+
+// applied continues a request after its entry.
+func (m *Machine) applied(h group.Host, w *wait, out outcome) {
+	w.sequence, w.resumed = 0, out.resumed
+	_, joins := w.req.(*call.JoinGroup)
+	_, syncs := w.req.(*call.SyncGroup)
+	if out.err == nil && (joins || syncs) {
+		m.await(h, w, out.group)
+	} else {
+		m.finish(h, w, &call.Done{}, out.err)
+	}
+}
+
+// ReadIndexDone implements group.Machine.
+func (m *Machine) ReadIndexDone(h group.Host, ref group.Ref) {
+	if m.lead == nil || m.lead.waits[ref] == nil {
+		return
+	}
+	w := m.lead.waits[ref]
+	name, _ := target(w.req)
+	g, _ := m.state.group(name)
+	switch req := w.req.(type) {
+	case *call.SyncGroup:
+		m.await(h, w, g)
+	case *call.GroupHeartbeat:
+		_, err := g.current(&req.GroupMemberRef)
+		if err == nil && g.State == call.GroupPreparing {
+			err = g.rebalancing()
+		}
+		m.finish(h, w, &call.Done{}, err)
+	case *call.GetGroup:
+		described, err := m.Describe(req)
+		m.finish(h, w, described, err)
+	default:
+		m.finish(h, w, &call.GroupList{Groups: m.List()}, nil)
+	}
+}
+
+// await responds to a join or sync, or holds it for a part of its sender's session. Repetitions renew the session.
+func (m *Machine) await(h group.Host, w *wait, g *consumerGroup) {
+	resp, pending, err := g.response(w)
+	if !pending {
+		m.finish(h, w, resp, err)
+		return
+	}
+	_, sender := target(w.req)
+	w.group, w.until = g, h.Now().Add(min(call.MaxGroupWait, g.member(sender.Member).session/3))
+	g.timers.waiting = append(g.timers.waiting, w)
+	m.wakeAt(h, w.until)
+}
+
+// release responds to the joins and syncs that need not wait any longer.
+func (m *Machine) release(h group.Host, g *consumerGroup) {
+	waiting, changed := g.timers.waiting, g.timers.round != g.round
+	g.timers.waiting = nil
+	for _, w := range waiting {
+		if changed || w.until <= h.Now() {
+			if resp, pending, err := g.response(w); !pending || w.until <= h.Now() {
+				m.finish(h, w, resp, err)
+				continue
+			}
+		}
+		g.timers.waiting = append(g.timers.waiting, w)
+		m.wakeAt(h, w.until)
+	}
+}
+
+// response returns the current response to a join or sync.
+func (g *consumerGroup) response(w *wait) (resp call.Response, pending bool, err *model.Error) {
+	if req, ok := w.req.(*call.SyncGroup); ok {
+		m, err := g.current(&req.GroupMemberRef)
+		switch {
+		case err != nil:
+			return nil, false, err
+		case g.State == call.GroupPreparing:
+			return nil, false, g.rebalancing()
+		}
+		pending = g.State == call.GroupCompleting
+		return &call.GroupSynced{Pending: pending, Assignment: m.assignment}, pending, nil
+	}
+	m, err := g.sender(&w.req.(*call.JoinGroup).GroupMemberRef)
+	switch {
+	case err != nil:
+		return nil, false, err
+	case g.State == call.GroupPreparing:
+		return &call.GroupJoined{Member: m.id, Pending: true}, true, nil
+	}
+	joined := &call.GroupJoined{Member: m.id, Generation: g.Generation, Protocol: g.Protocol, Leader: g.leader}
+	if m.id == g.leader {
+		joined.Members, joined.SkipAssignment = g.describeMembers(), w.resumed && g.State == call.GroupStable
+	}
+	return joined, false, nil
+}
+
+func (m *Machine) finish(h group.Host, w *wait, resp call.Response, err *model.Error) {
+	if delete(m.lead.waits, w.ref); err != nil {
+		resp = nil
+	}
+	h.Reply(w.ref, resp, err)
+}
+
+// Cancel implements group.Machine.
+func (m *Machine) Cancel(_ group.Host, ref group.Ref) {
+	if m.lead == nil || m.lead.waits[ref] == nil {
+		return
+	}
+	w := m.lead.waits[ref]
+	delete(m.lead.waits, ref)
+	if delete(m.lead.proposed, w.sequence); w.group != nil {
+		w.group.timers.waiting = slices.DeleteFunc(w.group.timers.waiting, func(o *wait) bool { return o == w })
+	}
+}

@@ -1,0 +1,142 @@
+package consumergroup
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	// initialDelay is how long an empty group waits for another member, so that consumers that start
+	// together need one rebalance.
+	initialDelay = 500 * time.Millisecond
+	// A group without members is deleted after this time without a change.
+	offsetRetention = 30 * 24 * time.Hour
+	emptyRetention  = 10 * time.Minute // if it has no offsets
+	// repeatAfter is how long a timer waits for its command before it proposes that again.
+	repeatAfter = time.Second
+	// maxExpiries bounds the groups that one tick deletes.
+	maxExpiries = 256
+)
+
+// groupTimers is the leader's memory of a group.
+type groupTimers struct {
+	round    uint64 // that the deadline is for
+	began    model.Mono
+	deadline model.Mono // of a phase of a rebalance, or of an empty group; 0: not set
+	active   model.Wall // that an empty group's deadline is for
+	members  int        // when the deadline was set
+	waiting  []*wait
+}
+
+func (m *Machine) wakeAt(h group.Host, at model.Mono) {
+	if at < m.lead.wakeAt {
+		m.lead.wakeAt = at
+		h.Wake(at)
+	}
+}
+
+// watch starts the timers that a change of the group needs.
+func (m *Machine) watch(h group.Host, g *consumerGroup) {
+	t, now, timeout := &g.timers, h.Now(), time.Duration(0)
+	for _, mb := range g.members {
+		if timeout = max(timeout, mb.rebalance); mb.expires == 0 {
+			mb.expires = now.Add(mb.session)
+		}
+		m.wakeAt(h, mb.expires)
+	}
+	if t.round != g.round || t.deadline == 0 {
+		t.round, t.began, t.deadline, t.members = g.round, now, 0, 0
+	}
+	switch {
+	case g.State == call.GroupStable:
+		t.deadline = model.Never
+	case g.State == call.GroupEmpty:
+		if t.deadline == 0 || t.active != g.active {
+			t.active, t.deadline = g.active, now.Add(max(repeatAfter, m.timeToExpiry(h, g)))
+		}
+	case g.initial && t.members < len(g.members):
+		t.members, t.deadline = len(g.members), min(now.Add(initialDelay), t.began.Add(timeout))
+	case t.deadline == 0:
+		t.deadline = now.Add(timeout)
+	}
+	m.wakeAt(h, t.deadline)
+}
+
+func (m *Machine) timeToExpiry(h group.Host, g *consumerGroup) time.Duration {
+	clock, retention := m.lead.clock, offsetRetention
+	if clock.Move(m.lead.source.Stamp(h, &clock)); len(g.offsets) == 0 {
+		retention = emptyRetention
+	}
+	return retention - time.Duration(clock.Aged-g.active)
+}
+
+// Tick implements group.Machine.
+func (m *Machine) Tick(h group.Host) {
+	l, now := m.lead, h.Now()
+	if l == nil {
+		return
+	}
+	if now < l.wakeAt {
+		h.Wake(l.wakeAt)
+		return
+	}
+	if l.wakeAt = model.Never; l.pruneAt <= now {
+		m.prune(h)
+	}
+	m.wakeAt(h, l.pruneAt)
+	expiries := 0
+	for _, g := range m.state.groups {
+		m.release(h, g)
+		for _, mb := range g.members {
+			if mb.expires <= now {
+				mb.expires = now.Add(repeatAfter)
+				m.propose(h, &command{kind: kindEvict, group: g.Name, member: mb.id})
+			}
+		}
+		if t := &g.timers; t.deadline <= now {
+			if t.deadline = now.Add(repeatAfter); g.inRebalance() {
+				m.propose(h, &command{kind: kindTimeout, group: g.Name, round: g.round})
+			} else if left := m.timeToExpiry(h, g); left > 0 {
+				t.deadline = now.Add(max(repeatAfter, left))
+			} else if expiries++; expiries <= maxExpiries {
+				m.propose(h, &command{kind: kindExpire, group: g.Name, active: g.active})
+			}
+		}
+		m.watch(h, g)
+	}
+}
+
+// CatalogChanged implements group.Machine. Topics may have been deleted.
+func (m *Machine) CatalogChanged(h group.Host) {
+	if l := m.lead; l != nil && len(m.state.groups) > 0 {
+		l.pruneAt = min(l.pruneAt, h.Now().Add(repeatAfter))
+		m.wakeAt(h, l.pruneAt)
+	}
+}
+
+// prune proposes to drop the offsets of deleted topics, and looks again until there are none.
+func (m *Machine) prune(h group.Host) {
+	catalog, deleted := h.Catalog(), map[model.TopicID]bool{}
+	if m.lead.pruneAt = model.Never; catalog.Version() < m.state.mapVersion {
+		return // it may not know a topic yet
+	}
+	for _, g := range m.state.groups {
+		for i, o := range g.offsets {
+			if i > 0 && g.offsets[i-1].TopicID == o.TopicID {
+				continue
+			}
+			if t, ok := catalog.TopicByID(o.TopicID); !ok || t.Detached {
+				deleted[o.TopicID] = true
+			}
+		}
+	}
+	if len(deleted) > 0 {
+		m.propose(h, &command{kind: kindPrune, topics: slices.Sorted(maps.Keys(deleted))})
+		m.lead.pruneAt = h.Now().Add(repeatAfter)
+	}
+}

@@ -1,0 +1,26 @@
+package subscription
+
+import (
+	"github.com/tapedeck/tapedeck/core/consumergroup"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// Groups returns the machine of the coordinator's Kafka consumer groups. It shares the raft log,
+// the snapshot and the timer with the subscriptions, and nothing else.
+func (m *Machine) Groups() *consumergroup.Machine { return m.groups }
+
+// groupsHost is the host of that machine.
+type groupsHost struct {
+	host.Group
+	m *Machine
+}
+
+func (m *Machine) forGroups(given group.Host) group.Host {
+	m.groupsHost = groupsHost{m.host.Of(given), m}
+	return &m.groupsHost
+}
+
+// Wake implements group.Host. It keeps the subscriptions' time if that is earlier.
+func (h *groupsHost) Wake(at model.Mono) { h.m.note(h.Group, at) }

@@ -1,0 +1,73 @@
+package kafkaapi
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+)
+
+func distinct(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
+
+func (r *request) describeGroups(req *kmsg.DescribeGroupsRequest, resp *kmsg.DescribeGroupsResponse) {
+	names := distinct(req.Groups)
+	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(names))
+	parallel(len(names), func(i int) {
+		out := &resp.Groups[i]
+		out.Default()
+		out.Group = names[i]
+		c := &call.GetGroup{GroupRef: call.GroupRef{Group: names[i]}, Members: true}
+		switch g, err := submit[*call.GroupDescription](r.ctx, r, c, 0); {
+		case err == nil:
+			out.State, out.ProtocolType = g.State.String(), g.ProtocolType
+			for _, m := range g.Members {
+				member := kmsg.DescribeGroupsResponseGroupMember{MemberID: m.ID, InstanceID: nullable(m.Instance),
+					ClientID: m.ClientID, ClientHost: "/" + m.Host}
+				if g.State == call.GroupStable { // as in Kafka
+					out.Protocol, member.ProtocolMetadata, member.MemberAssignment = g.Protocol, m.Metadata, m.Assignment
+				}
+				out.Members = append(out.Members, member)
+			}
+		case err.Code == model.NotFound:
+			out.State = "Dead"
+		default:
+			out.ErrorCode = r.groupCode(err)
+		}
+	})
+}
+
+// listGroups returns the groups for which findCoordinator names this node, because clients ask every broker.
+func (r *request) listGroups(req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsResponse) {
+	list, err := submit[*call.GroupList](r.ctx, r, &call.ListGroups{}, 0)
+	if resp.ErrorCode = r.groupCode(err); err != nil {
+		return
+	}
+	routing, b := r.routing(&call.GetRouting{})
+	if b == nil {
+		resp.ErrorCode = r.code(kafka.CoordinatorNotAvailable)
+		return
+	}
+	matches := func(filter []string, value string) bool {
+		return len(filter) == 0 || slices.ContainsFunc(filter, func(s string) bool { return strings.EqualFold(s, value) })
+	}
+	for _, g := range list.Groups {
+		if b.coordinator(g.Name).Node == routing.Self && matches(req.StatesFilter, g.State.String()) &&
+			matches(req.TypesFilter, "classic") {
+			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: g.Name, ProtocolType: g.ProtocolType,
+				GroupState: g.State.String(), GroupType: "classic"})
+		}
+	}
+}
+
+func (r *request) deleteGroups(req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroupsResponse) {
+	names := distinct(req.Groups)
+	resp.Groups = make([]kmsg.DeleteGroupsResponseGroup, len(names))
+	parallel(len(names), func(i int) {
+		_, err := submit[*call.Done](r.ctx, r, &call.DeleteGroup{GroupRef: call.GroupRef{Group: names[i]}}, 0)
+		resp.Groups[i] = kmsg.DeleteGroupsResponseGroup{Group: names[i], ErrorCode: r.groupCode(err)}
+	})
+}

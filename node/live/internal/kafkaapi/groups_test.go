@@ -1,0 +1,69 @@
+package kafkaapi_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/internal/kafkatest"
+)
+
+// offsets formats a group's offsets in t as offset/code.
+func (c conn) offsets(group string, partitions ...int32) (out string) {
+	resp := call[*kmsg.OffsetFetchResponse](c, &kmsg.OffsetFetchRequest{Version: 5, Group: group,
+		Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: partitions}}})
+	for _, p := range resp.Topics[0].Partitions {
+		out += fmt.Sprintf("%d/%d ", p.Offset, p.ErrorCode)
+	}
+	return out
+}
+
+func TestGroupFromJoinToLag(t *testing.T) {
+	c := start(t, 3)
+	const name = "My group/é"
+	c.produce(kafkatest.Produce("t", 1, kafkatest.Plain("a", "b", "c")), 0, 0)
+	eventually(t, "the coordinator leads", func() bool { return c.offsets(name, 1) == "-1/0 " })
+	join := kafkatest.Join(name)
+	first := call[*kmsg.JoinGroupResponse](c.conn, join)
+	equal(t, "first join", kafka.Code(first.ErrorCode), kafka.MemberIDRequired)
+	join.MemberID = first.MemberID
+	joined := call[*kmsg.JoinGroupResponse](c.dial("n2"), join)
+	equal(t, "leader", joined.LeaderID, join.MemberID)
+	assignment := (&kmsg.ConsumerMemberAssignment{
+		Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "t", Partitions: []int32{0, 1, 99}}}}).AppendTo(nil)
+	synced := call[*kmsg.SyncGroupResponse](c.conn, &kmsg.SyncGroupRequest{Group: name, MemberID: join.MemberID,
+		Generation:      joined.Generation,
+		GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberID: join.MemberID, MemberAssignment: assignment}}})
+	equal(t, "assignment", string(synced.MemberAssignment), string(assignment))
+
+	commit := kafkatest.Commit(name, "t", 1, 1)
+	commit.MemberID, commit.Generation = join.MemberID, joined.Generation
+	commit.Topics[0].Partitions = append(commit.Topics[0].Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: 7},
+		kmsg.OffsetCommitRequestTopicPartition{Partition: 2, Metadata: new(strings.Repeat("x", 5000))})
+	for i, p := range call[*kmsg.OffsetCommitResponse](c.conn, commit).Topics[0].Partitions {
+		equal(t, "commit", kafka.Code(p.ErrorCode), []kafka.Code{0, kafka.UnknownTopicOrPartition,
+			kafka.OffsetMetadataTooLarge}[i])
+	}
+	equal(t, "offsets", c.dial("n3").offsets(name, 1, 2), "1/0 -1/0 ")
+
+	got := must(c.native.GetGroup(t.Context(), name))
+	equal(t, "partitions", len(got.GetPartitions()), 2)
+	equal(t, "owner", got.GetPartitions()[0].GetMember(), join.MemberID)
+	equal(t, "lag", must(c.native.ListGroups(t.Context(), &tapedeckv1.ListGroupsRequest{})).GetGroups()[0].GetLag(), 2)
+	listed := 0
+	for node := range c.addresses {
+		listed += len(call[*kmsg.ListGroupsResponse](c.dial(node), &kmsg.ListGroupsRequest{}).Groups)
+	}
+	equal(t, "listed by all brokers together", listed, 1)
+	if err := c.native.DeleteGroup(t.Context(), name); err == nil || !strings.Contains(err.Error(), "stop them first") {
+		t.Errorf("deleting a group with a member: %v", err)
+	}
+
+	must(c.native.DeleteTopic(t.Context(), &tapedeckv1.DeleteTopicRequest{Topic: "t"}))
+	must(c.native.CreateTopic(t.Context(), &tapedeckv1.CreateTopicRequest{Name: "t", Partitions: 3}))
+	equal(t, "offsets in a new topic of the same name", c.dial("n2").offsets(name, 1), "-1/0 ")
+}

@@ -1,0 +1,112 @@
+package kafkaapi
+
+import (
+	"net"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+)
+
+func memberRef(group, member string, instance *string, generation int32) call.GroupMemberRef {
+	ref := call.GroupMemberRef{GroupRef: call.GroupRef{Group: group}, Member: member, Generation: generation}
+	if instance != nil {
+		ref.Instance = *instance
+	}
+	return ref
+}
+
+// nullable returns nil for the empty string.
+func nullable(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}
+
+func (r *request) groupCode(err *model.Error) int16 { return r.code(kafka.GroupCode(err)) }
+
+func (r *request) joinGroup(req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) {
+	c := call.JoinGroup{GroupMemberRef: memberRef(req.Group, req.MemberID, req.InstanceID, 0), ClientID: r.clientID,
+		SessionTimeout: millis(req.SessionTimeoutMillis), RebalanceTimeout: millis(req.RebalanceTimeoutMillis),
+		ProtocolType: req.ProtocolType}
+	if c.Host, _, _ = net.SplitHostPort(r.conn.socket.RemoteAddr().String()); c.RebalanceTimeout <= 0 {
+		c.RebalanceTimeout = c.SessionTimeout // version 0 has none
+	}
+	for _, p := range req.Protocols {
+		c.Protocols = append(c.Protocols, call.NamedBytes{Name: p.Name, Data: p.Metadata})
+	}
+	resp.Generation, resp.MemberID = -1, req.MemberID
+	for {
+		joined, err := submit[*call.GroupJoined](r.ctx, r, new(c), call.MaxGroupWait)
+		switch {
+		case err != nil:
+			resp.ErrorCode = r.groupCode(err)
+		case !joined.Pending:
+			describeGeneration(&c, joined, resp)
+		case c.Member == "" && c.Instance == "" && req.Version >= 4:
+			// Not counted as an error: it is the first step of every join.
+			resp.ErrorCode, resp.MemberID = int16(kafka.MemberIDRequired), joined.Member
+		default:
+			c.Member = joined.Member
+			continue
+		}
+		return
+	}
+}
+
+func describeGeneration(c *call.JoinGroup, joined *call.GroupJoined, resp *kmsg.JoinGroupResponse) {
+	resp.Generation, resp.MemberID, resp.LeaderID = joined.Generation, joined.Member, joined.Leader
+	resp.ProtocolType, resp.Protocol, resp.SkipAssignment = &c.ProtocolType, &joined.Protocol, joined.SkipAssignment
+	if joined.SkipAssignment && resp.Version < 9 { // these clients skip the assignment only if another member leads
+		resp.LeaderID = c.Instance + "-replaced"
+		return
+	}
+	for _, m := range joined.Members {
+		resp.Members = append(resp.Members,
+			kmsg.JoinGroupResponseMember{MemberID: m.ID, InstanceID: nullable(m.Instance), ProtocolMetadata: m.Metadata})
+	}
+}
+
+func (r *request) syncGroup(req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse) {
+	c := &call.SyncGroup{GroupMemberRef: memberRef(req.Group, req.MemberID, req.InstanceID, req.Generation)}
+	for _, a := range req.GroupAssignment {
+		c.Assignments = append(c.Assignments, call.NamedBytes{Name: a.MemberID, Data: a.MemberAssignment})
+	}
+	for {
+		synced, err := submit[*call.GroupSynced](r.ctx, r, c, call.MaxGroupWait)
+		if resp.ErrorCode = r.groupCode(err); err != nil {
+			return
+		}
+		if resp.MemberAssignment = synced.Assignment; !synced.Pending {
+			return
+		}
+	}
+}
+
+func (r *request) heartbeat(req *kmsg.HeartbeatRequest, resp *kmsg.HeartbeatResponse) {
+	c := &call.GroupHeartbeat{GroupMemberRef: memberRef(req.Group, req.MemberID, req.InstanceID, req.Generation)}
+	_, err := submit[*call.Done](r.ctx, r, c, 0)
+	resp.ErrorCode = r.groupCode(err)
+}
+
+func (r *request) leaveGroup(req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupResponse) {
+	leave := func(member string, instance *string) *model.Error {
+		_, err := submit[*call.Done](r.ctx, r, &call.LeaveGroup{GroupMemberRef: memberRef(req.Group, member, instance, 0)}, 0)
+		return err
+	}
+	if req.Version < 3 {
+		resp.ErrorCode = r.groupCode(leave(req.MemberID, nil))
+	}
+	for _, m := range req.Members {
+		code := kafka.GroupCode(leave(m.MemberID, m.InstanceID))
+		if code != kafka.None && code != kafka.UnknownMemberID && code != kafka.FencedInstanceID {
+			resp.ErrorCode, resp.Members = r.code(code), nil
+			return
+		}
+		resp.Members = append(resp.Members,
+			kmsg.LeaveGroupResponseMember{MemberID: m.MemberID, InstanceID: m.InstanceID, ErrorCode: r.code(code)})
+	}
+}

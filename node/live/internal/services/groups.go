@@ -1,0 +1,97 @@
+package services
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	maxGroupPage  = 100
+	groupsAtATime = 8
+)
+
+// groupService serves GroupService.
+type groupService struct{ dispatcher *Dispatcher }
+
+// ListGroups implements GroupService.
+func (s groupService) ListGroups(
+	ctx context.Context, req *tapedeckv1.ListGroupsRequest,
+) (*tapedeckv1.ListGroupsResponse, error) {
+	list, err := askFor[*call.GroupList](ctx, s.dispatcher, &call.ListGroups{})
+	if err != nil {
+		return nil, err
+	}
+	out := &tapedeckv1.ListGroupsResponse{}
+	page := slices.DeleteFunc(list.Groups, func(g call.GroupSummary) bool { return g.Name <= req.GetPageToken() })
+	if size := int(min(cmp.Or(req.GetPageSize(), maxGroupPage), maxGroupPage)); len(page) > size {
+		page, out.NextPageToken = page[:size], page[size-1].Name
+	}
+	out.Groups = make([]*tapedeckv1.ConsumerGroup, len(page))
+	running, ctx := errgroup.WithContext(ctx)
+	running.SetLimit(groupsAtATime)
+	for i, g := range page {
+		running.Go(func() error {
+			switch result, err := s.dispatcher.Call(ctx, call.GetGroupLag(g.Name), 0); {
+			case err == nil:
+				out.Groups[i] = encodeGroup(result.(*call.GroupDescription)).GetGroup()
+			case err.Code != model.NotFound:
+				return s.dispatcher.WireError(err)
+			}
+			return nil
+		})
+	}
+	if err := running.Wait(); err != nil {
+		return nil, err
+	}
+	out.Groups = slices.DeleteFunc(out.Groups, func(g *tapedeckv1.ConsumerGroup) bool { return g == nil })
+	return out, nil
+}
+
+// GetGroup implements GroupService.
+func (s groupService) GetGroup(ctx context.Context, req *tapedeckv1.GetGroupRequest,
+) (*tapedeckv1.GetGroupResponse, error) {
+	return respond(ctx, s.dispatcher, call.GetGroupLag(req.GetGroup()), encodeGroup)
+}
+
+// DeleteGroup implements GroupService.
+func (s groupService) DeleteGroup(ctx context.Context, req *tapedeckv1.DeleteGroupRequest,
+) (*tapedeckv1.DeleteGroupResponse, error) {
+	return respond(ctx, s.dispatcher, &call.DeleteGroup{GroupRef: call.GroupRef{Group: req.GetGroup()}},
+		func(*call.Done) *tapedeckv1.DeleteGroupResponse { return &tapedeckv1.DeleteGroupResponse{} })
+}
+
+func encodeGroup(d *call.GroupDescription) *tapedeckv1.GetGroupResponse {
+	group := &tapedeckv1.ConsumerGroup{Name: d.Name, State: d.State.String(), Generation: d.Generation,
+		ProtocolType: text(d.ProtocolType), Protocol: text(d.Protocol), MemberCount: uint32(len(d.Members))}
+	out := &tapedeckv1.GetGroupResponse{Group: group}
+	for _, m := range d.Members {
+		out.Members = append(out.Members, &tapedeckv1.GroupMember{Id: text(m.ID), InstanceId: text(m.Instance),
+			ClientId: text(m.ClientID), Host: text(m.Host)})
+	}
+	for _, p := range d.Partitions {
+		row := &tapedeckv1.GroupPartition{Topic: p.Topic, Partition: uint32(p.Partition), Member: text(p.Member)}
+		if p.GroupOffset.Offset >= 0 {
+			row.CommittedOffset = &p.GroupOffset.Offset
+		}
+		if p.Err != nil {
+			row.Error = text(p.Err.Message)
+		} else {
+			row.HighWatermark = new(uint64(p.HighWatermark))
+		}
+		if lag, known := p.Lag(); known {
+			row.Lag, group.Lag = &lag, new(group.GetLag()+lag)
+		}
+		out.Partitions = append(out.Partitions, row)
+	}
+	if slices.ContainsFunc(d.Partitions, func(p call.GroupPartition) bool { return p.Err != nil }) {
+		group.Lag = nil
+	}
+	return out
+}

@@ -61,7 +61,7 @@ func (r *rig) expect(req call.Request, want model.Reason) {
 func (r *rig) is(want string) {
 	r.t.Helper()
 	got := "none"
-	if d, err := r.m.Describe(&call.GetGroup{GroupRef: call.GroupRef{Group: "g"}, Members: true, Offsets: true}); err == nil {
+	if d, err := r.m.Describe(call.GetGroupLag("g")); err == nil {
 		got = fmt.Sprint(d.State, " ", d.Generation, " ", len(d.Members))
 		for _, o := range d.Offsets {
 			got += fmt.Sprintf(" %d@%d", o.Partition, o.Offset)

@@ -36,7 +36,7 @@ export GORACE ?= atexit_sleep_ms=0
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure check check-million vet house wasm lint format \
 	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration test-pubsub test-kafka bench-pubsub \
-	sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench bench-peers bench-tiering bench-security sqlstore stampede bench-sim bench-go bench-disk generate generate-check fuzz fuzz-tape clean
+	sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench bench-peers bench-kafka bench-tiering bench-security sqlstore stampede bench-sim bench-go bench-disk generate generate-check fuzz fuzz-tape clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -174,6 +174,11 @@ bench-peers: build-v1 ## run bench and compare with Kafka, NATS JetStream and re
 	sh tools/release.sh suite
 	jars=$$(sh bench/peers/kafka.sh) && \
 		$(MAKE) bench COMPARE="--kafka '$$jars' --baseline bin/tapedeck-v1 --baseline-client bin/suite-v1"
+
+bench-kafka: ## compare Tapedeck's Kafka listener with Kafka under the same franz-go load (about four minutes)
+	$(GO) build -C bench/peers -o ../../bin/bench-peers .
+	jars=$$(sh bench/peers/kafka.sh) && $(MAKE) bench COMPARE="--kafka '$$jars' --kafka-warmup 60s --systems kafka \
+		--only '^(eight-partitions|consume-segments)\$$\$$' --out bench/out/kafka"
 
 bench-tiering: build ## benchmark replay from a local S3 server (builds versitygw on first use)
 	$(GO) run ./bench/suite --tiering 2.5 $(BENCH)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -87,7 +86,7 @@ func (t *kafkaTopic) Delete(ctx context.Context) error {
 	if _, err := t.admin.DeleteTopic(ctx, t.name); err != nil {
 		return err
 	}
-	return workload.AwaitNoMatch(ctx, filepath.Join(t.dir, "*", t.name+"-*"))
+	return t.awaitDeletion(ctx, t.name)
 }
 
 // kafkaGroup is a consumer group or, for shared workloads, a share group.

@@ -26,17 +26,22 @@ var kafkaProperties string
 var jvmFlags = strings.Fields(`-Xms1g -Xmx1g -XX:+AlwaysPreTouch -XX:+UseG1GC -XX:MaxGCPauseMillis=20
 	-XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent -XX:MaxInlineLevel=15`)
 
-// kafka is three combined broker and controller nodes.
+// kafka is three nodes that serve Kafka clients: Kafka's combined brokers and controllers, or Tapedeck's.
 type kafka struct {
 	workload.Processes
 	jars, dir string
 	brokers   []string
 	noLinger  map[string]bool // by system: whether a window of 256 is faster without linger
+
+	awaitDeletion func(ctx context.Context, topic string) error // waits until the topic's files are gone
 }
 
 // serveKafka is the driver process for both Kafka configurations.
 func serveKafka(jars string, warmup time.Duration, dir string) error {
 	k := &kafka{jars: jars, dir: dir, noLinger: map[string]bool{}}
+	k.awaitDeletion = func(ctx context.Context, topic string) error {
+		return workload.AwaitNoMatch(ctx, filepath.Join(dir, "*", topic+"-*"))
+	}
 	defer k.Stop()
 	if err := k.start(); err != nil {
 		log, _ := os.ReadFile(k.path(0, ".log")) // absent if Java did not start

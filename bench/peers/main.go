@@ -1,5 +1,5 @@
-// Command peers runs the suite's workloads against NATS JetStream and Kafka, each with three
-// nodes and three replicas. The suite starts it as a driver.
+// Command peers runs the suite's workloads against NATS JetStream, Kafka and Tapedeck's Kafka listener,
+// each with three nodes and three replicas. The suite starts it as a driver.
 // It is a separate module so that the broker does not depend on their libraries.
 package main
 
@@ -30,6 +30,8 @@ func drive(args []string) error {
 	switch {
 	case len(args) == 3 && args[0] == "nats":
 		return serveNATS(args[1], args[2])
+	case len(args) == 3 && args[0] == "tapedeck":
+		return serveKafkaAPI(args[1], args[2])
 	case len(args) == 4 && args[0] == "kafka":
 		warmup, err := time.ParseDuration(args[2])
 		if err != nil {
@@ -37,5 +39,5 @@ func drive(args []string) error {
 		}
 		return serveKafka(args[1], warmup, args[3])
 	}
-	return errors.New("usage: driver nats always|default DIR, or driver kafka JARS WARMUP DIR")
+	return errors.New("usage: driver nats always|default DIR, driver tapedeck BINARY DIR, or driver kafka JARS WARMUP DIR")
 }

@@ -108,7 +108,7 @@ func (o *options) plan() (plan []workload.Spec, err error) {
 	nats, kafka := o.peers != "", o.peers != "" && o.kafka != ""
 	available := map[string]bool{
 		workload.Tapedeck: true, workload.Baseline: o.baseline != "", workload.Physical: o.physical != "",
-		workload.Secured: o.secured, workload.BatchAPI: true,
+		workload.Secured: o.secured, workload.BatchAPI: true, workload.KafkaAPI: o.peers != "",
 		workload.NATSAlways: nats, workload.NATSDefault: nats, workload.KafkaFsync: kafka, workload.KafkaDefault: kafka,
 	}
 	for _, system := range workload.Systems {
@@ -200,7 +200,7 @@ func (o *options) show(r *outcome) error {
 	if err := r.Table(os.Stdout); err != nil {
 		return err
 	}
-	for _, t := range []table{r.comparison(), r.shardTable()} {
+	for _, t := range []table{r.comparison(), r.kafkaAPITable(), r.shardTable()} {
 		fmt.Print(t.plain())
 	}
 	fmt.Printf("written: %s, %s and %s\n", o.file(), report, html)

@@ -16,6 +16,7 @@ import (
 type outcome struct {
 	*bench.Report
 	BatchAPI     *bench.Report `json:"batch_api,omitempty"`
+	KafkaAPI     *bench.Report `json:"kafka_api,omitempty"`
 	Baseline     *bench.Report `json:"baseline,omitempty"`
 	Secured      *bench.Report `json:"secured,omitempty"`
 	Physical     *bench.Report `json:"physical,omitempty"`
@@ -54,6 +55,7 @@ func (o *outcome) report(system string) **bench.Report {
 		workload.Tapedeck: &o.Report, workload.Baseline: &o.Baseline, workload.Physical: &o.Physical,
 		workload.Secured: &o.Secured, workload.NATSAlways: &o.NATSAlways, workload.NATSDefault: &o.NATSDefault,
 		workload.KafkaFsync: &o.KafkaFsync, workload.KafkaDefault: &o.KafkaDefault, workload.BatchAPI: &o.BatchAPI,
+		workload.KafkaAPI: &o.KafkaAPI,
 	}[system]
 }
 
@@ -65,6 +67,7 @@ func (o *outcome) label(system string) string {
 		workload.Tapedeck: "Tapedeck", workload.Baseline: "baseline", workload.Physical: "physical",
 		workload.Secured: "secured", workload.NATSAlways: "NATS fsync", workload.NATSDefault: "NATS default",
 		workload.KafkaFsync: "Kafka fsync", workload.KafkaDefault: "Kafka default", workload.BatchAPI: "batch API",
+		workload.KafkaAPI: "Kafka API",
 	}[system]
 }
 

@@ -144,6 +144,20 @@ func (o *outcome) peersTable() table {
 	return t
 }
 
+// kafkaAPITable compares Tapedeck's Kafka listener with Kafka, under the same client.
+func (o *outcome) kafkaAPITable() table {
+	t := table{{"workload", "Kafka API messages/s", "CPU µs per message", "Kafka default", "Kafka fsync"}}
+	for _, w := range workload.All() {
+		if x := o.find(workload.KafkaAPI, w.Name); x != nil {
+			ours := o.values(w.Name, workload.KafkaAPI, rate)
+			t.add(w.Name, spread(ours, 0), figure(1e6/x.Median.PerCoreSecond, 1),
+				spread(divide(ours, o.values(w.Name, workload.KafkaDefault, rate)), 2),
+				spread(divide(ours, o.values(w.Name, workload.KafkaFsync, rate)), 2))
+		}
+	}
+	return t
+}
+
 // remarks are the results that do not fit in a table.
 func (o *outcome) remarks() (remarks []string) {
 	for _, w := range workload.All() {

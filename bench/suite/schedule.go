@@ -38,6 +38,7 @@ func newScheduler(o *options, dir string) (*scheduler, error) {
 		drivers: map[string]*driver{
 			workload.Tapedeck:     newDriver(workload.Tapedeck, self, workload.Tapedeck, o.tapedeck),
 			workload.BatchAPI:     newDriver(workload.BatchAPI, self, workload.BatchAPI, o.tapedeck),
+			workload.KafkaAPI:     newDriver(workload.KafkaAPI, o.peers, "tapedeck", o.tapedeck),
 			workload.Secured:      newDriver(workload.Secured, self, workload.Secured, o.tapedeck),
 			workload.Baseline:     newDriver(workload.Baseline, cmp.Or(o.baselineClient, self), workload.Baseline, o.baseline),
 			workload.NATSAlways:   newDriver(workload.NATSAlways, o.peers, "nats", "always"),

@@ -133,18 +133,9 @@ func (b *tapedeck) run(ctx context.Context, req *workload.Request) (_ *bench.Res
 	return result, errors.Join(err, waitForProfile())
 }
 
-// deleteTopic waits until the nodes have deleted the topic's files. Nodes shrink deleted files slowly,
-// which would overlap the next system's round, so it removes those files itself.
 func (b *tapedeck) deleteTopic(ctx context.Context, name string) error {
 	bench.RemoveTopic(ctx, b.client, name)
-	if err := workload.AwaitNoMatch(ctx, filepath.Join(b.Dir, "*", "segments", "*", "*")); err != nil {
-		return err
-	}
-	files, err := filepath.Glob(filepath.Join(b.Dir, "*", "REMOVED", "*"))
-	for _, file := range files {
-		_ = errors.Join(os.Truncate(file, 0), os.Remove(file)) // the node may have it open, or have deleted it
-	}
-	return err
+	return workload.AwaitNoSegments(ctx, b.Dir)
 }
 
 type topic struct {

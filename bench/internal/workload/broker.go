@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"net"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"time"
@@ -92,6 +93,19 @@ func AwaitNoMatch(ctx context.Context, pattern string) error {
 		}
 		return err
 	})
+}
+
+// AwaitNoSegments waits until the Tapedeck nodes under dir have deleted all segments. Nodes shrink deleted
+// files slowly, which would overlap the next system's round, so it removes those files itself.
+func AwaitNoSegments(ctx context.Context, dir string) error {
+	if err := AwaitNoMatch(ctx, filepath.Join(dir, "*", "segments", "*", "*")); err != nil {
+		return err
+	}
+	files, err := filepath.Glob(filepath.Join(dir, "*", "REMOVED", "*"))
+	for _, file := range files {
+		_ = errors.Join(os.Truncate(file, 0), os.Remove(file)) // the node may have it open, or have deleted it
+	}
+	return err
 }
 
 // FreeAddresses returns n distinct, unused loopback addresses.

@@ -10,6 +10,7 @@ import (
 const (
 	Tapedeck     = "tapedeck"
 	BatchAPI     = "batch-api" // Tapedeck with PublishBatch and RunBatch
+	KafkaAPI     = "kafka-api" // Tapedeck with Kafka's client
 	Baseline     = "baseline"
 	Secured      = "secured" // Tapedeck with TLS, tokens and permissions
 	Physical     = "physical"
@@ -20,7 +21,7 @@ const (
 )
 
 // Systems lists the systems in the order of the report.
-var Systems = []string{Tapedeck, BatchAPI, Baseline, Secured, Physical, KafkaFsync, KafkaDefault,
+var Systems = []string{Tapedeck, BatchAPI, KafkaAPI, Baseline, Secured, Physical, KafkaFsync, KafkaDefault,
 	NATSAlways, NATSDefault}
 
 // Kinds of workloads. Only the first three run on other brokers.
@@ -84,6 +85,10 @@ func (s *Spec) Supports(system string) bool {
 		return true
 	case Physical, BatchAPI:
 		return slices.Contains(s.Systems, system)
+	case KafkaAPI:
+		return !s.Shared && s.Supports(KafkaDefault)
+	case KafkaFsync: // the setting does not affect consumers
+		return s.Kind != Consume && s.Supports(KafkaDefault)
 	}
 	return s.Generic() && !s.Connect && !s.Profile && s.Partitions <= 8
 }

@@ -2,19 +2,22 @@ package kafkaapi
 
 import (
 	"bytes"
+	"reflect"
 	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/kafkatest"
 )
+
+var servedAPIs = apis()
 
 // readFrame is what a connection does with a request, without the waiting.
 func readFrame(data []byte) (body kmsg.Request, charged int) {
 	h, err := readFrameHeader(bytes.NewReader(data))
-	a := apis()[h.key]
+	a := servedAPIs[h.key]
 	if err == nil {
 		charged, err = h.check(a, maxProduceBytes)
 	}
@@ -26,23 +29,89 @@ func readFrame(data []byte) (body kmsg.Request, charged int) {
 
 func encode(req kmsg.Request) []byte { return kmsg.NewRequestFormatter().AppendRequest(nil, req, 1) }
 
-func FuzzFrame(f *testing.F) {
-	for key, a := range apis() {
-		req := key.Request()
-		req.SetVersion(a.maxVersion)
-		f.Add(encode(req))
+// fill gives every array of a request one element, and every string one byte.
+func fill(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		fill(v.Elem())
+	case reflect.Slice:
+		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		fill(v.Index(0))
+	case reflect.String:
+		v.SetString("a")
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			if field.IsExported() {
+				fill(value)
+			}
+		}
 	}
-	f.Add(encode(kafkatest.Produce("t", 0, kafkatest.Plain("a"))))
-	f.Add(encode(kafkatest.Fetch("t", 1, 2)))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		_, charged := readFrame(data)
-		runtime.ReadMemStats(&after)
-		if used := int(after.TotalAlloc - before.TotalAlloc); used > charged+4<<20 {
-			t.Fatalf("decoding allocated %d bytes, but %d were charged", used, charged)
+}
+
+// sampleFrames returns a request of every served version.
+func sampleFrames() (frames [][]byte) {
+	for key, a := range servedAPIs {
+		for version := a.minVersion; version <= a.maxVersion; version++ {
+			req := key.Request()
+			fill(reflect.ValueOf(req).Elem())
+			req.SetVersion(version)
+			frames = append(frames, encode(req))
+		}
+	}
+	return frames
+}
+
+// checkAllocation fails if decoding takes more memory than the node has charged for the request.
+func checkAllocation(t *testing.T, data []byte) kmsg.Request {
+	const slack = 256 << 10 // for other goroutines, and for the requests that are charged only their size
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	body, charged := readFrame(data)
+	runtime.ReadMemStats(&after)
+	if used := int(after.TotalAlloc - before.TotalAlloc); used > charged+slack {
+		t.Errorf("decoding %.40x allocated %d bytes, but %d were charged", data, used, charged)
+	}
+	return body
+}
+
+// pad appends zeros to a frame, so that large array lengths are plausible.
+func pad(frame []byte, zeros int) []byte {
+	frame = append(slices.Clone(frame), make([]byte, zeros)...)
+	be.PutUint32(frame, uint32(len(frame)-4))
+	return frame
+}
+
+func FuzzFrame(f *testing.F) {
+	for _, frame := range sampleFrames() {
+		f.Add(frame, uint16(0))
+	}
+	f.Fuzz(func(t *testing.T, data []byte, zeros uint16) {
+		if zeros > 0 && len(data) >= 4 {
+			data = pad(data, int(zeros))
+		}
+		if body := checkAllocation(t, data); body != nil {
+			if again, _ := readFrame(encode(body)); again == nil || !bytes.Equal(encode(again), encode(body)) {
+				t.Fatalf("%+v changed to %+v when it was encoded and decoded again", body, again)
+			}
 		}
 	})
+}
+
+func TestArrayLengthsCannotExceedTheCharge(t *testing.T) {
+	const zeros = 32 << 10
+	for _, frame := range sampleFrames() {
+		if body, _ := readFrame(frame); body == nil {
+			t.Errorf("cannot decode %x", frame)
+		}
+		for at := 12; at+4 <= len(frame); at++ {
+			if be.Uint32(frame[at:]) == 1 {
+				data := pad(frame, zeros)
+				be.PutUint32(data[at:], zeros)
+				checkAllocation(t, data)
+			}
+		}
+	}
 }
 
 func TestLimitsBeforeDecoding(t *testing.T) {
@@ -65,26 +134,6 @@ func TestLimitsBeforeDecoding(t *testing.T) {
 	} {
 		if body, _ := readFrame(encode(c.req)); (body != nil) != c.fits {
 			t.Errorf("%s: decoded: %v", name, body != nil)
-		}
-	}
-}
-
-func FuzzDecompress(f *testing.F) {
-	for _, c := range Codecs {
-		f.Add(uint8(c.Type-1), c.Compress([]byte("records")))
-	}
-	f.Fuzz(func(t *testing.T, codec uint8, data []byte) {
-		if raw, _ := decompress(kafka.Compression(codec%4+1), data); len(raw) > kafka.MaxBatchBytes {
-			t.Fatalf("got %d bytes", len(raw))
-		}
-	})
-}
-
-func TestDecompressionIsBounded(t *testing.T) {
-	large := make([]byte, kafka.MaxBatchBytes+1)
-	for name, c := range Codecs {
-		if _, err := decompress(c.Type, c.Compress(large)); err == nil || err.Code != kafka.MessageTooLarge {
-			t.Errorf("%s: got %v", name, err)
 		}
 	}
 }

@@ -5,6 +5,7 @@ package kafkaclients
 import (
 	"bytes"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -28,16 +29,16 @@ type cluster struct {
 	brokers []string
 }
 
-func start(t *testing.T, secured bool) *cluster {
+func start(t *testing.T, secured bool, flags ...string) *cluster {
 	t.Parallel()
 	stage := harness.New("../../bin/tapedeck", t.TempDir(), rand.Uint64())
 	stage.Secured = secured
 	t.Cleanup(stage.Close)
-	c := &cluster{Cluster: must(stage.NewCluster(3)), t: t, brokers: must(stage.FreeAddresses(3))}
+	c := &cluster{Cluster: must(stage.NewCluster(3, flags...)), t: t, brokers: must(stage.FreeAddresses(3))}
 	for i, n := range c.Nodes {
 		n.Flags = []string{"--kafka-listen", c.brokers[i]}
 	}
-	check(t, c.Start(c.context()))
+	check(t, errors.Join(c.Start(c.context()), c.Dead()))
 	return c
 }
 
@@ -73,12 +74,12 @@ func (c *cluster) consume(topic string, count int) (records []*kgo.Record) {
 // try runs a program and returns its standard output and standard error.
 func (c *cluster) try(input, name string, args ...string) (stdout, stderr string, err error) {
 	cmd := exec.CommandContext(c.context(), name, args...)
-	var errors bytes.Buffer
+	var log bytes.Buffer
 	// kcat would read the user's brokers and credentials from its default configuration file.
 	cmd.Env = append(os.Environ(), "BROKERS="+c.bootstrap(), "KCAT_CONFIG="+os.DevNull)
-	cmd.Stdin, cmd.Stderr, cmd.WaitDelay = strings.NewReader(input), &errors, time.Second
+	cmd.Stdin, cmd.Stderr, cmd.WaitDelay = strings.NewReader(input), &log, time.Second
 	out, err := cmd.Output()
-	return string(out), errors.String(), err
+	return string(out), log.String(), err
 }
 
 func (c *cluster) run(input, name string, args ...string) string {

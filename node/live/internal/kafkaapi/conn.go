@@ -12,18 +12,17 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tapedeck/tapedeck/net/callnet"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
 )
 
 const (
-	// maxInFlight is the number of requests that a connection reads ahead. Idempotent producers send five.
+	// maxInFlight is the number of Produce requests that a connection reads ahead. Idempotent producers send five.
 	maxInFlight  = 8
 	idleTimeout  = 10 * time.Minute // as in Kafka
 	loginTimeout = 30 * time.Second
-	// memoryRetry is how often a connection checks whether the node has memory for its next request.
+	// memoryRetry is how often the node's memory is checked for a waiting request.
 	memoryRetry = 10 * time.Millisecond
 )
 
@@ -39,7 +38,7 @@ type conn struct {
 	reading     context.Context // ends when the client has left or the node drains
 	stopReading context.CancelFunc
 	inFlight    chan struct{}
-	// These are closed when a request and all before it are complete.
+	// These are closed when a request and all before it are complete. All but Produce requests are exclusive.
 	last, lastExclusive chan struct{}
 	appends             map[topicPartition]*pendingAppend // the latest of each partition
 
@@ -142,8 +141,18 @@ func (c *conn) readRequest(loginDeadline time.Time) bool {
 	return true
 }
 
-// admit waits until the connection and the node have room for a request.
+// admit waits until the connection and the node have room for a request. A request that must wait for
+// its turn is not read, so that a client that takes no responses holds none of the request budget.
 func (c *conn) admit(r *request, memory int) bool {
+	turn := c.last
+	if r.header.key == kmsg.Produce {
+		turn = c.lastExclusive
+	}
+	select {
+	case <-turn:
+	case <-c.reading.Done():
+		return false
+	}
 	select {
 	case c.inFlight <- struct{}{}:
 		r.hold(func() { <-c.inFlight })
@@ -156,15 +165,12 @@ func (c *conn) admit(r *request, memory int) bool {
 		}
 		r.hold(func() { slot.End(connlimit.Client) })
 	}
-	for {
-		if release, err := c.server.node.Control.ReserveRequest(memory); err == nil {
-			r.hold(release)
-			return true
-		}
-		if !sleep(c.reading, memoryRetry) {
-			return false
-		}
+	release := c.server.awaitMemory(c.reading, memory)
+	if release != nil {
+		r.uncharge = sync.OnceFunc(release)
+		r.hold(r.uncharge)
 	}
+	return release != nil
 }
 
 func (c *conn) readBody(r *request) bool {
@@ -187,10 +193,10 @@ func (c *conn) start(r *request) {
 	c.server.requests.WithLabelValues(r.header.key.Name()).Inc()
 	r.hold(c.server.node.Control.Enter())
 	r.response, r.ctx = r.body.ResponseKind(), c.reading
-	previous, turn, done := c.last, c.last, make(chan struct{})
+	previous, done := c.last, make(chan struct{})
 	if produce, ok := r.body.(*kmsg.ProduceRequest); ok {
 		// A producer with acks=0 may leave before its batches are written.
-		r.ctx, r.appends, turn = c.session, c.enqueue(produce), c.lastExclusive
+		r.ctx, r.appends = c.session, c.enqueue(produce)
 	} else {
 		if c.lastExclusive = done; !r.api.open {
 			ctx, cancel := context.WithCancel(c.session)
@@ -203,7 +209,6 @@ func (c *conn) start(r *request) {
 	go func() {
 		defer close(done)
 		defer r.release()
-		<-turn
 		r.api.serve(r)
 		<-previous
 		c.respond(r)
@@ -218,14 +223,20 @@ func (c *conn) respond(r *request) {
 		if throttled, ok := r.response.(kmsg.SetThrottleResponse); ok {
 			throttled.SetThrottle(int32(r.throttled.Milliseconds()))
 		}
-		frame := appendResponse(make([]byte, 0, r.responseBytes+512), r.header.correlation, r.response)
-		release, _ := c.server.node.Control.ReserveResponse(len(frame) - r.responseBytes)
+		frame := appendResponse(make([]byte, 0, 512), r.header.correlation, r.response)
+		release, _ := c.server.node.Control.ReserveResponse(len(frame))
 		if frame == nil || release == nil {
 			c.refuse("response_limit", errors.New("the response is too large"))
 			return
 		}
 		r.hold(release)
-		if _, err := callnet.WritePatiently(c.socket, frame); err != nil {
+		parts := [][]byte{frame}
+		if r.fetched != nil {
+			parts = spliceRecords(frame, r.response.(*kmsg.FetchResponse), r.fetched)
+		}
+		r.body, r.response, r.appends = nil, nil, nil // the write can take long
+		r.uncharge()
+		if writeParts(c.socket, parts) != nil {
 			c.close()
 		}
 	}

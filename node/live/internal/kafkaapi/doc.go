@@ -10,5 +10,6 @@
 //   - The package keeps no durable state, so any node can serve any request.
 //   - A connection's responses are written in the order of its requests. Only Produce requests overlap.
 //   - Before authentication, only ApiVersions and the SASL requests are decoded.
-//   - A request is charged to the node's memory budget before its body is read.
+//   - A request is charged to the node's memory budget from before its body is read until its response
+//     is encoded. The response is then charged until it is written.
 package kafkaapi

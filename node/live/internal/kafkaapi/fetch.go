@@ -24,15 +24,17 @@ type fetcher struct {
 	*request
 	partitions []*fetchPartition
 	deadline   time.Time
-	limit      int  // bytes of records in the response
+	size       int  // bytes of records in the response
+	limit      int  // of size
 	complete   bool // waiting for min_bytes is pointless: the response has an error or has reached a limit
 }
 
 type fetchPartition struct {
-	topic string
-	next  model.Offset // after the records in out
-	limit int          // bytes
-	out   *kmsg.FetchResponseTopicPartition
+	topic       string
+	next        model.Offset // after the records
+	records     [][]byte     // the batches of each read
+	size, limit int          // bytes of records
+	out         *kmsg.FetchResponseTopicPartition
 }
 
 func (r *request) fetch(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
@@ -47,8 +49,8 @@ func (r *request) fetch(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
 		for i, p := range t.Partitions {
 			out[i].Default()
 			out[i].Partition, out[i].HighWatermark, out[i].RecordBatches = p.Partition, -1, []byte{}
-			f.partitions = append(f.partitions,
-				&fetchPartition{t.Topic, model.Offset(p.FetchOffset), int(max(p.PartitionMaxBytes, 1)), &out[i]})
+			f.partitions = append(f.partitions, &fetchPartition{topic: t.Topic, next: model.Offset(p.FetchOffset),
+				limit: int(max(p.PartitionMaxBytes, 1)), out: &out[i]})
 		}
 		resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: t.Topic, Partitions: out})
 	}
@@ -59,8 +61,13 @@ func (r *request) fetch(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
 		}
 		ready := f.poll(wait)
 		f.read(ready)
-		if len(ready) == 0 || f.complete || r.responseBytes >= int(req.MinBytes) || time.Now().After(f.deadline) {
-			return
+		if len(ready) == 0 || f.complete || f.size >= int(req.MinBytes) || time.Now().After(f.deadline) {
+			break
+		}
+	}
+	if f.size > 0 {
+		for _, p := range f.partitions {
+			r.fetched = append(r.fetched, p.records)
 		}
 	}
 }
@@ -93,7 +100,7 @@ func (p *fetchPartition) setBounds(start, end model.Offset) {
 
 // failPartition reports an error, unless the partition has records. The next fetch then meets the error.
 func (f *fetcher) failPartition(p *fetchPartition, err *model.Error) {
-	if f.complete = true; len(p.out.RecordBatches) == 0 {
+	if f.complete = true; p.size == 0 {
 		p.out.ErrorCode = f.code(kafka.ReadCode(err))
 	}
 }
@@ -101,19 +108,25 @@ func (f *fetcher) failPartition(p *fetchPartition, err *model.Error) {
 // read adds records to the response, in the request's order of partitions, until it is full.
 func (f *fetcher) read(ready []*fetchPartition) {
 	for len(ready) > 0 {
-		room := f.limit - f.responseBytes
-		if room <= 0 {
+		free := int(f.server.node.Control.ReadLimit(maxFetchBytes))
+		room := min(f.limit-f.size, free)
+		if room <= 0 || f.size > 0 && free < admission.LargeResponseBytes {
 			f.complete = true
 			return
 		}
-		room = int(f.server.node.Control.ReadLimit(uint32(room)))
 		wave := ready[:min(len(ready), maxParallel, max(1, room/minReadBytes))]
 		ready = ready[len(wave):]
 		results := make([]readResult, len(wave))
+		deadline := f.deadline
+		if f.size > 0 { // waiting for memory while holding some could block all fetches
+			deadline = time.Time{}
+		}
 		parallel(len(wave), func(i int) {
 			p, result := wave[i], &results[i]
-			limit := max(1, min(p.limit-len(p.out.RecordBatches), room/len(wave)))
-			result.err = f.retryThrottled(f.deadline, func() *model.Error { return f.readPartition(p, limit, result) })
+			share := room / len(wave)
+			limit := max(1, min(p.limit-p.size, share))
+			memory := max(limit, min(share, minReadBytes)) // a small read also loads a whole batch
+			result.err = f.retryThrottled(deadline, func() *model.Error { return f.readPartition(p, limit, memory, result) })
 		})
 		for i, p := range wave {
 			if !f.add(p, &results[i]) {
@@ -124,15 +137,15 @@ func (f *fetcher) read(ready []*fetchPartition) {
 }
 
 type readResult struct {
-	*call.FetchResult
-	records []byte
-	err     *model.Error
+	call.FetchResult // without its batches, which can be much larger than the records
+	records          []byte
+	err              *model.Error
 }
 
-// readPartition reads at least one record, and more up to about limit bytes.
-func (f *fetcher) readPartition(p *fetchPartition, limit int, result *readResult) *model.Error {
+// readPartition reads at least one record, and more up to about limit bytes. Meanwhile it charges memory bytes.
+func (f *fetcher) readPartition(p *fetchPartition, limit, memory int, result *readResult) *model.Error {
 	control := f.server.node.Control
-	release, err := control.ReserveResponse(limit)
+	release, err := control.ReserveResponse(memory)
 	if err != nil {
 		return err
 	}
@@ -142,26 +155,37 @@ func (f *fetcher) readPartition(p *fetchPartition, limit int, result *readResult
 		return err
 	}
 	ranges := []call.PulledRange{{Range: call.Range{From: read.Offset, To: read.Next}, Batches: read.Batches}}
-	records, err := admission.WithSlot(f.ctx, control, false, ranges, func() (*[]byte, *model.Error) {
-		size := 0
-		for _, v := range read.Batches {
-			size += v.ExpandedSize()
-		}
-		records, err := kafka.AppendStored(make([]byte, 0, min(size, limit)), read.Batches, read.Offset, read.Next,
-			engine.Unpack)
-		if err != nil {
-			return nil, model.Errorf(model.DataLoss, "%v", err)
-		}
-		return &records, nil
-	})
+	records, err := admission.WithSlot(f.ctx, control, false, ranges,
+		func() (*[]byte, *model.Error) { return f.transcode(read, limit) })
 	if err == nil {
-		release, err = control.ReserveResponse(len(*records))
-	}
-	if err == nil {
-		f.hold(release)
-		result.FetchResult, result.records = read, *records
+		result.FetchResult, result.records = *read, *records
+		result.Batches = nil
 	}
 	return err
+}
+
+// transcode returns Kafka's batches, and holds their memory until the response is written.
+func (f *fetcher) transcode(read *call.FetchResult, limit int) (*[]byte, *model.Error) {
+	size := 0
+	for _, v := range read.Batches {
+		size += v.ExpandedSize()
+	}
+	buffer, release := borrowRecords(min(size, limit))
+	records, err := kafka.AppendStored(buffer, read.Batches, read.Offset, read.Next, engine.Unpack)
+	if err != nil {
+		release()
+		return nil, model.Errorf(model.DataLoss, "%v", err)
+	}
+	if cap(records) > cap(buffer) { // the estimate was too low
+		release()
+		release = func() {}
+	}
+	if err := f.chargeRecords(cap(records)); err != nil {
+		release()
+		return nil, err
+	}
+	f.hold(release)
+	return &records, nil
 }
 
 // add puts a partition's records into the response, and reports whether more can follow.
@@ -172,14 +196,12 @@ func (f *fetcher) add(p *fetchPartition, read *readResult) bool {
 	case read.err != nil:
 		f.failPartition(p, read.err)
 		return true
-	case f.responseBytes > 0 && f.responseBytes+len(read.records) > f.limit:
+	case f.size > 0 && f.size+len(read.records) > f.limit:
 		return false
 	}
-	if f.responseBytes += len(read.records); len(p.out.RecordBatches) > 0 {
-		read.records = append(p.out.RecordBatches, read.records...)
-	}
-	p.next, p.out.RecordBatches = read.Next, read.records
+	f.size, p.size = f.size+len(read.records), p.size+len(read.records)
+	p.next, p.records = read.Next, append(p.records, read.records)
 	p.setBounds(read.LogStart, read.HighWatermark)
-	f.complete = f.complete || read.Next < read.HighWatermark || len(read.records) >= p.limit
+	f.complete = f.complete || read.Next < read.HighWatermark || p.size >= p.limit
 	return true
 }

@@ -2,6 +2,7 @@ package kafkaapi_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -70,4 +71,42 @@ func TestLongPoll(t *testing.T) {
 	equal(t, "error", c.Receive(correlation, resp), nil)
 	got := resp.Topics[0].Partitions
 	equal(t, "records", values(got[0])+";"+values(got[1])+";"+values(got[2]), ";0=a;0=a")
+}
+
+func TestEveryFetchVersion(t *testing.T) {
+	c := start(t, 1)
+	c.produce(kafkatest.Produce("t", 0, kafkatest.Plain("a")), 0, 0)
+	c.produce(kafkatest.Produce("t", 2, kafkatest.Plain(strings.Repeat("x", 100_000), "b")), 0, 0)
+	req := kafkatest.Fetch("missing", 0)
+	req.Topics = append(req.Topics, kafkatest.Fetch("t", 0, 0, 0).Topics[0], kafkatest.Fetch("t").Topics[0],
+		kafkatest.Fetch("t", 0, 0).Topics[0])
+	for req.Version = 4; req.Version <= 11; req.Version++ {
+		got := ""
+		for _, topic := range call[*kmsg.FetchResponse](c.conn, req).Topics {
+			for _, p := range topic.Partitions {
+				got += fmt.Sprintf("%s/%d[%s]", topic.Topic, p.Partition, values(p))
+			}
+		}
+		equal(t, fmt.Sprint("version ", req.Version), got, "missing/0[]t/0[0=a]t/1[]t/2[0=xxxxxxxx 1=b]t/0[0=a]t/1[]")
+	}
+}
+
+// Each partition's records are too small for the response budget, but their sum must count.
+func TestClientThatDoesNotReadHoldsOnlyResponseMemory(t *testing.T) {
+	const size, copies = 60_000, 250
+	c := start(t, 1)
+	c.produce(kafkatest.Produce("t", 0, kafkatest.Plain(strings.Repeat("x", size))), 0, 0)
+	req := kafkatest.Fetch("t", 0)
+	req.Topics[0].Partitions = slices.Repeat(req.Topics[0].Partitions, copies)
+	must(c.Send(req))
+	must(c.Send(req))
+	gauge := func(name string) (value float64) {
+		_, rest, _ := strings.Cut(must(c.native.Metrics(t.Context(), c.Addresses()[0])), "\n"+name)
+		must(fmt.Sscan(rest[strings.Index(rest, " "):], &value))
+		return value
+	}
+	eventually(t, "the response is charged", func() bool { return gauge("tapedeck_answers_bytes") >= size*copies })
+	eventually(t, "no request is charged", func() bool { return gauge("tapedeck_requests_bytes") == 0 })
+	equal(t, "close", c.Conn.Close(), nil)
+	eventually(t, "the response is released", func() bool { return gauge("tapedeck_answers_bytes") == 0 })
 }

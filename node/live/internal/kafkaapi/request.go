@@ -29,14 +29,18 @@ type request struct {
 	clientID string
 	body     kmsg.Request
 
-	response      kmsg.Response // nil: none is sent
-	responseBytes int           // the part of the response that the handler has charged to the node
-	closeAfter    *refusal      // if set, the connection closes after the response
-	appends       []*pendingAppend
+	uncharge func() // ends the request's own charge; it can be called again
+
+	response   kmsg.Response // nil: none is sent
+	fetched    [][][]byte    // the records of a Fetch response, by partition; see spliceRecords
+	closeAfter *refusal      // if set, the connection closes after the response
+	appends    []*pendingAppend
 
 	mu        sync.Mutex
 	releases  []func()
 	throttled time.Duration // by a quota
+	// See chargeRecords.
+	recordBytes, chargedBytes int
 }
 
 // refusal is the reason for closing a connection.

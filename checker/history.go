@@ -354,13 +354,13 @@ func (op *Op) validate() error {
 	}
 	switch {
 	case set != 1:
-		return fmt.Errorf("has %d kinds; give it exactly one of publish, fetch, pull, ack and so on", set)
+		return fmt.Errorf("it has %d kinds; give it exactly one of publish, fetch, pull, ack and so on", set)
 	case op.Outcome != OutcomeOK && op.Outcome != OutcomeRefused && op.Outcome != OutcomeUnknown:
 		return fmt.Errorf("outcome %q is not ok, refused or unknown", op.Outcome)
 	case op.Return < op.Call:
-		return fmt.Errorf("returned at %d, before its call at %d", op.Return, op.Call)
+		return fmt.Errorf("it returned at %d, before its call at %d", op.Return, op.Call)
 	case op.Return == Open && op.Outcome != OutcomeUnknown:
-		return fmt.Errorf("has the outcome %s but no return", op.Outcome)
+		return fmt.Errorf("it has the outcome %s but no return", op.Outcome)
 	case op.Publish != nil && op.Outcome == OutcomeOK && op.Publish.AnyPartition:
 		return fmt.Errorf("a publish that succeeded must name its partition")
 	case op.Seek != nil && op.Outcome == OutcomeOK && op.Seek.Generation == 0:

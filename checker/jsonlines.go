@@ -95,7 +95,7 @@ func readLine(r *bufio.Reader, long *[]byte) ([]byte, error) {
 	for errors.Is(err, bufio.ErrBufferFull) {
 		text, err = r.ReadSlice('\n')
 		if len(*long)+len(text) > MaxLineBytes {
-			return nil, fmt.Errorf("is longer than %d bytes; split logs into several lines", MaxLineBytes)
+			return nil, fmt.Errorf("the line is longer than %d bytes; split logs into several lines", MaxLineBytes)
 		}
 		*long = append(*long, text...)
 	}
@@ -146,7 +146,7 @@ func readGeneral(text []byte, h *History, final *Final) error {
 	}
 	switch {
 	case isOp && pieces > 0 || pieces > 1:
-		return fmt.Errorf("has more than one record; write one operation or one piece of the final state per line")
+		return fmt.Errorf("the line has more than one record; write one operation or one piece of the final state")
 	case l.Log != nil:
 		final.Logs = append(final.Logs, *l.Log)
 	case l.Cursors != nil:
@@ -156,9 +156,9 @@ func readGeneral(text []byte, h *History, final *Final) error {
 	case l.Fault != nil:
 		final.Faults = append(final.Faults, *l.Fault)
 	case !isOp:
-		return fmt.Errorf("holds neither an operation nor a final state; see docs/reference/histories.md for the format")
+		return fmt.Errorf("the line holds neither an operation nor a final state; see docs/reference/histories.md")
 	case len(h.Ops) == MaxOps:
-		return fmt.Errorf("exceeds the limit of %d operations", MaxOps)
+		return fmt.Errorf("the history exceeds the limit of %d operations", MaxOps)
 	default:
 		h.Ops = append(h.Ops, l.Op)
 	}

@@ -21,7 +21,7 @@ func explainType(err error) error {
 	if field := strings.TrimPrefix(e.Field, "Op."); field != "" {
 		return fmt.Errorf("field %q must be %s, not %.40s", field, expectedForm(e), got)
 	}
-	return fmt.Errorf("must be an object, not %.40s", got)
+	return fmt.Errorf("the line must be an object, not %.40s", got)
 }
 
 func expectedForm(e *json.UnmarshalTypeError) string {

@@ -12,7 +12,7 @@ func TestAWrongTypeNamesTheFieldAndItsForm(t *testing.T) {
 		`{"publish":{"topic":7}}`:          `field "publish.topic" must be a string, not a number`,
 		`{"publish":{"messages":{"a":1}}}`: `field "publish.messages" must be an array, not an object`,
 		`{"drained":"yes"}`:                `field "drained" must be true or false, not a string`,
-		`[]`:                               `must be an object, not an array`,
+		`[]`:                               `the line must be an object, not an array`,
 	} {
 		_, _, err := Read(strings.NewReader("\n" + text))
 		if want = "history line 2: " + want; err == nil || err.Error() != want {

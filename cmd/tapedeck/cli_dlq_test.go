@@ -43,7 +43,7 @@ func TestDeadLettersAndBack(t *testing.T) {
 	s.fails("topic create orders --partitions 3", "partitions is 1, not 3", "tapedeck topic update NAME")
 	s.fails("topic delete orders", "orders/mail", "--force")
 	s.fails("topic create jöbs", `"jöbs" has 'ö' at position 1`)
-	s.fails("pub orders --partition 9", `--partition: 9 is out of range; the partition count of topic "orders" is 1`)
+	s.fails("pub orders --partition 9", `--partition 9 is out of range; the partition count of topic "orders" is 1`)
 	s.ok("ann:bad\nbob:good\n", "pub orders --key-separator : --attribute till=4")
 	s.ok("", "fetch orders --max 1", "continue with --offset 1")
 

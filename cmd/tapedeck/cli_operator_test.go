@@ -80,6 +80,12 @@ func testErrorsNameFlags(s shell) {
 		"tapedeck: --min-backoff 5m exceeds the --max-backoff of 2m")
 	s.fails("subscription create logs/new --key-ordered", "--key-ordered requires shared mode", "add --mode shared")
 	s.fails("subscription create logs/", "name is empty")
+	s.fails("topic create new --replicas 1 --partitions 99999", "tapedeck: --partitions 99999 exceeds")
+	s.fails("topic create new --replicas 1 --max-message-bytes 1GiB", "1.0 GiB is outside the range 1.0 KiB to 10.0 MiB")
+	s.fails("topic create logs --replicas 1 --max-message-bytes 2MiB --partitions 2048",
+		"--partitions is 1, not 2048", "--max-message-bytes is 1.0 MiB, not 2.0 MiB")
+	s.fails("topic create new --replicas 3", "tapedeck: the topic would have 3 replicas")
+	s.fails("subscription create logs/new --from 0/1", "tapedeck subscription seek logs/new 0/1")
 }
 
 func testListShowsLag(s shell) {

@@ -157,7 +157,7 @@ func TestPubRejectsAnInvalidFileBeforePublishing(t *testing.T) {
 	const jsonl = "--format jsonl"
 	for _, c := range []struct{ flags, line, want string }{
 		{"--key-separator :", "no key", `line 2: no ":"`},
-		{"", strings.Repeat("x", 2<<20), "line 2: exceeds the maximum"},
+		{"", strings.Repeat("x", 2<<20), "line 2: the input exceeds the maximum"},
 		{"--format binary", strings.Repeat("x", 2<<20), "exceeds the maximum"},
 		{jsonl, `{"data":"a"}`, `line 2: unknown field "data"`},
 		{jsonl, `{"key":"a"}`, "exactly one of payload and payloadBase64"},

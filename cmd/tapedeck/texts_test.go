@@ -181,7 +181,7 @@ func TestAnUpdateThatChangesNothingSaysSo(t *testing.T) {
 	s.ok("", "topic update orders --partitions 3 --retention 1h", "topic orders changed")
 	s.ok("", "topic update orders --max-message-bytes 2048", "changed")
 	s.ok("", "topic update orders --max-message-bytes 2048", "nothing changed")
-	s.fails("topic update orders --max-message-bytes 10", "10 is outside the range 1024 to 1048576", "includes key")
+	s.fails("topic update orders --max-message-bytes 10", "10 is outside the range 1.0 KiB to 10.0 MiB", "includes key")
 	s.fails("topic update nothing --partitions 1", "does not exist")
 	s.ok("", "subscription create orders/mail --ack-deadline 1m")
 	s.fails("subscription update orders/mail", "nothing changed", "--ack-deadline")

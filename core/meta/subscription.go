@@ -109,12 +109,12 @@ func (s *state) updateSubscription(r *call.UpdateSubscription) *model.Error {
 	}
 	if m := r.Settings.Mode; m != model.ModeOrdered && m != old.Settings.Mode {
 		return model.Errorf(model.FailedPrecondition,
-			"mode: subscription %q is %s, which cannot be changed; create another subscription",
+			"the mode of subscription %q is %s, which cannot be changed; create another subscription",
 			r.Subscription, describeMode(old.Settings.Mode))
 	}
 	if r.Settings.KeyOrdered && !old.Settings.KeyOrdered {
 		return model.Errorf(model.FailedPrecondition,
-			"key_ordered: cannot be changed for %q; create another subscription", r.Subscription)
+			"key_ordered cannot be changed for %q; create another subscription", r.Subscription)
 	}
 	d := *old
 	set, asked := &d.Settings, r.Settings

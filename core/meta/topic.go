@@ -189,7 +189,7 @@ func (s *state) enoughNodes(replicas uint32) *model.Error {
 		nodes = "node"
 	}
 	return model.Errorf(model.FailedPrecondition,
-		"replicas: the topic would have %d replicas, but the cluster has %d %s; "+
+		"the topic would have %d replicas, but the cluster has %d %s; "+
 			"pass replicas %d, or use a cluster of %d nodes",
 		replicas, n, nodes, most, replicas)
 }
@@ -247,7 +247,7 @@ func (s *state) updateTopic(r *call.UpdateTopic) *model.Error {
 	set := &t.Settings
 	if n := r.Settings.Replicas; n != 0 && n != set.Replicas {
 		return model.Errorf(model.Unimplemented,
-			"replicas: topic %q has %d, which cannot be changed; create a new topic", r.Name, set.Replicas)
+			"the replicas of topic %q cannot be changed from %d; create a new topic", r.Name, set.Replicas)
 	}
 	update(&set.RetentionTime, r.Settings.RetentionTime)
 	update(&set.RetentionBytes, r.Settings.RetentionBytes)
@@ -263,7 +263,7 @@ func (s *state) updateTopic(r *call.UpdateTopic) *model.Error {
 	switch {
 	case r.Partitions != 0 && r.Partitions < have:
 		return model.Errorf(model.FailedPrecondition,
-			"partitions: topic %q has %d; the number can be raised but not lowered", r.Name, have)
+			"topic %q has a partition count of %d, which can be raised but not lowered", r.Name, have)
 	case r.Partitions > have:
 		if err := s.enoughNodes(t.Settings.Replicas); err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -103,7 +104,7 @@ func missingHint(message string) string {
 }
 
 // flagOfField maps the API's settings to their flags. A name that is also an ordinary word counts
-// only where a conflicting creation lists the existing values.
+// only as an error's subject, or where a conflicting creation lists the existing values.
 var flagOfField = map[string]string{
 	"retention_time": "--retention", "local_retention_time": "--local-retention",
 	"retention_bytes": "--retention-bytes", "max_message_bytes": "--max-message-bytes",
@@ -122,7 +123,7 @@ var (
 	goDuration  = regexp.MustCompile(`^(\d+h)?\d+m[\d.]+s$`)
 )
 
-// inFlagTerms rewrites a refused request's error with the names and durations that flags use.
+// inFlagTerms rewrites a refused request's error with the names, durations and sizes that flags use.
 func inFlagTerms(err error) error {
 	e, ok := errors.AsType[*client.Error](err)
 	if !ok || e.Code != connect.CodeInvalidArgument && e.Code != connect.CodeAlreadyExists &&
@@ -130,11 +131,18 @@ func inFlagTerms(err error) error {
 		return err
 	}
 	listsSettings := strings.Contains(e.Message, "exists with different settings")
+	subject, inBytes := e.Field, false
 	message := messageWord.ReplaceAllStringFunc(e.Message, func(word string) string {
+		isSubject := word == subject
+		subject = ""
+		if n, err := strconv.ParseUint(word, 10, 64); err == nil && inBytes && n >= 1024 && n%1024 == 0 {
+			return exactSize(n)
+		}
 		if d, err := time.ParseDuration(word); err == nil && goDuration.MatchString(word) {
 			return exactDuration(durationpb.New(d))
 		}
-		if listsSettings && strings.Contains(e.Message, " "+word+" is ") || strings.Contains(word, "_") {
+		if isSubject || listsSettings && strings.Contains(e.Message, " "+word+" is ") || strings.Contains(word, "_") {
+			inBytes = strings.HasSuffix(flagOfField[word], "-bytes")
 			return cmp.Or(flagOfField[word], word)
 		}
 		return word

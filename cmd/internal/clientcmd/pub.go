@@ -90,7 +90,7 @@ func (c *pubCmd) partitionIsThere(ctx context.Context, cl *client.Client) error 
 	}
 	t, err := topicOf(ctx, cl, c.Topic)
 	if err == nil && t != nil && *c.Partition >= t.GetPartitions() {
-		err = fmt.Errorf("--partition: %d is out of range; the partition count of topic %q is %d",
+		err = fmt.Errorf("--partition %d is out of range; the partition count of topic %q is %d",
 			*c.Partition, c.Topic, t.GetPartitions())
 	}
 	return err

@@ -28,7 +28,7 @@ const jsonExpansion = 7
 func (c *pubCmd) maxLineBytes() int { return c.maxBytes + model.MaxKeyBytes }
 
 func (c *pubCmd) tooLarge() error {
-	return fmt.Errorf("exceeds the maximum message size of %d bytes", c.maxBytes)
+	return fmt.Errorf("the input exceeds the maximum message size of %d bytes", c.maxBytes)
 }
 
 // resolveSeparator validates --key-separator and expands escapes such as \t in it.
@@ -72,7 +72,7 @@ func (c *pubCmd) readMessages(in io.Reader, emit func(*client.Message) error) er
 			return err
 		}
 		if len(payload) > c.maxBytes {
-			return fmt.Errorf("the input %w", c.tooLarge())
+			return c.tooLarge()
 		}
 		return emit(c.newMessage(payload))
 	case "raw":

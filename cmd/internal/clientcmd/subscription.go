@@ -89,7 +89,10 @@ func createRequest(std *cli.Stdio, ref, from string) (*tapedeckv1.CreateSubscrip
 		req.Start = &tapedeckv1.CreateSubscriptionRequest_Latest{Latest: &emptypb.Empty{}}
 	default:
 		at, ok := parseTime(std, from)
-		if !ok {
+		if !ok && positionForm.MatchString(from) {
+			return nil, fmt.Errorf("--from takes no offset; create the subscription, then run: "+
+				"tapedeck subscription seek %s %s", ref, from)
+		} else if !ok {
 			return nil, fmt.Errorf("--from: invalid position %q; use earliest, latest, a time such as %s, or a duration such "+
 				"as 10m",
 				from, time.Now().Format(time.RFC3339))

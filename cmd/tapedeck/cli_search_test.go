@@ -52,4 +52,11 @@ func TestSearch(t *testing.T) {
 		t.Fatalf("a search that its limit cut short: exit code %d:\n%s", code, out)
 	}
 	s.ok("", "search one third "+next[1], "\tthird\n", "2 of 2 messages")
+
+	// The messages of one batch have the same time, so --since cannot continue inside it.
+	s.ok("", "topic create batch --replicas 1")
+	s.ok("a\nb\nc\n", "pub batch")
+	if out := s.ok("", "search batch --max 1", "raise --max"); strings.Contains(out, "--since") {
+		t.Errorf("suggests a search that stops at the same place:\n%s", out)
+	}
 }

@@ -131,7 +131,7 @@ func (c *searchCmd) Run(ctx context.Context, std *cli.Stdio) error {
 			std.Notef("retention deleted %s during the search", cli.Count(s.Deleted, "message"))
 		}
 		rest := ""
-		if at := s.Reached(); !at.IsZero() {
+		if at, ok := s.Resume(); ok {
 			rest = ", or continue with --since " + at.UTC().Format(time.RFC3339Nano)
 		}
 		switch {

@@ -54,6 +54,7 @@ type Scanner struct {
 
 	buffer []*client.Message // of Ranges[active]
 	active int
+	oldest time.Time // earliest append time read
 }
 
 // Left returns the number of messages that have not been read.
@@ -71,6 +72,13 @@ func (s *Scanner) Reached() time.Time {
 		return s.Ranges[i].reached
 	}
 	return time.Time{}
+}
+
+// Resume returns a time from which another scan finds everything that is left. It reports false if
+// that scan would skip nothing, and so stop at the same place.
+func (s *Scanner) Resume() (time.Time, bool) {
+	at := s.Reached()
+	return at, at.After(s.oldest)
 }
 
 func (s *Scanner) earliest() int {
@@ -95,7 +103,9 @@ func (s *Scanner) Next(ctx context.Context) (*client.Message, error) {
 	}
 	m, r := s.buffer[0], &s.Ranges[s.active]
 	s.buffer, r.From, r.reached = s.buffer[1:], m.Offset+1, m.AppendTime
-	s.Messages++
+	if s.Messages++; s.Messages == 1 || m.AppendTime.Before(s.oldest) {
+		s.oldest = m.AppendTime
+	}
 	s.Bytes += uint64(len(m.Key) + len(m.Payload))
 	for name, value := range m.Attributes {
 		s.Bytes += uint64(len(name) + len(value))

@@ -5,7 +5,7 @@ import { expect, type Page } from "@playwright/test";
 import { Mode } from "../../client/src/api.js";
 import { Client } from "../../client/src/index.js";
 import { Cluster, range } from "../../testing/cluster.js";
-import { button, fillDialog, rows, screenshot, stat, test } from "./fixtures.js";
+import { button, expectToFit, fillDialog, rows, screenshot, stat, test } from "./fixtures.js";
 
 let cluster: Cluster;
 let client: Client;
@@ -273,7 +273,8 @@ test("search by text, key, attribute and time; continue and cancel", async ({ pa
   await search({ "Has attribute": "region", "Appended from": "2100-01-01T00:00" });
   await expect(progress).toContainText("0 of 0 messages");
 
-  await open(page, "/topics/parcels/search");
+  await open(page, `/topics/parcels/search?text=${encodeURIComponent("l%61mp")}`);
+  await expect(page.getByLabel("Payload contains")).toHaveValue("l%61mp");
   await search({ "Payload contains": "lamp" });
   await expect(progress).toHaveText("Stopped after 100 of 150 messages; 100 shown");
   await button(page, "Next matches").click();
@@ -322,9 +323,15 @@ test("edit settings, and replay to an offset and a snapshot", async ({ page }) =
   await expect(stat(page, "Ack deadline")).toHaveText("1m 30s");
   await expect(stat(page, "In-flight limit")).toHaveText("40");
   await expect(stat(page, "Expires")).toHaveText("When unused for 2d");
-  await fillDialog(page, "Edit", { "Expires when unused for": "0" });
+  await client.admin.updateSubscription({ subscription: "stock/count", filter: "!has(attributes.test)" });
+  await expect(stat(page, "Filter")).toContainText("attributes.test");
+  await fillDialog(page, "Edit", { "Expires when unused for": "0", Filter: "", "Ack deadline": "0" });
+  await button(page, "Save").click();
+  await expect(page.getByRole("alert")).toContainText("Ack deadline must be longer than 0");
+  await page.getByLabel("Ack deadline").fill("1m");
   await button(page, "Save").click();
   await expect(stat(page, "Expires")).toHaveText("Never");
+  await expect(stat(page, "Filter")).toHaveText("None");
 
   await client.admin.createSnapshot({ subscription: "stock/count", name: "start" });
   await button(page, "Replay").click();
@@ -333,7 +340,10 @@ test("edit settings, and replay to an offset and a snapshot", async ({ page }) =
   await dialog.getByLabel("Partition").selectOption("1");
   await dialog.getByLabel("Offset").fill("11");
   await expect(page.getByRole("alert")).toContainText("between 0 and 10");
+  await dialog.getByLabel("Offset").fill("2");
+  await page.getByLabel("Skip 2 messages").check();
   await dialog.getByLabel("Offset").fill("7");
+  await expect(button(page, "Skip messages")).toBeDisabled(); // the confirmation was for another offset
   await page.getByLabel("Skip 7 messages").check();
   await screenshot(page, "replay-offset");
   await button(page, "Skip messages").click();
@@ -352,7 +362,7 @@ test("lists sort by size, rate and lag, and every page fits a phone", async ({ p
     await client.admin.createTopic({ name: topic });
     await client.admin.createSubscription({ topic, name: "all" });
   }
-  await client.admin.updateSubscription({ subscription: `${many}/all`, maxDeliveryAttempts: 5, deadLetterTopic: few });
+  await client.admin.updateSubscription({ subscription: `${large}/all`, maxDeliveryAttempts: 5, deadLetterTopic: few });
   await (await client.producer(large)).publish({ payload: new Uint8Array(50_000).map(() => Math.random() * 256) });
   await publish(few, range(5));
   await publish(many, range(30));
@@ -372,6 +382,7 @@ test("lists sort by size, rate and lag, and every page fits a phone", async ({ p
       topic: `/topics/${large}`,
       messages: `/topics/${few}/messages`,
       search: `/topics/${few}/search`,
+      scheduled: `/topics/${few}/scheduled`,
       settings: `/topics/${few}/settings`,
       subscriptions: "/subscriptions?q=rank",
       subscription: `/subscriptions/${large}/all`,
@@ -380,14 +391,17 @@ test("lists sort by size, rate and lag, and every page fits a phone", async ({ p
     })) {
       await open(page, path);
       if (name === "search") await button(page, "Search").click();
-      await expect(page.locator("tbody tr, .facts").first()).toBeVisible();
+      await expect(page.locator("tbody tr, .facts, .empty").first()).toBeVisible();
       await screenshot(page, `${width}-${name}`, true);
-      if (width > 375) continue;
-      const overflow = await page
-        .locator("html, .scroll, .card")
-        .evaluateAll((all) => Math.max(...all.map((element) => element.scrollWidth - element.clientWidth)));
-      expect(overflow, `${name} scrolls sideways`).toBe(0);
+      if (width === 375) await expectToFit(page);
     }
+  }
+  await open(page, `/subscriptions/${large}/all`);
+  for (const action of ["Replay", "Edit", "Delete"]) {
+    await button(page, action).click();
+    await screenshot(page, `375-dialog-${action}`);
+    await expectToFit(page);
+    await page.keyboard.press("Escape");
   }
 });
 
@@ -420,6 +434,10 @@ test("killed nodes appear, and the console recovers with them", async ({ page })
   await expect(page.getByRole("alert").first()).toContainText(/Unavailable now.*Metadata.*\w: \d partition/);
   await expect(page.getByRole("alert").first()).toBeInViewport();
   await screenshot(page, "cluster-outage");
+  await page.setViewportSize({ width: 375, height: 800 });
+  await expect(page.getByRole("alert").first()).toBeInViewport();
+  await screenshot(page, "375-cluster-outage", true);
+  await expectToFit(page);
   await cluster.kill("n1");
   await expect(page.getByRole("alert").first()).toContainText("This data is out of date");
   await screenshot(page, "cluster-down");

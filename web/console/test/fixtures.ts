@@ -25,6 +25,27 @@ export async function screenshot(page: Page, name: string, fullPage = false): Pr
   await page.screenshot({ path: join(process.env.SCREENSHOTS, `${name}.png`), fullPage });
 }
 
+/** Fails if something scrolls sideways, or if a line ends inside a word. */
+export async function expectToFit(page: Page): Promise<void> {
+  const problems = await page.evaluate(() => {
+    const found = [...document.querySelectorAll("html, .scroll, .card, dialog, dialog .body")]
+      .filter((element) => element.scrollWidth > element.clientWidth)
+      .map((element) => `${element.tagName}.${element.className} scrolls sideways`);
+    const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+    const word = document.createRange();
+    while (texts.nextNode()) {
+      for (const { 0: text, index } of texts.currentNode.textContent!.matchAll(/[a-z]+/gi)) {
+        word.setStart(texts.currentNode, index);
+        word.setEnd(texts.currentNode, index + text.length);
+        if (new Set([...word.getClientRects()].map(({ top }) => top)).size > 1)
+          found.push(`"${text}" is split in "${texts.currentNode.textContent}"`);
+      }
+    }
+    return found;
+  });
+  expect.soft(problems, page.url()).toEqual([]);
+}
+
 export const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true }).last();
 export const rows = (page: Page) => page.locator("tbody tr");
 export const stat = (page: Page, name: string) => page.locator(`dt:text-is("${name}") + dd`);

@@ -125,8 +125,14 @@ function Outage({ groups }: Summary) {
         {coordinators > 0 && <li>{plural(coordinators, "coordinator")}: their subscriptions deliver nothing</li>}
         {[...topics].slice(0, maxNamed).map(([topic, partitions]) => (
           <li key={topic}>
-            {hasTopicName({ topic }) ? <Link href={`/topics/${topic}`}>{topic}</Link> : topic}:{" "}
-            {plural(partitions, "partition")}
+            {hasTopicName({ topic }) ? (
+              <Link href={`/topics/${topic}`}>
+                <Name>{topic}</Name>
+              </Link>
+            ) : (
+              topic
+            )}
+            : {plural(partitions, "partition")}
           </li>
         ))}
         {topics.size > maxNamed && <li>{plural(topics.size - maxNamed, "more topic")}, listed under Placement</li>}

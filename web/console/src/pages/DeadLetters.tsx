@@ -121,7 +121,7 @@ function DeadLetterRow({ name, sources }: { name: string; sources: string[] }) {
       <td>
         {sources.slice(0, 3).map((source) => (
           <Link key={source} className="chip plain" href={`/subscriptions/${source}`}>
-            {source}
+            <Name>{source}</Name>
           </Link>
         ))}
         {sources.length > 3 && `and ${count(sources.length - 3)} more`}
@@ -246,7 +246,11 @@ function RedriveOne({ letter, from }: { letter: Message; from: string }) {
         <Action label="Redrive this message" Icon={Undo2} needs={[Permission.PUBLISH, topic]}>
           <FormDialog title="Redrive one message" submit="Redrive" onSubmit={redrive}>
             <p>
-              This republishes the message to <strong>{topic}</strong>, even if it was redriven before.
+              This republishes the message to{" "}
+              <strong>
+                <Name>{topic}</Name>
+              </strong>
+              , even if it was redriven before.
             </p>
             <Receivers />
           </FormDialog>

@@ -7,7 +7,7 @@ import { exactBytes, exactDuration, parseBytes, parseCount, parseDuration } from
 import { Action, Field, FormDialog } from "../ui/dialog";
 import { Notice } from "../ui/status";
 import { endpointText } from "./Push";
-import { fullName } from "./Subscriptions";
+import { fullName, hasFilter } from "./Subscriptions";
 
 /** A field of an update request, as text. */
 interface Setting<T> {
@@ -19,12 +19,16 @@ interface Setting<T> {
 type Settings = Record<string, Setting<unknown>>;
 type Changes<S extends Settings> = { [K in keyof S]?: ReturnType<NonNullable<S[K]>["parse"]> };
 
-const period = (label: string, value: Duration | undefined, hint?: string) => ({
-  label,
-  hint,
-  text: exactDuration(value),
-  parse: parseDuration,
-});
+/** An update ignores a duration of 0, and the broker reports 0 for a default that was never changed. */
+function period(label: string, value: Duration | undefined, hint?: string) {
+  const text = exactDuration(value);
+  const parse = (text: string) => {
+    const parsed = parseDuration(text);
+    if (parsed.seconds === 0n && parsed.nanos === 0) throw new Error("must be longer than 0");
+    return parsed;
+  };
+  return text === "0" ? { label, hint: "Now the default", text: "", parse } : { label, hint, text, parse };
+}
 const number = (label: string, value: number, hint?: string) => ({
   label,
   hint,
@@ -156,8 +160,13 @@ export function EditSubscription({ state }: { state: GetSubscriptionResponse }) 
     deadLetterTopic: text("Dead-letter topic", state.deadLetterTopic, "Needs maximum attempts"),
     maxInFlight: number("In-flight limit", state.maxInFlight, "0 is unlimited"),
     maxInFlightPerMember: number("In-flight limit per member", state.maxInFlightPerMember, "0 is the default"),
-    filter: text("Filter", state.filter, "Empty for all messages"),
-    expireWhenUnusedIn: period("Expires when unused for", state.expireWhenUnusedIn, "0 is never"),
+    filter: { ...text("Filter", state.filter, "Empty for all messages"), parse: (filter: string) => filter || "true" },
+    expireWhenUnusedIn: {
+      label: "Expires when unused for",
+      hint: "0 is never",
+      text: exactDuration(state.expireWhenUnusedIn),
+      parse: parseDuration,
+    },
     ...(state.mode === Mode.SHARED && {
       pushUrl: {
         label: "Push URL",
@@ -175,7 +184,7 @@ export function EditSubscription({ state }: { state: GetSubscriptionResponse }) 
       <EditDialog
         name={name}
         settings={settings}
-        loss={({ filter }) => !!filter && "Skip the messages that the new filter excludes."}
+        loss={(changes) => hasFilter(changes) && "Skip the messages that the new filter excludes."}
         save={({ pushUrl: url, ...changes }) =>
           client.admin.updateSubscription({ subscription: name, ...changes, push: url === undefined ? url : { url } })
         }

@@ -2,7 +2,7 @@ import { MoveState, type Move } from "@tapedeck/client/api";
 import { detailPollMs, usePoll } from "../data/queries";
 import { client } from "../data/session";
 import { bytes, count, none } from "../format";
-import { Bar, Card } from "../ui/layout";
+import { Bar, Card, Name } from "../ui/layout";
 import { Badge, Notice } from "../ui/status";
 import { PagedTable } from "../ui/table";
 
@@ -48,7 +48,7 @@ export function Rebalance() {
             {([i, { move, others }]) => (
               <tr key={i}>
                 <th scope="row">
-                  {move.group}
+                  <Name>{move.group}</Name>
                   {others > 0 && <span className="muted"> and {count(others)} more</span>}
                 </th>
                 <td>

@@ -8,7 +8,7 @@ import { count, none, plural, sum, time } from "../format";
 import { Field, FormDialog } from "../ui/dialog";
 import { Segmented, Stats } from "../ui/layout";
 import { Notice } from "../ui/status";
-import { fullName, topicOf } from "./Subscriptions";
+import { fullName, hasFilter, topicOf } from "./Subscriptions";
 
 const presetMinutes = { "10 minutes ago": 10, "1 hour ago": 60, "1 day ago": 1440 };
 const minutesAgo = (minutes: number) => time(new Date(Date.now() - minutes * 60_000));
@@ -16,7 +16,7 @@ const minutesAgo = (minutes: number) => time(new Date(Date.now() - minutes * 60_
 export function Replay({ state }: { state: GetSubscriptionResponse }) {
   const [target, setTarget] = useState("Time");
   const [at, setAt] = useState(() => minutesAgo(10));
-  const [maySkip, setMaySkip] = useState(false);
+  const [confirmed, setConfirmed] = useState("");
   const lookup = useQuery({
     queryKey: ["offsets", topicOf(state), at],
     queryFn: ({ signal }) => client.offsetsAt(topicOf(state), new Date(at), { signal }),
@@ -61,6 +61,9 @@ export function Replay({ state }: { state: GetSubscriptionResponse }) {
   });
   const repeated = sum(moves, ({ cursor, offset }) => max(0n, cursor - offset));
   const skipped = sum(moves, ({ cursor, offset }) => max(0n, offset - cursor));
+  // A confirmation applies to one target only.
+  const choice = JSON.stringify([target, at, offsets, snapshotName]);
+  const maySkip = confirmed === choice;
   const seek = async () => {
     // Using the previewed offsets ensures that no message is skipped that the user was not told about.
     await client.seek(fullName(state), { offsets: moves });
@@ -101,7 +104,7 @@ export function Replay({ state }: { state: GetSubscriptionResponse }) {
         <div className="columns">
           <Field
             label="Partition"
-            hint={`Moves ${typed.map(([p, text]) => `${p}/${text}`).join(", ") || "no cursor yet"}`}
+            hint={`New cursors: ${typed.map(([p, text]) => `${p}/${text}`).join(", ") || "none yet"}`}
           >
             <select value={partition} onChange={(event) => setPartition(Number(event.target.value))}>
               {state.partitions.map((p) => (
@@ -146,12 +149,16 @@ export function Replay({ state }: { state: GetSubscriptionResponse }) {
       {error && <Notice tone="bad">{error.message}</Notice>}
       <p className="muted">
         Consumers can keep running. Messages that are in flight or were acknowledged out of order are also delivered
-        again.{state.filter && " The counts include messages that the filter excludes."}
+        again.{hasFilter(state) && " The counts include messages that the filter excludes."}
       </p>
       {ready && skipped > 0n && (
         <label className="row">
-          <input type="checkbox" checked={maySkip} onChange={(event) => setMaySkip(event.target.checked)} /> Skip{" "}
-          {plural(skipped, "message")} without delivering them
+          <input
+            type="checkbox"
+            checked={maySkip}
+            onChange={(event) => setConfirmed(event.target.checked ? choice : "")}
+          />{" "}
+          Skip {plural(skipped, "message")} without delivering them
         </label>
       )}
     </FormDialog>

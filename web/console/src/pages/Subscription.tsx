@@ -8,13 +8,13 @@ import { client } from "../data/session";
 import { count, duration, labels, none, plural, sum, time } from "../format";
 import { Chart } from "../ui/Chart";
 import { Action, DeleteAction } from "../ui/dialog";
-import { Bar, Card, Facts, Page, Stats } from "../ui/layout";
+import { Bar, Card, Facts, Name, Page, Stats } from "../ui/layout";
 import { Badge, current, Empty, Loaded, Notice } from "../ui/status";
 import { PagedTable } from "../ui/table";
 import { EditSubscription } from "./EditSettings";
 import { PushCard } from "./Push";
 import { Replay } from "./Replay";
-import { fullName, modeName, SubscriptionStatus, topicOf, totalLag } from "./Subscriptions";
+import { fullName, hasFilter, modeName, SubscriptionStatus, topicOf, totalLag } from "./Subscriptions";
 
 type Props = { state: SubscriptionState };
 
@@ -29,8 +29,11 @@ export function SubscriptionPage({ name }: { name: string }) {
         onDelete={() => client.admin.deleteSubscription({ subscription: name })}
       >
         <p>
-          This deletes <strong>{name}</strong> with its cursors and snapshots, and stops its consumers. The topic keeps
-          its messages.
+          This deletes{" "}
+          <strong>
+            <Name>{name}</Name>
+          </strong>{" "}
+          with its cursors and snapshots, and stops its consumers. The topic keeps its messages.
         </p>
       </DeleteAction>
       <Action label="Replay" Icon={Rewind} primary needs={[Permission.MANAGE, name]}>
@@ -170,15 +173,21 @@ function Settings({ state }: Props) {
     <Card title="Settings" actions={<EditSubscription state={state} />}>
       <Facts
         items={{
-          Topic: <Link href={`/topics/${topicOf(state)}`}>{topicOf(state)}</Link>,
+          Topic: (
+            <Link href={`/topics/${topicOf(state)}`}>
+              <Name>{topicOf(state)}</Name>
+            </Link>
+          ),
           ...(state.alias && { Alias: state.alias }),
           Mode: modeName(state),
-          Filter: state.filter ? <code>{state.filter}</code> : "None",
+          Filter: hasFilter(state) ? <code>{state.filter}</code> : "None",
           "Ack deadline": duration(state.ackDeadline),
           "Session timeout": duration(state.sessionTimeout),
           "Maximum attempts": state.maxDeliveryAttempts || "Unlimited",
           "Dead-letter topic": state.deadLetterTopic ? (
-            <Link href={`/dead-letters/${state.deadLetterTopic}`}>{state.deadLetterTopic}</Link>
+            <Link href={`/dead-letters/${state.deadLetterTopic}`}>
+              <Name>{state.deadLetterTopic}</Name>
+            </Link>
           ) : (
             "None"
           ),

@@ -17,6 +17,9 @@ export const fullName = ({ topic, name }: { topic: string; name: string }) => `$
 export const totalLag = ({ partitions, lag }: GetSubscriptionResponse) =>
   (partitions.some(isUnavailable) ? "≥ " : "") + count(lag);
 
+/** An update removes a filter by setting it to "true". */
+export const hasFilter = ({ filter }: { filter?: string }) => !!filter && filter !== "true";
+
 export function modeName({ mode, keyOrdered }: Subscription | GetSubscriptionResponse): string {
   return mode !== Mode.SHARED ? "Ordered" : keyOrdered ? "Shared, ordered by key" : "Shared";
 }

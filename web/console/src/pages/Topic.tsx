@@ -7,7 +7,7 @@ import { client } from "../data/session";
 import { bytes, count, duration, labels, none, plural, sum, time } from "../format";
 import { Chart } from "../ui/Chart";
 import { Action, DeleteAction } from "../ui/dialog";
-import { Bar, Card, Facts, Page, Segmented, Stats } from "../ui/layout";
+import { Bar, Card, Facts, Name, Page, Segmented, Stats } from "../ui/layout";
 import { useParams } from "../ui/params";
 import { Badge, current, Loaded, Notice } from "../ui/status";
 import { PagedTable } from "../ui/table";
@@ -74,7 +74,11 @@ function Actions({ topic }: Props) {
         onDelete={(field) => client.admin.deleteTopic({ topic: topic.name, force: field("force") !== "" })}
       >
         <p>
-          This deletes <strong>{topic.name}</strong> and all of its messages. It cannot be undone.
+          This deletes{" "}
+          <strong>
+            <Name>{topic.name}</Name>
+          </strong>{" "}
+          and all of its messages. It cannot be undone.
         </p>
         <label className="row">
           <input type="checkbox" name="force" /> Force: also delete its subscriptions, and block dead letters sent to it

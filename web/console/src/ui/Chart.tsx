@@ -70,7 +70,8 @@ export function Chart({ samples, unit }: { samples: Sample[]; unit: string }) {
   return (
     <figure className="chart">
       <figcaption>
-        <strong>{value === null ? none : compact(value)}</strong> {unit} at {time(new Date(at))}
+        <strong>{value === null ? none : compact(value)}</strong>{" "}
+        {value === 1 ? unit.replace("messages", "message") : unit} at {time(new Date(at))}
         <span>Peak {compact(Math.max(0, ...samples.map(([, y]) => y ?? 0)))}</span>
       </figcaption>
       <div ref={container} aria-hidden />

@@ -16,6 +16,7 @@ import {
 import { useLocation } from "wouter";
 import { refresh } from "../data/queries";
 import { usePermission } from "../data/session";
+import { Name } from "./layout";
 import { Notice, toast } from "./status";
 
 export function Dialog({
@@ -45,7 +46,9 @@ export function Dialog({
       onClose={(event) => event.target === ref.current && onClose()}
     >
       <header>
-        <h2>{title}</h2>
+        <h2>
+          <Name>{title}</Name>
+        </h2>
         <button className="quiet" aria-label="Close" onClick={onClose}>
           <X />
         </button>
@@ -148,7 +151,9 @@ export function Field({
   const id = useId();
   return (
     <div className="field">
-      <label htmlFor={id}>{label}</label>
+      <label htmlFor={id}>
+        <Name>{label}</Name>
+      </label>
       {cloneElement(children, { id, "aria-describedby": hint && `${id}-hint` })}
       {hint && <small id={`${id}-hint`}>{hint}</small>}
     </div>

@@ -2,7 +2,8 @@ import { useSearchParams } from "wouter";
 
 /** View state in the URL's query. An empty value removes a parameter. */
 export function useParams() {
-  const [params, setParams] = useSearchParams();
+  const [, setParams] = useSearchParams();
+  const params = new URLSearchParams(location.search); // wouter's are decoded twice
   const update = (changes: Record<string, string>) => {
     const next = new URLSearchParams(location.search);
     for (const [name, value] of Object.entries(changes)) {

@@ -3,6 +3,7 @@
 package deploy_test
 
 import (
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -14,7 +15,10 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/tapedeck/tapedeck/internal/kafkatest"
 )
 
 type prometheus struct{ *server }
@@ -85,10 +89,33 @@ func dashboardQueries(t *testing.T) (queries []string) {
 	return replaceAll(queries, "$job", "tapedeck", "$node", ".*", "$__rate_interval", "5m")
 }
 
+// commitOffset creates the consumer group g.
+func commitOffset(t *testing.T, dir, address string) error {
+	socket, err := tls.Dial("tcp", address, anonymousClient(t, dir).Transport.(*http.Transport).TLSClientConfig)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = socket.Close() }()
+	conn := kafkatest.Conn{Conn: socket}
+	if _, err := conn.Login("PLAIN", strings.TrimSpace(readFile(t, dir+"/secrets/admin.token"))); err != nil {
+		return err
+	}
+	resp, err := conn.Call(kafkatest.Commit("g", "single", 0, 0))
+	if err == nil && resp.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode != 0 {
+		return fmt.Errorf("commit: %+v", resp)
+	}
+	return err
+}
+
 func TestIntegrationPrometheus(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	nodes := startCompose(t, dir, "TAPEDECK_OBJECT_STORE=file://"+t.TempDir(), "TAPEDECK_PUSH_ALLOW=loopback")
+	kafkaAddress := freeAddress(t)
+	nodes[0].stop(syscall.SIGTERM)
+	nodes[0].env = append(nodes[0].env, "TAPEDECK_KAFKA_LISTEN="+kafkaAddress)
+	nodes[0].start()
+	awaitStatus(t, anonymousClient(t, dir), "https://"+nodes[0].address+"/readyz", http.StatusOK)
 	awaitStatus(t, anonymousClient(t, dir), "https://"+nodes[0].address+"/metrics", http.StatusUnauthorized)
 	p := startPrometheus(t, dir, nodes)
 	admin := adminShell(t, dir, nodes[0].address)
@@ -96,7 +123,9 @@ func TestIntegrationPrometheus(t *testing.T) {
 		tapedeck subscription create orders/mail; seq 500 | tapedeck pub orders --no-direct; tapedeck sub orders/mail`)
 	// The push metrics exist per subscription. Its topic stays empty, so nothing is posted.
 	admin.run("tapedeck subscription create single/hook --mode shared --push-url https://" + nodes[0].address)
-	p.await(`sum(tapedeck_topic_published_messages_total{topic="orders"}) == 500`,
+	eventually(t, func() error { return commitOffset(t, dir, kafkaAddress) })
+	p.await(`tapedeck_consumer_group_lag{group="g", topic="single"} == 0`,
+		`sum(tapedeck_topic_published_messages_total{topic="orders"}) == 500`,
 		`sum(tapedeck_topic_read_bytes_total) >= sum(tapedeck_topic_published_bytes_total) > 0`)
 	for _, query := range dashboardQueries(t) {
 		eventually(t, func() error {

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"net"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -37,6 +38,16 @@ func TestDevServesKafka(t *testing.T) {
 	if fmt.Sprintf("%s:%d", m.Brokers[0].Host, m.Brokers[0].Port) != address || len(m.Topics[0].Partitions) != 1 {
 		t.Errorf("got %+v", m)
 	}
+
+	s := shell{t, strings.TrimPrefix(out.Text(), "ready ")}
+	s.ok("a\nb\nc\n", "pub new")
+	_, err = (&kafkatest.Conn{Conn: socket}).Call(kafkatest.Commit("billing", "new", 0, 1))
+	check(err)
+	s.ok("", "group list", "billing  Empty  0        2")
+	s.ok("", "group get billing", "lag 2", "new/0      1       3    2")
+	s.ok("", "group delete billing", "group billing deleted")
+	s.fails("group get billing", "does not exist")
+
 	check(cmd.Process.Signal(syscall.SIGTERM)) // the open connection must not delay the exit
 	check(cmd.Wait())
 }

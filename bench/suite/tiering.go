@@ -29,7 +29,8 @@ const (
 	downloadPartBytes = 8 << 20
 )
 
-// tieringBench measures replay from an object store. docs/operations/tiered-storage.md describes the method.
+// tieringBench measures replay from an object store. docs/reference/measurements.md describes the method.
+// The three readers take turns on uncached fifths of the data, and the proxy counts the GETs of seeks.
 type tieringBench struct {
 	*harness.Archive
 	tenth          uint64         // messages

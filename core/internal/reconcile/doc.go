@@ -5,6 +5,11 @@
 // membership change. Apply only records the decisions, so the policy in this package can change
 // between releases without a cluster version.
 //
+// A move chooses another target if its own is unreachable for 15 seconds, or for the repair delay if
+// that is shorter. A failed node that returns waits for the repair delay before it gets replicas. That
+// wait doubles with each further failure, up to 64 times the delay, and is reset after 128 times the
+// delay without an outage.
+//
 // The caller's duties:
 //  1. Call Observe on every node, so that a new leader knows how long a node has been down.
 //  2. On the leader, pass every NodeReport to Report, and call Next periodically.

@@ -15,6 +15,13 @@
 // An index divides the batches into blocks and holds the hash of each. HASH is the xxh64
 // of the index, page or manifest, so a key determines the whole content of its object.
 //
+// The marker is read after each write, so a write to the bare mount point of an unmounted store fails.
+// A node with nothing to write tries to create the marker again, to learn within a minute that the
+// store refuses writes.
+//
+// Readers of the same range share a download, which continues if they time out. Read-ahead uses at
+// most half of the cache.
+//
 // # Invariants
 //
 //   - A Log covers its offsets without gaps or overlaps.

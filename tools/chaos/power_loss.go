@@ -28,6 +28,11 @@ type image struct {
 }
 
 // powerLoss cuts the power of all nodes at once, several times, under load.
+//
+// Each node has its own ext4 image. A loss shuts all file systems down without flushing
+// (FS_IOC_SHUTDOWN), kills the nodes, mounts the images again and restarts. Every acknowledged message
+// and ack must survive, and a control file that was written without fsync must be lost. This does not
+// model a drive that loses its own write cache.
 func (s *stage) powerLoss(ctx context.Context) error {
 	var images []*image
 	for i := range s.nodes {

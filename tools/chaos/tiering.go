@@ -21,7 +21,15 @@ import (
 // backupDelay exceeds the interval at which cursors are saved to the store.
 const backupDelay = 12 * time.Second
 
-// tieringRun is the scenario "tiering", which docs/internals/chaos.md describes.
+// tieringRun is the scenario "tiering". Instead of recording a history, it checks the offset and every
+// payload byte of each delivery.
+//
+//  1. It publishes to three partitions, waits for eviction, seeks to a time and replays.
+//  2. A filtered subscription reads evicted messages and dead-letters some.
+//  3. It repeats step 1 while leaders are killed. The S3 server is down during the publish and again
+//     during the replay. Nodes must restart without the store, serve local messages, and show the
+//     outage in "topic get".
+//  4. It deletes all data directories and restores. A consumer must resume exactly at its cursor.
 type tieringRun struct {
 	*harness.Archive
 	outage  time.Duration

@@ -30,7 +30,18 @@ type upgradeStep struct {
 	run  func(context.Context, *harness.Node) error
 }
 
-// upgrade takes three nodes from a release to the current code under load.
+// upgrade takes three nodes from a release to the current code under load. The load includes seeks, a
+// filter, and a shared subscription with nacks and dead letters. The old CLI publishes and consumes
+// throughout, and runs administrative commands after each step. The steps last at least -time together.
+//
+//  1. The nodes get the new release one by one. "cluster upgrade" must fail and name the remaining old
+//     nodes. At version 1, "--retention forever" must fail and name the command to run.
+//  2. A new node and then an old node are wiped while both peers run other releases. Each receives a
+//     snapshot of every raft group and then leads the partitions.
+//  3. One node writes a checkpoint, is killed, rolls back to the old release, and is upgraded again.
+//  4. "cluster upgrade" finalizes, and "--retention forever" must work.
+//  5. The old release must refuse an upgraded directory and change nothing but the process ID in LOCK.
+//     With an empty directory, it must not be admitted under an existing or a new name.
 func (s *stage) upgrade(ctx context.Context) error {
 	if s.nodes != 3 {
 		return errors.New("-nodes: the upgrade scenario runs 3 nodes")

@@ -5,6 +5,9 @@
 // Check decides whether a History could have come from the specification. It bounds every value
 // and time from both sides: a message must be neither redelivered early nor withheld from a pull
 // that waits for it, and a request must fail if and only if the manual gives a reason.
+// For example, outside faults and elections a shared lease must end within 50 ms of its deadline,
+// and a waiting pull must return within 350 ms once it has a message, or a second later after a
+// change of settings.
 //
 // The specification is nondeterministic where a client cannot know more:
 //

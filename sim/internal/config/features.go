@@ -26,6 +26,7 @@ func (o *Options) features() (names []string) {
 		{"expiry", load.Visitors > 0},
 		{"push", load.Push > 0},
 		{"kafka", load.Kafka > 0},
+		{"consumer-groups", load.Group > 0},
 		{"retention", op.Retention > 0 ||
 			topic(func(t TopicOptions) bool { return t.RetentionTime > 0 || t.RetentionBytes > 0 })},
 		{"topic-changes", op.Topic > 0 || op.Partitions > 0 || op.Names > 0},

@@ -106,7 +106,7 @@ func (o *Options) LoadKnobs() []Knob {
 		numberKnob("keepers", &l.Keepers),
 		numberKnob("visitors", &l.Visitors), durationKnob("unused", &l.Unused),
 		numberKnob("latecomers", &l.Latecomers), numberKnob("contract", &l.Contract), numberKnob("push", &l.Push),
-		numberKnob("kafka", &l.Kafka),
+		numberKnob("kafka", &l.Kafka), numberKnob("group", &l.Group),
 		numberKnob("rivals", &l.Rivals), numberKnob("payload", &l.Payload), durationKnob("session", &l.Session),
 		numberKnob("restart", &l.Restart), numberKnob("filtered", &l.Filtered), numberKnob("wanted", &l.Wanted),
 		numberKnob("filter", &l.Filter), numberKnob("scattered", &l.Scattered), numberKnob("compressed", &l.Compressed),

@@ -141,6 +141,7 @@ type LoadFields[R ~int] struct {
 	Rivals        int // pairs of producers that fence each other, per topic
 	Push          int // the concurrency of a push subscription on the first topic; 0: there is none
 	Kafka         int // 1: Kafka clients use the first topic; 2: they also delete records
+	Group         int // members of a Kafka consumer group on the first topic
 	Visitors      int // per topic, each with a subscription that expires when it is not used for
 	Unused        time.Duration
 	Latecomers    int // per topic, each with a subscription that is made meanwhile and starts there
@@ -236,6 +237,9 @@ func drawMixed(seed uint64, tape *random.Reader) Options {
 	o.Load.Latecomers = random.Pick(tape.Stream(seed, "options latecomers"), 0, 0, 0, 1)
 	o.Load.Push = random.Pick(tape.Stream(seed, "options push"), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 8)
 	o.Load.Kafka = random.Pick(tape.Stream(seed, "options kafka"), 0, 0, 0, 0, 0, 0, 0, 1, 1, 2)
+	if o.Load.Kafka > 0 {
+		o.Load.Group = random.Pick(tape.Stream(seed, "options group"), 0, 0, 0, 0, 0, 2, 2, 3)
+	}
 	drawHarm(tape.Stream(seed, "options harm"), &o)
 	drawAstray(tape.Stream(seed, "options astray"), &o)
 	drawOperator(tape.Stream(seed, "options operator"), &o)

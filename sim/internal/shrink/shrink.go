@@ -148,9 +148,9 @@ func (s *Shrinker) load() {
 		return map[string]*int{"producers": &l.Producers, "plain producers": &l.Plain, "subscriptions": &l.Subscriptions,
 			"consumers": &l.Consumers, "raw consumers": &l.Raw, "readers": &l.Readers, "seekers": &l.Seekers,
 			"describers": &l.Describers, "keepers": &l.Keepers, "rivals": &l.Rivals, "visitors": &l.Visitors,
-			"latecomers": &l.Latecomers, "push": &l.Push, "kafka": &l.Kafka}
+			"latecomers": &l.Latecomers, "push": &l.Push, "kafka": &l.Kafka, "group members": &l.Group}
 	}
-	for _, name := range []string{"keepers", "visitors", "latecomers", "push", "kafka",
+	for _, name := range []string{"keepers", "visitors", "latecomers", "push", "kafka", "group members",
 		"seekers", "describers", "readers", "rivals", "raw consumers", "plain producers",
 		"consumers", "subscriptions", "producers"} {
 		for _, n := range []int{0, 1} {

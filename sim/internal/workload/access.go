@@ -29,6 +29,7 @@ type tenant struct {
 	s       *random.Stream
 	caller  auth.Caller
 	request call.Client // that the rule allows
+	denied  call.Client // that it does not
 
 	revoking  bool
 	revokedAt time.Duration // when the revocation was acknowledged; 0: not yet
@@ -37,7 +38,7 @@ type tenant struct {
 func (o *operator) addTenant(s *random.Stream) func() {
 	w := o.r.World
 	name := fmt.Sprintf("tenant-%d-%d", w.Loop.Now, s.IntN(1000))
-	t := &tenant{o: o, s: s, caller: auth.Caller{Principal: name, Token: auth.HashOf(name)}}
+	t := &tenant{o: o, s: s, caller: auth.Caller{Principal: name, Token: auth.HashOf(name)}, denied: &call.GetPolicy{}}
 	rule := auth.Rule{Principal: name, Resource: w.Opts.Topics[0].Name}
 	switch s.IntN(4) {
 	case 0:
@@ -46,6 +47,10 @@ func (o *operator) addTenant(s *random.Stream) func() {
 		rule.Permission, t.request = auth.Consume, &call.Fetch{Topic: rule.Resource, MaxBytes: 1, Wait: time.Second}
 	default: // an isolated node can serve this request
 		rule.Permission, rule.Resource, t.request = auth.Monitor, "", &call.CheckAccess{Permission: auth.Monitor}
+	}
+	if w.Opts.Load.Group > 0 && s.IntN(2) == 0 {
+		rule.Permission, rule.Resource = auth.Consume, auth.GroupPrefix+"tenant*"
+		t.request, t.denied = firstJoin(name), firstJoin("other")
 	}
 	revocation := random.Pick(s, auth.Change{Op: auth.RevokeToken, TokenID: t.caller.Token.ID()},
 		auth.Change{Op: auth.RevokePermission, Rule: rule})
@@ -62,6 +67,13 @@ func (o *operator) addTenant(s *random.Stream) func() {
 		})
 	})
 	return nil
+}
+
+// firstJoin asks for a member ID, which creates no group.
+func firstJoin(group string) call.Client {
+	return &call.JoinGroup{GroupMemberRef: call.GroupMemberRef{GroupRef: call.GroupRef{Group: group}},
+		SessionTimeout: time.Second, RebalanceTimeout: time.Second, ProtocolType: "consumer",
+		Protocols: []call.NamedBytes{{Name: eager}}}
 }
 
 // send makes a call at a random node, outside the history.
@@ -83,7 +95,7 @@ func (t *tenant) change(c auth.Change, acknowledged func()) {
 func (t *tenant) use() {
 	w, request := t.o.r.World, t.request
 	if t.s.IntN(8) == 0 {
-		request = &call.GetPolicy{}
+		request = t.denied
 	}
 	sent, guarded := w.Loop.Now, &call.Authenticated{Caller: t.caller, Call: request, MaxLag: policyLag}
 	t.send(guarded, func(n model.NodeID, err *model.Error) {
@@ -92,7 +104,7 @@ func (t *tenant) use() {
 		switch {
 		case request != t.request:
 			if err == nil {
-				w.Violate(deniedByDefault, "%s let %s read the policy", n, t.caller.Principal)
+				w.Violate(deniedByDefault, "%s let %s make a %T", n, t.caller.Principal, request)
 			}
 		case denied && !t.revoking:
 			w.Violate(grantsApply, "%s refused %s: %v", n, t.caller.Principal, err)

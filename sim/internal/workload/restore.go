@@ -96,8 +96,8 @@ func (r *Runner) restoreDrill() string {
 	case backup.Incomplete() || d.source.lacksObjects():
 		stuck = d.checkDamagedBackup()
 	default:
-		stuck = d.inOrder(d.checkWarnings, d.checkPushRestored, d.checkCursors, d.checkIDs, d.resume, d.checkMessages,
-			d.settle, d.followUp)
+		stuck = d.inOrder(d.checkWarnings, d.checkPushRestored, d.checkCursors, d.checkGroup, d.checkIDs, d.resume,
+			d.checkGroup, d.checkMessages, d.settle, d.followUp)
 	}
 	r.World.Trace.Note(r.World.Loop.Now, 0, world.KindPhase, d.World.Trace.Hash())
 	if r.World.Broken = d.World.Broken; stuck != "" {

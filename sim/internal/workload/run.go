@@ -82,6 +82,7 @@ type Runner struct {
 	visitors   []*visitor
 	push       *pushLoad        // nil without a push subscription
 	kafka      *kafkaLoad       // nil without Kafka clients
+	group      *groupLoad       // nil without a consumer group
 	processed  map[message]bool // by some consumer's user
 	owed       []*bool          // creations that must succeed before the cluster can be at rest
 	healed     bool             // the liveness phase has begun
@@ -318,6 +319,7 @@ func (r *Runner) startLoad() {
 	r.startWork()
 	r.startPush()
 	r.startKafka(every)
+	r.startGroup()
 	for _, t := range o.Topics {
 		for i := range l.Producers {
 			r.startProducer(t.Name, i+1, every)
@@ -386,6 +388,9 @@ func (r *Runner) liveness() string {
 	r.awaitPublishes()
 	c := r.NewClient("final")
 	if stuck := r.Eventually(within, r.undrained(c)); stuck != "" {
+		return stuck
+	}
+	if stuck := r.drainGroup(); stuck != "" {
 		return stuck
 	}
 	if r.World.Opts.Load.Brief == 0 {

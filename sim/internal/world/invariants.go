@@ -283,6 +283,9 @@ func (v *Invariants) machine(n *Node, view *replica.View) {
 		v.w.Objects.checkPartition(n, view.Group, view.Applied, m)
 		v.judge(n, v.watch.HighWatermark(view.Group, view.Replica, m.HighWatermark()))
 	case *subscription.Machine:
+		if v.w.OnCoordinator != nil {
+			v.w.OnCoordinator(view, m.Groups())
+		}
 		m.Each(func(id model.SubscriptionID, s subscription.View) {
 			if s.Shared {
 				v.holding(n, &s, v.Limits[s.Ref])

@@ -13,6 +13,8 @@ var ownProbes = []string{
 	"leader elected", "retry deduplicated", "publish timed out", "rival fenced", "seek",
 	"seek to a snapshot", "state replayed", "visitor finds its subscription expired", "latecomer",
 	"push probes a failing endpoint", "push resumes", "kafka batch acknowledged",
+	"group member fenced", "group member evicted", "group member revokes cooperatively", "group offsets reset",
+	"group deleted", "restored group offset clamped",
 	"worker forgets", "message comes again", "nack refused: FENCED", "ack refused: THROTTLED",
 	"ack refused: not delivered", "batch decompressed by a worker",
 	"ack refused: FENCED", "ack refused: UNKNOWN_OUTCOME",

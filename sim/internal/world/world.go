@@ -6,7 +6,9 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/choice"
+	"github.com/tapedeck/tapedeck/core/consumergroup"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/replica"
 	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
@@ -58,6 +60,8 @@ type World struct {
 	// Tap, if not nil, sees each operation of a node and decides its fate.
 	Tap       func(Operation) simdisk.Fate
 	callNames [256]string // by kind
+	// OnCoordinator, if not nil, runs after a replica of a coordinator has applied entries.
+	OnCoordinator func(*replica.View, *consumergroup.Machine)
 	// Configure adjusts the settings of each node that starts.
 	Configure []func(*node.Config)
 }

@@ -1,0 +1,289 @@
+package workload
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/sim/internal/random"
+)
+
+const (
+	eager       = "range"
+	cooperative = "cooperative-sticky"
+)
+
+// groupMember is one process of a Kafka consumer. Like Java's, it has a loop that keeps its membership
+// and one that consumes.
+type groupMember struct {
+	kafkaConsumer
+	group       *groupLoad
+	slot        int
+	ref         call.GroupMemberRef
+	protocols   []string
+	protocol    string
+	leads       bool
+	assigned    *assignment         // nil before the first sync
+	owned       []model.Partition   // sorted
+	reading     []model.Partition   // owned, and with a position from the committed offsets
+	zombie      *call.CommitOffsets // prepared before the last rebalance
+	pausedUntil time.Duration
+}
+
+// assignment is one member's part of what a leader computed.
+type assignment struct {
+	plan       int // identifies the leader's computation
+	generation int32
+	member     string // see identity
+	partitions []model.Partition
+	covered    uint32 // partitions that the plan gives to any member
+}
+
+// identity names a member across the restarts of a static one.
+func identity(id, instance string) string { return cmp.Or(instance, id) }
+
+// start runs a new process in a slot. An earlier one may still be running.
+func (g *groupLoad) start(slot int) {
+	g.processes++
+	c := g.run.NewClient(fmt.Sprintf("group-member%d.%d", slot, g.processes))
+	m := &groupMember{kafkaConsumer: kafkaConsumer{Client: c, load: cmp.Or(g.run.kafka, &kafkaLoad{})},
+		group: g, slot: slot, protocols: random.Pick(c.rand, g.offers...)}
+	m.ref = call.GroupMemberRef{GroupRef: g.ref, Instance: g.instances[slot], Generation: -1}
+	g.members[slot] = m
+	m.join()
+	m.poll()
+}
+
+// exit ends the process. Its supervisor starts the next one.
+func (m *groupMember) exit(restartIn time.Duration) {
+	g := m.group
+	m.dead = true
+	m.run.World.Loop.After(restartIn, func() {
+		if g.members[m.slot] == m && !g.finished {
+			g.start(m.slot)
+		}
+	})
+}
+
+func (m *groupMember) leave(restartIn time.Duration) {
+	if m.dead {
+		return
+	}
+	if m.commit(m.positions()); m.ref.Member != "" {
+		m.group.ask(m.group.admin, &call.LeaveGroup{GroupMemberRef: m.ref}, nil)
+	}
+	m.exit(restartIn)
+}
+
+// after continues a loop after d, or when a pause ends.
+func (m *groupMember) after(d time.Duration, step func()) {
+	m.later(d, func() {
+		if wait := m.pausedUntil - m.run.World.Loop.Now; wait > 0 {
+			m.after(wait+m.rand.About(20*time.Millisecond), step)
+		} else if !m.group.finished && (!m.run.healed || m.group.members[m.slot] == m) {
+			step()
+		}
+	})
+}
+
+// handle reacts to a failed join, sync or heartbeat.
+func (m *groupMember) handle(err *model.Error, retry func()) {
+	switch kafka.GroupCode(err) {
+	case kafka.FencedInstanceID:
+		m.run.probe("group member fenced")
+		m.exit(m.rand.About(m.group.session / 2))
+	case kafka.UnknownMemberID:
+		m.run.probe("group member evicted")
+		m.ref.Member = ""
+		fallthrough
+	case kafka.IllegalGeneration:
+		m.zombie, m.owned, m.reading = cmp.Or(m.positions(), m.zombie), nil, nil
+		m.after(0, m.join)
+	case kafka.RebalanceInProgress:
+		m.after(0, m.join)
+	default:
+		m.after(m.rand.About(100*time.Millisecond), retry)
+	}
+}
+
+func (m *groupMember) join() {
+	g := m.group
+	if m.zombie = cmp.Or(m.positions(), m.zombie); m.protocol != cooperative {
+		m.commit(m.positions())
+		m.owned, m.reading = nil, nil
+	}
+	q := &call.JoinGroup{GroupMemberRef: m.ref, ClientID: "sim", ProtocolType: "consumer",
+		SessionTimeout: g.session, RebalanceTimeout: g.session * time.Duration(2+m.slot) / 2}
+	metadata := appendString([]byte{0, 1, 0, 0, 0, 1}, g.topic) // version 1, and one topic
+	metadata = appendPartitions(append(metadata, 0, 0, 0, 0), g.topic, m.owned)
+	g.claims[string(metadata)] = m.owned
+	for _, name := range m.protocols {
+		q.Protocols = append(q.Protocols, call.NamedBytes{Name: name, Data: metadata})
+	}
+	g.ask(m.Client, q, func(result call.ClientResult, err *model.Error) {
+		if err != nil {
+			m.handle(err, m.join)
+			return
+		}
+		joined := result.(*call.GroupJoined)
+		if m.ref.Member = joined.Member; joined.Pending {
+			m.after(0, m.join)
+			return
+		}
+		m.ref.Generation, m.protocol, m.leads = joined.Generation, joined.Protocol, joined.Leader == joined.Member
+		sync := &call.SyncGroup{GroupMemberRef: m.ref}
+		if m.leads && !joined.SkipAssignment {
+			sync.Assignments = g.assign(joined)
+		}
+		m.after(m.rand.Near(0, 200*time.Millisecond), func() { m.sync(sync) })
+	})
+}
+
+// assign deals out the partitions in turn. A cooperative leader withholds those that another member still owns.
+func (g *groupLoad) assign(joined *call.GroupJoined) (encoded []call.NamedBytes) {
+	g.plans++
+	members := slices.SortedFunc(slices.Values(joined.Members),
+		func(a, b call.GroupMember) int { return cmp.Compare(a.ID, b.ID) })
+	parts, covered := make([]assignment, len(members)), uint32(0)
+	for p := range model.Partition(g.run.partitions(g.topic)) {
+		owns := func(m call.GroupMember) bool { return slices.Contains(g.claims[string(m.Metadata)], p) }
+		i := int(p) % max(len(members), 1)
+		if len(members) == 0 || joined.Protocol == cooperative && !owns(members[i]) && slices.ContainsFunc(members, owns) {
+			continue
+		}
+		parts[i].partitions, covered = append(parts[i].partitions, p), covered+1
+	}
+	for i, m := range members {
+		a := &parts[i]
+		a.plan, a.generation, a.member, a.covered = g.plans, joined.Generation, identity(m.ID, m.Instance), covered
+		data := append(appendPartitions([]byte{0, 0}, g.topic, a.partitions), 0, 0, 0, 8) // the size of the user data
+		data = binary.BigEndian.AppendUint64(data, uint64(len(g.assignments)))
+		g.assignments[string(data)], encoded = a, append(encoded, call.NamedBytes{Name: m.ID, Data: data})
+	}
+	return encoded
+}
+
+func appendString(b []byte, s string) []byte {
+	return append(binary.BigEndian.AppendUint16(b, uint16(len(s))), s...)
+}
+
+// appendPartitions encodes a list of one topic in Kafka's consumer protocol.
+func appendPartitions(b []byte, topic string, partitions []model.Partition) []byte {
+	b = binary.BigEndian.AppendUint32(appendString(append(b, 0, 0, 0, 1), topic), uint32(len(partitions)))
+	for _, p := range partitions {
+		b = binary.BigEndian.AppendUint32(b, uint32(p))
+	}
+	return b
+}
+
+func (m *groupMember) sync(q *call.SyncGroup) {
+	again := func() { m.sync(q) }
+	m.group.ask(m.Client, q, func(result call.ClientResult, err *model.Error) {
+		if err != nil {
+			m.handle(err, again)
+			return
+		}
+		synced := result.(*call.GroupSynced)
+		if m.assigned = m.group.assignments[string(synced.Assignment)]; synced.Pending || m.assigned == nil {
+			m.after(0, again)
+			return
+		}
+		revoked := func(p model.Partition) bool { return !slices.Contains(m.assigned.partitions, p) }
+		next := m.heartbeat
+		if slices.ContainsFunc(m.owned, revoked) {
+			m.run.probe("group member revokes cooperatively")
+			m.commit(m.positions())
+			next = m.join
+		}
+		m.owned, m.reading = m.assigned.partitions, slices.DeleteFunc(m.reading, revoked)
+		m.after(0, next)
+	})
+}
+
+func (m *groupMember) heartbeat() {
+	m.group.ask(m.Client, &call.GroupHeartbeat{GroupMemberRef: m.ref}, func(_ call.ClientResult, err *model.Error) {
+		switch interval := m.rand.About(m.group.session / 4); {
+		case err != nil:
+			m.handle(err, m.heartbeat)
+		case m.leads && m.assigned.covered < m.run.partitions(m.group.topic):
+			m.after(interval, m.join)
+		default:
+			m.after(interval, m.heartbeat)
+		}
+	})
+}
+
+// poll takes one step of consuming.
+func (m *groupMember) poll() {
+	g := m.group
+	again := func() { m.after(m.rand.About(200*time.Millisecond), m.poll) }
+	switch n := m.rand.IntN(8); {
+	case len(m.reading) < len(m.owned):
+		m.readOffsets(again)
+	case n == 0 && m.zombie != nil && !m.run.healed:
+		m.commit(m.zombie)
+		m.zombie = nil
+		again()
+	case len(m.reading) == 0:
+		again()
+	default:
+		p := random.Pick(m.rand, m.reading...)
+		q := &call.Fetch{Topic: g.topic, Partition: p, Offset: m.next[p], Unpacked: true}
+		m.Ask(q, time.Second, func(result call.ClientResult, err *model.Error) {
+			if err != nil {
+				m.failed(int(p), err)
+			} else if problem := m.consume(int(p), result.(*call.FetchResult)); problem != "" {
+				m.run.World.Violate(kafkaReads, "partition %d at offset %d: %s", p, m.next[p], problem)
+			}
+			if g.processed[p] = max(g.processed[p], m.next[p]); n < 2 || m.next[p] > q.Offset {
+				m.commit(m.positions())
+			}
+			again()
+		})
+	}
+}
+
+// readOffsets starts newly assigned partitions at their committed offsets, or else at the earliest.
+func (m *groupMember) readOffsets(done func()) {
+	g, assigned := m.group, m.assigned
+	q := &call.GetGroup{GroupRef: g.ref, Offsets: true, Topics: []string{g.topic}}
+	g.ask(m.Client, q, func(result call.ClientResult, err *model.Error) {
+		defer done()
+		found := described(result, err)
+		for _, p := range m.owned {
+			if found == nil || m.assigned != assigned || slices.Contains(m.reading, p) {
+				continue
+			}
+			m.next = append(m.next, make([]model.Offset, max(0, int(p)+1-len(m.next)))...)
+			m.next[p], m.reading = model.Offset(max(0, offsetOf(found, p).Offset)), append(m.reading, p)
+			if m.next[p] > g.processed[p] {
+				m.run.World.Violate(groupSkipsNothing, "%s starts partition %d at %d, but the group has processed up to %d",
+					m.name, p, m.next[p], g.processed[p])
+			}
+		}
+	})
+}
+
+// positions returns the commit of all that the member has processed, or nil.
+func (m *groupMember) positions() *call.CommitOffsets {
+	if len(m.reading) == 0 {
+		return nil
+	}
+	q := &call.CommitOffsets{GroupMemberRef: m.ref}
+	for _, p := range m.reading {
+		q.Offsets = append(q.Offsets, call.GroupOffset{Topic: m.group.topic, Partition: p, Offset: int64(m.next[p])})
+	}
+	return q
+}
+
+// commit does not wait. The next heartbeat tells the member of any change to its membership.
+func (m *groupMember) commit(q *call.CommitOffsets) {
+	if q != nil {
+		m.group.ask(m.Client, q, nil)
+	}
+}

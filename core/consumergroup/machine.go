@@ -91,7 +91,7 @@ func (m *Machine) LeaderStart(h group.Host) {
 	for _, g := range m.state.groups {
 		g.timers = groupTimers{}
 		for _, mb := range g.members {
-			mb.expires = 0
+			mb.expires, mb.evicting = 0, false
 		}
 		m.watch(h, g)
 	}

@@ -197,6 +197,21 @@ func TestTimeouts(t *testing.T) {
 	r.is("none")
 }
 
+func TestHeartbeatFailsOnceAnEvictionIsProposed(t *testing.T) {
+	r := newRig(t, Config{})
+	a, _ := r.stable("", "")
+	r.Advance(session)
+	ref := r.Call(a.heartbeat())
+	r.FinishIndexes()
+	if err := r.Answers[ref].Err; err == nil || err.Reason != call.ReasonRebalancing {
+		t.Errorf("got %v, want REBALANCING", err)
+	}
+	r.Lose()
+	r.StepDown()
+	r.Lead()
+	r.expect(a.heartbeat(), "")
+}
+
 func TestStaticMembers(t *testing.T) {
 	r := newRig(t, Config{})
 	a, b := r.stable("a", "b")

@@ -63,7 +63,7 @@ func (g *consumerGroup) join(req *call.JoinGroup, l limits) (resumed bool, err *
 		session: req.SessionTimeout, rebalance: req.RebalanceTimeout, protocols: req.Protocols}
 	growth := m.size()
 	if old != nil {
-		m.instance, m.assignment = old.instance, old.assignment
+		m.instance, m.assignment, m.evicting = old.instance, old.assignment, old.evicting && old.id == m.id
 		growth = m.size() - old.size()
 	}
 	switch alone := g.find(func(o *member) bool { return o != old }) == nil; {

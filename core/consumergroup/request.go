@@ -144,8 +144,8 @@ func (m *Machine) ReadIndexDone(h group.Host, ref group.Ref) {
 	case *call.SyncGroup:
 		m.await(h, w, g)
 	case *call.GroupHeartbeat:
-		_, err := g.current(&req.GroupMemberRef)
-		if err == nil && g.State == call.GroupPreparing {
+		mb, err := g.current(&req.GroupMemberRef)
+		if err == nil && (g.State == call.GroupPreparing || mb.evicting) { // success would promise a full session
 			err = g.rebalancing()
 		}
 		m.finish(h, w, &call.Done{}, err)

@@ -43,7 +43,9 @@ type member struct {
 	assignment                   []byte
 	joined                       bool // for the next generation
 
-	expires model.Mono // the leader's memory; 0: its session has not started
+	// The leader's memory.
+	expires  model.Mono // 0: its session has not started
+	evicting bool       // its eviction is proposed
 }
 
 // Approximate sizes in memory, without strings.

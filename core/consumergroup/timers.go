@@ -95,7 +95,7 @@ func (m *Machine) Tick(h group.Host) {
 		for _, mb := range g.members {
 			if mb.expires <= now {
 				mb.expires = now.Add(repeatAfter)
-				m.propose(h, &command{kind: kindEvict, group: g.Name, member: mb.id})
+				mb.evicting = m.propose(h, &command{kind: kindEvict, group: g.Name, member: mb.id}) || mb.evicting
 			}
 		}
 		if t := &g.timers; t.deadline <= now {

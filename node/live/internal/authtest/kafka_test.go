@@ -190,6 +190,15 @@ func TestKafkaPrincipalsAreIsolated(t *testing.T) {
 	offsets.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: "secret", Partitions: []int32{0}}}
 	expect(alice, offsets, denied)
 
+	commit := kafkatest.Commit("g", "secret", 0, 7)
+	commit.Topics = append(commit.Topics, kafkatest.Commit("g", "t", 0, 7).Topics...)
+	expect(alice, commit, denied)
+	offsets.Topics = append(offsets.Topics, kmsg.OffsetFetchRequestTopic{Topic: "t", Partitions: []int32{0}})
+	if topics := expect(alice, offsets, denied).(*kmsg.OffsetFetchResponse).Topics; topics[0].Partitions[0].Offset != -1 ||
+		topics[1].Partitions[0].Offset != 7 {
+		t.Errorf("with one topic denied, alice sees the offsets %+v", topics)
+	}
+
 	id := expect(alice, &kmsg.InitProducerIDRequest{}).(*kmsg.InitProducerIDResponse).ProducerID
 	produce := kafkatest.Produce("t", 0, kafkatest.Batch(kmsg.RecordBatch{ProducerID: id}, nil, kmsg.Record{}))
 	expect(c.login(bob), produce, denied)

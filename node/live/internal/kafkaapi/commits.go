@@ -32,7 +32,15 @@ func (r *request) offsetCommit(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetC
 			c.Offsets = append(c.Offsets, o)
 		}
 	}
-	codes, _ := r.commit(c)
+	codes, err := r.commit(c)
+	if kafka.GroupCode(err) == kafka.TopicAuthorizationFailed && len(req.Topics) > 1 {
+		for i := range req.Topics { // a denied topic does not fail the others
+			single := *req
+			single.Topics = req.Topics[i : i+1]
+			r.offsetCommit(&single, resp)
+		}
+		return
+	}
 	for _, t := range req.Topics {
 		topic := kmsg.OffsetCommitResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
@@ -64,14 +72,33 @@ func (r *request) offsetDelete(req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetD
 	}
 }
 
-// offsetFetch reports a failure in every partition too. A client that took it for a missing offset would
-// reset its position.
-func (r *request) offsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse) {
-	c := &call.GetGroup{GroupRef: call.GroupRef{Group: req.Group}, Offsets: true}
+// getOffsets reads a group's offsets, and reports which of the requested topics the caller may not see.
+func (r *request) getOffsets(req *kmsg.OffsetFetchRequest,
+) (group *call.GroupDescription, denied map[string]bool, err *model.Error) {
+	c := call.GetGroup{GroupRef: call.GroupRef{Group: req.Group}, Offsets: true}
 	for _, t := range req.Topics {
 		c.Topics = append(c.Topics, t.Topic)
 	}
-	group, err := submit[*call.GroupDescription](r.ctx, r, c, 0)
+	group, err = submit[*call.GroupDescription](r.ctx, r, new(c), 0)
+	if kafka.GroupCode(err) != kafka.TopicAuthorizationFailed || len(c.Topics) == 1 {
+		return group, nil, err
+	}
+	topics := distinct(c.Topics)
+	c.Topics, denied = nil, map[string]bool{}
+	for _, topic := range topics {
+		_, err := submit[*call.LookupResult](r.ctx, r, &call.Lookup{Topic: topic}, 0)
+		if denied[topic] = err != nil && err.Code == model.PermissionDenied; !denied[topic] {
+			c.Topics = append(c.Topics, topic)
+		}
+	}
+	group, err = submit[*call.GroupDescription](r.ctx, r, &c, 0)
+	return group, denied, err
+}
+
+// offsetFetch reports a failure in every partition too. A client that took it for a missing offset would
+// reset its position.
+func (r *request) offsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse) {
+	group, denied, err := r.getOffsets(req)
 	code := kafka.GroupCode(err)
 	if err != nil {
 		group = &call.GroupDescription{}
@@ -85,9 +112,12 @@ func (r *request) offsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFet
 		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].Topic != o.Topic {
 			resp.Topics = append(resp.Topics, kmsg.OffsetFetchResponseTopic{Topic: o.Topic})
 		}
-		topic := &resp.Topics[len(resp.Topics)-1]
+		topic, code := &resp.Topics[len(resp.Topics)-1], int16(code)
+		if denied[o.Topic] {
+			code = r.code(kafka.TopicAuthorizationFailed)
+		}
 		topic.Partitions = append(topic.Partitions, kmsg.OffsetFetchResponseTopicPartition{Partition: int32(o.Partition),
-			Offset: o.Offset, LeaderEpoch: -1, Metadata: &o.Metadata, ErrorCode: int16(code)})
+			Offset: o.Offset, LeaderEpoch: -1, Metadata: &o.Metadata, ErrorCode: code})
 	}
 	r.code(code)
 	committed := map[topicPartition]call.GroupOffset{}

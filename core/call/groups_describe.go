@@ -56,10 +56,10 @@ func codeGroupMember(c *wire.Codec, m *GroupMember) {
 // GetGroup reads a consumer group. The response is a *GroupDescription, or NOT_FOUND.
 type GetGroup struct {
 	GroupRef
-	Members, Offsets bool
+	Members, Offsets bool // with both, the response has Partitions
 	// Topics must be visible to the caller. The offsets of other topics are left out if they are not.
 	Topics []string
-	Lag    bool // fill in Partitions; needs Members and Offsets
+	Lag    bool // add the bounds of the logs to Partitions
 }
 
 // GetGroupLag returns the request for all that is known of a group.

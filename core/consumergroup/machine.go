@@ -147,6 +147,15 @@ func (m *Machine) List() []call.GroupSummary {
 	return out
 }
 
+// EachEmpty calls f for each group without members, with the time from its last change to the last entry.
+func (m *Machine) EachEmpty(f func(name string, unchanged time.Duration)) {
+	for _, g := range m.state.groups {
+		if g.State == call.GroupEmpty {
+			f(g.Name, time.Duration(m.state.clock.Aged-g.active))
+		}
+	}
+}
+
 // Describe returns a group as this replica has it.
 func (m *Machine) Describe(req *call.GetGroup) (*call.GroupDescription, *model.Error) {
 	g, exists := m.state.group(req.Group)

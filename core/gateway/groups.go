@@ -76,8 +76,13 @@ func (g *Gateway) describeGroup(rq *request, c *call.GetGroup, d *call.GroupDesc
 			d.Offsets[i].Topic = t.Name
 		}
 	}
-	if d.Offsets = slices.DeleteFunc(d.Offsets, func(o call.GroupOffset) bool { return o.Topic == "" }); c.Lag {
+	d.Offsets = slices.DeleteFunc(d.Offsets, func(o call.GroupOffset) bool { return o.Topic == "" })
+	if c.Members && c.Offsets {
 		d.Partitions = groupPartitions(catalog, d)
+	}
+	if !c.Lag {
+		g.reply(rq, d, nil)
+		return
 	}
 	pending := len(d.Partitions) + 1
 	done := func() {

@@ -3,13 +3,17 @@ package kafkaapi_test
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	calls "github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/kafkatest"
+	"github.com/tapedeck/tapedeck/node/live"
 )
 
 // offsets formats a group's offsets in t as offset/code.
@@ -66,4 +70,63 @@ func TestGroupFromJoinToLag(t *testing.T) {
 	must(c.native.DeleteTopic(t.Context(), &tapedeckv1.DeleteTopicRequest{Topic: "t"}))
 	must(c.native.CreateTopic(t.Context(), &tapedeckv1.CreateTopicRequest{Name: "t", Partitions: 3}))
 	equal(t, "offsets in a new topic of the same name", c.dial("n2").offsets(name, 1), "-1/0 ")
+}
+
+// commitZero commits offset 0 in the first partitions of a topic.
+func (c conn) commitZero(group, topic string, partitions int32) {
+	req := kafkatest.Commit(group, topic, 0, 0)
+	for p := int32(1); p < partitions; p++ {
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: p})
+	}
+	eventually(c.t, "the offsets are committed", func() bool {
+		return call[*kmsg.OffsetCommitResponse](c, req).Topics[0].Partitions[0].ErrorCode == 0
+	})
+}
+
+func TestListingGroupsAsksEachPartitionOnce(t *testing.T) {
+	var asked atomic.Int64
+	c := start(t, 1, func(cfg *live.Config) {
+		cfg.Intercept = func(req calls.Client, handle func() (calls.ClientResult, *model.Error),
+		) (calls.ClientResult, *model.Error) {
+			result, err := handle()
+			if d, ok := result.(*calls.GroupDescription); ok && req.(*calls.GetGroup).Lag {
+				asked.Add(int64(len(d.Partitions)))
+			} else if located, ok := req.(*calls.LocatePartitions); ok && !located.Poll {
+				asked.Add(int64(len(located.Positions)))
+			}
+			return result, err
+		}
+	})
+	c.produce(kafkatest.Produce("t", 0, kafkatest.Plain("a")), 0, 0)
+	c.produce(kafkatest.Produce("t", 2, kafkatest.Plain("b", "c")), 0, 0)
+	for i := range int32(6) {
+		c.commitZero(fmt.Sprint(i), "t", i%3+1)
+	}
+	asked.Store(0)
+	lags := ""
+	for _, g := range must(c.native.ListGroups(t.Context(), &tapedeckv1.ListGroupsRequest{})).GetGroups() {
+		lags += fmt.Sprint(g.GetLag())
+	}
+	equal(t, "lags", lags, "113113")
+	equal(t, "partitions asked", asked.Load(), 3)
+}
+
+// A group whose consumers have just stopped must keep its metrics, or TapedeckGroupStalled cannot fire.
+func TestMetricsPreferRecentGroups(t *testing.T) {
+	c := start(t, 1)
+	must(c.native.CreateTopic(t.Context(), &tapedeckv1.CreateTopicRequest{Name: "u", Partitions: 6, Replicas: 1}))
+	for i := range 210 {
+		c.commitZero(fmt.Sprintf("g%03d", i), "u", 6)
+	}
+	for i := range 12 {
+		c.commitZero(fmt.Sprint("recent", i), "t", 1)
+	}
+	metrics := ""
+	eventually(t, "200 groups and their first 1,000 partitions are reported", func() bool {
+		metrics = must(c.native.Metrics(t.Context(), c.Addresses()[0]))
+		return strings.Count(metrics, "tapedeck_consumer_group_lag{") >= 996
+	})
+	equal(t, "recent groups", strings.Count(metrics, `tapedeck_consumer_group_lag{group="recent`), 12)
+	equal(t, "groups", strings.Count(metrics, "tapedeck_consumer_group_members{"), 200)
+	equal(t, "partitions", strings.Count(metrics, "tapedeck_consumer_group_offset{"), 996)
 }

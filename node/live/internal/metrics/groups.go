@@ -5,31 +5,36 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription"
+	"github.com/tapedeck/tapedeck/node/live/internal/grouplag"
 	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
 )
 
 // maxGroups bounds the consumer groups with metrics of their own. maxCursors bounds their partitions.
 const maxGroups = 200
 
-// coordinatedGroups lists the consumer groups whose coordinator leads here, those with members first.
+// coordinatedGroups lists the consumer groups whose coordinator leads here: those with members, and then the
+// others from the most recently changed, because their consumers may have just failed.
 func (m *Metrics) coordinatedGroups(ctx context.Context) (groups []call.GroupSummary, used float64, ok bool) {
+	idle := map[string]time.Duration{}
 	if !m.sources.Engine.Inspect(ctx, func(s *core.Shard) {
 		for _, id := range s.Replicas() {
 			if c, ok := s.Replica(id).Machine().(*subscription.Machine); ok && s.Replica(id).Leading() {
 				groups, used = append(groups, c.Groups().List()...), max(used, c.Groups().UsedRatio())
+				c.Groups().EachEmpty(func(name string, unchanged time.Duration) { idle[name] = unchanged })
 			}
 		}
 	}) {
 		return nil, 0, false
 	}
-	slices.SortStableFunc(groups,
-		func(a, b call.GroupSummary) int { return cmp.Compare(min(b.State, 1), min(a.State, 1)) })
+	slices.SortStableFunc(groups, func(a, b call.GroupSummary) int {
+		return cmp.Or(cmp.Compare(min(b.State, 1), min(a.State, 1)), cmp.Compare(idle[a.Name], idle[b.Name]))
+	})
 	return groups, used, true
 }
 
@@ -41,38 +46,39 @@ func (m *Metrics) collectGroups(to monitor.Sink) {
 	if !ok {
 		return
 	}
-	described, slots := make([]*call.GroupDescription, min(len(groups), maxGroups)), make(chan struct{}, lagsAtOnce)
-	var running sync.WaitGroup
-	for i := range described {
-		slots <- struct{}{}
-		running.Go(func() {
-			defer func() { <-slots }()
-			if r, err := m.sources.Engine.Submit(ctx, call.GetGroupLag(groups[i].Name), 0); err == nil {
-				described[i] = r.(*call.GroupDescription)
-			} else if err.Code == model.NotFound {
-				groups[i].State = call.GroupEmpty
-			}
-		})
-	}
-	running.Wait()
+	described, errs := grouplag.Describe(ctx, m.sources.Engine.Submit, groups[:min(len(groups), maxGroups)])
+	var detailed []*call.GroupDescription
 	partitions, omitted := 0, 0.0
 	for i, g := range groups {
-		if i < len(described) && described[i] != nil && partitions+len(described[i].Partitions) <= maxCursors {
-			partitions += len(described[i].Partitions)
-			reportGroup(to, described[i])
-		} else if g.State != call.GroupEmpty {
-			omitted++
+		if i >= len(described) || errs[i] != nil {
+			deleted := i < len(described) && errs[i].Code == model.NotFound
+			omitted += monitor.One(g.State != call.GroupEmpty && !deleted)
+			continue
+		}
+		if reportMembers(to, described[i]); partitions+len(described[i].Partitions) <= maxCursors {
+			partitions, detailed = partitions+len(described[i].Partitions), append(detailed, described[i])
+		} else {
+			omitted += monitor.One(g.State != call.GroupEmpty)
 		}
 	}
-	to.Gauge("tapedeck_consumer_groups_omitted", "Consumer groups that have members but no metrics.")(omitted)
+	_ = grouplag.Locate(ctx, m.sources.Engine.Submit, detailed) // the partitions have the errors
+	for _, d := range detailed {
+		reportPartitions(to, d)
+		failed := slices.ContainsFunc(d.Partitions, func(p call.GroupPartition) bool { return p.Err != nil })
+		omitted += monitor.One(failed && d.State != call.GroupEmpty)
+	}
+	to.Gauge("tapedeck_consumer_groups_omitted", "Consumer groups that have members but lack lag metrics.")(omitted)
 	to.Gauge("tapedeck_consumer_groups_used_ratio",
 		"Share of the room for consumer groups that is taken, in the fullest coordinator led here.")(used)
 }
 
-func reportGroup(to monitor.Sink, d *call.GroupDescription) {
+func reportMembers(to monitor.Sink, d *call.GroupDescription) {
 	to.Gauge("tapedeck_consumer_group_members", "Members of a consumer group.", "group")(float64(len(d.Members)), d.Name)
 	rebalancing := to.Gauge("tapedeck_consumer_group_rebalancing", "1 while a consumer group rebalances.", "group")
 	rebalancing(monitor.One(d.State == call.GroupPreparing || d.State == call.GroupCompleting), d.Name)
+}
+
+func reportPartitions(to monitor.Sink, d *call.GroupDescription) {
 	offset := to.Gauge("tapedeck_consumer_group_offset", "Committed offset.", "group", "topic", "partition")
 	lag := to.Gauge("tapedeck_consumer_group_lag", "Stored messages from the committed offset on.",
 		"group", "topic", "partition")

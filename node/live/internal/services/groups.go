@@ -5,17 +5,13 @@ import (
 	"context"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/node/live/internal/grouplag"
 )
 
-const (
-	maxGroupPage  = 100
-	groupsAtATime = 8
-)
+const maxGroupPage = 100
 
 // groupService serves GroupService.
 type groupService struct{ dispatcher *Dispatcher }
@@ -33,24 +29,19 @@ func (s groupService) ListGroups(
 	if size := int(min(cmp.Or(req.GetPageSize(), maxGroupPage), maxGroupPage)); len(page) > size {
 		page, out.NextPageToken = page[:size], page[size-1].Name
 	}
-	out.Groups = make([]*tapedeckv1.ConsumerGroup, len(page))
-	running, ctx := errgroup.WithContext(ctx)
-	running.SetLimit(groupsAtATime)
-	for i, g := range page {
-		running.Go(func() error {
-			switch result, err := s.dispatcher.Call(ctx, call.GetGroupLag(g.Name), 0); {
-			case err == nil:
-				out.Groups[i] = encodeGroup(result.(*call.GroupDescription)).GetGroup()
-			case err.Code != model.NotFound:
-				return s.dispatcher.WireError(err)
-			}
-			return nil
-		})
+	described, errs := grouplag.Describe(ctx, s.dispatcher.Call, page)
+	for _, err := range errs {
+		if err != nil && err.Code != model.NotFound {
+			return nil, s.dispatcher.WireError(err)
+		}
 	}
-	if err := running.Wait(); err != nil {
-		return nil, err
+	described = slices.DeleteFunc(described, func(d *call.GroupDescription) bool { return d == nil })
+	if err := grouplag.Locate(ctx, s.dispatcher.Call, described); err != nil {
+		return nil, s.dispatcher.WireError(err)
 	}
-	out.Groups = slices.DeleteFunc(out.Groups, func(g *tapedeckv1.ConsumerGroup) bool { return g == nil })
+	for _, d := range described {
+		out.Groups = append(out.Groups, encodeGroup(d).GetGroup())
+	}
 	return out, nil
 }
 

@@ -41,6 +41,7 @@ func (r *request) describeGroups(req *kmsg.DescribeGroupsRequest, resp *kmsg.Des
 }
 
 // listGroups returns the groups for which findCoordinator names this node, because clients ask every broker.
+// It includes those of brokers with the same address, which a client may never reach.
 func (r *request) listGroups(req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsResponse) {
 	list, err := submit[*call.GroupList](r.ctx, r, &call.ListGroups{}, 0)
 	if resp.ErrorCode = r.groupCode(err); err != nil {
@@ -55,8 +56,8 @@ func (r *request) listGroups(req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsR
 		return len(filter) == 0 || slices.ContainsFunc(filter, func(s string) bool { return strings.EqualFold(s, value) })
 	}
 	for _, g := range list.Groups {
-		if b.coordinator(g.Name).Node == routing.Self && matches(req.StatesFilter, g.State.String()) &&
-			matches(req.TypesFilter, "classic") {
+		if b.coordinator(g.Name).Address == b.byNode[routing.Self].Address &&
+			matches(req.StatesFilter, g.State.String()) && matches(req.TypesFilter, "classic") {
 			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: g.Name, ProtocolType: g.ProtocolType,
 				GroupState: g.State.String(), GroupType: "classic"})
 		}

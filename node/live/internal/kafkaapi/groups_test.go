@@ -2,7 +2,9 @@ package kafkaapi_test
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -129,4 +131,36 @@ func TestMetricsPreferRecentGroups(t *testing.T) {
 	equal(t, "recent groups", strings.Count(metrics, `tapedeck_consumer_group_lag{group="recent`), 12)
 	equal(t, "groups", strings.Count(metrics, "tapedeck_consumer_group_members{"), 200)
 	equal(t, "partitions", strings.Count(metrics, "tapedeck_consumer_group_offset{"), 996)
+}
+
+type logBuffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *logBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *logBuffer) contains(s string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return strings.Contains(b.text.String(), s)
+}
+
+func TestBrokersThatShareAnAddress(t *testing.T) {
+	var log logBuffer
+	c := start(t, 3, func(cfg *live.Config) {
+		cfg.Kafka.Advertise, cfg.Log = "127.0.0.1:9092", slog.New(slog.NewTextHandler(&log, nil))
+	})
+	for i := range 12 {
+		c.commitZero(fmt.Sprint(i), "t", 1)
+	}
+	eventually(t, "all brokers are listed", func() bool { return len(c.metadata().Brokers) == 3 })
+	equal(t, "groups at the address", len(call[*kmsg.ListGroupsResponse](c.conn, &kmsg.ListGroupsRequest{}).Groups), 12)
+	if !t.Failed() {
+		eventually(t, "a node warns", func() bool { return log.contains("another node advertises the same Kafka address") })
+	}
 }

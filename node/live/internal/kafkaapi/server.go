@@ -112,6 +112,7 @@ func (s *Server) register() {
 			_, err = e.Submit(s.accepting, &call.Admin{Request: &call.RegisterBroker{Node: e.ID(), Address: s.cfg.Advertise}}, 0)
 		}
 		if err == nil {
+			s.logAddress()
 			close(s.registered)
 			return
 		}
@@ -122,12 +123,31 @@ func (s *Server) register() {
 	}
 }
 
+func (s *Server) logAddress() {
+	if s.listener == nil {
+		return
+	}
+	s.node.Log.Info("serving Kafka clients", "listen", s.cfg.Listener.Addr().String(), "advertise", s.cfg.Advertise)
+	for _, b := range s.localBrokers() {
+		if b.Address == s.cfg.Advertise && b.Node != s.node.Engine.ID() {
+			s.node.Log.Warn("another node advertises the same Kafka address; give each node its own --kafka-advertise",
+				"other", b.Node, "advertise", b.Address)
+		}
+	}
+}
+
+// localBrokers returns the brokers in the local catalog.
+func (s *Server) localBrokers() []call.BrokerStatus {
+	result, _ := s.node.Engine.Submit(s.accepting, &call.GetRouting{}, 0)
+	if routing, ok := result.(*call.GetRoutingResult); ok {
+		return routing.Brokers
+	}
+	return nil
+}
+
 // listed reports whether the local catalog has a Kafka address for this node.
 func (s *Server) listed() bool {
-	result, _ := s.node.Engine.Submit(s.accepting, &call.GetRouting{}, 0)
-	routing, ok := result.(*call.GetRoutingResult)
-	return ok && slices.ContainsFunc(routing.Brokers,
-		func(b call.BrokerStatus) bool { return b.Node == s.node.Engine.ID() })
+	return slices.ContainsFunc(s.localBrokers(), func(b call.BrokerStatus) bool { return b.Node == s.node.Engine.ID() })
 }
 
 // awaitRegistration holds a new connection until metadata responses can name this node.

@@ -100,10 +100,10 @@ type GroupPartition struct {
 
 // Lag returns how many stored messages follow the committed offset, and whether that is known.
 func (p *GroupPartition) Lag() (uint64, bool) {
-	if p.Located == nil || p.GroupOffset.Offset < 0 {
+	if p.Located == nil || p.Offset < 0 {
 		return 0, false
 	}
-	return uint64(p.HighWatermark - min(p.HighWatermark, max(p.LogStart, model.Offset(p.GroupOffset.Offset)))), true
+	return uint64(p.HighWatermark - min(p.HighWatermark, max(p.LogStart, model.Offset(p.Offset)))), true
 }
 
 // ListGroups lists the consumer groups of a cluster or a coordinator. The response is a *GroupList.

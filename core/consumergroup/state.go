@@ -187,7 +187,7 @@ func decodeState(snapshot []byte) (s state, err error) {
 
 // check returns the invariant that a group breaks, or nil.
 func (g *consumerGroup) check() error {
-	problem := ""
+	var problem string
 	switch {
 	case g.State > call.GroupStable || (g.State == call.GroupEmpty) != (len(g.members) == 0):
 		problem = "its state does not match its members"

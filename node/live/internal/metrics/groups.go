@@ -84,8 +84,8 @@ func reportPartitions(to monitor.Sink, d *call.GroupDescription) {
 		"group", "topic", "partition")
 	for _, p := range d.Partitions {
 		labels := []string{d.Name, p.Topic, fmt.Sprint(p.Partition)}
-		if p.GroupOffset.Offset >= 0 {
-			offset(float64(p.GroupOffset.Offset), labels...)
+		if p.Offset >= 0 {
+			offset(float64(p.Offset), labels...)
 		}
 		if n, known := p.Lag(); known {
 			lag(float64(n), labels...)

@@ -68,8 +68,8 @@ func encodeGroup(d *call.GroupDescription) *tapedeckv1.GetGroupResponse {
 	}
 	for _, p := range d.Partitions {
 		row := &tapedeckv1.GroupPartition{Topic: p.Topic, Partition: uint32(p.Partition), Member: text(p.Member)}
-		if p.GroupOffset.Offset >= 0 {
-			row.CommittedOffset = &p.GroupOffset.Offset
+		if p.Offset >= 0 {
+			row.CommittedOffset = &p.Offset
 		}
 		if p.Err != nil {
 			row.Error = text(p.Err.Message)

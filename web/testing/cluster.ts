@@ -10,6 +10,22 @@ export const root = resolve(import.meta.dirname, "../..");
 export const exec = promisify(execFile);
 const binary = join(root, "bin/tapedeck");
 
+const handedOut = new Set<string>();
+
+/** Returns loopback addresses that are free now, and that no earlier call has returned. */
+export async function freeAddresses(count: number): Promise<string[]> {
+  const addresses: string[] = [];
+  while (addresses.length < count) {
+    const listener = createServer().listen(0, "127.0.0.1");
+    await once(listener, "listening");
+    const address = `127.0.0.1:${(listener.address() as AddressInfo).port}`;
+    await once(listener.close(), "close");
+    if (!handedOut.has(address)) addresses.push(address);
+    handedOut.add(address);
+  }
+  return addresses;
+}
+
 /** Nodes n1, n2 and so on as processes on loopback. */
 export class Cluster {
   readonly directory = mkdtempSync(join(tmpdir(), "tapedeck-web-"));
@@ -23,12 +39,7 @@ export class Cluster {
 
   async start(nodes: number, flags = this.#flags): Promise<void> {
     this.#flags = flags;
-    const listeners = Array.from({ length: nodes }, () => createServer().listen(0, "127.0.0.1"));
-    await Promise.all(listeners.map((listener) => once(listener, "listening")));
-    listeners.forEach((listener, i) =>
-      this.#addresses.set(`n${i + 1}`, `127.0.0.1:${(listener.address() as AddressInfo).port}`),
-    );
-    await Promise.all(listeners.map((listener) => once(listener.close(), "close")));
+    (await freeAddresses(nodes)).forEach((address, i) => this.#addresses.set(`n${i + 1}`, address));
     await Promise.all([...this.#addresses.keys()].map((id) => this.startNode(id)));
   }
 

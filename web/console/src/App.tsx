@@ -1,21 +1,25 @@
-import { Inbox, Layers, LogOut, MailWarning, Server, ShieldOff, UserRound } from "lucide-react";
+import { Inbox, Layers, LogOut, MailWarning, Server, ShieldOff, UserRound, UsersRound } from "lucide-react";
 import { Permission } from "@tapedeck/client/api";
 import { Link, Redirect, Route, Switch, useLocation } from "wouter";
 import { hasToken, signOut, useIdentity, usePermission } from "./data/session";
 import { ClusterPage } from "./pages/Cluster";
 import { DeadLettersPage, DeadLetterTopicPage } from "./pages/DeadLetters";
+import { GroupPage } from "./pages/Group";
+import { GroupsPage } from "./pages/Groups";
 import { SignInPage } from "./pages/SignIn";
 import { SubscriptionPage } from "./pages/Subscription";
 import { SubscriptionsPage } from "./pages/Subscriptions";
 import { TopicPage } from "./pages/Topic";
 import { TopicsPage } from "./pages/Topics";
 import { Brand, Card, Page } from "./ui/layout";
+import { useParams } from "./ui/params";
 import { Empty, Loaded, Toast } from "./ui/status";
 
 const sections = [
   { path: "/cluster", name: "Cluster", Icon: Server },
   { path: "/topics", name: "Topics", Icon: Layers },
   { path: "/subscriptions", name: "Subscriptions", Icon: Inbox },
+  { path: "/groups", name: "Groups", Icon: UsersRound },
   { path: "/dead-letters", name: "Dead letters", Icon: MailWarning },
 ];
 
@@ -73,6 +77,7 @@ function Sidebar() {
 
 function Routes() {
   const canMonitor = usePermission(Permission.MONITOR);
+  const [get] = useParams();
   return (
     <Switch>
       <Route path="/">
@@ -85,6 +90,7 @@ function Routes() {
       <Route path="/subscriptions/:topic/:name">
         {({ topic, name }) => <SubscriptionPage key={`${topic}/${name}`} name={`${topic}/${name}`} />}
       </Route>
+      <Route path="/groups">{get("name") ? <GroupPage key={get("name")} name={get("name")} /> : <GroupsPage />}</Route>
       <Route path="/dead-letters" component={DeadLettersPage} />
       <Route path="/dead-letters/:name">{({ name }) => <DeadLetterTopicPage key={name} name={name} />}</Route>
       <Route>

@@ -1,8 +1,9 @@
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { create, toBinary } from "@bufbuild/protobuf";
 import { expect, type Page } from "@playwright/test";
-import { Permission } from "../../client/src/api.js";
+import { GetGroupResponseSchema, Permission } from "../../client/src/api.js";
 import { Client } from "../../client/src/index.js";
 import { Cluster } from "../../testing/cluster.js";
 import { button, fillDialog, rows, screenshot, stat, test } from "./fixtures.js";
@@ -74,11 +75,30 @@ test("a subscriber needs only the consume permission on its subscription", async
 test("an empty list says that permissions may hide its entries", async ({ page }) => {
   await page.goto(`${cluster.urls[0]}/console/`);
   await signIn(page, (await createToken("guest", Permission.PUBLISH, "other")).secret);
-  const lists = { Topics: "topics", Subscriptions: "subscriptions", "Dead letters": "dead-letter topics" };
+  const lists = {
+    Topics: "topics",
+    Subscriptions: "subscriptions",
+    Groups: "consumer groups",
+    "Dead letters": "dead-letter topics",
+  };
   for (const [name, items] of Object.entries(lists)) {
     await page.getByRole("link", { name }).click();
     await expect(page.getByRole("heading", { name: `No visible ${items}` })).toBeVisible();
   }
+});
+
+test("deleting a group needs a rule for groups", async ({ page }) => {
+  // This cluster has no Kafka listener with which to create a group.
+  const body = Buffer.from(
+    toBinary(GetGroupResponseSchema, create(GetGroupResponseSchema, { group: { state: "Empty" } })),
+  );
+  await page.route("**/GetGroup", (route) => route.fulfill({ contentType: "application/proto", body }));
+  await admin.auth.grantPermission({ rule: { principal: "lead", permission: Permission.MANAGE, resource: "g*" } });
+  await page.goto(`${cluster.urls[0]}/console/groups?name=team/a`);
+  await signIn(page, (await createToken("lead", Permission.MANAGE, "group:team")).secret);
+  await expect(button(page, "Delete")).toBeDisabled();
+  await page.goto(`${cluster.urls[0]}/console/groups?name=team`);
+  await expect(button(page, "Delete")).toBeEnabled();
 });
 
 test("a denied redrive names the original topic", async ({ page }) => {

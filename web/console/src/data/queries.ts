@@ -1,7 +1,7 @@
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { useQuery } from "@tanstack/react-query";
 import { Code } from "@tapedeck/client";
-import type { GetTopicResponse } from "@tapedeck/client/api";
+import type { ConsumerGroup, GetTopicResponse } from "@tapedeck/client/api";
 import { sum } from "../format";
 import { mapLimited } from "./concurrency";
 import { client, hasCode, queryClient } from "./session";
@@ -46,6 +46,23 @@ export function useSubscriptions(topic = "") {
     listPollMs,
     async (call) => (await client.admin.listSubscriptions({ topic }, call)).subscriptions,
   );
+}
+
+export function useGroups() {
+  return usePoll(["groups"], listPollMs, async (call) => {
+    const groups: ConsumerGroup[] = [];
+    let pageToken = "";
+    do {
+      const page = await client.groups.listGroups({ pageToken }, call);
+      groups.push(...page.groups);
+      pageToken = page.nextPageToken;
+    } while (pageToken);
+    return groups;
+  });
+}
+
+export function useGroup(group: string) {
+  return usePoll(["group", group], detailPollMs, (call) => client.groups.getGroup({ group }, call));
 }
 
 export type SubscriptionState = Awaited<ReturnType<typeof client.admin.getSubscription>> & { lagHistory: Sample[] };

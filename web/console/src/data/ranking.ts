@@ -4,7 +4,7 @@ import { useParams } from "../ui/params";
 import { mapLimited } from "./concurrency";
 
 /** Loads the value by which an item is sorted. */
-export type Measure<T> = (item: T, signal: AbortSignal) => Promise<number>;
+export type Measure<T> = (item: T, signal: AbortSignal) => number | Promise<number>;
 
 /**
  * Sorts items by the measure that the URL names, largest first. That takes requests for every item, so the
@@ -20,7 +20,7 @@ export function useRanking<T>(items: T[], id: (item: T) => string, measures: Rec
       let done = 0;
       const values = await mapLimited(items, async (item) => {
         signal.throwIfAborted();
-        const value = await measures[by]!(item, signal).catch(() => Number.MAX_VALUE);
+        const value = await Promise.resolve(measures[by]!(item, signal)).catch(() => Number.MAX_VALUE);
         if (++done % 20 === 1) setLoaded(done);
         return [id(item), value] as const;
       });

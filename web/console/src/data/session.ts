@@ -3,6 +3,8 @@ import { Client, Code, TapedeckError } from "@tapedeck/client";
 import { Permission } from "@tapedeck/client/api";
 
 const tokenKey = "tapedeck.token";
+/** Starts the resources that are consumer groups. */
+export const groupPrefix = "group:";
 const identityKey = ["identity"];
 
 // The sign-in page asks for consent before it sends a token without TLS.
@@ -54,11 +56,13 @@ export function useIdentity() {
 export function usePermission(permission: Permission, resource?: string): boolean {
   const identity = useIdentity().data;
   if (!identity?.authenticationEnabled || identity.admin) return true;
-  const covers = (pattern: string) =>
-    resource === undefined ||
-    (pattern.endsWith("*")
-      ? resource.startsWith(pattern.slice(0, -1))
-      : [resource, resource.split("/")[0]].includes(pattern));
+  const covers = (pattern: string) => {
+    if (resource === undefined || pattern === "*") return true;
+    const isGroup = resource.startsWith(groupPrefix);
+    if (isGroup !== pattern.startsWith(groupPrefix)) return false;
+    if (pattern.endsWith("*")) return resource.startsWith(pattern.slice(0, -1));
+    return pattern === resource || (!isGroup && pattern === resource.split("/")[0]);
+  };
   return identity.rules.some((rule) => rule.permission === permission && covers(rule.resource));
 }
 

@@ -15,7 +15,7 @@ import {
 } from "react";
 import { useLocation } from "wouter";
 import { refresh } from "../data/queries";
-import { usePermission } from "../data/session";
+import { groupPrefix, usePermission } from "../data/session";
 import { Name } from "./layout";
 import { Notice, toast } from "./status";
 
@@ -161,7 +161,7 @@ export function Field({
 }
 
 interface DeleteProps {
-  kind: "topic" | "subscription";
+  kind: "topic" | "subscription" | "group";
   name: string;
   onDelete: (field: (name: string) => string) => Promise<unknown>;
   children: ReactNode;
@@ -169,7 +169,11 @@ interface DeleteProps {
 
 export function DeleteAction(props: DeleteProps) {
   return (
-    <Action label="Delete" Icon={Trash2} needs={[Permission.MANAGE, props.name]}>
+    <Action
+      label="Delete"
+      Icon={Trash2}
+      needs={[Permission.MANAGE, (props.kind === "group" ? groupPrefix : "") + props.name]}
+    >
       <DeleteDialog {...props} />
     </Action>
   );

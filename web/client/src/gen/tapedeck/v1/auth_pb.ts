@@ -35,8 +35,8 @@ export type Rule = Message<"tapedeck.v1.Rule"> & {
   permission: Permission;
 
   /**
-   * TOPIC, which includes its subscriptions, or TOPIC/SUBSCRIPTION. A final * makes it a prefix.
-   * Empty for monitor and admin.
+   * TOPIC, which includes its subscriptions, TOPIC/SUBSCRIPTION, or group:NAME for a Kafka
+   * consumer group. A final * makes it a prefix. Empty for monitor and admin.
    *
    * @generated from field: string resource = 3;
    */

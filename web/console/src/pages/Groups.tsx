@@ -1,0 +1,69 @@
+import type { ConsumerGroup } from "@tapedeck/client/api";
+import { UsersRound } from "lucide-react";
+import { Link } from "wouter";
+import { useGroups } from "../data/queries";
+import { count, none } from "../format";
+import { Card, Name, Page } from "../ui/layout";
+import { Badge, EmptyList, Loaded } from "../ui/status";
+import { PagedTable } from "../ui/table";
+
+const isRebalancing = ({ state }: ConsumerGroup) => state.endsWith("Rebalance");
+
+/** Lag is unknown if a partition is unavailable, so it sorts first. */
+const lagOrder = ({ lag }: { lag?: bigint }) => (lag === undefined ? Number.MAX_VALUE : Number(lag));
+
+export function GroupState({ group }: { group: ConsumerGroup }) {
+  if (isRebalancing(group))
+    return (
+      <Badge tone="info" title={group.state}>
+        Rebalancing
+      </Badge>
+    );
+  return <Badge tone={group.state === "Stable" ? "good" : group.lag ? "warn" : "plain"}>{group.state}</Badge>;
+}
+
+export function GroupsPage() {
+  const query = useGroups();
+  return (
+    <Page title="Consumer groups">
+      <Loaded query={query}>
+        {(groups) => (
+          <Card>
+            <PagedTable
+              columns={["Name", "State", "Assignor", ">Members", ">Lag"]}
+              items={groups}
+              search={{ label: "Filter groups", text: (group) => group.name }}
+              sort={{
+                State: (group) => (isRebalancing(group) ? 2 : Number(group.state === "Empty")),
+                Members: (group) => group.memberCount,
+                Lag: lagOrder,
+              }}
+              empty={
+                <EmptyList items="consumer groups" title="No consumer groups yet" Icon={UsersRound}>
+                  <p>A group appears when a Kafka consumer joins it or commits an offset.</p>
+                </EmptyList>
+              }
+            >
+              {(group) => (
+                <tr key={group.name}>
+                  <th scope="row" className="name">
+                    {/* A name can be any text, such as "..", so it cannot be part of the path. */}
+                    <Link href={`/groups?name=${encodeURIComponent(group.name)}`}>
+                      <Name>{group.name}</Name>
+                    </Link>
+                  </th>
+                  <td>
+                    <GroupState group={group} />
+                  </td>
+                  <td className="key">{group.protocol || none}</td>
+                  <td className="number">{count(group.memberCount)}</td>
+                  <td className="number">{group.lag === undefined ? "Unknown" : count(group.lag)}</td>
+                </tr>
+              )}
+            </PagedTable>
+          </Card>
+        )}
+      </Loaded>
+    </Page>
+  );
+}

@@ -2,11 +2,13 @@ package kafka
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"testing"
 
 	"github.com/tapedeck/tapedeck/checker"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -47,6 +49,8 @@ var nativeErrors = []struct {
 	{model.Unavailable, model.ReasonStaleMap, "", NotLeaderOrFollower, NotLeaderOrFollower, RequestTimedOut},
 	{model.FailedPrecondition, model.ReasonNotLeader, "", NotLeaderOrFollower, NotLeaderOrFollower, RequestTimedOut},
 	{model.Unavailable, model.ReasonRestoring, "", NotLeaderOrFollower, NotLeaderOrFollower, RequestTimedOut},
+	{model.Unavailable, model.ReasonThrottled, "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},
+	{model.Aborted, model.ReasonStreamEnded, "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},
 	{model.Unavailable, model.ReasonStreamEnded, "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},
 	{model.Unavailable, model.ReasonObjectStore, "", RequestTimedOut, KafkaStorageError, RequestTimedOut},
 	{model.DataLoss, model.ReasonObjectLost, "", RequestTimedOut, CorruptMessage, RequestTimedOut},
@@ -59,9 +63,35 @@ var nativeErrors = []struct {
 	{model.FailedPrecondition, model.ReasonFenced, "", InvalidProducerEpoch, NotLeaderOrFollower, PolicyViolation},
 }
 
+// groupErrors has the errors that only requests about consumer groups get.
+var groupErrors = []struct {
+	code          model.Code
+	reason        model.Reason
+	field         string
+	group, commit Code
+}{
+	{model.FailedPrecondition, call.ReasonUnknownMember, "", UnknownMemberID, UnknownMemberID},
+	{model.FailedPrecondition, call.ReasonIllegalGeneration, "", IllegalGeneration, IllegalGeneration},
+	{model.FailedPrecondition, call.ReasonRebalancing, "", RebalanceInProgress, RebalanceInProgress},
+	{model.FailedPrecondition, call.ReasonFencedInstance, "", FencedInstanceID, FencedInstanceID},
+	{model.FailedPrecondition, call.ReasonInconsistentProtocol, "", InconsistentGroupProtocol, InconsistentGroupProtocol},
+	{model.FailedPrecondition, call.ReasonGroupInUse, "", NonEmptyGroup, GroupSubscribedToTopic},
+	{model.FailedPrecondition, call.ReasonGroupFull, "", GroupMaxSizeReached, InvalidCommitOffsetSize},
+	{model.NotFound, "", "", GroupIDNotFound, GroupIDNotFound},
+	{model.PermissionDenied, "", "group", GroupAuthorizationFailed, GroupAuthorizationFailed},
+	{model.PermissionDenied, "", "", TopicAuthorizationFailed, TopicAuthorizationFailed},
+	{model.InvalidArgument, "", "group", InvalidGroupID, InvalidGroupID},
+	{model.InvalidArgument, "", "session_timeout", InvalidSessionTimeout, InvalidSessionTimeout},
+	{model.InvalidArgument, "", "protocols", InconsistentGroupProtocol, InconsistentGroupProtocol},
+	{model.InvalidArgument, "", "request", InvalidRequest, InvalidCommitOffsetSize},
+}
+
+// unreachableReasons never reach the listener: the first is for HTTP requests, and gateways handle the others.
+var unreachableReasons = []model.Reason{model.ReasonWrongCluster, call.ReasonCheckEnd, call.ReasonGrantAnew}
+
 func TestErrorTable(t *testing.T) {
 	var codes []model.Code
-	var reasons []model.Reason
+	reasons := slices.Clone(unreachableReasons)
 	for _, row := range nativeErrors {
 		err := &model.Error{Code: row.code, Reason: row.reason, Field: row.field}
 		got := [...]Code{ProduceCode(err, false), ReadCode(err), AdminCode(err)}
@@ -69,6 +99,13 @@ func TestErrorTable(t *testing.T) {
 			t.Errorf("%+v: got %v, want %v", row, got, want)
 		}
 		codes, reasons = append(codes, row.code), append(reasons, row.reason)
+	}
+	for _, row := range groupErrors {
+		err := &model.Error{Code: row.code, Reason: row.reason, Field: row.field}
+		if got := [...]Code{GroupCode(err), CommitCode(err, nil)}; got != [...]Code{row.group, row.commit} {
+			t.Errorf("%+v: got %v", row, got)
+		}
+		reasons = append(reasons, row.reason)
 	}
 	for code := model.Canceled; code <= model.Unauthenticated; code++ {
 		if !slices.Contains(codes, code) {
@@ -82,13 +119,24 @@ func TestErrorTable(t *testing.T) {
 	}
 }
 
+// allReasons returns the reasons that the packages model and call declare.
 func allReasons(t *testing.T) (reasons []model.Reason) {
-	source, err := os.ReadFile("../../core/model/error.go")
-	for _, match := range regexp.MustCompile(`Reason = "(\w+)"`).FindAllSubmatch(source, -1) {
-		reasons = append(reasons, model.Reason(match[1]))
-	}
-	if len(reasons) == 0 {
-		t.Fatalf("found no reasons: %v", err)
+	declaration := regexp.MustCompile(`Reason = "(\w+)"`)
+	for _, pattern := range []string{"../../core/model/*.go", "../../core/call/*.go"} {
+		files, _ := filepath.Glob(pattern)
+		before := len(reasons)
+		for _, file := range files {
+			source, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, match := range declaration.FindAllSubmatch(source, -1) {
+				reasons = append(reasons, model.Reason(match[1]))
+			}
+		}
+		if len(reasons) == before {
+			t.Fatalf("found no reasons in %s", pattern)
+		}
 	}
 	return reasons
 }

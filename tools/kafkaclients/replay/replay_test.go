@@ -5,7 +5,10 @@
 package replay
 
 import (
+	"context"
 	"fmt"
+	"strconv"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,23 +18,74 @@ import (
 	"github.com/tapedeck/tapedeck/sim/apptest"
 )
 
+const count, keys = 300, 4
+
+// application consumes the topic orders in a group. It allows redeliveries, but no gaps.
+type application struct {
+	*testing.T
+	cluster *apptest.Cluster
+	mu      sync.Mutex
+	seen    [keys]int // records of each key
+}
+
+func (a *application) client(options ...kgo.Opt) *kgo.Client {
+	cfg := a.cluster.ClientConfig()
+	cl, err := kgo.NewClient(append(options, kgo.SeedBrokers(apptest.KafkaBrokers(cfg)...), kgo.Dialer(cfg.Dial),
+		kgo.DisableClientMetrics())...)
+	if err != nil {
+		a.Fatal(err)
+	}
+	return cl
+}
+
+func (a *application) join() (leave func()) {
+	member := a.client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"))
+	ctx, stop := context.WithCancel(a.cluster.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		defer member.Close()
+		for ctx.Err() == nil {
+			pollCtx, cancel := context.WithTimeout(ctx, time.Second) // the next poll lets the client commit
+			member.PollFetches(pollCtx).EachRecord(a.handle)         // it recovers from errors by itself
+			cancel()
+		}
+	})
+	return func() { stop(); running.Wait() }
+}
+
+func (a *application) handle(r *kgo.Record) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	n, _ := strconv.Atoi(string(r.Value))
+	switch seen := &a.seen[r.Key[0]]; {
+	case n/keys == *seen:
+		*seen++
+	case n/keys > *seen:
+		a.Errorf("key %d: got record %d after only %d others", r.Key[0], n, *seen)
+	}
+}
+
 func TestFranzGo(t *testing.T) {
-	const count, keys = 300, 4
 	apptest.Run(t, apptest.Options{Kafka: true}, func(t *testing.T, c *apptest.Cluster) {
-		ctx, cfg := c.Context(), c.ClientConfig()
-		cl, err := kgo.NewClient(kgo.SeedBrokers(apptest.KafkaBrokers(cfg)...), kgo.Dialer(cfg.Dial),
-			kgo.ConsumeTopics("orders"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableClientMetrics())
-		if err != nil {
+		ctx, a := c.Context(), &application{T: t, cluster: c}
+		producer := a.client()
+		defer producer.Close()
+		admin := kadm.NewClient(producer)
+		if _, err := admin.CreateTopic(ctx, 3, 3, nil, "orders"); err != nil {
 			t.Fatal(err)
 		}
-		defer cl.Close()
-		if _, err := kadm.NewClient(cl).CreateTopic(ctx, 3, 3, nil, "orders"); err != nil {
-			t.Fatal(err)
-		}
+		leaveFirst := a.join()
+		defer leaveFirst()
 
 		c.StartFaults()
 		for n := range count {
-			cl.Produce(ctx, &kgo.Record{Topic: "orders", Key: []byte{byte(n % keys)}, Value: fmt.Append(nil, n)},
+			switch n {
+			case count / 3:
+				defer a.join()()
+			case 2 * count / 3:
+				leaveFirst()
+			}
+			producer.Produce(ctx, &kgo.Record{Topic: "orders", Key: []byte{byte(n % keys)}, Value: fmt.Append(nil, n)},
 				func(_ *kgo.Record, err error) {
 					if err != nil {
 						t.Errorf("produce %d: %v", n, err)
@@ -41,23 +95,20 @@ func TestFranzGo(t *testing.T) {
 		}
 		c.Heal()
 
-		var seen [keys]int
-		for received := 0; received < count; {
-			fetches := cl.PollFetches(ctx)
-			if err := fetches.Err(); err != nil {
-				t.Fatal(err)
+		for committed := int64(0); committed != count; time.Sleep(time.Second) {
+			offsets, err := admin.FetchOffsets(ctx, "billing")
+			if ctx.Err() != nil {
+				t.Fatalf("the group has committed %d of %d records: %v", committed, count, err)
 			}
-			for _, r := range fetches.Records() {
-				key := int(r.Key[0])
-				if want := fmt.Sprint(seen[key]*keys + key); string(r.Value) != want {
-					t.Fatalf("key %d: got record %s, want %s", key, r.Value, want)
-				}
-				seen[key]++
-				received++
+			committed = 0
+			offsets.Each(func(o kadm.OffsetResponse) { committed += max(o.At, 0) })
+		}
+		a.mu.Lock()
+		for key, seen := range a.seen {
+			if seen != count/keys {
+				t.Errorf("key %d: got %d of %d records", key, seen, count/keys)
 			}
 		}
-		if err := cl.Flush(ctx); err != nil {
-			t.Fatal(err)
-		}
+		a.mu.Unlock()
 	})
 }

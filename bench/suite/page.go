@@ -16,7 +16,7 @@ import (
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
 )
 
-// notes describe the bottlenecks. They do not come from this run.
+// notes have the figures of Kafka clients and the bottlenecks. They do not come from this run.
 //
 //go:embed notes.md
 var notes string

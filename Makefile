@@ -35,7 +35,7 @@ export GORACE ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure check check-million vet house wasm lint format \
-	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration test-pubsub test-kafka bench-pubsub \
+	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration test-pubsub test-kafka test-kafka-suites bench-pubsub \
 	sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench bench-peers bench-kafka bench-tiering bench-security sqlstore stampede bench-sim bench-go bench-disk generate generate-check fuzz fuzz-tape clean
 
 help: ## list the targets
@@ -123,6 +123,9 @@ test-pubsub: build ## test and lint with Google's Pub/Sub clients in four langua
 test-kafka: build ## test with Kafka's clients and tools (part of test-integration); RUN=Java limits it
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && $(GO) test -tags integration -count 1 -run '$(RUN)' .
 
+test-kafka-suites: build ## run franz-go's and Watermill's own tests at their full size, and print the counts; RUN=Watermill limits it
+	cd tools/kafkaclients && $(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -v -run '$(RUN).*Suite' . -args -full
+
 sim: build ## run one seed of the simulator: SEED=1
 	bin/tapedeck-sim run --seed $(SEED)
 
@@ -175,7 +178,7 @@ bench-peers: build-v1 ## run bench and compare with Kafka, NATS JetStream and re
 	jars=$$(sh bench/peers/kafka.sh) && \
 		$(MAKE) bench COMPARE="--kafka '$$jars' --baseline bin/tapedeck-v1 --baseline-client bin/suite-v1"
 
-bench-kafka: ## compare Tapedeck's Kafka listener with Kafka under the same franz-go load (about four minutes)
+bench-kafka: ## compare Tapedeck's Kafka listener with Kafka under the same franz-go load (about five minutes)
 	$(GO) build -C bench/peers -o ../../bin/bench-peers .
 	jars=$$(sh bench/peers/kafka.sh) && $(MAKE) bench COMPARE="--kafka '$$jars' --kafka-warmup 60s --systems kafka \
 		--only '^(eight-partitions|consume-segments)\$$\$$' --out bench/out/kafka"

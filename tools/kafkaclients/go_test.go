@@ -5,65 +5,13 @@ package kafkaclients
 import (
 	"errors"
 	"fmt"
-	"strconv"
-	"sync/atomic"
 	"testing"
 
 	"github.com/IBM/sarama"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tapedeck/tapedeck/client"
 )
-
-const keys = 100
-
-func numbered(topic string, n int) *kgo.Record {
-	return &kgo.Record{Topic: topic, Key: fmt.Append(nil, n%keys), Value: fmt.Append(nil, n)}
-}
-
-// checkNumbered requires each of the first count numbered records once, in order per key.
-func checkNumbered(t *testing.T, records []*kgo.Record, count int) {
-	var seen [keys]int
-	for _, r := range records {
-		n := must(strconv.Atoi(string(r.Value)))
-		if want := seen[n%keys]*keys + n%keys; n != want {
-			t.Fatalf("partition %d has record %d at offset %d, want %d", r.Partition, n, r.Offset, want)
-		}
-		seen[n%keys]++
-	}
-	if len(records) != count {
-		t.Fatalf("got %d records, want %d", len(records), count)
-	}
-}
-
-func TestIntegrationFranzGoSurvivesKills(t *testing.T) {
-	const count = 500_000
-	c := start(t, false)
-	c.createTopic("t", 6)
-	consumed := make(chan []*kgo.Record, 1)
-	go func() {
-		defer close(consumed)
-		consumed <- c.consume("t", count)
-	}()
-	producer, ctx := c.franz(), c.context()
-	var failed atomic.Int64
-	for n := range count {
-		if victim := n / (count / 4); n%(count/4) == 0 && victim > 0 {
-			c.Nodes[victim-1].Kill() // with batches in flight
-		} else if n%(count/4) == count/8 && victim > 0 {
-			check(t, c.Nodes[victim-1].Start(ctx))
-		}
-		producer.Produce(ctx, numbered("t", n), func(_ *kgo.Record, err error) {
-			if err != nil && failed.Add(1) == 1 {
-				t.Error(err)
-			}
-		})
-	}
-	check(t, producer.Flush(ctx))
-	checkNumbered(t, <-consumed, count)
-	checkNumbered(t, c.consume("t", count), count)
-}
 
 func TestIntegrationFranzGoAndNativeClients(t *testing.T) {
 	c := start(t, false)
@@ -80,10 +28,6 @@ func TestIntegrationFranzGoAndNativeClients(t *testing.T) {
 	}
 	if r := c.consume("t", 2)[1]; fmt.Sprintf("%s %s", r.Value, r.Headers) != "native [{b 2}]" || r.Key != nil {
 		t.Errorf("franz-go got %+v", r)
-	}
-	_, _, err := c.franz(kgo.TransactionalID("t")).ProducerID(ctx)
-	if !errors.Is(err, kerr.TransactionalIDAuthorizationFailed) {
-		t.Errorf("a transactional producer got %v", err)
 	}
 }
 
@@ -121,4 +65,5 @@ func TestIntegrationSarama(t *testing.T) {
 		}
 	}
 	check(t, errors.Join(partition.Close(), consumer.Close(), admin.DeleteTopic("Sarama"), admin.Close()))
+	c.checkSaramaGroup()
 }

@@ -3,11 +3,16 @@
 package kafkaclients
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 )
@@ -32,6 +37,14 @@ func TestIntegrationKcat(t *testing.T) {
 	if got := c.run("", "kcat", args(token, "-C", "-t", "t", "-K:", "-e")...); got != want {
 		t.Errorf("consumed %d bytes that differ from the %d produced", len(got), len(want))
 	}
+	member := args(token, "-G", "g", "-X", "auto.offset.reset=earliest", "-K:", "-e", "t")
+	if got := c.run("", "kcat", member...); got != want {
+		t.Errorf("a group consumed %d bytes that differ from the %d produced", len(got), len(want))
+	}
+	c.run("k:new\n", "kcat", args(token, "-P", "-t", "t", "-K:")...)
+	if got := c.run("", "kcat", member...); got != "k:new\n" {
+		t.Errorf("the group's next member got %.100q", got)
+	}
 	contains(t, c.run("", "kcat", args(token, "-L")...), "3 brokers", `topic "t" with 1 partitions`)
 	_, log, _ := c.try("", "kcat", args("wrong", "-L", "-m", "2")...)
 	contains(t, log, "the token is invalid")
@@ -42,13 +55,7 @@ func TestIntegrationConfluentKafka(t *testing.T) {
 }
 
 func TestIntegrationKafkaJS(t *testing.T) {
-	c := start(t, false)
-	c.run("", "sh", "testdata/run.sh", "node", "kafkajs.js")
-	got := ""
-	for _, r := range c.consume("KafkaJS", 4) {
-		got += fmt.Sprintf("%s=%s ", r.Key, r.Value)
-	}
-	contains(t, got, "=a k=b =a k=b")
+	start(t, false).run("", "sh", "testdata/run.sh", "node", "kafkajs.js")
 }
 
 // javaArgs returns the arguments of sh that run one of Kafka's tools. Telemetry needs an API that
@@ -82,14 +89,58 @@ func TestIntegrationJavaTools(t *testing.T) {
 	c.java("", "TopicCommand", "--alter --topic Java --partitions 2")
 	contains(t, c.java("", "TopicCommand", "--describe"), "PartitionCount: 2", "ReplicationFactor: 3", "retention.ms=-1")
 	c.java("", "TopicCommand", "--delete --topic Java")
+}
 
+func TestIntegrationJavaGroups(t *testing.T) {
+	c := start(t, false)
+	c.createTopic("t", 2)
+	for _, value := range []string{"a", "b", "c"} {
+		c.fill("t", 2, value)
+	}
+	groups := func(args string) string { // with single spaces between the columns
+		return strings.Join(strings.Fields(c.java("", "consumer.group.ConsumerGroupCommand", args)), " ")
+	}
+	got := c.java("", "consumer.ConsoleConsumer", "--topic t --group g --from-beginning --max-messages 6")
+	if sorted := slices.Sorted(strings.FieldsSeq(got)); fmt.Sprint(sorted) != "[a a b b c c]" {
+		t.Errorf("the console consumer printed %q", got)
+	}
+	contains(t, groups("--describe --group g"), "g t 0 3 3 0", "g t 1 3 3 0")
+	contains(t, groups("--reset-offsets --group g --topic t --to-offset 2 --execute"), "g t 0 2", "g t 1 2")
+	got = c.java("", "VerifiableConsumer", "--topic t --group-id g --max-messages 2")
+	contains(t, got, `"partition":0,"count":1,"minOffset":2`, `"partition":1,"count":1,"minOffset":2`, `"success":true`)
+
+	contains(t, groups("--delete-offsets --group g --topic t:0"), "t 0 Successful")
+	if g := c.awaitGroup("g", caughtUp); len(g.Partitions) != 1 {
+		t.Errorf("after the deletion of an offset, the group is %v", g)
+	}
+	c.expect(c.franz(kgo.ConsumerGroup("live"), kgo.ConsumeTopics("t"), kgo.ClientID("franz"),
+		kgo.ConsumeResetOffset(kgo.NewOffset().At(2))), 2, "c")
+	contains(t, groups("--list --state"), "g Empty", "live Stable")
+	contains(t, groups("--describe --group live --members --verbose"), "/127.0.0.1 franz 2", "t:0,1")
+	contains(t, groups("--delete --group g --group live"), "GroupNotEmptyException", "deleted successfully: 'g'")
+	if _, err := c.Nodes[0].Client.GetGroup(c.context(), "g"); err == nil || !strings.Contains(err.Error(), "does not exist") {
+		t.Errorf("after its deletion, the group gives %v", err)
+	}
+}
+
+func TestIntegrationJavaUnsupportedFeatures(t *testing.T) {
+	c := start(t, false)
+	c.createTopic("t", 1)
 	for want, args := range map[string][]string{
 		"cleanup.policy=compact is not supported": c.javaArgs("TopicCommand",
 			"--create --topic c --config cleanup.policy=compact"),
 		"does not support the new CONSUMER group protocol": c.javaArgs("consumer.ConsoleConsumer",
-			"--topic c --command-property group.protocol=consumer"),
+			"--topic t --command-property group.protocol=consumer"),
+		// This client logs a fatal error at once, but a poll in progress lasts until its timeout.
+		"does not support the share group protocol": c.javaArgs("consumer.ConsoleShareConsumer",
+			"--topic t --timeout-ms 5000"),
+		"TransactionalIdAuthorizationException": c.javaArgs("ProducerPerformance",
+			"--topic t --transactional-id t --num-records 1 --record-size 1 --throughput -1"),
 	} {
-		stdout, stderr, _ := c.try("", "sh", args...)
+		stdout, stderr, err := c.try("", "sh", args...)
 		contains(t, stdout+stderr, want)
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok && !exit.Exited() {
+			t.Errorf("%s did not end by itself", args[2])
+		}
 	}
 }

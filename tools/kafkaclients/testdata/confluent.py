@@ -1,4 +1,4 @@
-"""Administers a topic, produces and consumes with confluent-kafka. BROKERS names the cluster."""
+"""Administers a topic, produces and consumes, also in a group, with confluent-kafka. BROKERS names the cluster."""
 
 import os
 
@@ -35,8 +35,19 @@ assert deleted.result().low_watermark == 10
 assert consumer.get_watermark_offsets(TopicPartition(TOPIC, 1)) == (10, len(sent))
 consumer.close()
 
+group = CONFIG | {"group.id": "g", "auto.offset.reset": "earliest"}
+for start in (10, 505):  # the second member starts at the offset that the first committed when it closed
+    member = Consumer(group)
+    member.subscribe([TOPIC])
+    assert [member.poll(60).offset() for _ in range(495)] == list(range(start, start + 495))
+    [described] = admin.describe_consumer_groups(["g"])["g"].result().members
+    assert len(described.assignment.topic_partitions) == 2
+    member.close()
+assert [g.group_id for g in admin.list_consumer_groups().result().valid] == ["g"]
+admin.delete_consumer_groups(["g"])["g"].result()
+
 try:
-    Producer(CONFIG | {"transactional.id": "t"}).init_transactions(60)
+    Producer(CONFIG | {"transactional.id": "t"}).init_transactions(30)
     raise AssertionError("a transactional producer started")
 except KafkaException as e:
     assert e.args[0].code() == KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, e

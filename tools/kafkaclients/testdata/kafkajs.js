@@ -1,4 +1,4 @@
-// Creates a topic and produces with KafkaJS, whose consumer needs a group. BROKERS names the cluster.
+// Creates a topic, produces and consumes in a group with KafkaJS. BROKERS names the cluster.
 const assert = require("node:assert");
 const { CompressionTypes, Kafka, logLevel } = require("kafkajs");
 
@@ -18,6 +18,27 @@ async function main() {
     await producer.disconnect();
   }
   assert.deepEqual(await admin.fetchTopicOffsets(topic), [{ partition: 0, offset: "4", high: "4", low: "0" }]);
+
+  const consumer = kafka.consumer({ groupId: "g" });
+  await consumer.connect();
+  await consumer.subscribe({ topic, fromBeginning: true });
+  const received = [];
+  await new Promise((resolve, reject) => {
+    const eachMessage = async ({ message }) => received.push(`${message.key}=${message.value}`) === 4 && resolve();
+    consumer.run({ eachMessage }).catch(reject);
+  });
+  assert.deepEqual(received, ["null=a", "k=b", "null=a", "k=b"]);
+  const [group] = (await admin.describeGroups(["g"])).groups;
+  assert.deepEqual([group.state, group.members.length], ["Stable", 1]);
+  await consumer.disconnect();
+  const [{ partitions }] = await admin.fetchOffsets({ groupId: "g", topics: [topic] });
+  assert.equal(partitions[0].offset, "4");
+  await admin.deleteGroups(["g"]);
+
+  const transactional = kafka.producer({ transactionalId: "t" });
+  await transactional.connect();
+  await assert.rejects(transactional.transaction(), /Failed to find group coordinator/);
+  await transactional.disconnect();
   await admin.disconnect();
 }
 

@@ -89,6 +89,8 @@ type Limits struct {
 	ObjectCacheBytes  int           // downloads from the object store, 128 MiB
 	ObjectBlockBytes  int           // the smallest download, 256 KiB
 	ObjectPageEntries int           // objects that one page lists, 256
+	CompactionKeys    int           // of one compaction pass, 3,145,728
+	CompactionRate    int           // bytes per second that a pass reads and writes, 32 MiB
 	ScheduleBytes     int           // a topic's scheduled messages that their leader keeps in memory, 16 MiB
 	MaxScheduled      int           // pending messages of a topic, 2,000,000
 }

@@ -125,7 +125,8 @@ func newPartition(g model.Group, c *Config) *partition.Machine {
 	return partition.New(partition.Config{Group: g.ID, Topic: g.Topic, Partition: g.Partition, Limits: partition.Limits{
 		HotBytes: l.HotBytes, Waiting: l.Waiting, MaxProducers: l.MaxProducers, SegmentBytes: l.SegmentBytes,
 		SegmentAge: l.SegmentAge, MaxBatchBytes: l.MaxBatchBytes, MaxSegments: l.MaxSegments,
-		ScheduleBytes: l.ScheduleBytes, MaxScheduled: l.MaxScheduled},
+		ScheduleBytes: l.ScheduleBytes, MaxScheduled: l.MaxScheduled, CompactionKeys: l.CompactionKeys,
+		CompactionRate: l.CompactionRate},
 		Unpack: c.Unpack, Choice: c.Choice})
 }
 

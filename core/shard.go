@@ -25,6 +25,8 @@ import (
 
 // Shard is the single-threaded machine; see doc.go for the contract.
 type Shard struct {
+	compactions int // that are running
+
 	env
 	self model.Incarnation
 	rng  uint64

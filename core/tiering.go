@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -177,6 +178,18 @@ func (m *member) Tier() *tier.Service { return m.s.tiering.service }
 
 // SegmentSkip is called by a partition that imports a backup.
 func (m *member) SegmentSkip(to model.Offset) { m.s.emit(SegmentSkip{m.id, to}) }
+
+// Backup implements host.Group.
+func (m *member) Backup() host.BackupProgress {
+	p := host.BackupProgress{Applied: m.r.Applied()}
+	if m.backup != nil {
+		p.Covered, p.End = m.backup.Covered, m.backup.End
+	}
+	return p
+}
+
+// Compactions implements host.Group.
+func (m *member) Compactions() *int { return &m.s.compactions }
 
 // Applied implements backup.Group.
 func (m *member) Applied() uint64 { return m.r.Applied() }

@@ -94,7 +94,11 @@ var makers = func() (m [256]func() message) {
 		func() message { return &CommitOffsets{} }, func() message { return &DeleteGroup{} },
 		func() message { return &GetGroup{} }, func() message { return &GroupDescription{} },
 		func() message { return &ListGroups{} }, func() message { return &GroupList{} },
-		func() message { return &ImportGroup{} },
+		func() message { return &ImportGroup{} }, func() message { return &RollSegment{} },
+		func() message {
+			return &WithOptions{Options: Options{Cleanup: model.Cleanup{Policy: model.CleanupDelete}}}
+		},
+		func() message { return &DescribeCompaction{} }, func() message { return &CompactionStatus{} },
 		func() message { return &NodeReport{} }, func() message { return &Reconcile{} },
 		func() message { return &UpdateRebalance{} }, func() message { return &GetRebalance{} },
 		func() message { return &RebalanceStatus{} }, func() message { return &ResizeTopic{} },

@@ -69,7 +69,8 @@ type (
 		NoForward   bool // as in Publish
 		Unpacked    bool // as in Pull
 	}
-	// FetchResult holds whole batches; only [Offset, Next) of them was asked for.
+	// FetchResult holds whole batches; only [Offset, Next) of them was asked for. In a compacted
+	// topic, offsets can be missing before each of them.
 	FetchResult struct {
 		Batches       []batch.View
 		Offset, Next  model.Offset

@@ -1,6 +1,7 @@
 package call
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -14,6 +15,7 @@ type Options struct {
 	RemoveLabels []string
 	// Exclusive makes a creation fail with ALREADY_EXISTS if another request created the name.
 	Exclusive bool
+	Cleanup   model.Cleanup // for topics; it selects the kind, which needs cluster version 3
 
 	// The remaining fields are for subscriptions.
 	Alias     string        // creation only; see model.Subscription
@@ -60,13 +62,13 @@ func (m *WithOptions) Code(c *wire.Codec) {
 		kind = m.Request.Kind()
 	}
 	if wire.Uint(c, &kind); c.Decoding && kind != 0 {
-		if makers[kind] == nil || kind == withOptionsKind || kind == withPushOptionsKind {
+		if makers[kind] == nil || kind == withOptionsKind || kind == withPushOptionsKind || kind == withCleanupKind {
 			c.Fail(fmt.Errorf("call kind %d takes no options", kind))
 			return
 		}
 		m.Request = makers[kind]()
 	}
-	if c.Decoding && (m.Kind() != own || kind == 0 && own != withOptionsKind) {
+	if c.Decoding && (m.Kind() != own || kind == 0 && own == withPushOptionsKind) {
 		c.Fail(fmt.Errorf("call kind %d cannot hold kind %d", own, kind))
 		return
 	}
@@ -78,7 +80,11 @@ func (m *WithOptions) Code(c *wire.Codec) {
 	c.Bool(&m.Exclusive)
 	wire.String(c, &m.Alias)
 	c.Duration(&m.Retention)
-	wire.Uint(c, &m.Token)
+	if wire.Uint(c, &m.Token); own == withCleanupKind {
+		if CodeCleanup(c, &m.Cleanup); m.Kind() != own {
+			c.Fail(errors.New("the cleanup settings are empty"))
+		}
+	}
 }
 
 // Code implements wire.Coder.

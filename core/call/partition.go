@@ -45,7 +45,8 @@ type Read struct {
 
 // ReadResult answers Read. Run is stamped batches laid end to end; the first may
 // begin below the offset asked for. With a filter Run lacks the batches that hold
-// nothing wanted, and Filtered says what of [Offset, Next) is not wanted.
+// nothing wanted, and Filtered says what of [Offset, Next) is not wanted. It also lists the offsets
+// that compaction has removed.
 type ReadResult struct {
 	Run           []byte
 	Filtered      []Range      // ascending; their partition is left 0

@@ -27,6 +27,9 @@ func (m *UpdateSubscription) Kind() Kind {
 
 // Kind implements Request.
 func (m *WithOptions) Kind() Kind {
+	if m != nil && m.Cleanup != (model.Cleanup{}) {
+		return withCleanupKind
+	}
 	if m != nil && PushOf(m.Request) != (model.Push{}) {
 		return withPushOptionsKind
 	}

@@ -51,6 +51,9 @@ func FeatureOf(req Request) compat.Feature {
 	case *CreateTopic:
 		return topicFeature(r.Settings)
 	case *WithOptions:
+		if r.Cleanup != (model.Cleanup{}) {
+			return compat.Feature{Name: "compaction", Since: compat.V3}
+		}
 		return compat.Feature{Name: "using labels, aliases or exclusive creation", Since: compat.V2}
 	case *DetachTopic:
 		return compat.Feature{Name: "keeping the subscriptions of a deleted topic", Since: compat.V2}

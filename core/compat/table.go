@@ -88,13 +88,14 @@ var table = [...]struct {
 		{200, 202, V3}, // subscriptions with push settings
 		{210, 212, V3}, // RegisterBroker, LogStart, Read of deleted messages
 		{225, 237, V3}, // consumer groups
+		{238, 241, V3}, // compaction
 	}},
 
 	MetaCommand:  {"metadata command format", []numbers{{1, 1, V1}}},
 	MetaSnapshot: {"metadata snapshot format", []numbers{{3, 3, V1}, {4, 4, V2}, {5, 5, V3}}},
 
 	PartitionCommand:     {"partition command format", []numbers{{1, 1, V1}}},
-	PartitionCommandKind: {"partition command", []numbers{{1, 6, V1}, {7, 12, V2}, {13, 16, V3}, {25, 25, V3}}},
+	PartitionCommandKind: {"partition command", []numbers{{1, 6, V1}, {7, 12, V2}, {13, 16, V3}, {25, 26, V3}}},
 	PartitionSnapshot:    {"partition snapshot format", []numbers{{1, 1, V1}, {2, 2, V2}, {3, 3, V3}}},
 
 	CoordinatorCommand:     {"coordinator command format", []numbers{{5, 5, V1}}},

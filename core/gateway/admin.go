@@ -164,7 +164,7 @@ func (g *Gateway) listTopics(rq *request) {
 	g.refresh(rq, func(err *model.Error) {
 		out := &call.ListTopicsResult{}
 		for _, t := range g.h.Catalog().Topics() {
-			if !t.IsStaging() {
+			if !t.IsHidden() {
 				out.Topics = append(out.Topics, *t)
 			}
 		}
@@ -179,7 +179,7 @@ func (g *Gateway) listSubscriptions(rq *request, c *call.ListSubscriptions) {
 			return
 		}
 		t, ok := g.h.Catalog().Topic(c.Topic)
-		if c.Topic != "" && (!ok || t.IsStaging()) {
+		if c.Topic != "" && (!ok || t.IsHidden()) {
 			g.reply(rq, nil, model.TopicNotFound(g.h.Catalog(), c.Topic))
 			return
 		}

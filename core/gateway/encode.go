@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -44,7 +45,7 @@ func (g *Gateway) encode(rq *request, c *call.Publish, t *model.Topic, indexes [
 func encodeBatches(c *call.Publish, t *model.Topic, keyless model.Partition, indexes []int) (
 	[]encodedBatch, *model.Error) {
 	if indexes == nil {
-		if err := checkMessages(c.Messages, maxMessage(t)); err != nil {
+		if err := cmp.Or(checkMessages(c.Messages, maxMessage(t)), checkKeys("messages", c.Messages, t)); err != nil {
 			return nil, err
 		}
 		indexes = make([]int, len(c.Messages))

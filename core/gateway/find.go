@@ -91,7 +91,7 @@ func highestOf(field string, parts []model.Partition) named {
 func lookTopic(name string, n named) func(model.Catalog) (*model.Topic, *model.Error) {
 	return func(c model.Catalog) (*model.Topic, *model.Error) {
 		t, ok := c.Topic(name)
-		if !ok || t.IsStaging() {
+		if !ok || t.IsHidden() {
 			return nil, model.TopicNotFound(c, name)
 		}
 		return t, cmp.Or(tier.SettingsOf(c).CheckOpen(), n.within(t))

@@ -44,7 +44,7 @@ func (g *Gateway) withTopics(rq *request, then func()) {
 // kafkaTopic returns the topic of a partition that Kafka clients can see.
 func kafkaTopic(c model.Catalog, name string, p model.Partition) (*model.Topic, *model.Error) {
 	t, ok := c.Topic(name)
-	if !ok || t.Detached || t.IsStaging() {
+	if !ok || t.Detached || t.IsHidden() {
 		return nil, model.Errorf(model.NotFound, "topic %.260q does not exist", name)
 	}
 	return t, named{"partition", p}.within(t)

@@ -232,11 +232,12 @@ func (g *Gateway) publishBatch(rq *request, c *call.PublishBatch) {
 				return
 			}
 		}
-		g.verify(rq, c, t, func() {
+		appendBatch := func() {
 			askFor(g, rq, t.Partitions[c.Partition], &call.Append{Batch: v, Start: c.Start}, func(a *call.Appended) {
 				g.reply(rq, &call.PublishBatchResult{Base: a.Base, AppendTime: a.AppendTime, Duplicate: a.Duplicate}, nil)
 			})
-		})
+		}
+		g.checkBatchKeys(rq, v, t, func() { g.verify(rq, c, t, appendBatch) })
 	})
 }
 
@@ -279,7 +280,7 @@ func (g *Gateway) fetch(rq *request, c *call.Fetch) {
 			}
 			out := &call.FetchResult{Offset: c.Offset, Next: c.Offset, HighWatermark: r.HighWatermark, LogStart: r.LogStart}
 			budget := pull.NewBudget(req.MaxBytes, c.Unpacked, false)
-			out.Next = budget.Take(views, c.Offset, c.Offset+model.Offset(cmp.Or(c.MaxMessages, math.MaxUint32)))
+			out.Next = budget.TakeMessages(views, c.Offset, model.Offset(cmp.Or(c.MaxMessages, math.MaxUint32)))
 			out.Batches = pull.Overlapping(views, c.Offset, out.Next)
 			// A replica that does not lead (any more) tells no bounds; but what it
 			// served is committed, so the end is there at least.

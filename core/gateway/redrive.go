@@ -170,8 +170,12 @@ func decodeLetters(views []batch.View, offsets []model.Offset, unpack batch.Unpa
 	slicer, bytes := batch.Slicer{Unpack: unpack}, 0
 	for _, offset := range offsets {
 		holding := pull.Overlapping(views, offset, offset+1)
-		if len(holding) == 0 || bytes > outbox.MaxBytes {
+		if len(views) == 0 || offset >= views[len(views)-1].Next() || bytes > outbox.MaxBytes {
 			break
+		}
+		if len(holding) == 0 {
+			letters = append(letters, letter{offset: offset, err: errors.New("compaction has removed it")})
+			continue
 		}
 		messages, err := slicer.Messages(holding[0], offset, offset+1)
 		if err != nil {

@@ -357,6 +357,8 @@ func fits(req call.Request, resp call.Response) (ok bool) {
 		_, ok = resp.(*call.Description)
 	case *call.OpenProducer, *call.OpenOwnedProducer:
 		_, ok = resp.(*call.ProducerOpened)
+	case *call.DescribeCompaction:
+		_, ok = resp.(*call.CompactionStatus)
 	case *call.JoinGroup:
 		_, ok = resp.(*call.GroupJoined)
 	case *call.SyncGroup:
@@ -498,7 +500,7 @@ func readOnly(req call.Request) bool {
 	switch req.(type) {
 	case *call.Read, *call.Locate, *call.Describe, *call.ListCursors, *call.Barrier, *call.DescribeTier,
 		*call.GetRebalance, *call.NodeReport, *call.WatchGrant, *call.FollowerRead, *call.ListOpen,
-		*call.GetGroup, *call.ListGroups, *call.GroupHeartbeat:
+		*call.GetGroup, *call.ListGroups, *call.GroupHeartbeat, *call.DescribeCompaction:
 		return true
 	}
 	return false

@@ -35,7 +35,7 @@ func (g *Gateway) routing(c *call.GetRouting) *call.GetRoutingResult {
 		}
 	}
 	for _, t := range topics {
-		if !t.Detached && !t.IsStaging() {
+		if !t.Detached && !t.IsHidden() {
 			out.Topics = append(out.Topics, g.topicRouting(t))
 		}
 	}

@@ -31,6 +31,11 @@ func (g *Gateway) scheduleMessages(rq *request, c *call.Schedule) {
 	g.requireFeature(rq, schedule.Feature, func() {
 		g.opened(rq, c.Topic, names, c.Producer, c.Epoch, func(t *model.Topic) {
 			times, err := g.dueTimes(c.Messages)
+			for i := 0; i < len(c.Messages) && err == nil && t.Cleanup.Compacts(); i++ {
+				if len(c.Messages[i].Key) == 0 {
+					err = missingKey("messages", i, t)
+				}
+			}
 			if err != nil {
 				g.reply(rq, nil, err)
 				return

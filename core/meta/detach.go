@@ -25,6 +25,7 @@ func (s *state) detachTopic(r *call.DetachTopic) *model.Error {
 	s.topics = drop(s.topics, func(o *model.Topic) bool { return o == old })
 	delete(s.index.topic, old.Name)
 	s.putTopic(&t)
+	s.renameChunks(old.Name, t.Name)
 	s.subscriptions = slices.Clone(s.subscriptions)
 	for i, d := range s.subscriptions {
 		if d.Topic == t.ID {

@@ -34,6 +34,7 @@ func validateOptions(r *call.WithOptions) *model.Error {
 	}
 	switch {
 	case !subscription && (r.Alias != "" || r.Retention != 0),
+		subscription && r.Cleanup != (model.Cleanup{}),
 		!creates && (r.Alias != "" || r.Exclusive),
 		creates && len(r.RemoveLabels) > 0:
 		return model.Invalid("options", "include one that cannot be used with %T", r.Request)
@@ -52,7 +53,8 @@ func (s *state) applyWithOptions(r *call.WithOptions) *model.Error {
 	switch inner := r.Request.(type) {
 	case *call.CreateTopic:
 		if t, ok := s.Topic(inner.Name); ok {
-			return cmp.Or(checkExisting(r, "topic", t.Name, t.Token, t.Labels), sameTopic(t, inner))
+			return cmp.Or(checkExisting(r, "topic", t.Name, t.Token, t.Labels), sameTopic(t, inner),
+				sameCleanup(t, r.Cleanup))
 		}
 		return s.defineTopic(inner.Name, r)
 	case *call.UpdateTopic:
@@ -90,18 +92,24 @@ func checkExisting(r *call.WithOptions, what, name string, token uint64, labels 
 }
 
 func (s *state) defineTopic(name string, r *call.WithOptions) *model.Error {
-	var old model.Labels
-	if t, ok := s.Topic(name); ok {
-		old = t.Labels
+	old, exists := s.Topic(name)
+	before := cmp.Or(old, &model.Topic{})
+	cleanup, err := before.Cleanup.Patch(r.Cleanup)
+	if err == nil && exists && r.Cleanup != (model.Cleanup{}) {
+		err = old.CheckAttached()
 	}
-	labels, err := s.applyInner(r, old)
+	if err = cmp.Or(err, s.checkChunkRoom(old, cleanup, r.Request)); err != nil {
+		return err
+	}
+	labels, err := s.applyInner(r, before.Labels)
 	if err != nil {
 		return err
 	}
 	t := *s.index.topic[name]
-	t.Labels = labels
+	t.Labels, t.Cleanup = labels, cleanup
 	update(&t.Token, r.Token)
 	s.putTopic(&t)
+	s.followChunks(&t)
 	return nil
 }
 

@@ -176,7 +176,7 @@ func (s *state) resizeTopic(r *call.ResizeTopic) *model.Error {
 		s.putTopic(old)
 		return err
 	}
-	s.resizeStaging(&t)
+	s.resizeHidden(&t)
 	return nil
 }
 

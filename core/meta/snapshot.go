@@ -42,6 +42,7 @@ func (s *state) Code(c *wire.Codec) {
 	if s.clusterVersion >= compat.V3 {
 		s.codePush(c)
 		s.codeBrokers(c)
+		s.codeCleanup(c)
 	}
 	wire.Slice(c, &s.producers, func(c *wire.Codec, p *producer) {
 		wire.String(c, &p.name)

@@ -12,15 +12,18 @@ import (
 
 func (s *state) createStaging(r *call.CreateStaging) *model.Error {
 	t, ok := s.TopicByID(r.Topic)
-	if !ok || t.Detached || t.IsStaging() {
+	if !ok || t.Detached || t.IsHidden() {
 		return model.Errorf(model.NotFound, "the topic was deleted during the request")
 	}
 	if _, ok := s.Topic(model.StagingName(t.Name)); ok {
 		return nil
 	}
-	return s.createTopic(&call.CreateTopic{Name: model.StagingName(t.Name), Partitions: 1,
-		Settings: model.TopicSettings{Replicas: t.Settings.Replicas, RetentionTime: model.RetentionForever,
-			LocalRetentionTime: model.RetentionForever}})
+	return s.createTopic(&call.CreateTopic{Name: model.StagingName(t.Name), Partitions: 1, Settings: hiddenSettings(t)})
+}
+
+func hiddenSettings(of *model.Topic) model.TopicSettings {
+	return model.TopicSettings{Replicas: of.Settings.Replicas, RetentionTime: model.RetentionForever,
+		LocalRetentionTime: model.RetentionForever}
 }
 
 func (s *state) dropStaging(of *model.Topic) {
@@ -29,11 +32,13 @@ func (s *state) dropStaging(of *model.Topic) {
 	}
 }
 
-func (s *state) resizeStaging(of *model.Topic) {
-	if old, ok := s.Topic(model.StagingName(of.Name)); ok {
-		t := *old
-		t.Settings.Replicas = of.Settings.Replicas
-		s.putTopic(&t)
+func (s *state) resizeHidden(of *model.Topic) {
+	for _, name := range []string{model.StagingName(of.Name), model.ChunkTopicName(of.Name)} {
+		if old, ok := s.Topic(name); ok {
+			t := *old
+			t.Settings.Replicas = of.Settings.Replicas
+			s.putTopic(&t)
+		}
 	}
 }
 

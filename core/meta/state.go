@@ -174,6 +174,9 @@ func (s *state) putTopic(t *model.Topic) {
 
 func (s *state) dropTopic(t *model.Topic) {
 	s.dropStaging(t)
+	if chunks, ok := s.Topic(model.ChunkTopicName(t.Name)); ok {
+		s.dropTopic(chunks)
+	}
 	s.deleted = s.version
 	s.topics = drop(s.topics, func(o *model.Topic) bool { return o.ID == t.ID })
 	s.groups = drop(s.groups, func(g *model.Group) bool { return g.Kind == model.GroupPartition && g.Topic == t.ID })

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strings"
@@ -268,13 +269,14 @@ func (s *state) updateTopic(r *call.UpdateTopic) *model.Error {
 		if err := s.enoughNodes(t.Settings.Replicas); err != nil {
 			return err
 		}
-		if err := s.enoughPartitions(r.Partitions - have); err != nil {
+		if err := cmp.Or(s.enoughPartitions(r.Partitions-have), s.checkChunkRoom(old, t.Cleanup, r)); err != nil {
 			return err
 		}
 		t.MapVersion++
 		s.addPartitions(&t, r.Partitions)
 	}
 	s.putTopic(&t)
+	s.followChunks(&t)
 	return nil
 }
 

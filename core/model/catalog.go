@@ -45,12 +45,17 @@ type Topic struct {
 	SubscriptionRetention time.Duration // the longest Retention of its subscriptions
 	Detached              bool          // deleted, and kept under another name for its remaining subscriptions
 
+	Cleanup Cleanup
+
 	// RestoredEnds has, for a staging topic, the end of its log after each restore. Later offsets were reused.
 	RestoredEnds []Offset
 }
 
 // Retention returns how long the topic keeps messages, for itself or for a subscription.
 func (t *Topic) Retention() time.Duration {
+	if t.Cleanup.Policy == CleanupCompact {
+		return RetentionForever
+	}
 	return max(cmp.Or(t.Settings.RetentionTime, DefaultRetention), t.SubscriptionRetention)
 }
 

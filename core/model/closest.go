@@ -63,7 +63,7 @@ func TopicNotFound(c Catalog, name string) *Error {
 	topics := c.Topics()
 	names := make([]string, 0, len(topics))
 	for _, t := range topics {
-		if !t.IsStaging() {
+		if !t.IsHidden() {
 			names = append(names, t.Name)
 		}
 	}

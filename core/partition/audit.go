@@ -22,7 +22,9 @@ func (m *Machine) Audit(a *audit.Report) {
 	m.st.producers.audit(a)
 	if l := m.lead; l != nil {
 		l.audit(a)
-		l.transfers.audit(a)
+		if l.transfers.audit(a); l.compactor != nil {
+			l.compactor.Audit(a)
+		}
 		a.AtMost("waiting publishes", l.waiting, m.cfg.Limits.Waiting)
 		a.Require("a leader without proposals is at the applied offset", len(l.live()) > 0 || l.next == m.st.next)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/compaction"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -42,6 +43,7 @@ const (
 	cmdCompact      commandKind = 15 // move the start of a staging log to offset
 	cmdImportOutbox commandKind = 16 // cmdImport of a backup with an outbox or deleted messages
 	cmdDelete       commandKind = 25 // hide the messages below offset
+	cmdCompacted    commandKind = 26 // replace messages by chunks
 )
 
 // command is every entry but a batch. at is its log time.
@@ -62,6 +64,7 @@ type command struct {
 	parts  uint32
 
 	transfer call.Transfer
+	step     compaction.Step
 }
 
 // Code implements wire.Coder.
@@ -78,6 +81,8 @@ func (m *command) Code(c *wire.Codec) {
 		codeSettings(c, &m.settings)
 	case cmdTransfer:
 		m.transfer.Code(c)
+	case cmdCompacted:
+		m.step.Code(c)
 	case cmdSent:
 		wire.Uint(c, &m.epoch)
 	case cmdRoll, cmdTrim, cmdDelete, cmdEvict, cmdCompact:
@@ -117,6 +122,9 @@ func settingsOf(t *model.Topic, mapVersion uint64) settings {
 	}
 	if s.retentionTime <= 0 {
 		s.retentionTime = model.DefaultRetention
+	}
+	if t.Cleanup.Policy == model.CleanupCompact {
+		s.retentionBytes = 0
 	}
 	return s
 }

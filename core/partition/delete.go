@@ -8,11 +8,19 @@ import (
 )
 
 // readStart is the log start that clients see. Deleted messages stay stored, from logStart on,
-// until their whole segment or object can be trimmed.
-func (s *state) readStart() model.Offset { return max(s.logStart(), s.deletedBelow) }
+// until their whole segment or object can be trimmed. Compacted messages precede logStart.
+func (s *state) readStart() model.Offset {
+	if len(s.compacted.Chunks) > 0 {
+		return max(s.compacted.Start, s.deletedBelow)
+	}
+	return max(s.logStart(), s.deletedBelow)
+}
 
 func (m *Machine) beforeStart(r *reader) bool {
-	return r.offset < m.st.logStart() || r.offset < m.st.deletedBelow && !r.deleted
+	if r.deleted {
+		return r.offset < m.st.logStart()
+	}
+	return r.offset < m.st.readStart()
 }
 
 // deleteRecords takes a LogStart.
@@ -29,5 +37,6 @@ func (m *Machine) deleteRecords(h host.Group, ref group.Ref, req *call.LogStart)
 	}
 }
 
-// ReadStart returns the first offset that clients can read. It is above LogStart after a deletion of records.
+// ReadStart returns the first offset that clients can read. A deletion of records moves it above
+// LogStart, and compaction leaves it below.
 func (m *Machine) ReadStart() model.Offset { return m.st.readStart() }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/compaction"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
@@ -43,6 +44,15 @@ func (m *Machine) importOutbox(h host.Group, c *command) error {
 	if c.backup.DeletedBelow > 0 {
 		c.kind = cmdImportOutbox
 	}
+	if encoded := c.backup.Compacted.Index; len(encoded) > 0 {
+		var x compaction.Index
+		if err := wire.Decode(encoded, &x); err != nil {
+			return err
+		}
+		if c.kind = cmdImportOutbox; x.End() > c.backup.End { // it was compacted before the cluster had a store
+			c.backup.Log, c.backup.End = tier.Log{}, x.End()
+		}
+	}
 	if len(c.backup.Outbox) > 0 {
 		if err := wire.Decode(c.backup.Outbox, &restored); err != nil {
 			return err
@@ -67,6 +77,15 @@ func (m *Machine) applyImport(h host.Group, b *tier.Backup) {
 		if err := wire.Decode(b.Outbox, &s.outbox); err != nil {
 			panic(fmt.Sprintf("partition group %d cannot import its outbox: %v", m.cfg.Group, err))
 		}
+	}
+	if len(b.Compacted.Index) > 0 {
+		if err := wire.Decode(b.Compacted.Index, &s.compacted); err != nil {
+			panic(fmt.Sprintf("partition group %d cannot import its chunks: %v", m.cfg.Group, err))
+		}
+	}
+	if n := len(s.compacted.Chunks); n > 0 {
+		last := s.compacted.Chunks[n-1]
+		s.lastAppend, s.clock.Time, s.clock.Aged = last.LastTime, max(s.clock.Time, last.LastTime), last.LastAged
 	}
 	s.next, s.remote, s.evictedBytes = b.End, b.Log, b.Log.Bytes()
 	if !b.Log.Empty() {

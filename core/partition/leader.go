@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/compaction"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -46,6 +48,10 @@ type leader struct {
 	tier     tierWork
 
 	transfers transferWork
+
+	compactor *compaction.Compactor // nil unless the topic was ever compacted
+	compactAt model.Mono
+	maxLag    time.Duration // of compaction; 0: none
 
 	early      []early // wait for their predecessor, in order of arrival
 	earlyBytes int
@@ -256,7 +262,7 @@ func (m *Machine) settle(h host.Group, data []byte, accepted bool) {
 		l.unnote(&m.st, p)
 	}
 	switch p.kind {
-	case cmdTrim:
+	case cmdTrim, cmdDelete:
 		l.trimming = false
 	case cmdExpire, cmdCrowded:
 		l.expiring = false

@@ -36,6 +36,10 @@ func (m *Machine) place(h host.Group, r *reader) {
 	case model.StartOffsets:
 		offset = min(max(r.locate.Offset, offset), m.st.next)
 	case model.StartTime:
+		if chunk, start, ok := m.st.compacted.AtTime(r.locate.Where.Time); ok {
+			m.readChunk(h, r, chunk, start)
+			return
+		}
 		if m.placeEvictedTime(h, r) {
 			return
 		}
@@ -53,7 +57,11 @@ func (m *Machine) place(h host.Group, r *reader) {
 		m.located(h, r, offset, at)
 		return
 	}
-	r.offset = offset
+	if r.offset = offset; m.inChunk(r) {
+		chunk, _ := m.st.compacted.At(offset)
+		m.readChunk(h, r, chunk, offset)
+		return
+	}
 	if offset < m.st.localStart() {
 		m.readEvicted(h, r, tier.AtOffset(offset))
 		return
@@ -99,6 +107,10 @@ func (m *Machine) placeTime(t model.Wall) (model.Offset, model.Wall, bool) {
 func (m *Machine) timeOf(o model.Offset) (model.Wall, bool) {
 	if o == m.st.next {
 		return 0, true
+	}
+	if o < m.st.compacted.End() {
+		chunk, start := m.st.compacted.At(o)
+		return chunk.FirstTime, o == start
 	}
 	if i := m.hot.find(o); i >= 0 {
 		return m.hot.live()[i].AppendTime(), true
@@ -146,7 +158,7 @@ func (m *Machine) placed(h host.Group, r *reader, data []byte, err *model.Error)
 
 func (m *Machine) located(h host.Group, r *reader, o model.Offset, at model.Wall) {
 	m.finish(h, r, &call.Located{
-		Offset: max(o, m.st.readStart()), HighWatermark: m.st.next, LogStart: m.st.readStart(), Bytes: m.st.totalBytes(),
+		Offset: max(o, m.st.readStart()), HighWatermark: m.st.next, LogStart: m.st.readStart(), Bytes: m.Bytes(),
 		OldestTime: at,
 	}, nil)
 }

@@ -30,6 +30,8 @@ type Limits struct {
 	MaxSegments   int           // entries of the segment list, beyond which adjacent ones are merged, 4,096
 	ScheduleBytes int           // scheduled messages that a leader keeps in memory, 16 MiB
 	MaxScheduled  int           // pending messages of a topic, model.MaxScheduled
+
+	CompactionKeys, CompactionRate int // see compaction.Config
 }
 
 // Config is one replica's.
@@ -103,8 +105,8 @@ func (m *Machine) LastAppendTime() model.Wall { return m.st.lastAppend }
 // LogTime is the greatest time in the log.
 func (m *Machine) LogTime() model.Wall { return m.st.clock.Time }
 
-// Bytes is the size of the batches in [LogStart, Next).
-func (m *Machine) Bytes() uint64 { return m.st.totalBytes() }
+// Bytes is the size of the batches in [LogStart, Next), and of the compacted ones.
+func (m *Machine) Bytes() uint64 { return m.st.totalBytes() + m.st.compacted.Bytes() }
 
 // Segments lists the segments, the active one last.
 func (m *Machine) Segments() []Segment { return slices.Clone(m.st.segments) }
@@ -186,6 +188,8 @@ func (m *Machine) Apply(given group.Host, e group.Entry) {
 		m.applySent(c.epoch)
 	case cmdCompact:
 		m.applyCompact(h, c.offset)
+	case cmdCompacted:
+		m.applyCompacted(&c.step)
 	case cmdImport, cmdImportOutbox:
 		m.applyImport(h, &c.backup)
 	case cmdMerge:
@@ -193,8 +197,10 @@ func (m *Machine) Apply(given group.Host, e group.Entry) {
 	default:
 		m.applyTier(h, &c)
 	}
+	m.st.trimCompacted()
 	m.settle(h, e.Data, true)
 	m.wakeTransfers(h)
+	m.wakeCompactor(h)
 }
 
 func (m *Machine) applyBatch(h host.Group, e group.Entry) {
@@ -237,6 +243,8 @@ func (m *Machine) Handle(given group.Host, ref group.Ref, req call.Request) {
 		m.handleTransfer(h, ref, req)
 	case *call.ListOpen:
 		m.listOpen(h, ref, req)
+	case *call.RollSegment, *call.DescribeCompaction:
+		m.handleCompaction(h, ref, req)
 	case *call.Locate:
 		m.locate(h, ref, req)
 	default:
@@ -260,7 +268,7 @@ func (m *Machine) Cancel(h group.Host, ref group.Ref) {
 func (m *Machine) LeaderStart(given group.Host) {
 	h := m.host.Of(given)
 	m.lead = newLeader()
-	m.lead.transfers.at = model.Never
+	m.lead.transfers.at, m.lead.compactAt = model.Never, model.Never
 	from := m.st.clock.Time
 	if t, ok := h.Catalog().TopicByID(m.cfg.Topic); ok {
 		from = max(from, min(t.Created, h.Wall())) // the catalog's time stays ahead after a corrected step
@@ -273,6 +281,7 @@ func (m *Machine) LeaderStart(given group.Host) {
 	}
 	m.tend(h)
 	m.startTransfers(h)
+	m.wakeCompactor(h)
 	m.arm(h)
 }
 
@@ -285,7 +294,9 @@ func (m *Machine) LeaderStop(given group.Host) {
 		return
 	}
 	l.dropEarly(h)
-	l.transfers.stop()
+	if l.transfers.stop(); l.compactor != nil {
+		l.compactor.Stop()
+	}
 	for _, p := range l.live() {
 		for _, ref := range p.refs {
 			if ref == nobody {
@@ -312,6 +323,7 @@ func (m *Machine) CatalogChanged(given group.Host) {
 		m.wake(h, m.lead.tendAt)
 	}
 	m.startTransfers(h)
+	m.wakeCompactor(h)
 }
 
 // Tick implements group.Machine.
@@ -326,6 +338,11 @@ func (m *Machine) Tick(given group.Host) {
 		}
 		if l.transfers.at <= h.Now() {
 			m.advanceTransfers(h)
+		}
+		if l.compactAt <= h.Now() {
+			l.compactAt = model.Never
+			next := l.compactor.Advance() // it may ask for an earlier time
+			l.compactAt = min(l.compactAt, next)
 		}
 	}
 	m.arm(h)
@@ -343,7 +360,7 @@ func (m *Machine) wake(h host.Group, at model.Mono) {
 func (m *Machine) arm(h host.Group) {
 	at := model.Never
 	if m.lead != nil {
-		at = min(m.lead.tendAt, m.lead.transfers.at)
+		at = min(m.lead.tendAt, m.lead.transfers.at, m.lead.compactAt)
 		if len(m.lead.early) > 0 {
 			at = min(at, m.lead.early[0].until)
 		}

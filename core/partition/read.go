@@ -40,6 +40,7 @@ type reader struct {
 	filter   *filter.Filter // nil: everything is wanted
 	until    model.Mono     // end of the long-poll; 0: none
 	bounds   bool           // the answer's bounds are the caller's to go by
+	confirm  bool           // only a confirmed leader may serve it
 	fresh    bool           // a ReadIndex was done for the present judgement
 	follower bool           // see call.FollowerRead
 	unjoined bool           // see call.Read
@@ -64,7 +65,7 @@ const (
 // would. It may lag by a little: of the newest, which are in memory, it has to have as
 // many bytes or messages as are asked for, or backlogBytes.
 func (m *Machine) Holds(req *call.Read) bool {
-	if req.Offset < m.st.readStart() || req.Offset >= m.st.next {
+	if req.Offset < m.st.readStart() || req.Offset >= m.st.next || len(m.st.compacted.Chunks) > 0 {
 		return false
 	}
 	i := m.hot.find(req.Offset)
@@ -89,13 +90,14 @@ func readBytes(req *call.Read) int {
 
 // read takes a Read.
 func (m *Machine) read(h host.Group, ref group.Ref, req *call.Read, follower bool) {
-	if req.Leader && m.lead == nil {
+	confirm := !req.Stored && m.compacts(h)
+	if (req.Leader || confirm) && m.lead == nil {
 		h.Reply(ref, nil, h.NotLeader())
 		return
 	}
 	r := &reader{ref: ref, led: m.lead != nil, bounds: req.Leader, offset: req.Offset, maxBytes: readBytes(req)}
 	r.end, r.follower, r.unjoined = readEnd(req), follower, req.Unjoined && req.Filter == ""
-	r.deleted = req.Stored
+	r.deleted, r.confirm = req.Stored, confirm
 	if req.Wait > 0 {
 		r.until = h.Now().Add(req.Wait)
 	}
@@ -128,6 +130,8 @@ func (m *Machine) judge(h host.Group, r *reader) {
 	switch {
 	case m.beforeStart(r):
 		m.tooOld(h, r)
+	case r.offset < m.st.next && r.confirm && !r.fresh:
+		m.index(h, r)
 	case r.offset < m.st.next:
 		m.serve(h, r)
 	case m.lead == nil && !r.follower:
@@ -184,6 +188,11 @@ func (m *Machine) serve(h host.Group, r *reader) {
 	if m.cfg.Choice.Rare(choice.ReadOneBatch) {
 		r.maxBytes = 1
 	}
+	if m.inChunk(r) {
+		chunk, _ := m.st.compacted.At(r.offset)
+		m.readChunk(h, r, chunk, r.offset)
+		return
+	}
 	if i := m.hot.find(r.offset); i >= 0 && !m.cfg.Choice.Rare(choice.ReadStored) {
 		batches, next := m.hot.read(i, r.maxBytes, r.end)
 		res := m.result(nil, next)
@@ -233,6 +242,10 @@ func (m *Machine) ReadDone(given group.Host, id uint64, data []byte, err *model.
 
 // readDone takes batches from either tier.
 func (m *Machine) readDone(h host.Group, r *reader, data []byte, err *model.Error) {
+	if m.inChunk(r) {
+		m.restart(h, r)
+		return
+	}
 	if r.locate != nil {
 		m.placed(h, r, data, err)
 		return

@@ -111,6 +111,9 @@ func (m *Machine) proposeTrim(h host.Group, aged model.Wall) {
 		h.Probe(probe.Trimmed)
 		m.lead.trimming = m.propose(h, nobody, command{kind: cmdTrim, offset: bound}) != nil
 	}
+	if end := m.st.expiredChunks(aged); end > 0 && !m.lead.trimming {
+		m.lead.trimming = m.propose(h, nobody, command{kind: cmdDelete, offset: end}) != nil
+	}
 }
 
 func (m *Machine) proposeRoll(h host.Group) {
@@ -135,7 +138,8 @@ func (m *Machine) rollAge() time.Duration {
 	if m.st.settings.version == 0 {
 		return m.cfg.Limits.SegmentAge
 	}
-	return min(m.cfg.Limits.SegmentAge, m.st.settings.retentionTime, cmp.Or(m.lead.tier.localRetention, math.MaxInt64))
+	return min(m.cfg.Limits.SegmentAge, m.st.settings.retentionTime, cmp.Or(m.lead.tier.localRetention, math.MaxInt64),
+		cmp.Or(m.lead.maxLag, math.MaxInt64))
 }
 
 // due is when tend is worth calling next: Never while nothing can grow old.
@@ -158,6 +162,12 @@ func (m *Machine) due(h host.Group) model.Mono {
 			sooner(0, 0)
 		}
 		sooner(now.Aged-m.st.segments[0].LastAged, m.st.settings.retentionTime)
+	}
+	if chunks := m.st.compacted.Chunks; len(chunks) > 0 {
+		if m.st.expiredChunks(now.Aged) > 0 {
+			sooner(0, 0)
+		}
+		sooner(now.Aged-chunks[0].LastAged, m.st.settings.retentionTime)
 	}
 	if p := m.st.producers.oldest; p != nil {
 		sooner(now.Aged-p.last, model.ProducerExpiry+expireSlack)

@@ -59,8 +59,12 @@ func (m *Machine) sift(h host.Group, r *reader, res *call.ReadResult) {
 func applyFilter(res *call.ReadResult, views []batch.View, from model.Offset, f *filter.Filter, unpack batch.Unpack) {
 	var kept []batch.View
 	keptBytes, scanned := 0, 0
-	res.Next = from
+	res.Next, res.Filtered = from, nil
 	for _, v := range views {
+		if v.Base() > res.Next { // a gap of a compacted log
+			res.Filtered = leaveOut(res.Filtered, res.Next)
+			res.Filtered[len(res.Filtered)-1].To, res.Next = v.Base(), v.Base()
+		}
 		wanted := false
 		err := v.ScanAttributes(unpack, int(res.Next-v.Base()), func(i int, attributes []batch.Attribute) bool {
 			if scanned >= maxReadBytes || len(res.Filtered) >= maxFilteredRanges {

@@ -17,7 +17,7 @@ func (s *state) Code(c *wire.Codec) {
 	if !s.remote.Empty() {
 		version = compat.V2
 	}
-	if s.outbox.Used() || s.deletedBelow > 0 {
+	if s.outbox.Used() || s.deletedBelow > 0 || s.compacted.Used() {
 		version = compat.V3
 	}
 	version = compat.PartitionSnapshot.Code(c, version)
@@ -43,6 +43,9 @@ func (s *state) Code(c *wire.Codec) {
 	if version >= compat.V3 {
 		s.outbox.Code(c)
 		wire.Uint(c, &s.deletedBelow)
+		if s.compacted.Code(c); s.compacted.End() > s.next {
+			c.Fail(fmt.Errorf("the chunks end at offset %d, and the log at %d", s.compacted.End(), s.next))
+		}
 		tiered = !s.remote.Empty()
 		c.Bool(&tiered)
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/internal/compaction"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/logtime"
@@ -36,7 +37,8 @@ type state struct {
 	bytes      uint64    // of all segments
 	producers  producers
 
-	deletedBelow model.Offset // at most next; see readStart
+	deletedBelow model.Offset     // at most next; see readStart
+	compacted    compaction.Index // see compact.go
 
 	remote       tier.Log   // see tier_state.go
 	evictedBytes uint64     // of [logStart, localStart)
@@ -143,7 +145,7 @@ func (s *state) trimBound(aged model.Wall) model.Offset {
 		g := &s.segments[i]
 		old := g.LastAged <= minus(aged, s.settings.retentionTime)
 		much := s.settings.retentionBytes > 0 && left-g.Bytes >= s.settings.retentionBytes
-		if !old && !much && s.segments[i+1].Base > s.deletedBelow {
+		if !old && !much && s.segments[i+1].Base > s.obsoleteBelow() {
 			break
 		}
 		left -= g.Bytes

@@ -106,7 +106,7 @@ func (s *state) mayCut(c tier.Cut, aged model.Wall) bool {
 	if s.settings.version == 0 || c.From != s.logStart() || c.To > s.localStart() {
 		return false
 	}
-	return c.To <= s.deletedBelow || c.LastAged <= minus(aged, s.settings.retentionTime) ||
+	return c.To <= s.obsoleteBelow() || c.LastAged <= minus(aged, s.settings.retentionTime) ||
 		s.settings.retentionBytes > 0 && s.totalBytes()-c.Bytes >= s.settings.retentionBytes
 }
 
@@ -130,7 +130,14 @@ func (m *Machine) BackupState() []byte {
 		return nil
 	}
 	b := tier.Backup{Log: m.st.remote, End: m.st.tieredEnd()}
-	if m.st.deletedBelow > m.st.logStart() {
+	if x := &m.st.compacted; x.Used() {
+		b.DeletedBelow = min(m.st.readStart(), max(b.End, x.End()))
+		b.Compacted = tier.Compacted{Index: wire.Encode(x), Start: b.DeletedBelow, FirstPosition: x.FirstPosition(),
+			EndPosition: x.Unused}
+		if n := len(x.Chunks); n > 0 {
+			b.Compacted.LastTime = x.Chunks[n-1].LastTime
+		}
+	} else if m.st.deletedBelow > m.st.logStart() {
 		b.DeletedBelow = min(m.st.deletedBelow, b.End)
 	}
 	if m.st.outbox.Used() {

@@ -206,7 +206,13 @@ func (m *Machine) AskDone(given group.Host, ask uint64, resp call.Response, err 
 		return
 	}
 	b := ls.burials[a.source]
-	if res, ok := resp.(*call.ReadResult); ok {
+	if res, ok := resp.(*call.ReadResult); ok && len(res.Filtered) > 0 { // compaction has removed the message
+		b.ask, b.trouble, b.retryAt = 0, nil, h.Now().Add(buryRetry)
+		gap := pass{a.source, st.partitions[a.source].fence, interval{b.offset, res.Filtered[0].To}}
+		m.propose(h, &passCommand{skip: skipCommand{id: st.id}, passes: []pass{gap}, limit: m.aheadLimit(h)})
+		m.advance(h, a.id)
+		return
+	} else if ok {
 		m.extract(h, ask, a, b.offset, res)
 		return
 	}

@@ -50,6 +50,20 @@ func (s *subscription) passes(req *call.Deliver) (out []pass) {
 	return out
 }
 
+// compactedLeases returns the gaps that a repeated pull has found. If compaction has removed one of its
+// messages, the pull could otherwise never succeed.
+func (d *sharedDelivery) compactedLeases(req *call.Deliver, repeated []call.Range) (out []pass) {
+	if checkCarried(req, repeated) == nil {
+		return nil
+	}
+	for _, r := range req.Filtered {
+		if fence := d.st.partitions[r.Partition].fence; req.Generation >= fence {
+			out = append(out, pass{r.Partition, fence, interval{r.From, r.To}})
+		}
+	}
+	return out
+}
+
 func (v *passCommand) apply(s *state) outcome {
 	out := v.skip.apply(s)
 	if sub := s.subscriptions[v.skip.id]; sub != nil {

@@ -60,7 +60,7 @@ func (c *ExportCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	if err != nil {
 		return fmt.Errorf("read %s: %w", c.Data, err)
 	}
-	topics = slices.DeleteFunc(topics, (*model.Topic).IsStaging)
+	topics = slices.DeleteFunc(topics, (*model.Topic).IsHidden)
 	if c.Topic != "" {
 		if topics = slices.DeleteFunc(topics, func(t *model.Topic) bool { return t.Name != c.Topic }); len(topics) == 0 {
 			return fmt.Errorf("--topic: %s has no topic %q", c.Data, c.Topic)

@@ -32,6 +32,7 @@ type importer struct {
 	ends     map[model.TopicID][]model.Offset
 	cursors  map[model.GroupID]cursorManifest // by the source's group
 	imported call.CoordinatorBackup
+	chunks   []chunkUse
 }
 
 // cursorManifest is a coordinator's manifest, decoded.
@@ -203,6 +204,7 @@ func clamp(saved call.SavedCursors, ends []model.Offset) (out call.SavedCursors,
 }
 
 func (m *importer) queueFinish() {
+	m.checkChunks()
 	for _, s := range m.catalog().Subscriptions() {
 		if s.Settings.Push.Restored {
 			m.report.AddWarning("subscription " + s.Ref() + " posts nothing until you set its push URL and secret again")

@@ -17,11 +17,12 @@ type partitionImport struct {
 	partition int
 	row       int
 
-	group    model.GroupID
-	from     loaded
-	rebuild  *tier.Rebuild
-	survey   *tier.Survey
-	imported []byte // the partition's own manifest
+	group     model.GroupID
+	from      loaded
+	rebuild   *tier.Rebuild
+	survey    *tier.Survey
+	imported  []byte        // the partition's own manifest
+	readStart *model.Offset // set if compacted messages precede its objects
 }
 
 // step returns the import as a step that, after an error, continues with the part that failed.
@@ -98,6 +99,10 @@ func (p *partitionImport) importLog(done func(error)) {
 		if out.Start, out.End, p.ends[p.topic.ID][p.partition] = b.End, b.End, b.End; !b.Log.Empty() {
 			out.Start, out.LastTime = b.Log.Start, b.Log.Refs[len(b.Log.Refs)-1].LastTime
 		}
+		if c := &b.Compacted; c.FirstPosition < c.EndPosition {
+			p.chunks = append(p.chunks, chunkUse{p.row, c.FirstPosition, c.EndPosition})
+			p.readStart, out.LastTime = &c.Start, max(out.LastTime, c.LastTime)
+		}
 		p.survey = p.s.NewSurvey(p.group, b.Log)
 		done(nil)
 	})
@@ -123,5 +128,10 @@ func (p *partitionImport) checkObjects(done func(error)) {
 func (p *partitionImport) saveManifest(done func(error)) {
 	out := &p.report.Partitions[p.row]
 	out.Warning = p.from.warning
-	p.save(p.group, p.imported, out.Start, done)
+	p.save(p.group, p.imported, out.Start, func(err error) {
+		if err == nil && p.readStart != nil {
+			out.Start = *p.readStart
+		}
+		done(err)
+	})
 }

@@ -37,6 +37,16 @@ type Group interface {
 	Call(g model.GroupID, req call.Request, then func(call.Response, *model.Error))
 	// ClusterTime returns the lower median of the nodes' clocks, and whether enough of them are known.
 	ClusterTime() (model.Wall, bool)
+	// Backup returns the progress of the backup of a group that this replica leads.
+	Backup() BackupProgress
+	// Compactions returns the count of the node's running compactions, which they maintain.
+	Compactions() *int
+}
+
+// BackupProgress is what a restore would return of a group.
+type BackupProgress struct {
+	Covered, Applied uint64 // raft indexes
+	End              model.Offset
 }
 
 // Node is what a gateway needs beyond gateway.Host.
@@ -84,7 +94,11 @@ func (inline) Submit(j *work.Job) {
 type basicGroup struct {
 	group.Host
 	inline
+	compactions int
 }
+
+func (*basicGroup) Backup() BackupProgress { return BackupProgress{} }
+func (b *basicGroup) Compactions() *int    { return &b.compactions }
 
 func (b *basicGroup) Probe(p probe.Point)     { group.Hit(b.Host, p) }
 func (b *basicGroup) Note(text string)        { group.Note(b.Host, text) }

@@ -79,6 +79,26 @@ func (b *Budget) Take(views []batch.View, from, to model.Offset) model.Offset {
 	return at
 }
 
+// TakeMessages is Take for up to count messages. It passes the gaps of a compacted log.
+func (b *Budget) TakeMessages(views []batch.View, from, count model.Offset) model.Offset {
+	for len(views) > 0 && count > 0 {
+		n := 1
+		for n < len(views) && views[n].Base() == views[n-1].Next() {
+			n++
+		}
+		start := max(from, views[0].Base())
+		end := b.Take(views[:n], start, start+count)
+		if end > start {
+			from = end
+		}
+		if end < views[n-1].Next() {
+			break
+		}
+		views, count = views[n:], count-(end-start)
+	}
+	return from
+}
+
 func (b *Budget) bodyBytes(v batch.View) int {
 	if b.keepsBatches && v.ExpandedSize() <= batch.MaxWholeBytes {
 		return min(len(v.Body()), int(v.RawSize()))

@@ -168,6 +168,17 @@ type Backup struct {
 	Outbox []byte
 	// DeletedBelow hides the start of Log. It follows Outbox in the same way, if it is not 0.
 	DeletedBelow model.Offset
+	// Compacted follows DeletedBelow in the same way.
+	Compacted Compacted
+}
+
+// Compacted describes the compacted messages that precede a backup's Log.
+type Compacted struct {
+	Index []byte // an encoded compaction.Index; empty: there never were any
+	// Their first offset and last append time, and their positions in the chunk topic, if there are any.
+	Start                      model.Offset
+	LastTime                   model.Wall
+	FirstPosition, EndPosition model.Offset
 }
 
 // Code implements wire.Coder.
@@ -176,10 +187,18 @@ func (b *Backup) Code(c *wire.Codec) {
 	if wire.Uint(c, &b.End); c.Decoding && !b.Log.Empty() && b.Log.End() != b.End {
 		c.Fail(fmt.Errorf("the objects end at offset %d instead of %d", b.Log.End(), b.End))
 	}
-	if len(b.Outbox) > 0 || b.DeletedBelow > 0 || c.Decoding && len(c.Buf) > 0 {
+	compacted := len(b.Compacted.Index) > 0
+	if len(b.Outbox) > 0 || b.DeletedBelow > 0 || compacted || c.Decoding && len(c.Buf) > 0 {
 		c.Bytes(&b.Outbox)
 	}
-	if b.DeletedBelow > 0 || c.Decoding && len(c.Buf) > 0 {
+	if b.DeletedBelow > 0 || compacted || c.Decoding && len(c.Buf) > 0 {
 		wire.Uint(c, &b.DeletedBelow)
+	}
+	if v := &b.Compacted; compacted || c.Decoding && len(c.Buf) > 0 {
+		c.Bytes(&v.Index)
+		wire.Uint(c, &v.Start)
+		wire.Int(c, &v.LastTime)
+		wire.Uint(c, &v.FirstPosition)
+		wire.Uint(c, &v.EndPosition)
 	}
 }

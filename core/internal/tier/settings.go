@@ -65,7 +65,7 @@ func (s Settings) Enabled() bool { return s.FirstTopic != 0 }
 // The default is not stored in the topic, where it would conflict with a shorter retention.
 func (s Settings) LocalRetention(t *model.Topic) time.Duration {
 	switch {
-	case !s.Enabled():
+	case !s.Enabled(), t.Cleanup.Compacts() && t.Settings.LocalRetentionTime == 0:
 		return 0
 	case t.Settings.LocalRetentionTime == 0 && t.ID >= s.FirstTopic:
 		return min(DefaultLocalRetention, t.Retention())

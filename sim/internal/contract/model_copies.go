@@ -23,7 +23,7 @@ func (r *recorder) observeCopies(n *world.Node, g model.GroupID, applied uint64)
 	replica, from := n.Host.Shard().Replica(g), r.scanned[g]+1
 	r.scanned[g] = applied
 	t, ok := n.Host.Shard().Catalog().TopicByID(replica.Group().Topic)
-	for i := from; ok && !t.IsStaging() && i <= applied; i++ {
+	for i := from; ok && !t.IsHidden() && i <= applied; i++ {
 		_, data, _ := replica.Entry(i)
 		v, err := batch.ParseHeader(data)
 		if err != nil || v.Producer() < brokerProducers && t.Name != refmodel.DeadLetterTopic {

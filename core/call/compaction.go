@@ -1,0 +1,62 @@
+package call
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// withCleanupKind is the kind of a WithOptions that has a Cleanup.
+const withCleanupKind Kind = 238
+
+// CodeCleanup codes a topic's compaction settings.
+func CodeCleanup(c *wire.Codec, v *model.Cleanup) {
+	wire.Uint(c, &v.Policy)
+	c.Duration(&v.TombstoneRetention)
+	c.Duration(&v.MinLag)
+	c.Duration(&v.MaxLag)
+}
+
+// RollSegment asks a partition's leader to close its open segment. The response, a *Done, does not wait for that.
+type RollSegment struct{}
+
+// Kind implements Request.
+func (*RollSegment) Kind() Kind { return 239 }
+
+// Code implements wire.Coder.
+func (*RollSegment) Code(*wire.Codec) {}
+
+// DescribeCompaction asks a partition's leader for its CompactionStatus.
+type DescribeCompaction struct{}
+
+// Kind implements Request.
+func (*DescribeCompaction) Kind() Kind { return 240 }
+
+// Code implements wire.Coder.
+func (*DescribeCompaction) Code(*wire.Codec) {}
+
+// CompactionStatus describes a partition's compaction.
+type CompactionStatus struct {
+	End          model.Offset // the messages below it are compacted
+	Bytes        uint64       // of those messages
+	BacklogBytes uint64       // of the closed segments that follow them
+	Running      bool
+	Percent      uint32        // of the running pass
+	StalledFor   time.Duration // how long a pass has been due without any progress
+	Problem      string        // why
+}
+
+// Kind implements Response.
+func (*CompactionStatus) Kind() Kind { return 241 }
+
+// Code implements wire.Coder.
+func (m *CompactionStatus) Code(c *wire.Codec) {
+	wire.Uint(c, &m.End)
+	wire.Uint(c, &m.Bytes)
+	wire.Uint(c, &m.BacklogBytes)
+	c.Bool(&m.Running)
+	wire.Uint(c, &m.Percent)
+	c.Duration(&m.StalledFor)
+	wire.String(c, &m.Problem)
+}

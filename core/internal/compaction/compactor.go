@@ -1,0 +1,225 @@
+package compaction
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	// maxPasses is how many passes a node runs at a time.
+	maxPasses = 2
+	// retryAfter follows a failure, and separates the polls for a slot or the backup.
+	retryAfter = 500 * time.Millisecond
+	// maxIdle is the longest time between two checks whether a pass is due.
+	maxIdle = time.Minute
+)
+
+// Config is one partition's.
+type Config struct {
+	Group     model.GroupID
+	Topic     model.TopicID
+	Partition model.Partition
+	Unpack    batch.Unpack
+	StepBytes int // of the chunks that one raft entry commits
+	MaxKeys   int // of a pass; 0: 3,145,728, which take 64 MiB
+	Rate      int // bytes per second that a pass reads and writes; 0: 32 MiB
+}
+
+// Backlog is the closed segments that are not compacted yet.
+type Backlog struct {
+	End   model.Offset
+	Bytes uint64
+	Age   time.Duration // of the oldest message
+}
+
+// Log is a partition at its leader.
+type Log interface {
+	Index() *Index
+	Start() model.Offset
+	// Aged returns what the age clock would show at an entry proposed now.
+	Aged() model.Wall
+	// Backlog returns the segments that are at least minAge old and end at or below limit.
+	Backlog(minAge time.Duration, limit model.Offset) Backlog
+	// AgedAt returns the age clock at the end of the segment with an offset that is not compacted.
+	AgedAt(o model.Offset) model.Wall
+	// Propose reports whether raft took the step. If so, Compactor.Applied follows.
+	Propose(s *Step) bool
+	// Wake asks for a call of Compactor.Advance.
+	Wake()
+}
+
+// Compactor compacts one partition during one leadership.
+type Compactor struct {
+	cfg     Config
+	h       host.Group
+	log     Log
+	pass    *pass
+	stopped bool
+
+	waitingSince model.Mono // since when a pass is due and makes no progress; 0: none is
+	problem      string     // why
+	retryAt      model.Mono // of a pass that was given up
+
+	// Deletion of unused chunks:
+	deleted  model.Offset // the position below which it is done
+	deleting struct {
+		below   model.Offset
+		applied uint64 // the backup must have reached this index
+		asked   bool
+		at      model.Mono
+	}
+}
+
+// New returns a compactor that does nothing until Advance is called.
+func New(cfg Config, h host.Group, log Log) *Compactor {
+	cfg.MaxKeys, cfg.Rate = cmp.Or(cfg.MaxKeys, 3<<20), cmp.Or(cfg.Rate, 32<<20)
+	return &Compactor{cfg: cfg, h: h, log: log}
+}
+
+// Stop ends the work for good.
+func (c *Compactor) Stop() {
+	c.stopped = true
+	c.endPass()
+}
+
+func (c *Compactor) endPass() {
+	if c.pass != nil {
+		c.pass.releaseSlot()
+		c.pass = nil
+	}
+}
+
+// Advance starts the work that is due, and returns when to call it again.
+func (c *Compactor) Advance() model.Mono {
+	catalog, now := c.h.Catalog(), c.h.Now()
+	topic, ok := catalog.TopicByID(c.cfg.Topic)
+	chunks, hasChunks := model.ChunkGroup(catalog, c.cfg.Topic, c.cfg.Partition)
+	if !ok || !hasChunks || tier.SettingsOf(catalog).Restoring {
+		c.endPass()
+		return model.Never
+	}
+	next := c.deleteChunks(chunks)
+	if !topic.Cleanup.Compacts() {
+		if c.pass != nil && c.pass.proposed {
+			return next // Applied must find its pass
+		}
+		c.endPass()
+		c.progress()
+		return next
+	}
+	if c.pass == nil {
+		if wait := c.startPass(topic, chunks); c.pass == nil {
+			return min(next, wait)
+		}
+	}
+	return min(next, max(now, c.pass.advance()))
+}
+
+func (c *Compactor) progress() { c.waitingSince, c.problem = 0, "" }
+
+// stall records why the work cannot go on, and returns when to try again.
+func (c *Compactor) stall(problem string) model.Mono {
+	c.waitingSince, c.problem = cmp.Or(c.waitingSince, c.h.Now()), problem
+	return c.h.Now().Add(retryAfter)
+}
+
+// due reports whether a backlog, or an expired tombstone, is worth a pass.
+func (c *Compactor) due(settings model.Cleanup, b Backlog) bool {
+	x := c.log.Index()
+	if b.Bytes > 0 && (b.Bytes >= x.Bytes()/2 || settings.MaxLag > 0 && b.Age >= settings.MaxLag) {
+		return true
+	}
+	horizon := min(x.tombstoneHorizon(c.log.Aged(), settings.Tombstones()), x.End()-1)
+	return slices.ContainsFunc(x.Chunks, func(k Chunk) bool { return k.Tombstone != 0 && k.Tombstone <= horizon })
+}
+
+// startPass starts a pass if one is due. Otherwise it returns when to look again.
+func (c *Compactor) startPass(topic *model.Topic, chunks model.GroupID) model.Mono {
+	x, settings, now := c.log.Index(), topic.Cleanup, c.h.Now()
+	backlog := c.log.Backlog(settings.MinLag, math.MaxUint64)
+	if !c.due(settings, backlog) {
+		if c.progress(); len(x.Chunks) == 0 && c.log.Backlog(0, math.MaxUint64).Bytes == 0 {
+			return model.Never // a roll wakes it
+		}
+		shortest := min(settings.Tombstones(), cmp.Or(settings.MinLag, maxIdle), cmp.Or(settings.MaxLag, maxIdle))
+		return now.Add(min(max(shortest/2, retryAfter), maxIdle))
+	}
+	if now < c.retryAt {
+		return c.retryAt
+	}
+	if tier.SettingsOf(c.h.Catalog()).Enabled() {
+		if backlog = c.log.Backlog(settings.MinLag, c.h.Backup().End); !c.due(settings, backlog) {
+			return c.stall("waiting for the backup of the newest segments")
+		}
+	}
+	if *c.h.Compactions() >= maxPasses {
+		return c.stall("waiting for the node's other compactions")
+	}
+	c.progress()
+	c.pass = newPass(c, topic, chunks, max(backlog.End, x.End()))
+	return now
+}
+
+// deleteChunks deletes the chunks that neither the index nor its backup needs.
+func (c *Compactor) deleteChunks(chunks model.GroupID) model.Mono {
+	d, now, backup := &c.deleting, c.h.Now(), c.h.Backup()
+	if d.below == c.deleted {
+		d.below, d.applied = c.log.Index().FirstPosition(), backup.Applied
+	}
+	switch {
+	case d.below == c.deleted || d.asked:
+		return model.Never
+	case now < d.at:
+		return d.at
+	case tier.SettingsOf(c.h.Catalog()).Enabled() && backup.Covered < d.applied:
+		return now.Add(retryAfter)
+	}
+	d.asked = true
+	c.h.Call(chunks, &call.LogStart{Offset: d.below}, func(_ call.Response, err *model.Error) {
+		if d.asked, d.at = false, c.h.Now().Add(retryAfter); err == nil {
+			c.deleted = d.below
+		}
+		if !c.stopped {
+			c.log.Wake()
+		}
+	})
+	return model.Never
+}
+
+// Applied follows the entry of Log.Propose. A step does not fit if its offsets were deleted meanwhile.
+func (c *Compactor) Applied(fits bool) {
+	if p := c.pass; p != nil && p.proposed {
+		p.proposed, p.step = false, Step{From: p.step.Chunks[len(p.step.Chunks)-1].End}
+		if c.progress(); !fits || p.step.From >= p.out.end {
+			c.endPass()
+		}
+	}
+}
+
+// Status describes the partition's compaction.
+func (c *Compactor) Status() *call.CompactionStatus {
+	x := c.log.Index()
+	s := &call.CompactionStatus{End: x.End(), Bytes: x.Bytes(), BacklogBytes: c.log.Backlog(0, math.MaxUint64).Bytes,
+		Running: c.pass != nil, Problem: c.problem}
+	if c.waitingSince != 0 {
+		s.StalledFor = c.h.Now().Sub(c.waitingSince)
+	}
+	if c.pass != nil {
+		s.Percent = c.pass.percent()
+	}
+	return s
+}
+
+// Audit reports the work in progress.
+func (c *Compactor) Audit(a *audit.Report) {
+	a.Pending("compactions", audit.Count(c.pass != nil, c.deleting.asked))
+}

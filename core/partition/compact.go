@@ -1,0 +1,258 @@
+package partition
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/compaction"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/logtime"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// This file connects core/internal/compaction to the partition.
+
+// CompactedEnd returns the offset below which the log is compacted, or 0.
+func (m *Machine) CompactedEnd() model.Offset { return m.st.compacted.End() }
+
+// CompactionStatus returns nil unless this replica leads a partition of a topic that was ever compacted.
+func (m *Machine) CompactionStatus() *call.CompactionStatus {
+	if m.lead == nil || m.lead.compactor == nil {
+		return nil
+	}
+	return m.lead.compactor.Status()
+}
+
+// obsoleteBelow is the offset below which no reader needs segments or objects.
+func (s *state) obsoleteBelow() model.Offset { return max(s.deletedBelow, s.compacted.End()) }
+
+// trimCompacted follows a deletion. Retention that has passed the chunks deletes them too.
+func (s *state) trimCompacted() {
+	if len(s.compacted.Chunks) > 0 && s.logStart() > s.compacted.End() {
+		s.deletedBelow = max(s.deletedBelow, s.logStart())
+	}
+	s.compacted.Trim(s.deletedBelow)
+}
+
+func (m *Machine) applyCompacted(step *compaction.Step) {
+	s := &m.st
+	s.deletedBelow = s.readStart() // the step may begin below it
+	fits := s.compacted.Apply(step, s.deletedBelow, s.next, s.clock.Aged)
+	if m.lead != nil && m.lead.compactor != nil {
+		m.lead.compactor.Applied(fits)
+	}
+}
+
+// expiredChunks returns the end of the chunks that retention deletes, or 0.
+func (s *state) expiredChunks(aged model.Wall) (end model.Offset) {
+	left, limit := s.totalBytes()+s.compacted.Bytes(), s.settings.retentionBytes
+	if s.settings.version == 0 || s.trimBound(aged) > s.logStart() { // replaced segments would count twice
+		return 0
+	}
+	for _, c := range s.compacted.Chunks {
+		if left -= c.Bytes; c.LastAged > minus(aged, s.settings.retentionTime) && (limit == 0 || left < limit) {
+			break
+		}
+		end = c.End
+	}
+	return end
+}
+
+// wakeCompactor follows a command, or a change of the leadership or the catalog.
+func (m *Machine) wakeCompactor(h host.Group) {
+	l := m.lead
+	if l == nil {
+		return
+	}
+	if l.compactor == nil {
+		if _, ok := model.ChunkGroup(h.Catalog(), m.cfg.Topic, m.cfg.Partition); !ok {
+			return
+		}
+		limits := &m.cfg.Limits
+		l.compactor = compaction.New(compaction.Config{Group: m.cfg.Group, Topic: m.cfg.Topic, Partition: m.cfg.Partition,
+			Unpack: m.cfg.Unpack, StepBytes: int(limits.SegmentBytes), MaxKeys: limits.CompactionKeys,
+			Rate: limits.CompactionRate}, h, compactedLog{m, h})
+	}
+	if t, ok := h.Catalog().TopicByID(m.cfg.Topic); ok && t.Cleanup.Compacts() && t.Cleanup.MaxLag != l.maxLag {
+		l.maxLag, l.tendAt = t.Cleanup.MaxLag, h.Now()
+	}
+	l.compactAt = h.Now()
+	m.wake(h, l.compactAt)
+}
+
+func (m *Machine) handleCompaction(h host.Group, ref group.Ref, req call.Request) {
+	_, rolls := req.(*call.RollSegment)
+	switch status := m.CompactionStatus(); {
+	case m.lead == nil:
+		h.Reply(ref, nil, h.NotLeader())
+	case rolls:
+		if m.lead.activeBytes > 0 {
+			m.proposeRoll(h)
+		}
+		h.Reply(ref, &call.Done{}, nil)
+	case status == nil:
+		h.Reply(ref, nil, unavailable("the partition's leader does not know yet that the topic is compacted"))
+	default:
+		h.Reply(ref, status, nil)
+	}
+}
+
+// compactedLog implements compaction.Log.
+type compactedLog struct {
+	m *Machine
+	h host.Group
+}
+
+func (l compactedLog) Index() *compaction.Index { return &l.m.st.compacted }
+func (l compactedLog) Start() model.Offset      { return l.m.st.readStart() }
+func (l compactedLog) Aged() model.Wall         { return l.now().Aged }
+func (l compactedLog) Wake()                    { l.m.wakeCompactor(l.h) }
+
+func (l compactedLog) now() logtime.Clock {
+	now := l.m.lead.clock
+	now.Move(l.m.lead.source.Stamp(l.h, &l.m.lead.clock))
+	return now
+}
+
+func (l compactedLog) Propose(s *compaction.Step) bool {
+	return l.m.propose(l.h, nobody, command{kind: cmdCompacted, step: *s}) != nil
+}
+
+func (l compactedLog) AgedAt(o model.Offset) model.Wall {
+	if s := &l.m.st; o >= s.localStart() {
+		return s.segmentOf(o).LastAged
+	}
+	return l.m.st.evictedAged()
+}
+
+// evictedAged is the age clock at the last evicted message, or a little later.
+func (s *state) evictedAged() model.Wall {
+	for i := range s.remote.Refs {
+		if s.remote.Refs[i].End >= s.localStart() {
+			return s.remote.Refs[i].LastAged
+		}
+	}
+	return s.clock.Aged
+}
+
+func (l compactedLog) Backlog(minAge time.Duration, limit model.Offset) (b compaction.Backlog) {
+	s, now := &l.m.st, l.now()
+	add := func(end model.Offset, bytes uint64, first, lastAged model.Wall) bool {
+		if end <= s.obsoleteBelow() || bytes == 0 {
+			return true
+		}
+		if end > limit || lastAged > minus(now.Aged, minAge) {
+			return false
+		}
+		b = compaction.Backlog{End: end, Bytes: b.Bytes + bytes, Age: max(b.Age, time.Duration(now.Time-first))}
+		return true
+	}
+	more := add(s.localStart(), s.evictedBytes, s.remote.StartTime, s.evictedAged())
+	for i := 0; more && i < len(s.segments)-1; i++ {
+		more = add(s.segments[i+1].Base, s.segments[i].Bytes, s.segments[i].FirstTime, s.segments[i].LastAged)
+	}
+	return b
+}
+
+// compacts reports whether reads need the leader. A replica that lags could return a message whose
+// tombstone the others have removed.
+func (m *Machine) compacts(h host.Group) bool {
+	t, ok := h.Catalog().TopicByID(m.cfg.Topic)
+	return ok && t.Cleanup.Compacts() || len(m.st.compacted.Chunks) > 0
+}
+
+// inChunk reports whether a reader's next message is compacted.
+func (m *Machine) inChunk(r *reader) bool {
+	if r.locate != nil && r.locate.Where.Kind == model.StartTime {
+		_, _, ok := m.st.compacted.AtTime(r.locate.Where.Time)
+		return ok
+	}
+	return !r.deleted && r.offset < m.st.compacted.End()
+}
+
+// readChunk serves a Read or Locate from a chunk, starting at an offset in it.
+func (m *Machine) readChunk(h host.Group, r *reader, chunk compaction.Chunk, from model.Offset) {
+	group, ok := model.ChunkGroup(h.Catalog(), m.cfg.Topic, m.cfg.Partition)
+	if !ok {
+		m.finish(h, r, nil, unavailable("the compacted messages are not in this node's catalog"))
+		return
+	}
+	h.Call(group, &call.Read{Offset: chunk.Position, MaxBytes: 1}, func(resp call.Response, err *model.Error) {
+		if m.readers[r.ref] != r {
+			return
+		}
+		if from >= m.st.compacted.End() || from < m.st.compacted.Start || m.st.chunkAt(from) != chunk.Position {
+			m.restart(h, r)
+			return
+		}
+		var views []batch.View
+		var lost error
+		if err == nil {
+			views, lost = chunk.Batches(resp.(*call.ReadResult), from)
+		}
+		switch {
+		case r.locate != nil && r.locate.Where.Kind != model.StartTime && len(views) == 0:
+			m.located(h, r, r.offset, chunk.FirstTime) // a lag query can do with an estimate
+		case lost != nil || err != nil && err.Code == model.OutOfRange:
+			m.chunkLost(h, r, from, chunk.End)
+		case err != nil:
+			m.finish(h, r, nil, err)
+		case r.locate != nil:
+			m.placed(h, r, joinViews(views), nil)
+		default:
+			m.give(h, r, m.sparseResult(r, views))
+		}
+	})
+}
+
+// chunkLost fails a read once a quorum has confirmed the index. A newer leader may have replaced the chunk.
+func (m *Machine) chunkLost(h host.Group, r *reader, from, to model.Offset) {
+	if m.lead == nil {
+		m.finish(h, r, nil, h.NotLeader())
+		return
+	}
+	if r.lost == nil {
+		r.led = true
+		r.lost = model.Reasoned(model.DataLoss, model.ReasonObjectLost, 0,
+			"the compacted messages between offsets %d and %d are missing from the restored backup", from, to-1)
+		m.index(h, r)
+		return
+	}
+	m.finish(h, r, nil, r.lost)
+}
+
+func (s *state) chunkAt(o model.Offset) model.Offset {
+	c, _ := s.compacted.At(o)
+	return c.Position
+}
+
+// restart serves a reader again, because its messages have moved.
+func (m *Machine) restart(h host.Group, r *reader) {
+	if r.lost = nil; r.locate != nil {
+		m.place(h, r)
+	} else {
+		m.judge(h, r)
+	}
+}
+
+// joinViews returns the run that views of batch.SplitShared end.
+func joinViews(views []batch.View) []byte { return views[0][:cap(views[0])] }
+
+// sparseResult returns the first batches within a read's limits, and the gaps before them.
+func (m *Machine) sparseResult(r *reader, views []batch.View) *call.ReadResult {
+	res, size, wanted := m.result(nil, r.offset), 0, r.end-r.offset
+	for _, v := range views {
+		if size > 0 && (wanted == 0 || size+len(v) > r.maxBytes || len(res.Filtered) == maxFilteredRanges) {
+			break
+		}
+		if v.Base() > res.Next {
+			res.Filtered = append(res.Filtered, call.Range{From: res.Next, To: v.Base()})
+		}
+		wanted -= min(wanted, v.Next()-max(v.Base(), res.Next))
+		res.Next, size = v.Next(), size+len(v)
+	}
+	res.Run = joinViews(views)[:size:size]
+	return res
+}

@@ -143,7 +143,7 @@ func (l compactedLog) Backlog(minAge time.Duration, limit model.Offset) (b compa
 		if end <= s.obsoleteBelow() || bytes == 0 {
 			return true
 		}
-		if end > limit || lastAged > minus(now.Aged, minAge) {
+		if end > limit || time.Duration(now.Aged-lastAged) < minAge {
 			return false
 		}
 		b = compaction.Backlog{End: end, Bytes: b.Bytes + bytes, Age: max(b.Age, time.Duration(now.Time-first))}

@@ -144,7 +144,8 @@ func (x *Index) tombstoneHorizon(aged model.Wall, retention time.Duration) (hori
 // Trim drops the chunks that end at or below an offset.
 func (x *Index) Trim(before model.Offset) {
 	if n := x.endingAfter(before); n > 0 {
-		x.Start, x.Chunks = x.Chunks[n-1].End, slices.Delete(x.Chunks, 0, n)
+		x.Start = x.Chunks[n-1].End
+		x.Chunks = slices.Delete(x.Chunks, 0, n)
 	}
 }
 

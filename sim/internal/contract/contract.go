@@ -31,9 +31,13 @@ type contract struct {
 }
 
 var (
-	modelCheck     = contract{"responses match the model", modelRun}
-	generatedCheck = contract{"generated requests survive faults", generatedUnderFaults}
+	modelCheck      = contract{"responses match the model", modelRun}
+	generatedCheck  = contract{"generated requests survive faults", generatedUnderFaults}
+	compactionCheck = contract{"compaction keeps the latest message of each key", compaction}
 )
+
+// compactionEvery is the share of the contract numbers that also run compactionCheck.
+const compactionEvery = 5
 
 // contracts are numbered from 1 in scenario files, so new ones go at the end, and generatedCheck takes
 // the place of any that the model covers.
@@ -92,6 +96,9 @@ func Run(parent *world.World) {
 		runOne(parent, modelCheck)
 		runOne(parent, contracts[(number-1)%len(contracts)])
 		runOne(parent, contracts[(number-1+len(contracts)/2)%len(contracts)])
+		if number%compactionEvery == 0 {
+			runOne(parent, compactionCheck)
+		}
 	}
 }
 
@@ -128,6 +135,7 @@ type cluster struct {
 	name    string
 	rand    *random.Stream
 	options config.Options // for start
+	avoid   *world.Node    // anyNode does not return it
 	sent    int            // messages
 }
 
@@ -230,7 +238,8 @@ func (c *cluster) disrupt() {
 
 // anyNode returns a running node.
 func (c *cluster) anyNode() *world.Node {
-	return random.Pick(c.rand, slices.DeleteFunc(slices.Clone(c.Nodes), func(n *world.Node) bool { return !n.Up })...)
+	unusable := func(n *world.Node) bool { return !n.Up || n == c.avoid }
+	return random.Pick(c.rand, slices.DeleteFunc(slices.Clone(c.Nodes), unusable)...)
 }
 
 func (c *cluster) coin() bool { return c.rand.IntN(2) == 0 }

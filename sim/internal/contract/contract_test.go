@@ -21,7 +21,7 @@ func run(c contract, seed uint64) *world.World {
 }
 
 func TestContracts(t *testing.T) {
-	all := append(contracts[:], modelCheck)
+	all := append(contracts[:], modelCheck, compactionCheck)
 	for i, c := range all {
 		if slices.ContainsFunc(all[:i], func(earlier contract) bool { return earlier.name == c.name }) {
 			continue
@@ -30,7 +30,8 @@ func TestContracts(t *testing.T) {
 			for seed := range *seeds {
 				w := run(c, seed)
 				if w.Broken != nil {
-					t.Fatalf("seed %d: %v", seed, w.Broken)
+					t.Errorf("seed %d: %v", seed, w.Broken)
+					continue
 				}
 				if seed == 1 && run(c, seed).Trace.Hash() != w.Trace.Hash() {
 					t.Errorf("seed %d has two traces", seed)

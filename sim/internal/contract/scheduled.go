@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
+	"github.com/tapedeck/tapedeck/sim/simstore"
 )
 
 const (
@@ -341,7 +342,11 @@ func (c *cluster) restoreBackup() {
 			return n.Host.Shard().Tier().PendingBytes > 0 || n.Host.Shard().Tier().BackupsBehind > 0
 		})
 	})
-	backup := c.Objects.Store.Clone()
+	c.restoreFrom(c.Objects.Store.Clone())
+}
+
+// restoreFrom restores a backup in a new cluster.
+func (c *cluster) restoreFrom(backup *simstore.Store) {
 	c.create()
 	c.Objects.Attach(backup)
 	c.Objects.Restored = true

@@ -41,6 +41,9 @@ func (r retention) observeTopic(t *model.Topic) {
 			r[g] = &retainedLog{time: math.MaxInt64, bytes: math.MaxUint64}
 		}
 		l := r[g]
+		if t.Cleanup.Policy == model.CleanupCompact {
+			continue
+		}
 		l.time = min(l.time, cmp.Or(t.Settings.RetentionTime, model.DefaultRetention))
 		l.bytes = min(l.bytes, cmp.Or(t.Settings.RetentionBytes, math.MaxUint64))
 	}
@@ -48,7 +51,7 @@ func (r retention) observeTopic(t *model.Topic) {
 
 // deletedBelow returns the offset below which a group may lose messages at any age.
 func (n *Node) deletedBelow(g model.GroupID) model.Offset {
-	if catalog := n.Host.Shard().Catalog(); catalog != nil && n.World.Deletable > 0 {
+	if catalog := n.Host.Shard().Catalog(); catalog != nil && len(n.World.Opts.Topics) > 0 {
 		if t, ok := catalog.Topic(n.World.Opts.Topics[0].Name); ok && t.Partitions[0] != g {
 			return 0
 		}
@@ -63,7 +66,7 @@ func (r retention) check(n *Node, g model.GroupID, applied uint64, m *partition.
 		return
 	}
 	deleted := 0
-	for deleted < len(l.appends) && l.appends[deleted].next <= m.LogStart() {
+	for deleted < len(l.appends) && l.appends[deleted].next <= min(m.LogStart(), m.ReadStart()) {
 		deleted++
 	}
 	if deleted > 0 && m.Bytes() < l.bytes && l.appends[deleted-1].next > n.deletedBelow(g) {

@@ -17,6 +17,9 @@ type Message struct {
 	Payload    []byte
 	Attributes map[string]string
 	EventTime  time.Time // the publisher's own moment; the zero time and the Unix epoch: none
+	// Tombstone marks a message without a payload that deletes its key from a compacted topic.
+	// It is stored as the attribute tapedeck.kafka, which a received tombstone also has.
+	Tombstone bool
 
 	// What follows is set on received messages.
 	Topic      string
@@ -69,6 +72,9 @@ func (m *Message) check(field string) error {
 	if m == nil {
 		return missing(field, "the message to publish")
 	}
+	if m.Tombstone && len(m.Payload) > 0 {
+		return fromModel(model.Invalid(field, "is a tombstone, so its payload must be empty"), false)
+	}
 	if t := m.EventTime; !t.IsZero() && !time.Unix(0, t.UnixNano()).Equal(t) {
 		return fromModel(model.Invalid(field, "has the event time %v; use one between the years 1678 and 2261", t), false)
 	}
@@ -82,6 +88,9 @@ func (m *Message) encode() batch.Message {
 			out.Attributes = append(out.Attributes, batch.Attribute{Name: name, Value: m.Attributes[name]})
 		}
 	}
+	if m.Tombstone {
+		out.MarkTombstone()
+	}
 	if !m.EventTime.IsZero() {
 		out.EventTime = model.Wall(m.EventTime.UnixNano())
 	}
@@ -89,7 +98,7 @@ func (m *Message) encode() batch.Message {
 }
 
 func (out *Message) decode(topic string, m *batch.Message) {
-	out.Topic, out.Key, out.Payload = topic, m.Key, m.Payload
+	out.Topic, out.Key, out.Payload, out.Tombstone = topic, m.Key, m.Payload, m.IsTombstone()
 	if len(m.Attributes) > 0 {
 		out.Attributes = make(map[string]string, len(m.Attributes))
 		for _, a := range m.Attributes {

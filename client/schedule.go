@@ -69,6 +69,9 @@ func (s *ScheduledMessage) encode(field string) (*tapedeckv1.ScheduledMessage, e
 	}
 	out := &tapedeckv1.ScheduledMessage{Partition: s.Partition,
 		Message: &tapedeckv1.Message{Key: m.Key, Payload: m.Payload, Attributes: m.Attributes}}
+	if m.Tombstone {
+		out.Message.Tombstone = new(true)
+	}
 	if len(m.Attributes) > 0 { // protobuf cannot encode invalid text
 		encoded := m.encode()
 		if err := encoded.Check(field, model.MaxLargeMessageBytes); err != nil {
@@ -111,7 +114,8 @@ func (c *Client) Scheduled(ctx context.Context, topic string) iter.Seq2[Schedule
 			}
 			for _, s := range page.GetMessages() {
 				wire := s.GetMessage()
-				m := &Message{Topic: topic, Key: wire.GetKey(), Payload: wire.GetPayload(), Attributes: wire.GetAttributes()}
+				m := &Message{Topic: topic, Key: wire.GetKey(), Payload: wire.GetPayload(), Attributes: wire.GetAttributes(),
+					Tombstone: wire.GetTombstone()}
 				if wire.GetEventTime() != nil {
 					m.EventTime = wire.GetEventTime().AsTime()
 				}

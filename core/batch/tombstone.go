@@ -18,3 +18,15 @@ func (m *Message) IsTombstone() bool {
 		return a.Name == TombstoneAttribute && strings.HasPrefix(a.Value, TombstoneValue)
 	})
 }
+
+// MarkTombstone gives a message without a payload the attribute of a tombstone. Its attributes must be sorted.
+func (m *Message) MarkTombstone() {
+	i, found := slices.BinarySearchFunc(m.Attributes, TombstoneAttribute, func(a Attribute, name string) int {
+		return strings.Compare(a.Name, name)
+	})
+	if !found {
+		m.Attributes = slices.Insert(m.Attributes, i, Attribute{TombstoneAttribute, TombstoneValue})
+	} else if a := &m.Attributes[i]; !strings.HasPrefix(a.Value, TombstoneValue) {
+		a.Value = TombstoneValue + "," + a.Value
+	}
+}

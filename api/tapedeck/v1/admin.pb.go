@@ -28,6 +28,64 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// CleanupPolicy selects what removes a topic's messages.
+type CleanupPolicy int32
+
+const (
+	// CLEANUP_POLICY_DELETE for a new topic, and no change in an update.
+	CleanupPolicy_CLEANUP_POLICY_UNSPECIFIED CleanupPolicy = 0
+	// Retention removes the oldest messages.
+	CleanupPolicy_CLEANUP_POLICY_DELETE CleanupPolicy = 1
+	// Compaction removes a message once a later one has the same key. Messages need a key.
+	// retention_time and retention_bytes do not apply.
+	CleanupPolicy_CLEANUP_POLICY_COMPACT CleanupPolicy = 2
+	// Both compaction and retention apply.
+	CleanupPolicy_CLEANUP_POLICY_COMPACT_DELETE CleanupPolicy = 3
+)
+
+// Enum value maps for CleanupPolicy.
+var (
+	CleanupPolicy_name = map[int32]string{
+		0: "CLEANUP_POLICY_UNSPECIFIED",
+		1: "CLEANUP_POLICY_DELETE",
+		2: "CLEANUP_POLICY_COMPACT",
+		3: "CLEANUP_POLICY_COMPACT_DELETE",
+	}
+	CleanupPolicy_value = map[string]int32{
+		"CLEANUP_POLICY_UNSPECIFIED":    0,
+		"CLEANUP_POLICY_DELETE":         1,
+		"CLEANUP_POLICY_COMPACT":        2,
+		"CLEANUP_POLICY_COMPACT_DELETE": 3,
+	}
+)
+
+func (x CleanupPolicy) Enum() *CleanupPolicy {
+	p := new(CleanupPolicy)
+	*p = x
+	return p
+}
+
+func (x CleanupPolicy) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CleanupPolicy) Descriptor() protoreflect.EnumDescriptor {
+	return file_tapedeck_v1_admin_proto_enumTypes[0].Descriptor()
+}
+
+func (CleanupPolicy) Type() protoreflect.EnumType {
+	return &file_tapedeck_v1_admin_proto_enumTypes[0]
+}
+
+func (x CleanupPolicy) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CleanupPolicy.Descriptor instead.
+func (CleanupPolicy) EnumDescriptor() ([]byte, []int) {
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{0}
+}
+
 // Mode selects how a subscription distributes messages among its members.
 type Mode int32
 
@@ -65,11 +123,11 @@ func (x Mode) String() string {
 }
 
 func (Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_tapedeck_v1_admin_proto_enumTypes[0].Descriptor()
+	return file_tapedeck_v1_admin_proto_enumTypes[1].Descriptor()
 }
 
 func (Mode) Type() protoreflect.EnumType {
-	return &file_tapedeck_v1_admin_proto_enumTypes[0]
+	return &file_tapedeck_v1_admin_proto_enumTypes[1]
 }
 
 func (x Mode) Number() protoreflect.EnumNumber {
@@ -78,7 +136,7 @@ func (x Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Mode.Descriptor instead.
 func (Mode) EnumDescriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{0}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{1}
 }
 
 // GroupKind is the kind of state that a raft group replicates.
@@ -118,11 +176,11 @@ func (x GroupKind) String() string {
 }
 
 func (GroupKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_tapedeck_v1_admin_proto_enumTypes[1].Descriptor()
+	return file_tapedeck_v1_admin_proto_enumTypes[2].Descriptor()
 }
 
 func (GroupKind) Type() protoreflect.EnumType {
-	return &file_tapedeck_v1_admin_proto_enumTypes[1]
+	return &file_tapedeck_v1_admin_proto_enumTypes[2]
 }
 
 func (x GroupKind) Number() protoreflect.EnumNumber {
@@ -131,7 +189,7 @@ func (x GroupKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use GroupKind.Descriptor instead.
 func (GroupKind) EnumDescriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{1}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{2}
 }
 
 type CreateTopicRequest struct {
@@ -154,8 +212,10 @@ type CreateTopicRequest struct {
 	// key and the attributes, plus 4 bytes per attribute.
 	MaxMessageBytes uint32 `protobuf:"varint,7,opt,name=max_message_bytes,json=maxMessageBytes,proto3" json:"max_message_bytes,omitempty"`
 	Owner           string `protobuf:"bytes,8,opt,name=owner,proto3" json:"owner,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Default: the delete policy.
+	Cleanup       *Cleanup `protobuf:"bytes,9,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateTopicRequest) Reset() {
@@ -244,6 +304,86 @@ func (x *CreateTopicRequest) GetOwner() string {
 	return ""
 }
 
+func (x *CreateTopicRequest) GetCleanup() *Cleanup {
+	if x != nil {
+		return x.Cleanup
+	}
+	return nil
+}
+
+// Cleanup holds a topic's compaction settings, which need cluster version 3. An update
+// changes only the fields that are set.
+type Cleanup struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Policy CleanupPolicy          `protobuf:"varint,1,opt,name=policy,proto3,enum=tapedeck.v1.CleanupPolicy" json:"policy,omitempty"`
+	// How long a tombstone stays after compaction has reached it (default 1 day). Must be positive.
+	TombstoneRetention *durationpb.Duration `protobuf:"bytes,2,opt,name=tombstone_retention,json=tombstoneRetention,proto3" json:"tombstone_retention,omitempty"`
+	// Younger messages are not compacted (default 0).
+	MinCompactionLag *durationpb.Duration `protobuf:"bytes,3,opt,name=min_compaction_lag,json=minCompactionLag,proto3" json:"min_compaction_lag,omitempty"`
+	// A message of this age starts a compaction. At least 1 s; 0, the default, means no limit.
+	MaxCompactionLag *durationpb.Duration `protobuf:"bytes,4,opt,name=max_compaction_lag,json=maxCompactionLag,proto3" json:"max_compaction_lag,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *Cleanup) Reset() {
+	*x = Cleanup{}
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cleanup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cleanup) ProtoMessage() {}
+
+func (x *Cleanup) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cleanup.ProtoReflect.Descriptor instead.
+func (*Cleanup) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Cleanup) GetPolicy() CleanupPolicy {
+	if x != nil {
+		return x.Policy
+	}
+	return CleanupPolicy_CLEANUP_POLICY_UNSPECIFIED
+}
+
+func (x *Cleanup) GetTombstoneRetention() *durationpb.Duration {
+	if x != nil {
+		return x.TombstoneRetention
+	}
+	return nil
+}
+
+func (x *Cleanup) GetMinCompactionLag() *durationpb.Duration {
+	if x != nil {
+		return x.MinCompactionLag
+	}
+	return nil
+}
+
+func (x *Cleanup) GetMaxCompactionLag() *durationpb.Duration {
+	if x != nil {
+		return x.MaxCompactionLag
+	}
+	return nil
+}
+
 type CreateTopicResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The metadata version that includes this change.
@@ -256,7 +396,7 @@ type CreateTopicResponse struct {
 
 func (x *CreateTopicResponse) Reset() {
 	*x = CreateTopicResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[1]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -268,7 +408,7 @@ func (x *CreateTopicResponse) String() string {
 func (*CreateTopicResponse) ProtoMessage() {}
 
 func (x *CreateTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[1]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -281,7 +421,7 @@ func (x *CreateTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTopicResponse.ProtoReflect.Descriptor instead.
 func (*CreateTopicResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{1}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *CreateTopicResponse) GetMapVersion() uint64 {
@@ -309,7 +449,7 @@ type GetTopicRequest struct {
 
 func (x *GetTopicRequest) Reset() {
 	*x = GetTopicRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[2]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -321,7 +461,7 @@ func (x *GetTopicRequest) String() string {
 func (*GetTopicRequest) ProtoMessage() {}
 
 func (x *GetTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[2]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -334,7 +474,7 @@ func (x *GetTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTopicRequest.ProtoReflect.Descriptor instead.
 func (*GetTopicRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{2}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *GetTopicRequest) GetTopic() string {
@@ -378,13 +518,15 @@ type GetTopicResponse struct {
 	// The topics with a subscription that sends dead letters here, as far as the caller may see
 	// them. Publishers can forge a dead letter's attributes, so redrive only to these topics.
 	DeadLetterSources []string `protobuf:"bytes,17,rep,name=dead_letter_sources,json=deadLetterSources,proto3" json:"dead_letter_sources,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Absent if the topic has never had a compaction setting.
+	Cleanup       *Cleanup `protobuf:"bytes,18,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetTopicResponse) Reset() {
 	*x = GetTopicResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[3]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -396,7 +538,7 @@ func (x *GetTopicResponse) String() string {
 func (*GetTopicResponse) ProtoMessage() {}
 
 func (x *GetTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[3]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -409,7 +551,7 @@ func (x *GetTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTopicResponse.ProtoReflect.Descriptor instead.
 func (*GetTopicResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{3}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetTopicResponse) GetName() string {
@@ -531,6 +673,13 @@ func (x *GetTopicResponse) GetDeadLetterSources() []string {
 	return nil
 }
 
+func (x *GetTopicResponse) GetCleanup() *Cleanup {
+	if x != nil {
+		return x.Cleanup
+	}
+	return nil
+}
+
 // PartitionInfo is one partition as its leader describes it.
 type PartitionInfo struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -551,14 +700,16 @@ type PartitionInfo struct {
 	Tiering *PartitionTiering `protobuf:"bytes,10,opt,name=tiering,proto3" json:"tiering,omitempty"`
 	// The first retained offset appended at or after the request's time, or the high watermark if
 	// there is none. Absent without a time, if the lookup failed, and from release 1.
-	OffsetAtTime  *uint64 `protobuf:"varint,11,opt,name=offset_at_time,json=offsetAtTime,proto3,oneof" json:"offset_at_time,omitempty"`
+	OffsetAtTime *uint64 `protobuf:"varint,11,opt,name=offset_at_time,json=offsetAtTime,proto3,oneof" json:"offset_at_time,omitempty"`
+	// Absent if the topic is not compacted, or if error is set.
+	Compaction    *PartitionCompaction `protobuf:"bytes,12,opt,name=compaction,proto3" json:"compaction,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PartitionInfo) Reset() {
 	*x = PartitionInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[4]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -570,7 +721,7 @@ func (x *PartitionInfo) String() string {
 func (*PartitionInfo) ProtoMessage() {}
 
 func (x *PartitionInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[4]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -583,7 +734,7 @@ func (x *PartitionInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionInfo.ProtoReflect.Descriptor instead.
 func (*PartitionInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{4}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PartitionInfo) GetPartition() uint32 {
@@ -663,6 +814,104 @@ func (x *PartitionInfo) GetOffsetAtTime() uint64 {
 	return 0
 }
 
+func (x *PartitionInfo) GetCompaction() *PartitionCompaction {
+	if x != nil {
+		return x.Compaction
+	}
+	return nil
+}
+
+// PartitionCompaction describes the progress of a partition's compaction.
+type PartitionCompaction struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Below this offset, a key has at most one message.
+	CompactedEnd uint64 `protobuf:"varint,1,opt,name=compacted_end,json=compactedEnd,proto3" json:"compacted_end,omitempty"`
+	// The size of those messages.
+	CompactedBytes uint64 `protobuf:"varint,2,opt,name=compacted_bytes,json=compactedBytes,proto3" json:"compacted_bytes,omitempty"`
+	// The size of the closed segments that are not compacted yet.
+	BacklogBytes uint64 `protobuf:"varint,3,opt,name=backlog_bytes,json=backlogBytes,proto3" json:"backlog_bytes,omitempty"`
+	// The progress of the running pass, from 0 to 100. Absent if none is running.
+	Percent *uint32 `protobuf:"varint,4,opt,name=percent,proto3,oneof" json:"percent,omitempty"`
+	// How long a pass has been due without any progress.
+	StalledFor *durationpb.Duration `protobuf:"bytes,5,opt,name=stalled_for,json=stalledFor,proto3" json:"stalled_for,omitempty"`
+	// Why compaction makes no progress, if that is known.
+	Error         string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionCompaction) Reset() {
+	*x = PartitionCompaction{}
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionCompaction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionCompaction) ProtoMessage() {}
+
+func (x *PartitionCompaction) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionCompaction.ProtoReflect.Descriptor instead.
+func (*PartitionCompaction) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *PartitionCompaction) GetCompactedEnd() uint64 {
+	if x != nil {
+		return x.CompactedEnd
+	}
+	return 0
+}
+
+func (x *PartitionCompaction) GetCompactedBytes() uint64 {
+	if x != nil {
+		return x.CompactedBytes
+	}
+	return 0
+}
+
+func (x *PartitionCompaction) GetBacklogBytes() uint64 {
+	if x != nil {
+		return x.BacklogBytes
+	}
+	return 0
+}
+
+func (x *PartitionCompaction) GetPercent() uint32 {
+	if x != nil && x.Percent != nil {
+		return *x.Percent
+	}
+	return 0
+}
+
+func (x *PartitionCompaction) GetStalledFor() *durationpb.Duration {
+	if x != nil {
+		return x.StalledFor
+	}
+	return nil
+}
+
+func (x *PartitionCompaction) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // TopicTiering describes a topic's use of the object store.
 type TopicTiering struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -674,7 +923,7 @@ type TopicTiering struct {
 
 func (x *TopicTiering) Reset() {
 	*x = TopicTiering{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[5]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -686,7 +935,7 @@ func (x *TopicTiering) String() string {
 func (*TopicTiering) ProtoMessage() {}
 
 func (x *TopicTiering) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[5]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -699,7 +948,7 @@ func (x *TopicTiering) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicTiering.ProtoReflect.Descriptor instead.
 func (*TopicTiering) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{5}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TopicTiering) GetLocalRetentionTime() *durationpb.Duration {
@@ -730,7 +979,7 @@ type PartitionTiering struct {
 
 func (x *PartitionTiering) Reset() {
 	*x = PartitionTiering{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[6]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -742,7 +991,7 @@ func (x *PartitionTiering) String() string {
 func (*PartitionTiering) ProtoMessage() {}
 
 func (x *PartitionTiering) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[6]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -755,7 +1004,7 @@ func (x *PartitionTiering) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionTiering.ProtoReflect.Descriptor instead.
 func (*PartitionTiering) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PartitionTiering) GetLocalStart() uint64 {
@@ -833,7 +1082,7 @@ type Durability struct {
 
 func (x *Durability) Reset() {
 	*x = Durability{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[7]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -845,7 +1094,7 @@ func (x *Durability) String() string {
 func (*Durability) ProtoMessage() {}
 
 func (x *Durability) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[7]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -858,7 +1107,7 @@ func (x *Durability) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Durability.ProtoReflect.Descriptor instead.
 func (*Durability) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Durability) GetCopiesAtAck() uint32 {
@@ -922,7 +1171,7 @@ type ListTopicsRequest struct {
 
 func (x *ListTopicsRequest) Reset() {
 	*x = ListTopicsRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[8]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -934,7 +1183,7 @@ func (x *ListTopicsRequest) String() string {
 func (*ListTopicsRequest) ProtoMessage() {}
 
 func (x *ListTopicsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[8]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -947,7 +1196,7 @@ func (x *ListTopicsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTopicsRequest.ProtoReflect.Descriptor instead.
 func (*ListTopicsRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListTopicsRequest) GetPageSize() int32 {
@@ -976,7 +1225,7 @@ type ListTopicsResponse struct {
 
 func (x *ListTopicsResponse) Reset() {
 	*x = ListTopicsResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[9]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -988,7 +1237,7 @@ func (x *ListTopicsResponse) String() string {
 func (*ListTopicsResponse) ProtoMessage() {}
 
 func (x *ListTopicsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[9]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1001,7 +1250,7 @@ func (x *ListTopicsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTopicsResponse.ProtoReflect.Descriptor instead.
 func (*ListTopicsResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListTopicsResponse) GetTopics() []*Topic {
@@ -1035,13 +1284,15 @@ type Topic struct {
 	Labels map[string]string `protobuf:"bytes,11,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Set if a subscription makes the topic keep messages for longer than retention_time.
 	ExtendedRetentionTime *durationpb.Duration `protobuf:"bytes,12,opt,name=extended_retention_time,json=extendedRetentionTime,proto3" json:"extended_retention_time,omitempty"`
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	// Absent if the topic has never had a compaction setting.
+	Cleanup       *Cleanup `protobuf:"bytes,13,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Topic) Reset() {
 	*x = Topic{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[10]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1053,7 +1304,7 @@ func (x *Topic) String() string {
 func (*Topic) ProtoMessage() {}
 
 func (x *Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[10]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1066,7 +1317,7 @@ func (x *Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Topic.ProtoReflect.Descriptor instead.
 func (*Topic) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Topic) GetName() string {
@@ -1153,6 +1404,13 @@ func (x *Topic) GetExtendedRetentionTime() *durationpb.Duration {
 	return nil
 }
 
+func (x *Topic) GetCleanup() *Cleanup {
+	if x != nil {
+		return x.Cleanup
+	}
+	return nil
+}
+
 type UpdateTopicRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -1163,14 +1421,16 @@ type UpdateTopicRequest struct {
 	LocalRetentionTime *durationpb.Duration `protobuf:"bytes,5,opt,name=local_retention_time,json=localRetentionTime,proto3" json:"local_retention_time,omitempty"`
 	MaxMessageBytes    *uint32              `protobuf:"varint,6,opt,name=max_message_bytes,json=maxMessageBytes,proto3,oneof" json:"max_message_bytes,omitempty"`
 	// 1, 3 or 5. Replicas are added or removed in the background. Needs cluster version 2.
-	Replicas      *uint32 `protobuf:"varint,7,opt,name=replicas,proto3,oneof" json:"replicas,omitempty"`
+	Replicas *uint32 `protobuf:"varint,7,opt,name=replicas,proto3,oneof" json:"replicas,omitempty"`
+	// Cannot be combined with replicas.
+	Cleanup       *Cleanup `protobuf:"bytes,8,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateTopicRequest) Reset() {
 	*x = UpdateTopicRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[11]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1182,7 +1442,7 @@ func (x *UpdateTopicRequest) String() string {
 func (*UpdateTopicRequest) ProtoMessage() {}
 
 func (x *UpdateTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[11]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1195,7 +1455,7 @@ func (x *UpdateTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTopicRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTopicRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UpdateTopicRequest) GetTopic() string {
@@ -1247,6 +1507,13 @@ func (x *UpdateTopicRequest) GetReplicas() uint32 {
 	return 0
 }
 
+func (x *UpdateTopicRequest) GetCleanup() *Cleanup {
+	if x != nil {
+		return x.Cleanup
+	}
+	return nil
+}
+
 type UpdateTopicResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	MapVersion uint64                 `protobuf:"varint,1,opt,name=map_version,json=mapVersion,proto3" json:"map_version,omitempty"`
@@ -1258,7 +1525,7 @@ type UpdateTopicResponse struct {
 
 func (x *UpdateTopicResponse) Reset() {
 	*x = UpdateTopicResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[12]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1270,7 +1537,7 @@ func (x *UpdateTopicResponse) String() string {
 func (*UpdateTopicResponse) ProtoMessage() {}
 
 func (x *UpdateTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[12]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1283,7 +1550,7 @@ func (x *UpdateTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTopicResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTopicResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UpdateTopicResponse) GetMapVersion() uint64 {
@@ -1312,7 +1579,7 @@ type DeleteTopicRequest struct {
 
 func (x *DeleteTopicRequest) Reset() {
 	*x = DeleteTopicRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[13]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1324,7 +1591,7 @@ func (x *DeleteTopicRequest) String() string {
 func (*DeleteTopicRequest) ProtoMessage() {}
 
 func (x *DeleteTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[13]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1337,7 +1604,7 @@ func (x *DeleteTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTopicRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTopicRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteTopicRequest) GetTopic() string {
@@ -1363,7 +1630,7 @@ type DeleteTopicResponse struct {
 
 func (x *DeleteTopicResponse) Reset() {
 	*x = DeleteTopicResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[14]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1375,7 +1642,7 @@ func (x *DeleteTopicResponse) String() string {
 func (*DeleteTopicResponse) ProtoMessage() {}
 
 func (x *DeleteTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[14]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1388,7 +1655,7 @@ func (x *DeleteTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTopicResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTopicResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteTopicResponse) GetMapVersion() uint64 {
@@ -1443,7 +1710,7 @@ type CreateSubscriptionRequest struct {
 
 func (x *CreateSubscriptionRequest) Reset() {
 	*x = CreateSubscriptionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[15]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1455,7 +1722,7 @@ func (x *CreateSubscriptionRequest) String() string {
 func (*CreateSubscriptionRequest) ProtoMessage() {}
 
 func (x *CreateSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[15]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1468,7 +1735,7 @@ func (x *CreateSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*CreateSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CreateSubscriptionRequest) GetTopic() string {
@@ -1641,7 +1908,7 @@ type CreateSubscriptionResponse struct {
 
 func (x *CreateSubscriptionResponse) Reset() {
 	*x = CreateSubscriptionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[16]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1653,7 +1920,7 @@ func (x *CreateSubscriptionResponse) String() string {
 func (*CreateSubscriptionResponse) ProtoMessage() {}
 
 func (x *CreateSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[16]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1666,7 +1933,7 @@ func (x *CreateSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*CreateSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CreateSubscriptionResponse) GetSubscriptionId() uint64 {
@@ -1685,7 +1952,7 @@ type GetSubscriptionRequest struct {
 
 func (x *GetSubscriptionRequest) Reset() {
 	*x = GetSubscriptionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[17]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1697,7 +1964,7 @@ func (x *GetSubscriptionRequest) String() string {
 func (*GetSubscriptionRequest) ProtoMessage() {}
 
 func (x *GetSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[17]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1710,7 +1977,7 @@ func (x *GetSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*GetSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetSubscriptionRequest) GetSubscription() string {
@@ -1773,7 +2040,7 @@ type GetSubscriptionResponse struct {
 
 func (x *GetSubscriptionResponse) Reset() {
 	*x = GetSubscriptionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[18]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1785,7 +2052,7 @@ func (x *GetSubscriptionResponse) String() string {
 func (*GetSubscriptionResponse) ProtoMessage() {}
 
 func (x *GetSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[18]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1798,7 +2065,7 @@ func (x *GetSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*GetSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetSubscriptionResponse) GetTopic() string {
@@ -2071,7 +2338,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[19]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2083,7 +2350,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[19]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2096,7 +2363,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MemberInfo) GetId() string {
@@ -2174,7 +2441,7 @@ type SubscriptionPartition struct {
 
 func (x *SubscriptionPartition) Reset() {
 	*x = SubscriptionPartition{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[20]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2186,7 +2453,7 @@ func (x *SubscriptionPartition) String() string {
 func (*SubscriptionPartition) ProtoMessage() {}
 
 func (x *SubscriptionPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[20]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2199,7 +2466,7 @@ func (x *SubscriptionPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriptionPartition.ProtoReflect.Descriptor instead.
 func (*SubscriptionPartition) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SubscriptionPartition) GetPartition() uint32 {
@@ -2300,7 +2567,7 @@ type ListSubscriptionsRequest struct {
 
 func (x *ListSubscriptionsRequest) Reset() {
 	*x = ListSubscriptionsRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[21]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2312,7 +2579,7 @@ func (x *ListSubscriptionsRequest) String() string {
 func (*ListSubscriptionsRequest) ProtoMessage() {}
 
 func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[21]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2325,7 +2592,7 @@ func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsRequest.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListSubscriptionsRequest) GetTopic() string {
@@ -2361,7 +2628,7 @@ type ListSubscriptionsResponse struct {
 
 func (x *ListSubscriptionsResponse) Reset() {
 	*x = ListSubscriptionsResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[22]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2373,7 +2640,7 @@ func (x *ListSubscriptionsResponse) String() string {
 func (*ListSubscriptionsResponse) ProtoMessage() {}
 
 func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[22]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2386,7 +2653,7 @@ func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListSubscriptionsResponse) GetSubscriptions() []*Subscription {
@@ -2444,7 +2711,7 @@ type Subscription struct {
 
 func (x *Subscription) Reset() {
 	*x = Subscription{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[23]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2456,7 +2723,7 @@ func (x *Subscription) String() string {
 func (*Subscription) ProtoMessage() {}
 
 func (x *Subscription) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[23]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2469,7 +2736,7 @@ func (x *Subscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscription.ProtoReflect.Descriptor instead.
 func (*Subscription) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Subscription) GetTopic() string {
@@ -2700,7 +2967,7 @@ type UpdateSubscriptionRequest struct {
 
 func (x *UpdateSubscriptionRequest) Reset() {
 	*x = UpdateSubscriptionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[24]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2712,7 +2979,7 @@ func (x *UpdateSubscriptionRequest) String() string {
 func (*UpdateSubscriptionRequest) ProtoMessage() {}
 
 func (x *UpdateSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[24]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2725,7 +2992,7 @@ func (x *UpdateSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *UpdateSubscriptionRequest) GetSubscription() string {
@@ -2821,7 +3088,7 @@ type UpdateSubscriptionResponse struct {
 
 func (x *UpdateSubscriptionResponse) Reset() {
 	*x = UpdateSubscriptionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2833,7 +3100,7 @@ func (x *UpdateSubscriptionResponse) String() string {
 func (*UpdateSubscriptionResponse) ProtoMessage() {}
 
 func (x *UpdateSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2846,7 +3113,7 @@ func (x *UpdateSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *UpdateSubscriptionResponse) GetMapVersion() uint64 {
@@ -2865,7 +3132,7 @@ type DeleteSubscriptionRequest struct {
 
 func (x *DeleteSubscriptionRequest) Reset() {
 	*x = DeleteSubscriptionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2877,7 +3144,7 @@ func (x *DeleteSubscriptionRequest) String() string {
 func (*DeleteSubscriptionRequest) ProtoMessage() {}
 
 func (x *DeleteSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2890,7 +3157,7 @@ func (x *DeleteSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeleteSubscriptionRequest) GetSubscription() string {
@@ -2909,7 +3176,7 @@ type DeleteSubscriptionResponse struct {
 
 func (x *DeleteSubscriptionResponse) Reset() {
 	*x = DeleteSubscriptionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2921,7 +3188,7 @@ func (x *DeleteSubscriptionResponse) String() string {
 func (*DeleteSubscriptionResponse) ProtoMessage() {}
 
 func (x *DeleteSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2934,7 +3201,7 @@ func (x *DeleteSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeleteSubscriptionResponse) GetMapVersion() uint64 {
@@ -2956,7 +3223,7 @@ type CreateSnapshotRequest struct {
 
 func (x *CreateSnapshotRequest) Reset() {
 	*x = CreateSnapshotRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2968,7 +3235,7 @@ func (x *CreateSnapshotRequest) String() string {
 func (*CreateSnapshotRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2981,7 +3248,7 @@ func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CreateSnapshotRequest) GetSubscription() string {
@@ -3007,7 +3274,7 @@ type CreateSnapshotResponse struct {
 
 func (x *CreateSnapshotResponse) Reset() {
 	*x = CreateSnapshotResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3019,7 +3286,7 @@ func (x *CreateSnapshotResponse) String() string {
 func (*CreateSnapshotResponse) ProtoMessage() {}
 
 func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3032,7 +3299,7 @@ func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CreateSnapshotResponse) GetSnapshot() *Snapshot {
@@ -3055,7 +3322,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3067,7 +3334,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3080,7 +3347,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListSnapshotsRequest) GetSubscription() string {
@@ -3115,7 +3382,7 @@ type ListSnapshotsResponse struct {
 
 func (x *ListSnapshotsResponse) Reset() {
 	*x = ListSnapshotsResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3127,7 +3394,7 @@ func (x *ListSnapshotsResponse) String() string {
 func (*ListSnapshotsResponse) ProtoMessage() {}
 
 func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3140,7 +3407,7 @@ func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListSnapshotsResponse) GetSnapshots() []*Snapshot {
@@ -3170,7 +3437,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3182,7 +3449,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3195,7 +3462,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Snapshot) GetName() string {
@@ -3229,7 +3496,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3241,7 +3508,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3254,7 +3521,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DeleteSnapshotRequest) GetSubscription() string {
@@ -3279,7 +3546,7 @@ type DeleteSnapshotResponse struct {
 
 func (x *DeleteSnapshotResponse) Reset() {
 	*x = DeleteSnapshotResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3291,7 +3558,7 @@ func (x *DeleteSnapshotResponse) String() string {
 func (*DeleteSnapshotResponse) ProtoMessage() {}
 
 func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3304,7 +3571,7 @@ func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 type GetClusterRequest struct {
@@ -3323,7 +3590,7 @@ type GetClusterRequest struct {
 
 func (x *GetClusterRequest) Reset() {
 	*x = GetClusterRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3335,7 +3602,7 @@ func (x *GetClusterRequest) String() string {
 func (*GetClusterRequest) ProtoMessage() {}
 
 func (x *GetClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3348,7 +3615,7 @@ func (x *GetClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterRequest.ProtoReflect.Descriptor instead.
 func (*GetClusterRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetClusterRequest) GetNode() string {
@@ -3399,7 +3666,7 @@ type GetClusterResponse struct {
 
 func (x *GetClusterResponse) Reset() {
 	*x = GetClusterResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3411,7 +3678,7 @@ func (x *GetClusterResponse) String() string {
 func (*GetClusterResponse) ProtoMessage() {}
 
 func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3424,7 +3691,7 @@ func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GetClusterResponse) GetSelf() string {
@@ -3502,7 +3769,7 @@ type DiskUsage struct {
 
 func (x *DiskUsage) Reset() {
 	*x = DiskUsage{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3514,7 +3781,7 @@ func (x *DiskUsage) String() string {
 func (*DiskUsage) ProtoMessage() {}
 
 func (x *DiskUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3527,7 +3794,7 @@ func (x *DiskUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUsage.ProtoReflect.Descriptor instead.
 func (*DiskUsage) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DiskUsage) GetFreeBytes() uint64 {
@@ -3577,7 +3844,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3589,7 +3856,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3602,7 +3869,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -3715,7 +3982,7 @@ type GroupInfo struct {
 
 func (x *GroupInfo) Reset() {
 	*x = GroupInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3727,7 +3994,7 @@ func (x *GroupInfo) String() string {
 func (*GroupInfo) ProtoMessage() {}
 
 func (x *GroupInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3740,7 +4007,7 @@ func (x *GroupInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupInfo.ProtoReflect.Descriptor instead.
 func (*GroupInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GroupInfo) GetId() uint64 {
@@ -3826,7 +4093,7 @@ type ReplicaInfo struct {
 
 func (x *ReplicaInfo) Reset() {
 	*x = ReplicaInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3838,7 +4105,7 @@ func (x *ReplicaInfo) String() string {
 func (*ReplicaInfo) ProtoMessage() {}
 
 func (x *ReplicaInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3851,7 +4118,7 @@ func (x *ReplicaInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaInfo.ProtoReflect.Descriptor instead.
 func (*ReplicaInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReplicaInfo) GetId() uint64 {
@@ -3887,7 +4154,7 @@ type MovePartitionRequest struct {
 
 func (x *MovePartitionRequest) Reset() {
 	*x = MovePartitionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3899,7 +4166,7 @@ func (x *MovePartitionRequest) String() string {
 func (*MovePartitionRequest) ProtoMessage() {}
 
 func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3912,7 +4179,7 @@ func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionRequest.ProtoReflect.Descriptor instead.
 func (*MovePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *MovePartitionRequest) GetTopic() string {
@@ -3951,7 +4218,7 @@ type MovePartitionResponse struct {
 
 func (x *MovePartitionResponse) Reset() {
 	*x = MovePartitionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3963,7 +4230,7 @@ func (x *MovePartitionResponse) String() string {
 func (*MovePartitionResponse) ProtoMessage() {}
 
 func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3976,7 +4243,7 @@ func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionResponse.ProtoReflect.Descriptor instead.
 func (*MovePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 type TransferLeaderRequest struct {
@@ -3990,7 +4257,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4002,7 +4269,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4015,7 +4282,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *TransferLeaderRequest) GetTopic() string {
@@ -4047,7 +4314,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4059,7 +4326,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4072,7 +4339,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 type DrainNodeRequest struct {
@@ -4086,7 +4353,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4098,7 +4365,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4111,7 +4378,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -4136,7 +4403,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4148,7 +4415,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4161,7 +4428,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 type RemoveNodeRequest struct {
@@ -4173,7 +4440,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4185,7 +4452,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4198,7 +4465,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -4216,7 +4483,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4228,7 +4495,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4241,7 +4508,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 type RebuildNodeRequest struct {
@@ -4253,7 +4520,7 @@ type RebuildNodeRequest struct {
 
 func (x *RebuildNodeRequest) Reset() {
 	*x = RebuildNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4265,7 +4532,7 @@ func (x *RebuildNodeRequest) String() string {
 func (*RebuildNodeRequest) ProtoMessage() {}
 
 func (x *RebuildNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4278,7 +4545,7 @@ func (x *RebuildNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildNodeRequest.ProtoReflect.Descriptor instead.
 func (*RebuildNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RebuildNodeRequest) GetNode() string {
@@ -4296,7 +4563,7 @@ type RebuildNodeResponse struct {
 
 func (x *RebuildNodeResponse) Reset() {
 	*x = RebuildNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4308,7 +4575,7 @@ func (x *RebuildNodeResponse) String() string {
 func (*RebuildNodeResponse) ProtoMessage() {}
 
 func (x *RebuildNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4321,14 +4588,14 @@ func (x *RebuildNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildNodeResponse.ProtoReflect.Descriptor instead.
 func (*RebuildNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 var File_tapedeck_v1_admin_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x17tapedeck/v1/admin.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x16tapedeck/v1/push.proto\x1a\x17tapedeck/v1/types.proto\"\xde\x02\n" +
+	"\x17tapedeck/v1/admin.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x16tapedeck/v1/push.proto\x1a\x17tapedeck/v1/types.proto\"\x8e\x03\n" +
 	"\x12CreateTopicRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -4339,14 +4606,20 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x0fretention_bytes\x18\x05 \x01(\x04R\x0eretentionBytes\x12K\n" +
 	"\x14local_retention_time\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x12localRetentionTime\x12*\n" +
 	"\x11max_message_bytes\x18\a \x01(\rR\x0fmaxMessageBytes\x12\x14\n" +
-	"\x05owner\x18\b \x01(\tR\x05owner\"R\n" +
+	"\x05owner\x18\b \x01(\tR\x05owner\x12.\n" +
+	"\acleanup\x18\t \x01(\v2\x14.tapedeck.v1.CleanupR\acleanup\"\x9b\x02\n" +
+	"\aCleanup\x122\n" +
+	"\x06policy\x18\x01 \x01(\x0e2\x1a.tapedeck.v1.CleanupPolicyR\x06policy\x12J\n" +
+	"\x13tombstone_retention\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x12tombstoneRetention\x12G\n" +
+	"\x12min_compaction_lag\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x10minCompactionLag\x12G\n" +
+	"\x12max_compaction_lag\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x10maxCompactionLag\"R\n" +
 	"\x13CreateTopicResponse\x12\x1f\n" +
 	"\vmap_version\x18\x01 \x01(\x04R\n" +
 	"mapVersion\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"W\n" +
 	"\x0fGetTopicRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xfc\x06\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xac\a\n" +
 	"\x10GetTopicResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1a\n" +
@@ -4371,10 +4644,11 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\bwarnings\x18\x0e \x03(\tR\bwarnings\x12A\n" +
 	"\x06labels\x18\x0f \x03(\v2).tapedeck.v1.GetTopicResponse.LabelsEntryR\x06labels\x12Q\n" +
 	"\x17extended_retention_time\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x15extendedRetentionTime\x12.\n" +
-	"\x13dead_letter_sources\x18\x11 \x03(\tR\x11deadLetterSources\x1a9\n" +
+	"\x13dead_letter_sources\x18\x11 \x03(\tR\x11deadLetterSources\x12.\n" +
+	"\acleanup\x18\x12 \x01(\v2\x14.tapedeck.v1.CleanupR\acleanup\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9c\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xde\x03\n" +
 	"\rPartitionInfo\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x1a\n" +
@@ -4387,8 +4661,21 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x0eleader_address\x18\t \x01(\tR\rleaderAddress\x127\n" +
 	"\atiering\x18\n" +
 	" \x01(\v2\x1d.tapedeck.v1.PartitionTieringR\atiering\x12)\n" +
-	"\x0eoffset_at_time\x18\v \x01(\x04H\x00R\foffsetAtTime\x88\x01\x01B\x11\n" +
-	"\x0f_offset_at_time\"[\n" +
+	"\x0eoffset_at_time\x18\v \x01(\x04H\x00R\foffsetAtTime\x88\x01\x01\x12@\n" +
+	"\n" +
+	"compaction\x18\f \x01(\v2 .tapedeck.v1.PartitionCompactionR\n" +
+	"compactionB\x11\n" +
+	"\x0f_offset_at_time\"\x85\x02\n" +
+	"\x13PartitionCompaction\x12#\n" +
+	"\rcompacted_end\x18\x01 \x01(\x04R\fcompactedEnd\x12'\n" +
+	"\x0fcompacted_bytes\x18\x02 \x01(\x04R\x0ecompactedBytes\x12#\n" +
+	"\rbacklog_bytes\x18\x03 \x01(\x04R\fbacklogBytes\x12\x1d\n" +
+	"\apercent\x18\x04 \x01(\rH\x00R\apercent\x88\x01\x01\x12:\n" +
+	"\vstalled_for\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"stalledFor\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05errorB\n" +
+	"\n" +
+	"\b_percent\"[\n" +
 	"\fTopicTiering\x12K\n" +
 	"\x14local_retention_time\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x12localRetentionTime\"\xf0\x01\n" +
 	"\x10PartitionTiering\x12\x1f\n" +
@@ -4420,7 +4707,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x12ListTopicsResponse\x12*\n" +
 	"\x06topics\x18\x01 \x03(\v2\x12.tapedeck.v1.TopicR\x06topics\x12+\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tH\x00R\rnextPageToken\x88\x01\x01B\x12\n" +
-	"\x10_next_page_token\"\xef\x04\n" +
+	"\x10_next_page_token\"\x9f\x05\n" +
 	"\x05Topic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1e\n" +
@@ -4437,10 +4724,11 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"createTime\x126\n" +
 	"\x06labels\x18\v \x03(\v2\x1e.tapedeck.v1.Topic.LabelsEntryR\x06labels\x12Q\n" +
-	"\x17extended_retention_time\x18\f \x01(\v2\x19.google.protobuf.DurationR\x15extendedRetentionTime\x1a9\n" +
+	"\x17extended_retention_time\x18\f \x01(\v2\x19.google.protobuf.DurationR\x15extendedRetentionTime\x12.\n" +
+	"\acleanup\x18\r \x01(\v2\x14.tapedeck.v1.CleanupR\acleanup\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa4\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd4\x03\n" +
 	"\x12UpdateTopicRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12#\n" +
 	"\n" +
@@ -4450,7 +4738,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x0fretention_bytes\x18\x04 \x01(\x04H\x01R\x0eretentionBytes\x88\x01\x01\x12K\n" +
 	"\x14local_retention_time\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x12localRetentionTime\x12/\n" +
 	"\x11max_message_bytes\x18\x06 \x01(\rH\x02R\x0fmaxMessageBytes\x88\x01\x01\x12\x1f\n" +
-	"\breplicas\x18\a \x01(\rH\x03R\breplicas\x88\x01\x01B\r\n" +
+	"\breplicas\x18\a \x01(\rH\x03R\breplicas\x88\x01\x01\x12.\n" +
+	"\acleanup\x18\b \x01(\v2\x14.tapedeck.v1.CleanupR\acleanupB\r\n" +
 	"\v_partitionsB\x12\n" +
 	"\x10_retention_bytesB\x14\n" +
 	"\x12_max_message_bytesB\v\n" +
@@ -4732,7 +5021,12 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x12RemoveNodeResponse\"(\n" +
 	"\x12RebuildNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\"\x15\n" +
-	"\x13RebuildNodeResponse*?\n" +
+	"\x13RebuildNodeResponse*\x89\x01\n" +
+	"\rCleanupPolicy\x12\x1e\n" +
+	"\x1aCLEANUP_POLICY_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15CLEANUP_POLICY_DELETE\x10\x01\x12\x1a\n" +
+	"\x16CLEANUP_POLICY_COMPACT\x10\x02\x12!\n" +
+	"\x1dCLEANUP_POLICY_COMPACT_DELETE\x10\x03*?\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fMODE_ORDERED\x10\x01\x12\x0f\n" +
@@ -4780,206 +5074,219 @@ func file_tapedeck_v1_admin_proto_rawDescGZIP() []byte {
 	return file_tapedeck_v1_admin_proto_rawDescData
 }
 
-var file_tapedeck_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tapedeck_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_tapedeck_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_tapedeck_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_tapedeck_v1_admin_proto_goTypes = []any{
-	(Mode)(0),                          // 0: tapedeck.v1.Mode
-	(GroupKind)(0),                     // 1: tapedeck.v1.GroupKind
-	(*CreateTopicRequest)(nil),         // 2: tapedeck.v1.CreateTopicRequest
-	(*CreateTopicResponse)(nil),        // 3: tapedeck.v1.CreateTopicResponse
-	(*GetTopicRequest)(nil),            // 4: tapedeck.v1.GetTopicRequest
-	(*GetTopicResponse)(nil),           // 5: tapedeck.v1.GetTopicResponse
-	(*PartitionInfo)(nil),              // 6: tapedeck.v1.PartitionInfo
-	(*TopicTiering)(nil),               // 7: tapedeck.v1.TopicTiering
-	(*PartitionTiering)(nil),           // 8: tapedeck.v1.PartitionTiering
-	(*Durability)(nil),                 // 9: tapedeck.v1.Durability
-	(*ListTopicsRequest)(nil),          // 10: tapedeck.v1.ListTopicsRequest
-	(*ListTopicsResponse)(nil),         // 11: tapedeck.v1.ListTopicsResponse
-	(*Topic)(nil),                      // 12: tapedeck.v1.Topic
-	(*UpdateTopicRequest)(nil),         // 13: tapedeck.v1.UpdateTopicRequest
-	(*UpdateTopicResponse)(nil),        // 14: tapedeck.v1.UpdateTopicResponse
-	(*DeleteTopicRequest)(nil),         // 15: tapedeck.v1.DeleteTopicRequest
-	(*DeleteTopicResponse)(nil),        // 16: tapedeck.v1.DeleteTopicResponse
-	(*CreateSubscriptionRequest)(nil),  // 17: tapedeck.v1.CreateSubscriptionRequest
-	(*CreateSubscriptionResponse)(nil), // 18: tapedeck.v1.CreateSubscriptionResponse
-	(*GetSubscriptionRequest)(nil),     // 19: tapedeck.v1.GetSubscriptionRequest
-	(*GetSubscriptionResponse)(nil),    // 20: tapedeck.v1.GetSubscriptionResponse
-	(*MemberInfo)(nil),                 // 21: tapedeck.v1.MemberInfo
-	(*SubscriptionPartition)(nil),      // 22: tapedeck.v1.SubscriptionPartition
-	(*ListSubscriptionsRequest)(nil),   // 23: tapedeck.v1.ListSubscriptionsRequest
-	(*ListSubscriptionsResponse)(nil),  // 24: tapedeck.v1.ListSubscriptionsResponse
-	(*Subscription)(nil),               // 25: tapedeck.v1.Subscription
-	(*UpdateSubscriptionRequest)(nil),  // 26: tapedeck.v1.UpdateSubscriptionRequest
-	(*UpdateSubscriptionResponse)(nil), // 27: tapedeck.v1.UpdateSubscriptionResponse
-	(*DeleteSubscriptionRequest)(nil),  // 28: tapedeck.v1.DeleteSubscriptionRequest
-	(*DeleteSubscriptionResponse)(nil), // 29: tapedeck.v1.DeleteSubscriptionResponse
-	(*CreateSnapshotRequest)(nil),      // 30: tapedeck.v1.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),     // 31: tapedeck.v1.CreateSnapshotResponse
-	(*ListSnapshotsRequest)(nil),       // 32: tapedeck.v1.ListSnapshotsRequest
-	(*ListSnapshotsResponse)(nil),      // 33: tapedeck.v1.ListSnapshotsResponse
-	(*Snapshot)(nil),                   // 34: tapedeck.v1.Snapshot
-	(*DeleteSnapshotRequest)(nil),      // 35: tapedeck.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotResponse)(nil),     // 36: tapedeck.v1.DeleteSnapshotResponse
-	(*GetClusterRequest)(nil),          // 37: tapedeck.v1.GetClusterRequest
-	(*GetClusterResponse)(nil),         // 38: tapedeck.v1.GetClusterResponse
-	(*DiskUsage)(nil),                  // 39: tapedeck.v1.DiskUsage
-	(*NodeInfo)(nil),                   // 40: tapedeck.v1.NodeInfo
-	(*GroupInfo)(nil),                  // 41: tapedeck.v1.GroupInfo
-	(*ReplicaInfo)(nil),                // 42: tapedeck.v1.ReplicaInfo
-	(*MovePartitionRequest)(nil),       // 43: tapedeck.v1.MovePartitionRequest
-	(*MovePartitionResponse)(nil),      // 44: tapedeck.v1.MovePartitionResponse
-	(*TransferLeaderRequest)(nil),      // 45: tapedeck.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),     // 46: tapedeck.v1.TransferLeaderResponse
-	(*DrainNodeRequest)(nil),           // 47: tapedeck.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),          // 48: tapedeck.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),          // 49: tapedeck.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 50: tapedeck.v1.RemoveNodeResponse
-	(*RebuildNodeRequest)(nil),         // 51: tapedeck.v1.RebuildNodeRequest
-	(*RebuildNodeResponse)(nil),        // 52: tapedeck.v1.RebuildNodeResponse
-	nil,                                // 53: tapedeck.v1.GetTopicResponse.LabelsEntry
-	nil,                                // 54: tapedeck.v1.Topic.LabelsEntry
-	nil,                                // 55: tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	nil,                                // 56: tapedeck.v1.Subscription.LabelsEntry
-	(*durationpb.Duration)(nil),        // 57: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 58: google.protobuf.Timestamp
-	(*status.Status)(nil),              // 59: google.rpc.Status
-	(*emptypb.Empty)(nil),              // 60: google.protobuf.Empty
-	(*PushConfig)(nil),                 // 61: tapedeck.v1.PushConfig
-	(*PushSettings)(nil),               // 62: tapedeck.v1.PushSettings
-	(*PushStatus)(nil),                 // 63: tapedeck.v1.PushStatus
-	(*SeekCursor)(nil),                 // 64: tapedeck.v1.SeekCursor
-	(*NodePush)(nil),                   // 65: tapedeck.v1.NodePush
+	(CleanupPolicy)(0),                 // 0: tapedeck.v1.CleanupPolicy
+	(Mode)(0),                          // 1: tapedeck.v1.Mode
+	(GroupKind)(0),                     // 2: tapedeck.v1.GroupKind
+	(*CreateTopicRequest)(nil),         // 3: tapedeck.v1.CreateTopicRequest
+	(*Cleanup)(nil),                    // 4: tapedeck.v1.Cleanup
+	(*CreateTopicResponse)(nil),        // 5: tapedeck.v1.CreateTopicResponse
+	(*GetTopicRequest)(nil),            // 6: tapedeck.v1.GetTopicRequest
+	(*GetTopicResponse)(nil),           // 7: tapedeck.v1.GetTopicResponse
+	(*PartitionInfo)(nil),              // 8: tapedeck.v1.PartitionInfo
+	(*PartitionCompaction)(nil),        // 9: tapedeck.v1.PartitionCompaction
+	(*TopicTiering)(nil),               // 10: tapedeck.v1.TopicTiering
+	(*PartitionTiering)(nil),           // 11: tapedeck.v1.PartitionTiering
+	(*Durability)(nil),                 // 12: tapedeck.v1.Durability
+	(*ListTopicsRequest)(nil),          // 13: tapedeck.v1.ListTopicsRequest
+	(*ListTopicsResponse)(nil),         // 14: tapedeck.v1.ListTopicsResponse
+	(*Topic)(nil),                      // 15: tapedeck.v1.Topic
+	(*UpdateTopicRequest)(nil),         // 16: tapedeck.v1.UpdateTopicRequest
+	(*UpdateTopicResponse)(nil),        // 17: tapedeck.v1.UpdateTopicResponse
+	(*DeleteTopicRequest)(nil),         // 18: tapedeck.v1.DeleteTopicRequest
+	(*DeleteTopicResponse)(nil),        // 19: tapedeck.v1.DeleteTopicResponse
+	(*CreateSubscriptionRequest)(nil),  // 20: tapedeck.v1.CreateSubscriptionRequest
+	(*CreateSubscriptionResponse)(nil), // 21: tapedeck.v1.CreateSubscriptionResponse
+	(*GetSubscriptionRequest)(nil),     // 22: tapedeck.v1.GetSubscriptionRequest
+	(*GetSubscriptionResponse)(nil),    // 23: tapedeck.v1.GetSubscriptionResponse
+	(*MemberInfo)(nil),                 // 24: tapedeck.v1.MemberInfo
+	(*SubscriptionPartition)(nil),      // 25: tapedeck.v1.SubscriptionPartition
+	(*ListSubscriptionsRequest)(nil),   // 26: tapedeck.v1.ListSubscriptionsRequest
+	(*ListSubscriptionsResponse)(nil),  // 27: tapedeck.v1.ListSubscriptionsResponse
+	(*Subscription)(nil),               // 28: tapedeck.v1.Subscription
+	(*UpdateSubscriptionRequest)(nil),  // 29: tapedeck.v1.UpdateSubscriptionRequest
+	(*UpdateSubscriptionResponse)(nil), // 30: tapedeck.v1.UpdateSubscriptionResponse
+	(*DeleteSubscriptionRequest)(nil),  // 31: tapedeck.v1.DeleteSubscriptionRequest
+	(*DeleteSubscriptionResponse)(nil), // 32: tapedeck.v1.DeleteSubscriptionResponse
+	(*CreateSnapshotRequest)(nil),      // 33: tapedeck.v1.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),     // 34: tapedeck.v1.CreateSnapshotResponse
+	(*ListSnapshotsRequest)(nil),       // 35: tapedeck.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),      // 36: tapedeck.v1.ListSnapshotsResponse
+	(*Snapshot)(nil),                   // 37: tapedeck.v1.Snapshot
+	(*DeleteSnapshotRequest)(nil),      // 38: tapedeck.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotResponse)(nil),     // 39: tapedeck.v1.DeleteSnapshotResponse
+	(*GetClusterRequest)(nil),          // 40: tapedeck.v1.GetClusterRequest
+	(*GetClusterResponse)(nil),         // 41: tapedeck.v1.GetClusterResponse
+	(*DiskUsage)(nil),                  // 42: tapedeck.v1.DiskUsage
+	(*NodeInfo)(nil),                   // 43: tapedeck.v1.NodeInfo
+	(*GroupInfo)(nil),                  // 44: tapedeck.v1.GroupInfo
+	(*ReplicaInfo)(nil),                // 45: tapedeck.v1.ReplicaInfo
+	(*MovePartitionRequest)(nil),       // 46: tapedeck.v1.MovePartitionRequest
+	(*MovePartitionResponse)(nil),      // 47: tapedeck.v1.MovePartitionResponse
+	(*TransferLeaderRequest)(nil),      // 48: tapedeck.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),     // 49: tapedeck.v1.TransferLeaderResponse
+	(*DrainNodeRequest)(nil),           // 50: tapedeck.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),          // 51: tapedeck.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),          // 52: tapedeck.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 53: tapedeck.v1.RemoveNodeResponse
+	(*RebuildNodeRequest)(nil),         // 54: tapedeck.v1.RebuildNodeRequest
+	(*RebuildNodeResponse)(nil),        // 55: tapedeck.v1.RebuildNodeResponse
+	nil,                                // 56: tapedeck.v1.GetTopicResponse.LabelsEntry
+	nil,                                // 57: tapedeck.v1.Topic.LabelsEntry
+	nil,                                // 58: tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	nil,                                // 59: tapedeck.v1.Subscription.LabelsEntry
+	(*durationpb.Duration)(nil),        // 60: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 61: google.protobuf.Timestamp
+	(*status.Status)(nil),              // 62: google.rpc.Status
+	(*emptypb.Empty)(nil),              // 63: google.protobuf.Empty
+	(*PushConfig)(nil),                 // 64: tapedeck.v1.PushConfig
+	(*PushSettings)(nil),               // 65: tapedeck.v1.PushSettings
+	(*PushStatus)(nil),                 // 66: tapedeck.v1.PushStatus
+	(*SeekCursor)(nil),                 // 67: tapedeck.v1.SeekCursor
+	(*NodePush)(nil),                   // 68: tapedeck.v1.NodePush
 }
 var file_tapedeck_v1_admin_proto_depIdxs = []int32{
-	57,  // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	57,  // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
-	58,  // 2: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
-	57,  // 3: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
-	57,  // 4: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
-	58,  // 5: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
-	6,   // 6: tapedeck.v1.GetTopicResponse.partitions:type_name -> tapedeck.v1.PartitionInfo
-	9,   // 7: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
-	7,   // 8: tapedeck.v1.GetTopicResponse.tiering:type_name -> tapedeck.v1.TopicTiering
-	53,  // 9: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
-	57,  // 10: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
-	59,  // 11: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
-	8,   // 12: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
-	57,  // 13: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
-	12,  // 14: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
-	57,  // 15: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
-	57,  // 16: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
-	58,  // 17: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
-	54,  // 18: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
-	57,  // 19: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
-	57,  // 20: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	57,  // 21: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
-	60,  // 22: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
-	60,  // 23: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
-	58,  // 24: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
-	0,   // 25: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
-	57,  // 26: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	57,  // 27: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	57,  // 28: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	57,  // 29: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	57,  // 30: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	61,  // 31: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	60,  // 32: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
-	60,  // 33: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
-	58,  // 34: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
-	0,   // 35: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
-	57,  // 36: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
-	57,  // 37: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
-	57,  // 38: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
-	57,  // 39: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
-	57,  // 40: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
-	58,  // 41: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
-	21,  // 42: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
-	22,  // 43: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
-	57,  // 44: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
-	57,  // 45: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
-	55,  // 46: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	57,  // 47: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
-	62,  // 48: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
-	63,  // 49: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
-	58,  // 50: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
-	57,  // 51: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
-	57,  // 52: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
-	57,  // 53: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
-	59,  // 54: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
-	57,  // 55: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
-	25,  // 56: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
-	60,  // 57: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
-	60,  // 58: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
-	58,  // 59: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
-	0,   // 60: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
-	57,  // 61: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
-	57,  // 62: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
-	57,  // 63: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	57,  // 64: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
-	57,  // 65: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
-	58,  // 66: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	56,  // 67: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
-	57,  // 68: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
-	62,  // 69: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
-	57,  // 70: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	57,  // 71: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	57,  // 72: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	57,  // 73: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	57,  // 74: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	61,  // 75: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	34,  // 76: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
-	34,  // 77: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
-	58,  // 78: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
-	64,  // 79: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
-	40,  // 80: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
-	41,  // 81: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
-	39,  // 82: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
-	65,  // 83: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
-	1,   // 84: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	42,  // 85: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	2,   // 86: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	4,   // 87: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	10,  // 88: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	13,  // 89: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	15,  // 90: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	17,  // 91: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	19,  // 92: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	23,  // 93: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	26,  // 94: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	28,  // 95: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	30,  // 96: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	32,  // 97: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	35,  // 98: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	37,  // 99: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	43,  // 100: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	45,  // 101: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	47,  // 102: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	49,  // 103: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	51,  // 104: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	3,   // 105: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	5,   // 106: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	11,  // 107: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	14,  // 108: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	16,  // 109: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	18,  // 110: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	20,  // 111: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	24,  // 112: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	27,  // 113: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	29,  // 114: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	31,  // 115: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	33,  // 116: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	36,  // 117: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	38,  // 118: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	44,  // 119: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	46,  // 120: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	48,  // 121: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	50,  // 122: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	52,  // 123: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	105, // [105:124] is the sub-list for method output_type
-	86,  // [86:105] is the sub-list for method input_type
-	86,  // [86:86] is the sub-list for extension type_name
-	86,  // [86:86] is the sub-list for extension extendee
-	0,   // [0:86] is the sub-list for field type_name
+	60,  // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	60,  // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	4,   // 2: tapedeck.v1.CreateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
+	0,   // 3: tapedeck.v1.Cleanup.policy:type_name -> tapedeck.v1.CleanupPolicy
+	60,  // 4: tapedeck.v1.Cleanup.tombstone_retention:type_name -> google.protobuf.Duration
+	60,  // 5: tapedeck.v1.Cleanup.min_compaction_lag:type_name -> google.protobuf.Duration
+	60,  // 6: tapedeck.v1.Cleanup.max_compaction_lag:type_name -> google.protobuf.Duration
+	61,  // 7: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
+	60,  // 8: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
+	60,  // 9: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
+	61,  // 10: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
+	8,   // 11: tapedeck.v1.GetTopicResponse.partitions:type_name -> tapedeck.v1.PartitionInfo
+	12,  // 12: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
+	10,  // 13: tapedeck.v1.GetTopicResponse.tiering:type_name -> tapedeck.v1.TopicTiering
+	56,  // 14: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
+	60,  // 15: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
+	4,   // 16: tapedeck.v1.GetTopicResponse.cleanup:type_name -> tapedeck.v1.Cleanup
+	62,  // 17: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
+	11,  // 18: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
+	9,   // 19: tapedeck.v1.PartitionInfo.compaction:type_name -> tapedeck.v1.PartitionCompaction
+	60,  // 20: tapedeck.v1.PartitionCompaction.stalled_for:type_name -> google.protobuf.Duration
+	60,  // 21: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
+	15,  // 22: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
+	60,  // 23: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
+	60,  // 24: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
+	61,  // 25: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
+	57,  // 26: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
+	60,  // 27: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
+	4,   // 28: tapedeck.v1.Topic.cleanup:type_name -> tapedeck.v1.Cleanup
+	60,  // 29: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	60,  // 30: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	4,   // 31: tapedeck.v1.UpdateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
+	63,  // 32: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
+	63,  // 33: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
+	61,  // 34: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
+	1,   // 35: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
+	60,  // 36: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	60,  // 37: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	60,  // 38: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	60,  // 39: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	60,  // 40: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	64,  // 41: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	63,  // 42: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
+	63,  // 43: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
+	61,  // 44: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
+	1,   // 45: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
+	60,  // 46: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
+	60,  // 47: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
+	60,  // 48: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
+	60,  // 49: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
+	60,  // 50: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
+	61,  // 51: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
+	24,  // 52: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
+	25,  // 53: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
+	60,  // 54: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
+	60,  // 55: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
+	58,  // 56: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	60,  // 57: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
+	65,  // 58: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
+	66,  // 59: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
+	61,  // 60: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
+	60,  // 61: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
+	60,  // 62: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
+	60,  // 63: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
+	62,  // 64: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
+	60,  // 65: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
+	28,  // 66: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
+	63,  // 67: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
+	63,  // 68: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
+	61,  // 69: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
+	1,   // 70: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
+	60,  // 71: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
+	60,  // 72: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
+	60,  // 73: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	60,  // 74: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	60,  // 75: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
+	61,  // 76: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
+	59,  // 77: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
+	60,  // 78: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
+	65,  // 79: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
+	60,  // 80: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	60,  // 81: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	60,  // 82: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	60,  // 83: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	60,  // 84: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	64,  // 85: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	37,  // 86: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
+	37,  // 87: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
+	61,  // 88: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
+	67,  // 89: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
+	43,  // 90: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
+	44,  // 91: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
+	42,  // 92: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
+	68,  // 93: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
+	2,   // 94: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	45,  // 95: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	3,   // 96: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	6,   // 97: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	13,  // 98: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	16,  // 99: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	18,  // 100: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	20,  // 101: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	22,  // 102: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	26,  // 103: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	29,  // 104: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	31,  // 105: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	33,  // 106: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	35,  // 107: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	38,  // 108: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	40,  // 109: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	46,  // 110: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	48,  // 111: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	50,  // 112: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	52,  // 113: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	54,  // 114: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	5,   // 115: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	7,   // 116: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	14,  // 117: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	17,  // 118: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	19,  // 119: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	21,  // 120: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	23,  // 121: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	27,  // 122: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	30,  // 123: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	32,  // 124: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	34,  // 125: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	36,  // 126: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	39,  // 127: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	41,  // 128: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	47,  // 129: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	49,  // 130: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	51,  // 131: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	53,  // 132: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	55,  // 133: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	115, // [115:134] is the sub-list for method output_type
+	96,  // [96:115] is the sub-list for method input_type
+	96,  // [96:96] is the sub-list for extension type_name
+	96,  // [96:96] is the sub-list for extension extendee
+	0,   // [0:96] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }
@@ -4989,35 +5296,36 @@ func file_tapedeck_v1_admin_proto_init() {
 	}
 	file_tapedeck_v1_push_proto_init()
 	file_tapedeck_v1_types_proto_init()
-	file_tapedeck_v1_admin_proto_msgTypes[4].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[7].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[5].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[6].OneofWrappers = []any{}
 	file_tapedeck_v1_admin_proto_msgTypes[9].OneofWrappers = []any{}
 	file_tapedeck_v1_admin_proto_msgTypes[11].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[15].OneofWrappers = []any{
+	file_tapedeck_v1_admin_proto_msgTypes[13].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[17].OneofWrappers = []any{
 		(*CreateSubscriptionRequest_Earliest)(nil),
 		(*CreateSubscriptionRequest_Latest)(nil),
 		(*CreateSubscriptionRequest_Time)(nil),
 	}
-	file_tapedeck_v1_admin_proto_msgTypes[18].OneofWrappers = []any{
+	file_tapedeck_v1_admin_proto_msgTypes[20].OneofWrappers = []any{
 		(*GetSubscriptionResponse_Earliest)(nil),
 		(*GetSubscriptionResponse_Latest)(nil),
 		(*GetSubscriptionResponse_Time)(nil),
 	}
-	file_tapedeck_v1_admin_proto_msgTypes[22].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[23].OneofWrappers = []any{
+	file_tapedeck_v1_admin_proto_msgTypes[24].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[25].OneofWrappers = []any{
 		(*Subscription_Earliest)(nil),
 		(*Subscription_Latest)(nil),
 		(*Subscription_Time)(nil),
 	}
-	file_tapedeck_v1_admin_proto_msgTypes[24].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[31].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[26].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[33].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_admin_proto_rawDesc), len(file_tapedeck_v1_admin_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   55,
+			NumEnums:      3,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -39,7 +39,10 @@ type Message struct {
 	// At most 64, or 100 if the topic allows messages above 1 MiB.
 	Attributes map[string]string `protobuf:"bytes,3,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// An optional timestamp set by the publisher. The broker does not interpret it.
-	EventTime     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	EventTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	// Deletes the key from a compacted topic. It must have no payload, and is stored
+	// as the attribute tapedeck.kafka=tombstone.
+	Tombstone     *bool `protobuf:"varint,5,opt,name=tombstone,proto3,oneof" json:"tombstone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -100,6 +103,13 @@ func (x *Message) GetEventTime() *timestamppb.Timestamp {
 		return x.EventTime
 	}
 	return nil
+}
+
+func (x *Message) GetTombstone() bool {
+	if x != nil && x.Tombstone != nil {
+		return *x.Tombstone
+	}
+	return false
 }
 
 // Producer identifies an idempotent publish, so that retries are deduplicated.
@@ -696,14 +706,16 @@ func (x *FetchResponse) GetRanges() []*BatchRange {
 
 // FetchedMessage is a stored message.
 type FetchedMessage struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Partition     uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
-	Offset        uint64                 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
-	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
-	Payload       []byte                 `protobuf:"bytes,4,opt,name=payload,proto3" json:"payload,omitempty"`
-	Attributes    map[string]string      `protobuf:"bytes,5,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	EventTime     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
-	AppendTime    *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=append_time,json=appendTime,proto3" json:"append_time,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Partition  uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	Offset     uint64                 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	Key        []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	Payload    []byte                 `protobuf:"bytes,4,opt,name=payload,proto3" json:"payload,omitempty"`
+	Attributes map[string]string      `protobuf:"bytes,5,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	EventTime  *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	AppendTime *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=append_time,json=appendTime,proto3" json:"append_time,omitempty"`
+	// True if the message deletes its key, and otherwise absent; see Message.tombstone.
+	Tombstone     *bool `protobuf:"varint,8,opt,name=tombstone,proto3,oneof" json:"tombstone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -785,6 +797,13 @@ func (x *FetchedMessage) GetAppendTime() *timestamppb.Timestamp {
 		return x.AppendTime
 	}
 	return nil
+}
+
+func (x *FetchedMessage) GetTombstone() bool {
+	if x != nil && x.Tombstone != nil {
+		return *x.Tombstone
+	}
+	return false
 }
 
 // BatchRange holds the batches that contain offsets [from, to) of one partition. The
@@ -1146,7 +1165,9 @@ type PulledMessage struct {
 	EventTime  *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
 	AppendTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=append_time,json=appendTime,proto3" json:"append_time,omitempty"`
 	// The delivery attempt, starting at 1.
-	Attempt       uint32 `protobuf:"varint,9,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Attempt uint32 `protobuf:"varint,9,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// True if the message deletes its key, and otherwise absent; see Message.tombstone.
+	Tombstone     *bool `protobuf:"varint,10,opt,name=tombstone,proto3,oneof" json:"tombstone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1242,6 +1263,13 @@ func (x *PulledMessage) GetAttempt() uint32 {
 		return x.Attempt
 	}
 	return 0
+}
+
+func (x *PulledMessage) GetTombstone() bool {
+	if x != nil && x.Tombstone != nil {
+		return *x.Tombstone
+	}
+	return false
 }
 
 // SkippedRange is [from, to) of one partition.
@@ -2552,7 +2580,7 @@ var File_tapedeck_v1_pubsub_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\n" +
-	"\x18tapedeck/v1/pubsub.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17tapedeck/v1/types.proto\"\xf5\x01\n" +
+	"\x18tapedeck/v1/pubsub.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17tapedeck/v1/types.proto\"\xa6\x02\n" +
 	"\aMessage\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12D\n" +
@@ -2560,10 +2588,13 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"attributes\x18\x03 \x03(\v2$.tapedeck.v1.Message.AttributesEntryR\n" +
 	"attributes\x129\n" +
 	"\n" +
-	"event_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x1a=\n" +
+	"event_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x12!\n" +
+	"\ttombstone\x18\x05 \x01(\bH\x00R\ttombstone\x88\x01\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"b\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
+	"\n" +
+	"_tombstone\"b\n" +
 	"\bProducer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
@@ -2614,7 +2645,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"nextOffset\x12%\n" +
 	"\x0ehigh_watermark\x18\x03 \x01(\x04R\rhighWatermark\x12\x1b\n" +
 	"\tlog_start\x18\x04 \x01(\x04R\blogStart\x12/\n" +
-	"\x06ranges\x18\x05 \x03(\v2\x17.tapedeck.v1.BatchRangeR\x06ranges\"\xf6\x02\n" +
+	"\x06ranges\x18\x05 \x03(\v2\x17.tapedeck.v1.BatchRangeR\x06ranges\"\xa7\x03\n" +
 	"\x0eFetchedMessage\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x10\n" +
@@ -2626,10 +2657,13 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\n" +
 	"event_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x12;\n" +
 	"\vappend_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"appendTime\x1a=\n" +
+	"appendTime\x12!\n" +
+	"\ttombstone\x18\b \x01(\bH\x00R\ttombstone\x88\x01\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x96\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
+	"\n" +
+	"_tombstone\"\x96\x01\n" +
 	"\n" +
 	"BatchRange\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x12\n" +
@@ -2666,7 +2700,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\bdeclined\x18\t \x01(\bH\x02R\bdeclined\x88\x01\x01B\x11\n" +
 	"\x0f_nearer_addressB\a\n" +
 	"\x05_moreB\v\n" +
-	"\t_declined\"\xaa\x03\n" +
+	"\t_declined\"\xdb\x03\n" +
 	"\rPulledMessage\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x1a\n" +
@@ -2680,10 +2714,14 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"event_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x12;\n" +
 	"\vappend_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"appendTime\x12\x18\n" +
-	"\aattempt\x18\t \x01(\rR\aattempt\x1a=\n" +
+	"\aattempt\x18\t \x01(\rR\aattempt\x12!\n" +
+	"\ttombstone\x18\n" +
+	" \x01(\bH\x00R\ttombstone\x88\x01\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"P\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
+	"\n" +
+	"_tombstone\"P\n" +
 	"\fSkippedRange\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x0e\n" +
@@ -2930,8 +2968,11 @@ func file_tapedeck_v1_pubsub_proto_init() {
 		return
 	}
 	file_tapedeck_v1_types_proto_init()
+	file_tapedeck_v1_pubsub_proto_msgTypes[0].OneofWrappers = []any{}
 	file_tapedeck_v1_pubsub_proto_msgTypes[2].OneofWrappers = []any{}
+	file_tapedeck_v1_pubsub_proto_msgTypes[9].OneofWrappers = []any{}
 	file_tapedeck_v1_pubsub_proto_msgTypes[12].OneofWrappers = []any{}
+	file_tapedeck_v1_pubsub_proto_msgTypes[13].OneofWrappers = []any{}
 	file_tapedeck_v1_pubsub_proto_msgTypes[26].OneofWrappers = []any{
 		(*SeekRequest_Earliest)(nil),
 		(*SeekRequest_Latest)(nil),

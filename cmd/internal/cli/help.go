@@ -10,6 +10,8 @@ import (
 var helpTexts = map[string]string{
 	"bootstrap_help": "Create the cluster without waiting for all peers. Use only on the cluster's first " +
 		"start, and only if some peers are permanently unavailable.",
+	"cleanup_help": "What removes messages: delete (retention; the default for a new topic), compact (a later " +
+		"message with the same key) or compact,delete (both).",
 	"dev_data_help":       "Data directory (default: a temporary directory that is deleted on exit).",
 	"disk_high_help":      "Free disk space at which publishing resumes (default: 1.5 times --disk-low).",
 	"push_allow_help":     "Where push subscriptions may post: CIDR ranges, host names, loopback or public.",
@@ -65,6 +67,7 @@ var helpTexts = map[string]string{
 		"messages are acknowledged once written to stdout, even if the next program never reads them.",
 	"sub_wait_help": "Without --follow, idle time after which sub checks whether it has read the whole " +
 		"backlog.",
+	"tombstone_retention_help": "How long a tombstone stays after compaction has reached it (default for a new topic: 1d).",
 	"topic_name_help": "Topic name: 1 to 249 characters from A-Z a-z 0-9 . _ - (put a name that starts with - " +
 		"after --).",
 }

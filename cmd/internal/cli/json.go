@@ -47,6 +47,7 @@ type MessageLine struct {
 	KeyBase64     []byte            `json:"keyBase64,omitempty"`
 	Payload       *string           `json:"payload,omitempty"`
 	PayloadBase64 []byte            `json:"payloadBase64,omitempty"`
+	Tombstone     bool              `json:"tombstone,omitempty"`
 	Attributes    map[string]string `json:"attributes,omitempty"`
 	AppendTime    time.Time         `json:"appendTime"`
 	EventTime     *time.Time        `json:"eventTime,omitempty"`
@@ -57,7 +58,7 @@ type MessageLine struct {
 func LineOf(m *client.Message) MessageLine {
 	line := MessageLine{
 		Partition: m.Partition, Offset: m.Offset, Attributes: m.Attributes,
-		AppendTime: m.AppendTime.UTC(), Attempt: m.Attempt,
+		AppendTime: m.AppendTime.UTC(), Attempt: m.Attempt, Tombstone: m.Tombstone,
 	}
 	if !m.EventTime.IsZero() {
 		at := m.EventTime.UTC()

@@ -112,9 +112,11 @@ var flagOfField = map[string]string{
 	"max_delivery_attempts": "--max-attempts", "dead_letter_topic": "--dead-letter-topic",
 	"min_backoff": "--min-backoff", "max_backoff": "--max-backoff", "expire_when_unused_in": "--expire",
 	"max_in_flight_per_member": "--member-limit", "max_in_flight": "--limit",
+	"tombstone_retention": "--tombstone-retention", "min_compaction_lag": "--min-compaction-lag",
+	"max_compaction_lag": "--max-compaction-lag",
 
 	"partitions": "--partitions", "replicas": "--replicas", "owner": "--owner",
-	"start": "--from", "mode": "--mode", "filter": "--filter",
+	"start": "--from", "mode": "--mode", "filter": "--filter", "cleanup": "--cleanup",
 }
 
 var (

@@ -86,7 +86,11 @@ func (p *printer) facts(pairs ...any) {
 
 // message prints a message: partition/offset, key and payload in columns.
 func (p *printer) message(m *client.Message) error {
-	return p.value(cli.LineOf(m), "%d/%d\t%s\t%s", m.Partition, m.Offset, readable(m.Key), readable(m.Payload))
+	payload := readable(m.Payload)
+	if m.Tombstone {
+		payload = "(tombstone)"
+	}
+	return p.value(cli.LineOf(m), "%d/%d\t%s\t%s", m.Partition, m.Offset, readable(m.Key), payload)
 }
 
 // cellText is readable and without what would end a column.

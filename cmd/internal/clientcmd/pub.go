@@ -23,6 +23,7 @@ type pubCmd struct {
 	Format       string            `help:"${input_format_help}" enum:"lines,raw,binary,jsonl" default:"lines" env:"-"`
 	KeySeparator string            `help:"${key_separator_help}" placeholder:"TEXT" xor:"key"`
 	Key          string            `help:"Key for every message." xor:"key"`
+	Tombstone    bool              `help:"Delete keys from a compacted topic: that of --key, or else one per input line." env:"-"`
 	Partition    *uint32           `help:"Publish to this partition, regardless of the key." placeholder:"N" env:"-"`
 	Attribute    map[string]string `help:"Attribute to set on every message; repeatable." placeholder:"NAME=VALUE"`
 	Compression  string            `help:"Compression: none, zstd or s2." enum:"none,zstd,s2" default:"none"`
@@ -43,6 +44,10 @@ type published struct {
 func (c *pubCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	if err := c.resolveSeparator(); err != nil {
 		return err
+	}
+	if c.Tombstone && (c.KeySeparator != "" || c.Format == "jsonl" || c.Key != "" && c.File != "") {
+		return errors.New("--tombstone takes either --key or an input of keys, without --key-separator; " +
+			`in --format jsonl, write "tombstone":true`)
 	}
 	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
 		if err := c.partitionIsThere(ctx, cl); err != nil {

@@ -45,6 +45,9 @@ func (c *pubCmd) resolveSeparator() error {
 // readInput calls emit for each message of --file or stdin. A regular file is parsed once
 // beforehand, so that a format error does not leave it half published.
 func (c *pubCmd) readInput(stdin io.Reader, emit func(*client.Message) error) error {
+	if c.Tombstone && c.Key != "" {
+		return emit(&client.Message{Key: []byte(c.Key), Attributes: c.Attribute, Tombstone: true})
+	}
 	if c.File == "" || c.File == "-" {
 		return c.readMessages(stdin, emit)
 	}
@@ -65,6 +68,9 @@ func (c *pubCmd) readInput(stdin io.Reader, emit func(*client.Message) error) er
 }
 
 func (c *pubCmd) readMessages(in io.Reader, emit func(*client.Message) error) error {
+	if c.Tombstone {
+		emit = asTombstones(emit)
+	}
 	switch c.Format {
 	case "binary":
 		payload, err := io.ReadAll(io.LimitReader(in, int64(c.maxBytes)+1))
@@ -94,6 +100,17 @@ func (c *pubCmd) readMessages(in io.Reader, emit func(*client.Message) error) er
 		return fmt.Errorf("%w (--format raw and --format binary publish bytes unchanged)", err)
 	}
 	return err
+}
+
+// asTombstones takes each payload as a key to delete.
+func asTombstones(emit func(*client.Message) error) func(*client.Message) error {
+	return func(m *client.Message) error {
+		if len(m.Payload) == 0 {
+			return errors.New("--tombstone needs a key, but the line is empty")
+		}
+		m.Key, m.Payload, m.Tombstone = m.Payload, nil, true
+		return emit(m)
+	}
 }
 
 // readLines implements --format lines. Empty lines are held back until text follows, which
@@ -211,12 +228,15 @@ func (c *pubCmd) parseJSON(line []byte) (*client.Message, error) {
 			strings.TrimPrefix(err.Error(), "json: "))
 	case len(bytes.TrimSpace(line[decoder.InputOffset():])) > 0:
 		return nil, errors.New("unexpected text after the JSON object")
-	case (l.Payload == nil) == (l.PayloadBase64 == nil):
+	case l.Tombstone && len(cli.BytesOf(l.Payload, nil))+len(l.PayloadBase64) > 0:
+		return nil, errors.New("a tombstone cannot have a payload")
+	case !l.Tombstone && (l.Payload == nil) == (l.PayloadBase64 == nil):
 		return nil, errors.New("exactly one of payload and payloadBase64 is required")
 	case l.Key != nil && l.KeyBase64 != nil:
 		return nil, errors.New("key and keyBase64 cannot be combined")
 	}
 	m := c.newMessage(cli.BytesOf(l.Payload, l.PayloadBase64))
+	m.Tombstone = l.Tombstone
 	if key := cli.BytesOf(l.Key, l.KeyBase64); len(key) > 0 {
 		m.Key = key
 	}

@@ -39,6 +39,7 @@ type topicCreateCmd struct {
 	RetentionBytes  cli.ByteSize  `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
 	MaxMessageBytes messageSize   `help:"${largest_help}" placeholder:"SIZE"`
 	Owner           string        `help:"Contact for this topic (free text)."`
+	cleanupFlags
 }
 
 // run creates the topic.
@@ -46,7 +47,7 @@ func (c *topicCreateCmd) run(ctx context.Context, cl *client.Client, p *printer)
 	resp, err := cl.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{
 		Name: c.Name, Partitions: c.Partitions, Replicas: c.Replicas, RetentionTime: optional(c.Retention),
 		RetentionBytes: uint64(c.RetentionBytes), MaxMessageBytes: uint32(c.MaxMessageBytes), Owner: c.Owner,
-		LocalRetentionTime: optional(c.LocalRetention),
+		LocalRetentionTime: optional(c.LocalRetention), Cleanup: c.request(),
 	})
 	if err != nil {
 		return err
@@ -87,6 +88,10 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 	if n := t.GetRetentionBytes(); n > 0 {
 		kept += fmt.Sprintf(", at most %s per partition", cli.Size(n))
 	}
+	cleanup := cleanupOf(t.GetCleanup())
+	if cleanup.Policy == model.CleanupCompact {
+		kept = "does not apply: the latest message of each key stays"
+	}
 	d := t.GetDurability()
 	durability := fmt.Sprintf("acknowledged after fsync on %s; survives the loss of %s; available with %d down",
 		cli.Count(d.GetCopiesAtAck(), "replica"), cli.Count(d.GetLossesSurvived(), "node"), d.GetLossesWhileAvailable())
@@ -100,8 +105,12 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 	case d.GetAtRisk():
 		durability += "; AT RISK: replicas are missing, so this does not hold now"
 	}
-	p.facts("topic", t.GetName(), "owner", t.GetOwner(), "created", moment(t.GetCreateTime()), "retention", kept,
-		"replicas", t.GetReplicas(), "durability", durability, "racks", rackSurvival(d), "labels", labelText(t.GetLabels()))
+	facts := []any{"topic", t.GetName(), "owner", t.GetOwner(), "created", moment(t.GetCreateTime()), "retention", kept}
+	if cleanup.Compacts() {
+		facts = append(facts, "cleanup", cleanupText(cleanup))
+	}
+	p.facts(append(facts, "replicas", t.GetReplicas(), "durability", durability, "racks", rackSurvival(d),
+		"labels", labelText(t.GetLabels()))...)
 	rows := make([][]any, 0, len(t.GetPartitions()))
 	for _, x := range t.GetPartitions() {
 		state := "ok"
@@ -140,7 +149,15 @@ func (c *topicListCmd) run(ctx context.Context, cl *client.Client, p *printer) e
 	return p.proto(&tapedeckv1.ListTopicsResponse{Topics: topics}, func() error {
 		rows := make([][]any, 0, len(topics))
 		for _, t := range topics {
-			rows = append(rows, []any{t.GetName(), t.GetPartitions(), t.GetReplicas(), exactDuration(t.GetRetentionTime()),
+			kept := exactDuration(t.GetRetentionTime())
+			switch cleanupOf(t.GetCleanup()).Policy {
+			case model.CleanupCompact:
+				kept = "compact"
+			case model.CleanupCompactDelete:
+				kept = "compact," + kept
+			default:
+			}
+			rows = append(rows, []any{t.GetName(), t.GetPartitions(), t.GetReplicas(), kept,
 				moment(t.GetCreateTime()), t.GetOwner()})
 		}
 		return p.table("TOPIC PARTITIONS REPLICAS RETENTION CREATED OWNER", rows)
@@ -157,13 +174,14 @@ type topicUpdateCmd struct {
 	LocalRetention  *time.Duration `help:"${local_retention_help}" forever:""`
 	RetentionBytes  *cli.ByteSize  `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
 	MaxMessageBytes *messageSize   `help:"${largest_help}" placeholder:"SIZE"`
+	cleanupFlags
 }
 
 // run changes what flags were given for.
 func (c *topicUpdateCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
 	req := &tapedeckv1.UpdateTopicRequest{
 		Topic: c.Name, Partitions: c.Partitions, RetentionBytes: (*uint64)(c.RetentionBytes),
-		MaxMessageBytes: (*uint32)(c.MaxMessageBytes), Replicas: c.Replicas,
+		MaxMessageBytes: (*uint32)(c.MaxMessageBytes), Replicas: c.Replicas, Cleanup: c.request(),
 	}
 	if c.Retention != nil {
 		req.RetentionTime = durationpb.New(*c.Retention)
@@ -173,7 +191,7 @@ func (c *topicUpdateCmd) run(ctx context.Context, cl *client.Client, p *printer)
 	}
 	if len(c.requested) == 0 {
 		return errors.New("nothing changed: pass --partitions, --retention, --local-retention, " +
-			"--replicas, --retention-bytes or --max-message-bytes")
+			"--replicas, --retention-bytes, --max-message-bytes or a compaction setting such as --cleanup")
 	}
 	err := c.apply(p.std, p, "topic "+c.Name,
 		func() ([]setting, error) { return topicSettings(ctx, cl, c.Name) },

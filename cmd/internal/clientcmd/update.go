@@ -34,8 +34,8 @@ func (u *settingsUpdate) AfterApply(ctx *kong.Context) error {
 	})
 	named := func(f *kong.Flag) bool { return onCommandLine(ctx, f.Name) }
 	for _, f := range flags {
-		// A default replication factor would delete replicas, so it never applies.
-		if named(f) || !slices.ContainsFunc(flags, named) && f.Name != "replicas" {
+		// A default replication factor or cleanup policy would delete data, so it never applies.
+		if named(f) || !slices.ContainsFunc(flags, named) && f.Name != "replicas" && f.Name != "cleanup" {
 			u.requested = append(u.requested, f.Name)
 		} else {
 			f.Target.SetZero()
@@ -103,14 +103,14 @@ func topicSettings(ctx context.Context, cl *client.Client, name string) ([]setti
 	if d := t.GetLocalRetentionTime(); d.AsDuration() > 0 {
 		local = exactDuration(d)
 	}
-	return []setting{
+	return append([]setting{
 		{"partitions", fmt.Sprint(t.GetPartitions())},
 		{"replicas", fmt.Sprint(t.GetReplicas())},
 		{"retention", exactDuration(t.GetRetentionTime())},
 		{"local-retention", local},
 		{"retention-bytes", orNone(t.GetRetentionBytes(), exactSize)},
 		{"max-message-bytes", exactSize(uint64(cmp.Or(t.GetMaxMessageBytes(), model.MaxMessageBytes)))},
-	}, err
+	}, cleanupSettings(cleanupOf(t.GetCleanup()))...), err
 }
 
 func subscriptionSettings(ctx context.Context, cl *client.Client, ref string) ([]setting, error) {

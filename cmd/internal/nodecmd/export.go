@@ -137,7 +137,7 @@ func (e *exporter) exportPartition(ctx context.Context, loaded *core.Loaded, t *
 }
 
 func clientMessage(m *batch.Message) *client.Message {
-	out := &client.Message{Key: m.Key, Payload: m.Payload, Attributes: map[string]string{}}
+	out := &client.Message{Key: m.Key, Payload: m.Payload, Attributes: map[string]string{}, Tombstone: m.IsTombstone()}
 	for _, a := range m.Attributes {
 		out.Attributes[a.Name] = a.Value
 	}

@@ -14,9 +14,11 @@ export type OutgoingMessage = {
   eventTime?: Date;
   /** Overrides the partition that the key selects. */
   partition?: number;
+  /** Deletes the key from a compacted topic. The message must have no payload. */
+  tombstone?: boolean;
 } & ({ payload?: string | Uint8Array; json?: never } | { json: unknown; payload?: never });
 
-const messageFields = ["key", "payload", "json", "attributes", "eventTime", "partition"];
+const messageFields = ["key", "payload", "json", "attributes", "eventTime", "partition", "tombstone"];
 
 /** A stored message. */
 export class Message {
@@ -27,6 +29,8 @@ export class Message {
   readonly attributes: Record<string, string>;
   readonly appendTime: Date;
   readonly eventTime: Date | undefined;
+  /** True if the message deletes its key from a compacted topic. */
+  readonly tombstone: boolean;
 
   constructor(wire: FetchedMessage | PulledMessage) {
     this.partition = wire.partition;
@@ -38,6 +42,7 @@ export class Message {
     const { seconds = 0n, nanos = 0 } = wire.appendTime ?? {};
     this.appendTime = new Date(Number(seconds) * 1000 + Math.floor(nanos / 1e6));
     this.eventTime = wire.eventTime && timestampDate(wire.eventTime);
+    this.tombstone = wire.tombstone ?? false;
   }
 
   /** Decodes the key as UTF-8. */
@@ -82,6 +87,12 @@ export function encodeMessage(message: OutgoingMessage, maxBytes: number): { wir
   const key = toBytes("key", message.key);
   const payload = toBytes("payload", message.json === undefined ? message.payload : JSON.stringify(message.json));
   const attributes = { ...message.attributes };
+  if (message.tombstone) {
+    if (payload.length > 0) throw invalid("payload", "must be empty in a tombstone");
+    // The broker would add this attribute, which counts toward the limits.
+    const extras = attributes["tapedeck.kafka"];
+    if (!extras?.startsWith("tombstone")) attributes["tapedeck.kafka"] = extras ? `tombstone,${extras}` : "tombstone";
+  }
   if (key.length > 32768) throw invalid("key", `has ${key.length} bytes; at most 32768 are allowed`);
   const maxCount = maxBytes > 1 << 20 ? 100 : 64;
   if (Object.keys(attributes).length > maxCount) throw invalid("attributes", `at most ${maxCount} are allowed`);

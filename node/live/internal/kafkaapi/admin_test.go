@@ -68,7 +68,8 @@ func TestTopicAdministration(t *testing.T) {
 
 func TestTopicConfiguration(t *testing.T) {
 	c := start(t, 1)
-	for _, config := range []string{"cleanup.policy=compact", "min.insync.replicas=2", "retention.ms=0",
+	for _, config := range []string{"cleanup.policy=compact,x", "delete.retention.ms=-1", "max.compaction.lag.ms=999",
+		"min.compaction.lag.ms=-1", "min.insync.replicas=2", "retention.ms=0",
 		"retention.bytes=0",
 		"max.message.bytes=4294968320", "segment.ms=1", "preallocate=true", "local.retention.ms=x"} {
 		key, _, _ := strings.Cut(config, "=")
@@ -85,13 +86,36 @@ func TestTopicConfiguration(t *testing.T) {
 			{ResourceType: 2, ResourceName: "u", Configs: changes}}}))
 	}
 	alter(change{Name: "retention.bytes", Op: 1}, change{Name: "max.message.bytes", Value: new("2048")})
-	alter(change{Name: "retention.ms", Value: new("5000")}, change{Name: "cleanup.policy", Value: new("compact")})
+	alter(change{Name: "retention.ms", Value: new("5000")}, change{Name: "cleanup.policy", Value: new("")})
 	equal(t, "altered", c.overrides("u"), "max.message.bytes=2048 retention.ms=-1")
 
 	must(c.Call(&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: 2,
 		ResourceName: "u",
 		Configs:      []kmsg.AlterConfigsRequestResourceConfig{{Name: "retention.bytes", Value: new("7000")}}}}}))
 	equal(t, "replaced", c.overrides("u"), "retention.bytes=7000")
+}
+
+func TestCompactionConfiguration(t *testing.T) {
+	c := start(t, 1)
+	code, _ := c.createTopic("u", 1, 1, "min.compaction.lag.ms=2000", "max.compaction.lag.ms=1000")
+	equal(t, "crossed lags", code, kafka.InvalidConfig)
+	c.createTopic("u", 1, 1, "cleanup.policy=delete, compact", "delete.retention.ms=0", "min.compaction.lag.ms=5",
+		"max.compaction.lag.ms=2000")
+	equal(t, "created", c.overrides("u"),
+		"cleanup.policy=compact,delete delete.retention.ms=1 max.compaction.lag.ms=2000 min.compaction.lag.ms=5")
+	c.produce(kafkatest.Produce("u", 0, kafkatest.Plain("no key")), kafka.InvalidRecord, -1)
+
+	must(c.Call(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{
+		{ResourceType: 2, ResourceName: "u", Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{Name: "cleanup.policy", Value: new("compact")}, {Name: "max.compaction.lag.ms", Op: 1},
+			{Name: "delete.retention.ms", Value: new("9223372036854775807")}}}}}))
+	equal(t, "altered", c.overrides("u"),
+		"cleanup.policy=compact delete.retention.ms=9223372036854775807 min.compaction.lag.ms=5")
+
+	must(c.Call(&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{
+		{ResourceType: 2, ResourceName: "u"}}}))
+	equal(t, "replaced", c.overrides("u"), "")
+	c.produce(kafkatest.Produce("u", 0, kafkatest.Plain("no key")), 0, 0)
 }
 
 func TestDeleteRecords(t *testing.T) {

@@ -30,11 +30,12 @@ func (r *request) describeConfigs(req *kmsg.DescribeConfigsRequest, resp *kmsg.D
 		if out.ErrorCode, out.ErrorMessage = r.fail(adminError(err)); err != nil {
 			return
 		}
+		current := kafka.Config{TopicSettings: topic.Settings, Cleanup: topic.Cleanup}
 		for _, key := range keys {
 			if len(resource.ConfigNames) > 0 && !slices.Contains(resource.ConfigNames, key.Name) {
 				continue
 			}
-			config := kmsg.DescribeConfigsResponseResourceConfig{Name: key.Name, Value: new(key.Get(topic.Settings)),
+			config := kmsg.DescribeConfigsResponseResourceConfig{Name: key.Name, Value: new(key.Get(current)),
 				Source: kmsg.ConfigSourceDynamicTopicConfig}
 			if key.Default == "" || *config.Value == key.Default {
 				config.IsDefault, config.Source = true, kmsg.ConfigSourceDefaultConfig
@@ -104,13 +105,22 @@ func (r *request) configure(kind kmsg.ConfigResourceType, name string, changes [
 		return adminError(err)
 	}
 	// The update names no other setting, so it cannot undo a concurrent change of one.
-	update := model.TopicSettings{Replicas: topic.Settings.Replicas}
+	update := kafka.Config{TopicSettings: model.TopicSettings{Replicas: topic.Settings.Replicas}}
+	current := kafka.Config{TopicSettings: topic.Settings}
 	for _, c := range changes {
-		if err := kafka.SetConfig(&topic.Settings, c.name, c.value); err != nil {
+		if err := kafka.SetConfig(&current, c.name, c.value); err != nil {
 			return err
 		}
 		_ = kafka.SetConfig(&update, c.name, c.value) // it accepts what the current settings accept
 	}
 	update.Replicas = 0
-	return r.apply(name, &call.UpdateTopic{Name: name, Settings: update}, validateOnly)
+	cleanup, invalid := kafka.CleanupChange(topic.Cleanup, update.Cleanup)
+	if invalid != nil {
+		return invalid
+	}
+	var change call.Request = &call.UpdateTopic{Name: name, Settings: update.TopicSettings}
+	if cleanup != (model.Cleanup{}) {
+		change = &call.WithOptions{Request: change, Options: call.Options{Cleanup: cleanup}}
+	}
+	return r.apply(name, change, validateOnly)
 }

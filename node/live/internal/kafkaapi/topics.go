@@ -66,12 +66,19 @@ func (r *request) createTopic(t *kmsg.CreateTopicsRequestTopic, validateOnly boo
 		return kafka.Errorf(kafka.InvalidReplicationFactor,
 			"the replication factor must be 1, 3 or 5, and at most the number of nodes, %d", routing.NodeCount)
 	}
+	asked := kafka.Config{TopicSettings: c.Settings}
 	for _, config := range t.Configs {
-		if err := kafka.SetConfig(&c.Settings, config.Name, config.Value); err != nil {
+		if err := kafka.SetConfig(&asked, config.Name, config.Value); err != nil {
 			return err
 		}
 	}
-	return r.apply(t.Topic, &call.WithOptions{Request: c, Options: call.Options{Exclusive: true}}, validateOnly)
+	c.Settings = asked.TopicSettings
+	cleanup, invalid := kafka.CleanupChange(model.Cleanup{}, asked.Cleanup)
+	if invalid != nil {
+		return invalid
+	}
+	options := call.Options{Exclusive: true, Cleanup: cleanup}
+	return r.apply(t.Topic, &call.WithOptions{Request: c, Options: options}, validateOnly)
 }
 
 func (r *request) deleteTopics(req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) {

@@ -1,6 +1,7 @@
 package services
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -29,14 +30,16 @@ func (n admin) CreateTopic(
 	ctx context.Context, req *tapedeckv1.CreateTopicRequest,
 ) (*tapedeckv1.CreateTopicResponse, error) {
 	c, failure := toCreateTopic(req)
-	if failure != nil {
+	cleanup, invalid := toCleanup(req.GetCleanup())
+	if failure = cmp.Or(failure, invalid); failure != nil {
 		return nil, n.WireError(failure)
 	}
-	version, err := n.change(ctx, c)
+	version, err := n.change(ctx, withCleanup(c, cleanup))
 	if err != nil {
 		return nil, err
 	}
-	return &tapedeckv1.CreateTopicResponse{MapVersion: version, Warnings: n.topicWarnings(ctx, c.Name, c.Settings)}, nil
+	return &tapedeckv1.CreateTopicResponse{MapVersion: version,
+		Warnings: n.changeWarnings(ctx, c.Name, c.Settings, cleanup)}, nil
 }
 
 // GetTopic implements AdminService.
@@ -73,14 +76,19 @@ func (n admin) UpdateTopic(
 	ctx context.Context, req *tapedeckv1.UpdateTopicRequest,
 ) (*tapedeckv1.UpdateTopicResponse, error) {
 	c, failure := toUpdateTopic(req)
-	if failure != nil {
+	cleanup, invalid := toCleanup(req.GetCleanup())
+	if cleanup != (model.Cleanup{}) && req.Replicas != nil {
+		invalid = model.Invalid("replicas", "cannot be changed together with compaction settings; send two updates")
+	}
+	if failure = cmp.Or(failure, invalid); failure != nil {
 		return nil, n.WireError(failure)
 	}
-	version, err := n.change(ctx, topicUpdate(c))
+	version, err := n.change(ctx, withCleanup(topicUpdate(c), cleanup))
 	if err != nil {
 		return nil, err
 	}
-	return &tapedeckv1.UpdateTopicResponse{MapVersion: version, Warnings: n.topicWarnings(ctx, c.Name, c.Settings)}, nil
+	return &tapedeckv1.UpdateTopicResponse{MapVersion: version,
+		Warnings: n.changeWarnings(ctx, c.Name, c.Settings, cleanup)}, nil
 }
 
 // DeleteTopic implements AdminService.

@@ -65,6 +65,12 @@ func toPublish(req *tapedeckv1.PublishRequest) (*call.Publish, *model.Error) {
 		c.Messages[i] = batch.Message{
 			Key: m.GetKey(), Payload: m.GetPayload(), Attributes: attributes(m.GetAttributes()), EventTime: at,
 		}
+		if m.GetTombstone() {
+			if len(m.GetPayload()) > 0 {
+				return nil, model.Invalid(fmt.Sprintf("messages[%d].payload", i), "must be empty in a tombstone")
+			}
+			c.Messages[i].MarkTombstone()
+		}
 	}
 	return c, nil
 }

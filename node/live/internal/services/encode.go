@@ -82,6 +82,14 @@ func eachMessage(s *batch.Slicer, batches []batch.View, from, to model.Offset, f
 	return nil
 }
 
+// tombstone is nil for other messages, so that JSON omits the field.
+func tombstone(m *batch.Message) *bool {
+	if !m.IsTombstone() {
+		return nil
+	}
+	return new(true)
+}
+
 // text makes something stored into a text, as all strings on the wire must be: an answer
 // with another one could not be sent.
 func text(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
@@ -125,7 +133,7 @@ func fromFetch(req *tapedeckv1.FetchRequest, r *call.FetchResult) (*tapedeckv1.F
 	err := eachMessage(slicer, r.Batches, r.Offset, r.Next, func(m received) {
 		out.Messages = append(out.Messages, &tapedeckv1.FetchedMessage{
 			Partition: req.GetPartition(), Offset: uint64(m.offset), Key: m.Key, Payload: m.Payload,
-			Attributes: m.attributes, EventTime: m.eventTime, AppendTime: m.appendTime,
+			Attributes: m.attributes, EventTime: m.eventTime, AppendTime: m.appendTime, Tombstone: tombstone(m.Message),
 		})
 	})
 	return out, err
@@ -169,7 +177,7 @@ func fromPull(book *peers.Directory, raw bool, r *call.PullResult) (*tapedeckv1.
 			out.Messages = append(out.Messages, &tapedeckv1.PulledMessage{
 				Partition: uint32(p.Partition), Offset: uint64(m.offset), Key: m.Key, Payload: m.Payload,
 				Attributes: m.attributes, EventTime: m.eventTime, AppendTime: m.appendTime, Attempt: attempt,
-				Delivery: r.Delivery,
+				Delivery: r.Delivery, Tombstone: tombstone(m.Message),
 			})
 		})
 		if err != nil {
@@ -204,6 +212,7 @@ func fromTopic(t *model.Topic) *tapedeckv1.Topic {
 		RetentionTime: span(retention(t)), RetentionBytes: t.Settings.RetentionBytes,
 		LocalRetentionTime: span(t.Settings.LocalRetentionTime), MaxMessageBytes: maxMessageBytes(t),
 		Owner: t.Owner, CreateTime: wall(t.Created), Labels: t.Labels.Map(), ExtendedRetentionTime: extendedRetention(t),
+		Cleanup: fromCleanup(t.Cleanup),
 	}
 }
 
@@ -237,7 +246,7 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 		RetentionBytes: t.RetentionBytes, LocalRetentionTime: t.LocalRetentionTime,
 		MaxMessageBytes: t.MaxMessageBytes, Owner: t.Owner, CreateTime: t.CreateTime,
 		MapVersion: r.Topic.MapVersion, Labels: t.Labels, ExtendedRetentionTime: t.ExtendedRetentionTime,
-		DeadLetterSources: r.DeadLetterSources,
+		DeadLetterSources: r.DeadLetterSources, Cleanup: t.Cleanup, Warnings: storedPolicyWarnings(&r.Topic),
 		Durability: &tapedeckv1.Durability{
 			CopiesAtAck: survived + 1, LossesSurvived: survived, LossesWhileAvailable: survived,
 			SurvivesRackLoss: r.SurvivesRackLoss, RackRisk: r.RackRisk, LossesToleratedNow: &now,

@@ -85,7 +85,7 @@ func fromListScheduled(r *call.ListScheduledResult) *tapedeckv1.ListScheduledRes
 	}
 	for _, m := range r.Messages {
 		message := &tapedeckv1.Message{Key: m.Key, Payload: m.Payload, EventTime: wall(m.EventTime),
-			Attributes: make(map[string]string, len(m.Attributes))}
+			Attributes: make(map[string]string, len(m.Attributes)), Tombstone: tombstone(&m.Message)}
 		for _, a := range m.Attributes {
 			message.Attributes[a.Name] = a.Value
 		}

@@ -65,7 +65,7 @@ const (
 // would. It may lag by a little: of the newest, which are in memory, it has to have as
 // many bytes or messages as are asked for, or backlogBytes.
 func (m *Machine) Holds(req *call.Read) bool {
-	if req.Offset < m.st.readStart() || req.Offset >= m.st.next || len(m.st.compacted.Chunks) > 0 {
+	if req.Offset < m.st.readStart() || req.Offset >= m.st.next {
 		return false
 	}
 	i := m.hot.find(req.Offset)

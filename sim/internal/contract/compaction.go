@@ -225,29 +225,33 @@ func (r *compactionRun) slowReader() {
 	}
 }
 
-// laggingReplica starts to read at a node that has missed deletions and the removal of their tombstones.
+// laggingReplica pulls at a node whose replica has missed deletions and the removal of their tombstones.
+// The node is cut off from the partition's leader only, so that it may still reach the coordinator.
 func (r *compactionRun) laggingReplica() {
-	n, v := r.anyNode(), r.newView()
-	for _, other := range r.Nodes {
-		if other != n {
-			r.CutBoth(n.ID, other.ID)
+	r.settle()
+	leader, _ := r.leaderOf("t")
+	chunkLeader, _ := r.leaderOf(model.ChunkTopicName("t"))
+	n := r.Nodes[slices.IndexFunc(r.Nodes, func(n *world.Node) bool { return n != leader && n != chunkLeader })]
+	r.must(&call.CreateSubscriptionCall{Topic: "t", Name: "s", Start: model.Start{Kind: model.StartLatest}})
+	r.write(2)
+	r.wait(100 * time.Millisecond)
+	r.CutBoth(n.ID, leader.ID)
+	r.avoid = n
+	r.wait(4 * time.Second)
+	r.replaceAll()
+	r.wait(tombstoneRetention + 12*time.Second)
+	v := r.newView()
+	if got := r.await(r.send(n, &call.Pull{Subscription: sub, Member: "m"})); got.err == nil {
+		for _, part := range got.result.(*call.PullResult).Ranges {
+			r.apply(v, part.Batches)
 		}
 	}
-	r.wait(4 * time.Second)
-	r.avoid = n
-	r.replaceAll()
-	r.awaitCompacted()
-	r.wait(tombstoneRetention + 8*time.Second)
+	r.HealBoth(n.ID, leader.ID)
 	r.avoid = nil
-	if got := r.await(r.send(n, &call.Fetch{Topic: "t", Offset: v.next})); got.err == nil {
-		r.take(v, got.result.(*call.FetchResult))
-	}
-	for _, other := range r.Nodes {
-		r.HealBoth(n.ID, other.ID)
-	}
 	r.settle()
 	r.fetchUpTo(v, r.end())
 	r.checkView(v)
+	r.admin(&call.DeleteSubscription{Subscription: sub})
 }
 
 func (r *compactionRun) rebuildReplica() {

@@ -29,11 +29,13 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/internal/harness"
+	"github.com/tapedeck/tapedeck/tools/chaos/internal/compacted"
 	"github.com/tapedeck/tapedeck/tools/chaos/internal/scheduled"
 )
 
 // options are the command line's.
 type options struct {
+	keys     int
 	size     int
 	time     time.Duration
 	outage   time.Duration
@@ -62,7 +64,8 @@ func main() {
 	flag.IntVar(&o.nodes, "nodes", 3, "number of nodes; with 5 the topic has 5 replicas")
 	flag.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano())%100_000, "seed for the fault schedule")
 	flag.IntVar(&o.rate, "rate", 1200, "messages published per second")
-	flag.IntVar(&o.messages, "messages", 1_000_000, "number of messages in the scheduled scenario")
+	flag.IntVar(&o.messages, "messages", 1_000_000, "number of messages in the scheduled and compacted scenarios")
+	flag.IntVar(&o.keys, "keys", 100_000, "number of keys in the compacted scenario; 0 measures a compaction of distinct keys")
 	flag.StringVar(&o.scenario, "scenario", "random", "one of: "+strings.Join(scenarioNames(), ", "))
 	flag.StringVar(&o.bin, "bin", "", "the tapedeck binary to run (default: build it)")
 	flag.StringVar(&o.oldBin, "old-bin", "bin/tapedeck-v1",
@@ -120,6 +123,9 @@ var scenarios = map[string]func(*stage, context.Context) error{
 	"grow":        (*stage).grow,
 	"lose-rack":   (*stage).loseRack,
 
+	"compacted": func(s *stage, ctx context.Context) error {
+		return compacted.Run(ctx, s.Stage, s.nodes, s.messages, s.keys)
+	},
 	"scheduled": func(s *stage, ctx context.Context) error {
 		return scheduled.Run(ctx, s.Stage, s.nodes, s.messages, counter)
 	},
@@ -137,8 +143,8 @@ func run(ctx context.Context, o options) (err error) {
 	if o.nodes != 3 && o.nodes != 5 {
 		return errors.New("-nodes must be 3 or 5")
 	}
-	if o.secure && (o.scenario == "upgrade" || o.scenario == "dev-restart" || o.scenario == "scheduled") {
-		return errors.New("-secure: the scenarios upgrade, dev-restart and scheduled run without TLS")
+	if o.secure && slices.Contains([]string{"upgrade", "dev-restart", "scheduled", "compacted"}, o.scenario) {
+		return errors.New("-secure: the scenarios upgrade, dev-restart, scheduled and compacted run without TLS")
 	}
 	if o.tiered && o.scenario != "random" && o.scenario != "upgrade" {
 		return errors.New("-tiered applies only to the scenarios random and upgrade")

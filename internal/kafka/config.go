@@ -16,6 +16,10 @@ const (
 	segmentMillis = int64(time.Hour / time.Millisecond)
 )
 
+// streamsSegmentBytes is the segment.bytes of every repartition topic that Kafka Streams creates. It is
+// accepted as advisory: segments keep the node's size, so deleted records free their disk space later.
+const streamsSegmentBytes = 50 << 20
+
 // Config holds the settings that keys map to. As in a request, a zero field is unset.
 type Config struct {
 	model.TopicSettings
@@ -87,7 +91,9 @@ func ConfigKeys() []ConfigKey {
 				return retentionMillis(cmp.Or(s.RetentionTime, model.DefaultRetention))
 			},
 			func(s *Config, n int64) bool { return setRetention(&s.RetentionTime, n) }),
-		atLeast("segment.bytes", segmentBytes),
+		number("segment.bytes", "", "at least "+strconv.Itoa(streamsSegmentBytes),
+			func(Config) int64 { return segmentBytes },
+			func(_ *Config, n int64) bool { return n >= streamsSegmentBytes }),
 		atLeast("segment.ms", segmentMillis),
 		fixed("unclean.leader.election.enable", "false"),
 	}

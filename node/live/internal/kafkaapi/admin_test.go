@@ -70,14 +70,15 @@ func TestTopicConfiguration(t *testing.T) {
 	c := start(t, 1)
 	for _, config := range []string{"cleanup.policy=compact,x", "delete.retention.ms=-1", "max.compaction.lag.ms=999",
 		"min.compaction.lag.ms=-1", "min.insync.replicas=2", "retention.ms=0",
-		"retention.bytes=0",
+		"retention.bytes=0", "segment.bytes=52428799",
 		"max.message.bytes=4294968320", "segment.ms=1", "preallocate=true", "local.retention.ms=x"} {
 		key, _, _ := strings.Cut(config, "=")
 		if code, message := c.createTopic("u", 1, 1, config); code != kafka.InvalidConfig || !strings.Contains(message, key) {
 			t.Errorf("%s: got %d, %q", config, code, message)
 		}
 	}
-	c.createTopic("u", 1, 1, "retention.ms=-1", "retention.bytes=5000", "cleanup.policy=delete", "flush.ms=9")
+	c.createTopic("u", 1, 1, "retention.ms=-1", "retention.bytes=5000", "cleanup.policy=delete", "flush.ms=9",
+		"segment.bytes=52428800") // as Kafka Streams asks
 	equal(t, "created", c.overrides("u"), "retention.bytes=5000 retention.ms=-1")
 
 	type change = kmsg.IncrementalAlterConfigsRequestResourceConfig

@@ -1,4 +1,4 @@
-<!-- The Kafka broker that the benchmarks run, and the tools that tools/kafkaclients runs. See kafka.sh. -->
+<!-- The Kafka broker that the benchmarks run, and the tools, Streams and Connect that tools/kafkaclients runs. See kafka.sh. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>tapedeck</groupId>
@@ -14,6 +14,16 @@
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-tools</artifactId>
+      <version>4.4.0</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-streams</artifactId>
+      <version>4.4.0</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>connect-runtime</artifactId>
       <version>4.4.0</version>
     </dependency>
     <dependency>

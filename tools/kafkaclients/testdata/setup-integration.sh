@@ -1,7 +1,8 @@
 #!/bin/sh
-# Installs kcat, Python, Node.js, a JDK and Maven. The tests install the client libraries with run.sh.
+# Installs kcat, Python, Node.js, a JDK, Maven and Kafka's jars. The tests install the other client libraries with run.sh.
 set -eu
 sh ../pubsubtest/testdata/setup-integration.sh
+sh ../../bench/peers/kafka.sh >/dev/null # here, because parallel tests would each download them
 command -v kcat >/dev/null && exit 0
 if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
 	echo "setup: the Kafka client tests need kcat" >&2

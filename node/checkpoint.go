@@ -85,7 +85,8 @@ func (h *Host) finishCheckpoint(cp *checkpoint, next manifest, err error) {
 		h.journal(journalOp{drop: next.generation})
 		for _, st := range h.sortedStores() {
 			if st.Settled(next.generation) {
-				st.dirty = true // its next sync frees what the journal named
+				st.dirty = true
+				h.syncStore(st, func(error) {}) // it frees what the journal named; an idle node has no other sync
 			}
 		}
 		h.dropSegments(cp.Segments)

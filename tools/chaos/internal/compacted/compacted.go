@@ -35,6 +35,7 @@ type run struct {
 	*harness.Stage
 	cluster *harness.Cluster
 	client  *client.Client
+	full    bool
 	latest  []uint32 // by key: 1 + the number of its last update; 0: none, or a deletion
 }
 
@@ -44,7 +45,7 @@ func Run(ctx context.Context, s *harness.Stage, nodes, updates, keys int) (err e
 	if updates < 100 || keys < 0 {
 		return errors.New("-messages must be at least 100, and -keys must not be negative")
 	}
-	r := &run{Stage: s}
+	r := &run{Stage: s, full: updates >= 100_000}
 	if keys == 0 {
 		return r.measure(ctx, nodes, updates)
 	}
@@ -201,7 +202,9 @@ func (r *run) checkDisk(ctx context.Context) error {
 	live := int64(len(slices.DeleteFunc(slices.Clone(r.latest), func(u uint32) bool { return u == 0 })) * (10 + payloadBytes))
 	dirs := []string{filepath.Join(r.Dir, "objects")}
 	for _, n := range r.cluster.Nodes {
-		dirs = append(dirs, filepath.Join(n.Data, "segments"))
+		if r.full { // a node deletes files at its next checkpoint, which can take a minute
+			dirs = append(dirs, filepath.Join(n.Data, "segments"))
+		}
 	}
 	var ratios []string
 	err := r.cluster.Await(ctx, patience, func(ctx context.Context) error {
@@ -215,7 +218,7 @@ func (r *run) checkDisk(ctx context.Context) error {
 		}
 		return nil
 	})
-	r.Say("the store and the nodes' segments take %v times the live data of %d bytes", ratios, live)
+	r.Say("the store and any checked nodes take %v times the live data of %d bytes", ratios, live)
 	return err
 }
 

@@ -41,7 +41,7 @@ func (j *jvm) rest(method, url, body, want string) {
 		if err != nil {
 			return err
 		}
-		defer resp.Body.Close()
+		defer func() { _ = resp.Body.Close() }()
 		got, err := io.ReadAll(resp.Body)
 		if err == nil && (resp.StatusCode >= 300 || !strings.Contains(string(got), want)) {
 			err = fmt.Errorf("%s %s: got %s %s, want %s", method, url, resp.Status, got, want)

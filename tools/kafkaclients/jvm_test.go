@@ -43,7 +43,7 @@ func (c *cluster) startJVM(classPath string, args ...string) *jvm {
 	}()
 	c.t.Cleanup(func() {
 		<-running.Done() // the end of the test has killed it
-		if log.Close(); c.t.Failed() {
+		if _ = log.Close(); c.t.Failed() {
 			c.t.Logf("%s: %v\n%s", args[0], cmd.ProcessState, must(os.ReadFile(log.Name())))
 		}
 	})

@@ -5,7 +5,9 @@ import (
 	"fmt"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/compaction"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
@@ -19,6 +21,24 @@ type StoredPartition struct {
 	Committed, End model.Offset
 	Segments       SegmentMark  // the offsets in segment files
 	Journal        []batch.View // the batches after the checkpoint
+	// Chunks hold the compacted messages, in order. They replace the other batches up to the last one's End.
+	Chunks []StoredChunk
+}
+
+// StoredChunk names the message of the chunk topic that holds the offsets [From, End) of a compacted partition.
+type StoredChunk struct{ From, End, Position model.Offset }
+
+// Batches unpacks the chunk topic's batch at the chunk's position. The first can start before From.
+func (c StoredChunk) Batches(stored batch.View) ([]batch.View, error) {
+	return (&compaction.Chunk{End: c.End, Position: c.Position}).Batches(&call.ReadResult{Run: stored}, c.From)
+}
+
+func storedChunks(p *partition.Machine) (stored []StoredChunk) {
+	chunks, from := p.Chunks()
+	for _, c := range chunks {
+		stored, from = append(stored, StoredChunk{From: from, End: c.End, Position: c.Position}), c.End
+	}
+	return stored
 }
 
 // offlineHost implements the part of group.Host that Apply uses on a follower.
@@ -93,6 +113,8 @@ func (l *Loaded) Partition(id model.GroupID) (*StoredPartition, error) {
 	if !ok {
 		return nil, fmt.Errorf("cannot replay group %d as a partition", id)
 	}
+	// The latest index names the chunks that are most likely still on disk. Its steps are valid even if uncommitted.
+	end := atEnd.(*partition.Machine)
 	return &StoredPartition{LogStart: p.LogStart(), LocalStart: p.LocalStart(), Committed: p.Next(),
-		End: atEnd.(*partition.Machine).Next(), Segments: mark, Journal: host.batches}, nil
+		End: end.Next(), Segments: mark, Journal: host.batches, Chunks: storedChunks(end)}, nil
 }

@@ -25,7 +25,8 @@
 //   - Nothing is left out in silence: when the broker's cursor is ahead of the row,
 //     as after the database came back from a backup, what lies between is fetched
 //     and applied first. Where the broker leaves messages out on purpose, by a
-//     filter or to a dead-letter topic, the row follows the broker.
+//     filter or to a dead-letter topic, the row follows the broker. It passes
+//     the gaps of a compacted topic once a fetch has shown that they are empty.
 //   - Rows name the subscription's id. One that was deleted and made again under
 //     its name does not go on with them: that is ErrReplaced.
 //

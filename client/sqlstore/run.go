@@ -128,7 +128,7 @@ func (w *worker) handle(ctx context.Context, m *client.Message) error {
 	if m.Offset < w.below(m.Partition) {
 		return nil // came again with what was recognized below
 	}
-	err := w.apply(ctx, m)
+	err := w.apply(ctx, m, m.Offset)
 	var gap *GapError
 	if !errors.As(err, &gap) {
 		return err
@@ -137,15 +137,18 @@ func (w *worker) handle(ctx context.Context, m *client.Message) error {
 		return err
 	}
 	if !w.follows.Load() {
-		if err := w.fill(ctx, m, gap.From); err != nil {
+		if gap.From, err = w.fill(ctx, m, gap.From); err != nil {
 			return err
 		}
 	}
-	return w.apply(ctx, m)
+	return w.apply(ctx, m, gap.From) // fill has found no other message before it
 }
 
-func (w *worker) apply(ctx context.Context, m *client.Message) error {
-	outcome, next, err := w.s.apply(ctx, m, w.f, w.follows.Load())
+func (w *worker) apply(ctx context.Context, m *client.Message, over uint64) error {
+	if w.follows.Load() {
+		over = 0
+	}
+	outcome, next, err := w.s.apply(ctx, m, w.f, over)
 	if err != nil {
 		return err
 	}
@@ -166,36 +169,37 @@ func (w *worker) below(partition uint32) uint64 {
 
 // fill applies [from, to.Offset), which the broker takes for done and the
 // database does not know. What retention took of it is told and left out.
-func (w *worker) fill(ctx context.Context, to *client.Message, from uint64) error {
-	for from < to.Offset {
+// It returns the offset from which compaction has left no message before to.
+func (w *worker) fill(ctx context.Context, to *client.Message, from uint64) (uint64, error) {
+	for count := uint64(1); from < to.Offset; count = fillAtOnce { // most gaps of a compacted topic are empty
 		r, err := w.c.Fetch(ctx, client.FetchRequest{Topic: to.Topic, Partition: to.Partition, Offset: from,
-			MaxMessages: uint32(min(to.Offset-from, fillAtOnce)), Wait: fillWait})
+			MaxMessages: uint32(min(to.Offset-from, count)), Wait: fillWait})
 		var refused *client.Error
 		switch {
 		case errors.As(err, &refused) && refused.Reason == client.ReasonOffsetTooOld && refused.Start > from:
 			start := min(refused.Start, to.Offset)
 			if err := w.skip(ctx, to, from, start); err != nil {
-				return err
+				return 0, err
 			}
 			from = start
 			continue
 		case err != nil:
-			return fmt.Errorf("fetch partition %d from offset %d, which was not applied: %w", to.Partition, from, err)
+			return 0, fmt.Errorf("fetch partition %d from offset %d, which was not applied: %w", to.Partition, from, err)
 		case len(r.Messages) == 0:
-			return fmt.Errorf("partition %d: offset %d was not applied and cannot be read now", to.Partition, from)
+			return 0, fmt.Errorf("partition %d: offset %d was not applied and cannot be read now", to.Partition, from)
 		}
 		for _, m := range r.Messages {
 			if m.Offset >= to.Offset {
-				return nil
+				return from, nil
 			}
 			m.Generation = to.Generation
-			if err := w.apply(ctx, m); err != nil {
-				return err
+			if err := w.apply(ctx, m, from); err != nil {
+				return 0, err
 			}
 			from = m.Offset + 1
 		}
 	}
-	return nil
+	return from, nil
 }
 
 // skip moves the row over [from, to), which is gone.
@@ -204,6 +208,6 @@ func (w *worker) skip(ctx context.Context, m *client.Message, from, to uint64) e
 		told(m.Partition, from, to)
 	}
 	last := &client.Message{Topic: m.Topic, Partition: m.Partition, Offset: to - 1, Generation: m.Generation}
-	_, _, err := w.s.apply(ctx, last, func(context.Context, *sql.Tx, *client.Message) error { return nil }, true)
+	_, _, err := w.s.apply(ctx, last, func(context.Context, *sql.Tx, *client.Message) error { return nil }, 0)
 	return err
 }

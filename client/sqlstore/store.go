@@ -162,13 +162,13 @@ func (s *Store) Forget(ctx context.Context, tx *sql.Tx) error {
 // the handler's, and the database's. After an error of the commit it is open
 // whether the message was applied: when it comes again, the row tells.
 func (s *Store) Apply(ctx context.Context, m *client.Message, f Handler) (Outcome, error) {
-	outcome, _, err := s.apply(ctx, m, f, false)
+	outcome, _, err := s.apply(ctx, m, f, m.Offset)
 	return outcome, err
 }
 
-// apply also gives the next offset after it. With over, the row goes over what
-// lies between it and the message.
-func (s *Store) apply(ctx context.Context, m *client.Message, f Handler, over bool) (Outcome, uint64, error) {
+// apply also gives the next offset after it. The offsets from over up to the message
+// have nothing to apply, so the row may be at any of them.
+func (s *Store) apply(ctx context.Context, m *client.Message, f Handler, over uint64) (Outcome, uint64, error) {
 	switch {
 	case m.Topic != s.topic:
 		return 0, 0, fmt.Errorf("the message is from topic %q, not from subscription %s", m.Topic, s.cfg.Subscription)
@@ -185,7 +185,7 @@ func (s *Store) apply(ctx context.Context, m *client.Message, f Handler, over bo
 	}
 }
 
-func (s *Store) attempt(ctx context.Context, m *client.Message, f Handler, over bool) (Outcome, uint64, error) {
+func (s *Store) attempt(ctx context.Context, m *client.Message, f Handler, over uint64) (Outcome, uint64, error) {
 	tx, err := s.db.BeginTx(ctx, s.cfg.Tx)
 	if err != nil {
 		return 0, 0, fmt.Errorf("begin a transaction: %w", err)
@@ -212,7 +212,7 @@ func (s *Store) attempt(ctx context.Context, m *client.Message, f Handler, over 
 }
 
 // settle finds out why the row was not at the message.
-func (s *Store) settle(ctx context.Context, tx *sql.Tx, m *client.Message, over bool) (Outcome, uint64, error) {
+func (s *Store) settle(ctx context.Context, tx *sql.Tx, m *client.Message, over uint64) (Outcome, uint64, error) {
 	at, err := s.readRow(ctx, tx, m.Partition)
 	switch {
 	case err != nil:
@@ -233,7 +233,7 @@ func (s *Store) settle(ctx context.Context, tx *sql.Tx, m *client.Message, over 
 		return Repeated, uint64(at.next), s.claimRow(ctx, tx, m, at)
 	case at.next == int64(m.Offset):
 		return 0, 0, errAgain
-	case !over:
+	case uint64(at.next) < over:
 		return 0, 0, &GapError{m.Partition, uint64(at.next), m.Offset}
 	}
 	if moved, err := s.moveRow(ctx, tx, m, at.next); err != nil || !moved {

@@ -17,6 +17,11 @@ import (
 // CompactedEnd returns the offset below which the log is compacted, or 0.
 func (m *Machine) CompactedEnd() model.Offset { return m.st.compacted.End() }
 
+// Chunks returns the chunks of the compacted messages, and the first offset that readers get.
+func (m *Machine) Chunks() ([]compaction.Chunk, model.Offset) {
+	return m.st.compacted.Chunks, m.st.readStart()
+}
+
 // CompactionStatus returns nil unless this replica leads a partition of a topic that was ever compacted.
 func (m *Machine) CompactionStatus() *call.CompactionStatus {
 	if m.lead == nil || m.lead.compactor == nil {

@@ -18,6 +18,7 @@ import (
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
@@ -379,5 +380,37 @@ func TestModeSharedIsRefused(t *testing.T) {
 func TestTheExample(t *testing.T) {
 	if err := run(t.Context(), "", filepath.Join(t.TempDir(), "books.db")); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestCompactedTopic(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 1, &tapedeckv1.CreateSubscriptionRequest{})
+	for _, key := range "abbcccdde" {
+		if _, err := b.producer.Publish(b.ctx, &client.Message{Key: []byte{byte(key)}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, err := b.c.UpdateTopic(b.ctx, &tapedeckv1.UpdateTopicRequest{Topic: "orders", Cleanup: &tapedeckv1.Cleanup{
+		Policy: tapedeckv1.CleanupPolicy_CLEANUP_POLICY_COMPACT, MaxCompactionLag: durationpb.New(time.Second)}})
+	var topic *tapedeckv1.GetTopicResponse
+	for tick := time.Tick(50 * time.Millisecond); err == nil; <-tick {
+		topic, err = b.c.GetTopic(b.ctx, &tapedeckv1.GetTopicRequest{Topic: "orders"})
+		if err == nil && topic.GetPartitions()[0].GetCompaction().GetCompactedEnd() == 9 {
+			break
+		}
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // the second time, the database is behind the broker
+		if err := b.upTo(b.c, 8); !errors.Is(err, errOutage) {
+			t.Fatal(err)
+		}
+		b.want(0, []int{0, 2, 5, 7})
+		b.exec("DELETE FROM effect WHERE seq > 0", "UPDATE tapedeck_cursor SET next_offset = 1")
+	}
+	if len(b.skipped) > 0 {
+		t.Errorf("gaps were reported as deleted by retention: %v", b.skipped)
 	}
 }

@@ -126,7 +126,7 @@ func (c *searchCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		if err != nil && s.Messages == 0 {
 			return err
 		}
-		std.Notef("found %s in %d of %s", cli.Count(matches, "message"), s.Messages, cli.Count(total, "message"))
+		std.Notef("found %s in %d of %s", cli.Count(matches, "message"), s.Messages, cli.Count(total-s.Gaps, "message"))
 		if s.Deleted > 0 {
 			std.Notef("retention deleted %s during the search", cli.Count(s.Deleted, "message"))
 		}

@@ -39,6 +39,9 @@ type exporter struct {
 	std     *cli.Stdio
 	out     *bufio.Writer
 	damaged bool
+	// incomplete says that compacted messages are missing.
+	incomplete bool
+	topics     []*model.Topic // including the hidden ones
 }
 
 // Run exports every readable message, and then fails if it found damage.
@@ -60,6 +63,7 @@ func (c *ExportCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	if err != nil {
 		return fmt.Errorf("read %s: %w", c.Data, err)
 	}
+	e.topics = slices.Clone(topics)
 	topics = slices.DeleteFunc(topics, (*model.Topic).IsHidden)
 	if c.Topic != "" {
 		if topics = slices.DeleteFunc(topics, func(t *model.Topic) bool { return t.Name != c.Topic }); len(topics) == 0 {
@@ -75,6 +79,9 @@ func (c *ExportCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	}
 	if e.damaged {
 		return errors.New("the directory is damaged, so the export may be incomplete; see above")
+	}
+	if e.incomplete {
+		return errors.New("the export lacks compacted messages; see above")
 	}
 	return nil
 }
@@ -95,6 +102,29 @@ func (e *exporter) exportPartition(ctx context.Context, loaded *core.Loaded, t *
 		return nil
 	}
 	next, exported := p.LogStart, 0
+	write := func(v batch.View, from model.Offset) (bool, error) {
+		messages, err := live.DecodeBatch(v)
+		if err != nil {
+			e.reportDamage("%s: cannot decode the batch at offset %d: %v", name, v.Base(), err)
+			return false, nil
+		}
+		for i, end := v.Span(from, v.Next()); i < end; i++ {
+			m := clientMessage(&messages[i])
+			m.Partition, m.Offset, m.AppendTime = number, uint64(v.Base())+uint64(i), time.Unix(0, int64(v.AppendTime()))
+			if err := cli.WriteJSON(e.out, exportLine{t.Name, cli.LineOf(m)}); err != nil {
+				return false, err
+			}
+			exported++
+		}
+		return true, ctx.Err()
+	}
+	if len(p.Chunks) > 0 {
+		if err := e.exportChunks(loaded, t, number, p.Chunks, write); err != nil {
+			return err
+		}
+		next = p.Chunks[len(p.Chunks)-1].End
+	}
+	start := next
 	skipTo := func(offset model.Offset) {
 		if evicted := min(offset, p.LocalStart); next < evicted {
 			e.std.Notef("warning: %s: offsets %d to %d are only in the object store; use tapedeck restore",
@@ -106,21 +136,15 @@ func (e *exporter) exportPartition(ctx context.Context, loaded *core.Loaded, t *
 		}
 	}
 	damage, err := node.ScanPartition(e.fs, p, func(v batch.View) error {
-		messages, err := live.DecodeBatch(v)
-		if err != nil {
-			e.reportDamage("%s: cannot decode the batch at offset %d: %v", name, v.Base(), err)
+		if v.Next() <= start {
 			return nil
 		}
-		skipTo(v.Base())
-		next, exported = v.Next(), exported+len(messages)
-		for i := range messages {
-			m := clientMessage(&messages[i])
-			m.Partition, m.Offset, m.AppendTime = number, uint64(v.Base())+uint64(i), time.Unix(0, int64(v.AppendTime()))
-			if err := cli.WriteJSON(e.out, exportLine{t.Name, cli.LineOf(m)}); err != nil {
-				return err
-			}
+		decoded, err := write(v, start)
+		if decoded {
+			skipTo(v.Base())
+			next = v.Next()
 		}
-		return ctx.Err()
+		return err
 	})
 	if err := errors.Join(err, e.out.Flush()); err != nil {
 		return err

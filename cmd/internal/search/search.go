@@ -51,6 +51,7 @@ type Scanner struct {
 
 	Messages, Bytes uint64 // read so far
 	Deleted         uint64 // messages that retention removed before they were read
+	Gaps            uint64 // offsets that were passed because compaction had removed their messages
 
 	buffer []*client.Message // of Ranges[active]
 	active int
@@ -102,6 +103,7 @@ func (s *Scanner) Next(ctx context.Context) (*client.Message, error) {
 		}
 	}
 	m, r := s.buffer[0], &s.Ranges[s.active]
+	s.Gaps += m.Offset - r.From
 	s.buffer, r.From, r.reached = s.buffer[1:], m.Offset+1, m.AppendTime
 	if s.Messages++; s.Messages == 1 || m.AppendTime.Before(s.oldest) {
 		s.oldest = m.AppendTime
@@ -123,9 +125,12 @@ func (s *Scanner) fill(ctx context.Context, r *Range) error {
 	} else if err != nil {
 		return err
 	}
+	if len(result.Messages) == 0 {
+		return fmt.Errorf("partition %d has no message at offset %d; was the topic recreated?", r.Partition, r.From)
+	}
 	s.buffer = slices.DeleteFunc(result.Messages, func(m *client.Message) bool { return m.Offset >= r.To })
 	if len(s.buffer) == 0 {
-		return fmt.Errorf("partition %d has no message at offset %d; was the topic recreated?", r.Partition, r.From)
+		s.Gaps, r.From = s.Gaps+r.To-r.From, r.To
 	}
 	return nil
 }

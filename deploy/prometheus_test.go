@@ -136,6 +136,10 @@ func TestIntegrationPrometheus(t *testing.T) {
 			return err
 		})
 	}
+	admin.run(`tapedeck topic create state --cleanup compact --max-compaction-lag 1s
+		seq 7 | tapedeck pub state --key k`)
+	p.await(`tapedeck_compacted_bytes{topic="state"} > 0`, `tapedeck_compaction_backlog_bytes{topic="state"} == 0`,
+		`sum(tapedeck_topic_published_messages_total{topic=~"state.*"}) == 7`)
 	for _, rule := range alertRules(t) {
 		p.await(metricName.FindAllString(rule.Expr, -1)...)
 	}
@@ -144,7 +148,7 @@ func TestIntegrationPrometheus(t *testing.T) {
 	p.await(quiet, "tapedeck_subscription_retention_used_ratio > 0")
 
 	nodes[2].stop(syscall.SIGKILL)
-	p.await("sum(tapedeck_partitions_under_replicated) == 13", "sum(tapedeck_partitions_leaderless) == 1",
+	p.await("sum(tapedeck_partitions_under_replicated) == 15", "sum(tapedeck_partitions_leaderless) == 1",
 		`ALERTS{alertname="TapedeckPartitionsUnderReplicated"}`,
 		`ALERTS{alertstate="firing", alertname="TapedeckNodeDown", instance="`+nodes[2].address+`"}`,
 		`ALERTS{alertstate="firing", alertname="TapedeckPeerUnreachable", peer="n3"}`,

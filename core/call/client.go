@@ -239,8 +239,9 @@ type (
 		Bytes         uint64
 		AtRisk        bool // fewer live replicas than the topic asks for
 		Err           *model.Error
-		Tier          *TierStatus   // nil if the cluster has no object store
-		Located       *model.Offset // the result of GetTopic.Locate
+		Tier          *TierStatus       // nil if the cluster has no object store
+		Located       *model.Offset     // the result of GetTopic.Locate
+		Compaction    *CompactionStatus // nil unless the topic was ever compacted
 		// LossesTolerated is how many more nodes can fail now without stopping the partition.
 		LossesTolerated uint32
 	}

@@ -133,7 +133,7 @@ func (g *Gateway) getTopic(rq *request, c *call.GetTopic) {
 				if err != nil {
 					st.Leader = g.plausibleLeader(id, st.Leader)
 				}
-				g.describeTier(rq, id, st, done)
+				g.describeTier(rq, id, st, func() { g.describeCompaction(rq, t, st, done) })
 			})
 		}
 		done()

@@ -217,6 +217,13 @@ groups:
         annotations:
           summary: "Scheduled messages on {{ $labels.node }} are more than a minute late"
           runbook: docs/operations/runbook.md#tapedeckscheduledoverdue
+      - alert: TapedeckCompactionStalled
+        expr: max by (job, topic) (tapedeck_compaction_stalled_seconds) > 1800
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Compaction of {{ $labels.topic }} has made no progress for 30 minutes"
+          runbook: docs/operations/runbook.md#tapedeckcompactionstalled
       - alert: TapedeckPushStopped
         expr: max by (job, subscription) (tapedeck_push_stopped) > 0
         for: 10m

@@ -93,5 +93,7 @@ TapedeckIssuerUnavailable:
   - ['tapedeck_oidc_fetch_failures_total', 3+0x200, 0+1x200]
 TapedeckRequestsDenied:
   - ['tapedeck_auth_refusals_total{reason="denied"}', 5+0x200, 5+600x200]
+TapedeckCompactionStalled:
+  - ['tapedeck_compaction_stalled_seconds{topic="t"}', 60+0x200, 0+60x200]
 TapedeckScheduledOverdue:
   - ['tapedeck_scheduled_overdue_seconds', 0+0x200, 90+0x200]

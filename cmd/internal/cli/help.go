@@ -67,7 +67,9 @@ var helpTexts = map[string]string{
 		"messages are acknowledged once written to stdout, even if the next program never reads them.",
 	"sub_wait_help": "Without --follow, idle time after which sub checks whether it has read the whole " +
 		"backlog.",
-	"tombstone_retention_help": "How long a tombstone stays after compaction has reached it (default for a new topic: 1d).",
+	"tombstone_retention_help": "How long a tombstone stays after compaction has reached it " +
+		"(default for a new topic: 1d).",
+	"tombstone_help": "Delete keys from a compacted topic: that of --key, or else one per input line.",
 	"topic_name_help": "Topic name: 1 to 249 characters from A-Z a-z 0-9 . _ - (put a name that starts with - " +
 		"after --).",
 }

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -69,4 +70,31 @@ func cleanupText(c model.Cleanup) string {
 	s := cleanupSettings(c)
 	return fmt.Sprintf("%s; tombstone retention %s, minimum lag %s, maximum lag %s",
 		s[0].value, s[1].value, s[2].value, s[3].value)
+}
+
+// describeCompaction prints the progress of the partitions that report any.
+func describeCompaction(p *printer, t *tapedeckv1.GetTopicResponse) error {
+	var rows [][]any
+	for _, partition := range t.GetPartitions() {
+		c, state := partition.GetCompaction(), "idle"
+		switch {
+		case c == nil:
+			continue
+		case c.GetStalledFor() != nil:
+			state = "no progress for " + ago(c.GetStalledFor()) + ": " + c.GetError()
+		case c.GetError() != "":
+			state = c.GetError()
+		case c.Percent != nil:
+			state = fmt.Sprintf("running, %d%%", c.GetPercent())
+		}
+		rows = append(rows, []any{partition.GetPartition(), c.GetCompactedEnd(), cli.Size(c.GetCompactedBytes()),
+			cli.Size(c.GetBacklogBytes()), state})
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	if err := p.value(nil, "\ncompaction:"); err != nil {
+		return err
+	}
+	return p.table("PARTITION COMPACTED-END COMPACTED BACKLOG STATE", rows)
 }

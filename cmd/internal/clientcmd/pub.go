@@ -23,7 +23,7 @@ type pubCmd struct {
 	Format       string            `help:"${input_format_help}" enum:"lines,raw,binary,jsonl" default:"lines" env:"-"`
 	KeySeparator string            `help:"${key_separator_help}" placeholder:"TEXT" xor:"key"`
 	Key          string            `help:"Key for every message." xor:"key"`
-	Tombstone    bool              `help:"Delete keys from a compacted topic: that of --key, or else one per input line." env:"-"`
+	Tombstone    bool              `help:"${tombstone_help}" env:"-"`
 	Partition    *uint32           `help:"Publish to this partition, regardless of the key." placeholder:"N" env:"-"`
 	Attribute    map[string]string `help:"Attribute to set on every message; repeatable." placeholder:"NAME=VALUE"`
 	Compression  string            `help:"Compression: none, zstd or s2." enum:"none,zstd,s2" default:"none"`

@@ -126,6 +126,9 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 	if err := p.table("PARTITION LEADER REPLICAS START END SIZE STATE", rows); err != nil {
 		return err
 	}
+	if err := describeCompaction(p, t); err != nil {
+		return err
+	}
 	return describeTiering(p, t)
 }
 

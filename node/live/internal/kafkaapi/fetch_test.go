@@ -110,3 +110,26 @@ func TestClientThatDoesNotReadHoldsOnlyResponseMemory(t *testing.T) {
 	equal(t, "close", c.Conn.Close(), nil)
 	eventually(t, "the response is released", func() bool { return gauge("tapedeck_answers_bytes") == 0 })
 }
+
+func TestFetchPassesGaps(t *testing.T) {
+	c := start(t, 1)
+	var records []kmsg.Record
+	for _, key := range "aabbbcc" {
+		records = append(records, kmsg.Record{Key: []byte{byte(key)}, Value: []byte{byte(key)}})
+	}
+	records[6].Value = nil
+	c.createTopic("u", 1, 1, "cleanup.policy=compact", "max.compaction.lag.ms=1000")
+	c.produce(kafkatest.Produce("u", 0, kafkatest.Batch(kmsg.RecordBatch{ProducerID: -1, FirstTimestamp: 1}, nil,
+		records...)), 0, 0)
+	eventually(t, "the topic is compacted", func() bool {
+		return values(c.fetch(kafkatest.Fetch("u", 0))[0]) == "1=a 4=b 6="
+	})
+	equal(t, "from a gap", values(c.fetch(kafkatest.Fetch("u", 2))[0]), "4=b 6=")
+	if r := must(kafkatest.Records(c.fetch(kafkatest.Fetch("u", 5))[0].RecordBatches)); r[0].Value != nil {
+		t.Errorf("the tombstone has the value %q", r[0].Value)
+	}
+	for timestamp, want := range map[int64]int64{-2: 0, -1: 7, 0: 1} {
+		p := call[*kmsg.ListOffsetsResponse](c.conn, kafkatest.ListOffsets("u", timestamp)).Topics[0].Partitions[0]
+		equal(t, fmt.Sprint("offset at ", timestamp), [2]int64{int64(p.ErrorCode), p.Offset}, [2]int64{0, want})
+	}
+}

@@ -109,7 +109,7 @@ func (m *Metrics) Watch(s Sources) {
 	m.sources = s
 	m.monitor = monitor.New(s.Log, time.Now())
 	m.watch(m.collectQueues, m.collectLags, m.collectGroups, m.collectBudgets, m.collectHealth, m.collectProcess)
-	m.watchShard(watermarks, cursors, loads, schedules, rebalanceMetrics)
+	m.watchShard(watermarks, cursors, loads, schedules, compactions, rebalanceMetrics)
 	if s.Tiered {
 		m.watchShard(tierMetrics)
 	}

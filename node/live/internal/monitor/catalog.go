@@ -35,6 +35,7 @@ type nodeState struct {
 
 type topicState struct {
 	model.TopicSettings
+	model.Cleanup
 	Partitions int
 }
 
@@ -53,7 +54,7 @@ func CopyCatalog(c model.Catalog, previous *Catalog) *Catalog {
 	for _, t := range c.Topics() {
 		settings := t.Settings
 		settings.RetentionTime = max(settings.RetentionTime, t.SubscriptionRetention)
-		out.topics[objectKey{t.Name, uint64(t.ID)}] = topicState{settings, len(t.Partitions)}
+		out.topics[objectKey{t.Name, uint64(t.ID)}] = topicState{settings, t.Cleanup, len(t.Partitions)}
 	}
 	for _, s := range c.Subscriptions() {
 		out.subscriptions[objectKey{s.Ref(), uint64(s.ID)}] = s.Settings
@@ -61,12 +62,15 @@ func CopyCatalog(c model.Catalog, previous *Catalog) *Catalog {
 	return out
 }
 
-// TopicSettings returns the settings of a subscription's topic. c can be nil.
+// TopicSettings returns the settings in effect for a subscription's topic. c can be nil.
 func (c *Catalog) TopicSettings(s *model.Subscription) (model.TopicSettings, bool) {
 	if c == nil {
 		return model.TopicSettings{}, false
 	}
 	t, ok := c.topics[objectKey{cmp.Or(s.DetachedTopic, s.TopicName), uint64(s.Topic)}]
+	if t.Policy == model.CleanupCompact {
+		t.RetentionTime, t.RetentionBytes = model.RetentionForever, 0
+	}
 	return t.TopicSettings, ok
 }
 

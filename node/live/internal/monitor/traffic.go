@@ -46,7 +46,8 @@ type traffic struct {
 }
 
 func (t *traffic) add(before *groupState, g *core.GroupHealth) {
-	if g.Topic == "" || g.Replica == 0 {
+	// Chunks are not published by clients, and their reads also count for the compacted topic.
+	if g.Topic == "" || g.Replica == 0 || strings.HasSuffix(g.Topic, model.ChunkTopicName("")) {
 		return
 	}
 	topic := t.topics[g.Topic]
@@ -127,7 +128,7 @@ func largestTopics(groups []core.GroupHealth) map[string]uint64 {
 	sizes := map[string]uint64{}
 	for i := range groups {
 		if g := &groups[i]; g.Topic != "" && g.Replica != 0 {
-			sizes[g.Topic] += g.LocalBytes
+			sizes[strings.TrimSuffix(g.Topic, model.ChunkTopicName(""))] += g.LocalBytes
 		}
 	}
 	names := slices.SortedFunc(maps.Keys(sizes), func(a, b string) int {

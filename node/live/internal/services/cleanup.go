@@ -35,7 +35,7 @@ func toCleanup(in *tapedeckv1.Cleanup) (c model.Cleanup, err *model.Error) {
 	return c, err
 }
 
-// withCleanup adds the settings to a CreateTopic or UpdateTopic. Without any, the request needs no newer cluster version.
+// withCleanup adds the settings to a CreateTopic or UpdateTopic. Without any, every cluster version takes it.
 func withCleanup(req call.Request, c model.Cleanup) call.Request {
 	if c == (model.Cleanup{}) {
 		return req
@@ -49,6 +49,21 @@ func fromCleanup(c model.Cleanup) *tapedeckv1.Cleanup {
 	}
 	return &tapedeckv1.Cleanup{Policy: tapedeckv1.CleanupPolicy(cmp.Or(c.Policy, model.CleanupDelete)),
 		TombstoneRetention: span(c.Tombstones()), MinCompactionLag: span(c.MinLag), MaxCompactionLag: span(c.MaxLag)}
+}
+
+func fromCompaction(c model.Cleanup, s *call.CompactionStatus) *tapedeckv1.PartitionCompaction {
+	if s == nil || !c.Compacts() && s.End == 0 {
+		return nil
+	}
+	out := &tapedeckv1.PartitionCompaction{CompactedEnd: uint64(s.End), CompactedBytes: s.Bytes,
+		StalledFor: span(s.StalledFor), Error: text(s.Problem)}
+	if c.Compacts() {
+		out.BacklogBytes = s.BacklogBytes
+	}
+	if s.Running {
+		out.Percent = &s.Percent
+	}
+	return out
 }
 
 // policyWarnings names the settings that have no effect under a topic's cleanup policy.
@@ -77,7 +92,8 @@ func storedPolicyWarnings(t *model.Topic) []string {
 }
 
 // changeWarnings returns the warnings for the settings of a request that has succeeded.
-func (d *Dispatcher) changeWarnings(ctx context.Context, topic string, s model.TopicSettings, c model.Cleanup) []string {
+func (d *Dispatcher) changeWarnings(ctx context.Context, topic string, s model.TopicSettings, c model.Cleanup,
+) []string {
 	var warnings []string
 	d.Engine.Inspect(ctx, func(shard *core.Shard) {
 		if catalog := shard.Catalog(); catalog != nil {

@@ -260,6 +260,7 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 			Partition: uint32(p.Partition), Leader: string(p.Leader), LeaderAddress: d.Directory.Address(p.Leader),
 			Replicas: nodeNames(p.Replicas), LogStart: uint64(p.LogStart), HighWatermark: uint64(p.HighWatermark),
 			Bytes: p.Bytes, AtRisk: p.AtRisk, Error: d.wireStatus(p.Err), OffsetAtTime: (*uint64)(p.Located),
+			Compaction: fromCompaction(r.Topic.Cleanup, p.Compaction),
 		})
 	}
 	return withTiering(out, r)

@@ -35,6 +35,9 @@ func (s clusterService) RestoreCluster(
 		}
 	}
 	for _, p := range r.Partitions {
+		if strings.HasSuffix(p.Topic, model.ChunkTopicName("")) && p.Warning == "" {
+			continue // the topic's own row covers its compacted messages
+		}
 		out.Partitions = append(out.Partitions, &tapedeckv1.RestoredPartition{
 			Topic: p.Topic, Partition: uint32(p.Partition), LogStart: uint64(p.Start), HighWatermark: uint64(p.End),
 			LastAppendTime: wall(p.LastTime), Warning: p.Warning,

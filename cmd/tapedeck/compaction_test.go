@@ -1,0 +1,101 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestCleanupSettings(t *testing.T) {
+	t.Parallel()
+	s := singleNode(t)
+	s.ok("", "topic update t --tombstone-retention 2h", "1d -> 2h", "no effect under the cleanup policy delete")
+	s.ok("", "topic update t --cleanup compact --max-compaction-lag 1h", "cleanup: delete -> compact",
+		"max-compaction-lag: none -> 1h", "retention has no effect")
+	s.ok("", "topic get t", "does not apply", "compact; tombstone retention 2h, minimum lag none, maximum lag 1h",
+		"retention has no effect", "COMPACTED-END")
+	s.fails("topic update t --min-compaction-lag 2h", "--max-compaction-lag", "at least the minimum lag")
+	s.fails("topic update t --tombstone-retention 0", "--tombstone-retention", "positive")
+	s.fails("topic update t --cleanup delete --replicas 1", "two updates")
+	s.fails("topic create t --replicas 1 --cleanup delete", "different settings", "--cleanup")
+	out := s.ok("", "topic update t --cleanup compact,delete --max-compaction-lag 0", "1h -> none")
+	if strings.Contains(out, "warning") {
+		t.Errorf("every setting applies, but:\n%s", out)
+	}
+	s.ok("", "topic list", "compact,30d")
+	if out, code := s.run("no key\n", "pub", "t"); code != 1 || !strings.Contains(out, "is compacted") {
+		t.Errorf("exit code %d:\n%s", code, out)
+	}
+	s.fails("pub t --tombstone --key-separator =", "--tombstone takes")
+	s.ok("", "pub t --tombstone --key k --delay 0s")
+	s.matches("sub t/s --follow --max 1", `k\t\(tombstone\)`)
+}
+
+// compact leaves the offsets 2, 5, 6 and 7 in the topic c.
+func (s shell) compact() {
+	s.t.Helper()
+	s.ok("", "topic create c --replicas 1")
+	s.ok("a=1\nb=1\na=2\nd=1\nb=2\nb=3\n", "pub c --key-separator =")
+	s.ok("d\n", "pub c --tombstone")
+	s.ok(`{"key":"e","tombstone":true}`, "pub c --format jsonl")
+	s.ok("", "topic update c --cleanup compact --max-compaction-lag 1s")
+	deadline := time.Now().Add(time.Minute)
+	for tick := time.Tick(50 * time.Millisecond); ; <-tick {
+		if out := s.ok("", "topic get c --json"); strings.Contains(out, `"compactedEnd":"8"`) {
+			return
+		} else if time.Now().After(deadline) {
+			s.t.Fatalf("not compacted:\n%s", out)
+		}
+	}
+}
+
+func TestReadingACompactedTopic(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := startTestCluster(t, 1, dir)
+	s := shell{t, c.Nodes[0].URL()}
+	s.compact()
+	s.ok("", "topic update c --max-compaction-lag 0")
+	s.ok("new\n", "pub c --key a")
+	const all = "^0/2\ta\t2\n0/5\tb\t3\n0/6\td\t.tombstone.\n0/7\te\t.tombstone.\n0/8\ta\tnew\n"
+	s.matches("fetch c", all+"$")
+	s.matches("fetch c --offset 3 --max 1", "^0/5\tb\t3\n.*--offset 6")
+	s.ok("", "search c --key b", "found 1 message in 5 of 5 messages")
+	for _, mode := range []string{"ordered", "shared"} {
+		s.ok("", "subscription create c/"+mode+" --mode "+mode)
+		s.matches("sub c/"+mode, all)
+		s.ok("", "subscription get --json c/"+mode, `"cursor":"9"`)
+		s.ok("", "subscription seek c/"+mode+" 3")
+		s.matches("sub --max 1 c/"+mode, "^0/5\t")
+	}
+	want := s.ok("", "fetch c --json", `"tombstone":true`)
+	if err := c.Stop(time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	exported, _ := export(t, 0, dir+"/n1")
+	if got := strings.ReplaceAll(exported, `"topic":"c",`, ""); got != want {
+		t.Errorf("exported:\n%s\nfetched:\n%s", got, want)
+	}
+	s = singleNode(t)
+	s.ok(exported, "pub t --format jsonl")
+	s.matches("fetch t", "0/2\td\t.tombstone.\n")
+}
+
+// Balancing puts the partition on one node and its compacted messages on the other.
+func TestExportFailsWithoutTheCompactedMessages(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := startTestCluster(t, 2, dir)
+	s := shell{t, c.Nodes[0].URL()}
+	s.compact()
+	holder := "/n1"
+	if strings.Contains(s.ok("", "topic get c --json"), `"leader":"n2"`) {
+		holder = "/n2"
+	}
+	if err := c.Stop(time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	if _, report := export(t, 1, dir+holder); !strings.Contains(report, "offsets 0 to 7 are not exported") {
+		t.Error(report)
+	}
+}

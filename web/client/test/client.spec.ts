@@ -7,7 +7,7 @@ import { ConnectError, type Interceptor } from "@connectrpc/connect";
 import { expect, test } from "@playwright/test";
 import { build, type Rolldown } from "vite";
 import { Cluster, range, root } from "../../testing/cluster.js";
-import { Mode } from "../src/api.js";
+import { CleanupPolicy, Mode } from "../src/api.js";
 import { Connection } from "../src/connection.js";
 import { TapedeckError } from "../src/errors.js";
 import { Client, Code, keyHash, partitionFor, type ClientOptions, type Delivery } from "../src/index.js";
@@ -380,4 +380,26 @@ test("a scheduled message is stored once although a response is lost", async () 
   expect(messages.map((message) => message.text())).toEqual(["soon"]);
   expect((await client.scheduled.listScheduled({ topic })).messages.map(({ id }) => id)).toEqual([later]);
   await expect(client.schedule(topic, { payload: "x" } as never)).rejects.toMatchObject({ field: "at" });
+});
+
+test("fetches and subscribers pass the gaps of a compacted topic", async () => {
+  const { topic, producer, stored } = await setUp(100);
+  await expect(async () => producer.publish({ key: "k", payload: "x", tombstone: true })).rejects.toThrow("tombstone");
+  await producer.publish({ key: "key-1", tombstone: true });
+  const cleanup = { policy: CleanupPolicy.COMPACT, maxCompactionLag: { seconds: 1n } };
+  await client.admin.updateTopic({ topic, cleanup });
+  const describe = (m: { offset: bigint; tombstone: boolean }) => `${m.offset}${m.tombstone ? " deleted" : ""}`;
+  const want = ["95", "97", "98", "99", "100 deleted"];
+  await expect.poll(async () => (await stored()).map(describe), { timeout: 30_000 }).toEqual(want);
+  for (const mode of [Mode.ORDERED, Mode.SHARED]) {
+    const subscription = `${topic}/mode-${mode}`;
+    await client.admin.createSubscription({ topic, name: `mode-${mode}`, mode });
+    const got: string[] = [];
+    for await (const message of client.subscribe(subscription)) {
+      message.ack();
+      if (got.push(describe(message)) === want.length) break;
+    }
+    expect(got).toEqual(want);
+    await expect.poll(async () => (await client.admin.getSubscription({ subscription })).partitions[0]?.lag).toBe(0n);
+  }
 });

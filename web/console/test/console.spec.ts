@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, type Page } from "@playwright/test";
-import { Mode } from "../../client/src/api.js";
+import { CleanupPolicy, Mode } from "../../client/src/api.js";
 import { Client } from "../../client/src/index.js";
 import { Cluster, range } from "../../testing/cluster.js";
 import { button, expectToFit, fillDialog, rows, screenshot, stat, test } from "./fixtures.js";
@@ -176,6 +176,40 @@ test("a topic shows its rate, skew and tiered bytes", async ({ page }) => {
   await screenshot(page, "topic-narrow");
   await open(page, "/topics/images/messages?message=1-0");
   await expect(page.locator("pre")).toContainText("000000 fe fe");
+});
+
+test("a compacted topic shows its progress, and its pages pass gaps", async ({ page }) => {
+  await client.admin.createTopic({ name: "prices" });
+  const producer = await client.producer("prices");
+  // The offsets 100 to 399 stay, and so do the last two.
+  const key = (i: number) => (i < 100 || i >= 400 ? "hot" : `key-${i}`);
+  await Promise.all(range(5000).map((i) => producer.publish({ key: key(i), json: { i } })));
+  await producer.publish({ key: "gone", tombstone: true });
+  const cleanup = { policy: CleanupPolicy.COMPACT, maxCompactionLag: { seconds: 1n } };
+  await client.admin.updateTopic({ topic: "prices", cleanup });
+  await open(page, "/topics/prices");
+  await expect(rows(page).last()).toContainText(/Idle5001/, { timeout: 30_000 });
+  await expect(stat(page, "Messages")).toHaveText("≤ 5,001");
+  await screenshot(page, "topic-compacted", true);
+  const offsets = () => rows(page).locator("td:nth-child(3)").allTextContents();
+  await open(page, "/topics/prices/messages");
+  await expect(rows(page).first()).toContainText("Tombstone");
+  const newestFirst = [5000, 4999, ...range(300).map((i) => 399 - i)].map(String);
+  for (const i of range(7)) {
+    if (i > 0) await button(page, "Next page").click();
+    await expect.poll(offsets).toEqual(newestFirst.slice(50 * i, 50 * i + 50));
+  }
+  await expect(button(page, "Next page")).toBeDisabled();
+  await open(page, "/topics/prices/messages?from=offset&at=398");
+  await expect.poll(offsets).toEqual(["398", "399", "4999", "5000"]);
+  await open(page, "/topics/prices/messages?message=0-1000");
+  await expect(page.getByRole("dialog")).toContainText("no message at this position");
+  await open(page, "/topics/prices/search?key=hot");
+  await button(page, "Search").click();
+  await expect.poll(offsets).toEqual(["4999"]);
+  await open(page, "/topics/prices/settings");
+  await expect(stat(page, "Retention time")).toHaveText("Does not apply");
+  await client.admin.deleteTopic({ topic: "prices" });
 });
 
 test("a subscription shows why it is stalled", async ({ page }) => {

@@ -11,6 +11,9 @@ export interface Range {
   to: bigint;
 }
 
+/** Reports whether compaction may have removed messages, so that offsets are not a count of them. */
+export const hasGaps = (topic: GetTopicResponse) => topic.partitions.some((p) => p.compaction?.compactedEnd);
+
 export const pageSize = 50;
 export const tailSize = 200;
 const maxMergedPartitions = 256;
@@ -25,54 +28,70 @@ export function retainedRanges(topic: GetTopicResponse, partition?: number): Ran
     .map((p) => ({ partition: p.partition, from: p.logStart, to: p.highWatermark }));
 }
 
-/** Makes one request for the start of a range. It skips what retention has deleted. */
+/** Makes one request for the first messages of a range. It skips what retention or compaction has deleted. */
 export async function readBatch(
   topic: string,
   { partition, from, to }: Range,
+  limit: bigint,
   signal: AbortSignal,
 ): Promise<{ messages: Message[]; next: bigint }> {
   try {
-    const result = await client.fetch(topic, { partition, offset: from, maxMessages: Number(to - from), signal });
-    if (result.nextOffset <= from) throw new Error(`Partition ${partition} has no message at offset ${from}.`);
-    return { messages: result.messages, next: result.nextOffset };
+    const maxMessages = Number(min(to - from, limit));
+    const { messages, nextOffset } = await client.fetch(topic, { partition, offset: from, maxMessages, signal });
+    if (nextOffset <= from) throw new Error(`Partition ${partition} has no message at offset ${from}.`);
+    return { messages: messages.filter(({ offset }) => offset < to), next: min(nextOffset, to) };
   } catch (error) {
     if (!(error instanceof TapedeckError && error.reason === "OFFSET_TOO_OLD")) throw error;
-    return { messages: [], next: BigInt(error.metadata.start ?? to) };
+    return { messages: [], next: min(BigInt(error.metadata.start ?? to), to) };
   }
 }
 
-/** Reads the messages of a range that retention has not deleted. */
-export async function readRange(topic: string, range: Range, signal: AbortSignal): Promise<Message[]> {
+/** Reads the first messages of a range, up to a limit. */
+async function readRange(topic: string, range: Range, limit: bigint, signal: AbortSignal): Promise<Message[]> {
   const all: Message[] = [];
-  for (let { from } = range; from < range.to;) {
-    const { messages, next } = await readBatch(topic, { ...range, from }, signal);
+  for (let { from } = range; from < range.to && all.length < limit;) {
+    const { messages, next } = await readBatch(topic, { ...range, from }, limit - BigInt(all.length), signal);
     all.push(...messages);
     from = next;
   }
   return all;
 }
 
-/** Merges one page from the start or the end of the ranges by append time, and returns what is left of them. */
-export async function readPage(topic: string, ranges: Range[], newestFirst: boolean, signal: AbortSignal) {
+/**
+ * Merges one page from the start or the end of the ranges by append time, and returns what is left of them.
+ * If they can have gaps, it looks ahead, so that the next page is not empty.
+ */
+export async function readPage(
+  topic: string,
+  ranges: Range[],
+  { newestFirst, gaps = false }: { newestFirst: boolean; gaps?: boolean },
+  signal: AbortSignal,
+) {
   const readers = ranges
     .filter(({ from, to }) => from < to)
-    .map((range) => ({ range: { ...range }, buffer: [] as Message[] }));
+    .map((range) => ({ range: { ...range }, buffer: [] as Message[], span: 0n }));
   if (readers.length > maxMergedPartitions)
     throw new Error(`More than ${maxMergedPartitions} partitions have messages. Select one partition.`);
   let chunk = BigInt(Math.ceil(pageSize / Math.max(1, readers.length)));
   const fill = async (reader: (typeof readers)[number]) => {
     const { range } = reader;
     while (reader.buffer.length === 0 && range.from < range.to) {
-      const part = newestFirst
-        ? { ...range, from: max(range.from, range.to - chunk) }
-        : { ...range, to: min(range.to, range.from + chunk) };
-      reader.buffer = await readRange(topic, part, signal);
-      if (newestFirst) reader.buffer.reverse();
-      if (reader.buffer.length === 0) {
-        // Retention has deleted the part since the range was computed.
-        const [retained] = retainedRanges(await client.admin.getTopic({ topic }, { signal }), range.partition);
-        range.from = max(part.to, retained?.from ?? 0n);
+      if (!newestFirst) {
+        reader.buffer = await readRange(topic, range, chunk, signal);
+        if (reader.buffer.length === 0) range.from = range.to;
+        continue;
       }
+      // Reads only go forward, so the span of offsets before the end adapts to the density of the messages.
+      const span = max(reader.span, chunk);
+      const from = max(range.from, range.to - span);
+      const found = await readRange(topic, { ...range, from }, 4n * chunk, signal);
+      if (found.length >= 4n * chunk) {
+        reader.span = span / 4n;
+        continue;
+      }
+      reader.buffer = found.reverse();
+      if (found.length < chunk) reader.span = 2n * span;
+      if (found.length === 0) range.to = from;
     }
   };
   await mapLimited(readers, fill);
@@ -86,7 +105,7 @@ export async function readPage(topic: string, ranges: Range[], newestFirst: bool
     const message = next.buffer.shift()!;
     if (newestFirst) next.range.to = message.offset;
     else next.range.from = message.offset + 1n;
-    if (messages.push(message) < pageSize) await fill(next);
+    if (messages.push(message) < pageSize || gaps) await fill(next);
   }
   return { messages, rest: readers.map(({ range }) => range).filter(({ from, to }) => from < to) };
 }
@@ -111,7 +130,7 @@ export async function readTail(
     range.from = max(range.from, ends.get(range.partition) ?? 0n);
     ends.set(range.partition, range.to);
   }
-  const { messages, rest } = await readPage(topic, ranges, true, signal);
+  const { messages, rest } = await readPage(topic, ranges, { newestFirst: true }, signal);
   if (!previous) return { messages, ends, skipped: 0n };
   return {
     messages: [...messages, ...previous.messages].slice(0, tailSize),

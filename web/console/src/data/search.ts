@@ -72,8 +72,8 @@ export async function continueScan(
   for (let bytes = 0; bytes < maxScanBytes && matches.length < maxMatches;) {
     const [range] = rest.filter(({ from, to }) => from < to).sort((a, b) => a.reached - b.reached);
     if (!range) return;
-    const { messages, next } = await readBatch(topic, { ...range, to: min(range.to, range.from + 1000n) }, signal);
-    range.from = min(next, range.to);
+    const { messages, next } = await readBatch(topic, range, 1000n, signal);
+    range.from = next;
     for (const message of messages) {
       bytes += overheadBytes + message.key.length + message.payload.length;
       range.reached = message.appendTime.getTime();

@@ -234,7 +234,7 @@ function Placement({ groups, down }: Summary) {
           <tr key={group.id}>
             <th scope="row">
               {hasTopicName(group) ? (
-                <Link href={`/topics/${group.topic}`}>
+                <Link href={`/topics/${group.topic.replace(/:(compacted|scheduled)$/, "")}`}>
                   <Name>{groupName(group)}</Name>
                 </Link>
               ) : (

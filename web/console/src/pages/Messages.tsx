@@ -3,7 +3,17 @@ import type { Message } from "@tapedeck/client";
 import type { GetTopicResponse } from "@tapedeck/client/api";
 import { ChevronLeft, ChevronRight, Pause, Play, RefreshCw } from "lucide-react";
 import { memo, useState, type ReactNode } from "react";
-import { max, pageSize, readPage, readTail, retainedRanges, tailSize, type Range, type Tail } from "../data/messages";
+import {
+  hasGaps,
+  max,
+  pageSize,
+  readPage,
+  readTail,
+  retainedRanges,
+  tailSize,
+  type Range,
+  type Tail,
+} from "../data/messages";
 import { client, queryClient } from "../data/session";
 import { bytes, count, none, plural, preview, sum, time } from "../format";
 import { Dialog, Field } from "../ui/dialog";
@@ -135,7 +145,7 @@ function PagedList({ id, topic, columns, partition, from, at }: ListProps & { id
       ...(await readPage(
         topic.name,
         pages.at(-1) ?? (await firstRanges(topic.name, partition, from, at, signal)),
-        from === "newest",
+        { newestFirst: from === "newest", gaps: hasGaps(topic) },
         signal,
       )),
     }),
@@ -166,7 +176,7 @@ function PagedList({ id, topic, columns, partition, from, at }: ListProps & { id
               )}
               <div className="actions">
                 <span className="muted">
-                  {count(first + 1)}–{count(last)} of{" "}
+                  {count(first + 1)}–{count(last)} of {hasGaps(topic) && rest.length > 0 && "at most "}
                   {count(BigInt(last) + sum(rest, (range) => range.to - range.from))}
                 </span>
                 <button
@@ -270,7 +280,7 @@ const MessageRow = memo(function MessageRow({
         <code>{preview(message.key) || none}</code>
       </td>
       <td className="clip">
-        <code>{preview(message.payload) || none}</code>
+        {message.tombstone ? <Badge tone="plain">Tombstone</Badge> : <code>{preview(message.payload) || none}</code>}
       </td>
       {columns ? (
         Object.entries(columns).map(([name, cell]) => <td key={name}>{cell(message)}</td>)
@@ -303,7 +313,7 @@ function Details({ topic, actions, position, onClose }: BrowserProps & { positio
             signal,
           })
         ).messages[0];
-      if (!message) throw new Error("The topic has no message at this position.");
+      if (!message || message.offset !== BigInt(offset)) throw new Error("The topic has no message at this position.");
       return message;
     },
     gcTime: 0,
@@ -319,7 +329,7 @@ function Details({ topic, actions, position, onClose }: BrowserProps & { positio
                 items={{
                   Partition: message.partition,
                   Offset: message.offset,
-                  "Payload size": bytes(message.payload.length),
+                  "Payload size": message.tombstone ? "None: a tombstone" : bytes(message.payload.length),
                   Key: <code>{preview(message.key, Infinity) || none}</code>,
                   Appended: time(message.appendTime, true),
                   "Event time": time(message.eventTime, true),

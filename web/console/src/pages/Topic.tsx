@@ -1,4 +1,10 @@
-import { Permission, type Durability, type GetTopicResponse } from "@tapedeck/client/api";
+import {
+  CleanupPolicy,
+  Permission,
+  type Durability,
+  type GetTopicResponse,
+  type PartitionInfo,
+} from "@tapedeck/client/api";
 import { Send } from "lucide-react";
 import { Link, Redirect } from "wouter";
 import { max } from "../data/messages";
@@ -11,13 +17,14 @@ import { Bar, Card, Facts, Name, Page, Segmented, Stats } from "../ui/layout";
 import { useParams } from "../ui/params";
 import { Badge, current, Loaded, Notice } from "../ui/status";
 import { PagedTable } from "../ui/table";
+import { Compaction, cleanupFacts, CompactionProblem } from "./Compaction";
 import { EditTopic } from "./EditSettings";
 import { MessageBrowser } from "./Messages";
 import { Publish } from "./Publish";
 import { Scheduled } from "./Scheduled";
 import { Search } from "./Search";
 import { CreateSubscriptionAction, SubscriptionList } from "./Subscriptions";
-import { Health, retainedMessages } from "./Topics";
+import { Health, messageCount, retainedMessages } from "./Topics";
 
 type Props = { topic: GetTopicResponse };
 
@@ -107,6 +114,7 @@ export function Problems({ topic }: Props) {
           {storeError}
         </Notice>
       )}
+      <CompactionProblem topic={topic} />
       {topic.warnings.map((warning) => (
         <Notice key={warning} tone="warn">
           {warning}
@@ -115,6 +123,9 @@ export function Problems({ topic }: Props) {
     </>
   );
 }
+
+const localBytes = (p: PartitionInfo) =>
+  p.tiering ? p.tiering.localBytes + (p.compaction?.compactedBytes ?? 0n) : p.bytes;
 
 function Overview({ topic }: Props) {
   const { partitions, tiering } = topic;
@@ -125,12 +136,9 @@ function Overview({ topic }: Props) {
     <>
       <Stats
         items={{
-          Messages: [count(total), `In ${plural(partitions.length, "partition")}`],
+          Messages: [messageCount(topic), `In ${plural(partitions.length, "partition")}`],
           "Partition skew": [total > 0n ? `${skew.toFixed(2)}×` : none, "Largest partition ÷ average"],
-          "Local disk": [
-            bytes(sum(partitions, (p) => p.tiering?.localBytes ?? p.bytes)),
-            `Per replica, with ${plural(topic.replicas, "replica")}`,
-          ],
+          "Local disk": [bytes(sum(partitions, localBytes)), `Per replica, with ${plural(topic.replicas, "replica")}`],
           "Object store": tiering
             ? [
                 bytes(sum(partitions, (p) => p.tiering?.tieredBytes ?? 0n)),
@@ -179,12 +187,13 @@ function Overview({ topic }: Props) {
                 <>
                   <td>
                     <Bar value={p.highWatermark - p.logStart} of={largest}>
+                      {p.compaction?.compactedEnd ? "≤ " : ""}
                       {count(p.highWatermark - p.logStart)}
                     </Bar>
                   </td>
                   <td className="number">{p.logStart}</td>
                   <td className="number">{p.highWatermark}</td>
-                  <td className="number">{bytes(p.tiering?.localBytes ?? p.bytes)}</td>
+                  <td className="number">{bytes(localBytes(p))}</td>
                   <td className="number">{p.tiering ? bytes(p.tiering.tieredBytes) : none}</td>
                 </>
               )}
@@ -192,6 +201,7 @@ function Overview({ topic }: Props) {
           )}
         </PagedTable>
       </Card>
+      <Compaction topic={topic} />
     </>
   );
 }
@@ -240,9 +250,14 @@ function Settings({ topic }: Props) {
         <Facts
           items={{
             Partitions: count(topic.partitions.length),
+            ...cleanupFacts(topic),
             "Retention time": duration(topic.retentionTime),
             ...(topic.extendedRetentionTime && { "Retained for subscriptions": duration(topic.extendedRetentionTime) }),
             "Retention size per partition": topic.retentionBytes ? bytes(topic.retentionBytes) : "Unlimited",
+            ...(topic.cleanup?.policy === CleanupPolicy.COMPACT && {
+              "Retention time": "Does not apply",
+              "Retention size per partition": "Does not apply",
+            }),
             "Local retention": duration(topic.tiering?.localRetentionTime),
             "Maximum message size": bytes(topic.maxMessageBytes),
             Owner: topic.owner || none,

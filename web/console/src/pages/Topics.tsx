@@ -1,6 +1,7 @@
-import { Permission, type GetTopicResponse, type Topic } from "@tapedeck/client/api";
+import { CleanupPolicy, Permission, type GetTopicResponse, type Topic } from "@tapedeck/client/api";
 import { Layers, Plus } from "lucide-react";
 import { Link, useLocation } from "wouter";
+import { hasGaps } from "../data/messages";
 import { listPollMs, recentRate, usePoll, useTopic, useTopics } from "../data/queries";
 import { client } from "../data/session";
 import { bytes, count, duration, none, sum } from "../format";
@@ -13,6 +14,9 @@ export const nameHint = "Lowercase letters, digits, periods, underscores and hyp
 
 export const retainedMessages = ({ partitions }: GetTopicResponse) =>
   sum(partitions, (p) => p.highWatermark - p.logStart);
+
+export const messageCount = (topic: GetTopicResponse) =>
+  `${hasGaps(topic) ? "≤ " : ""}${count(retainedMessages(topic))}`;
 
 export function TopicsPage() {
   const query = useTopics();
@@ -77,10 +81,12 @@ function TopicRow({ topic }: { topic: Topic }) {
       <td>{data && !error ? <Health partitions={data.partitions} /> : <Unknown error={error} />}</td>
       <td className="number">{count(topic.partitions)}</td>
       <td className="number">{topic.replicas}</td>
-      <td className="number">{complete ? count(retainedMessages(complete)) : none}</td>
+      <td className="number">{complete ? messageCount(complete) : none}</td>
       <td className="number">{complete ? bytes(sum(complete.partitions, (p) => p.bytes)) : none}</td>
       <td className="number">{rate.data === undefined || rate.error ? none : rateText(rate.data)}</td>
-      <td className="number">{duration(topic.retentionTime)}</td>
+      <td className="number">
+        {topic.cleanup?.policy === CleanupPolicy.COMPACT ? "Compacted" : duration(topic.retentionTime)}
+      </td>
     </tr>
   );
 }

@@ -99,7 +99,7 @@ func TestManualExamples(t *testing.T) {
 		t.Errorf("the README's message was printed %d times, want one delivery and one replay:\n%s", n, out)
 	}
 	// Later pages use the topic and subscriptions of earlier ones.
-	for _, page := range []string{"tutorial", "replay", "filters", "subscriptions"} {
+	for _, page := range []string{"tutorial", "replay", "filters", "subscriptions", "compaction"} {
 		t.Run(page, func(t *testing.T) { runExamples(t, manualPage(t, "docs/guides/"+page+".md", ""), server) })
 	}
 	t.Run("metrics", func(t *testing.T) {

@@ -65,7 +65,7 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano())%100_000, "seed for the fault schedule")
 	flag.IntVar(&o.rate, "rate", 1200, "messages published per second")
 	flag.IntVar(&o.messages, "messages", 1_000_000, "number of messages in the scheduled and compacted scenarios")
-	flag.IntVar(&o.keys, "keys", 100_000, "number of keys in the compacted scenario; 0 measures a compaction of distinct keys")
+	flag.IntVar(&o.keys, "keys", 100_000, "keys in the compacted scenario; 0 measures a compaction of distinct keys")
 	flag.StringVar(&o.scenario, "scenario", "random", "one of: "+strings.Join(scenarioNames(), ", "))
 	flag.StringVar(&o.bin, "bin", "", "the tapedeck binary to run (default: build it)")
 	flag.StringVar(&o.oldBin, "old-bin", "bin/tapedeck-v1",

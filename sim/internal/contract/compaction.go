@@ -160,8 +160,9 @@ func (r *compactionRun) apply(v *view, batches []batch.View) {
 
 // take applies the response to a fetch.
 func (r *compactionRun) take(v *view, got *call.FetchResult) {
-	r.require(len(got.Batches) > 0 && got.Batches[0].Base() >= v.next && got.Next == got.Batches[len(got.Batches)-1].Next(),
-		"a fetch at %d ends at %d with %d batches", v.next, got.Next, len(got.Batches))
+	n := len(got.Batches)
+	r.require(n > 0 && got.Batches[0].Base() >= v.next && got.Next == got.Batches[n-1].Next(),
+		"a fetch at %d ends at %d with %d batches", v.next, got.Next, n)
 	r.apply(v, got.Batches)
 	v.next = got.Next
 }

@@ -199,7 +199,8 @@ func (r *run) compare(ctx context.Context) error {
 
 // checkDisk waits until each node's segments, and the store, take at most three times the live keys and payloads.
 func (r *run) checkDisk(ctx context.Context) error {
-	live := int64(len(slices.DeleteFunc(slices.Clone(r.latest), func(u uint32) bool { return u == 0 })) * (10 + payloadBytes))
+	keys := len(slices.DeleteFunc(slices.Clone(r.latest), func(u uint32) bool { return u == 0 }))
+	live := int64(keys * (10 + payloadBytes))
 	dirs := []string{filepath.Join(r.Dir, "objects")}
 	for _, n := range r.cluster.Nodes {
 		if r.full { // a node deletes files at its next checkpoint, which can take a minute

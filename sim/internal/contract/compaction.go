@@ -204,7 +204,20 @@ func (r *compactionRun) awaitPass() {
 		log := r.log("t")
 		return log != nil && log.CompactionStatus() != nil && log.CompactionStatus().Running
 	})
-	r.wait(r.rand.Between(0, random.Pick(r.rand, 30*time.Millisecond, 3*time.Second)))
+	r.Run(r.rand.Between(0, random.Pick(r.rand, 30*time.Millisecond, 3*time.Second)), r.checkChunksUploaded)
+}
+
+// checkChunksUploaded requires that the index names only uploaded chunks. A restore would show
+// a mistake only if it came within a moment of it.
+func (r *compactionRun) checkChunksUploaded() (done bool) {
+	log, stored := r.log("t"), r.log(model.ChunkTopicName("t"))
+	if r.Objects.Store != nil && log != nil && stored != nil {
+		chunks, _ := log.Chunks()
+		for _, c := range chunks {
+			r.require(c.Position < stored.TieredEnd() || c.Position >= stored.Next(), "chunk %d is not uploaded", c.Position)
+		}
+	}
+	return false
 }
 
 func (r *compactionRun) failInPass() {

@@ -23,7 +23,7 @@ var regressionSeeds = []uint64{5, 23, 197, 210, 219, 1077, 5085,
 // focusedRegressionSeeds failed once as they are drawn by default.
 var focusedRegressionSeeds = []uint64{189, 5196, 7006, 4000367, 5000122, 5000338, 5000431, 5000518, 6000027, 6000081,
 	7000029, 7000068, 7001222, 7001318, 7001830, 8000393, 8001735, 404, 9000431, 9000916, 9002224,
-	11000124, 11000226, 12000955}
+	11000124, 11000226, 12000955, 13000482, 13000639, 13000879}
 
 func TestIntegrationRegressionSeeds(t *testing.T) {
 	for _, seed := range regressionSeeds {

@@ -191,6 +191,9 @@ func (d *orderedDelivery) nack(h host.Group, w *wait, req *call.NackCursors) {
 		if result.Err == nil && want.void {
 			result.Err = d.st.fenced(&ack{member: req.Member, generation: req.Generation}, want.partition)
 		}
+		if result.Err == nil && d.ls.leavingNow(req.Member) { // its entry would come too late to have any effect
+			result.Err = d.st.sessionOver(req.Member)
+		}
 		if result.Err == nil {
 			result.Err = d.checkDelivered(want, ends)
 		}

@@ -273,6 +273,7 @@ func (v *Invariants) machine(n *Node, view *replica.View) {
 	}
 	switch m := view.Machine.(type) {
 	case *meta.Machine:
+		v.w.observeFounding(m.Catalog())
 		v.w.Objects.observeCatalog(m)
 		v.w.checkPlacement(m.Cluster(), m.Catalog())
 		for _, t := range m.Catalog().Topics() {

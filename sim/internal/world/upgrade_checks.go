@@ -2,6 +2,7 @@ package world
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/compat"
@@ -26,6 +27,7 @@ type Versions struct {
 	Allowed      compat.Version // the highest that any node may write or send
 	Requested    bool           // nodes may have prepared
 	Acknowledged compat.Version // the highest that the operator was told is active
+	founded      bool           // a node has had a catalog
 	advertised   map[model.DiskID]compat.Version
 	Faults       *random.Stream
 }
@@ -34,6 +36,16 @@ func newVersions(w *World) Versions {
 	from := cmp.Or(w.Opts.Operator.Upgrade.From, compat.Latest())
 	return Versions{Allowed: from, Acknowledged: from,
 		advertised: map[model.DiskID]compat.Version{}, Faults: w.Stream("upgrade faults")}
+}
+
+// observeFounding allows the version of a cluster whose nodes all got a newer release before it existed.
+func (w *World) observeFounding(catalog model.Catalog) {
+	v := compat.Active(catalog)
+	older := func(n *Node) bool { return n.Release < v }
+	if !w.Versions.founded && !slices.ContainsFunc(w.Nodes, older) {
+		w.Versions.Allowed, w.Versions.Acknowledged = max(w.Versions.Allowed, v), max(w.Versions.Acknowledged, v)
+	}
+	w.Versions.founded = true
 }
 
 // checkFinalization runs when the metadata leader starts to use the version that it has prepared.
@@ -51,7 +63,8 @@ func (n *Node) checkFinalization() {
 func (n *Node) checkPacketVersion(view core.PacketView, packet []byte, hasRaftData bool) {
 	n.checkAllowed("a packet", view.Version, nil)
 	if view.Prepared > compat.V1 {
-		n.World.Versions.advertised[view.From.Disk] = view.Prepared
+		// An old copy of the directory advertises less, until it is refused.
+		n.World.Versions.advertised[view.From.Disk] = max(n.World.Versions.advertised[view.From.Disk], view.Prepared)
 		n.checkDurable("advertises", compat.Directory{Prepared: view.Prepared})
 	}
 	needed := view.CallVersion

@@ -47,6 +47,9 @@ func TestMistake(t *testing.T) {
 	})
 }
 
+// If it were inlined, a stack trace would sometimes show only its caller.
+//
+//go:noinline
 func spin() {
 	for n := 1; n != 0; n |= 1 {
 	}

@@ -153,6 +153,9 @@ func TestIntegrationFranzGoSurvivesKills(t *testing.T) {
 	r := &recorder{cluster: start(t, false), began: time.Now()}
 	r.createTopic("t", killPartitions)
 	producer, ctx := r.franz(), r.context()
+	// franz-go fails its records if a broker dies during the first request for a producer ID.
+	_, _, err := producer.ProducerID(ctx)
+	check(t, err)
 	members := []func(){r.join(), r.join()}
 	for round := range rounds {
 		before := r.awaitGroup("g", func(g *group) bool { return stable(g, len(members)) }).GetGroup().GetGeneration()

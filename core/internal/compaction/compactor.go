@@ -68,6 +68,7 @@ type Compactor struct {
 	waitingSince model.Mono // since when a pass is due and makes no progress; 0: none is
 	problem      string     // why
 	retryAt      model.Mono // of a pass that was given up
+	gaveUp       bool       // a pass failed, and no later one has written anything
 
 	// Deletion of unused chunks:
 	deleted  model.Offset // the position below which it is done
@@ -124,7 +125,14 @@ func (c *Compactor) Advance() model.Mono {
 	return min(next, max(now, c.pass.advance()))
 }
 
-func (c *Compactor) progress() { c.waitingSince, c.problem = 0, "" }
+func (c *Compactor) progress() { c.waitingSince, c.problem, c.gaveUp = 0, "", false }
+
+// resume ends a stall, unless the work only repeats what a failed pass did.
+func (c *Compactor) resume() {
+	if !c.gaveUp {
+		c.progress()
+	}
+}
 
 // stall records why the work cannot go on, and returns when to try again.
 func (c *Compactor) stall(problem string) model.Mono {
@@ -164,7 +172,7 @@ func (c *Compactor) startPass(topic *model.Topic, chunks model.GroupID) model.Mo
 	if *c.h.Compactions() >= maxPasses {
 		return c.stall("waiting for the node's other compactions")
 	}
-	c.progress()
+	c.resume()
 	c.pass = newPass(c, topic, chunks, max(backlog.End, x.End()))
 	return now
 }

@@ -40,6 +40,7 @@ type pass struct {
 	saved    bool // and in the backup
 	proposed bool
 	at       model.Mono // of the next operation
+	failing  model.Mono // since when calls fail; 0: they do not
 }
 
 func newPass(c *Compactor, topic *model.Topic, chunks model.GroupID, end model.Offset) *pass {
@@ -114,9 +115,10 @@ func (p *pass) call(g model.GroupID, req call.Request, then func(call.Response))
 			c.retryAt = c.h.Now().Add(retryAfter)
 			c.endPass()
 		default:
+			p.at, p.failing = c.stall(err.Message), cmp.Or(p.failing, c.h.Now())
 			// A pass that has stored chunks goes on, because each new one would leave more of them behind.
-			if p.at = c.stall(err.Message); !p.wrote && c.h.Now().Sub(c.waitingSince) > giveUpAfter {
-				c.retryAt = c.h.Now().Add(giveUpAfter)
+			if !p.wrote && c.h.Now().Sub(p.failing) > giveUpAfter {
+				c.retryAt, c.gaveUp = c.h.Now().Add(giveUpAfter), true
 				c.endPass()
 			}
 		}
@@ -127,7 +129,8 @@ func (p *pass) call(g model.GroupID, req call.Request, then func(call.Response))
 // charge delays the next operation according to the rate limit.
 func (p *pass) charge(bytes int) {
 	now := p.c.h.Now()
-	p.c.progress()
+	p.c.resume()
+	p.failing = 0
 	p.at = max(p.at, now.Add(-retryAfter/50)).Add(time.Duration(bytes) * time.Second / time.Duration(p.c.cfg.Rate))
 }
 
@@ -179,6 +182,7 @@ func (p *pass) store() {
 		next.Position = resp.(*call.Appended).Base
 		p.step.Chunks, p.stepBytes = append(p.step.Chunks, next.Chunk), p.stepBytes+len(next.batch)
 		p.out.ready, p.wrote = slices.Delete(p.out.ready, 0, 1), true
+		p.c.progress()
 		p.charge(len(next.batch))
 	})
 }

@@ -73,9 +73,10 @@ func (c *Client) Fetch(ctx context.Context, r FetchRequest) (*FetchResult, error
 // not compared with a topic that is there.
 func (c *Client) CreateTopic(ctx context.Context, r *tapedeckv1.CreateTopicRequest,
 ) (*tapedeckv1.CreateTopicResponse, error) {
-	return repeat(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.CreateTopicResponse, error) {
-		return n.admin.CreateTopic(ctx, r)
-	})
+	return repeat(ctx, c, session.Route{}, withVersion3("compaction", r.GetCleanup() != nil,
+		func(ctx context.Context, n *node) (*tapedeckv1.CreateTopicResponse, error) {
+			return n.admin.CreateTopic(ctx, r)
+		}))
 }
 
 // GetTopic describes a topic and its partitions.
@@ -101,9 +102,10 @@ func (c *Client) ListTopics(ctx context.Context) ([]*tapedeckv1.Topic, error) {
 // UpdateTopic changes what the request holds and leaves the rest as it is.
 func (c *Client) UpdateTopic(ctx context.Context, r *tapedeckv1.UpdateTopicRequest,
 ) (*tapedeckv1.UpdateTopicResponse, error) {
-	return do(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.UpdateTopicResponse, error) {
-		return n.admin.UpdateTopic(ctx, r)
-	})
+	return do(ctx, c, session.Route{}, withVersion3("compaction", r.GetCleanup() != nil,
+		func(ctx context.Context, n *node) (*tapedeckv1.UpdateTopicResponse, error) {
+			return n.admin.UpdateTopic(ctx, r)
+		}))
 }
 
 // DeleteTopic deletes a topic and its messages for good.
@@ -117,10 +119,10 @@ func (c *Client) DeleteTopic(ctx context.Context, r *tapedeckv1.DeleteTopicReque
 // CreateSubscription defines a subscription. The same again succeeds.
 func (c *Client) CreateSubscription(ctx context.Context, r *tapedeckv1.CreateSubscriptionRequest,
 ) (*tapedeckv1.CreateSubscriptionResponse, error) {
-	return repeat(ctx, c, session.Route{},
+	return repeat(ctx, c, session.Route{}, withVersion3("push", r.GetPush() != nil,
 		func(ctx context.Context, n *node) (*tapedeckv1.CreateSubscriptionResponse, error) {
 			return n.admin.CreateSubscription(ctx, r)
-		})
+		}))
 }
 
 // GetSubscription describes a subscription: settings, members, cursors, lag.
@@ -144,10 +146,10 @@ func (c *Client) ListSubscriptions(ctx context.Context, topic string) ([]*tapede
 // UpdateSubscription changes what the request holds and leaves the rest as it is.
 func (c *Client) UpdateSubscription(ctx context.Context, r *tapedeckv1.UpdateSubscriptionRequest,
 ) (*tapedeckv1.UpdateSubscriptionResponse, error) {
-	return do(ctx, c, session.Route{},
+	return do(ctx, c, session.Route{}, withVersion3("push", r.GetPush() != nil,
 		func(ctx context.Context, n *node) (*tapedeckv1.UpdateSubscriptionResponse, error) {
 			return n.admin.UpdateSubscription(ctx, r)
-		})
+		}))
 }
 
 // DeleteSubscription deletes a subscription and its cursors for good.

@@ -138,15 +138,6 @@ func (c *Client) CancelScheduled(ctx context.Context, topic string, ids ...strin
 	return resp.GetCanceledIds(), needsVersion3(err, "scheduling messages")
 }
 
-// needsVersion3 explains the error of a node whose release lacks a service.
-func needsVersion3(err error, feature string) error {
-	if e, ok := errors.AsType[*Error](err); ok && e.Code == connect.CodeUnimplemented {
-		e.Message = feature + " needs cluster version 3, but the node runs an older release; " +
-			"install this release on every node, then run: tapedeck cluster upgrade"
-	}
-	return err
-}
-
 // maxIdleProducers bounds a producerPool.
 const maxIdleProducers = 256
 

@@ -1,0 +1,43 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"connectrpc.com/connect/v2"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+)
+
+// lacksProcedure recognizes the response of release 1 or 2, or of a proxy, to a procedure that it does not serve.
+func lacksProcedure(e *Error) bool {
+	return e.Code == connect.CodeUnimplemented || e.Code == connect.CodeNotFound &&
+		(strings.HasPrefix(e.Message, "nothing is served at /") || strings.HasPrefix(e.Message, "no route for /"))
+}
+
+// needsVersion3 explains the error of a node whose release lacks a service.
+func needsVersion3(err error, feature string) error {
+	if e, ok := errors.AsType[*Error](err); ok && lacksProcedure(e) {
+		e.Code = connect.CodeUnimplemented
+		e.Message = feature + " needs cluster version 3, but the node runs an older release; " +
+			"install this release on every node, then run: tapedeck cluster upgrade"
+	}
+	return err
+}
+
+// withVersion3 returns rpc, and if needed is set, makes it fail at a node of an older release. Such a
+// node would ignore the request's new fields and report success. It is recognized by a service that it lacks.
+func withVersion3[T any](feature string, needed bool, rpc func(context.Context, *node) (T, error),
+) func(context.Context, *node) (T, error) {
+	if !needed {
+		return rpc
+	}
+	return func(ctx context.Context, n *node) (none T, _ error) {
+		_, err := n.groups.GetGroup(ctx, &tapedeckv1.GetGroupRequest{})
+		if err != nil && lacksProcedure(wrap(err)) {
+			return none, needsVersion3(wrap(err), feature)
+		}
+		return rpc(ctx, n)
+	}
+}

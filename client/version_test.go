@@ -1,0 +1,86 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"connectrpc.com/connect/v2"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+)
+
+type acceptingNode struct {
+	*fakeNode
+	requests atomic.Int32
+}
+
+func (n *acceptingNode) CreateTopic(context.Context, *tapedeckv1.CreateTopicRequest,
+) (*tapedeckv1.CreateTopicResponse, error) {
+	n.requests.Add(1)
+	return &tapedeckv1.CreateTopicResponse{}, nil
+}
+
+func (n *acceptingNode) UpdateTopic(context.Context, *tapedeckv1.UpdateTopicRequest,
+) (*tapedeckv1.UpdateTopicResponse, error) {
+	n.requests.Add(1)
+	return &tapedeckv1.UpdateTopicResponse{}, nil
+}
+
+func (n *acceptingNode) CreateSubscription(context.Context, *tapedeckv1.CreateSubscriptionRequest,
+) (*tapedeckv1.CreateSubscriptionResponse, error) {
+	n.requests.Add(1)
+	return &tapedeckv1.CreateSubscriptionResponse{}, nil
+}
+
+func (n *acceptingNode) UpdateSubscription(context.Context, *tapedeckv1.UpdateSubscriptionRequest,
+) (*tapedeckv1.UpdateSubscriptionResponse, error) {
+	n.requests.Add(1)
+	return &tapedeckv1.UpdateSubscriptionResponse{}, nil
+}
+
+// The fake node lacks the services of version 3, like a released one.
+func TestOlderNodeIsNotSentSettingsThatItIgnores(t *testing.T) {
+	node := &acceptingNode{}
+	f := serveFake(t, func(f *fakeNode) handlers { node.fakeNode = f; return node })
+	c := newClient(t, f.address)
+	send := func(cleanup *tapedeckv1.Cleanup, push *tapedeckv1.PushConfig) (errs [4]error) {
+		_, errs[0] = c.CreateTopic(t.Context(), &tapedeckv1.CreateTopicRequest{Cleanup: cleanup})
+		_, errs[1] = c.UpdateTopic(t.Context(), &tapedeckv1.UpdateTopicRequest{Cleanup: cleanup})
+		_, errs[2] = c.CreateSubscription(t.Context(), &tapedeckv1.CreateSubscriptionRequest{Push: push})
+		_, errs[3] = c.UpdateSubscription(t.Context(), &tapedeckv1.UpdateSubscriptionRequest{Push: push})
+		return errs
+	}
+	for i, err := range send(&tapedeckv1.Cleanup{}, &tapedeckv1.PushConfig{}) {
+		if err == nil || !strings.Contains(err.Error(), "needs cluster version 3") {
+			t.Errorf("request %d with a new setting: %v", i, err)
+		}
+	}
+	if errs := send(nil, nil); errs != [4]error{} || node.requests.Load() != 4 {
+		t.Errorf("without new settings: %v; the node got %d requests in all, want 4", errs, node.requests.Load())
+	}
+}
+
+// Releases 1 and 2 refuse an unknown procedure with not_found and these texts.
+func TestReleasedNodesAreRecognized(t *testing.T) {
+	for _, text := range []string{"nothing is served at", "no route for"} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			w.WriteHeader(http.StatusNotFound)
+			_, _ = fmt.Fprintf(w, `{"code":"not_found","message":"%s %s"}`, text, r.URL.Path)
+		}))
+		t.Cleanup(node.Close)
+		c := newClient(t, node.URL)
+		_, create := c.CreateTopic(t.Context(), &tapedeckv1.CreateTopicRequest{Cleanup: &tapedeckv1.Cleanup{}})
+		_, state := c.GetRedriveState(t.Context(), &tapedeckv1.GetRedriveStateRequest{})
+		for _, err := range []error{create, state, c.DeleteGroup(t.Context(), "g")} {
+			if e := wrap(err); e == nil || e.Code != connect.CodeUnimplemented || !strings.Contains(e.Message, "version 3") {
+				t.Errorf("%s: %v", text, err)
+			}
+		}
+	}
+}

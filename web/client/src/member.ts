@@ -19,9 +19,12 @@ export interface MemberOptions {
   maxMessages?: number;
   /** The limit on their size. One message may exceed it. Default: 16 MiB. */
   maxBytes?: number;
-  /** Receives errors that the subscriber recovers from: failed pulls and acks, and exceptions from a handler. */
+  /**
+   * Receives errors that the subscriber recovers from: failed pulls and acks, and exceptions from a handler.
+   * By default, exceptions from a handler go to `console.error`.
+   */
   onError?: (error: unknown) => void;
-  /** Receives offsets [from, to) that retention deleted before they were delivered. */
+  /** Receives offsets [from, to) that retention deleted before they were delivered. A range can repeat. */
   onSkipped?: (range: { partition: number; from: bigint; to: bigint }) => void;
 }
 

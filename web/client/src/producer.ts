@@ -20,7 +20,7 @@ export interface ProducerOptions {
   maxPendingMessages?: number;
   /** Default: 64 MiB. */
   maxPendingBytes?: number;
-  /** The time from `publish` until retries stop. Default: 120,000. */
+  /** The time from `publish` until retries stop. Later messages are still sent. Default: 120,000. */
   deliveryTimeoutMs?: number;
   /** Stops the producer and rejects all pending messages. */
   signal?: AbortSignal;

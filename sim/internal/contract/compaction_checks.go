@@ -73,6 +73,10 @@ func (r *compactionRun) restoreInPass() {
 	r.replaceAll()
 	r.write(3)
 	r.awaitPass()
+	if r.coin() {
+		r.failManifestUploads()
+		r.wait(6 * time.Second)
+	}
 	r.restoreFrom(r.Objects.Store.Clone())
 	r.Deletable = r.start
 	for _, p := range r.must(&call.Restore{}).(*call.RestoreStatus).Partitions {

@@ -72,6 +72,11 @@ func (l *Loaded) Replay(id model.GroupID, upto uint64, limits Limits, h group.Ho
 	return m, r.ID, g.loader.Replay(m, h, upto)
 }
 
+// SameCluster reports whether two directories belong to one cluster.
+func (l *Loaded) SameCluster(other *Loaded) bool {
+	return l.Founded() && other.Founded() && l.founding.Cluster == other.founding.Cluster
+}
+
 // Topics returns the topics at the end of the metadata log, and those whose deletion is not
 // known to be committed.
 func (l *Loaded) Topics() (topics []*model.Topic, _ error) {

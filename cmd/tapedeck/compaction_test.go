@@ -82,12 +82,13 @@ func TestReadingACompactedTopic(t *testing.T) {
 }
 
 // Balancing puts the partition on one node and its compacted messages on the other.
-func TestExportFailsWithoutTheCompactedMessages(t *testing.T) {
+func TestExportNeedsTheCompactedMessages(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	c := startTestCluster(t, 2, dir)
 	s := shell{t, c.Nodes[0].URL()}
 	s.compact()
+	want := s.ok("", "fetch c --json")
 	holder := "/n1"
 	if strings.Contains(s.ok("", "topic get c --json"), `"leader":"n2"`) {
 		holder = "/n2"
@@ -97,5 +98,19 @@ func TestExportFailsWithoutTheCompactedMessages(t *testing.T) {
 	}
 	if _, report := export(t, 1, dir+holder); !strings.Contains(report, "offsets 0 to 7 are not exported") {
 		t.Error(report)
+	}
+	for _, order := range [][2]string{{"/n1", "/n2"}, {"/n2", "/n1"}} {
+		exported, _ := export(t, 0, dir+order[0], "--data", dir+order[1])
+		if got := strings.ReplaceAll(exported, `"topic":"c",`, ""); got != want {
+			t.Errorf("%v exported:\n%s\nfetched:\n%s", order, got, want)
+		}
+	}
+	other := t.TempDir()
+	if err := startTestCluster(t, 1, other).Stop(time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	if out, report := export(t, 1, dir+holder, "--data", other+"/n1"); out != "" ||
+		!strings.Contains(report, "another cluster") {
+		t.Error(out, report)
 	}
 }

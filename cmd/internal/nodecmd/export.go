@@ -21,10 +21,10 @@ import (
 	"github.com/tapedeck/tapedeck/node/live"
 )
 
-// ExportCmd prints the messages in a data directory.
+// ExportCmd prints the messages in data directories of one cluster.
 type ExportCmd struct {
-	Data  string `help:"Data directory of the stopped node. It is only read." required:"" placeholder:"DIR"`
-	Topic string `help:"Export only this topic (default: all topics)." placeholder:"NAME" env:"-"`
+	Data  []string `help:"Data directory of a stopped node; only read. Repeatable." required:"" sep:"none" placeholder:"DIR"`
+	Topic string   `help:"Export only this topic (default: all topics)." placeholder:"NAME" env:"-"`
 }
 
 // exportLine is a message with the name of its topic.
@@ -35,7 +35,7 @@ type exportLine struct {
 
 // exporter writes messages to stdout and a report to stderr.
 type exporter struct {
-	fs      *osdisk.FS
+	dirs    []exportDir
 	std     *cli.Stdio
 	out     *bufio.Writer
 	damaged bool
@@ -44,35 +44,78 @@ type exporter struct {
 	topics     []*model.Topic // including the hidden ones
 }
 
-// Run exports every readable message, and then fails if it found damage.
-func (c *ExportCmd) Run(ctx context.Context, std *cli.Stdio) error {
-	fs, err := datadir.Open(c.Data, osdisk.OpenReadOnly)
+// exportDir is an open data directory.
+type exportDir struct {
+	fs     *osdisk.FS
+	loaded *core.Loaded
+}
+
+// storedReplica is a partition in one directory.
+type storedReplica struct {
+	*core.StoredPartition
+	fs *osdisk.FS
+}
+
+// open adds a directory.
+func (e *exporter) open(dir string) error {
+	fs, err := datadir.Open(dir, osdisk.OpenReadOnly)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = fs.Close() }()
-	loaded, findings, err := node.LoadOffline(fs, journal.ReadOnly(filepath.Join(c.Data, "journal")))
-	if err != nil {
-		return fmt.Errorf("read %s: %w", c.Data, err)
+	loaded, findings, err := node.LoadOffline(fs, journal.ReadOnly(filepath.Join(dir, "journal")))
+	if e.dirs = append(e.dirs, exportDir{fs, loaded}); err != nil {
+		return fmt.Errorf("read %s: %w", dir, err)
 	}
-	e := &exporter{fs: fs, std: std, out: bufio.NewWriterSize(std.Out, 64<<10)}
+	if len(e.dirs) > 1 && !loaded.SameCluster(e.dirs[0].loaded) {
+		return fmt.Errorf("--data: %s belongs to another cluster than the first directory", dir)
+	}
 	for _, f := range findings {
 		e.reportDamage("%s at byte %d: %s; the export ends at the last checkpoint", f.File, f.Position, f.Cause)
 	}
-	topics, err := loaded.Topics()
+	return nil
+}
+
+// longestReplica returns the replica of a partition with the highest next offset, or nil if there is none.
+func (e *exporter) longestReplica(id model.GroupID) (longest *storedReplica, _ error) {
+	for _, d := range e.dirs {
+		p, err := d.loaded.Partition(id)
+		if err != nil {
+			return nil, err
+		}
+		if p != nil && (longest == nil || p.End > longest.End) {
+			longest = &storedReplica{p, d.fs}
+		}
+	}
+	return longest, nil
+}
+
+// Run exports every readable message, and then fails if it found damage.
+func (c *ExportCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	e := &exporter{std: std, out: bufio.NewWriterSize(std.Out, 64<<10)}
+	defer func() {
+		for _, d := range e.dirs {
+			_ = d.fs.Close()
+		}
+	}()
+	for _, dir := range c.Data {
+		if err := e.open(dir); err != nil {
+			return err
+		}
+	}
+	topics, err := e.dirs[0].loaded.Topics()
 	if err != nil {
-		return fmt.Errorf("read %s: %w", c.Data, err)
+		return fmt.Errorf("read %s: %w", c.Data[0], err)
 	}
 	e.topics = slices.Clone(topics)
 	topics = slices.DeleteFunc(topics, (*model.Topic).IsHidden)
 	if c.Topic != "" {
 		if topics = slices.DeleteFunc(topics, func(t *model.Topic) bool { return t.Name != c.Topic }); len(topics) == 0 {
-			return fmt.Errorf("--topic: %s has no topic %q", c.Data, c.Topic)
+			return fmt.Errorf("--topic: %s has no topic %q", c.Data[0], c.Topic)
 		}
 	}
 	for _, t := range topics {
 		for number := range t.Partitions {
-			if err := e.exportPartition(ctx, loaded, t, uint32(number)); err != nil {
+			if err := e.exportPartition(ctx, t, uint32(number)); err != nil {
 				return err
 			}
 		}
@@ -91,9 +134,9 @@ func (e *exporter) reportDamage(format string, args ...any) {
 	e.std.Notef("DAMAGED "+format, args...)
 }
 
-func (e *exporter) exportPartition(ctx context.Context, loaded *core.Loaded, t *model.Topic, number uint32) error {
+func (e *exporter) exportPartition(ctx context.Context, t *model.Topic, number uint32) error {
 	name := fmt.Sprintf("%s/%d", t.Name, number)
-	p, err := loaded.Partition(t.Partitions[number])
+	p, err := e.longestReplica(t.Partitions[number])
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
@@ -119,7 +162,7 @@ func (e *exporter) exportPartition(ctx context.Context, loaded *core.Loaded, t *
 		return true, ctx.Err()
 	}
 	if len(p.Chunks) > 0 {
-		if err := e.exportChunks(loaded, t, number, p.Chunks, write); err != nil {
+		if err := e.exportChunks(t, number, p.Chunks, write); err != nil {
 			return err
 		}
 		next = p.Chunks[len(p.Chunks)-1].End
@@ -135,7 +178,7 @@ func (e *exporter) exportPartition(ctx context.Context, loaded *core.Loaded, t *
 			e.reportDamage("%s: offsets %d to %d are missing", name, next, offset-1)
 		}
 	}
-	damage, err := node.ScanPartition(e.fs, p, func(v batch.View) error {
+	damage, err := node.ScanPartition(p.fs, p.StoredPartition, func(v batch.View) error {
 		if v.Next() <= start {
 			return nil
 		}

@@ -14,19 +14,18 @@ import (
 type batchWriter func(v batch.View, from model.Offset) (bool, error)
 
 // exportChunks writes a partition's compacted messages, which are in a replica of its chunk topic.
-func (e *exporter) exportChunks(loaded *core.Loaded, t *model.Topic, number uint32, chunks []core.StoredChunk,
-	write batchWriter) (err error) {
+func (e *exporter) exportChunks(t *model.Topic, number uint32, chunks []core.StoredChunk, write batchWriter) (err error) {
 	name := fmt.Sprintf("%s/%d", t.Name, number)
-	var store *core.StoredPartition
+	var store *storedReplica
 	i := slices.IndexFunc(e.topics, func(c *model.Topic) bool { return c.Name == model.ChunkTopicName(t.Name) })
 	if i >= 0 && int(number) < len(e.topics[i].Partitions) {
-		if store, err = loaded.Partition(e.topics[i].Partitions[number]); err != nil {
+		if store, err = e.longestReplica(e.topics[i].Partitions[number]); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	if store == nil {
 		e.reportMissing(name, chunks, "this node has no replica of "+model.ChunkTopicName(t.Name)+
-			"; export a node that has both")
+			"; add --data with a node that has one")
 		return nil
 	}
 	for len(chunks) > 0 && err == nil {
@@ -34,13 +33,13 @@ func (e *exporter) exportChunks(loaded *core.Loaded, t *model.Topic, number uint
 		for n < len(chunks) && chunks[n].Position > chunks[n-1].Position {
 			n++
 		}
-		err, chunks = e.scanChunks(name, *store, chunks[:n], write), chunks[n:]
+		err, chunks = e.scanChunks(name, store, chunks[:n], write), chunks[n:]
 	}
 	return err
 }
 
-func (e *exporter) scanChunks(name string, store core.StoredPartition, chunks []core.StoredChunk,
-	write batchWriter) error {
+func (e *exporter) scanChunks(name string, from *storedReplica, chunks []core.StoredChunk, write batchWriter) error {
+	store := *from.StoredPartition
 	skipTo := func(position model.Offset) {
 		n := 0
 		for n < len(chunks) && chunks[n].Position < position {
@@ -54,7 +53,7 @@ func (e *exporter) scanChunks(name string, store core.StoredPartition, chunks []
 		chunks = chunks[n:]
 	}
 	store.LogStart = max(store.LogStart, chunks[0].Position)
-	damage, err := node.ScanPartition(e.fs, &store, func(stored batch.View) error {
+	damage, err := node.ScanPartition(from.fs, &store, func(stored batch.View) error {
 		if skipTo(stored.Base()); len(chunks) == 0 || chunks[0].Position != stored.Base() {
 			return nil
 		}

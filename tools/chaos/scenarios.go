@@ -13,6 +13,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/internal/harness"
+	"github.com/tapedeck/tapedeck/tools/chaos/internal/features"
 )
 
 // smallDisk is the size of the file system that is filled.
@@ -40,14 +41,23 @@ func (s *stage) random(ctx context.Context) error {
 		return err
 	}
 	cfg := loadConfig{producers: 4, rate: s.rate, size: 400, replicas: uint32(s.nodes), consumers: 2,
-		seeker: true, reader: true, restarts: true}
+		seeker: true, reader: true, restarts: true, queue: s.features}
 	s.configureTiering(c, &cfg)
+	var loads *features.Loads
+	if s.features {
+		if loads, err = features.Configure(s.Stage, c); err != nil {
+			return err
+		}
+	}
 	if small != "" {
 		c.Nodes[len(c.Nodes)-1].Data = filepath.Join(small, "data")
 		// The small disk must hold what is not yet dropped.
 		cfg.retention = 8 << 20
 	}
 	n, err := s.begin(ctx, c, cfg)
+	if err == nil && s.features {
+		err = loads.Start(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -56,7 +66,10 @@ func (s *stage) random(ctx context.Context) error {
 	}
 	breaking, cancel := context.WithTimeout(ctx, s.time)
 	defer cancel()
-	if err := n.run(breaking); err != nil {
+	if err = n.run(breaking); err == nil && s.features {
+		err = loads.Finish(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	return n.end(ctx)

@@ -14,7 +14,8 @@ import (
 type batchWriter func(v batch.View, from model.Offset) (bool, error)
 
 // exportChunks writes a partition's compacted messages, which are in a replica of its chunk topic.
-func (e *exporter) exportChunks(t *model.Topic, number uint32, chunks []core.StoredChunk, write batchWriter) (err error) {
+func (e *exporter) exportChunks(t *model.Topic, number uint32, chunks []core.StoredChunk,
+	write batchWriter) (err error) {
 	name := fmt.Sprintf("%s/%d", t.Name, number)
 	var store *storedReplica
 	i := slices.IndexFunc(e.topics, func(c *model.Topic) bool { return c.Name == model.ChunkTopicName(t.Name) })

@@ -1,5 +1,9 @@
 // Package audit collects the results of the core's consistency checks, which the simulator runs
 // between steps. Each package has its checks in a file named audit.go. They change no state.
+//
+// An audit recomputes counters and indexes, checks limits and lists the work in progress, all of which
+// must end after the clients stop. The simulator audits a node every 256 steps, or every 16 in a
+// contract. Coverage and mutation testing exclude the audits' own code.
 package audit
 
 import "fmt"

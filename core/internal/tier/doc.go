@@ -12,15 +12,20 @@
 //	CLUSTER/GROUP/manifest/INDEX-LOGSTART-HASH    see package backup
 //	CLUSTER/GROUP/undone/INDEX-LOGSTART-HASH      a manifest from before a rollback
 //
-// An index divides the batches into blocks and holds the hash of each. HASH is the xxh64
-// of the index, page or manifest, so a key determines the whole content of its object.
+// An index divides the batches into blocks of 256 KiB and holds the xxh64 of each. HASH is the xxh64
+// of the index, page or manifest, so a key determines the whole content of its object, and a deposed
+// leader cannot overwrite anything. undone/ keeps up to eight manifests.
+//
+// A partition's replicated state stays small, because a page replaces 256 objects or 256 pages: a
+// year at 50 MB/s is 23.5 million objects and fewer than 900 entries. Beyond 4,096 segments, adjacent
+// ones share an entry, and retention deletes in steps of about 0.2% of the partition.
 //
 // The marker is read after each write, so a write to the bare mount point of an unmounted store fails.
 // A node with nothing to write tries to create the marker again, to learn within a minute that the
 // store refuses writes.
 //
 // Readers of the same range share a download, which continues if they time out. Read-ahead uses at
-// most half of the cache.
+// most half of the cache, and a replay gets up to 48 MiB of it, in requests of up to 4 MiB.
 //
 // # Invariants
 //

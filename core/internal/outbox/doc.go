@@ -15,4 +15,7 @@
 //   - The outbox holds the batches of at most one transfer.
 //   - A batch is sent only after all earlier ones to its partition are stored, so FENCED means stored.
 //   - A closed offset stays closed, unless a restore loses the offset itself.
+//
+// One release or redrive step transfers up to 1 MiB, or one message. A redrive step passes at most
+// 1,000 messages.
 package outbox

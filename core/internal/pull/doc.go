@@ -16,6 +16,9 @@
 //   - No message is returned before the coordinator has recorded its delivery.
 //   - A repeated pull returns all recorded messages that are still unacknowledged, or an error.
 //   - Nothing here is replicated. A pull ends with its node.
+//
+// A pull reads at most 64 partitions at once. The compressed batches of one response expand to at most
+// 32 MiB, unless there is only one.
 package pull
 
 import (

@@ -17,4 +17,6 @@
 //     only after its copy is uploaded.
 //   - A pending message that was indexed is in the window, or sorts no earlier than both
 //     Releaser.unloaded and the earliest key of a chunk that holds it.
+//
+// The window holds up to 16 MiB per topic, and the bitmap takes at most 12 MiB on each replica.
 package schedule

@@ -8,6 +8,14 @@
 //   - Flows take turns, and one flow never occupies all of several workers.
 //   - Large jobs that run at the same time expand to at most maxRunningBytes, or one runs alone.
 //   - A job that is canceled while it waits is never run.
+//
+// Limits:
+//   - A node has one worker per CPU, from 2 to 16. A topic's reads are one flow, and its publishes another.
+//   - A job is large if it expands to more than 2 MiB. Large jobs share 32 MiB.
+//   - A step reads or encodes 16 MiB of messages, plus the operation that crosses that limit. It encodes
+//     a publish itself only up to 64 KiB.
+//   - Up to 16 MiB per topic, and 32 MiB per node, wait to be filtered. One filtered read covers 8 MiB
+//     uncompressed or one batch, and 4,096 skipped ranges.
 package work
 
 import (

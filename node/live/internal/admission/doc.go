@@ -1,3 +1,31 @@
 // Package admission divides a node's memory and file descriptors into budgets, and refuses the requests
 // and responses that exceed them. A request is charged from its first byte until its RPC ends.
+//
+// The charge is the request's size after gzip decompression, plus 384 bytes per list entry and 64 bytes
+// per attribute. Entries are counted before the request is decoded. Two responses per compute worker are
+// decoded at once, but only one above 4 MiB (two with 16 workers).
+//
+// # Memory
+//
+// docs/reference/limits.md has the budgets that clients use. The internal queues get these shares of
+// the memory limit:
+//
+//   - Received peer packets: 1/16, from 16 to 64 MiB. Further packets are dropped and sent again.
+//   - Records waiting for the journal: 1/16, from 16 to 128 MiB. Further writes are throttled.
+//   - Batches waiting for segment files: 1/16, from 16 to 64 MiB. Further publishes are throttled.
+//   - The journal since the last checkpoint, which is read into memory at startup: 1/64, from 4 to 64 MiB,
+//     or up to 4 times that with over 256 partitions or heavy publishing. A checkpoint then starts.
+//
+// # File descriptors
+//
+// The process's hard limit is divided in this order:
+//
+//   - The journal, locks, outgoing peer connections and pprof: 1/16, at least 24 plus 4 per node.
+//   - Object store requests, if there is a store: 1/4, at most 64. Further requests wait.
+//   - Push requests, if push is allowed: 1/8, at most 2,048. Beyond that, each subscription gets a lower
+//     concurrency, but at least 1.
+//   - Incoming peer connections, health checks, metrics and connections before their first request: 1/8,
+//     at most 2,048. New connections wait, and the oldest is closed once it is 1 s old, but never a peer's.
+//   - Segment and checkpoint files: 3/8 of the rest. An idle file is fsynced, closed and reopened on demand.
+//   - Client connections: 5/8 of the rest.
 package admission

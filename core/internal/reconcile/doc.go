@@ -10,6 +10,9 @@
 // wait doubles with each further failure, up to 64 times the delay, and is reset after 128 times the
 // delay without an outage.
 //
+// At most four replicas are copied to a node, and eight from a leader, at a time. Balancing leaves a
+// fifth of a target's usable space free. A group that shrinks drops its unhealthy replicas first.
+//
 // The caller's duties:
 //  1. Call Observe on every node, so that a new leader knows how long a node has been down.
 //  2. On the leader, pass every NodeReport to Report, and call Next periodically.

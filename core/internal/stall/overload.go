@@ -1,4 +1,7 @@
 // Package stall detects that a node is overloaded or that its disk hangs. The caller supplies the time.
+//
+// A node is overloaded if it exchanges 8 MiB/s or more with its peers and its work runs late. It counts
+// as overloaded for another 10 s afterward.
 package stall
 
 import (

@@ -65,6 +65,10 @@ type Compactor struct {
 	pass    *pass
 	stopped bool
 
+	// Chunks are appended idempotently. Each has an epoch of its own, which also fences late copies of earlier ones.
+	producer model.ProducerID // random, because an earlier leader may still be appending
+	epoch    model.Epoch
+
 	waitingSince model.Mono // since when a pass is due and makes no progress; 0: none is
 	problem      string     // why
 	retryAt      model.Mono // of a pass that was given up
@@ -83,7 +87,7 @@ type Compactor struct {
 // New returns a compactor that does nothing until Advance is called.
 func New(cfg Config, h host.Group, log Log) *Compactor {
 	cfg.MaxKeys, cfg.Rate = cmp.Or(cfg.MaxKeys, 3<<20), cmp.Or(cfg.Rate, 32<<20)
-	return &Compactor{cfg: cfg, h: h, log: log}
+	return &Compactor{cfg: cfg, h: h, log: log, producer: model.ProducerID(h.Rand() | 1)}
 }
 
 // Stop ends the work for good.

@@ -1,6 +1,7 @@
 package compaction
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -27,9 +28,13 @@ type fakeHost struct {
 	now    model.Mono
 	full   bool
 	passes int
+
+	slowFor time.Duration // appends take effect, but time out until this long after the start
+	stored  []batch.View
 }
 
 func (h *fakeHost) Now() model.Mono           { return h.now }
+func (h *fakeHost) Rand() uint64              { return uint64(h.now) }
 func (*fakeHost) Catalog() model.Catalog      { return oneTopic{} }
 func (*fakeHost) Backup() host.BackupProgress { return host.BackupProgress{} }
 func (h *fakeHost) Compactions() *int         { return &h.passes }
@@ -42,21 +47,43 @@ func (h *fakeHost) Call(_ model.GroupID, req call.Request, then func(call.Respon
 		then(&call.ReadResult{Run: v}, nil)
 	} else if h.full {
 		then(nil, model.Errorf(model.ResourceExhausted, "the disk is full"))
+	} else if r, ok := req.(*call.Append); ok {
+		then(h.append(r.Batch))
 	} else {
-		then(&call.Appended{}, nil)
+		then(&call.Done{}, nil)
 	}
 }
 
+func (h *fakeHost) append(v batch.View) (call.Response, *model.Error) {
+	i := slices.IndexFunc(h.stored, func(s batch.View) bool {
+		return v.Producer() != 0 && s.Producer() == v.Producer() && s.Epoch() == v.Epoch() && s.Sequence() == v.Sequence()
+	})
+	if i < 0 {
+		i, h.stored = len(h.stored), append(h.stored, v)
+	}
+	if h.now.Sub(0) < h.slowFor {
+		return nil, model.Reasoned(model.DeadlineExceeded, model.ReasonUnknownOutcome, 0, "no response")
+	}
+	return &call.Appended{Base: model.Offset(i)}, nil
+}
+
 // fakeLog has a backlog of one message.
-type fakeLog struct{ index Index }
+type fakeLog struct {
+	index     Index
+	positions []model.Offset // of the proposed chunks
+}
 
 func (l *fakeLog) Index() *Index                             { return &l.index }
 func (*fakeLog) Start() model.Offset                         { return 0 }
 func (*fakeLog) Aged() model.Wall                            { return 1 }
 func (*fakeLog) AgedAt(model.Offset) model.Wall              { return 1 }
 func (*fakeLog) Backlog(time.Duration, model.Offset) Backlog { return Backlog{End: 1, Bytes: 1} }
-func (*fakeLog) Propose(*Step) bool                          { return true }
 func (*fakeLog) Wake()                                       {}
+
+func (l *fakeLog) Propose(s *Step) bool {
+	l.positions = append(l.positions, s.Chunks[0].Position)
+	return true
+}
 
 // The alert needs a stall of 30 minutes, during which many passes start and give up.
 func TestStallLastsUntilAPassWrites(t *testing.T) {
@@ -79,5 +106,17 @@ func TestStallLastsUntilAPassWrites(t *testing.T) {
 	run(time.Minute)
 	if s := c.Status(); s.StalledFor != 0 || s.Problem != "" {
 		t.Errorf("with free space: stalled for %v, problem %q", s.StalledFor, s.Problem)
+	}
+}
+
+func TestRetriesOverASlowLinkStoreAChunkOnce(t *testing.T) {
+	h, log := &fakeHost{now: 1, slowFor: 10 * time.Minute}, &fakeLog{}
+	c := New(Config{StepBytes: 1 << 20}, h, log)
+	for ; len(log.positions) < 2 && h.now.Sub(0) < time.Hour; h.now = h.now.Add(100 * time.Millisecond) {
+		c.Advance()
+		c.Applied(true)
+	}
+	if len(h.stored) != 2 || !slices.Equal(log.positions, []model.Offset{0, 1}) {
+		t.Errorf("two passes stored %d chunks, and proposed the positions %v", len(h.stored), log.positions)
 	}
 }

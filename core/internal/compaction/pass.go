@@ -33,7 +33,8 @@ type pass struct {
 	cursor     model.Offset // the next offset to read
 	step       Step         // its chunks are stored
 	stepBytes  int
-	wrote      bool
+	wrote      bool        // a chunk is stored, or may be
+	epoch      model.Epoch // of the chunk that is being stored; 0: none is
 
 	busy     bool
 	rolled   bool // the step's chunks are in closed segments
@@ -117,6 +118,7 @@ func (p *pass) call(g model.GroupID, req call.Request, then func(call.Response))
 		default:
 			p.at, p.failing = c.stall(err.Message), cmp.Or(p.failing, c.h.Now())
 			// A pass that has stored chunks goes on, because each new one would leave more of them behind.
+			p.wrote = p.wrote || err.Reason == model.ReasonUnknownOutcome
 			if !p.wrote && c.h.Now().Sub(p.failing) > giveUpAfter {
 				c.retryAt, c.gaveUp = c.h.Now().Add(giveUpAfter), true
 				c.endPass()
@@ -175,13 +177,17 @@ func (p *pass) agesAt(o model.Offset) (first, last model.Wall) {
 	return aged, aged
 }
 
-// store appends a chunk. If an attempt with an unknown outcome succeeds, its copy is never referenced.
+// store appends a chunk. A retry gets the position of the first attempt that took effect.
 func (p *pass) store() {
 	next := p.out.ready[0]
-	p.call(p.chunkGroup, &call.Append{Batch: next.batch.Clone()}, func(resp call.Response) {
+	if p.epoch == 0 {
+		p.c.epoch++
+		p.epoch = p.c.epoch
+	}
+	p.call(p.chunkGroup, &call.Append{Batch: next.batch.WithProducer(p.c.producer, p.epoch)}, func(resp call.Response) {
 		next.Position = resp.(*call.Appended).Base
 		p.step.Chunks, p.stepBytes = append(p.step.Chunks, next.Chunk), p.stepBytes+len(next.batch)
-		p.out.ready, p.wrote = slices.Delete(p.out.ready, 0, 1), true
+		p.out.ready, p.wrote, p.epoch = slices.Delete(p.out.ready, 0, 1), true, 0
 		p.c.progress()
 		p.charge(len(next.batch))
 	})

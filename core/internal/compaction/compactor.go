@@ -19,6 +19,8 @@ const (
 	maxPasses = 2
 	// retryAfter follows a failure, and separates the polls for a slot or the backup.
 	retryAfter = 500 * time.Millisecond
+	// yieldFor is how long a partition leaves its slot to others. All that wait poll within it.
+	yieldFor = 2 * retryAfter
 	// maxIdle is the longest time between two checks whether a pass is due.
 	maxIdle = time.Minute
 )
@@ -71,7 +73,7 @@ type Compactor struct {
 
 	waitingSince model.Mono // since when a pass is due and makes no progress; 0: none is
 	problem      string     // why
-	retryAt      model.Mono // of a pass that was given up
+	retryAt      model.Mono // no pass starts earlier
 	gaveUp       bool       // a pass failed, and no later one has written anything
 
 	// Deletion of unused chunks:

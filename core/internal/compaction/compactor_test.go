@@ -120,3 +120,26 @@ func TestRetriesOverASlowLinkStoreAChunkOnce(t *testing.T) {
 		t.Errorf("two passes stored %d chunks, and proposed the positions %v", len(h.stored), log.positions)
 	}
 }
+
+// Each partition is due again as soon as its pass ends.
+func TestBusyPartitionsLetOthersCompact(t *testing.T) {
+	h, logs := &fakeHost{now: 1}, make([]fakeLog, maxPasses+3)
+	compactors, next := make([]*Compactor, len(logs)), make([]model.Mono, len(logs))
+	for i := range logs {
+		h.now++
+		compactors[i] = New(Config{StepBytes: 1 << 20, Rate: 100}, h, &logs[i])
+	}
+	for ; h.now.Sub(0) < 2*time.Minute; h.now = h.now.Add(10 * time.Millisecond) {
+		for i, c := range compactors {
+			for next[i] <= h.now || next[i] == model.Never { // calls and proposals complete at once
+				c.Applied(true)
+				next[i] = c.Advance()
+			}
+		}
+	}
+	for i := range logs {
+		if n := len(logs[i].positions); n < 3 {
+			t.Errorf("partition %d had %d passes in two minutes", i, n)
+		}
+	}
+}

@@ -55,10 +55,15 @@ func newPass(c *Compactor, topic *model.Topic, chunks model.GroupID, end model.O
 }
 
 func (p *pass) releaseSlot() {
-	if p.hasSlot {
-		p.hasSlot = false
-		*p.c.h.Compactions()--
+	if !p.hasSlot {
+		return
 	}
+	c := p.c
+	if *c.h.Compactions() >= maxPasses { // others may be waiting
+		c.retryAt = max(c.retryAt, c.h.Now().Add(yieldFor))
+	}
+	p.hasSlot = false
+	*c.h.Compactions()--
 }
 
 func (p *pass) percent() uint32 {

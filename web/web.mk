@@ -28,7 +28,7 @@ web-current: $(WEB_MODULES) ## fail if make web would change a file
 web-lint: $(WEB_MODULES) ## run Prettier, ESLint and tsc on web/
 	cd web && npm run lint && npm run typecheck
 
-web-test: setup build $(WEB_MODULES) ## run the tests in web/, with Chromium and real nodes
+web-test: setup build build-releases $(WEB_MODULES) ## run the tests in web/, with Chromium and real nodes
 	cd web && npm test
 
 include web/playground/playground.mk

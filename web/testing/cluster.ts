@@ -33,6 +33,9 @@ export class Cluster {
   readonly #processes = new Map<string, ChildProcess>();
   #flags: (id: string) => string[] = () => [];
 
+  /** `nodeBinary` selects an earlier release, such as bin/tapedeck-v1. */
+  constructor(readonly nodeBinary = binary) {}
+
   get urls(): string[] {
     return [...this.#addresses.values()].map((address) => `http://${address}`);
   }
@@ -45,7 +48,7 @@ export class Cluster {
 
   startNode(id: string): Promise<void> {
     const peers = [...this.#addresses].map((peer) => peer.join("=")).join();
-    const node = spawn(binary, [
+    const node = spawn(this.nodeBinary, [
       "serve",
       `--id=${id}`,
       `--data=${join(this.directory, id)}`,

@@ -4,6 +4,7 @@ import { AdminService, PubSubService, RedriveService, ScheduleService } from "./
 import { backoffMs, ranOutOfTime, sleep } from "./async.js";
 import { canceled, integer, invalid, TapedeckError } from "./errors.js";
 import { checkRequest } from "./request.js";
+import { explainMissingService, ignorableFeature, requireVersion3 } from "./version.js";
 
 export interface ClientOptions {
   /** URLs of one or more nodes of a cluster. The client uses one at a time, and the next after a failure. */
@@ -57,10 +58,19 @@ export class Connection {
 
   /** Sends each request once. */
   readonly #once: Transport = {
-    unary: (method, signal, timeoutMs, header, ...rest) =>
-      this.#attempt(header, signal, (transport, headers) =>
-        transport.unary(method, signal, timeoutMs, headers, ...rest),
-      ),
+    unary: (method, signal, timeoutMs, header, input, context) =>
+      this.#attempt(header, signal, async (transport, headers, url) => {
+        const toError = (cause: unknown) => transportError(url, cause);
+        const feature = ignorableFeature(method, input);
+        if (feature) {
+          const began = performance.now();
+          await requireVersion3(feature, transport, { signal, timeoutMs, headers }, toError);
+          timeoutMs &&= Math.max(1, Math.ceil(timeoutMs - (performance.now() - began)));
+        }
+        return transport.unary(method, signal, timeoutMs, headers, input, context).catch((cause: unknown) => {
+          throw explainMissingService(method, toError(cause));
+        });
+      }),
     stream: (method, signal, timeoutMs, header, ...rest) =>
       this.#attempt(header, signal, (transport, headers) =>
         transport.stream(method, signal, timeoutMs, headers, ...rest),
@@ -172,13 +182,13 @@ export class Connection {
   async #attempt<T extends { header: Headers }>(
     header: HeadersInit | undefined,
     signal: AbortSignal | undefined,
-    send: (transport: Transport, headers: Headers) => Promise<T>,
+    send: (transport: Transport, headers: Headers, url: string) => Promise<T>,
   ): Promise<T> {
     const headers = await this.#headers(header);
     const index = this.#current;
     const node = this.#nodes[index]!;
     try {
-      const response = await send(node.transport, headers);
+      const response = await send(node.transport, headers, node.url);
       this.#clusterId ??= response.header.get(clusterIdHeader) ?? undefined;
       node.wrongCluster = false;
       return response;
@@ -199,6 +209,7 @@ export class Connection {
 }
 
 function transportError(url: string, thrown: unknown): TapedeckError {
+  if (thrown instanceof TapedeckError) return thrown;
   const { cause, rawMessage } = ConnectError.from(thrown);
   // Connect reports a request that does not fit the schema as an internal error, which would be retried.
   if (rawMessage.startsWith("serialize binary: ")) return invalid("request", rawMessage);

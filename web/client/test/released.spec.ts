@@ -1,0 +1,49 @@
+import { join } from "node:path";
+import { ConnectError, type Interceptor } from "@connectrpc/connect";
+import { expect, test } from "@playwright/test";
+import { Cluster, root } from "../../testing/cluster.js";
+import { CleanupPolicy } from "../src/api.js";
+import { Client, Code } from "../src/index.js";
+
+for (const release of [1, 2]) {
+  test(`a node of release ${release} gets no setting that it would ignore`, async () => {
+    const cluster = new Cluster(join(root, `bin/tapedeck-v${release}`));
+    try {
+      await cluster.start(1);
+      // Every other check fails, and must not let its request through.
+      let checks = 0;
+      const lossy: Interceptor = (next) => (request) => {
+        if (request.method.name === "GetGroup" && checks++ % 2 === 0) throw new ConnectError("lost", Code.Unavailable);
+        return next(request);
+      };
+      const client = new Client({ servers: cluster.urls, interceptors: [lossy] });
+      const { admin } = client;
+      await admin.createTopic({ name: "t", replicas: 1 });
+      await admin.createSubscription({ topic: "t", name: "s" });
+      expect(checks).toBe(0);
+
+      const cleanup = { policy: CleanupPolicy.COMPACT };
+      const push = { url: `${cluster.urls[0]}/hook` };
+      for (const [feature, call] of [
+        ["compaction", () => admin.createTopic({ name: "compacted", replicas: 1, cleanup })],
+        ["compaction", () => admin.updateTopic({ topic: "t", partitions: 2, cleanup })],
+        ["push", () => admin.createSubscription({ topic: "t", name: "pushed", push })],
+        ["push", () => admin.updateSubscription({ subscription: "t/s", maxInFlight: 7, push })],
+        ["scheduling messages", () => client.schedule("t", { payload: "later", delayMs: 1000 })],
+        ["redrive", () => client.redrive("t", { message: { partition: 0, offset: 0n } })],
+        ["managing consumer groups", () => client.groups.listGroups({})],
+      ] as const) {
+        await expect(call()).rejects.toMatchObject({
+          code: Code.Unimplemented,
+          message: expect.stringMatching(`^${feature} needs cluster version 3, but the node runs an older release`),
+          outcomeUnknown: false,
+        });
+      }
+      expect((await admin.listTopics({})).topics).toMatchObject([{ name: "t", partitions: 1 }]);
+      expect((await admin.listSubscriptions({})).subscriptions).toMatchObject([{ name: "s", maxInFlight: 0 }]);
+      await expect(admin.getTopic({ topic: "missing" })).rejects.toMatchObject({ code: Code.NotFound });
+    } finally {
+      await cluster.stop();
+    }
+  });
+}

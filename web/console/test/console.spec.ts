@@ -191,6 +191,9 @@ test("a compacted topic shows its progress, and its pages pass gaps", async ({ p
   await expect(rows(page).last()).toContainText(/Idle5001/, { timeout: 30_000 });
   await expect(stat(page, "Messages")).toHaveText("≤ 5,001");
   await screenshot(page, "topic-compacted", true);
+  await open(page, "/cluster");
+  const { topics } = await client.admin.listTopics({});
+  await expect(page.getByText(new RegExp(`^In ${topics.length} topics?$`))).toBeVisible(); // without the hidden one
   const offsets = () => rows(page).locator("td:nth-child(3)").allTextContents();
   await open(page, "/topics/prices/messages");
   await expect(rows(page).first()).toContainText("Tombstone");
@@ -210,6 +213,59 @@ test("a compacted topic shows its progress, and its pages pass gaps", async ({ p
   await open(page, "/topics/prices/settings");
   await expect(stat(page, "Retention time")).toHaveText("Does not apply");
   await client.admin.deleteTopic({ topic: "prices" });
+});
+
+test("create a compacted topic, edit its cleanup settings, and confirm what a new policy deletes", async ({ page }) => {
+  const policy = page.getByLabel("Cleanup policy");
+  const stored = async () => (await client.admin.getTopic({ topic: "rates" })).cleanup;
+  await open(page, "/topics");
+  await fillDialog(page, "Create topic", { Name: "rates" });
+  await policy.selectOption("compact");
+  await expect(page.getByLabel("Retention in days")).toBeDisabled();
+  await page.getByLabel("Minimum compaction lag").fill("soon");
+  await button(page, "Create").click();
+  await expect(page.getByRole("alert")).toContainText("Minimum compaction lag must be a duration");
+  await page.getByLabel("Minimum compaction lag").fill("5m");
+  await button(page, "Create").click();
+  await page.getByRole("link", { name: "Settings" }).click();
+  await expect(stat(page, "Cleanup policy")).toHaveText("compact");
+  await expect(stat(page, "Minimum compaction lag")).toHaveText("5m");
+
+  await fillDialog(page, "Edit", { "Tombstone retention": "2h", "Maximum compaction lag": "1m" });
+  await button(page, "Save").click();
+  await expect(page.getByRole("alert")).toContainText("at least the minimum lag");
+  await page.getByLabel("Minimum compaction lag").fill("0");
+  await button(page, "Save").click();
+  await expect(stat(page, "Minimum compaction lag")).toHaveText("None");
+  expect(await stored()).toMatchObject({
+    policy: CleanupPolicy.COMPACT,
+    tombstoneRetention: { seconds: 7200n },
+    maxCompactionLag: { seconds: 60n },
+  });
+
+  await button(page, "Edit").click();
+  for (const name of ["compact,delete", "delete"]) {
+    await policy.selectOption(name);
+    await expect(page.getByLabel("Delete the messages older than 7d, even the latest of a key.")).toBeVisible();
+    await expect(button(page, "Save")).toBeDisabled();
+  }
+  await page.getByRole("checkbox").check();
+  await page.getByLabel("Retention size per partition").fill("1GiB");
+  await expect(button(page, "Save")).toBeDisabled(); // the confirmation was for another loss
+  await page.getByLabel("older than 7d or beyond 1GiB per partition").check();
+  await screenshot(page, "edit-cleanup");
+  await button(page, "Save").click();
+  await expect(stat(page, "Cleanup policy")).toHaveText("delete");
+  await expect(stat(page, "Retention time")).toHaveText("7d");
+
+  await button(page, "Edit").click();
+  await policy.selectOption("compact,delete");
+  await expect(button(page, "Save")).toBeDisabled();
+  await page.getByLabel("Delete all but the latest message of each key").check();
+  await button(page, "Save").click();
+  await expect(stat(page, "Cleanup policy")).toHaveText("compact,delete");
+  expect(await stored()).toMatchObject({ policy: CleanupPolicy.COMPACT_DELETE, maxCompactionLag: { seconds: 60n } });
+  await client.admin.deleteTopic({ topic: "rates" });
 });
 
 test("a subscription shows why it is stalled", async ({ page }) => {
@@ -264,6 +320,10 @@ test("redrive dead letters, sharing progress with the CLI", async ({ page }) => 
   await expect(page.locator(".letter-error")).toHaveText("<b>no stock</b>");
   await expect(page.getByText("Reason: rejected on attempt 1 of 1")).toBeVisible();
   await screenshot(page, "dead-letter");
+  await page.setViewportSize({ width: 375, height: 800 });
+  await expect(page.locator(".letter-error")).toBeInViewport();
+  const reason = (await page.getByText("Reason: rejected").boundingBox())!;
+  expect((await button(page, "Redrive this message").boundingBox())!.y).toBeGreaterThan(reason.y + reason.height);
   await button(page, "Redrive this message").click();
   await button(page, "Redrive").click();
   for await (const message of client.subscribe("jobs/run")) {
@@ -467,7 +527,10 @@ test("killed nodes appear, and the console recovers with them", async ({ page })
   await expect(page.getByRole("row", { name: "Metadata No quorum" })).toBeVisible();
   await expect(page.getByRole("alert").first()).toContainText(/Unavailable now.*Metadata.*\w: \d partition/);
   await expect(page.getByRole("alert").first()).toBeInViewport();
+  await expect(stat(page, "Unavailable partitions")).not.toHaveText("0");
   await screenshot(page, "cluster-outage");
+  await page.setViewportSize({ width: 1280, height: 800 });
+  await expectToFit(page);
   await page.setViewportSize({ width: 375, height: 800 });
   await expect(page.getByRole("alert").first()).toBeInViewport();
   await screenshot(page, "375-cluster-outage", true);
@@ -517,13 +580,14 @@ test("a push subscription shows its endpoint's failure and can become a pull sub
     await client.admin.createTopic({ name: "hooks" });
     await publish("hooks", [1]);
     await open(page, "/subscriptions");
-    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/in?token=hidden`;
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/integrations/notifications/incoming?token=hidden`;
     await fillDialog(page, "Create subscription", { Topic: "hooks", Name: "push", "Push URL": url });
     await page.getByRole("dialog").getByRole("combobox", { name: "Mode" }).selectOption("key");
     await button(page, "Create").click();
     await expect(page.getByRole("main")).toContainText("The endpoint is failing: HTTP 503");
     await expect(page.getByRole("main")).not.toContainText("hidden");
     await screenshot(page, "push", true);
+    await expectToFit(page);
     await fillDialog(page, "Edit", { "Push URL": "" });
     await button(page, "Save").click();
     await expect(stat(page, "Endpoint")).toHaveCount(0);

@@ -9,6 +9,14 @@ export interface Finding {
   text: string;
 }
 
+/** Returns a partition's error as a sentence that names the partition once. */
+export function partitionError({ partition, error }: { partition: number; error?: { message: string } }): string {
+  const message = error?.message ?? "";
+  return message.startsWith(`partition ${partition} `)
+    ? `P${message.slice(1)}.`
+    : `Partition ${partition}: ${message}.`;
+}
+
 function diagnosePush({ state, reason, lastError, warnings }: PushStatus): Finding[] {
   const byState: Partial<Record<PushState, Finding>> = {
     [PushState.UNSPECIFIED]: { tone: "warn", label: "Push state unknown", text: `${reason}.` },
@@ -29,9 +37,8 @@ export function diagnose({ partitions, members, lag, mode, pushStatus }: GetSubs
     const more = others.length > 0 ? ` This also affects ${plural(others.length, `other ${noun}`)}.` : "";
     findings.push({ tone, label, text: explain(first) + more });
   }
-  const explainError = (p: (typeof partitions)[number]) => `Partition ${p.partition}: ${p.error?.message}.`;
 
-  add("bad", "Unavailable", "partition", partitions.filter(isUnavailable), explainError);
+  add("bad", "Unavailable", "partition", partitions.filter(isUnavailable), partitionError);
   if (pushStatus) findings.push(...diagnosePush(pushStatus));
   add(
     "bad",
@@ -48,7 +55,7 @@ export function diagnose({ partitions, members, lag, mode, pushStatus }: GetSubs
     "Blocked",
     "partition",
     partitions.filter((p) => p.error && !isUnavailable(p)),
-    explainError,
+    partitionError,
   );
   add(
     "warn",
@@ -65,7 +72,7 @@ export function diagnose({ partitions, members, lag, mode, pushStatus }: GetSubs
     findings.push({
       tone: "warn",
       label: "No members",
-      text: `No consumer is connected, and the backlog is ${plural(lag, "message")}.`,
+      text: `No consumer is connected, and the backlog is ${partitions.some(isUnavailable) ? "at least " : ""}${plural(lag, "message")}.`,
     });
   return findings;
 }

@@ -15,7 +15,7 @@ const timeUnits = {
 const sizeUnits = { TiB: 1n << 40n, GiB: 1n << 30n, MiB: 1n << 20n, KiB: 1n << 10n, B: 1n };
 const forever = (1n << 63n) - 1n;
 
-export function exactDuration(value: Duration | undefined): string {
+export function exactDuration(value: Pick<Duration, "seconds" | "nanos"> | undefined): string {
   let rest = value ? value.seconds * second + BigInt(value.nanos) : 0n;
   if (rest / second >= forever / second) return "forever";
   let text = "";

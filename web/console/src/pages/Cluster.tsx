@@ -40,6 +40,9 @@ function groupName({ kind, topic, partition, id }: GroupInfo): string {
 /** A node that does not know a topic's name reports a placeholder such as "(topic 7)". */
 const hasTopicName = ({ topic }: { topic: string }) => /^[^(]/.test(topic);
 
+/** A hidden topic belongs to the topic whose compacted or scheduled messages it holds. */
+const visibleTopic = ({ topic }: { topic: string }) => topic.replace(/:(compacted|scheduled)$/, "");
+
 function nodeState(node: NodeInfo): [Tone, string] {
   if (!node.reachable) return ["bad", node.failed ? "Failed" : "Unreachable"];
   if (node.diskLow) return ["warn", "Low disk space"];
@@ -126,7 +129,7 @@ function Outage({ groups }: Summary) {
         {[...topics].slice(0, maxNamed).map(([topic, partitions]) => (
           <li key={topic}>
             {hasTopicName({ topic }) ? (
-              <Link href={`/topics/${topic}`}>
+              <Link href={`/topics/${visibleTopic({ topic })}`}>
                 <Name>{topic}</Name>
               </Link>
             ) : (
@@ -167,8 +170,8 @@ function Totals({ nodes, down, partitions, self, clusterId, clusterVersion }: Su
       <Stats
         items={{
           "Nodes up": [`${nodes.length - down.size} of ${nodes.length}`, `As seen from ${self}`],
-          Partitions: [count(partitions.length), `In ${plural(new Set(partitions.map((p) => p.topic)).size, "topic")}`],
-          "Under-replicated partitions": [withTone("warn"), `${withTone("bad")} unavailable`],
+          Partitions: [count(partitions.length), `In ${plural(new Set(partitions.map(visibleTopic)).size, "topic")}`],
+          "Unavailable partitions": [withTone("bad"), `${withTone("warn")} under-replicated`],
           "Cluster version": [clusterVersion || none, `ID ${clusterId || none}`],
         }}
       />
@@ -234,7 +237,7 @@ function Placement({ groups, down }: Summary) {
           <tr key={group.id}>
             <th scope="row">
               {hasTopicName(group) ? (
-                <Link href={`/topics/${group.topic.replace(/:(compacted|scheduled)$/, "")}`}>
+                <Link href={`/topics/${visibleTopic(group)}`}>
                   <Name>{groupName(group)}</Name>
                 </Link>
               ) : (

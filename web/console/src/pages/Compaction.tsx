@@ -9,13 +9,26 @@ type Props = { topic: GetTopicResponse };
 /** Shorter waits, for the backup or for other partitions, are normal. */
 const stalledSeconds = 60n;
 
-export function cleanupFacts({ cleanup }: GetTopicResponse): Record<string, string> {
-  if (!cleanup || cleanup.policy === CleanupPolicy.DELETE) return {};
+export const policies = {
+  delete: CleanupPolicy.DELETE,
+  compact: CleanupPolicy.COMPACT,
+  "compact,delete": CleanupPolicy.COMPACT_DELETE,
+} as const;
+export type PolicyName = keyof typeof policies;
+export const policyNames = Object.keys(policies) as PolicyName[];
+export const policyHint = "delete applies the retention; compact keeps each key's latest message";
+
+export const policyName = ({ cleanup }: GetTopicResponse) =>
+  policyNames.find((name) => policies[name] === cleanup?.policy) ?? "delete";
+
+export function cleanupFacts(topic: GetTopicResponse): Record<string, string> {
+  const { cleanup } = topic;
+  if (!cleanup || cleanup.policy === CleanupPolicy.DELETE) return { "Cleanup policy": "delete" };
   return {
-    "Cleanup policy": cleanup.policy === CleanupPolicy.COMPACT ? "compact" : "compact,delete",
+    "Cleanup policy": policyName(topic),
     "Tombstone retention": duration(cleanup.tombstoneRetention),
-    "Minimum compaction lag": duration(cleanup.minCompactionLag),
-    "Maximum compaction lag": duration(cleanup.maxCompactionLag),
+    "Minimum compaction lag": cleanup.minCompactionLag ? duration(cleanup.minCompactionLag) : "None",
+    "Maximum compaction lag": cleanup.maxCompactionLag ? duration(cleanup.maxCompactionLag) : "None",
   };
 }
 
@@ -48,7 +61,7 @@ export function Compaction({ topic }: Props) {
         {({ partition, compaction }) => (
           <tr key={partition}>
             <th scope="row">{partition}</th>
-            <td className="clip">{state(compaction)}</td>
+            <td className="name">{state(compaction)}</td>
             <td className="number">{compaction.compactedEnd}</td>
             <td className="number">{bytes(compaction.compactedBytes)}</td>
             <td className="number">{bytes(compaction.backlogBytes)}</td>

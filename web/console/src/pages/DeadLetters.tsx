@@ -232,7 +232,7 @@ function RedriveOne({ letter, from }: { letter: Message; from: string }) {
     return `Republished to ${topic}`;
   };
   return (
-    <div className="row">
+    <div className="row wrap">
       <p>
         <strong>Reason:</strong> {letterAttribute(letter, "reason")}
         {error && (

@@ -1,11 +1,18 @@
 import type { Duration } from "@bufbuild/protobuf/wkt";
-import { Mode, Permission, type GetSubscriptionResponse, type GetTopicResponse } from "@tapedeck/client/api";
+import {
+  Mode,
+  Permission,
+  type Cleanup,
+  type GetSubscriptionResponse,
+  type GetTopicResponse,
+} from "@tapedeck/client/api";
 import { Pencil } from "lucide-react";
 import { useState, type ReactNode } from "react";
 import { client } from "../data/session";
 import { exactBytes, exactDuration, parseBytes, parseCount, parseDuration } from "../data/units";
 import { Action, Field, FormDialog } from "../ui/dialog";
 import { Notice } from "../ui/status";
+import { policies, policyHint, policyName, policyNames, type PolicyName } from "./Compaction";
 import { endpointText } from "./Push";
 import { fullName, hasFilter } from "./Subscriptions";
 
@@ -14,6 +21,10 @@ interface Setting<T> {
   label: string;
   hint?: string;
   text: string;
+  /** The values to choose from, if it is not free text. */
+  options?: string[];
+  /** Hides the field, and leaves it unchanged, depending on the text of the others. */
+  hidden?: (texts: Record<string, string>) => boolean;
   parse: (text: string) => T;
 }
 type Settings = Record<string, Setting<unknown>>;
@@ -58,11 +69,14 @@ function EditDialog<S extends Settings>({ name, settings, loss, save }: EditProp
   const [initial] = useState(settings);
   const [edits, setEdits] = useState<Record<string, string>>({});
   const [confirmed, setConfirmed] = useState("");
+  const texts = Object.fromEntries(Object.entries(initial).map(([field, { text }]) => [field, edits[field] ?? text]));
+  const shown = Object.entries(initial).filter(([, { hidden }]) => !hidden?.(texts));
+  const edited = shown.filter(([field, { text }]) => texts[field] !== text);
   const changes: Record<string, unknown> = {};
   let problem = "";
-  for (const [field, { label, text, parse }] of Object.entries(initial)) {
+  for (const [field, { label, parse }] of edited) {
     try {
-      if ((edits[field] ?? text) !== text) changes[field] = parse(edits[field]!.trim());
+      changes[field] = parse(texts[field]!.trim());
     } catch (error) {
       problem ||= `${label} ${(error as Error).message}.`;
     }
@@ -73,10 +87,7 @@ function EditDialog<S extends Settings>({ name, settings, loss, save }: EditProp
       title={`Edit ${name}`}
       submit="Save"
       danger={warning !== ""}
-      disabled={
-        Object.keys(edits).every((field) => edits[field] === initial[field]!.text) ||
-        (!!warning && warning !== confirmed)
-      }
+      disabled={edited.length === 0 || (!!warning && warning !== confirmed)}
       onSubmit={async () => {
         if (problem) throw new Error(problem);
         await save(changes as Changes<S>);
@@ -84,14 +95,25 @@ function EditDialog<S extends Settings>({ name, settings, loss, save }: EditProp
       }}
     >
       <div className="columns wide">
-        {Object.entries(initial).map(([field, { label, hint, text }]) => (
-          <Field key={field} label={label} hint={hint}>
-            <input
-              value={edits[field] ?? text}
-              onChange={(event) => setEdits({ ...edits, [field]: event.target.value })}
-            />
-          </Field>
-        ))}
+        {shown.map(([field, { label, hint, options }]) => {
+          const control = {
+            value: texts[field],
+            onChange: ({ target }: { target: { value: string } }) => setEdits({ ...edits, [field]: target.value }),
+          };
+          return (
+            <Field key={field} label={label} hint={hint}>
+              {options ? (
+                <select {...control}>
+                  {options.map((option) => (
+                    <option key={option}>{option}</option>
+                  ))}
+                </select>
+              ) : (
+                <input {...control} />
+              )}
+            </Field>
+          );
+        })}
       </div>
       {warning && (
         <Notice tone="warn">
@@ -109,7 +131,28 @@ function EditDialog<S extends Settings>({ name, settings, loss, save }: EditProp
   );
 }
 
+/** The durations of a topic's cleanup settings, for a new topic or an existing one. */
+export function compactionSettings(cleanup?: Cleanup) {
+  const lag = (label: string, value: Duration | undefined, hint: string) => ({
+    label,
+    hint,
+    text: exactDuration(value),
+    parse: parseDuration,
+  });
+  return {
+    tombstoneRetention: {
+      ...period("Tombstone retention", cleanup?.tombstoneRetention),
+      hint: cleanup ? "Time for readers to see a deletion" : "Such as 12h; empty for the default",
+    },
+    minCompactionLag: lag("Minimum compaction lag", cleanup?.minCompactionLag, "Younger messages are not compacted"),
+    maxCompactionLag: lag("Maximum compaction lag", cleanup?.maxCompactionLag, "At least 1s; 0 is no limit"),
+  };
+}
+
 export function EditTopic({ topic }: { topic: GetTopicResponse }) {
+  const { tombstoneRetention, minCompactionLag, maxCompactionLag } = compactionSettings(topic.cleanup);
+  // Stored settings stay editable under any policy, because the broker warns about unused ones.
+  const hidden = ({ policy }: Record<string, string>) => policy === "delete" && !topic.cleanup;
   const settings = {
     retentionTime: period("Retention time", topic.retentionTime, "Such as 7d, 1h30m or forever"),
     retentionBytes: {
@@ -126,27 +169,71 @@ export function EditTopic({ topic }: { topic: GetTopicResponse }) {
     },
     partitions: number("Partitions", topic.partitions.length, "Can only increase"),
     replicas: number("Replicas", topic.replicas, "1, 3 or 5"),
+    policy: {
+      label: "Cleanup policy",
+      hint: policyHint,
+      text: policyName(topic),
+      options: policyNames,
+      parse: (name: string) => name as PolicyName,
+    },
+    tombstoneRetention: { ...tombstoneRetention, hidden },
+    minCompactionLag: { ...minCompactionLag, hidden },
+    maxCompactionLag: { ...maxCompactionLag, hidden },
   } as const;
   return (
     <EditAction name={topic.name}>
       <EditDialog
         name={topic.name}
         settings={settings}
-        loss={({ retentionTime, retentionBytes, partitions, replicas }) =>
+        loss={({ partitions, replicas, ...changes }) =>
           [
-            ((retentionTime && retentionTime.seconds < (topic.retentionTime?.seconds ?? 0n)) ||
-              (retentionBytes && (topic.retentionBytes === 0n || retentionBytes < topic.retentionBytes))) &&
-              "Delete the messages that exceed the new retention.",
+            ...cleanupLosses(topic, changes),
             (partitions ?? 0) > topic.partitions.length && "Change which partition each key maps to.",
             (replicas ?? Infinity) < topic.replicas && "Survive fewer node failures.",
           ]
             .filter(Boolean)
             .join(" ")
         }
-        save={(changes) => client.admin.updateTopic({ topic: topic.name, ...changes })}
+        save={({ policy, tombstoneRetention, minCompactionLag, maxCompactionLag, ...changes }) => {
+          const cleanup = {
+            policy: policy && policies[policy],
+            tombstoneRetention,
+            minCompactionLag,
+            maxCompactionLag,
+          };
+          const changed = Object.values(cleanup).some(Boolean);
+          return client.admin.updateTopic({ topic: topic.name, ...changes, cleanup: changed ? cleanup : undefined });
+        }}
       />
     </EditAction>
   );
+}
+
+/** Names the messages that a change of the cleanup policy or the retention deletes. */
+function cleanupLosses(
+  topic: GetTopicResponse,
+  changes: { policy?: PolicyName; retentionTime?: { seconds: bigint; nanos: number }; retentionBytes?: bigint },
+): string[] {
+  const before = policyName(topic);
+  const { policy = before, retentionTime = topic.retentionTime, retentionBytes = topic.retentionBytes } = changes;
+  const losses = [];
+  if (before === "delete" && policy !== "delete")
+    losses.push("Delete all but the latest message of each key, and refuse messages without a key.");
+  if (policy === "compact") return losses;
+  if (before === "compact") {
+    const time = exactDuration(retentionTime);
+    const limits = [
+      time !== "forever" && `older than ${time}`,
+      retentionBytes > 0n && `beyond ${exactBytes(retentionBytes)} per partition`,
+    ].filter(Boolean);
+    if (limits.length > 0) losses.push(`Delete the messages ${limits.join(" or ")}, even the latest of a key.`);
+  } else if (
+    (retentionTime?.seconds ?? 0n) < (topic.retentionTime?.seconds ?? 0n) ||
+    (retentionBytes > 0n && (topic.retentionBytes === 0n || retentionBytes < topic.retentionBytes))
+  ) {
+    losses.push("Delete the messages that exceed the new retention.");
+  }
+  return losses;
 }
 
 export function EditSubscription({ state }: { state: GetSubscriptionResponse }) {

@@ -1,6 +1,6 @@
 import { PushFormat, type PushSettings, type PushStatus } from "@tapedeck/client/api";
 import { none, time } from "../format";
-import { Card, Facts } from "../ui/layout";
+import { Card, Facts, Name } from "../ui/layout";
 
 /** Omits the user and the query, which often hold credentials. */
 export function endpointText({ url }: PushSettings): string {
@@ -19,7 +19,11 @@ export function PushCard({ push, status }: { push: PushSettings; status?: PushSt
     <Card title="Push">
       <Facts
         items={{
-          Endpoint: <code>{endpointText(push)}</code>,
+          Endpoint: (
+            <code>
+              <Name>{endpointText(push)}</Name>
+            </code>
+          ),
           Format: `${formats[push.format] ?? "Unknown"}, ${push.signed ? "signed" : "unsigned"}`,
           Principal: push.principal || none,
           Node: status?.node || none,

@@ -74,8 +74,12 @@ function Row({ topic, scheduled: { id, due, message } }: { topic: string; schedu
     <tr>
       <td>{due.case === "dueTime" ? time(due.value) : none}</td>
       <td>{id}</td>
-      <td>{(message && preview(message.key, 40)) || none}</td>
-      <td>{(message && preview(message.payload, 80)) || none}</td>
+      <td className="key">
+        <code>{(message && preview(message.key)) || none}</code>
+      </td>
+      <td className="clip">
+        <code>{(message && preview(message.payload)) || none}</code>
+      </td>
       <td className="number">
         <Action label="Cancel" Icon={X} needs={[Permission.PUBLISH, topic]}>
           <FormDialog title="Cancel a scheduled message" submit="Delete message" danger onSubmit={cancel}>

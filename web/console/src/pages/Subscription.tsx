@@ -90,7 +90,9 @@ function Members({ state }: Props) {
         items={state.members}
         empty={
           <Empty title="No consumer is connected" Icon={UserRound}>
-            <pre>tapedeck sub {fullName(state)}</pre>
+            <pre>
+              tapedeck sub <Name>{fullName(state)}</Name>
+            </pre>
           </Empty>
         }
       >
@@ -151,14 +153,18 @@ function Partitions({ state }: Props) {
               )}
             </td>
             <td className="number">
-              <Link
-                title="Browse messages from the cursor"
-                href={`/topics/${topicOf(state)}/messages?partition=${p.partition}&from=offset&at=${p.cursor}`}
-              >
-                {p.cursor}
-              </Link>
+              {isUnavailable(p) ? (
+                none
+              ) : (
+                <Link
+                  title="Browse messages from the cursor"
+                  href={`/topics/${topicOf(state)}/messages?partition=${p.partition}&from=offset&at=${p.cursor}`}
+                >
+                  {p.cursor}
+                </Link>
+              )}
             </td>
-            <td className="number">{count(p.leased)}</td>
+            <td className="number">{isUnavailable(p) ? none : count(p.leased)}</td>
             <td className="number">{duration(p.oldestUnackedAge)}</td>
             <td className="number">{duration(p.retentionLeft)}</td>
           </tr>

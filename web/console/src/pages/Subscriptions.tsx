@@ -46,7 +46,9 @@ export function SubscriptionList({ topic }: { topic?: string }) {
             empty={
               <EmptyList items="subscriptions" title="No subscriptions yet">
                 <p>A subscription delivers a topic's messages and tracks their acks. Create one here, or run:</p>
-                <pre>tapedeck subscription create {topic ?? "orders"}/mail</pre>
+                <pre>
+                  tapedeck subscription create <Name>{`${topic ?? "orders"}/mail`}</Name>
+                </pre>
               </EmptyList>
             }
           >

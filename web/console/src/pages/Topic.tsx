@@ -7,7 +7,8 @@ import {
 } from "@tapedeck/client/api";
 import { Send } from "lucide-react";
 import { Link, Redirect } from "wouter";
-import { max } from "../data/messages";
+import { partitionError } from "../data/diagnosis";
+import { hasGaps, max } from "../data/messages";
 import { usePublishRate, useTopic } from "../data/queries";
 import { client } from "../data/session";
 import { bytes, count, duration, labels, none, plural, sum, time } from "../format";
@@ -106,7 +107,7 @@ export function Problems({ topic }: Props) {
     <>
       {failed[0] && (
         <Notice tone="bad" title={`${plural(failed.length, "partition")} unavailable`}>
-          This page leaves out their messages. Partition {failed[0].partition}: {failed[0].error?.message}
+          This page leaves out their messages. {partitionError(failed[0])}
         </Notice>
       )}
       {storeError && (
@@ -180,7 +181,7 @@ function Overview({ topic }: Props) {
                   ))}
               </td>
               {p.error ? (
-                <td colSpan={5} className="muted clip">
+                <td colSpan={5} className="muted name">
                   {p.error.message}
                 </td>
               ) : (
@@ -215,6 +216,7 @@ function PublishRate({ topic }: Props) {
   return (
     <Card
       title="Publish rate"
+      note={hasGaps(topic) && "Inexact where messages are compacted"}
       actions={
         <Segmented
           label="Period"

@@ -1,5 +1,6 @@
 import { CleanupPolicy, Permission, type GetTopicResponse, type Topic } from "@tapedeck/client/api";
 import { Layers, Plus } from "lucide-react";
+import { useState } from "react";
 import { Link, useLocation } from "wouter";
 import { hasGaps } from "../data/messages";
 import { listPollMs, recentRate, usePoll, useTopic, useTopics } from "../data/queries";
@@ -9,8 +10,10 @@ import { Action, Field, FormDialog } from "../ui/dialog";
 import { Card, Name, Page } from "../ui/layout";
 import { Badge, EmptyList, Loaded, Unknown } from "../ui/status";
 import { PagedTable } from "../ui/table";
+import { policies, policyHint, policyNames, type PolicyName } from "./Compaction";
+import { compactionSettings } from "./EditSettings";
 
-export const nameHint = "Lowercase letters, digits, periods, underscores and hyphens.";
+export const nameHint = "Letters, digits, periods, underscores and hyphens.";
 
 export const retainedMessages = ({ partitions }: GetTopicResponse) =>
   sum(partitions, (p) => p.highWatermark - p.logStart);
@@ -110,13 +113,24 @@ export function Health({ partitions }: Pick<GetTopicResponse, "partitions">) {
 
 function CreateTopic() {
   const [, navigate] = useLocation();
+  const [policy, setPolicy] = useState<PolicyName>("delete");
+  const compaction = policy === "delete" ? [] : Object.entries(compactionSettings());
   const create = async (field: (name: string) => string) => {
     const name = field("name");
+    const durations = compaction.map(([key, { label, parse }]) => {
+      try {
+        return [key, field(key).trim() ? parse(field(key).trim()) : undefined] as const;
+      } catch (cause) {
+        throw new Error(`${label} ${(cause as Error).message}.`, { cause });
+      }
+    });
     await client.admin.createTopic({
       name,
       partitions: Number(field("partitions")),
       replicas: Number(field("replicas")),
-      retentionTime: { seconds: BigInt(Math.round(Number(field("days")) * 86400)) },
+      retentionTime: policy === "compact" ? undefined : { seconds: BigInt(Math.round(Number(field("days")) * 86400)) },
+      // Without the field, every cluster version accepts the request.
+      cleanup: policy === "delete" ? undefined : { policy: policies[policy], ...Object.fromEntries(durations) },
     });
     navigate(`/topics/${name}`);
     return `Created ${name}`;
@@ -139,8 +153,31 @@ function CreateTopic() {
           </select>
         </Field>
         <Field label="Retention in days">
-          <input name="days" type="number" required min={0.01} max={36500} step="any" defaultValue={7} />
+          <input
+            name="days"
+            type="number"
+            required
+            min={0.01}
+            max={36500}
+            step="any"
+            defaultValue={7}
+            disabled={policy === "compact"}
+          />
         </Field>
+      </div>
+      <div className="columns wide">
+        <Field label="Cleanup policy" hint={policyHint}>
+          <select value={policy} onChange={(event) => setPolicy(event.target.value as PolicyName)}>
+            {policyNames.map((name) => (
+              <option key={name}>{name}</option>
+            ))}
+          </select>
+        </Field>
+        {compaction.map(([key, { label, hint, text }]) => (
+          <Field key={key} label={label} hint={hint}>
+            <input name={key} defaultValue={text} />
+          </Field>
+        ))}
       </div>
     </FormDialog>
   );

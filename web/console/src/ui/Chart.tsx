@@ -72,7 +72,9 @@ export function Chart({ samples, unit }: { samples: Sample[]; unit: string }) {
       <figcaption>
         <strong>{value === null ? none : compact(value)}</strong>{" "}
         {value === 1 ? unit.replace("messages", "message") : unit} at {time(new Date(at))}
-        <span>Peak {compact(Math.max(0, ...samples.map(([, y]) => y ?? 0)))}</span>
+        {samples.some(([, y]) => y !== null) && (
+          <span>Peak {compact(Math.max(...samples.map(([, y]) => y ?? 0)))}</span>
+        )}
       </figcaption>
       <div ref={container} aria-hidden />
     </figure>

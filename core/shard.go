@@ -515,7 +515,7 @@ func (s *Shard) wake() {
 	if len(s.alarms) > 0 {
 		at = min(at, s.alarms[0].at)
 	}
-	if at != s.woken {
+	if at != s.woken || at <= s.now.Mono { // the timer for a moment that has come may have fired already
 		s.woken = at
 		s.emit(Wake{at})
 	}

@@ -131,6 +131,7 @@ func (g *Gateway) try(a *ask) {
 		// packet does not make a call twice, and late answers to older tries are
 		// told from this one's.
 		g.rename(a)
+		a.shortenWait(g.h.Now())
 	}
 	a.node, a.inFlight, a.asked, a.mark = node, true, g.h.Now(), 0
 	a.due = min(a.asked.Add(a.wait+g.cfg.TryTimeout), a.deadline)

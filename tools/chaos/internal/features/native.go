@@ -115,16 +115,18 @@ func (l *Loads) startScheduled(ctx context.Context, f *flow) error {
 		_, err = l.client.CreateSubscription(ctx, &tapedeckv1.CreateSubscriptionRequest{Topic: f.name, Name: "s"})
 	}
 	f.send = func(ctx context.Context, numbers []int) error {
-		var batch []client.ScheduledMessage
-		for _, n := range numbers {
-			m := message(n)
-			m.EventTime = time.Now().Add(scheduleDelay)
-			batch = append(batch, client.ScheduledMessage{Message: m, At: m.EventTime})
-		}
-		_, err := l.client.Schedule(ctx, f.name, batch...)
-		return err
+		return retry(ctx, func() error { // a call fails while all nodes are down
+			var batch []client.ScheduledMessage
+			for _, n := range numbers {
+				m := message(n)
+				m.EventTime = time.Now().Add(scheduleDelay)
+				batch = append(batch, client.ScheduledMessage{Message: m, At: m.EventTime})
+			}
+			_, err := l.client.Schedule(ctx, f.name, batch...)
+			return err
+		})
 	}
-	offsets := map[int]uint64{}
+	offsets := map[[2]int64]uint64{} // by number and due time, which identify a call's message
 	go func() {
 		for harness.Sleep(ctx, batchPause) {
 			s, err := l.client.Subscribe(ctx, f.name+"/s")
@@ -136,10 +138,11 @@ func (l *Loads) startScheduled(ctx context.Context, f *flow) error {
 					break
 				}
 				n := f.receive(m.Payload)
-				if first, ok := offsets[n]; ok && first != m.Offset || time.Now().Before(m.EventTime) {
+				id := [2]int64{int64(n), m.EventTime.UnixNano()}
+				if first, ok := offsets[id]; ok && first != m.Offset || time.Now().Before(m.EventTime) {
 					f.fail(fmt.Errorf("message %d at offset %d is early or was released twice", n, m.Offset))
 				}
-				offsets[n] = m.Offset
+				offsets[id] = m.Offset
 				m.Ack()
 			}
 		}

@@ -123,18 +123,15 @@ func (l *Loads) startKafka(ctx context.Context, f *flow) error {
 	}
 	go func() {
 		for harness.Sleep(ctx, batchPause) {
-			life, cancel := context.WithTimeout(ctx, time.Minute)
-			cmd := kcat(life, "-G", "chaos", "-u", "-E", "-X", "auto.offset.reset=earliest",
+			// A member ends by count. After a signal, kcat commits a message that it has not printed.
+			cmd := kcat(ctx, "-G", "chaos", "-c", "500", "-u", "-E", "-X", "auto.offset.reset=earliest",
 				"-X", "session.timeout.ms=6000", f.name)
-			// An interrupt lets kcat print the messages that it commits.
-			cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, 10*time.Second
 			if out, err := cmd.StdoutPipe(); err == nil && cmd.Start() == nil {
 				for lines := bufio.NewScanner(out); lines.Scan(); {
 					f.receive(lines.Bytes())
 				}
 				_ = cmd.Wait() // the next member continues from the committed offsets
 			}
-			cancel()
 		}
 	}()
 	return nil

@@ -309,14 +309,35 @@ func victim(n *world.Node, s *random.Stream, where string) (name string, off, si
 	data := n.Disk.Bytes(name)
 	if !strings.HasPrefix(name, "journal/") {
 		off = int64(nearEdge(s, len(data)))
-		return name, off, min(512, int64(len(data))-off), true
+		return name, off, min(512, int64(len(data))-off), !mayLookTorn(n, name)
 	}
-	frames := witnessed(data, n.Engine.Unwrap)
+	frames, _ := witnessed(data, n.Engine.Unwrap)
 	if len(frames) == 0 {
 		return "", 0, 0, false
 	}
 	f := frames[nearEdge(s, len(frames))]
 	return name, f[0], f[1], true
+}
+
+// mayLookTorn reports whether a file can hold a batch that was synced together with a journal record
+// that has no witness. Recovery cannot tell damage to that batch from a torn write.
+func mayLookTorn(n *world.Node, name string) bool {
+	const flags, group, batchesUnsynced = 33, 36, 3
+	if !strings.HasPrefix(name, "segments/") {
+		return false
+	}
+	var last []byte // of the journal's files
+	for _, f := range n.Disk.Files() {
+		if path.Dir(f.Name) == "journal" && f.Size > 0 {
+			last = n.Disk.Bytes(f.Name)
+		}
+	}
+	_, tail := witnessed(last, n.Engine.Unwrap)
+	return slices.ContainsFunc(tail, func(f [2]int64) bool {
+		header := last[f[0]:]
+		return header[flags] == batchesUnsynced &&
+			path.Base(path.Dir(name)) == strconv.FormatUint(binary.LittleEndian.Uint64(header[group:]), 10)
+	})
 }
 
 // nearEdge draws an index below n. Half are the first or the last ones, where rules have their limits.
@@ -328,8 +349,8 @@ func nearEdge(s *random.Stream, n int) int {
 // witnessed lists the frames of a journal's file, as [start, length), that later
 // frames of the same file say were durable. Its first one, the generation's
 // start, is durable before any other is written.
-// unwrap is the engine's.
-func witnessed(data []byte, unwrap func(data []byte) (start, end int, ok bool)) [][2]int64 {
+// unwrap is the engine's. tail lists the frames that have no witness.
+func witnessed(data []byte, unwrap func(data []byte) (start, end int, ok bool)) (out, tail [][2]int64) {
 	const sequence, synced = 8, 16
 	castagnoli := crc32.MakeTable(crc32.Castagnoli)
 	var frames [][2]int64
@@ -349,14 +370,15 @@ func witnessed(data []byte, unwrap func(data []byte) (start, end int, ok bool)) 
 		most = max(most, binary.LittleEndian.Uint64(f[synced:]))
 		at += end
 	}
-	var out [][2]int64
 	for i, f := range frames {
 		// The last frame is the witness: of itself it tells nothing.
 		if i > 0 && i+1 < len(frames) && seqs[i] <= most {
 			out = append(out, f)
+		} else if i > 0 {
+			tail = append(tail, f)
 		}
 	}
-	return out
+	return out, tail
 }
 
 func (m *Nemesis) drawWipe(s *random.Stream) *config.Strike {
@@ -423,6 +445,7 @@ func (m *Nemesis) setBack(n *world.Node) func() {
 		}
 		n.Crash(config.KeepUnsynced)
 		SetBackTo(n, old)
+		n.Harm.Recognizes = func(peer *world.Node) bool { return peer.Host.Shard().Remembers(start, end) }
 		n.Start()
 	}
 }

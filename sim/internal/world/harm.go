@@ -38,6 +38,9 @@ type Harm struct {
 	Retired  bool // it was removed from the cluster, and is stopped for good
 	Setback  *simdisk.Disk
 
+	// Recognizes reports whether a running peer knows that the directory is an old copy. It may be nil.
+	Recognizes func(peer *Node) bool
+
 	Capacity  uint64 // bytes of the disk; 0: no limit
 	Filled    bool   // another program has used its space at some time
 	Unchecked bool   // it may be in a second cluster, to which the invariants do not apply
@@ -178,6 +181,20 @@ func (n *Node) Wipe() {
 	n.Disk, n.Harm.Damaged, n.Harm.Past = simdisk.New(), false, false
 	n.World.Harmed++
 	n.World.Probe("wiped")
+}
+
+// wipeUnrecognizedCopies follows a node's start. Its crash may have lost what it knew of another node's
+// directory. The two could then form a majority that has forgotten, which no rule of recovery can see.
+func (n *Node) wipeUnrecognizedCopies() {
+	for _, p := range n.World.Nodes {
+		if p != n && p.Harm.Past && p.Harm.Recognizes != nil && !p.Harm.Recognizes(n) {
+			up := p.Up
+			p.Crash(config.KeepUnsynced)
+			if p.Wipe(); up {
+				p.Start()
+			}
+		}
+	}
 }
 
 // Unsettled says what keeps the cluster from being whole: every group has all

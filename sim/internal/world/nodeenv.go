@@ -154,6 +154,7 @@ func (n *Node) Start() {
 	n.enter(kindStart, n.Boot, func() { host.Start(n) })
 	n.WatchDisk()
 	n.discoverPeers()
+	n.wipeUnrecognizedCopies()
 }
 
 func (n *Node) config() node.Config {

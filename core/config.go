@@ -23,6 +23,9 @@ type Config struct {
 	// Unpack decompresses batches for verification, filters and dead letters. If it is nil,
 	// compressed batches are stored unverified, pass every filter and are never dead-lettered.
 	Unpack batch.Unpack
+	// Pack appends raw to dst in the format batch.Zstd. It needs Unpack on every node. If it is nil,
+	// compaction stores what remains of a compressed batch uncompressed.
+	Pack func(dst, raw []byte) []byte
 	// Workers is how many Compute effects the host runs at once. With 0, the shard emits
 	// none and does that work in its steps, without a budget.
 	Workers int

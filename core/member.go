@@ -127,7 +127,7 @@ func newPartition(g model.Group, c *Config) *partition.Machine {
 		SegmentAge: l.SegmentAge, MaxBatchBytes: l.MaxBatchBytes, MaxSegments: l.MaxSegments,
 		ScheduleBytes: l.ScheduleBytes, MaxScheduled: l.MaxScheduled, CompactionKeys: l.CompactionKeys,
 		CompactionRate: l.CompactionRate},
-		Unpack: c.Unpack, Choice: c.Choice})
+		Unpack: c.Unpack, Pack: c.Pack, Choice: c.Choice})
 }
 
 // replicaHere is this node's replica of a group, if it has one: the name and the

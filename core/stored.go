@@ -29,8 +29,8 @@ type StoredPartition struct {
 type StoredChunk struct{ From, End, Position model.Offset }
 
 // Batches unpacks the chunk topic's batch at the chunk's position. The first can start before From.
-func (c StoredChunk) Batches(stored batch.View) ([]batch.View, error) {
-	return (&compaction.Chunk{End: c.End, Position: c.Position}).Batches(&call.ReadResult{Run: stored}, c.From)
+func (c StoredChunk) Batches(stored batch.View, unpack batch.Unpack) ([]batch.View, error) {
+	return (&compaction.Chunk{End: c.End, Position: c.Position}).Batches(&call.ReadResult{Run: stored}, c.From, unpack)
 }
 
 func storedChunks(p *partition.Machine) (stored []StoredChunk) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -38,11 +39,17 @@ func (s shell) compact() {
 	s.ok("a=1\nb=1\na=2\nd=1\nb=2\nb=3\n", "pub c --key-separator =")
 	s.ok("d\n", "pub c --tombstone")
 	s.ok(`{"key":"e","tombstone":true}`, "pub c --format jsonl")
+	s.awaitCompacted()
+}
+
+// awaitCompacted compacts the eight messages of the topic c, and returns its status.
+func (s shell) awaitCompacted() string {
+	s.t.Helper()
 	s.ok("", "topic update c --cleanup compact --max-compaction-lag 1s")
 	deadline := time.Now().Add(time.Minute)
 	for tick := time.Tick(50 * time.Millisecond); ; <-tick {
 		if out := s.ok("", "topic get c --json"); strings.Contains(out, `"compactedEnd":"8"`) {
-			return
+			return out
 		} else if time.Now().After(deadline) {
 			s.t.Fatalf("not compacted:\n%s", out)
 		}
@@ -112,5 +119,29 @@ func TestExportNeedsTheCompactedMessages(t *testing.T) {
 	if out, report := export(t, 1, dir+holder, "--data", other+"/n1"); out != "" ||
 		!strings.Contains(report, "another cluster") {
 		t.Error(out, report)
+	}
+}
+
+func TestCompactionKeepsATopicCompressed(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := startTestCluster(t, 1, dir)
+	s := shell{t, c.Nodes[0].URL()}
+	s.ok("", "topic create c --replicas 1")
+	var lines string
+	for _, key := range "abcdefgb" {
+		lines += string(key) + "=" + strings.Repeat("text ", 1000) + "\n"
+	}
+	s.ok(lines, "pub c --key-separator = --compression zstd")
+	if status := s.awaitCompacted(); !regexp.MustCompile(`"compactedBytes":"\d{3,4}"`).MatchString(status) {
+		t.Errorf("35 KB of repeated text take 10 KB or more:\n%s", status)
+	}
+	want := s.ok("", "fetch c --json")
+	if err := c.Stop(time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	exported, _ := export(t, 0, dir+"/n1")
+	if strings.ReplaceAll(exported, `"topic":"c",`, "") != want || strings.Count(want, "text ") != 7000 {
+		t.Errorf("exported %d bytes, and fetched %d", len(exported), len(want))
 	}
 }

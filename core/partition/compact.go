@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/compaction"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -77,7 +78,7 @@ func (m *Machine) wakeCompactor(h host.Group) {
 		}
 		limits := &m.cfg.Limits
 		l.compactor = compaction.New(compaction.Config{Group: m.cfg.Group, Topic: m.cfg.Topic, Partition: m.cfg.Partition,
-			Unpack: m.cfg.Unpack, StepBytes: int(limits.SegmentBytes), MaxKeys: limits.CompactionKeys,
+			Unpack: m.cfg.Unpack, Pack: m.cfg.Pack, StepBytes: int(limits.SegmentBytes), MaxKeys: limits.CompactionKeys,
 			Rate: limits.CompactionRate}, h, compactedLog{m, h})
 	}
 	if t, ok := h.Catalog().TopicByID(m.cfg.Topic); ok && t.Cleanup.Compacts() && t.Cleanup.MaxLag != l.maxLag {
@@ -185,31 +186,42 @@ func (m *Machine) readChunk(h host.Group, r *reader, chunk compaction.Chunk, fro
 		return
 	}
 	h.Call(group, &call.Read{Offset: chunk.Position, MaxBytes: 1}, func(resp call.Response, err *model.Error) {
-		if m.readers[r.ref] != r {
-			return
-		}
-		if from >= m.st.compacted.End() || from < m.st.compacted.Start || m.st.chunkAt(from) != chunk.Position {
-			m.restart(h, r)
-			return
-		}
 		var views []batch.View
 		var lost error
-		if err == nil {
-			views, lost = chunk.Batches(resp.(*call.ReadResult), from)
+		serve := func() { m.serveChunk(h, r, chunk, from, views, lost, err) }
+		if err != nil || m.readers[r.ref] != r {
+			serve()
+			return
 		}
-		switch {
-		case r.locate != nil && r.locate.Where.Kind != model.StartTime && len(views) == 0:
-			m.located(h, r, r.offset, chunk.FirstTime) // a lag query can do with an estimate
-		case lost != nil || err != nil && err.Code == model.OutOfRange:
-			m.chunkLost(h, r, from, chunk.End)
-		case err != nil:
-			m.finish(h, r, nil, err)
-		case r.locate != nil:
-			m.placed(h, r, joinViews(views), nil)
-		default:
-			m.give(h, r, m.sparseResult(r, views))
+		stored, unpack := resp.(*call.ReadResult), m.cfg.Unpack
+		decode := func() { views, lost = chunk.Batches(stored, from, unpack) }
+		if v, err := batch.ParseHeader(stored.Run); err == nil && v.Compression() != batch.None {
+			m.submit(h, r, &work.Job{Bytes: v.ExpandedSize(), Held: len(stored.Run), Run: decode, Done: serve})
+			return
 		}
+		decode()
+		serve()
 	})
+}
+
+// serveChunk continues a read with a chunk's batches, the reason that they are lost, or the error of reading them.
+func (m *Machine) serveChunk(h host.Group, r *reader, chunk compaction.Chunk, from model.Offset, views []batch.View,
+	lost error, err *model.Error) {
+	switch {
+	case m.readers[r.ref] != r:
+	case from >= m.st.compacted.End() || from < m.st.compacted.Start || m.st.chunkAt(from) != chunk.Position:
+		m.restart(h, r)
+	case r.locate != nil && r.locate.Where.Kind != model.StartTime && len(views) == 0:
+		m.located(h, r, r.offset, chunk.FirstTime) // a lag query can do with an estimate
+	case lost != nil || err != nil && err.Code == model.OutOfRange:
+		m.chunkLost(h, r, from, chunk.End)
+	case err != nil:
+		m.finish(h, r, nil, err)
+	case r.locate != nil:
+		m.placed(h, r, joinViews(views), nil)
+	default:
+		m.give(h, r, m.sparseResult(r, views))
+	}
 }
 
 // chunkLost fails a read once a quorum has confirmed the index. A newer leader may have replaced the chunk.

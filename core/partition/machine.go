@@ -42,6 +42,8 @@ type Config struct {
 	Limits    Limits
 	Unpack    batch.Unpack // for filters over packed batches; nil: such messages are all wanted
 	Choice    choice.Func
+
+	Pack func(dst, raw []byte) []byte // see compaction.Config
 }
 
 func (l Limits) withDefaults() Limits {

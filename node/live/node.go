@@ -78,7 +78,8 @@ func Start(cfg Config) (*Node, error) {
 	h, err := node.Open(node.Config{
 		Core: core.Config{
 			Self: cfg.ID, Peers: cfg.Peers, Bootstrap: cfg.Bootstrap, Seed: randomID(), Placement: cfg.Placement,
-			Timing: cfg.Timing, Limits: budgets.Core, Unpack: engine.Unpack, Workers: engine.ComputeWorkers,
+			Timing: cfg.Timing, Limits: budgets.Core, Unpack: engine.Unpack, Pack: engine.Pack,
+			Workers: engine.ComputeWorkers,
 			Join: len(cfg.Join) > 0, AwaitCluster: cfg.AwaitCluster,
 		},
 		FS: pacer.Files(n.metrics.Files(cfg.FS)), Journal: n.metrics.Journal(cfg.Journal),

@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/node"
+	"github.com/tapedeck/tapedeck/node/live"
 )
 
 // batchWriter exports a batch's messages from an offset on, and reports whether it could decode them.
@@ -58,7 +59,7 @@ func (e *exporter) scanChunks(name string, from *storedReplica, chunks []core.St
 		if skipTo(stored.Base()); len(chunks) == 0 || chunks[0].Position != stored.Base() {
 			return nil
 		}
-		views, err := chunks[0].Batches(stored)
+		views, err := chunks[0].Batches(stored, live.NewSlicer().Unpack)
 		if err != nil {
 			return nil //nolint:nilerr // skipTo reports the chunk
 		}

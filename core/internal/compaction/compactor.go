@@ -31,9 +31,10 @@ type Config struct {
 	Topic     model.TopicID
 	Partition model.Partition
 	Unpack    batch.Unpack
-	StepBytes int // of the chunks that one raft entry commits
-	MaxKeys   int // of a pass; 0: 3,145,728, which take 64 MiB
-	Rate      int // bytes per second that a pass reads and writes; 0: 32 MiB
+	Pack      func(dst, raw []byte) []byte // compresses chunks as batch.Zstd; may be nil
+	StepBytes int                          // of the chunks that one raft entry commits
+	MaxKeys   int                          // of a pass; 0: 3,145,728, which take 64 MiB
+	Rate      int                          // bytes per second that a pass reads and writes; 0: 32 MiB
 }
 
 // Backlog is the closed segments that are not compacted yet.

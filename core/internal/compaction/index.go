@@ -189,12 +189,12 @@ func (s *Step) Code(c *wire.Codec) {
 
 // Batches returns a chunk's batches from the one that holds or follows an offset on.
 // stored is the result of a read at the chunk's position.
-func (c *Chunk) Batches(stored *call.ReadResult, from model.Offset) ([]batch.View, error) {
+func (c *Chunk) Batches(stored *call.ReadResult, from model.Offset, unpack batch.Unpack) ([]batch.View, error) {
 	outer, err := batch.ParseHeader(stored.Run)
 	if err != nil {
 		return nil, err
 	}
-	messages, err := outer.Messages(nil)
+	messages, err := outer.Messages(unpack)
 	if err != nil {
 		return nil, err
 	}

@@ -51,7 +51,7 @@ func newPass(c *Compactor, topic *model.Topic, chunks model.GroupID, end model.O
 		cursor: max(start, x.End()), step: Step{From: start},
 		out: &rewriter{keys: keyMap{base: max(start, x.End()), maxKeys: c.cfg.MaxKeys}, end: end, unpack: c.cfg.Unpack,
 			horizon: x.tombstoneHorizon(c.log.Aged(), retention), chunkBytes: min(maxChunkBytes, c.cfg.StepBytes/4),
-			maxAge: model.Wall(topic.Retention() / 8)}}
+			maxAge: model.Wall(topic.Retention() / 8), pack: c.cfg.Pack}}
 }
 
 func (p *pass) releaseSlot() {
@@ -85,9 +85,6 @@ func (p *pass) advance() model.Mono {
 		p.collecting, p.cursor = false, p.start
 	}
 	read := !p.collecting && p.cursor >= p.end
-	if read {
-		p.out.flush()
-	}
 	switch {
 	case p.stepBytes < p.c.cfg.StepBytes && len(p.out.ready) > 0:
 		p.store()

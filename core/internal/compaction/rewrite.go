@@ -19,12 +19,14 @@ type rewriter struct {
 	chunkBytes int
 	maxAge     model.Wall // between the first and last message of a chunk, which retention deletes together
 	unpack     batch.Unpack
+	pack       func(dst, raw []byte) []byte
 
 	firstAged, lastAged model.Wall // bound the appends of the batches that rewrite is given
 
-	open    Chunk
-	payload []byte  // of open
-	ready   []built // complete, and not stored yet
+	open     Chunk
+	payload  []byte  // of open
+	expanded bool    // open has a part of a compressed batch
+	ready    []built // complete, and not stored yet
 }
 
 // built is a chunk, and the batch that stores it.
@@ -63,6 +65,9 @@ func (r *rewriter) rewrite(views []batch.View, from model.Offset) {
 		} else if first < end {
 			r.add(v, nil)
 		}
+		if v.Next() >= r.end {
+			r.flush()
+		}
 	}
 }
 
@@ -85,7 +90,7 @@ func (r *rewriter) rewriteBatch(v batch.View, messages []batch.Message, first, e
 			// The batch has been decoded, so this cannot fail.
 			run, _ := slicer.Run([]batch.View{v}, v.Base()+model.Offset(from), v.Base()+model.Offset(to))
 			r.add(run, messages[from:to])
-			from = to - 1
+			from, r.expanded = to-1, r.expanded || v.Compression() != batch.None
 		}
 	}
 }
@@ -106,10 +111,19 @@ func (r *rewriter) add(v batch.View, messages []batch.Message) {
 	}
 }
 
-// flush completes the open chunk.
+// flush completes the open chunk. It compresses the chunk if it would otherwise undo a publisher's compression.
 func (r *rewriter) flush() {
-	if len(r.payload) > 0 {
-		r.ready = append(r.ready, built{r.open, batch.Encode([]batch.Message{{Payload: r.payload}}, batch.Options{})})
-		r.payload = r.payload[:0]
+	if len(r.payload) == 0 {
+		return
 	}
+	messages := []batch.Message{{Payload: r.payload}}
+	stored := batch.Encode(messages, batch.Options{})
+	if r.expanded && r.pack != nil {
+		packed := batch.Encode(messages, batch.Options{Compression: batch.Zstd, Pack: r.pack})
+		if len(packed) < len(r.payload) {
+			stored, r.open.Bytes = packed, uint64(len(packed))
+		}
+	}
+	r.ready = append(r.ready, built{r.open, stored})
+	r.payload, r.expanded = r.payload[:0], false
 }

@@ -1,6 +1,7 @@
 package compaction
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"testing"
@@ -41,7 +42,6 @@ func TestRewriteKeepsExactlyTheSurvivors(t *testing.T) {
 			horizon:    model.Offset(rapid.IntRange(0, len(all)).Draw(t, "horizon"))}
 		r.collect(views, 0)
 		r.rewrite(views, 0)
-		r.flush()
 		var got, want []model.Offset
 		for o := range r.end {
 			m := &all[o]
@@ -51,7 +51,7 @@ func TestRewriteKeepsExactlyTheSurvivors(t *testing.T) {
 			}
 		}
 		for _, c := range r.ready {
-			stored, err := c.Batches(&call.ReadResult{Run: c.batch}, 0)
+			stored, err := c.Batches(&call.ReadResult{Run: c.batch}, 0, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -72,8 +72,8 @@ func TestUndecodableBatchIsKeptWhole(t *testing.T) {
 		batch.Options{Compression: batch.S2, Pack: func(dst, _ []byte) []byte { return append(dst, "junk"...) }})
 	r := &rewriter{keys: keyMap{maxKeys: 9}, end: 2, chunkBytes: 1000}
 	r.collect([]batch.View{v}, 0)
-	if r.rewrite([]batch.View{v}, 0); !slices.Equal(r.payload, v) {
-		t.Errorf("got %x", r.payload)
+	if r.rewrite([]batch.View{v}, 0); len(r.ready) != 1 || !bytes.Contains(r.ready[0].batch, v) {
+		t.Errorf("got %+v", r.ready)
 	}
 }
 

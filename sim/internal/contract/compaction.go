@@ -98,7 +98,13 @@ func tombstone(key []byte) batch.Message {
 func (r *compactionRun) append(messages []batch.Message) *call.Publish {
 	q := publishTo(0, messages...)
 	q.Producer, q.Epoch, q.Sequence = r.producer.ID, r.producer.Epoch, r.sequence
-	r.equal("offset", r.must(q).(*call.PublishResult).Results[0].Offset, len(r.written))
+	if r.batches > 0 && r.rand.IntN(3) == 0 {
+		got := r.must(&call.PublishBatch{Topic: "t", Batch: batch.Encode(messages, batch.Options{Producer: q.Producer,
+			Epoch: q.Epoch, Sequence: q.Sequence, MapVersion: 1, Compression: batch.Zstd, Pack: world.Compress})})
+		r.equal("offset", got.(*call.PublishBatchResult).Base, len(r.written))
+	} else {
+		r.equal("offset", r.must(q).(*call.PublishResult).Results[0].Offset, len(r.written))
+	}
 	for _, m := range messages {
 		r.written = append(r.written, written{m, r.Loop.Now})
 	}

@@ -63,6 +63,14 @@ func (n *Node) unpack(c batch.Compression, packed []byte, rawSize int) ([]byte, 
 	return Decompress(c, packed, rawSize)
 }
 
+// pack is the node's core.Config.Pack. Only the compute lane may call it.
+func (n *Node) pack(dst, raw []byte) []byte {
+	if !n.computing {
+		n.World.Violate(invariantStepWork, "%s compresses %d bytes inside a step", n.ID, len(raw))
+	}
+	return Compress(dst, raw)
+}
+
 // checkStepWork checks that the last step began nothing after it had used its budget.
 func (v *Invariants) checkStepWork(n *Node) {
 	if w := n.Host.Shard().Work(); w.StepBytes-w.LastBytes >= v.stepBytes {

@@ -161,7 +161,7 @@ func (n *Node) config() node.Config {
 	o := &n.World.Opts
 	cfg := core.Config{Self: n.ID, Seed: n.rand.Uint64(), Timing: o.Timing, Limits: o.Limits,
 		Coordinators: o.Coordinators, Choice: n.World.choose, Placement: n.placement(),
-		MaxVersion: n.Release, Unpack: n.unpack, Workers: computeWorkers, Probe: n.passes}
+		MaxVersion: n.Release, Unpack: n.unpack, Pack: n.pack, Workers: computeWorkers, Probe: n.passes}
 	cfg.Peers, cfg.Join, cfg.AwaitCluster = n.configurePeers(), n.usesJoin(), true
 	return node.Config{Core: cfg, FS: n.fs, Journal: n.Engine, ObjectStore: n.World.Objects.forNode(),
 		NewDisk: model.DiskID(n.rand.Uint64() | 1), Random: n.Boot, Notice: n.notice, ReserveBytes: n.reserveBytes(),

@@ -1,0 +1,16 @@
+package engine
+
+import "github.com/klauspost/compress/zstd"
+
+// zstdEncoder serves a node's two concurrent compactions. Like the decoder, it is not created on first use.
+var zstdEncoder = func() *zstd.Encoder {
+	e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(2))
+	if err != nil {
+		panic(err) // the options are constant
+	}
+	e.EncodeAll(nil, nil) // creates its channel
+	return e
+}()
+
+// Pack implements core.Config.Pack.
+func Pack(dst, raw []byte) []byte { return zstdEncoder.EncodeAll(raw, dst) }

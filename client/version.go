@@ -35,8 +35,13 @@ func withVersion3[T any](feature string, needed bool, rpc func(context.Context, 
 	}
 	return func(ctx context.Context, n *node) (none T, _ error) {
 		_, err := n.groups.GetGroup(ctx, &tapedeckv1.GetGroupRequest{})
-		if err != nil && lacksProcedure(wrap(err)) {
-			return none, needsVersion3(wrap(err), feature)
+		if err != nil {
+			switch e := wrap(err); {
+			case lacksProcedure(e):
+				return none, needsVersion3(e, feature)
+			case e.Code == connect.CodeUnavailable || e.Code == connect.CodeResourceExhausted:
+				return none, err // the node's release is still unknown
+			}
 		}
 		return rpc(ctx, n)
 	}

@@ -80,7 +80,7 @@ func Start(cfg Config) (*Node, error) {
 			Self: cfg.ID, Peers: cfg.Peers, Bootstrap: cfg.Bootstrap, Seed: randomID(), Placement: cfg.Placement,
 			Timing: cfg.Timing, Limits: budgets.Core, Unpack: engine.Unpack, Pack: engine.Pack,
 			Workers: engine.ComputeWorkers,
-			Join: len(cfg.Join) > 0, AwaitCluster: cfg.AwaitCluster,
+			Join:    len(cfg.Join) > 0, AwaitCluster: cfg.AwaitCluster,
 		},
 		FS: pacer.Files(n.metrics.Files(cfg.FS)), Journal: n.metrics.Journal(cfg.Journal),
 		NewDisk: model.DiskID(randomID()), Random: randomID(),

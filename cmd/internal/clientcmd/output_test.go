@@ -80,9 +80,10 @@ func TestReadableKeepsTerminalsSafe(t *testing.T) {
 
 func TestSubscriptionStates(t *testing.T) {
 	for text, want := range map[string]subscriptionState{
-		`{"lag":2,"members":[{}]}`:                     {"2", "active"},
-		`{"lag":2,"members":[{},{"stalledFor":"1s"}]}`: {"2", "stalled"},
-		`{"lag":2,"partitions":[{},{"error":{}}]}`:     {"2+", "error"},
+		`{"lag":2,"members":[{}]}`:                                {"2", "active"},
+		`{"lag":2,"members":[{},{"stalledFor":"1s"}]}`:            {"2", "stalled"},
+		`{"lag":2,"partitions":[{},{"error":{}}]}`:                {"2+", "error"},
+		`{"lag":2,"partitions":[{"error":{},"highWatermark":2}]}`: {"2", "blocked"},
 	} {
 		s := &tapedeckv1.GetSubscriptionResponse{}
 		if err := protojson.Unmarshal([]byte(text), s); err != nil || stateOf(s) != want {

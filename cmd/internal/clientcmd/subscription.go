@@ -333,13 +333,16 @@ func subscriptionStates(
 // stateOf summarizes a subscription, which is nil if it could not be read.
 func stateOf(s *tapedeckv1.GetSubscriptionResponse) subscriptionState {
 	failed := func(p *tapedeckv1.SubscriptionPartition) bool { return p.GetError() != nil }
+	unknown := func(p *tapedeckv1.SubscriptionPartition) bool { return failed(p) && p.GetHighWatermark() == 0 }
 	stalled := func(m *tapedeckv1.MemberInfo) bool { return m.GetStalledFor() != nil }
 	lag := fmt.Sprint(s.GetLag())
 	switch {
 	case s == nil:
 		return subscriptionState{"", "unknown"}
-	case slices.ContainsFunc(s.GetPartitions(), failed):
+	case slices.ContainsFunc(s.GetPartitions(), unknown):
 		return subscriptionState{lag + "+", "error"} // that partition's lag may be missing
+	case slices.ContainsFunc(s.GetPartitions(), failed):
+		return subscriptionState{lag, "blocked"}
 	case s.GetPush() != nil:
 		return subscriptionState{lag, "push-" + pushStateText(s.GetPushStatus())}
 	case slices.ContainsFunc(s.GetMembers(), stalled):

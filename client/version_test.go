@@ -84,3 +84,19 @@ func TestReleasedNodesAreRecognized(t *testing.T) {
 		}
 	}
 }
+
+func TestSettingsAreNotSentWhileTheReleaseIsUnknown(t *testing.T) {
+	var updates atomic.Int32
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/UpdateTopic") {
+			updates.Add(1)
+		}
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}))
+	t.Cleanup(node.Close)
+	_, err := newClient(t, node.URL).UpdateTopic(t.Context(),
+		&tapedeckv1.UpdateTopicRequest{Cleanup: &tapedeckv1.Cleanup{}})
+	if err == nil || updates.Load() != 0 {
+		t.Errorf("the node got %d updates; error: %v", updates.Load(), err)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 )
@@ -165,6 +166,31 @@ func TestExportContinuesAfterDamage(t *testing.T) {
 		expectText(t, report, want)
 		if part == "" || part == whole {
 			t.Errorf("%s: exported %d of %d bytes", pattern, len(part), len(whole))
+		}
+	}
+}
+
+func TestExportTakesTheLongestReplica(t *testing.T) {
+	t.Parallel()
+	dir, behind := t.TempDir(), t.TempDir()
+	publish := func(payload string) {
+		c := startTestCluster(t, 1, dir)
+		s := shell{t, c.Nodes[0].URL()}
+		s.ok("", "topic create a --replicas 1")
+		s.ok(payload+"\n", "pub a")
+		if err := c.Stop(time.Minute); err != nil {
+			t.Fatal(err)
+		}
+	}
+	publish("first")
+	if err := os.CopyFS(behind, os.DirFS(dir+"/n1")); err != nil {
+		t.Fatal(err)
+	}
+	publish("second")
+	for _, dirs := range [][2]string{{behind, dir + "/n1"}, {dir + "/n1", behind}} {
+		out, _ := export(t, 0, dirs[0], "--data", dirs[1])
+		if strings.Count(out, `"first"`) != 1 || strings.Count(out, `"second"`) != 1 {
+			t.Errorf("%v exported:\n%s", dirs, out)
 		}
 	}
 }

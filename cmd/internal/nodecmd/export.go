@@ -23,7 +23,7 @@ import (
 
 // ExportCmd prints the messages in data directories of one cluster.
 type ExportCmd struct {
-	Data  []string `help:"A stopped node's directory; only read. Repeatable." required:"" sep:"none" placeholder:"DIR"`
+	Data  []string `help:"Data directory of a stopped node. Can be repeated." required:"" sep:"none" placeholder:"DIR"`
 	Topic string   `help:"Export only this topic (default: all topics)." placeholder:"NAME" env:"-"`
 }
 

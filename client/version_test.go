@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -86,17 +88,20 @@ func TestReleasedNodesAreRecognized(t *testing.T) {
 }
 
 func TestSettingsAreNotSentWhileTheReleaseIsUnknown(t *testing.T) {
-	var updates atomic.Int32
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, "/UpdateTopic") {
-			updates.Add(1)
+	node := &acceptingNode{}
+	f := serveFake(t, func(f *fakeNode) handlers { node.fakeNode = f; return node })
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: f.address})
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/GetGroup") {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		} else {
+			forward.ServeHTTP(w, r)
 		}
-		w.WriteHeader(http.StatusServiceUnavailable)
 	}))
-	t.Cleanup(node.Close)
-	_, err := newClient(t, node.URL).UpdateTopic(t.Context(),
+	t.Cleanup(proxy.Close)
+	_, err := newClient(t, proxy.URL).UpdateTopic(t.Context(),
 		&tapedeckv1.UpdateTopicRequest{Cleanup: &tapedeckv1.Cleanup{}})
-	if err == nil || updates.Load() != 0 {
-		t.Errorf("the node got %d updates; error: %v", updates.Load(), err)
+	if err == nil || node.requests.Load() != 0 {
+		t.Errorf("the node got %d updates; error: %v", node.requests.Load(), err)
 	}
 }

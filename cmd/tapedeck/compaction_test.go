@@ -39,16 +39,16 @@ func (s shell) compact() {
 	s.ok("a=1\nb=1\na=2\nd=1\nb=2\nb=3\n", "pub c --key-separator =")
 	s.ok("d\n", "pub c --tombstone")
 	s.ok(`{"key":"e","tombstone":true}`, "pub c --format jsonl")
-	s.awaitCompacted()
+	s.awaitCompacted("8")
 }
 
-// awaitCompacted compacts the eight messages of the topic c, and returns its status.
-func (s shell) awaitCompacted() string {
+// awaitCompacted compacts the topic c up to an offset, and returns its status.
+func (s shell) awaitCompacted(end string) string {
 	s.t.Helper()
 	s.ok("", "topic update c --cleanup compact --max-compaction-lag 1s")
 	deadline := time.Now().Add(time.Minute)
 	for tick := time.Tick(50 * time.Millisecond); ; <-tick {
-		if out := s.ok("", "topic get c --json"); strings.Contains(out, `"compactedEnd":"8"`) {
+		if out := s.ok("", "topic get c --json"); strings.Contains(out, `"compactedEnd":"`+end+`"`) {
 			return out
 		} else if time.Now().After(deadline) {
 			s.t.Fatalf("not compacted:\n%s", out)
@@ -133,8 +133,11 @@ func TestCompactionKeepsATopicCompressed(t *testing.T) {
 		lines += string(key) + "=" + strings.Repeat("text ", 1000) + "\n"
 	}
 	s.ok(lines, "pub c --key-separator = --compression zstd")
-	if status := s.awaitCompacted(); !regexp.MustCompile(`"compactedBytes":"\d{3,4}"`).MatchString(status) {
-		t.Errorf("35 KB of repeated text take 10 KB or more:\n%s", status)
+	small := regexp.MustCompile(`"compactedBytes":"\d{3,4}"`)
+	first := s.awaitCompacted("8")
+	s.ok("new\n", "pub c --key h") // the next pass rewrites the compacted messages
+	if second := s.awaitCompacted("9"); !small.MatchString(first) || !small.MatchString(second) {
+		t.Errorf("35 KB of repeated text take 10 KB or more:\n%s%s", first, second)
 	}
 	want := s.ok("", "fetch c --json")
 	if err := c.Stop(time.Minute); err != nil {

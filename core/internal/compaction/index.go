@@ -25,6 +25,7 @@ type Chunk struct {
 	FirstTime, LastTime model.Wall   // append times
 	FirstAged, LastAged model.Wall   // by the log's age clock; LastAged is not before the last append
 	Tombstone           model.Offset // 1 + the offset of the first tombstone; 0: none
+	Compressed          bool         // it holds parts of compressed batches, so it is stored compressed if that is smaller
 }
 
 // mark says that the offsets below end were compacted when the age clock showed last.
@@ -159,6 +160,7 @@ func codeChunks(c *wire.Codec, start model.Offset, chunks *[]Chunk) {
 		wire.Int(c, &k.FirstAged)
 		wire.Int(c, &k.LastAged)
 		wire.Uint(c, &k.Tombstone)
+		c.Bool(&k.Compressed)
 		if c.Decoding && k.End <= start {
 			c.Fail(fmt.Errorf("a chunk ends at offset %d and starts at %d", k.End, start))
 		}

@@ -153,8 +153,8 @@ func (p *pass) read() {
 		}
 		views, p.busy = views[:n], true
 		p.charge(size)
-		out.firstAged, _ = p.agesAt(from)
-		_, out.lastAged = p.agesAt(min(views[n-1].Next(), p.end) - 1)
+		first, last := p.sourceAt(from), p.sourceAt(min(views[n-1].Next(), p.end)-1)
+		out.firstAged, out.lastAged, out.fromCompressed = first.FirstAged, last.LastAged, first.Compressed
 		run := out.rewrite
 		if p.collecting {
 			run = out.collect
@@ -169,14 +169,14 @@ func (p *pass) read() {
 	})
 }
 
-// agesAt returns the ages that retention goes by for the part of the log with an offset.
-func (p *pass) agesAt(o model.Offset) (first, last model.Wall) {
+// sourceAt returns the chunk with an offset. For an offset in a segment, the result has only its ages.
+func (p *pass) sourceAt(o model.Offset) Chunk {
 	if x := p.c.log.Index(); o < x.End() {
 		chunk, _ := x.At(o)
-		return chunk.FirstAged, chunk.LastAged
+		return chunk
 	}
 	aged := p.c.log.AgedAt(o)
-	return aged, aged
+	return Chunk{FirstAged: aged, LastAged: aged}
 }
 
 // store appends a chunk. A retry gets the position of the first attempt that took effect.

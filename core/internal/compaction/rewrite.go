@@ -22,11 +22,11 @@ type rewriter struct {
 	pack       func(dst, raw []byte) []byte
 
 	firstAged, lastAged model.Wall // bound the appends of the batches that rewrite is given
+	fromCompressed      bool       // those batches are from a compressed chunk
 
-	open     Chunk
-	payload  []byte  // of open
-	expanded bool    // open has a part of a compressed batch
-	ready    []built // complete, and not stored yet
+	open    Chunk
+	payload []byte  // of open
+	ready   []built // complete, and not stored yet
 }
 
 // built is a chunk, and the batch that stores it.
@@ -90,7 +90,7 @@ func (r *rewriter) rewriteBatch(v batch.View, messages []batch.Message, first, e
 			// The batch has been decoded, so this cannot fail.
 			run, _ := slicer.Run([]batch.View{v}, v.Base()+model.Offset(from), v.Base()+model.Offset(to))
 			r.add(run, messages[from:to])
-			from, r.expanded = to-1, r.expanded || v.Compression() != batch.None
+			from, r.open.Compressed = to-1, r.open.Compressed || v.Compression() != batch.None
 		}
 	}
 }
@@ -104,7 +104,7 @@ func (r *rewriter) add(v batch.View, messages []batch.Message) {
 	if len(r.payload) == 0 {
 		*c = Chunk{FirstTime: v.AppendTime(), FirstAged: r.firstAged}
 	}
-	r.payload = append(r.payload, v...)
+	r.payload, c.Compressed = append(r.payload, v...), c.Compressed || r.fromCompressed
 	c.End, c.Bytes, c.LastTime, c.LastAged = v.Next(), uint64(len(r.payload)), v.AppendTime(), r.lastAged
 	if i := slices.IndexFunc(messages, func(m batch.Message) bool { return len(m.Key) > 0 && m.IsTombstone() }); i >= 0 {
 		c.Tombstone = cmp.Or(c.Tombstone, v.Base()+model.Offset(i)+1)
@@ -118,12 +118,12 @@ func (r *rewriter) flush() {
 	}
 	messages := []batch.Message{{Payload: r.payload}}
 	stored := batch.Encode(messages, batch.Options{})
-	if r.expanded && r.pack != nil {
+	if r.open.Compressed && r.pack != nil {
 		packed := batch.Encode(messages, batch.Options{Compression: batch.Zstd, Pack: r.pack})
 		if len(packed) < len(r.payload) {
 			stored, r.open.Bytes = packed, uint64(len(packed))
 		}
 	}
 	r.ready = append(r.ready, built{r.open, stored})
-	r.payload, r.expanded = r.payload[:0], false
+	r.payload = r.payload[:0]
 }

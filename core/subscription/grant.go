@@ -26,6 +26,14 @@ func (m *Machine) serveGrant(h host.Group, w *wait, st *subscription, ls *leadSu
 		m.confirm(h, w, nil, err)
 		return
 	}
+	if ls.leavingNow(req.Member) {
+		m.park(w)
+		return
+	}
+	if mb != nil && w.until == 0 {
+		ls.renew(req.Member, h.Now())
+		ls.sessions[req.Member].pulled = h.Now()
+	}
 	if mb == nil || mb.static != req.Static {
 		if err := m.wantJoin(st, ls, mb, req); err != nil {
 			m.finish(h, w, nil, err)
@@ -33,14 +41,6 @@ func (m *Machine) serveGrant(h host.Group, w *wait, st *subscription, ls *leadSu
 		}
 		m.park(w)
 		return
-	}
-	if ls.leavingNow(req.Member) {
-		m.park(w)
-		return
-	}
-	if w.until == 0 {
-		ls.renew(req.Member, h.Now())
-		ls.sessions[req.Member].pulled = h.Now()
 	}
 	t := m.terms(h, st.id)
 	t.lower(req.MaxInFlight)

@@ -213,6 +213,20 @@ func TestStaticRestartMovesNothing(t *testing.T) {
 	b.wantBalance(1)
 }
 
+func TestPullThatChangesStaticRenewsSession(t *testing.T) {
+	b := newBench(t, 2)
+	b.grant("a", 0)
+	b.Settle()
+	before := b.view()
+	b.Advance(model.DefaultSessionTimeout - time.Millisecond)
+	b.Call(&call.Grant{Target: target(), Member: "a", Static: true})
+	b.Advance(2 * time.Millisecond) // the change takes this long to commit
+	b.Settle()
+	if after := b.view(); after.Generation != before.Generation || !after.Members[0].Static {
+		t.Fatalf("%+v became %+v", before, after)
+	}
+}
+
 func TestFailoverGivesFullTimeouts(t *testing.T) {
 	b := newBench(t, 2)
 	b.grant("a", 0)

@@ -170,10 +170,10 @@ func nodesOf(m *member, match func(model.NodeID) bool) (names []string) {
 }
 
 // quorumNeeds returns the nodes that lack space, if the leader cannot commit without them.
-func (s *Shard) quorumNeeds(m *member, lacksSpace func(model.NodeID) bool) string {
+func (s *Shard) quorumNeeds(m *member, lacksSpace func(model.NodeID) bool) []string {
 	lacking := nodesOf(m, lacksSpace)
 	if len(lacking) == 0 {
-		return ""
+		return nil
 	}
 	usable := []model.ReplicaID{m.r.Self()}
 	m.r.Followers(func(r model.Replica, lag uint64, current bool) {
@@ -185,9 +185,17 @@ func (s *Shard) quorumNeeds(m *member, lacksSpace func(model.NodeID) bool) strin
 	g := m.r.Group()
 	if !lacksSpace(s.cfg.Self) &&
 		g.GoesOnWithout(0, func(r model.Replica) bool { return slices.Contains(usable, r.ID) && !lacksSpace(r.Node) }) {
-		return ""
+		return nil
 	}
-	return strings.Join(lacking, ", ")
+	return lacking
+}
+
+// disksAre begins a sentence about the disks of one or more nodes.
+func disksAre(nodes []string) string {
+	if len(nodes) == 1 {
+		return "the disk of node " + nodes[0] + " is"
+	}
+	return "the disks of nodes " + strings.Join(nodes, ", ") + " are"
 }
 
 // room says why a group does not take a batch; nil if it does, and then the space is reserved.
@@ -196,12 +204,12 @@ func (s *Shard) room(m *member, batchBytes int) *model.Error {
 		return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
 			"the disk of node %s cannot keep up with segment writes", s.cfg.Self)
 	}
-	if low := s.quorumNeeds(m, s.lowDisk); low != "" {
+	if low := s.quorumNeeds(m, s.lowDisk); low != nil {
 		if !s.diskLow {
 			s.cfg.Probe.Hit(probe.OthersDisksLow)
 		}
 		return model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, time.Second,
-			"the disk of node %s is nearly full: free space, or shorten retention; publishing resumes automatically", low)
+			"%s nearly full: free space, or shorten retention; publishing resumes automatically", disksAre(low))
 	}
 	cost := diskspace.EntryCost(batchBytes)
 	for _, verdict := range [...]diskspace.Verdict{diskspace.Full, diskspace.Later} {
@@ -209,23 +217,22 @@ func (s *Shard) room(m *member, batchBytes int) *model.Error {
 			p := s.peers.get(n)
 			return p != nil && s.peers.reachable(p) && (p.diskLow || s.space.Fits(cost, p.room) >= verdict)
 		})
-		if short != "" {
+		if short != nil {
 			return noRoom(verdict, short, batchBytes)
 		}
 	}
 	if verdict := s.space.Reserve(cost); verdict != diskspace.Reserved {
 		s.checkpointSoon()
-		return noRoom(verdict, string(s.cfg.Self), batchBytes)
+		return noRoom(verdict, []string{string(s.cfg.Self)}, batchBytes)
 	}
 	return nil
 }
 
-func noRoom(verdict diskspace.Verdict, nodes string, batchBytes int) *model.Error {
+func noRoom(verdict diskspace.Verdict, nodes []string, batchBytes int) *model.Error {
 	if verdict == diskspace.Full {
 		return model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, time.Second,
-			"the disk of node %s has too little space for a batch of %s: free space, or publish smaller batches",
-			nodes, sizeText(uint64(batchBytes)))
+			"%s too full for a batch of %s: free space, or publish smaller batches",
+			disksAre(nodes), sizeText(uint64(batchBytes)))
 	}
-	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
-		"the disk of node %s is close to full", nodes)
+	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint, "%s close to full", disksAre(nodes))
 }

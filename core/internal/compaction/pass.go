@@ -12,8 +12,10 @@ import (
 )
 
 const (
-	maxChunkBytes = 512 << 10
-	readBytes     = 512 << 10
+	// Other topics' publishes wait while the journal syncs a chunk, and a job takes a core for one read.
+	// Smaller sizes gain little, and cost a larger index and more fetches.
+	maxChunkBytes = 256 << 10
+	readBytes     = 256 << 10
 	// jobBytes bounds the decompressed batches of one job. The first always fits.
 	jobBytes = 4 << 20
 	// giveUpAfter is how long a failing pass that has written nothing keeps its slot.

@@ -31,7 +31,7 @@ func (r *run) measure(ctx context.Context, nodes, keys int) (err error) {
 		},
 		func(ctx context.Context) (err error) {
 			quiet, err = r.p99During(ctx, func(ctx context.Context) error {
-				harness.Sleep(ctx, 8*time.Second)
+				harness.Sleep(ctx, 30*time.Second)
 				return nil
 			})
 			return err

@@ -13,15 +13,15 @@ type HarmOptions HarmFields[random.Rate]
 
 // HarmFields are the fields of HarmOptions. R is a chance in 10,000.
 type HarmFields[R ~int] struct {
-	Full, FullFor     time.Duration // the disk has little room or none
+	Full, FullFor     time.Duration // the disk is full or nearly so; if not 0, nodes see their free space
 	Fail, FailFor     time.Duration // a call fails with EIO; the node stops, and is started after FailFor
 	Damage, DamageFor time.Duration // durable bytes change while the node is down
 	Wipe, WipeFor     time.Duration // the node comes back with an empty folder
 	SetBack           time.Duration // the folder is that of a while ago
 	SetBackFor        time.Duration // how long ago
 	Astray, AstrayFor time.Duration // the node is started on another folder, an empty one, and later on its own again
-	Replay            R             // of a checkpoint: what it and the journal give is held to the live state
-	MixedSettings     R             // of a node's start: its limits and timing differ from the run's
+	Replay            R             // probability that a checkpoint is replayed and compared with the live state
+	MixedSettings     R             // probability that a node starts with its own limits and timing
 
 	Capacity  uint64        // bytes of the smallest disk, which only the operator enlarges; 0: no limit
 	StopDelay time.Duration // how long a process may last after a fatal error
@@ -72,11 +72,11 @@ type ObjectOptions struct {
 	Latency           time.Duration // of a request, at most; 0: no store
 	LocalRetention    time.Duration // of the workload's topics; 0: the default, longer than any run
 	Outage, OutageFor time.Duration // mean time between outages, and their mean length
-	Slow              random.Rate   // of a request: it takes seconds
-	Fail              random.Rate   // of a request: it fails, and a write may take effect now or later
-	Corrupt           random.Rate   // of a read or upload
-	Stale             random.Rate   // of a listing
-	Interrupt         random.Rate   // of a request: it is a fault point
+	Slow              random.Rate   // probability that a request takes seconds
+	Fail              random.Rate   // probability that a request fails; a write may take effect now or later
+	Corrupt           random.Rate   // probability that a read or upload is corrupt
+	Stale             random.Rate   // probability that a listing is stale
+	Interrupt         random.Rate   // probability that a request is a fault point
 	// Disaster is when, after the start of the faults, the store is copied for a restore that follows the
 	// run; 0: no restore. If the faults end earlier, the store is copied at the end of the run.
 	Disaster time.Duration
@@ -89,7 +89,7 @@ type ObjectOptions struct {
 // FollowUp is what happens to a restored cluster.
 type FollowUp uint32
 
-// Follow-ups. Scenario files have their numbers.
+// Follow-ups. Scenario files use their numbers, 0 to 4.
 const (
 	NoFollowUp   FollowUp = iota
 	RollBack              // all directories are set back to a cold copy, and the result is restored

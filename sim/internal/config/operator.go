@@ -29,7 +29,7 @@ type OperatorOptions struct {
 	FreeSpace time.Duration // nodes that alert on a low disk get more space or a shorter retention
 	Replace   time.Duration // a node is lost for good, and another one is added for it
 
-	WrongStore random.Rate // of a join or restart: --object-store is missing or wrong, on at most one node
+	WrongStore random.Rate // probability that --object-store is missing or wrong at a start, on at most one node
 }
 
 // drawOperator draws what the operator does. Each kind is off in most seeds.
@@ -69,7 +69,7 @@ type UpgradeOptions struct {
 	Install   time.Duration  // mean time between upgrades or rollbacks of one node; 0: never
 	Finalize  time.Duration  // mean time between `cluster upgrade` commands; 0: the cluster stays mixed
 	Stepwise  uint32         // 1: the operator finalizes each release before installing the next
-	Interrupt random.Rate    // of a step of the finalization: it is a fault point
+	Interrupt random.Rate    // probability of a fault right after a finalization step
 }
 
 // drawUpgrade starts a third of the seeds on the oldest release and a sixth on a later, outdated one.

@@ -67,7 +67,7 @@ type NetworkOptions NetworkFields[random.Rate]
 type NetworkFields[R ~int] struct {
 	MinDelay, MaxDelay                     time.Duration
 	Loss, Duplicate, Reorder, Burst        R
-	Damage                                 R // of a packet: a bit of it is flipped on its way
+	Damage                                 R // probability that a bit of a packet is flipped
 	ClientMinDelay, ClientMaxDelay         time.Duration
 	ClientLossOfRequest, ClientLossOfReply R
 	Bandwidth                              int // between nodes, in bytes per second and direction; 0: unlimited
@@ -80,9 +80,9 @@ type DiskOptions DiskFields[random.Rate]
 type DiskFields[R ~int] struct {
 	MinSync, MaxSync   time.Duration // of a journal write with its sync
 	MinWrite, MaxWrite time.Duration // of a segment write or a read
-	Stall              R             // of a sync: it takes StallFor
+	Stall              R             // probability that an fsync takes StallFor
 	StallFor           time.Duration
-	TornTail           R // of a crash: part of the queued journal work reaches the disk
+	TornTail           R // probability that a crash keeps part of the queued journal writes
 }
 
 // ClockOptions are how the nodes' clocks differ.
@@ -126,33 +126,33 @@ type LoadOptions LoadFields[random.Rate]
 
 // LoadFields are the fields of LoadOptions. R is a chance in 10,000.
 type LoadFields[R ~int] struct {
-	Operations    int // client operations in the safety phase, about
-	Stop          int // operations after which nobody begins anything new; 0: never
+	Operations    int // approximate number of client operations in the safety phase
+	Stop          int // number of operations after which no new one starts; 0: never
 	Keys          int
-	Producers     int // idempotent sessions
-	Plain         int // producers without an id, by hand
+	Producers     int // idempotent producers per topic
+	Plain         int // publishers without a producer ID, per topic
 	Subscriptions int // per topic
-	Consumers     int // per subscription, through sessions
-	Raw           int // consumers by hand, with late and repeated acks
-	Readers       int // fetching without a subscription
-	Seekers       int // rewinding subscriptions
-	Describers    int // reading cursors
-	Keepers       int // taking snapshots of cursors and seeking back to them
+	Consumers     int // client library consumers per subscription
+	Raw           int // consumers per subscription that send late and repeated acks
+	Readers       int // clients per topic that fetch without a subscription
+	Seekers       int // clients per subscription that seek
+	Describers    int // clients per subscription that read its cursors
+	Keepers       int // clients per subscription that take snapshots and seek to them
 	Rivals        int // pairs of producers that fence each other, per topic
-	Push          int // the concurrency of a push subscription on the first topic; 0: there is none
-	Kafka         int // 1: Kafka clients use the first topic; 2: they also delete records
-	Group         int // members of a Kafka consumer group on the first topic
-	Visitors      int // per topic, each with a subscription that expires when it is not used for
+	Push          int // concurrency of a push subscription on the first topic, whose endpoint fails and hangs; 0: none
+	Kafka         int // 1: Kafka producers and a consumer use the first topic; 2: its records are also deleted
+	Group         int // members of a Kafka group on the first topic, which crash, pause, leave and have offsets reset
+	Visitors      int // clients per topic with a subscription that expires after being idle for Unused
 	Unused        time.Duration
-	Latecomers    int // per topic, each with a subscription that is made meanwhile and starts there
-	Payload       int // bytes at most
+	Latecomers    int // clients per topic that create a subscription during the run, at the end or at a time
+	Payload       int // maximum payload size in bytes
 	Session       time.Duration
-	Restart       R   // of a consumer's step: it crashes and comes back
-	Filtered      int // subscriptions of a topic, the first, that have a filter
-	Wanted        int // of so many messages a filter wants one; 0: messages have no tags
-	Filter        int // how the filter is written
-	Scattered     int // one in so many batches goes to any node, as through a balancer; 0: none
-	Compressed    int // producers of a topic, the first, that compress; with any, another sends malformed batches
+	Restart       R   // probability that a consumer crashes and restarts at each step
+	Filtered      int // subscriptions per topic that have a filter
+	Wanted        int // a filter matches one in this many messages; 0: messages have no tags
+	Filter        int // variant of the filter expression
+	Scattered     int // one in this many batches goes to a random node instead of the leader; 0: none
+	Compressed    int // producers per topic that compress; if not 0, another client sends malformed batches
 	Contract      int // the contract that is checked after the run, from 1; 0: none
 	// Pace makes workers, seekers and keepers act so many times as often, and gives each worker a mix
 	// of actions of its own; 0: the usual intervals and mix.

@@ -9,17 +9,17 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
-// WorkOptions are a subscription on the first topic whose messages are acked,
-// given back and lost one by one.
+// WorkOptions describe a subscription on the first topic whose members ack and nack
+// individual messages.
 type WorkOptions struct {
 	Shared, KeyOrdered bool
-	Attempts           uint32 // then it is a dead letter; 0: none are
-	MemberLimit, Limit uint32 // messages out; 0: the default
-	Workers, Consumers int    // members by hand, and through sessions
-	Seekers            int    // rewinding it
-	Poison             uint64 // one message of so many is given back by everyone; 0: none
-	// Lease is how long members and what they were given are waited for; 0: as all
-	// others are. What comes back under a long one does so because of a nack.
+	Attempts           uint32 // deliveries before a message is dead-lettered; 0: no limit
+	MemberLimit, Limit uint32 // in-flight limits; 0: the default
+	Workers, Consumers int    // members that call the API directly, and that use the client library
+	Seekers            int    // clients that seek
+	Poison             uint64 // one in this many messages is always nacked; 0: none
+	// Lease is both the ack deadline and the session timeout; 0: as for the other subscriptions.
+	// With a long one, only a nack causes a redelivery.
 	Lease time.Duration
 }
 

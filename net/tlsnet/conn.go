@@ -13,7 +13,8 @@ const recordBytes = 16 << 10
 var records = sync.Pool{New: func() any { return new([recordBytes]byte) }}
 
 // Conn is an established TLS connection. A tls.Conn makes a system call for each record and
-// a record for each of net.Buffers. Conn fills its records and transfers several per call.
+// a record for each of net.Buffers. Conn fills its records and transfers about 128 KiB per call;
+// go test -bench Transfer compares the two.
 type Conn struct {
 	net.Conn // for addresses and deadlines
 	tls      *tls.Conn

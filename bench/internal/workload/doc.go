@@ -10,6 +10,10 @@
 //   - With a rate, latency is measured from the intended send time.
 //   - A driver responds only after its cluster has finished deleting the round's files.
 //
+// The suite runs the latency workloads first. The benchmark VM throttles CPU in 100 ms periods and counts
+// disk work toward the quota, which can pause a thread for 15 ms per period for up to a minute after
+// heavy writes.
+//
 // This package, loadgen, internal/harness and bench/suite are also compiled in the source tree of release 1,
 // with the build tag release1, to measure that release's client. They may use only its API and dependencies.
 package workload

@@ -17,6 +17,9 @@
 //   - A repeated pull returns all recorded messages that are still unacknowledged, or an error.
 //   - Nothing here is replicated. A pull ends with its node.
 //
+// A response can name a nearer node, to which a Go subscriber moves: the one that leads its partitions,
+// or with a backlog its coordinator's leader if that has the replicas.
+//
 // A pull reads at most 64 partitions at once. The compressed batches of one response expand to at most
 // 32 MiB, unless there is only one.
 package pull

@@ -10,4 +10,22 @@
 //   - The work for one group's segments runs in order, one item at a time.
 //
 // model.Mono counts from one second before the start.
+//
+// # Fast paths
+//
+//   - If the loop is idle, the receiving goroutine runs the step and sends small packets itself,
+//     which saves a thread wakeup.
+//   - Large batches are written concurrently by partition, and synced together with the journal, so a
+//     publish waits for one fsync.
+//   - Segments are fsynced concurrently with appends, so a checkpoint does not pause publishing.
+//   - Packet checksums are derived from batch checksums or verified outside the loop.
+//   - Commit notifications wait for the next entries (core.Timing.Tell), so a single message needs four
+//     packets instead of eight.
+//   - Batches are encoded and decoded in place, and cached ones of 64 KiB or more go to the socket in one
+//     writev; see go test -bench Call ./net/callnet. A producer's batch limit includes the headers, so
+//     whole batches fit evenly into a 4 MiB pull.
+//
+// The other fast paths are explained in their packages: direct I/O and file reuse in disk/journal,
+// early writeback, syncfs and gradual deletion in disk/osdisk, batching under load in core/session,
+// TLS records in net/tlsnet, and timer slack in node/live/timers (TAPEDECK_TIMERS=exact disables it).
 package engine

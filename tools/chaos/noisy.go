@@ -41,6 +41,10 @@ type noisyRun struct {
 }
 
 // noisyNeighbor runs demanding workloads on small nodes, beside a steady load whose history is checked.
+// It fails if a node exits or its peak RSS exceeds the memory limit, if a steady publish fails, or if any
+// result is wrong. It creates no cgroup, so page cache and socket buffers do not count. Latency and
+// elections are reported, but do not fail the run. After the final rolling restart, all partitions must
+// be complete and the long nacks still in effect.
 func (s *stage) noisyNeighbor(ctx context.Context) error {
 	if runtime.GOOS != "linux" {
 		return errors.New("this scenario reads /proc and needs Linux")

@@ -6,6 +6,9 @@
 // leader cannot hide a newer manifest. Every group has a manifest, even if it is empty, so a restore
 // can tell that one is missing.
 //
+// Manifests use the encoding of package wire and start with a format number. From cluster version 3 on, a
+// coordinator's manifest can have the offsets of consumer groups after its cursors.
+//
 // # Invariants
 //
 //   - An object is deleted only after its removal was committed and a verified manifest

@@ -9,6 +9,10 @@
 //	offsets   Start            End()                         next
 //	          | chunk | chunk |  closed segments  | open segment |
 //
+// A chunk's payload is stamped batches with their original offsets, and offsets can be missing before any
+// of them. The partition's snapshot and manifest list the chunks. A tombstone is a message without a
+// payload whose attribute tapedeck.kafka starts with "tombstone".
+//
 // A pass collects the keys after End(), as many as fit into its map, and then rewrites the log from its
 // start in steps. Each step is complete in itself, so a new leader just begins another pass.
 //

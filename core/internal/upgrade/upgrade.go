@@ -20,6 +20,9 @@
 //     use. Older releases drop such a packet, and a newer one passes it to Use first.
 //   - Every journal record is preceded by a durable write of Directory, if that changed.
 //
+// Hellos always use the version 1 header, and end with the sender's supported and prepared
+// versions, and whether it lacks an object store.
+//
 // A new cluster skips both phases: its bootstrap record holds the lowest version that its
 // nodes support.
 package upgrade

@@ -5,6 +5,9 @@
 // time. The seed selects its inputs, each request's node, the nodes' settings and the restarts
 // between its steps. The world's invariants are checked throughout.
 //
+// Consecutive seeds take the contracts in turn. Their events appear in the text trace, but not in
+// the viewer.
+//
 // One contract has no fixed steps: it checks generated requests against package refmodel. Write
 // a new contract only for behavior that the model cannot express.
 package contract

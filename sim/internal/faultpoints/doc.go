@@ -5,6 +5,7 @@
 // as strikes; given the strikes that it drew, it repeats the run. All lists the faults for the
 // points of a finished run.
 //
+// The kinds come from the run, so a new file, call or log command is covered without a change.
 // A kind starts with its class:
 //
 //	disk, recovery  a file system call of a running or a starting node

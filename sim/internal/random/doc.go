@@ -11,4 +11,7 @@
 //	clients 4d       # client behavior
 //	choices ff       # rare code paths
 //	weather 10       # delays, packet loss and the nodes' own randomness
+//
+// FuzzTape in package sim keeps tapes that reach new probes or reach them more often. tapedeck-sim run --tape
+// also reads its files in sim/testdata/fuzz/FuzzTape. make fuzz-tape compares this search with a random sweep.
 package random

@@ -1,6 +1,7 @@
 // Package refmodel is an executable specification of the client API: topics, subscriptions,
 // producers, delivery, leases, attempts, membership, dead letters, redrive, scheduled messages,
-// access and restores.
+// access and restores. It does not cover retention, expiry, quotas, older cluster versions, or
+// requests with an unknown outcome; the history check and the contracts do.
 //
 // Check decides whether a History could have come from the specification. It bounds every value
 // and time from both sides: a message must be neither redelivered early nor withheld from a pull

@@ -1,4 +1,4 @@
-// Package compacted is the chaos scenario for compacted topics, which docs/internals/chaos.md describes.
+// Package compacted is the chaos scenario for compacted topics. Leaders are killed, and a node loses its disk.
 package compacted
 
 import (

@@ -1,5 +1,6 @@
 // Package features adds small checked loads to a chaos run: a compacted topic, scheduled messages, push
-// delivery, the Pub/Sub API and a Kafka consumer group.
+// delivery, the Pub/Sub API and a Kafka consumer group. With them, the run also has shared and filtered
+// subscriptions and dead letters.
 //
 // Each load sends the numbers from 0 up, and each number must arrive. The caller calls Configure before
 // the nodes start, then Start, and Finish once all faults are healed.

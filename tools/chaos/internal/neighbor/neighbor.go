@@ -1,5 +1,6 @@
 // Package neighbor holds the workloads of the noisy-neighbor scenario. Each uses its own topic
-// and checks its own outcome.
+// and checks its own outcome. The noisy phase runs these at once: expensive filters, oversized and
+// malformed requests, 1,100 partitions, 50 workers, a busy key, failing handlers and long nacks.
 package neighbor
 
 import (

@@ -19,4 +19,7 @@
 //   - A message that was not posted, or whose failure may be the endpoint's, is returned without
 //     using an attempt.
 //   - A paused worker starts one request at a time.
+//
+// Three endpoint failures in a row pause the worker. The interval between its probes grows from
+// 250 ms to 10 s.
 package push

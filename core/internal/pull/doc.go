@@ -20,6 +20,9 @@
 // A response can name a nearer node, to which a Go subscriber moves: the one that leads its partitions,
 // or with a backlog its coordinator's leader if that has the replicas.
 //
+// A pull with a rack reads from the leader if the rack's replica is more than about a second behind; that
+// switch takes about four seconds at most. So does a pull without a wait that finds nothing at the follower.
+//
 // A pull reads at most 64 partitions at once. The compressed batches of one response expand to at most
 // 32 MiB, unless there is only one.
 package pull

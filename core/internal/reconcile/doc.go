@@ -12,6 +12,7 @@
 //
 // At most four replicas are copied to a node, and eight from a leader, at a time. Balancing leaves a
 // fifth of a target's usable space free. A group that shrinks drops its unhealthy replicas first.
+// Balancing also waits for up to 15 seconds after a node starts.
 //
 // The caller's duties:
 //  1. Call Observe on every node, so that a new leader knows how long a node has been down.

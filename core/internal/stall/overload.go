@@ -1,7 +1,9 @@
 // Package stall detects that a node is overloaded or that its disk hangs. The caller supplies the time.
 //
 // A node is overloaded if it exchanges 8 MiB/s or more with its peers and its work runs late. It counts
-// as overloaded for another 10 s afterward.
+// as overloaded for another 10 s afterward. Meanwhile it does not balance leaders, and waits longer
+// before a failover: 3 s more for a silent peer, and 10 s more for a stalled disk. A closed connection
+// still causes one at once.
 package stall
 
 import (

@@ -26,6 +26,8 @@
 //
 // Readers of the same range share a download, which continues if they time out. Read-ahead uses at
 // most half of the cache, and a replay gets up to 48 MiB of it, in requests of up to 4 MiB.
+// A node runs up to 32 downloads and 8 uploads at a time. A cold read or time seek takes two requests, or
+// up to four in a partition with many objects.
 //
 // # Invariants
 //

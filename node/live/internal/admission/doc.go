@@ -25,6 +25,8 @@
 //
 //   - Replication in flight per follower and partition: 64 raft messages and 8 MiB. Batches of up to
 //     256 KiB can add 16 MiB. The leader then waits.
+//   - Data in transit to a peer: 16 MiB, or 24 MiB for batches below 64 KiB. Further publishes that need
+//     the peer are throttled.
 //   - Applied raft entries kept per partition: 4,096 and 4 MiB. A follower further behind catches up
 //     from a snapshot and segments.
 //   - Read responses in flight to one peer: 8 MiB. Reads of 2 KiB or more then wait their turn, and are

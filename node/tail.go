@@ -14,6 +14,13 @@ import (
 // From cluster version 3 on, the journal and the segments that its records refer to are synced at the
 // same time. A crash can therefore leave a record without its batch. That is a torn write if nothing
 // shows that the record was durable, and corruption otherwise.
+//
+// The node uses these flags of a journal record:
+//
+//   - 1 (flagNamed): the payload begins with references to batches stored directly in segments. On a
+//     start record, 1 discards the records after its sequence.
+//   - 3 (with flagUnsynced): those batches are synced together with the record. A missing or corrupt batch
+//     makes the record invalid, so damage to the last write before a crash counts as a torn write.
 
 // flagUnsynced accompanies flagNamed if the batches were not yet durable when the record was written.
 const flagUnsynced uint8 = 2

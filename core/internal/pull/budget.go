@@ -14,7 +14,9 @@ const (
 )
 
 // Budget holds a response to max_bytes. Messages count with their uncompressed
-// size, except in a compressed batch that goes out whole.
+// size, except in a compressed batch that goes out whole and expands to at most 8 MiB. In ordered mode,
+// acks or nacks during a pull of raw batches, or before its repetition, can make the response larger.
+// A pull can also return as little as half of max_bytes although more is available.
 type Budget struct {
 	limit, used int
 	// Framing that counts in addition to the messages.

@@ -21,7 +21,7 @@
 //
 // # Fixed limits inside a node and between nodes
 //
-// Other packages enforce these limits. 
+// Other packages enforce these limits.
 //
 //   - Replication in flight per follower and partition: 64 raft messages and 8 MiB. Batches of up to
 //     256 KiB can add 16 MiB. The leader then waits.

@@ -16,29 +16,6 @@
 //   - The journal since the last checkpoint, which is read into memory at startup: 1/64, from 4 to 64 MiB,
 //     or up to 4 times that with over 256 partitions or heavy publishing. A checkpoint then starts.
 //
-// Unless GOGC is set, the garbage between collections is 50% to 400% of the live heap, and less when the
-// node is idle or the heap is mostly cached messages.
-//
-// # Fixed limits inside a node and between nodes
-//
-// Other packages enforce these limits.
-//
-//   - Replication in flight per follower and partition: 64 raft messages and 8 MiB. Batches of up to
-//     256 KiB can add 16 MiB. The leader then waits.
-//   - Data in transit to a peer: 16 MiB, or 24 MiB for batches below 64 KiB. Further publishes that need
-//     the peer are throttled.
-//   - Applied raft entries kept per partition: 4,096 and 4 MiB. A follower further behind catches up
-//     from a snapshot and segments.
-//   - Read responses in flight to one peer: 8 MiB. Reads of 2 KiB or more then wait their turn, and are
-//     retried after 0.5 s.
-//   - The send queue per peer: 32 MiB each for data and control packets. Further packets are dropped
-//     and sent again. A packet above 64 MiB is dropped.
-//   - Silence on a peer connection: 5 s. The node then reconnects.
-//   - Relayed GetCluster requests: 2 per peer at once, 5 s each. Further ones wait, then get UNAVAILABLE.
-//   - A segment read: 16 MiB divided by the reads in progress, but at least 64 KiB or one batch. A response
-//     can therefore be smaller than max_bytes.
-//   - Concurrent fsyncs of segments and directories: 64.
-//
 // # File descriptors
 //
 // The process's hard limit is divided in this order:

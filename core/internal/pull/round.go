@@ -147,13 +147,11 @@ func (r *round) onGrant(_ model.NodeID, resp call.Response, err *model.Error) {
 func (r *round) competes() bool { return r.shared() && !r.granted.Replay }
 
 // pollWait returns how long this round waits for new messages. Time in the coordinator's
-// queue counts, so that idle workers wait there and do not all read each new message.
+// queue counts, so that the session is renewed in time, and so that idle workers wait there and do not
+// all read each new message.
 func (r *round) pollWait() time.Duration {
-	if !r.competes() {
-		return r.roundWait()
-	}
 	wait := max(0, r.ends.Sub(r.h.Now()))
-	if len(r.granted.Ranges) < len(r.topic.Partitions) {
+	if r.competes() && len(r.granted.Ranges) < len(r.topic.Partitions) {
 		return min(wait, partialGrantWait)
 	}
 	return wait

@@ -94,8 +94,8 @@ func (s *step) ack(q *call.Ack) {
 		}
 		for _, offset := range p.distinct() {
 			s.ackInKeyOrder(d, p.partition, offset)
+			s.releaseHeldAcks(d) // the next offset may follow one of them
 		}
-		s.releaseHeldAcks(d)
 		expectEqual("partition", got.Results[i].Partition, p.partition)
 		s.observeCursor(d, p.partition, got.Results[i].Cursor)
 	}

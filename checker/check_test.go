@@ -169,6 +169,16 @@ var correct = map[string]func() *book{
 		b.h.Ops[len(b.h.Ops)-1].Client = 7
 		return b
 	},
+	"the process before is answered late, ahead of the one that took over": func() *book {
+		b := filled()
+		b.pull(span{1000, 1010}, "m1", 1, 0, 6)
+		b.pull(span{1015, 1040}, "m1", 1, 6, 8)
+		b.pull(span{1020, 1030}, "m1", 1, 0, 2).Pull.Sequence = 1
+		b.h.Ops[len(b.h.Ops)-1].Client = 7
+		b.pull(span{1050, 1060}, "m1", 1, 2, 10).Pull.Sequence = 2
+		b.h.Ops[len(b.h.Ops)-1].Client = 7
+		return b
+	},
 	"a process takes a name over while the one before is being answered": func() *book {
 		b := filled()
 		b.pull(span{1000, 1030}, "m1", 1, 0, 2)

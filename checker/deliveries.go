@@ -101,16 +101,15 @@ type delivery struct {
 	end     model.Offset            // up to where; valid if running
 	running bool
 	// late is the last pull of another process under the same name that was answered after
-	// a pull of this one but called before: of the process before, unless more follow. What
-	// it gave was looked at up to lateEnd.
-	late    int32
-	lateEnd model.Offset
-	pulls   []*subEvent // all of the epoch
+	// a pull of this one but called before: of the process before, unless more follow.
+	late  int32
+	ends  map[ClientID]model.Offset // of the last delivery to each process under that name
+	pulls []*subEvent               // all of the epoch
 }
 
 func newDelivery(e *epoch, pulls, moves []*subEvent) *delivery {
 	d := &delivery{known: e.known, base: e.base, cursors: map[model.Offset]Moment{}, pulls: pulls, moves: moves,
-		late: noOp}
+		late: noOp, ends: map[ClientID]model.Offset{}}
 	high := model.Offset(0)
 	for _, m := range moves {
 		for _, o := range [...]model.Offset{m.low, m.high} {
@@ -141,12 +140,13 @@ func (d *delivery) cursorAt(o model.Offset, t Moment) bool {
 func (j *judge) judgeRun(s *sub, sp *subPart, d *delivery, ev *subEvent) {
 	if ev.member != d.member {
 		d.member, d.running = ev.member, false
+		clear(d.ends)
 	}
 	client := j.h.Ops[ev.op].Client
 	if d.running && d.late != noOp && client == j.h.Ops[d.late].Client && ev.call > d.taken {
 		// It is served again, after the other one was: so it is the later process, and
 		// where its last pull ended counts.
-		d.client, d.end, d.late = client, d.lateEnd, noOp
+		d.client, d.end, d.late = client, d.ends[client], noOp
 	}
 	if !d.known { // the first to come starts at the cursor
 		d.base, d.known = ev.low, true
@@ -155,8 +155,9 @@ func (j *judge) judgeRun(s *sub, sp *subPart, d *delivery, ev *subEvent) {
 	if d.running {
 		limit = max(limit, d.end)
 	}
-	if ev.op == d.late {
-		limit = max(limit, d.lateEnd)
+	late := client != d.client && d.running && ev.call < d.taken // answered later, but granted earlier
+	if late {
+		limit = max(limit, d.ends[client])
 	}
 	if !s.vague() {
 		limit = j.wantedFrom(s, sp, limit, ev.low)
@@ -169,11 +170,11 @@ func (j *judge) judgeRun(s *sub, sp *subPart, d *delivery, ev *subEvent) {
 			j.failSkipped(s, sp, ev, limit)
 		}
 	}
+	if d.ends[client] = ev.high; late {
+		d.late = ev.op
+		return
+	}
 	if client != d.client {
-		if d.running && ev.call < d.taken {
-			d.late, d.lateEnd = ev.op, ev.high
-			return // answered later, but granted earlier
-		}
 		d.client, d.taken = client, ev.by
 	}
 	if d.running && !sp.nacked && !ev.repeat && !d.leaseOver(s, ev) {

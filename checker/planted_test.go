@@ -194,6 +194,14 @@ var planted = []struct {
 		b.pull(span{1020, 1021}, "m2", 2, 6, 8)
 		return b
 	}},
+	{SkippedMessage, "in a late answer to the process before", func() *book {
+		b := filled()
+		b.pull(span{1000, 1010}, "m1", 1, 0, 6)
+		b.pull(span{1015, 1040}, "m1", 1, 7, 8)
+		b.pull(span{1020, 1030}, "m1", 1, 0, 2).Pull.Sequence = 1
+		b.h.Ops[len(b.h.Ops)-1].Client = 7
+		return b
+	}},
 	{SkippedMessage, "after a seek back", func() *book {
 		b := filled().drained()
 		b.seek(span{2000, 2001}, TargetEarliest, 0, 2)

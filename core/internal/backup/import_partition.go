@@ -22,7 +22,7 @@ type partitionImport struct {
 	rebuild   *tier.Rebuild
 	survey    *tier.Survey
 	imported  []byte        // the partition's own manifest
-	readStart *model.Offset // set if compacted messages precede its objects
+	readStart *model.Offset // set if compacted messages precede its objects, or their first ones are deleted
 }
 
 // step returns the import as a step that, after an error, continues with the part that failed.
@@ -102,6 +102,8 @@ func (p *partitionImport) importLog(done func(error)) {
 		if c := &b.Compacted; c.FirstPosition < c.EndPosition {
 			p.chunks = append(p.chunks, chunkUse{p.row, c.FirstPosition, c.EndPosition})
 			p.readStart, out.LastTime = &c.Start, max(out.LastTime, c.LastTime)
+		} else if b.DeletedBelow > out.Start {
+			p.readStart = &b.DeletedBelow
 		}
 		p.survey = p.s.NewSurvey(p.group, b.Log)
 		done(nil)

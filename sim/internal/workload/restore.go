@@ -303,7 +303,7 @@ func (d *drill) compare(old, got *checker.FinalLog) {
 		d.World.Violate(restoredMessages, "%s/%d ends at %d, beyond the source's %d", old.Topic, old.Partition,
 			r.End, old.HighWatermark)
 	}
-	start := old.LogStart
+	start := min(old.LogStart, r.Start)
 	if r.Warning != "" { // without a manifest, a failed upload can leave only the later objects
 		start = r.Start
 	}

@@ -99,7 +99,9 @@ func Covers(store *simstore.Store, g model.GroupID, from, to model.Offset) bool 
 	ends := map[model.Offset][]model.Offset{} // after a rollback, objects of two histories overlap
 	for _, o := range store.Objects("") {
 		if k := ParseObjectKey(o.Key); k.Group == g && k.Data && store.Intact(o.Key) && !strings.HasSuffix(o.Key, ".page") {
-			ends[k.First] = append(ends[k.First], k.Second)
+			if first := max(k.First, from); first < k.Second { // DeleteRecords can start a log inside an object
+				ends[first] = append(ends[first], k.Second)
+			}
 		}
 	}
 	for reached := []model.Offset{from}; len(reached) > 0; {

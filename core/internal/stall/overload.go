@@ -41,6 +41,9 @@ type Overload struct {
 // Active reports whether the node is overloaded.
 func (o *Overload) Active(now model.Mono) bool { return now < o.until }
 
+// Busy reports whether a delay would make the node overloaded.
+func (o *Overload) Busy(now model.Mono) bool { return now < o.busyUntil }
+
 // CountTraffic takes the size of a packet to or from a peer.
 func (o *Overload) CountTraffic(now model.Mono, bytes int) {
 	if now >= o.secondEnd {
@@ -53,7 +56,7 @@ func (o *Overload) CountTraffic(now model.Mono, bytes int) {
 
 // ObserveDelay takes the time by which a timer, a peer's response or an fsync was late.
 func (o *Overload) ObserveDelay(now model.Mono, late time.Duration) {
-	if late > o.Tolerance && now < o.busyUntil {
+	if late > o.Tolerance && o.Busy(now) {
 		o.until = now.Add(overloadMemory)
 	}
 }

@@ -64,13 +64,15 @@ func (r *Runner) losesOne() (stuck string) {
 		l.acked[t.Name] = r.World.Loop.Now
 		l.publish(t.Name, 1)
 	}
-	// Overload during the faults delays failover, but only for a while.
-	r.World.Run(overloadEndsIn, func() bool {
-		return !slices.ContainsFunc(r.World.Nodes, func(n *world.Node) bool { return n.Up && n.Host.Shard().Overloaded() })
-	})
 	if stuck := l.flows(); stuck != "" || r.World.Broken != nil {
 		return stuck
 	}
+	// Overload during the faults or the catch-up after them delays failover, but only for a while.
+	r.World.Run(overloadEndsIn, func() bool {
+		return !slices.ContainsFunc(r.World.Nodes, func(n *world.Node) bool {
+			return n.Up && (n.Host.Shard().Overloaded() || n.Host.Shard().Load().BulkTraffic)
+		})
+	})
 	s := r.World.Stream("one lost")
 	n, way := l.victim(cat, s), losses[random.Pick(s, 0, 0, 1, 2, 3)]
 	if n == nil {

@@ -29,6 +29,28 @@ func TestDeletedRecordsAreHiddenAndTrimmed(t *testing.T) {
 	}
 }
 
+func TestDeletedTimeIsLocatedWithTheTimeOfTheStart(t *testing.T) {
+	for _, hotBytes := range []int{1, 1 << 20} {
+		h, _ := lead(t, Limits{HotBytes: hotBytes})
+		fill(t, h, 6, time.Second)
+		locate := func(req *call.Locate) call.Located {
+			resp, err := h.Do(req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return *resp.(*call.Located)
+		}
+		deleted := locate(&call.Locate{Where: model.Start{Kind: model.StartOffsets}, Offset: 1}).OldestTime
+		if _, err := h.Do(&call.LogStart{Offset: 3}); err != nil {
+			t.Fatal(err)
+		}
+		got, want := locate(&call.Locate{Where: model.Start{Kind: model.StartTime, Time: deleted}}), locate(&call.Locate{})
+		if got.Offset != 3 || got.OldestTime != want.OldestTime {
+			t.Errorf("with a cache of %d bytes: got %+v, want %+v", hotBytes, got, want)
+		}
+	}
+}
+
 func TestDeletedRecordsStayHiddenAfterARestore(t *testing.T) {
 	source := New(Config{})
 	source.st.remote.Append(tier.Ref{End: 10, Bytes: 100})

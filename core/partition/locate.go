@@ -143,22 +143,31 @@ func (m *Machine) placed(h host.Group, r *reader, data []byte, err *model.Error)
 	}
 	switch {
 	case found != nil && found.Next() <= m.st.readStart(), !byTime && r.offset < m.st.readStart():
-		at, _ := m.timeOf(m.st.readStart())
-		m.located(h, r, m.st.readStart(), at)
+		m.locateStart(h, r)
 	case err != nil:
 		m.finish(h, r, nil, err)
 	case found == nil || found.Next() > m.st.next:
 		m.finish(h, r, nil, unavailable("the messages for this time are not readable yet"))
 	case byTime:
-		m.located(h, r, found.Base(), found.AppendTime())
+		m.located(h, r, max(found.Base(), m.st.readStart()), found.AppendTime())
 	default:
 		m.located(h, r, r.offset, found.AppendTime())
 	}
 }
 
+// locateStart replaces a position that is deleted with the log start, which has another append time.
+func (m *Machine) locateStart(h host.Group, r *reader) {
+	r.locate = &call.Locate{Where: model.Start{Kind: model.StartEarliest}}
+	m.restart(h, r)
+}
+
 func (m *Machine) located(h host.Group, r *reader, o model.Offset, at model.Wall) {
+	if o < m.st.readStart() {
+		m.locateStart(h, r)
+		return
+	}
 	m.finish(h, r, &call.Located{
-		Offset: max(o, m.st.readStart()), HighWatermark: m.st.next, LogStart: m.st.readStart(), Bytes: m.Bytes(),
+		Offset: o, HighWatermark: m.st.next, LogStart: m.st.readStart(), Bytes: m.Bytes(),
 		OldestTime: at,
 	}, nil)
 }

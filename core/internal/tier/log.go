@@ -195,7 +195,9 @@ func (b *Backup) Code(c *wire.Codec) {
 		wire.Uint(c, &b.DeletedBelow)
 	}
 	if v := &b.Compacted; compacted || c.Decoding && len(c.Buf) > 0 {
-		c.Bytes(&v.Index)
+		if c.Bytes(&v.Index); len(v.Index) == 0 {
+			c.Fail(errors.New("the compacted messages have no index"))
+		}
 		wire.Uint(c, &v.Start)
 		wire.Int(c, &v.LastTime)
 		wire.Uint(c, &v.FirstPosition)

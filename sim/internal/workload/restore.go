@@ -67,7 +67,7 @@ type drill struct {
 	saved      *world.Objects // the source's view of the store at the disaster
 	backup     *world.Backup
 	exact      bool // the source was idle then, so its cursors were all saved
-	c          *Client
+	c, early   *Client
 	report     *call.RestoreStatus
 	unfiltered map[string]string // the topics of the subscriptions that get every message
 }
@@ -127,7 +127,8 @@ func (d *drill) restoreUnderFaults() string {
 	}
 	nemesis := faults.StartAtPoints(w, w.Opts.Objects.RestoreFaults)
 	// This message must not get an offset before the partition has been restored.
-	d.must(d.NewClient("early"), &call.Publish{Topic: w.Opts.Topics[0].Name, HasPartition: true,
+	d.early = d.NewClient("early")
+	d.must(d.early, &call.Publish{Topic: w.Opts.Topics[0].Name, HasPartition: true,
 		Messages: []batch.Message{{Payload: []byte("early")}}}, nil)
 	q := &call.Restore{Source: d.saved.ClusterID, TakeOwnership: d.c.rand.IntN(2) == 0}
 	q.TakeOwnership = q.TakeOwnership || w.Opts.Objects.FollowUp == config.DeleteTopics
@@ -233,6 +234,7 @@ func (d *drill) resume() string {
 			}
 		}
 	}
+	d.early.dead = true // a later retry could land after the logs are read back
 	for _, n := range d.World.Nodes {
 		n.Crash(d.World.DrawUnsynced(d.c.rand))
 		n.Start()

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"testing"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -48,5 +49,16 @@ func TestRepeatedPullSpansManyReads(t *testing.T) {
 	}
 	if batches := f.result(1).(*call.PullResult).Ranges[0].Batches; len(batches) != end {
 		t.Fatalf("the response has %d batches", len(batches))
+	}
+}
+
+// Only a new round renews the session, so a wait for partitions shortens the wait for messages.
+func TestWaitForTheGrantCountsTowardTheRound(t *testing.T) {
+	f := newFake(t)
+	f.request(1, pullOf(1, 5*time.Second))
+	f.pass(100 * time.Millisecond)
+	f.grant(false, call.Range{Partition: 0})
+	if wait := f.reads(1)[0].req.(*call.Read).Wait; wait != 900*time.Millisecond {
+		t.Fatalf("the read waits for %v", wait)
 	}
 }

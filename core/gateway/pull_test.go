@@ -125,17 +125,6 @@ func TestPullEndsWithTheFirst(t *testing.T) {
 	}
 }
 
-// Only a new round renews the session, so a wait for partitions shortens the wait for messages.
-func TestWaitForTheGrantCountsTowardTheRound(t *testing.T) {
-	f := newFake(t)
-	f.request(1, pullOf(1, 5*time.Second))
-	f.pass(100 * time.Millisecond)
-	f.grant(false, call.Range{Partition: 0})
-	if wait := f.reads(1)[0].req.(*call.Read).Wait; wait != 900*time.Millisecond {
-		t.Fatalf("the read waits for %v", wait)
-	}
-}
-
 // What the replica here has is read from it, and says nothing of who leads; when it
 // fails after all, the leader is asked at once.
 func TestPullReadsNearby(t *testing.T) {

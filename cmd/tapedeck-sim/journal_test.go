@@ -102,3 +102,11 @@ func TestAScenarioReplaysOnARealEngine(t *testing.T) {
 		t.Errorf("the scenario gives trace %016x, the seed %016x; error: %v", got.Hash, run.Hash, err)
 	}
 }
+
+// This seed draws damage to a batch of the last journal write, which recovery would take for a torn one.
+func TestUndetectableDamageIsAvoidedOnTidwall(t *testing.T) {
+	o, done := (&seedFlags{engineFlag: engineFlag{Journal: "tidwall"}}).prepare(18001827)
+	if run := runTo(o, done, sim.View{}); run.Exit != sim.Passed {
+		t.Error(run.Why)
+	}
+}

@@ -328,7 +328,7 @@ func mayLookTorn(n *world.Node, name string) bool {
 	}
 	var last []byte // of the journal's files
 	for _, f := range n.Disk.Files() {
-		if path.Dir(f.Name) == "journal" && f.Size > 0 {
+		if strings.HasPrefix(f.Name, "journal/0") && f.Size > 0 { // tidwall has a folder for each generation
 			last = n.Disk.Bytes(f.Name)
 		}
 	}

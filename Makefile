@@ -58,7 +58,7 @@ demo: build ## start a cluster and demonstrate publish, pull, ack, replay, tiere
 
 # The packages of race-concurrent do not run a second time without the race detector.
 test: UNIT_PACKAGES = $$($(GO) list ./... | grep -vE '^[^/]+/[^/]+/[^/]+/(node|client)(/|$$)')
-test: setup vet race-concurrent unit ## run vet, all tests, the race detector and the simulator (about eight minutes on two cores at first)
+test: setup vet race-concurrent unit ## run vet, all tests, the race detector and the simulator (about nine minutes on two cores at first)
 
 unit: build ## run all Go tests and simulate TEST_SEEDS
 	bin/tapedeck-sim sweep --seeds $(TEST_SEEDS)

@@ -103,10 +103,14 @@ func TestAScenarioReplaysOnARealEngine(t *testing.T) {
 	}
 }
 
-// This seed draws damage to a batch of the last journal write, which recovery would take for a torn one.
-func TestUndetectableDamageIsAvoidedOnTidwall(t *testing.T) {
-	o, done := (&seedFlags{engineFlag: engineFlag{Journal: "tidwall"}}).prepare(18001827)
-	if run := runTo(o, done, sim.View{}); run.Exit != sim.Passed {
-		t.Error(run.Why)
+func TestRegressionSeedsOnTidwall(t *testing.T) {
+	for _, seed := range []uint64{
+		18001827, // damages a batch of the last journal write, which recovery would take for a torn one
+		19001847, // a consumer reads a backlog from its rack's follower in short reads
+	} {
+		o, done := (&seedFlags{engineFlag: engineFlag{Journal: "tidwall"}}).prepare(seed)
+		if run := runTo(o, done, sim.View{}); run.Exit != sim.Passed {
+			t.Errorf("seed %d: %s", seed, run.Why)
+		}
 	}
 }

@@ -273,6 +273,9 @@ func (m *Machine) give(h host.Group, r *reader, res *call.ReadResult) {
 		m.index(h, r)
 		return
 	}
+	if r.follower {
+		res.HighWatermark = m.st.next
+	}
 	if r.filter != nil {
 		m.sift(h, r, res)
 		return

@@ -245,7 +245,7 @@ func (r *round) take(s *scan, res *call.ReadResult) bool {
 	case s.reads >= maxScanReads || r.h.Now() >= r.began.Add(2*maxRoundWait): // the session needs a new grant
 		return false
 	}
-	// Only a leader reports the end of the log.
+	// A follower reports the end of its log only to a FollowerRead.
 	return at != res.HighWatermark &&
 		(at < res.HighWatermark || at > res.Next || len(res.Filtered) > 0 || r.holds(s, amount{1, 1}))
 }

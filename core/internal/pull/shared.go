@@ -35,7 +35,7 @@ func (r *round) noteLogEnd(s *scan, res *call.ReadResult) {
 		r.probe = call.Read{Offset: end + n - 1, MaxBytes: 1, MaxMessages: 1}
 		return r.h.Holds(s.group, &r.probe)
 	}
-	if res.HighWatermark == 0 && has(1) { // only a leader reports the end
+	if res.HighWatermark == 0 && has(1) { // the local follower did not report the end
 		n := model.Offset(maxEndProbe)
 		for n > 1 && !has(n) {
 			n /= 2

@@ -435,7 +435,7 @@ const maxHandOvers = 8
 // balance hands leadership to the replica that placement prefers, once that is
 // caught up and nothing is under way here.
 func (s *Shard) balance(m *member) {
-	if s.Overloaded() && !s.diskLow {
+	if s.overload.Active(s.now.Mono) && !s.diskLow {
 		return
 	}
 	preferred, after := s.preferred(m)

@@ -85,7 +85,6 @@ type Load struct {
 	ClockUntrusted                          bool   // the wall clock stepped or differs from the peers', so nothing ages
 	Unfit                                   bool   // it cannot use the cluster's object store, and avoids leadership
 	Behind                                  bool   // … since segments are not written fast enough
-	BulkTraffic                             bool   // it has recently moved so much that a delay counts as overload
 
 	PacketsTooNew  uint64         // dropped since the start because they need a newer release
 	ClusterVersion compat.Version // as applied here; 0: the node has not joined a cluster
@@ -103,7 +102,7 @@ func (s *Shard) Load() Load {
 		Unrepaired: s.reader.damage.unrepaired, Scrubbed: s.reader.scrub.bytes, PacketsDamaged: s.peers.packetsDamaged,
 		DiskLow: s.diskLow, DiskHangs: s.journal.disk.Hangs, Unfit: s.fitness.unfit, Behind: s.behind}
 	l.RecentBytes, l.ClockUntrusted = s.RecentBytes(), !s.clock.awaitsPeerClocks() && !s.clock.trusted()
-	l.PacketsTooNew, l.BulkTraffic = s.peers.packetsTooNew, s.overload.Busy(s.now.Mono)
+	l.PacketsTooNew = s.peers.packetsTooNew
 	l.SupportedVersion, l.PreparedVersion = s.cfg.MaxVersion, s.upgrade.Advertisement().Prepared
 	if s.meta != nil {
 		l.ClusterVersion = compat.Active(s.Catalog())
@@ -266,8 +265,11 @@ func skipError(c *wire.Codec) {
 	call.CodeError(c, &err)
 }
 
-// Overloaded reports whether the node currently waits longer for silent peers.
-func (s *Shard) Overloaded() bool { return s.overload.Active(s.now.Mono) }
+// MayDelayFailover reports whether the node could wait longer than usual for a silent peer, because
+// it is overloaded or has recently exchanged bulk traffic.
+func (s *Shard) MayDelayFailover() bool {
+	return s.overload.Active(s.now.Mono) || s.overload.Busy(s.now.Mono)
+}
 
 // ClusterID returns the id of this node's cluster, or false if the node has not
 // created or joined one yet. The id never changes afterwards.

@@ -22,7 +22,7 @@ type partitionImport struct {
 	rebuild   *tier.Rebuild
 	survey    *tier.Survey
 	imported  []byte        // the partition's own manifest
-	readStart *model.Offset // set if compacted messages precede its objects, or their first ones are deleted
+	readStart *model.Offset // the first readable offset, if it differs from the start of the first object
 }
 
 // step returns the import as a step that, after an error, continues with the part that failed.

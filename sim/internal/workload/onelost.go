@@ -70,7 +70,7 @@ func (r *Runner) losesOne() (stuck string) {
 	// Overload during the faults or the catch-up after them delays failover, but only for a while.
 	r.World.Run(overloadEndsIn, func() bool {
 		return !slices.ContainsFunc(r.World.Nodes, func(n *world.Node) bool {
-			return n.Up && (n.Host.Shard().Overloaded() || n.Host.Shard().Load().BulkTraffic)
+			return n.Up && n.Host.Shard().MayDelayFailover()
 		})
 	})
 	s := r.World.Stream("one lost")

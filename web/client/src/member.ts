@@ -3,6 +3,7 @@
 
 import { durationFromMs, durationMs, timestampNow } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
+import { AckQueue, maxOffsetsPerRequest } from "./acks.js";
 import { Mode, type GetSubscriptionResponse, type PullResponse } from "./api.js";
 import { backoffMs, Condition, ranOutOfTime, sleep } from "./async.js";
 import type { Connection } from "./connection.js";
@@ -40,7 +41,6 @@ interface Nack extends NackOptions {
   released: Lease[];
 }
 
-const maxOffsetsPerRequest = 5000;
 const pullWaitMs = 5000;
 const settingsRefreshMs = 30_000;
 /** How long an abandoned pull may still reach the coordinator. */
@@ -72,7 +72,7 @@ export class Member {
   #uncertainUntil = 0;
   /** A newer process uses the member name, so this one must neither renew nor end the session. */
   #replaced = false;
-  #acks: Lease[] = [];
+  readonly #acks = new AckQueue();
   #nacks: Nack[] = [];
   /** The lowest offset of each group that was nacked since the current pull was sent. */
   readonly #nackedDuringPull = new Map<string, bigint>();
@@ -104,7 +104,7 @@ export class Member {
 
   ack(lease: Lease): void {
     if (!this.leases.release(lease)) return;
-    this.#acks.push(lease);
+    this.#acks.pending.push(lease);
     this.changed.notify();
   }
 
@@ -117,9 +117,9 @@ export class Member {
 
   /** Waits for the responses to all acks and nacks that are queued now. */
   async flush(): Promise<void> {
-    const queued = new Set([...this.#acks, ...this.#nacks]);
+    const queued = new Set([...this.#acks.pending, ...this.#nacks]);
     const deadline = performance.now() + this.#connection.timeoutMs;
-    while (this.#acks.some((ack) => queued.has(ack)) || this.#nacks.some((nack) => queued.has(nack))) {
+    while (this.#acks.pending.some((ack) => queued.has(ack)) || this.#nacks.some((nack) => queued.has(nack))) {
       if (this.#stopAll.signal.aborted || performance.now() >= deadline) {
         throw (
           this.fatal ??
@@ -186,7 +186,7 @@ export class Member {
     const { count, bytes, hasQueued, ordering } = this.leases;
     const used = Math.max(count / this.#maxMessages, bytes / this.#maxBytes);
     if (this.#nacks.length > 0 && ordering !== "none") return false;
-    return used < (hasQueued ? 0.5 : 1) && this.#acks.length + this.#nacks.length < this.#maxMessages * 2;
+    return used < (hasQueued ? 0.5 : 1) && this.#acks.pending.length + this.#nacks.length < this.#maxMessages * 2;
   }
 
   async #pullLoop(signal: AbortSignal): Promise<void> {
@@ -284,35 +284,36 @@ export class Member {
   }
 
   async #ackLoop(signal: AbortSignal): Promise<void> {
-    let limit = maxOffsetsPerRequest;
     let failures = 0;
     while (!signal.aborted) {
-      if (this.#acks.length === 0) {
+      const batch = this.#acks.next();
+      if (batch.length === 0) {
         await this.changed.wait(signal);
         continue;
       }
-      // The broker limits the acks ahead of a cursor. When it throttles, only the lowest offsets can succeed.
-      const { generation } = this.#acks[0]!;
-      const batch = this.#acks
-        .filter((lease) => lease.generation === generation)
-        .sort((a, b) => Number(a.message.offset - b.message.offset))
-        .slice(0, limit);
+      const { generation } = batch[0]!;
       const errors = await this.#sendAcks(batch, generation, signal);
       if (signal.aborted) return;
-      let transient: TapedeckError | undefined;
+      const transient: TapedeckError[] = [];
       for (const [partition, error] of errors) {
         if (error.reason === "FENCED") this.leases.fence(partition, generation + 1n);
-        else if (error.retryable) transient = error;
+        else if (error.retryable) transient.push(error);
         else throw error;
       }
       for (const error of new Set(errors.values())) this.#options.onError?.(error);
-      const done = new Set(batch.filter(({ message }) => !errors.get(message.partition)?.retryable));
-      this.#acks = this.#acks.filter((lease) => !done.has(lease));
+      this.#acks.settle(
+        batch.filter(({ message }) => !errors.get(message.partition)?.retryable),
+        batch.filter(({ message }) => errors.get(message.partition)?.reason === "THROTTLED"),
+      );
       this.changed.notify();
-      limit =
-        transient?.reason === "THROTTLED" ? Math.ceil(batch.length / 2) : Math.min(limit * 2, maxOffsetsPerRequest);
-      failures = transient ? failures + 1 : 0;
-      if (transient) await sleep(backoffMs(failures, transient.retryAfterMs), signal);
+      failures = transient.length > 0 ? failures + 1 : 0;
+      if (failures === 0) continue;
+      // An ack that may make room does not wait, because its lease could expire meanwhile.
+      const throttled = transient.every(({ reason }) => reason === "THROTTLED");
+      const retryAt = performance.now() + backoffMs(failures, transient[0]!.retryAfterMs);
+      while (!signal.aborted && performance.now() < retryAt && !(throttled && this.#acks.hasUntried())) {
+        await this.changed.wait(signal, retryAt - performance.now());
+      }
     }
   }
 

@@ -3,13 +3,16 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
+import { create } from "@bufbuild/protobuf";
+import { anyPack } from "@bufbuild/protobuf/wkt";
 import { ConnectError, type Interceptor } from "@connectrpc/connect";
 import { expect, test } from "@playwright/test";
 import { build, type Rolldown } from "vite";
 import { Cluster, range, root } from "../../testing/cluster.js";
-import { CleanupPolicy, Mode } from "../src/api.js";
+import { AckResponseSchema, CleanupPolicy, Mode, type AckRequest } from "../src/api.js";
 import { Connection } from "../src/connection.js";
 import { TapedeckError } from "../src/errors.js";
+import { ErrorInfoSchema, RetryInfoSchema } from "../src/gen/google/rpc/error_details_pb.js";
 import { Client, Code, keyHash, partitionFor, type ClientOptions, type Delivery } from "../src/index.js";
 
 let cluster: Cluster;
@@ -294,6 +297,40 @@ test("a static member with a filter can collect messages before it acks them", a
   }
   expect(seen).toEqual(range(90).map((i) => i * 3));
   expect((await state()).members).toMatchObject([{ id: "worker", leased: 0n }]);
+});
+
+test("throttled acks delay neither another partition nor the ack that makes room", async () => {
+  const { subscription, state } = await setUp(40, { mode: Mode.SHARED }, 2);
+  const details = [
+    anyPack(ErrorInfoSchema, create(ErrorInfoSchema, { reason: "THROTTLED" })),
+    anyPack(RetryInfoSchema, create(RetryInfoSchema, { retryDelay: { seconds: 60n } })),
+  ];
+  // Partition 0 accepts no ack until it gets the one for offset 0 alone.
+  let [full, throttles] = [true, 0];
+  const throttle: Interceptor = (next) => async (request) => {
+    const ack = request.message as AckRequest;
+    const offsets = ack.offsets.find(({ partition }) => partition === 0)?.offsets;
+    full &&= offsets?.join() !== "0";
+    if (!full || !offsets) return next(request);
+    ack.offsets = ack.offsets.filter(({ partition }) => partition !== 0);
+    const results = [{ partition: 0, error: { code: Code.ResourceExhausted, details } }];
+    const response = ack.offsets.length > 0 ? await next(request) : { header: new Headers(), trailer: new Headers() };
+    throttles++;
+    return { ...response, message: create(AckResponseSchema, { results }) };
+  };
+  const held: Delivery[] = [];
+  for await (const message of intercept("Ack", throttle).subscribe(subscription, { onError() {} })) {
+    if (held.push(message) < 40) continue;
+    const [lowest, ...rest] = held.filter(({ partition }) => partition === 0);
+    for (const delivery of rest) delivery.ack();
+    await expect.poll(() => throttles).toBeGreaterThan(0);
+    for (const delivery of held) if (delivery.partition === 1) delivery.ack();
+    await expect.poll(async () => (await state()).lag).toBe(BigInt(rest.length + 1));
+    lowest.ack();
+    await expect.poll(async () => (await state()).lag).toBe(0n);
+    break;
+  }
+  expect(throttles).toBeLessThan(45);
 });
 
 test("a subscriber moves to the server in its rack", async () => {

@@ -61,6 +61,9 @@ func testPositions(s shell) {
 	}
 	s.matches("fetch logs/0@2", "^0/2\t\tc\n$")
 	s.matches("dlq show dead logs/0@8", `payload +z`)
+	s.matches("dlq show dead/0@2", `payload +z`)
+	s.fails("dlq show logs/0@2", "not a dead letter")
+	s.fails("dlq show dead", "dead/0@17")
 	s.ok("", "topic create again --replicas 1")
 	s.matches("dlq redrive dead --to again 0:0,0:1 logs/0@8", "sent 3 messages")
 	s.fails("dlq show dead logs/0@7", "0/0 0/1")

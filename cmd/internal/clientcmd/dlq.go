@@ -198,8 +198,8 @@ func eachLetter(ctx context.Context, cl *client.Client, topic string, partition 
 
 type dlqShowCmd struct {
 	Flags
-	Topic string   `arg:"" help:"Dead-letter topic."`
-	At    []string `arg:"" name:"partition/offset" help:"Message position, such as 0/17, or its origin in dlq list."`
+	Topic string   `arg:"" help:"Dead-letter topic, or a position in it such as dead/0@17."`
+	At    []string `arg:"" optional:"" name:"partition/offset" help:"Message position, such as 0/17, or its origin in dlq list."`
 }
 
 // letterFrom searches a dead-letter topic for the only letter with the given origin.
@@ -256,9 +256,20 @@ func letterAt(ctx context.Context, cl *client.Client, topic, text string) (lette
 
 // run shows a dead letter.
 func (c *dlqShowCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
-	m, err := letterAt(ctx, cl, c.Topic, strings.Join(c.At, "/"))
+	text := strings.Join(c.At, "/")
+	if len(c.At) == 0 {
+		at, err := parsePosition(c.Topic)
+		if err != nil || at.topic == "" {
+			return errors.New("name a topic and a position, such as dead 0/17 or dead/0@17")
+		}
+		c.Topic, text = at.topic, c.Topic
+	}
+	m, err := letterAt(ctx, cl, c.Topic, text)
 	if err != nil {
 		return err
+	}
+	if len(c.At) == 0 && m.Attributes[letterTopic] == "" {
+		return fmt.Errorf("%s is not a dead letter; if it is the origin of one, put the dead-letter topic before it", text)
 	}
 	if p.json {
 		return p.message(m)

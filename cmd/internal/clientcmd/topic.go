@@ -206,6 +206,9 @@ func (c *topicUpdateCmd) run(ctx context.Context, cl *client.Client, p *printer)
 	if err == nil && c.Retention != nil && *c.Retention == 0 {
 		p.std.Notef("--retention 0 keeps the current value; use --retention forever to remove the time limit")
 	}
+	if err == nil && c.Partitions != nil {
+		p.std.Notef("adding partitions moves keys, so a key's new messages may be consumed before its older ones")
+	}
 	if err == nil && c.Replicas != nil {
 		p.std.Notef("replicas are added or removed in the background; wait for that with: tapedeck cluster rebalance")
 	}

@@ -220,7 +220,6 @@ func (m *groupMember) heartbeat() {
 
 // poll takes one step of consuming.
 func (m *groupMember) poll() {
-	g := m.group
 	again := func() { m.after(m.rand.About(200*time.Millisecond), m.poll) }
 	switch n := m.rand.IntN(8); {
 	case len(m.reading) < len(m.owned):
@@ -232,20 +231,36 @@ func (m *groupMember) poll() {
 	case len(m.reading) == 0:
 		again()
 	default:
-		p := random.Pick(m.rand, m.reading...)
-		q := &call.Fetch{Topic: g.topic, Partition: p, Offset: m.next[p], Unpacked: true}
-		m.Ask(q, time.Second, func(result call.ClientResult, err *model.Error) {
-			if err != nil {
-				m.failed(int(p), err)
-			} else if problem := m.consume(int(p), result.(*call.FetchResult)); problem != "" {
-				m.run.World.Violate(kafkaReads, "partition %d at offset %d: %s", p, m.next[p], problem)
-			}
-			if g.processed[p] = max(g.processed[p], m.next[p]); n < 2 || m.next[p] > q.Offset {
-				m.commit(m.positions())
-			}
-			again()
-		})
+		m.fetch(random.Pick(m.rand, m.reading...), n < 2, again)
 	}
+}
+
+// fetch reads a partition and commits any progress. In a healed cluster it reads on to the end,
+// because the backlog must drain in time and a fetch may return only one small segment.
+func (m *groupMember) fetch(p model.Partition, alwaysCommit bool, done func()) {
+	if !slices.Contains(m.reading, p) { // revoked since the previous fetch
+		done()
+		return
+	}
+	g := m.group
+	q := &call.Fetch{Topic: g.topic, Partition: p, Offset: m.next[p], Unpacked: true}
+	m.Ask(q, time.Second, func(result call.ClientResult, err *model.Error) {
+		if err != nil {
+			m.failed(int(p), err)
+		} else if problem := m.consume(int(p), result.(*call.FetchResult)); problem != "" {
+			m.run.World.Violate(kafkaReads, "partition %d at offset %d: %s", p, m.next[p], problem)
+		}
+		g.processed[p] = max(g.processed[p], m.next[p])
+		advanced := m.next[p] > q.Offset
+		switch {
+		case advanced && m.run.healed:
+			m.after(time.Millisecond, func() { m.fetch(p, true, done) })
+			return
+		case advanced || alwaysCommit:
+			m.commit(m.positions())
+		}
+		done()
+	})
 }
 
 // readOffsets starts newly assigned partitions at their committed offsets, or else at the earliest.

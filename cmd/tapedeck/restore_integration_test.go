@@ -46,7 +46,10 @@ func (c *storedCluster) start() {
 	for i, address := range c.addresses {
 		id := fmt.Sprint("n", i+1)
 		cmd := exec.Command("../../bin/tapedeck", "serve", "--id", id, "--listen", address, "--peers",
-			strings.Join(peers, ","), "--data", filepath.Join(c.data, id), "--object-store", c.storeURL())
+			strings.Join(peers, ","), "--data", filepath.Join(c.data, id))
+		if c.store != "" {
+			cmd.Args = append(cmd.Args, "--object-store", c.storeURL())
+		}
 		must(c.t, cmd.Start())
 		c.processes = append(c.processes, cmd)
 	}
@@ -135,6 +138,26 @@ func copyObjects(t *testing.T, from, to string, keys []string) (complete bool) {
 }
 
 const createOrders = "topic create orders --partitions 1 --local-retention 1s"
+
+func TestIntegrationASubscriptionThatNeedsTheStoreIsBlocked(t *testing.T) {
+	t.Parallel()
+	c := startStoredCluster(t, 1, t.TempDir())
+	c.ok("", createOrders+" --replicas 1")
+	c.ok("", "subscription create orders/s")
+	c.publishAndSave("m", 3, 3)
+	evicted := regexp.MustCompile(`"local_?[sS]tart":\s*"3"`)
+	awaitTrue(t, "the messages are evicted", func() bool {
+		return evicted.MatchString(c.ok("", "topic get orders --json"))
+	})
+	c.stop()
+	c.store = ""
+	c.start()
+	consumer := exec.Command("../../bin/tapedeck", "sub", "orders/s", "--follow", "--server", c.server)
+	must(t, consumer.Start())
+	c.processes = append(c.processes, consumer)
+	awaitTrue(t, "the state is blocked", func() bool { return strings.Contains(c.ok("", "subscription list"), "blocked") })
+	c.ok("", "subscription get orders/s", "only in the object store")
+}
 
 func TestIntegrationRestoreAfterARollback(t *testing.T) {
 	t.Parallel()

@@ -198,7 +198,7 @@ type CursorState struct {
 	Fence     model.Generation
 	Leased    uint64 // messages delivered and not acked
 	Returned  uint64 // deliveries that ended without an ack, ever
-	Waits     string // why a dead letter is kept from its topic; empty: none is, or not for long
+	Waits     string // what holds up delivery; empty: nothing, or not for long
 }
 
 // Description answers Describe.

@@ -224,6 +224,11 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 		t = now
 	}
 	left := len(d.Cursors)
+	finish := func() {
+		if left--; left == 0 {
+			g.reply(rq, out, nil)
+		}
+	}
 	for i, cur := range d.Cursors {
 		p := &out.Partitions[i]
 		p.CursorState = cur
@@ -235,9 +240,11 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 					p.Lag, p.OldestTime = uint64(l.HighWatermark-from), l.OldestTime
 				}
 			}
-			if left--; left == 0 {
-				g.reply(rq, out, nil)
+			if p.Lag > 0 && p.Leased == 0 && p.Waits == "" && len(d.Members) > 0 {
+				g.describeStoreProblem(rq, t.Partitions[cur.Partition], p, finish)
+				return
 			}
+			finish()
 		}
 		if int(cur.Partition) >= len(t.Partitions) {
 			done(nil, model.Reasoned(model.Unavailable, model.ReasonStaleMap, retryPause,

@@ -42,6 +42,18 @@ func (g *Gateway) describeTier(rq *request, id model.GroupID, st *call.Partition
 	})
 }
 
+// describeStoreProblem sets Waits if a partition's next message is only in an object store that its
+// leader cannot use. The coordinator does not know of failed reads, so the members look healthy.
+func (g *Gateway) describeStoreProblem(rq *request, id model.GroupID, p *call.SubscriptionPartition, done func()) {
+	var st call.PartitionStatus
+	g.describeTier(rq, id, &st, func() {
+		if t := st.Tier; t != nil && t.Problem != "" && max(p.Cursor, p.LogStart) < t.LocalStart {
+			p.Waits = "the next messages are only in the object store: " + t.Problem
+		}
+		done()
+	})
+}
+
 func (g *Gateway) restoreCluster(rq *request, c *call.Restore) {
 	g.requireFeature(rq, tier.Feature, func() { g.forward(rq, model.MetaGroup, c) })
 }

@@ -79,6 +79,7 @@ func TestValuesThatMeanNothingAreRefused(t *testing.T) {
 		"sub orders/mail --wait=-1s":                   "--wait: -1s",
 		"sub orders/mail --wait=0s":                    "below the minimum of 1ms",
 		"sub orders/mail --timeout=0s":                 "--timeout",
+		"subscription seek o/m latest --partitions=":   "--partitions: empty value",
 		"sub orders/mail --member=":                    "--member: empty value",
 		"fetch orders --max=0":                         "--max: 0 is below the minimum of 1",
 		"fetch orders --wait=-1ms":                     "--wait",

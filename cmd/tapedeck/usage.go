@@ -203,7 +203,8 @@ func isEmpty(v reflect.Value) bool {
 	if v.Kind() == reflect.Pointer && !v.IsNil() {
 		v = v.Elem()
 	}
-	return v.Kind() == reflect.String && v.String() == ""
+	// An empty list of partitions would select all of them.
+	return (v.Kind() == reflect.String || v.Type() == reflect.TypeFor[[]uint32]()) && v.Len() == 0
 }
 
 func atLeast(v reflect.Value, least string) error {

@@ -35,6 +35,8 @@ var helpTexts = map[string]string{
 	"mode_help": "Delivery mode: ordered (each partition is assigned to one member) or shared " +
 		"(members compete for messages).",
 	"new_filter_help": "Attribute filter; true matches all messages.",
+	"attribute_help": `Attribute to set on every message. Repeatable. A semicolon separates attributes; ` +
+		`write \; for one in a value.`,
 	"new_partitions_help": "New number of partitions. It can only increase, and keys may then map to different " +
 		"partitions.",
 	"object_store_help": "Store for tiered storage and backups, the same on all nodes: file://DIR or " +

@@ -199,7 +199,7 @@ func eachLetter(ctx context.Context, cl *client.Client, topic string, partition 
 type dlqShowCmd struct {
 	Flags
 	Topic string   `arg:"" help:"Dead-letter topic, or a position in it such as dead/0@17."`
-	At    []string `arg:"" optional:"" name:"partition/offset" help:"Message position, such as 0/17, or its origin in dlq list."`
+	At    []string `arg:"" optional:"" name:"partition/offset" help:"Position, such as 0/17, or its origin in dlq list."`
 }
 
 // letterFrom searches a dead-letter topic for the only letter with the given origin.

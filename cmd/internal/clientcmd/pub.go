@@ -25,7 +25,7 @@ type pubCmd struct {
 	Key          string            `help:"Key for every message." xor:"key"`
 	Tombstone    bool              `help:"${tombstone_help}" env:"-"`
 	Partition    *uint32           `help:"Publish to this partition, regardless of the key." placeholder:"N" env:"-"`
-	Attribute    map[string]string `help:"Attribute to set on every message; repeatable." placeholder:"NAME=VALUE"`
+	Attribute    map[string]string `help:"${attribute_help}" placeholder:"NAME=VALUE"`
 	Compression  string            `help:"Compression: none, zstd or s2." enum:"none,zstd,s2" default:"none"`
 	At           string            `help:"${pub_at_help}" placeholder:"TIME" env:"-" xor:"due"`
 	Delay        *time.Duration    `help:"Schedule the messages after this delay, such as 10m or 7d." env:"-" xor:"due"`

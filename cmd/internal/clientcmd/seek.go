@@ -64,7 +64,7 @@ func (c *subscriptionSeekCmd) seek(
 // noteSeek prints each cursor's move, and then the number of retained messages that they pass.
 func noteSeek(std *cli.Stdio, summary string, before []*tapedeckv1.SubscriptionPartition,
 	after []*tapedeckv1.SeekCursor) {
-	var skipped, replayed uint64
+	var skipped, replayed, deleted uint64
 	var caveat string
 	for _, x := range after {
 		old := "unknown"
@@ -79,6 +79,10 @@ func noteSeek(std *cli.Stdio, summary string, before []*tapedeckv1.SubscriptionP
 		std.Notef("partition %d: cursor %s", x.GetPartition(), transition(old, fmt.Sprint(x.GetCursor())))
 		from, to := max(p.GetCursor(), p.GetLogStart()), max(x.GetCursor(), p.GetLogStart())
 		skipped, replayed = skipped+to-min(from, to), replayed+from-min(from, to)
+		deleted += to - x.GetCursor()
+	}
+	if deleted > 0 {
+		std.Notef("warning: the target includes %s that the topic no longer has", cli.Count(deleted, "message"))
 	}
 	std.Notef(summary, cli.Count(skipped, "message"), replayed, caveat)
 }

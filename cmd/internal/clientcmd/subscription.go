@@ -207,6 +207,9 @@ func (c *subscriptionListCmd) run(ctx context.Context, cl *client.Client, p *pri
 				attempts(s.GetMaxDeliveryAttempts()), s.GetDeadLetterTopic(), moment(s.GetCreateTime()), s.GetFilter(),
 				states[i].lag, states[i].state})
 		}
+		if slices.Contains(states, stateOf(nil)) {
+			p.std.Notef("some states could not be read in time; raise --timeout or name a topic")
+		}
 		return p.table("SUBSCRIPTION MODE ACK-DEADLINE ATTEMPTS DEAD-LETTERS CREATED FILTER LAG STATE", rows)
 	})
 }

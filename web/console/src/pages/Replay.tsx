@@ -61,6 +61,7 @@ export function Replay({ state }: { state: GetSubscriptionResponse }) {
   });
   const repeated = sum(moves, ({ cursor, offset }) => max(0n, cursor - offset));
   const skipped = sum(moves, ({ cursor, offset }) => max(0n, offset - cursor));
+  const deleted = sum(targets ?? [], ([p, offset]) => max(0n, (state.partitions[p]?.logStart ?? 0n) - offset));
   // A confirmation applies to one target only.
   const choice = JSON.stringify([target, at, offsets, snapshotName]);
   const maySkip = confirmed === choice;
@@ -146,6 +147,9 @@ export function Replay({ state }: { state: GetSubscriptionResponse }) {
           }}
         />
       </div>
+      {ready && deleted > 0n && (
+        <Notice tone="warn">The target includes {plural(deleted, "message")} that the topic no longer has.</Notice>
+      )}
       {error && <Notice tone="bad">{error.message}</Notice>}
       <p className="muted">
         Consumers can keep running. Messages that are in flight or were acknowledged out of order are also delivered

@@ -105,7 +105,9 @@ export function Health({ partitions }: Pick<GetTopicResponse, "partitions">) {
       </Badge>
     );
   return partitions.some((p) => p.atRisk) ? (
-    <Badge tone="warn">Under-replicated</Badge>
+    <Badge tone="warn" title="Replicas are down, behind or low on disk space">
+      At risk
+    </Badge>
   ) : (
     <Badge tone="good">Healthy</Badge>
   );

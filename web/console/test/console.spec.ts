@@ -450,6 +450,21 @@ test("edit settings, and replay to an offset and a snapshot", async ({ page }) =
   await expect(stat(page, "Lag")).toHaveText("10");
 });
 
+test("a replay to a snapshot of deleted messages warns", async ({ page }) => {
+  const subscription = "brief/s";
+  await client.admin.createTopic({ name: "brief", retentionTime: { seconds: 1n } });
+  await client.admin.createSubscription({ topic: "brief", name: "s" });
+  await client.admin.createSnapshot({ subscription, name: "start" });
+  await (await client.producer("brief")).publish({ json: 1 });
+  await expect.poll(async () => (await client.admin.getTopic({ topic: "brief" })).partitions[0].logStart).toBe(1n);
+  await open(page, `/subscriptions/${subscription}`);
+  await button(page, "Replay").click();
+  await button(page, "Snapshot").click();
+  await page.getByRole("dialog").getByLabel("Snapshot").selectOption("start");
+  await expect(page.getByRole("dialog")).toContainText("includes 1 message that the topic no longer has");
+  await screenshot(page, "replay-deleted");
+});
+
 test("lists sort by size, rate and lag, and every page fits a phone", async ({ page }) => {
   const [few, large, many] = ["rank.a_few_messages", "rank.b_one_large_message.from_the_warehouse", "rank.c_many"];
   for (const topic of [few, large, many]) {

@@ -34,7 +34,7 @@ type Fault struct {
 	// Call counts the test's calls of StartFaults from 0, and At is the time since that call.
 	Call    int
 	At, For time.Duration
-	// After delays the crash of a fault that waits for a request.
+	// After delays the crash of a fault that waits for a request. For a slow link, it is the extra latency.
 	After  time.Duration
 	Target string
 }

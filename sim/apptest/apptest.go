@@ -78,7 +78,8 @@ type Cluster struct {
 	faultCalls  int    // of StartFaults
 	stopFaults  func() // nil unless the schedule is running
 	workers     sync.WaitGroup
-	rebalancing sync.Map // names of the consumer groups to which Rebalance has added a member
+	rebalancing sync.Map    // names of the consumer groups to which Rebalance has added a member
+	joins       chan string // has a receiver while CoordinatorChange waits for a member to join; carries the group
 
 	mu        sync.Mutex
 	nodes     []*node
@@ -104,6 +105,7 @@ func (c *Cluster) run(test func(*testing.T, *Cluster)) {
 		return between(latency, 100*time.Microsecond, time.Millisecond)
 	})
 	c.history = newRecorder(c.random(streamResponses))
+	c.joins = make(chan string)
 	c.faultRandom = c.random(streamFaults)
 	c.log.start = time.Now()
 

@@ -37,11 +37,15 @@ func TestSeedFixesTheSchedule(t *testing.T) {
 // Each fault must be noticeable: as a redelivery, or as a message that takes long to be acknowledged.
 func TestEachFaultHasAnEffect(t *testing.T) {
 	for kind := range injectors {
-		if strings.HasPrefix(string(kind), "crash ") || kind == StoreErrors {
-			continue // see TestCrashPoints and TestObjectStore
+		if strings.HasPrefix(string(kind), "crash ") || kind == StoreErrors || kind == CoordinatorChange {
+			continue // see TestCrashPoints, TestObjectStore and TestCoordinatorChange
+		}
+		nodes := 1
+		if kind == QuorumLoss || kind == SlowLink {
+			nodes = 3
 		}
 		t.Run(string(kind), func(t *testing.T) {
-			Run(t, Options{Nodes: 1}, func(t *testing.T, c *Cluster) {
+			Run(t, Options{Nodes: nodes}, func(t *testing.T, c *Cluster) {
 				var deliveries, troubles atomic.Int64
 				c.CreateTopic("t", 2, "s")
 				c.Go(func(ctx context.Context, cl *client.Client) error {
@@ -65,6 +69,8 @@ func TestEachFaultHasAnEffect(t *testing.T) {
 						return deliveries.Load() > sent
 					case slices.Contains([]Fault{ConnectionReset, LostResponses}, kind):
 						return troubles.Load() > 0
+					case kind == SlowLink:
+						return time.Since(start) > 400*time.Millisecond
 					}
 					return time.Since(start) > time.Second
 				}
@@ -109,6 +115,7 @@ func TestMistakesAreReported(t *testing.T) {
 			func(c *Cluster) { c.Crash("n7") },
 			func(c *Cluster) { c.StartFaults("flood") },
 			func(c *Cluster) { c.StartFaults(StoreErrors) },
+			func(c *Cluster) { c.StartFaults(QuorumLoss) },
 			func(c *Cluster) { c.Publish("missing", "", "") },
 			func(c *Cluster) { _, _ = c.Client().NewProducer(c.Context(), "t") },
 			func(c *Cluster) { c.AwaitAcked("t/s") },
@@ -121,7 +128,8 @@ func TestMistakesAreReported(t *testing.T) {
 		}
 		Run(t, Options{Nodes: 10}, nil)
 	}, `unknown node "n7"`, `unknown fault "flood"`, "open a producer for missing", "close every producer",
-		"did not finish within 10s", "unacknowledged messages: 1", "Nodes must be 1 to 9", "needs Options.ObjectStore")
+		"did not finish within 10s", "unacknowledged messages: 1", "Nodes must be 1 to 9", "needs Options.ObjectStore",
+		"needs at least two nodes")
 	stacks := files["goroutines.txt"]
 	if !strings.Contains(stacks, "Producer") || strings.Contains(stacks, "reportLeak") {
 		t.Errorf("want only the leaked goroutines, got:\n%s", stacks)

@@ -74,6 +74,7 @@ func isEmptyRead(result call.ClientResult) bool {
 // serve executes a client's request at a node, with the faults that concern it.
 func (c *Cluster) serve(via route, request call.Client, handle func() (call.ClientResult, *model.Error),
 ) (call.ClientResult, *model.Error) {
+	c.announceJoin(via.client, request)
 	before, after := crashPoints(request)
 	arrived := c.log.now()
 	var dropped bool

@@ -25,8 +25,18 @@ const (
 	PowerLoss Fault = "power loss"
 	// DiskStall blocks the fsyncs of one node's journal.
 	DiskStall Fault = "disk stall"
-	// NodePartition cuts a node off from everything, from the other nodes, or from sending to them.
+	// NodePartition cuts a node off from everything, or from the other nodes in one or both directions.
 	NodePartition Fault = "node partition"
+	// NodeFreeze makes a node look like a stopped process: it accepts connections, and reads and sends nothing until
+	// it resumes. Its timers keep running.
+	NodeFreeze Fault = "frozen node"
+	// QuorumLoss freezes all nodes but one for 5 to 10 seconds. It needs at least two nodes.
+	QuorumLoss Fault = "lost quorum"
+	// SlowLink delays the traffic between one node and the others by 50 to 400 ms each way. It needs at least two nodes.
+	SlowLink Fault = "slow peer link"
+	// CoordinatorChange makes the consumer groups rebalance, and crashes the node that coordinates the first group
+	// whose member joins. It needs Options.Kafka.
+	CoordinatorChange Fault = "coordinator change"
 	// ClientPartition cuts a client off, often for longer than the default session timeout.
 	ClientPartition Fault = "client partition"
 	// ConnectionReset breaks all connections of one node.
@@ -59,45 +69,59 @@ const (
 
 // injector describes a kind of fault.
 type injector struct {
-	longest time.Duration
-	inject  func(injection)         // injects and undoes it
-	targets func(*Cluster) []string // nil if it has no target
-	delays  []time.Duration         // the choices for Fault.After
+	shortest, longest time.Duration           // shortest defaults to a quarter of longest
+	inject            func(injection)         // injects and undoes it
+	targets           func(*Cluster) []string // nil if it has no target
+	delays            []time.Duration         // the choices for Fault.After
 }
 
-const ms = time.Millisecond
+const (
+	ms  = time.Millisecond
+	sec = time.Second
+)
 
 var injectors = map[Fault]injector{
-	NodeCrash:       {8 * time.Second, func(f injection) { f.outage((*node).crash, f.node()) }, (*Cluster).nodeNames, nil},
-	NodeRestart:     {4 * time.Second, func(f injection) { f.outage((*node).stop, f.node()) }, (*Cluster).nodeNames, nil},
-	PowerLoss:       {2 * time.Second, func(f injection) { f.outage((*node).crash, f.allNodes()...) }, nil, nil},
-	DiskStall:       {8 * time.Second, func(f injection) { f.hold(f.node().disk.Stall) }, (*Cluster).nodeNames, nil},
-	NodePartition:   {8 * time.Second, injection.nodePartition, (*Cluster).partitions, nil},
-	ClientPartition: {20 * time.Second, injection.isolate, (*Cluster).clientHosts, nil},
-	ConnectionReset: {time.Second, injection.connectionReset, (*Cluster).nodeNames, nil},
-	LostResponses:   {4 * time.Second, func(f injection) { f.holdLoss(&f.history.lostResponses) }, nil, nil},
-	LostAcks:        {8 * time.Second, func(f injection) { f.holdLoss(&f.history.lostAcks) }, nil, nil},
-	Rebalance:       {8 * time.Second, injection.rebalance, nil, nil},
-	AppCrash:        {2 * time.Second, injection.appCrash, (*Cluster).appHosts, nil},
-	StoreErrors:     {8 * time.Second, func(f injection) { f.hold(f.store.Fail) }, nil, nil},
+	NodeCrash: {longest: 8 * sec, targets: (*Cluster).nodeNames,
+		inject: func(f injection) { f.outage((*node).crash, f.node()) }},
+	NodeRestart: {longest: 4 * sec, targets: (*Cluster).nodeNames,
+		inject: func(f injection) { f.outage((*node).stop, f.node()) }},
+	PowerLoss: {longest: 2 * sec, inject: func(f injection) { f.outage((*node).crash, f.allNodes()...) }},
+	DiskStall: {longest: 8 * sec, targets: (*Cluster).nodeNames, inject: func(f injection) { f.hold(f.node().disk.Stall) }},
+	SlowLink: {longest: 8 * sec, targets: (*Cluster).nodeNames, inject: injection.slowLink,
+		delays: []time.Duration{50 * ms, 100 * ms, 400 * ms}},
+
+	NodePartition:     {longest: 8 * sec, targets: (*Cluster).partitions, inject: injection.nodePartition},
+	NodeFreeze:        {longest: 8 * sec, targets: (*Cluster).nodeNames, inject: injection.freeze},
+	QuorumLoss:        {shortest: 5 * sec, longest: 10 * sec, targets: (*Cluster).nodeNames, inject: injection.loseQuorum},
+	ClientPartition:   {longest: 20 * sec, targets: (*Cluster).clientHosts, inject: injection.isolate},
+	ConnectionReset:   {longest: sec, targets: (*Cluster).nodeNames, inject: injection.connectionReset},
+	LostResponses:     {longest: 4 * sec, inject: func(f injection) { f.holdLoss(&f.history.lostResponses) }},
+	LostAcks:          {longest: 8 * sec, inject: func(f injection) { f.holdLoss(&f.history.lostAcks) }},
+	Rebalance:         {longest: 8 * sec, inject: injection.rebalance},
+	CoordinatorChange: {shortest: 4 * sec, longest: 8 * sec, inject: injection.changeCoordinator},
+	AppCrash:          {longest: 2 * sec, targets: (*Cluster).appHosts, inject: injection.appCrash},
+	StoreErrors:       {longest: 8 * sec, inject: func(f injection) { f.hold(f.store.Fail) }},
 
 	// The delays range from the network's latency to beyond the client's interval between acks.
-	CrashAfterDelivery: {4 * time.Second, injection.crashPoint, nil, []time.Duration{2 * ms, 10 * ms, 50 * ms, 200 * ms}},
-	CrashBeforeAck:     {4 * time.Second, injection.crashPoint, nil, nil},
-	CrashAfterAck:      {4 * time.Second, injection.crashPoint, nil, nil},
-	CrashBeforePublish: {4 * time.Second, injection.crashPoint, nil, []time.Duration{0, 200 * ms, 200 * ms, 600 * ms}},
-	CrashAfterPublish:  {4 * time.Second, injection.crashPoint, nil, nil},
+	CrashAfterDelivery: {longest: 4 * sec, inject: injection.crashPoint,
+		delays: []time.Duration{2 * ms, 10 * ms, 50 * ms, 200 * ms}},
+	CrashBeforeAck: {longest: 4 * sec, inject: injection.crashPoint},
+	CrashAfterAck:  {longest: 4 * sec, inject: injection.crashPoint},
+	CrashBeforePublish: {longest: 4 * sec, inject: injection.crashPoint,
+		delays: []time.Duration{0, 200 * ms, 200 * ms, 600 * ms}},
+	CrashAfterPublish: {longest: 4 * sec, inject: injection.crashPoint},
 }
 
 // The suffixes of a NodePartition's target. A plain name isolates the node from all hosts.
 const (
 	toPeers   = "->peers"
+	fromPeers = "<-peers"
 	withPeers = "<->peers"
 )
 
 func (c *Cluster) partitions() (targets []string) {
 	for _, name := range c.nodeNames() {
-		targets = append(targets, name, name+toPeers, name+withPeers)
+		targets = append(targets, name, name+toPeers, name+fromPeers, name+withPeers)
 	}
 	return targets
 }
@@ -120,14 +144,19 @@ type injection struct {
 
 // hold logs the fault and keeps it switched on for its duration.
 func (f injection) hold(set func(on bool)) {
-	f.log.event(markFault, f.host(), "%s for %v", strings.TrimSuffix(f.Kind+": "+f.Target, ": "), f.For)
+	f.holdAs(strings.TrimSuffix(f.Kind+": "+f.Target, ": "), set)
+}
+
+// holdAs is hold with another text for the log.
+func (f injection) holdAs(name string, set func(on bool)) {
+	f.log.event(markFault, f.host(), "%s for %v", name, f.For)
 	set(true)
 	sleep(f.healed, f.For)
 	set(false)
 }
 
 func (f injection) host() string {
-	return strings.TrimSuffix(strings.TrimSuffix(f.Target, withPeers), toPeers)
+	return strings.NewReplacer(withPeers, "", toPeers, "", fromPeers, "").Replace(f.Target)
 }
 
 func (f injection) node() *node { return f.allNodes()[f.nodeIndex(f.host())] }
@@ -156,10 +185,40 @@ func (f injection) nodePartition() {
 	}
 	f.hold(func(on bool) {
 		for _, peer := range peers {
-			f.network.Cut(name, peer, on)
-			f.network.Cut(peer, name, on && f.Target == name+withPeers)
+			f.network.Cut(name, peer, on && f.Target != name+fromPeers)
+			f.network.Cut(peer, name, on && f.Target != name+toPeers)
 		}
 	})
+}
+
+func (f injection) freeze() { f.hold(func(on bool) { f.network.Freeze(f.Target, on) }) }
+
+// loseQuorum freezes all nodes but the target.
+func (f injection) loseQuorum() {
+	others := f.otherNodes()
+	f.holdAs(fmt.Sprintf("%s: %s frozen", f.Kind, strings.Join(others, ", ")), func(on bool) {
+		for _, name := range others {
+			f.network.Freeze(name, on)
+		}
+	})
+}
+
+func (f injection) slowLink() {
+	others := f.otherNodes()
+	f.holdAs(fmt.Sprintf("%s: %s is %v away", f.Kind, f.Target, f.After), func(on bool) {
+		var delay time.Duration
+		if on {
+			delay = f.After
+		}
+		for _, name := range others {
+			f.network.Delay(f.Target, name, delay)
+			f.network.Delay(name, f.Target, delay)
+		}
+	})
+}
+
+func (f injection) otherNodes() []string {
+	return slices.DeleteFunc(f.nodeNames(), func(name string) bool { return name == f.Target })
 }
 
 func (f injection) connectionReset() {

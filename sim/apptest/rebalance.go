@@ -36,6 +36,12 @@ func (f injection) rebalance() {
 	for _, name := range f.history.subscriptionsInUse() {
 		members.Go(func() { f.rebalanceSubscription(cfg, name) })
 	}
+	members.Go(func() { f.rebalanceGroups(cfg) })
+	members.Wait()
+}
+
+func (f injection) rebalanceGroups(cfg client.Config) {
+	var members sync.WaitGroup
 	groups := f.history.groupsInUse()
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		members.Go(func() { f.rebalanceGroup(&idleMember{cfg: cfg, group: name, subscription: groups[name]}) })
@@ -74,7 +80,7 @@ func (f injection) rebalanceGroup(m *idleMember) {
 	if joined.LeaderID == m.id && len(joined.Members) == 1 {
 		return // the group has no other member, so nobody has noticed
 	}
-	f.log.event(markFault, "", "%s: %s for %v", f.Kind, groupLabel(m.group), f.For)
+	f.log.event(markFault, "", "%s: %s for %v", Rebalance, groupLabel(m.group), f.For)
 	ctx, cancel := context.WithTimeout(f.healed, f.For)
 	defer cancel()
 	// A leader would have to run the application's assignor. The member leaves instead, and another takes over.

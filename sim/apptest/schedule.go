@@ -1,6 +1,7 @@
 package apptest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -47,6 +48,12 @@ func (c *Cluster) checkKind(kind Fault) error {
 	}
 	if kind == StoreErrors && c.store == nil {
 		return fmt.Errorf("the fault %q needs Options.ObjectStore", kind)
+	}
+	if kind == CoordinatorChange && !c.options.Kafka {
+		return fmt.Errorf("the fault %q needs Options.Kafka", kind)
+	}
+	if needsPeers := kind == QuorumLoss || kind == SlowLink; needsPeers && c.options.Nodes < 2 {
+		return fmt.Errorf("the fault %q needs at least two nodes", kind)
 	}
 	return nil
 }
@@ -112,8 +119,9 @@ func (s *schedule) draw(random *rand.Rand) (appreplay.Fault, int) {
 	injector := injectors[kind]
 	s.round = s.round[1:]
 	s.last += between(random, 0, 2*s.c.options.FaultInterval).Round(time.Millisecond)
+	shortest := cmp.Or(injector.shortest, injector.longest/4)
 	f := appreplay.Fault{Kind: string(kind), Call: s.call, At: s.last,
-		For: between(random, injector.longest/4, injector.longest).Round(time.Millisecond)}
+		For: between(random, shortest, injector.longest).Round(time.Millisecond)}
 	if len(injector.delays) > 0 {
 		f.After = injector.delays[random.IntN(len(injector.delays))]
 	}
@@ -127,6 +135,9 @@ func (c *Cluster) checkPlan() {
 		err := c.checkKind(Fault(f.Kind))
 		if err == nil && f.After != 0 && injectors[Fault(f.Kind)].delays == nil {
 			err = fmt.Errorf("the fault %q has no field after", f.Kind)
+		}
+		if err == nil && f.After == 0 && Fault(f.Kind) == SlowLink {
+			err = fmt.Errorf("the fault %q needs a delay, such as after=100ms", f.Kind)
 		}
 		if err != nil {
 			c.rejectPlan(err)

@@ -104,13 +104,27 @@ func (c *conn) refuse(reason string, err error) bool {
 
 // reset closes a socket with a TCP reset, and without the closing alert of TLS.
 func reset(socket net.Conn) {
-	if encrypted, ok := socket.(interface{ NetConn() net.Conn }); ok {
-		socket = encrypted.NetConn()
-	}
-	if tcp, ok := socket.(interface{ SetLinger(seconds int) error }); ok {
+	transport := belowTLS(socket)
+	if tcp, ok := transport.(interface{ SetLinger(seconds int) error }); ok {
 		_ = tcp.SetLinger(0)
-		_ = socket.Close()
+		_ = transport.Close()
 	}
+}
+
+// belowTLS returns the connection below TLS, or the socket itself on a node without TLS.
+func belowTLS(socket net.Conn) net.Conn {
+	if encrypted, ok := socket.(interface{ NetConn() net.Conn }); ok {
+		return encrypted.NetConn()
+	}
+	return socket
+}
+
+// clientHasLeft reports whether the client has closed the connection, even if some of its data is still unread.
+func (c *conn) clientHasLeft() bool {
+	if inMemory, ok := belowTLS(c.socket).(interface{ HungUp() bool }); ok { // it has no descriptor to poll
+		return inMemory.HungUp()
+	}
+	return hungUp(c.socket)
 }
 
 func (c *conn) countRefusal(reason string, err error) {
@@ -170,7 +184,7 @@ func (c *conn) readRequest(loginDeadline time.Time) bool {
 	}
 	// The request may have waited in the socket while the node was frozen. Its client has then sent it to another
 	// node and gone on, so it would repeat a batch out of order or set a committed offset back.
-	if r.awaitsResponse() && hungUp(c.socket) {
+	if r.awaitsResponse() && c.clientHasLeft() {
 		r.release()
 		c.countRefusal("abandoned", errors.New("the client closed the connection before its request was read"))
 		c.disconnect()

@@ -77,7 +77,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	defer n.mu.Unlock()
 	for {
 		var next packet
-		if len(in.packets) > 0 && !n.blocked(c.peer, c.owner.host) {
+		if len(in.packets) > 0 && n.delivers(c.peer, c.owner.host) {
 			next = in.packets[0]
 		}
 		switch {
@@ -135,7 +135,10 @@ func (c *conn) send(data []byte) {
 		out.packets[last].data = append(out.packets[last].data, data...)
 		return
 	}
-	out.packets, out.sent = append(out.packets, packet{bytes.Clone(data), now.Add(c.owner.network.latency())}), now
+	n := c.owner.network
+	arrival := now.Add(n.latency() + n.delays[[2]string{c.owner.host, c.peer}])
+	out.packets = append(out.packets, packet{bytes.Clone(data), arrival})
+	out.sent = now
 	out.changed.Broadcast()
 }
 
@@ -144,6 +147,17 @@ func (c *conn) Close() error {
 	defer c.owner.network.mu.Unlock()
 	c.close()
 	return nil
+}
+
+// HungUp reports whether the other end has closed the connection, even if data that it sent before is unread.
+func (c *conn) HungUp() bool {
+	c.owner.network.mu.Lock()
+	defer c.owner.network.mu.Unlock()
+	if len(c.in.packets) == 0 {
+		return false
+	}
+	last := c.in.packets[len(c.in.packets)-1]
+	return last.data == nil && reached(last.arrival)
 }
 
 // SetLinger with 0 makes Close reset the connection, as it does for a net.TCPConn.
@@ -158,8 +172,8 @@ func (c *conn) close() {
 	if !c.closed {
 		c.closed = true
 		delete(c.owner.network.conns, c)
+		c.out.endsWithReset = c.resetOnClose || c.in.size > 0 // as TCP does if data is unread
 		c.in.fail(net.ErrClosed)
-		c.out.endsWithReset = c.resetOnClose
 		c.send(nil)
 	}
 }

@@ -29,12 +29,15 @@ type Network struct {
 	conns     map[*conn]bool       // all ends that are not closed
 	isolated  map[string]bool
 	cut       map[[2]string]bool // from, to
+	frozen    map[string]int     // calls of Freeze that are not undone yet
+	delays    map[[2]string]time.Duration
 }
 
 // New returns a network. latency gives the one-way delay of each write; calls to it are serialized.
 func New(latency func() time.Duration) *Network {
 	return &Network{latency: latency, listeners: map[string]*listener{}, conns: map[*conn]bool{},
-		isolated: map[string]bool{}, cut: map[[2]string]bool{}}
+		isolated: map[string]bool{}, cut: map[[2]string]bool{}, frozen: map[string]int{},
+		delays: map[[2]string]time.Duration{}}
 }
 
 // change applies a change to the links and wakes all readers.
@@ -57,11 +60,33 @@ func (n *Network) Cut(from, to string, cut bool) {
 	n.change(func() { n.cut[[2]string{from, to}] = cut })
 }
 
+// Freeze holds back all data from and to a host, or undoes one such call. Unlike an isolated host, a frozen
+// host still accepts connections, as the kernel does for a stopped process.
+func (n *Network) Freeze(host string, frozen bool) {
+	n.change(func() {
+		if frozen {
+			n.frozen[host]++
+		} else {
+			n.frozen[host]--
+		}
+	})
+}
+
+// Delay sets the extra latency of one direction between two hosts.
+func (n *Network) Delay(from, to string, delay time.Duration) {
+	n.change(func() { n.delays[[2]string{from, to}] = delay })
+}
+
 // Heal undoes all calls to Isolate and Cut.
 func (n *Network) Heal() { n.change(func() { clear(n.isolated); clear(n.cut) }) }
 
 func (n *Network) blocked(from, to string) bool {
 	return n.isolated[from] || n.isolated[to] || n.cut[[2]string{from, to}]
+}
+
+// delivers reports whether data from one host reaches the process on another.
+func (n *Network) delivers(from, to string) bool {
+	return !n.blocked(from, to) && n.frozen[from] == 0 && n.frozen[to] == 0
 }
 
 // Reset breaks all connections of a host. Data in flight is lost.

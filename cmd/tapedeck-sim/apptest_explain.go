@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/tapedeck/tapedeck/cmd/internal/progress"
@@ -80,14 +81,7 @@ func (s *testSweep) shrink(ctx context.Context, r *testRun) (request appreplay.R
 // save runs the request once more, for its output and files.
 func (s *testSweep) save(ctx context.Context, r *testRun, request appreplay.Request) (err error) {
 	name := fmt.Sprintf("%.100s", regexp.MustCompile(`\W+`).ReplaceAllString(r.name(), "-"))
-	parent := cmp.Or(s.Out, os.Getenv("TAPEDECK_ARTIFACTS"), os.TempDir())
-	if parent, err = filepath.Abs(parent); err == nil {
-		err = os.MkdirAll(parent, 0o755)
-	}
-	if err == nil {
-		request.Files, err = os.MkdirTemp(parent, "tapedeck-"+name+"-")
-	}
-	if err != nil {
+	if request.Files, err = newArtifactsDir(s.Out, name); err != nil {
 		return err
 	}
 	result, err := s.binary.Run(ctx, request)
@@ -110,8 +104,7 @@ func (s *testSweep) save(ctx context.Context, r *testRun, request appreplay.Requ
 	}
 	if request.Fixed && request.Plan.Path == "" {
 		request.Plan.Path = filepath.Join(request.Files, name+appreplay.Extension)
-		text := fmt.Sprintf("# %.200s\n%s", result.Why, request.Plan)
-		if err := os.WriteFile(request.Plan.Path, []byte(text), 0o644); err != nil {
+		if err := writePlan(request.Plan, result.Why); err != nil {
 			return err
 		}
 		s.out.printf("written   %s\n          Copy it to %s to keep it as a regression test.\n", request.Plan.Path,
@@ -143,10 +136,33 @@ func (s *testSweep) printReplay(request appreplay.Request) {
 			words = append(words, flag...)
 		}
 	}
+	s.out.printf("replay    %s\n", shellCommand(words))
+}
+
+// shellCommand joins words, and quotes those that a POSIX shell would change.
+func shellCommand(words []string) string {
+	quoted := slices.Clone(words)
 	for i, word := range words {
-		if !regexp.MustCompile(`^[\w./=,-]+$`).MatchString(word) {
-			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		if !regexp.MustCompile(`^[\w./=,:-]+$`).MatchString(word) {
+			quoted[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 		}
 	}
-	s.out.printf("replay    %s\n", strings.Join(words, " "))
+	return strings.Join(quoted, " ")
+}
+
+// newArtifactsDir creates the directory for the files of a run. out is the value of --out.
+func newArtifactsDir(out, name string) (string, error) {
+	parent, err := filepath.Abs(cmp.Or(out, os.Getenv("TAPEDECK_ARTIFACTS"), os.TempDir()))
+	if err != nil {
+		return "", err
+	}
+	if err := os.MkdirAll(parent, 0o755); err != nil {
+		return "", err
+	}
+	return os.MkdirTemp(parent, "tapedeck-"+name+"-")
+}
+
+// writePlan writes a fault file that begins with the failure that it caused.
+func writePlan(plan appreplay.Plan, why string) error {
+	return os.WriteFile(plan.Path, fmt.Appendf(nil, "# %.200s\n%s", why, plan), 0o644)
 }

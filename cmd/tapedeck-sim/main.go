@@ -35,6 +35,7 @@ type cli struct {
 	Run      runCommand      `cmd:"" help:"Run one seed and print the result."`
 	Sweep    sweepCommand    `cmd:"" help:"Run a range of seeds."`
 	Test     testCommand     `cmd:"" help:"Run your application's apptest tests with exact replay, and shrink failures."`
+	Exec     execCommand     `cmd:"" help:"Run a test command in any language against three nodes under faults."`
 	Scenario scenarioCommand `cmd:"" help:"Replay scenario files."`
 	Points   pointsCommand   `cmd:"" help:"Repeat a seed or scenario with a fault at each of its operations."`
 	Bugs     bugsCommand     `cmd:"" help:"Inject each known bug and report how many seeds it takes to detect."`

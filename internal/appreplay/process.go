@@ -24,6 +24,8 @@ type Request struct {
 	Fixed bool
 	// Files, if set, is the directory for the timeline, the history and the log.
 	Files string
+	// OnReport, if set, receives the parts of the report, for a cluster in the same process. Calls can overlap.
+	OnReport func(Report) `json:"-"`
 
 	dir string
 }
@@ -72,6 +74,10 @@ func Receive() (*Request, error) {
 
 // Respond adds a part to the report.
 func (r *Request) Respond(part Report) error {
+	if r.OnReport != nil {
+		r.OnReport(part)
+		return nil
+	}
 	file, err := os.OpenFile(filepath.Join(r.dir, reportFile), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
@@ -95,13 +101,18 @@ func ReadReport(dir string) (r Report, err error) {
 		} else if err != nil {
 			return r, err
 		}
-		if part.Started {
-			r.Started, r.Faults = true, nil
-		}
-		r.Tests, r.Faults = append(r.Tests, part.Tests...), append(r.Faults, part.Faults...)
-		r.Trace, r.Finished = append(r.Trace, part.Trace...), r.Finished || part.Finished
-		if r.Exit == 0 && r.Invalid == "" {
-			r.Exit, r.Invalid = part.Exit, part.Invalid
-		}
+		r.Add(part)
+	}
+}
+
+// Add merges the next part into the report.
+func (r *Report) Add(part Report) {
+	if part.Started {
+		r.Started, r.Faults = true, nil
+	}
+	r.Tests, r.Faults = append(r.Tests, part.Tests...), append(r.Faults, part.Faults...)
+	r.Trace, r.Finished = append(r.Trace, part.Trace...), r.Finished || part.Finished
+	if r.Exit == 0 && r.Invalid == "" {
+		r.Exit, r.Invalid = part.Exit, part.Invalid
 	}
 }

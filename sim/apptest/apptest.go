@@ -6,7 +6,6 @@ import (
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	"github.com/tapedeck/tapedeck/checker"
@@ -15,6 +14,7 @@ import (
 	"github.com/tapedeck/tapedeck/sim"
 	"github.com/tapedeck/tapedeck/sim/apptest/internal/memnet"
 	"github.com/tapedeck/tapedeck/sim/apptest/internal/memstore"
+	"github.com/tapedeck/tapedeck/sim/internal/testrun"
 )
 
 const (
@@ -54,7 +54,7 @@ type Options struct {
 // Cluster is a cluster in virtual time. Context, Client, ClientConfig and Explain are safe for
 // concurrent use. The other methods may end the test, so they must be called from the test's goroutine.
 type Cluster struct {
-	t        *testing.T
+	t        testrun.T
 	options  Options
 	ctx      context.Context
 	network  *memnet.Network
@@ -63,6 +63,8 @@ type Cluster struct {
 	admin    *client.Client  // no fault targets its host
 	store    *memstore.Store // nil without Options.ObjectStore
 	security security
+	// advertised maps the nodes' addresses to the real ones that clients are told. It is nil in virtual time.
+	advertised map[string]string
 
 	request *appreplay.Request // nil under plain go test
 	plan    appreplay.Plan     // the seed and, if fixed, the faults that are still to come
@@ -75,8 +77,9 @@ type Cluster struct {
 
 	producers   map[string]*client.Producer // of Publish, by topic
 	faultRandom *rand.Rand
-	faultCalls  int    // of StartFaults
-	stopFaults  func() // nil unless the schedule is running
+	kills       atomic.Int64 // of applications, by faults
+	faultCalls  int          // of StartFaults
+	stopFaults  func()       // nil unless the schedule is running
 	workers     sync.WaitGroup
 	rebalancing sync.Map    // names of the consumer groups to which Rebalance has added a member
 	joins       chan string // has a receiver while CoordinatorChange waits for a member to join; carries the group
@@ -90,7 +93,8 @@ type Cluster struct {
 	abandoned []*instance // killed, and not waited for
 }
 
-func (c *Cluster) run(test func(*testing.T, *Cluster)) {
+func (c *Cluster) run(test func()) {
+	c.producers = map[string]*client.Producer{}
 	c.respond(appreplay.Report{Started: true})
 	if c.options.ObjectStore {
 		c.store = memstore.New(c.random(streamStore))
@@ -104,14 +108,16 @@ func (c *Cluster) run(test func(*testing.T, *Cluster)) {
 		c.film.Bars.Add(c.log.now(), false)
 		return between(latency, 100*time.Microsecond, time.Millisecond)
 	})
+	for address, alias := range c.advertised {
+		c.network.Alias(alias, address)
+	}
 	c.history = newRecorder(c.random(streamResponses))
 	c.joins = make(chan string)
 	c.faultRandom = c.random(streamFaults)
 	c.log.start = time.Now()
 
 	timeout := time.AfterFunc(c.options.Timeout, func() {
-		c.fail(sim.LivenessBroken, "the test did not finish within %v of virtual time (Options.Timeout)\n%s",
-			c.options.Timeout, userFrames())
+		c.reportTimeout()
 		cancel()
 	})
 	// The nodes' timers keep the bubble busy, so synctest cannot detect a test that is stuck.
@@ -142,7 +148,16 @@ func (c *Cluster) run(test func(*testing.T, *Cluster)) {
 	monitor := newClient(c.clientConfig(c.process("monitor")))
 	c.workers.Go(func() { c.watchLeaders(monitor) })
 	defer c.Heal()
-	test(c.t, c)
+	test()
+}
+
+func (c *Cluster) reportTimeout() {
+	if c.inRealTime() {
+		c.fail(sim.LivenessBroken, "the command did not finish within %v (--timeout)", c.options.Timeout)
+		return
+	}
+	c.fail(sim.LivenessBroken, "the test did not finish within %v of virtual time (Options.Timeout)\n%s",
+		c.options.Timeout, userFrames())
 }
 
 func (c *Cluster) shutDown() {
@@ -152,7 +167,9 @@ func (c *Cluster) shutDown() {
 	for _, p := range snapshot(c, &c.processes) {
 		p.Kill()
 	}
-	time.Sleep(recoveryTimeout) // lets goroutines that wait for a timeout end
+	if !c.inRealTime() {
+		time.Sleep(recoveryTimeout) // lets goroutines that wait for a timeout end
+	}
 }
 
 // Seed returns the seed of this run.

@@ -1,6 +1,7 @@
 package apptest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +27,7 @@ func (c *Cluster) Client() *client.Client { return newClient(c.ClientConfig()) }
 
 // ClientConfig returns the configuration for a client on a new host, for code that calls
 // client.New itself. Its Dial also works as the DialContext of an http.Transport.
-func (c *Cluster) ClientConfig() client.Config { return c.clientConfig(c.process(c.newClientHost())) }
+func (c *Cluster) ClientConfig() client.Config { return c.clientConfig(c.process(c.newClientHost(""))) }
 
 func (c *Cluster) clientConfig(p *memnet.Process) client.Config {
 	cfg := client.Config{Dial: p.Dial}
@@ -45,10 +46,11 @@ func newClient(cfg client.Config) *client.Client {
 	return cl
 }
 
-func (c *Cluster) newClientHost() string {
+// newClientHost adds a host that faults can target. Without a name, it is numbered.
+func (c *Cluster) newClientHost(name string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	host := fmt.Sprint("client", len(c.clients)+1)
+	host := cmp.Or(name, fmt.Sprint("client", len(c.clients)+1))
 	c.clients = append(c.clients, host)
 	return host
 }
@@ -88,8 +90,10 @@ func (c *Cluster) Go(run func(context.Context, *client.Client) error) {
 }
 
 // GoWithConfig is Go for a function that creates its own clients, with client.New, DialPubsub or KafkaBrokers.
-func (c *Cluster) GoWithConfig(run func(context.Context, client.Config) error) {
-	a := &app{host: c.newClientHost(), kill: make(chan Fault)}
+func (c *Cluster) GoWithConfig(run func(context.Context, client.Config) error) { c.supervise("", run) }
+
+func (c *Cluster) supervise(host string, run func(context.Context, client.Config) error) {
+	a := &app{host: c.newClientHost(host), kill: make(chan Fault)}
 	c.mu.Lock()
 	c.apps = append(c.apps, a)
 	c.mu.Unlock()
@@ -136,6 +140,7 @@ func (c *Cluster) runApp(a *app, run func(context.Context, client.Config) error)
 	case cause := <-a.kill:
 		i.process.Kill() // first, so that the shutdown sends no acks
 		c.log.event(markAppCrash, a.host, "%s: %s is killed", cause, a.host)
+		c.kills.Add(1)
 		cancel()
 		c.awaitExit(i)
 		return true
@@ -216,13 +221,15 @@ func (c *Cluster) Publish(topic, key, payload string) client.Result {
 // AwaitAcked waits until all messages of a subscription, "topic/name", are acknowledged.
 func (c *Cluster) AwaitAcked(subscription string) {
 	c.t.Helper()
-	c.await("wait for "+subscription, func() error {
-		_, lag, err := c.readCursors(c.ctx, subscription)
-		if err == nil && lag > 0 {
-			err = fmt.Errorf("unacknowledged messages: %d", lag)
-		}
-		return err
-	})
+	c.await("wait for "+subscription, func() error { return c.checkAcked(c.ctx, subscription) })
+}
+
+func (c *Cluster) checkAcked(ctx context.Context, subscription string) error {
+	_, lag, err := c.readCursors(ctx, subscription)
+	if err == nil && lag > 0 {
+		err = fmt.Errorf("unacknowledged messages: %d", lag)
+	}
+	return err
 }
 
 // Leader waits until a partition has a leader, and returns the node's name.
@@ -248,8 +255,15 @@ func (c *Cluster) Leader(topic string, partition uint32) (name string) {
 // await retries until try succeeds. It ends the test at the timeout, or at once if a name is wrong.
 func (c *Cluster) await(action string, try func() error) {
 	c.t.Helper()
+	if err := poll(c.ctx, try); err != nil {
+		c.t.Fatalf("%s: %v", action, err)
+	}
+}
+
+// poll retries until try succeeds, ctx ends, or a name turns out to be wrong.
+func poll(ctx context.Context, try func() error) error {
 	var permanent error
-	err := retry(c.ctx, func() error {
+	err := retry(ctx, func() error {
 		err := try()
 		e, ok := errors.AsType[*client.Error](err)
 		if ok && (e.Code == connect.CodeNotFound || e.Code == connect.CodeInvalidArgument) {
@@ -258,7 +272,5 @@ func (c *Cluster) await(action string, try func() error) {
 		}
 		return err
 	})
-	if err = errors.Join(err, permanent); err != nil {
-		c.t.Fatalf("%s: %v", action, err)
-	}
+	return errors.Join(err, permanent)
 }

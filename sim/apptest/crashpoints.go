@@ -9,6 +9,8 @@ import (
 	"github.com/tapedeck/tapedeck/internal/appreplay"
 )
 
+var crashPointKinds = []Fault{CrashAfterDelivery, CrashBeforeAck, CrashAfterAck, CrashBeforePublish, CrashAfterPublish}
+
 // crashPoint arms a fault that waits for a request of any function started with Go.
 func (f injection) crashPoint() {
 	c, armed := f.Cluster, &f.Fault

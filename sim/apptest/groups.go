@@ -2,6 +2,7 @@ package apptest
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,21 +22,24 @@ const consumerProtocol = "consumer"
 // The group need not exist yet.
 func (c *Cluster) AwaitCommitted(group, topic string) {
 	c.t.Helper()
-	c.await(fmt.Sprintf("wait for group %s on %s", group, topic), func() error {
-		lag, err := c.groupLag(group, topic)
-		if err == nil && lag > 0 {
-			err = fmt.Errorf("uncommitted messages: %d", lag)
-		}
-		return err
-	})
+	action := fmt.Sprintf("wait for group %s on %s", group, topic)
+	c.await(action, func() error { return c.checkCommitted(c.ctx, group, topic) })
+}
+
+func (c *Cluster) checkCommitted(ctx context.Context, group, topic string) error {
+	lag, err := c.groupLag(ctx, group, topic)
+	if err == nil && lag > 0 {
+		err = fmt.Errorf("uncommitted messages: %d", lag)
+	}
+	return err
 }
 
 // groupLag counts the messages after a group's offsets. Unlike the lag that the nodes report, it includes
 // the partitions for which the group has committed nothing.
-func (c *Cluster) groupLag(group, topic string) (lag uint64, err error) {
+func (c *Cluster) groupLag(ctx context.Context, group, topic string) (lag uint64, err error) {
 	// The offsets come first. A service that writes to its own input has then written all that they imply.
-	description, groupErr := c.admin.GetGroup(c.ctx, group)
-	info, err := c.admin.GetTopic(c.ctx, &tapedeckv1.GetTopicRequest{Topic: topic})
+	description, groupErr := c.admin.GetGroup(ctx, group)
+	info, err := c.admin.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topic})
 	if err != nil {
 		return 0, err
 	}

@@ -40,9 +40,11 @@ type node struct {
 	running *live.Node // nil while down
 }
 
+func nodeName(index int) string { return fmt.Sprint("n", index+1) }
+
 func (c *Cluster) newNode() *node {
 	index := len(c.allNodes())
-	name := fmt.Sprint("n", index+1)
+	name := nodeName(index)
 	n := &node{cluster: c, name: name, busy: make(chan struct{}, 1), tls: c.nodeTLS(name),
 		disk: memdisk.New(c.random(streamDisks + uint64(index)))}
 	c.mu.Lock()
@@ -157,12 +159,14 @@ func (n *node) start() {
 		Listener: n.process.Listen(port), Dial: n.process.Dial, InterceptContext: n.intercept,
 		Log:       slog.New(slog.NewTextHandler(&c.log, nil)),
 		OpenFiles: 1 << 16, TLS: n.tls, Auth: c.security.auth,
+		Advertise: c.advertised[net.JoinHostPort(n.name, port)],
 	}
 	if c.options.Pubsub {
 		cfg.Adapter = pubsub.Config{Partitions: pubsubPartitions}.Adapter
 	}
 	if c.options.Kafka {
 		cfg.Kafka.Listener = n.process.Listen(kafkaPort)
+		cfg.Kafka.Advertise = c.advertised[net.JoinHostPort(n.name, kafkaPort)]
 	}
 	if c.store != nil {
 		cfg.ObjectStore = c.store

@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/internal/appreplay"
 	"github.com/tapedeck/tapedeck/sim/internal/testrun"
 )
@@ -41,9 +40,8 @@ func Run(t *testing.T, options Options, test func(t *testing.T, c *Cluster)) {
 		defer stopWatching()
 		defer reportLeak(t, request)
 		synctest.Test(t, func(t *testing.T) {
-			c := &Cluster{t: t, options: options, request: request, plan: plan, fixed: fixed,
-				producers: map[string]*client.Producer{}}
-			c.run(test)
+			c := &Cluster{t: t, options: options, request: request, plan: plan, fixed: fixed}
+			c.run(func() { test(t, c) })
 		})
 	}
 	switch {
@@ -87,7 +85,7 @@ func runPlain(t *testing.T, seeds uint64, run func(t *testing.T, plan appreplay.
 }
 
 // artifacts returns the directory for the run's files, if they are wanted.
-func artifacts(t *testing.T, request *appreplay.Request) (files testrun.Artifacts, wanted bool) {
+func artifacts(t testrun.T, request *appreplay.Request) (files testrun.Artifacts, wanted bool) {
 	if request != nil {
 		return testrun.ArtifactsIn(t, request.Files), request.Files != ""
 	} else if !t.Failed() {

@@ -23,6 +23,21 @@ const (
 	artifactsVariable = "TAPEDECK_ARTIFACTS"
 )
 
+// T is the part of testing.T that a run needs. tapedeck-sim exec has an implementation of its own.
+type T interface {
+	Name() string
+	Helper()
+	Cleanup(func())
+	TempDir() string
+	Output() io.Writer
+	Errorf(format string, args ...any)
+	Fatal(args ...any)
+	Fatalf(format string, args ...any)
+	FailNow()
+	Failed() bool
+	Skipped() bool
+}
+
 // Seeds runs one subtest per seed in [first, last], or in the range that TAPEDECK_SEEDS
 // gives. A subtest that fails logs the command that runs it again.
 func Seeds(t *testing.T, first, last uint64, test func(t *testing.T, seed uint64)) {
@@ -86,18 +101,18 @@ func Package() (arguments string) {
 func Quote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
 
 // Printf logs a line without a source position.
-func Printf(t testing.TB, format string, args ...any) {
+func Printf(t T, format string, args ...any) {
 	_, _ = fmt.Fprintf(t.Output(), format+"\n", args...)
 }
 
 // Artifacts is a directory that outlives the test.
 type Artifacts struct {
-	t   testing.TB
+	t   T
 	dir string
 }
 
 // NewArtifacts creates a directory in TAPEDECK_ARTIFACTS or in the system's temporary directory.
-func NewArtifacts(t testing.TB) Artifacts {
+func NewArtifacts(t T) Artifacts {
 	t.Helper()
 	parent := os.Getenv(artifactsVariable)
 	if parent != "" {
@@ -114,7 +129,7 @@ func NewArtifacts(t testing.TB) Artifacts {
 }
 
 // ArtifactsIn uses a directory that exists.
-func ArtifactsIn(t testing.TB, dir string) Artifacts { return Artifacts{t, dir} }
+func ArtifactsIn(t T, dir string) Artifacts { return Artifacts{t, dir} }
 
 // Write creates a file and logs its path.
 func (a Artifacts) Write(name string, write func(io.Writer) error) {

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs a program with a pinned client library, which it installs in the tool cache on first use.
-#   run.sh python|node FILE
+#   run.sh python FILE [ARGUMENT...]
+#   run.sh node FILE
 #   run.sh python-lint
 #   run.sh java CLASS [ARGUMENT...]
 set -eu
@@ -17,7 +18,11 @@ python | python-lint)
 		"$dir/bin/pip" install -q --no-compile --disable-pip-version-check -r "$here/requirements.txt" >&2
 		touch "$dir/complete"
 	fi
-	[ "$language" = python-lint ] || exec "$dir/bin/python" -u "$here/$1"
+	[ "$language" = python-lint ] || {
+		program=$1
+		shift
+		exec "$dir/bin/python" -u "$here/$program" "$@"
+	}
 	config=$here/../../pubsubtest/testdata/python/ruff.toml
 	"$dir/bin/ruff" check --no-cache --config "$config" "$here"
 	exec "$dir/bin/ruff" format --no-cache --diff --config "$config" "$here"

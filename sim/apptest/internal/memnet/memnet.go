@@ -7,6 +7,7 @@
 package memnet
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"sync"
@@ -30,6 +31,7 @@ type Network struct {
 	isolated  map[string]bool
 	cut       map[[2]string]bool // from, to
 	frozen    map[string]int     // calls of Freeze that are not undone yet
+	aliases   map[string]string  // other addresses of listeners
 	delays    map[[2]string]time.Duration
 }
 
@@ -37,8 +39,11 @@ type Network struct {
 func New(latency func() time.Duration) *Network {
 	return &Network{latency: latency, listeners: map[string]*listener{}, conns: map[*conn]bool{},
 		isolated: map[string]bool{}, cut: map[[2]string]bool{}, frozen: map[string]int{},
-		delays: map[[2]string]time.Duration{}}
+		delays: map[[2]string]time.Duration{}, aliases: map[string]string{}}
 }
+
+// Alias makes a dial of alias connect to address. All calls must precede the first dial.
+func (n *Network) Alias(alias, address string) { n.aliases[alias] = address }
 
 // change applies a change to the links and wakes all readers.
 func (n *Network) change(apply func()) {
@@ -132,6 +137,7 @@ func (p *Process) Revive() {
 
 // Dial connects to a host:port. Its signature is that of net.Dialer.DialContext.
 func (p *Process) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	address = cmp.Or(p.network.aliases[address], address)
 	host, _, err := net.SplitHostPort(address)
 	// Even a refused dial takes time, or a retry loop would stop the virtual clock.
 	for delay := time.Millisecond; err == nil; delay = synRetry {

@@ -1,0 +1,133 @@
+//go:build linux
+
+package main
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/sim"
+)
+
+func expectExec(t *testing.T, args []string, exit int, texts ...string) {
+	t.Helper()
+	var printed strings.Builder
+	out := &output{Writer: &printed, stderr: io.Discard}
+	ctx, err := newParser(new(cli)).Parse(append([]string{"exec", "--out", t.TempDir()}, args...))
+	if err == nil {
+		err = ctx.Run(out)
+	}
+	if err != nil {
+		out.exit = usageExit
+		printed.WriteString(err.Error())
+	}
+	for _, text := range texts {
+		if out.exit != exit || !strings.Contains(printed.String(), text) {
+			t.Fatalf("%q: want exit code %d and %q, got %d:\n%s", args, exit, text, out.exit, &printed)
+		}
+	}
+}
+
+func TestExecRefusesBadInput(t *testing.T) {
+	t.Parallel()
+	for args, want := range map[string]string{
+		"--workers 0 -- true":            "must be positive",
+		"--topic a:x -- true":            "not of the form",
+		"--subscription a -- true":       "not of the form",
+		"--subscription a/b -- true":     "--subscription a/b: ",
+		"--faults flood -- true":         `unknown fault "flood"`,
+		"-- ./missing":                   "no such file",
+		"--app ./missing -- sleep 60":    "--app cannot start",
+		"--replay missing.faults -- cat": "no such file",
+	} {
+		expectExec(t, strings.Fields(args), usageExit, want)
+	}
+}
+
+func TestExecVerdicts(t *testing.T) {
+	t.Parallel()
+	expectExec(t, []string{"--seeds=1", "--", "true"}, sim.Undecided, "no process connected")
+	expectExec(t, []string{"--first", "--", "sh", "-c", "echo wrong total; exit 3"}, sim.SafetyBroken,
+		"exit status 3", "wrong total", "exec-seed-1.faults", "swept     1 seeds")
+}
+
+func TestExecEndsAllProcesses(t *testing.T) {
+	t.Parallel()
+	pids := filepath.Join(t.TempDir(), "pids")
+	script := "sleep 600 & echo $! >>" + pids + "; wait"
+	expectExec(t, []string{"--seeds=1", "--manual-faults", "--timeout=5s", "--app", script, "--", "sh", "-c", script},
+		sim.LivenessBroken, "did not finish within 5s")
+	text, err := os.ReadFile(pids)
+	if err != nil || len(strings.Fields(string(text))) != 2 {
+		t.Fatalf("the processes are %q: %v", text, err)
+	}
+	for pid := range strings.FieldsSeq(string(text)) {
+		// A killed process has no command line, even before its parent has reaped it.
+		for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+			if commandLine, _ := os.ReadFile("/proc/" + pid + "/cmdline"); len(commandLine) == 0 {
+				break
+			}
+			if time.Now().After(deadline) {
+				t.Fatalf("process %s still runs", pid)
+			}
+		}
+	}
+}
+
+func TestExecControl(t *testing.T) {
+	t.Parallel()
+	expectExec(t, []string{"--seeds=1", "--manual-faults", "--fault-interval=1ms", "--topic=t", "--subscription=t/s",
+		"--", os.Args[0], "-test.run=^TestExecCommandOfControl$"}, sim.Passed, "connection reset: n", "heal", "durable ok")
+}
+
+// TestExecCommandOfControl is the test command of TestExecControl.
+func TestExecCommandOfControl(t *testing.T) {
+	base := os.Getenv("TAPEDECK_SIM_CONTROL")
+	if base == "" {
+		t.Skip("TestExecControl runs it")
+	}
+	post := func(path string, status int, text string) {
+		t.Helper()
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, base+path, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		response, err := http.DefaultClient.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(response.Body)
+		err = errors.Join(err, response.Body.Close())
+		if err != nil || response.StatusCode != status || !strings.Contains(string(body), text) {
+			t.Errorf("%s: got %d %s (%v), want %d %s", path, response.StatusCode, body, err, status, text)
+		}
+	}
+	post("/wait?subscription=t/s", http.StatusOK, "")
+	cl, err := client.New(client.Config{Addresses: strings.Split(os.Getenv("TAPEDECK_SERVER"), ",")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	producer, err := cl.NewProducer(t.Context(), "t")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := producer.Publish(t.Context(), &client.Message{Payload: []byte("lamp")}); err != nil {
+		t.Fatal(err)
+	}
+	post("/wait?subscription=t/s&timeout=1s", http.StatusGatewayTimeout, "not finished")
+	post("/wait?subscription=t/missing", http.StatusBadRequest, "missing")
+	post("/wait?group=g", http.StatusBadRequest, "give either")
+	post("/wait?sub=t/s", http.StatusBadRequest, "unknown parameter")
+	post("/faults/start?kind=crash+after+ack", http.StatusBadRequest, "needs --app")
+	post("/faults/start?kind=connection+reset", http.StatusOK, "")
+	post("/faults/start", http.StatusBadRequest, "already running")
+	post("/wait?subscription=t/s&timeout=500ms", http.StatusGatewayTimeout, "not finished")
+	post("/faults/heal", http.StatusOK, "")
+}

@@ -1,0 +1,55 @@
+package appexec
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/appreplay"
+)
+
+// RunCluster calls test with a healthy cluster. It then heals the cluster, stops the supervised functions and
+// checks the history. It returns the text of the first failure, or "". Package sim/apptest sets it.
+var RunCluster func(cfg ClusterConfig, test func(Cluster)) (firstFailure string)
+
+// ClusterConfig configures RunCluster.
+type ClusterConfig struct {
+	Request *appreplay.Request
+	// Native and Kafka have one address per node. The nodes advertise them, and the Dial of a host accepts them.
+	Native, Kafka          []string
+	FaultInterval, Timeout time.Duration
+	// Output receives the report. It must be safe for concurrent use.
+	Output io.Writer
+}
+
+// Cluster is a running cluster. It is safe for concurrent use until the test function returns.
+type Cluster interface {
+	// Context ends at the timeout, or when the test function has returned.
+	Context() context.Context
+	// Admin returns a client that no fault targets.
+	Admin() *client.Client
+	// NewHost adds a client host, and returns its configuration.
+	NewHost(name string) client.Config
+	// Supervise runs a function on a new host. It starts again after an error, or after a fault has ended its context.
+	Supervise(host string, run func(context.Context, client.Config) error)
+
+	// CheckFaults returns an error unless the cluster can inject all these kinds of faults.
+	CheckFaults(kinds []string) error
+	// StartFaults injects faults of the given kinds, or of all possible kinds, until Heal.
+	StartFaults(kinds []string) error
+	// Heal ends the faults, and waits until all nodes are ready.
+	Heal()
+	// InjectedFaults counts the faults that have taken effect.
+	InjectedFaults() int
+
+	// WaitAcked waits until a subscription, "topic/name", has acknowledged all messages.
+	WaitAcked(ctx context.Context, subscription string) error
+	// WaitCommitted waits until a Kafka consumer group has committed all messages of a topic.
+	WaitCommitted(ctx context.Context, group, topic string) error
+
+	// Explain adds a message's story to the report of a failure.
+	Explain(topic, key, payload string)
+	// Fail fails the run with an exit code of package sim.
+	Fail(exit int, why string)
+}

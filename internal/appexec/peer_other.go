@@ -1,0 +1,9 @@
+//go:build !linux
+
+package appexec
+
+import "net"
+
+const identifiesPeers = false
+
+func peerProcessGroup(net.Conn) int { return 0 }

@@ -1,0 +1,44 @@
+"""Publishes payments under tapedeck-sim exec, and checks that service.py charges each of them once."""
+
+import argparse
+import os
+import sqlite3
+import sys
+import time
+from collections import Counter
+from urllib.parse import urlencode
+from urllib.request import ProxyHandler, build_opener
+
+from confluent_kafka import Producer
+
+
+def control(path: str, **parameters: str) -> None:
+    direct = build_opener(ProxyHandler({}))  # ignores http_proxy
+    direct.open(os.environ["TAPEDECK_SIM_CONTROL"] + path, urlencode(parameters).encode()).close()
+
+
+def main(count: int, *, heal: bool) -> None:
+    payments = [f"payment-{i}" for i in range(count)]
+    producer = Producer({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], "enable.idempotence": True})
+    for payment in payments:
+        producer.produce("payments", payment.encode())
+        time.sleep(0.25)
+    if heal:
+        control("/faults/heal")
+    producer.flush()
+    control("/wait", group="billing", topic="payments")
+    time.sleep(1)  # a service that commits early is still charging
+
+    database = sqlite3.connect(os.environ["TAPEDECK_SIM_DIR"] + "/bank.db")
+    charges = Counter(row[0] for row in database.execute("SELECT payment FROM charges"))
+    for payment in payments:
+        if charges[payment] != 1:
+            control("/explain", topic="payments", payload=payment)
+            sys.exit(f"{payment} was charged {charges[payment]} times")
+
+
+parser = argparse.ArgumentParser(description=__doc__)
+parser.add_argument("--payments", type=int, default=200, help="four are published per second")
+parser.add_argument("--no-heal", action="store_true", help="wait for the service while the faults go on")
+arguments = parser.parse_args()
+main(arguments.payments, heal=not arguments.no_heal)

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -14,24 +15,40 @@ import (
 // identifiesPeers reports whether peerProcessGroup works on this system.
 const identifiesPeers = true
 
-// peerProcessGroup returns the group of the process at the other end of a loopback connection, or 0.
-func peerProcessGroup(socket net.Conn) int {
+// peerProcessGroup returns the one of groups that has the other end of a loopback connection, or 0.
+func peerProcessGroup(socket net.Conn, groups []int) int {
 	inode := socketInode(portOf(socket.RemoteAddr()), portOf(socket.LocalAddr()))
 	if inode == "" {
 		return 0
 	}
 	target := "socket:[" + inode + "]"
-	descriptors, _ := filepath.Glob("/proc/[0-9]*/fd/*") // the pattern is valid
-	for _, descriptor := range descriptors {
-		if link, _ := os.Readlink(descriptor); link != target {
+	// Clients open many connections at once and soon time out, so only the groups' descriptors are read.
+	for _, process := range entryNames("/proc") {
+		pid, err := strconv.Atoi(process)
+		if err != nil {
 			continue
 		}
-		pid, _ := strconv.Atoi(strings.Split(descriptor, "/")[2])
-		if group, err := syscall.Getpgid(pid); err == nil {
-			return group
+		group, err := syscall.Getpgid(pid)
+		if err != nil || !slices.Contains(groups, group) {
+			continue
+		}
+		dir := filepath.Join("/proc", process, "fd")
+		for _, descriptor := range entryNames(dir) {
+			if link, _ := os.Readlink(filepath.Join(dir, descriptor)); link == target {
+				return group
+			}
 		}
 	}
 	return 0
+}
+
+// entryNames returns nothing for the directory of a process that has ended.
+func entryNames(dir string) (names []string) {
+	entries, _ := os.ReadDir(dir)
+	for _, entry := range entries {
+		names = append(names, entry.Name())
+	}
+	return names
 }
 
 func portOf(address net.Addr) uint16 {

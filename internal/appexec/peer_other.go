@@ -6,4 +6,4 @@ import "net"
 
 const identifiesPeers = false
 
-func peerProcessGroup(net.Conn) int { return 0 }
+func peerProcessGroup(net.Conn, []int) int { return 0 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -96,11 +98,13 @@ func (p *proxy) accept(ctx context.Context, listener *net.TCPListener, dialAsTes
 
 func (p *proxy) dialerOf(socket *net.TCPConn, dialAsTest dialFunc) dialFunc {
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.services) == 0 {
+	services := maps.Clone(p.services)
+	p.mu.Unlock()
+	if len(services) == 0 {
 		return dialAsTest
 	}
-	if dial := p.services[peerProcessGroup(socket)]; dial != nil {
+	group := peerProcessGroup(socket, slices.Collect(maps.Keys(services)))
+	if dial := services[group]; dial != nil {
 		return dial
 	}
 	return dialAsTest

@@ -84,6 +84,8 @@ type Cluster struct {
 	rebalancing sync.Map    // names of the consumer groups to which Rebalance has added a member
 	joins       chan string // has a receiver while CoordinatorChange waits for a member to join; carries the group
 
+	producerAliases producerAliases
+
 	mu        sync.Mutex
 	nodes     []*node
 	clients   []string // hosts

@@ -37,8 +37,9 @@ func TestSeedFixesTheSchedule(t *testing.T) {
 // Each fault must be noticeable: as a redelivery, or as a message that takes long to be acknowledged.
 func TestEachFaultHasAnEffect(t *testing.T) {
 	for kind := range injectors {
-		if strings.HasPrefix(string(kind), "crash ") || kind == StoreErrors || kind == CoordinatorChange {
-			continue // see TestCrashPoints, TestObjectStore and TestCoordinatorChange
+		needsOption := slices.Contains([]Fault{StoreErrors, CoordinatorChange, ForgottenProducer}, kind)
+		if strings.HasPrefix(string(kind), "crash ") || needsOption {
+			continue // see TestCrashPoints, TestObjectStore, TestCoordinatorChange and TestForgottenProducer
 		}
 		nodes := 1
 		if kind == QuorumLoss || kind == SlowLink {

@@ -90,7 +90,11 @@ func (c *Cluster) serve(via route, request call.Client, handle func() (call.Clie
 		c.history.drop(via, arrived, request)
 		return nil, lost("request")
 	}
+	stored := c.applyProducerAlias(via.client, request)
 	result, err := c.history.record(via, request, handle)
+	if err == nil {
+		stored()
+	}
 	if after != "" && err == nil && !isEmptyRead(result) {
 		c.trigger(after, via.client)
 	}

@@ -37,6 +37,9 @@ const (
 	// CoordinatorChange makes the consumer groups rebalance, and crashes the node that coordinates the first group
 	// whose member joins. It needs Options.Kafka.
 	CoordinatorChange Fault = "coordinator change"
+	// ForgottenProducer makes a partition treat an idempotent Kafka producer as expired, between two of its batches.
+	// It needs Options.Kafka.
+	ForgottenProducer Fault = "forgotten producer"
 	// ClientPartition cuts a client off, often for longer than the default session timeout.
 	ClientPartition Fault = "client partition"
 	// ConnectionReset breaks all connections of one node.
@@ -99,6 +102,7 @@ var injectors = map[Fault]injector{
 	LostAcks:          {longest: 8 * sec, inject: func(f injection) { f.holdLoss(&f.history.lostAcks) }},
 	Rebalance:         {longest: 8 * sec, inject: injection.rebalance},
 	CoordinatorChange: {shortest: 4 * sec, longest: 8 * sec, inject: injection.changeCoordinator},
+	ForgottenProducer: {shortest: 4 * sec, longest: 8 * sec, inject: injection.forgetProducer},
 	AppCrash:          {longest: 2 * sec, targets: (*Cluster).appHosts, inject: injection.appCrash},
 	StoreErrors:       {longest: 8 * sec, inject: func(f injection) { f.hold(f.store.Fail) }},
 

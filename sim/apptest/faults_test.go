@@ -8,7 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/kafkatest"
 )
 
@@ -76,6 +79,49 @@ func TestFrozenNodeDropsAbandonedRequests(t *testing.T) {
 		}
 		if fmt.Sprint(log) != "[awaited]" {
 			c.t.Errorf("the log is %v", log)
+		}
+	})
+}
+
+func TestForgottenProducer(t *testing.T) {
+	const faults = `fault "forgotten producer" at=0s for=8s`
+	replayFaults(t, faults, Options{Kafka: true}, func(c *Cluster) {
+		c.CreateTopic("t", 1)
+		cfg := c.ClientConfig()
+		socket, err := cfg.Dial(c.ctx, "tcp", KafkaBrokers(cfg)[0])
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		conn := kafkatest.Conn{Conn: socket}
+		issued, err := conn.Call(&kmsg.InitProducerIDRequest{})
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		produce := func(sequence int32, code kafka.Code, offset int64) {
+			header := kmsg.RecordBatch{ProducerID: issued.(*kmsg.InitProducerIDResponse).ProducerID, FirstSequence: sequence}
+			records := kafkatest.Batch(header, nil, kmsg.Record{Value: fmt.Append(nil, sequence)})
+			response, err := conn.Call(kafkatest.Produce("t", 0, records))
+			if err != nil {
+				c.t.Fatal(err)
+			}
+			got := response.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+			if kafka.Code(got.ErrorCode) != code || got.BaseOffset != offset {
+				c.t.Errorf("sequence %d got code %d and offset %d", sequence, got.ErrorCode, got.BaseOffset)
+			}
+		}
+		produce(0, kafka.None, 0)
+		c.StartFaults()
+		time.Sleep(time.Second)
+		produce(0, kafka.None, 0)
+		if logged := c.log.faults(); len(logged) > 0 {
+			c.t.Errorf("without a new batch, the log has %v", logged)
+		}
+		produce(1, kafka.NotEnoughReplicas, -1)
+		produce(1, kafka.None, 1)
+		produce(0, kafka.None, 0)
+		produce(2, kafka.None, 2)
+		if logged := c.log.faults(); len(logged) != 1 {
+			c.t.Errorf("the log has %v", logged)
 		}
 	})
 }

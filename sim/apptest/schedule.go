@@ -49,7 +49,7 @@ func (c *Cluster) checkKind(kind Fault) error {
 	if kind == StoreErrors && c.store == nil {
 		return fmt.Errorf("the fault %q needs Options.ObjectStore", kind)
 	}
-	if kind == CoordinatorChange && !c.options.Kafka {
+	if needsKafka := kind == CoordinatorChange || kind == ForgottenProducer; needsKafka && !c.options.Kafka {
 		return fmt.Errorf("the fault %q needs Options.Kafka", kind)
 	}
 	if needsPeers := kind == QuorumLoss || kind == SlowLink; needsPeers && c.options.Nodes < 2 {

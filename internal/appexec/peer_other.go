@@ -2,8 +2,11 @@
 
 package appexec
 
-import "net"
+import (
+	"errors"
+	"net"
+)
 
-const identifiesPeers = false
+func checkPeerLookup(net.Listener) error { return errors.New("it needs Linux") }
 
 func peerProcessGroup(net.Conn, []int) int { return 0 }

@@ -66,9 +66,6 @@ type run struct {
 // Run runs the request's seed or plan, and writes the logs and the timeline into the directory request.Files.
 // An error means that the options, the plan or the machine allowed no verdict.
 func Run(ctx context.Context, options Options, request appreplay.Request) (Result, error) {
-	if len(options.Apps) > 0 && !identifiesPeers {
-		return Result{}, errors.New("--app needs Linux, to tell a service's connections from those of the test")
-	}
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	r := &run{Options: options, abort: abort, outputs: map[string]*tailBuffer{testHost: {}}}
@@ -77,6 +74,11 @@ func Run(ctx context.Context, options Options, request appreplay.Request) (Resul
 		return Result{}, err
 	}
 	defer r.proxy.close()
+	if len(options.Apps) > 0 {
+		if err := checkPeerLookup(r.proxy.listeners[0]); err != nil {
+			return Result{}, fmt.Errorf("--app cannot tell a service's connections from those of the test: %w", err)
+		}
+	}
 	scratch := filepath.Join(request.Files, "work")
 	if err := os.Mkdir(scratch, 0o755); err != nil {
 		return Result{}, err

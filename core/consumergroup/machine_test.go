@@ -314,3 +314,17 @@ func FuzzRestore(f *testing.F) {
 		}
 	})
 }
+
+func TestOnlyAReplacedMemberIsFenced(t *testing.T) {
+	r := newRig(t, Config{})
+	delayed := r.client("a", "range") // its process is killed while its join is under way
+	a, _ := r.stable("a", "b")
+	r.expect(new(delayed.JoinGroup), call.ReasonFencedInstance)
+	r.expect(a.heartbeat(), "")
+
+	withoutID := *a
+	withoutID.Member = ""
+	r.expect(withoutID.commit(1), call.ReasonUnknownMember)
+	r.expect(withoutID.heartbeat(), call.ReasonUnknownMember)
+	r.is("Stable 1 2")
+}

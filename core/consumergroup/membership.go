@@ -20,7 +20,10 @@ func (g *consumerGroup) rebalancing() *model.Error {
 // sender returns the member that a request names.
 func (g *consumerGroup) sender(ref *call.GroupMemberRef) (*member, *model.Error) {
 	m := g.member(ref.Member)
-	if holder := g.static(ref.Instance); holder != nil && holder != m {
+	// A request without an ID was not replaced by anyone. librdkafka commits so after its session has timed out,
+	// and would take the refusal as fatal.
+	hasID := ref.Member != ""
+	if holder := g.static(ref.Instance); hasID && holder != nil && holder != m {
 		return nil, refuse(call.ReasonFencedInstance, "another member has taken the instance ID %q", ref.Instance)
 	}
 	known := m != nil && (ref.Instance == "" || m.instance == ref.Instance)

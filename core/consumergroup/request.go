@@ -22,7 +22,7 @@ type wait struct {
 	resumed  bool           // see consumerGroup.join
 }
 
-type allocatedID struct{ group, member string }
+type allocatedID struct{ group, instance, member string }
 
 // Serves reports whether a coordinator's request belongs to the consumer groups.
 func Serves(req call.Request) bool {
@@ -82,7 +82,7 @@ func (m *Machine) join(h group.Host, w *wait, g *consumerGroup, req *call.JoinGr
 	if req.Member == "" {
 		// The first join only allocates an ID, so a member whose response is lost does not remain in the group.
 		id := fmt.Sprintf("%s-%016x", cmp.Or(req.Instance, req.ClientID), h.Rand())
-		l.allocated = append(l.allocated, allocatedID{req.Group, id})
+		l.allocated = append(l.allocated, allocatedID{req.Group, req.Instance, id})
 		excess := max(0, len(l.allocated)-m.config.Waiting)
 		l.allocated = l.allocated[excess:] // IDs that are never used must not pile up
 		m.finish(h, w, &call.GroupJoined{Member: id, Pending: true}, nil)
@@ -98,13 +98,24 @@ func (m *Machine) join(h group.Host, w *wait, g *consumerGroup, req *call.JoinGr
 			return
 		}
 	}
-	i := slices.Index(l.allocated, allocatedID{req.Group, req.Member})
+	i := slices.Index(l.allocated, allocatedID{req.Group, req.Instance, req.Member})
 	newMember := i >= 0
 	proposed := m.submit(h, w, newMember)
 	// An ID admits a member once. If the proposal was refused, the retry still needs it.
 	if proposed && newMember {
-		l.allocated = slices.Delete(l.allocated, i, i+1)
+		l.useAllocatedID(i)
 	}
+}
+
+// useAllocatedID removes an ID, and the older ones of the same static member. A delayed join with one of those
+// comes from a process that has restarted since, and must not fence its successor.
+func (l *lead) useAllocatedID(i int) {
+	used := l.allocated[i]
+	isSuperseded := func(id allocatedID) bool {
+		return used.instance != "" && id.group == used.group && id.instance == used.instance
+	}
+	older := slices.DeleteFunc(l.allocated[:i], isSuperseded)
+	l.allocated = append(older, l.allocated[i+1:]...)
 }
 
 // importGroup ignores a request that arrives after the restore, because the group may have been deleted since.

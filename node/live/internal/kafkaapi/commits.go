@@ -95,11 +95,16 @@ func (r *request) getOffsets(req *kmsg.OffsetFetchRequest,
 	return group, denied, err
 }
 
-// offsetFetch reports a failure in every partition too. A client that took it for a missing offset would
+// offsetFetch reports a permanent failure in every partition too. A client that took it for a missing offset would
 // reset its position.
 func (r *request) offsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse) {
 	group, denied, err := r.getOffsets(req)
 	code := kafka.GroupCode(err)
+	if code == kafka.CoordinatorNotAvailable {
+		// After this code, librdkafka gives up on the partitions until the next rebalance. After a reset, it asks again.
+		r.sendElsewhere(err)
+		return
+	}
 	if err != nil {
 		group = &call.GroupDescription{}
 	}

@@ -32,7 +32,7 @@ func TestGroupFromJoinToLag(t *testing.T) {
 	c := start(t, 3)
 	const name = "My group/é"
 	c.produce(kafkatest.Produce("t", 1, kafkatest.Plain("a", "b", "c")), 0, 0)
-	eventually(t, "the coordinator leads", func() bool { return c.offsets(name, 1) == "-1/0 " })
+	equal(t, "offsets", c.offsets(name, 1), "-1/0 ")
 	join := kafkatest.Join(name)
 	first := call[*kmsg.JoinGroupResponse](c.conn, join)
 	equal(t, "first join", kafka.Code(first.ErrorCode), kafka.MemberIDRequired)
@@ -187,4 +187,19 @@ func TestStaticMemberRestartsWhileTheCoordinatorChanges(t *testing.T) {
 	equal(t, "restart", kafka.Code(join("").ErrorCode), kafka.CoordinatorNotAvailable)
 	equal(t, "retry", kafka.Code(join("").ErrorCode), kafka.None)
 	equal(t, "replaced member", kafka.Code(join(before.MemberID).ErrorCode), kafka.FencedInstanceID)
+}
+
+// librdkafka does not repeat an OffsetFetch after an error code, and would never read the partitions.
+func TestOffsetFetchWithoutACoordinatorEndsTheConnection(t *testing.T) {
+	c := start(t, 1, func(cfg *live.Config) {
+		cfg.Intercept = func(req calls.Client, handle handler) (calls.ClientResult, *model.Error) {
+			if _, ok := req.(*calls.GetGroup); ok {
+				return nil, model.Reasoned(model.Unavailable, model.ReasonNoLeader, 0, "no leader")
+			}
+			return handle()
+		}
+	})
+	if resp, err := c.Call(&kmsg.OffsetFetchRequest{Version: 5, Group: "g"}); err == nil {
+		t.Errorf("got the response %+v", resp)
+	}
 }

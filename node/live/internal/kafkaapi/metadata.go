@@ -53,7 +53,7 @@ func (r *request) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataRespons
 	}
 	routing, b := r.routing(c)
 	if b != nil && servesNothing(routing) {
-		r.sendElsewhere()
+		r.sendElsewhere(errNoQuorum)
 		return
 	}
 	var failures map[string]kafka.Code
@@ -65,7 +65,7 @@ func (r *request) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataRespons
 		}
 	}
 	if b == nil {
-		r.sendElsewhere()
+		r.sendElsewhere(errNoQuorum)
 		return
 	}
 	resp.ClusterID, resp.ControllerID = new(r.server.node.Engine.ClusterID(r.ctx)), b.usable[0].ID
@@ -102,11 +102,13 @@ func servesNothing(routing *call.GetRoutingResult) bool {
 	return routing.Isolated && len(routing.Topics) > 0 && !slices.ContainsFunc(routing.Topics, hasOnline)
 }
 
+var errNoQuorum = model.Errorf(model.Unavailable, "this node cannot reach a quorum")
+
 // sendElsewhere resets the connection without a response. After an error code, librdkafka would ask the same node
 // again for as long as the connection lasts.
-func (r *request) sendElsewhere() {
+func (r *request) sendElsewhere(cause *model.Error) {
 	r.response = nil
-	r.closeAfter = &refusal{"unavailable", model.Errorf(model.Unavailable, "this node cannot reach a quorum")}
+	r.closeAfter = &refusal{"unavailable", cause}
 }
 
 // explainMissing returns a code for each name that routing lacks. found says that some exist by now.
@@ -199,11 +201,24 @@ func (r *request) findCoordinator(req *kmsg.FindCoordinatorRequest, resp *kmsg.F
 		return
 	}
 	routing, b := r.routing(&call.GetRouting{})
-	if b == nil || routing.Isolated {
-		r.sendElsewhere()
+	if b == nil {
+		r.sendElsewhere(errNoQuorum)
 		return
 	}
 	broker := b.coordinator(req.CoordinatorKey)
+	if routing.Isolated {
+		// A refusal would also move the client. But without a quorum all nodes would refuse, and KafkaJS stops for good.
+		broker = r.server.otherBroker(b.usable)
+	}
 	resp.NodeID = broker.ID
 	resp.Host, resp.Port = hostPort(broker)
+}
+
+// otherBroker returns each of the other nodes in turn, because an isolated node cannot know which of them is up.
+func (s *Server) otherBroker(all []call.BrokerStatus) call.BrokerStatus {
+	others := slices.DeleteFunc(slices.Clone(all), func(b call.BrokerStatus) bool { return b.Node == s.node.Engine.ID() })
+	if len(others) == 0 {
+		return all[0]
+	}
+	return others[s.referrals.Add(1)%uint64(len(others))]
 }

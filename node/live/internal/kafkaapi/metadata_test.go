@@ -62,7 +62,7 @@ func TestAnIsolatedNodeResetsConnections(t *testing.T) {
 			equal(t, "kill", errors.Join(c.Kill("n2"), c.Kill("n3")), nil)
 			var err error
 			eventually(t, "the node refuses", func() bool {
-				_, err = c.dial("n1").Call(&kmsg.FindCoordinatorRequest{CoordinatorKey: "g"})
+				_, err = c.dial("n1").Call(&kmsg.MetadataRequest{})
 				return err != nil
 			})
 			if !errors.Is(err, syscall.ECONNRESET) {
@@ -70,6 +70,22 @@ func TestAnIsolatedNodeResetsConnections(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAnIsolatedNodeNamesTheOthersAsCoordinators(t *testing.T) {
+	c := start(t, 3)
+	eventually(t, "all brokers are listed", func() bool { return len(c.metadata().Brokers) == 3 })
+	others := []int32{c.brokerAt(c.addresses["n2"]), c.brokerAt(c.addresses["n3"])}
+	slices.Sort(others)
+	equal(t, "kill", errors.Join(c.Kill("n2"), c.Kill("n3")), nil)
+	find := func() int32 {
+		return call[*kmsg.FindCoordinatorResponse](c.conn, &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}).NodeID
+	}
+	eventually(t, "the node names both others", func() bool {
+		named := []int32{find(), find()}
+		slices.Sort(named)
+		return slices.Equal(named, others)
+	})
 }
 
 func topicCodes(m *kmsg.MetadataResponse) string {

@@ -43,6 +43,7 @@ type Server struct {
 	transcoders  chan struct{}     // limits the batches that are decompressed at a time
 	memoryQueues [33]chan struct{} // see awaitMemory
 	issuer       atomic.Uint64     // see initProducerID
+	referrals    atomic.Uint64     // see otherBroker
 
 	connections                prometheus.Gauge
 	requests, errors, refusals *prometheus.CounterVec

@@ -45,6 +45,7 @@ const (
 	// ConnectionReset breaks all connections of one node.
 	ConnectionReset Fault = "connection reset"
 	// LostResponses makes half of all publishes, pulls, acks and nacks take effect but fail with UNKNOWN_OUTCOME.
+	// It does the same to the fetches and the group requests of Kafka consumers.
 	LostResponses Fault = "lost responses"
 	// LostAcks drops all acks. Messages are redelivered if their consumer loses them meanwhile.
 	LostAcks Fault = "lost acks"
@@ -96,7 +97,7 @@ var injectors = map[Fault]injector{
 	NodePartition:     {longest: 8 * sec, targets: (*Cluster).partitions, inject: injection.nodePartition},
 	NodeFreeze:        {longest: 8 * sec, targets: (*Cluster).nodeNames, inject: injection.freeze},
 	QuorumLoss:        {shortest: 5 * sec, longest: 10 * sec, targets: (*Cluster).nodeNames, inject: injection.loseQuorum},
-	ClientPartition:   {longest: 20 * sec, targets: (*Cluster).clientHosts, inject: injection.isolate},
+	ClientPartition:   {longest: 20 * sec, targets: (*Cluster).clientHosts, inject: injection.clientPartition},
 	ConnectionReset:   {longest: sec, targets: (*Cluster).nodeNames, inject: injection.connectionReset},
 	LostResponses:     {longest: 4 * sec, inject: func(f injection) { f.holdLoss(&f.history.lostResponses) }},
 	LostAcks:          {longest: 8 * sec, inject: func(f injection) { f.holdLoss(&f.history.lostAcks) }},
@@ -179,12 +180,26 @@ func (f injection) outage(down func(*node), nodes ...*node) {
 	})
 }
 
-func (f injection) isolate() { f.hold(func(on bool) { f.network.Isolate(f.Target, on) }) }
+// clientPartition is not logged for a host that never connects, such as a test command that only waits.
+func (f injection) clientPartition() {
+	end := time.Now().Add(f.For)
+	ctx, cancel := context.WithDeadline(f.healed, end)
+	defer cancel()
+	f.network.Isolate(f.Target, true)
+	defer f.network.Isolate(f.Target, false)
+	for !f.network.HasDialed(f.Target) {
+		if !sleep(ctx, pollInterval) {
+			return
+		}
+	}
+	f.log.event(markFault, f.Target, "%s: %s for %v", f.Kind, f.Target, time.Until(end).Round(time.Millisecond))
+	<-ctx.Done()
+}
 
 func (f injection) nodePartition() {
 	name, peers := f.host(), f.nodeNames()
 	if name == f.Target {
-		f.isolate()
+		f.hold(func(on bool) { f.network.Isolate(name, on) })
 		return
 	}
 	f.hold(func(on bool) {

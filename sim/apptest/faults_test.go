@@ -125,3 +125,19 @@ func TestForgottenProducer(t *testing.T) {
 		}
 	})
 }
+
+func TestPartitionOfAnUnusedClientIsNotLogged(t *testing.T) {
+	const faults = `fault "client partition" at=0s for=3s target=client1`
+	replayFaults(t, faults, Options{Nodes: 1}, func(c *Cluster) {
+		cl := c.Client()
+		c.StartFaults()
+		time.Sleep(time.Second)
+		if logged := c.log.faults(); len(logged) > 0 {
+			c.t.Errorf("before the client's first call, the log has %v", logged)
+		}
+		_, _ = cl.ListTopics(c.ctx) // it waits out the partition, or fails
+		if logged := c.log.faults(); len(logged) != 1 {
+			c.t.Errorf("after the call, the log has %v", logged)
+		}
+	})
+}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
 )
 
 // loss is a kind of fault that loses requests or responses. It has no effect unless a client sends such a
@@ -56,4 +58,19 @@ func (f injection) holdLoss(l *loss) {
 	stop := f.lose(l, f.Kind)
 	defer stop()
 	sleep(f.healed, f.For)
+}
+
+// canLoseResponse reports whether the fault LostResponses applies to a request.
+func canLoseResponse(request call.Client) bool {
+	switch q := request.(type) {
+	case *call.Publish, *call.PublishBatch, *call.Pull, *call.Ack, *call.Nack:
+		return true
+	case *call.JoinGroup, *call.SyncGroup, *call.GroupHeartbeat, *call.LeaveGroup, *call.CommitOffsets:
+		return true
+	case *call.LocatePartitions: // the start of a Kafka fetch
+		return true
+	case *call.GetGroup:
+		return len(q.Topics) > 0 // a member reads its offsets
+	}
+	return false
 }

@@ -146,11 +146,8 @@ func (r *recorder) losesResponse(host string, request call.Client) bool {
 	if host == rebalanceHost {
 		return false // the fault would be logged although no client of the test has met it
 	}
-	switch request.(type) {
-	case *call.Publish, *call.PublishBatch, *call.Pull, *call.Ack, *call.Nack, *call.CommitOffsets:
-		if r.lostResponses.active() && r.random.IntN(2) == 0 {
-			return r.lostResponses.strike()
-		}
+	if canLoseResponse(request) && r.lostResponses.active() && r.random.IntN(2) == 0 {
+		return r.lostResponses.strike()
 	}
 	return false
 }

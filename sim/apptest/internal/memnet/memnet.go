@@ -33,13 +33,14 @@ type Network struct {
 	frozen    map[string]int     // calls of Freeze that are not undone yet
 	aliases   map[string]string  // other addresses of listeners
 	delays    map[[2]string]time.Duration
+	dialers   map[string]bool // hosts that have tried to connect
 }
 
 // New returns a network. latency gives the one-way delay of each write; calls to it are serialized.
 func New(latency func() time.Duration) *Network {
 	return &Network{latency: latency, listeners: map[string]*listener{}, conns: map[*conn]bool{},
 		isolated: map[string]bool{}, cut: map[[2]string]bool{}, frozen: map[string]int{},
-		delays: map[[2]string]time.Duration{}, aliases: map[string]string{}}
+		delays: map[[2]string]time.Duration{}, aliases: map[string]string{}, dialers: map[string]bool{}}
 }
 
 // Alias makes a dial of alias connect to address. All calls must precede the first dial.
@@ -92,6 +93,13 @@ func (n *Network) blocked(from, to string) bool {
 // delivers reports whether data from one host reaches the process on another.
 func (n *Network) delivers(from, to string) bool {
 	return !n.blocked(from, to) && n.frozen[from] == 0 && n.frozen[to] == 0
+}
+
+// HasDialed reports whether a host has ever tried to connect.
+func (n *Network) HasDialed(host string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.dialers[host]
 }
 
 // Reset breaks all connections of a host. Data in flight is lost.
@@ -159,6 +167,7 @@ func (p *Process) connect(host, address string) (*conn, error) {
 	n := p.network
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.dialers[p.host] = true
 	l := n.listeners[address]
 	switch {
 	case p.killed:

@@ -3,6 +3,7 @@ package apptest_test
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"syscall"
 	"testing"
@@ -32,6 +33,29 @@ func TestKafkaRecordsSurviveACrash(t *testing.T) {
 		records := must(kafkatest.Records(p.RecordBatches))
 		if len(records) != 1 || fmt.Sprintf("%d %s", p.LogStartOffset, records[0].Value) != "1 b" {
 			t.Errorf("got %+v", p)
+		}
+	})
+}
+
+// franz-go fails its records if a connection ends normally before its first response.
+func TestANodeThatStopsResetsNewKafkaConnections(t *testing.T) {
+	apptest.Run(t, apptest.Options{Kafka: true}, func(t *testing.T, c *apptest.Cluster) {
+		cfg := c.ClientConfig()
+		for i, stop := range []func(string){c.Crash, c.Stop} {
+			dial := func(request kmsg.Request) kafkatest.Conn {
+				conn := kafkatest.Conn{Conn: must(cfg.Dial(c.Context(), "tcp", apptest.KafkaBrokers(cfg)[i]))}
+				must(conn.Call(request))
+				return conn
+			}
+			fresh, used := dial(&kmsg.ApiVersionsRequest{}), dial(&kmsg.MetadataRequest{})
+			stop(fmt.Sprint("n", i+1))
+			if _, err := fresh.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+				t.Errorf("a new connection got %v, want a reset", err)
+			}
+			if _, err := used.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+				t.Errorf("a connection with a response got %v, want its end", err)
+			}
+			c.Heal()
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -45,7 +46,8 @@ type conn struct {
 	last, lastExclusive chan struct{}
 	appends             map[topicPartition]*pendingAppend // the latest of each partition
 
-	refused sync.Once
+	refused       sync.Once
+	resetsOnClose atomic.Bool
 }
 
 func newConn(s *Server, socket net.Conn) *conn {
@@ -56,6 +58,7 @@ func newConn(s *Server, socket net.Conn) *conn {
 	c.connected, c.disconnect = context.WithCancel(context.Background())
 	c.lastExclusive = c.last
 	close(c.last)
+	c.setResetOnClose(true)
 	return c
 }
 
@@ -84,6 +87,9 @@ func (c *conn) serve() {
 func (c *conn) close() {
 	c.stopReading()
 	c.disconnect()
+	if c.resetsOnClose.Load() {
+		_ = belowTLS(c.socket).Close() // the closing alert of TLS would look like a normal end
+	}
 	_ = c.socket.Close()
 }
 
@@ -93,21 +99,24 @@ var temporaryRefusals = []string{"connection_limit", "not_registered", "unavaila
 // refuse closes the connection, which is the protocol's only response to most invalid requests.
 func (c *conn) refuse(reason string, err error) bool {
 	c.countRefusal(reason, err)
-	// If a connection closes normally before its first response, franz-go assumes wrong security settings and
-	// fails all its buffered records. After a reset, it retries.
-	if slices.Contains(temporaryRefusals, reason) {
-		reset(c.socket)
-	}
+	c.setResetOnClose(slices.Contains(temporaryRefusals, reason))
 	c.close()
 	return false
 }
 
-// reset closes a socket with a TCP reset, and without the closing alert of TLS.
-func reset(socket net.Conn) {
-	transport := belowTLS(socket)
-	if tcp, ok := transport.(interface{ SetLinger(seconds int) error }); ok {
-		_ = tcp.SetLinger(0)
-		_ = transport.Close()
+// setResetOnClose chooses between a TCP reset and a normal end, also for the case that the process is killed.
+// If a connection ends normally before the first response after its handshake, franz-go assumes wrong security
+// settings and fails all its buffered records. After a reset, it retries. A reset can discard unsent responses.
+func (c *conn) setResetOnClose(reset bool) {
+	if c.resetsOnClose.Swap(reset) == reset {
+		return
+	}
+	linger := -1
+	if reset {
+		linger = 0
+	}
+	if tcp, ok := belowTLS(c.socket).(interface{ SetLinger(seconds int) error }); ok {
+		_ = tcp.SetLinger(linger) // it fails only on a closed socket
 	}
 }
 
@@ -290,6 +299,9 @@ func (c *conn) respond(r *request) {
 		}
 		r.body, r.response, r.appends = nil, nil, nil // the write can take long
 		r.uncharge()
+		if !r.api.open {
+			c.setResetOnClose(false)
+		}
 		if writeParts(c.socket, parts) != nil {
 			c.close()
 		}

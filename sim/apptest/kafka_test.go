@@ -69,7 +69,7 @@ func TestKafkaClientsSeeTheResetOfAnIsolatedNode(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		conn := kafkatest.Conn{Conn: must(cfg.Dial(c.Context(), "tcp", apptest.KafkaBrokers(cfg)[0]))}
 		defer func() { _ = conn.Close() }()
-		_, err := conn.Call(&kmsg.MetadataRequest{})
+		_, err := conn.Call(&kmsg.OffsetFetchRequest{Group: "g"})
 		_, isSyscallError := errors.AsType[*os.SyscallError](err)
 		if !isSyscallError || !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("got %v, want a reset", err)

@@ -101,7 +101,7 @@ func (r *request) offsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFet
 	group, denied, err := r.getOffsets(req)
 	code := kafka.GroupCode(err)
 	if code == kafka.CoordinatorNotAvailable {
-		// After this code, librdkafka gives up on the partitions until the next rebalance. After a reset, it asks again.
+		// After this code, librdkafka gives up on the partitions until the next rebalance. After a disconnect, it asks again.
 		r.sendElsewhere(err)
 		return
 	}

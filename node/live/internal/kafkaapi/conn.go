@@ -99,7 +99,9 @@ var temporaryRefusals = []string{"connection_limit", "not_registered", "unavaila
 // refuse closes the connection, which is the protocol's only response to most invalid requests.
 func (c *conn) refuse(reason string, err error) bool {
 	c.countRefusal(reason, err)
-	c.setResetOnClose(slices.Contains(temporaryRefusals, reason))
+	if !slices.Contains(temporaryRefusals, reason) {
+		c.setResetOnClose(false)
+	}
 	c.close()
 	return false
 }

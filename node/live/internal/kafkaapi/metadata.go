@@ -53,8 +53,9 @@ func (r *request) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataRespons
 	}
 	routing, b := r.routing(c)
 	if b != nil && servesNothing(routing) {
-		r.sendElsewhere(errNoQuorum)
-		return
+		// librdkafka asks the same node again for as long as the connection lasts. It still needs this response: after
+		// a few attempts without one, a new consumer waits five minutes to join its group.
+		r.closeAfter = &refusal{"unavailable", errNoQuorum}
 	}
 	var failures map[string]kafka.Code
 	if b != nil {
@@ -104,8 +105,7 @@ func servesNothing(routing *call.GetRoutingResult) bool {
 
 var errNoQuorum = model.Errorf(model.Unavailable, "this node cannot reach a quorum")
 
-// sendElsewhere resets the connection without a response. After an error code, librdkafka would ask the same node
-// again for as long as the connection lasts.
+// sendElsewhere ends the connection without a response, so that the client asks again at any node.
 func (r *request) sendElsewhere(cause *model.Error) {
 	r.response = nil
 	r.closeAfter = &refusal{"unavailable", cause}

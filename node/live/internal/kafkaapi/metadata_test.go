@@ -60,16 +60,23 @@ func TestAnIsolatedNodeResetsConnections(t *testing.T) {
 		t.Run(fmt.Sprint("tls=", encrypted), func(t *testing.T) {
 			c := startWith(t, 3, encrypted)
 			equal(t, "kill", errors.Join(c.Kill("n2"), c.Kill("n3")), nil)
-			var err error
-			eventually(t, "the node refuses", func() bool {
-				_, err = c.dial("n1").Call(&kmsg.MetadataRequest{})
-				return err != nil
-			})
+			_, err := c.dial("n1").Call(&kmsg.OffsetFetchRequest{Group: "g"})
 			if !errors.Is(err, syscall.ECONNRESET) {
 				t.Errorf("got %v, want a reset", err)
 			}
 		})
 	}
+}
+
+func TestAnIsolatedNodeSendsMetadataAndDisconnects(t *testing.T) {
+	c := start(t, 3)
+	equal(t, "kill", errors.Join(c.Kill("n2"), c.Kill("n3")), nil)
+	eventually(t, "the node ends the connection", func() bool {
+		fresh := c.dial("n1")
+		equal(t, "topics", topicCodes(fresh.metadata("t")), "t:0:3")
+		_, err := fresh.Call(&kmsg.ApiVersionsRequest{})
+		return err != nil
+	})
 }
 
 func TestAnIsolatedNodeNamesTheOthersAsCoordinators(t *testing.T) {

@@ -130,14 +130,6 @@ func belowTLS(socket net.Conn) net.Conn {
 	return socket
 }
 
-// clientHasLeft reports whether the client has closed the connection, even if some of its data is still unread.
-func (c *conn) clientHasLeft() bool {
-	if inMemory, ok := belowTLS(c.socket).(interface{ HungUp() bool }); ok { // it has no descriptor to poll
-		return inMemory.HungUp()
-	}
-	return hungUp(c.socket)
-}
-
 func (c *conn) countRefusal(reason string, err error) {
 	c.refused.Do(func() {
 		c.server.refusals.WithLabelValues(reason).Inc()
@@ -189,7 +181,10 @@ func (c *conn) readRequest(loginDeadline time.Time) bool {
 			return c.refuse("unauthenticated", err)
 		}
 	}
-	if !c.admit(r, memory) || !c.readBody(r) {
+	stopWatching := c.watchForHangUp()
+	isRead := c.admit(r, memory) && c.readBody(r)
+	stopWatching()
+	if !isRead {
 		r.release()
 		return false
 	}
@@ -268,6 +263,7 @@ func (c *conn) start(r *request) {
 		if !r.api.open {
 			r.ctx = c.session
 			r.cancelWith(c.reading)
+			r.cancelWith(c.connected)
 		}
 	}
 	c.last = done

@@ -1,14 +1,19 @@
 package kafkaapi_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	core "github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafkatest"
 	"github.com/tapedeck/tapedeck/node/live"
 )
@@ -71,4 +76,33 @@ func testAbandonedRequests(t *testing.T, encrypted bool) {
 	equal(t, "bytes of responses", len(must(io.ReadAll(client))), 0)
 	equal(t, "log", values(c.fetch(kafkatest.Fetch("t", 0))[0]), "0=acks=0")
 	equal(t, "offsets", c.offsets("g", 0), "0/0 ")
+}
+
+// librdkafka sends a Metadata request behind its batches, which the node does not read until those are answered.
+func TestHangUpCancelsARequestWithAnotherBehindIt(t *testing.T) {
+	waiting, canceled := make(chan struct{}), make(chan struct{})
+	c := start(t, 1, func(cfg *live.Config) {
+		cfg.InterceptContext = func(ctx context.Context, req core.Client, handle handler) (core.ClientResult, *model.Error) {
+			if _, ok := req.(*core.PublishBatch); ok {
+				close(waiting)
+				<-ctx.Done()
+				if errors.Is(ctx.Err(), context.Canceled) {
+					close(canceled)
+				}
+			}
+			return handle()
+		}
+	})
+	client := c.dial("n1")
+	produce := kafkatest.Produce("t", 0, kafkatest.Plain("late"))
+	produce.TimeoutMillis = 30_000
+	must(client.Send(produce))
+	must(client.Send(&kmsg.MetadataRequest{}))
+	<-waiting
+	equal(t, "close", client.Close(), nil)
+	select {
+	case <-canceled:
+	case <-time.After(20 * time.Second):
+		t.Error("the batch still waits")
+	}
 }

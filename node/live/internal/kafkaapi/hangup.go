@@ -1,0 +1,46 @@
+package kafkaapi
+
+import (
+	"sync"
+	"time"
+)
+
+// hangUpPoll is how often a connection whose reader waits is checked for its client's end.
+const hangUpPoll = 20 * time.Millisecond
+
+// clientHasLeft reports whether the client has closed the connection, even if some of its data is still unread.
+func (c *conn) clientHasLeft() bool {
+	if inMemory, ok := belowTLS(c.socket).(interface{ HungUp() bool }); ok { // it has no descriptor to poll
+		return inMemory.HungUp()
+	}
+	return hungUp(c.socket)
+}
+
+// watchForHangUp cancels the running requests if the client leaves while the next request waits for its turn.
+// The reader does not see the end of the stream meanwhile, so they could take effect after the client has given up.
+func (c *conn) watchForHangUp() (stop func()) {
+	if len(c.inFlight) == 0 {
+		return func() {}
+	}
+	var mu sync.Mutex
+	var timer *time.Timer // nil once stopped
+	mu.Lock()
+	defer mu.Unlock()
+	timer = time.AfterFunc(hangUpPoll, func() {
+		if c.clientHasLeft() {
+			c.disconnect()
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if timer != nil {
+			timer.Reset(hangUpPoll)
+		}
+	})
+	return func() {
+		mu.Lock()
+		defer mu.Unlock()
+		timer.Stop()
+		timer = nil
+	}
+}

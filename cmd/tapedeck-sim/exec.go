@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -73,6 +74,8 @@ func (c *execCommand) Run(out *output) error {
 	err := s.sweep(interrupted)
 	if interrupted.Err() != nil {
 		out.exit = interruptedExit
+		out.printf("stopped   by a signal after %d seeds or files, %d failed; unfinished runs are discarded\n",
+			s.runs, s.failed)
 		return nil
 	}
 	if err != nil {
@@ -90,6 +93,9 @@ func (c *execCommand) Run(out *output) error {
 func (c *execCommand) prepare() error {
 	if c.FaultInterval <= 0 || c.Timeout <= 0 || c.Workers < 1 {
 		return errors.New("--fault-interval, --timeout and --workers must be positive")
+	}
+	if slices.Contains(c.App, "") {
+		return errors.New("--app needs a command")
 	}
 	c.options = appexec.Options{Command: c.Command, Apps: c.App, Faults: c.Faults, ManualFaults: c.ManualFaults,
 		FaultInterval: c.FaultInterval, Timeout: c.Timeout}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/tapedeck/tapedeck/internal/errtext"
 )
 
 const (
@@ -60,11 +62,15 @@ func (b *tailBuffer) String() string {
 	return string(b.data)
 }
 
-// lastLines returns at most count lines, each with a line break.
+// lastLines returns at most count lines, each shortened and with a line break.
 func lastLines(text string, count int) string {
 	if text == "" {
 		return ""
 	}
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
-	return strings.Join(lines[max(0, len(lines)-count):], "\n") + "\n"
+	var tail strings.Builder
+	for _, line := range lines[max(0, len(lines)-count):] {
+		tail.WriteString(errtext.Shorten(line, printedLineBytes) + "\n")
+	}
+	return tail.String()
 }

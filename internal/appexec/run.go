@@ -23,7 +23,8 @@ const (
 	// testHost is the name of the test command in reports. Services are app1, app2 and so on.
 	testHost = "test"
 	// printedLines of the command's output are part of a result.
-	printedLines = 30
+	printedLines     = 30
+	printedLineBytes = 2000
 	// A shell exits with these codes if it cannot execute or find a command.
 	shellCannotExecute, shellNotFound = 126, 127
 )

@@ -24,7 +24,7 @@ type groupLoad struct {
 	offers    [][]string     // the lists of protocols from which a process picks one
 	instances []string       // by slot; empty: a dynamic member
 	members   []*groupMember // by slot: the latest process
-	processes int
+	started   []*groupMember // all processes
 	finished  bool
 
 	plans       int
@@ -115,7 +115,7 @@ func recoverable(q call.Client, result call.ClientResult, err *model.Error) bool
 	case kafka.CoordinatorNotAvailable, kafka.UnknownMemberID, kafka.IllegalGeneration, kafka.RebalanceInProgress:
 		return true
 	case kafka.FencedInstanceID:
-		return sender.Instance != ""
+		return sender.Instance != "" && sender.Member != ""
 	case kafka.NonEmptyGroup, kafka.GroupIDNotFound:
 		return sender.Member == "" && !joins
 	}

@@ -33,6 +33,9 @@ type groupMember struct {
 	reading     []model.Partition   // owned, and with a position from the committed offsets
 	zombie      *call.CommitOffsets // prepared before the last rebalance
 	pausedUntil time.Duration
+	lastAnswer  time.Duration // of the coordinator, to a join or heartbeat
+	unconfirmed bool          // no coordinator has accepted the member ID yet
+	alone       bool          // no other process of its slot has run since it started
 }
 
 // assignment is one member's part of what a leader computed.
@@ -49,11 +52,17 @@ func identity(id, instance string) string { return cmp.Or(instance, id) }
 
 // start runs a new process in a slot. An earlier one may still be running.
 func (g *groupLoad) start(slot int) {
-	g.processes++
-	c := g.run.NewClient(fmt.Sprintf("group-member%d.%d", slot, g.processes))
+	c := g.run.NewClient(fmt.Sprintf("group-member%d.%d", slot, len(g.started)+1))
 	m := &groupMember{kafkaConsumer: kafkaConsumer{Client: c, load: cmp.Or(g.run.kafka, &kafkaLoad{})},
 		group: g, slot: slot, protocols: random.Pick(c.rand, g.offers...)}
 	m.ref = call.GroupMemberRef{GroupRef: g.ref, Instance: g.instances[slot], Generation: -1}
+	m.alone = true
+	for _, other := range g.started {
+		if other.slot == slot && !other.dead {
+			m.alone, other.alone = false, false
+		}
+	}
+	g.started = append(g.started, m)
 	g.members[slot] = m
 	m.join()
 	m.poll()
@@ -93,8 +102,15 @@ func (m *groupMember) after(d time.Duration, step func()) {
 
 // handle reacts to a failed join, sync or heartbeat.
 func (m *groupMember) handle(err *model.Error, retry func()) {
-	switch kafka.GroupCode(err) {
+	code := kafka.JoinCode(err, m.unconfirmed)
+	if m.unconfirmed && m.ref.Instance != "" {
+		m.ref.Member = "" // the listener has obtained the ID, and the client has never seen it
+	}
+	switch code {
 	case kafka.FencedInstanceID:
+		if m.alone {
+			m.run.World.Violate(groupFencesReplaced, "%s is fenced, although no other process has its instance ID", m.name)
+		}
 		m.run.probe("group member fenced")
 		m.exit(m.rand.About(m.group.session / 2))
 	case kafka.UnknownMemberID:
@@ -131,6 +147,8 @@ func (m *groupMember) join() {
 			return
 		}
 		joined := result.(*call.GroupJoined)
+		m.unconfirmed = q.Member == ""
+		m.lastAnswer = m.run.World.Loop.Now
 		if m.ref.Member = joined.Member; joined.Pending {
 			m.after(0, m.join)
 			return
@@ -207,7 +225,14 @@ func (m *groupMember) sync(q *call.SyncGroup) {
 
 func (m *groupMember) heartbeat() {
 	m.group.ask(m.Client, &call.GroupHeartbeat{GroupMemberRef: m.ref}, func(_ call.ClientResult, err *model.Error) {
+		now := m.run.World.Loop.Now
+		if err == nil {
+			m.lastAnswer = now
+		}
+		sessionIsOver := now-m.lastAnswer > m.group.session
 		switch interval := m.rand.About(m.group.session / 4); {
+		case sessionIsOver && kafka.GroupCode(err) == kafka.CoordinatorNotAvailable:
+			m.giveUpSession()
 		case err != nil:
 			m.handle(err, m.heartbeat)
 		case m.leads && m.assigned.covered < m.run.partitions(m.group.topic):
@@ -216,6 +241,15 @@ func (m *groupMember) heartbeat() {
 			m.after(interval, m.heartbeat)
 		}
 	})
+}
+
+// giveUpSession does what librdkafka does when the coordinator has been silent for a session: it forgets its
+// member ID, and only then commits.
+func (m *groupMember) giveUpSession() {
+	m.ref.Member = ""
+	m.commit(m.positions())
+	m.owned, m.reading = nil, nil
+	m.after(m.rand.About(100*time.Millisecond), m.join)
 }
 
 // poll takes one step of consuming.

@@ -13,15 +13,16 @@ import (
 
 // The invariants of consumer groups.
 const (
-	groupAgrees       = "a generation has one protocol and leader and assignment"
-	groupAdvances     = "a group's generation never goes back"
-	groupFencesCommit = "only current members commit"
-	groupFencesMember = "a removed member is never served again"
-	groupKeepsMember  = "a member that heartbeats is not evicted"
-	groupLinearizable = "committed offsets are linearizable"
-	groupSkipsNothing = "a group skips nothing"
-	groupRetries      = "a group's clients get no fatal error"
-	groupRestored     = "restored offsets were committed and are in the log"
+	groupAgrees         = "a generation has one protocol and leader and assignment"
+	groupAdvances       = "a group's generation never goes back"
+	groupFencesCommit   = "only current members commit"
+	groupFencesMember   = "a removed member is never served again"
+	groupKeepsMember    = "a member that heartbeats is not evicted"
+	groupFencesReplaced = "only a replaced member is fenced"
+	groupLinearizable   = "committed offsets are linearizable"
+	groupSkipsNothing   = "a group skips nothing"
+	groupRetries        = "a group's clients get no fatal error"
+	groupRestored       = "restored offsets were committed and are in the log"
 )
 
 // membershipChecker compares each response with what any client had seen when the request was sent.

@@ -2,6 +2,9 @@
 // on loopback, and franz-go under apptest. It is a module of its own, so that Tapedeck does not depend
 // on those clients. Its tests have the build tag integration; make test-kafka runs them.
 //
+// make kafka-matrix runs seven client libraries under the faults of tapedeck-sim exec; see the command matrix.
+// CI runs one short seed with three of them.
+//
 // make test-kafka-suites runs the tests of franz-go and Watermill at their full size, and
 // docs/reference/measurements.md has the results. CI runs six short Watermill tests, and the franz-go
 // tests except TestClient_Produce and those that fail.

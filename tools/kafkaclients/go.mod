@@ -10,6 +10,7 @@ replace github.com/klauspost/compress => github.com/klauspost/compress v1.20.1
 require (
 	github.com/IBM/sarama v1.62.0
 	github.com/ThreeDotsLabs/watermill-kafka/v3 v3.0.6
+	github.com/segmentio/kafka-go v0.4.51
 	github.com/tapedeck/tapedeck v0.0.0-00010101000000-000000000000
 	github.com/twmb/franz-go v1.22.4
 	github.com/twmb/franz-go/pkg/kadm v1.20.1

@@ -1,0 +1,102 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// firstOffset is where both groups start. The record below it is read only after an offset reset.
+const firstOffset = 1
+
+// topicLog has the payloads of each partition, by offset.
+type topicLog [partitions][]string
+
+// violation is a broken promise, and the payload that shows it.
+type violation struct {
+	payload string
+	text    string
+}
+
+func violated(payload any, format string, args ...any) violation {
+	return violation{payload: fmt.Sprint(payload), text: fmt.Sprintf(format, args...)}
+}
+
+// judge compares what the clients were told with the log.
+func judge(producers map[string]promise, o *observed, log topicLog) (violations []violation) {
+	for _, role := range slices.Sorted(maps.Keys(producers)) {
+		violations = append(violations, judgeProducer(role, producers[role], o, log)...)
+	}
+	for _, group := range []string{dynamicGroup, staticGroup} {
+		violations = append(violations, judgeGroup(group, o.reads[group], log)...)
+	}
+	return violations
+}
+
+func judgeProducer(role string, promised promise, o *observed, log topicLog) (violations []violation) {
+	var latest [partitions]position // of the previous acknowledged record
+	for number := range o.flushed[role] {
+		r := record{role, number}
+		copies := log.find(r)
+		told, isAcked := o.acked[r]
+		failure, hasFailed := o.failed[r]
+		isLast := number == o.flushed[role]-1 // it was sent to a healthy cluster
+		switch {
+		case isAcked == hasFailed:
+			violations = append(violations, violated(r, "%q does not have exactly one outcome", r))
+		case hasFailed && (promised.succeeds || isLast):
+			violations = append(violations, violated(r, "failure: %s", failure))
+		case len(copies) > 1 && promised.once:
+			violations = append(violations, violated(r, "duplicate: %q is at %v", r, copies))
+		case hasFailed:
+		case len(copies) == 0:
+			if promised.stored || isLast {
+				violations = append(violations, violated(r, "loss: %q was acknowledged, but is not in the log", r))
+			}
+		case told >= 0 && !slices.Contains(copies, position{r.partition(), told}):
+			violations = append(violations, violated(r, "%q was acknowledged at offset %d, but is at %v", r, told, copies))
+		case promised.ordered:
+			previous := latest[r.partition()]
+			latest[r.partition()] = copies[len(copies)-1]
+			if latest[r.partition()].offset < previous.offset {
+				overtaken := log[previous.partition][previous.offset]
+				violations = append(violations,
+					violated(overtaken, "reordering: %q at %v follows %q at %v", overtaken, previous, r, copies))
+			}
+		}
+	}
+	return violations
+}
+
+func (l topicLog) find(r record) (copies []position) {
+	want := r.String()
+	for offset, payload := range l[r.partition()] {
+		if payload == want {
+			copies = append(copies, position{r.partition(), int64(offset)})
+		}
+	}
+	return copies
+}
+
+func judgeGroup(group string, reads map[position]string, log topicLog) (violations []violation) {
+	unmatched := maps.Clone(reads)
+	for partition, payloads := range log {
+		for offset, payload := range payloads {
+			at := position{int32(partition), int64(offset)}
+			read, wasRead := reads[at]
+			delete(unmatched, at)
+			switch {
+			case offset < firstOffset && wasRead:
+				violations = append(violations, violated(payload, "offset reset: group %s read %v", group, at))
+			case offset >= firstOffset && !wasRead:
+				violations = append(violations, violated(payload, "group %s never read %q at %v", group, payload, at))
+			case wasRead && read != payload:
+				violations = append(violations, violated(payload, "group %s read %q at %v, not %q", group, read, at, payload))
+			}
+		}
+	}
+	for at, read := range unmatched {
+		violations = append(violations, violated(read, "group %s read %q at %v, beyond the log's end", group, read, at))
+	}
+	return violations
+}

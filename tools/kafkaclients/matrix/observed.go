@@ -1,0 +1,84 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+)
+
+// position locates a record in the topic.
+type position struct {
+	partition int32
+	offset    int64
+}
+
+func (p position) String() string { return fmt.Sprintf("%d@%d", p.partition, p.offset) }
+
+// record is the payload "ROLE N".
+type record struct {
+	role   string
+	number int
+}
+
+func (r record) String() string   { return fmt.Sprint(r.role, " ", r.number) }
+func (r record) partition() int32 { return int32(r.number % partitions) }
+
+// observed is what the clients were told.
+type observed struct {
+	acked   map[record]int64 // the offset, or -1
+	failed  map[record]string
+	flushed map[string]int                 // by role
+	reads   map[string]map[position]string // by group: the payloads
+	// problems need no log to be recognized.
+	problems []string
+}
+
+// parse reads the complete lines of the drivers' output.
+func parse(output string) *observed {
+	o := &observed{acked: map[record]int64{}, failed: map[record]string{}, flushed: map[string]int{},
+		reads: map[string]map[position]string{dynamicGroup: {}, staticGroup: {}}}
+	for line := range strings.Lines(output) {
+		line, isComplete := strings.CutSuffix(line, "\n")
+		if isComplete && !o.add(line) {
+			o.problems = append(o.problems, line)
+		}
+	}
+	return o
+}
+
+// add reports false for a fatal error, and for any line that it does not understand.
+func (o *observed) add(line string) bool {
+	scans := func(format string, values ...any) bool {
+		_, err := fmt.Sscanf(line, format, values...)
+		return err == nil
+	}
+	var r record
+	var at position
+	var group string
+	switch {
+	case scans("acked %s %d %d", &r.role, &r.number, &at.offset):
+		o.acked[r] = at.offset
+	case scans("failed %s %d", &r.role, &r.number):
+		o.failed[r] = line
+	case scans("flushed %s %d", &r.role, &r.number):
+		o.flushed[r.role] = r.number
+	case scans("read %s %d %d %s %d", &group, &at.partition, &at.offset, &r.role, &r.number) && o.reads[group] != nil:
+		if earlier, ok := o.reads[group][at]; ok && earlier != r.String() {
+			o.problems = append(o.problems, fmt.Sprintf("group %s read both %q and %q at %v", group, earlier, r, at))
+		}
+		o.reads[group][at] = r.String()
+	default:
+		return false
+	}
+	return true
+}
+
+// lastAcked returns the highest acknowledged number of a producer, or -1.
+func (o *observed) lastAcked(role string) int {
+	last := -1
+	for r := range o.acked {
+		if r.role == role {
+			last = max(last, r.number)
+		}
+	}
+	return last
+}

@@ -1,0 +1,78 @@
+// The matrix's driver for KafkaJS. ../../matrix/main.go describes the roles and the output.
+const { writeSync } = require("node:fs");
+const { setTimeout: sleep } = require("node:timers/promises");
+const { Kafka, logLevel, Partitioners } = require("kafkajs");
+
+const topic = "matrix";
+const groups = { member: "dynamic", static: "static" };
+const producerSettings = { default: {}, idempotent: { idempotent: true }, serial: { maxInFlightRequests: 1 } };
+let inputEnded = false;
+
+function say(...words) {
+  writeSync(1, words.join(" ").replaceAll("\n", " ") + "\n");
+}
+
+function newKafka(role) {
+  return new Kafka({
+    brokers: process.env.KAFKA_BOOTSTRAP_SERVERS.split(","),
+    logLevel: logLevel.ERROR,
+    logCreator: () => (entry) => console.error(role, entry.log.message, entry.log.error ?? ""),
+    ...(role === "serial" ? { requestTimeout: 3000 } : {}),
+  });
+}
+
+// KafkaJS does not batch or queue, so an application that needs order awaits each send.
+async function produce(role) {
+  const producer = newKafka(role).producer({
+    createPartitioner: Partitioners.DefaultPartitioner,
+    ...producerSettings[role],
+  });
+  await producer.connect();
+  let number = 0;
+  for (; !inputEnded; number++) {
+    try {
+      const [result] = await producer.send({ topic, messages: [{ value: `${role} ${number}`, partition: number % 3 }] });
+      say("acked", role, number, result.baseOffset);
+    } catch (error) {
+      say("failed", role, number, error);
+    }
+    await sleep(100);
+  }
+  say("flushed", role, number);
+}
+
+// KafkaJS has no static membership.
+async function consume(role) {
+  const consumer = newKafka(role).consumer({
+    groupId: groups[role],
+    ...(role === "static" ? { sessionTimeout: 10000 } : {}),
+  });
+  consumer.on(consumer.events.CRASH, ({ payload }) => {
+    if (payload.restart) return;
+    // KafkaJS does not restart if all brokers reset its connections. tapedeck-sim exec does that during a power loss
+    // or a client partition, where real machines would refuse them or stay silent.
+    if (/^Failed to find group coordinator/.test(payload.error.message)) {
+      sleep(500).then(() => consume(role));
+    } else {
+      say("fatal", role, payload.error);
+    }
+  });
+  for (;;) {
+    try {
+      await consumer.connect();
+      await consumer.subscribe({ topic });
+      break;
+    } catch (error) {
+      console.error(role, "has started during a fault:", String(error));
+      await sleep(500);
+    }
+  }
+  await consumer.run({
+    eachMessage: async ({ partition, message }) => say("read", groups[role], partition, message.offset, message.value),
+  });
+}
+
+process.stdin.on("end", () => (inputEnded = true)).resume();
+for (const role of process.env.MATRIX_ROLES.split(",")) {
+  (role in groups ? consume : produce)(role).catch((error) => say("fatal", role, error));
+}

@@ -87,7 +87,7 @@ def kafka_python_produce(role: str) -> int:
 
 def kafka_python_consume(role: str) -> None:
     from kafka import KafkaConsumer
-    from kafka.errors import KafkaConnectionError, KafkaTimeoutError
+    from kafka.errors import KafkaConnectionError, KafkaTimeoutError, RequestTimedOutError
 
     consumer = None
     while True:
@@ -97,7 +97,7 @@ def kafka_python_consume(role: str) -> None:
             )
             for message in consumer:
                 say("read", GROUPS[role], message.partition, message.offset, message.value.decode())
-        except (KafkaConnectionError, KafkaTimeoutError) as error:
+        except (KafkaConnectionError, KafkaTimeoutError, RequestTimedOutError) as error:
             # The client raises these if it loses a connection while it looks for brokers or for the coordinator.
             print(role, repr(error), file=sys.stderr)
 

@@ -5,3 +5,5 @@ sh ../pubsubtest/testdata/setup-integration.sh
 sh ../../bench/peers/kafka.sh >/dev/null # here, because parallel tests would each download them
 sh ../chaos/testdata/setup-integration.sh # kcat
 sh testdata/run.sh python-lint # also installs the Python clients, which parallel tests share
+sh testdata/run.sh java-lint
+sh testdata/run.sh typescript-lint # also checks the types

@@ -1,15 +1,15 @@
-"""Publishes payments under tapedeck-sim exec, and checks that service.py charges each of them once."""
+"""Publishes payments under tapedeck-sim exec, and checks that the billing service charges each of them once."""
 
 import argparse
 import os
-import sqlite3
 import sys
 import time
 from collections import Counter
+from pathlib import Path
 from urllib.parse import urlencode
 from urllib.request import ProxyHandler, build_opener
 
-from confluent_kafka import Producer
+from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 
 def control(path: str, **parameters: str) -> None:
@@ -17,11 +17,16 @@ def control(path: str, **parameters: str) -> None:
     direct.open(os.environ["TAPEDECK_SIM_CONTROL"] + path, urlencode(parameters).encode()).close()
 
 
+def require_delivery(error: KafkaError | None, _: Message) -> None:
+    if error:  # or else the service would be blamed for a payment that it never got
+        raise KafkaException(error)
+
+
 def main(count: int, *, heal: bool) -> None:
     payments = [f"payment-{i}" for i in range(count)]
     producer = Producer({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], "enable.idempotence": True})
     for payment in payments:
-        producer.produce("payments", payment.encode())
+        producer.produce("payments", payment.encode(), on_delivery=require_delivery)
         time.sleep(0.25)
     if heal:
         control("/faults/heal")
@@ -29,8 +34,7 @@ def main(count: int, *, heal: bool) -> None:
     control("/wait", group="billing", topic="payments")
     time.sleep(1)  # a service that commits early is still charging
 
-    database = sqlite3.connect(os.environ["TAPEDECK_SIM_DIR"] + "/bank.db")
-    charges = Counter(row[0] for row in database.execute("SELECT payment FROM charges"))
+    charges = Counter(Path(os.environ["TAPEDECK_SIM_DIR"], "charges.txt").read_text().splitlines())
     for payment in payments:
         if charges[payment] != 1:
             control("/explain", topic="payments", payload=payment)

@@ -1,26 +1,28 @@
 """Charges each payment once. The argument early-commit or not-idempotent plants that bug."""
 
 import os
-import sqlite3
 import sys
 import time
+from pathlib import Path
 
 from confluent_kafka import Consumer
 
+# The file stands in for a database. It has one line per charge.
+CHARGES = Path(os.environ["TAPEDECK_SIM_DIR"], "charges.txt")
 
-def charge(database: sqlite3.Connection, payment: str, *, idempotent: bool) -> None:
+
+def charge(payment: str, *, idempotent: bool) -> None:
     time.sleep(0.05)  # the bank's response time
-    with database:
-        known = database.execute("SELECT 1 FROM charges WHERE payment = ?", [payment]).fetchone()
-        if not known or not idempotent:
-            database.execute("INSERT INTO charges VALUES (?)", [payment])
+    if idempotent and payment in CHARGES.read_text().splitlines():
+        return
+    with CHARGES.open("a") as charges:
+        charges.write(payment + "\n")
 
 
 def main(bug: str) -> None:
     if bug not in ("none", "early-commit", "not-idempotent"):
         sys.exit(f"unknown bug {bug}")
-    database = sqlite3.connect(os.environ["TAPEDECK_SIM_DIR"] + "/bank.db")
-    database.execute("CREATE TABLE IF NOT EXISTS charges (payment TEXT)")
+    CHARGES.touch()
     consumer = Consumer(
         {
             "bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"],
@@ -35,12 +37,15 @@ def main(bug: str) -> None:
     consumer.subscribe(["payments"])
     while True:
         message = consumer.poll(1)
-        if message is None or message.error():
+        if message is None:
+            continue
+        if message.error():
+            print(message.error(), file=sys.stderr)
             continue
         # A commit that fails ends the process, which then starts again at the last committed offset.
         if bug == "early-commit":
             consumer.commit(message=message, asynchronous=False)
-        charge(database, (message.value() or b"").decode(), idempotent=bug != "not-idempotent")
+        charge((message.value() or b"").decode(), idempotent=bug != "not-idempotent")
         if bug != "early-commit":
             consumer.commit(message=message, asynchronous=False)
 

@@ -21,8 +21,8 @@ public final class RemoteProducer {
         new KafkaProducer<>(config, new StringSerializer(), new StringSerializer())) {
       for (String line = input.readLine(); line != null; line = input.readLine()) {
         String[] fields = line.split(" ");
-        producer.send(
-            new ProducerRecord<>(fields[0], fields[1]), (stored, error) -> report(fields[1], error));
+        ProducerRecord<String, String> record = new ProducerRecord<>(fields[0], fields[1]);
+        producer.send(record, (stored, error) -> report(record.value(), error));
       }
     }
   }

@@ -35,7 +35,7 @@ export GORACE ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure check check-million vet house wasm lint format \
-	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration test-pubsub test-kafka test-kafka-suites bench-pubsub \
+	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
 	sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench bench-peers bench-kafka bench-tiering bench-security sqlstore stampede bench-sim bench-go bench-disk generate generate-check fuzz fuzz-tape clean
 
 help: ## list the targets
@@ -125,6 +125,10 @@ test-kafka: build ## test with Kafka's clients and tools (part of test-integrati
 
 test-kafka-suites: build ## run franz-go's and Watermill's own tests at their full size, and print the counts; RUN=Watermill limits it
 	cd tools/kafkaclients && $(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -v -run '$(RUN).*Suite' . -args -full
+
+exec-examples: build ## run the Python, Java and TypeScript examples under tapedeck-sim exec, with and without their bugs (half an hour); RUN=Java limits it
+	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
+		$(GO) test -tags integration -count 1 -timeout 2h -v -run '^TestExecExamplesSweep$$/$(RUN)' . -args -full
 
 sim: build ## run one seed of the simulator: SEED=1
 	bin/tapedeck-sim run --seed $(SEED)

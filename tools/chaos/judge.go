@@ -351,3 +351,23 @@ func storedIn(x *tapedeckv1.BatchRange) (out []stored, err error) {
 	})
 	return out, err
 }
+
+// eachIn gives each message of [from, to) in a run: its batch and place therein, its offset.
+func eachIn(x *tapedeckv1.BatchRange, do func(batch.View, int, model.Offset, *batch.Message)) error {
+	views, err := batchesOf(x)
+	if err != nil {
+		return err
+	}
+	for _, v := range views {
+		messages, err := v.Messages(nil)
+		if err != nil {
+			return err
+		}
+		for i := range messages {
+			if o := v.Base() + model.Offset(i); uint64(o) >= x.GetFrom() && uint64(o) < x.GetTo() {
+				do(v, i, o, &messages[i])
+			}
+		}
+	}
+	return nil
+}

@@ -7,9 +7,6 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
-// decoder returns the messages of a batch.
-type decoder func(batch.View) ([]batch.Message, error)
-
 func decodeSimulated(v batch.View) ([]batch.Message, error) { return v.Messages(world.Decompress) }
 
 func (r *Recorder) decode(v batch.View) ([]batch.Message, error) {

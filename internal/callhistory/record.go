@@ -1,7 +1,6 @@
-package history
+package callhistory
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -10,31 +9,27 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/sim/internal/config"
-	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 // Recorder writes what clients call and get into a history. Messages are known
 // by the hash of their payload, so payloads must be unique unless retried.
 type Recorder struct {
-	replicas map[string]uint32 // by topic
-
-	World   *world.World
-	History checker.History
-	Open    int // calls not yet answered
-
-	external decoder // see NewExternal
+	History *checker.History
+	Cluster Cluster
 }
 
-func (r *Recorder) now() checker.Moment { return checker.Moment(r.World.Loop.Now) }
+// Respond records the outcome of a call. The result is read only if err is nil.
+type Respond = func(result call.ClientResult, err *model.Error)
 
-// payloadID is a message's name in the history.
-func payloadID(payload []byte) uint64 { return xxhash.Sum64(payload) }
+func (r *Recorder) now() checker.Moment { return r.Cluster.Now() }
+
+// PayloadID is a message's name in the history.
+func PayloadID(payload []byte) uint64 { return xxhash.Sum64(payload) }
 
 // Invoke notes a call and returns what notes its answer. partitions is the
 // topic's count, by which keys are split. Calls that the checkers do not judge
 // are not noted.
-func (r *Recorder) Invoke(client checker.ClientID, c call.Client, partitions uint32) world.Answer {
+func (r *Recorder) Invoke(client checker.ClientID, c call.Client, partitions uint32) Respond {
 	switch c := c.(type) {
 	case *call.Publish:
 		return r.publish(client, c, partitions)
@@ -63,10 +58,7 @@ func (r *Recorder) Invoke(client checker.ClientID, c call.Client, partitions uin
 	case *call.OpenProducerCall:
 		return r.openProducer(client, c)
 	case *call.CreateSubscriptionCall:
-		s := created(c)
-		if s.Expires = c.Settings.ExpireWhenUnusedIn > 0; s.Expires {
-			s.Unused = r.World.AtLeast(c.Settings.ExpireWhenUnusedIn, uint32(r.World.Founded))
-		}
+		s := created(c, r.Cluster.Subscription(&c.Settings))
 		i := r.begin(client, checker.Op{Create: &s})
 		return func(result call.ClientResult, err *model.Error) {
 			if op, ok := r.end(i, err); ok {
@@ -87,10 +79,9 @@ func (r *Recorder) Invoke(client checker.ClientID, c call.Client, partitions uin
 	case *call.Admin:
 		switch t := c.Request.(type) {
 		case *call.CreateTopic:
-			r.noteReplicas(t.Name, t.Settings.Replicas)
-			return r.create(client, checker.Create{Topic: t.Name, Partitions: t.Partitions, Kept: r.World.Kept(&t.Settings)})
+			return r.create(client, checker.Create{Topic: t.Name, Partitions: t.Partitions, Kept: r.Cluster.MinRetention(t)})
 		case *call.UpdateTopic:
-			if r.World.Opts.Operator.Retention == 0 && (t.Settings.RetentionTime != 0 || t.Settings.RetentionBytes != 0) {
+			if r.Cluster.RetentionIsFixed() && (t.Settings.RetentionTime != 0 || t.Settings.RetentionBytes != 0) {
 				return r.create(client, checker.Create{Topic: t.Name})
 			}
 		case *call.DeleteSubscription:
@@ -115,7 +106,7 @@ func (r *Recorder) end(i int, err *model.Error) (op *checker.Op, ok bool) {
 }
 
 // publish splits by partition, as the gateway will.
-func (r *Recorder) publish(client checker.ClientID, c *call.Publish, partitions uint32) world.Answer {
+func (r *Recorder) publish(client checker.ClientID, c *call.Publish, partitions uint32) Respond {
 	type part struct {
 		op    int
 		first int // of its messages in the request
@@ -125,10 +116,10 @@ func (r *Recorder) publish(client checker.ClientID, c *call.Publish, partitions 
 		m := &c.Messages[i]
 		p := checker.Publish{Topic: c.Topic, Partition: c.Partition, Producer: c.Producer, Epoch: c.Epoch,
 			Sequence: c.Sequence,
-			Messages: []checker.Published{{Key: string(m.Key), Payload: payloadID(m.Payload), Tag: config.TagOf(m)}}}
+			Messages: []checker.Published{{Key: string(m.Key), Payload: PayloadID(m.Payload), Tag: r.Cluster.Tag(m)}}}
 		switch {
 		case c.HasPartition:
-		case len(m.Key) > 0 && r.World.Opts.Operator.Partitions == 0:
+		case len(m.Key) > 0 && r.Cluster.PartitionsAreFixed():
 			p.Partition = batch.PartitionFor(m.Key, partitions)
 		default:
 			p.AnyPartition = true
@@ -156,17 +147,17 @@ func (r *Recorder) publish(client checker.ClientID, c *call.Publish, partitions 
 	}
 }
 
-func (r *Recorder) publishBatch(client checker.ClientID, c *call.PublishBatch) world.Answer {
+func (r *Recorder) publishBatch(client checker.ClientID, c *call.PublishBatch) Respond {
 	v, err := batch.ParseHeader(c.Batch)
 	if err != nil {
 		return func(call.ClientResult, *model.Error) {}
 	}
 	p := checker.Publish{Topic: c.Topic, Partition: c.Partition, Producer: v.Producer(), Epoch: v.Epoch(),
 		Sequence: v.Sequence()}
-	msgs, _ := r.decode(v)
+	msgs, _ := r.Cluster.Decode(v)
 	for i := range msgs {
 		p.Messages = append(p.Messages,
-			checker.Published{Key: string(msgs[i].Key), Payload: payloadID(msgs[i].Payload), Tag: config.TagOf(&msgs[i])})
+			checker.Published{Key: string(msgs[i].Key), Payload: PayloadID(msgs[i].Payload), Tag: r.Cluster.Tag(&msgs[i])})
 	}
 	i := r.begin(client, checker.Op{Publish: &p})
 	return func(result call.ClientResult, err *model.Error) {
@@ -178,11 +169,7 @@ func (r *Recorder) publishBatch(client checker.ClientID, c *call.PublishBatch) w
 }
 
 // Delivered lists the messages of [from, to) in batches.
-func Delivered(vs []batch.View, p model.Partition, from, to model.Offset, attempt uint32) []checker.Message {
-	return delivered(decodeSimulated, vs, p, from, to, attempt)
-}
-
-func delivered(decode decoder, vs []batch.View, p model.Partition, from, to model.Offset, attempt uint32,
+func Delivered(decode Decoder, vs []batch.View, p model.Partition, from, to model.Offset, attempt uint32,
 ) []checker.Message {
 	var out []checker.Message
 	for _, v := range vs {
@@ -200,28 +187,28 @@ func delivered(decode decoder, vs []batch.View, p model.Partition, from, to mode
 				a = attempt
 			}
 			out = append(out, checker.Message{Partition: p, Attempt: a, Offset: o,
-				Payload: payloadID(msgs[i].Payload), AppendTime: v.AppendTime()})
+				Payload: PayloadID(msgs[i].Payload), AppendTime: v.AppendTime()})
 		}
 	}
 	return out
 }
 
-func (r *Recorder) fetch(client checker.ClientID, c *call.Fetch) world.Answer {
+func (r *Recorder) fetch(client checker.ClientID, c *call.Fetch) Respond {
 	i := r.begin(client, checker.Op{Fetch: &checker.Fetch{Topic: c.Topic, Partition: c.Partition, Offset: c.Offset}})
 	return func(result call.ClientResult, err *model.Error) {
 		if op, ok := r.end(i, err); ok {
 			res := result.(*call.FetchResult)
-			op.Fetch.Messages = delivered(r.decode, res.Batches, 0, c.Offset, res.Next, 0)
+			op.Fetch.Messages = Delivered(r.Cluster.Decode, res.Batches, 0, c.Offset, res.Next, 0)
 			op.Fetch.HighWatermark, op.Fetch.LogStart = res.HighWatermark, res.LogStart
 			op.Fetch.Fresh = res.Next == res.HighWatermark // there is no more
 		}
 	}
 }
 
-func (r *Recorder) pull(client checker.ClientID, c *call.Pull) world.Answer {
+func (r *Recorder) pull(client checker.ClientID, c *call.Pull) Respond {
 	pull := &checker.Pull{Subscription: c.Subscription, Member: c.Member, Sequence: c.PullSequence, Ahead: c.Ahead}
 	if c.Detached != nil {
-		pull.Detached, pull.Lease = true, r.World.GuaranteedDelay(c.Detached.Lease)
+		pull.Detached, pull.Lease = true, r.Cluster.MinDelay(c.Detached.Lease)
 	}
 	i := r.begin(client, checker.Op{Pull: pull})
 	return func(result call.ClientResult, err *model.Error) {
@@ -235,7 +222,7 @@ func (r *Recorder) pull(client checker.ClientID, c *call.Pull) world.Answer {
 		res := result.(*call.PullResult)
 		op.Pull.Member, op.Pull.Generation, op.Pull.Delivery = res.Member, res.Generation, res.Delivery
 		for _, g := range res.Ranges {
-			ms := delivered(r.decode, g.Batches, g.Partition, g.From, g.To, g.Attempt)
+			ms := Delivered(r.Cluster.Decode, g.Batches, g.Partition, g.From, g.To, g.Attempt)
 			for k := range ms {
 				ms[k].Attempt = max(ms[k].Attempt, 1) // a range is cut where a message came back before
 			}
@@ -248,19 +235,17 @@ func (r *Recorder) pull(client checker.ClientID, c *call.Pull) world.Answer {
 }
 
 // created is a subscription as its verdicts have to know it.
-func created(c *call.CreateSubscriptionCall) checker.Create {
+func created(c *call.CreateSubscriptionCall, g Guarantees) checker.Create {
 	s := &c.Settings
-	out := checker.Create{Subscription: c.Topic + "/" + c.Name, Start: Target(c.Start.Kind), Time: c.Start.Time,
+	return checker.Create{Subscription: c.Topic + "/" + c.Name, Start: Target(c.Start.Kind), Time: c.Start.Time,
 		Shared: s.Mode == model.ModeShared, KeyOrdered: s.KeyOrdered, Attempts: s.MaxAttempts,
-		DeadLetters: s.DeadLetterTopic, Filtered: s.Filter != "", Tag: config.TagWanted(s.Filter), Isolates: true}
-	out.Lease = checker.Moment(min(cmp.Or(s.AckDeadline, model.DefaultAckDeadline),
-		cmp.Or(s.SessionTimeout, model.DefaultSessionTimeout))) * 9 / 10 // clocks differ by less than a tenth
-	return out
+		DeadLetters: s.DeadLetterTopic, Filtered: s.Filter != "", Tag: g.Tag, Isolates: g.IsolatesLastAttempt,
+		Lease: g.MinLease, Expires: s.ExpireWhenUnusedIn > 0, Unused: g.MinUnused}
 }
 
 // ack notes one operation per partition named, for what is acked up to an offset
 // and for single messages each.
-func (r *Recorder) ack(client checker.ClientID, c *call.Ack) world.Answer {
+func (r *Recorder) ack(client checker.ClientID, c *call.Ack) Respond {
 	var ops []int
 	begin := func(p model.Partition) *checker.Ack {
 		ack := &checker.Ack{Subscription: c.Subscription, Member: c.Member, Generation: c.Generation, Partition: p}
@@ -292,12 +277,12 @@ func (r *Recorder) ack(client checker.ClientID, c *call.Ack) world.Answer {
 }
 
 // nack notes each message given back. An answer of no may mean one of them only.
-func (r *Recorder) nack(client checker.ClientID, c *call.Nack) world.Answer {
+func (r *Recorder) nack(client checker.ClientID, c *call.Nack) Respond {
 	var ops []int
 	behind := c.Sequence != 0 // core/session numbers its nacks, and keeps the order of keys; members by hand do neither
 	for i, o := range c.Offsets {
 		n := &checker.Nack{Subscription: c.Subscription, Member: c.Member, Generation: c.Generation, Partition: o.Partition,
-			Offset: o.Offset, Sequence: c.Sequence, Behind: behind, Delay: r.World.GuaranteedDelay(c.Delay)}
+			Offset: o.Offset, Sequence: c.Sequence, Behind: behind, Delay: r.Cluster.MinDelay(c.Delay)}
 		if i < len(c.Deliveries) {
 			n.Delivery = c.Deliveries[i]
 		}
@@ -326,7 +311,7 @@ func cursors(list []call.PartitionOffset) []checker.Cursor {
 	return out
 }
 
-func (r *Recorder) seek(client checker.ClientID, c *call.Seek) world.Answer {
+func (r *Recorder) seek(client checker.ClientID, c *call.Seek) Respond {
 	i := r.begin(client, checker.Op{Seek: &checker.Seek{Subscription: c.Subscription, To: Target(c.To.Kind),
 		Time: c.To.Time, Offsets: cursors(c.Offsets), Snapshot: c.Snapshot, Partitions: slices.Clone(c.Partitions)}})
 	return func(result call.ClientResult, err *model.Error) {
@@ -337,7 +322,7 @@ func (r *Recorder) seek(client checker.ClientID, c *call.Seek) world.Answer {
 	}
 }
 
-func (r *Recorder) describe(client checker.ClientID, c *call.GetSubscription) world.Answer {
+func (r *Recorder) describe(client checker.ClientID, c *call.GetSubscription) Respond {
 	i := r.begin(client, checker.Op{Describe: &checker.Describe{Subscription: c.Subscription}})
 	return func(result call.ClientResult, err *model.Error) {
 		op, ok := r.end(i, err)
@@ -354,7 +339,7 @@ func (r *Recorder) describe(client checker.ClientID, c *call.GetSubscription) wo
 	}
 }
 
-func (r *Recorder) snapshot(client checker.ClientID, c *call.Snapshot) world.Answer {
+func (r *Recorder) snapshot(client checker.ClientID, c *call.Snapshot) Respond {
 	i := r.begin(client, checker.Op{Describe: &checker.Describe{Subscription: c.Subscription, Snapshot: c.Name}})
 	return func(result call.ClientResult, err *model.Error) {
 		op, ok := r.end(i, err)
@@ -368,7 +353,7 @@ func (r *Recorder) snapshot(client checker.ClientID, c *call.Snapshot) world.Ans
 	}
 }
 
-func (r *Recorder) describeTopic(client checker.ClientID, c *call.GetTopic) world.Answer {
+func (r *Recorder) describeTopic(client checker.ClientID, c *call.GetTopic) Respond {
 	i := r.begin(client, checker.Op{DescribeTopic: &checker.DescribeTopic{Topic: c.Name}})
 	return func(result call.ClientResult, err *model.Error) {
 		op, ok := r.end(i, err)
@@ -384,7 +369,7 @@ func (r *Recorder) describeTopic(client checker.ClientID, c *call.GetTopic) worl
 	}
 }
 
-func (r *Recorder) openProducer(client checker.ClientID, c *call.OpenProducerCall) world.Answer {
+func (r *Recorder) openProducer(client checker.ClientID, c *call.OpenProducerCall) Respond {
 	i := r.begin(client, checker.Op{OpenProducer: &checker.OpenProducer{Name: c.Name, Fence: c.Fence,
 		Topic: c.Topic, Partitions: slices.Clone(c.Partitions)}})
 	return func(result call.ClientResult, err *model.Error) {
@@ -395,7 +380,7 @@ func (r *Recorder) openProducer(client checker.ClientID, c *call.OpenProducerCal
 	}
 }
 
-func (r *Recorder) create(client checker.ClientID, c checker.Create) world.Answer {
+func (r *Recorder) create(client checker.ClientID, c checker.Create) Respond {
 	i := r.begin(client, checker.Op{Create: &c})
 	return func(_ call.ClientResult, err *model.Error) { r.end(i, err) }
 }

@@ -16,7 +16,7 @@ const (
 	// exitSafetyBroken is the exit code of tapedeck-sim exec if the test command has failed.
 	exitSafetyBroken = 10
 	// exampleClusters is how many clusters run at once. They mostly wait, so it exceeds go test's -parallel.
-	exampleClusters = 5
+	exampleClusters = 6
 )
 
 // exampleServices are the commands of the billing service. Their last argument is the planted bug.

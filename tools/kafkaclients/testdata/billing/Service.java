@@ -29,28 +29,21 @@ public final class Service {
             "bootstrap.servers", System.getenv("KAFKA_BOOTSTRAP_SERVERS"),
             "group.id", "billing",
             "auto.offset.reset", "earliest",
-            "enable.auto.commit", false,
             // After each crash, the group waits this long for the dead member.
             "session.timeout.ms", 6000,
             "heartbeat.interval.ms", 1000);
-    try (KafkaConsumer<String, String> consumer =
-        new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
-      consumer.subscribe(List.of("payments"));
-      while (true) {
-        ConsumerRecords<String, String> records = consumer.poll(Duration.ofSeconds(1));
-        if (records.isEmpty()) {
-          continue;
-        }
-        // A commit that fails ends the process, which then starts again at the committed offsets.
-        if (bug.equals("early-commit")) {
-          consumer.commitSync();
-        }
-        for (ConsumerRecord<String, String> record : records) {
-          charge(record.value(), !bug.equals("not-idempotent"));
-        }
-        if (!bug.equals("early-commit")) {
-          consumer.commitSync();
-        }
+    // After a failed charge the consumer must not be closed, because that would commit the payment.
+    KafkaConsumer<String, String> consumer =
+        new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer());
+    consumer.subscribe(List.of("payments"));
+    while (true) {
+      // Every five seconds, poll commits the records that earlier calls have returned.
+      ConsumerRecords<String, String> records = consumer.poll(Duration.ofSeconds(1));
+      if (bug.equals("early-commit") && !records.isEmpty()) {
+        consumer.commitSync();
+      }
+      for (ConsumerRecord<String, String> record : records) {
+        charge(record.value(), !bug.equals("not-idempotent"));
       }
     }
   }

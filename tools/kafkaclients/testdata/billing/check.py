@@ -22,6 +22,16 @@ def require_delivery(error: KafkaError | None, _: Message) -> None:
         raise KafkaException(error)
 
 
+def read_final_charges() -> list[str]:
+    """Waits until the charges stop, because a service that commits early is still at work."""
+    file = Path(os.environ["TAPEDECK_SIM_DIR"], "charges.txt")
+    previous = None
+    while (current := file.read_text()) != previous:
+        previous = current
+        time.sleep(2)
+    return current.splitlines()
+
+
 def main(count: int, *, heal: bool) -> None:
     payments = [f"payment-{i}" for i in range(count)]
     producer = Producer({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], "enable.idempotence": True})
@@ -32,9 +42,8 @@ def main(count: int, *, heal: bool) -> None:
         control("/faults/heal")
     producer.flush()
     control("/wait", group="billing", topic="payments")
-    time.sleep(1)  # a service that commits early is still charging
 
-    charges = Counter(Path(os.environ["TAPEDECK_SIM_DIR"], "charges.txt").read_text().splitlines())
+    charges = Counter(read_final_charges())
     for payment in payments:
         if charges[payment] != 1:
             control("/explain", topic="payments", payload=payment)

@@ -28,7 +28,8 @@ def main(bug: str) -> None:
             "bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"],
             "group.id": "billing",
             "auto.offset.reset": "earliest",
-            "enable.auto.commit": False,
+            # The client commits the stored offsets every five seconds. By default, poll stores them too early.
+            "enable.auto.offset.store": False,
             # After each crash, the group waits this long for the dead member.
             "session.timeout.ms": 6000,
             "heartbeat.interval.ms": 1000,
@@ -42,12 +43,10 @@ def main(bug: str) -> None:
         if message.error():
             print(message.error(), file=sys.stderr)
             continue
-        # A commit that fails ends the process, which then starts again at the last committed offset.
         if bug == "early-commit":
             consumer.commit(message=message, asynchronous=False)
         charge((message.value() or b"").decode(), idempotent=bug != "not-idempotent")
-        if bug != "early-commit":
-            consumer.commit(message=message, asynchronous=False)
+        consumer.store_offsets(message=message)
 
 
 main(sys.argv[1] if len(sys.argv) > 1 else "none")

@@ -3,7 +3,7 @@ import { appendFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type EachMessagePayload, Kafka } from "kafkajs";
+import { type EachBatchPayload, Kafka } from "kafkajs";
 
 function environment(name: string): string {
   const value = process.env[name];
@@ -48,12 +48,17 @@ async function main(bug: string): Promise<void> {
   await consumer.subscribe({ topic: "payments", fromBeginning: true });
   await consumer.run({
     autoCommit: false,
-    eachMessage: async ({ topic, partition, message }: EachMessagePayload): Promise<void> => {
-      const next = [{ topic, partition, offset: String(BigInt(message.offset) + 1n) }];
+    // If the function throws, for example because a commit has failed, the batch is delivered again.
+    eachBatch: async (payload: EachBatchPayload): Promise<void> => {
+      const { batch } = payload;
+      const next = [{ topic: batch.topic, partition: batch.partition, offset: `${BigInt(batch.lastOffset()) + 1n}` }];
       if (bug === "early-commit") {
         await consumer.commitOffsets(next);
       }
-      await charge(message.value?.toString() ?? "", bug !== "not-idempotent");
+      for (const message of batch.messages) {
+        await charge(message.value?.toString() ?? "", bug !== "not-idempotent");
+        await payload.heartbeat();
+      }
       if (bug !== "early-commit") {
         await consumer.commitOffsets(next);
       }

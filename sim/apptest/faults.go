@@ -90,7 +90,8 @@ var injectors = map[Fault]injector{
 	NodeRestart: {longest: 4 * sec, targets: (*Cluster).nodeNames,
 		inject: func(f injection) { f.outage((*node).stop, f.node()) }},
 	PowerLoss: {longest: 2 * sec, inject: func(f injection) { f.outage((*node).crash, f.allNodes()...) }},
-	DiskStall: {longest: 8 * sec, targets: (*Cluster).nodeNames, inject: func(f injection) { f.hold(f.node().disk.Stall) }},
+	DiskStall: {longest: 8 * sec, targets: (*Cluster).nodeNames,
+		inject: func(f injection) { f.hold(f.node().disk.Stall) }},
 	SlowLink: {longest: 8 * sec, targets: (*Cluster).nodeNames, inject: injection.slowLink,
 		delays: []time.Duration{50 * ms, 100 * ms, 400 * ms}},
 

@@ -16,8 +16,9 @@ import (
 const (
 	maxStories    = 3
 	maxStoryLines = 40
-	// afterAck is how long after its ack a consumer's crash still belongs to a message's story.
-	afterAck = time.Second
+	// afterAck is how long after its ack a consumer's crash still belongs to a message's story. The consumer may have
+	// waited that long for the response.
+	afterAck = 5 * time.Second
 )
 
 // message identifies the messages of a topic that have the same key and payload.

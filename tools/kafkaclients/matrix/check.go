@@ -29,6 +29,8 @@ const (
 
 // trial is one run of a driver.
 type trial struct {
+	*observed
+	parsed    map[string]int // bytes, by the name of the driver's output file
 	producers map[string]promise
 	dir       string
 	input     io.Closer     // of the driver
@@ -41,7 +43,8 @@ func check(producers map[string]promise, driver []string) error {
 		return fmt.Errorf("MATRIX_FAULT_TIME: %w", err)
 	}
 	ctx := context.Background() // tapedeck-sim exec has the deadline, and ends the driver
-	t := &trial{producers: producers, dir: os.Getenv("TAPEDECK_SIM_DIR"), exited: make(chan struct{})}
+	t := &trial{observed: newObserved(), parsed: map[string]int{}, producers: producers,
+		dir: os.Getenv("TAPEDECK_SIM_DIR"), exited: make(chan struct{})}
 	if err := prepareTopic(ctx); err != nil {
 		return fmt.Errorf("prepare the topic: %w", err)
 	}
@@ -59,18 +62,20 @@ func check(producers map[string]promise, driver []string) error {
 	if err != nil {
 		return fmt.Errorf("read the log: %w", err)
 	}
-	o, err := t.awaitGroups(log)
-	return errors.Join(err, report(judge(producers, o, log), o))
+	err = t.awaitGroups(log)
+	return errors.Join(err, report(judge(producers, t.observed, log), t.observed))
 }
 
 // awaitGroups waits for as long as the groups read further, because a client that commits each record is slow.
-func (t *trial) awaitGroups(log topicLog) (o *observed, err error) {
-	countReads := func(o *observed) int { return len(o.reads[dynamicGroup]) + len(o.reads[staticGroup]) }
-	for o = t.observe(); err == nil && !haveReadAll(o, log); {
-		before := countReads(o)
-		o, err = t.await("the groups to read on", func(o *observed) bool { return countReads(o) > before })
+func (t *trial) awaitGroups(log topicLog) error {
+	countReads := func() int { return len(t.reads[dynamicGroup]) + len(t.reads[staticGroup]) }
+	for !haveReadAll(t.observed, log) {
+		before := countReads()
+		if err := t.await("the groups to read on", func() bool { return countReads() > before }); err != nil {
+			return err
+		}
 	}
-	return o, err
+	return nil
 }
 
 func (t *trial) startDriver(command []string) error {
@@ -103,11 +108,11 @@ func (t *trial) startDriver(command []string) error {
 }
 
 func (t *trial) produceUnderFaults(faultTime time.Duration) error {
-	_, err := t.await("the clients to start", func(o *observed) bool {
-		areConsuming := len(o.reads[dynamicGroup]) > 0 && len(o.reads[staticGroup]) > 0
-		return areConsuming && t.allProducers(func(role string) bool { return o.lastAcked(role) >= 0 })
-	})
-	if err != nil {
+	haveStarted := func() bool {
+		areConsuming := len(t.reads[dynamicGroup]) > 0 && len(t.reads[staticGroup]) > 0
+		return areConsuming && t.allProducers(func(role string) bool { return t.lastAcked(role) >= 0 })
+	}
+	if err := t.await("the clients to start", haveStarted); err != nil {
 		return err
 	}
 	if err := control("/faults/start", nil); err != nil {
@@ -117,19 +122,20 @@ func (t *trial) produceUnderFaults(faultTime time.Duration) error {
 	if err := control("/faults/heal", nil); err != nil {
 		return err
 	}
-	// A producer has recovered when its acknowledgments have passed all records that it sent during the faults.
-	atHeal := t.observe()
-	if _, err := t.await("the producers to recover", func(o *observed) bool {
-		return t.allProducers(func(role string) bool { return o.lastAcked(role) >= atHeal.lastAcked(role)+recoveryRecords })
-	}); err != nil {
+	t.observe()
+	goal := map[string]int{}
+	for role := range t.producers {
+		goal[role] = t.lastAcked(role) + recoveryRecords
+	}
+	hasRecovered := func(role string) bool { return t.lastAcked(role) >= goal[role] }
+	if err := t.await("the producers to recover", func() bool { return t.allProducers(hasRecovered) }); err != nil {
 		return err
 	}
-	time.Sleep(recoveryRecords * sendInterval)
+	time.Sleep(recoveryRecords * sendInterval) // the last records are sent after the recovery
 	if err := t.input.Close(); err != nil {
 		return err
 	}
-	_, err = t.await("the producers to flush", func(o *observed) bool { return len(o.flushed) == len(t.producers) })
-	return err
+	return t.await("the producers to flush", func() bool { return len(t.flushed) == len(t.producers) })
 }
 
 func (t *trial) allProducers(condition func(role string) bool) bool {
@@ -153,33 +159,36 @@ func haveReadAll(o *observed, log topicLog) bool {
 	return true
 }
 
-func (t *trial) observe() *observed {
-	var output string
+// observe adds the drivers' new output.
+func (t *trial) observe() {
 	for _, name := range []string{"driver.log", "static.log"} {
-		data, _ := os.ReadFile(filepath.Join(t.dir, name)) // a file that stays unreadable ends in a timeout
-		text := string(data)
-		output += text[:strings.LastIndexByte(text, '\n')+1]
+		data, err := os.ReadFile(filepath.Join(t.dir, name))
+		if err != nil {
+			t.problems = append(t.problems, err.Error())
+			continue
+		}
+		t.parsed[name] += t.parse(string(data[t.parsed[name]:]))
 	}
-	return parse(output)
 }
 
 // await polls until the condition holds. It fails as soon as a client has died.
-func (t *trial) await(what string, condition func(*observed) bool) (*observed, error) {
+func (t *trial) await(what string, condition func() bool) error {
 	deadline := time.After(stepTimeout)
 	for {
-		o := t.observe()
-		if len(o.problems) > 0 {
-			return o, fmt.Errorf("dead client: %s", o.problems[0])
+		t.observe()
+		if len(t.problems) > 0 {
+			return fmt.Errorf("dead client: %s", t.problems[0])
 		}
-		if condition(o) {
-			return o, nil
+		if condition() {
+			return nil
 		}
 		select {
 		case <-t.exited:
-			return o, fmt.Errorf("dead client: the driver has exited %q", t.observe().problems)
+			t.observe()
+			return fmt.Errorf("dead client: the driver has exited %q", t.problems)
 		case <-deadline:
 			printGroups()
-			return o, fmt.Errorf("dead client: waited %v for %s", stepTimeout, what)
+			return fmt.Errorf("dead client: waited %v for %s", stepTimeout, what)
 		case <-time.After(pollInterval):
 		}
 	}

@@ -8,6 +8,12 @@ import (
 	"testing"
 )
 
+func parse(output string) *observed {
+	o := newObserved()
+	o.parse(output)
+	return o
+}
+
 func TestIntegrationJudge(t *testing.T) {
 	const acks = "acked p 0 -1\nfailed p 1 x\nfailed p 2 x\nacked p 3 -1\nflushed p 4\n"
 	for _, c := range []struct {

@@ -32,17 +32,24 @@ type observed struct {
 	problems []string
 }
 
-// parse reads the complete lines of the drivers' output.
-func parse(output string) *observed {
-	o := &observed{acked: map[record]int64{}, failed: map[record]string{}, flushed: map[string]int{},
+func newObserved() *observed {
+	return &observed{acked: map[record]int64{}, failed: map[record]string{}, flushed: map[string]int{},
 		reads: map[string]map[position]string{dynamicGroup: {}, staticGroup: {}}}
+}
+
+// parse adds the complete lines of a driver's output, and returns their length.
+func (o *observed) parse(output string) (parsed int) {
 	for line := range strings.Lines(output) {
-		line, isComplete := strings.CutSuffix(line, "\n")
-		if isComplete && !o.add(line) {
-			o.problems = append(o.problems, line)
+		text, isComplete := strings.CutSuffix(line, "\n")
+		if !isComplete {
+			break
+		}
+		parsed += len(line)
+		if !o.add(text) {
+			o.problems = append(o.problems, text)
 		}
 	}
-	return o
+	return parsed
 }
 
 // add reports false for a fatal error, and for any line that it does not understand.

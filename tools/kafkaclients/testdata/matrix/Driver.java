@@ -10,80 +10,90 @@ import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.clients.producer.RecordMetadata;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** The matrix's driver for Kafka's Java client. ../../matrix/main.go describes the roles and the output. */
+/** The matrix's driver for Java. The command matrix describes the roles and the output. */
 public final class Driver {
-    private static final String TOPIC = "matrix";
-    private static final Map<String, String> GROUPS = Map.of("member", "dynamic", "static", "static");
-    private static final Map<String, Map<String, Object>> SETTINGS = Map.of(
-            "default", Map.of(),
-            "idempotent", Map.of("enable.idempotence", true),
-            "serial", Map.of(
-                    "enable.idempotence", false,
-                    "max.in.flight.requests.per.connection", 1,
-                    "request.timeout.ms", 3000),
-            "member", Map.of(),
-            "static", Map.of("group.instance.id", "static", "session.timeout.ms", 10000));
-    private static final CountDownLatch INPUT_ENDED = new CountDownLatch(1);
+  private static final String TOPIC = "matrix";
+  private static final Map<String, String> GROUPS = Map.of("member", "dynamic", "static", "static");
+  private static final Map<String, Map<String, Object>> SETTINGS =
+      Map.of(
+          "default", Map.of(),
+          "idempotent", Map.of("enable.idempotence", true),
+          "serial",
+              Map.of(
+                  "enable.idempotence", false,
+                  "max.in.flight.requests.per.connection", 1,
+                  "request.timeout.ms", 3000),
+          "member", Map.of(),
+          "static", Map.of("group.instance.id", "static", "session.timeout.ms", 10000));
+  private static final CountDownLatch INPUT_ENDED = new CountDownLatch(1);
 
-    private Driver() {
+  private Driver() {}
+
+  /** Runs the roles until the process is killed. */
+  public static void main(String[] args) throws IOException {
+    for (String role : System.getenv("MATRIX_ROLES").split(",")) {
+      new Thread(() -> run(role)).start();
     }
+    System.in.transferTo(OutputStream.nullOutputStream());
+    INPUT_ENDED.countDown();
+  }
 
-    /** Runs the roles until the process is killed. */
-    public static void main(String[] args) throws IOException {
-        for (String role : System.getenv("MATRIX_ROLES").split(",")) {
-            new Thread(() -> run(role)).start();
+  private static void run(String role) {
+    Map<String, Object> settings = new HashMap<>(SETTINGS.get(role));
+    settings.put("bootstrap.servers", System.getenv("KAFKA_BOOTSTRAP_SERVERS"));
+    try {
+      if (GROUPS.containsKey(role)) {
+        consume(GROUPS.get(role), settings);
+      } else {
+        produce(role, settings);
+      }
+    } catch (InterruptedException | RuntimeException error) {
+      say("fatal " + role + " " + error);
+    }
+  }
+
+  private static void produce(String role, Map<String, Object> settings)
+      throws InterruptedException {
+    int number = 0;
+    StringSerializer text = new StringSerializer();
+    try (var producer = new KafkaProducer<>(settings, text, text)) {
+      for (; !INPUT_ENDED.await(100, TimeUnit.MILLISECONDS); number++) {
+        String payload = role + " " + number;
+        producer.send(
+            new ProducerRecord<>(TOPIC, number % 3, null, payload),
+            (result, error) -> sayOutcome(payload, result, error));
+      }
+    }
+    say("flushed " + role + " " + number);
+  }
+
+  private static void sayOutcome(String payload, RecordMetadata result, Exception error) {
+    if (error == null) {
+      say("acked " + payload + " " + result.offset());
+    } else {
+      say("failed " + payload + " " + error);
+    }
+  }
+
+  private static void consume(String group, Map<String, Object> settings) {
+    settings.put("group.id", group);
+    StringDeserializer text = new StringDeserializer();
+    try (var consumer = new KafkaConsumer<>(settings, text, text)) {
+      consumer.subscribe(List.of(TOPIC));
+      while (true) {
+        for (ConsumerRecord<String, String> r : consumer.poll(Duration.ofSeconds(1))) {
+          say("read " + group + " " + r.partition() + " " + r.offset() + " " + r.value());
         }
-        System.in.transferTo(OutputStream.nullOutputStream());
-        INPUT_ENDED.countDown();
+      }
     }
+  }
 
-    private static void run(String role) {
-        Map<String, Object> settings = new HashMap<>(SETTINGS.get(role));
-        settings.put("bootstrap.servers", System.getenv("KAFKA_BOOTSTRAP_SERVERS"));
-        try {
-            if (GROUPS.containsKey(role)) {
-                consume(GROUPS.get(role), settings);
-            } else {
-                produce(role, settings);
-            }
-        } catch (InterruptedException | RuntimeException error) {
-            say("fatal " + role + " " + error);
-        }
-    }
-
-    private static void produce(String role, Map<String, Object> settings) throws InterruptedException {
-        int number = 0;
-        try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
-            for (; !INPUT_ENDED.await(100, TimeUnit.MILLISECONDS); number++) {
-                String payload = role + " " + number;
-                producer.send(new ProducerRecord<>(TOPIC, number % 3, null, payload), (result, error) -> {
-                    if (error == null) {
-                        say("acked " + payload + " " + result.offset());
-                    } else {
-                        say("failed " + payload + " " + error);
-                    }
-                });
-            }
-        }
-        say("flushed " + role + " " + number);
-    }
-
-    private static void consume(String group, Map<String, Object> settings) {
-        settings.put("group.id", group);
-        try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
-            consumer.subscribe(List.of(TOPIC));
-            while (true) {
-                for (ConsumerRecord<String, String> r : consumer.poll(Duration.ofSeconds(1))) {
-                    say("read " + group + " " + r.partition() + " " + r.offset() + " " + r.value());
-                }
-            }
-        }
-    }
-
-    private static void say(String line) {
-        System.out.print(line.replace('\n', ' ') + "\n"); // one write, so that a kill leaves no partial line
-    }
+  // One write per line, so that a kill leaves no partial line.
+  private static void say(String line) {
+    System.out.print(line.replace('\n', ' ') + "\n");
+  }
 }

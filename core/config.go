@@ -96,6 +96,7 @@ type Limits struct {
 	CompactionRate    int           // bytes per second that a pass reads and writes, 32 MiB
 	ScheduleBytes     int           // a topic's scheduled messages that their leader keeps in memory, 16 MiB
 	MaxScheduled      int           // pending messages of a topic, 2,000,000
+	GroupBytes        int           // of a coordinator's consumer groups, half of StateBytes
 }
 
 // WithDefaults fills zero fields.

@@ -115,7 +115,7 @@ func (s *Shard) blank(g model.Group) machine {
 		return meta.New(*s.founding)
 	case model.GroupCoordinator:
 		return subscription.New(subscription.Config{Group: g.ID, MaxMembers: l.MaxMembers, Waiting: l.Waiting,
-			MaxAhead: l.MaxAhead, StateBytes: l.StateBytes, Unpack: s.cfg.Unpack})
+			MaxAhead: l.MaxAhead, StateBytes: l.StateBytes, GroupBytes: l.GroupBytes, Unpack: s.cfg.Unpack})
 	}
 	return newPartition(g, &s.cfg)
 }

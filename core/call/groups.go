@@ -6,6 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -76,6 +77,21 @@ func (m *GroupMemberRef) Code(c *wire.Codec) {
 // Sender returns m, for the requests that embed it.
 func (m *GroupMemberRef) Sender() *GroupMemberRef { return m }
 
+// GroupCharge is part of the requests that can make a group larger.
+type GroupCharge struct {
+	// Principal is charged for the growth. The gateway sets it, from cluster version 4 on.
+	Principal string
+}
+
+// Charge returns g, for the requests that embed it.
+func (g *GroupCharge) Charge() *GroupCharge { return g }
+
+// groupPrincipal declares the field of a request that embeds a GroupCharge.
+func groupPrincipal() tagged.Fields[any] {
+	field := func(c any) *string { return &c.(interface{ Charge() *GroupCharge }).Charge().Principal }
+	return tagged.Of(tagged.Value(1, "charging a consumer group to a principal", compat.V4, field, wire.String[string]))
+}
+
 // NamedBytes is a protocol with its metadata, or a member's ID with its assignment.
 type NamedBytes struct {
 	Name string
@@ -96,6 +112,7 @@ type JoinGroup struct {
 	SessionTimeout, RebalanceTimeout time.Duration
 	ProtocolType                     string
 	Protocols                        []NamedBytes // in order of preference
+	GroupCharge
 }
 
 // Code implements wire.Coder.
@@ -136,6 +153,7 @@ func (m *GroupJoined) Code(c *wire.Codec) {
 type SyncGroup struct {
 	GroupMemberRef
 	Assignments []NamedBytes
+	GroupCharge
 }
 
 // Code implements wire.Coder.
@@ -191,6 +209,7 @@ type CommitOffsets struct {
 	Offsets    []GroupOffset
 	Delete     bool   // needs no Member, and fails if a member subscribes to one of the topics
 	MapVersion uint64 // set by the gateway: the catalog that has the topic IDs
+	GroupCharge
 }
 
 // Code implements wire.Coder.

@@ -120,10 +120,10 @@ func forwardedCalls() []row {
 	groupWait := constant(MaxGroupWait)
 	return []row{
 		{call: is[JoinGroup](), kind: 225, since: v3, feature: consumerGroups,
-			response: is[GroupJoined](), result: is[GroupJoined](),
+			response: is[GroupJoined](), result: is[GroupJoined](), fields: groupPrincipal(),
 			effect: updatesSession, repeatable: always, wait: groupWait, access: custom, audit: never},
 		{call: is[SyncGroup](), kind: 227, since: v3, feature: consumerGroups,
-			response: is[GroupSynced](), result: is[GroupSynced](),
+			response: is[GroupSynced](), result: is[GroupSynced](), fields: groupPrincipal(),
 			effect: updatesSession, repeatable: always, wait: groupWait, access: custom, audit: never},
 		{call: is[GroupHeartbeat](), kind: 229, since: v3, feature: consumerGroups,
 			response: is[Done](), result: is[Done](),
@@ -137,7 +137,7 @@ func forwardedCalls() []row {
 		// A commit without a member resets or deletes offsets, or comes from a consumer that assigns its
 		// own partitions. The two cannot be told apart.
 		{call: is[CommitOffsets](), kind: 231, since: v3, feature: consumerGroups,
-			response: is[Done](), result: is[OffsetsCommitted](),
+			response: is[Done](), result: is[OffsetsCommitted](), fields: groupPrincipal(),
 			effect: writes, repeatable: never, wait: noWait, access: custom,
 			audit: from(func(c *CommitOffsets) bool { return c.Delete || c.Member == "" })},
 		{call: is[DeleteGroup](), kind: 232, since: v3, feature: consumerGroups,

@@ -101,7 +101,7 @@ var table = [...]struct {
 
 	CoordinatorCommand:     {"coordinator command format", []numbers{{5, 5, V1}}},
 	CoordinatorCommandKind: {"coordinator command", []numbers{{1, 19, V1}, {20, 23, V2}, {24, 25, V3}, {36, 40, V3}}},
-	CoordinatorSnapshot:    {"coordinator snapshot format", []numbers{{7, 8, V1}, {9, 9, V2}, {10, 10, V3}}},
+	CoordinatorSnapshot:    {"coordinator snapshot format", []numbers{{7, 8, V1}, {9, 9, V2}, {10, 10, V3}, {11, 11, V4}}},
 
 	TieredObject: {"object format", []numbers{{1, 1, V2}}},
 }

@@ -41,7 +41,7 @@ func OwnsEntry(data []byte) bool {
 type limits struct {
 	members, bytes int
 	newMember      bool // the leader has allocated the ID with which a member joins
-	room           int  // bytes that the command may add; computed by apply
+	room           room // computed by apply
 }
 
 // command is a raft entry.
@@ -130,10 +130,6 @@ type outcome struct {
 	err     *model.Error
 }
 
-func errFull() *model.Error {
-	return refuse(call.ReasonGroupFull, "the coordinator has no room for more consumer group data; delete unused groups")
-}
-
 func notFound(name string) *model.Error {
 	return model.Errorf(model.NotFound, "consumer group %q does not exist", name)
 }
@@ -174,14 +170,14 @@ func (s *state) apply(c *command) (out outcome) {
 func (s *state) change(g *consumerGroup, exists bool, c *command) outcome {
 	out := outcome{group: g}
 	l := c.limits
-	l.room = max(0, l.bytes-s.bytes)
+	principal := ""
+	if req, ok := c.request.(interface{ Charge() *call.GroupCharge }); ok {
+		principal = req.Charge().Principal
+	}
+	l.room = s.roomFor(g, exists, principal, l.bytes)
 	countedBytes := 0 // the group's part of s.bytes
 	if exists {
 		countedBytes = g.size()
-	} else {
-		// A new group cannot use the last quarter, because existing groups must be able to rebalance.
-		reserve := l.bytes / 4
-		l.room = max(0, l.room-reserve-g.size())
 	}
 	switch req := c.request.(type) {
 	case *call.JoinGroup:
@@ -218,7 +214,12 @@ func (s *state) change(g *consumerGroup, exists bool, c *command) outcome {
 		return out
 	}
 	g.active = s.clock.Aged
-	s.bytes += g.size() - countedBytes
+	size := g.size()
+	s.charge(g.owner, -countedBytes)
+	if principal != "" && size > countedBytes {
+		g.owner = principal
+	}
+	s.charge(g.owner, size)
 	if !exists {
 		i, _ := s.search(g.Name)
 		s.groups = slices.Insert(s.groups, i, g)
@@ -236,11 +237,11 @@ func (s *state) prune(topics []model.TopicID) {
 		return // the entry only records the time
 	}
 	for _, g := range s.groups {
-		s.bytes -= g.size()
+		s.charge(g.owner, -g.size())
 		g.offsets = slices.DeleteFunc(g.offsets, func(o call.GroupOffset) bool {
 			_, deleted := slices.BinarySearch(topics, o.TopicID)
 			return deleted
 		})
-		s.bytes += g.size()
+		s.charge(g.owner, g.size())
 	}
 }

@@ -79,6 +79,9 @@ func (m *Machine) Snapshot() []byte {
 	return wire.Encode(&m.state)
 }
 
+// HasOwners reports whether a group is charged to a principal. The snapshot then needs cluster version 4.
+func (m *Machine) HasOwners() bool { return m.state.hasOwners() }
+
 // Restore implements group.Machine.
 func (m *Machine) Restore(snapshot []byte) error {
 	s, err := decodeState(snapshot)
@@ -183,19 +186,17 @@ func (m *Machine) Describe(req *call.GetGroup) (*call.GroupDescription, *model.E
 	return out, nil
 }
 
-// UsedRatio returns the share of the room for new groups that is taken.
-func (m *Machine) UsedRatio() float64 {
-	return float64(m.state.bytes) / float64(m.config.StateBytes-m.config.StateBytes/4)
-}
-
 // Audit checks the state, and the leader's memory against it.
 func (m *Machine) Audit(a *audit.Report) {
+	var recounted state
 	for _, g := range m.state.groups {
 		if err := g.check(); err != nil {
 			a.Require(err.Error(), false)
 		}
+		recounted.charge(g.owner, g.size())
 	}
-	a.Equal("bytes of consumer groups", m.state.bytes, audit.Sum(m.state.groups, (*consumerGroup).size))
+	a.Equal("bytes of consumer groups", m.state.bytes, recounted.bytes)
+	a.Require("each principal is charged for its consumer groups", maps.Equal(m.state.owned, recounted.owned))
 	if l := m.lead; l != nil {
 		a.AtMost("consumer group requests", len(l.waits), m.config.Waiting)
 		a.HeldCalls += len(l.waits)

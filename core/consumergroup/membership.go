@@ -79,8 +79,8 @@ func (g *consumerGroup) join(req *call.JoinGroup, l limits) (resumed bool, err *
 			"the members of consumer group %q support none of the offered protocols", g.Name)
 	case old == nil && len(g.members) >= l.members:
 		return false, refuse(call.ReasonGroupFull, "consumer group %q has its limit of %d members", g.Name, l.members)
-	case growth > l.room:
-		return false, errFull()
+	case growth > l.room.bytes:
+		return false, l.room.exceeded()
 	}
 
 	resumed = old != nil && req.ProtocolType == g.ProtocolType && g.keepsGeneration(old, m)
@@ -238,8 +238,8 @@ func (g *consumerGroup) assign(req *call.SyncGroup, l limits) *model.Error {
 		assignments[a.Name] = a.Data
 		growth += len(a.Data)
 	}
-	if growth > l.room {
-		return errFull()
+	if growth > l.room.bytes {
+		return l.room.exceeded()
 	}
 	for _, m := range g.members {
 		m.assignment = bytes.Clone(assignments[m.id]) // an alias would keep the whole request in memory

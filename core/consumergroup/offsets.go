@@ -26,8 +26,8 @@ func (g *consumerGroup) commit(req *call.CommitOffsets, l limits) *model.Error {
 			growth += offsetBytes + len(o.Metadata)
 		}
 	}
-	if growth > l.room {
-		return errFull()
+	if growth > l.room.bytes {
+		return l.room.exceeded()
 	}
 	g.store(req.Offsets, true)
 	return nil

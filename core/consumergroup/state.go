@@ -22,6 +22,7 @@ type state struct {
 	mapVersion uint64           // a catalog of this version has had all topics in the offsets
 	groups     []*consumerGroup // by name
 	bytes      int              // the sum of the groups' sizes
+	owned      map[string]int   // that sum by owner, without zeros
 }
 
 type consumerGroup struct {
@@ -32,6 +33,7 @@ type consumerGroup struct {
 	round   uint64             // counts changes of State, so that a late timeout has no effect
 	initial bool               // it was empty before this rebalance, which waits for more members
 	active  model.Wall         // the clock's age at the last change
+	owner   string             // the principal that is charged for it; empty: none
 
 	timers groupTimers // the leader's memory
 }
@@ -95,7 +97,7 @@ func (s *state) group(name string) (g *consumerGroup, exists bool) {
 func (s *state) remove(g *consumerGroup) {
 	if i, ok := s.search(g.Name); ok {
 		s.groups = slices.Delete(s.groups, i, i+1)
-		s.bytes -= g.size()
+		s.charge(g.owner, -g.size())
 	}
 }
 
@@ -130,9 +132,20 @@ func compareOffsets(a, b call.GroupOffset) int {
 	return cmp.Or(cmp.Compare(a.TopicID, b.TopicID), cmp.Compare(a.Partition, b.Partition))
 }
 
+// ownersVersion of the snapshot adds the groups' owners. It is written only if there are any.
+const ownersVersion = 2
+
+func (s *state) hasOwners() bool {
+	return slices.ContainsFunc(s.groups, func(g *consumerGroup) bool { return g.owner != "" })
+}
+
 // Code implements wire.Coder.
 func (s *state) Code(c *wire.Codec) {
-	c.Version(1)
+	version := uint8(1)
+	if c.Decoding || s.hasOwners() {
+		version = ownersVersion
+	}
+	version = c.VersionFrom(1, version)
 	c.Bool(&s.imported)
 	s.clock.Code(c)
 	wire.Uint(c, &s.mapVersion)
@@ -141,6 +154,9 @@ func (s *state) Code(c *wire.Codec) {
 			*g = &consumerGroup{}
 		}
 		(*g).code(c)
+		if version >= ownersVersion {
+			wire.String(c, &(*g).owner)
+		}
 	})
 }
 
@@ -182,7 +198,7 @@ func decodeState(snapshot []byte) (s state, err error) {
 		return s, err
 	}
 	for i, g := range s.groups {
-		s.bytes += g.size()
+		s.charge(g.owner, g.size())
 		if i > 0 && s.groups[i-1].Name >= g.Name {
 			return s, fmt.Errorf("consumer group %q is out of order", g.Name)
 		}

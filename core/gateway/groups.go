@@ -30,11 +30,29 @@ func (g *Gateway) consumerGroup(rq *request, c call.GroupCall) {
 		g.withTopics(rq, func() {
 			askFor(g, rq, coordinator, c, func(d *call.GroupDescription) { g.describeGroup(rq, c, d) })
 		})
-	case *call.JoinGroup, *call.SyncGroup:
-		g.ask(rq, coordinator, c, call.MaxGroupWait, func(resp call.Response, err *model.Error) { g.reply(rq, resp, err) })
+	case *call.JoinGroup:
+		join := *c
+		join.Principal = g.groupPrincipal(rq)
+		g.awaitRebalance(rq, coordinator, &join)
+	case *call.SyncGroup:
+		sync := *c
+		sync.Principal = g.groupPrincipal(rq)
+		g.awaitRebalance(rq, coordinator, &sync)
 	default:
 		g.forward(rq, coordinator, c)
 	}
+}
+
+func (g *Gateway) awaitRebalance(rq *request, coordinator model.GroupID, req call.Request) {
+	g.ask(rq, coordinator, req, call.MaxGroupWait, func(resp call.Response, err *model.Error) { g.reply(rq, resp, err) })
+}
+
+// groupPrincipal returns the principal that is charged for what a request adds to a consumer group, or "".
+func (g *Gateway) groupPrincipal(rq *request) string {
+	if rq.guard == nil || compat.Active(g.h.Catalog()) < compat.V4 {
+		return ""
+	}
+	return rq.guard.Caller.Principal
 }
 
 // withTopics runs then with a fresh catalog, outside a restore. A stale one would hide a new topic's
@@ -56,6 +74,7 @@ func kafkaTopic(c model.Catalog, name string, p model.Partition) (*model.Topic, 
 func (g *Gateway) commitOffsets(rq *request, coordinator model.GroupID, c *call.CommitOffsets) {
 	catalog, valid := g.h.Catalog(), *c
 	valid.Offsets, valid.MapVersion = nil, catalog.Version()
+	valid.Principal = g.groupPrincipal(rq)
 	result := &call.OffsetsCommitted{Errs: make([]*model.Error, len(c.Offsets))}
 	for i, o := range c.Offsets {
 		t, err := kafkaTopic(catalog, o.Topic, o.Partition)

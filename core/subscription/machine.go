@@ -29,6 +29,7 @@ type Config struct {
 	Unpack     batch.Unpack  // for dead letters out of packed batches; nil: they wait
 	MaxAhead   int           // ranges acknowledged ahead of a partition's cursor; 0: 100,000
 	StateBytes int           // of the whole state, then little more is kept ahead of cursors; 0: 32 MiB
+	GroupBytes int           // of the consumer groups; 0: half of StateBytes
 }
 
 // Machine is one coordinator group.
@@ -66,8 +67,11 @@ func New(config Config) *Machine {
 	if config.StateBytes == 0 {
 		config.StateBytes = 32 << 20
 	}
+	if config.GroupBytes == 0 {
+		config.GroupBytes = max(config.StateBytes/2, 64<<10)
+	}
 	groups := consumergroup.New(consumergroup.Config{MaxMembers: config.MaxMembers, Waiting: config.Waiting,
-		StateBytes: max(config.StateBytes/2, 64<<10)})
+		StateBytes: config.GroupBytes})
 	return &Machine{config: config, groups: groups, state: state{subscriptions: map[model.SubscriptionID]*subscription{}}}
 }
 
@@ -126,7 +130,7 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 }
 
 // Snapshot implements group.Machine.
-func (m *Machine) Snapshot() []byte { return m.state.encode(m.groups.Snapshot()) }
+func (m *Machine) Snapshot() []byte { return m.state.encode(m.groups) }
 
 // Restore implements group.Machine.
 func (m *Machine) Restore(snapshot []byte) error {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/consumergroup"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -15,10 +16,12 @@ import (
 
 // snapshotVersion 7 had no state.dropped. timersVersion adds delays, lease extensions and
 // detached leases, and is written only if there are any. causesVersion likewise adds why attempts failed.
+// ownersVersion has the same layout, and says that the consumer groups have owners.
 const (
 	snapshotVersion = 8
 	timersVersion   = 9
 	causesVersion   = 10
+	ownersVersion   = 11
 )
 
 // state is what the group replicates. Subscriptions are keyed by id: one
@@ -171,17 +174,21 @@ type snapshot struct {
 	dropped       uint64
 	subscriptions []*subscription
 	groups        []byte // the snapshot of the consumer groups
+	groupOwners   bool   // see ownersVersion
 }
 
 // Code implements wire.Coder.
 func (v *snapshot) Code(c *wire.Codec) {
 	version := uint8(snapshotVersion)
-	if c.Decoding || len(v.groups) > 0 || slices.ContainsFunc(v.subscriptions, (*subscription).hasCauses) {
+	if c.Decoding || v.groupOwners {
+		version = ownersVersion
+	} else if len(v.groups) > 0 || slices.ContainsFunc(v.subscriptions, (*subscription).hasCauses) {
 		version = causesVersion
 	} else if slices.ContainsFunc(v.subscriptions, (*subscription).hasTimers) {
 		version = timersVersion
 	}
 	version = c.VersionFrom(7, version)
+	v.groupOwners = version >= ownersVersion
 	v.clock.Code(c)
 	if version > 7 {
 		wire.Uint(c, &v.dropped)
@@ -241,8 +248,12 @@ func (s *subscription) code(c *wire.Codec) {
 	c.Bool(&s.ending)
 }
 
-func (s *state) encode(groups []byte) []byte {
-	v := snapshot{clock: s.clock, dropped: s.dropped, groups: groups}
+// encode returns the snapshot, without consumer groups if groups is nil.
+func (s *state) encode(groups *consumergroup.Machine) []byte {
+	v := snapshot{clock: s.clock, dropped: s.dropped}
+	if groups != nil {
+		v.groups, v.groupOwners = groups.Snapshot(), groups.HasOwners()
+	}
 	for _, id := range s.ids() {
 		v.subscriptions = append(v.subscriptions, s.subscriptions[id])
 	}

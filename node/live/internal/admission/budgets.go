@@ -71,6 +71,7 @@ func NewBudgets(cfg Resources) Budgets {
 	l.SegmentQueueBytes = cmp.Or(l.SegmentQueueBytes, share(16, minQueueBytes, most.SegmentQueueBytes))
 	// Recovery reads the journal since the last checkpoint into memory.
 	l.CheckpointBytes = cmp.Or(l.CheckpointBytes, share(64, 4<<20, most.CheckpointBytes))
+	l.GroupBytes = cmp.Or(l.GroupBytes, int(share(32, 8<<20, int64(cmp.Or(l.StateBytes, most.StateBytes)/2))))
 
 	files := cmp.Or(cfg.OpenFiles, osdisk.DescriptorLimit())
 	// For the journal, locks, the listener, outgoing peer connections, DNS and the Go runtime.

@@ -15,6 +15,7 @@ func (s *Shard) Audit() *AuditReport {
 	a := &audit.Report{}
 	s.gate.Audit(a)
 	s.work.Audit(a)
+	s.scheduling.Audit(a)
 	if s.tiering.service != nil {
 		s.tiering.service.Audit(a)
 	}

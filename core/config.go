@@ -97,6 +97,10 @@ type Limits struct {
 	ScheduleBytes     int           // a topic's scheduled messages that their leader keeps in memory, 16 MiB
 	MaxScheduled      int           // pending messages of a topic, 2,000,000
 	GroupBytes        int           // of a coordinator's consumer groups, half of StateBytes
+	MaxScheduledBytes int64         // pending messages of a topic, 2 GiB
+	NodeScheduleBytes int           // ScheduleBytes of all topics together, 256 MiB
+	TransferBytes     int           // scheduled messages that are being released or copied, 64 MiB
+	BackgroundReads   int           // concurrent reads of scheduled messages and, apart from them, redrive steps, 32 each
 }
 
 // WithDefaults fills zero fields.
@@ -147,6 +151,9 @@ func (l Limits) withDefaults() Limits {
 	def(&l.ObjectBlockBytes, 256<<10)
 	def(&l.ObjectPageEntries, 256)
 	def(&l.MaxProducers, 10_000)
+	def(&l.NodeScheduleBytes, 256<<20)
+	def(&l.TransferBytes, 64<<20)
+	def(&l.BackgroundReads, 32)
 	return l
 }
 

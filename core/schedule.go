@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 )
@@ -32,6 +33,9 @@ func (h gateHost) DelayStart() (model.Wall, bool) {
 	}
 	return c.now.Wall + model.Wall(skew), len(skews) > 2 || len(c.peers.all) == 0
 }
+
+// Scheduling implements host.Group.
+func (m *member) Scheduling() *nodelimit.Scheduling { return &m.s.scheduling }
 
 // Call implements host.Group.
 func (m *member) Call(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {

@@ -26,6 +26,7 @@ import (
 // Shard is the single-threaded machine; see doc.go for the contract.
 type Shard struct {
 	compactions int // that are running
+	scheduling  nodelimit.Scheduling
 
 	env
 	self model.Incarnation
@@ -138,7 +139,10 @@ func New(cfg Config) *Shard {
 	s.gate = gateway.New(gateway.Config{TryTimeout: cfg.Timing.TryTimeout, LeaderWait: cfg.Timing.LeaderWait,
 		MaxRequests: cfg.Limits.Requests, Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack,
 		ReadBytes:   (cfg.Limits.StepBytes + 1) / 2,
-		ObjectStore: cfg.ObjectStore}, gateHost{s})
+		ObjectStore: cfg.ObjectStore, MaxRedrives: cfg.Limits.BackgroundReads}, gateHost{s})
+	s.scheduling.Windows.Limit = cfg.Limits.NodeScheduleBytes
+	s.scheduling.Reads.Limit = cfg.Limits.BackgroundReads
+	s.scheduling.Transfers.Limit = cfg.Limits.TransferBytes
 	s.space = diskspace.New(cfg.Limits.FreeLow, cfg.Limits.FreeHigh)
 	s.tiering = newTiering(s)
 	s.placement = newPlacement(s)

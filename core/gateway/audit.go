@@ -21,5 +21,6 @@ func (g *Gateway) Audit(a *audit.Report) {
 	for _, c := range g.largeAppends {
 		a.Require("only open calls use the append window", g.asks[c.id] == c)
 	}
+	g.redrives.Audit(a, "redrives")
 	a.Pending("requests", len(g.requests))
 }

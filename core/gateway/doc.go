@@ -66,4 +66,5 @@ type Config struct {
 	Unpack      batch.Unpack  // verifies compressed batches; nil: they are not verified
 	ReadBytes   int           // what the concurrent reads of one pull should return in total; 0: no limit
 	ObjectStore bool          // the node has one
+	MaxRedrives int           // that hold messages at once, while others wait; 0: no limit
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/pull"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -22,7 +23,8 @@ type request struct {
 	// know the leader and go there itself.
 	stay bool
 
-	guard *guard // nil: unrestricted
+	guard *guard           // nil: unrestricted
+	claim *nodelimit.Claim // released when the request ends; may be nil
 }
 
 // waiter is a request that waits for the catalog.
@@ -48,8 +50,9 @@ type Gateway struct {
 	mute     map[model.NodeID]model.Mono // when a node last owed an answer for too long; see muted
 	sticky   uint64                      // turns keyless messages around the partitions
 
-	pulls  pull.Service
-	access access
+	pulls    pull.Service
+	access   access
+	redrives nodelimit.Budget
 
 	largeAppends []*ask // in order of arrival
 }
@@ -58,7 +61,8 @@ type Gateway struct {
 func New(cfg Config, h Host) *Gateway {
 	return &Gateway{cfg: cfg, h: h, node: host.NodeOf(h), requests: map[uint64]*request{}, asks: map[uint64]*ask{},
 		leaders: map[model.GroupID]model.NodeID{}, mute: map[model.NodeID]model.Mono{},
-		pulls: pull.Service{Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack, ReadBytes: cfg.ReadBytes}}
+		redrives: nodelimit.Budget{Limit: cfg.MaxRedrives},
+		pulls:    pull.Service{Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack, ReadBytes: cfg.ReadBytes}}
 }
 
 // Request takes a client's request up.
@@ -228,6 +232,9 @@ func (g *Gateway) end(rq *request) {
 		g.withdraw(rq.asks[id])
 	}
 	g.waiters = slices.DeleteFunc(g.waiters, func(w waiter) bool { return w.rq == rq })
+	if rq.claim != nil {
+		rq.claim.Release()
+	}
 }
 
 func (g *Gateway) sortedAsks() []*ask {

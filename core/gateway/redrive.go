@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -103,8 +104,33 @@ func (g *Gateway) redrive(rq *request, c *call.Redrive) {
 		r := &redriving{g: g, rq: rq, c: c, topic: t, keyless: map[model.TopicID]model.Partition{}}
 		req := &call.ListOpen{From: passed[c.Partition], To: c.End, Retained: true,
 			Limit: min(cmp.Or(c.MaxMessages, maxRedriveMessages), maxRedriveMessages)}
-		askFor(g, rq, t.Partitions[c.Partition], req, r.read)
+		g.withRedriveSlot(rq, func() { askFor(g, rq, t.Partitions[c.Partition], req, r.read) })
 	})
+}
+
+// withRedriveSlot runs then when few enough redrives are in progress. The request is small, but it makes the
+// node hold a read, its decoded messages and their new batches.
+func (g *Gateway) withRedriveSlot(rq *request, then func()) {
+	if rq.done {
+		return
+	}
+	granted := false
+	rq.claim = g.redrives.NewClaim(func() {
+		granted = true
+		then()
+	})
+	if rq.claim.Take(1) {
+		then()
+		return
+	}
+	// No catalog has this version, so the waiter is a timer.
+	until := min(rq.deadline, g.h.Now().Add(g.cfg.LeaderWait))
+	g.waiters = append(g.waiters, waiter{rq, math.MaxUint64, until, func(*model.Error) {
+		if !granted {
+			g.reply(rq, nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, noLeaderPause,
+				"this node is running %d other redrives; retry later or use another node", g.cfg.MaxRedrives))
+		}
+	}})
 }
 
 // redriving is a Redrive in progress.

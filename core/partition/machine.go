@@ -32,6 +32,8 @@ type Limits struct {
 	MaxScheduled  int           // pending messages of a topic, model.MaxScheduled
 
 	CompactionKeys, CompactionRate int // see compaction.Config
+
+	MaxScheduledBytes int64 // pending messages of a topic, 2 GiB
 }
 
 // Config is one replica's.

@@ -145,8 +145,9 @@ func (m *Machine) startTransfers(h host.Group) {
 		return
 	}
 	if t, ok := h.Catalog().TopicByID(m.cfg.Topic); ok && t.IsStaging() && l.transfers.releaser == nil {
-		limits := schedule.Limits{WindowBytes: m.cfg.Limits.ScheduleBytes, Pending: m.cfg.Limits.MaxScheduled}
-		l.transfers.releaser = schedule.NewReleaser(stagingLog{m, h}, t, limits)
+		limits := schedule.Limits{WindowBytes: m.cfg.Limits.ScheduleBytes, Pending: m.cfg.Limits.MaxScheduled,
+			PendingBytes: m.cfg.Limits.MaxScheduledBytes}
+		l.transfers.releaser = schedule.NewReleaser(stagingLog{m, h}, t, limits, h.Scheduling())
 	}
 	m.wakeTransfers(h)
 }
@@ -197,6 +198,9 @@ func (w *transferWork) stop() {
 	}
 	if w.sending != nil {
 		w.sending(err)
+	}
+	if w.releaser != nil {
+		w.releaser.Stop()
 	}
 }
 
@@ -252,6 +256,8 @@ func (m *Machine) openOffsets(h host.Group, req *call.ListOpen) *call.OpenOffset
 type ScheduleStatus struct {
 	Pending uint64
 	Overdue time.Duration // how long the earliest due message has waited for its release
+	// PendingBytes can include messages that have finished recently. LoadedBytes are in memory.
+	PendingBytes, LoadedBytes int64
 }
 
 // ScheduleStatus returns false unless this replica leads a staging partition.
@@ -261,7 +267,8 @@ func (m *Machine) ScheduleStatus(given group.Host) (ScheduleStatus, bool) {
 	}
 	h, w := m.host.Of(given), &m.lead.transfers
 	now, _ := h.ClusterTime()
-	s := ScheduleStatus{Pending: w.releaser.Pending(), Overdue: w.releaser.Overdue(now)}
+	s := ScheduleStatus{Pending: w.releaser.Pending(), Overdue: w.releaser.Overdue(now),
+		PendingBytes: w.releaser.PendingBytes(), LoadedBytes: int64(w.releaser.LoadedBytes())}
 	if w.sender != nil {
 		s.Overdue = max(s.Overdue, w.sender.Age(h.Now()))
 	}
@@ -288,6 +295,17 @@ func (s stagingLog) SegmentEnd(o model.Offset) model.Offset {
 		return s.st.segments[i].Base
 	}
 	return s.st.next
+}
+
+func (s stagingLog) BytesFrom(o model.Offset) (bytes uint64) {
+	if o < s.st.localStart() {
+		return s.st.evictedBytes + s.st.bytes
+	}
+	next, _ := s.st.segmentAt(o + 1)
+	for _, g := range s.st.segments[next-1:] {
+		bytes += g.Bytes
+	}
+	return bytes
 }
 
 func (s stagingLog) Transfer(t *call.Transfer, done func(ok bool)) {

@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -41,6 +42,8 @@ type Group interface {
 	Backup() BackupProgress
 	// Compactions returns the count of the node's running compactions, which they maintain.
 	Compactions() *int
+	// Scheduling returns the node's limits for scheduled messages.
+	Scheduling() *nodelimit.Scheduling
 }
 
 // BackupProgress is what a restore would return of a group.
@@ -95,10 +98,13 @@ type basicGroup struct {
 	group.Host
 	inline
 	compactions int
+	scheduling  nodelimit.Scheduling
 }
 
 func (*basicGroup) Backup() BackupProgress { return BackupProgress{} }
 func (b *basicGroup) Compactions() *int    { return &b.compactions }
+
+func (b *basicGroup) Scheduling() *nodelimit.Scheduling { return &b.scheduling }
 
 func (b *basicGroup) Probe(p probe.Point)     { group.Hit(b.Host, p) }
 func (b *basicGroup) Note(text string)        { group.Note(b.Host, text) }

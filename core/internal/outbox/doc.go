@@ -17,5 +17,5 @@
 //   - A closed offset stays closed, unless a restore loses the offset itself.
 //
 // One release or redrive step transfers up to 1 MiB, or one message. A redrive step passes at most
-// 1,000 messages.
+// 1,000 messages. Their callers limit the steps that a node runs at once.
 package outbox

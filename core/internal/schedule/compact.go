@@ -73,6 +73,9 @@ func (r *Releaser) readCopies(h host.Group) {
 		r.log.Wake() // the next Advance can trim
 		return
 	}
+	if r.outboxStalled(h.Now()) || !r.copyBytes.Take(r.chunks[i].live) {
+		return
+	}
 	r.fetch(h, r.copiedTo, r.chunks[i].to, func(records []Record) {
 		r.copiedTo += model.Offset(len(records))
 		var kept []batch.Message
@@ -94,6 +97,7 @@ func (r *Releaser) sendCopies(h host.Group) {
 	}
 	r.transfer(h, r.copies, func() {
 		r.copies = nil
+		r.copyBytes.Release()
 		r.copiesEnd = r.log.Next()
 	})
 }

@@ -18,5 +18,7 @@
 //   - A pending message that was indexed is in the window, or sorts no earlier than both
 //     Releaser.unloaded and the earliest key of a chunk that holds it.
 //
-// The window holds up to 16 MiB per topic, and the bitmap takes at most 12 MiB on each replica.
+// The topics with a message due within ten minutes share the node's memory for windows equally, up to
+// 16 MiB each. A message that exceeds the share is loaded when it is due. Reads and transfers wait for
+// node-wide budgets (memory.go). The bitmap takes at most 12 MiB on each replica.
 package schedule

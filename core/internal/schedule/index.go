@@ -26,6 +26,7 @@ type index struct {
 	pass     *pass
 
 	firstAfterPass key // of the window
+	recountAt      model.Mono
 
 	reading     bool // one read runs at a time
 	readAt      model.Mono
@@ -39,6 +40,7 @@ type chunk struct {
 	bytes    int
 	live     int // bytes of the records that were pending when it was last read
 	earliest key // of those that were not loaded
+	ids      idRange
 }
 
 // pass reads the chunks that have messages to load.
@@ -47,6 +49,7 @@ type pass struct {
 	limit   key  // messages from here on are not loaded
 	inside  bool // at is within a chunk that is partly read
 	survey  bool // it reads all chunks with live records, to count them
+	recount bool // it reads those of them in which a message has finished
 }
 
 func (r *Releaser) readBytes() int { return r.limits.WindowBytes / 16 }
@@ -62,7 +65,7 @@ func (r *Releaser) dropTrimmed() {
 
 // read starts the next read. New records, a pass and a compaction take turns.
 func (r *Releaser) read(h host.Group, now model.Wall) {
-	if r.reading || h.Now() < r.readAt {
+	if r.reading || r.readSlot.Waiting() || h.Now() < r.readAt {
 		return
 	}
 	for range 3 {
@@ -81,19 +84,32 @@ func (r *Releaser) read(h host.Group, now model.Wall) {
 		if r.reading {
 			return
 		}
+		if r.readSlot.Waiting() {
+			r.turn-- // or another kind of read would take every slot that this one waited for
+			return
+		}
 	}
+	r.readSlot.Release() // it may have been granted to a read that is no longer needed
 	// A trim can remove the records of a failed read. No later read may follow to clear its problem.
 	r.readProblem = ""
 }
 
 // fetch reads records from the start of [from, to), which are both boundaries of batches.
-// It calls then with at least one record, unless the read fails.
+// It calls then with at least one record, unless the read fails or has to wait for a slot.
 func (r *Releaser) fetch(h host.Group, from, to model.Offset, then func([]Record)) {
+	if !r.readSlot.Take(1) {
+		return
+	}
 	r.reading = true
+	r.readSince = h.Now()
 	req := &call.Read{Offset: from, MaxBytes: uint32(r.readBytes()), MaxMessages: uint32(min(to-from, 1<<20))}
 	h.Call(r.group, req, func(resp call.Response, failure *model.Error) {
+		if r.stopped {
+			return
+		}
 		defer r.log.Wake()
 		r.reading = false
+		r.readSlot.Release()
 		var records []Record
 		err := error(failure)
 		if failure == nil {
@@ -134,34 +150,31 @@ func (r *Releaser) indexNew(records []Record, now model.Wall) {
 
 // load puts a chunk's pending records below a limit into the window, and accounts for the others.
 func (r *Releaser) load(c *chunk, records []Record, limit key) {
+	open := &r.log.Outbox().Open
+	c.ids.stale = c.ids.changed(open)
 	wanted := records[:0]
 	for _, record := range records {
-		if !r.log.Outbox().Open.Contains(record.ID) {
+		if !open.Contains(record.ID) {
 			continue
 		}
 		c.live += record.size()
+		c.ids.add(record.ID)
 		if record.key().before(limit) {
 			wanted = append(wanted, record)
 		} else {
 			c.earliest.lower(record.key())
 		}
 	}
+	c.ids.open = open.Count(c.ids.from, c.ids.to)
 	r.unloaded.lower(c.earliest)
 	r.window.add(wanted)
-	// One record always stays, or a message larger than the window could never be released.
-	for r.window.bytes > r.limits.WindowBytes && len(r.window.records) > 1 {
-		evicted := r.window.removeLast()
-		r.unloaded.lower(evicted.key())
-		if r.pass != nil {
-			r.pass.limit.lower(evicted.key()) // the window has no room for later messages either
-		}
-		if i := r.chunkAt(evicted.Offset); i < len(r.chunks) {
-			r.chunks[i].earliest.lower(evicted.key())
-		}
+	if len(wanted) > 0 {
+		r.joinWindows()
 	}
+	r.Shrink()
 }
 
-// startPass starts a pass if the window needs one and has room to make it worthwhile, or if a survey is due.
+// startPass starts a pass if the window needs one and has room to make it worthwhile, or if a count is due.
 func (r *Releaser) startPass(h host.Group, now model.Wall) {
 	if r.pass != nil || r.cutoff == math.MinInt64 { // the first indexing loads the window too
 		return
@@ -169,11 +182,13 @@ func (r *Releaser) startPass(h host.Group, now model.Wall) {
 	releasable, _ := r.window.search(len(r.window.records), r.unloaded)
 	bytes := r.window.bytes / max(1, len(r.window.records)) * releasable // an estimate
 	unloadedDueSoon := r.unloaded.due <= now+passAhead
-	hasRoom := releasable == 0 || (bytes <= r.limits.WindowBytes/2 && r.refillable())
-	refill := unloadedDueSoon && hasRoom
+	hasRoom := releasable == 0 || (bytes <= r.share()/2 && r.refillable())
+	refill := unloadedDueSoon && hasRoom && r.canLoad(r.unloaded)
 	survey := r.surveyDue(h)
-	if refill || survey {
-		r.pass = &pass{at: r.log.LogStart(), end: r.indexed, limit: key{due: now + loadAhead}, survey: survey}
+	recount := r.recountDue(h)
+	if refill || survey || recount {
+		r.pass = &pass{at: r.log.LogStart(), end: r.indexed, limit: key{due: now + loadAhead}, survey: survey,
+			recount: recount}
 	}
 }
 
@@ -196,7 +211,7 @@ func (r *Releaser) readPass(h host.Group) {
 	i := r.chunkAt(p.at)
 	if !r.insideChunk() {
 		p.inside = false // it is still set if a trim removed the chunk
-		for i < len(r.chunks) && (r.chunks[i].from < p.at || !p.wants(&r.chunks[i])) {
+		for i < len(r.chunks) && (r.chunks[i].from < p.at || !r.passWants(&r.chunks[i])) {
 			i++
 		}
 		if i == len(r.chunks) || r.chunks[i].from >= p.end {
@@ -210,6 +225,7 @@ func (r *Releaser) readPass(h host.Group) {
 		if p.at == c.from {
 			// load counts the chunk anew, without the messages that have finished since the last read.
 			c.live = 0
+			c.ids = idRange{}
 			c.earliest = never
 		}
 		p.at += model.Offset(len(records))
@@ -218,10 +234,11 @@ func (r *Releaser) readPass(h host.Group) {
 	})
 }
 
-func (p *pass) wants(c *chunk) bool {
+func (r *Releaser) passWants(c *chunk) bool {
+	p := r.pass
 	mustLoad := c.earliest.before(p.limit)
-	mustCount := p.survey && c.live > 0
-	return mustLoad || mustCount
+	mustCount := p.survey || (p.recount && c.ids.changed(&r.log.Outbox().Open))
+	return mustLoad || (mustCount && c.live > 0)
 }
 
 func (r *Releaser) endPass() {

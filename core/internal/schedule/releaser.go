@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -23,8 +24,9 @@ const (
 
 // Limits bound a Releaser's memory and its topic's messages. Zero fields take the default.
 type Limits struct {
-	WindowBytes int // 16 MiB; a read is a sixteenth of it
-	Pending     int // model.MaxScheduled
+	WindowBytes  int   // 16 MiB; a read is a sixteenth of it
+	Pending      int   // model.MaxScheduled
+	PendingBytes int64 // 2 GiB
 }
 
 // Log is the staging partition, at its leader.
@@ -36,6 +38,8 @@ type Log interface {
 	StartsSegment(o model.Offset) bool
 	// SegmentEnd returns the next start of a segment after an offset, or the end of the log.
 	SegmentEnd(o model.Offset) model.Offset
+	// BytesFrom returns the size of the segment with an offset and of all later ones.
+	BytesFrom(o model.Offset) uint64
 	Outbox() *outbox.State
 	// Transfer proposes a transfer, and calls done once it is refused or its batches are stored.
 	Transfer(t *call.Transfer, done func(ok bool))
@@ -53,6 +57,8 @@ type Releaser struct {
 	topic  model.TopicID // the staging topic
 	limits Limits
 	index
+	memory
+	stopped bool
 
 	// Messages that are due up to cutoff can be released: all that were stored by then are indexed.
 	// It moves to markTime once the index reaches markEnd.
@@ -62,37 +68,20 @@ type Releaser struct {
 	troubledSince model.Wall // the last time without a problem
 	recordProblem string     // why the last release stopped at a record that it could not decode
 	transferring  bool
+	releasing     bool // the transfer is a release
 	releaseAt     model.Mono
 	releasedLast  bool // a compaction has the next turn
 	compactor
 }
 
 // NewReleaser returns the Releaser of a staging topic.
-func NewReleaser(log Log, staging *model.Topic, l Limits) *Releaser {
+func NewReleaser(log Log, staging *model.Topic, l Limits, node *nodelimit.Scheduling) *Releaser {
 	l.WindowBytes = cmp.Or(l.WindowBytes, 16<<20)
 	l.Pending = cmp.Or(l.Pending, model.MaxScheduled)
+	l.PendingBytes = cmp.Or(l.PendingBytes, 2<<30)
 	return &Releaser{log: log, group: staging.Partitions[0], topic: staging.ID, limits: l,
-		index: index{indexed: log.LogStart(), unloaded: never}, cutoff: math.MinInt64, markTime: math.MinInt64}
-}
-
-// Pending returns the number of messages that are neither released nor canceled.
-func (r *Releaser) Pending() uint64 { return uint64(r.log.Next()) - r.log.Outbox().Open.Closed() }
-
-// Admit returns an error if a batch that would start at base exceeds the topic's limit.
-func (r *Releaser) Admit(v batch.View, base model.Offset) *model.Error {
-	open := &r.log.Outbox().Open
-	pending := uint64(base) - open.Closed()
-	switch {
-	case v.Producer() == outbox.Producer(r.group):
-		// A compaction's copies add no pending message. Refusing them would block the outbox, and so all releases.
-	case pending+uint64(v.Count()) > uint64(r.limits.Pending):
-		return model.Errorf(model.ResourceExhausted, "the topic has %d scheduled messages and allows %d; "+
-			"cancel some, or wait until they are released", pending, r.limits.Pending)
-	case open.Fragmented():
-		return model.Errorf(model.ResourceExhausted, "the topic's %d scheduled messages are too scattered among "+
-			"finished ones to track more; cancel some, or schedule distant messages in another topic", pending)
-	}
-	return nil
+		memory: newMemory(node, log.Wake),
+		index:  index{indexed: log.LogStart(), unloaded: never}, cutoff: math.MinInt64, markTime: math.MinInt64}
 }
 
 // Advance does the work that is possible now, and returns when to call it again at the latest.
@@ -100,6 +89,7 @@ func (r *Releaser) Advance(h host.Group) model.Mono {
 	now, known := h.ClusterTime()
 	if !known {
 		// This node's clock alone could release messages early.
+		r.releaseClaims()
 		return h.Now().Add(pollEvery)
 	}
 	r.dropTrimmed()
@@ -124,6 +114,9 @@ func (r *Releaser) Advance(h host.Group) model.Mono {
 
 	r.compact(h)
 	outboxFree := !r.transferring && !r.log.Outbox().Sending()
+	if outboxFree || r.busySince == 0 {
+		r.busySince = h.Now()
+	}
 	if outboxFree {
 		// Releases and copies share the outbox. They take turns, so that neither starves.
 		copiesAreNext := r.releasedLast && r.copies != nil
@@ -135,6 +128,7 @@ func (r *Releaser) Advance(h host.Group) model.Mono {
 			r.sendCopies(h)
 		}
 	}
+	r.updateMemory(h.Now(), now)
 	r.read(h, now)
 	return r.next(h.Now(), now)
 }
@@ -143,11 +137,12 @@ func (r *Releaser) Advance(h host.Group) model.Mono {
 func (r *Releaser) next(now model.Mono, wall model.Wall) model.Mono {
 	next := model.Never
 	mayNeedCompaction := r.log.ClosedEnd() > r.log.LogStart()
-	if r.Pending() > 0 || mayNeedCompaction {
+	mayStall := r.reading || r.transferring
+	if r.Pending() > 0 || r.PendingBytes() > 0 || mayNeedCompaction || mayStall {
 		next = now.Add(pollEvery)
 	}
-	if len(r.window.records) > 0 && r.window.records[0].Due > wall {
-		untilDue := time.Duration(r.window.records[0].Due-wall) + time.Millisecond
+	if first := r.first(); first != never && first.due > wall {
+		untilDue := time.Duration(first.due-wall) + time.Millisecond
 		next = min(next, now.Add(min(pollEvery, untilDue)))
 	}
 	for _, at := range []model.Mono{r.releaseAt, r.readAt} {
@@ -164,6 +159,8 @@ func (r *Releaser) release(h host.Group) bool {
 	if !ok || h.Now() < r.releaseAt {
 		return false
 	}
+	r.recordProblem = "" // the message may have been canceled
+	due, full := r.claimDue()
 	topic, _ := h.Catalog().Topic(staging.StagedTopic())
 	partitions := uint32(len(topic.Partitions))
 	// The keyless messages of a transfer share one partition. The epoch grows by the number of batches,
@@ -171,15 +168,9 @@ func (r *Releaser) release(h host.Group) bool {
 	epochHash := (uint64(r.log.Outbox().Epoch) * 0x9e3779b97f4a7c15) >> 32
 	keyless := model.Partition(epochHash % uint64(partitions))
 	t := &call.Transfer{Catalog: h.Catalog().Version()}
-	full := false
-	r.recordProblem = "" // the message may have been canceled
 	var batches outbox.Builder
-	for i := range r.window.records {
-		record := &r.window.records[i]
-		wouldOvertakeUnloaded := !record.key().before(r.unloaded)
-		if record.Due > r.cutoff || wouldOvertakeUnloaded {
-			break
-		}
+	for i := range due {
+		record := &due[i]
 		if !r.log.Outbox().Open.Contains(record.ID) {
 			continue
 		}
@@ -212,20 +203,55 @@ func (r *Releaser) release(h host.Group) bool {
 	if !full {
 		r.releaseAt = h.Now().Add(releaseEvery)
 	}
-	r.transfer(h, t, func() {})
+	r.releasing = true
+	r.transfer(h, t, r.releaseBytes.Release) // the next release waits behind those of other topics
 	return true
+}
+
+// claimDue returns the records for the next release, as far as the node has room for them, and whether more are due.
+func (r *Releaser) claimDue() (due []Record, more bool) {
+	due, bytes, more := r.dueWithin(outbox.MaxBytes)
+	if len(due) == 0 {
+		return nil, false
+	}
+	// More messages can become due during the wait. Asking again for all of them could starve the topic.
+	if held := r.releaseBytes.Held(); held >= due[0].size() {
+		due, _, more = r.dueWithin(held)
+		return due, more
+	}
+	if !r.releaseBytes.Take(bytes) {
+		return nil, false
+	}
+	return due, more
+}
+
+// dueWithin returns the first records that may be released, up to a size but at least one.
+func (r *Releaser) dueWithin(limit int) (due []Record, bytes int, more bool) {
+	records := r.window.records
+	for i := range records {
+		wouldOvertakeUnloaded := !records[i].key().before(r.unloaded)
+		if records[i].Due > r.cutoff || wouldOvertakeUnloaded {
+			return records[:i], bytes, false
+		}
+		if i > 0 && bytes+records[i].size() > limit {
+			return records[:i], bytes, true
+		}
+		bytes += records[i].size()
+	}
+	return records, bytes, false
 }
 
 func (r *Releaser) transfer(h host.Group, t *call.Transfer, succeeded func()) {
 	r.transferring = true
 	r.log.Transfer(t, func(ok bool) {
-		r.transferring = false
+		r.transferring, r.releasing = false, false
 		if !ok {
 			// A refusal can be immediate, so waking now would retry in a busy loop.
 			r.releaseAt = h.Now().Add(releaseEvery)
 			return
 		}
 		succeeded()
+		r.Shrink()
 		r.log.Wake()
 	})
 }
@@ -235,11 +261,7 @@ func (r *Releaser) Overdue(now model.Wall) time.Duration {
 	if r.Problem() != "" { // messages that cannot be read may be due
 		return time.Duration(now - min(now, r.troubledSince))
 	}
-	first := r.unloaded
-	if len(r.window.records) > 0 {
-		first.lower(r.window.records[0].key())
-	}
-	return time.Duration(now - min(now, first.due))
+	return time.Duration(now - min(now, r.first().due))
 }
 
 // Problem returns why the staging log cannot be read, or "".
@@ -252,8 +274,9 @@ func (r *Releaser) Audit(a *audit.Report) {
 		audit.Sum(records, func(r Record) int { return r.size() }))
 	for i := 1; i < len(records); i++ {
 		a.Require("loaded scheduled messages are sorted", records[i-1].key().before(records[i].key()))
-		a.AtMost("bytes of loaded scheduled messages", r.window.bytes, r.limits.WindowBytes)
 	}
+	a.AtMost("bytes of loaded scheduled messages", r.window.bytes, r.windowLimit())
+	a.Require("loaded scheduled messages count toward the node's limit", r.sharing || len(records) == 0)
 	a.Pending("a scan of scheduled messages", audit.Count(r.pass != nil))
 	a.Pending("a compaction of scheduled messages", audit.Count(r.trimTo != 0))
 }

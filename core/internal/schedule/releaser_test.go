@@ -6,6 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -46,7 +47,7 @@ func TestAFailedReadIsAProblemOnlyWhileItsRecordsAreNeeded(t *testing.T) {
 	// The only message was canceled before a pass loaded it, so its chunk still asks for a read.
 	log := &oneRecordLog{}
 	log.outbox.Open.CloseBelow(1)
-	r := NewReleaser(log, &model.Topic{Partitions: []model.GroupID{1}}, Limits{})
+	r := NewReleaser(log, &model.Topic{Partitions: []model.GroupID{1}}, Limits{}, &nodelimit.Scheduling{})
 	r.indexed = 1
 	r.chunks = []chunk{{to: 1, earliest: key{}}}
 	r.unloaded = key{}

@@ -10,12 +10,13 @@ import (
 
 // key is the order of release.
 type key struct {
-	due model.Wall
-	id  model.Offset
+	due  model.Wall
+	id   model.Offset
+	size int // of the record; no part of the order
 }
 
 // never sorts after the key of every message.
-var never = key{math.MaxInt64, math.MaxUint64}
+var never = key{due: math.MaxInt64, id: math.MaxUint64}
 
 func (k key) compare(o key) int { return cmp.Or(cmp.Compare(k.due, o.due), cmp.Compare(k.id, o.id)) }
 
@@ -27,7 +28,7 @@ func (k *key) lower(to key) {
 	}
 }
 
-func (r *Record) key() key { return key{r.Due, r.ID} }
+func (r *Record) key() key { return key{r.Due, r.ID, r.size()} }
 
 // size estimates a record's memory, and also stands for its size in the log.
 func (r *Record) size() int { return len(r.body) + 64 }
@@ -74,6 +75,13 @@ func (w *window) removeFirst() {
 	w.records = w.records[1:]
 	if len(w.records) == 0 {
 		w.records = nil // frees the array
+	}
+}
+
+// clip frees the array if evictions have left most of it unused.
+func (w *window) clip() {
+	if cap(w.records) > 4*len(w.records) {
+		w.records = append([]Record(nil), w.records...)
 	}
 }
 

@@ -49,6 +49,7 @@ type scheduleRun struct {
 func scheduledMessages(c *cluster) {
 	l := &c.options.Limits
 	l.ScheduleBytes, l.MaxScheduled = random.Pick(c.rand, 300, 2<<10, 8<<10, 0), maxScheduled
+	l.TransferBytes, l.BackgroundReads = l.ScheduleBytes/2, 1 // releases and copies compete
 	l.SegmentBytes, l.SegmentAge = 2<<10, 5*time.Second
 	c.options.Harm.MixedSettings = 0
 	if c.coin() {

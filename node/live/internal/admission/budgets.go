@@ -2,6 +2,7 @@ package admission
 
 import (
 	"cmp"
+	"math/bits"
 	"sync/atomic"
 
 	"github.com/tapedeck/tapedeck/core"
@@ -21,6 +22,9 @@ const (
 	memoryPerConnection = 128 << 10
 	// minDescriptors is the smallest descriptor budget of storage, clients and the reserve.
 	minDescriptors = 8
+	// memoryPerBackgroundRead of the memory limit allows one read of scheduled messages and one redrive step.
+	// Each holds 1 MiB, or one batch.
+	memoryPerBackgroundRead = 64 << 20
 )
 
 // Budgets divide a node's memory and file descriptors among their uses. docs/reference/limits.md lists them.
@@ -56,7 +60,8 @@ func NewBudgets(cfg Resources) Budgets {
 		}
 		return min(max(cfg.Memory/divisor, least), most)
 	}
-	// The shares add up to 7/16, plus 1/8 with an object store and 1/32 with push. The rest is for copies made while
+	// The shares add up to 7/16, plus 1/8 with an object store and 1/32 with push. Scheduled messages take up to
+	// 3/32, compaction 1/16 and consumer groups 1/8, if they are used. The rest is for copies made while
 	// decoding and encoding, for the state of partitions and subscriptions, and for garbage between collections.
 	b := Budgets{
 		RequestBytes:  share(16, minRequestBytes, MaxRequestBytes),
@@ -72,6 +77,10 @@ func NewBudgets(cfg Resources) Budgets {
 	// Recovery reads the journal since the last checkpoint into memory.
 	l.CheckpointBytes = cmp.Or(l.CheckpointBytes, share(64, 4<<20, most.CheckpointBytes))
 	l.GroupBytes = cmp.Or(l.GroupBytes, int(share(32, 8<<20, int64(cmp.Or(l.StateBytes, most.StateBytes)/2))))
+	l.NodeScheduleBytes = cmp.Or(l.NodeScheduleBytes, int(share(16, minQueueBytes, int64(most.NodeScheduleBytes))))
+	l.TransferBytes = cmp.Or(l.TransferBytes, int(share(32, model.MaxRequestBytes, int64(most.TransferBytes))))
+	l.BackgroundReads = cmp.Or(l.BackgroundReads, int(share(memoryPerBackgroundRead, 4, int64(most.BackgroundReads))))
+	l.CompactionKeys = cmp.Or(l.CompactionKeys, compactionKeys(share(32, 8<<20, 64<<20)))
 
 	files := cmp.Or(cfg.OpenFiles, osdisk.DescriptorLimit())
 	// For the journal, locks, the listener, outgoing peer connections, DNS and the Go runtime.
@@ -90,6 +99,13 @@ func NewBudgets(cfg Resources) Budgets {
 	}
 	b.ClientConns = int(share(perConnection, minDescriptors, int64(max(rest-b.StorageFiles, minDescriptors))))
 	return b
+}
+
+// compactionKeys returns the keys that fit into a pass's memory. Its table has a power of two of 16-byte slots,
+// of which it uses three quarters.
+func compactionKeys(bytes int64) int {
+	slots := 1 << (bits.Len64(uint64(bytes/16)) - 1)
+	return slots / 4 * 3
 }
 
 // DescriptorCache is a disk.FS that can limit its descriptors, as osdisk.FS does.

@@ -12,13 +12,17 @@ const maxScheduleTopics = 1000
 func schedules(to monitor.Sink, s *core.Shard) {
 	pending := to.Gauge("tapedeck_scheduled_pending",
 		"Scheduled messages that are neither released nor canceled.", "topic")
-	count, overdue := 0, 0.0
+	pendingBytes := to.Gauge("tapedeck_scheduled_pending_bytes", "Size of the pending scheduled messages.", "topic")
+	count, overdue, loaded := 0, 0.0, 0.0
 	for topic, status := range s.Schedules {
 		if count++; count <= maxScheduleTopics {
 			pending(float64(status.Pending), topic)
+			pendingBytes(float64(status.PendingBytes), topic)
 		}
 		overdue = max(overdue, status.Overdue.Seconds())
+		loaded += float64(status.LoadedBytes)
 	}
+	to.Gauge("tapedeck_scheduled_loaded_bytes", "Scheduled messages that this node holds in memory.")(loaded)
 	to.Gauge("tapedeck_scheduled_overdue_seconds",
 		"The longest that a due message has waited for its release, in the topics that this node releases.")(overdue)
 }

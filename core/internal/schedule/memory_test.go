@@ -1,0 +1,244 @@
+package schedule
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
+	"github.com/tapedeck/tapedeck/core/internal/outbox"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	testWindows   = 16 << 10
+	testTransfers = 8 << 10
+	testReads     = 2
+)
+
+// node leads the staging logs of several topics. A read or transfer takes one step of 10 ms.
+type node struct {
+	host.Group
+	t      *testing.T
+	now    model.Mono
+	limits nodelimit.Scheduling
+	topics []*topic
+	events []func() // of the next step
+
+	reads, inTransit                     int
+	mostReads, mostInTransit, mostLoaded int
+}
+
+// topic is a staging log of one segment, with one message per batch.
+type topic struct {
+	Log
+	n        *node
+	r        *Releaser
+	batches  []batch.View
+	outbox   outbox.State
+	wakeAt   model.Mono
+	stalled  bool         // its transfers never end
+	released []model.Wall // the due times, in the order of release
+	due      []model.Wall // by offset
+}
+
+func newNode(t *testing.T, topics int, l Limits) *node {
+	n := &node{t: t, now: 1}
+	n.limits.Windows.Limit, n.limits.Transfers.Limit, n.limits.Reads.Limit = testWindows, testTransfers, testReads
+	for i := range topics {
+		log := &topic{n: n}
+		log.r = NewReleaser(log, &model.Topic{Partitions: []model.GroupID{model.GroupID(i)}}, l, &n.limits)
+		n.topics = append(n.topics, log)
+	}
+	return n
+}
+
+func (n *node) Now() model.Mono                 { return n.now }
+func (n *node) ClusterTime() (model.Wall, bool) { return model.Wall(n.now), true }
+func (n *node) Catalog() model.Catalog          { return anyTopic{} }
+
+func (n *node) Call(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
+	read := req.(*call.Read)
+	n.reads++
+	n.mostReads = max(n.mostReads, n.reads)
+	n.events = append(n.events, func() {
+		n.reads--
+		batches := n.topics[g].batches[read.Offset:][:read.MaxMessages]
+		then(&call.ReadResult{Run: slices.Concat(batches...)}, nil)
+	})
+}
+
+func (n *node) run(d time.Duration) {
+	for end := n.now.Add(d); n.now < end; n.now = n.now.Add(10 * time.Millisecond) {
+		events := n.events
+		n.events = nil
+		for _, event := range events {
+			event()
+			n.check()
+		}
+		for _, log := range n.topics {
+			if log.wakeAt <= n.now {
+				log.wakeAt = model.Never
+				next := log.r.Advance(n)
+				log.wakeAt = min(log.wakeAt, next)
+				n.check()
+			}
+		}
+	}
+}
+
+func (n *node) check() {
+	var report audit.Report
+	n.limits.Audit(&report)
+	loaded := 0
+	for _, log := range n.topics {
+		log.r.Audit(&report)
+		loaded += log.r.LoadedBytes()
+	}
+	n.mostLoaded = max(n.mostLoaded, loaded)
+	if report.Inconsistent != "" || report.Exceeded != "" {
+		n.t.Fatalf("audit: %+v", report)
+	}
+}
+
+type anyTopic struct{ model.Catalog }
+
+func (anyTopic) Version() uint64 { return 1 }
+
+func (c anyTopic) TopicByID(model.TopicID) (*model.Topic, bool) { return c.Topic("t") }
+
+func (anyTopic) Topic(string) (*model.Topic, bool) {
+	return &model.Topic{Name: model.StagingName("t"), Partitions: make([]model.GroupID, 1)}, true
+}
+
+func (l *topic) LogStart() model.Offset               { return 0 }
+func (l *topic) ClosedEnd() model.Offset              { return 0 }
+func (l *topic) Next() model.Offset                   { return model.Offset(len(l.batches)) }
+func (l *topic) StartsSegment(o model.Offset) bool    { return o == 0 }
+func (l *topic) SegmentEnd(model.Offset) model.Offset { return l.Next() }
+func (l *topic) BytesFrom(o model.Offset) uint64      { return uint64(len(slices.Concat(l.batches[o:]...))) }
+func (l *topic) Outbox() *outbox.State                { return &l.outbox }
+func (l *topic) Wake()                                { l.wakeAt = l.n.now }
+
+func (l *topic) Transfer(t *call.Transfer, done func(bool)) {
+	if l.stalled {
+		return
+	}
+	n, bytes := l.n, len(t.Batches[0].Batch)
+	n.inTransit += bytes
+	n.mostInTransit = max(n.mostInTransit, n.inTransit)
+	for _, id := range t.Offsets {
+		if l.due[id] > model.Wall(n.now) {
+			n.t.Errorf("message %d is released early", id)
+		}
+		l.released = append(l.released, l.due[id])
+	}
+	l.outbox.Open.Close(t.Offsets)
+	l.Wake()
+	n.events = append(n.events, func() {
+		n.inTransit -= bytes
+		done(true)
+	})
+}
+
+func (l *topic) schedule(delay time.Duration, size int) *model.Error {
+	m := call.ScheduledMessage{Due: model.Wall(l.n.now.Add(delay))}
+	m.Payload = make([]byte, size)
+	v := batch.Encode([]batch.Message{Encode(&m)}, batch.Options{})
+	if err := l.r.Admit(v, l.Next()); err != nil {
+		return err
+	}
+	v.StampWith(l.Next(), 0, 0)
+	l.batches, l.due = append(l.batches, v), append(l.due, m.Due)
+	l.Wake()
+	return nil
+}
+
+func TestTopicsShareTheMemoryOfTheirNode(t *testing.T) {
+	// A topic's share is 2 KiB. The last size exceeds it, and all topics together have 20 times the node's memory.
+	sizes := []int{10, 300, 900, 3000}
+	n := newNode(t, 8, Limits{})
+	for _, log := range n.topics {
+		for i := range 40 {
+			_ = log.schedule(2*time.Second+time.Duration(i*7%40)*20*time.Millisecond, sizes[i%len(sizes)])
+		}
+		n.run(100 * time.Millisecond) // each new topic takes memory from the earlier ones
+	}
+	if n.mostLoaded > testWindows || n.mostLoaded < testWindows/2 {
+		t.Errorf("before any message was due, the windows held up to %d bytes of %d", n.mostLoaded, testWindows)
+	}
+
+	n.run(10 * time.Second)
+	for i, log := range n.topics {
+		if !slices.Equal(log.released, slices.Sorted(slices.Values(log.due))) {
+			t.Errorf("topic %d released %d of %d messages, or not in order", i, len(log.released), len(log.due))
+		}
+	}
+	if n.mostLoaded > testWindows+testTransfers || n.mostInTransit > testTransfers || n.mostReads > testReads {
+		t.Errorf("at most %d bytes were loaded and %d in transit, with %d reads", n.mostLoaded, n.mostInTransit, n.mostReads)
+	}
+	if share := n.limits.Windows.Share(); share != testWindows {
+		t.Errorf("without messages, a topic's share is %d", share)
+	}
+}
+
+func TestATopicThatStallsOrStopsReturnsItsMemory(t *testing.T) {
+	for _, stops := range []bool{false, true} {
+		n := newNode(t, 2, Limits{})
+		stuck, other := n.topics[0], n.topics[1]
+		stuck.stalled = true
+		_ = stuck.schedule(0, testTransfers)
+		_ = other.schedule(200*time.Millisecond, 1000)
+		n.run(time.Second)
+		if len(other.released) > 0 {
+			t.Fatal("the release did not wait for the budget")
+		}
+		if stops {
+			stuck.r.Stop()
+			stuck.wakeAt = model.Never
+			n.topics = []*topic{other, other} // the index is the raft group
+			n.run(100 * time.Millisecond)
+		} else {
+			n.run(stallAfter + pollEvery)
+		}
+		if len(other.released) != 1 {
+			t.Errorf("stopped %v: the other topic still waits", stops)
+		}
+	}
+}
+
+func TestPendingBytesAreLimited(t *testing.T) {
+	n := newNode(t, 1, Limits{PendingBytes: 10_000})
+	log := n.topics[0]
+	fill := func() (accepted int, err *model.Error) {
+		for ; err == nil && accepted < 100; accepted++ {
+			err = log.schedule(time.Hour, 1000)
+		}
+		return accepted - 1, err
+	}
+	accepted, err := fill()
+	if accepted != 8 || err == nil || err.Reason != model.ReasonThrottled {
+		t.Fatalf("before indexing: %d messages, then %v", accepted, err)
+	}
+	n.run(time.Second)
+	_ = log.schedule(time.Hour, 500)
+	n.run(time.Second)
+	if _, err := fill(); err == nil || err.Code != model.ResourceExhausted || err.Retryable() {
+		t.Fatalf("at the limit: %v", err)
+	}
+
+	log.outbox.Open.Close([]model.Offset{1, 3, 5}) // they were never loaded
+	n.run(2 * pollEvery)
+	if accepted, _ := fill(); accepted != 3 {
+		t.Errorf("%d messages fit after 3 were canceled", accepted)
+	}
+	log.outbox.Open.CloseBelow(log.Next())
+	n.run(2 * pollEvery)
+	if bytes := log.r.PendingBytes(); bytes != 0 {
+		t.Errorf("%d bytes are pending without a message", bytes)
+	}
+}

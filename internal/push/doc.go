@@ -10,6 +10,8 @@
 //     leases, which uses up an attempt of their messages.
 //  3. Post each Message, give up after Timeout, and pass the outcome to RequestDone.
 //
+// The caller can omit Poll from the time that TurnOver is true until it calls Resume.
+//
 // Invariants:
 //
 //   - A message is acked only after the endpoint accepted it.

@@ -49,6 +49,9 @@ func (w *Worker) room() int {
 // prefetch pulls ahead in proportion to the endpoint's speed. A crash uses an attempt of every held
 // message, so a slow endpoint should have few.
 func (w *Worker) prefetch(now model.Mono, e *Effects) {
+	if w.contended && w.held > 0 {
+		return // a pull that waits would prolong the turn
+	}
 	if want := min(w.concurrency+2*w.puller.accepted, heldPerRequest/2*w.concurrency); 2*len(w.ready) < want {
 		w.pull(now, want, e)
 	}
@@ -66,6 +69,9 @@ func (w *Worker) pull(now model.Mono, messages int, e *Effects) {
 		Detached: &call.Detached{Lease: w.lease()}}
 	if w.breaker.paused() && len(w.ready) > 0 {
 		q.Wait = 0 // the probe has a message to fall back on
+	}
+	if w.contended && w.held == 0 {
+		q.Wait = 0 // an empty response ends the turn
 	}
 	p.busy, p.accepted = true, 0
 	e.Calls = append(e.Calls, &Call{Request: q, Wait: q.Wait})

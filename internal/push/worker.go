@@ -55,6 +55,7 @@ type Worker struct {
 	held, heldBytes       int // held includes the messages that await their ack or nack
 	generation            model.Generation
 	stopping              bool
+	suspended, contended  bool // see turn.go
 
 	breaker     breaker
 	puller      puller
@@ -87,7 +88,7 @@ func (w *Worker) lease() time.Duration { return maxQueueTime + w.Timeout() + set
 func (w *Worker) Stop() { w.stopping = true }
 
 // Stopped reports whether a stopping worker holds nothing and awaits nothing.
-func (w *Worker) Stopped() bool { return w.stopping && w.held == 0 && !w.puller.busy }
+func (w *Worker) Stopped() bool { return w.stopping && w.Quiet() }
 
 // Poll returns the work that can start now.
 func (w *Worker) Poll(now model.Mono) Effects {
@@ -95,14 +96,14 @@ func (w *Worker) Poll(now model.Mono) Effects {
 	b := &w.breaker
 	waits := b.paused() && (now < b.probeAt || b.probe != nil || w.inFlight >= w.concurrency)
 	w.ready = slices.DeleteFunc(w.ready, func(m *Message) bool {
-		unwanted := w.stopping || waits || m.generation < w.generation || now >= m.leased.Add(maxQueueTime)
+		unwanted := w.stopping || w.suspended || waits || m.generation < w.generation || now >= m.leased.Add(maxQueueTime)
 		if unwanted {
 			w.giveBack(m)
 		}
 		return unwanted
 	})
 	switch {
-	case w.stopping:
+	case w.stopping, w.suspended:
 	case waits:
 		e.wakeAt(now, b.probeAt)
 	case b.paused():

@@ -44,5 +44,10 @@ func (cfg Config) pushConnections() int {
 	if cfg.OpenFiles == 0 {
 		cfg.OpenFiles = osdisk.DescriptorLimit()
 	}
-	return max(1, min(cfg.OpenFiles/8, most))
+	connections := min(cfg.OpenFiles/8, most)
+	if cfg.Memory > 0 {
+		// Each connection allows a worker a turn, and so a pull that reads up to 1 MiB or one batch.
+		connections = min(connections, int(cfg.Memory>>20))
+	}
+	return max(1, connections)
 }

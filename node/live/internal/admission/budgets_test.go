@@ -3,6 +3,7 @@ package admission
 import (
 	"context"
 	"net/http"
+	"slices"
 	"testing"
 	"time"
 
@@ -79,5 +80,23 @@ func TestResponsesCountWhileTheyWaitToBeBuilt(t *testing.T) {
 	cancel()
 	if _, err := WithSlot(ctx, c, false, ranges, build); err == nil || err.Reason != model.ReasonThrottled {
 		t.Errorf("got %v, want THROTTLED", err)
+	}
+}
+
+func TestBackgroundWorkFollowsTheMemoryLimit(t *testing.T) {
+	const coordinators, passes, slotBytes = 4, 2, 16
+	for memory := int64(256 << 20); memory < 1<<40; memory += memory / 2 {
+		b := NewBudgets(Resources{Memory: memory})
+		l := b.Core
+		keyTable := l.CompactionKeys / 3 * 4 * slotBytes
+		parts := []int{l.NodeScheduleBytes, l.TransferBytes, coordinators * l.GroupBytes, passes * keyTable,
+			l.BackgroundReads << 20, int(b.PushBytes)}
+		sum := 0
+		for _, bytes := range parts {
+			sum += bytes
+		}
+		if slices.Contains(parts, 0) || int64(sum) > memory/3 || keyTable&(keyTable-1) != 0 {
+			t.Errorf("%d bytes of memory: %v", memory, parts)
+		}
 	}
 }

@@ -22,8 +22,8 @@
 //
 //   - The journal, locks, outgoing peer connections and pprof: 1/16, at least 24 plus 4 per node.
 //   - Object store requests, if there is a store: 1/4, at most 64. Further requests wait.
-//   - Push requests, if push is allowed: 1/8, at most 2,048. Beyond that, each subscription gets a lower
-//     concurrency, but at least 1.
+//   - Push requests, if push is allowed: 1/8, at most 2,048 and one per MiB of memory. Beyond that, each
+//     subscription gets a lower concurrency, and then subscriptions take turns.
 //   - Incoming peer connections, health checks, metrics and connections before their first request: 1/8,
 //     at most 2,048. New connections wait, and the oldest is closed once it is 1 s old, but never a peer's.
 //   - Segment and checkpoint files: 3/8 of the rest. An idle file is fsynced, closed and reopened on demand.

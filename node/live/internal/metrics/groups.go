@@ -69,7 +69,7 @@ func (m *Metrics) collectGroups(to monitor.Sink) {
 	}
 	to.Gauge("tapedeck_consumer_groups_omitted", "Consumer groups that have members but lack lag metrics.")(omitted)
 	to.Gauge("tapedeck_consumer_groups_used_ratio",
-		"Share of the room for consumer groups that is taken, in the fullest coordinator or principal's share led here.")(used)
+		"Highest used share of the room for consumer groups, of a coordinator led here or of a principal.")(used)
 }
 
 func reportMembers(to monitor.Sink, d *call.GroupDescription) {

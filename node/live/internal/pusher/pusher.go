@@ -1,6 +1,3 @@
-// Package pusher runs a push.Worker for each push subscription whose coordinator this node leads.
-// The workers share the node's connections and memory for push equally, so a slow endpoint cannot
-// delay another.
 package pusher
 
 import (
@@ -37,6 +34,8 @@ type Pusher struct {
 	cfg     Config
 	stop    context.CancelFunc
 	running sync.WaitGroup
+	pool    *pool
+	idle    *idleSet
 
 	mu      sync.Mutex
 	runners map[model.SubscriptionID]*runner
@@ -50,6 +49,8 @@ type Pusher struct {
 func Start(cfg Config) *Pusher {
 	ctx, stop := context.WithCancel(cfg.Engine.Context())
 	p := &Pusher{cfg: cfg, stop: stop, runners: map[model.SubscriptionID]*runner{}}
+	p.pool = newPool(cfg.Connections, cfg.Bytes)
+	p.idle = &idleSet{ctx: ctx, cfg: &p.cfg, spawn: p.running.Go, watches: map[watchKey]*watch{}}
 	if p.enabled() {
 		p.running.Go(func() { p.run(ctx) })
 		cfg.Engine.Go(p.running.Wait)
@@ -135,6 +136,9 @@ func (p *Pusher) run(ctx context.Context) {
 		if led, ok := p.assigned(ctx); ok {
 			p.reconcile(ctx, led, p.cfg.Engine.ClusterID(ctx))
 		}
+		if p.idle.count() > 0 {
+			p.cfg.Engine.Inspect(ctx, p.idle.review)
+		}
 	}
 }
 
@@ -147,10 +151,11 @@ func (p *Pusher) reconcile(ctx context.Context, led []*model.Subscription, clust
 			wanted[s.ID] = s
 		}
 	}
+	shareOf := func(s *model.Subscription) share { return p.pool.share(s.Settings.Push.Concurrency, len(wanted)) }
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, r := range p.runners {
-		if s := wanted[id]; s == nil || s.Settings != r.sub.Settings || p.share(s, len(wanted)) != r.share {
+		if s := wanted[id]; s == nil || s.Settings != r.sub.Settings || shareOf(s) != r.share {
 			r.stop()
 		}
 	}
@@ -159,7 +164,7 @@ func (p *Pusher) reconcile(ctx context.Context, led []*model.Subscription, clust
 			continue
 		}
 		ctx, stop := context.WithCancel(ctx)
-		r := &runner{cfg: &p.cfg, sub: s, share: p.share(s, len(wanted)), stop: stop}
+		r := &runner{cfg: &p.cfg, sub: s, share: shareOf(s), pool: p.pool, idle: p.idle, stop: stop}
 		p.runners[id] = r
 		p.running.Go(func() {
 			defer stop()
@@ -169,18 +174,4 @@ func (p *Pusher) reconcile(ctx context.Context, led []*model.Subscription, clust
 			delete(p.runners, id)
 		})
 	}
-}
-
-// share is a worker's part of the node's limits.
-type share struct{ connections, bytes int }
-
-// share divides by a power of two, because a change of its share restarts a worker.
-func (p *Pusher) share(s *model.Subscription, workers int) share {
-	const maxWorkerBytes = 8 << 20
-	parts := 1
-	for parts < workers {
-		parts *= 2
-	}
-	return share{max(1, min(p.cfg.Connections/parts, int(s.Settings.Push.Concurrency))),
-		min(p.cfg.Bytes/parts, maxWorkerBytes)}
 }

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/push"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
@@ -19,6 +21,12 @@ const (
 	callTimeout  = 5 * time.Second
 	// logInterval limits the log lines about one endpoint.
 	logInterval = 10 * time.Second
+	// turnLength is how long a worker starts new work while others wait for a turn.
+	turnLength = time.Second
+	// emptyPullInterval is the least time from the start of an empty pull to the next pull.
+	emptyPullInterval = time.Second
+	// maxIdle is the longest time without a pull.
+	maxIdle = 10 * time.Minute
 )
 
 // runner executes the effects of one worker.
@@ -26,6 +34,8 @@ type runner struct {
 	cfg   *Config
 	sub   *model.Subscription
 	share share
+	pool  *pool
+	idle  *idleSet
 	stop  context.CancelFunc
 
 	mu     sync.Mutex
@@ -33,12 +43,15 @@ type runner struct {
 	status push.Status
 
 	// The remaining fields belong to run.
-	worker   *push.Worker
-	sender   *webhook.Sender
-	done     chan func() // completions, to be run on the worker
-	pending  int
-	logged   string // the problem that was logged last
-	loggedAt time.Time
+	worker       *push.Worker
+	sender       *webhook.Sender
+	done         chan func() // completions, to be run on the worker
+	pending      int
+	turn         turn
+	refusedBytes int // the worker returned its messages for lack of memory; the next turn waits for this much
+	pulledAt     model.Mono
+	logged       string // the problem that was logged last
+	loggedAt     time.Time
 }
 
 func (r *runner) now() model.Mono { return model.Mono(time.Since(r.began)) }
@@ -58,21 +71,43 @@ func (r *runner) run(ctx context.Context, cluster string) {
 		<-ctx.Done()
 		return
 	}
-	defer sender.Close()
 	r.sender, r.done = sender, make(chan func(), r.share.connections)
-	r.loop(ctx)
-	for ; r.pending > 0; r.pending-- {
-		<-r.done
+	r.turn = turn{pool: r.pool, share: r.share}
+	defer r.endTurn()
+	for r.beginTurn(ctx) {
+		r.deliver(ctx)
+		for ; r.pending > 0; r.pending-- { // only if the calls were aborted
+			<-r.done
+		}
+		if ctx.Err() != nil || r.worker.Stopped() {
+			return
+		}
+		r.rest(ctx)
 	}
 }
 
-func (r *runner) loop(ctx context.Context) {
+// beginTurn returns false if ctx ends first.
+func (r *runner) beginTurn(ctx context.Context) bool {
+	bytes := r.refusedBytes
+	r.refusedBytes = 0
+	return ctx.Err() == nil && r.turn.begin(ctx, bytes)
+}
+
+func (r *runner) endTurn() {
+	r.sender.Close()
+	r.turn.end()
+}
+
+// deliver runs the worker until it has stopped or its turn is over.
+func (r *runner) deliver(ctx context.Context) {
 	calls, abortCalls := context.WithCancel(r.cfg.Engine.Context())
 	defer abortCalls()
 	requests, abortRequests := context.WithCancel(calls)
 	defer abortRequests()
 	timer, stopping := time.NewTimer(0), ctx.Done()
 	defer timer.Stop()
+	began := r.now()
+	r.worker.Resume()
 	for !r.worker.Stopped() {
 		select {
 		case <-calls.Done():
@@ -84,18 +119,93 @@ func (r *runner) loop(ctx context.Context) {
 			time.AfterFunc(callGrace, abortCalls)
 		case <-timer.C:
 		case complete := <-r.done:
-			r.pending--
-			complete()
+			r.complete(complete)
 		}
-		for range len(r.done) {
-			r.pending--
-			(<-r.done)()
+		contended := r.pool.waiters() > 0
+		r.worker.SetContended(contended)
+		if contended && r.now().Sub(began) >= turnLength {
+			r.worker.Suspend()
 		}
-		effects := r.worker.Poll(r.now())
-		r.execute(calls, requests, effects)
-		timer.Reset(min(effects.Wake.Sub(r.now()), logInterval))
+		over := r.worker.TurnOver(r.now())
+		if !over {
+			effects := r.worker.Poll(r.now())
+			r.execute(calls, requests, effects)
+			timer.Reset(min(effects.Wake.Sub(r.now()), logInterval))
+		}
 		if stopping != nil {
 			r.publish(r.worker.Status())
+		}
+		if over {
+			return
+		}
+	}
+}
+
+// complete runs a completion and all that follow it, and accounts for the messages that the worker then holds.
+func (r *runner) complete(first func()) {
+	r.pending--
+	first()
+	for range len(r.done) {
+		r.pending--
+		(<-r.done)()
+	}
+	// A pull cannot know the size of its first message. If that has no room, it is returned before it is posted.
+	if held := r.worker.HeldBytes(); !r.turn.cover(held) {
+		r.refusedBytes = held
+		r.worker.Suspend()
+	}
+}
+
+// rest waits until the worker has a reason to pull.
+func (r *runner) rest(ctx context.Context) {
+	r.turn.cover(0)
+	if r.refusedBytes > 0 || r.pool.waiters() > 0 {
+		r.endTurn()
+	}
+	if !r.worker.Drained() {
+		r.sleep(ctx, r.worker.NextPull().Sub(r.now()), nil)
+		return
+	}
+	// A backlog wakes the worker at once, even if its messages are delayed or leased to others.
+	r.sleep(ctx, r.pulledAt.Add(emptyPullInterval).Sub(r.now()), nil)
+
+	var cursors []model.Offset
+	if !r.cfg.Engine.Inspect(ctx, func(shard *core.Shard) { cursors = cursorsOf(nil, shard, r.sub) }) {
+		return
+	}
+	k := r.idle.add(r.sub, cursors)
+	defer r.idle.wake(k)
+	limit := maxIdle
+	if expiry := r.sub.Settings.ExpireWhenUnusedIn; expiry > 0 {
+		limit = min(limit, expiry/3) // only a pull counts as use
+	}
+	r.sleep(ctx, limit, k.woken)
+}
+
+// sleep waits for a time, or until woken is closed. It ends the turn as soon as another worker wants one.
+func (r *runner) sleep(ctx context.Context, d time.Duration, woken <-chan struct{}) {
+	if d <= 0 {
+		return
+	}
+	var wanted <-chan struct{}
+	if r.turn.held {
+		wanted = r.pool.whenWanted()
+	}
+	timeout := time.After(d)
+	logDue := time.After(logInterval) // publish may have postponed a line
+	for {
+		select {
+		case <-wanted:
+			wanted = nil
+			r.endTurn()
+		case <-logDue:
+			r.publish(r.worker.Status())
+		case <-timeout:
+			return
+		case <-woken:
+			return
+		case <-ctx.Done():
+			return
 		}
 	}
 }
@@ -103,6 +213,9 @@ func (r *runner) loop(ctx context.Context) {
 func (r *runner) execute(calls, requests context.Context, effects push.Effects) {
 	r.pending += len(effects.Calls) + len(effects.Requests)
 	for _, c := range effects.Calls {
+		if _, pulls := c.Request.(*call.Pull); pulls {
+			r.pulledAt = r.now()
+		}
 		go func() {
 			ctx, cancel := context.WithTimeout(calls, c.Wait+callTimeout)
 			defer cancel()

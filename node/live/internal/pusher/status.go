@@ -71,6 +71,9 @@ func (p *Pusher) describe(s *model.Subscription) (*tapedeckv1.PushStatus, push.S
 func (p *Pusher) Collect(to monitor.Sink) {
 	to.Gauge("tapedeck_push_allowlist_checksum", "Checksum of --push-allow, or 0 if push is off.")(
 		float64(crc32.ChecksumIEEE([]byte(strings.Join(p.Allowlist(), ",")))))
+	to.Gauge("tapedeck_push_waiting", "Push subscriptions that wait for a connection or for memory.")(
+		float64(p.pool.queued.Load()))
+	to.Gauge("tapedeck_push_idle", "Push subscriptions that wait for new messages.")(float64(p.idle.count()))
 	requests := to.Counter("tapedeck_push_requests_total", "Completed push requests.", "subscription", "result")
 	inFlight := to.Gauge("tapedeck_push_in_flight", "Push requests that await a response.", "subscription")
 	stopped := to.Gauge("tapedeck_push_stopped", "1 if push delivery is paused or blocked.", "subscription")

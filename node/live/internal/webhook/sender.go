@@ -75,7 +75,7 @@ func New(cfg Config) (*Sender, error) {
 	return &Sender{cfg, u, settings.Secret.Keys(), transport, newScrubber(u, settings.Secret)}, nil
 }
 
-// Close closes the idle connections.
+// Close closes the idle connections. A later Send opens new ones.
 func (s *Sender) Close() { s.transport.CloseIdleConnections() }
 
 // Send posts a message. If ctx ends first, the result is push.Unavailable.

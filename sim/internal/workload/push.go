@@ -17,6 +17,7 @@ import (
 type pushLoad struct {
 	run      *Runner
 	rand     *random.Stream
+	turns    *random.Stream
 	sub      *model.Subscription // nil until it is created
 	endpoint *endpoint
 	workers  map[model.NodeID]*pushWorker
@@ -28,7 +29,8 @@ func (r *Runner) startPush() {
 	if w.Opts.Load.Push == 0 {
 		return
 	}
-	p := &pushLoad{run: r, rand: w.Stream("push"), workers: map[model.NodeID]*pushWorker{}}
+	p := &pushLoad{run: r, rand: w.Stream("push"), turns: w.Stream("push turns"),
+		workers: map[model.NodeID]*pushWorker{}}
 	r.push = p
 	p.create(&call.CreateSubscriptionCall{Topic: w.Opts.Topics[0].Name, Name: "push", Settings: model.SubscriptionSettings{
 		Mode: model.ModeShared, KeyOrdered: p.rand.IntN(4) > 0, AckDeadline: time.Second,
@@ -68,8 +70,10 @@ func (p *pushLoad) assign() {
 		case k != nil && k.alive() && !k.Stopped():
 			if !leads {
 				k.Stop()
-				k.poll()
+			} else {
+				k.takeTurns()
 			}
+			k.poll()
 		case leads:
 			k = &pushWorker{Worker: push.New(p.sub, "push-"+model.MemberID(n.ID), world.Decompress), load: p, node: n,
 				boot: n.Boot, wake: model.Never}
@@ -96,8 +100,19 @@ func (k *pushWorker) alive() bool { return k.node.Up && k.node.Boot == k.boot }
 
 func (k *pushWorker) now() model.Mono { return model.Mono(k.load.run.World.Loop.Now) }
 
+// takeTurns treats the worker as a node does that has too few connections for all its subscriptions.
+func (k *pushWorker) takeTurns() {
+	turns := k.load.turns
+	k.SetContended(turns.IntN(4) == 0)
+	if k.TurnOver(k.now()) {
+		k.Resume()
+	} else if turns.IntN(10) == 0 {
+		k.Suspend()
+	}
+}
+
 func (k *pushWorker) poll() {
-	if !k.alive() {
+	if !k.alive() || k.TurnOver(k.now()) {
 		return
 	}
 	w, endpoint := k.load.run.World, k.load.endpoint

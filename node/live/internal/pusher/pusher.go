@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -39,6 +40,9 @@ type Pusher struct {
 
 	mu      sync.Mutex
 	runners map[model.SubscriptionID]*runner
+	// reconciled is the list that the runners match, unless one has ended since.
+	reconciled  []*model.Subscription
+	runnerEnded bool
 
 	// These belong to the shard's goroutine.
 	version uint64
@@ -145,6 +149,14 @@ func (p *Pusher) run(ctx context.Context) {
 // reconcile stops the runners that are not wanted as they are. A subscription's next runner starts
 // only after the previous one has ended.
 func (p *Pusher) reconcile(ctx context.Context, led []*model.Subscription, cluster string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	// A new catalog version has new pointers, so an equal list has equal settings.
+	if !p.runnerEnded && slices.Equal(led, p.reconciled) {
+		return
+	}
+	p.reconciled, p.runnerEnded = led, false
+
 	wanted := map[model.SubscriptionID]*model.Subscription{}
 	for _, s := range led {
 		if !s.Settings.Push.Restored {
@@ -152,8 +164,6 @@ func (p *Pusher) reconcile(ctx context.Context, led []*model.Subscription, clust
 		}
 	}
 	shareOf := func(s *model.Subscription) share { return p.pool.share(s.Settings.Push.Concurrency, len(wanted)) }
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	for id, r := range p.runners {
 		if s := wanted[id]; s == nil || s.Settings != r.sub.Settings || shareOf(s) != r.share {
 			r.stop()
@@ -172,6 +182,7 @@ func (p *Pusher) reconcile(ctx context.Context, led []*model.Subscription, clust
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			delete(p.runners, id)
+			p.runnerEnded = true
 		})
 	}
 }

@@ -115,7 +115,7 @@ func (s *Shard) blank(g model.Group) machine {
 		return meta.New(*s.founding)
 	case model.GroupCoordinator:
 		return subscription.New(subscription.Config{Group: g.ID, MaxMembers: l.MaxMembers, Waiting: l.Waiting,
-			MaxAhead: l.MaxAhead, StateBytes: l.StateBytes, Unpack: s.cfg.Unpack})
+			MaxAhead: l.MaxAhead, StateBytes: l.StateBytes, GroupBytes: l.GroupBytes, Unpack: s.cfg.Unpack})
 	}
 	return newPartition(g, &s.cfg)
 }
@@ -126,7 +126,7 @@ func newPartition(g model.Group, c *Config) *partition.Machine {
 		HotBytes: l.HotBytes, Waiting: l.Waiting, MaxProducers: l.MaxProducers, SegmentBytes: l.SegmentBytes,
 		SegmentAge: l.SegmentAge, MaxBatchBytes: l.MaxBatchBytes, MaxSegments: l.MaxSegments,
 		ScheduleBytes: l.ScheduleBytes, MaxScheduled: l.MaxScheduled, CompactionKeys: l.CompactionKeys,
-		CompactionRate: l.CompactionRate},
+		CompactionRate: l.CompactionRate, MaxScheduledBytes: l.MaxScheduledBytes},
 		Unpack: c.Unpack, Pack: c.Pack, Choice: c.Choice})
 }
 

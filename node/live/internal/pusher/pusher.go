@@ -1,12 +1,10 @@
-// Package pusher runs a push.Worker for each push subscription whose coordinator this node leads.
-// The workers share the node's connections and memory for push equally, so a slow endpoint cannot
-// delay another.
 package pusher
 
 import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,9 +35,14 @@ type Pusher struct {
 	cfg     Config
 	stop    context.CancelFunc
 	running sync.WaitGroup
+	pool    *pool
+	idle    *idleSet
 
 	mu      sync.Mutex
 	runners map[model.SubscriptionID]*runner
+	// reconciled is the list that the runners match, unless one has ended since.
+	reconciled  []*model.Subscription
+	runnerEnded bool
 
 	// These belong to the shard's goroutine.
 	version uint64
@@ -50,6 +53,8 @@ type Pusher struct {
 func Start(cfg Config) *Pusher {
 	ctx, stop := context.WithCancel(cfg.Engine.Context())
 	p := &Pusher{cfg: cfg, stop: stop, runners: map[model.SubscriptionID]*runner{}}
+	p.pool = newPool(cfg.Connections, cfg.Bytes)
+	p.idle = &idleSet{ctx: ctx, cfg: &p.cfg, spawn: p.running.Go, watches: map[watchKey]*watch{}}
 	if p.enabled() {
 		p.running.Go(func() { p.run(ctx) })
 		cfg.Engine.Go(p.running.Wait)
@@ -135,22 +140,32 @@ func (p *Pusher) run(ctx context.Context) {
 		if led, ok := p.assigned(ctx); ok {
 			p.reconcile(ctx, led, p.cfg.Engine.ClusterID(ctx))
 		}
+		if p.idle.count() > 0 {
+			p.cfg.Engine.Inspect(ctx, p.idle.review)
+		}
 	}
 }
 
 // reconcile stops the runners that are not wanted as they are. A subscription's next runner starts
 // only after the previous one has ended.
 func (p *Pusher) reconcile(ctx context.Context, led []*model.Subscription, cluster string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	// A new catalog version has new pointers, so an equal list has equal settings.
+	if !p.runnerEnded && slices.Equal(led, p.reconciled) {
+		return
+	}
+	p.reconciled, p.runnerEnded = led, false
+
 	wanted := map[model.SubscriptionID]*model.Subscription{}
 	for _, s := range led {
 		if !s.Settings.Push.Restored {
 			wanted[s.ID] = s
 		}
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	shareOf := func(s *model.Subscription) share { return p.pool.share(s.Settings.Push.Concurrency, len(wanted)) }
 	for id, r := range p.runners {
-		if s := wanted[id]; s == nil || s.Settings != r.sub.Settings || p.share(s, len(wanted)) != r.share {
+		if s := wanted[id]; s == nil || s.Settings != r.sub.Settings || shareOf(s) != r.share {
 			r.stop()
 		}
 	}
@@ -159,7 +174,7 @@ func (p *Pusher) reconcile(ctx context.Context, led []*model.Subscription, clust
 			continue
 		}
 		ctx, stop := context.WithCancel(ctx)
-		r := &runner{cfg: &p.cfg, sub: s, share: p.share(s, len(wanted)), stop: stop}
+		r := &runner{cfg: &p.cfg, sub: s, share: shareOf(s), pool: p.pool, idle: p.idle, stop: stop}
 		p.runners[id] = r
 		p.running.Go(func() {
 			defer stop()
@@ -167,20 +182,7 @@ func (p *Pusher) reconcile(ctx context.Context, led []*model.Subscription, clust
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			delete(p.runners, id)
+			p.runnerEnded = true
 		})
 	}
-}
-
-// share is a worker's part of the node's limits.
-type share struct{ connections, bytes int }
-
-// share divides by a power of two, because a change of its share restarts a worker.
-func (p *Pusher) share(s *model.Subscription, workers int) share {
-	const maxWorkerBytes = 8 << 20
-	parts := 1
-	for parts < workers {
-		parts *= 2
-	}
-	return share{max(1, min(p.cfg.Connections/parts, int(s.Settings.Push.Concurrency))),
-		min(p.cfg.Bytes/parts, maxWorkerBytes)}
 }

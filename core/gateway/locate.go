@@ -47,12 +47,13 @@ func (g *Gateway) locatePartitions(rq *request, c *call.LocatePartitions) {
 }
 
 func (l *locator) group(p call.Position) (model.GroupID, *model.Error) {
-	t, err := lookTopic(p.Topic, named{"partition", p.Partition})(l.g.h.Catalog())
+	catalog := l.g.h.Catalog()
+	// The error of lookTopic would cost a search for a similar name, which the caller may not be allowed to see.
+	if t, ok := catalog.Topic(p.Topic); !ok || t.IsHidden() {
+		return 0, model.Errorf(model.NotFound, "topic %.260q does not exist", p.Topic)
+	}
+	t, err := lookTopic(p.Topic, named{"partition", p.Partition})(catalog)
 	if err != nil {
-		// Not the error of lookTopic, which can suggest a name that the caller may not see.
-		if err.Code == model.NotFound {
-			err = model.Errorf(model.NotFound, "topic %.260q does not exist", p.Topic)
-		}
 		return 0, err
 	}
 	return t.Partitions[p.Partition], nil

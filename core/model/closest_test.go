@@ -1,9 +1,12 @@
 package model
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
+
+	"pgregory.net/rapid"
 )
 
 func TestClosest(t *testing.T) {
@@ -28,11 +31,11 @@ func TestEditDistance(t *testing.T) {
 	}{{"", "", 0}, {"a", "", 1}, {"kitten", "sitting", 3}, {"abc", "abc", 0}, {"abc", "xyz", 3},
 		{"mial", "mail", 1}, {"ab", "ba", 1}, {"abcd", "badc", 2},
 		{"ca", "abc", 3}} {
-		if got := editDistance(c.a, c.b, 9); got != c.want {
+		if got := new(editRows).distance(c.a, c.b, 9); got != c.want {
 			t.Errorf("%q %q: %d, want %d", c.a, c.b, got, c.want)
 		}
 	}
-	if got := editDistance("kitten", "sitting", 2); got != 3 {
+	if got := new(editRows).distance("kitten", "sitting", 2); got != 3 {
 		t.Errorf("above the limit: %d, want limit+1", got)
 	}
 }
@@ -77,4 +80,35 @@ func (c catalogOf) Subscriptions() (all []*Subscription) {
 		all = append(all, &Subscription{TopicName: topic, Name: name})
 	}
 	return all
+}
+
+func TestTheSearchForAHintIsBounded(t *testing.T) {
+	var c catalogOf
+	for i := range 10_000 {
+		c.topics = append(c.topics, fmt.Sprintf("%05d.%s.%d", i, strings.Repeat("ab", 100), i%10))
+	}
+	if got := TopicNotFound(c, "x"+c.topics[0]).Message; !strings.HasSuffix(got, c.topics[0]+`"?`) {
+		t.Errorf("no hint: %s", got)
+	}
+	compared := 0
+	names := func(yield func(string) bool) {
+		for compared < len(c.topics) && yield(c.topics[compared]) {
+			compared++
+		}
+	}
+	if closest("x"+strings.Repeat("ab", 103)+"x", names, maxHintWork); compared > 10 {
+		t.Errorf("%d long names were compared", compared)
+	}
+}
+
+func TestShortcutsDoNotChangeTheDistance(t *testing.T) {
+	name := rapid.StringMatching(`[abc]{0,7}`)
+	rapid.Check(t, func(t *rapid.T) {
+		a, b := name.Draw(t, "a"), name.Draw(t, "b")
+		want := new(editRows).distance(a, b, 9)
+		x, y := trimCommon(a, b)
+		if got, least := new(editRows).distance(x, y, 9), missingCharacters(x, y); got != want || least > want {
+			t.Errorf("trimmed: %d, lower bound: %d, want %d", got, least, want)
+		}
+	})
 }

@@ -27,6 +27,8 @@ type CheckAccess struct {
 	Permission auth.Permission
 	Action     string // for the audit log
 	Resource   string // on which the permission is needed; empty: the cluster
+	// PublishQuota makes the call fail, as a publish would, while the caller is over its publish quota.
+	PublishQuota bool
 }
 
 func (*Authenticated) client() *row { return nil } // its Call has the properties

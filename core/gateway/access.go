@@ -21,6 +21,32 @@ type access struct {
 
 	reviewed uint64 // the policy version of the last reviewReads
 	meter    authz.Meter
+
+	requests map[string]int // in progress, by principal; without zeros
+}
+
+// count records the start or the end of a request. u is nil for a request without a principal.
+func (a *access) count(u *guard, change int) {
+	if u == nil {
+		return
+	}
+	if a.requests == nil {
+		a.requests = map[string]int{}
+	}
+	a.requests[u.Caller.Principal] += change
+	if a.requests[u.Caller.Principal] == 0 {
+		delete(a.requests, u.Caller.Principal)
+	}
+}
+
+// hasRoom reports whether a request may start. Long polls can keep their places for a minute, so a principal may
+// have only four times the places that remain free of 5/4 of their limit. One principal then gets exactly the limit.
+func (g *Gateway) hasRoom(c call.Client, u *guard) bool {
+	limit, used := call.Room(g.cfg.MaxRequests, c), len(g.requests)
+	if isPoll := limit < g.cfg.MaxRequests; !isPoll || u == nil {
+		return used < limit
+	}
+	return 4*used+g.access.requests[u.Caller.Principal] < 5*limit
 }
 
 // guard is the access state of one authenticated request.

@@ -67,13 +67,14 @@ func (g *Gateway) Request(id uint64, c call.Client, deadline model.Mono) {
 	if a, ok := c.(*call.Authenticated); ok {
 		guarded, c = &guard{Authenticated: a, arrived: g.h.Now()}, a.Call
 	}
-	if len(g.requests) >= call.Room(g.cfg.MaxRequests, c) {
+	if !g.hasRoom(c, guarded) {
 		g.h.Reply(id, nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, 50*time.Millisecond,
 			"this node has %d requests in flight; retry later or use another node", len(g.requests)))
 		return
 	}
 	rq := &request{id: id, deadline: deadline, asks: map[uint64]*ask{}, guard: guarded}
 	g.requests[id] = rq
+	g.access.count(guarded, 1)
 	_, local := c.(*call.GetCluster)
 	if needsPolicy := guarded != nil && guarded.Caller.Builtin == 0; (!local || needsPolicy) && g.h.Catalog() == nil {
 		g.waitCatalog(rq, 0, func(err *model.Error) {
@@ -223,6 +224,9 @@ func (g *Gateway) reply(rq *request, result call.ClientResult, err *model.Error)
 // end withdraws whatever a request still waits for.
 func (g *Gateway) end(rq *request) {
 	rq.done = true
+	if g.requests[rq.id] == rq {
+		g.access.count(rq.guard, -1)
+	}
 	delete(g.requests, rq.id)
 	for _, id := range slices.Sorted(maps.Keys(rq.asks)) {
 		g.withdraw(rq.asks[id])

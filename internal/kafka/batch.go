@@ -83,6 +83,28 @@ func Idempotent(data []byte) bool {
 	return len(data) >= headerBytes && int64(be.Uint64(data[atProducer:])) >= 0
 }
 
+// Outline returns the codec, the record count and the encoded records of a batch. It does not validate the batch.
+func Outline(data []byte) (c Compression, count int, records []byte) {
+	if len(data) < headerBytes {
+		return Uncompressed, 0, nil
+	}
+	c = Compression(be.Uint16(data[atAttributes:]) & compressionBits)
+	return c, int(min(be.Uint32(data[atCount:]), maxBatchRecords)), data[headerBytes:]
+}
+
+// ConversionBytes estimates the memory that DecodeBatch and Publish take for count records of size bytes after
+// decompression.
+func ConversionBytes(c Compression, count, size int) int {
+	const messageBytes, attributeBytes, minHeaderBytes = 128, 32, 3
+	count = min(count, size/minRecordBytes)
+	copies := 3 // decompressed, in the stored encoding, and the room for compressing that
+	if c == Uncompressed {
+		copies = 1
+	}
+	attributes := min(count*model.MaxAttributes, size/minHeaderBytes, maxBatchHeaders)
+	return copies*size + count*messageBytes + attributes*attributeBytes
+}
+
 // DecodeBatch decodes exactly one batch. decompress may be nil if the batch is not compressed.
 func DecodeBatch(data []byte, decompress Decompress) (*Batch, *Error) {
 	b, err := decodeHeader(data)

@@ -56,8 +56,9 @@ func (s *server) pull(ctx context.Context, stream connect.ServerStream, members 
 	member, release := members.acquire(sub.ID)
 	defer release()
 	pull := &call.Pull{Subscription: sub.Ref(), Member: member, Unpacked: true,
-		MaxMessages: min(uint32(req.GetMaxMessages()), maxPullMessages), MaxBytes: s.backend.ReadLimit(maxPullBytes),
-		Detached: &call.Detached{Lease: cmp.Or(sub.Settings.AckDeadline, model.DefaultAckDeadline)}}
+		MaxMessages: min(uint32(req.GetMaxMessages()), maxPullMessages),
+		MaxBytes:    s.backend.ReadLimitFor(ctx, maxPullBytes),
+		Detached:    &call.Detached{Lease: cmp.Or(sub.Settings.AckDeadline, model.DefaultAckDeadline)}}
 	if !req.GetReturnImmediately() { //nolint:staticcheck // Deprecated, but clients still send it.
 		pull.Wait = s.backend.BoundWait(ctx, pullWait)
 	}

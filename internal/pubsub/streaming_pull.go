@@ -115,7 +115,8 @@ func (p *pullStream) deliver(ctx context.Context, sequence uint64) error {
 	}
 	p.subscription.Store(sub)
 	pull := &call.Pull{Subscription: sub.Ref(), Member: p.member, PullSequence: sequence, Unpacked: true,
-		MaxMessages: maxStreamBatch, MaxBytes: s.backend.ReadLimit(maxPullBytes), Wait: s.backend.BoundWait(ctx, pullWait),
+		MaxMessages: maxStreamBatch, MaxBytes: s.backend.ReadLimitFor(ctx, maxPullBytes),
+		Wait:        s.backend.BoundWait(ctx, pullWait),
 		MaxInFlight: uint32(min(max(p.first.GetMaxOutstandingMessages(), 0), math.MaxUint32)),
 		Detached:    &call.Detached{Lease: p.lease(), MaxInFlightBytes: uint64(max(p.first.GetMaxOutstandingBytes(), 0))}}
 	if pull.Wait == 0 { // the stream's deadline is too close for another pull

@@ -40,6 +40,8 @@ type Handler struct {
 	Idle, Patience time.Duration
 	// Enter is called when a request is there, and Leave when its answer is written.
 	Enter, Leave func()
+	// Begin, if set, gets the procedure of each request before its message is read.
+	Begin func(procedure string)
 	// Take counts bytes of a request that have come in; its error refuses the call. What was taken
 	// is given back when the request is decoded, by a negative number.
 	Take func(bytes int) error
@@ -95,6 +97,10 @@ func (c *caller) serve() error {
 	if _, err := io.ReadFull(c.in, procedure); err != nil {
 		return err
 	}
+	called := string(procedure)
+	if c.Begin != nil {
+		c.Begin(called)
+	}
 	s := &answering{to: c}
 	defer s.end()
 	s.read(size - name)
@@ -104,7 +110,7 @@ func (c *caller) serve() error {
 	c.Enter()
 	defer c.Leave()
 	patience := time.Duration(binary.LittleEndian.Uint32(head[sizeBytes:])) * time.Millisecond
-	if err := c.call(patience, string(procedure), s); !s.sent {
+	if err := c.call(patience, called, s); !s.sent {
 		return errors.Join(s.write(failed, statusOf(err)), s.lost)
 	}
 	return s.lost
@@ -179,6 +185,7 @@ func (s *answering) read(size int64) {
 
 func (s *answering) refuse(why error, rest int64) {
 	s.refused = why
+	s.release() // the rest can take long
 	_, s.lost = io.CopyN(io.Discard, s.to.in, rest)
 }
 

@@ -108,8 +108,15 @@ func (Backend) BoundWait(ctx context.Context, wait time.Duration) time.Duration 
 	return engine.BoundWait(ctx, wait)
 }
 
-// ReadLimit reduces the MaxBytes of a pull to what the node has memory for.
-func (b Backend) ReadLimit(maxBytes uint32) uint32 { return b.dispatcher.Control.ReadLimit(maxBytes) }
+// ReadLimit is ReadLimitFor without regard to the memory that the caller already holds.
+func (b Backend) ReadLimit(maxBytes uint32) uint32 {
+	return b.ReadLimitFor(context.Background(), maxBytes)
+}
+
+// ReadLimitFor reduces the MaxBytes of a pull to the memory that the node has for the caller of ctx.
+func (b Backend) ReadLimitFor(ctx context.Context, maxBytes uint32) uint32 {
+	return b.dispatcher.Control.ReadLimit(ctx, maxBytes)
+}
 
 // Decode calls build, which decodes the batches of ranges, once the node has memory for the result.
 func (b Backend) Decode(ctx context.Context, ranges []call.PulledRange, build func() *model.Error) *model.Error {

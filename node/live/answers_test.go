@@ -35,14 +35,14 @@ func TestAnswersThatWaitForReadersAreBounded(t *testing.T) {
 		return err
 	}
 	plain := n.URL() + "/v1/subscriptions/t/s/pull"
-	n.control.Responses.Store(admission.MaxResponseBytes)
+	release := fill(n.control.Responses, admission.MaxResponseBytes)
 	row := errorRow{code: connect.CodeResourceExhausted, reason: "THROTTLED", retry: engine.DefaultRetry}
 	row.from = &model.Error{Message: "512 MiB of responses are waiting for clients to read them; retry later"}
 	row.check(t, pull())
 	if status, body := post(t, plain, `{"member":"m"}`); status != http.StatusTooManyRequests {
 		t.Errorf("as JSON: %d %.200s", status, body)
 	}
-	n.control.Responses.Store(0)
+	release()
 	if err := pull(); err != nil {
 		t.Error(err)
 	}

@@ -113,7 +113,7 @@ func TestRequestsThatAreStillComingCount(t *testing.T) {
 	h, _ := answering(&call.PublishResult{})
 	n := startFake(t, h)
 	const used = admission.MaxRequestBytes - 1<<20
-	n.control.Requests.Store(used)
+	release := fill(n.control.Requests, used)
 	for _, path := range []string{"/v1/topics/o/publish", "/tapedeck.v1.PubSubService/Publish"} {
 		// The last byte exceeds the budget. Writing more would race with the refusal, which closes the connection.
 		c, r := half(t, n, path, "application/json", 8<<20, bytes.Repeat([]byte(" "), admission.SmallRequestBytes+1))
@@ -130,7 +130,8 @@ func TestRequestsThatAreStillComingCount(t *testing.T) {
 	if err := n.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if left := n.control.Requests.Load() - used; left != 0 {
+	release()
+	if left := n.control.Requests.Load(); left != 0 {
 		t.Errorf("%d bytes are still counted after all calls", left)
 	}
 }

@@ -27,7 +27,7 @@ func TestLargeRequestsLeaveMemoryForSmallOnes(t *testing.T) {
 	byHTTPAndFrames(t, func(t *testing.T, dial func(*Node) *connect.Client) {
 		h, _ := answering(&call.PublishResult{})
 		n := startSmall(t, h)
-		n.control.Requests.Store(28 << 20)
+		fill(n.control.Requests, 28<<20)
 		c := tapedeckv1connect.NewPubSubServiceClient(dial(n))
 		publish := func(size int) error {
 			_, err := c.Publish(t.Context(), &tapedeckv1.PublishRequest{

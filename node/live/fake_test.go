@@ -19,6 +19,7 @@ import (
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/net/callnet"
 	"github.com/tapedeck/tapedeck/node"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 )
 
 // fakeHost answers requests by a function, on the loop's goroutine.
@@ -65,6 +66,13 @@ func (h *fakeHost) Step(ev core.Event) {
 	if result, err := h.answer(r); result != nil || err != nil {
 		h.env.Reply(r.ID, result, err)
 	}
+}
+
+// fill makes other clients hold so much of a budget that a further one has room for the limit minus bytes.
+func fill(b *admission.Budget, bytes int64) (release func()) {
+	hold := b.Hold(admission.Principal("others"))
+	hold.Force(int(bytes + bytes/4))
+	return hold.Release
 }
 
 // roomyDisk is a data folder nobody touches.

@@ -181,12 +181,12 @@ func requestBytesAreBoundedTogether(t *testing.T, dial func(*Node) *connect.Clie
 	h, _ := answering(&call.AckCallResult{})
 	n := startFake(t, h)
 	client := tapedeckv1connect.NewPubSubServiceClient(dial(n))
-	n.control.Requests.Store(admission.MaxRequestBytes)
+	release := fill(n.control.Requests, admission.MaxRequestBytes)
 	_, err := client.Ack(t.Context(), &tapedeckv1.AckRequest{Subscription: "t/s"})
 	if connect.CodeOf(err) != connect.CodeResourceExhausted || !strings.Contains(err.Error(), "512 MiB") {
 		t.Fatalf("beyond the bound: %v", err)
 	}
-	n.control.Requests.Add(-admission.MaxRequestBytes) // the refused call may still count for a moment
+	release()
 	if _, err := client.Ack(t.Context(), &tapedeckv1.AckRequest{Subscription: "t/s"}); err != nil {
 		t.Fatal(err)
 	}

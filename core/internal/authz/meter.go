@@ -59,6 +59,11 @@ func (m *Meter) Admit(principal string, q auth.Quota, c call.Client, now model.M
 		limitRead(&c.MaxBytes, rate)
 	case *call.Fetch:
 		limitRead(&c.MaxBytes, rate)
+	case *call.CheckAccess:
+		key.direction, rate = auth.Publish, 0
+		if c.PublishQuota {
+			rate = q.PublishBytesPerSecond
+		}
 	case *call.ListScheduled:
 	default:
 		rate = 0

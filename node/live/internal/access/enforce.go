@@ -180,7 +180,7 @@ func (g *Guard) Admit(w http.ResponseWriter, r *http.Request, pattern string, is
 			w.Header().Set("Connection", "close")
 		}
 	}
-	r = r.WithContext(context.WithValue(r.Context(), sessionKey{}, s))
+	r = r.WithContext(s.attach(r.Context()))
 	if err != nil {
 		g.auth.record(s, &call.CheckAccess{Action: pattern}, err)
 	} else if !isRPC {
@@ -205,7 +205,7 @@ func (g *Guard) Login(ctx context.Context, remote string, token *string, action 
 		g.auth.record(s, &call.CheckAccess{Action: action}, err)
 		return nil, err
 	}
-	return context.WithValue(ctx, sessionKey{}, s), nil
+	return s.attach(ctx), nil
 }
 
 func (a *authenticator) claimConnection(ctx context.Context, s *session) *model.Error {

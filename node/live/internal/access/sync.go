@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/audit"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
@@ -119,9 +120,9 @@ func (a *authenticator) closeInvalid() {
 func (g *Guard) SessionContext(request context.Context) (ctx context.Context, release func()) {
 	s := SessionOf(request)
 	if s == nil {
-		return g.engine.Context(), func() {}
+		return admission.WithClient(g.engine.Context(), admission.ClientOf(request)), func() {}
 	}
-	ctx, cancel := context.WithCancel(context.WithValue(g.engine.Context(), sessionKey{}, s))
+	ctx, cancel := context.WithCancel(s.attach(g.engine.Context()))
 	g.auth.watched.Store(s, cancel)
 	return ctx, func() {
 		g.auth.watched.Delete(s)

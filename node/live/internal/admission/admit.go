@@ -2,10 +2,7 @@ package admission
 
 import (
 	"context"
-	"io"
 
-	"connectrpc.com/connect/v2"
-	"connectrpc.com/connect/v2/connectgzip"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -25,14 +22,14 @@ const (
 	maxTextBytes = 64 << 10
 	// Requests below prescanBytes cannot expand to more than a connection's buffers hold.
 	prescanBytes = 1 << 10
-	// Estimated memory per entry while a request is served.
-	listEntryBytes = 384
+	// ListEntryBytes and mapEntryBytes estimate the memory per entry while a request is served.
+	ListEntryBytes = 384
 	mapEntryBytes  = 64
 )
 
 // decodedOverhead estimates the memory that a request needs beyond its encoded size.
 // The error is a *model.Error.
-func decodedOverhead(data []byte, msg any, isJSON bool) (int64, error) {
+func decodedOverhead(data []byte, msg any, isJSON bool) (int, error) {
 	m, ok := msg.(proto.Message)
 	if !ok || len(data) < prescanBytes {
 		return 0, nil
@@ -50,67 +47,29 @@ func decodedOverhead(data []byte, msg any, isJSON bool) (int64, error) {
 	if e.list > limit {
 		return 0, model.Invalid(field, "has %d list entries; at most %d are allowed: send it in parts", e.list, limit)
 	}
-	return int64(e.list)*listEntryBytes + int64(e.maps)*mapEntryBytes, nil
+	return e.list*ListEntryBytes + e.maps*mapEntryBytes, nil
 }
 
 // AdmitBody checks an HTTP request before it is decoded, and charges what it expands to
 // against the node's request budget until the request ends.
 func AdmitBody(ctx context.Context, data []byte, msg any, isJSON bool) error {
 	overhead, err := decodedOverhead(data, msg, isJSON)
-	x, ok := ctx.Value(bodyKey{}).(*body)
-	if err != nil || !ok {
+	x := bodyOf(ctx)
+	if err != nil || x == nil {
 		return err
 	}
-	inflated := max(0, int64(len(data))-x.bytes) // by gzip
-	overhead = min(overhead, x.of.taken.maxOverhead())
-	x.bytes, x.overhead = x.bytes+inflated, x.overhead+overhead
-	return x.of.taken.take(inflated+overhead, x.bytes+x.overhead)
+	return x.take(min(overhead, x.of.control.MaxOverhead()))
 }
 
 // admitFrame is AdmitBody for calls on upgraded connections.
 func (c *Control) admitFrame(data []byte, msg any) (int, error) {
 	overhead, err := decodedOverhead(data, msg, false)
-	return int(min(overhead, c.Requests.maxOverhead())), err
+	return min(overhead, c.MaxOverhead()), err
 }
 
-// chargedCompressor charges output against the request budget while it decompresses.
-type chargedCompressor struct {
-	connect.Compressor
-	control *Control
-}
-
-// Gzip returns a compressor that charges its output against the request budget.
-func (c *Control) Gzip() connect.Compressor { return chargedCompressor{connectgzip.New(), c} }
-
-// Decompress implements connect.Compressor.
-func (c chargedCompressor) Decompress(src io.Reader) (io.ReadCloser, error) {
-	r, err := c.Compressor.Decompress(src)
-	if err != nil {
-		return nil, err
-	}
-	return &chargedReader{ReadCloser: r, control: c.control}, nil
-}
-
-type chargedReader struct {
-	io.ReadCloser
-	control *Control
-	bytes   int64
-}
-
-// Read implements io.Reader.
-func (r *chargedReader) Read(p []byte) (int, error) {
-	n, err := r.ReadCloser.Read(p)
-	r.bytes += int64(n)
-	if full := r.control.Requests.take(int64(n), r.bytes); full != nil {
-		return n, full
-	}
-	return n, err
-}
-
-// Close implements io.Closer. From here on admitBody accounts for the output.
-func (r *chargedReader) Close() error {
-	r.control.Requests.Add(-r.bytes)
-	return r.ReadCloser.Close()
+// MaxOverhead caps the charge for decoding a request, so that any valid request fits on an idle node.
+func (c *Control) MaxOverhead() int {
+	return max(0, min(int(c.Budgets.RequestBytes/2), c.Requests.Largest()-ReadMaxBytes))
 }
 
 // CheckTexts refuses a request with an oversized string field.

@@ -2,6 +2,7 @@ package admission
 
 import (
 	"cmp"
+	"context"
 	"io"
 	"net/http"
 
@@ -19,25 +20,34 @@ const (
 	LargeResponseBytes = 64 << 10
 )
 
-// ReserveResponse counts a large answer until it is written; an error refuses it.
-func (c *Control) ReserveResponse(size int) (written func(), err *model.Error) {
+// ReserveResponse counts a large answer to the client of ctx until it is written; an error refuses it.
+func (c *Control) ReserveResponse(ctx context.Context, size int) (written func(), err *model.Error) {
 	if size < LargeResponseBytes {
 		return func() {}, nil
 	}
-	// A response larger than the budget is sent when it is the only one.
-	if c.Responses.Add(int64(size)) > max(c.Budgets.ResponseBytes, int64(size)) {
-		c.Responses.Add(-int64(size))
+	hold := c.Responses.Hold(ClientOf(ctx))
+	if !hold.Take(size) {
 		return nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, engine.DefaultRetry,
 			"%d MiB of responses are waiting for clients to read them; retry later", c.Budgets.ResponseBytes>>20)
 	}
-	return func() { c.Responses.Add(-int64(size)) }, nil
+	return hold.Release, nil
 }
 
-// ReadLimit reduces the max_bytes of a pull or fetch to a quarter of the free response budget.
-// When none is free, readers get responses that are too small to be refused.
-func (c *Control) ReadLimit(maxBytes uint32) uint32 {
+// ChargeResponse is ReserveResponse for the outcome of a change. A refusal would make the client repeat the change.
+func (c *Control) ChargeResponse(ctx context.Context, size int) (written func()) {
+	if size < LargeResponseBytes {
+		return func() {}
+	}
+	hold := c.Responses.Hold(ClientOf(ctx))
+	hold.Force(size)
+	return hold.Release
+}
+
+// ReadLimit reduces the max_bytes of a pull or fetch to a quarter of the client's room in the response budget.
+// When it has none, it gets responses that are too small to be refused.
+func (c *Control) ReadLimit(ctx context.Context, maxBytes uint32) uint32 {
 	const defaultMaxBytes = 1 << 20
-	limit := uint32(max((c.Budgets.ResponseBytes-c.Responses.Load())/4, LargeResponseBytes/2))
+	limit := uint32(max(c.Responses.Room(ClientOf(ctx))/4, LargeResponseBytes/2))
 	if cmp.Or(maxBytes, defaultMaxBytes) > limit {
 		return limit
 	}

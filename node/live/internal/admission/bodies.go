@@ -2,7 +2,6 @@ package admission
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net/http"
 	"sync"
@@ -21,7 +20,7 @@ const maxUnheard = 64 << 20
 
 // bodies are the requests' bodies that are still coming.
 type bodies struct {
-	taken *requestBudget // where their bytes count until the request is decoded
+	control *Control
 
 	mu      sync.Mutex
 	open    map[*body]bool
@@ -31,22 +30,23 @@ type bodies struct {
 // body clears its deadline when it is read: an answer may take longer than that.
 type body struct {
 	io.ReadCloser
+	reservation
 	of      *bodies
 	control *http.ResponseController
 	sent    bool // the caller sends all of it without asking whether it may
 	over    bool // the last read failed, or found the end
 	unheard bool // nobody keeps what is read
 	idle    bool // a request stream is between two messages, without a deadline
-	bytes   int64
-	// overhead is the memory of the decoded request beyond its bytes. It counts until the request ends.
-	overhead int64
+	bytes   int  // the part of the hold that the encoded message has; the rest counts until the request ends
 }
 
 // bodyKey is where a request's context has its *body.
 type bodyKey struct{}
 
-// errTakenFull ends the reading of a body for which there is no room.
-var errTakenFull = errors.New("the request memory limit is reached")
+func bodyOf(ctx context.Context) *body {
+	x, _ := ctx.Value(bodyKey{}).(*body)
+	return x
+}
 
 // limited gives a handler's requests a time for their bodies.
 func (b *bodies) limited(h http.Handler) http.Handler {
@@ -57,7 +57,8 @@ func (b *bodies) limited(h http.Handler) http.Handler {
 		}
 		x := &body{
 			ReadCloser: r.Body, of: b, control: http.NewResponseController(w),
-			sent: r.ProtoMajor == 1 && r.Header.Get("Expect") == "",
+			reservation: reservation{hold: b.control.Requests.Hold(ClientOf(r.Context()))},
+			sent:        r.ProtoMajor == 1 && r.Header.Get("Expect") == "",
 		}
 		b.enter(x)
 		defer b.leave(x)
@@ -106,8 +107,7 @@ func (b *bodies) leave(x *body) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.open, x)
-	x.release()
-	b.taken.Add(-x.overhead)
+	x.hold.Release()
 }
 
 // refuse fails the reads of all bodies that have not come, and of those to come.
@@ -129,9 +129,8 @@ func (x *body) Read(p []byte) (int, error) {
 		_ = x.control.SetReadDeadline(time.Now().Add(BodyTimeout))
 	}
 	if !x.unheard {
-		x.bytes += int64(n)
-		if full := x.of.taken.take(int64(n), x.bytes); full != nil && err == nil {
-			return n, full
+		if refusal := x.charge(n); refusal != nil && err == nil {
+			return n, refusal
 		}
 	}
 	if err == io.EOF {
@@ -145,8 +144,17 @@ func (x *body) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// charge counts bytes of the encoded message.
+func (x *body) charge(bytes int) error {
+	err := x.take(bytes)
+	if err == nil {
+		x.bytes += bytes
+	}
+	return err
+}
+
 // release counts what was read no longer.
 func (x *body) release() {
-	x.of.taken.Add(-x.bytes)
+	x.hold.Return(x.bytes)
 	x.bytes = 0
 }

@@ -2,7 +2,6 @@ package admission
 
 import (
 	"cmp"
-	"sync/atomic"
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -19,6 +18,8 @@ const (
 	// memoryPerConnection of the memory limit allows one client connection, whose buffers and
 	// goroutines take a fraction of that.
 	memoryPerConnection = 128 << 10
+	// loginBytes is the budget of the Kafka requests that need no authentication.
+	loginBytes = 2 << 20
 	// minDescriptors is the smallest descriptor budget of storage, clients and the reserve.
 	minDescriptors = 8
 )
@@ -95,32 +96,6 @@ func NewBudgets(cfg Resources) Budgets {
 type DescriptorCache interface {
 	SetMaxOpenFiles(limit int)
 	FileStats() osdisk.FileStats
-}
-
-// requestBudget counts the bytes of requests in progress.
-type requestBudget struct {
-	atomic.Int64
-	limit int64
-}
-
-// SmallRequestBytes is the size up to which a request may use the last eighth of the budget, so
-// that bulk publishers cannot lock out pulls, acks and small publishes.
-const SmallRequestBytes = 64 << 10
-
-// maxOverhead caps the charge for decoding a request, so that any valid request fits on an idle node.
-func (b *requestBudget) maxOverhead() int64 { return max(0, min(b.limit/2, b.limit/8*7-ReadMaxBytes)) }
-
-// take adds bytes, or releases them if negative, for a request that has size bytes so far.
-// They count even if it returns errTakenFull.
-func (b *requestBudget) take(bytes, size int64) error {
-	limit := b.limit
-	if size > SmallRequestBytes {
-		limit -= limit / 8
-	}
-	if b.Add(bytes) > limit && bytes > 0 {
-		return errTakenFull
-	}
-	return nil
 }
 
 // ReadMaxBytes is what the transport takes: a request of the allowed size is

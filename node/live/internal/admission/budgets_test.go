@@ -18,9 +18,9 @@ func TestBudgetsFitTheirLimits(t *testing.T) {
 		b := NewBudgets(Resources{Memory: memory})
 		sum := b.RequestBytes + b.ResponseBytes + b.PacketBytes + b.Core.SegmentQueueBytes +
 			int64(b.Core.RecentBytes+b.Core.JournalQueueBytes)
-		idle := requestBudget{limit: b.RequestBytes}
-		largest := ReadMaxBytes + idle.maxOverhead()
-		if sum > memory/2 || idle.take(largest, largest) != nil || idle.maxOverhead() < b.RequestBytes/3 {
+		idle := New(b)
+		fits := idle.Requests.Hold(Client{}).Take(ReadMaxBytes + idle.MaxOverhead())
+		if sum > memory/2 || !fits || int64(idle.MaxOverhead()) < b.RequestBytes/3 {
 			t.Errorf("%d bytes of memory: %+v", memory, b)
 		}
 	}
@@ -71,7 +71,7 @@ func TestEachPieceOfALargeAnswerHasItsTime(t *testing.T) {
 
 func TestResponsesCountWhileTheyWaitToBeBuilt(t *testing.T) {
 	c := New(NewBudgets(Resources{Memory: 512 << 20}))
-	c.Responses.Store(c.Budgets.ResponseBytes)
+	c.Responses.Hold(Client{}).Force(int(c.Budgets.ResponseBytes))
 	v := batch.Encode([]batch.Message{{Payload: make([]byte, 2*LargeResponseBytes)}}, batch.Options{})
 	ranges := []call.PulledRange{{Range: call.Range{To: 1000}, Batches: []batch.View{v}}} // enough messages to need a slot
 	build := func() (*int, *model.Error) { return nil, nil }

@@ -1,14 +1,15 @@
 package admission
 
 import (
+	"context"
 	"net/http"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"connectrpc.com/grpchealth"
 
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/net/callnet"
 	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
 )
@@ -17,16 +18,30 @@ import (
 type Control struct {
 	Budgets   Budgets
 	Conns     *connlimit.Limiter
-	Requests  requestBudget // bytes of requests in progress
-	Responses atomic.Int64  // bytes of large responses that are being written
-	bodies    bodies
-	gate      gate
+	Requests  *Budget // bytes of requests in progress
+	Responses *Budget // bytes of large responses that are being written
+	// Conversions has the Kafka batches that are being converted or stored. It is separate from Requests,
+	// because requests that fill their budget must be able to complete.
+	Conversions *Budget
+	// Logins has the Kafka requests that need no authentication, so that they take nothing from those that do.
+	Logins *Budget
+
+	bodies bodies
+	gate   gate
+	turns  turns
 }
 
 // New returns a Control with nothing in use.
 func New(b Budgets) *Control {
-	c := &Control{Budgets: b, Conns: connlimit.New(b.ClientConns, b.reserveConns)}
-	c.Requests.limit, c.bodies.taken = b.RequestBytes, &c.Requests
+	c := &Control{
+		Budgets: b, Conns: connlimit.New(b.ClientConns, b.reserveConns),
+		Requests:    newBudget(b.RequestBytes, b.RequestBytes/8),
+		Responses:   newBudget(b.ResponseBytes, 0),
+		Conversions: newBudget(b.RequestBytes/2, b.RequestBytes/16),
+		Logins:      newBudget(loginBytes, 0),
+		turns:       turns{lines: map[lineKey]*line{}},
+	}
+	c.bodies.control = c
 	return c
 }
 
@@ -58,18 +73,23 @@ func (c *Control) Idle() <-chan struct{} { return c.gate.wait() }
 // InProgress returns the number of counted requests.
 func (c *Control) InProgress() int { return c.gate.inside() }
 
-// AccountFrames sets the hooks of h, which serves the upgraded connection of r. They charge its
-// requests to the budgets and tell the connection limiter when it is idle.
-func (c *Control) AccountFrames(h *callnet.Handler, r *http.Request) {
-	conn := connlimit.FromContext(r.Context())
+// AccountFrames sets the hooks of h, which serves the upgraded connection of ctx. They charge its requests to
+// the budgets and tell the connection limiter when it is idle. authorize is as for AuthorizeLarge.
+func (c *Control) AccountFrames(ctx context.Context, h *callnet.Handler,
+	authorize func(procedure string) *model.Error) {
+	conn := connlimit.FromContext(ctx)
 	h.Admit, h.Patience = c.admitFrame, BodyTimeout
-	var size int64 // of the request being read
+	r := reservation{hold: c.Requests.Hold(ClientOf(ctx))}
+	var procedure string // of the request being read
+	authorizeCurrent := func() *model.Error { return authorize(procedure) }
+	h.Begin = func(name string) { procedure, r.authorize = name, authorizeCurrent }
 	h.Take = func(bytes int) error {
-		if bytes > 0 {
-			conn.SetIdle(false)
+		if bytes <= 0 {
+			r.hold.Return(-bytes)
+			return nil
 		}
-		size += int64(bytes)
-		return c.Requests.take(int64(bytes), size)
+		conn.SetIdle(false)
+		return r.take(bytes)
 	}
 	h.Enter = func() {
 		conn.SetIdle(false)

@@ -63,7 +63,7 @@ func WithSlot[T any](
 	if size <= freeExpansion {
 		return build()
 	}
-	release, refusal := control.ReserveResponse(storedBytes(ranges))
+	release, refusal := control.ReserveResponse(ctx, storedBytes(ranges))
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -72,11 +72,9 @@ func WithSlot[T any](
 	if size > smallExpansion {
 		slots = largeSlots
 	}
-	select {
-	case slots <- struct{}{}:
-		defer func() { <-slots }()
-		return build()
-	case <-ctx.Done():
+	if !control.turns.acquire(ctx, slots) {
 		return nil, model.Errorf(model.DeadlineExceeded, "the request ended while its response waited to be decoded")
 	}
+	defer func() { <-slots }()
+	return build()
 }

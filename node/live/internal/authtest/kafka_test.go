@@ -71,11 +71,11 @@ type kafkaCluster struct {
 	address string
 }
 
-func startKafka(t *testing.T) (c kafkaCluster) {
-	c.cluster = start(t, 1, func(cfg *live.Config) {
+func startKafka(t *testing.T, adjust ...func(*live.Config)) (c kafkaCluster) {
+	c.cluster = start(t, 1, append(adjust, func(cfg *live.Config) {
 		cfg.Kafka = live.KafkaConfig{Listener: must(net.Listen("tcp", "127.0.0.1:0")), AutoCreateTopics: true}
 		c.address = cfg.Kafka.Listener.Addr().String()
-	})
+	})...)
 	return c
 }
 

@@ -69,7 +69,7 @@ func TestErrorsAreShortAndHaveNoControlCharacters(t *testing.T) {
 	if check(t, err, connect.CodeAlreadyExists); strings.Contains(err.Error(), "\x1b") {
 		t.Errorf("%q has a control character", err)
 	}
-	u := c.user("nobody")
+	u := c.user("nobody", "consume other") // without any rule, a large request is not decoded
 	for _, body := range []string{`{"%s":1}`, `{"topic":"t","mode":"%s"}`, `{"topic":"t","ackDeadline":"%s"}`, `{%s}`} {
 		text, err := u.call("CreateSubscription", fmt.Sprintf(body, huge))
 		if check(t, err, connect.CodeInvalidArgument); len(text) > 1000 {

@@ -3,8 +3,9 @@
 //
 // The server cannot tell who is calling until it has read a request. A connection therefore
 // starts in a reserve and takes a client slot with its first client request. If no slot is free,
-// it replaces the client that has been idle longest, or the request is refused. Peers and probes
-// stay in the reserve, so clients cannot lock them out.
+// it replaces the client that has been idle longest, or else a connection of an owner that has more
+// than half of the slots, or the request is refused. Peers and probes stay in the reserve, so clients
+// cannot lock them out.
 //
 // The caller must:
 //  1. serve the listener returned by Listen, with ConnContext and ConnState as the server's hooks;
@@ -128,7 +129,7 @@ func (c *Conn) Begin(kind Kind) bool {
 		c.peerRequests++
 	case kind == Probe, c.client:
 	case c.peerRequests > 0: // a proxy multiplexes clients onto a peer's connection
-	case l.stats.Clients < l.maxClients || l.evict(true):
+	case l.stats.Clients < l.maxClients || l.evict(true) || l.evictForFairness(c):
 		c.client = true
 		l.stats.Clients++
 	default:
@@ -189,10 +190,14 @@ func (l *Limiter) evictAmong(eligible func(*Conn) bool) bool {
 	if victim == nil {
 		return false
 	}
+	l.close(victim)
+	return true
+}
+
+func (l *Limiter) close(victim *Conn) {
 	_ = victim.conn.Close()
 	l.remove(victim)
 	l.stats.Evicted++
-	return true
 }
 
 // remove forgets a closed connection. The caller holds mu.

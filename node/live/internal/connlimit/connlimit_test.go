@@ -86,3 +86,22 @@ func TestSilentConnectionsCannotLockOutPeers(t *testing.T) {
 		}
 	})
 }
+
+func TestOneOwnerCannotKeepAllSlots(t *testing.T) {
+	l := New(8, 100)
+	admitted := func(owner string, attempts int) (n int) {
+		for range attempts {
+			c := accept(t, l)
+			c.Claim(owner, 0)
+			if c.Begin(Client) {
+				n++
+			} else {
+				l.ConnState(c.conn, http.StateClosed)
+			}
+		}
+		return n
+	}
+	if got := [3]int{admitted("a", 10), admitted("b", 10), admitted("a", 10)}; got != [3]int{8, 4, 0} {
+		t.Errorf("a, b and a again got %v connections", got)
+	}
+}

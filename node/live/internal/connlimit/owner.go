@@ -21,6 +21,41 @@ func (c *Conn) Claim(owner string, limit int) bool {
 	return true
 }
 
+// evictForFairness closes a connection, even a busy one, of another owner that has more than half of the client
+// slots. It takes the one that has gone longest without completing a request. The caller holds mu.
+func (l *Limiter) evictForFairness(newcomer *Conn) bool {
+	half := l.maxClients / 2
+	if newcomer.owner == "" || l.owned[newcomer.owner] > half {
+		return false
+	}
+	var victim *Conn
+	var slots int
+	for owner, connections := range l.owned {
+		if connections > half {
+			victim, slots = l.oldestClientOf(owner)
+		}
+		if slots > half {
+			l.close(victim)
+			return true
+		}
+	}
+	return false
+}
+
+// oldestClientOf also counts the owner's client slots. The caller holds mu.
+func (l *Limiter) oldestClientOf(owner string) (oldest *Conn, slots int) {
+	for _, c := range l.conns {
+		if !c.client || c.owner != owner {
+			continue
+		}
+		slots++
+		if oldest == nil || c.lastUsed.Load() < oldest.lastUsed.Load() {
+			oldest = c
+		}
+	}
+	return oldest, slots
+}
+
 // disown undoes Claim. The caller holds mu.
 func (c *Conn) disown() {
 	if c.owner == "" {

@@ -27,7 +27,7 @@ type compactJSON struct{ *connectproto.JSONCodec }
 // UnmarshalRead implements connect.Codec. An error says how to write what was
 // written in another way.
 func (c compactJSON) UnmarshalRead(ctx context.Context, src io.Reader, msg any) error {
-	text, err := readAll(src)
+	text, err := readAll(ctx, src)
 	if err == nil {
 		err = admission.AdmitBody(ctx, text, msg, true)
 	}
@@ -75,18 +75,22 @@ func jsonCodec() compactJSON {
 func (s *Server) options() []connecthttp.Option {
 	return []connecthttp.Option{
 		connecthttp.WithCodecs(binaryCodec{connectproto.NewBinaryCodec()}, jsonCodec()),
-		connecthttp.WithCompressors(s.control.Gzip()),
+		connecthttp.WithCompressors(admission.Gzip()),
 		connecthttp.WithCompressMinBytes(noResponseCompression),
 		connecthttp.WithReadMaxBytes(admission.ReadMaxBytes),
 	}
 }
 
-// readAll is io.ReadAll without a copy if the transport has buffered the message.
-func readAll(src io.Reader) ([]byte, error) {
+// readAll returns the decompressed message. It makes no copy if the transport has buffered it.
+func readAll(ctx context.Context, src io.Reader) ([]byte, error) {
 	if b, ok := src.(*bytes.Buffer); ok {
-		return b.Next(b.Len()), nil
+		return admission.Unpack(ctx, b.Next(b.Len()))
 	}
-	return io.ReadAll(src)
+	data, err := io.ReadAll(src)
+	if err != nil {
+		return nil, err
+	}
+	return admission.Unpack(ctx, data)
 }
 
 // binaryCodec admits requests before it decodes them.
@@ -94,7 +98,7 @@ type binaryCodec struct{ *connectproto.BinaryCodec }
 
 // UnmarshalRead implements connect.Codec.
 func (c binaryCodec) UnmarshalRead(ctx context.Context, src io.Reader, msg any) error {
-	data, err := readAll(src)
+	data, err := readAll(ctx, src)
 	if err == nil {
 		err = admission.AdmitBody(ctx, data, msg, false)
 	}

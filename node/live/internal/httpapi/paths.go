@@ -158,7 +158,7 @@ func (p *path) respond(w http.ResponseWriter, r *http.Request, codec compactJSON
 		return
 	}
 	// The estimated size of the JSON counts before it is allocated.
-	written, refusal := p.server.control.ReserveResponse(proto.Size(res) * 3 / 2)
+	written, refusal := p.server.reserveResponse(r.Context(), p.spec.Procedure, proto.Size(res)*3/2)
 	if refusal != nil {
 		p.server.writeError(w, r, p.server.rpc.WireError(refusal))
 		return
@@ -184,11 +184,12 @@ func (p *path) call(r *http.Request) (proto.Message, error) {
 	defer cancel()
 	req := p.input.New()
 	if p.body {
-		body, err := p.server.readBody(r)
+		p.server.authorizeLarge(ctx, p.spec.Procedure)
+		body, err := readBody(r)
 		var long *http.MaxBytesError
 		switch {
 		case errors.As(err, &long):
-			return nil, p.server.rpc.WireError(requestTooLong())
+			return nil, p.server.rpc.WireError(admission.RequestTooLong())
 		case p.server.control.Refusal(err) != nil:
 			return nil, p.server.rpc.WireError(p.server.control.Refusal(err))
 		case errors.Is(err, os.ErrDeadlineExceeded):
@@ -244,17 +245,12 @@ func (p *path) decode(ctx context.Context, body []byte, req protoreflect.Message
 }
 
 // readBody reads the body of a JSON request, which may be compressed with gzip.
-func (s *Server) readBody(r *http.Request) ([]byte, error) {
-	body := http.MaxBytesReader(nil, r.Body, admission.ReadMaxBytes)
-	if r.Header.Get("Content-Encoding") != "gzip" {
-		return io.ReadAll(body)
+func readBody(r *http.Request) ([]byte, error) {
+	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, admission.ReadMaxBytes))
+	if err != nil || r.Header.Get("Content-Encoding") != "gzip" {
+		return body, err
 	}
-	plain, err := s.control.Gzip().Decompress(body)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = plain.Close() }()
-	return io.ReadAll(http.MaxBytesReader(nil, plain, admission.ReadMaxBytes))
+	return admission.Inflate(r.Context(), body)
 }
 
 // rebuild makes an error that came through a client this node's own, or it would

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"os"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect/v2"
 	"google.golang.org/protobuf/proto"
 
-	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
@@ -37,9 +37,18 @@ func (s *Server) observe(next connect.ServerFunc) connect.ServerFunc {
 		if refusal := s.guard.CheckProcedure(ctx, spec.Procedure, adapted); refusal != nil {
 			return s.rpc.WireError(refusal)
 		}
-		t := &taken{ServerStream: stream, ctx: ctx, server: s, adapted: adapted, charge: s.control.NewCharge(ctx)}
+		s.authorizeLarge(ctx, spec.Procedure)
+		t := &taken{ServerStream: stream, ctx: ctx, server: s, procedure: spec.Procedure, adapted: adapted,
+			charge: s.control.NewCharge(ctx)}
 		defer t.charge.Release()
 		return next(ctx, spec, t)
+	}
+}
+
+// authorizeLarge keeps a caller without the procedure's permission from sending a large body.
+func (s *Server) authorizeLarge(ctx context.Context, procedure string) {
+	if s.guard.Enabled() {
+		admission.AuthorizeLarge(ctx, func() *model.Error { return s.guard.CheckLargeRequest(ctx, procedure) })
 	}
 }
 
@@ -50,7 +59,8 @@ type taken struct {
 	server *Server
 	charge admission.Charge
 
-	adapted bool // the method belongs to an Adapter
+	procedure string
+	adapted   bool // the method belongs to an Adapter
 }
 
 // Receive implements connect.ServerStream.
@@ -63,7 +73,7 @@ func (t *taken) Receive(msg any) error {
 			return t.server.late(err)
 		}
 		if connect.CodeOf(err) == connect.CodeResourceExhausted {
-			return t.server.rpc.WireError(requestTooLong())
+			return t.server.rpc.WireError(admission.RequestTooLong())
 		}
 		return err
 	}
@@ -86,19 +96,23 @@ func (t *taken) Receive(msg any) error {
 
 // Send implements connect.ServerStream.
 func (t *taken) Send(msg any) error {
-	large := t.adapted
-	switch msg.(type) {
-	case *tapedeckv1.PullResponse, *tapedeckv1.FetchResponse: // no others are large
-		large = true
+	written, refusal := t.server.reserveResponse(t.ctx, t.procedure, proto.Size(msg.(proto.Message)))
+	if refusal != nil {
+		return t.server.rpc.WireError(refusal)
 	}
-	if large {
-		written, refusal := t.server.control.ReserveResponse(proto.Size(msg.(proto.Message)))
-		if refusal != nil {
-			return t.server.rpc.WireError(refusal)
-		}
-		defer written()
-	}
+	defer written()
 	return t.ServerStream.Send(msg)
+}
+
+// reserveResponse charges a response until it is written. It refuses only those of reads, which can be repeated.
+func (s *Server) reserveResponse(ctx context.Context, procedure string, size int) (written func(), err *model.Error) {
+	method := procedure[strings.LastIndexByte(procedure, '/')+1:]
+	reads := method == "Fetch" || strings.HasSuffix(method, "Pull") ||
+		strings.HasPrefix(method, "Get") || strings.HasPrefix(method, "List")
+	if reads {
+		return s.control.ReserveResponse(ctx, size)
+	}
+	return s.control.ChargeResponse(ctx, size), nil
 }
 
 // late says that a body did not come in time.
@@ -108,12 +122,6 @@ func (s *Server) late(cause error) error {
 	}
 	return connect.Errorf(connect.CodeDeadlineExceeded,
 		"the request body did not arrive within %v", admission.BodyTimeout).WithCause(cause)
-}
-
-// requestTooLong refuses a request that was not read, so its topic is unknown.
-func requestTooLong() *model.Error {
-	return model.Invalid("request", "is too long; at most %d bytes are allowed: send it in parts "+
-		"(topics with large messages allow %d)", model.MaxRequestBytes, model.MaxLargeRequestBytes)
 }
 
 // checkSize applies the size limit of a decoded request, which can depend on its topic.

@@ -125,7 +125,8 @@ func (s *Server) frames() http.Handler {
 		ctx, release := s.guard.SessionContext(r.Context())
 		defer release()
 		h := callnet.Handler{Server: s.client, MaxBytes: model.MaxLargeRequestBytes, Idle: idleTimeout, Context: ctx}
-		s.control.AccountFrames(&h, r)
+		s.control.AccountFrames(r.Context(), &h,
+			func(procedure string) *model.Error { return s.guard.CheckLargeRequest(ctx, procedure) })
 		h.ServeHTTP(w, r)
 	})
 }

@@ -16,6 +16,15 @@ import (
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
+// decompress tries the limits that a publisher tries.
+func decompress(c kafka.Compression, compressed []byte) ([]byte, *kafka.Error) {
+	for limit := expectedSize(c, compressed); ; limit = nextLimit(limit) {
+		if raw, err := decompressUpTo(limit)(c, compressed); err != errAboveLimit {
+			return raw, err
+		}
+	}
+}
+
 func FuzzDecompress(f *testing.F) {
 	for _, c := range Codecs {
 		f.Add(uint8(c.Type-1), c.Compress(bytes.Repeat([]byte("records"), 20)))

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"io"
 	"net"
 	"net/http"
 	"slices"
@@ -14,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/net/tlsnet"
-	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
 )
 
@@ -23,8 +21,6 @@ const (
 	maxInFlight  = 8
 	idleTimeout  = 10 * time.Minute // as in Kafka
 	loginTimeout = 30 * time.Second
-	// memoryRetry is how often the node's memory is checked for a waiting request.
-	memoryRetry = 10 * time.Millisecond
 )
 
 // conn is a client's connection. Its reader goroutine owns the fields; the handlers of open
@@ -49,8 +45,8 @@ type conn struct {
 }
 
 func newConn(s *Server, socket net.Conn) *conn {
-	c := &conn{server: s, socket: socket, reader: bufio.NewReader(socket), inFlight: make(chan struct{}, maxInFlight),
-		last: make(chan struct{}), appends: map[topicPartition]*pendingAppend{}}
+	c := &conn{server: s, socket: socket, reader: bufio.NewReaderSize(socket, readBufferBytes),
+		inFlight: make(chan struct{}, maxInFlight), last: make(chan struct{}), appends: map[topicPartition]*pendingAppend{}}
 	c.base = s.node.Control.Conns.ConnContext(tlsnet.ConnContext(s.node.Engine.Context(), socket), socket)
 	c.reading, c.stopReading = context.WithCancel(s.accepting)
 	c.connected, c.disconnect = context.WithCancel(context.Background())
@@ -155,8 +151,8 @@ func (c *conn) readRequest(loginDeadline time.Time) bool {
 		return c.refuse("plaintext", errors.New("this node requires TLS"))
 	}
 	r := &request{server: s, conn: c, header: h, api: s.apis[h.key]}
-	memory, err := h.check(r.api, int(min(maxProduceBytes, s.node.Control.Budgets.RequestBytes/8*3)))
-	if err != nil {
+	produceBytes := int(min(maxProduceBytes, s.node.Control.Budgets.RequestBytes/8*3))
+	if err := h.check(r.api, produceBytes); err != nil {
 		return c.refuse("invalid", err)
 	}
 	if !r.api.open && c.session == nil {
@@ -164,7 +160,7 @@ func (c *conn) readRequest(loginDeadline time.Time) bool {
 			return c.refuse("unauthenticated", err)
 		}
 	}
-	if !c.admit(r, memory) || !c.readBody(r) {
+	if !c.admit(r) || !c.readBody(r, loginDeadline) {
 		r.release()
 		return false
 	}
@@ -180,9 +176,9 @@ func (c *conn) readRequest(loginDeadline time.Time) bool {
 	return true
 }
 
-// admit waits until the connection and the node have room for a request. A request that must wait for
+// admit waits until the connection has room for a request. A request that must wait for
 // its turn is not read, so that a client that takes no responses holds none of the request budget.
-func (c *conn) admit(r *request, memory int) bool {
+func (c *conn) admit(r *request) bool {
 	turn := c.last
 	if r.header.key == kmsg.Produce {
 		turn = c.lastExclusive
@@ -203,26 +199,6 @@ func (c *conn) admit(r *request, memory int) bool {
 			return c.refuse("connection_limit", errors.New("the node has too many connections"))
 		}
 		r.hold(func() { slot.End(connlimit.Client) })
-	}
-	release := c.server.awaitMemory(c.reading, memory)
-	if release != nil {
-		r.uncharge = sync.OnceFunc(release)
-		r.hold(r.uncharge)
-	}
-	return release != nil
-}
-
-func (c *conn) readBody(r *request) bool {
-	if c.session != nil && !c.readUntil(time.Now().Add(admission.BodyTimeout)) {
-		return false
-	}
-	data := make([]byte, r.header.size)
-	_, err := io.ReadFull(c.reader, data)
-	if err != nil {
-		return false
-	}
-	if r.body, r.clientID, err = r.header.decode(r.api, data); err != nil {
-		return c.refuse("invalid", err)
 	}
 	return true
 }
@@ -264,7 +240,7 @@ func (c *conn) respond(r *request) {
 			throttled.SetThrottle(int32(r.throttled.Milliseconds()))
 		}
 		frame := appendResponse(make([]byte, 0, 512), r.header.correlation, r.response)
-		release, _ := c.server.node.Control.ReserveResponse(len(frame))
+		release, _ := c.server.node.Control.ReserveResponse(r.ctx, len(frame))
 		if frame == nil || release == nil {
 			c.refuse("response_limit", errors.New("the response is too large"))
 			return
@@ -275,7 +251,7 @@ func (c *conn) respond(r *request) {
 			parts = spliceRecords(frame, r.response.(*kmsg.FetchResponse), r.fetched)
 		}
 		r.body, r.response, r.appends = nil, nil, nil // the write can take long
-		r.uncharge()
+		r.memory.Release()
 		if writeParts(c.socket, parts) != nil {
 			c.close()
 		}

@@ -108,7 +108,7 @@ func (f *fetcher) failPartition(p *fetchPartition, err *model.Error) {
 // read adds records to the response, in the request's order of partitions, until it is full.
 func (f *fetcher) read(ready []*fetchPartition) {
 	for len(ready) > 0 {
-		free := int(f.server.node.Control.ReadLimit(maxFetchBytes))
+		free := int(f.server.node.Control.ReadLimit(f.ctx, maxFetchBytes))
 		room := min(f.limit-f.size, free)
 		if room <= 0 || f.size > 0 && free < admission.LargeResponseBytes {
 			f.complete = true
@@ -145,7 +145,7 @@ type readResult struct {
 // readPartition reads at least one record, and more up to about limit bytes. Meanwhile it charges memory bytes.
 func (f *fetcher) readPartition(p *fetchPartition, limit, memory int, result *readResult) *model.Error {
 	control := f.server.node.Control
-	release, err := control.ReserveResponse(memory)
+	release, err := control.ReserveResponse(f.ctx, memory)
 	if err != nil {
 		return err
 	}

@@ -18,8 +18,7 @@ const (
 	maxProduceEntries = 20_000
 	// kmsg checks each array's length against the bytes that remain, so a decoded request
 	// is at most decodedFactor times as large as its encoding.
-	decodedFactor   = 32
-	maxDecodedBytes = decodedFactor * defaultRequestBytes
+	decodedFactor = 32
 )
 
 var (
@@ -42,28 +41,65 @@ func readFrameHeader(r io.Reader) (frameHeader, error) {
 		version: int16(be.Uint16(b[6:])), correlation: be.Uint32(b[8:])}, err
 }
 
-// check returns the memory that a request needs, or an error if it cannot be served.
-func (h frameHeader) check(a api, produceBytes int) (memory int, err error) {
-	limit, decoded := defaultRequestBytes, min(h.size*decodedFactor, maxDecodedBytes)
+// check returns an error if a request cannot be served.
+func (h frameHeader) check(a api, produceBytes int) error {
+	limit := defaultRequestBytes
 	switch {
 	case a.serve == nil:
-		return 0, fmt.Errorf("API %d (%s) is not supported", h.key, h.key.Name())
+		return fmt.Errorf("API %d (%s) is not supported", h.key, h.key.Name())
 	case h.version < a.minVersion || h.version > a.maxVersion && h.key != kmsg.ApiVersions:
-		return 0, fmt.Errorf("version %d of %s is not supported", h.version, h.key.Name())
+		return fmt.Errorf("version %d of %s is not supported", h.version, h.key.Name())
 	case h.key == kmsg.Produce:
-		limit, decoded = produceBytes, h.size // the transcoded batches
+		limit = produceBytes
 	case a.open:
-		limit, decoded = openRequestBytes, 0
+		limit = openRequestBytes
 	case a.maxBytes != 0:
 		limit = a.maxBytes
 	}
 	if h.size < 0 || h.size > limit {
-		return 0, fmt.Errorf("a %s request has %d bytes; at most %d are allowed", h.key.Name(), h.size, limit)
+		return fmt.Errorf("a %s request has %d bytes; at most %d are allowed", h.key.Name(), h.size, limit)
 	}
-	return h.size + decoded, nil
+	return nil
 }
 
-// decode decodes the rest of a request that check has accepted. Byte fields alias data.
+// decodeBound is the most memory that decoding can add to a request. For Produce, see produceEntries.
+func (h frameHeader) decodeBound(a api) int {
+	if a.open || h.key == kmsg.Produce { // the open requests have no arrays
+		return 0
+	}
+	return h.size * decodedFactor
+}
+
+// produceEntries counts the topics and partitions of a Produce request without decoding it, and returns 0 for
+// other requests.
+func (h frameHeader) produceEntries(data []byte) (int, error) {
+	if h.key != kmsg.Produce {
+		return 0, nil
+	}
+	s := scanner{rest: data}
+	s.take(s.int16()) // client ID
+	if h.version >= 3 {
+		s.take(s.int16()) // transactional ID
+	}
+	s.take(6) // acks, timeout
+	topics := max(0, s.int32())
+	entries := topics
+	for ; topics > 0 && !s.failed && entries <= maxProduceEntries; topics-- {
+		s.take(s.int16())
+		partitions := max(0, s.int32())
+		entries += partitions
+		for range min(partitions, maxProduceEntries) {
+			s.take(4)
+			s.take(s.int32())
+		}
+	}
+	if s.failed || entries > maxProduceEntries {
+		return 0, errMalformed
+	}
+	return entries, nil
+}
+
+// decode decodes the rest of a request that check and produceEntries have accepted. Byte fields alias data.
 func (h frameHeader) decode(a api, data []byte) (body kmsg.Request, clientID string, err error) {
 	body = h.key.Request()
 	if body.SetVersion(h.version); h.key == kmsg.ApiVersions {
@@ -74,7 +110,7 @@ func (h frameHeader) decode(a api, data []byte) (body kmsg.Request, clientID str
 	if body.IsFlexible() {
 		kmsg.SkipTags(&s)
 	}
-	if s.failed || h.key == kmsg.Produce && !s.produceFits(h.version) || body.ReadFrom(s.rest) != nil {
+	if s.failed || body.ReadFrom(s.rest) != nil {
 		return nil, "", errMalformed
 	}
 	return body, clientID, nil
@@ -118,27 +154,6 @@ func (s *scanner) Uvarint() uint32 {
 	s.failed = s.failed || n <= 0
 	s.take(n)
 	return uint32(v)
-}
-
-// produceFits reports whether the rest is a Produce request, before version 9, within maxProduceEntries.
-func (s scanner) produceFits(version int16) bool {
-	if version >= 3 {
-		s.take(s.int16()) // transactional ID
-	}
-	s.take(6) // acks, timeout
-	topics := s.int32()
-	for entries := topics; topics > 0 && !s.failed; topics-- {
-		s.take(s.int16())
-		partitions := max(0, s.int32())
-		if entries += partitions; entries > maxProduceEntries {
-			return false
-		}
-		for range partitions {
-			s.take(4)
-			s.take(s.int32())
-		}
-	}
-	return !s.failed
 }
 
 // appendResponse appends a response with its header.

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/internal/kafkatest"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 )
 
 var servedAPIs = apis()
@@ -18,13 +19,15 @@ var servedAPIs = apis()
 func readFrame(data []byte) (body kmsg.Request, charged int) {
 	h, err := readFrameHeader(bytes.NewReader(data))
 	a := servedAPIs[h.key]
+	if err != nil || h.check(a, maxProduceBytes) != nil || h.size > len(data)-12 {
+		return nil, 0
+	}
+	data = data[12 : 12+h.size]
+	entries, err := h.produceEntries(data)
 	if err == nil {
-		charged, err = h.check(a, maxProduceBytes)
+		body, _, _ = h.decode(a, data)
 	}
-	if err == nil && h.size <= len(data)-12 {
-		body, _, _ = h.decode(a, data[12:12+h.size])
-	}
-	return body, charged
+	return body, h.size + h.decodeBound(a) + entries*admission.ListEntryBytes
 }
 
 func encode(req kmsg.Request) []byte { return kmsg.NewRequestFormatter().AppendRequest(nil, req, 1) }

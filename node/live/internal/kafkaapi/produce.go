@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,7 +15,6 @@ import (
 )
 
 const (
-	maxTranscoders = 4
 	// A request's timeout is kept within these bounds.
 	minProduceTimeout = time.Second
 	maxProduceTimeout = 30 * time.Second
@@ -52,9 +52,9 @@ func (c *conn) enqueue(req *kmsg.ProduceRequest) (appends []*pendingAppend) {
 		maps.DeleteFunc(c.appends, func(_ topicPartition, a *pendingAppend) bool { return a.finished() && !a.awaitsRewind })
 	}
 	for _, t := range req.Topics {
+		topic := strings.Clone(boundedName(t.Topic))
 		for _, p := range t.Partitions {
-			// Longer names are invalid, and must not stay in memory.
-			key := topicPartition{string([]byte(t.Topic[:min(len(t.Topic), 256)])), p.Partition}
+			key := topicPartition{topic, p.Partition}
 			a := &pendingAppend{topicPartition: key, records: p.Records, previous: c.appends[key], done: make(chan struct{})}
 			a.position = kafka.PositionOf(p.Records)
 			a.oldest = a.previous != nil && a.position.Rewinds(a.previous.position)
@@ -63,6 +63,9 @@ func (c *conn) enqueue(req *kmsg.ProduceRequest) (appends []*pendingAppend) {
 	}
 	return appends
 }
+
+// boundedName cuts a topic name that is too long to be valid, so that it does not stay in memory.
+func boundedName(topic string) string { return topic[:min(len(topic), 256)] }
 
 func (a *pendingAppend) finished() bool {
 	select {
@@ -91,11 +94,20 @@ func (r *request) produce(req *kmsg.ProduceRequest, resp *kmsg.ProduceResponse) 
 	} else if req.Acks < -1 || req.Acks > 1 {
 		invalid = kafka.Errorf(kafka.InvalidRequiredAcks, "acks must be 0, 1 or all")
 	}
+	topics := make([]string, len(req.Topics))
+	for i, t := range req.Topics {
+		topics[i] = boundedName(t.Topic)
+	}
+	refused := r.server.node.Guard.CheckPublish(ctx, topics)
 	results := make([]kmsg.ProduceResponseTopicPartition, len(r.appends))
 	parallel(len(r.appends), func(i int) {
 		a, p, err := r.appends[i], &results[i], invalid
 		p.Default()
-		if p.Partition, p.BaseOffset = a.partition, -1; err == nil {
+		p.Partition, p.BaseOffset = a.partition, -1
+		if refusal := refused[a.topic]; err == nil && refusal != nil {
+			err = produceError(refusal, a)
+		}
+		if err == nil {
 			p.BaseOffset, err = r.appendBatch(ctx, a)
 		}
 		p.ErrorCode, p.ErrorMessage = r.fail(err)
@@ -140,59 +152,13 @@ func (r *request) appendBatch(ctx context.Context, a *pendingAppend) (int64, *ka
 	case p.invalid != nil:
 		return -1, p.invalid
 	case err != nil:
-		return -1, &kafka.Error{Code: kafka.ProduceCode(err, a.oldest), Message: err.Message}
+		return -1, produceError(err, a)
 	}
 	return int64(p.base), nil
 }
 
-// publisher makes the attempts for one batch. Each transcodes it again, because the gateway keeps the bytes.
-type publisher struct {
-	*request
-	*pendingAppend
-	wide model.Sequence // if not 0, it replaces the batch's sequence
-
-	// The results:
-	sequence model.Sequence // as in the Kafka batch
-	invalid  *kafka.Error
-	base     model.Offset
-}
-
-func (p *publisher) publish(ctx context.Context) *model.Error {
-	deadline, _ := ctx.Deadline()
-	return p.retryThrottled(deadline, func() *model.Error {
-		c := p.transcode()
-		if p.invalid != nil {
-			return nil
-		}
-		// The request's charge covers a batch as large as the original.
-		release, err := p.server.node.Control.ReserveRequest(max(0, len(c.Batch)-len(p.records)))
-		if err != nil {
-			return err
-		}
-		defer release()
-		result, err := submit[*call.PublishBatchResult](ctx, p.request, c, 0)
-		if err == nil {
-			p.base = result.Base
-		}
-		return err
-	})
-}
-
-func (p *publisher) transcode() *call.PublishBatch {
-	p.server.transcoders <- struct{}{}
-	defer func() { <-p.server.transcoders }()
-	var b *kafka.Batch
-	if b, p.invalid = kafka.DecodeBatch(p.records, decompress); p.invalid != nil {
-		return nil
-	}
-	p.sequence, b.Sequence = b.Sequence, max(b.Sequence, p.wide)
-	b.Oldest = p.oldest
-	compression, pack := storedCompression(b.Compression)
-	c := b.Publish(p.topic, model.Partition(p.partition), compression, pack)
-	if len(c.Batch) > model.MaxLargeRequestBytes {
-		p.invalid = kafka.Errorf(kafka.MessageTooLarge, "the batch takes %d bytes when stored", len(c.Batch))
-	}
-	return c
+func produceError(err *model.Error, a *pendingAppend) *kafka.Error {
+	return &kafka.Error{Code: kafka.ProduceCode(err, a.oldest), Message: err.Message}
 }
 
 // initProducerID derives a new ID from the next epoch of a producer name; see model.AnonymousProducer.

@@ -13,10 +13,14 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/errtext"
 	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 )
 
-// maxParallel bounds the calls that one request makes at a time.
-const maxParallel = 32
+const (
+	// maxParallel bounds the calls that one request makes at a time.
+	maxParallel   = 32
+	minRetryPause = 10 * time.Millisecond
+)
 
 // request is one request in progress. Its methods are safe for concurrent use.
 type request struct {
@@ -29,7 +33,7 @@ type request struct {
 	clientID string
 	body     kmsg.Request
 
-	uncharge func() // ends the request's own charge; it can be called again
+	memory *admission.Hold // of the request itself
 
 	response   kmsg.Response // nil: none is sent
 	fetched    [][][]byte    // the records of a Fetch response, by partition; see spliceRecords
@@ -84,16 +88,21 @@ func submit[T call.ClientResult](ctx context.Context, r *request, c call.Client,
 ) (result T, err *model.Error) {
 	answer, err := r.server.node.Call(ctx, c, wait)
 	if err != nil {
-		if err.Code == model.Unauthenticated { // the client reconnects, with a new token if it has one
-			r.conn.refuse("unauthenticated", err)
-		}
-		return result, err
+		return result, r.checkSession(err)
 	}
 	result, ok := answer.(T)
 	if !ok {
 		return result, model.Errorf(model.Internal, "%T was answered by %T", c, answer)
 	}
 	return result, nil
+}
+
+// checkSession returns err, and closes the connection if err says that its token is no longer valid.
+func (r *request) checkSession(err *model.Error) *model.Error {
+	if err.Code == model.Unauthenticated { // the client reconnects, with a new token if it has one
+		r.conn.refuse("unauthenticated", err)
+	}
+	return err
 }
 
 // retryThrottled repeats try while it is throttled and there is time, because Kafka clients expect a delay
@@ -104,7 +113,7 @@ func (r *request) retryThrottled(deadline time.Time, try func() *model.Error) *m
 		if err == nil || err.Reason != model.ReasonThrottled {
 			return err
 		}
-		pause := max(err.RetryAfter, memoryRetry)
+		pause := max(err.RetryAfter, minRetryPause)
 		if delay += pause; strings.HasSuffix(err.Field, "_quota") {
 			r.mu.Lock()
 			r.throttled = max(r.throttled, delay)

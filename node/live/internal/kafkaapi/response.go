@@ -37,7 +37,7 @@ func (r *request) chargeRecords(size int) *model.Error {
 	defer r.mu.Unlock()
 	if total := r.recordBytes + size; total >= admission.LargeResponseBytes && total > r.chargedBytes {
 		step := max(total-r.chargedBytes, admission.LargeResponseBytes)
-		release, err := r.server.node.Control.ReserveResponse(step)
+		release, err := r.server.node.Control.ReserveResponse(r.ctx, step)
 		if err != nil {
 			return err
 		}

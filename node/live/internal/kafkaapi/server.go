@@ -3,7 +3,6 @@ package kafkaapi
 import (
 	"context"
 	"errors"
-	"math/bits"
 	"net"
 	"runtime"
 	"slices"
@@ -40,9 +39,8 @@ type Server struct {
 	drain      context.CancelFunc
 	registered chan struct{} // closed once the catalog has this node's address
 
-	transcoders  chan struct{}     // limits the batches that are decompressed at a time
-	memoryQueues [33]chan struct{} // see awaitMemory
-	issuer       atomic.Uint64     // see initProducerID
+	transcoders chan struct{} // limits the batches that are decompressed at a time
+	issuer      atomic.Uint64 // see initProducerID
 
 	connections                prometheus.Gauge
 	requests, errors, refusals *prometheus.CounterVec
@@ -52,9 +50,6 @@ type Server struct {
 func Start(cfg Config, node *services.Dispatcher, credentials *tlsnet.Credentials) *Server {
 	s := &Server{cfg: cfg, node: node, credentials: credentials, apis: apis(), registered: make(chan struct{}),
 		transcoders: make(chan struct{}, min(runtime.GOMAXPROCS(0), maxTranscoders))}
-	for i := range s.memoryQueues {
-		s.memoryQueues[i] = make(chan struct{}, 1)
-	}
 	s.accepting, s.drain = context.WithCancel(node.Engine.Context())
 	node.Engine.Go(s.register)
 	if cfg.Listener != nil {
@@ -159,26 +154,6 @@ func (s *Server) awaitRegistration() bool {
 		return false
 	case <-time.After(model.MaxLeaderWait):
 		return s.listed() // by an earlier run; partitions can work without a metadata quorum
-	}
-}
-
-// awaitMemory charges a request to the node's budget. It returns nil if ctx ends first. Waiting
-// requests of about the same size form a queue, so that only the first one polls.
-func (s *Server) awaitMemory(ctx context.Context, size int) (release func()) {
-	if release, err := s.node.Control.ReserveRequest(size); err == nil {
-		return release
-	}
-	queue := s.memoryQueues[bits.Len32(uint32(size-1))]
-	select {
-	case queue <- struct{}{}:
-		defer func() { <-queue }()
-	case <-ctx.Done():
-		return nil
-	}
-	for {
-		if release, err := s.node.Control.ReserveRequest(size); err == nil || !sleep(ctx, memoryRetry) {
-			return release
-		}
 	}
 }
 

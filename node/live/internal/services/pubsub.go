@@ -43,7 +43,7 @@ func (n pubsub) Fetch(ctx context.Context, req *tapedeckv1.FetchRequest) (*taped
 	wait = engine.BoundWait(ctx, wait)
 	r, err := askFor[*call.FetchResult](ctx, n.Dispatcher, &call.Fetch{
 		Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()), Offset: model.Offset(req.GetOffset()),
-		MaxMessages: req.GetMaxMessages(), MaxBytes: n.Control.ReadLimit(req.GetMaxBytes()), Wait: wait,
+		MaxMessages: req.GetMaxMessages(), MaxBytes: n.Control.ReadLimit(ctx, req.GetMaxBytes()), Wait: wait,
 		NoForward: req.GetNoForward(), Unpacked: !req.GetRawBatches(),
 	})
 	if err != nil {
@@ -66,7 +66,7 @@ func (n pubsub) Pull(ctx context.Context, req *tapedeckv1.PullRequest) (*tapedec
 	r, err := askFor[*call.PullResult](ctx, n.Dispatcher, &call.Pull{
 		Subscription: req.GetSubscription(), Member: model.MemberID(req.GetMember()), Static: req.GetStatic(),
 		PullSequence: req.GetPullSequence(), MaxMessages: req.GetMaxMessages(),
-		MaxBytes: n.Control.ReadLimit(req.GetMaxBytes()),
+		MaxBytes: n.Control.ReadLimit(ctx, req.GetMaxBytes()),
 		Wait:     wait, Started: started, Unpacked: !req.GetRawBatches(), Rack: req.GetRack(), Ahead: req.GetAhead(),
 	})
 	if err != nil {

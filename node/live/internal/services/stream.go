@@ -39,7 +39,7 @@ func (n pubsub) StreamPull(
 	}
 	for ; ; pull.PullSequence++ {
 		next := pull
-		next.MaxBytes = n.Control.ReadLimit(pull.MaxBytes)
+		next.MaxBytes = n.Control.ReadLimit(ctx, pull.MaxBytes)
 		if next.Wait = engine.BoundWait(ctx, streamWait); next.Wait == 0 {
 			return n.WireError(n.spent(ctx))
 		}

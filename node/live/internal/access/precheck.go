@@ -1,0 +1,97 @@
+package access
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// The checks in this file refuse a request before it is decoded. They use this node's copy of the policy, and
+// never replace the gateway's check of the decoded call.
+
+// largeRequestPermission returns the permission without which a method's caller has no use for a large request,
+// or anyPrincipal if any rule will do.
+func largeRequestPermission(method string) auth.Permission {
+	switch method {
+	case "Publish", "PublishBatch", "Schedule", "CancelScheduled", "OpenProducer":
+		return auth.Publish
+	case "Ack", "Nack", "ExtendLease", "Acknowledge", "ModifyAckDeadline", "StreamingPull":
+		return auth.Consume
+	}
+	return anyPrincipal
+}
+
+// CheckLargeRequest requires a procedure's permission on at least one resource. The request names its resource
+// only once it is decoded, and a caller that passes could send an equally large one that is allowed.
+func (g *Guard) CheckLargeRequest(ctx context.Context, procedure string) *model.Error {
+	s := SessionOf(ctx)
+	if s == nil {
+		return nil
+	}
+	method := procedure[strings.LastIndexByte(procedure, '/')+1:]
+	needed := largeRequestPermission(method)
+	suffice := func(rules auth.Rules) bool {
+		return slices.ContainsFunc(rules, func(r auth.Rule) bool {
+			return needed == anyPrincipal || r.Permission == needed || r.Permission == auth.Admin
+		})
+	}
+	rules, err := g.auth.currentRules(ctx, s, suffice)
+	switch {
+	case err != nil || suffice(rules):
+		return err
+	case needed == anyPrincipal:
+		// On an upgraded connection, the method's name is arbitrary text.
+		method, err = "LargeRequest", model.Errorf(model.PermissionDenied, "principal %q has no permissions", s.Principal)
+	default:
+		err = model.Errorf(model.PermissionDenied, "principal %q lacks the %s permission", s.Principal, needed)
+	}
+	return g.Refuse(ctx, &call.CheckAccess{Action: method}, err)
+}
+
+// CheckPublish returns the errors of the topics to which the caller may not publish.
+func (g *Guard) CheckPublish(ctx context.Context, topics []string) (refused map[string]*model.Error) {
+	s := SessionOf(ctx)
+	if s == nil {
+		return nil
+	}
+	rules, failure := g.auth.currentRules(ctx, s, func(rules auth.Rules) bool {
+		return !slices.ContainsFunc(topics, func(topic string) bool { return !rules.Allow(auth.Publish, topic) })
+	})
+	refused = map[string]*model.Error{}
+	for _, topic := range topics {
+		switch {
+		case refused[topic] != nil || rules.Allow(auth.Publish, topic):
+		case failure != nil:
+			refused[topic] = failure
+		default:
+			refused[topic] = g.Refuse(ctx, &call.PublishBatch{}, model.Errorf(model.PermissionDenied,
+				"principal %q lacks the %s permission on %.260q", s.Principal, auth.Publish, topic))
+		}
+	}
+	return refused
+}
+
+// CheckPublishQuota returns THROTTLED while a publish of the caller would be.
+func (g *Guard) CheckPublishQuota(ctx context.Context) *model.Error {
+	s := SessionOf(ctx)
+	if s == nil || g.auth.policy.Load().QuotaOf(s.Caller).PublishBytesPerSecond == 0 {
+		return nil
+	}
+	_, err := g.Ask(ctx, &call.CheckAccess{Action: "PublishBatch", PublishQuota: true}, 0)
+	return err
+}
+
+// currentRules returns a session's rules. If they do not suffice it reads the policy again first, so that a new
+// rule works at once. After an error, the rules may be stale.
+func (a *authenticator) currentRules(ctx context.Context, s *session, suffice func(auth.Rules) bool,
+) (auth.Rules, *model.Error) {
+	if rules := a.policy.Load().RulesOf(s.Caller); s.Builtin != 0 || suffice(rules) {
+		return rules, nil
+	}
+	err := a.awaitSync(ctx)
+	return a.policy.Load().RulesOf(s.Caller), err
+}

@@ -1,0 +1,90 @@
+package kafkaapi
+
+import (
+	"context"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+)
+
+const maxTranscoders = 4
+
+// publisher makes the attempts for one batch. Each transcodes it again, because the gateway keeps the bytes, and
+// because a batch that waits for its next attempt then holds no more than its part of the request.
+type publisher struct {
+	*request
+	*pendingAppend
+	wide  model.Sequence // if not 0, it replaces the batch's sequence
+	limit int            // of the decompressed records; it grows until they fit
+
+	// The results:
+	sequence model.Sequence // as in the Kafka batch
+	invalid  *kafka.Error
+	base     model.Offset
+}
+
+func (p *publisher) publish(ctx context.Context) *model.Error {
+	deadline, _ := ctx.Deadline()
+	return p.retryThrottled(deadline, func() *model.Error { return p.attempt(ctx) })
+}
+
+func (p *publisher) attempt(ctx context.Context) *model.Error {
+	node := p.server.node
+	if err := node.Guard.CheckPublishQuota(ctx); err != nil {
+		return p.checkSession(err)
+	}
+	memory := node.Control.Conversions.Hold(admission.ClientOf(ctx))
+	defer memory.Release()
+	c, err := p.convert(ctx, memory)
+	if err != nil || p.invalid != nil {
+		return err
+	}
+	memory.Trim(cap(c.Batch))
+	result, err := submit[*call.PublishBatchResult](ctx, p.request, c, 0)
+	if err == nil {
+		p.base = result.Base
+	}
+	return err
+}
+
+// convert transcodes the batch once memory has room for that.
+func (p *publisher) convert(ctx context.Context, memory *admission.Hold) (*call.PublishBatch, *model.Error) {
+	codec, count, records := kafka.Outline(p.records)
+	p.limit = max(p.limit, expectedSize(codec, records))
+	// With this charge, batches that exceed the budget run one at a time, and small ones beside them.
+	maxCharge := p.server.node.Control.Conversions.Largest() / 4 * 3
+	for {
+		charge := min(kafka.ConversionBytes(codec, count, p.limit), maxCharge)
+		if !memory.Await(ctx, charge, charge) {
+			return nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, 0,
+				"this node had no memory to convert the batch in time")
+		}
+		c := p.transcode()
+		if p.invalid != errAboveLimit {
+			return c, nil
+		}
+		memory.Release() // waiting while holding some could deadlock
+		p.limit, p.invalid = nextLimit(p.limit), nil
+	}
+}
+
+func nextLimit(limit int) int { return min(4*limit, kafka.MaxBatchBytes) }
+
+func (p *publisher) transcode() *call.PublishBatch {
+	p.server.transcoders <- struct{}{}
+	defer func() { <-p.server.transcoders }()
+	var b *kafka.Batch
+	if b, p.invalid = kafka.DecodeBatch(p.records, decompressUpTo(p.limit)); p.invalid != nil {
+		return nil
+	}
+	p.sequence, b.Sequence = b.Sequence, max(b.Sequence, p.wide)
+	b.Oldest = p.oldest
+	compression, pack := storedCompression(b.Compression)
+	c := b.Publish(p.topic, model.Partition(p.partition), compression, pack)
+	if len(c.Batch) > model.MaxLargeRequestBytes {
+		p.invalid = kafka.Errorf(kafka.MessageTooLarge, "the batch takes %d bytes when stored", len(c.Batch))
+	}
+	return c
+}

@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -38,7 +39,12 @@ type ConfigKey struct {
 }
 
 // ConfigKeys lists the keys by name.
-func ConfigKeys() []ConfigKey {
+func ConfigKeys() []ConfigKey { return slices.Clone(configKeys) }
+
+// configKeys is built once, because one request can set thousands of keys.
+var configKeys = newConfigKeys()
+
+func newConfigKeys() []ConfigKey {
 	quorum := func(s Config) int64 { return int64(s.Replicas/2 + 1) }
 	return []ConfigKey{
 		{Name: "cleanup.policy", Default: "delete", allowed: "delete, compact or compact,delete", set: setPolicy,
@@ -192,7 +198,7 @@ func setRetention(d *time.Duration, millis int64) bool {
 
 // SetConfig applies one key to a topic's settings. A nil value restores the default.
 func SetConfig(s *Config, name string, value *string) *Error {
-	for _, key := range ConfigKeys() {
+	for _, key := range configKeys {
 		if key.Name != name {
 			continue
 		}

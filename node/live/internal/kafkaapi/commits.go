@@ -53,20 +53,33 @@ func (r *request) offsetCommit(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetC
 }
 
 func (r *request) offsetDelete(req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse) {
-	for _, t := range req.Topics { // one at a time, because a topic in use does not fail the others
-		c := &call.CommitOffsets{GroupMemberRef: memberRef(req.Group, "", nil, -1), Delete: true}
+	c := &call.CommitOffsets{GroupMemberRef: memberRef(req.Group, "", nil, -1), Delete: true}
+	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			c.Offsets = append(c.Offsets, call.GroupOffset{Topic: t.Topic, Partition: model.Partition(p.Partition)})
 		}
-		codes, err := r.commit(c)
-		if code := kafka.GroupCode(err); err != nil && code != kafka.NonEmptyGroup && code != kafka.TopicAuthorizationFailed {
-			resp.ErrorCode, resp.Topics = r.code(code), nil
-			return
+	}
+	codes, err := r.commit(c)
+	code := kafka.GroupCode(err)
+	topicFailed := code == kafka.NonEmptyGroup || code == kafka.TopicAuthorizationFailed
+	if err != nil && !topicFailed {
+		resp.ErrorCode, resp.Topics = r.code(code), nil
+		return
+	}
+	if topicFailed && len(req.Topics) > 1 { // a topic that is in use or denied does not fail the others
+		for i := 0; i < len(req.Topics) && resp.ErrorCode == 0; i++ {
+			single := *req
+			single.Topics = req.Topics[i : i+1]
+			r.offsetDelete(&single, resp)
 		}
+		return
+	}
+	for _, t := range req.Topics {
 		topic := kmsg.OffsetDeleteResponseTopic{Topic: t.Topic}
-		for i, p := range t.Partitions {
+		for _, p := range t.Partitions {
 			topic.Partitions = append(topic.Partitions,
-				kmsg.OffsetDeleteResponseTopicPartition{Partition: p.Partition, ErrorCode: r.code(codes[i])})
+				kmsg.OffsetDeleteResponseTopicPartition{Partition: p.Partition, ErrorCode: r.code(codes[0])})
+			codes = codes[1:]
 		}
 		resp.Topics = append(resp.Topics, topic)
 	}

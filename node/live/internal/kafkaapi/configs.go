@@ -53,12 +53,13 @@ type configChange struct {
 
 // alterConfigs replaces a topic's whole configuration.
 func (r *request) alterConfigs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) {
+	keys := kafka.ConfigKeys()
 	for _, resource := range req.Resources {
 		var changes []configChange
 		for _, config := range resource.Configs {
 			changes = append(changes, configChange{config.Name, config.Value})
 		}
-		for _, key := range kafka.ConfigKeys() {
+		for _, key := range keys {
 			if !slices.ContainsFunc(changes, func(c configChange) bool { return c.name == key.Name }) {
 				changes = append(changes, configChange{name: key.Name})
 			}

@@ -101,7 +101,7 @@ func (p *fetchPartition) setBounds(start, end model.Offset) {
 // failPartition reports an error, unless the partition has records. The next fetch then meets the error.
 func (f *fetcher) failPartition(p *fetchPartition, err *model.Error) {
 	if f.complete = true; p.size == 0 {
-		p.out.ErrorCode = f.code(kafka.ReadCode(err))
+		p.out.ErrorCode = f.readCode(err)
 	}
 }
 

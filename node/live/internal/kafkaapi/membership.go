@@ -10,6 +10,9 @@ import (
 	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
+// maxLeavingMembers is the size of the largest group. Each member that a request names takes a raft entry.
+const maxLeavingMembers = 1000
+
 func memberRef(group, member string, instance *string, generation int32) call.GroupMemberRef {
 	ref := call.GroupMemberRef{GroupRef: call.GroupRef{Group: group}, Member: member, Generation: generation}
 	if instance != nil {
@@ -102,8 +105,16 @@ func (r *request) leaveGroup(req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupR
 	if req.Version < 3 {
 		resp.ErrorCode = r.groupCode(leave(req.MemberID, nil))
 	}
-	for _, m := range req.Members {
-		code := kafka.GroupCode(leave(m.MemberID, m.InstanceID))
+	if len(req.Members) > maxLeavingMembers {
+		resp.ErrorCode = r.code(kafka.InvalidRequest)
+		return
+	}
+	codes := make([]kafka.Code, len(req.Members))
+	parallel(len(codes), func(i int) { // the coordinator can then sync them together
+		codes[i] = kafka.GroupCode(leave(req.Members[i].MemberID, req.Members[i].InstanceID))
+	})
+	for i, m := range req.Members {
+		code := codes[i]
 		if code != kafka.None && code != kafka.UnknownMemberID && code != kafka.FencedInstanceID {
 			resp.ErrorCode, resp.Members = r.code(code), nil
 			return

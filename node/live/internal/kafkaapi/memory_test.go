@@ -55,3 +55,37 @@ func TestBatchesThatExpandMoreThanExpected(t *testing.T) {
 		offset++
 	}
 }
+
+func TestRepeatedAndMissingNamesCauseNoFurtherWork(t *testing.T) {
+	var positions, changes, leaves atomic.Int64
+	c := start(t, 1, func(cfg *live.Config) {
+		cfg.Intercept = func(req core.Client, handle handler) (core.ClientResult, *model.Error) {
+			switch req := req.(type) {
+			case *core.LocatePartitions:
+				positions.Store(int64(len(req.Positions)))
+			case *core.Admin:
+				changes.Add(1)
+			case *core.LeaveGroup:
+				leaves.Add(1)
+			}
+			return handle()
+		}
+	})
+	fetch := kafkatest.Fetch("t", 0, 1, 0, 0)
+	fetch.MaxWaitMillis, fetch.Topics[0].Partitions[1].Partition, fetch.Topics[0].Partitions[3].Partition = 60_000, 0, 0
+	got := c.fetch(fetch)
+	equal(t, "fetch", [4]int16{got[0].ErrorCode, got[1].ErrorCode, got[2].ErrorCode, got[3].ErrorCode},
+		[4]int16{0, int16(kafka.InvalidRequest), 0, 0})
+	equal(t, "positions", positions.Load(), 2)
+
+	changes.Store(0)
+	remove := &kmsg.DeleteTopicsRequest{TopicNames: []string{"t", "x", "t"}}
+	deleted := call[*kmsg.DeleteTopicsResponse](c.conn, remove).Topics
+	equal(t, "deleted", [3]int16{deleted[0].ErrorCode, deleted[1].ErrorCode, deleted[2].ErrorCode},
+		[3]int16{0, int16(kafka.UnknownTopicOrPartition), 0})
+	equal(t, "changes", changes.Load(), 1)
+
+	leave := &kmsg.LeaveGroupRequest{Version: 3, Group: "g", Members: make([]kmsg.LeaveGroupRequestMember, 1001)}
+	equal(t, "leave", call[*kmsg.LeaveGroupResponse](c.conn, leave).ErrorCode, int16(kafka.InvalidRequest))
+	equal(t, "leaves", leaves.Load(), 0)
+}

@@ -19,8 +19,43 @@ const (
 // maxPositions bounds the partitions of one call, which the gateway starts in a single step.
 const maxPositions = model.MaxPartitions
 
-// locate returns one result per position. A denied topic does not fail the others.
+// errRepeated is the result of a position whose partition the request has named before, with another offset or time.
+var errRepeated = model.Invalid("partition", "is repeated")
+
+func (r *request) readCode(err *model.Error) int16 {
+	if err == errRepeated {
+		return r.code(kafka.InvalidRequest)
+	}
+	return r.code(kafka.ReadCode(err))
+}
+
+// locate returns one result per position. A denied topic does not fail the others. Each partition is asked once,
+// because every repetition would take one of its places for waiting requests, or read from its disk.
 func (r *request) locate(c *call.LocatePartitions) []call.LocatedPosition {
+	first := *c
+	first.Positions = make([]call.Position, 0, len(c.Positions))
+	index := make(map[topicPartition]int, len(c.Positions)) // in first.Positions
+	keyOf := func(p call.Position) topicPartition { return topicPartition{p.Topic, int32(p.Partition)} }
+	results := make([]call.LocatedPosition, len(c.Positions))
+	for i, p := range c.Positions {
+		switch at, seen := index[keyOf(p)]; {
+		case !seen:
+			index[keyOf(p)] = len(first.Positions)
+			first.Positions = append(first.Positions, p)
+		case p != first.Positions[at]:
+			results[i].Err, first.Wait = errRepeated, 0 // like any error, it ends a poll
+		}
+	}
+	found := r.locateDistinct(&first)
+	for i, p := range c.Positions {
+		if results[i].Err == nil {
+			results[i] = found[index[keyOf(p)]]
+		}
+	}
+	return results
+}
+
+func (r *request) locateDistinct(c *call.LocatePartitions) []call.LocatedPosition {
 	if len(c.Positions) > maxPositions {
 		return r.locateParts(c, slices.Collect(slices.Chunk(c.Positions, maxPositions)))
 	}
@@ -45,7 +80,9 @@ func (r *request) locate(c *call.LocatePartitions) []call.LocatedPosition {
 // locateParts makes a call without a wait for each part of c's positions.
 func (r *request) locateParts(c *call.LocatePartitions, parts [][]call.Position) []call.LocatedPosition {
 	results := make([][]call.LocatedPosition, len(parts))
-	parallel(len(parts), func(i int) { results[i] = r.locate(&call.LocatePartitions{Positions: parts[i], Poll: c.Poll}) })
+	parallel(len(parts), func(i int) {
+		results[i] = r.locateDistinct(&call.LocatePartitions{Positions: parts[i], Poll: c.Poll})
+	})
 	return slices.Concat(results...)
 }
 
@@ -68,7 +105,7 @@ func (r *request) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffse
 			out, found := kmsg.NewListOffsetsResponseTopicPartition(), results[0]
 			switch out.Partition, results = p.Partition, results[1:]; {
 			case found.Err != nil:
-				out.ErrorCode = r.code(kafka.ReadCode(found.Err))
+				out.ErrorCode = r.readCode(found.Err)
 			case p.Timestamp == latestTimestamp:
 				out.Offset = int64(found.HighWatermark)
 			case p.Timestamp == earliestTimestamp:

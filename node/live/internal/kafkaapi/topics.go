@@ -2,6 +2,7 @@ package kafkaapi
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -76,12 +77,25 @@ func (r *request) createTopic(t *kmsg.CreateTopicsRequestTopic, validateOnly boo
 }
 
 func (r *request) deleteTopics(req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) {
+	names := distinct(req.TopicNames)
+	codes := make([]int16, len(names))
+	parallel(len(names), func(i int) { codes[i], _ = r.fail(r.deleteTopic(names[i])) })
 	resp.Topics = make([]kmsg.DeleteTopicsResponseTopic, len(req.TopicNames))
-	parallel(len(req.TopicNames), func(i int) {
-		out := &resp.Topics[i]
-		out.Topic = &req.TopicNames[i]
-		out.ErrorCode, _ = r.fail(adminError(r.change(&call.DeleteTopic{Name: *out.Topic})))
-	})
+	for i, name := range req.TopicNames {
+		at, _ := slices.BinarySearch(names, name)
+		resp.Topics[i].Topic, resp.Topics[i].ErrorCode = &req.TopicNames[i], codes[at]
+	}
+}
+
+// deleteTopic keeps a missing name out of the metadata log, which one request could otherwise fill.
+func (r *request) deleteTopic(name string) *kafka.Error {
+	if model.ValidateTopicName("topic", name) == nil {
+		if _, err := r.lookup(name); err != nil && err.Code == model.NotFound {
+			denied := r.apply(name, nil, true)
+			return cmp.Or(denied, adminError(err))
+		}
+	}
+	return adminError(r.change(&call.DeleteTopic{Name: name}))
 }
 
 func (r *request) createPartitions(req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse) {

@@ -8,7 +8,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -21,7 +20,7 @@ import (
 	"github.com/tapedeck/tapedeck/node/live/internal/services"
 )
 
-var costScale = flag.Int("cost.scale", 8, "the cost test's lists have 1/N of their limits")
+var costScale = flag.Int("cost.scale", 32, "the cost test's lists have 1/N of their limits")
 
 // servedMethods returns the RPCs of the native and the Pub/Sub API.
 func servedMethods() (methods []protoreflect.MethodDescriptor) {
@@ -56,7 +55,8 @@ func TestIntegrationRequestCosts(t *testing.T) {
 			if err := protojson.Unmarshal([]byte(strings.ReplaceAll(text, "ACK_ID", n.ackID)), sample); err != nil {
 				t.Fatal(err)
 			}
-			n.checkCosts(t, n.grpcSender(fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name())), rpcCases(sample, *costScale))
+			send := n.grpcSender(fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name()))
+			n.checkCosts(t, send, false, rpcCases(sample, *costScale))
 		})
 	}
 	conn := n.dial("")
@@ -67,20 +67,66 @@ func TestIntegrationRequestCosts(t *testing.T) {
 			if kafkaSamples()[key] == nil {
 				t.Fatal("kafkaSamples has no request for this API")
 			}
-			n.checkCosts(t, n.sendKafka, kafkaCases(key, api.MaxVersion, *costScale))
+			n.checkCosts(t, n.sendKafka, true, kafkaCases(key, api.MaxVersion, *costScale))
 		})
 	}
 }
 
-func (n *costNode) checkCosts(t *testing.T, send sender, cases []costCase) {
+// The limits of a request's cost are multiples of its weight: the bytes that it and its response are charged.
+const (
+	// allocationFactor allows for garbage. Most of it comes from the Kafka APIs that make a call for each entry.
+	allocationFactor = 20
+	stepFactor       = 2
+	// An RPC that is refused or incomplete is not decoded, so its entries do not count.
+	undecodedFactor = 8
+	// slackBytes covers the node's background work, and the read of one batch for a smaller response.
+	slackBytes = 2 << 20
+	// attempts are needed because background work can add to a measurement, although never subtract from it.
+	attempts = 3
+)
+
+func (n *costNode) checkCosts(t *testing.T, send sender, isKafka bool, cases []costCase) {
 	for _, c := range cases {
 		for _, caller := range []string{"admin", "throttled", "denied", "unauthenticated"} {
-			for _, sent := range []int{len(c.data), len(c.data) / 2, min(16, len(c.data)/2)} {
-				began := time.Now()
-				got := n.measure(func() int { return send(n.tokens[caller], c.data[:sent], sent == len(c.data)) })
-				_ = admission.ListEntryBytes
-				fmt.Printf("COST\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\n", t.Name()[28:], c.name, caller, len(c.data), sent, c.entries, got.response, got.allocated, got.largestStep, got.steps, time.Since(began).Milliseconds())
+			// A throttled Produce request waits for a second, so only one shape of each list is worth that.
+			waits := caller == "throttled" && strings.HasSuffix(t.Name(), "kafka.Produce")
+			if waits && !strings.HasSuffix(c.name, "repeated") {
+				continue
+			}
+			lengths := []int{len(c.data), len(c.data) / 2}
+			if caller == "admin" && len(c.data) > slackBytes/undecodedFactor {
+				lengths = append(lengths, 16) // only the announced size
+			}
+			for _, sent := range lengths {
+				complete := sent == len(c.data)
+				// Kafka reports a denial for each entry, so it must decode them.
+				decoded := complete && caller != "unauthenticated" && (caller != "denied" || isKafka)
+				var excess string
+				for range attempts {
+					got := n.measure(func() int { return send(n.tokens[caller], c.data[:sent], complete) })
+					if excess = got.excess(sent, c.entries, decoded); excess == "" {
+						break
+					}
+				}
+				if excess != "" {
+					t.Errorf("%s, %d of %d bytes, as %s: %s", c.name, sent, len(c.data), caller, excess)
+				}
 			}
 		}
 	}
+}
+
+// excess describes the limit that a cost exceeds, if any.
+func (c cost) excess(sent, entries int, decoded bool) string {
+	weight, factor := sent+c.response, undecodedFactor
+	if decoded {
+		weight, factor = weight+entries*admission.ListEntryBytes, allocationFactor
+	}
+	switch {
+	case c.allocated > factor*weight+slackBytes:
+		return fmt.Sprintf("allocated %d bytes for a weight of %d", c.allocated, weight)
+	case c.largestStep > stepFactor*weight+slackBytes:
+		return fmt.Sprintf("one step allocated %d bytes for a weight of %d", c.largestStep, weight)
+	}
+	return ""
 }

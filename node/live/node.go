@@ -60,12 +60,22 @@ type Node struct {
 
 // Start opens the data folder and serves. The error says what to do about it.
 func Start(cfg Config) (*Node, error) {
-	n, err := newNode(cfg)
+	n, h, err := open(cfg)
 	if err != nil {
 		return nil, err
 	}
+	n.start(h)
+	return n, nil
+}
+
+// open returns a node that does not run yet, and the host of its data folder.
+func open(cfg Config) (*Node, engine.Host, error) {
+	n, err := newNode(cfg)
+	if err != nil {
+		return nil, nil, err
+	}
 	if err := n.guard.CheckMarker(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	cfg, budgets := n.cfg, n.control.Budgets
 	if budgets.TooFewFiles {
@@ -91,13 +101,12 @@ func Start(cfg Config) (*Node, error) {
 		Together:     engine.Together,
 	})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if err := n.guard.UpdateMarker(); err != nil {
-		return nil, errors.Join(err, h.Close())
+		return nil, nil, errors.Join(err, h.Close())
 	}
-	n.start(h)
-	return n, nil
+	return n, h, nil
 }
 
 // newNode validates the configuration and creates the parts that the host needs.

@@ -27,6 +27,7 @@ func largeRequestPermission(method string) auth.Permission {
 
 // CheckLargeRequest requires a procedure's permission on at least one resource. The request names its resource
 // only once it is decoded, and a caller that passes could send an equally large one that is allowed.
+// A publish must also be within its quota.
 func (g *Guard) CheckLargeRequest(ctx context.Context, procedure string) *model.Error {
 	s := SessionOf(ctx)
 	if s == nil {
@@ -40,9 +41,14 @@ func (g *Guard) CheckLargeRequest(ctx context.Context, procedure string) *model.
 		})
 	}
 	rules, err := g.auth.currentRules(ctx, s, suffice)
+	publishes := method == "Publish" || method == "PublishBatch" || method == "Schedule"
 	switch {
-	case err != nil || suffice(rules):
+	case err != nil:
 		return err
+	case suffice(rules) && publishes:
+		return g.CheckPublishQuota(ctx)
+	case suffice(rules):
+		return nil
 	case needed == anyPrincipal:
 		// On an upgraded connection, the method's name is arbitrary text.
 		method, err = "LargeRequest", model.Errorf(model.PermissionDenied, "principal %q has no permissions", s.Principal)

@@ -59,6 +59,7 @@ func NewBudgets(cfg Resources) Budgets {
 	}
 	// The shares add up to 7/16, plus 1/8 with an object store and 1/32 with push. The rest is for copies made while
 	// decoding and encoding, for the state of partitions and subscriptions, and for garbage between collections.
+	// Control.Conversions, and the quarter by which several clients may exceed a Budget, also come from the rest.
 	b := Budgets{
 		RequestBytes:  share(16, minRequestBytes, MaxRequestBytes),
 		ResponseBytes: share(16, minQueueBytes, MaxResponseBytes),

@@ -1,9 +1,16 @@
-// Package admission divides a node's memory and file descriptors into budgets, and refuses the requests
-// and responses that exceed them. A request is charged from its first byte until its RPC ends.
+// Package admission divides a node's memory and file descriptors into budgets, shares those among clients, and
+// refuses the requests and responses that exceed them. Every listener takes these steps in order:
+//
+//  1. It authenticates the caller, which determines the Client that is charged.
+//  2. It authorizes the expensive part: a request above SmallRequestBytes, or a Kafka batch.
+//  3. It charges a Hold, as the bytes arrive and before they expand. An announced size reserves nothing.
+//  4. It decodes the request, and keeps the hold until the call ends.
 //
 // The charge is the request's size after gzip decompression, plus 384 bytes per list entry and 64 bytes
 // per attribute. Entries are counted before the request is decoded. Two responses per compute worker are
 // decoded at once, but only one above 4 MiB (two with 16 workers).
+//
+// TestIntegrationRequestCosts in node/live checks the cost of every request type against its charge.
 //
 // # Memory
 //

@@ -40,6 +40,14 @@ func (u caller) publish(size int) error {
 	return errorOf(u.call("Publish", `{"topic":"t","messages":[{"payload":"`+payload+`"}]}`))
 }
 
+// overQuota returns a publisher that has used its quota for an hour.
+func (c *cluster) overQuota(principal string) caller {
+	check(c.t, c.admin.SetQuota(c.t.Context(), &tapedeckv1.Quota{Principal: principal, PublishBytesPerSecond: 1}), success)
+	u := c.user(principal, "publish t")
+	check(c.t, u.publish(4000), success)
+	return u
+}
+
 // stall sends only the header of a request.
 func stall(conn *kafkatest.Conn, key kmsg.Key, size int) {
 	must(conn.Call(&kmsg.ApiVersionsRequest{})) // the connection is being served
@@ -84,16 +92,18 @@ func TestThrottledProducersLeaveMemoryForOtherPrincipals(t *testing.T) {
 	c := startKafka(t, leastMemory)
 	alice, bob := c.user("alice", "publish t"), c.user("bob", "publish t")
 	check(t, c.admin.SetQuota(t.Context(), &tapedeckv1.Quota{Principal: "alice", PublishBytesPerSecond: 1}), success)
-	produce := kafkatest.Produce("t", 0, kafkatest.Plain(strings.Repeat("x", 1e6)))
+	small := kafkatest.Produce("t", 0, kafkatest.Plain(strings.Repeat("x", 250_000)))
 	for range 16 {
 		conn := c.login(alice)
 		producers.Go(func() {
-			_, _ = conn.Send(produce)
-			_, _ = conn.Send(produce)
+			for range 8 {
+				_, _ = conn.Send(small)
+			}
 		})
 	}
 	eventually(t, "alice has all that she can get", func() bool { return c.metric("tapedeck_requests_bytes") > 27<<20 })
 	check(t, bob.publish(1e6), success)
+	produce := kafkatest.Produce("t", 0, kafkatest.Plain(strings.Repeat("x", 1e6)))
 	if code := firstCode(must(c.login(bob).Call(produce))); code != 0 {
 		t.Errorf("bob's producer got code %d", code)
 	}
@@ -106,13 +116,10 @@ func TestKafkaBatchesAreRefusedBeforeDecoding(t *testing.T) {
 	header := kmsg.RecordBatch{ProducerID: -1, Attributes: int16(kafka.Gzip)}
 	produce := kafkatest.Produce("t", 0, kafkatest.Batch(header, garbage, kmsg.Record{}))
 	produce.TimeoutMillis = 1
-	check(t, c.admin.SetQuota(t.Context(), &tapedeckv1.Quota{Principal: "throttled", PublishBytesPerSecond: 1}), success)
-	throttled := c.user("throttled", "publish t")
-	check(t, throttled.publish(4000), success)
 	for want, u := range map[kafka.Code]caller{
 		kafka.InvalidRecord:            c.user("allowed", "publish t"),
 		kafka.TopicAuthorizationFailed: c.user("denied", "publish other"),
-		kafka.RequestTimedOut:          throttled,
+		kafka.RequestTimedOut:          c.overQuota("throttled"),
 	} {
 		if got := firstCode(must(c.login(u).Call(produce))); got != want {
 			t.Errorf("got code %d, want %d", got, want)
@@ -130,8 +137,9 @@ func TestLargeRequestsAreRefusedBeforeDecoding(t *testing.T) {
 	check(t, w.Close(), success)
 	publish := methods()["Publish"]
 	for want, u := range map[connect.Code]caller{
-		connect.CodeInvalidArgument:  c.user("allowed", "publish t"),
-		connect.CodePermissionDenied: c.user("denied", "consume t"),
+		connect.CodeResourceExhausted: c.overQuota("throttled"),
+		connect.CodeInvalidArgument:   c.user("allowed", "publish t"),
+		connect.CodePermissionDenied:  c.user("denied", "consume t"),
 	} {
 		for _, path := range []string{procedure(publish), "/v1/topics/t/publish"} {
 			for encoding, body := range map[string][]byte{"identity": garbage, "gzip": compressed.Bytes()} {

@@ -12,6 +12,7 @@
 //   - A request is not started, and not tried again, once its client has closed the connection, unless acks is 0.
 //     Only on Linux does the node notice a close before it has read the requests that precede it.
 //   - Before authentication, only ApiVersions and the SASL requests are decoded.
-//   - A request is charged to the node's memory budget from before its body is read until its response
-//     is encoded. The response is then charged until it is written.
+//   - A request is charged to its client as its body arrives, and until its response is encoded. The response is
+//     then charged until it is written. The requests that need no authentication have their own budget.
+//   - A batch is decompressed only after its permission and quota are checked, and its memory is reserved.
 package kafkaapi

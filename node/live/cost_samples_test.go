@@ -160,7 +160,8 @@ func kafkaSamples() map[kmsg.Key]kmsg.Request {
 		kmsg.OffsetFetch: &kmsg.OffsetFetchRequest{Group: "g",
 			Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}}},
 		kmsg.OffsetDelete: &kmsg.OffsetDeleteRequest{Group: "g",
-			Topics: []kmsg.OffsetDeleteRequestTopic{{Topic: "w", Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1)}}},
+			Topics: []kmsg.OffsetDeleteRequestTopic{
+				{Topic: "w", Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1)}}},
 		kmsg.DescribeGroups: &kmsg.DescribeGroupsRequest{Groups: []string{"g"}},
 		kmsg.ListGroups:     &kmsg.ListGroupsRequest{},
 		kmsg.DeleteGroups:   &kmsg.DeleteGroupsRequest{Groups: []string{"x"}},

@@ -53,8 +53,9 @@ func (p *publisher) attempt(ctx context.Context) *model.Error {
 func (p *publisher) convert(ctx context.Context, memory *admission.Hold) (*call.PublishBatch, *model.Error) {
 	codec, count, records := kafka.Outline(p.records)
 	p.limit = max(p.limit, expectedSize(codec, records))
-	// With this charge, batches that exceed the budget run one at a time, and small ones beside them.
-	maxCharge := p.server.node.Control.Conversions.Largest() / 4 * 3
+	// Two of this charge never fit, so the largest batches run one at a time. One still fits beside a client that
+	// is held to half of the budget.
+	maxCharge := p.server.node.Control.Conversions.Largest() / 16 * 9
 	for {
 		charge := min(kafka.ConversionBytes(codec, count, p.limit), maxCharge)
 		if !memory.Await(ctx, charge, charge) {

@@ -54,7 +54,7 @@ func TestDuplicateCopyRequestEndsWithItsSender(t *testing.T) {
 	wire.Uint(&request, new(firstPartition))
 	request.Bytes(new(call.Encode(nil, &call.Read{Offset: 1, MaxBytes: 100, Wait: time.Minute})))
 	for range 2 {
-		s.remoteRequest(sender, &wire.Codec{Buf: request.Buf, Decoding: true})
+		s.remoteRequest(sender, &wire.Codec{Buf: request.Buf, Decoding: true}, false)
 	}
 	if len(s.calls.refs) == 0 {
 		t.Fatal("the request is not waiting")

@@ -41,6 +41,7 @@ type peerLink struct {
 	link.Link
 	out     [lanes]wire.Codec // the packets being assembled
 	backlog link.Window       // all data
+	delay   link.Delay
 
 	pingedAt  model.Mono // of the oldest unanswered hello sent by responsive; 0: none
 	pingAgain model.Mono

@@ -381,6 +381,7 @@ func (s *Shard) verifiedPacket(from model.NodeID, body []byte) {
 	}
 	s.remember(&h)
 	s.observePacket(p, len(body))
+	delayed := p.link.delay.Observe(s.now.Mono, h.wall)
 	p.heard, p.known, p.down = s.now.Mono, true, false
 	if !s.peers.outdatedStatus(p, &h) {
 		p.wall, p.diskLow, p.stopping, p.link.statusAt = h.wall, h.low, h.stopping, s.now.Mono
@@ -403,7 +404,7 @@ func (s *Shard) verifiedPacket(from model.NodeID, body []byte) {
 		if kind != itemHello && h.to != s.self {
 			return
 		}
-		s.item(p, kind, c)
+		s.item(p, kind, c, delayed)
 		if c.Err != nil {
 			s.peers.rejectNewer(p, c.Err)
 			return
@@ -445,11 +446,12 @@ func (s *Shard) incarnation(p *peer, inc model.Incarnation) bool {
 	}
 	p.inc, p.since, p.empty, p.cluster, p.backs, p.seen, p.tells = inc, s.now.Mono, false, 0, 0, [lanes]window{}, nil
 	p.link.statusAt, p.link.pingedAt, p.room = 0, 0, 0
+	p.link.delay = link.Delay{}
 	p.versions, p.tooNew, p.tooOld = upgrade.Advertisement{}, false, false
 	return true
 }
 
-func (s *Shard) item(p *peer, kind uint8, c *wire.Codec) {
+func (s *Shard) item(p *peer, kind uint8, c *wire.Codec, delayed bool) {
 	switch kind {
 	case itemHello:
 		var h hello
@@ -471,7 +473,7 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec) {
 			}
 		}
 	case itemRequest:
-		s.remoteRequest(p, c)
+		s.remoteRequest(p, c, delayed)
 	case itemResponse:
 		s.remoteResponse(p, c)
 	case itemCancel:

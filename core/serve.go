@@ -36,7 +36,7 @@ type askKey struct {
 	ask  uint64
 }
 
-func (s *Shard) remoteRequest(p *peer, c *wire.Codec) {
+func (s *Shard) remoteRequest(p *peer, c *wire.Codec, delayed bool) {
 	var ask uint64
 	var g model.GroupID
 	var body []byte
@@ -55,6 +55,12 @@ func (s *Shard) remoteRequest(p *peer, c *wire.Codec) {
 	}
 	if err != nil {
 		s.peers.respond(p.node.ID, ask, nil, model.Errorf(model.Unimplemented, "node %s: %v", s.cfg.Self, err))
+		return
+	}
+	// The client may have given up and made later changes through another node. If it has not, the gateway tries again.
+	if delayed && ask&copyAsk == 0 && call.PropertiesOf(req).Durable() {
+		s.peers.respond(p.node.ID, ask, nil, model.Reasoned(model.FailedPrecondition, model.ReasonNotLeader, retryHint,
+			"the request was delayed on its way to node %s", s.cfg.Self))
 		return
 	}
 	s.calls.deliver(origin{node: p.node.ID, ask: ask}, g, req)

@@ -21,13 +21,25 @@ function newKafka(role) {
   });
 }
 
+async function connectProducer(role) {
+  for (;;) {
+    const producer = newKafka(role).producer({
+      createPartitioner: Partitioners.DefaultPartitioner,
+      ...producerSettings[role],
+    });
+    try {
+      await producer.connect();
+      return producer;
+    } catch (error) {
+      console.error(role, "has started during a fault:", String(error));
+      await sleep(500);
+    }
+  }
+}
+
 // KafkaJS does not batch or queue, so an application that needs order awaits each send.
 async function produce(role) {
-  const producer = newKafka(role).producer({
-    createPartitioner: Partitioners.DefaultPartitioner,
-    ...producerSettings[role],
-  });
-  await producer.connect();
+  let producer = await connectProducer(role);
   let number = 0;
   for (; !inputEnded; number++) {
     try {
@@ -35,6 +47,11 @@ async function produce(role) {
       say("acked", role, number, result.baseOffset);
     } catch (error) {
       say("failed", role, number, error);
+      // KafkaJS gives the next record the sequence number of the failed one. If that was stored, the next is dropped.
+      if (role === "idempotent") {
+        await producer.disconnect();
+        producer = await connectProducer(role);
+      }
     }
     await sleep(100);
   }

@@ -41,7 +41,7 @@ func TestRedrivesWaitForASlot(t *testing.T) {
 	}
 
 	f.pass(5 * time.Second)
-	f.refused(3, model.ReasonThrottled)
+	_ = f.refused(3, model.ReasonThrottled)
 	f.answer(running[0], &call.OpenOffsets{})
 	f.result(2)
 	f.idle()

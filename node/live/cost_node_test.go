@@ -93,7 +93,10 @@ func (n *costNode) post(token, procedure, format string, args ...any) (response 
 	n.t.Helper()
 	req := must(http.NewRequest(http.MethodPost, n.URL()+"/"+procedure, strings.NewReader(fmt.Sprintf(format, args...))))
 	req.Header = http.Header{"Content-Type": {"application/json"}, "Authorization": {"Bearer " + token}}
-	res := must(n.client.Do(req))
+	res, err := n.client.Do(req)
+	if err != nil {
+		panic(err)
+	}
 	defer func() { _ = res.Body.Close() }()
 	if err := json.NewDecoder(res.Body).Decode(&response); err != nil || res.StatusCode != http.StatusOK {
 		n.t.Fatalf("%s: %v %v", procedure, err, response)
@@ -181,7 +184,10 @@ func (n *costNode) grpcSender(procedure string) sender {
 		if strings.Contains(procedure, "Stream") { // it may have nothing to send
 			req.Header.Set("Grpc-Timeout", "200m")
 		}
-		res := must(n.client.Do(req))
+		res, err := n.client.Do(req)
+		if err != nil {
+			panic(err)
+		}
 		defer func() { _ = res.Body.Close() }()
 		return discardFrame(res.Body, 1) + len(res.Header.Get("Grpc-Message"))
 	}

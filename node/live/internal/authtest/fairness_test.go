@@ -146,7 +146,10 @@ func TestLargeRequestsAreRefusedBeforeDecoding(t *testing.T) {
 				r := must(http.NewRequest(http.MethodPost, "https://"+u.address+path, bytes.NewReader(body)))
 				r.Header.Set("Content-Type", "application/json")
 				r.Header.Set("Content-Encoding", encoding)
-				res := must(u.Do(r))
+				res, err := u.Do(r)
+				if err != nil {
+					t.Fatal(err)
+				}
 				if text := string(must(io.ReadAll(res.Body))); !strings.Contains(text, want.String()) {
 					t.Errorf("%s, %s: got %.200s, want %v", path, encoding, text, want)
 				}

@@ -105,8 +105,11 @@ func (r *rig) publish(partition uint32, size int) {
 	r.t.Helper()
 	body := fmt.Sprintf(`{"topic":"t","partition":%d,"messages":[{"payload":%q}]}`, partition,
 		strings.Repeat("AAAA", size/3))
-	resp := must(http.Post("http://"+r.address+"/tapedeck.v1.PubSubService/Publish", "application/json",
-		strings.NewReader(body)))
+	resp, err := http.Post("http://"+r.address+"/tapedeck.v1.PubSubService/Publish", "application/json",
+		strings.NewReader(body))
+	if err != nil {
+		r.t.Fatal(err)
+	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK {
 		r.t.Fatalf("publish: %s", must(io.ReadAll(resp.Body)))
@@ -127,7 +130,10 @@ func (r *rig) awaitPosts(subscriptions, posts int) {
 func (r *rig) awaitIdle(subscriptions int) {
 	r.t.Helper()
 	r.eventually("the subscriptions are idle", func() bool {
-		resp := must(http.Get("http://" + r.address + "/metrics"))
+		resp, err := http.Get("http://" + r.address + "/metrics")
+		if err != nil {
+			r.t.Fatal(err)
+		}
 		defer func() { _ = resp.Body.Close() }()
 		line := `tapedeck_push_idle{node="n1"} ` + strconv.Itoa(subscriptions) + "\n"
 		return strings.Contains(string(must(io.ReadAll(resp.Body))), line)

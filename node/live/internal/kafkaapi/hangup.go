@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// hangUpPoll is how often a connection whose reader waits is checked for its client's end.
-const hangUpPoll = 20 * time.Millisecond
+// A connection whose reader waits is checked for its client's end at doubling intervals. At the shortest one,
+// a thousand stalled clients would keep a core busy.
+const firstHangUpPoll, maxHangUpPoll = 20 * time.Millisecond, 320 * time.Millisecond
 
 // clientHasLeft reports whether the client has closed the connection, even if some of its data is still unread.
 func (c *conn) clientHasLeft() bool {
@@ -26,7 +27,8 @@ func (c *conn) watchForHangUp() (stop func()) {
 	var timer *time.Timer // nil once stopped
 	mu.Lock()
 	defer mu.Unlock()
-	timer = time.AfterFunc(hangUpPoll, func() {
+	interval := firstHangUpPoll
+	timer = time.AfterFunc(interval, func() {
 		if c.clientHasLeft() {
 			c.disconnect()
 			return
@@ -34,7 +36,8 @@ func (c *conn) watchForHangUp() (stop func()) {
 		mu.Lock()
 		defer mu.Unlock()
 		if timer != nil {
-			timer.Reset(hangUpPoll)
+			interval = min(2*interval, maxHangUpPoll)
+			timer.Reset(interval)
 		}
 	})
 	return func() {

@@ -17,5 +17,6 @@
 //   - An instance ID belongs to one member. A member ID that was removed or replaced never returns.
 //   - Every response follows the apply of an entry or a ReadIndex, except that a request is pending.
 //   - A new leader gives every member a full session.
-//   - No request takes the groups of its principal beyond half of the coordinator's limit (room.go).
+//   - No commit and no new group takes the groups of its principal beyond half of the coordinator's limit.
+//     Offsets never take the room that the members of existing groups need (room.go).
 package consumergroup

@@ -132,8 +132,9 @@ func (m *Machine) importGroup(h group.Host, w *wait, req *call.ImportGroup) {
 }
 
 func (m *Machine) submit(h group.Host, w *wait, newMember bool) bool {
+	bytes := m.state.limitFor(w.req, m.config.StateBytes)
 	c := &command{kind: kindRequest, request: w.req,
-		limits: limits{members: m.config.MaxMembers, bytes: m.config.StateBytes, newMember: newMember}}
+		limits: limits{members: m.config.MaxMembers, bytes: bytes, newMember: newMember}}
 	proposed := m.propose(h, c)
 	if !proposed {
 		m.finish(h, w, nil, throttled("the coordinator is not accepting changes right now; try again"))

@@ -38,6 +38,44 @@ func (s *state) roomFor(g *consumerGroup, exists bool, principal string, limit i
 	return room{bytes: max(0, total-used)}
 }
 
+// limitFor returns the limit that the leader proposes with a request. A join or sync of an existing group gets a
+// higher one if offsets take most of the room, as they also can after the limit was lowered. Members thus always
+// have half of the limit, and those of one principal a quarter.
+func (s *state) limitFor(req call.Request, limit int) int {
+	var principal string
+	switch req := req.(type) {
+	case *call.JoinGroup:
+		principal = req.Principal
+	case *call.SyncGroup:
+		principal = req.Principal
+	default:
+		return limit
+	}
+	name, _ := target(req)
+	g, exists := s.group(name)
+	reserve := limit / 2
+	if !exists || s.bytes <= principalBytes(limit-reserve) {
+		return limit
+	}
+	// These are the bytes that remain when all members have left.
+	lasting, owned := s.bytes, 0
+	if principal != "" {
+		owned = s.owned[principal]
+		if g.owner != principal {
+			owned += g.size()
+		}
+	}
+	for _, other := range s.groups {
+		members := other.memberSize()
+		lasting -= members
+		if principal != "" && (other == g || other.owner == principal) {
+			owned -= members
+		}
+	}
+	// The factor is the inverse of principalBytes.
+	return max(limit, lasting+reserve, 2*owned+reserve)
+}
+
 // exceeded returns the error for a command that needs more.
 func (r room) exceeded() *model.Error {
 	if r.principal == "" {

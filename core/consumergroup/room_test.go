@@ -91,3 +91,40 @@ func TestAGroupIsChargedToThePrincipalThatLastEnlargedIt(t *testing.T) {
 	r.expect(commitAs("c", "g", 2002), "")
 	owner("c")
 }
+
+func TestOffsetsDoNotKeepExistingGroupsFromRebalancing(t *testing.T) {
+	for name, principals := range map[string][]string{
+		"without authentication": {""},
+		"own offsets":            {"a"},
+		"offsets of others":      {"b", "c", "d"},
+		"offsets without owner":  {"", "a"},
+	} {
+		for _, limit := range []int{64_000, 16_000} { // the second is lower than when the offsets were stored
+			t.Run(fmt.Sprint(name, "/", limit), func(t *testing.T) {
+				r := newRig(t, Config{StateBytes: 64_000})
+				member := r.client("", "range")
+				if principals[len(principals)-1] != "" {
+					member.Principal = "a"
+				}
+				r.expect(commitAs(member.Principal, member.Group, 0), "")
+				for _, principal := range principals {
+					r.fill(principal)
+				}
+				r.m.config.StateBytes = limit
+
+				member.Protocols[0].Data = make([]byte, 1000)
+				member.join()
+				r.pass(initialDelay)
+				member.joined()
+				sync := member.sync(member)
+				sync.Principal, sync.Assignments[0].Data = member.Principal, make([]byte, 1000)
+				r.expect(sync, "")
+				r.checkAudit()
+
+				oversized := r.client("", "range")
+				oversized.Principal, oversized.Protocols[0].Data = member.Principal, make([]byte, 48_000)
+				r.expect(&oversized.JoinGroup, call.ReasonGroupFull)
+			})
+		}
+	}
+}

@@ -70,11 +70,15 @@ func namedSize(list []call.NamedBytes) (n int) {
 	return n
 }
 
-func (g *consumerGroup) size() int {
-	n := groupBytes + len(g.Name)
+func (g *consumerGroup) memberSize() (n int) {
 	for _, m := range g.members {
 		n += m.size()
 	}
+	return n
+}
+
+func (g *consumerGroup) size() int {
+	n := groupBytes + len(g.Name) + g.memberSize()
 	for i := range g.offsets {
 		n += offsetBytes + len(g.offsets[i].Metadata)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/tapedeck/tapedeck/net/callnet"
 	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // fakeHost answers requests by a function, on the loop's goroutine.
@@ -70,7 +71,7 @@ func (h *fakeHost) Step(ev core.Event) {
 
 // fill makes other clients hold so much of a budget that a further one has room for the limit minus bytes.
 func fill(b *admission.Budget, bytes int64) (release func()) {
-	hold := b.Hold(admission.Principal("others"))
+	hold := b.Hold(engine.Principal("others"))
 	hold.Force(int(bytes + bytes/4))
 	return hold.Release
 }

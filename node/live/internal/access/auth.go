@@ -18,7 +18,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
-	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/audit"
 	"github.com/tapedeck/tapedeck/node/live/internal/authn"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
@@ -84,7 +83,7 @@ func SessionOf(ctx context.Context) *session {
 
 // attach returns a context that carries the session, and whose requests are charged to its principal.
 func (s *session) attach(ctx context.Context) context.Context {
-	return admission.WithClient(context.WithValue(ctx, sessionKey{}, s), admission.Principal(s.Principal))
+	return engine.WithClient(context.WithValue(ctx, sessionKey{}, s), engine.Principal(s.Principal))
 }
 
 // withdrawn reports whether the session's token was removed from its file.

@@ -10,7 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/audit"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
@@ -120,7 +119,7 @@ func (a *authenticator) closeInvalid() {
 func (g *Guard) SessionContext(request context.Context) (ctx context.Context, release func()) {
 	s := SessionOf(request)
 	if s == nil {
-		return admission.WithClient(g.engine.Context(), admission.ClientOf(request)), func() {}
+		return engine.WithClient(g.engine.Context(), engine.ClientOf(request)), func() {}
 	}
 	ctx, cancel := context.WithCancel(s.attach(g.engine.Context()))
 	g.auth.watched.Store(s, cancel)

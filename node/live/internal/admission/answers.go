@@ -25,7 +25,7 @@ func (c *Control) ReserveResponse(ctx context.Context, size int) (written func()
 	if size < LargeResponseBytes {
 		return func() {}, nil
 	}
-	hold := c.Responses.Hold(ClientOf(ctx))
+	hold := c.Responses.Hold(engine.ClientOf(ctx))
 	if !hold.Take(size) {
 		return nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, engine.DefaultRetry,
 			"%d MiB of responses are waiting for clients to read them; retry later", c.Budgets.ResponseBytes>>20)
@@ -38,7 +38,7 @@ func (c *Control) ChargeResponse(ctx context.Context, size int) (written func())
 	if size < LargeResponseBytes {
 		return func() {}
 	}
-	hold := c.Responses.Hold(ClientOf(ctx))
+	hold := c.Responses.Hold(engine.ClientOf(ctx))
 	hold.Force(size)
 	return hold.Release
 }
@@ -47,7 +47,7 @@ func (c *Control) ChargeResponse(ctx context.Context, size int) (written func())
 // When it has none, it gets responses that are too small to be refused.
 func (c *Control) ReadLimit(ctx context.Context, maxBytes uint32) uint32 {
 	const defaultMaxBytes = 1 << 20
-	limit := uint32(max(c.Responses.Room(ClientOf(ctx))/4, LargeResponseBytes/2))
+	limit := uint32(max(c.Responses.Room(engine.ClientOf(ctx))/4, LargeResponseBytes/2))
 	if cmp.Or(maxBytes, defaultMaxBytes) > limit {
 		return limit
 	}

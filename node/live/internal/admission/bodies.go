@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // BodyTimeout is how long the body of a request may take to come, once its header
@@ -57,7 +59,7 @@ func (b *bodies) limited(h http.Handler) http.Handler {
 		}
 		x := &body{
 			ReadCloser: r.Body, of: b, control: http.NewResponseController(w),
-			reservation: reservation{hold: b.control.Requests.Hold(ClientOf(r.Context()))},
+			reservation: reservation{hold: b.control.Requests.Hold(engine.ClientOf(r.Context()))},
 			sent:        r.ProtoMajor == 1 && r.Header.Get("Expect") == "",
 		}
 		b.enter(x)

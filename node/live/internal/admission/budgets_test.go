@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/net/callnet"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 func TestBudgetsFitTheirLimits(t *testing.T) {
@@ -20,7 +21,7 @@ func TestBudgetsFitTheirLimits(t *testing.T) {
 		sum := b.RequestBytes + b.ResponseBytes + b.PacketBytes + b.Core.SegmentQueueBytes +
 			int64(b.Core.RecentBytes+b.Core.JournalQueueBytes)
 		idle := New(b)
-		fits := idle.Requests.Hold(Client{}).Take(ReadMaxBytes + idle.MaxOverhead())
+		fits := idle.Requests.Hold(engine.Client{}).Take(ReadMaxBytes + idle.MaxOverhead())
 		if sum > memory/2 || !fits || int64(idle.MaxOverhead()) < b.RequestBytes/3 {
 			t.Errorf("%d bytes of memory: %+v", memory, b)
 		}
@@ -72,7 +73,7 @@ func TestEachPieceOfALargeAnswerHasItsTime(t *testing.T) {
 
 func TestResponsesCountWhileTheyWaitToBeBuilt(t *testing.T) {
 	c := New(NewBudgets(Resources{Memory: 512 << 20}))
-	c.Responses.Hold(Client{}).Force(int(c.Budgets.ResponseBytes))
+	c.Responses.Hold(engine.Client{}).Force(int(c.Budgets.ResponseBytes))
 	v := batch.Encode([]batch.Message{{Payload: make([]byte, 2*LargeResponseBytes)}}, batch.Options{})
 	ranges := []call.PulledRange{{Range: call.Range{To: 1000}, Batches: []batch.View{v}}} // enough messages to need a slot
 	build := func() (*int, *model.Error) { return nil, nil }

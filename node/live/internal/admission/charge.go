@@ -49,7 +49,7 @@ type Charge struct {
 
 // NewCharge returns an empty charge for the request of ctx.
 func (c *Control) NewCharge(ctx context.Context) Charge {
-	return Charge{control: c, body: bodyOf(ctx), hold: c.Requests.Hold(ClientOf(ctx))}
+	return Charge{control: c, body: bodyOf(ctx), hold: c.Requests.Hold(engine.ClientOf(ctx))}
 }
 
 // Add charges a decoded message in place of its encoding.

@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/net/callnet"
 	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // Control holds a node's budgets and their current use.
@@ -29,6 +30,8 @@ type Control struct {
 	bodies bodies
 	gate   gate
 	turns  turns
+
+	unsized sync.Map // from a kind of response to its slots; see BeginUnsized
 }
 
 // New returns a Control with nothing in use.
@@ -79,7 +82,7 @@ func (c *Control) AccountFrames(ctx context.Context, h *callnet.Handler,
 	authorize func(procedure string) *model.Error) {
 	conn := connlimit.FromContext(ctx)
 	h.Admit, h.Patience = c.admitFrame, BodyTimeout
-	r := reservation{hold: c.Requests.Hold(ClientOf(ctx))}
+	r := reservation{hold: c.Requests.Hold(engine.ClientOf(ctx))}
 	var procedure string // of the request being read
 	authorizeCurrent := func() *model.Error { return authorize(procedure) }
 	h.Begin = func(name string) { procedure, r.authorize = name, authorizeCurrent }

@@ -5,6 +5,7 @@
 //  2. It authorizes the expensive part: a request above SmallRequestBytes, or a Kafka batch.
 //  3. It charges a Hold, as the bytes arrive and before they expand. An announced size reserves nothing.
 //  4. It decodes the request, and keeps the hold until the call ends.
+//  5. It reserves room for the response before building it, or else takes a turn (Control.BeginUnsized).
 //
 // The charge is the request's size after gzip decompression, plus 384 bytes per list entry and 64 bytes
 // per attribute. Entries are counted before the request is decoded. Two responses per compute worker are

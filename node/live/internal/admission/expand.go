@@ -59,8 +59,7 @@ func storedBytes(ranges []call.PulledRange) (size int) {
 func WithSlot[T any](
 	ctx context.Context, control *Control, raw bool, ranges []call.PulledRange, build func() (*T, *model.Error),
 ) (*T, *model.Error) {
-	size := expansion(raw, ranges)
-	if size <= freeExpansion {
+	if expansion(raw, ranges) <= freeExpansion {
 		return build()
 	}
 	release, refusal := control.ReserveResponse(ctx, storedBytes(ranges))
@@ -68,13 +67,27 @@ func WithSlot[T any](
 		return nil, refusal
 	}
 	defer release()
+	end, refusal := control.BeginExpansion(ctx, raw, ranges)
+	if refusal != nil {
+		return nil, refusal
+	}
+	defer end()
+	return build()
+}
+
+// BeginExpansion waits for the slot of WithSlot, for a caller that has charged the batches of ranges.
+func (c *Control) BeginExpansion(ctx context.Context, raw bool, ranges []call.PulledRange,
+) (end func(), err *model.Error) {
+	size := expansion(raw, ranges)
+	if size <= freeExpansion {
+		return func() {}, nil
+	}
 	slots := smallSlots
 	if size > smallExpansion {
 		slots = largeSlots
 	}
-	if !control.turns.acquire(ctx, slots) {
+	if !c.turns.acquire(ctx, slots) {
 		return nil, model.Errorf(model.DeadlineExceeded, "the request ended while its response waited to be decoded")
 	}
-	defer func() { <-slots }()
-	return build()
+	return func() { <-slots }, nil
 }

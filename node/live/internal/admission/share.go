@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 const (
@@ -29,15 +31,15 @@ type Budget struct {
 
 	mu             sync.Mutex
 	used           int64
-	held           map[Client]int64 // without zeros
+	held           map[engine.Client]int64 // without zeros
 	contendedUntil time.Time
-	waiters        []*waiter      // in order of arrival
-	queued         map[Client]int // waiters that keep their order; without zeros
+	waiters        []*waiter             // in order of arrival
+	queued         map[engine.Client]int // waiters that keep their order; without zeros
 	grantScheduled bool
 }
 
 func newBudget(limit, reserve int64) *Budget {
-	return &Budget{limit: limit, reserve: reserve, held: map[Client]int64{}, queued: map[Client]int{}}
+	return &Budget{limit: limit, reserve: reserve, held: map[engine.Client]int64{}, queued: map[engine.Client]int{}}
 }
 
 // Load returns the bytes in use.
@@ -51,26 +53,26 @@ func (b *Budget) Load() int64 {
 func (b *Budget) Largest() int { return int(b.limit - b.reserve) }
 
 // Room returns the size of the largest hold that a client would get now.
-func (b *Budget) Room(client Client) int64 {
+func (b *Budget) Room(client engine.Client) int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return max(0, b.room(client, b.limit-b.reserve))
 }
 
 // room solves held + room = 4 * (5/4 * limit - used - room).
-func (b *Budget) room(client Client, limit int64) int64 {
+func (b *Budget) room(client engine.Client, limit int64) int64 {
 	return (5*limit - 4*b.used - b.held[client]) / 5
 }
 
 // Hold is the part of a budget that one request or response has. Its methods are safe for concurrent use.
 type Hold struct {
 	budget *Budget
-	client Client
+	client engine.Client
 	bytes  int64 // guarded by budget.mu
 }
 
 // Hold returns an empty hold.
-func (b *Budget) Hold(client Client) *Hold { return &Hold{budget: b, client: client} }
+func (b *Budget) Hold(client engine.Client) *Hold { return &Hold{budget: b, client: client} }
 
 // fits reports whether h may grow by bytes, and notes contention if not. The caller holds mu.
 func (h *Hold) fits(bytes int64, yields bool) bool {
@@ -239,7 +241,7 @@ func (b *Budget) grant() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.grantScheduled = false
-	blocked := map[Client]bool{}
+	blocked := map[engine.Client]bool{}
 	b.waiters = slices.DeleteFunc(b.waiters, func(w *waiter) bool {
 		client := w.hold.client
 		if w.ordered && blocked[client] {

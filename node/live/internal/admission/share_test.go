@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 const mib = 1 << 20
@@ -16,7 +18,7 @@ const mib = 1 << 20
 // takeAll takes holds of one size until the budget refuses.
 func takeAll(b *Budget, client string, size int) (holds []*Hold) {
 	for {
-		h := b.Hold(Principal(client))
+		h := b.Hold(engine.Principal(client))
 		if !h.Take(size) {
 			return holds
 		}
@@ -34,7 +36,7 @@ func TestOneClientGetsTheLimitAndLeavesRoom(t *testing.T) {
 	if b.Load() != 32*mib {
 		t.Errorf("small holds raised that to %d bytes", b.Load())
 	}
-	if !b.Hold(Principal("b")).Take(2 * mib) {
+	if !b.Hold(engine.Principal("b")).Take(2 * mib) {
 		t.Error("another client was refused")
 	}
 	for i := range 1000 {
@@ -67,7 +69,7 @@ func TestGreedyClientsConvergeOnEqualShares(t *testing.T) {
 func TestARefusalLimitsTheLargestClientForAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBudget(32*mib, 4*mib)
-		holds, large := takeAll(b, "a", mib), b.Hold(Principal("b"))
+		holds, large := takeAll(b, "a", mib), b.Hold(engine.Principal("b"))
 		if large.Take(12 * mib) {
 			t.Fatal("12 MiB fit beside a full share")
 		}
@@ -91,14 +93,14 @@ func TestWaitersOfOneClientKeepTheirOrderAndBlockNoOther(t *testing.T) {
 		b := newBudget(32*mib, 4*mib)
 		holds := takeAll(b, "a", mib)
 		holds[0].Release()
-		first, second := b.Hold(Principal("a")), b.Hold(Principal("a"))
+		first, second := b.Hold(engine.Principal("a")), b.Hold(engine.Principal("a"))
 		ctx, giveUp := context.WithCancel(t.Context())
 		go first.Await(ctx, 8*mib, 8*mib)
 		synctest.Wait()
 		granted := make(chan bool)
 		go func() { granted <- second.Await(t.Context(), mib, mib) }()
 		<-time.After(time.Second) // virtual time
-		other := b.Hold(Principal("b"))
+		other := b.Hold(engine.Principal("b"))
 		if second.Bytes() != 0 || !other.Await(t.Context(), mib, mib) {
 			t.Error("a smaller waiter has overtaken")
 		}
@@ -120,7 +122,7 @@ func TestHoldsThatGrowInPartsAllComplete(t *testing.T) {
 			var running sync.WaitGroup
 			for i, quarter := range sizes {
 				running.Go(func() {
-					h := b.Hold(Principal(fmt.Sprint(i % clients)))
+					h := b.Hold(engine.Principal(fmt.Sprint(i % clients)))
 					defer h.Release()
 					for left := 4; left > 0; left-- {
 						h.Await(context.Background(), quarter, left*quarter)
@@ -146,7 +148,7 @@ func TestClientsTakeTurnsAtSlots(t *testing.T) {
 		served := make(chan rune)
 		for _, client := range "aaaab" {
 			go func() {
-				c.turns.acquire(WithClient(t.Context(), Principal(string(client))), slots)
+				c.turns.acquire(engine.WithClient(t.Context(), engine.Principal(string(client))), slots)
 				served <- client
 			}()
 			synctest.Wait()

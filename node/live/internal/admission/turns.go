@@ -3,6 +3,8 @@ package admission
 import (
 	"context"
 	"sync"
+
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // turns lets only one request per client wait for a slot of a semaphore. The semaphore serves its waiters in
@@ -13,7 +15,7 @@ type turns struct {
 }
 
 type lineKey struct {
-	client Client
+	client engine.Client
 	slots  chan struct{}
 }
 
@@ -24,7 +26,7 @@ type line struct {
 
 // acquire sends to slots in the turn of ctx's client. It returns false if ctx ends first.
 func (t *turns) acquire(ctx context.Context, slots chan struct{}) bool {
-	key := lineKey{ClientOf(ctx), slots}
+	key := lineKey{engine.ClientOf(ctx), slots}
 	l := t.join(key)
 	defer t.leave(key)
 	select {

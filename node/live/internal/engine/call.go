@@ -56,7 +56,7 @@ func (e *Engine) Submit(ctx context.Context, c call.Client, wait time.Duration) 
 		return nil, throttled()
 	}
 	r := &request{
-		call: c, done: make(chan struct{}),
+		call: c, client: ClientOf(ctx), done: make(chan struct{}),
 		deadline: model.Mono(now.Sub(e.loop.began)).Add(patience),
 	}
 	e.loop.put(item{req: r})

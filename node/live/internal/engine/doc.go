@@ -6,6 +6,8 @@
 //     is DoJournal, which only the journal's goroutine calls.
 //   - A step never blocks. Requests beyond the queue's limit are THROTTLED and packets beyond it are
 //     dropped. Completions are never refused; the core bounds the work that it starts.
+//   - Clients share the loop's time equally (fairQueue). Packets, completions and timers wait for at most one
+//     slice of requests, or one request.
 //   - Everything queued for the journal is written together, with one sync.
 //   - The work for one group's segments runs in order, one item at a time.
 //

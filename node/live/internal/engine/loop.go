@@ -24,6 +24,8 @@ const (
 	smallPacketBytes = 64 << 10
 	// maxTurn is how many items are taken up before journal work is passed on.
 	maxTurn = 256
+	// requestSlice is how long one turn serves requests. Packets, completions and timers then go first.
+	requestSlice = 2 * time.Millisecond
 )
 
 // Host is what the loop needs of node.Host.
@@ -41,6 +43,9 @@ type request struct {
 	call      call.Client
 	principal string
 	deadline  model.Mono
+	client    Client
+
+	canceled bool // before its step
 
 	id     uint64 // given by the loop; 0: not yet seen
 	result call.ClientResult
@@ -85,6 +90,7 @@ type loop struct {
 	timer  *time.Timer
 	alone  bool // one item is being stepped, and no more wait: its packets go at once
 	out    []outgoing
+	queue  fairQueue // requests that await their step; while it has any, the loop's goroutine keeps the shard
 	calls  map[uint64]*request
 	lastID uint64
 	dead   bool          // Fatal was called: nothing is stepped any more
@@ -172,7 +178,15 @@ func (l *loop) run() {
 // await comes back with the shard once there is something to do; false: never again,
 // and the shard is this goroutine's for good.
 func (l *loop) await() bool {
-	for mine := l.dead || !l.inbox.free(); !mine; {
+	hasRequests := l.queue.requests > 0
+	if hasRequests {
+		select {
+		case <-l.timer.C:
+			l.inbox.remind()
+		default:
+		}
+	}
+	for mine := l.dead || hasRequests || !l.inbox.free(); !mine; {
 		select {
 		case <-l.inbox.wake:
 			mine = true
@@ -195,14 +209,21 @@ func (l *loop) flush() {
 
 // turn takes up what had arrived and, if it is due, the timer.
 func (l *loop) turn(items []item, due bool, taken model.Mono) {
-	l.alone = len(items) <= 1
+	l.alone = len(items)+l.queue.requests <= 1
 	for i := range items {
 		if i%maxTurn == maxTurn-1 {
 			l.journal.flush()
 		}
+		if items[i].req != nil {
+			l.queue.push(items[i].req)
+			continue
+		}
 		if l.takeUp(&items[i]); l.dead {
 			return
 		}
+	}
+	if l.serveRequests(); l.dead {
+		return
 	}
 	if due {
 		// Not before what has arrived was read: a late node would take those for silent
@@ -216,12 +237,27 @@ func (l *loop) turn(items []item, due bool, taken model.Mono) {
 	l.flush()
 }
 
+// serveRequests steps the queued requests for one slice.
+func (l *loop) serveRequests() {
+	var used time.Duration
+	for l.queue.requests > 0 && used < requestSlice && !l.dead {
+		l.queue.serveNext(func(r *request) time.Duration {
+			l.takeUp(&item{req: r})
+			took := l.clock().Mono.Sub(l.now.Mono)
+			used += took
+			return took
+		})
+	}
+}
+
 func (l *loop) takeUp(it *item) {
 	l.now = l.clock()
 	l.steps.Add(1)
 	switch {
 	case it.then != nil:
 		it.then()
+	case it.req != nil && it.req.canceled:
+		l.requests.Add(-1)
 	case it.req != nil:
 		l.requests.Add(-1)
 		l.lastID++
@@ -232,6 +268,7 @@ func (l *loop) takeUp(it *item) {
 			ID: it.req.id, Principal: it.req.principal, Call: it.req.call, Deadline: it.req.deadline,
 		})
 	case it.cancel != nil:
+		it.cancel.canceled = true
 		if l.calls[it.cancel.id] == it.cancel {
 			l.forget(it.cancel.id)
 			l.host.Step(core.Cancel{ID: it.cancel.id})
@@ -267,9 +304,15 @@ func (l *loop) closeLanes() {
 	items, _ := l.inbox.take(nil)
 	for _, it := range items {
 		if it.req != nil {
-			it.req.err = StoppingError()
-			close(it.req.done)
+			l.queue.push(it.req)
 		}
+	}
+	for l.queue.requests > 0 {
+		l.queue.serveNext(func(r *request) time.Duration {
+			r.err = StoppingError()
+			close(r.done)
+			return 0
+		})
 	}
 }
 

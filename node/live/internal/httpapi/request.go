@@ -41,6 +41,7 @@ func (s *Server) observe(next connect.ServerFunc) connect.ServerFunc {
 		t := &taken{ServerStream: stream, ctx: ctx, server: s, procedure: spec.Procedure, adapted: adapted,
 			charge: s.control.NewCharge(ctx)}
 		defer t.charge.Release()
+		defer t.endTurn()
 		return next(ctx, spec, t)
 	}
 }
@@ -61,6 +62,21 @@ type taken struct {
 
 	procedure string
 	adapted   bool // the method belongs to an Adapter
+
+	endUnsized func() // set once a listing has its turn
+}
+
+func (t *taken) endTurn() {
+	if t.endUnsized != nil {
+		t.endUnsized()
+	}
+}
+
+func methodOf(procedure string) string { return procedure[strings.LastIndexByte(procedure, '/')+1:] }
+
+// isListing reports whether the size of a method's response depends on how much the cluster holds.
+func isListing(method string) bool {
+	return strings.HasPrefix(method, "List") || method == "GetCluster" || method == "GetGroup"
 }
 
 // Receive implements connect.ServerStream.
@@ -91,12 +107,20 @@ func (t *taken) Receive(msg any) error {
 	if err := t.charge.Add(size); err != nil {
 		return t.server.rpc.WireError(err)
 	}
+	if isListing(methodOf(t.procedure)) {
+		end, err := t.server.control.BeginUnsized(t.ctx, t.procedure)
+		if err != nil {
+			return t.server.rpc.WireError(err)
+		}
+		t.endUnsized = end
+	}
 	return nil
 }
 
 // Send implements connect.ServerStream.
 func (t *taken) Send(msg any) error {
 	written, refusal := t.server.reserveResponse(t.ctx, t.procedure, proto.Size(msg.(proto.Message)))
+	t.endTurn()
 	if refusal != nil {
 		return t.server.rpc.WireError(refusal)
 	}
@@ -106,7 +130,7 @@ func (t *taken) Send(msg any) error {
 
 // reserveResponse charges a response until it is written. It refuses only those of reads, which can be repeated.
 func (s *Server) reserveResponse(ctx context.Context, procedure string, size int) (written func(), err *model.Error) {
-	method := procedure[strings.LastIndexByte(procedure, '/')+1:]
+	method := methodOf(procedure)
 	reads := method == "Fetch" || strings.HasSuffix(method, "Pull") ||
 		strings.HasPrefix(method, "Get") || strings.HasPrefix(method, "List")
 	if reads {

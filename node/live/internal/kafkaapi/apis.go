@@ -52,6 +52,19 @@ func apis() map[kmsg.Key]api {
 	}
 }
 
+// isListing reports whether the size of a request's response depends on how much the cluster holds.
+func isListing(req kmsg.Request) bool {
+	switch req := req.(type) {
+	case *kmsg.MetadataRequest:
+		return wantsAllTopics(req)
+	case *kmsg.OffsetFetchRequest:
+		return req.Topics == nil
+	case *kmsg.DescribeGroupsRequest, *kmsg.ListGroupsRequest, *kmsg.DescribeConfigsRequest:
+		return true
+	}
+	return false
+}
+
 // handle adapts a handler, which fills in a response that has kmsg's defaults.
 func handle[Q kmsg.Request, R kmsg.Response](minVersion, maxVersion int16, f func(*request, Q, R)) api {
 	return api{minVersion: minVersion, maxVersion: maxVersion,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 const (
@@ -28,9 +29,9 @@ type bodyReader struct {
 func (c *conn) readBody(r *request, loginDeadline time.Time) bool {
 	control := c.server.node.Control
 	if r.api.open {
-		r.memory = control.Logins.Hold(admission.ClientOf(c.base))
+		r.memory = control.Logins.Hold(engine.ClientOf(c.base))
 	} else {
-		r.memory = control.Requests.Hold(admission.ClientOf(c.session))
+		r.memory = control.Requests.Hold(engine.ClientOf(c.session))
 	}
 	r.hold(r.memory.Release)
 

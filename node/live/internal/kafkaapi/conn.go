@@ -246,31 +246,42 @@ func (c *conn) start(r *request) {
 	go func() {
 		defer close(done)
 		defer r.release()
+		endTurn := r.awaitTurn()
 		r.api.serve(r)
 		<-previous
-		c.respond(r)
+		parts := c.encodeResponse(r)
+		endTurn()
+		c.respond(r, parts)
 	}()
 	if r.api.open {
 		<-done
 	}
 }
 
-func (c *conn) respond(r *request) {
-	if r.response != nil {
-		if throttled, ok := r.response.(kmsg.SetThrottleResponse); ok {
-			throttled.SetThrottle(int32(r.throttled.Milliseconds()))
-		}
-		frame := appendResponse(make([]byte, 0, 512), r.header.correlation, r.response)
-		release, _ := c.server.node.Control.ReserveResponse(r.ctx, len(frame))
-		if frame == nil || release == nil {
-			c.refuse("response_limit", errors.New("the response is too large"))
-			return
-		}
-		r.hold(release)
-		parts := [][]byte{frame}
-		if r.fetched != nil {
-			parts = spliceRecords(frame, r.response.(*kmsg.FetchResponse), r.fetched)
-		}
+// encodeResponse returns the parts of a response, and charges them until the request ends. It returns nil if
+// there is nothing to send.
+func (c *conn) encodeResponse(r *request) [][]byte {
+	if r.response == nil {
+		return nil
+	}
+	if throttled, ok := r.response.(kmsg.SetThrottleResponse); ok {
+		throttled.SetThrottle(int32(r.throttled.Milliseconds()))
+	}
+	frame := appendResponse(make([]byte, 0, 512), r.header.correlation, r.response)
+	release, _ := c.server.node.Control.ReserveResponse(r.ctx, len(frame))
+	if frame == nil || release == nil {
+		c.refuse("response_limit", errors.New("the response is too large"))
+		return nil
+	}
+	r.hold(release)
+	if r.fetched != nil {
+		return spliceRecords(frame, r.response.(*kmsg.FetchResponse), r.fetched)
+	}
+	return [][]byte{frame}
+}
+
+func (c *conn) respond(r *request, parts [][]byte) {
+	if parts != nil {
 		r.body, r.response, r.appends = nil, nil, nil // the write can take long
 		r.memory.Release()
 		if !r.api.open {

@@ -9,7 +9,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
-	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 const (
@@ -122,11 +121,9 @@ func (f *fetcher) read(ready []*fetchPartition) {
 			deadline = time.Time{}
 		}
 		parallel(len(wave), func(i int) {
-			p, result := wave[i], &results[i]
-			share := room / len(wave)
-			limit := max(1, min(p.limit-p.size, share))
-			memory := max(limit, min(share, minReadBytes)) // a small read also loads a whole batch
-			result.err = f.retryThrottled(deadline, func() *model.Error { return f.readPartition(p, limit, memory, result) })
+			p := wave[i]
+			limit := max(1, min(p.limit-p.size, room/len(wave)))
+			results[i] = f.readPartition(p, limit, deadline)
 		})
 		for i, p := range wave {
 			if !f.add(p, &results[i]) {
@@ -134,58 +131,6 @@ func (f *fetcher) read(ready []*fetchPartition) {
 			}
 		}
 	}
-}
-
-type readResult struct {
-	call.FetchResult // without its batches, which can be much larger than the records
-	records          []byte
-	err              *model.Error
-}
-
-// readPartition reads at least one record, and more up to about limit bytes. Meanwhile it charges memory bytes.
-func (f *fetcher) readPartition(p *fetchPartition, limit, memory int, result *readResult) *model.Error {
-	control := f.server.node.Control
-	release, err := control.ReserveResponse(f.ctx, memory)
-	if err != nil {
-		return err
-	}
-	read, err := submit[*call.FetchResult](f.ctx, f.request, &call.Fetch{Topic: p.topic,
-		Partition: model.Partition(p.out.Partition), Offset: p.next, MaxBytes: uint32(limit), Unpacked: true}, 0)
-	if release(); err != nil {
-		return err
-	}
-	ranges := []call.PulledRange{{Range: call.Range{From: read.Offset, To: read.Next}, Batches: read.Batches}}
-	records, err := admission.WithSlot(f.ctx, control, false, ranges,
-		func() (*[]byte, *model.Error) { return f.transcode(read, limit) })
-	if err == nil {
-		result.FetchResult, result.records = *read, *records
-		result.Batches = nil
-	}
-	return err
-}
-
-// transcode returns Kafka's batches, and holds their memory until the response is written.
-func (f *fetcher) transcode(read *call.FetchResult, limit int) (*[]byte, *model.Error) {
-	size := 0
-	for _, v := range read.Batches {
-		size += v.ExpandedSize()
-	}
-	buffer, release := borrowRecords(min(size, limit))
-	records, err := kafka.AppendStored(buffer, read.Batches, read.Offset, read.Next, engine.Unpack)
-	if err != nil {
-		release()
-		return nil, model.Errorf(model.DataLoss, "%v", err)
-	}
-	if cap(records) > cap(buffer) { // the estimate was too low
-		release()
-		release = func() {}
-	}
-	if err := f.chargeRecords(cap(records)); err != nil {
-		release()
-		return nil, err
-	}
-	f.hold(release)
-	return &records, nil
 }
 
 // add puts a partition's records into the response, and reports whether more can follow.

@@ -45,7 +45,7 @@ func hostPort(b call.BrokerStatus) (string, int32) {
 }
 
 func (r *request) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
-	c := &call.GetRouting{AllTopics: req.Topics == nil || req.Version == 0 && len(req.Topics) == 0}
+	c := &call.GetRouting{AllTopics: wantsAllTopics(req)}
 	for _, t := range req.Topics {
 		if t.Topic != nil {
 			c.Topics = append(c.Topics, *t.Topic)
@@ -221,4 +221,8 @@ func (s *Server) otherBroker(all []call.BrokerStatus) call.BrokerStatus {
 		return all[0]
 	}
 	return others[s.referrals.Add(1)%uint64(len(others))]
+}
+
+func wantsAllTopics(req *kmsg.MetadataRequest) bool {
+	return req.Topics == nil || (req.Version == 0 && len(req.Topics) == 0)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 const maxTranscoders = 4
@@ -35,7 +36,7 @@ func (p *publisher) attempt(ctx context.Context) *model.Error {
 	if err := node.Guard.CheckPublishQuota(ctx); err != nil {
 		return p.checkSession(err)
 	}
-	memory := node.Control.Conversions.Hold(admission.ClientOf(ctx))
+	memory := node.Control.Conversions.Hold(engine.ClientOf(ctx))
 	defer memory.Release()
 	c, err := p.convert(ctx, memory)
 	if err != nil || p.invalid != nil {

@@ -43,8 +43,6 @@ type request struct {
 	mu        sync.Mutex
 	releases  []func()
 	throttled time.Duration // by a quota
-	// See chargeRecords.
-	recordBytes, chargedBytes int
 }
 
 // refusal is the reason for closing a connection.
@@ -69,6 +67,18 @@ func (r *request) cancelWith(other context.Context) {
 		stop()
 		cancel()
 	})
+}
+
+// awaitTurn delays a listing until it may build its response.
+func (r *request) awaitTurn() (end func()) {
+	if !isListing(r.body) {
+		return func() {}
+	}
+	end, err := r.server.node.Control.BeginUnsized(r.ctx, r.header.key.Name())
+	if err != nil {
+		return func() {} // r.ctx has ended, so the handler's calls fail at once
+	}
+	return end
 }
 
 // awaitsResponse is false only for a Produce request with acks=0.

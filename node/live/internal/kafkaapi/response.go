@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/net/callnet"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 )
@@ -28,23 +27,6 @@ func borrowRecords(size int) (buffer []byte, release func()) {
 		b = new(make([]byte, 0, 1<<class))
 	}
 	return *b, func() { recordBuffers[class].Put(b) }
-}
-
-// chargeRecords counts records against the node's response budget until the response is written.
-// The budget ignores small sizes, so this charges their sum, in steps that it does not ignore.
-func (r *request) chargeRecords(size int) *model.Error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if total := r.recordBytes + size; total >= admission.LargeResponseBytes && total > r.chargedBytes {
-		step := max(total-r.chargedBytes, admission.LargeResponseBytes)
-		release, err := r.server.node.Control.ReserveResponse(r.ctx, step)
-		if err != nil {
-			return err
-		}
-		r.releases, r.chargedBytes = append(r.releases, release), r.chargedBytes+step
-	}
-	r.recordBytes += size
-	return nil
 }
 
 // spliceRecords inserts each partition's records into the frame of a Fetch response that was encoded

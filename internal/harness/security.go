@@ -3,6 +3,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -135,12 +136,24 @@ func (s *Security) Transport(t *http.Transport) http.RoundTripper {
 		return t
 	}
 	t.DialTLSContext = s.dial
-	return securedTransport{t, s}
+	return securedTransport{Transport: t, security: s}
+}
+
+// TransportAs is Transport with the given token for all requests.
+func (s *Security) TransportAs(token string, t *http.Transport) http.RoundTripper {
+	t.DialTLSContext = s.dial
+	return securedTransport{Transport: t, security: s, token: token}
+}
+
+// Dial opens a TLS connection to a node.
+func (s *Security) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	return s.dial(ctx, network, address)
 }
 
 type securedTransport struct {
 	*http.Transport
 	security *Security
+	token    string // empty: the load's or the admin's
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -152,7 +165,7 @@ func (t securedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		req = req.Clone(req.Context())
 		req.URL.Scheme = "https"
-		req.Header.Set("Authorization", "Bearer "+token)
+		req.Header.Set("Authorization", "Bearer "+cmp.Or(t.token, token))
 	}
 	return t.Transport.RoundTrip(req)
 }

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"runtime"
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/harness"
 	"github.com/tapedeck/tapedeck/tools/chaos/internal/neighbor"
 )
@@ -16,9 +16,10 @@ import (
 // Limits of each node in the noisy-neighbor scenario. The kernel enforces the file limit. The
 // memory limit is passed as --memory and compared with the peak RSS, which needs no privileges.
 const (
-	noisyMemoryMiB = 512
+	noisyMemoryMiB = 256
 	noisyOpenFiles = 1024
 	phaseTimeout   = 5 * time.Minute
+	restartPhase   = "restart"
 )
 
 // publishSample is one acknowledged publish of the steady load, in time since the load began.
@@ -31,6 +32,7 @@ type noisyPhase struct {
 	// elections are the new Raft terms of the groups that existed when the phase began.
 	// Leadership transfers count too.
 	elections uint64
+	throttled int   // requests of the steady load, which its clients then repeated
 	peakMiB   int64 // of any node process, since it started
 }
 
@@ -42,24 +44,31 @@ type noisyRun struct {
 
 // noisyNeighbor runs demanding workloads on small nodes, beside a steady load whose history is checked.
 // It fails if a node exits or its peak RSS exceeds the memory limit, if a steady publish fails, or if any
-// result is wrong. It creates no cgroup, so page cache and socket buffers do not count. Latency and
-// elections are reported, but do not fail the run. After the final rolling restart, all partitions must
-// be complete and the long nacks still in effect.
+// result is wrong. Before the final rolling restart, so does an election or a throttled request of the steady
+// load. After it, all partitions must be complete and the long nacks still in effect. The scenario creates no
+// cgroup, so page cache and socket buffers do not count. Latency is reported, but does not fail the run.
 func (s *stage) noisyNeighbor(ctx context.Context) error {
 	if runtime.GOOS != "linux" {
 		return errors.New("this scenario reads /proc and needs Linux")
 	}
-	c, err := s.NewCluster(s.nodes, "--memory", fmt.Sprint(noisyMemoryMiB, "MiB"))
+	s.Secured = true // budgets are shared by principal
+	c, err := s.NewCluster(s.nodes, "--memory", fmt.Sprint(noisyMemoryMiB, "MiB"), "--push-allow", "loopback")
 	if err != nil {
 		return err
+	}
+	brokers, err := s.FreeAddresses(len(c.Nodes))
+	if err != nil {
+		return err
+	}
+	for i, node := range c.Nodes {
+		node.Flags = append(node.Flags, "--kafka-listen", brokers[i])
 	}
 	c.OpenFiles = noisyOpenFiles
 	n, err := s.begin(ctx, c, loadConfig{producers: 4, rate: max(s.rate/4, 1), size: 400, replicas: 3, consumers: 1})
 	if err != nil {
 		return err
 	}
-	neighbors, err := neighbor.New(c.Security.LoadConfig(c.Addresses()...), c.Security.Transport(&http.Transport{}),
-		s.Say)
+	neighbors, err := neighbor.New(ctx, c, brokers[0], s.Say)
 	if err != nil {
 		return err
 	}
@@ -72,10 +81,12 @@ func (s *stage) noisyNeighbor(ctx context.Context) error {
 		run  func(context.Context) error
 	}{
 		{"quiet", func(ctx context.Context) error { harness.Sleep(ctx, s.time); return nil }},
+		{"setup", neighbors.PrepareTenants},
+		{"tenants", neighbors.RunTenants},
 		{"noisy", neighbors.Run},
 		{"bulk", neighbors.Bulk},
 		{"connections", func(ctx context.Context) error { return neighbors.Connections(ctx, noisyOpenFiles*3/2) }},
-		{"restart", func(ctx context.Context) error { return errors.Join(r.restartAll(ctx), neighbors.Verify(ctx)) }},
+		{restartPhase, func(ctx context.Context) error { return errors.Join(r.restartAll(ctx), neighbors.Verify(ctx)) }},
 	} {
 		if err := r.measure(ctx, p.name, p.run); err != nil {
 			failures = append(failures, fmt.Errorf("phase %s: %w", p.name, err))
@@ -99,6 +110,7 @@ func (r *noisyRun) measure(ctx context.Context, name string, run func(context.Co
 		return err
 	}
 	phase := noisyPhase{name: name, from: time.Since(r.steady.began)}
+	throttledBefore := r.steady.rec.count(model.ReasonThrottled)
 	running, cancel := context.WithTimeout(ctx, phaseTimeout+r.time)
 	defer cancel()
 	done := make(chan error, 1)
@@ -116,7 +128,12 @@ func (r *noisyRun) measure(ctx context.Context, name string, run func(context.Co
 	runErr := <-done
 	phase.to = time.Since(r.steady.began)
 	phase.elections, err = r.steady.cluster.Elections(ctx, before)
+	phase.throttled = r.steady.rec.count(model.ReasonThrottled) - throttledBefore
 	r.phases = append(r.phases, phase)
+	if disturbed := phase.elections > 0 || phase.throttled > 0; disturbed && name != restartPhase {
+		err = errors.Join(err, fmt.Errorf("%d elections and %d throttled requests of the steady load; want none",
+			phase.elections, phase.throttled))
+	}
 	if phase.peakMiB == 0 || phase.peakMiB > noisyMemoryMiB {
 		err = errors.Join(err, fmt.Errorf("the peak RSS is %d MiB; want 1 to %d", phase.peakMiB, noisyMemoryMiB))
 	}
@@ -142,8 +159,8 @@ func (r *noisyRun) restartAll(ctx context.Context) error {
 func (r *noisyRun) report() {
 	r.steady.mu.Lock()
 	defer r.steady.mu.Unlock()
-	fmt.Printf("\n%-12s %8s %10s %13s %10s %9s %9s %9s %10s\n",
-		"phase", "seconds", "elections", "peak RSS MiB", "publishes", "p50 ms", "p99 ms", "max ms", "p99/quiet")
+	fmt.Printf("\n%-12s %8s %10s %10s %13s %10s %9s %9s %9s %10s\n",
+		"phase", "seconds", "elections", "throttled", "peak RSS MiB", "publishes", "p50 ms", "p99 ms", "max ms", "p99/quiet")
 	var quiet float64
 	for i, p := range r.phases {
 		var ms []float64
@@ -152,7 +169,8 @@ func (r *noisyRun) report() {
 				ms = append(ms, (s.acked-s.sent).Seconds()*1000)
 			}
 		}
-		fmt.Printf("%-12s %8.1f %10d %13d %10d", p.name, (p.to - p.from).Seconds(), p.elections, p.peakMiB, len(ms))
+		fmt.Printf("%-12s %8.1f %10d %10d %13d %10d",
+			p.name, (p.to - p.from).Seconds(), p.elections, p.throttled, p.peakMiB, len(ms))
 		if slices.Sort(ms); len(ms) > 0 {
 			p99 := ms[len(ms)*99/100]
 			if i == 0 {

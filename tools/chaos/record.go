@@ -75,6 +75,13 @@ func (r *recorder) invoke(client checker.ClientID, request call.Client) callhist
 	}
 }
 
+// count returns the number of recorded errors with a reason.
+func (r *recorder) count(reason model.Reason) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.reasons[reason]
+}
+
 func (r *recorder) complain(format string, args ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

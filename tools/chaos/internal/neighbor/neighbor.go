@@ -1,6 +1,7 @@
 // Package neighbor holds the workloads of the noisy-neighbor scenario. Each uses its own topic
 // and checks its own outcome. The noisy phase runs these at once: expensive filters, oversized and
 // malformed requests, 1,100 partitions, 50 workers, a busy key, failing handlers and long nacks.
+// The tenants phase runs those of tenants.go, each as a principal of its own.
 package neighbor
 
 import (
@@ -8,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,6 +19,7 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 type subscription = tapedeckv1.CreateSubscriptionRequest
@@ -25,30 +28,52 @@ const shared = tapedeckv1.Mode_MODE_SHARED
 
 // Neighbors runs workloads against one cluster.
 type Neighbors struct {
+	cluster   *harness.Cluster
 	addresses []string
+	broker    string            // the first node's Kafka address
+	tokens    map[string]string // by tenant
+	endpoint  *pushEndpoint     // set by PrepareTenants
 	client    *client.Client
 	http      *http.Client
 	rpc       tapedeckv1connect.PubSubServiceClient // of the first node, without retries
 	log       func(format string, args ...any)
 }
 
-// New returns workloads for the nodes in cfg. Requests that bypass the Go client use raw.
-func New(cfg client.Config, raw http.RoundTripper, log func(format string, args ...any)) (*Neighbors, error) {
-	cfg.CallTimeout = 2 * time.Minute
-	c, err := client.New(cfg)
+// New returns workloads for a running cluster with authentication. They do not use the principal of its steady load.
+func New(ctx context.Context, c *harness.Cluster, broker string, log func(format string, args ...any),
+) (*Neighbors, error) {
+	token, err := newPrincipal(ctx, c, "neighbor", "publish,consume,manage *", "monitor")
 	if err != nil {
 		return nil, err
 	}
-	n := &Neighbors{addresses: cfg.Addresses, client: c, log: log, http: &http.Client{Transport: raw}}
+	n := &Neighbors{cluster: c, addresses: c.Addresses(), broker: broker, tokens: map[string]string{}, log: log,
+		http: &http.Client{Transport: c.Security.TransportAs(token, &http.Transport{})}}
+	n.client, err = client.New(client.Config{Addresses: n.addresses, Token: token, CallTimeout: 2 * time.Minute,
+		TLSFiles: client.TLSFiles{CA: c.Security.CAFile()}})
+	if err != nil {
+		return nil, err
+	}
 	n.rpc = tapedeckv1connect.NewPubSubServiceClient(
 		connect.NewClient(connecthttp.NewTransport(n.http, "http://"+n.addresses[0])))
 	return n, nil
 }
 
-// Close closes idle connections.
+// newPrincipal returns a token of a principal, and grants it permissions.
+func newPrincipal(ctx context.Context, c *harness.Cluster, name string, grants ...string) (string, error) {
+	token, err := c.CLI().Run(ctx, "token create "+name, "")
+	for _, grant := range grants {
+		err = errors.Join(err, c.CLI().RunAll(ctx, "acl grant "+name+" "+grant))
+	}
+	return strings.TrimSpace(token), err
+}
+
+// Close closes idle connections and the push endpoint.
 func (n *Neighbors) Close() {
 	n.client.Close()
 	n.http.CloseIdleConnections()
+	if n.endpoint != nil {
+		n.endpoint.Close()
+	}
 }
 
 // workloads maps topic names to the functions that use them.

@@ -228,10 +228,10 @@ func (s *Shard) maybeCheckpoint() {
 	var bases []JournalRecord
 	var marks []SegmentMark
 	for _, m := range s.members {
-		applied, payload := m.r.Checkpoint()
+		applied, payload := m.r.CheckpointPieces()
 		st.members = append(st.members, memberState{m.g, applied})
 		bases = append(bases, JournalRecord{Type: RecordBase, Group: m.id,
-			Index: applied.Index, Term: applied.Term, Payload: wire.Pieces{payload}})
+			Index: applied.Index, Term: applied.Term, Payload: payload})
 		if p, ok := m.partition(); ok {
 			marks = append(marks, markOf(m.id, p, m.resetAt))
 		}
@@ -239,7 +239,9 @@ func (s *Shard) maybeCheckpoint() {
 			bases = append(bases, JournalRecord{Type: RecordReset, Group: m.id, Index: uint64(*m.resetAt)})
 		}
 	}
-	j.startCheckpoint(bases, wire.Encode(&st), marks)
+	state := wire.NewSplit() // so that large snapshots are copied once
+	st.Code(&state)
+	j.startCheckpoint(bases, state.Pieces().Join(), marks)
 }
 
 func (j *journalState) startCheckpoint(bases []JournalRecord, state []byte, marks []SegmentMark) {

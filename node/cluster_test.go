@@ -29,6 +29,8 @@ type cluster struct {
 	cfg   core.Config
 	notes []string      // what nodes had to say
 	lane  time.Duration // that work on a lane takes
+
+	received func(to model.NodeID, packet []byte) // optional
 }
 
 type testNode struct {
@@ -74,6 +76,7 @@ func (q todo) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
 func (q *todo) Push(x any)   { *q = append(*q, x.(item)) }
 func (q *todo) Pop() any {
 	x := (*q)[len(*q)-1]
+	(*q)[len(*q)-1] = item{}
 	*q = (*q)[:len(*q)-1]
 	return x
 }
@@ -236,6 +239,9 @@ func (n *testNode) Send(to model.NodeID, packet [][]byte) {
 	n.c.at(200*time.Microsecond, func() {
 		if q := n.c.nodes[to]; q.host != nil {
 			q.gotEntries(data)
+			if n.c.received != nil {
+				n.c.received(to, data)
+			}
 			q.host.Step(core.Packet{From: n.id, Data: data})
 		}
 	})

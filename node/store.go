@@ -119,7 +119,7 @@ func (h *Host) runStore(st *store) {
 	if st.running || len(ops) == 0 && len(syncs) == 0 {
 		return
 	}
-	st.ops, st.syncs = st.ops[len(ops):], st.syncs[len(syncs):]
+	st.ops, st.syncs = dropFirst(st.ops, len(ops)), dropFirst(st.syncs, len(syncs))
 	if len(ops) == 0 && !st.dirty {
 		settle(syncs, nil)
 		return
@@ -146,6 +146,15 @@ func (h *Host) runStore(st *store) {
 			h.checkBehind()
 		}
 	})
+}
+
+// dropFirst returns a queue without its first n items. Even an empty slice of the same array would
+// keep those items, and the batches and checkpoints that they refer to, in memory.
+func dropFirst[T any](queue []T, n int) []T {
+	if n == 0 {
+		return queue
+	}
+	return append([]T(nil), queue[n:]...)
 }
 
 // appends is what of the operations comes before any other kind.
@@ -239,7 +248,9 @@ func (st *store) do(op core.Effect) error {
 // for the next operation or checkpoint to try again; any other error stops the node,
 // and a sync that failed does whatever its error was: what it was for may be gone.
 func (h *Host) ranStore(st *store, left []core.Effect, answers []core.Event, syncs []func(error), err error) {
-	st.ops = append(left[:len(left):len(left)], st.ops...)
+	if len(left) > 0 {
+		st.ops = slices.Concat(left, st.ops)
+	}
 	for _, ev := range answers {
 		h.Step(ev)
 	}

@@ -76,7 +76,7 @@ func (m *Machine) Snapshot() []byte {
 	if !m.state.used {
 		return nil
 	}
-	return wire.Encode(&m.state)
+	return wire.Append(make([]byte, 0, m.state.bytes), &m.state)
 }
 
 // HasOwners reports whether a group is charged to a principal. The snapshot then needs cluster version 4.

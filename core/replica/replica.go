@@ -521,6 +521,12 @@ func (r *Replica) MayCheckpoint() bool {
 // Checkpoint returns the group's share of a checkpoint and the payload of the
 // base record that starts the journal's next generation. Only if MayCheckpoint.
 func (r *Replica) Checkpoint() (a Applied, payload []byte) {
+	a, pieces := r.CheckpointPieces()
+	return a, pieces.Join()
+}
+
+// CheckpointPieces is Checkpoint with a payload that refers to large entries instead of copying them.
+func (r *Replica) CheckpointPieces() (a Applied, payload wire.Pieces) {
 	// The log as the journal's FIFO will have it: what is durable, then the
 	// writes under way, each replacing everything from its first entry on.
 	es := r.log.entries[min(uint64(len(r.log.entries)), r.applied+1-r.log.first):]
@@ -535,5 +541,7 @@ func (r *Replica) Checkpoint() (a Applied, payload []byte) {
 		r.cfg.Probe.Hit(probe.CheckpointDuringWrites)
 	}
 	b := base{hard: r.hard, applied: r.applied, appliedTerm: r.appliedTerm, conf: r.conf, entries: es}
-	return Applied{r.applied, r.appliedTerm, r.conf, r.machine.Snapshot()}, wire.Encode(&b)
+	c := wire.NewSplit()
+	b.Code(&c)
+	return Applied{r.applied, r.appliedTerm, r.conf, r.machine.Snapshot()}, c.Pieces()
 }

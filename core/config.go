@@ -101,6 +101,7 @@ type Limits struct {
 	NodeScheduleBytes int           // ScheduleBytes of all topics together, 256 MiB
 	TransferBytes     int           // scheduled messages that are being released or copied, 64 MiB
 	BackgroundReads   int           // concurrent reads of scheduled messages and, apart from them, redrive steps, 32 each
+	AppendWindowBytes int           // large batches in flight from this node's clients, 16 MiB, then others wait
 }
 
 // WithDefaults fills zero fields.
@@ -154,6 +155,7 @@ func (l Limits) withDefaults() Limits {
 	def(&l.NodeScheduleBytes, 256<<20)
 	def(&l.TransferBytes, 64<<20)
 	def(&l.BackgroundReads, 32)
+	def(&l.AppendWindowBytes, 16<<20)
 	return l
 }
 

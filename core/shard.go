@@ -138,7 +138,7 @@ func New(cfg Config) *Shard {
 	s.copier = copier{env: e, s: s, asks: map[uint64]*member{}, syncs: map[uint64]*member{}}
 	s.gate = gateway.New(gateway.Config{TryTimeout: cfg.Timing.TryTimeout, LeaderWait: cfg.Timing.LeaderWait,
 		MaxRequests: cfg.Limits.Requests, Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack,
-		ReadBytes:   (cfg.Limits.StepBytes + 1) / 2,
+		ReadBytes: (cfg.Limits.StepBytes + 1) / 2, AppendWindowBytes: cfg.Limits.AppendWindowBytes,
 		ObjectStore: cfg.ObjectStore, MaxRedrives: cfg.Limits.BackgroundReads}, gateHost{s})
 	s.scheduling.Windows.Limit = cfg.Limits.NodeScheduleBytes
 	s.scheduling.Reads.Limit = cfg.Limits.BackgroundReads

@@ -1,44 +1,85 @@
 package gateway
 
 import (
+	"cmp"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// A few large batches fill the send queue to a peer, whether they are forwarded or replicated.
-// The gateway therefore limits the large appends in flight, and starts them in order of arrival.
 const (
-	appendWindowBytes = 16 << 20
-	// One slow partition must leave room for the others.
-	partitionWindowBytes = appendWindowBytes / 2
-	largeAppendBytes     = 64 << 10
-	// Idempotent producers limit their own requests, and need them to stay in sequence.
-	largeIdempotentBytes = 2 << 20
+	defaultAppendWindowBytes = 16 << 20
+	largeAppendBytes         = 64 << 10
 )
 
-// largeSize returns the size of a large append, and 0 for any other request.
-func (a *ask) largeSize() int {
-	r, ok := a.req.(*call.Append)
-	if !ok || len(r.Batch) <= largeAppendBytes {
-		return 0
+// appendWindow limits the large appends in flight, and starts them in order of arrival. Every replica holds
+// them in memory, and every other publish waits behind them in the send queues and the journal.
+//
+// The batches of an idempotent producer leave the queue in sequence, small ones included. A batch starts at
+// once if a later one already takes room, because the partition makes that one wait for it.
+type appendWindow struct {
+	started []*ask // in flight, or waiting for a leader
+	queued  []*ask
+}
+
+// appendSize returns the size of an append, and 0 for any other request.
+func (a *ask) appendSize() int {
+	if r, ok := a.req.(*call.Append); ok {
+		return len(r.Batch)
 	}
-	if len(r.Batch) <= largeIdempotentBytes && a.properties().Repeatable() {
-		return 0
+	return 0
+}
+
+// precedes reports whether two appends are from one idempotent producer to one partition, and a is the earlier.
+func (a *ask) precedes(b *ask) bool {
+	if a.group != b.group {
+		return false
 	}
-	return len(r.Batch)
+	first, second := batch.View(a.req.(*call.Append).Batch), batch.View(b.req.(*call.Append).Batch)
+	sameProducer := first.Producer() != 0 && first.Producer() == second.Producer() && first.Epoch() == second.Epoch()
+	return sameProducer && first.Sequence() < second.Sequence()
+}
+
+// enqueue adds an append to the queue, unless it needs no room.
+func (w *appendWindow) enqueue(a *ask) bool {
+	position := len(w.queued)
+	if i := slices.Index(w.started, a); i >= 0 {
+		w.started = slices.Delete(w.started, i, i+1)
+		position = 0 // another try keeps its place
+	}
+	followsQueued := false
+	for i, other := range w.queued {
+		if other.precedes(a) {
+			followsQueued = true
+			position = max(position, i+1)
+		} else if a.precedes(other) {
+			position = min(position, i)
+			break
+		}
+	}
+	if a.appendSize() <= largeAppendBytes && !followsQueued {
+		return false
+	}
+	w.queued = slices.Insert(w.queued, position, a)
+	return true
 }
 
 // waitForWindow reports whether an ask must wait for others. If so, it schedules the next attempt.
 func (g *Gateway) waitForWindow(a *ask) bool {
-	if a.largeSize() == 0 {
+	w := &g.window
+	if a.appendSize() == 0 {
 		return false
 	}
-	if !slices.Contains(g.largeAppends, a) {
-		g.largeAppends = append(g.largeAppends, a)
+	if !a.queued && !w.enqueue(a) {
+		return false
 	}
-	if slices.Contains(g.admissible(a), a) {
+	awaited := slices.ContainsFunc(w.started, func(other *ask) bool { return other.inFlight && a.precedes(other) })
+	if awaited || slices.Contains(g.admissible(), a) {
+		a.queued = false
+		w.queued = remove(w.queued, a)
+		w.started = append(w.started, a)
 		return false
 	}
 	a.queued = true
@@ -48,27 +89,26 @@ func (g *Gateway) waitForWindow(a *ask) bool {
 	return true
 }
 
-// admissible returns, in order of arrival, the appends that can start now: queued ones, and next if it is not nil.
-// Appends that are waiting for a leader or for an unresponsive node take no room.
-// One batch always fits an empty window.
-func (g *Gateway) admissible(next *ask) []*ask {
+// admissible returns the queued appends that can start now, in order. Appends that are waiting for a leader
+// or for an unresponsive node take no room. One batch always fits an empty window.
+func (g *Gateway) admissible() []*ask {
+	limit := cmp.Or(g.cfg.AppendWindowBytes, defaultAppendWindowBytes)
 	total, used := 0, map[model.GroupID]int{}
-	for _, a := range g.largeAppends {
+	for _, a := range g.window.started {
 		if a.inFlight && !g.muted(a.node) {
-			total += a.largeSize()
-			used[a.group] += a.largeSize()
+			total += a.appendSize()
+			used[a.group] += a.appendSize()
 		}
 	}
 	var asks []*ask
-	for _, a := range g.largeAppends {
-		if !a.queued && a != next {
-			continue
+	for _, a := range g.window.queued {
+		size := a.appendSize()
+		used[a.group] += size
+		if used[a.group] > max(limit/2, size) {
+			continue // one slow partition must leave room for the others
 		}
-		size := a.largeSize()
-		if used[a.group] += size; used[a.group] > max(partitionWindowBytes, size) {
-			continue
-		}
-		if total += size; total > max(appendWindowBytes, size) {
+		total += size
+		if total > max(limit, size) {
 			break
 		}
 		asks = append(asks, a)
@@ -76,16 +116,27 @@ func (g *Gateway) admissible(next *ask) []*ask {
 	return asks
 }
 
-// leaveWindow wakes the asks that can take the place of a.
+// leaveWindow takes an ask out of the window, and wakes those that can take its place.
 func (g *Gateway) leaveWindow(a *ask) {
-	if a.largeSize() == 0 {
+	w := &g.window
+	switch {
+	case a.queued:
+		a.queued = false
+		w.queued = remove(w.queued, a)
+	case a.appendSize() > 0 && slices.Contains(w.started, a):
+		w.started = remove(w.started, a)
+	default:
 		return
 	}
-	g.largeAppends = slices.DeleteFunc(g.largeAppends, func(other *ask) bool { return other == a })
-	for _, other := range g.admissible(nil) {
+	for _, other := range g.admissible() {
 		if other.due > g.h.Now() {
 			other.due = g.h.Now()
 			g.schedule(other)
 		}
 	}
+}
+
+func remove(asks []*ask, a *ask) []*ask {
+	i := slices.Index(asks, a)
+	return slices.Delete(asks, i, i+1)
 }

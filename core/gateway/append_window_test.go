@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -42,7 +43,7 @@ func TestLargeAppendsTakeTurns(t *testing.T) {
 	f.g.Tick()
 	f.answer(sent(9), &call.Appended{})
 	f.answer(sent(1), &call.Appended{})
-	if f.idle(); len(f.g.largeAppends) > 0 {
+	if f.idle(); f.g.window.size() > 0 {
 		t.Error("the window retains finished appends")
 	}
 
@@ -72,7 +73,47 @@ func TestSlowPartitionLeavesRoomInWindow(t *testing.T) {
 		f.answer(f.next(), &call.Appended{})
 		f.g.Tick()
 	}
-	if len(f.asks) > 0 || len(f.g.largeAppends) != 20 {
-		t.Errorf("%d more appends were sent, and %d remain; want 0 and 20", len(f.asks), len(f.g.largeAppends))
+	if len(f.asks) > 0 || f.g.window.size() != 20 {
+		t.Errorf("%d more appends were sent, and %d remain; want 0 and 20", len(f.asks), f.g.window.size())
+	}
+}
+
+func (w *appendWindow) size() int { return len(w.started) + len(w.queued) }
+
+func TestWindowKeepsIdempotentBatchesInSequence(t *testing.T) {
+	const large, small = 900 << 10, 10
+	f := newFake(t)
+	f.g.cfg.AppendWindowBytes = 2 << 20 // one large batch per partition
+	send := func(sequence model.Sequence, size int) {
+		b := batch.Encode([]batch.Message{{Payload: make([]byte, size)}},
+			batch.Options{Producer: 7, Epoch: 1, Sequence: sequence})
+		f.g.RequestGroup(uint64(sequence)+1, model.FirstPartitionGroup, &call.Append{Batch: b}, f.now.Add(time.Minute))
+	}
+	sent := func(want model.Sequence) try {
+		t.Helper()
+		f.g.Tick()
+		a := f.next()
+		if got := batch.View(a.req.(*call.Append).Batch).Sequence(); got != want {
+			t.Fatalf("sent sequence %d; want %d", got, want)
+		}
+		return a
+	}
+	send(1, large)
+	send(0, large) // the window is full, but the partition waits for this batch
+	second, first := sent(1), sent(0)
+	send(3, large)
+	send(4, small)
+	send(2, large)
+	if f.pass(time.Second / 2); len(f.asks) > 0 {
+		t.Fatal("a batch overtook the queue")
+	}
+	f.answer(first, &call.Appended{})
+	f.answer(second, &call.Appended{})
+	f.answer(sent(2), &call.Appended{})
+	fourth, fifth := sent(3), sent(4)
+	f.answer(fourth, &call.Appended{})
+	f.answer(fifth, &call.Appended{})
+	if f.g.window.size() > 0 {
+		t.Error("the window retains finished appends")
 	}
 }

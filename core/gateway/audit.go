@@ -18,8 +18,11 @@ func (g *Gateway) Audit(a *audit.Report) {
 	for _, w := range g.waiters {
 		a.Require("only open requests wait for the catalog", !w.rq.done)
 	}
-	for _, c := range g.largeAppends {
-		a.Require("only open calls use the append window", g.asks[c.id] == c)
+	for _, c := range g.window.started {
+		a.Require("only open calls use the append window", g.asks[c.id] == c && !c.queued)
+	}
+	for _, c := range g.window.queued {
+		a.Require("only open calls wait for the append window", g.asks[c.id] == c && c.queued)
 	}
 	g.redrives.Audit(a, "redrives")
 	a.Pending("requests", len(g.requests))

@@ -67,4 +67,6 @@ type Config struct {
 	ReadBytes   int           // what the concurrent reads of one pull should return in total; 0: no limit
 	ObjectStore bool          // the node has one
 	MaxRedrives int           // that hold messages at once, while others wait; 0: no limit
+
+	AppendWindowBytes int // of large batches in flight, while others wait; 0: 16 MiB
 }

@@ -54,7 +54,7 @@ type Gateway struct {
 	access   access
 	redrives nodelimit.Budget
 
-	largeAppends []*ask // in order of arrival
+	window appendWindow
 }
 
 // New makes a gateway.

@@ -71,7 +71,7 @@ func (g *Gateway) newAsk(rq *request, group model.GroupID, req call.Request, wai
 
 func (g *Gateway) try(a *ask) {
 	if a.queued {
-		a.queued, a.last = false, nil
+		a.last = nil
 	}
 	node, leads := g.leader(a.group)
 	if n, ok := g.h.Leader(a.group); ok && a.stays() {
@@ -92,6 +92,7 @@ func (g *Gateway) try(a *ask) {
 	if !leads {
 		var ok bool
 		if node, ok = g.inTurn(a); !ok {
+			g.leaveWindow(a)
 			g.retry(a, 0)
 			return
 		}

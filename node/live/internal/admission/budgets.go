@@ -78,6 +78,7 @@ func NewBudgets(cfg Resources) Budgets {
 	l.SegmentQueueBytes = cmp.Or(l.SegmentQueueBytes, share(16, minQueueBytes, most.SegmentQueueBytes))
 	// Recovery reads the journal since the last checkpoint into memory.
 	l.CheckpointBytes = cmp.Or(l.CheckpointBytes, share(64, 4<<20, most.CheckpointBytes))
+	l.AppendWindowBytes = cmp.Or(l.AppendWindowBytes, int(share(64, 4<<20, int64(most.AppendWindowBytes))))
 	l.GroupBytes = cmp.Or(l.GroupBytes, int(share(32, 8<<20, int64(cmp.Or(l.StateBytes, most.StateBytes)/2))))
 	l.NodeScheduleBytes = cmp.Or(l.NodeScheduleBytes, int(share(16, minQueueBytes, int64(most.NodeScheduleBytes))))
 	l.TransferBytes = cmp.Or(l.TransferBytes, int(share(32, model.MaxRequestBytes, int64(most.TransferBytes))))

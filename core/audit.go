@@ -31,6 +31,8 @@ func (s *Shard) Audit() *AuditReport {
 	a.Pending("segment fsyncs", len(s.copier.syncs))
 	a.Pending("copy requests", len(s.copier.asks))
 	a.Pending("replica removals", len(s.leaving))
+	a.Equal("bulk bytes in the journal queue", s.journal.bulkBytes,
+		audit.Sum(s.journal.queue, func(q queued) int { return q.bulkBytes() }))
 	a.Pending("a checkpoint", audit.Count(s.journal.checkpoint != 0))
 	a.Pending("disk backpressure", audit.Count(s.behind, s.journal.disk.Hangs))
 	for _, p := range s.peers.all {

@@ -48,8 +48,9 @@ type (
 	// the bytes that wait to be written to segments.
 	DiskSpace struct{ Free, Queued uint64 }
 	// SegmentsBehind says that more than Limits.SegmentQueueBytes wait to be written
-	// to segments, or that it is less than half of that again.
-	SegmentsBehind struct{ Behind bool }
+	// to segments, or that it is less than half of that again. With OnlyBulk, that is not
+	// true of the batches below BulkBytes alone, so those are still accepted.
+	SegmentsBehind struct{ Behind, OnlyBulk bool }
 	// ReadDone answers Read and ReadAt with a run of checked batches.
 	ReadDone struct {
 		ID   uint64

@@ -49,9 +49,11 @@ type journalState struct {
 	durable    uint64 // highest known durable, counted over all
 	queue      []queued
 	waiting    int // bytes of queue
+	bulkBytes  int // of those, in bulk records
 	generation uint64
 	bytes      int64 // appended in this generation behind its bases
 	baseBytes  int64 // of the bases that this generation began with
+	stateBytes int64 // of the last checkpoint
 	records    int
 	marked     uint64     // sequence of the last sync mark
 	synced     uint64     // sequence of the last record that asked for a sync
@@ -70,6 +72,7 @@ func (j *journalState) append(rec JournalRecord, sync bool, m *member, then func
 		q := queued{j.sequence, rec.Payload.Len() + recordBytes, m, then}
 		j.queue = append(j.queue, q)
 		j.waiting += q.bytes
+		j.bulkBytes += q.bulkBytes()
 	}
 	j.count(&rec)
 	j.records++
@@ -93,8 +96,22 @@ func (j *journalState) count(rec *JournalRecord) {
 	j.space.Journaled(bytes)
 }
 
-// full says that too much waits for the disk.
-func (j *journalState) full(l *Limits) bool { return j.waiting > l.JournalQueueBytes }
+// full says that too much waits for the disk to accept a record of the given size. Bulk records
+// do not count against small ones, so up to twice the limit can wait.
+func (j *journalState) full(size int) bool {
+	if size < BulkBytes {
+		return j.waiting-j.bulkBytes > j.cfg.Limits.JournalQueueBytes
+	}
+	return j.waiting > j.cfg.Limits.JournalQueueBytes
+}
+
+// bulkBytes returns the size of a bulk record, and 0 for a small one.
+func (q *queued) bulkBytes() int {
+	if q.bytes < BulkBytes+recordBytes {
+		return 0
+	}
+	return q.bytes
+}
 
 func (j *journalState) write(rec JournalRecord, sync bool) uint64 {
 	return j.append(rec, sync, nil, nil)
@@ -114,6 +131,7 @@ func (j *journalState) done(upto uint64) {
 	for len(j.queue) > 0 && j.queue[0].sequence <= upto {
 		q := takeNext(&j.queue, false)
 		j.waiting -= q.bytes
+		j.bulkBytes -= q.bulkBytes()
 		if q.member != nil && !q.member.gone {
 			q.member.r.Durable(upto) // the first call of a group takes all its writes up to here
 		}
@@ -197,12 +215,17 @@ func (c *checkpointState) Code(w *wire.Codec) {
 
 // checkpointBytes is how long the journal may grow. It is more with many groups:
 // a checkpoint syncs the segments of each that got something. It is also more with many
-// entries in flight, because a checkpoint writes those again. It is less on a disk that fills.
+// entries in flight, because a checkpoint writes those again, and with a large state, which
+// it encodes on the event loop. It is less on a disk that fills.
 func (j *journalState) checkpointBytes(members int) int64 {
 	const groups, most, perBaseByte = 256, 4, 64
+	const largeStateBytes, perStateByte = 1 << 20, 3
 	limit := j.cfg.Limits.CheckpointBytes
-	return min(max(limit, limit/groups*int64(members), perBaseByte*j.baseBytes), most*limit,
-		j.space.JournalLimit(j.baseBytes))
+	bytes := min(max(limit, limit/groups*int64(members), perBaseByte*j.baseBytes), most*limit)
+	if j.stateBytes >= largeStateBytes {
+		bytes = max(bytes, perStateByte*j.stateBytes)
+	}
+	return min(bytes, j.space.JournalLimit(j.baseBytes))
 }
 
 // maybeCheckpoint starts a checkpoint when the journal has grown long or old.
@@ -247,7 +270,7 @@ func (s *Shard) maybeCheckpoint() {
 func (j *journalState) startCheckpoint(bases []JournalRecord, state []byte, marks []SegmentMark) {
 	j.generation++
 	j.emit(JournalRoll{j.generation})
-	j.baseBytes = 0
+	j.baseBytes, j.stateBytes = 0, int64(len(state))
 	for i, b := range bases {
 		j.baseBytes += int64(b.Payload.Len())
 		j.append(b, i == len(bases)-1, nil, nil)

@@ -8,7 +8,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/link"
-	"github.com/tapedeck/tapedeck/core/internal/stall"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -32,9 +31,11 @@ const (
 	// probeAsk marks the IDs of link probes. A probe is a request to group 0, which does not exist,
 	// so every release responds with an error at once.
 	probeAsk = copyAsk | 1<<61
-	// bulkAppendBytes is the size from which a batch is throttled before smaller ones.
-	bulkAppendBytes = 64 << 10
 )
+
+// BulkBytes is the size from which batches and journal records are throttled before smaller ones,
+// so that bulk publishers cannot lock out the others.
+const BulkBytes = 64 << 10
 
 // peerLink is the traffic to one peer.
 type peerLink struct {
@@ -130,7 +131,7 @@ func (ps *peerSet) inTransit(node model.NodeID, mark *uint64) bool {
 // batches have more room, so that bulk publishers cannot lock out the others.
 func (ps *peerSet) congested(p *peer, size int) bool {
 	windows := 2
-	if size < bulkAppendBytes {
+	if size < BulkBytes {
 		windows = 3
 	}
 	return p != nil && p.link.backlog.Bytes() >= windows*ps.cfg.Limits.InflightBytes
@@ -165,11 +166,12 @@ func (s *Shard) observePacket(p *peer, bytes int) {
 
 // grace returns how much longer than the election timeout a node may be silent.
 func (ps *peerSet) grace(node model.NodeID) time.Duration {
-	if !ps.overload.Active(ps.now.Mono) {
+	grace := ps.overload.Grace(ps.now.Mono)
+	if grace == 0 {
 		return 0
 	}
 	if p := ps.get(node); p == nil || p.down {
 		return 0
 	}
-	return stall.Grace
+	return grace
 }

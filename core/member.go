@@ -266,7 +266,7 @@ func (m *member) WallShared() bool { return slices.ContainsFunc(m.s.peers.all, m
 
 // Propose implements group.Host.
 func (m *member) Propose(data []byte) bool {
-	return !m.s.journal.full(&m.s.cfg.Limits) && m.r.Propose(data)
+	return !m.s.journal.full(len(data)) && m.r.Propose(data)
 }
 
 // Probe implements group.Prober.

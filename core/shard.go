@@ -89,10 +89,13 @@ type Shard struct {
 	space    diskspace.Budget
 	diskLow  bool // as last logged
 	fitness  fitness
-	stopping bool       // for good, soon
-	behind   bool       // with writing segments
-	woken    model.Mono // last Wake emitted
-	touched  []model.GroupID
+	stopping bool // for good, soon
+	behind   bool // with writing segments
+
+	onlyBulkBehind bool // see SegmentsBehind
+
+	woken   model.Mono // last Wake emitted
+	touched []model.GroupID
 }
 
 // env is what the shard shares with its parts: its settings, and the time and effects of the step.
@@ -129,7 +132,8 @@ func New(cfg Config) *Shard {
 		groupAsks: map[uint64]groupAsk{}, leaving: map[model.GroupID]bool{}}
 	e := &s.env
 	s.clock.env, s.clock.peers = e, &s.peers
-	s.overload = stall.Overload{WindowBytes: cfg.Limits.InflightBytes, Tolerance: cfg.Timing.Election / 4}
+	bulkBytes := min(cfg.Limits.InflightBytes, cfg.Limits.AppendWindowBytes/2) // what one partition can have in flight
+	s.overload = stall.Overload{WindowBytes: bulkBytes, Tolerance: cfg.Timing.Election / 4}
 	s.peers = peerSet{env: e, local: s, overload: &s.overload, tellAt: model.Never}
 	s.journal = journalState{env: e, space: &s.space, upgrade: &s.upgrade, overload: &s.overload,
 		markAt: model.Never, disk: stall.Disk{At: model.Never}}
@@ -193,7 +197,7 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 			s.makeRoom()
 		}
 	case SegmentsBehind:
-		s.behind = ev.Behind
+		s.behind, s.onlyBulkBehind = ev.Behind, ev.OnlyBulk
 	case Stopping:
 		s.stop()
 	case DiskSpace:

@@ -121,11 +121,21 @@ func (s *Shard) stepDownIfBlocked(m *member) {
 // slow follower slows nobody else. So it is, for all groups, while too much waits
 // for the journal.
 
+// segmentsFull reports whether too much waits for the segments to accept batches of the given size.
+func (s *Shard) segmentsFull(size int) bool {
+	return s.behind && (size >= BulkBytes || !s.onlyBulkBehind)
+}
+
 // overfull says that a raft message is better sent again later.
 func (s *Shard) overfull(m *member, msg *pb.Message) bool {
 	entries := msg.GetType() == pb.MsgApp && len(msg.GetEntries()) > 0
 	batches := entries && m.g.group.Kind == model.GroupPartition
-	if batches && s.behind || s.journal.full(&s.cfg.Limits) && (entries || msg.GetType() == pb.MsgVote) {
+	size := 0
+	for _, e := range msg.GetEntries() {
+		size += len(e.GetData())
+	}
+	journaled := entries || msg.GetType() == pb.MsgVote
+	if (batches && s.segmentsFull(size)) || (journaled && s.journal.full(size)) {
 		s.cfg.Probe.Hit(probe.AppendsHeldBack)
 		return true
 	}
@@ -200,7 +210,7 @@ func disksAre(nodes []string) string {
 
 // room says why a group does not take a batch; nil if it does, and then the space is reserved.
 func (s *Shard) room(m *member, batchBytes int) *model.Error {
-	if s.behind {
+	if s.segmentsFull(batchBytes) {
 		return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
 			"the disk of node %s cannot keep up with segment writes", s.cfg.Self)
 	}

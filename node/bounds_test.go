@@ -309,3 +309,38 @@ func TestBatchesThatWaitForSegmentsAreBounded(t *testing.T) {
 		})
 	}
 }
+
+// Bulk batches fill a queue to its limit. Small publishes to another topic must still be accepted.
+func TestBulkBatchesLeaveRoomForSmallOnes(t *testing.T) {
+	const limit = 4 * core.BulkBytes
+	for name, stall := range map[string]func(n *testNode){
+		"segments": func(n *testNode) { n.slow = time.Second / 2 },
+		"journal":  func(*testNode) {}, // no record is durable before the cluster runs on
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 1, core.Limits{SegmentQueueBytes: limit, JournalQueueBytes: limit})
+			c.createTopic("bulk", 1, 1)
+			c.createTopic("orders", 1, 1)
+			c.publish("n1", "bulk", "k", "first")
+			c.publish("n1", "orders", "k", "first")
+			n := c.nodes["n1"]
+			stall(n)
+			var bulk []uint64
+			for range 10 {
+				c.seq++
+				bulk = append(bulk, c.seq)
+				n.host.Step(core.Request{ID: c.seq, Deadline: c.now.Add(time.Minute), Call: &call.Publish{Topic: "bulk",
+					Messages: []batch.Message{{Payload: make([]byte, core.BulkBytes)}}}})
+				if name == "segments" {
+					c.pass(10 * time.Millisecond)
+				}
+			}
+			if done, _ := c.answers("n1", c.flood("n1", 5, func() {})); done != 5 {
+				t.Errorf("%d of 5 small publishes were accepted", done)
+			}
+			if _, throttled := c.answers("n1", bulk); throttled == 0 {
+				t.Error("no bulk publish was throttled")
+			}
+		})
+	}
+}

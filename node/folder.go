@@ -104,11 +104,13 @@ func checkpointFile(n uint64) string { return checkpointPrefix + strconv.FormatU
 
 // writeFile replaces a file durably.
 func writeFile(f disk.FS, name string, content []byte) error {
-	frame := make([]byte, frameHeader, frameHeader+len(content))
-	frame = append(frame, content...)
+	const copiedBytes = 1 << 20 // the rest is written from where it is
+	first := min(len(content), copiedBytes)
+	frame := make([]byte, frameHeader, frameHeader+first)
+	frame, rest := append(frame, content[:first]...), content[first:]
 	binary.LittleEndian.PutUint32(frame, frameMagic)
 	binary.LittleEndian.PutUint32(frame[8:], uint32(len(content)))
-	binary.LittleEndian.PutUint32(frame[4:], crc32.Checksum(frame[8:], crcTable))
+	binary.LittleEndian.PutUint32(frame[4:], crc32.Update(crc32.Checksum(frame[8:], crcTable), crcTable, rest))
 	tmp := name + temporarySuffix
 	if err := f.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("replace %s: %w", name, err)
@@ -118,6 +120,9 @@ func writeFile(f disk.FS, name string, content []byte) error {
 		return fmt.Errorf("replace %s: %w", name, err)
 	}
 	_, err = file.WriteAt(frame, 0)
+	if err == nil && len(rest) > 0 {
+		_, err = file.WriteAt(rest, int64(len(frame)))
+	}
 	if err == nil {
 		err = file.Sync()
 	}

@@ -110,9 +110,10 @@ type Host struct {
 	log      *record.Log                         // the journal lane's
 	ids      uint64                              // state of the source of generation ids
 	stores   map[model.GroupID]*store
-	touched  []*store // with operations queued in this step
-	queued   int64    // bytes of batches that wait to be written to segments
-	behind   bool     // the shard was told that it is too much
+	touched  []*store            // with operations queued in this step
+	queued   int64               // bytes of batches that wait to be written to segments
+	small    int64               // of those, in batches below core.BulkBytes
+	behind   core.SegmentsBehind // as the shard was told
 	work     *JournalWork
 	cp       *checkpoint
 	manifest manifest
@@ -169,10 +170,20 @@ func (h *Host) Step(ev core.Event) {
 // checkBehind tells the shard when too much waits for segments, and when no longer.
 func (h *Host) checkBehind() {
 	limit := h.cfg.Core.Limits.SegmentQueueBytes
-	behind := h.queued > limit || h.behind && h.queued > limit/2
-	if behind != h.behind {
+	exceeds := func(bytes int64, did bool) bool { return bytes > limit || (did && bytes > limit/2) }
+	all := exceeds(h.queued, h.behind.Behind)
+	small := exceeds(h.small, h.behind.Behind && !h.behind.OnlyBulk)
+	if behind := (core.SegmentsBehind{Behind: all, OnlyBulk: all && !small}); behind != h.behind {
 		h.behind = behind
-		h.Step(core.SegmentsBehind{Behind: behind})
+		h.Step(behind)
+	}
+}
+
+// countQueued adds a batch to the segment queue with a sign of 1, and removes it with -1.
+func (h *Host) countQueued(b []byte, sign int64) {
+	h.queued += sign * int64(len(b))
+	if len(b) < core.BulkBytes {
+		h.small += sign * int64(len(b))
 	}
 }
 

@@ -68,7 +68,7 @@ func (h *Host) segment(e core.Effect) {
 		return
 	}
 	if a, ok := e.(core.SegmentAppend); ok {
-		h.queued += int64(len(a.Batch))
+		h.countQueued(a.Batch, 1)
 	}
 	st.ops = append(st.ops, e)
 	if !slices.Contains(h.touched, st) {
@@ -134,7 +134,7 @@ func (h *Host) runStore(st *store) {
 		return func() {
 			for _, op := range ops[:done] {
 				if a, ok := op.(core.SegmentAppend); ok {
-					h.queued -= int64(len(a.Batch))
+					h.countQueued(a.Batch, -1)
 				}
 			}
 			st.running, st.dirty = false, st.dirty || rest == nil
@@ -289,7 +289,7 @@ func (h *Host) letGo(st *store) bool {
 			reset = true
 		case core.SegmentAppend:
 			if reset {
-				h.queued -= int64(len(op.Batch))
+				h.countQueued(op.Batch, -1)
 				continue
 			}
 		case core.SegmentRoll, core.SegmentDrop:

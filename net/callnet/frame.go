@@ -48,11 +48,22 @@ const (
 const PieceBytes = 256 << 10
 
 // buffers are of frames that were written, or read and decoded.
-var buffers = sync.Pool{New: func() any { return new([]byte) }}
+// Large ones have their own pool, because steady small calls would keep them in memory for good.
+var buffers, largeBuffers sync.Pool
 
-// borrow gives an empty buffer with room for n bytes.
-func borrow(n int) *[]byte {
-	b, _ := buffers.Get().(*[]byte)
+func poolFor(size int) *sync.Pool {
+	if size > 2*firstBytes {
+		return &largeBuffers
+	}
+	return &buffers
+}
+
+// borrow gives an empty buffer with room for n bytes, for a frame that may grow to size.
+func borrow(n, size int) *[]byte {
+	b, ok := poolFor(size).Get().(*[]byte)
+	if !ok {
+		b = new([]byte)
+	}
 	if cap(*b) < n {
 		*b = make([]byte, 0, max(n, 4<<10))
 	}
@@ -62,7 +73,7 @@ func borrow(n int) *[]byte {
 
 func giveBack(b *[]byte) {
 	if cap(*b) <= keepBytes {
-		buffers.Put(b)
+		poolFor(cap(*b)).Put(b)
 	}
 }
 
@@ -72,7 +83,8 @@ func frame(head []byte, msg any) (*[]byte, error) {
 	if !ok {
 		return nil, fmt.Errorf("%T is not a protobuf message", msg)
 	}
-	b := borrow(len(head) + proto.Size(m))
+	size := len(head) + proto.Size(m)
+	b := borrow(size, size)
 	out, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(append(*b, head...), m)
 	if err != nil {
 		giveBack(b)

@@ -42,6 +42,9 @@ type Handler struct {
 	Enter, Leave func()
 	// Begin, if set, gets the procedure of each request before its message is read.
 	Begin func(procedure string)
+	// Expect, if set, gets the announced size of a large request. Its error refuses the call before
+	// any of the request is buffered.
+	Expect func(bytes int) error
 	// Take counts bytes of a request that have come in; its error refuses the call. What was taken
 	// is given back when the request is decoded, by a negative number.
 	Take func(bytes int) error
@@ -164,7 +167,13 @@ func (s *answering) read(size int64) {
 		s.refuse(connect.Errorf(connect.CodeResourceExhausted, "at most %d bytes are allowed", s.to.MaxBytes), size)
 		return
 	}
-	s.request = borrow(int(min(size, firstBytes)))
+	if size > firstBytes && s.to.Expect != nil {
+		if err := s.to.Expect(int(size)); err != nil {
+			s.refuse(err, size)
+			return
+		}
+	}
+	s.request = borrow(int(min(size, firstBytes)), int(size))
 	for left := int(size); left > 0; {
 		b := *s.request
 		if len(b) == cap(b) {

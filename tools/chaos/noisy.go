@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/harness"
 	"github.com/tapedeck/tapedeck/tools/chaos/internal/neighbor"
 )
@@ -16,7 +15,6 @@ import (
 // Limits of each node in the noisy-neighbor scenario. The kernel enforces the file limit. The
 // memory limit is passed as --memory and compared with the peak RSS, which needs no privileges.
 const (
-	noisyMemoryMiB = 256
 	noisyOpenFiles = 1024
 	phaseTimeout   = 5 * time.Minute
 	restartPhase   = "restart"
@@ -52,7 +50,7 @@ func (s *stage) noisyNeighbor(ctx context.Context) error {
 		return errors.New("this scenario reads /proc and needs Linux")
 	}
 	s.Secured = true // budgets are shared by principal
-	c, err := s.NewCluster(s.nodes, "--memory", fmt.Sprint(noisyMemoryMiB, "MiB"), "--push-allow", "loopback")
+	c, err := s.NewCluster(s.nodes, "--memory", fmt.Sprint(s.memoryMiB, "MiB"), "--push-allow", "loopback")
 	if err != nil {
 		return err
 	}
@@ -110,7 +108,7 @@ func (r *noisyRun) measure(ctx context.Context, name string, run func(context.Co
 		return err
 	}
 	phase := noisyPhase{name: name, from: time.Since(r.steady.began)}
-	throttledBefore := r.steady.rec.count(model.ReasonThrottled)
+	throttledBefore, _ := r.steady.rec.throttledCalls()
 	running, cancel := context.WithTimeout(ctx, phaseTimeout+r.time)
 	defer cancel()
 	done := make(chan error, 1)
@@ -128,14 +126,17 @@ func (r *noisyRun) measure(ctx context.Context, name string, run func(context.Co
 	runErr := <-done
 	phase.to = time.Since(r.steady.began)
 	phase.elections, err = r.steady.cluster.Elections(ctx, before)
-	phase.throttled = r.steady.rec.count(model.ReasonThrottled) - throttledBefore
+	throttled, cause := r.steady.rec.throttledCalls()
+	phase.throttled = throttled - throttledBefore
 	r.phases = append(r.phases, phase)
-	if disturbed := phase.elections > 0 || phase.throttled > 0; disturbed && name != restartPhase {
-		err = errors.Join(err, fmt.Errorf("%d elections and %d throttled requests of the steady load; want none",
-			phase.elections, phase.throttled))
+	if phase.elections > 0 && name != restartPhase {
+		err = errors.Join(err, fmt.Errorf("%d elections; want none", phase.elections))
 	}
-	if phase.peakMiB == 0 || phase.peakMiB > noisyMemoryMiB {
-		err = errors.Join(err, fmt.Errorf("the peak RSS is %d MiB; want 1 to %d", phase.peakMiB, noisyMemoryMiB))
+	if phase.throttled > 0 && name != restartPhase {
+		err = errors.Join(err, fmt.Errorf("%d requests of the steady load were throttled: %s", phase.throttled, cause))
+	}
+	if phase.peakMiB == 0 || phase.peakMiB > r.memoryMiB {
+		err = errors.Join(err, fmt.Errorf("the peak RSS is %d MiB; want 1 to %d", phase.peakMiB, r.memoryMiB))
 	}
 	return errors.Join(runErr, err)
 }

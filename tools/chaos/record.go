@@ -34,6 +34,10 @@ type recorder struct {
 	strange error                // something that cannot be recorded was seen
 	clients checker.ClientID
 	direct  atomic.Int64 // calls on the client's default transport
+
+	// Guarded by mu:
+	throttled   int    // calls
+	throttledBy string // the message of the last one
 }
 
 func newRecorder() *recorder {
@@ -67,6 +71,10 @@ func (r *recorder) invoke(client checker.ClientID, request call.Client) callhist
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		respond(result, e)
+		if e != nil && e.Reason == model.ReasonThrottled {
+			r.throttled++
+			r.throttledBy = e.Message
+		}
 		for _, op := range r.history.Ops[first:end] {
 			if op.Reason != "" {
 				r.reasons[op.Reason]++
@@ -75,11 +83,11 @@ func (r *recorder) invoke(client checker.ClientID, request call.Client) callhist
 	}
 }
 
-// count returns the number of recorded errors with a reason.
-func (r *recorder) count(reason model.Reason) int {
+// throttledCalls returns the number of calls that nodes throttled, and the message of the last one.
+func (r *recorder) throttledCalls() (int, string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.reasons[reason]
+	return r.throttled, r.throttledBy
 }
 
 func (r *recorder) complain(format string, args ...any) {
@@ -153,7 +161,7 @@ func callFailure(err error) *model.Error {
 	if !ok || !e.IsRemote() {
 		return &model.Error{Code: model.Unknown}
 	}
-	f := &model.Error{Code: model.Code(e.Code())}
+	f := &model.Error{Code: model.Code(e.Code()), Message: e.Message()}
 	for _, d := range e.Details() {
 		detail, _ := connectproto.UnmarshalErrorDetail(d)
 		if info, ok := detail.(*errdetails.ErrorInfo); ok {
@@ -167,7 +175,7 @@ func statusFailure(s *status.Status) *model.Error {
 	if s == nil || s.GetCode() == 0 {
 		return nil
 	}
-	f := &model.Error{Code: model.Code(s.GetCode())}
+	f := &model.Error{Code: model.Code(s.GetCode()), Message: s.GetMessage()}
 	for _, d := range s.GetDetails() {
 		var info errdetails.ErrorInfo
 		if d.UnmarshalTo(&info) == nil {

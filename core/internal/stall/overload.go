@@ -3,7 +3,8 @@
 // A node is overloaded if it exchanges 8 MiB/s or more with its peers and its work runs late. It counts
 // as overloaded for another 10 s afterward. Meanwhile it does not balance leaders, and waits longer
 // before a failover: 3 s more for a silent peer, and 10 s more for a stalled disk. A closed connection
-// still causes one at once.
+// still causes one at once. Such traffic without delays gives a silent peer 0.7 s more. The rate is lower
+// on a node with less than 1 GiB of memory, whose append window is smaller.
 package stall
 
 import (
@@ -20,6 +21,8 @@ import (
 const (
 	// Grace is added to the election timeout during overload.
 	Grace = 3 * time.Second
+	// busyGrace is added during bulk traffic. A burst can silence a node before anybody has seen a shorter delay.
+	busyGrace = 700 * time.Millisecond
 	// overloadMemory is how long bulk traffic, and a delay during it, count.
 	overloadMemory = 10 * time.Second
 	// minBulkBytes per second are needed for bulk traffic, however small the replication window is.
@@ -43,6 +46,17 @@ func (o *Overload) Active(now model.Mono) bool { return now < o.until }
 
 // Busy reports whether a delay would make the node overloaded.
 func (o *Overload) Busy(now model.Mono) bool { return now < o.busyUntil }
+
+// Grace returns how much longer than the election timeout a peer may be silent.
+func (o *Overload) Grace(now model.Mono) time.Duration {
+	switch {
+	case o.Active(now):
+		return Grace
+	case o.Busy(now):
+		return busyGrace
+	}
+	return 0
+}
 
 // CountTraffic takes the size of a packet to or from a peer.
 func (o *Overload) CountTraffic(now model.Mono, bytes int) {

@@ -73,7 +73,9 @@ func NewBudgets(cfg Resources) Budgets {
 		Core:          cfg.Limits,
 	}
 	l, most := &b.Core, core.Config{}.WithDefaults().Limits
-	l.RecentBytes = cmp.Or(l.RecentBytes, int(share(8, minQueueBytes, int64(most.RecentBytes))))
+	// The cache makes up for the request budget of a small node, which exceeds its share.
+	excess := max(b.RequestBytes-share(16, 0, MaxRequestBytes), 0)
+	l.RecentBytes = cmp.Or(l.RecentBytes, int(max(share(8, 0, int64(most.RecentBytes))-excess, minQueueBytes)))
 	l.JournalQueueBytes = cmp.Or(l.JournalQueueBytes, int(share(16, minQueueBytes, int64(most.JournalQueueBytes))))
 	l.SegmentQueueBytes = cmp.Or(l.SegmentQueueBytes, share(16, minQueueBytes, most.SegmentQueueBytes))
 	// Recovery reads the journal since the last checkpoint into memory.

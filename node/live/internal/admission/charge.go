@@ -19,14 +19,33 @@ type reservation struct {
 	authorize func() *model.Error
 }
 
+func (r *reservation) authorizeGrowth(bytes int) error {
+	if r.authorize == nil || r.hold.Bytes()+bytes <= SmallRequestBytes {
+		return nil
+	}
+	if err := r.authorize(); err != nil {
+		return err
+	}
+	r.authorize = nil
+	return nil
+}
+
 func (r *reservation) take(bytes int) error {
-	if r.authorize != nil && r.hold.Bytes()+bytes > SmallRequestBytes {
-		if err := r.authorize(); err != nil {
-			return err
-		}
-		r.authorize = nil
+	if err := r.authorizeGrowth(bytes); err != nil {
+		return err
 	}
 	if !r.hold.Take(bytes) {
+		return errTakenFull
+	}
+	return nil
+}
+
+// expect refuses a request that take would refuse before its end, if nothing changed meanwhile. It reserves nothing.
+func (r *reservation) expect(bytes int) error {
+	if err := r.authorizeGrowth(bytes); err != nil {
+		return err
+	}
+	if !r.hold.Fits(bytes) {
 		return errTakenFull
 	}
 	return nil

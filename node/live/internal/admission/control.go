@@ -86,6 +86,7 @@ func (c *Control) AccountFrames(ctx context.Context, h *callnet.Handler,
 	var procedure string // of the request being read
 	authorizeCurrent := func() *model.Error { return authorize(procedure) }
 	h.Begin = func(name string) { procedure, r.authorize = name, authorizeCurrent }
+	h.Expect = r.expect
 	h.Take = func(bytes int) error {
 		if bytes <= 0 {
 			r.hold.Return(-bytes)

@@ -120,6 +120,13 @@ func (h *Hold) Take(bytes int) bool {
 	return true
 }
 
+// Fits reports whether Take would succeed now.
+func (h *Hold) Fits(bytes int) bool {
+	h.budget.mu.Lock()
+	defer h.budget.mu.Unlock()
+	return h.fits(int64(bytes), true)
+}
+
 // Force adds bytes that cannot be refused any more.
 func (h *Hold) Force(bytes int) {
 	h.budget.mu.Lock()

@@ -374,6 +374,17 @@ func (n *Node) RestartGracefully(ctx context.Context) error {
 
 // Terms returns the highest Raft term of each group. A busy node gets a few attempts to respond.
 func (c *Cluster) Terms(ctx context.Context) (map[uint64]uint64, error) {
+	return c.terms(ctx, func(*tapedeckv1.GroupInfo) bool { return true })
+}
+
+// BalancedTerms is Terms for the groups that their preferred replica leads. The others have a transfer to come.
+func (c *Cluster) BalancedTerms(ctx context.Context) (map[uint64]uint64, error) {
+	return c.terms(ctx, func(g *tapedeckv1.GroupInfo) bool {
+		return len(g.GetReplicas()) > 0 && g.GetReplicas()[0].GetNode() == g.GetLeader()
+	})
+}
+
+func (c *Cluster) terms(ctx context.Context, include func(*tapedeckv1.GroupInfo) bool) (map[uint64]uint64, error) {
 	terms := map[uint64]uint64{}
 	for _, n := range c.Nodes {
 		status, err := n.Client.GetCluster(ctx)
@@ -384,7 +395,9 @@ func (c *Cluster) Terms(ctx context.Context) (map[uint64]uint64, error) {
 			return nil, fmt.Errorf("read the terms of node %s: %w", n.ID, err)
 		}
 		for _, g := range status.GetGroups() {
-			terms[g.GetId()] = max(terms[g.GetId()], g.GetTerm())
+			if include(g) {
+				terms[g.GetId()] = max(terms[g.GetId()], g.GetTerm())
+			}
 		}
 	}
 	return terms, nil

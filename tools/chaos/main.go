@@ -79,7 +79,7 @@ func main() {
 	flag.Float64Var(&gib, "gib", 1, "data size of the scenarios big-reopen and tiering, in GiB")
 	flag.DurationVar(&o.outage, "outage", time.Minute, "how long the tiering scenario stops the S3 server")
 	flag.Int64Var(&o.mbit, "mbit", 200, "bandwidth into each node in the slow-links scenario, in Mbit/s")
-	flag.Int64Var(&o.memoryMiB, "memory", 256, "memory limit of each node in the noisy-neighbor scenario, in MiB")
+	flag.Int64Var(&o.memoryMiB, "memory", 512, "memory limit of each node in the noisy-neighbor scenario, in MiB")
 	flag.BoolVar(&o.pprof, "pprof", false, "nodes serve Go's profiles at their port plus 10000")
 	flag.StringVar(&o.faults, "faults", "", "fault kinds for the random scenario, such as kill,full (default: all)")
 	flag.BoolVar(&o.secure, "secure", false, "run with TLS, tokens and permissions")

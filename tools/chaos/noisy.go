@@ -12,10 +12,8 @@ import (
 	"github.com/tapedeck/tapedeck/tools/chaos/internal/neighbor"
 )
 
-// Limits of each node in the noisy-neighbor scenario. The kernel enforces the file limit. The
-// memory limit is passed as --memory and compared with the peak RSS, which needs no privileges.
 const (
-	noisyOpenFiles = 1024
+	noisyOpenFiles = 1024 // of each node, which the kernel enforces
 	phaseTimeout   = 5 * time.Minute
 	restartPhase   = "restart"
 )
@@ -27,7 +25,7 @@ type publishSample struct{ sent, acked time.Duration }
 type noisyPhase struct {
 	name     string
 	from, to time.Duration // since the load began
-	// elections are the new Raft terms of the groups that existed when the phase began.
+	// elections are the new Raft terms of the groups that their preferred replica led when the phase began.
 	// Leadership transfers count too.
 	elections uint64
 	throttled int   // requests of the steady load, which its clients then repeated
@@ -41,7 +39,7 @@ type noisyRun struct {
 }
 
 // noisyNeighbor runs demanding workloads on small nodes, beside a steady load whose history is checked.
-// It fails if a node exits or its peak RSS exceeds the memory limit, if a steady publish fails, or if any
+// It fails if a node exits or its peak RSS exceeds -memory, if a steady publish fails, or if any
 // result is wrong. Before the final rolling restart, so does an election or a throttled request of the steady
 // load. After it, all partitions must be complete and the long nacks still in effect. The scenario creates no
 // cgroup, so page cache and socket buffers do not count. Latency is reported, but does not fail the run.
@@ -103,7 +101,7 @@ func (s *stage) noisyNeighbor(ctx context.Context) error {
 // measure runs one phase. It ends early if a node exits, and fails if one exceeds its memory.
 func (r *noisyRun) measure(ctx context.Context, name string, run func(context.Context) error) error {
 	r.Say("phase %s", name)
-	before, err := r.steady.cluster.Terms(ctx)
+	before, err := r.steady.cluster.BalancedTerms(ctx)
 	if err != nil {
 		return err
 	}

@@ -21,8 +21,10 @@
 //   - Received peer packets: 1/16, from 16 to 64 MiB. Further packets are dropped and sent again.
 //   - Records waiting for the journal: 1/16, from 16 to 128 MiB. Further writes are throttled.
 //   - Batches waiting for segment files: 1/16, from 16 to 64 MiB. Further publishes are throttled.
+//     In these two queues, records below 64 KiB have the same amount again for themselves.
 //   - The journal since the last checkpoint, which is read into memory at startup: 1/64, from 4 to 64 MiB,
-//     or up to 4 times that with over 256 partitions or heavy publishing. A checkpoint then starts.
+//     or up to 4 times that with over 256 partitions or heavy publishing, or three times the size of a
+//     checkpoint above 1 MiB. A checkpoint then starts.
 //
 // # File descriptors
 //

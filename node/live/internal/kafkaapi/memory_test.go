@@ -2,6 +2,8 @@ package kafkaapi_test
 
 import (
 	"fmt"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -88,4 +90,34 @@ func TestRepeatedAndMissingNamesCauseNoFurtherWork(t *testing.T) {
 	leave := &kmsg.LeaveGroupRequest{Version: 3, Group: "g", Members: make([]kmsg.LeaveGroupRequestMember, 1001)}
 	equal(t, "leave", call[*kmsg.LeaveGroupResponse](c.conn, leave).ErrorCode, int16(kafka.InvalidRequest))
 	equal(t, "leaves", leaves.Load(), 0)
+}
+
+// The responses need three times the budget. No read may be repeated more than once for lack of memory.
+func TestLargeFetchesWaitForMemory(t *testing.T) {
+	const consumers, size = 60, 900_000
+	var reads atomic.Int64
+	c := start(t, 1, func(cfg *live.Config) {
+		cfg.Memory = 256 << 20
+		cfg.Intercept = func(req core.Client, handle handler) (core.ClientResult, *model.Error) {
+			if _, ok := req.(*core.Fetch); ok {
+				reads.Add(1)
+			}
+			return handle()
+		}
+	})
+	c.produce(kafkatest.Produce("t", 0, kafkatest.Plain(strings.Repeat("x", size))), 0, 0)
+	var fetching sync.WaitGroup
+	for range consumers {
+		conn, fetch := c.dial("n1"), kafkatest.Fetch("t", 0)
+		fetch.MaxWaitMillis = 20_000
+		fetching.Go(func() {
+			if got := len(call[*kmsg.FetchResponse](conn, fetch).Topics[0].Partitions[0].RecordBatches); got < size {
+				t.Errorf("a consumer got %d bytes", got)
+			}
+		})
+	}
+	fetching.Wait()
+	if got := reads.Load(); got < consumers || got > 2*consumers {
+		t.Errorf("%d reads for %d consumers", got, consumers)
+	}
 }

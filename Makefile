@@ -36,7 +36,7 @@ export GORACE ?= atexit_sleep_ms=0
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure check check-million vet house wasm lint format \
 	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
-	kafka-matrix sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench bench-peers bench-kafka bench-tiering bench-security sqlstore stampede bench-sim bench-go bench-disk generate generate-check fuzz fuzz-tape clean
+	kafka-matrix sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench bench-peers bench-kafka bench-tiering bench-security sqlstore stampede request-costs bench-sim bench-go bench-disk generate generate-check fuzz fuzz-tape clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -74,6 +74,9 @@ race-pure: ## test the single-threaded core and simulate RACE_SEEDS with the rac
 	$(GO) test -race -vet=off ./core/...
 	$(GO) build -race -o bin/tapedeck-sim-race ./cmd/tapedeck-sim
 	bin/tapedeck-sim-race sweep --seeds $(RACE_SEEDS)
+
+request-costs: ## check the cost of every request type at its full size (about three minutes; test-integration runs a smaller size)
+	$(GO) test -tags integration -count 1 -timeout 30m -run '^TestIntegrationRequestCosts$$' ./node/live -args -cost.scale 1
 
 stampede: ## measure rebalancing when 50 consumers of 200 partitions restart
 	$(GO) test ./core/subscription -run 'TestStampede$$' -count 1 -v

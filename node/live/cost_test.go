@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/pubsub"
 	"github.com/tapedeck/tapedeck/node/live"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
@@ -79,11 +80,13 @@ const (
 	stepFactor       = 2
 	// An RPC that is refused or incomplete is not decoded, so its entries do not count.
 	undecodedFactor = 8
-	// slackBytes covers the node's background work, and the read of one batch for a smaller response.
-	slackBytes = 2 << 20
 	// attempts are needed because background work can add to a measurement, although never subtract from it.
 	attempts = 3
 )
+
+// slackBytes covers the node's background work, and the read of one batch for a smaller response.
+// The largest batch that the test stores grows with its scale.
+func slackBytes() int { return max(2<<20, model.MaxRequestBytes / *costScale) }
 
 func (n *costNode) checkCosts(t *testing.T, send sender, isKafka bool, cases []costCase) {
 	for _, c := range cases {
@@ -94,7 +97,7 @@ func (n *costNode) checkCosts(t *testing.T, send sender, isKafka bool, cases []c
 				continue
 			}
 			lengths := []int{len(c.data), len(c.data) / 2}
-			if caller == "admin" && len(c.data) > slackBytes/undecodedFactor {
+			if caller == "admin" && len(c.data) > slackBytes()/undecodedFactor {
 				lengths = append(lengths, 16) // only the announced size
 			}
 			for _, sent := range lengths {
@@ -123,9 +126,9 @@ func (c cost) excess(sent, entries int, decoded bool) string {
 		weight, factor = weight+entries*admission.ListEntryBytes, allocationFactor
 	}
 	switch {
-	case c.allocated > factor*weight+slackBytes:
+	case c.allocated > factor*weight+slackBytes():
 		return fmt.Sprintf("allocated %d bytes for a weight of %d", c.allocated, weight)
-	case c.largestStep > stepFactor*weight+slackBytes:
+	case c.largestStep > stepFactor*weight+slackBytes():
 		return fmt.Sprintf("one step allocated %d bytes for a weight of %d", c.largestStep, weight)
 	}
 	return ""

@@ -11,7 +11,8 @@
 // per attribute. Entries are counted before the request is decoded. Two responses per compute worker are
 // decoded at once, but only one above 4 MiB (two with 16 workers).
 //
-// TestIntegrationRequestCosts in node/live checks the cost of every request type against its charge.
+// TestIntegrationRequestCosts in node/live checks the cost of every request type against its charge;
+// "make request-costs" runs it at full size.
 //
 // # Memory
 //

@@ -38,16 +38,24 @@ type Outcome struct {
 	Result Result
 	// Error describes a failure for the status. Detail is part of the response, for the dead letter only.
 	Error, Detail string
+	// Broken, with Ambiguous, means that the connection failed before a response. The message may have crashed the
+	// endpoint, but so may a concurrent one, or the endpoint may have closed an idle connection.
+	Broken bool
 	// RetryAfter, if set with Unavailable or Ambiguous, pauses delivery at once.
 	RetryAfter time.Duration
+}
+
+// suspect is a message with an ambiguous failure.
+type suspect struct {
+	failedAt uint64 // breaker.started at its latest one
+	broken   bool   // it has had a broken connection
 }
 
 // breaker is a circuit breaker that tells an endpoint's failures from those of single messages.
 type breaker struct {
 	started      uint64 // requests, which are numbered from 1
 	lastAccepted uint64 // the highest number among the accepted requests
-	// suspects has the value of started at each message's latest ambiguous failure.
-	suspects map[call.PartitionOffset]uint64
+	suspects     map[call.PartitionOffset]suspect
 
 	failures int           // of the endpoint, since its last answer
 	pause    time.Duration // the latest delay between probes; 0: not paused
@@ -73,11 +81,14 @@ func (b *breaker) record(now model.Mono, m *Message, o Outcome) (counts bool) {
 		return o.Result == Rejected
 	case Ambiguous:
 		previous, failed := b.suspects[m.PartitionOffset]
-		counts = failed && b.lastAccepted > previous
+		counts = failed && b.lastAccepted > previous.failedAt
+		if o.Broken && !m.Isolated {
+			counts = false
+		}
 		if !failed && len(b.suspects) >= maxSuspects {
 			clear(b.suspects)
 		}
-		b.suspects[m.PartitionOffset] = b.started
+		b.suspects[m.PartitionOffset] = suspect{failedAt: b.started, broken: o.Broken || previous.broken}
 	}
 	if !counts {
 		b.failures++

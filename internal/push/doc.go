@@ -8,7 +8,7 @@
 //  1. Call Poll at first, after every other call, and at the time that Poll last returned.
 //  2. Execute each Call and pass its outcome to CallDone. A call that is canceled early can lose
 //     leases, which uses up an attempt of their messages.
-//  3. Post each Message, give up after Timeout, and pass the outcome to RequestDone.
+//  3. Post each Message in one request, give up after Timeout, and pass the outcome to RequestDone.
 //
 // The caller can omit Poll from the time that TurnOver is true until it calls Resume.
 //
@@ -20,6 +20,8 @@
 //   - A request starts only if the message's lease outlasts the request's timeout.
 //   - A message that was not posted, or whose failure may be the endpoint's, is returned without
 //     using an attempt.
+//   - A broken connection uses an attempt only if the message was isolated. One isolated message is
+//     in flight at a time.
 //   - A paused worker starts one request at a time.
 //
 // Three endpoint failures in a row pause the worker. The interval between its probes grows from

@@ -27,6 +27,8 @@ type Message struct {
 	call.PartitionOffset
 	AppendTime model.Wall
 	Attempt    uint32 // from 1
+	// Isolated is set if an earlier request for the message broke its connection. This one needs a new connection.
+	Isolated bool
 
 	generation model.Generation
 	delivery   uint64
@@ -52,6 +54,7 @@ type Worker struct {
 	ready                 []*Message      // not posted yet, and first of their key; oldest first
 	busyKeys              map[string]bool // with a request in flight
 	inFlight              int
+	isolating             bool // the request of an isolated message is in flight
 	held, heldBytes       int // held includes the messages that await their ack or nack
 	generation            model.Generation
 	stopping              bool
@@ -66,7 +69,7 @@ type Worker struct {
 // New returns a worker for a subscription with push settings.
 func New(sub *model.Subscription, member model.MemberID, unpack batch.Unpack) *Worker {
 	w := &Worker{sub: *sub, member: member, unpack: unpack, busyKeys: map[string]bool{},
-		breaker: breaker{suspects: map[call.PartitionOffset]uint64{}}}
+		breaker: breaker{suspects: map[call.PartitionOffset]suspect{}}}
 	w.SetLimits(model.MaxPushConcurrency, defaultBytes)
 	return w
 }
@@ -130,9 +133,16 @@ func (w *Worker) ordered(m *Message) bool { return w.sub.Settings.KeyOrdered && 
 // keyBusy is true only after a seek or an expired lease, when two pulls have brought the same key.
 func (w *Worker) keyBusy(m *Message) bool { return w.busyKeys[string(m.Key)] }
 
+// mustWait reports whether a request in flight keeps a message from being posted. A crash breaks all connections,
+// so the messages that shared one are posted one at a time. Otherwise they would be dead-lettered together.
+func (w *Worker) mustWait(m *Message) bool {
+	awaitsIsolation := w.isolating && w.breaker.suspects[m.PartitionOffset].broken
+	return awaitsIsolation || w.keyBusy(m)
+}
+
 func (w *Worker) startRequests(e *Effects) {
 	w.ready = slices.DeleteFunc(w.ready, func(m *Message) bool {
-		if w.inFlight >= w.concurrency || w.keyBusy(m) {
+		if w.inFlight >= w.concurrency || w.mustWait(m) {
 			return false
 		}
 		w.start(m, e)
@@ -144,6 +154,10 @@ func (w *Worker) start(m *Message, e *Effects) {
 	if w.ordered(m) {
 		w.busyKeys[string(m.Key)] = true
 	}
+	m.Isolated = w.breaker.suspects[m.PartitionOffset].broken
+	if m.Isolated {
+		w.isolating = true
+	}
 	w.inFlight++
 	w.breaker.started++
 	m.request = w.breaker.started
@@ -154,9 +168,9 @@ func (w *Worker) start(m *Message, e *Effects) {
 // takes the one that failed longest ago, so that a message that causes failures cannot keep the pause up.
 func (w *Worker) startProbe(now model.Mono, e *Effects) {
 	var best *Message
-	failedAt := func(m *Message) uint64 { return w.breaker.suspects[m.PartitionOffset] }
+	failedAt := func(m *Message) uint64 { return w.breaker.suspects[m.PartitionOffset].failedAt }
 	for _, m := range w.ready {
-		if !w.keyBusy(m) && (best == nil || failedAt(m) < failedAt(best)) {
+		if !w.mustWait(m) && (best == nil || failedAt(m) < failedAt(best)) {
 			best = m
 		}
 	}
@@ -177,6 +191,9 @@ func (w *Worker) startProbe(now model.Mono, e *Effects) {
 // RequestDone takes the outcome of a request.
 func (w *Worker) RequestDone(now model.Mono, m *Message, o Outcome) {
 	w.inFlight--
+	if m.Isolated {
+		w.isolating = false
+	}
 	delete(w.busyKeys, string(m.Key))
 	counts := w.breaker.record(now, m, o)
 	w.status.recordRequest(now, o)

@@ -3,6 +3,7 @@ package push
 import (
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,6 +21,7 @@ type fixture struct {
 	acked      map[model.Offset]bool
 	attempts   map[model.Offset]int
 	posted     []model.Offset
+	concurrent []*Message // the requests of the current step
 	generation model.Generation
 	respond    func(model.Offset) Outcome
 	noGaps     bool // acks ahead of the cursor are refused
@@ -37,6 +39,7 @@ func (f *fixture) run(d time.Duration) {
 	for end := f.now.Add(d); f.now < end; {
 		e := f.Poll(f.now)
 		f.now = f.now.Add(10 * time.Millisecond)
+		f.concurrent = e.Requests
 		for _, m := range e.Requests {
 			f.posted = append(f.posted, m.Offset)
 			f.RequestDone(f.now, m, f.respond(m.Offset))
@@ -182,5 +185,37 @@ func TestAckAtTheCursorPassesTheLimitOfAckedRanges(t *testing.T) {
 	f.run(5 * time.Second)
 	if len(f.acked) != 2 {
 		t.Errorf("acked %v; want offsets 0 and 1", f.acked)
+	}
+}
+
+func TestMessageThatCrashesTheEndpointIsDeadLetteredAlone(t *testing.T) {
+	f := newFixture(nil, strings.Split("abcdefghijklmnopqrstuvwxyz", "")...)
+	// A crash breaks the connections of all concurrent requests.
+	f.respond = func(model.Offset) Outcome {
+		if slices.ContainsFunc(f.concurrent, func(m *Message) bool { return m.Offset == 0 }) {
+			return Outcome{Result: Ambiguous, Broken: true}
+		}
+		return Outcome{}
+	}
+	f.run(10 * time.Second)
+	if f.attempts[0] != 2 || len(f.attempts) != 1 || len(f.acked) != 25 {
+		t.Errorf("attempts %v, acked %v", f.attempts, f.acked)
+	}
+}
+
+func TestFirstBrokenConnectionUsesNoAttempt(t *testing.T) {
+	// The message fails twice while others are accepted, but the endpoint may have closed an idle connection.
+	failures := []Outcome{{Result: Ambiguous}, {Result: Ambiguous, Broken: true}}
+	f := newFixture(func(o model.Offset) Outcome {
+		if o > 0 || len(failures) == 0 {
+			return Outcome{}
+		}
+		next := failures[0]
+		failures = failures[1:]
+		return next
+	}, "a", "b", "c", "d")
+	f.run(time.Second)
+	if len(f.attempts) > 0 || len(f.acked) != 4 {
+		t.Errorf("attempts %v, acked %v", f.attempts, f.acked)
 	}
 }

@@ -49,6 +49,7 @@ type Sender struct {
 	url       *url.URL
 	keys      [][]byte
 	transport *http.Transport
+	oneShot   *http.Transport // reuses no connection
 	scrubber  scrubber
 }
 
@@ -72,20 +73,27 @@ func New(cfg Config) (*Sender, error) {
 	transport := &http.Transport{DialContext: cfg.Dial, DisableCompression: true, TLSHandshakeTimeout: tlsTimeout,
 		MaxConnsPerHost: cfg.Connections, MaxIdleConnsPerHost: cfg.Connections, IdleConnTimeout: idleTimeout,
 		MaxResponseHeaderBytes: maxHeaderBytes}
-	return &Sender{cfg, u, settings.Secret.Keys(), transport, newScrubber(u, settings.Secret)}, nil
+	oneShot := &http.Transport{DialContext: cfg.Dial, DisableCompression: true, TLSHandshakeTimeout: tlsTimeout,
+		DisableKeepAlives: true, MaxResponseHeaderBytes: maxHeaderBytes}
+	return &Sender{cfg, u, settings.Secret.Keys(), transport, oneShot, newScrubber(u, settings.Secret)}, nil
 }
 
 // Close closes the idle connections. A later Send opens new ones.
 func (s *Sender) Close() { s.transport.CloseIdleConnections() }
 
-// Send posts a message. If ctx ends first, the result is push.Unavailable.
+// Send posts a message in at most one request. If ctx ends first, the result is push.Unavailable.
 func (s *Sender) Send(ctx context.Context, m *push.Message) push.Outcome {
 	limited, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
 	defer cancel()
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GetConn: func(string) { connected.Store(false) },
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	resp, err := s.transport.RoundTrip(s.request(m).WithContext(httptrace.WithClientTrace(limited, trace)))
+	transport := s.transport
+	if m.Isolated {
+		s.transport.CloseIdleConnections() // makes room for the new connection
+		transport = s.oneShot
+	}
+	resp, err := transport.RoundTrip(s.request(m).WithContext(httptrace.WithClientTrace(limited, trace)))
 	switch {
 	case err == nil:
 		defer func() { _ = resp.Body.Close() }()
@@ -97,7 +105,8 @@ func (s *Sender) Send(ctx context.Context, m *push.Message) push.Outcome {
 	case limited.Err() != nil:
 		return push.Outcome{Result: push.Ambiguous, Error: fmt.Sprintf("no response within %v", s.cfg.Timeout)}
 	}
-	return push.Outcome{Result: push.Ambiguous, Error: "no valid response: " + s.scrubber.clean(err.Error())}
+	return push.Outcome{Result: push.Ambiguous, Broken: true,
+		Error: "no valid response: " + s.scrubber.clean(err.Error())}
 }
 
 func (s *Sender) request(m *push.Message) *http.Request {
@@ -110,11 +119,11 @@ func (s *Sender) request(m *push.Message) *http.Request {
 	if len(s.keys) > 0 {
 		header.Set("Webhook-Signature", sign(s.keys, id, timestamp, body))
 	}
-	// This entry is not sent. It lets the transport repeat a request on a connection that the endpoint had closed.
-	header["X-Idempotency-Key"] = nil
 	req := &http.Request{Method: http.MethodPost, URL: s.url, Header: header, ContentLength: int64(len(body)),
 		Body: http.NoBody}
 	if len(body) > 0 {
+		// With GetBody, the transport repeats a POST of which it has written nothing. With an Idempotency-Key
+		// header it would repeat others too, and hide the failure of the first request.
 		req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
 		req.Body = io.NopCloser(bytes.NewReader(body))
 	}

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,12 +28,18 @@ var message = &push.Message{PartitionOffset: call.PartitionOffset{Partition: 1, 
 		{Name: "Authorization", Value: "forged"}, {Name: "bad name", Value: "x"}, {Name: "color", Value: "red"},
 		{Name: "webhook_signature", Value: "forged"}}}}
 
-// send posts the message to a loopback server, to which the dialer connects whatever the URL says.
-// Without a handler, the dialer fails.
+// send posts the message with a new sender.
 func send(t *testing.T, format model.PushFormat, timeout time.Duration, handler http.HandlerFunc) push.Outcome {
 	t.Helper()
+	return newSender(t, format, timeout, handler).Send(t.Context(), message)
+}
+
+// newSender starts a loopback server, to which the sender's dialer connects whatever the URL says.
+// Without a handler, the dialer fails.
+func newSender(t *testing.T, format model.PushFormat, timeout time.Duration, handler http.HandlerFunc) *Sender {
+	t.Helper()
 	server := httptest.NewServer(handler)
-	defer server.Close()
+	t.Cleanup(server.Close)
 	sub := &model.Subscription{TopicName: "t", Name: "s", Settings: model.SubscriptionSettings{Push: model.Push{
 		URL: "http://ann:hidden1@endpoint.test/in/hidden2?token=hidden%2F3", Format: format}}}
 	s, err := New(Config{Subscription: sub, Timeout: timeout, Connections: 1,
@@ -45,8 +52,38 @@ func send(t *testing.T, format model.PushFormat, timeout time.Duration, handler 
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Close()
-	return s.Send(t.Context(), message)
+	t.Cleanup(s.Close)
+	return s
+}
+
+func TestARequestIsNotRepeatedWhenItsConnectionBreaks(t *testing.T) {
+	for _, payload := range []string{"", "hi"} {
+		var requests atomic.Int32
+		s := newSender(t, model.PushRaw, time.Minute, func(http.ResponseWriter, *http.Request) {
+			if requests.Add(1) == 2 {
+				panic(http.ErrAbortHandler)
+			}
+		})
+		m := &push.Message{Message: batch.Message{Payload: []byte(payload)}}
+		s.Send(t.Context(), m) // net/http repeats requests only on reused connections
+		o := s.Send(t.Context(), m)
+		if o.Result != push.Ambiguous || !o.Broken || requests.Load() != 2 {
+			t.Errorf("payload %q: %d requests for two posts, and the outcome %+v", payload, requests.Load(), o)
+		}
+	}
+}
+
+func TestAnIsolatedMessageGetsANewConnection(t *testing.T) {
+	clients := make(chan string, 3)
+	s := newSender(t, model.PushRaw, time.Minute, func(_ http.ResponseWriter, r *http.Request) {
+		clients <- r.RemoteAddr
+	})
+	for _, isolated := range []bool{false, true, true} {
+		s.Send(t.Context(), &push.Message{Isolated: isolated})
+	}
+	if a, b, c := <-clients, <-clients, <-clients; a == b || b == c {
+		t.Errorf("the requests came from %s, %s and %s", a, b, c)
+	}
 }
 
 func TestStatusDecidesTheResult(t *testing.T) {

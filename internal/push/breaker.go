@@ -41,7 +41,7 @@ type Outcome struct {
 	// Broken, with Ambiguous, means that the connection failed before a response. The message may have crashed the
 	// endpoint, but so may a concurrent one, or the endpoint may have closed an idle connection.
 	Broken bool
-	// RetryAfter, if set with Unavailable or Ambiguous, pauses delivery at once.
+	// RetryAfter, if set with Unavailable or Ambiguous, pauses delivery at once and for that long.
 	RetryAfter time.Duration
 }
 
@@ -61,6 +61,8 @@ type breaker struct {
 	pause    time.Duration // the latest delay between probes; 0: not paused
 	probeAt  model.Mono
 	probe    *Message // in flight
+	// heldUntil is the end of the endpoint's Retry-After. No request starts before it.
+	heldUntil model.Mono
 }
 
 func (b *breaker) paused() bool { return b.pause > 0 }
@@ -77,7 +79,11 @@ func (b *breaker) record(now model.Mono, m *Message, o Outcome) (counts bool) {
 			b.lastAccepted = max(b.lastAccepted, m.request)
 		}
 		delete(b.suspects, m.PartitionOffset)
-		b.failures, b.pause, b.probeAt = 0, 0, 0
+		b.failures = 0
+		// A response during a Retry-After belongs to an earlier request, so it does not show that the limit has ended.
+		if now >= b.heldUntil {
+			b.pause, b.probeAt = 0, 0
+		}
 		return o.Result == Rejected
 	case Ambiguous:
 		previous, failed := b.suspects[m.PartitionOffset]
@@ -98,7 +104,8 @@ func (b *breaker) record(now model.Mono, m *Message, o Outcome) (counts bool) {
 		b.probeAt = now.Add(b.pause)
 	}
 	if o.RetryAfter > 0 {
-		b.probeAt = max(b.probeAt, now.Add(min(o.RetryAfter, maxRetryAfter)))
+		b.heldUntil = max(b.heldUntil, now.Add(min(o.RetryAfter, maxRetryAfter)))
 	}
+	b.probeAt = max(b.probeAt, b.heldUntil)
 	return counts
 }

@@ -22,7 +22,7 @@
 //     using an attempt.
 //   - A broken connection uses an attempt only if the message was isolated. One isolated message is
 //     in flight at a time.
-//   - A paused worker starts one request at a time.
+//   - A paused worker starts one request at a time, and none during a Retry-After.
 //
 // Three endpoint failures in a row pause the worker. The interval between its probes grows from
 // 250 ms to 10 s.

@@ -158,6 +158,37 @@ func TestRetryAfterPausesAtOnce(t *testing.T) {
 	}
 }
 
+func TestRetryAfterHoldsWhileEarlierRequestsEnd(t *testing.T) {
+	const delay = 40 * time.Second
+	for _, earlier := range []Result{Accepted, Rejected, Unavailable, Ambiguous} {
+		f := newFixture(func(o model.Offset) Outcome {
+			if o == 0 {
+				return Outcome{Result: Unavailable, RetryAfter: delay}
+			}
+			return Outcome{Result: earlier}
+		}, "a", "b", "c", "d")
+		f.run(delay)
+		if len(f.posted) != 2 || !f.Status().Paused {
+			t.Errorf("result %d: posted %v, status %+v", earlier, f.posted, f.Status())
+		}
+		f.respond = always(Accepted)
+		f.run(time.Second)
+		if len(f.acked) != 4 || f.Status().Paused {
+			t.Errorf("result %d: after the delay: acked %v, status %+v", earlier, f.acked, f.Status())
+		}
+	}
+}
+
+func TestFailedProbeDoesNotShortenRetryAfter(t *testing.T) {
+	probe := &Message{}
+	b := breaker{pause: minPause, probe: probe}
+	b.record(0, &Message{}, Outcome{Result: Unavailable, RetryAfter: maxRetryAfter})
+	b.record(0, probe, Outcome{Result: Unavailable})
+	if wait := b.probeAt.Sub(0); wait != maxRetryAfter {
+		t.Errorf("the next probe is in %v", wait)
+	}
+}
+
 func TestMessagesOfARecreatedSubscriptionAreNotPosted(t *testing.T) {
 	f := newFixture(always(Accepted), "a")
 	f.generation = model.FirstGeneration(2)

@@ -41,6 +41,8 @@ type endpoint struct {
 	messages map[call.PartitionOffset]*postedMessage
 	latest   map[partitionKey]model.Offset // the highest offset posted
 	accepts  int
+
+	throttles *random.Stream // decides on responses with Retry-After
 }
 
 type partitionKey struct {
@@ -63,11 +65,13 @@ type senderState struct {
 	keys        []partitionKey // in flight
 	unavailable int            // consecutive refusals
 	probed      time.Duration  // the time of the latest request after three of them
+	retryAt     time.Duration  // the latest time that a Retry-After has named
 }
 
 func newEndpoint(r *Runner, sub *model.Subscription) *endpoint {
 	e := &endpoint{run: r, rand: r.World.Stream("push endpoint"), sub: sub,
-		messages: map[call.PartitionOffset]*postedMessage{}, latest: map[partitionKey]model.Offset{}}
+		throttles: r.World.Stream("push throttling"),
+		messages:  map[call.PartitionOffset]*postedMessage{}, latest: map[partitionKey]model.Offset{}}
 	e.latency = random.Pick(e.rand, time.Millisecond, 10*time.Millisecond, 60*time.Millisecond)
 	r.World.Loop.After(e.rand.Between(0, time.Second), e.changeMode)
 	return e
@@ -98,9 +102,13 @@ func (e *endpoint) post(from *senderState, m *push.Message, timeout time.Duratio
 	from.inFlight, from.keys = from.inFlight+1, append(from.keys, key)
 	state, delay := e.message(m.PartitionOffset), e.rand.Between(0, e.latency)
 	result := push.Accepted
+	var retryAfter time.Duration
 	switch {
 	case e.mode == endpointRefuses:
 		result = push.Unavailable
+	case e.mode == endpointUp && !e.run.healed && e.throttles.IntN(20) == 0: // concurrent requests succeed
+		result = push.Unavailable
+		retryAfter = e.throttles.Between(100*time.Millisecond, time.Second)
 	case e.mode == endpointHangs:
 		result, delay = push.Ambiguous, timeout
 	case e.mode == endpointOverloaded:
@@ -113,7 +121,9 @@ func (e *endpoint) post(from *senderState, m *push.Message, timeout time.Duratio
 		i := slices.Index(from.keys, key)
 		from.inFlight, from.keys = from.inFlight-1, slices.Delete(from.keys, i, i+1)
 		e.record(from, state, result)
-		done(push.Outcome{Result: result, Error: "simulated failure"})
+		from.retryAt = max(from.retryAt, e.run.World.Loop.Now+retryAfter)
+		broken := result == push.Ambiguous && delay < timeout && m.Offset%2 == 1
+		done(push.Outcome{Result: result, Error: "simulated failure", Broken: broken, RetryAfter: retryAfter})
 	})
 }
 
@@ -140,6 +150,9 @@ func (e *endpoint) checkRequest(from *senderState, m *push.Message, key partitio
 	w := e.run.World
 	if from.inFlight >= int(e.sub.Settings.Push.Concurrency) {
 		w.Violate(pushIsBounded, "%d requests are in flight already", from.inFlight)
+	}
+	if early := from.retryAt - w.Loop.Now; early > 0 {
+		w.Violate(pushIsBounded, "a request starts %v before the end of a Retry-After", early)
 	}
 	if from.unavailable >= 3 {
 		if e.run.probe(probePushPaused); w.Loop.Now < from.probed+200*time.Millisecond {

@@ -157,11 +157,29 @@ func (s *Sender) classify(resp *http.Response) push.Outcome {
 	}
 	o.Error = fmt.Sprintf("HTTP %d %s", code, cmp.Or(http.StatusText(code), "(unknown status)"))
 	o.Detail = s.scrubber.clean(string(body))
-	seconds, err := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 32)
-	if err == nil && (code == http.StatusTooManyRequests || code == http.StatusServiceUnavailable) {
-		o.RetryAfter = time.Duration(seconds) * time.Second
+	if code == http.StatusTooManyRequests || code == http.StatusServiceUnavailable {
+		o.RetryAfter = retryAfter(resp.Header)
 	}
 	return o
+}
+
+// retryAfter returns the delay that a response asks for, or 0.
+func retryAfter(header http.Header) time.Duration {
+	value := header.Get("Retry-After")
+	seconds, err := strconv.ParseUint(value, 10, 32)
+	if err == nil || errors.Is(err, strconv.ErrRange) { // ParseUint then returns its maximum
+		return time.Duration(seconds) * time.Second
+	}
+	until, err := http.ParseTime(value)
+	if err != nil {
+		return 0
+	}
+	// The date is by the endpoint's clock, which can differ from this node's.
+	now, err := http.ParseTime(header.Get("Date"))
+	if err != nil {
+		now = time.Now()
+	}
+	return max(0, until.Sub(now))
 }
 
 func resultOf(status int) push.Result {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -101,6 +102,32 @@ func TestStatusDecidesTheResult(t *testing.T) {
 		})
 		if o.Result != want || (o.RetryAfter == 3*time.Second) != (status == 429 || status == 503) {
 			t.Errorf("status %d: %+v", status, o)
+		}
+	}
+}
+
+func TestRetryAfterIsSecondsOrADate(t *testing.T) {
+	const date = "Sun, 06 Nov 1994 08:49:00 GMT"
+	for _, c := range []struct {
+		value, date string
+		least, most time.Duration
+	}{
+		{"40", date, 40 * time.Second, 40 * time.Second},
+		{"99999999999999999999", date, time.Hour, math.MaxInt64},
+		{"Sun, 06 Nov 1994 08:49:40 GMT", date, 40 * time.Second, 40 * time.Second},
+		{"Sunday, 06-Nov-94 08:49:40 GMT", date, 40 * time.Second, 40 * time.Second},
+		{time.Now().Add(time.Hour).UTC().Format(http.TimeFormat), "", 50 * time.Minute, time.Hour},
+		{"Sun, 06 Nov 1994 08:48:00 GMT", date, 0, 0},
+		{"-1", date, 0, 0},
+		{"soon", date, 0, 0},
+	} {
+		o := send(t, model.PushRaw, time.Minute, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Date", c.date)
+			w.Header().Set("Retry-After", c.value)
+			w.WriteHeader(http.StatusTooManyRequests)
+		})
+		if o.RetryAfter < c.least || o.RetryAfter > c.most {
+			t.Errorf("Retry-After %q with Date %q: got %v", c.value, c.date, o.RetryAfter)
 		}
 	}
 }

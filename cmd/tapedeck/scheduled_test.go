@@ -30,7 +30,9 @@ func TestScheduledMessages(t *testing.T) {
 	s.fails("pub t --at soon", "not a time")
 	s.fails("pub t --delay 367d", "within 366d")
 	s.fails("pub t --delay 1s --compression s2", "--compression")
-	for _, line := range []string{"pub t --delay=-1s", "pub t --delay 1s --at now", "dlq redrive t --only-failed --to t"} {
+	s.ok("", "scheduled cancel t --lost", "canceled 0 messages")
+	for _, line := range []string{"pub t --delay=-1s", "pub t --delay 1s --at now", "dlq redrive t --only-failed --to t",
+		"scheduled cancel t", "scheduled cancel t 2-0-0 --lost"} {
 		if out, code := s.run("", strings.Fields(line)...); code != 2 {
 			t.Errorf("%s: exit code %d, not 2:\n%s", line, code, out)
 		}

@@ -38,6 +38,10 @@ type ListScheduledResult struct {
 	Next     model.Offset // 0: this is the last page
 	Pending  uint64
 	Problem  string // why due messages are not released, if they are not
+	// Lost counts the pending messages that are in lost objects. LostIDs has the first of them, up to the
+	// size of a page. Only the first page has both, from cluster version 4 on.
+	Lost    uint64
+	LostIDs []string
 }
 
 // ScheduledMessage is a pending message.

@@ -194,7 +194,7 @@ func partitionRequests() []row {
 			effect: writes, repeatable: always, wait: noWait},
 		{call: is[Transfer](), kind: 180, since: v3, response: is[Transferred](),
 			effect: writes, repeatable: never, wait: noWait},
-		{call: is[ListOpen](), kind: 182, since: v3, response: is[OpenOffsets](),
+		{call: is[ListOpen](), kind: 182, since: v3, response: is[OpenOffsets](), fields: listOpenFields(),
 			effect: reads, repeatable: always, wait: noWait},
 		{call: is[LogStart](), kind: 211, since: v3, response: is[LogStart](),
 			effect: writes, repeatable: always, wait: noWait},

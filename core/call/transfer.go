@@ -1,6 +1,8 @@
 package call
 
 import (
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -34,6 +36,13 @@ type ListOpen struct {
 	Retained bool           // raise From to the log start
 	Limit    uint32         // list this many offsets of the range
 	Among    []model.Offset // also list those of these that are open and in the range
+	// Lost makes the response list and count only the scheduled messages that are in lost objects, whatever the range.
+	Lost bool
+}
+
+func listOpenFields() tagged.Fields[any] {
+	lost := from(func(m *ListOpen) *bool { return &m.Lost })
+	return tagged.Of(tagged.Value(1, "listing lost scheduled messages", compat.V4, lost, (*wire.Codec).Bool))
 }
 
 // OpenOffsets answers ListOpen.

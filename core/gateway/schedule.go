@@ -7,6 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/schedule"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -182,6 +183,11 @@ func (g *Gateway) listScheduled(rq *request, c *call.ListScheduled) {
 		l := &listing{g: g, rq: rq, staging: staging, limit: int(min(cmp.Or(c.MaxMessages, 1000), model.MaxScheduleMessages))}
 		askFor(g, rq, staging.Partitions[0], &call.ListOpen{}, func(o *call.OpenOffsets) {
 			l.out.Pending, l.out.Problem, l.end = o.Count, o.Problem, o.End
+			mayHaveLost := o.Problem != "" && compat.Active(g.h.Catalog()) >= compat.V4
+			if c.From == 0 && mayHaveLost {
+				l.listLost()
+				return
+			}
 			l.read(max(c.From, o.LogStart))
 		})
 	})
@@ -215,9 +221,33 @@ func (l *listing) read(from model.Offset) {
 		case err.Reason == model.ReasonOffsetTooOld: // a compaction has moved the messages to the end
 			l.end = err.End
 			l.read(err.Start)
+		case err.Reason == model.ReasonObjectLost && err.End > from:
+			l.skip(from, err)
 		default:
 			l.g.reply(l.rq, nil, err)
 		}
+	})
+}
+
+// listLost starts the first page with the messages that the leader cannot read.
+func (l *listing) listLost() {
+	req := &call.ListOpen{Lost: true, Limit: uint32(l.limit)}
+	askFor(l.g, l.rq, l.staging.Partitions[0], req, func(o *call.OpenOffsets) {
+		l.out.Lost = o.Count
+		for _, id := range o.Offsets {
+			l.out.LostIDs = append(l.out.LostIDs, schedule.FormatID(l.staging, id))
+		}
+		l.read(o.LogStart)
+	})
+}
+
+// skip continues after a lost object. The leader may not have missed it yet, and then reports no problem.
+func (l *listing) skip(from model.Offset, lost *model.Error) {
+	askFor(l.g, l.rq, l.staging.Partitions[0], &call.ListOpen{From: from, To: lost.End}, func(o *call.OpenOffsets) {
+		if o.Count > 0 && l.out.Problem == "" {
+			l.out.Problem = "cannot read some scheduled messages: " + lost.Message
+		}
+		l.read(lost.End)
 	})
 }
 

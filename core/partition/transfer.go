@@ -238,6 +238,15 @@ func (m *Machine) openOffsets(h host.Group, req *call.ListOpen) *call.OpenOffset
 	}
 	out := &call.OpenOffsets{Count: open.Count(from, to), LogStart: m.st.readStart(), End: m.st.next,
 		Sending: m.st.outbox.Sending(), Problem: m.lead.transfers.problem(h.Now())}
+	if req.Lost {
+		var lost []model.Offset
+		if releaser := m.lead.transfers.releaser; releaser != nil {
+			lost = releaser.Lost()
+		}
+		out.Count = uint64(len(lost))
+		out.Offsets = slices.Clone(lost[:min(len(lost), int(req.Limit))])
+		return out
+	}
 	for o := range open.Between(from, to) {
 		if len(out.Offsets) >= int(req.Limit) {
 			break

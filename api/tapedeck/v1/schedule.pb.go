@@ -377,8 +377,13 @@ type ListScheduledResponse struct {
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The number of pending messages in the topic.
 	Pending uint64 `protobuf:"varint,3,opt,name=pending,proto3" json:"pending,omitempty"`
-	// Why due messages are not being released; empty if they are.
-	Problem       string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
+	// Why some or all messages cannot be released; empty if they can.
+	Problem string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
+	// The number of pending messages that cannot be read, because the object store has lost their
+	// objects. Only the first page has it, and only from cluster version 4 on.
+	Lost uint64 `protobuf:"varint,5,opt,name=lost,proto3" json:"lost,omitempty"`
+	// The IDs of the first lost messages, up to page_size. Cancel them to give them up.
+	LostIds       []string `protobuf:"bytes,6,rep,name=lost_ids,json=lostIds,proto3" json:"lost_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -439,6 +444,20 @@ func (x *ListScheduledResponse) GetProblem() string {
 		return x.Problem
 	}
 	return ""
+}
+
+func (x *ListScheduledResponse) GetLost() uint64 {
+	if x != nil {
+		return x.Lost
+	}
+	return 0
+}
+
+func (x *ListScheduledResponse) GetLostIds() []string {
+	if x != nil {
+		return x.LostIds
+	}
+	return nil
 }
 
 type CancelScheduledRequest struct {
@@ -567,12 +586,14 @@ const file_tapedeck_v1_schedule_proto_rawDesc = "" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"\xae\x01\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\xdd\x01\n" +
 	"\x15ListScheduledResponse\x129\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1d.tapedeck.v1.ScheduledMessageR\bmessages\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x18\n" +
 	"\apending\x18\x03 \x01(\x04R\apending\x12\x18\n" +
-	"\aproblem\x18\x04 \x01(\tR\aproblem\"@\n" +
+	"\aproblem\x18\x04 \x01(\tR\aproblem\x12\x12\n" +
+	"\x04lost\x18\x05 \x01(\x04R\x04lost\x12\x19\n" +
+	"\blost_ids\x18\x06 \x03(\tR\alostIds\"@\n" +
 	"\x16CancelScheduledRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\"<\n" +

@@ -152,7 +152,11 @@ func (c *scheduledListCmd) run(ctx context.Context, cl *client.Client, p *printe
 		if err != nil {
 			return err
 		}
-		out.NextPageToken, out.Pending, out.Problem = page.GetNextPageToken(), page.GetPending(), page.GetProblem()
+		if out.GetNextPageToken() == "" {
+			out.Lost, out.LostIds = page.GetLost(), page.GetLostIds()
+		}
+		out.NextPageToken, out.Pending = page.GetNextPageToken(), page.GetPending()
+		out.Problem = cmp.Or(page.GetProblem(), out.GetProblem()) // only one page may meet a lost object
 		for _, m := range page.GetMessages() {
 			if !seen[m.GetId()] {
 				out.Messages, seen[m.GetId()] = append(out.Messages, m), true
@@ -169,7 +173,13 @@ func (c *scheduledListCmd) run(ctx context.Context, cl *client.Client, p *printe
 				fmt.Sprintf("%.80s", readable(m.GetMessage().GetPayload()))})
 		}
 		if out.GetProblem() != "" {
-			p.std.Notef("due messages are not being released: %s", out.GetProblem())
+			p.std.Notef("not all messages can be released: %s", out.GetProblem())
+		}
+		for _, id := range out.GetLostIds() {
+			rows = append(rows, []any{id, "lost", "-", "-"})
+		}
+		if out.GetLost() > 0 {
+			p.std.Notef("to give up the lost messages, run: tapedeck scheduled cancel %s --lost", c.Topic)
 		}
 		if out.GetNextPageToken() != "" && out.GetPending() > uint64(len(rows)) {
 			p.std.Notef("showing %d of %d pending messages, not necessarily the earliest; raise --max for more",
@@ -182,12 +192,50 @@ func (c *scheduledListCmd) run(ctx context.Context, cl *client.Client, p *printe
 type scheduledCancelCmd struct {
 	Flags
 	Topic string   `arg:"" help:"Topic name."`
-	IDs   []string `arg:"" name:"id" help:"IDs from pub or scheduled list."`
+	IDs   []string `arg:"" optional:"" name:"id" help:"IDs from pub or scheduled list."`
+	Lost  bool     `help:"Instead of IDs, cancel the messages whose objects the object store has lost." env:"-"`
+}
+
+// Validate is called by the command-line parser.
+func (c *scheduledCancelCmd) Validate() error {
+	if hasIDs := len(c.IDs) > 0; hasIDs == c.Lost {
+		return errors.New("give either the IDs of messages or --lost")
+	}
+	return nil
+}
+
+// cancelLost cancels the lost messages page by page. It fails if the topic has a problem, but names no such message.
+func (c *scheduledCancelCmd) cancelLost(ctx context.Context, cl *client.Client) (canceled []string, _ error) {
+	for {
+		page, err := cl.ListScheduled(ctx,
+			&tapedeckv1.ListScheduledRequest{Topic: c.Topic, PageSize: model.MaxScheduleMessages})
+		if err != nil {
+			return canceled, err
+		}
+		if len(page.GetLostIds()) == 0 {
+			if len(canceled) == 0 && page.GetProblem() != "" {
+				err = fmt.Errorf("the broker lists no lost messages (that needs cluster version 4), but reports: %s",
+					page.GetProblem())
+			}
+			return canceled, err
+		}
+		ids, err := cl.CancelScheduled(ctx, c.Topic, page.GetLostIds()...)
+		canceled = append(canceled, ids...)
+		if err != nil {
+			return canceled, err
+		}
+	}
 }
 
 // run fails unless it canceled every message.
 func (c *scheduledCancelCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
-	canceled, err := cl.CancelScheduled(ctx, c.Topic, c.IDs...)
+	var canceled []string
+	var err error
+	if c.Lost {
+		canceled, err = c.cancelLost(ctx, cl)
+	} else {
+		canceled, err = cl.CancelScheduled(ctx, c.Topic, c.IDs...)
+	}
 	if err != nil {
 		return err
 	}

@@ -32,6 +32,9 @@ type run struct{ from, to, bits uint64 }
 // Closed returns the number of closed offsets.
 func (s *Set) Closed() uint64 { return s.closed }
 
+// Clone returns a copy that shares no memory with the set.
+func (s *Set) Clone() *Set { return &Set{runs: slices.Clone(s.runs), tail: s.tail, closed: s.closed} }
+
 // Fragmented reports whether the set is too large to take on more work.
 func (s *Set) Fragmented() bool { return len(s.runs) >= maxRuns }
 

@@ -27,7 +27,7 @@ func (r *Releaser) closedChunks() []chunk { return r.chunks[:r.chunkAt(r.log.Clo
 
 // surveyDue reports whether to start a survey. It checks at most once per pollEvery, and a call uses up that check.
 func (r *Releaser) surveyDue(h host.Group) bool {
-	if r.trimTo != 0 || h.Now() < r.surveyAt {
+	if r.trimTo != 0 || r.mayHaveLost() || h.Now() < r.surveyAt {
 		return false
 	}
 	r.surveyAt = h.Now().Add(pollEvery)
@@ -76,8 +76,8 @@ func (r *Releaser) readCopies(h host.Group) {
 	if r.outboxStalled(h.Now()) || !r.copyBytes.Take(r.chunks[i].live) {
 		return
 	}
-	r.fetch(h, r.copiedTo, r.chunks[i].to, func(records []Record) {
-		r.copiedTo += model.Offset(len(records))
+	r.fetch(h, r.copiedTo, r.chunks[i].to, func(records []Record, next model.Offset) {
+		r.copiedTo = next
 		var kept []batch.Message
 		for i := range records {
 			if r.log.Outbox().Open.Contains(records[i].ID) {

@@ -17,6 +17,8 @@
 //     only after its copy is uploaded.
 //   - A pending message that was indexed is in the window, or sorts no earlier than both
 //     Releaser.unloaded and the earliest key of a chunk that holds it.
+//   - A message whose records are all in lost objects (lost.go) is exempt from the order and delays no other.
+//     It stays pending, and the log is not trimmed, until it is readable again or canceled.
 //
 // The topics with a message due within ten minutes share the node's memory for windows equally, up to
 // 16 MiB each. A message that exceeds the share is loaded when it is due. Reads and transfers wait for

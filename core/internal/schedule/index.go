@@ -8,6 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -50,6 +51,8 @@ type pass struct {
 	inside  bool // at is within a chunk that is partly read
 	survey  bool // it reads all chunks with live records, to count them
 	recount bool // it reads those of them in which a message has finished
+	// unseen is set in a search, which reads all chunks. It has the pending messages that were not found yet.
+	unseen *outbox.Set
 }
 
 func (r *Releaser) readBytes() int { return r.limits.WindowBytes / 16 }
@@ -61,6 +64,7 @@ func (x *index) chunkAt(o model.Offset) int {
 
 func (r *Releaser) dropTrimmed() {
 	r.chunks = slices.Delete(r.chunks, 0, r.chunkAt(r.log.LogStart()))
+	r.gaps = slices.DeleteFunc(r.gaps, func(g gap) bool { return g.from < r.log.LogStart() })
 }
 
 // read starts the next read. New records, a pass and a compaction take turns.
@@ -74,12 +78,15 @@ func (r *Releaser) read(h host.Group, now model.Wall) {
 		case r.insideChunk(): // nothing may extend the chunk before the pass has finished it
 			r.readPass(h)
 		case r.turn%3 == 0 && r.indexed < r.log.Next():
-			r.fetch(h, r.indexed, r.log.SegmentEnd(r.indexed), func(records []Record) { r.indexNew(records, now) })
+			r.fetch(h, r.indexed, r.log.SegmentEnd(r.indexed), func(records []Record, next model.Offset) {
+				r.indexNew(records, next, now)
+			})
 		case r.turn%3 == 1:
 			r.startPass(h, now)
 			r.readPass(h)
 		case r.turn%3 == 2:
 			r.readCopies(h)
+			r.retryGap(h)
 		}
 		if r.reading {
 			return
@@ -95,8 +102,9 @@ func (r *Releaser) read(h host.Group, now model.Wall) {
 }
 
 // fetch reads records from the start of [from, to), which are both boundaries of batches.
-// It calls then with at least one record, unless the read fails or has to wait for a slot.
-func (r *Releaser) fetch(h host.Group, from, to model.Offset, then func([]Record)) {
+// It calls then with the records of [from, next), or with none if that is a gap. It does not call it
+// if the read fails otherwise or has to wait for a slot.
+func (r *Releaser) fetch(h host.Group, from, to model.Offset, then func(records []Record, next model.Offset)) {
 	if !r.readSlot.Take(1) {
 		return
 	}
@@ -115,7 +123,8 @@ func (r *Releaser) fetch(h host.Group, from, to model.Offset, then func([]Record
 		if failure == nil {
 			records, err = RecordsFrom(resp.(*call.ReadResult).Run, from)
 		}
-		if err != nil {
+		isGap := failure != nil && failure.Reason == model.ReasonObjectLost && failure.End > from
+		if err != nil && !isGap {
 			r.readProblem = "cannot read the scheduled messages: " + err.Error()
 			r.readAt = h.Now().Add(retryPause)
 			return
@@ -124,12 +133,19 @@ func (r *Releaser) fetch(h host.Group, from, to model.Offset, then func([]Record
 		if from < r.log.LogStart() {
 			return // the records were trimmed during the read, and their chunk may be gone
 		}
-		then(records[:min(len(records), int(to-from))])
+		if isGap {
+			r.addGap(from, failure)
+			then(nil, min(failure.End, to))
+			return
+		}
+		next := min(from+model.Offset(len(records)), to)
+		r.removeGaps(from, next)
+		then(records[:next-from], next)
 	})
 }
 
 // indexNew takes the records at the end of the index.
-func (r *Releaser) indexNew(records []Record, now model.Wall) {
+func (r *Releaser) indexNew(records []Record, next model.Offset, now model.Wall) {
 	n := len(r.chunks)
 	lastHasRoom := n > 0 && r.chunks[n-1].bytes < r.readBytes()/2
 	// No chunk spans two segments, so that a trim removes whole chunks.
@@ -137,8 +153,11 @@ func (r *Releaser) indexNew(records []Record, now model.Wall) {
 		r.chunks = append(r.chunks, chunk{from: r.indexed, earliest: never})
 	}
 	c := &r.chunks[len(r.chunks)-1]
-	r.indexed += model.Offset(len(records))
-	c.to = r.indexed
+	r.indexed = next
+	c.to = next
+	if len(records) == 0 {
+		c.bytes++ // the size of a gap is unknown, and a compaction would never remove a chunk without one
+	}
 	for i := range records {
 		c.bytes += records[i].size()
 	}
@@ -177,6 +196,9 @@ func (r *Releaser) load(c *chunk, records []Record, limit key) {
 // startPass starts a pass if the window needs one and has room to make it worthwhile, or if a count is due.
 func (r *Releaser) startPass(h host.Group, now model.Wall) {
 	if r.pass != nil || r.cutoff == math.MinInt64 { // the first indexing loads the window too
+		return
+	}
+	if r.startSearch(h, now) {
 		return
 	}
 	releasable, _ := r.window.search(len(r.window.records), r.unloaded)
@@ -220,7 +242,7 @@ func (r *Releaser) readPass(h host.Group) {
 		}
 		p.at = r.chunks[i].from
 	}
-	r.fetch(h, p.at, r.chunks[i].to, func(records []Record) {
+	r.fetch(h, p.at, r.chunks[i].to, func(records []Record, next model.Offset) {
 		c := &r.chunks[r.chunkAt(p.at)]
 		if p.at == c.from {
 			// load counts the chunk anew, without the messages that have finished since the last read.
@@ -228,8 +250,9 @@ func (r *Releaser) readPass(h host.Group) {
 			c.ids = idRange{}
 			c.earliest = never
 		}
-		p.at += model.Offset(len(records))
+		p.at = next
 		p.inside = p.at < c.to
+		p.see(records)
 		r.load(c, records, p.limit)
 	})
 }
@@ -238,7 +261,8 @@ func (r *Releaser) passWants(c *chunk) bool {
 	p := r.pass
 	mustLoad := c.earliest.before(p.limit)
 	mustCount := p.survey || (p.recount && c.ids.changed(&r.log.Outbox().Open))
-	return mustLoad || (mustCount && c.live > 0)
+	searches := p.unseen != nil
+	return searches || mustLoad || (mustCount && c.live > 0)
 }
 
 func (r *Releaser) endPass() {
@@ -250,7 +274,10 @@ func (r *Releaser) endPass() {
 	if len(r.window.records) > 0 {
 		r.firstAfterPass = r.window.records[0].key()
 	}
-	if r.pass.survey {
+	if r.pass.unseen != nil {
+		r.endSearch()
+	}
+	if r.pass.survey && !r.mayHaveLost() {
 		r.planCompaction()
 	}
 	r.pass = nil

@@ -33,7 +33,7 @@ type node struct {
 	mostReads, mostInTransit, mostLoaded int
 }
 
-// topic is a staging log of one segment, with one message per batch.
+// topic is a staging log of at most one closed segment, with one message per batch.
 type topic struct {
 	Log
 	n        *node
@@ -44,6 +44,9 @@ type topic struct {
 	stalled  bool         // its transfers never end
 	released []model.Wall // the due times, in the order of release
 	due      []model.Wall // by offset
+
+	start, closedEnd model.Offset
+	lost             []model.Offset // reads of them fail
 }
 
 func newNode(t *testing.T, topics int, l Limits) *node {
@@ -67,7 +70,15 @@ func (n *node) Call(g model.GroupID, req call.Request, then func(call.Response, 
 	n.mostReads = max(n.mostReads, n.reads)
 	n.events = append(n.events, func() {
 		n.reads--
-		batches := n.topics[g].batches[read.Offset:][:read.MaxMessages]
+		log := n.topics[g]
+		var batches []batch.View
+		for o := read.Offset; len(batches) < int(read.MaxMessages) && !slices.Contains(log.lost, o); o++ {
+			batches = append(batches, log.batches[o])
+		}
+		if len(batches) == 0 {
+			then(nil, &model.Error{Code: model.DataLoss, Reason: model.ReasonObjectLost, End: read.Offset + 1})
+			return
+		}
 		then(&call.ReadResult{Run: slices.Concat(batches...)}, nil)
 	})
 }
@@ -115,10 +126,11 @@ func (anyTopic) Topic(string) (*model.Topic, bool) {
 	return &model.Topic{Name: model.StagingName("t"), Partitions: make([]model.GroupID, 1)}, true
 }
 
-func (l *topic) LogStart() model.Offset               { return 0 }
-func (l *topic) ClosedEnd() model.Offset              { return 0 }
+func (l *topic) LogStart() model.Offset               { return l.start }
+func (l *topic) ClosedEnd() model.Offset              { return l.closedEnd }
+func (l *topic) Trim(before model.Offset)             { l.start = before }
 func (l *topic) Next() model.Offset                   { return model.Offset(len(l.batches)) }
-func (l *topic) StartsSegment(o model.Offset) bool    { return o == 0 }
+func (l *topic) StartsSegment(o model.Offset) bool    { return o == 0 || o == l.closedEnd }
 func (l *topic) SegmentEnd(model.Offset) model.Offset { return l.Next() }
 func (l *topic) BytesFrom(o model.Offset) uint64      { return uint64(len(slices.Concat(l.batches[o:]...))) }
 func (l *topic) Outbox() *outbox.State                { return &l.outbox }

@@ -58,6 +58,7 @@ type Releaser struct {
 	limits Limits
 	index
 	memory
+	losses
 	stopped bool
 
 	// Messages that are due up to cutoff can be released: all that were stored by then are indexed.
@@ -138,7 +139,7 @@ func (r *Releaser) next(now model.Mono, wall model.Wall) model.Mono {
 	next := model.Never
 	mayNeedCompaction := r.log.ClosedEnd() > r.log.LogStart()
 	mayStall := r.reading || r.transferring
-	if r.Pending() > 0 || r.PendingBytes() > 0 || mayNeedCompaction || mayStall {
+	if r.Pending() > 0 || r.PendingBytes() > 0 || mayNeedCompaction || mayStall || r.searchDue {
 		next = now.Add(pollEvery)
 	}
 	if first := r.first(); first != never && first.due > wall {
@@ -264,8 +265,8 @@ func (r *Releaser) Overdue(now model.Wall) time.Duration {
 	return time.Duration(now - min(now, r.first().due))
 }
 
-// Problem returns why the staging log cannot be read, or "".
-func (r *Releaser) Problem() string { return cmp.Or(r.readProblem, r.recordProblem) }
+// Problem returns why pending messages cannot be read, or "".
+func (r *Releaser) Problem() string { return cmp.Or(r.readProblem, r.recordProblem, r.lostProblem()) }
 
 // Audit checks the Releaser's counters and limits.
 func (r *Releaser) Audit(a *audit.Report) {

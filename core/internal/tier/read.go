@@ -42,7 +42,11 @@ func (s *Service) Read(q Query, done func([]byte, *model.Error)) {
 		case err == nil:
 			done(data, nil)
 		case errors.Is(err, ErrLost):
-			done(nil, model.Reasoned(model.DataLoss, model.ReasonObjectLost, 0, "%v", err))
+			lost := model.Reasoned(model.DataLoss, model.ReasonObjectLost, 0, "%v", err)
+			if at, ok := errors.AsType[*readError](err); ok {
+				lost.End = at.end
+			}
+			done(nil, lost)
 		case s.problem != nil:
 			done(nil, Unavailable(s.problem))
 		default:
@@ -81,13 +85,23 @@ func (x *index) search(p Position) int {
 	return sort.Search(len(x.blocks), func(i int) bool { return p.within(x.blocks[i].end, x.blocks[i].lastTime) })
 }
 
+// readError is the failure of a read in an object or page.
+type readError struct {
+	error
+	end model.Offset // of the object, page or block that could not be read
+}
+
+func (e *readError) Unwrap() error { return e.error }
+
 // descend follows pages and the index to the block that holds the query's position.
 func (s *Service) descend(q *Query, refs []Ref, st *stream, done func([]byte, error)) {
 	r := refs[search(refs, q.From)]
 	s.await(s.indexEntry(q.Group, &r, false), waiter{done: func(e *entry, err error) {
-		fail := func(err error) { done(nil, fmt.Errorf("offsets %d to %d: %w", r.Base, r.End-1, err)) }
+		fail := func(end model.Offset, err error) {
+			done(nil, &readError{fmt.Errorf("offsets %d to %d: %w", r.Base, r.End-1, err), end})
+		}
 		if err != nil {
-			fail(err)
+			fail(r.End, err)
 			return
 		}
 		x := e.index
@@ -97,12 +111,12 @@ func (s *Service) descend(q *Query, refs []Ref, st *stream, done func([]byte, er
 		}
 		i := x.search(q.From)
 		if i == len(x.blocks) {
-			fail(fmt.Errorf("object %s %w: its index ends early", e.key, ErrLost))
+			fail(r.End, fmt.Errorf("object %s %w: its index ends early", e.key, ErrLost))
 			return
 		}
 		s.await(s.blockEntry(q.Group, &r, x, i, s.requestBytes(q, st), false), waiter{done: func(e *entry, err error) {
 			if err != nil {
-				fail(err)
+				fail(x.blocks[i].end, err)
 				return
 			}
 			data, next := selectBatches(e.data[x.blocks[i].from-e.blocks[0].from:], q)

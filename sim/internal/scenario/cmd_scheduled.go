@@ -43,6 +43,9 @@ func (s *scenario) listScheduled(c *command) {
 		for _, m := range r.Messages {
 			s.print("%s %s", m.ID, m.Payload)
 		}
+		for _, id := range r.LostIDs {
+			s.print("%s is lost", id)
+		}
 		s.print("%d pending", r.Pending)
 	}
 }

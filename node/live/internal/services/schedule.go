@@ -79,7 +79,8 @@ func toListScheduled(req *tapedeckv1.ListScheduledRequest) (*call.ListScheduled,
 }
 
 func fromListScheduled(r *call.ListScheduledResult) *tapedeckv1.ListScheduledResponse {
-	out := &tapedeckv1.ListScheduledResponse{Pending: r.Pending, Problem: text(r.Problem)}
+	out := &tapedeckv1.ListScheduledResponse{Pending: r.Pending, Problem: text(r.Problem), Lost: r.Lost,
+		LostIds: r.LostIDs}
 	if r.Next != 0 {
 		out.NextPageToken = fmt.Sprint(r.Next)
 	}

@@ -25,7 +25,7 @@ export function Scheduled({ topic: { name: topic } }: { topic: GetTopicResponse 
       {({ messages, pending, problem, nextPageToken }) => (
         <>
           {problem && (
-            <Notice tone="bad" title="Due messages are not being released">
+            <Notice tone="bad" title="Not all messages can be released">
               {problem}
             </Notice>
           )}

@@ -30,13 +30,28 @@ func AudienceOf(s *model.Subscription) Audience {
 	return Audience(hash | 1) // never 0, which stands for all subscriptions
 }
 
+// audienceSpan exceeds the number of messages in a batch. A slice of a batch, as compaction makes it, has the
+// sequence of its first message, so the sequences from an Audience on all stand for it.
+const audienceSpan = MaxBytes
+
+// includes reports whether a batch of an outbox was made for the audience.
+func (a Audience) includes(v batch.View) bool {
+	first := model.Sequence(a)
+	return first <= v.Sequence() && v.Sequence()-first < audienceSpan
+}
+
+// Private reports whether a batch is meant for only one subscription.
+func Private(v batch.View) bool {
+	const everyone Audience = 0
+	fromOutbox := v.Producer() >= firstProducer // in a client's batch the sequence is a real one
+	return fromOutbox && !everyone.includes(v)
+}
+
 // Exclude adds the batches that are meant for other subscriptions to a read's filtered ranges.
 func Exclude(filtered []call.Range, views []batch.View, s *model.Subscription) []call.Range {
 	var others []call.Range
 	for _, v := range views {
-		// In a client's batch the sequence is a real one.
-		hasAudience := v.Producer() >= firstProducer && v.Sequence() != 0
-		if hasAudience && Audience(v.Sequence()) != AudienceOf(s) {
+		if Private(v) && !AudienceOf(s).includes(v) {
 			others = append(others, call.Range{From: v.Base(), To: v.Next()})
 		}
 	}

@@ -30,6 +30,7 @@ func redrives(c *cluster) {
 	want, failedIn := c.messages(letters), map[string]string{}
 	for _, m := range want {
 		failedIn[string(m.Payload)] = random.Pick(c.rand, names...)
+		m.Key = m.Payload
 		m.Attributes = []batch.Attribute{{Name: subscription.AttributeTopic, Value: "t"},
 			{Name: subscription.AttributeSubscription, Value: "t/" + failedIn[string(m.Payload)]}}
 		c.must(&call.Publish{Topic: "dead", Messages: []batch.Message{m}})
@@ -48,6 +49,14 @@ func redrives(c *cluster) {
 
 	got := c.read("t")
 	want = slices.Concat(want[first:first+1], want[:first], want[first+1:])
+	// Compaction cuts a message out of the batches. The rest of them must keep their recipients.
+	log, removed := got, -1
+	if c.coin() {
+		removed = c.rand.IntN(letters)
+		replacement := batch.Message{Key: got[removed].Key, Payload: []byte("replacement")}
+		c.publishAndCompact(replacement)
+		log = append(slices.Clone(got), replacement)
+	}
 	for _, name := range names {
 		failedHere := func(messages []batch.Message) []batch.Message {
 			return slices.DeleteFunc(slices.Clone(messages), func(m batch.Message) bool {
@@ -61,17 +70,31 @@ func redrives(c *cluster) {
 			at := m.pull()
 			m.ack(at)
 			for _, p := range at {
-				delivered = append(delivered, got[p.Offset])
+				delivered = append(delivered, log[p.Offset])
 			}
 			return c.must(&call.GetSubscription{Subscription: "t/" + name}).(*call.GetSubscriptionResult).Partitions[0].Lag == 0
 		})
-		expected := got
-		if onlyFailed {
-			expected = failedHere(got)
+		var expected []batch.Message
+		for offset, m := range log {
+			forOther := onlyFailed && offset < letters && failedIn[string(m.Payload)] != name
+			if offset != removed && !forOther {
+				expected = append(expected, m)
+			}
 		}
 		c.equal("deliveries to "+name, payloadsOf(delivered), payloadsOf(expected))
 	}
 	c.require(len(got) == letters && got[0].Attributes == nil, "the topic has %d messages, first %v", len(got), got[0])
+}
+
+// publishAndCompact appends a message to "t", and waits until the whole topic is compacted.
+func (c *cluster) publishAndCompact(m batch.Message) {
+	c.must(publishTo(0, m))
+	cleanup := model.Cleanup{Policy: model.CleanupCompact, MaxLag: time.Second}
+	c.admin(&call.WithOptions{Request: &call.UpdateTopic{Name: "t"}, Options: call.Options{Cleanup: cleanup}})
+	c.eventually("the topic is compacted", func() bool {
+		p := c.topic("t").Partitions[0]
+		return p.Err == nil && p.Compaction != nil && p.Compaction.End == p.HighWatermark
+	})
 }
 
 func payloadsOf(messages []batch.Message) (out []string) {

@@ -18,7 +18,7 @@
 //
 // # Invariants
 //
-//   - Below End(), a key has at most one message.
+//   - Below End(), a key has at most one message, and after it any private copies (outbox.Private).
 //   - The last offset of a chunk holds a message, so a reader never ends in a gap.
 //   - A tombstone is removed no sooner than its retention after End() has passed it.
 //   - A chunk's position is higher than those of all chunks that were committed before it.

@@ -64,7 +64,7 @@ func newPass(c *Compactor, topic *model.Topic, chunks model.GroupID, end model.O
 	x := c.log.Index()
 	start := c.log.Start()
 	retention := topic.Cleanup.Tombstones()
-	// Below x.End() a key has at most one message, so only later messages can replace any.
+	// Below x.End() no message replaces another, so only later ones can replace any.
 	firstNew := max(start, x.End())
 	out := &rewriter{
 		keys:       keyMap{base: firstNew, maxKeys: c.cfg.MaxKeys},

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -38,6 +39,9 @@ type built struct {
 // collect adds the keys of [from, r.end) to the map. If that fills it, it ends the pass early.
 func (r *rewriter) collect(views []batch.View, from model.Offset) {
 	for _, v := range views {
+		if outbox.Private(v) {
+			continue // other subscriptions never receive it, and would be left without a value
+		}
 		messages, _ := v.Messages(r.unpack) // a batch that cannot be decoded replaces nothing
 		first, end := v.Span(from, r.end)
 		for i := first; i < min(end, len(messages)); i++ {

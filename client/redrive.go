@@ -17,7 +17,7 @@ type RedriveRequest struct {
 	Positions []*tapedeckv1.LetterPosition
 	// Max stops the redrive after so many messages, skipped ones included. 0: no limit.
 	Max int
-	// OnProgress, if set, gets the outcome of each request, with the reasons for skipped messages.
+	// OnProgress, if set, gets the outcome of each request, with its warnings and the reasons for skipped messages.
 	OnProgress func(*tapedeckv1.RedriveResponse)
 }
 

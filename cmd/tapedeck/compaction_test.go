@@ -148,3 +148,27 @@ func TestCompactionKeepsATopicCompressed(t *testing.T) {
 		t.Errorf("exported %d bytes, and fetched %d", len(exported), len(want))
 	}
 }
+
+func TestRedriveIntoACompactedTopic(t *testing.T) {
+	t.Parallel()
+	s := singleNode(t)
+	s.ok("", "topic create dead --replicas 1")
+	s.ok("", "topic create c --replicas 1 --cleanup compact")
+	s.ok("", "subscription create c/failed --max-attempts 1 --dead-letter-topic dead")
+	s.ok("a=a1\nb=b1\nc=c1\n", "pub dead --key-separator = --attribute tapedeck.dead-letter.topic=c "+
+		"--attribute tapedeck.dead-letter.subscription=c/failed")
+	s.ok("b=b2\n", "pub c --key-separator =")
+	s.ok("", "dlq redrive dead --only-failed", "sent 3 messages back", "warning: topic c is compacted: the latest")
+	s.ok("a=a2\n", "pub c --key-separator =")
+	s.awaitCompacted("5")
+	s.matches("sub c/failed --max 4 --format payload", "^b2\nb1\nc1\na2\n$")
+	s.ok("", "subscription create c/new")
+	s.matches("sub c/new --max 2 --format payload", "^b2\na2\n$")
+
+	if out := s.ok("", "dlq redrive dead 0/0 0/1"); strings.Count(out, "revives the key") != 1 {
+		t.Errorf("want one warning:\n%s", out)
+	}
+	if out := s.ok("", "dlq redrive dead 0/0 --to t"); strings.Contains(out, "warning") {
+		t.Errorf("the target is not compacted, but:\n%s", out)
+	}
+}

@@ -22,6 +22,7 @@ type RedriveResult struct {
 	Redriven  uint32
 	Skipped   []SkippedLetter
 	Remaining uint64 // before End
+	Warnings  []string
 }
 
 // SkippedLetter is a message that cannot be republished. It counts as passed.

@@ -230,6 +230,7 @@ func (r *redriving) transfer(letters []letter, open *call.OpenOffsets) {
 		}
 		if t.Offsets = append(t.Offsets, l.offset); l.err == nil {
 			out.Redriven++
+			r.warnOfCompaction(out, to.Topic)
 		} else {
 			out.Skipped = append(out.Skipped, call.SkippedLetter{Offset: l.offset, Reason: l.err.Error()})
 		}
@@ -241,6 +242,23 @@ func (r *redriving) transfer(letters []letter, open *call.OpenOffsets) {
 		return
 	}
 	askFor(g, r.rq, r.topic.Partitions[r.c.Partition], t, func(*call.Transferred) { g.reply(r.rq, out, nil) })
+}
+
+// warnOfCompaction adds a warning, once for each topic, if old values are republished to a compacted topic.
+func (r *redriving) warnOfCompaction(out *call.RedriveResult, target model.TopicID) {
+	t, ok := r.g.h.Catalog().TopicByID(target)
+	if !ok || !t.Cleanup.Compacts() {
+		return
+	}
+	effect := "each redriven message replaces any newer value of its key, and revives the key if it was deleted"
+	if r.c.OnlyFailed {
+		effect = "the latest values stay, but the failed subscription, fetches and Kafka consumers " +
+			"read each redriven message after any newer value or deletion of its key"
+	}
+	warning := "topic " + t.Name + " is compacted: " + effect
+	if !slices.Contains(out.Warnings, warning) {
+		out.Warnings = append(out.Warnings, warning)
+	}
 }
 
 // route restores a letter's original attributes and returns its destination. It sets the letter's

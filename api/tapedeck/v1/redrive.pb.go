@@ -128,7 +128,9 @@ type RedriveResponse struct {
 	Redriven uint32           `protobuf:"varint,1,opt,name=redriven,proto3" json:"redriven,omitempty"`
 	Skipped  []*SkippedLetter `protobuf:"bytes,2,rep,name=skipped,proto3" json:"skipped,omitempty"`
 	// The messages that still wait in the partition before end_offset; 0 if offset was set.
-	Remaining     uint64 `protobuf:"varint,3,opt,name=remaining,proto3" json:"remaining,omitempty"`
+	Remaining uint64 `protobuf:"varint,3,opt,name=remaining,proto3" json:"remaining,omitempty"`
+	// Possible side effects of the republished messages, such as reviving deleted keys of a compacted topic.
+	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -182,6 +184,13 @@ func (x *RedriveResponse) GetRemaining() uint64 {
 		return x.Remaining
 	}
 	return 0
+}
+
+func (x *RedriveResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // SkippedLetter is a message that cannot be republished.
@@ -419,11 +428,12 @@ const file_tapedeck_v1_redrive_proto_rawDesc = "" +
 	"\fmax_messages\x18\x05 \x01(\rR\vmaxMessages\x12\x19\n" +
 	"\bto_topic\x18\x06 \x01(\tR\atoTopic\x128\n" +
 	"\x18only_failed_subscription\x18\a \x01(\bR\x16onlyFailedSubscriptionB\t\n" +
-	"\a_offset\"\x81\x01\n" +
+	"\a_offset\"\x9d\x01\n" +
 	"\x0fRedriveResponse\x12\x1a\n" +
 	"\bredriven\x18\x01 \x01(\rR\bredriven\x124\n" +
 	"\askipped\x18\x02 \x03(\v2\x1a.tapedeck.v1.SkippedLetterR\askipped\x12\x1c\n" +
-	"\tremaining\x18\x03 \x01(\x04R\tremaining\"]\n" +
+	"\tremaining\x18\x03 \x01(\x04R\tremaining\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"]\n" +
 	"\rSkippedLetter\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x16\n" +

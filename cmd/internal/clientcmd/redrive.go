@@ -42,6 +42,7 @@ func (c *dlqRedriveCmd) run(ctx context.Context, cl *client.Client, p *printer) 
 	stop := progress.Show(p.std.Err, func() string { return cli.Count(report.sent.Load(), "message") + " republished" })
 	err := c.resume(ctx, cl, r, report)
 	stop()
+	warn(p.std, report.warnings)
 	sent := cli.Count(report.sent.Load(), "message")
 	if err != nil {
 		err = fmt.Errorf("%s republished, then: %w", sent, err)
@@ -80,6 +81,7 @@ type redriveReport struct {
 	progressed time.Time
 	count      int                        // of skipped letters
 	skipped    map[string]*skippedLetters // by reason
+	warnings   []string                   // without repeats
 }
 
 type skippedLetters struct {
@@ -93,6 +95,11 @@ const maxListed = 10
 func (r *redriveReport) add(resp *tapedeckv1.RedriveResponse) {
 	r.sent.Add(uint64(resp.GetRedriven()))
 	r.progressed, r.count = time.Now(), r.count+len(resp.GetSkipped())
+	for _, warning := range resp.GetWarnings() {
+		if !slices.Contains(r.warnings, warning) {
+			r.warnings = append(r.warnings, warning)
+		}
+	}
 	for _, letter := range resp.GetSkipped() {
 		reason := letter.GetReason()
 		if r.skipped[reason] == nil && len(r.skipped) >= maxListed {

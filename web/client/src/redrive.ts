@@ -8,7 +8,7 @@ export interface RedriveOptions {
   to?: string;
   /** Republishes only this message, even if a redrive has passed it. */
   message?: { partition: number; offset: bigint };
-  /** Gets the outcome of each request, with the reasons for skipped messages. */
+  /** Gets the outcome of each request, with its warnings and the reasons for skipped messages. */
   onProgress?: (response: RedriveResponse) => void;
   signal?: AbortSignal;
 }

@@ -19,7 +19,7 @@ func (s redriveService) Redrive(
 		End: model.Offset(req.GetEndOffset()), Only: (*model.Offset)(req.Offset), MaxMessages: req.GetMaxMessages(),
 		To: req.GetToTopic(), OnlyFailed: req.GetOnlyFailedSubscription()}
 	return respond(ctx, s.dispatcher, c, func(r *call.RedriveResult) *tapedeckv1.RedriveResponse {
-		out := &tapedeckv1.RedriveResponse{Redriven: r.Redriven, Remaining: r.Remaining}
+		out := &tapedeckv1.RedriveResponse{Redriven: r.Redriven, Remaining: r.Remaining, Warnings: r.Warnings}
 		for _, skipped := range r.Skipped {
 			out.Skipped = append(out.Skipped, &tapedeckv1.SkippedLetter{Partition: req.GetPartition(),
 				Offset: uint64(skipped.Offset), Reason: text(skipped.Reason)})

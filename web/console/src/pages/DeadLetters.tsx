@@ -34,7 +34,7 @@ function Receivers() {
       {!onlyFailed && (
         <Notice tone="warn">
           Every subscription of the original topic receives a redriven message, including those that have already
-          processed it.
+          processed it. In a compacted topic, it also replaces a newer value of its key, or revives a deleted key.
         </Notice>
       )}
     </>

@@ -55,7 +55,7 @@ type Worker struct {
 	busyKeys              map[string]bool // with a request in flight
 	inFlight              int
 	isolating             bool // the request of an isolated message is in flight
-	held, heldBytes       int // held includes the messages that await their ack or nack
+	held, heldBytes       int  // held includes the messages that await their ack or nack
 	generation            model.Generation
 	stopping              bool
 	suspended, contended  bool // see turn.go

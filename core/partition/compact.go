@@ -1,8 +1,6 @@
 package partition
 
 import (
-	"time"
-
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
@@ -76,13 +74,18 @@ func (m *Machine) wakeCompactor(h host.Group) {
 		if _, ok := model.ChunkGroup(h.Catalog(), m.cfg.Topic, m.cfg.Partition); !ok {
 			return
 		}
+		l.lagPages.byLevel = map[uint8]openPage{}
 		limits := &m.cfg.Limits
 		l.compactor = compaction.New(compaction.Config{Group: m.cfg.Group, Topic: m.cfg.Topic, Partition: m.cfg.Partition,
 			Unpack: m.cfg.Unpack, Pack: m.cfg.Pack, StepBytes: int(limits.SegmentBytes), MaxKeys: limits.CompactionKeys,
 			Rate: limits.CompactionRate}, h, compactedLog{m, h})
 	}
-	if t, ok := h.Catalog().TopicByID(m.cfg.Topic); ok && t.Cleanup.Compacts() && t.Cleanup.MaxLag != l.maxLag {
-		l.maxLag, l.tendAt = t.Cleanup.MaxLag, h.Now()
+	if t, ok := h.Catalog().TopicByID(m.cfg.Topic); ok && t.Cleanup.Compacts() {
+		// A segment waits until its last message has the minimum lag, which must leave time to meet the maximum.
+		age := max(t.Cleanup.MaxLag-t.Cleanup.MinLag, t.Cleanup.MaxLag/8)
+		if age != l.lagRoll {
+			l.lagRoll, l.tendAt = age, h.Now()
+		}
 	}
 	l.compactAt = h.Now()
 	m.wake(h, l.compactAt)
@@ -124,42 +127,6 @@ func (l compactedLog) now() logtime.Clock {
 
 func (l compactedLog) Propose(s *compaction.Step) bool {
 	return l.m.propose(l.h, nobody, command{kind: cmdCompacted, step: *s}) != nil
-}
-
-func (l compactedLog) AgedAt(o model.Offset) model.Wall {
-	if s := &l.m.st; o >= s.localStart() {
-		return s.segmentOf(o).LastAged
-	}
-	return l.m.st.evictedAged()
-}
-
-// evictedAged is the age clock at the last evicted message, or a little later.
-func (s *state) evictedAged() model.Wall {
-	for i := range s.remote.Refs {
-		if s.remote.Refs[i].End >= s.localStart() {
-			return s.remote.Refs[i].LastAged
-		}
-	}
-	return s.clock.Aged
-}
-
-func (l compactedLog) Backlog(minAge time.Duration, limit model.Offset) (b compaction.Backlog) {
-	s, now := &l.m.st, l.now()
-	add := func(end model.Offset, bytes uint64, first, lastAged model.Wall) bool {
-		if end <= s.obsoleteBelow() || bytes == 0 {
-			return true
-		}
-		if end > limit || time.Duration(now.Aged-lastAged) < minAge {
-			return false
-		}
-		b = compaction.Backlog{End: end, Bytes: b.Bytes + bytes, Age: max(b.Age, time.Duration(now.Time-first))}
-		return true
-	}
-	more := add(s.localStart(), s.evictedBytes, s.remote.StartTime, s.evictedAged())
-	for i := 0; more && i < len(s.segments)-1; i++ {
-		more = add(s.segments[i+1].Base, s.segments[i].Bytes, s.segments[i].FirstTime, s.segments[i].LastAged)
-	}
-	return b
 }
 
 // compacts reports whether reads need the leader. A replica that lags could return a message whose

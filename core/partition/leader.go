@@ -51,7 +51,8 @@ type leader struct {
 
 	compactor *compaction.Compactor // nil unless the topic was ever compacted
 	compactAt model.Mono
-	maxLag    time.Duration // of compaction; 0: none
+	lagRoll   time.Duration // the age at which a segment closes for the maximum lag; 0: none
+	lagPages  lagPages
 
 	early      []early // wait for their predecessor, in order of arrival
 	earlyBytes int

@@ -139,7 +139,7 @@ func (m *Machine) rollAge() time.Duration {
 		return m.cfg.Limits.SegmentAge
 	}
 	return min(m.cfg.Limits.SegmentAge, m.st.settings.retentionTime, cmp.Or(m.lead.tier.localRetention, math.MaxInt64),
-		cmp.Or(m.lead.maxLag, math.MaxInt64))
+		cmp.Or(m.lead.lagRoll, math.MaxInt64))
 }
 
 // due is when tend is worth calling next: Never while nothing can grow old.

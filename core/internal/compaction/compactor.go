@@ -42,6 +42,7 @@ type Backlog struct {
 	End   model.Offset
 	Bytes uint64
 	Age   time.Duration // of the oldest message
+	Err   error         // why more segments may be old enough than are counted
 }
 
 // Log is a partition at its leader.
@@ -180,13 +181,16 @@ func (c *Compactor) startPass(topic *model.Topic, chunks model.GroupID) model.Mo
 	now := c.h.Now()
 	backlog := c.log.Backlog(settings.MinLag, math.MaxUint64)
 	if !c.due(settings, backlog) {
+		if backlog.Err != nil {
+			return c.stall(backlog.Err.Error())
+		}
 		c.progress()
 		if len(x.Chunks) == 0 && c.log.Backlog(0, math.MaxUint64).Bytes == 0 {
 			return model.Never // a roll wakes it
 		}
 		// Time alone can make a pass due, through any of these settings.
-		shortest := min(settings.Tombstones(), cmp.Or(settings.MinLag, maxIdle), cmp.Or(settings.MaxLag, maxIdle))
-		return now.Add(min(max(shortest/2, retryAfter), maxIdle))
+		wait := min(settings.Tombstones()/2, cmp.Or(settings.MinLag/2, maxIdle), cmp.Or(settings.MaxLag/16, maxIdle))
+		return now.Add(min(max(wait, retryAfter), maxIdle))
 	}
 	if now < c.retryAt {
 		return c.retryAt

@@ -29,6 +29,11 @@ func (s *Service) readIndex(g model.GroupID, r Ref, done func(*index, error)) {
 	})
 }
 
+// ReadPage downloads the Refs that a page lists.
+func (s *Service) ReadPage(g model.GroupID, page Ref, done func([]Ref, error)) {
+	s.readIndex(g, page, func(x *index, err error) { done(x.refs, err) })
+}
+
 // CheckFirst reads the index of a log's first data object. Objects are deleted oldest first, so an
 // error that wraps ErrLost reveals that a history which was undone has deleted some of them.
 func (s *Service) CheckFirst(g model.GroupID, log Log, done func(error)) {

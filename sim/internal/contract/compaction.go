@@ -47,6 +47,9 @@ func compaction(c *cluster) {
 	r := &compactionRun{cluster: c, keys: keys, producer: c.openProducer("p"),
 		cleanup: model.Cleanup{Policy: model.CleanupCompact, TombstoneRetention: tombstoneRetention,
 			MinLag: random.Pick(c.rand, 0, 0, 2*time.Second), MaxLag: 3 * time.Second}}
+	if c.Objects.Store != nil && c.coin() {
+		r.admin(&call.UpdateTopic{Name: "t", Settings: model.TopicSettings{LocalRetentionTime: time.Second}})
+	}
 	first := r.write(5)
 	r.configure(r.cleanup)
 	r.refused(model.InvalidArgument, publishTo(0, r.messages(1)...),
@@ -54,7 +57,8 @@ func compaction(c *cluster) {
 	for range 5 {
 		r.write(1 + c.rand.IntN(4))
 		random.Pick(c.rand, r.failInPass, r.failInPass, r.disrupt, r.slowReader, r.laggingReplica, r.rebuildReplica,
-			r.vanishingDelivery, r.deleteRecords, r.checkSubscription, r.diskErrorInPass, r.readUnderWrongClocks)()
+			r.vanishingDelivery, r.deleteRecords, r.checkSubscription, r.diskErrorInPass, r.readUnderWrongClocks,
+			r.steadyWrites)()
 		r.checkFetch()
 	}
 	if r.batches < model.ProducerMemory {

@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
+	"github.com/tapedeck/tapedeck/sim/internal/workload"
 )
 
 func (s *scenario) topic(c *command) {
@@ -91,9 +92,19 @@ func (s *scenario) open(c *command) {
 // publish TOPIC [key=] [payload=] [attributes=NAME:VALUE,…] [partition=] [producer= [epoch=] sequence=]
 // [count=] [size=] [quiet=true] [at=n1] [timeout=2s] prints partition@offset, or why not. Without a
 // payload it gets one of its own; a retry names the payload again. size pads it to that many bytes.
+// [times=1] [every=0s] repeats the request, with a pause after each.
 func (s *scenario) publish(c *command) {
-	topic := c.arg("topic")
+	topic, pause := c.arg("topic"), c.duration("every", 0)
 	cl := s.client(c, "c1")
+	for range c.num("times", 1) {
+		s.publishOnce(c, cl, topic)
+		if pause > 0 {
+			s.World.Run(pause, nil)
+		}
+	}
+}
+
+func (s *scenario) publishOnce(c *command, cl *workload.Client, topic string) {
 	s.publishes++
 	payload := c.str("payload", "m"+strconv.Itoa(s.publishes))
 	q := &call.Publish{Topic: topic}

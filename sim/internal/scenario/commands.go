@@ -73,6 +73,10 @@ var handlers = map[string]handler{
 	"publish": {inCluster, (*scenario).publish},
 	"fetch":   {inCluster, (*scenario).fetch},
 
+	// cmd_compaction.go
+	"compact":    {inCluster, (*scenario).compact},
+	"compaction": {inCluster, (*scenario).compaction},
+
 	// cmd_scheduled.go
 	"schedule":  {inCluster, (*scenario).schedule},
 	"scheduled": {inCluster, (*scenario).listScheduled},

@@ -228,6 +228,9 @@ type (
 		RackRisk         string // why not; empty if no node has a rack
 
 		DeadLetterSources []string // the topics whose subscriptions send dead letters here, sorted
+
+		// Scheduled is the partition that holds the scheduled messages; nil if the topic never had any.
+		Scheduled *PartitionStatus
 	}
 	// PartitionStatus is one partition's; Err tells why the rest is missing.
 	PartitionStatus struct {

@@ -96,44 +96,7 @@ func (g *Gateway) getTopic(rq *request, c *call.GetTopic) {
 		out.Tiering = g.topicTiering(t)
 		out.SurvivesRackLoss, out.RackRisk = reconcile.RackRisk(g.h.Catalog(), t)
 		out.DeadLetterSources = deadLetterSources(g.h.Catalog(), t.Name)
-		left := len(t.Partitions) + 1
-		done := func() {
-			if left--; left == 0 {
-				g.reply(rq, out, nil)
-			}
-		}
-		for i, id := range t.Partitions {
-			st := &out.Partitions[i]
-			g.describePartition(st, model.Partition(i), id)
-			if !g.mayLead(id) {
-				st.Err = g.noLeader(id, 0)
-				done()
-				continue
-			}
-			req := bounds(st.Partition)
-			if c.Locate != nil {
-				req = &call.Locate{Where: *c.Locate}
-			}
-			g.ask(rq, id, req, 0, func(resp call.Response, err *model.Error) {
-				if st.Err = err; err == nil {
-					l := resp.(*call.Located)
-					st.LogStart, st.HighWatermark, st.Bytes = l.LogStart, l.HighWatermark, l.Bytes
-					st.AtRisk = st.AtRisk || len(l.Missing) > 0
-					st.LossesTolerated = g.lossesTolerated(id, l.Missing)
-					if c.Locate != nil {
-						st.Located = new(l.Offset)
-					}
-				}
-				if st.Leader = g.leaders[id]; st.Leader == "" && err == nil {
-					st.Leader, _ = g.h.Leader(id) // not cached, because the local replica knows it
-				}
-				if err != nil {
-					st.Leader = g.plausibleLeader(id, st.Leader)
-				}
-				g.describeTier(rq, id, st, func() { g.describeCompaction(rq, t, st, done) })
-			})
-		}
-		done()
+		g.describeParts(rq, t, c.Locate, out, func() { g.reply(rq, out, nil) })
 	})
 }
 

@@ -28,12 +28,13 @@ func (g *Gateway) topicTiering(t *model.Topic) call.TopicTiering {
 }
 
 // describeTier adds the tier status to a partition whose leader has responded.
-func (g *Gateway) describeTier(rq *request, id model.GroupID, st *call.PartitionStatus, done func()) {
+func (g *Gateway) describeTier(rq *request, id model.GroupID, deadline model.Mono, st *call.PartitionStatus,
+	done func()) {
 	if st.Err != nil || !tier.SettingsOf(g.h.Catalog()).Enabled() {
 		done()
 		return
 	}
-	g.ask(rq, id, &call.DescribeTier{}, 0, func(resp call.Response, err *model.Error) {
+	g.askUntil(rq, id, &call.DescribeTier{}, deadline, func(resp call.Response, err *model.Error) {
 		if st.Err = err; err == nil {
 			st.Tier = resp.(*call.TierStatus)
 			st.HighWatermark = max(st.HighWatermark, st.Tier.TieredEnd) // which is newer
@@ -46,7 +47,7 @@ func (g *Gateway) describeTier(rq *request, id model.GroupID, st *call.Partition
 // leader cannot use. The coordinator does not know of failed reads, so the members look healthy.
 func (g *Gateway) describeStoreProblem(rq *request, id model.GroupID, p *call.SubscriptionPartition, done func()) {
 	var st call.PartitionStatus
-	g.describeTier(rq, id, &st, func() {
+	g.describeTier(rq, id, rq.deadline, &st, func() {
 		if t := st.Tier; t != nil && t.Problem != "" && max(p.Cursor, p.LogStart) < t.LocalStart {
 			p.Waits = "the next messages are only in the object store: " + t.Problem
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"math"
 	"slices"
@@ -78,6 +79,9 @@ func (c *topicGetCmd) run(ctx context.Context, cl *client.Client, p *printer) er
 	}
 	warn(p.std, t.GetWarnings())
 	err = p.proto(t, func() error { return describeTopic(p, t) })
+	if failure := t.GetScheduled().GetError(); failure != nil && err == nil {
+		return cmp.Or(checkTopicComplete(t), incomplete("cannot read the scheduled messages: %s", failure.GetMessage()))
+	}
 	return cmp.Or(err, checkTopicComplete(t))
 }
 
@@ -113,7 +117,7 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 	p.facts(append(facts, "replicas", t.GetReplicas(), "durability", durability, "racks", rackSurvival(d),
 		"labels", labelText(t.GetLabels()))...)
 	rows := make([][]any, 0, len(t.GetPartitions()))
-	for _, x := range t.GetPartitions() {
+	for name, x := range topicParts(t) {
 		state := "ok"
 		switch {
 		case x.GetError() != nil:
@@ -121,7 +125,7 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 		case x.GetAtRisk():
 			state = "at risk"
 		}
-		rows = append(rows, []any{x.GetPartition(), x.GetLeader(), strings.Join(x.GetReplicas(), ","),
+		rows = append(rows, []any{name, x.GetLeader(), strings.Join(x.GetReplicas(), ","),
 			x.GetLogStart(), x.GetHighWatermark(), cli.Size(x.GetBytes()), state})
 	}
 	if err := p.table("PARTITION LEADER REPLICAS START END SIZE STATE", rows); err != nil {
@@ -131,6 +135,20 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 		return err
 	}
 	return describeTiering(p, t)
+}
+
+// topicParts yields a topic's partitions by number, and then the one that holds its scheduled messages.
+func topicParts(t *tapedeckv1.GetTopicResponse) iter.Seq2[any, *tapedeckv1.PartitionInfo] {
+	return func(yield func(any, *tapedeckv1.PartitionInfo) bool) {
+		for _, p := range t.GetPartitions() {
+			if !yield(p.GetPartition(), p) {
+				return
+			}
+		}
+		if p := t.GetScheduled(); p != nil {
+			yield("scheduled", p)
+		}
+	}
 }
 
 // labelText lists labels as key=value, sorted by key.
@@ -264,8 +282,8 @@ func describeTiering(p *printer, t *tapedeckv1.GetTopicResponse) error {
 		return err
 	}
 	var rows [][]any
-	for _, partition := range t.GetPartitions() {
-		row := []any{partition.GetPartition(), "", "", "", "", "", "", "unknown"}
+	for name, partition := range topicParts(t) {
+		row := []any{name, "", "", "", "", "", "", "unknown"}
 		if x := partition.GetTiering(); x != nil {
 			row = append(row[:1], x.GetLocalStart(), x.GetTieredEnd(), x.GetBackupEnd(), cli.Size(x.GetLocalBytes()),
 				cli.Size(x.GetTieredBytes()), cli.Size(x.GetPendingBytes()), cmp.Or(x.GetError(), "ok"))

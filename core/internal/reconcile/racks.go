@@ -20,8 +20,8 @@ func (g *group) inRack(n, except *node) (count int) {
 	return count
 }
 
-// RackRisk reports whether a topic's partitions, the coordinators and the metadata all keep a quorum of
-// reachable voters when any one rack is lost. If not, risk says why, unless no node has a rack.
+// RackRisk reports whether the partitions of a topic and its hidden topics, the coordinators and the metadata all
+// keep a quorum of reachable voters when any one rack is lost. If not, risk says why, unless no node has a rack.
 func RackRisk(cat model.Catalog, t *model.Topic) (survives bool, risk string) {
 	if !slices.ContainsFunc(cat.Nodes(), func(n *model.Node) bool { return n.Rack != "" }) {
 		return false, ""
@@ -30,8 +30,14 @@ func RackRisk(cat model.Catalog, t *model.Topic) (survives bool, risk string) {
 	for _, n := range cat.Nodes() {
 		nodes[n.ID] = n.NodeState
 	}
+	parts := []model.TopicID{t.ID}
+	for _, name := range []string{model.StagingName(t.Name), model.ChunkTopicName(t.Name)} {
+		if hidden, ok := cat.Topic(name); ok {
+			parts = append(parts, hidden.ID)
+		}
+	}
 	for _, g := range slices.Backward(cat.Groups()) {
-		if g.Kind == model.GroupPartition && g.Topic != t.ID {
+		if g.Kind == model.GroupPartition && !slices.Contains(parts, g.Topic) {
 			continue
 		}
 		for _, r := range g.Replicas {

@@ -89,6 +89,7 @@ func (r *compactionRun) rebuildReplica() {
 	n.Crash(r.DrawUnsynced(r.rand))
 	n.Wipe()
 	r.write(2)
+	r.checkReports()
 	r.startNodes()
 	r.awaitStatus(true)
 }

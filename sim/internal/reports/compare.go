@@ -40,6 +40,9 @@ func Compare(w *world.World, observer *world.Node, cutOff ...*world.Node) string
 		return "" // topics cannot be described without the metadata
 	}
 	for _, topic := range observer.Host.Shard().Catalog().Topics() {
+		if topic.IsHidden() {
+			continue // it is described with its topic
+		}
 		result, err := t.ask(observer, &call.GetTopic{Name: topic.Name})
 		if err != nil {
 			return fmt.Sprintf("%s does not describe %s: %v", observer.ID, topic.Name, err)
@@ -147,27 +150,55 @@ func (t truth) compareAlerts(s *call.GetClusterResult) string {
 }
 
 func (t truth) compareTopic(cat model.Catalog, r *call.GetTopicResult) string {
-	for i, p := range r.Partitions {
-		g, ok := cat.Group(r.Topic.Partitions[i])
-		if !ok {
-			continue
+	for i := range r.Partitions {
+		p := &r.Partitions[i]
+		wrong := t.comparePartition(cat, r.Topic.Partitions[i], p)
+		if chunks, ok := model.ChunkGroup(cat, r.Topic.ID, p.Partition); ok && wrong == "" {
+			wrong = t.compareDurability(cat, chunks, p)
 		}
-		present, quorum := t.voters(g)
-		current := present - t.behind(g)
-		var wrong string
-		switch {
-		case p.Leader != "" && !t.serves(p.Leader):
-			wrong = "is led by " + string(p.Leader)
-		case present < quorum && p.Err == nil:
-			wrong = "is available"
-		case current < world.Voters(g) && !p.AtRisk:
-			wrong = "is not at risk"
-		case int(p.LossesTolerated) > max(0, current-quorum) && g.Change.ID == 0:
-			wrong = fmt.Sprintf("tolerates %d more losses", p.LossesTolerated)
-		default:
-			continue
+		if wrong != "" {
+			return fmt.Sprintf("the status says that %s/%d %s", r.Topic.Name, p.Partition, wrong)
 		}
-		return fmt.Sprintf("the status says that %s/%d %s", r.Topic.Name, p.Partition, wrong)
+	}
+	staging, ok := cat.Topic(model.StagingName(r.Topic.Name))
+	if !ok {
+		return ""
+	}
+	if r.Scheduled == nil {
+		return "the status omits " + staging.Name
+	}
+	if wrong := t.comparePartition(cat, staging.Partitions[0], r.Scheduled); wrong != "" {
+		return fmt.Sprintf("the status says that %s %s", staging.Name, wrong)
+	}
+	return ""
+}
+
+func (t truth) comparePartition(cat model.Catalog, id model.GroupID, p *call.PartitionStatus) string {
+	g, ok := cat.Group(id)
+	if !ok {
+		return ""
+	}
+	switch present, quorum := t.voters(g); {
+	case p.Leader != "" && !t.serves(p.Leader):
+		return "is led by " + string(p.Leader)
+	case present < quorum && p.Err == nil:
+		return "is available"
+	}
+	return t.compareDurability(cat, id, p)
+}
+
+// compareDurability requires that a status is no better than a group that it depends on.
+func (t truth) compareDurability(cat model.Catalog, id model.GroupID, p *call.PartitionStatus) string {
+	g, ok := cat.Group(id)
+	if !ok {
+		return ""
+	}
+	present, quorum := t.voters(g)
+	switch current := present - t.behind(g); {
+	case current < world.Voters(g) && !p.AtRisk:
+		return "is not at risk"
+	case int(p.LossesTolerated) > max(0, current-quorum) && g.Change.ID == 0:
+		return fmt.Sprintf("tolerates %d more losses", p.LossesTolerated)
 	}
 	return ""
 }

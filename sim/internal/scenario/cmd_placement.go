@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -52,6 +53,29 @@ func (s *scenario) replicas(*command) {
 			count[model.GroupPartition], count[model.GroupCoordinator], count[model.GroupMeta])
 	}
 	s.print("moves=%d", s.World.Placement.Moves)
+}
+
+// status TOPIC prints the replicas and the durability of each partition, and of the scheduled messages.
+func (s *scenario) status(c *command) {
+	topic, ok := resultOf[call.GetTopicResult](s, c, &call.GetTopic{Name: c.arg("topic")})
+	if !ok {
+		return
+	}
+	show := func(name any, p *call.PartitionStatus) {
+		state := "ok"
+		if p.Err != nil {
+			state = failure(p.Err)
+		} else if p.AtRisk {
+			state = "at risk"
+		}
+		s.print("%v on %v: %s, can lose %d", name, slices.Sorted(slices.Values(p.Replicas)), state, p.LossesTolerated)
+	}
+	for i := range topic.Partitions {
+		show(i, &topic.Partitions[i])
+	}
+	if topic.Scheduled != nil {
+		show("scheduled", topic.Scheduled)
+	}
 }
 
 // rebuild NODE

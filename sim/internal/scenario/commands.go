@@ -109,6 +109,7 @@ var handlers = map[string]handler{
 	"rebuild":   {inCluster, (*scenario).rebuild},
 	"rebalance": {inCluster, (*scenario).rebalance},
 	"replicas":  {inCluster, (*scenario).replicas},
+	"status":    {inCluster, (*scenario).status},
 
 	// cmd_store.go
 	"store":    {inCluster, (*scenario).store},

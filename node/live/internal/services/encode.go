@@ -252,16 +252,21 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 			SurvivesRackLoss: r.SurvivesRackLoss, RackRisk: r.RackRisk, LossesToleratedNow: &now,
 		},
 	}
-	for i := range r.Partitions {
-		p := &r.Partitions[i]
+	include := func(p *call.PartitionStatus) *tapedeckv1.PartitionInfo {
 		out.Durability.AtRisk = out.Durability.AtRisk || p.AtRisk || p.Err != nil
 		now = min(now, p.LossesTolerated)
-		out.Partitions = append(out.Partitions, &tapedeckv1.PartitionInfo{
+		return &tapedeckv1.PartitionInfo{
 			Partition: uint32(p.Partition), Leader: string(p.Leader), LeaderAddress: d.Directory.Address(p.Leader),
 			Replicas: nodeNames(p.Replicas), LogStart: uint64(p.LogStart), HighWatermark: uint64(p.HighWatermark),
 			Bytes: p.Bytes, AtRisk: p.AtRisk, Error: d.wireStatus(p.Err), OffsetAtTime: (*uint64)(p.Located),
-			Compaction: fromCompaction(r.Topic.Cleanup, p.Compaction),
-		})
+			Compaction: fromCompaction(r.Topic.Cleanup, p.Compaction), Tiering: fromTierStatus(p.Tier),
+		}
+	}
+	for i := range r.Partitions {
+		out.Partitions = append(out.Partitions, include(&r.Partitions[i]))
+	}
+	if r.Scheduled != nil {
+		out.Scheduled = include(r.Scheduled)
 	}
 	return withTiering(out, r)
 }

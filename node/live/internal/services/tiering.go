@@ -34,13 +34,15 @@ func withTiering(out *tapedeckv1.GetTopicResponse, r *call.GetTopicResult) *tape
 	if d := r.Tiering.LocalRetention; d != 0 {
 		out.Tiering.LocalRetentionTime = span(d)
 	}
-	for i := range r.Partitions {
-		if t := r.Partitions[i].Tier; t != nil {
-			out.Partitions[i].Tiering = &tapedeckv1.PartitionTiering{
-				LocalStart: uint64(t.LocalStart), TieredEnd: uint64(t.TieredEnd), BackupEnd: uint64(t.BackupEnd),
-				LocalBytes: t.LocalBytes, TieredBytes: t.TieredBytes, PendingBytes: t.PendingBytes, Error: t.Problem,
-			}
-		}
-	}
 	return out
+}
+
+func fromTierStatus(t *call.TierStatus) *tapedeckv1.PartitionTiering {
+	if t == nil {
+		return nil
+	}
+	return &tapedeckv1.PartitionTiering{
+		LocalStart: uint64(t.LocalStart), TieredEnd: uint64(t.TieredEnd), BackupEnd: uint64(t.BackupEnd),
+		LocalBytes: t.LocalBytes, TieredBytes: t.TieredBytes, PendingBytes: t.PendingBytes, Error: t.Problem,
+	}
 }

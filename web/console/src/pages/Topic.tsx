@@ -25,7 +25,7 @@ import { Publish } from "./Publish";
 import { Scheduled } from "./Scheduled";
 import { Search } from "./Search";
 import { CreateSubscriptionAction, SubscriptionList } from "./Subscriptions";
-import { Health, messageCount, retainedMessages } from "./Topics";
+import { allParts, Health, messageCount, retainedMessages } from "./Topics";
 
 type Props = { topic: GetTopicResponse };
 
@@ -51,7 +51,7 @@ export function TopicPage({ name, tab = "" }: { name: string; tab?: string }) {
     <Page
       title={name}
       parent={["Topics", "/topics"]}
-      badge={loaded && !query.error && <Health partitions={loaded.partitions} />}
+      badge={loaded && !query.error && <Health partitions={allParts(loaded)} />}
       actions={loaded && <Actions topic={loaded} />}
     >
       <Loaded query={query}>
@@ -102,12 +102,17 @@ function Actions({ topic }: Props) {
 
 export function Problems({ topic }: Props) {
   const failed = topic.partitions.filter((p) => p.error);
-  const storeError = topic.partitions.find((p) => p.tiering?.error)?.tiering?.error;
+  const storeError = allParts(topic).find((p) => p.tiering?.error)?.tiering?.error;
   return (
     <>
       {failed[0] && (
         <Notice tone="bad" title={`${plural(failed.length, "partition")} unavailable`}>
           This page leaves out their messages. {partitionError(failed[0])}
+        </Notice>
+      )}
+      {topic.scheduled?.error && (
+        <Notice tone="bad" title="Scheduled messages unavailable">
+          {topic.scheduled.error.message}
         </Notice>
       )}
       {storeError && (
@@ -125,11 +130,11 @@ export function Problems({ topic }: Props) {
   );
 }
 
-const localBytes = (p: PartitionInfo) =>
-  p.tiering ? p.tiering.localBytes + (p.compaction?.compactedBytes ?? 0n) : p.bytes;
+const localBytes = (p: PartitionInfo) => p.tiering?.localBytes ?? p.bytes;
 
 function Overview({ topic }: Props) {
   const { partitions, tiering } = topic;
+  const parts = allParts(topic);
   const total = retainedMessages(topic);
   const largest = partitions.reduce((most, p) => max(most, p.highWatermark - p.logStart), 0n);
   const skew = (Number(largest) * partitions.filter((p) => !p.error).length) / Number(total);
@@ -139,11 +144,11 @@ function Overview({ topic }: Props) {
         items={{
           Messages: [messageCount(topic), `In ${plural(partitions.length, "partition")}`],
           "Partition skew": [total > 0n ? `${skew.toFixed(2)}×` : none, "Largest partition ÷ average"],
-          "Local disk": [bytes(sum(partitions, localBytes)), `Per replica, with ${plural(topic.replicas, "replica")}`],
+          "Local disk": [bytes(sum(parts, localBytes)), `Per replica, with ${plural(topic.replicas, "replica")}`],
           "Object store": tiering
             ? [
-                bytes(sum(partitions, (p) => p.tiering?.tieredBytes ?? 0n)),
-                `${bytes(sum(partitions, (p) => p.tiering?.pendingBytes ?? 0n))} waiting for upload`,
+                bytes(sum(parts, (p) => p.tiering?.tieredBytes ?? 0n)),
+                `${bytes(sum(parts, (p) => p.tiering?.pendingBytes ?? 0n))} waiting for upload`,
               ]
             : [none, "Tiered storage is off"],
         }}

@@ -66,8 +66,8 @@ export function TopicsPage() {
 }
 
 async function topicSize(topic: Topic, signal: AbortSignal): Promise<number> {
-  const { partitions } = await client.admin.getTopic({ topic: topic.name }, { signal });
-  return partitions.some((p) => p.error) ? Number.MAX_VALUE : Number(sum(partitions, (p) => p.bytes));
+  const parts = allParts(await client.admin.getTopic({ topic: topic.name }, { signal }));
+  return parts.some((p) => p.error) ? Number.MAX_VALUE : Number(sum(parts, (p) => p.bytes));
 }
 
 function TopicRow({ topic }: { topic: Topic }) {
@@ -81,11 +81,11 @@ function TopicRow({ topic }: { topic: Topic }) {
           <Name>{topic.name}</Name>
         </Link>
       </th>
-      <td>{data && !error ? <Health partitions={data.partitions} /> : <Unknown error={error} />}</td>
+      <td>{data && !error ? <Health partitions={allParts(data)} /> : <Unknown error={error} />}</td>
       <td className="number">{count(topic.partitions)}</td>
       <td className="number">{topic.replicas}</td>
       <td className="number">{complete ? messageCount(complete) : none}</td>
-      <td className="number">{complete ? bytes(sum(complete.partitions, (p) => p.bytes)) : none}</td>
+      <td className="number">{complete ? bytes(sum(allParts(complete), (p) => p.bytes)) : none}</td>
       <td className="number">{rate.data === undefined || rate.error ? none : rateText(rate.data)}</td>
       <td className="number">
         {topic.cleanup?.policy === CleanupPolicy.COMPACT ? "Compacted" : duration(topic.retentionTime)}
@@ -95,6 +95,11 @@ function TopicRow({ topic }: { topic: Topic }) {
 }
 
 const rateText = (rate: number) => (rate > 0 && rate < 0.1 ? "< 0.1" : count(rate));
+
+/** A topic's partitions, and the one that holds its scheduled messages. */
+export function allParts({ partitions, scheduled }: GetTopicResponse) {
+  return scheduled ? [...partitions, scheduled] : partitions;
+}
 
 export function Health({ partitions }: Pick<GetTopicResponse, "partitions">) {
   const error = partitions.find((p) => p.error)?.error;

@@ -1,0 +1,143 @@
+package gateway
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// This file describes a topic together with its hidden topics, which hold its compacted and scheduled messages.
+
+// hiddenPartWait bounds the wait for a hidden topic. Producers use GetTopic too, and need only the partitions.
+const hiddenPartWait = time.Second
+
+// describeParts fills in the status of a topic's partitions and scheduled messages.
+func (g *Gateway) describeParts(rq *request, t *model.Topic, locate *model.Start, out *call.GetTopicResult,
+	done func()) {
+	catalog, now := g.h.Catalog(), g.h.Now()
+	hiddenDeadline := now.Add(min(hiddenPartWait, rq.deadline.Sub(now)/2))
+	chunks := make([]*call.PartitionStatus, len(t.Partitions))
+	left := 1 // for this function, because a part can finish at once
+	finish := func() {
+		left--
+		if left > 0 {
+			return
+		}
+		for i, stored := range chunks {
+			if stored != nil {
+				includeChunks(&out.Partitions[i], stored)
+			}
+		}
+		done()
+	}
+	for i, id := range t.Partitions {
+		st := &out.Partitions[i]
+		st.Partition = model.Partition(i)
+		chunkGroup, compacted := model.ChunkGroup(catalog, t.ID, st.Partition)
+		left++
+		if !compacted {
+			g.describePart(rq, id, locate, rq.deadline, st, finish)
+			continue
+		}
+		g.describePart(rq, id, locate, rq.deadline, st, func() { g.describeCompaction(rq, id, st, finish) })
+		chunks[i] = &call.PartitionStatus{Partition: st.Partition}
+		left++
+		g.describePart(rq, chunkGroup, nil, hiddenDeadline, chunks[i], finish)
+	}
+	if staging, ok := catalog.Topic(model.StagingName(t.Name)); ok {
+		out.Scheduled = &call.PartitionStatus{}
+		left++
+		g.describePart(rq, staging.Partitions[0], nil, hiddenDeadline, out.Scheduled, finish)
+	}
+	finish()
+}
+
+// describePart fills in the status of one partition, whose number is set.
+func (g *Gateway) describePart(rq *request, id model.GroupID, locate *model.Start, deadline model.Mono,
+	st *call.PartitionStatus, done func()) {
+	g.describePartition(st, st.Partition, id)
+	if !g.mayLead(id) {
+		st.Err = g.noLeader(id, 0)
+		done()
+		return
+	}
+	req := bounds(st.Partition)
+	if locate != nil {
+		req = &call.Locate{Where: *locate}
+	}
+	g.askUntil(rq, id, req, deadline, func(resp call.Response, err *model.Error) {
+		st.Err = err
+		st.Leader = g.leaders[id]
+		if err != nil {
+			st.Leader = g.plausibleLeader(id, st.Leader)
+			done()
+			return
+		}
+		l := resp.(*call.Located)
+		st.LogStart, st.HighWatermark, st.Bytes = l.LogStart, l.HighWatermark, l.Bytes
+		st.AtRisk = st.AtRisk || len(l.Missing) > 0
+		st.LossesTolerated = g.lossesTolerated(id, l.Missing)
+		if locate != nil {
+			st.Located = new(l.Offset)
+		}
+		if st.Leader == "" {
+			st.Leader, _ = g.h.Leader(id) // not cached, because the local replica knows it
+		}
+		g.describeTier(rq, id, deadline, st, done)
+	})
+}
+
+// askUntil is ask with a deadline that is no later than the request's.
+func (g *Gateway) askUntil(rq *request, id model.GroupID, req call.Request, deadline model.Mono,
+	then func(call.Response, *model.Error)) {
+	a := g.newAsk(rq, id, req, 0)
+	a.deadline = deadline
+	a.then = then
+	g.try(a)
+}
+
+// describeCompaction adds the compaction status to a partition whose leader has responded.
+func (g *Gateway) describeCompaction(rq *request, id model.GroupID, st *call.PartitionStatus, done func()) {
+	if st.Err != nil {
+		done()
+		return
+	}
+	g.ask(rq, id, &call.DescribeCompaction{}, 0, func(resp call.Response, err *model.Error) {
+		st.Err = err
+		if err == nil {
+			st.Compaction = new(*resp.(*call.CompactionStatus))
+			st.HighWatermark = max(st.HighWatermark, st.Compaction.End) // which is newer
+		}
+		done()
+	})
+}
+
+// includeChunks makes a partition's status cover the group that stores its compacted messages.
+func includeChunks(st, chunks *call.PartitionStatus) {
+	st.AtRisk = st.AtRisk || chunks.AtRisk || chunks.Err != nil
+	st.LossesTolerated = min(st.LossesTolerated, chunks.LossesTolerated)
+	if st.Err != nil {
+		return
+	}
+	if chunks.Err != nil {
+		st.Compaction.Problem = chunks.Err.Message
+	}
+	if st.Tier == nil {
+		return
+	}
+	tier := *st.Tier // a leader on this node may still hold the response
+	st.Tier = &tier
+	stored := chunks.Tier
+	if stored == nil {
+		stored = &call.TierStatus{Problem: "the status of the compacted messages is unknown"}
+	}
+	tier.LocalBytes += stored.LocalBytes
+	tier.TieredBytes += stored.TieredBytes
+	tier.PendingBytes += stored.PendingBytes
+	tier.Problem = cmp.Or(tier.Problem, stored.Problem)
+	if st.Compaction.Bytes > 0 && stored.BackupEnd == 0 {
+		tier.BackupEnd = 0 // the backup of the first offsets is lost or not confirmed
+	}
+}

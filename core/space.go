@@ -18,7 +18,8 @@ import (
 // A disk is low below Limits.FreeLow, and until it has FreeHigh again; each node says so in its
 // packets, along with its room for batches. A leader takes a batch only if it and a quorum have room
 // for it on disks that are not low. A replica takes no batches that the disk budget has no room for.
-// All else goes on: acks and deletes are small, and retention makes room.
+// All else goes on: acks and deletes are small, and retention makes room. So does compaction, whose
+// chunks need only room in the disk budget.
 
 // sizeText writes a number of bytes for people.
 func sizeText(n uint64) string {
@@ -37,6 +38,27 @@ func (s *Shard) diskSpace(ev DiskSpace) {
 	}
 	s.space.Measure(s.now.Mono, ev.Free, unwritten)
 	s.updateDiskLow()
+	s.reclaimSpace()
+}
+
+// reclaimSpace tells the compacted partitions that this node leads whether low disks stop their publishes.
+func (s *Shard) reclaimSpace() {
+	for _, m := range s.members {
+		p, ok := m.partition()
+		if !ok || !p.LeadsCompaction() {
+			continue
+		}
+		full := s.quorumNeeds(m, s.lowDisk) != nil
+		if changed := p.SetDisksFull(m, full); changed {
+			s.touch(m)
+		}
+	}
+}
+
+// holdsChunks reports whether a group's batches are written by compaction, which then deletes their originals.
+func holdsChunks(m *member) bool {
+	t, ok := m.Catalog().TopicByID(m.g.group.Topic)
+	return ok && t.HoldsChunks()
 }
 
 func (s *Shard) updateDiskLow() {
@@ -214,7 +236,8 @@ func (s *Shard) room(m *member, batchBytes int) *model.Error {
 		return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
 			"the disk of node %s cannot keep up with segment writes", s.cfg.Self)
 	}
-	if low := s.quorumNeeds(m, s.lowDisk); low != nil {
+	freesSpace := holdsChunks(m)
+	if low := s.quorumNeeds(m, s.lowDisk); low != nil && !freesSpace {
 		if !s.diskLow {
 			s.cfg.Probe.Hit(probe.OthersDisksLow)
 		}
@@ -225,7 +248,10 @@ func (s *Shard) room(m *member, batchBytes int) *model.Error {
 	for _, verdict := range [...]diskspace.Verdict{diskspace.Full, diskspace.Later} {
 		short := s.quorumNeeds(m, func(n model.NodeID) bool {
 			p := s.peers.get(n)
-			return p != nil && s.peers.reachable(p) && (p.diskLow || s.space.Fits(cost, p.room) >= verdict)
+			if p == nil || !s.peers.reachable(p) {
+				return false
+			}
+			return (p.diskLow && !freesSpace) || s.space.Fits(cost, p.room) >= verdict
 		})
 		if short != nil {
 			return noRoom(verdict, short, batchBytes)

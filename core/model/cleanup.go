@@ -68,7 +68,10 @@ const chunkSuffix = ":compacted"
 func ChunkTopicName(topic string) string { return topic + chunkSuffix }
 
 // IsHidden reports whether the topic holds the scheduled or compacted messages of another one.
-func (t *Topic) IsHidden() bool { return t.IsStaging() || strings.HasSuffix(t.Name, chunkSuffix) }
+func (t *Topic) IsHidden() bool { return t.IsStaging() || t.HoldsChunks() }
+
+// HoldsChunks reports whether the topic holds the compacted messages of another one.
+func (t *Topic) HoldsChunks() bool { return strings.HasSuffix(t.Name, chunkSuffix) }
 
 // ChunkGroup returns the group that holds a partition's compacted messages, if its topic was ever compacted.
 func ChunkGroup(c Catalog, topic TopicID, p Partition) (GroupID, bool) {

@@ -23,10 +23,30 @@ func (m *Machine) Chunks() ([]compaction.Chunk, model.Offset) {
 
 // CompactionStatus returns nil unless this replica leads a partition of a topic that was ever compacted.
 func (m *Machine) CompactionStatus() *call.CompactionStatus {
-	if m.lead == nil || m.lead.compactor == nil {
+	if !m.LeadsCompaction() {
 		return nil
 	}
 	return m.lead.compactor.Status()
+}
+
+// LeadsCompaction reports whether CompactionStatus has a result.
+func (m *Machine) LeadsCompaction() bool { return m.lead != nil && m.lead.compactor != nil }
+
+// SetDisksFull says whether low disks stop the partition's publishes, and reports whether that started any work.
+// While they do, every message that is old enough is compacted. The caller has checked LeadsCompaction.
+func (m *Machine) SetDisksFull(given group.Host, full bool) bool {
+	h, l := m.host.Of(given), m.lead
+	topic, ok := h.Catalog().TopicByID(m.cfg.Topic)
+	// Without publishes, the open segment would close only at its age limit.
+	rolls := full && ok && topic.Cleanup.Compacts() && l.activeBytes > 0
+	if rolls {
+		m.proposeRoll(h)
+	}
+	changed := l.compactor.SetDisksFull(full)
+	if changed {
+		m.wakeCompactor(h)
+	}
+	return rolls || changed
 }
 
 // obsoleteBelow is the offset below which no reader needs segments or objects.

@@ -78,6 +78,9 @@ type Compactor struct {
 	retryAt      model.Mono // no pass starts earlier
 	gaveUp       bool       // a pass failed, and no later one has written anything
 
+	disksFull bool // low disks stop the partition's publishes
+	deferred  bool // a pass that would free little has let others use the remaining space first
+
 	// Deletion of unused chunks:
 	deleted  model.Offset // the position below which it is done
 	deleting struct {
@@ -93,6 +96,16 @@ func New(cfg Config, h host.Group, log Log) *Compactor {
 	cfg.MaxKeys = cmp.Or(cfg.MaxKeys, 3<<20)
 	cfg.Rate = cmp.Or(cfg.Rate, 32<<20)
 	return &Compactor{cfg: cfg, h: h, log: log, producer: model.ProducerID(h.Rand() | 1)}
+}
+
+// SetDisksFull says whether low disks stop the partition's publishes, and reports whether that is a change.
+func (c *Compactor) SetDisksFull(full bool) bool {
+	if full == c.disksFull {
+		return false
+	}
+	c.disksFull = full
+	c.deferred = false
+	return true
 }
 
 // Stop ends the work for good.
@@ -165,7 +178,7 @@ func (c *Compactor) due(settings model.Cleanup, b Backlog) bool {
 		// A pass rewrites all chunks, so it waits for a backlog in proportion to them.
 		large := b.Bytes >= x.Bytes()/2
 		overdue := settings.MaxLag > 0 && b.Age >= settings.MaxLag
-		if large || overdue {
+		if large || overdue || c.disksFull {
 			return true
 		}
 	}

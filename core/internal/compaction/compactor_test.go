@@ -1,6 +1,7 @@
 package compaction
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -22,12 +23,14 @@ func (oneTopic) Topic(string) (*model.Topic, bool) {
 	return &model.Topic{Partitions: []model.GroupID{2}}, true
 }
 
-// fakeHost serves reads of one message, and refuses writes while it is full.
+// fakeHost serves reads of messages with distinct keys, and refuses writes while it is full.
 type fakeHost struct {
 	host.Group
 	now    model.Mono
 	full   bool
 	passes int
+
+	maxChunks int // for which there is space; 0: any number
 
 	slowFor time.Duration // appends take effect, but time out until this long after the start
 	stored  []batch.View
@@ -41,13 +44,17 @@ func (h *fakeHost) Compactions() *int         { return &h.passes }
 func (*fakeHost) Submit(j *work.Job)          { j.Run(); j.Done() }
 
 func (h *fakeHost) Call(_ model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
-	if _, ok := req.(*call.Read); ok {
-		v := batch.Encode([]batch.Message{{Key: []byte("k")}}, batch.Options{})
-		v.Stamp(0, 1)
+	if r, ok := req.(*call.Read); ok {
+		v := batch.Encode([]batch.Message{{Key: fmt.Append(nil, "k", r.Offset)}}, batch.Options{})
+		v.Stamp(r.Offset, 1)
 		then(&call.ReadResult{Run: v}, nil)
 	} else if h.full {
 		then(nil, model.Errorf(model.ResourceExhausted, "the disk is full"))
 	} else if r, ok := req.(*call.Append); ok {
+		if h.maxChunks > 0 && len(h.stored) == h.maxChunks {
+			then(nil, model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, 0, "no room"))
+			return
+		}
 		then(h.append(r.Batch))
 	} else {
 		then(&call.Done{}, nil)
@@ -141,5 +148,34 @@ func TestBusyPartitionsLetOthersCompact(t *testing.T) {
 		if n := len(logs[i].positions); n < 3 {
 			t.Errorf("partition %d had %d passes in two minutes", i, n)
 		}
+	}
+}
+
+// longLog has a backlog of many messages.
+type longLog struct{ fakeLog }
+
+func (*longLog) Backlog(time.Duration, model.Offset) Backlog { return Backlog{End: 100, Bytes: 100} }
+
+func TestAPassOnAFullDiskLetsOthersFreeSpace(t *testing.T) {
+	h, log := &fakeHost{now: 1, maxChunks: 1}, &longLog{}
+	c := New(Config{StepBytes: 1 << 10}, h, log)
+	c.SetDisksFull(true)
+	run := func(d time.Duration) {
+		for end := h.now.Add(d); h.now < end; h.now = h.now.Add(10 * time.Millisecond) {
+			c.Advance()
+			c.Applied(true)
+		}
+	}
+	run(giveUpAfter)
+	if len(h.stored) > 0 || h.passes > 0 || c.Status().Problem == "" {
+		t.Fatalf("a pass that frees nothing stored %d chunks at once; status %+v", len(h.stored), c.Status())
+	}
+	run(giveUpAfter / 2)
+	if len(log.positions) != 1 {
+		t.Errorf("the chunk that had space was proposed %d times", len(log.positions))
+	}
+	run(giveUpAfter)
+	if s := c.Status(); h.passes > 0 || s.Problem != "no room" {
+		t.Errorf("without space, %d slots are in use; status %+v", h.passes, s)
 	}
 }

@@ -16,6 +16,9 @@
 // A pass collects the keys after End(), as many as fit into its map, and then rewrites the log from its
 // start in steps. Each step is complete in itself, so a new leader just begins another pass.
 //
+// While low disks stop a partition's publishes, any backlog is worth a pass. Chunks may then use the space
+// that publishes leave (package diskspace), and a step ends early if that runs out.
+//
 // # Invariants
 //
 //   - Below End(), a key has at most one message, and after it any private copies (outbox.Private).

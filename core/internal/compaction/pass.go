@@ -112,6 +112,14 @@ func (p *pass) advance() model.Mono {
 		return p.at
 	}
 	if p.state == collecting && p.cursor >= p.end {
+		if c.disksFull && !c.deferred && p.out.mostlyLive() {
+			// Its chunks could take the last space, which another partition needs to free much more.
+			c.deferred = true
+			c.retryAt = c.h.Now().Add(giveUpAfter)
+			c.endPass()
+			c.stall("the disks are full, and partitions with more replaced messages go first")
+			return c.retryAt
+		}
 		p.state = rewriting
 		p.cursor = p.start
 	}
@@ -163,8 +171,14 @@ func (p *pass) call(g model.GroupID, req call.Request, then func(call.Response))
 			if err.Reason == model.ReasonUnknownOutcome {
 				p.wrote = true
 			}
+			noSpace := err.Reason == model.ReasonDiskFull
+			if noSpace && len(p.step.Chunks) > 0 {
+				p.stepBytes = c.cfg.StepBytes // ends the step, which frees the segments that it replaces
+			}
 			// A pass that has stored chunks goes on, because each new pass would leave more of them behind.
-			if !p.wrote && c.h.Now().Sub(p.failing) > giveUpAfter {
+			// On a full disk it has committed them, and must not keep the slot from a pass that can free space.
+			mayEnd := !p.wrote || (noSpace && len(p.step.Chunks) == 0)
+			if mayEnd && c.h.Now().Sub(p.failing) > giveUpAfter {
 				c.retryAt = c.h.Now().Add(giveUpAfter)
 				c.gaveUp = true
 				c.endPass()

@@ -15,6 +15,8 @@ const maxWholeBytes = 4 << 20
 // rewriter turns batches into chunks. It runs on worker threads, one call at a time.
 type rewriter struct {
 	keys       keyMap
+	collected  int          // messages, with or without a key
+	keyless    int          // of those
 	end        model.Offset // of the pass
 	horizon    model.Offset // tombstones below it are removed
 	chunkBytes int
@@ -46,7 +48,9 @@ func (r *rewriter) collect(views []batch.View, from model.Offset) {
 		first, end := v.Span(from, r.end)
 		for i := first; i < min(end, len(messages)); i++ {
 			key := messages[i].Key
+			r.collected++
 			if len(key) == 0 {
+				r.keyless++
 				continue
 			}
 			o := v.Base() + model.Offset(i)
@@ -59,6 +63,9 @@ func (r *rewriter) collect(views []batch.View, from model.Offset) {
 		}
 	}
 }
+
+// mostlyLive reports whether more than half of the collected messages survive.
+func (r *rewriter) mostlyLive() bool { return 2*(r.keys.keys+r.keyless) > r.collected }
 
 // survives keeps the last message of the pass even if it is an expired tombstone: see the package's invariants.
 func (r *rewriter) survives(m *batch.Message, o model.Offset) bool {

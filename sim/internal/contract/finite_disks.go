@@ -56,6 +56,29 @@ func (c *cluster) finiteDisks() {
 	c.awaitStatus(true)
 }
 
+// compactedDisks overwrites a few keys until it has published several times what the disks hold.
+// Compaction alone must make room for that, whatever the size of a segment.
+func (c *cluster) compactedDisks() {
+	const low, capacity = 64 << 10, 256 << 10
+	c.options.Limits.FreeLow, c.options.Limits.FreeHigh = low, low*3/2
+	c.options.Limits.SegmentBytes, c.options.Harm.MixedSettings = random.Pick[int64](c.rand, 16<<10, 1<<20), 0
+	c.create()
+	for _, n := range c.Nodes {
+		n.SetCapacity(capacity)
+	}
+	c.startNodes()
+	c.admin(&call.WithOptions{Request: &call.CreateTopic{Name: "t"},
+		Options: call.Options{Cleanup: model.Cleanup{Policy: model.CleanupCompact,
+			MinLag: random.Pick(c.rand, 0, 10*time.Second)}}})
+	c.settle()
+	const size = 3 << 10
+	for i := range 2 * capacity / size {
+		update := publishTo(0, batch.Message{Key: []byte{byte(i % 2)}, Payload: make([]byte, size)})
+		c.wait(50 * time.Millisecond)
+		c.eventually("compaction makes room", func() bool { return c.try(update).err == nil })
+	}
+}
+
 // fill publishes up to a number of bytes, and reports whether it was refused for lack of space first.
 func (c *cluster) fill(bytes int, afterEach func()) (refused bool) {
 	size, pause := random.Pick(c.rand, 3<<10, 8<<10), random.Pick(c.rand, 100, 200)*int(time.Millisecond)

@@ -24,6 +24,9 @@ func (s *scenario) cluster(c *command) {
 	w := world.New(o, s.see)
 	s.Runner = workload.NewRunner(w)
 	for _, n := range w.Nodes {
+		if c.has("capacity") {
+			n.SetCapacity(c.num("capacity", 0))
+		}
 		n.Start()
 	}
 	if c.has("topic") {

@@ -164,6 +164,9 @@ func (t *tiering) describe(m *member) (call.Response, *model.Error) {
 	if m.backup != nil {
 		status.BackupEnd, problem = m.backup.End, cmp.Or(problem, m.backup.Problem())
 	}
+	if p.LacksObject() {
+		status.BackupEnd = 0
+	}
 	if problem == nil && status.Problem == "" {
 		problem = t.service.WriteProblem()
 	}
@@ -198,6 +201,14 @@ func (m *member) Applied() uint64 { return m.r.Applied() }
 func (m *member) ClosedEnd() model.Offset {
 	if p, ok := m.partition(); ok {
 		return p.ClosedEnd()
+	}
+	return 0
+}
+
+// LocalStart implements backup.Group.
+func (m *member) LocalStart() model.Offset {
+	if p, ok := m.partition(); ok {
+		return p.LocalStart()
 	}
 	return 0
 }

@@ -139,5 +139,6 @@ func includeChunks(st, chunks *call.PartitionStatus) {
 	tier.Problem = cmp.Or(tier.Problem, stored.Problem)
 	if st.Compaction.Bytes > 0 && stored.BackupEnd == 0 {
 		tier.BackupEnd = 0 // the backup of the first offsets is lost or not confirmed
+		tier.Problem = cmp.Or(stored.Problem, tier.Problem)
 	}
 }

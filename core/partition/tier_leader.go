@@ -17,6 +17,9 @@ import (
 // uploadsAhead is how many consecutive objects a partition uploads at a time.
 const uploadsAhead = 4
 
+// segmentsPerCheck bounds one eviction, so that a long backlog starts to free space soon.
+const segmentsPerCheck = 32
+
 // tierWork is a leader's progress in tiered storage.
 type tierWork struct {
 	proposed       bool // one tiering command is in flight at a time
@@ -26,7 +29,7 @@ type tierWork struct {
 	trim           tier.Task
 	cut            tier.Cut // the last result of FindCut
 	check          tier.Task
-	stored         bool // the store had the oldest segment on disk
+	storedEnd      model.Offset // the check has just found the objects of the segments below it
 }
 
 // upload is an object that is not in the replicated state yet.
@@ -89,8 +92,15 @@ func (m *Machine) nextTierCommand(h host.Group, s *tier.Service) command {
 	}
 	// Eviction deletes nothing, so it goes on while the clock is not trusted.
 	bound := m.evictionBound(now.Aged + l.source.UncountedAge(h, &l.clock))
-	if bound > m.st.localStart() && s.Ready() && m.stillStored(s) {
-		return command{kind: cmdEvict, offset: bound}
+	stored := min(bound, l.tier.storedEnd)
+	l.tier.storedEnd = 0 // a check counts only right after it
+	switch {
+	case bound <= m.st.localStart():
+		l.tier.check.Err = nil
+	case stored > m.st.localStart() && s.Ready():
+		return command{kind: cmdEvict, offset: stored}
+	default:
+		m.checkStored(h, s, bound)
 	}
 	if h.WallTrusted() && m.cutDue(s, now.Aged) {
 		return command{kind: cmdTrimEvicted, cut: l.tier.cut}
@@ -111,18 +121,38 @@ func (m *Machine) evictionBound(aged model.Wall) model.Offset {
 	return segments[0].Base
 }
 
-// stillStored reports whether the store has the oldest segment on disk, and checks that once per
-// leadership. After the data directories were set back to a copy, its object may have been deleted.
-func (m *Machine) stillStored(s *tier.Service) bool {
-	if w := &m.lead.tier; !w.stored && w.check.Due(s) {
-		w.check.Running = true
-		s.CheckFirst(m.cfg.Group, tier.Log{Refs: m.st.remote.Refs, Start: m.st.localStart()}, func(err error) {
-			w.stored = err == nil
-			w.check.Finish(s, m.cfg.Group, err)
-		})
+// checkStored looks for the objects of the segments below an offset, which are about to be evicted, and
+// uploads lost ones again. That is the last chance to do so.
+func (m *Machine) checkStored(h host.Group, s *tier.Service, bound model.Offset) {
+	l := m.lead
+	w := &l.tier
+	if !w.check.Due(s) {
+		return
 	}
-	return m.lead.tier.stored
+	if len(m.st.segments) > segmentsPerCheck {
+		bound = min(bound, m.st.segments[segmentsPerCheck].Base)
+	}
+	w.check.Running = true
+	repair := tier.Repair{Group: m.cfg.Group, Refs: slices.Clone(m.st.remote.Refs), From: m.st.localStart(), To: bound,
+		ReadAll: true, Lost: func(err error) { w.check.Err = err }}
+	s.Repair(repair, func(err error) {
+		if m.lead != l {
+			return
+		}
+		if m.st.localStart() != repair.From { // retention has removed segments, and maybe their objects
+			w.check.Finish(s, m.cfg.Group, nil)
+			return
+		}
+		w.check.Finish(s, m.cfg.Group, err)
+		if err == nil {
+			w.storedEnd = bound
+			m.MaintainTier(h)
+		}
+	})
 }
+
+// LacksObject reports whether a segment cannot be evicted because its object is lost. It must be called on the leader.
+func (m *Machine) LacksObject() bool { return errors.Is(m.lead.tier.check.Err, tier.ErrLost) }
 
 // cutDue reports whether retention allows the leader's cut. It looks for the next cut when the
 // log start has moved, so an idle partition reads no pages.

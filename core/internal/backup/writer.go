@@ -49,6 +49,8 @@ type Group interface {
 	Catalog() model.Catalog
 	Applied() uint64
 	ClosedEnd() model.Offset // of a partition's closed segments; 0 for other groups
+	// LocalStart returns a partition's first offset on disk.
+	LocalStart() model.Offset
 	// Confirm calls done once the entries committed so far are applied, or the leadership is in doubt.
 	Confirm(done func(leading bool))
 	BackupState() State
@@ -67,7 +69,7 @@ type Writer struct {
 
 	task            tier.Task
 	indexes, closed lag
-	lost            error // the partition's first object is missing
+	lost            error // one of the partition's objects is missing
 
 	// The newest verified manifest.
 	object      objectstore.Info
@@ -238,7 +240,8 @@ func (w *Writer) checkStillEmpty(done func(error)) {
 	done(nil)
 }
 
-// checkObjects finds out whether the store has lost the start of the saved log.
+// checkObjects finds out whether the store has lost the start of the saved log, or any of the objects
+// whose messages are on disk. It uploads those again.
 func (w *Writer) checkObjects(done func(error)) {
 	s := w.Service
 	var b tier.Backup
@@ -246,16 +249,28 @@ func (w *Writer) checkObjects(done func(error)) {
 		done(err)
 		return
 	}
-	s.CheckFirst(w.ID, b.Log, func(err error) {
+	local := w.Group.LocalStart()
+	repair := tier.Repair{Group: w.ID, Refs: b.Log.Refs, From: max(local, b.Log.Start), To: b.End, Lost: w.setLost}
+	steps := []step{func(done func(error)) { s.Repair(repair, done) }}
+	if b.Log.Start < local {
+		steps = append(steps, func(done func(error)) { s.CheckFirst(w.ID, b.Log, done) })
+	}
+	sequence(steps, func(err error) {
 		switch {
 		case err == nil:
 			w.lost = nil
 		case errors.Is(err, tier.ErrLost):
-			w.lost, err = fmt.Errorf("the backup is incomplete: %w", err), nil
+			w.setLost(err)
 			w.sweepAt = min(w.sweepAt, s.Now().Add(sweepRepeats*s.Interval))
+			err = nil
 		}
 		done(err)
 	})
+}
+
+func (w *Writer) setLost(err error) {
+	w.lost = fmt.Errorf("the backup is incomplete: %w", err)
+	w.End = 0
 }
 
 // deleteListed deletes obsolete objects, which sort first among those with the prefix.

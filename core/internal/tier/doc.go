@@ -20,6 +20,8 @@
 // year at 50 MB/s is 23.5 million objects and fewer than 900 entries. Beyond 4,096 segments, adjacent
 // ones share an entry, and retention deletes in steps of about 0.2% of the partition.
 //
+// A data object that is lost while its messages are on disk is uploaded again under the same key (repair.go).
+//
 // The marker is read after each write, so a write to the bare mount point of an unmounted store fails.
 // A node with nothing to write tries to create the marker again, to learn within a minute that the
 // store refuses writes.
@@ -33,6 +35,7 @@
 //
 //   - A Log covers its offsets without gaps or overlaps.
 //   - A Ref is reported only after its whole object was read back and verified.
+//   - A segment is evicted only right after its objects were found in the store.
 //   - No byte is returned before its hash was checked.
 //   - The cache, including downloads in progress, holds at most Config.CacheBytes, or one download.
 //

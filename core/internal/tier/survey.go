@@ -3,6 +3,7 @@ package tier
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -60,28 +61,37 @@ type Survey struct {
 	s       *Service
 	group   model.GroupID
 	start   model.Offset
+	end     model.Offset // objects that start here or later are not checked
+	reads   int          // how many more data objects are checked by their index instead of a listing
 	pending []Ref
 	prefix  string             // of listed
 	listed  []objectstore.Info // the objects after the last one checked
 	last    bool               // no listing follows
+
+	confirmed []Ref // the first of the lost ones
 }
 
 // NewSurvey prepares a survey of a log.
 func (s *Service) NewSurvey(g model.GroupID, log Log) *Survey {
-	return &Survey{s: s, group: g, start: log.Start, pending: log.Refs}
+	return &Survey{s: s, group: g, start: log.Start, end: math.MaxUint64, pending: log.Refs}
 }
 
 // Run completes the survey. After an error, another call continues where it stopped.
 func (v *Survey) Run(done func(error)) {
 	for ; len(v.pending) > 0; v.pending = v.pending[1:] {
 		r := v.pending[0]
-		if r.End <= v.start {
+		if r.End <= v.start || r.Base >= v.end {
 			continue
 		}
 		if !slices.Contains(v.Clusters, r.Cluster) {
 			v.Clusters = append(v.Clusters, r.Cluster)
 		}
 		if r.Level > 0 {
+			v.read(r, done)
+			return
+		}
+		if v.reads > 0 {
+			v.reads--
 			v.read(r, done)
 			return
 		}
@@ -138,4 +148,7 @@ func (v *Survey) lose(r Ref) {
 		v.FirstKey, v.From = r.Key(v.group), max(r.Base, v.start)
 	}
 	v.To = r.End
+	if v.Lost <= maxConfirmations {
+		v.confirmed = append(v.confirmed, r)
+	}
 }

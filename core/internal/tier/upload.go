@@ -46,28 +46,37 @@ func (s *Service) Upload(u Upload, done func(Ref, error)) {
 		l := &layout{ref: Ref{Cluster: cluster, Base: u.Base, End: u.Base, LastAged: u.LastAged}, index: index{salt: u.Salt}}
 		return l, l.scan(local, u.End, blockBytes, objectBytes)
 	}
+	s.upload(u.Group, u.Canceled, plan, done)
+}
+
+// upload waits for a slot, and then writes and verifies the object that plan describes.
+func (s *Service) upload(g model.GroupID, canceled func() bool, plan func(objectstore.Store, Segments) (*layout, error),
+	done func(Ref, error)) {
 	write := func(l *layout, err error) {
 		finish := func(err error) {
-			if s.uploads.Release(); err == nil {
-				s.Stats.UploadedBytes += l.ref.Bytes
+			s.uploads.Release()
+			if err != nil {
+				done(Ref{}, err)
+				return
 			}
-			done(l.ref, err)
+			s.Stats.UploadedBytes += l.ref.Bytes
+			done(l.ref, nil)
 		}
 		if err != nil {
 			finish(err)
 			return
 		}
-		s.put(u.Group, l.ref.Key(u.Group), append(l.blocks, l.ref.indexBlock()), l.size(),
+		s.put(g, l.ref.Key(g), append(l.blocks, l.ref.indexBlock()), l.size(),
 			func(local Segments) io.ReadSeeker {
 				return io.NewSectionReader(&body{layout: l, local: local}, 0, l.size())
 			},
 			finish)
 	}
 	s.uploads.Acquire(func() bool {
-		if u.Canceled() {
+		if canceled() {
 			return false
 		}
-		run(s, u.Group, plan, write)
+		run(s, g, plan, write)
 		return true
 	})
 }
@@ -125,10 +134,16 @@ func (l *layout) scan(local Segments, end model.Offset, blockBytes, objectBytes 
 		b.end, b.lastTime, b.to, b.hash = v.Next(), v.AppendTime(), next, hash.Sum64()
 		l.ref.End, l.ref.LastTime, size = v.Next(), v.AppendTime(), next
 	}
-	encoded := wire.Encode(&l.index)
-	l.ref.Bytes, l.ref.IndexBytes, l.ref.Hash = uint64(size), uint32(len(encoded)), xxhash.Sum64(encoded)
-	l.trailer = binary.LittleEndian.AppendUint32(encoded, l.ref.IndexBytes)
+	l.ref.Bytes = uint64(size)
+	l.seal()
 	return nil
+}
+
+// seal encodes the index, whose hash completes the object's key.
+func (l *layout) seal() {
+	encoded := wire.Encode(&l.index)
+	l.ref.IndexBytes, l.ref.Hash = uint32(len(encoded)), xxhash.Sum64(encoded)
+	l.trailer = binary.LittleEndian.AppendUint32(encoded, l.ref.IndexBytes)
 }
 
 // readLocal returns at least one batch, the first of which starts at the offset.

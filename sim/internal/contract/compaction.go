@@ -58,7 +58,7 @@ func compaction(c *cluster) {
 		r.write(1 + c.rand.IntN(4))
 		random.Pick(c.rand, r.failInPass, r.failInPass, r.disrupt, r.slowReader, r.laggingReplica, r.rebuildReplica,
 			r.vanishingDelivery, r.deleteRecords, r.checkSubscription, r.diskErrorInPass, r.readUnderWrongClocks,
-			r.steadyWrites)()
+			r.steadyWrites, r.loseChunkObject)()
 		r.checkFetch()
 	}
 	if r.batches < model.ProducerMemory {

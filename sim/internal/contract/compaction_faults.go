@@ -145,3 +145,22 @@ func (r *compactionRun) failManifestUploads() {
 		return f == simstore.Failure && strings.Contains(key, manifests) || inject(f)
 	}
 }
+
+// loseChunkObject removes an object whose chunks are on disk. The next leader must upload it again.
+func (r *compactionRun) loseChunkObject() {
+	if r.Objects.Store == nil || r.topic("t").Tiering.LocalRetention != 0 {
+		return
+	}
+	r.awaitCompacted()
+	r.settle()
+	name := model.ChunkTopicName("t")
+	keys := r.log(name).ObjectKeys()
+	key := keys[len(keys)-1]
+	r.Objects.Damaged = true
+	r.Objects.Store.Lose(key)
+	r.failLeader(name)
+	r.eventually("the lost object is uploaded again", func() bool {
+		return !r.Objects.Lost(world.ParseObjectKey(key).Group)
+	})
+	r.Objects.Damaged = false
+}

@@ -27,6 +27,16 @@ func (m *RollSegment) Kind() Kind { return kindOf(m) }
 // Code implements wire.Coder.
 func (*RollSegment) Code(*wire.Codec) {}
 
+// EvictChunks tells the leader of a chunk topic's partition that the chunks below an offset need not stay
+// on disk, however recently they were written. The response, a *Done, does not wait for the eviction.
+type EvictChunks struct{ Before model.Offset }
+
+// Kind implements Request.
+func (m *EvictChunks) Kind() Kind { return kindOf(m) }
+
+// Code implements wire.Coder.
+func (m *EvictChunks) Code(c *wire.Codec) { wire.Uint(c, &m.Before) }
+
 // DescribeCompaction asks a partition's leader for its CompactionStatus.
 type DescribeCompaction struct{}
 

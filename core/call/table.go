@@ -202,6 +202,8 @@ func partitionRequests() []row {
 			effect: writes, repeatable: always, wait: noWait},
 		{call: is[DescribeCompaction](), kind: 240, since: v3, response: is[CompactionStatus](),
 			effect: reads, repeatable: always, wait: noWait},
+		{call: is[EvictChunks](), kind: 245, since: compat.V4, response: is[Done](),
+			effect: writes, repeatable: always, wait: noWait},
 	}
 }
 

@@ -90,6 +90,7 @@ var table = [...]struct {
 		{210, 212, V3}, // RegisterBroker, LogStart, Read of deleted messages
 		{225, 237, V3}, // consumer groups
 		{238, 241, V3}, // compaction
+		{245, 245, V4}, // EvictChunks
 	}},
 
 	MetaCommand:  {"metadata command format", []numbers{{1, 1, V1}}},

@@ -73,6 +73,14 @@ func (t *Topic) IsHidden() bool { return t.IsStaging() || t.HoldsChunks() }
 // HoldsChunks reports whether the topic holds the compacted messages of another one.
 func (t *Topic) HoldsChunks() bool { return strings.HasSuffix(t.Name, chunkSuffix) }
 
+// OwnerOf returns the topic that a hidden topic belongs to. Any other topic is its own owner.
+func OwnerOf(c Catalog, t *Topic) *Topic {
+	if owner, ok := c.Topic(strings.TrimSuffix(t.StagedTopic(), chunkSuffix)); ok {
+		return owner
+	}
+	return t
+}
+
 // ChunkGroup returns the group that holds a partition's compacted messages, if its topic was ever compacted.
 func ChunkGroup(c Catalog, topic TopicID, p Partition) (GroupID, bool) {
 	if t, ok := c.TopicByID(topic); ok && t.Cleanup.Policy != 0 {

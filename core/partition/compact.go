@@ -113,6 +113,7 @@ func (m *Machine) wakeCompactor(h host.Group) {
 
 func (m *Machine) handleCompaction(h host.Group, ref group.Ref, req call.Request) {
 	_, rolls := req.(*call.RollSegment)
+	eviction, evicts := req.(*call.EvictChunks)
 	switch status := m.CompactionStatus(); {
 	case m.lead == nil:
 		h.Reply(ref, nil, h.NotLeader())
@@ -120,6 +121,10 @@ func (m *Machine) handleCompaction(h host.Group, ref group.Ref, req call.Request
 		if m.lead.activeBytes > 0 {
 			m.proposeRoll(h)
 		}
+		h.Reply(ref, &call.Done{}, nil)
+	case evicts:
+		m.lead.tier.evictBelow = eviction.Before
+		m.MaintainTier(h)
 		h.Reply(ref, &call.Done{}, nil)
 	case status == nil:
 		h.Reply(ref, nil, unavailable("the partition's leader does not know yet that the topic is compacted"))

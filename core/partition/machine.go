@@ -247,7 +247,7 @@ func (m *Machine) Handle(given group.Host, ref group.Ref, req call.Request) {
 		m.handleTransfer(h, ref, req)
 	case *call.ListOpen:
 		m.listOpen(h, ref, req)
-	case *call.RollSegment, *call.DescribeCompaction:
+	case *call.RollSegment, *call.DescribeCompaction, *call.EvictChunks:
 		m.handleCompaction(h, ref, req)
 	case *call.Locate:
 		m.locate(h, ref, req)

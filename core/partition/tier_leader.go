@@ -24,6 +24,7 @@ const segmentsPerCheck = 32
 type tierWork struct {
 	proposed       bool // one tiering command is in flight at a time
 	localRetention time.Duration
+	evictBelow     model.Offset // see call.EvictChunks
 	uploads        []*upload
 	page           upload
 	trim           tier.Task
@@ -50,6 +51,9 @@ func (m *Machine) MaintainTier(given group.Host) {
 	topic, ok := h.Catalog().TopicByID(m.cfg.Topic)
 	if !ok || !settings.Marked {
 		return
+	}
+	if topic.HoldsChunks() {
+		topic = model.OwnerOf(h.Catalog(), topic)
 	}
 	if d := settings.LocalRetention(topic); d != l.tier.localRetention {
 		l.tier.localRetention = d
@@ -115,7 +119,11 @@ func (m *Machine) nextTierCommand(h host.Group, s *tier.Service) command {
 func (m *Machine) evictionBound(aged model.Wall) model.Offset {
 	segments, keep := m.st.segments, m.lead.tier.localRetention
 	upto := minus(aged, keep)
-	for keep > 0 && len(segments) > 1 && segments[1].Base <= m.st.tieredEnd() && segments[0].LastAged <= upto {
+	for keep > 0 && len(segments) > 1 && segments[1].Base <= m.st.tieredEnd() {
+		old := segments[0].LastAged <= upto || segments[1].Base <= m.lead.tier.evictBelow
+		if !old {
+			break
+		}
 		segments = segments[1:]
 	}
 	return segments[0].Base

@@ -89,6 +89,13 @@ type Compactor struct {
 		asked   bool
 		at      model.Mono
 	}
+
+	// Eviction of the chunks with old messages:
+	evicting struct {
+		below model.Offset // the position that their leader was told last
+		asked bool
+		at    model.Mono
+	}
 }
 
 // New returns a compactor that does nothing until Advance is called.
@@ -131,7 +138,7 @@ func (c *Compactor) Advance() model.Mono {
 		c.endPass()
 		return model.Never
 	}
-	next := c.deleteChunks(chunks)
+	next := min(c.deleteChunks(chunks), c.evictChunks(topic, chunks))
 	if !topic.Cleanup.Compacts() {
 		if c.pass != nil && c.pass.state == proposed {
 			return next // Applied must find its pass
@@ -255,6 +262,43 @@ func (c *Compactor) deleteChunks(chunks model.GroupID) model.Mono {
 	return model.Never
 }
 
+// evictChunks applies the topic's local retention to the chunks by the age of their messages. By their own age,
+// a pass would bring all evicted messages back to the disk.
+func (c *Compactor) evictChunks(topic *model.Topic, chunks model.GroupID) model.Mono {
+	e, catalog := &c.evicting, c.h.Catalog()
+	keep := tier.SettingsOf(catalog).LocalRetention(topic)
+	if keep == 0 || e.asked {
+		return model.Never
+	}
+	// Eviction takes a prefix of the positions. Young chunks in it are from an earlier pass, and about to be replaced.
+	var below model.Offset
+	for _, k := range c.log.Index().Chunks {
+		if time.Duration(c.h.Wall()-k.LastTime) >= keep {
+			below = max(below, k.Position+1)
+		}
+	}
+	req := &call.EvictChunks{Before: below}
+	switch {
+	case below <= e.below, call.FeatureOf(req).Check(catalog) != nil:
+		return model.Never
+	case c.h.Now() < e.at:
+		return e.at
+	}
+	e.asked = true
+	c.h.Call(chunks, req, func(_ call.Response, err *model.Error) {
+		e.asked = false
+		if err == nil {
+			e.below = below
+		} else {
+			e.at = c.h.Now().Add(retryAfter)
+		}
+		if !c.stopped {
+			c.log.Wake()
+		}
+	})
+	return model.Never
+}
+
 // Applied follows the entry of Log.Propose. A step does not fit if its offsets were deleted meanwhile.
 func (c *Compactor) Applied(fits bool) {
 	p := c.pass
@@ -286,5 +330,5 @@ func (c *Compactor) Status() *call.CompactionStatus {
 
 // Audit reports the work in progress.
 func (c *Compactor) Audit(a *audit.Report) {
-	a.Pending("compactions", audit.Count(c.pass != nil, c.deleting.asked))
+	a.Pending("compactions", audit.Count(c.pass != nil, c.deleting.asked, c.evicting.asked))
 }

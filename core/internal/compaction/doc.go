@@ -16,6 +16,9 @@
 // A pass collects the keys after End(), as many as fit into its map, and then rewrites the log from its
 // start in steps. Each step is complete in itself, so a new leader just begins another pass.
 //
+// Chunks are evicted under the topic's local retention, counted from the append of their messages. Each step
+// waits for its upload, so a pass over evicted messages keeps only a few segments on disk.
+//
 // While low disks stop a partition's publishes, any backlog is worth a pass. Chunks may then use the space
 // that publishes leave (package diskspace), and a step ends early if that runs out.
 //

@@ -65,14 +65,14 @@ func (s *scenario) store(c *command) {
 	}
 }
 
-// tiers TOPIC prints the offsets of each partition in the object store and on disk.
+// tiers TOPIC [sizes=true] prints the offsets of each partition in the object store and on disk, and their sizes.
 func (s *scenario) tiers(c *command) {
 	result, err := s.askNow(s.client(c, "operator"), &call.GetTopic{Name: c.arg("topic")}, 5*time.Second)
 	if err != nil {
 		s.print("%s", failure(err))
 		return
 	}
-	topic := result.(*call.GetTopicResult)
+	topic, sizes := result.(*call.GetTopicResult), c.choice("sizes", "false", "true") == "true"
 	if topic.Tiering.Warning != "" {
 		s.print("%s", topic.Tiering.Warning)
 	} else {
@@ -84,6 +84,9 @@ func (s *scenario) tiers(c *command) {
 		} else if t := p.Tier; t != nil {
 			s.print("%d store [%d, %d) disk [%d, %d)%s", p.Partition, p.LogStart, t.TieredEnd, t.LocalStart,
 				p.HighWatermark, strings.TrimSuffix(": "+t.Problem, ": "))
+			if sizes {
+				s.print("  %d kB in the store, %d kB on disk", t.TieredBytes/1000, t.LocalBytes/1000)
+			}
 		}
 	}
 }

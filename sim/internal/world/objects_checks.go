@@ -221,8 +221,9 @@ func (b *Objects) Unfinished() string {
 			continue
 		}
 		// A restored log can be ahead of all clocks, because those of its source may have jumped.
-		if t, _ := cat.TopicByID(g.Topic); t.Settings.LocalRetentionTime > 0 && !t.IsHidden() && b.w.ClocksAgree() &&
-			!b.Restored && m.LocalStart() < m.Next() {
+		t, _ := cat.TopicByID(g.Topic)
+		evicts := model.OwnerOf(cat, t).Settings.LocalRetentionTime > 0 && !t.IsStaging()
+		if evicts && b.w.ClocksAgree() && !b.Restored && m.LocalStart() < m.Next() {
 			return fmt.Sprintf("tiering: group %d has not evicted [%d, %d)", g.ID, m.LocalStart(), m.Next())
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
@@ -267,7 +268,7 @@ func (c *Compactor) deleteChunks(chunks model.GroupID) model.Mono {
 func (c *Compactor) evictChunks(topic *model.Topic, chunks model.GroupID) model.Mono {
 	e, catalog := &c.evicting, c.h.Catalog()
 	keep := tier.SettingsOf(catalog).LocalRetention(topic)
-	if keep == 0 || e.asked {
+	if keep == 0 || e.asked || compat.Active(catalog) < compat.V4 {
 		return model.Never
 	}
 	// Eviction takes a prefix of the positions. Young chunks in it are from an earlier pass, and about to be replaced.
@@ -277,15 +278,14 @@ func (c *Compactor) evictChunks(topic *model.Topic, chunks model.GroupID) model.
 			below = max(below, k.Position+1)
 		}
 	}
-	req := &call.EvictChunks{Before: below}
 	switch {
-	case below <= e.below, call.FeatureOf(req).Check(catalog) != nil:
+	case below <= e.below:
 		return model.Never
 	case c.h.Now() < e.at:
 		return e.at
 	}
 	e.asked = true
-	c.h.Call(chunks, req, func(_ call.Response, err *model.Error) {
+	c.h.Call(chunks, &call.EvictChunks{Before: below}, func(_ call.Response, err *model.Error) {
 		e.asked = false
 		if err == nil {
 			e.below = below

@@ -3,6 +3,7 @@ package meta
 import (
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/internal/reconcile"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -56,6 +57,9 @@ func (s *state) load() *load {
 	for _, g := range s.groups {
 		if g.Kind != model.GroupPartition && s.reconciler.Active() {
 			continue // the reconciler balances each kind separately
+		}
+		if _, hidden := model.OwnerGroup(s, g.Topic, g.Partition); hidden && reconcile.Colocates(s) {
+			continue // it follows its owner
 		}
 		for r, replica := range g.Replicas {
 			i, ok := place[replica.Node]

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/reconcile"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -19,6 +20,29 @@ func (s *state) createStaging(r *call.CreateStaging) *model.Error {
 		return nil
 	}
 	return s.createTopic(&call.CreateTopic{Name: model.StagingName(t.Name), Partitions: 1, Settings: hiddenSettings(t)})
+}
+
+// placeWithOwner moves the new groups of a hidden topic to the nodes of the topic that it belongs to.
+// If those are changing or unfit, a group keeps its place, and the reconciler moves it later.
+func (s *state) placeWithOwner(t *model.Topic, groups []*model.Group) {
+	if !t.IsHidden() || !reconcile.Colocates(s) {
+		return
+	}
+	unfit := func(r model.Replica) bool {
+		n, ok := s.node(r.Node)
+		return !ok || n.Health != model.NodeUp || n.Draining || n.Leaving || n.Disk != r.Disk
+	}
+	partitions := model.OwnerOf(s, t).Partitions
+	for _, g := range groups {
+		owner := s.index.group[partitions[g.Partition]]
+		if owner.Change.ID != 0 || len(owner.Replicas) != len(g.Replicas) || slices.ContainsFunc(owner.Replicas, unfit) {
+			continue
+		}
+		for i, r := range owner.Replicas {
+			g.Replicas[i].Node, g.Replicas[i].Disk = r.Node, r.Disk
+		}
+		g.Founders = founders(g.Replicas)
+	}
 }
 
 func hiddenSettings(of *model.Topic) model.TopicSettings {

@@ -146,6 +146,7 @@ func (s *state) late(known uint64) *model.Error {
 // addPartitions raises a topic that nobody else holds yet to the given count.
 func (s *state) addPartitions(t *model.Topic, to uint32) {
 	groups := s.place(t.ID, uint32(len(t.Partitions)), to, t.Settings.Replicas)
+	s.placeWithOwner(t, groups)
 	s.addGroups(groups)
 	all := make([]model.GroupID, 0, to)
 	all = append(all, t.Partitions...)

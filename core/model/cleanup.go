@@ -81,6 +81,20 @@ func OwnerOf(c Catalog, t *Topic) *Topic {
 	return t
 }
 
+// OwnerGroup returns the partition whose compacted or scheduled messages a group holds. Scheduled
+// messages belong to partition 0.
+func OwnerGroup(c Catalog, topic TopicID, p Partition) (GroupID, bool) {
+	t, ok := c.TopicByID(topic)
+	if !ok || !t.IsHidden() {
+		return 0, false
+	}
+	owner := OwnerOf(c, t)
+	if !owner.IsHidden() && int(p) < len(owner.Partitions) {
+		return owner.Partitions[p], true
+	}
+	return 0, false
+}
+
 // ChunkGroup returns the group that holds a partition's compacted messages, if its topic was ever compacted.
 func ChunkGroup(c Catalog, topic TopicID, p Partition) (GroupID, bool) {
 	if t, ok := c.TopicByID(topic); ok && t.Cleanup.Policy != 0 {

@@ -22,6 +22,11 @@ func (p *plan) balance() {
 	open := slices.DeleteFunc(slices.Clone(p.all), func(n *node) bool { return !n.open() })
 	ready := slices.DeleteFunc(slices.Clone(open), func(n *node) bool { return n.delayed })
 	p.balanceAmong(ready, d)
+	for _, g := range p.groups {
+		if g.owner != nil {
+			p.follow(g, ready, d)
+		}
+	}
 	// List what will move once the recovered nodes have waited.
 	if i := slices.IndexFunc(open, func(n *node) bool { return n.delayed }); i >= 0 {
 		p.balanceAmong(open, p.refillDelay(open[i]))
@@ -53,7 +58,9 @@ func (p *plan) refillDelay(n *node) delay {
 
 func (p *plan) balanceAmong(nodes []*node, d delay) {
 	for _, g := range p.groups {
-		p.spread(g, nodes, d)
+		if g.owner == nil {
+			p.spread(g, nodes, d)
+		}
 	}
 	for _, kind := range []model.GroupKind{model.GroupPartition, model.GroupCoordinator} {
 		for i := 0; i < maxMoves && p.moveReplica(kind, nodes, d); i++ {

@@ -23,6 +23,7 @@
 //   - A healthy replica is removed without a replacement only if its group is larger than desired
 //     and all its other replicas are healthy.
 //   - A move starts only to a node that is up and has space, and at most MaxIncoming at a time.
-//   - Optional moves never touch a pinned or degraded group and never concentrate a group in fewer racks.
+//   - Optional moves never touch a pinned or degraded group and never concentrate a group in fewer racks,
+//     except that the partition of a hidden topic follows its owner wherever that is.
 //   - A plan depends on no earlier plan, so nothing is lost when the leader changes.
 package reconcile

@@ -41,6 +41,7 @@ type group struct {
 	*model.Group
 	members            []*node // the first is the preferred leader
 	leader             *node   // nil: no node reports that it leads
+	owner              *group  // nil unless this group follows another; see hidden.go
 	lagging            []model.NodeID
 	bytes, copiedBytes uint64
 	busy               bool // a move is running or planned, so further ones have to wait
@@ -113,11 +114,14 @@ func (p *plan) load() {
 		}
 	}
 	for _, g := range groups {
+		if id, hidden := model.OwnerGroup(p.cat, g.Topic, g.Partition); hidden && Colocates(p.cat) {
+			g.owner = byID[id]
+		}
 		for _, r := range g.Replicas {
 			if n := p.byID[r.Node]; n != nil && !r.Learner {
 				g.members = append(g.members, n)
 				n.add(g)
-				p.replicas[g.Kind]++
+				p.replicas[g.Kind] += last(g.owner == nil)
 			}
 		}
 	}
@@ -125,7 +129,9 @@ func (p *plan) load() {
 }
 
 func (n *node) add(g *group) {
-	n.groups[g.Kind] = append(n.groups[g.Kind], g)
+	if g.owner == nil {
+		n.groups[g.Kind] = append(n.groups[g.Kind], g)
+	}
 	n.topics[g.Topic]++
 	n.usedBytes += g.bytes
 	if g.Kind == model.GroupPartition {
@@ -180,8 +186,11 @@ func (g *group) project(from, to *node) {
 		g.members = slices.Insert(g.members, g.position(from), to)
 	}
 	if g.has(from) {
-		i, j := g.position(from), slices.Index(from.groups[g.Kind], g)
-		g.members, from.groups[g.Kind] = slices.Delete(g.members, i, i+1), slices.Delete(from.groups[g.Kind], j, j+1)
+		i := g.position(from)
+		g.members = slices.Delete(g.members, i, i+1)
+		if j := slices.Index(from.groups[g.Kind], g); j >= 0 {
+			from.groups[g.Kind] = slices.Delete(from.groups[g.Kind], j, j+1)
+		}
 		from.topics[g.Topic]--
 	}
 }

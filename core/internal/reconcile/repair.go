@@ -145,6 +145,13 @@ func (g *group) leastUseful(accept func(*node) bool) *node {
 
 // target returns the best accepted node for a member that replaces from, or nil.
 func (p *plan) target(g *group, from *node, accept func(*node) bool) *node {
+	if g.owner != nil {
+		near := best(g.owner.members, func(n *node) bool { return accept(n) && !g.has(n) },
+			func(n *node) rank { return rank{g.inRack(n, from)} })
+		if near != nil {
+			return near
+		}
+	}
 	share := p.replicas[g.Kind] / max(p.usable, 1)
 	return best(p.all, func(n *node) bool { return accept(n) && !g.has(n) }, func(n *node) rank {
 		// Among the nodes below their share, fewer links matter more than the count.

@@ -196,6 +196,12 @@ func (w *World) Unbalanced() string {
 	}
 	rackCount, even := len(slices.Compact(slices.Sorted(maps.Values(racks)))), w.Opts.Operator.Placement.Racks == 0
 	for _, g := range cat.Groups() {
+		if id, hidden := model.OwnerGroup(cat, g.Topic, g.Partition); hidden && compat.Active(cat) >= compat.V4 {
+			if owner, _ := cat.Group(id); !slices.Equal(nodesOf(g), nodesOf(owner)) {
+				return fmt.Sprintf("unbalanced: group %d is on %v, and its owner on %v", g.ID, nodesOf(g), nodesOf(owner))
+			}
+			continue
+		}
 		used, size := map[string]bool{}, Voters(g)
 		for _, r := range g.Replicas {
 			rack, usable := racks[r.Node]
@@ -222,4 +228,12 @@ func (w *World) Unbalanced() string {
 		return fmt.Sprintf("unbalanced: %d moves are left, such as %+v", len(moves), moves[0])
 	}
 	return ""
+}
+
+func nodesOf(g *model.Group) (nodes []model.NodeID) {
+	for _, r := range g.Replicas {
+		nodes = append(nodes, r.Node)
+	}
+	slices.Sort(nodes)
+	return nodes
 }

@@ -88,7 +88,7 @@ func TestReadingACompactedTopic(t *testing.T) {
 	s.matches("fetch t", "0/2\td\t.tombstone.\n")
 }
 
-// Balancing puts the partition on one node and its compacted messages on the other.
+// While rebalancing is paused, the compacted messages do not follow their partition to the other node.
 func TestExportNeedsTheCompactedMessages(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -96,10 +96,13 @@ func TestExportNeedsTheCompactedMessages(t *testing.T) {
 	s := shell{t, c.Nodes[0].URL()}
 	s.compact()
 	want := s.ok("", "fetch c --json")
-	holder := "/n1"
-	if strings.Contains(s.ok("", "topic get c --json"), `"leader":"n2"`) {
-		holder = "/n2"
+	from, to := "n2", "n1"
+	if strings.Contains(s.ok("", "topic get c --json"), `"leader":"n1"`) {
+		from, to = to, from
 	}
+	s.ok("", "cluster rebalance --pause")
+	s.ok("", "partition move c 0 --from "+from+" --to "+to)
+	holder := "/" + to
 	if err := c.Stop(time.Minute); err != nil {
 		t.Fatal(err)
 	}

@@ -67,12 +67,13 @@ func (s *scenario) store(c *command) {
 
 // tiers TOPIC [sizes=true] prints the offsets of each partition in the object store and on disk, and their sizes.
 func (s *scenario) tiers(c *command) {
+	sizes := c.choice("sizes", "false", "true") == "true"
 	result, err := s.askNow(s.client(c, "operator"), &call.GetTopic{Name: c.arg("topic")}, 5*time.Second)
 	if err != nil {
 		s.print("%s", failure(err))
 		return
 	}
-	topic, sizes := result.(*call.GetTopicResult), c.choice("sizes", "false", "true") == "true"
+	topic := result.(*call.GetTopicResult)
 	if topic.Tiering.Warning != "" {
 		s.print("%s", topic.Tiering.Warning)
 	} else {

@@ -8,6 +8,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/compaction"
+	"github.com/tapedeck/tapedeck/core/internal/outbox"
+	"github.com/tapedeck/tapedeck/core/internal/schedule"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
@@ -23,6 +25,38 @@ type StoredPartition struct {
 	Journal        []batch.View // the batches after the checkpoint
 	// Chunks hold the compacted messages, in order. They replace the other batches up to the last one's End.
 	Chunks []StoredChunk
+
+	outbox *outbox.State // at End
+}
+
+// Pending returns the number of scheduled messages that wait in a staging partition.
+func (p *StoredPartition) Pending() uint64 { return p.outbox.Open.Count(0, p.End) }
+
+// Releasing reports whether a staging partition has messages that are no longer pending, but may not
+// have reached their topic.
+func (p *StoredPartition) Releasing() bool { return p.outbox.Sending() }
+
+// Scheduled returns the pending messages in a batch of a staging partition. A later batch can have
+// a message again, with the same ID.
+func (p *StoredPartition) Scheduled(staging *model.Topic, v batch.View) ([]call.ScheduledMessage, error) {
+	records, err := schedule.RecordsFrom(v, v.Base())
+	if err != nil {
+		return nil, err
+	}
+	var pending []call.ScheduledMessage
+	for i := range records {
+		r := &records[i]
+		if !p.outbox.Open.Contains(r.ID) {
+			continue
+		}
+		m, err := r.Message()
+		if err != nil {
+			return nil, err
+		}
+		m.ID = schedule.FormatID(staging, r.ID)
+		pending = append(pending, m)
+	}
+	return pending, nil
 }
 
 // StoredChunk names the message of the chunk topic that holds the offsets [From, End) of a compacted partition.
@@ -121,5 +155,5 @@ func (l *Loaded) Partition(id model.GroupID) (*StoredPartition, error) {
 	// The latest index names the chunks that are most likely still on disk. Its steps are valid even if uncommitted.
 	end := atEnd.(*partition.Machine)
 	return &StoredPartition{LogStart: p.LogStart(), LocalStart: p.LocalStart(), Committed: p.Next(),
-		End: end.Next(), Segments: mark, Journal: host.batches, Chunks: storedChunks(end)}, nil
+		End: end.Next(), Segments: mark, Journal: host.batches, Chunks: storedChunks(end), outbox: end.Outbox()}, nil
 }

@@ -269,6 +269,9 @@ type ScheduleStatus struct {
 	PendingBytes, LoadedBytes int64
 }
 
+// Outbox returns the replicated record of the partition's transfers, which the caller must not change.
+func (m *Machine) Outbox() *outbox.State { return &m.st.outbox }
+
 // ScheduleStatus returns false unless this replica leads a staging partition.
 func (m *Machine) ScheduleStatus(given group.Host) (ScheduleStatus, bool) {
 	if m.lead == nil || m.lead.transfers.releaser == nil {

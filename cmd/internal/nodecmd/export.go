@@ -25,6 +25,8 @@ import (
 type ExportCmd struct {
 	Data  []string `help:"Data directory of a stopped node. Can be repeated." required:"" sep:"none" placeholder:"DIR"`
 	Topic string   `help:"Export only this topic (default: all topics)." placeholder:"NAME" env:"-"`
+
+	Scheduled bool `help:"Export the pending scheduled messages instead of the published ones." env:"-"`
 }
 
 // exportLine is a message with the name of its topic.
@@ -42,6 +44,8 @@ type exporter struct {
 	// incomplete says that compacted messages are missing.
 	incomplete bool
 	topics     []*model.Topic // including the hidden ones
+
+	lacksScheduled bool
 }
 
 // exportDir is an open data directory.
@@ -114,10 +118,12 @@ func (c *ExportCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		}
 	}
 	for _, t := range topics {
-		for number := range t.Partitions {
-			if err := e.exportPartition(ctx, t, uint32(number)); err != nil {
-				return err
-			}
+		export := e.exportTopic
+		if c.Scheduled {
+			export = e.exportScheduled
+		}
+		if err := export(ctx, t); err != nil {
+			return err
 		}
 	}
 	if e.damaged {
@@ -126,7 +132,19 @@ func (c *ExportCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	if e.incomplete {
 		return errors.New("the export lacks compacted messages; see above")
 	}
+	if e.lacksScheduled {
+		return errors.New("the export lacks scheduled messages; see above")
+	}
 	return nil
+}
+
+func (e *exporter) exportTopic(ctx context.Context, t *model.Topic) error {
+	for number := range t.Partitions {
+		if err := e.exportPartition(ctx, t, uint32(number)); err != nil {
+			return err
+		}
+	}
+	return e.reportScheduled(t)
 }
 
 func (e *exporter) reportDamage(format string, args ...any) {

@@ -178,3 +178,13 @@ func TestRetentionUsed(t *testing.T) {
 		}
 	}
 }
+
+func TestLocalBytesIncludeHiddenTopics(t *testing.T) {
+	h := newHarness(t, 3)
+	for i, name := range []string{"t", "t:compacted", "t:scheduled"} {
+		h.Groups[i].Topic, h.Groups[i].LocalBytes = name, 10
+	}
+	if sizes := largestTopics(h.Groups); len(sizes) != 1 || sizes["t"] != 30 {
+		t.Errorf("sizes: %v", sizes)
+	}
+}

@@ -16,6 +16,8 @@ import (
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // startSmall starts a node with 512 MiB of memory and the fewest client connections.
@@ -88,5 +90,24 @@ func TestClientsCannotUseTheConnectionsOfPeersAndProbes(t *testing.T) {
 		"Upgrade: tapedeck-frames/1\r\nTapedeck-From: n2\r\nTapedeck-To: n1\r\n\r\n")
 	if got, _ := io.ReadAll(io.LimitReader(peer, 12)); string(got) != "HTTP/1.1 101" {
 		t.Errorf("a peer got %q", got)
+	}
+}
+
+func TestOpenStreamsHaveABudget(t *testing.T) {
+	h, _ := answering(&call.PublishResult{})
+	n := startSmall(t, h)
+	publish := func() error {
+		_, err := tapedeckv1connect.NewPubSubServiceClient(n.dial(connecthttp.WithGRPC())).Publish(t.Context(),
+			&tapedeckv1.PublishRequest{Topic: "a", Messages: []*tapedeckv1.Message{{}}})
+		return err
+	}
+	others := n.control.Streams.Hold(engine.Client{})
+	others.Force(n.control.Budgets.Streams * admission.StreamBytes)
+	if err := publish(); err != nil {
+		t.Errorf("beside a client that has the whole budget: %v", err)
+	}
+	others.Force(n.control.Budgets.Streams * admission.StreamBytes / 4)
+	if err := publish(); err == nil || !strings.Contains(err.Error(), "4096 open HTTP/2 requests") {
+		t.Errorf("without room: %v", err)
 	}
 }

@@ -38,6 +38,8 @@ type Budgets struct {
 	ClientConns  int
 	reserveConns int // incoming: peers, probes, and clients before their first request
 
+	Streams int // open HTTP/2 requests of one client
+
 	TooFewFiles bool // the smallest descriptor budgets exceed the limit
 }
 
@@ -69,6 +71,7 @@ func NewBudgets(cfg Resources) Budgets {
 		RequestBytes:  share(16, minRequestBytes, MaxRequestBytes),
 		ResponseBytes: share(16, minQueueBytes, MaxResponseBytes),
 		PacketBytes:   share(16, minQueueBytes, engine.MaxInboxPacketBytes),
+		Streams:       int(share(4*StreamBytes, 2048, 1<<20)),
 		PushBytes:     share(32, model.MaxRequestBytes, 256<<20),
 		Core:          cfg.Limits,
 	}
@@ -118,6 +121,9 @@ type DescriptorCache interface {
 	SetMaxOpenFiles(limit int)
 	FileStats() osdisk.FileStats
 }
+
+// StreamBytes is the memory of an open HTTP/2 request apart from its messages: its stack, headers and buffers.
+const StreamBytes = 32 << 10
 
 // ReadMaxBytes is what the transport takes: a request of the allowed size is
 // longer in JSON, where bytes are base64. The real limit is applied after decoding.

@@ -26,6 +26,8 @@ type Control struct {
 	Conversions *Budget
 	// Logins has the Kafka requests that need no authentication, so that they take nothing from those that do.
 	Logins *Budget
+	// Streams has StreamBytes for each HTTP/2 request. The limit on connections bounds the other protocols.
+	Streams *Budget
 
 	bodies bodies
 	gate   gate
@@ -42,6 +44,7 @@ func New(b Budgets) *Control {
 		Responses:   newBudget(b.ResponseBytes, 0),
 		Conversions: newBudget(b.RequestBytes/2, b.RequestBytes/16),
 		Logins:      newBudget(loginBytes, 0),
+		Streams:     newBudget(int64(b.Streams)*StreamBytes, 0),
 		turns:       turns{lines: map[lineKey]*line{}},
 	}
 	c.bodies.control = c

@@ -116,7 +116,7 @@ func (s *Server) requireTLS(next http.Handler) http.Handler {
 	})
 }
 
-// limitConnections refuses requests on connections that get no client slot.
+// limitConnections refuses requests on connections that get no client slot, and HTTP/2 requests beyond their budget.
 func (s *Server) limitConnections(next http.Handler) http.Handler {
 	refuse := s.control.LimitBodies(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// Many clients read the response only after they have sent the body, which Close drains.
@@ -135,6 +135,17 @@ func (s *Server) limitConnections(next http.Handler) http.Handler {
 				return
 			}
 			defer conn.End(kind)
+		}
+		if kind == connlimit.Client && r.ProtoMajor == 2 {
+			stream := s.control.Streams.Hold(engine.ClientOf(r.Context()))
+			if !stream.Take(admission.StreamBytes) {
+				s.writeError(w, r, s.rpc.WireError(model.Reasoned(
+					model.ResourceExhausted, model.ReasonThrottled, connlimit.Grace,
+					"this node has %d open HTTP/2 requests, or this client's share of them; "+
+						"use fewer, or raise the node's memory limit", s.control.Budgets.Streams)))
+				return
+			}
+			defer stream.Release()
 		}
 		next.ServeHTTP(w, r)
 	})

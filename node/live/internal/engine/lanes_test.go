@@ -133,6 +133,7 @@ func TestStepsShareAJournalWrite(t *testing.T) {
 		asked.Go(ask)
 	}
 	asked.Wait()
+	n.loop.inspect(t.Context(), func() {}) // a step replies before its turn passes the work to the journal
 	close(free)
 	if got := <-sizes; got != 1 {
 		t.Fatalf("the first write took %d steps", got)

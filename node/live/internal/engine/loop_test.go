@@ -25,7 +25,7 @@ func TestWhatHasArrivedIsReadBeforeTimersRun(t *testing.T) {
 	l := newLoop(h, nil, nil)
 	go l.run()
 	defer l.closeLanes()
-	l.event(core.PeerDown{})
+	go l.event(core.PeerDown{}) // an idle loop runs the step, which blocks, on the caller's goroutine
 	<-busy
 	for range packets {
 		l.deliver("n2", nil)

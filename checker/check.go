@@ -43,6 +43,7 @@ func (j *judge) report() Report {
 	j.judgeRetention()
 	for _, s := range j.subs {
 		j.judgeSubscription(s)
+		j.judgeRecipients(s)
 	}
 	j.judgeBirths()
 	j.judgeSeeks()
@@ -93,6 +94,8 @@ type topic struct {
 	kept      Moment // no message goes before it is this old; 0: not known
 	made      uint32 // partitions that it was made with; 0: not known
 	most      uint32 // partitions that anybody spoke of
+	compacted bool
+	redriven  []map[uint64]int // for each subscription whose dead letters may return: their count by payload
 }
 
 // grown says that a topic may have got partitions after it was made.
@@ -110,6 +113,7 @@ type payloadKey struct {
 
 // sent is one message as its publishers sent it, all attempts taken together.
 type sent struct {
+	payload   uint64
 	firstCall Moment // of the attempts that may have happened; Open: all were refused
 	producer  model.ProducerID
 	epoch     model.Epoch
@@ -122,6 +126,7 @@ type sent struct {
 	inFinal   int32 // of those, in a final log
 	firstCopy copyAt
 	mixed     bool // attempts differ in producer, epoch or sequence
+	tombstone bool
 }
 
 type copyAt struct {
@@ -216,6 +221,7 @@ func (j *judge) index() {
 	j.readPublishes()
 	j.readFinal()
 	j.readOps()
+	j.readRedrives()
 	for _, p := range j.parts {
 		p.sortOffsets()
 	}
@@ -263,7 +269,7 @@ func (j *judge) readPublish(i int32, op *Op) {
 			at = int32(len(j.sent))
 			j.sentIndex[key] = at
 			j.sent = append(j.sent, sent{firstCall: Open, op: i, key: j.intern(m.Key), tag: j.intern(m.Tag),
-				producer: p.Producer, epoch: p.Epoch, sequence: sequence})
+				producer: p.Producer, epoch: p.Epoch, sequence: sequence, payload: m.Payload, tombstone: m.Tombstone})
 		}
 		s := &j.sent[at]
 		if s.producer != p.Producer || s.epoch != p.Epoch || s.sequence != sequence {
@@ -302,7 +308,7 @@ func (j *judge) readFinal() {
 		for k := range f.Messages {
 			m := &f.Messages[k]
 			j.checked(Gap)
-			if m.Offset != next {
+			if m.Offset < next || (m.Offset > next && !p.compacted()) {
 				j.fail(Gap, nil, "%s: the final log has offset %d where %d was expected", p.name, m.Offset, next)
 			}
 			next = m.Offset + 1
@@ -313,7 +319,7 @@ func (j *judge) readFinal() {
 			}
 			*s = slot{offset: m.Offset, payload: m.Payload, appended: m.AppendTime, producer: m.Producer,
 				epoch: m.Epoch, sequence: m.Sequence, known: Open, ackBy: Open, op: noOp, ackOp: noOp,
-				there: true, inFinal: true}
+				only: j.intern(m.Only), there: true, inFinal: true}
 			j.countCopy(p, s)
 		}
 		if len(f.Messages) > 0 {
@@ -426,6 +432,10 @@ func (j *judge) readFetch(i int32, op *Op) {
 	next := f.Offset
 	for n := range f.Messages {
 		m := &f.Messages[n]
+		if p.compacted() && m.Offset > next {
+			p.skips = append(p.skips, skip{next, m.Offset, i})
+			next = m.Offset
+		}
 		if j.checked(Gap); m.Offset != next {
 			j.fail(Gap, []int32{i}, "%s: a fetch at %d got offset %d where %d was expected", p.name, f.Offset, m.Offset, next)
 		}

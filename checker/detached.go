@@ -25,10 +25,10 @@ func (j *judge) ackMayWait(s *sub, sp *subPart) func(model.Offset) bool {
 	if !s.create.KeyOrdered || !s.members.detached {
 		return func(model.Offset) bool { return false }
 	}
-	before := j.keyPredecessors(sp)
+	before := j.keyPredecessors(s, sp)
 	return func(o model.Offset) bool {
 		_, follows := before[o]
-		return follows || sp.log.final == nil || sp.log.final.LogStart > 0
+		return follows || sp.log.final == nil || sp.log.final.LogStart > 0 || sp.log.compacted()
 	}
 }
 
@@ -48,7 +48,7 @@ func (j *judge) judgeAckOrder(s *sub, sp *subPart, dead map[uint64]int) {
 		attached[g.offset] = attached[g.offset] || !j.h.Ops[g.op].Pull.Detached
 	}
 	next := map[model.Offset]model.Offset{}
-	for o, previous := range j.keyPredecessors(sp) { // order: fills a map
+	for o, previous := range j.keyPredecessors(s, sp) { // order: fills a map
 		next[previous] = o
 	}
 	// A lost response may hide a lease that was not detached.

@@ -6,9 +6,12 @@ import "github.com/tapedeck/tapedeck/core/model"
 // knows which.
 func (s *sub) vague() bool { return s.create != nil && s.create.Filtered && s.create.Tag == "" }
 
-// unwanted says that a message is known to be one that the subscription's filter
-// leaves out.
+// unwanted says that a message is known to be one that the subscription need not get: its filter
+// leaves it out, it is meant for another, or compaction has removed it.
 func (j *judge) unwanted(s *sub, p *part, o model.Offset) bool {
+	if p.compactedAway(o) || j.forOther(s, p, o) {
+		return true
+	}
 	if s.create == nil || s.create.Tag == "" {
 		return false
 	}
@@ -23,6 +26,9 @@ func (j *judge) unwanted(s *sub, p *part, o model.Offset) bool {
 // unknown says that nobody can tell whether a subscription with a filter was to get
 // an offset: no answer told of its message, and the final log would, but was not told.
 func (j *judge) unknown(s *sub, p *part, o model.Offset) bool {
+	if p.final == nil && len(p.topic.redriven) > 0 { // it may be meant for another
+		return true
+	}
 	return p.final == nil && s.create != nil && s.create.Tag != "" && p.at(o) == nil
 }
 

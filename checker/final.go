@@ -32,6 +32,8 @@ type LogMessage struct {
 	Producer model.ProducerID `json:"producer,omitempty"`
 	Epoch    model.Epoch      `json:"epoch,omitempty"`
 	Sequence model.Sequence   `json:"sequence,omitempty"`
+	// Only names the one subscription for which a redrive republished the message; empty: it is for all.
+	Only string `json:"only,omitempty"`
 }
 
 // FinalSubscription is one subscription's cursors.

@@ -78,6 +78,8 @@ type (
 		Key     string `json:"key,omitempty"` // empty: keyless
 		Payload uint64 `json:"payload"`       // id or hash, unique per message
 		Tag     string `json:"tag,omitempty"` // what filters go by
+
+		Tombstone bool `json:"tombstone,omitempty"` // it deletes its key, and compaction may remove it
 	}
 
 	// Fetch reads a partition without a subscription.
@@ -241,6 +243,10 @@ type (
 		DeadLetters string `json:"dead_letters,omitempty"` // the topic, of this subscription alone
 		Lease       Moment `json:"lease,omitempty"`        // shorter than that no lease ends by itself
 		Isolates    bool   `json:"isolates,omitempty"`     // a message that was never nacked has its last attempt alone
+		// Compacted says that a topic may be compacted at some time of the history.
+		Compacted bool `json:"compacted,omitempty"`
+		// Redriven says that each dead letter of a subscription may be republished to its topic once.
+		Redriven bool `json:"redriven,omitempty"`
 	}
 	// Delete removes a topic or a subscription; the other name is empty.
 	Delete struct {

@@ -76,6 +76,9 @@ func (j *judge) linear(budget Budget) LinearReport {
 		}
 		cursors := j.finalCursors(s)
 		for _, sp := range s.parts {
+			if sp.log.compacted() || len(sp.log.topic.redriven) > 0 { // as with a filter, the cursor also moves by itself
+				continue
+			}
 			last, told := cursors[sp.number]
 			report.Objects = append(report.Objects, search.narrow(func() Linear {
 				return j.linearCursor(search, s, sp, last, told)

@@ -232,7 +232,7 @@ func (j *judge) logReads(p *part, higher shown, chain []uint64) []porcupine.Oper
 		default:
 			add(m, m.by, logOp{kind: logRead, offset: m.high})
 		}
-		if f := op.Fetch; f != nil && len(f.Messages) > 0 {
+		if f := op.Fetch; f != nil && len(f.Messages) > 0 && contiguous(f.Messages) {
 			at := sort.Search(len(p.list), func(i int) bool { return p.list[i].offset >= f.Messages[0].Offset })
 			hash := chain[at]
 			for i := range f.Messages {
@@ -247,4 +247,9 @@ func (j *judge) logReads(p *part, higher shown, chain []uint64) []porcupine.Oper
 		return cmp.Or(cmp.Compare(x.offset, y.offset), cmp.Compare(x.kind, y.kind))
 	})
 	return reads
+}
+
+// contiguous reports whether compaction has left no gap between the messages.
+func contiguous(ms []Message) bool {
+	return ms[len(ms)-1].Offset-ms[0].Offset == model.Offset(len(ms)-1)
 }

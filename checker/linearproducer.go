@@ -125,7 +125,7 @@ func (j *judge) linearProducers(search *search, p *part) []Linear {
 // are.
 func (j *judge) producings(p *part) (list []*producing, holes bool) {
 	byID := map[model.ProducerID]*producing{}
-	holes = p.final == nil || p.final.LogStart > 0
+	holes = p.final == nil || p.final.LogStart > 0 || p.compacted()
 	for i := range p.list {
 		s := &p.list[i]
 		who, sequence, op := j.identity(p, s)

@@ -21,6 +21,7 @@ type part struct {
 
 	retries []int32 // publishes of producers that were answered as duplicates
 	begun   []begun
+	skips   []skip
 
 	marks []mark // high watermarks told; sorted by return once judged
 	tops  []model.Offset
@@ -39,6 +40,7 @@ type slot struct {
 	sequence model.Sequence
 	op       int32 // first to tell
 	ackOp    int32
+	only     int32 // interned: the one subscription that is to get it; 0: all
 	there    bool
 	seen     bool // a reader got it
 	inFinal  bool
@@ -91,6 +93,8 @@ func (p *part) at(o model.Offset) *slot {
 
 func (j *judge) judgeLog(p *part) {
 	j.judgeContents(p)
+	j.judgeCompaction(p)
+	j.judgeSkips(p)
 	j.judgeTimes(p)
 	j.judgeKeys(p)
 	j.judgeProducers(p)
@@ -102,7 +106,7 @@ func (j *judge) judgeLog(p *part) {
 func (j *judge) judgeContents(p *part) {
 	for i := range p.list {
 		s := &p.list[i]
-		if s.seen && p.final != nil && s.offset >= p.final.LogStart {
+		if s.seen && p.final != nil && s.offset >= p.final.LogStart && !p.compacted() {
 			if j.checked(ReadOfFuture); !s.inFinal {
 				j.fail(ReadOfFuture, []int32{s.op}, "%s: offset %d was read and is not in the final log", p.name, s.offset)
 			}
@@ -121,10 +125,7 @@ func (j *judge) judgeContents(p *part) {
 		if sent == nil {
 			continue
 		}
-		allowed := sent.attempts
-		if sent.producer != 0 && !sent.mixed {
-			allowed = min(allowed, 1)
-		}
+		allowed := j.allowedCopies(p, sent)
 		j.checked(Duplicate)
 		if first := sent.firstCopy; sent.copies > max(allowed, 1) && (first.part != p || first.offset != s.offset) {
 			j.fail(Duplicate, []int32{sent.op, s.ackOp}, "payload %d is at %s offset %d and at %s offset %d, published %d times",
@@ -216,7 +217,8 @@ func (j *judge) identity(p *part, s *slot) (producerEpoch, model.Sequence, int32
 	if s.producer != 0 {
 		return producerEpoch{s.producer, s.epoch}, s.sequence, op
 	}
-	if m == nil || m.mixed {
+	mayBeRepublished := s.ackOp == noOp && p.topic.republished(s.payload) > 0
+	if m == nil || m.mixed || mayBeRepublished {
 		return producerEpoch{}, 0, op
 	}
 	return producerEpoch{m.producer, m.epoch}, m.sequence, op
@@ -346,7 +348,7 @@ func (j *judge) judgeLost() {
 			}
 			j.checked(LostWrite)
 			s := p.at(o)
-			if s != nil && s.inFinal && s.payload == payload {
+			if s != nil && (s.inFinal || p.compacted()) && s.payload == payload { // see judgeCompaction
 				continue
 			}
 			if m := j.lookup(p.topicID, payload); m != nil && m.inFinal > 0 {

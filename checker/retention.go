@@ -20,6 +20,7 @@ type begun struct {
 // changes the shortest time.
 func (j *judge) readKept(c *Create) {
 	_, t := j.topic(c.Topic)
+	t.compacted = t.compacted || c.Compacted
 	if !t.created || c.Kept < t.kept {
 		t.kept = c.Kept
 	}

@@ -104,6 +104,9 @@ func (j *judge) judgeSeek(i int32, op *Op, p *part, c Cursor, asked map[model.Pa
 // always; going below it, if what stands there was there before the seek.
 func (j *judge) judgeSeekTime(i int32, op *Op, p *part, cursor model.Offset) {
 	at := sort.Search(len(p.times), func(k int) bool { return p.times[k] >= op.Seek.Time })
+	for at < len(p.list) && p.compactedAway(p.list[at].offset) {
+		at++
+	}
 	if at < len(p.list) {
 		right := &p.list[at]
 		if cursor > right.offset && right.offset >= p.final.LogStart {

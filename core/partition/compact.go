@@ -187,12 +187,12 @@ func (m *Machine) readChunk(h host.Group, r *reader, chunk compaction.Chunk, fro
 		}
 		stored, unpack := resp.(*call.ReadResult), m.cfg.Unpack
 		decode := func() { views, lost = chunk.Batches(stored, from, unpack) }
+		// A plain chunk is served at once, unless the step has used its budget.
+		job := &work.Job{Held: len(stored.Run), Inline: true, Run: decode, Done: serve}
 		if v, err := batch.ParseHeader(stored.Run); err == nil && v.Compression() != batch.None {
-			m.submit(h, r, &work.Job{Bytes: v.ExpandedSize(), Held: len(stored.Run), Run: decode, Done: serve})
-			return
+			job.Bytes, job.Inline = v.ExpandedSize(), false
 		}
-		decode()
-		serve()
+		m.submit(h, r, job)
 	})
 }
 

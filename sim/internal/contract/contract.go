@@ -2,8 +2,8 @@
 // it needs exact expected responses or a fault that may lose data.
 //
 // A contract runs on a small cluster of its own, with one client that makes one request at a
-// time. The seed selects its inputs, each request's node, the nodes' settings and the restarts
-// between its steps. The world's invariants are checked throughout.
+// time. The cluster inherits the settings of the seed's fault run. The seed also selects the inputs,
+// each request's node and the restarts between the steps. The world's invariants are checked throughout.
 //
 // Consecutive seeds take the contracts in turn. Their events appear in the text trace, but not in
 // the viewer.
@@ -110,10 +110,8 @@ func runOne(parent *world.World, selected contract) {
 		return
 	}
 	c := &cluster{parent: parent, name: selected.name, rand: parent.Stream("contract")}
-	c.options = config.Calm(parent.Opts.Seed)
-	c.options.Timing = core.Timing{Heartbeat: 250 * time.Millisecond, Election: time.Second,
-		CheckpointAfter: random.Pick(c.rand, time.Second, time.Minute), BackupEvery: time.Second}
-	c.options.Harm.MixedSettings = parent.Opts.Harm.MixedSettings
+	c.options = inherit(&parent.Opts)
+	c.options.Timing.CheckpointAfter = random.Pick(c.rand, time.Second, time.Minute)
 	parent.Trace.Say(parent.Loop.Now, "all", world.KindPhase, "new cluster for the contract %q", c.name)
 	defer func() {
 		if p := recover(); p != nil && p != (violated{}) {
@@ -126,6 +124,22 @@ func runOne(parent *world.World, selected contract) {
 	for _, n := range c.Nodes {
 		c.resolves(n.LeftoverWork())
 	}
+}
+
+// inherit returns a cluster without faults that has the seed's settings, except those that change responses.
+func inherit(seed *config.Options) config.Options {
+	o := config.Calm(seed.Seed)
+	o.Timing = core.Timing{Heartbeat: 250 * time.Millisecond, Election: time.Second, BackupEvery: time.Second,
+		MarkAfter: seed.Timing.MarkAfter}
+	l, from := &o.Limits, &seed.Limits
+	l.WindowEntries, l.WindowBytes = from.WindowEntries, from.WindowBytes
+	l.InflightMessages, l.InflightBytes = from.InflightMessages, from.InflightBytes
+	l.HotBytes, l.RecentBytes = from.HotBytes, from.RecentBytes
+	l.CheckpointBytes, l.StraightBytes, l.StepBytes = from.CheckpointBytes, from.StraightBytes, from.StepBytes
+	l.ObjectPageEntries = from.ObjectPageEntries
+	o.Disk.TornTail = seed.Disk.TornTail
+	o.Harm.MixedSettings = seed.Harm.MixedSettings
+	return o
 }
 
 // violated is the panic that ends a contract at the first violation.

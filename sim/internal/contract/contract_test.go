@@ -13,7 +13,7 @@ import (
 var seeds = flag.Uint64("seeds", 3, "number of seeds for each contract")
 
 func run(c contract, seed uint64) *world.World {
-	o := config.Calm(seed)
+	o := config.FromSeed(seed)
 	o.Harm.MixedSettings = random.Rate(seed % 2 * 10_000)
 	w := world.New(o, world.View{})
 	runOne(w, c)

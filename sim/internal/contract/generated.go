@@ -20,6 +20,9 @@ func generatedUnderFaults(c *cluster) {
 	const steps = 200
 	from := compat.V1 + compat.Version(c.rand.IntN(int(compat.Latest())))
 	c.options.Operator.Upgrade.From, c.options.Objects.Latency = from, random.Pick(c.rand, 0, 2*time.Millisecond)
+	// No exact response is expected, so the seed's remaining settings apply too.
+	seed := &c.parent.Opts
+	c.options.Limits, c.options.Choices = seed.Limits, seed.Choices
 	c.create()
 	c.startNodes()
 	g := generator.New(c.rand, world.Compress)
@@ -56,6 +59,7 @@ func generatedUnderFaults(c *cluster) {
 		c.require(true, "")
 	}
 	nemesis.Stop()
+	c.Choices = nil
 	c.wait(3 * time.Second)
 	c.settle()
 	c.must(admin(&call.CreateTopic{Name: refmodel.DeadLetterTopic}))

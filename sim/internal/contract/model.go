@@ -46,8 +46,7 @@ func modelRun(c *cluster) { record(c).check() }
 func record(c *cluster) *recorder {
 	const steps = 150
 	l := &c.options.Limits
-	l.SegmentBytes, l.HotBytes = random.Pick[int64](c.rand, 0, 2<<10), random.Pick(c.rand, 0, 1<<10)
-	l.WindowEntries, l.CheckpointBytes = random.Pick(c.rand, 0, 8), random.Pick[int64](c.rand, 0, 16<<10)
+	l.SegmentBytes = random.Pick[int64](c.rand, 0, 2<<10)
 	c.options.Harm.MixedSettings = 0 // the model knows only the default limits
 	restoreAt := -1
 	if c.rand.IntN(3) == 0 {

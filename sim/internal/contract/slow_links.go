@@ -19,6 +19,7 @@ const bulkBytes = 128 << 10
 func slowLinks(c *cluster) {
 	c.options.Harm.MixedSettings = 0
 	c.options.Limits.InflightBytes, c.options.Limits.WindowBytes = bulkBytes, 1<<10
+	c.options.Limits.InflightMessages = 0
 	c.start(3)
 	c.admin(&call.CreateTopic{Name: "single", Settings: model.TopicSettings{Replicas: 1}})
 	c.subscribe("s", settings{Mode: c.anyMode()})

@@ -44,7 +44,12 @@ type Result struct {
 	Faults     []checker.Annotation // what broke, for a picture of the history
 	// FaultPoints counts the nodes' operations in the safety phase, by kind.
 	FaultPoints map[string]uint64
+	// Features are those of [Features] that the run used while faults struck.
+	Features []string
 }
+
+// Features returns the names of the product features that a seed can draw.
+func Features() []string { return config.AllFeatures() }
 
 // Finding returns the verdict and the violated guarantee, without details that vary between runs.
 func (r *Result) Finding() string { return convert[*workload.Result](r).Finding() }

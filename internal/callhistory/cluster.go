@@ -28,6 +28,8 @@ type Cluster interface {
 	RetentionIsFixed() bool
 	// MinRetention is how long a new topic keeps each message. It is called once per request.
 	MinRetention(topic *call.CreateTopic) checker.Moment
+	// Compacts reports whether a new topic may be compacted at some time.
+	Compacts(topic string) bool
 	// MinDelay is how long a nack's delay or a detached lease lasts.
 	MinDelay(requested time.Duration) checker.Moment
 	// Subscription returns the guarantees of a new subscription.
@@ -42,4 +44,6 @@ type Guarantees struct {
 	Tag string
 	// IsolatesLastAttempt is true if a message that was never nacked has its last attempt alone.
 	IsolatesLastAttempt bool
+	// Redriven is true if the load may republish the subscription's dead letters.
+	Redriven bool
 }

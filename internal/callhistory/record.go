@@ -26,6 +26,18 @@ func (r *Recorder) now() checker.Moment { return r.Cluster.Now() }
 // PayloadID is a message's name in the history.
 func PayloadID(payload []byte) uint64 { return xxhash.Sum64(payload) }
 
+// MessageID is PayloadID, except for a tombstone, which is known by its key and event time.
+func MessageID(m *batch.Message) uint64 {
+	if m.IsTombstone() {
+		return PayloadID(m.Key) + uint64(m.EventTime)
+	}
+	return PayloadID(m.Payload)
+}
+
+func (r *Recorder) published(m *batch.Message) checker.Published {
+	return checker.Published{Key: string(m.Key), Payload: MessageID(m), Tag: r.Cluster.Tag(m), Tombstone: m.IsTombstone()}
+}
+
 // Invoke notes a call and returns what notes its answer. partitions is the
 // topic's count, by which keys are split. Calls that the checkers do not judge
 // are not noted.
@@ -79,7 +91,8 @@ func (r *Recorder) Invoke(client checker.ClientID, c call.Client, partitions uin
 	case *call.Admin:
 		switch t := c.Request.(type) {
 		case *call.CreateTopic:
-			return r.create(client, checker.Create{Topic: t.Name, Partitions: t.Partitions, Kept: r.Cluster.MinRetention(t)})
+			return r.create(client, checker.Create{Topic: t.Name, Partitions: t.Partitions, Kept: r.Cluster.MinRetention(t),
+				Compacted: r.Cluster.Compacts(t.Name)})
 		case *call.UpdateTopic:
 			if r.Cluster.RetentionIsFixed() && (t.Settings.RetentionTime != 0 || t.Settings.RetentionBytes != 0) {
 				return r.create(client, checker.Create{Topic: t.Name})
@@ -116,7 +129,7 @@ func (r *Recorder) publish(client checker.ClientID, c *call.Publish, partitions 
 		m := &c.Messages[i]
 		p := checker.Publish{Topic: c.Topic, Partition: c.Partition, Producer: c.Producer, Epoch: c.Epoch,
 			Sequence: c.Sequence,
-			Messages: []checker.Published{{Key: string(m.Key), Payload: PayloadID(m.Payload), Tag: r.Cluster.Tag(m)}}}
+			Messages: []checker.Published{r.published(m)}}
 		switch {
 		case c.HasPartition:
 		case len(m.Key) > 0 && r.Cluster.PartitionsAreFixed():
@@ -156,8 +169,7 @@ func (r *Recorder) publishBatch(client checker.ClientID, c *call.PublishBatch) R
 		Sequence: v.Sequence()}
 	msgs, _ := r.Cluster.Decode(v)
 	for i := range msgs {
-		p.Messages = append(p.Messages,
-			checker.Published{Key: string(msgs[i].Key), Payload: PayloadID(msgs[i].Payload), Tag: r.Cluster.Tag(&msgs[i])})
+		p.Messages = append(p.Messages, r.published(&msgs[i]))
 	}
 	i := r.begin(client, checker.Op{Publish: &p})
 	return func(result call.ClientResult, err *model.Error) {
@@ -187,7 +199,7 @@ func Delivered(decode Decoder, vs []batch.View, p model.Partition, from, to mode
 				a = attempt
 			}
 			out = append(out, checker.Message{Partition: p, Attempt: a, Offset: o,
-				Payload: PayloadID(msgs[i].Payload), AppendTime: v.AppendTime()})
+				Payload: MessageID(&msgs[i]), AppendTime: v.AppendTime()})
 		}
 	}
 	return out
@@ -240,7 +252,7 @@ func created(c *call.CreateSubscriptionCall, g Guarantees) checker.Create {
 	return checker.Create{Subscription: c.Topic + "/" + c.Name, Start: Target(c.Start.Kind), Time: c.Start.Time,
 		Shared: s.Mode == model.ModeShared, KeyOrdered: s.KeyOrdered, Attempts: s.MaxAttempts,
 		DeadLetters: s.DeadLetterTopic, Filtered: s.Filter != "", Tag: g.Tag, Isolates: g.IsolatesLastAttempt,
-		Lease: g.MinLease, Expires: s.ExpireWhenUnusedIn > 0, Unused: g.MinUnused}
+		Lease: g.MinLease, Expires: s.ExpireWhenUnusedIn > 0, Unused: g.MinUnused, Redriven: g.Redriven}
 }
 
 // ack notes one operation per partition named, for what is acked up to an offset

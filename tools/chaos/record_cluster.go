@@ -38,6 +38,8 @@ func (recordedCluster) PartitionsAreFixed() bool { return true }
 // RetentionIsFixed is false because requestOf ignores updates of a topic. MinRetention therefore knows no bound.
 func (recordedCluster) RetentionIsFixed() bool { return false }
 
+func (recordedCluster) Compacts(string) bool { return false }
+
 func (recordedCluster) MinRetention(*call.CreateTopic) checker.Moment { return 0 }
 
 // MinDelay knows no bound, because the load asks for no delay.

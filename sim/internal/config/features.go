@@ -2,15 +2,34 @@ package config
 
 import "slices"
 
-// features names the product features that a run's workload and operator use.
-func (o *Options) features() (names []string) {
+// AllFeatures returns the names that Features can return, in its order.
+func AllFeatures() (names []string) {
+	for _, f := range new(Options).featureTable() {
+		names = append(names, f.name)
+	}
+	return names
+}
+
+// Features names the product features that a run's workload and operator use.
+func (o *Options) Features() (names []string) {
+	for _, f := range o.featureTable() {
+		if f.used {
+			names = append(names, f.name)
+		}
+	}
+	return names
+}
+
+type feature struct {
+	name string
+	used bool
+}
+
+func (o *Options) featureTable() []feature {
 	load, op := &o.Load, &o.Operator
 	work := func(has func(WorkOptions) bool) bool { return slices.ContainsFunc(o.Work, has) }
 	topic := func(has func(TopicOptions) bool) bool { return slices.ContainsFunc(o.Topics, has) }
-	for _, f := range []struct {
-		name string
-		used bool
-	}{
+	return []feature{
 		{"replication", topic(func(t TopicOptions) bool { return t.Replicas > 1 })},
 		{"idempotence", load.Producers > 0},
 		{"producer-fencing", load.Rivals > 0},
@@ -25,6 +44,9 @@ func (o *Options) features() (names []string) {
 		{"snapshots", load.Keepers > 0},
 		{"expiry", load.Visitors > 0},
 		{"push", load.Push > 0},
+		{"scheduling", load.Schedulers > 0},
+		{"compaction", load.Compact > 0},
+		{"redrive", load.Redrive > 0},
 		{"kafka", load.Kafka > 0},
 		{"consumer-groups", load.Group > 0},
 		{"retention", op.Retention > 0 ||
@@ -39,10 +61,5 @@ func (o *Options) features() (names []string) {
 		{"racks", op.Placement.Racks > 0},
 		{"upgrade", op.Upgrade.From != 0},
 		{"finite-disks", o.Harm.Capacity > 0},
-	} {
-		if f.used {
-			names = append(names, f.name)
-		}
 	}
-	return names
 }

@@ -74,7 +74,10 @@ func (o *Options) limitKnobs() []Knob {
 		durationKnob("segment_age", &l.SegmentAge), numberKnob("free_low", &l.FreeLow),
 		numberKnob("free_high", &l.FreeHigh), numberKnob("segment_queue_bytes", &l.SegmentQueueBytes),
 		numberKnob("max_ahead", &l.MaxAhead), numberKnob("state_bytes", &l.StateBytes),
-		numberKnob("straight_bytes", &l.StraightBytes), numberKnob("step_bytes", &l.StepBytes)}
+		numberKnob("straight_bytes", &l.StraightBytes), numberKnob("step_bytes", &l.StepBytes),
+		numberKnob("compaction_keys", &l.CompactionKeys), numberKnob("compaction_rate", &l.CompactionRate),
+		numberKnob("schedule_bytes", &l.ScheduleBytes), numberKnob("transfer_bytes", &l.TransferBytes),
+		numberKnob("background_reads", &l.BackgroundReads)}
 }
 
 func (o *Options) networkKnobs() []Knob {
@@ -106,7 +109,8 @@ func (o *Options) LoadKnobs() []Knob {
 		numberKnob("keepers", &l.Keepers),
 		numberKnob("visitors", &l.Visitors), durationKnob("unused", &l.Unused),
 		numberKnob("latecomers", &l.Latecomers), numberKnob("contract", &l.Contract), numberKnob("push", &l.Push),
-		numberKnob("kafka", &l.Kafka), numberKnob("group", &l.Group),
+		numberKnob("kafka", &l.Kafka), numberKnob("group", &l.Group), numberKnob("schedulers", &l.Schedulers),
+		numberKnob("compact", &l.Compact), numberKnob("redrive", &l.Redrive),
 		numberKnob("rivals", &l.Rivals), numberKnob("payload", &l.Payload), durationKnob("session", &l.Session),
 		numberKnob("restart", &l.Restart), numberKnob("filtered", &l.Filtered), numberKnob("wanted", &l.Wanted),
 		numberKnob("filter", &l.Filter), numberKnob("scattered", &l.Scattered), numberKnob("compressed", &l.Compressed),

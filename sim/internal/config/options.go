@@ -142,6 +142,9 @@ type LoadFields[R ~int] struct {
 	Push          int // concurrency of a push subscription on the first topic, whose endpoint fails and hangs; 0: none
 	Kafka         int // 1: Kafka producers and a consumer use the first topic; 2: its records are also deleted
 	Group         int // members of a Kafka group on the first topic, which crash, pause, leave and have offsets reset
+	Schedulers    int // clients that schedule and cancel messages of the first topic
+	Compact       int // the first topic is compacted: 1 from the start, 2 from some time on, 3 at times
+	Redrive       int // dead letters are republished: 1 to all subscriptions, 2 to the one in which they failed
 	Visitors      int // clients per topic with a subscription that expires after being idle for Unused
 	Unused        time.Duration
 	Latecomers    int // clients per topic that create a subscription during the run, at the end or at a time
@@ -166,7 +169,7 @@ type LoadFields[R ~int] struct {
 func (o Options) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed      %d\n", o.Seed)
-	fmt.Fprintf(&b, "features  %s\n", strings.Join(o.features(), " "))
+	fmt.Fprintf(&b, "features  %s\n", strings.Join(o.Features(), " "))
 	fmt.Fprintf(&b, "cluster   nodes=%d coordinators=%d\n", o.Nodes, o.Coordinators)
 	for _, t := range o.Topics {
 		fmt.Fprintf(&b, "topic     %s partitions=%d replicas=%d retention=%v,%d\n", t.Name, t.Partitions, t.Replicas,
@@ -200,17 +203,23 @@ func fields(v any) string { return strings.Trim(fmt.Sprintf("%+v", v), "{}") }
 func FromSeed(seed uint64) Options { return draw(seed, nil) }
 
 // MixedFromSeed draws a long run with many features and faults, also for a seed that is usually focused.
-func MixedFromSeed(seed uint64) Options { return drawMixed(seed, nil) }
+func MixedFromSeed(seed uint64) Options {
+	var noTape *random.Reader
+	o := drawMixed(seed, noTape)
+	drawTopicFeatures(noTape.Stream(seed, "options topic features"), &o)
+	return o
+}
 
 // mixedEvery is the number of seeds of which one is mixed. Seed 7 is the manual's example.
 const mixedEvery = 16
 
 func draw(seed uint64, tape *random.Reader) Options {
 	o := drawMixed(seed, tape)
-	if seed%mixedEvery == 7 {
-		return o
+	if seed%mixedEvery != 7 {
+		o = focus(tape.Stream(seed, "options focus"), o)
 	}
-	return focus(tape.Stream(seed, "options focus"), o)
+	drawTopicFeatures(tape.Stream(seed, "options topic features"), &o)
+	return o
 }
 
 func drawMixed(seed uint64, tape *random.Reader) Options {
@@ -235,11 +244,6 @@ func drawMixed(seed uint64, tape *random.Reader) Options {
 	drawFilters(tape.Stream(seed, "options filters"), &o)
 	drawVisitors(tape.Stream(seed, "options visitors"), &o)
 	o.Load.Latecomers = random.Pick(tape.Stream(seed, "options latecomers"), 0, 0, 0, 1)
-	o.Load.Push = random.Pick(tape.Stream(seed, "options push"), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 8)
-	o.Load.Kafka = random.Pick(tape.Stream(seed, "options kafka"), 0, 0, 0, 0, 0, 0, 0, 1, 1, 2)
-	if o.Load.Kafka > 0 {
-		o.Load.Group = random.Pick(tape.Stream(seed, "options group"), 0, 0, 0, 0, 0, 2, 2, 3)
-	}
 	drawHarm(tape.Stream(seed, "options harm"), &o)
 	drawAstray(tape.Stream(seed, "options astray"), &o)
 	drawOperator(tape.Stream(seed, "options operator"), &o)

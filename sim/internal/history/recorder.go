@@ -35,6 +35,9 @@ func Delivered(vs []batch.View, p model.Partition, from, to model.Offset, attemp
 	return callhistory.Delivered(decodeSimulated, vs, p, from, to, attempt)
 }
 
+// MessageID returns the name of a message in the history.
+func MessageID(m *batch.Message) uint64 { return callhistory.MessageID(m) }
+
 // Target returns the checker's name for a start position.
 func Target(k model.StartKind) checker.Target { return callhistory.Target(k) }
 
@@ -51,6 +54,8 @@ func (c simulatedCluster) PartitionsAreFixed() bool { return c.World.Opts.Operat
 
 func (c simulatedCluster) RetentionIsFixed() bool { return c.World.Opts.Operator.Retention == 0 }
 
+func (c simulatedCluster) Compacts(topic string) bool { return c.World.Opts.Compacts(topic) }
+
 func (c simulatedCluster) MinRetention(topic *call.CreateTopic) checker.Moment {
 	c.noteReplicas(topic.Name, topic.Settings.Replicas) // ExcuseUndetectableSteps may have to withdraw this bound
 	return c.World.Kept(&topic.Settings)
@@ -66,6 +71,7 @@ func (c simulatedCluster) Subscription(s *model.SubscriptionSettings) callhistor
 		MinLease:            checker.Moment(lease) * 9 / 10, // clocks differ by less than a tenth
 		Tag:                 config.TagWanted(s.Filter),
 		IsolatesLastAttempt: true,
+		Redriven:            s.DeadLetterTopic != "" && c.World.Opts.Load.Redrive > 0,
 	}
 	if s.ExpireWhenUnusedIn > 0 {
 		g.MinUnused = c.World.AtLeast(s.ExpireWhenUnusedIn, uint32(c.World.Founded))

@@ -169,11 +169,17 @@ func (c *consumer) maybeCrash() {
 			return
 		}
 		if c.rand.Hit(c.run.World.Opts.Load.Restart) {
-			if c.rand.IntN(5) == 0 {
+			switch c.rand.IntN(5) {
+			case 0:
 				c.replace() // only taken for dead: it goes on beside its successor
-				return
+			case 1, 2:
+				c.run.probe("consumer leaves during faults")
+				c.session.Leave(c.now())
+				c.pump()
+				c.replace()
+			default:
+				c.crash()
 			}
-			c.crash()
 			return
 		}
 		c.maybeCrash()

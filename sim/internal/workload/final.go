@@ -65,6 +65,12 @@ func (r *Runner) Until(done *bool, what string) string {
 
 // readLog fetches [log start, high watermark) of one partition.
 func (r *Runner) readLog(c *Client, topic string, p model.Partition) (log checker.FinalLog, stuck string) {
+	return r.readLogFrom(c, topic, p, 0)
+}
+
+// readLogFrom is readLog without the messages below an offset.
+func (r *Runner) readLogFrom(c *Client, topic string, p model.Partition, from model.Offset,
+) (log checker.FinalLog, stuck string) {
 	log = checker.FinalLog{Topic: topic, Partition: p}
 	what := fmt.Sprintf("reading %s/%d to its end", topic, p)
 	finished := new(bool)
@@ -78,6 +84,7 @@ func (r *Runner) readLog(c *Client, topic string, p model.Partition) (log checke
 	if stuck := r.Until(known, what); stuck != "" {
 		return log, stuck
 	}
+	log.LogStart = max(log.LogStart, from)
 	at := log.LogStart
 	var read func()
 	read = func() {
@@ -93,10 +100,11 @@ func (r *Runner) readLog(c *Client, topic string, p model.Partition) (log checke
 				}
 				f := result.(*call.FetchResult)
 				for _, v := range f.Batches {
+					r.noteKeys(v)
 					for _, m := range history.Delivered([]batch.View{v}, 0, at, f.Next, 0) {
 						log.Messages = append(log.Messages, checker.LogMessage{Offset: m.Offset, Payload: m.Payload,
 							AppendTime: m.AppendTime, Producer: v.Producer(), Epoch: v.Epoch(),
-							Sequence: sequenceAt(v, m.Offset)})
+							Sequence: sequenceAt(v, m.Offset), Only: r.redriving.recipient(v.Producer())})
 					}
 				}
 				at = f.Next

@@ -11,7 +11,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
@@ -25,6 +24,8 @@ const (
 	kafkaReads    = "a Kafka consumer reads what was produced"
 	kafkaNoReset  = "a Kafka consumer is not reset"
 	kafkaFreshEnd = "a Kafka consumer sees the end of the log"
+
+	probeKafkaAcknowledged = "kafka batch acknowledged"
 )
 
 // kafkaLoad is Kafka clients on the first topic. They make the listener's calls, and see only
@@ -53,9 +54,8 @@ func (r *Runner) startKafka(every time.Duration) {
 			case r.resting():
 			case err != nil:
 				c.later(300*time.Millisecond, register)
-			case w.Opts.Operator.Upgrade.From != 0 && w.Versions.Allowed < compat.V3:
-				w.Violate(world.FeatureGated, "a Kafka broker registered at cluster version %d", w.Versions.Allowed)
 			default:
+				r.checkVersion3("a Kafka broker")
 				every = min(every, 200*time.Millisecond)
 				k.startProducer("kafka-idempotent", true, every)
 				k.startProducer("kafka-plain", false, every)
@@ -162,9 +162,14 @@ func (p *kafkaProducer) open() {
 func (p *kafkaProducer) newMessages() (messages []batch.Message) {
 	for range 1 + p.rand.IntN(3) {
 		p.count++
-		m := p.run.message(p.Client, p.count)
-		m.Key, m.EventTime = nil, kafka.Wall(int64(p.count)) // a key would belong to another partition
-		if extras := random.Pick(p.rand, "", "empty-key", "time:-1,null:YQ,bytes:YQ:_w"); extras != "" {
+		m := p.run.value(p.Client, p.count)
+		m.Key = p.run.keyIn(p.load.topic, p.partition, fmt.Sprint("kafka", p.count%3))
+		m.EventTime = kafka.Wall(int64(p.count))
+		extras := random.Pick(p.rand, "", "empty-key", "time:-1,null:YQ,bytes:YQ:_w")
+		if extras == "empty-key" && m.Key != nil {
+			extras = ""
+		}
+		if extras != "" {
 			m.Attributes = append(slices.Clone(m.Attributes), batch.Attribute{Name: kafka.ExtrasAttribute, Value: extras})
 		}
 		p.load.sent[xxhash.Sum64(m.Payload)], messages = single(m), append(messages, m)
@@ -201,7 +206,7 @@ func (p *kafkaProducer) send(b *kafkaBatch) {
 		if err == nil {
 			end := result.(*call.PublishBatchResult).Base + model.Offset(len(b.Messages))
 			p.load.acked[p.partition], p.queue = max(p.load.acked[p.partition], end), slices.Delete(p.queue, i, i+1)
-			p.run.probe("kafka batch acknowledged")
+			p.run.probe(probeKafkaAcknowledged)
 			return
 		}
 		p.failed = true
@@ -289,7 +294,11 @@ func (c *kafkaConsumer) consume(p int, read *call.FetchResult) (problem string) 
 	for len(data) > 0 {
 		size := 12 + binary.BigEndian.Uint32(data[8:]) // base offset, length and the rest
 		b, invalid := kafka.DecodeBatch(data[:size], nil)
-		if data = data[size:]; invalid != nil || b.BaseOffset != c.next[p] {
+		data = data[size:]
+		if invalid == nil && c.run.compaction != nil { // the history's checks decide whether the gap is right
+			c.next[p] = max(c.next[p], b.BaseOffset)
+		}
+		if invalid != nil || b.BaseOffset != c.next[p] {
 			return fmt.Sprintf("got %+v, %v", b, invalid)
 		}
 		for _, m := range b.Messages {
@@ -324,7 +333,7 @@ func (r *Runner) checkKafka() {
 	seen := map[uint64]bool{}
 	for _, log := range r.Final.Logs {
 		for _, m := range log.Messages {
-			if log.Topic != r.kafka.topic || r.kafka.sent[m.Payload] == nil {
+			if log.Topic != r.kafka.topic || r.kafka.sent[m.Payload] == nil || r.redriving.isCopy(m.Producer) {
 				continue
 			}
 			if seen[m.Payload] {

@@ -124,9 +124,10 @@ func (d *drill) readAfterRollback() string {
 		return why
 	}
 	d.Final = checker.Final{}
-	for _, t := range catalog.Topics() {
+	for _, t := range slices.DeleteFunc(slices.Clone(catalog.Topics()), (*model.Topic).IsHidden) {
 		for p, g := range t.Partitions {
-			if d.World.Objects.Lost(g) {
+			chunks, compacted := model.ChunkGroup(catalog, t.ID, model.Partition(p))
+			if d.World.Objects.Lost(g) || (compacted && d.World.Objects.Lost(chunks)) {
 				d.require(backupReported, d.showsProblem(t.Name, p))
 				continue
 			}
@@ -190,6 +191,9 @@ func (d *drill) deleteTopics() string {
 		if strings.HasPrefix(t.Name, "_deleted.") { // cannot be deleted by name
 			return ""
 		}
+		if t.IsHidden() { // it goes with its topic
+			continue
+		}
 		if stuck := d.deleteTopic(t.Name); stuck != "" {
 			return stuck
 		}
@@ -231,7 +235,8 @@ func (d *drill) checkDamagedBackup() string {
 	}
 	for _, r := range d.report.Partitions {
 		g := d.saved.Groups[fmt.Sprintf("%s/%d", r.Topic, r.Partition)]
-		if r.Warning == "" && !world.Covers(d.backup.Store, g, r.Start, r.End) {
+		// A compacted log has no objects of its own for its start. It was read above.
+		if r.Warning == "" && !d.World.Opts.Compacts(r.Topic) && !world.Covers(d.backup.Store, g, r.Start, r.End) {
 			d.World.Violate(lossReported, "%s/%d lacks objects, but the report has no warning", r.Topic, r.Partition)
 		}
 	}

@@ -193,10 +193,9 @@ func (l *oneLost) publish(topic string, number int) {
 		if l.over {
 			return
 		}
-		m := l.r.message(c, number)
-		m.Key = nil // it would belong to one partition
-		q := &call.Publish{Topic: topic, Messages: []batch.Message{m}, HasPartition: true,
-			Partition: model.Partition(number) % model.Partition(l.r.partitions(topic))}
+		m, partition := l.r.value(c, number), model.Partition(number)%model.Partition(l.r.partitions(topic))
+		m.Key = l.r.keyIn(topic, partition, "lost")
+		q := &call.Publish{Topic: topic, Messages: []batch.Message{m}, HasPartition: true, Partition: partition}
 		number++
 		c.Ask(q, 3*time.Second, func(result call.ClientResult, err *model.Error) {
 			if err != nil {
@@ -216,7 +215,7 @@ func (l *oneLost) publish(topic string, number int) {
 
 // readers are the subscriptions that get all that is published to the topic.
 func (l *oneLost) readers(topic string) []string {
-	if l.r.retains() {
+	if l.r.retains() || l.r.World.Opts.Compacts(topic) {
 		return nil // what nobody read in time may be gone
 	}
 	return slices.DeleteFunc(slices.Clone(l.r.Refs), func(ref string) bool {

@@ -51,7 +51,7 @@ func (p *producer) work(every time.Duration) {
 		}
 		for range random.Pick(p.rand, 1, 1, 1, 4) {
 			p.sent++
-			m := p.run.message(p.Client, p.sent)
+			m := p.run.message(p.Client, p.topic, p.sent)
 			p.keys = append(p.keys, string(m.Key))
 			if err := p.session.Add(p.now(), m, uint64(p.sent)); err != nil && err.Reason != model.ReasonThrottled {
 				p.failed = append(p.failed, err.Error())
@@ -81,14 +81,24 @@ func (p *producer) outcomes() {
 	}
 }
 
-// message makes a message with a unique payload.
-func (r *Runner) message(c *Client, number int) batch.Message {
+// value makes a message with a unique payload and no key.
+func (r *Runner) value(c *Client, number int) batch.Message {
 	l := &r.World.Opts.Load
 	payload := fmt.Sprintf("%s-%d", c.name, number)
 	payload += strings.Repeat(".", c.rand.IntN(l.Payload+1))
-	m := batch.Message{Payload: []byte(payload), Attributes: l.Tags([]byte(payload))}
-	if key := c.rand.IntN(l.Keys + 1); key > 0 {
+	return batch.Message{Payload: []byte(payload), Attributes: l.Tags([]byte(payload))}
+}
+
+// message makes a unique message for any partition. For a compacted topic it has a key, and may be a tombstone.
+func (r *Runner) message(c *Client, topic string, number int) batch.Message {
+	m := r.value(c, number)
+	compacted := r.World.Opts.Compacts(topic)
+	if key := c.rand.IntN(r.World.Opts.Load.Keys + 1); key > 0 || compacted {
 		m.Key = fmt.Appendf(nil, "k%d", key)
+	}
+	if compacted && tombstoneKey(string(m.Key)) && c.rand.IntN(2) == 0 {
+		m.Payload, m.EventTime = nil, model.Wall(c.id)<<32+model.Wall(number) // see history.MessageID
+		m.MarkTombstone()
 	}
 	return m
 }
@@ -106,7 +116,7 @@ func (r *Runner) startPlain(topic string, number int, every time.Duration) {
 			q := &call.Publish{Topic: topic}
 			for range random.Pick(c.rand, 1, 1, 3) {
 				sent++
-				q.Messages = append(q.Messages, r.message(c, sent))
+				q.Messages = append(q.Messages, r.message(c, topic, sent))
 			}
 			c.Ask(q, 3*time.Second, func(call.ClientResult, *model.Error) {})
 			work()

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/push"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
@@ -47,9 +46,8 @@ func (p *pushLoad) create(q *call.CreateSubscriptionCall) {
 		case p.finished:
 		case err != nil:
 			w.Loop.After(500*time.Millisecond, func() { p.create(q) })
-		case w.Opts.Operator.Upgrade.From != 0 && w.Versions.Allowed < compat.V3:
-			w.Violate(world.FeatureGated, "push was accepted at cluster version %d", w.Versions.Allowed)
 		default:
+			p.run.checkVersion3("a push subscription")
 			p.sub = &result.(*call.CreateSubscriptionCallResult).Subscription
 			p.endpoint = newEndpoint(p.run, p.sub)
 			p.assign()
@@ -188,7 +186,7 @@ func (r *Runner) checkPushed() {
 	for _, log := range r.Final.Logs {
 		for _, m := range log.Messages {
 			at := call.PartitionOffset{Partition: log.Partition, Offset: m.Offset}
-			if log.Topic == r.push.sub.TopicName && !r.push.endpoint.message(at).accepted {
+			if log.Topic == r.push.sub.TopicName && m.Only == "" && !r.push.endpoint.message(at).accepted {
 				r.World.Violate(pushLosesNothing, "%d@%d was never accepted", at.Partition, at.Offset)
 			}
 		}

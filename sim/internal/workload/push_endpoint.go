@@ -170,8 +170,8 @@ func (e *endpoint) checkRequest(from *senderState, m *push.Message, key partitio
 	previous := call.PartitionOffset{Partition: m.Partition, Offset: last}
 	switch {
 	case !posted || m.Offset == last:
-	case e.run.retains(), m.Partition == 0 && min(last, m.Offset) < w.Deletable:
-		// Retention or a deletion may have removed a message that was never accepted.
+	case e.run.retains(), e.run.compaction != nil, m.Partition == 0 && min(last, m.Offset) < w.Deletable:
+		// Retention, compaction or a deletion may have removed a message that was never accepted.
 	case m.Offset > last && !e.message(previous).accepted:
 		w.Violate(pushKeepsOrder, "key %q: offset %d was posted before %d was accepted", key.key, m.Offset, last)
 	case m.Offset < last && !e.message(m.PartitionOffset).accepted:

@@ -13,7 +13,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/faults"
-	"github.com/tapedeck/tapedeck/sim/internal/history"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 	"github.com/tapedeck/tapedeck/sim/simstore"
 )
@@ -45,7 +44,9 @@ func (r *Runner) Successor(store *simstore.Store, line func(string)) *Runner {
 	for _, n := range w.Nodes {
 		n.Start()
 	}
-	return &Runner{World: w, Recorder: &history.Recorder{World: w}, Counts: r.Counts, processed: map[message]bool{}}
+	successor := NewRunner(w)
+	successor.Counts, successor.keys, successor.expiresTombstones = r.Counts, r.keys, r.expiresTombstones
+	return successor
 }
 
 // Restore repeats a Restore call until it is done or refused.
@@ -94,10 +95,10 @@ func (r *Runner) restoreDrill() string {
 	switch {
 	case stuck != "" || d.report == nil:
 	case backup.Incomplete() || d.source.lacksObjects():
-		stuck = d.checkDamagedBackup()
+		stuck = d.inOrder(d.checkDamagedBackup, d.scheduleAfterRestore)
 	default:
-		stuck = d.inOrder(d.checkWarnings, d.checkPushRestored, d.checkCursors, d.checkGroup, d.checkIDs, d.resume,
-			d.checkGroup, d.checkMessages, d.settle, d.followUp)
+		stuck = d.inOrder(d.checkWarnings, d.checkPushRestored, d.checkScheduledRestored, d.checkCursors, d.checkGroup,
+			d.checkIDs, d.scheduleAfterRestore, d.resume, d.checkGroup, d.checkMessages, d.settle, d.followUp)
 	}
 	r.World.Trace.Note(r.World.Loop.Now, 0, world.KindPhase, d.World.Trace.Hash())
 	if r.World.Broken = d.World.Broken; stuck != "" {
@@ -129,7 +130,7 @@ func (d *drill) restoreUnderFaults() string {
 	// This message must not get an offset before the partition has been restored.
 	d.early = d.NewClient("early")
 	d.must(d.early, &call.Publish{Topic: w.Opts.Topics[0].Name, HasPartition: true,
-		Messages: []batch.Message{{Payload: []byte("early")}}}, nil)
+		Messages: []batch.Message{{Key: []byte("early"), Payload: []byte("early")}}}, nil)
 	q := &call.Restore{Source: d.saved.ClusterID, TakeOwnership: d.c.rand.IntN(2) == 0}
 	q.TakeOwnership = q.TakeOwnership || w.Opts.Objects.FollowUp == config.DeleteTopics
 	d.Restore(d.c, q, func(result call.ClientResult, err *model.Error) {
@@ -203,6 +204,9 @@ func (d *drill) checkIDs() string {
 	for _, log := range d.source.Final.Logs {
 		for _, m := range log.Messages {
 			id := m.Producer
+			if id >= firstOutboxProducer { // it stands for a partition, which keeps its ID
+				continue
+			}
 			if issuer, _, anonymous := id.Issuer(); anonymous {
 				id = issuer
 			}
@@ -219,17 +223,22 @@ func (d *drill) checkIDs() string {
 func (d *drill) resume() string {
 	var owed []message
 	for _, p := range d.report.Partitions {
-		if strings.HasPrefix(p.Topic, "_deleted.") { // kept only for its subscriptions
+		// The first kind is kept only for its subscriptions, and the second is hidden.
+		if strings.HasPrefix(p.Topic, "_deleted.") || strings.Contains(p.Topic, ":") {
 			continue
 		}
 		result, stuck := d.call(&call.Publish{Topic: p.Topic, HasPartition: true, Partition: p.Partition,
-			Messages: []batch.Message{{Payload: []byte("new")}}})
+			Messages: []batch.Message{{Key: []byte("new"), Payload: []byte("new")}}})
 		if result == nil {
 			return stuck
 		}
 		published := result.(*call.PublishResult).Results[0]
+		first := p.End
+		if o := &d.World.Opts; o.Compacts(p.Topic) || o.Load.Redrive > 0 { // others may be removed, or private
+			first = published.Offset
+		}
 		for _, ref := range d.Refs {
-			for o := p.End; o <= published.Offset && published.Err == nil && d.unfiltered[ref] == p.Topic; o++ {
+			for o := first; o <= published.Offset && published.Err == nil && d.unfiltered[ref] == p.Topic; o++ {
 				owed = append(owed, message{ref, p.Partition, o})
 			}
 		}
@@ -309,17 +318,25 @@ func (d *drill) compare(old, got *checker.FinalLog) {
 	if r.Warning != "" { // without a manifest, a failed upload can leave only the later objects
 		start = r.Start
 	}
-	if got.HighWatermark < r.End || !d.retains() && got.LogStart > start ||
-		len(got.Messages) != int(got.HighWatermark-got.LogStart) {
+	compacted := d.World.Opts.Compacts(old.Topic)
+	hasGaps := len(got.Messages) != int(got.HighWatermark-got.LogStart)
+	if got.HighWatermark < r.End || (!d.retains() && got.LogStart > start) || (hasGaps && !compacted) {
 		d.World.Violate(restoredMessages, "%s/%d has %d messages in [%d, %d), but the report says [%d, %d)",
 			old.Topic, old.Partition, len(got.Messages), got.LogStart, got.HighWatermark, r.Start, r.End)
 		return
 	}
+	restored := map[model.Offset]checker.LogMessage{}
+	for _, m := range got.Messages {
+		restored[m.Offset] = m
+	}
 	for _, m := range old.Messages {
-		if got.LogStart <= m.Offset && m.Offset < r.End && got.Messages[m.Offset-got.LogStart] != m {
-			d.World.Violate(restoredMessages, "%s/%d has %+v instead of %+v", old.Topic, old.Partition,
-				got.Messages[m.Offset-got.LogStart], m)
+		m.Only = "" // only the source knows its redrives
+		if found, ok := restored[m.Offset]; ok && m.Offset < r.End && found != m {
+			d.World.Violate(restoredMessages, "%s/%d has %+v instead of %+v", old.Topic, old.Partition, found, m)
 		}
+	}
+	if compacted {
+		d.checkLatestValues(old, got, r.End)
 	}
 }
 

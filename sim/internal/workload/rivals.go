@@ -23,6 +23,7 @@ type rival struct {
 // startRivals runs such a pair on a topic's first partition.
 func (r *Runner) startRivals(topic string, every time.Duration) {
 	c := r.NewClient("rivals." + topic)
+	key := r.keyIn(topic, 0, c.name)
 	var newer, older rival
 	sent := 0
 	opening := false
@@ -48,7 +49,7 @@ func (r *Runner) startRivals(topic string, every time.Duration) {
 		who.busy = true
 		me := *who
 		q := &call.Publish{Topic: topic, HasPartition: true, Producer: me.id, Epoch: me.epoch, Sequence: me.next,
-			Messages: []batch.Message{{Payload: me.sent}}}
+			Messages: []batch.Message{{Key: key, Payload: me.sent}}}
 		c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
 			if who.epoch != me.epoch {
 				who = &older // it was fenced meanwhile
@@ -80,10 +81,11 @@ func (r *Runner) startRivals(topic string, every time.Duration) {
 // been followed by more than a partition remembers.
 func (r *Runner) startLate(topic string) {
 	c := r.NewClient("late." + topic)
+	key := r.keyIn(topic, 0, c.name)
 	var me rival
 	publish := func(at model.Sequence, done func(stored bool)) {
 		q := &call.Publish{Topic: topic, HasPartition: true, Producer: me.id, Epoch: me.epoch, Sequence: at,
-			Messages: []batch.Message{{Payload: fmt.Appendf(nil, "%s-%d", c.name, at)}}}
+			Messages: []batch.Message{{Key: key, Payload: fmt.Appendf(nil, "%s-%d", c.name, at)}}}
 		c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
 			done(err == nil && result.(*call.PublishResult).Results[0].Err == nil)
 		})
@@ -139,9 +141,9 @@ func (r *Runner) keeps() string {
 			if lead == nil {
 				return fmt.Sprintf("retention: %s/%d has no leader", t.Name, p)
 			}
-			if m, ok := lead.Host.Shard().Replica(g).Machine().(world.Holder); ok && m.LogStart() < m.HighWatermark() {
+			if m, ok := lead.Host.Shard().Replica(g).Machine().(world.Holder); ok && m.ReadStart() < m.HighWatermark() {
 				return fmt.Sprintf("retention: %s/%d still holds [%d, %d), published before everything was healed", t.Name, p,
-					m.LogStart(), m.HighWatermark())
+					m.ReadStart(), m.HighWatermark())
 			}
 		}
 	}

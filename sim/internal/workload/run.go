@@ -46,6 +46,8 @@ type Result struct {
 	Faults     []checker.Annotation // what broke, for a picture of the history
 	// FaultPoints counts the nodes' operations in the safety phase, by kind.
 	FaultPoints map[string]uint64
+	// Features are those that the run used while faults struck.
+	Features []string
 }
 
 // ExitOf returns the exit class of a violated invariant.
@@ -83,6 +85,9 @@ type Runner struct {
 	push       *pushLoad        // nil without a push subscription
 	kafka      *kafkaLoad       // nil without Kafka clients
 	group      *groupLoad       // nil without a consumer group
+	scheduling *scheduleLoad    // nil without scheduled messages
+	compaction *compactionLoad  // nil without compaction
+	redriving  *redriveLoad     // nil without redrives
 	processed  map[message]bool // by some consumer's user
 	owed       []*bool          // creations that must succeed before the cluster can be at rest
 	healed     bool             // the liveness phase has begun
@@ -92,12 +97,16 @@ type Runner struct {
 	Final      checker.Final
 	operator   *operator       // nil before faults begin, and in scenarios
 	nemesis    *faults.Nemesis // likewise
+
+	features          []string          // as drawn; the operator changes the options
+	keys              map[uint64]string // of the messages in final logs, by their ID in the history
+	expiresTombstones bool
 }
 
 // NewRunner returns a runner without clients.
 func NewRunner(w *world.World) *Runner {
 	return &Runner{World: w, Recorder: &history.Recorder{World: w}, Counts: map[string]uint32{},
-		processed: map[message]bool{}}
+		processed: map[message]bool{}, keys: map[uint64]string{}}
 }
 
 func (r *Runner) probe(name string) { r.World.Probe(name) }
@@ -124,6 +133,7 @@ func Watch(o config.Options, see world.View) (res Result) {
 	o = o.Clone() // an operator changes topics; the caller keeps what it asked for
 	w := world.New(o, see)
 	r := NewRunner(w)
+	r.features = o.Features()
 	defer func() {
 		defer w.CloseEngines()
 		if p := recover(); p != nil {
@@ -134,6 +144,7 @@ func Watch(o config.Options, see world.View) (res Result) {
 		if r.nemesis != nil {
 			res.Strikes, res.FaultPoints = r.nemesis.Struck, r.nemesis.Points.Counts()
 		}
+		res.Features = r.featuresUnderFaults()
 		res.Final, res.Broken, res.Faults = r.Final, w.Broken, w.Faults
 		res.Final.Faults = w.Faults
 		if see.Film != nil {
@@ -320,6 +331,9 @@ func (r *Runner) startLoad() {
 	r.startPush()
 	r.startKafka(every)
 	r.startGroup()
+	r.startScheduling()
+	r.startCompaction()
+	r.startRedrives()
 	for _, t := range o.Topics {
 		for i := range l.Producers {
 			r.startProducer(t.Name, i+1, every)
@@ -383,10 +397,16 @@ func (r *Runner) liveness() string {
 	if stuck := r.Eventually(within, r.unpublished); stuck != "" {
 		return stuck
 	}
+	c := r.NewClient("final")
+	if stuck := r.drainScheduled(c); stuck != "" {
+		return stuck
+	}
 	// A publish whose client gave up may still be on its way through a gateway:
 	// only when those are over does lag 0 stay what it was.
 	r.awaitPublishes()
-	c := r.NewClient("final")
+	if stuck := r.drainRedrives(c); stuck != "" {
+		return stuck
+	}
 	if stuck := r.Eventually(within, r.undrained(c)); stuck != "" {
 		return stuck
 	}
@@ -412,11 +432,19 @@ func (r *Runner) liveness() string {
 			k.pump()
 		}
 	}
+	if stuck := r.awaitCompacted(); stuck != "" {
+		return stuck
+	}
 	if stuck := r.ReadBack(c); stuck != "" {
 		return stuck
 	}
 	r.checkPushed()
 	r.checkKafka()
+	r.checkScheduled()
+	r.checkCompacted()
+	if stuck := r.checkRedriven(c); stuck != "" {
+		return stuck
+	}
 	if stuck := r.Eventually(keepsFor, r.keeps); stuck != "" {
 		return stuck
 	}

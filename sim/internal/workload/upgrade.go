@@ -85,3 +85,13 @@ func (o *operator) completeUpgrade() {
 		w.Loop.After(time.Second, o.completeUpgrade)
 	}
 }
+
+// hasVersion3 reports whether the cluster is known to allow scheduling, compaction, redrive, push and Kafka.
+func (r *Runner) hasVersion3() bool { return r.World.Versions.Acknowledged >= compat.V3 }
+
+// checkVersion3 is called when the cluster has accepted something that needs version 3.
+func (r *Runner) checkVersion3(what string) {
+	if allowed := r.World.Versions.Allowed; allowed < compat.V3 {
+		r.World.Violate(world.FeatureGated, "%s was accepted at cluster version %d", what, allowed)
+	}
+}

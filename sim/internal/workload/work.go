@@ -44,7 +44,7 @@ func (r *Runner) workSetup() (qs []call.Client) {
 			s.DeadLetterTopic = graveyard(i)
 			r.Counts[s.DeadLetterTopic] = 2
 			qs = append(qs, &call.Admin{Request: &call.CreateTopic{Name: s.DeadLetterTopic, Owner: "sim", Partitions: 2,
-				Settings: model.TopicSettings{Replicas: t.Replicas}}})
+				Settings: model.TopicSettings{Replicas: t.Replicas, LocalRetentionTime: r.World.Objects.LocalRetention(0)}}})
 		}
 		r.World.Invariants.Limits[r.workRef(i)] = world.OutLimits{Member: uint64(w.MemberLimit), All: uint64(w.Limit)}
 		r.Refs = append(r.Refs, r.workRef(i))

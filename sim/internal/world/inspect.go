@@ -134,6 +134,7 @@ func (w *World) SplitVoteTime(before map[model.GroupID]uint64) time.Duration {
 // Holder is a partition, as far as keeps looks at it.
 type Holder interface {
 	LogStart() model.Offset
+	ReadStart() model.Offset
 	LocalStart() model.Offset
 	HighWatermark() model.Offset
 }

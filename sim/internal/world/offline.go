@@ -1,17 +1,17 @@
 package world
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk"
+	"github.com/tapedeck/tapedeck/internal/callhistory"
 	"github.com/tapedeck/tapedeck/node"
 )
 
@@ -68,9 +68,15 @@ func comparePartition(fs disk.FS, stored *core.StoredPartition, log checker.Fina
 	next := max(stored.LocalStart, log.LogStart)
 	damage, err := node.ScanPartition(fs, stored, func(v batch.View) error {
 		messages, err := v.Messages(Decompress)
-		for ; err == nil && v.Base() <= next && next < min(v.Next(), log.LogStart+model.Offset(len(log.Messages))); next++ {
-			want := log.Messages[next-log.LogStart]
-			if xxhash.Sum64(messages[next-v.Base()].Payload) != want.Payload || v.AppendTime() != want.AppendTime {
+		for ; err == nil && v.Base() <= next && next < min(v.Next(), log.HighWatermark); next++ {
+			i, found := slices.BinarySearchFunc(log.Messages, next, func(m checker.LogMessage, o model.Offset) int {
+				return cmp.Compare(m.Offset, o)
+			})
+			if !found { // compaction has removed it, and its segment is not yet deleted
+				continue
+			}
+			want := log.Messages[i]
+			if callhistory.MessageID(&messages[next-v.Base()]) != want.Payload || v.AppendTime() != want.AppendTime {
 				err = fmt.Errorf("offset %d differs from the message that clients read", next)
 			}
 		}

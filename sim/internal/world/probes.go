@@ -14,6 +14,8 @@ var ownProbes = []string{
 	"seek to a snapshot", "state replayed", "visitor finds its subscription expired", "latecomer",
 	"push probes a failing endpoint", "push resumes", "kafka batch acknowledged",
 	"group member fenced", "group member evicted", "group member revokes cooperatively", "group offsets reset",
+	"final log has gaps from compaction", "scheduled message released", "scheduled message canceled",
+	"dead letter redriven", "consumer leaves during faults",
 	"group deleted", "restored group offset clamped",
 	"worker forgets", "message comes again", "nack refused: FENCED", "ack refused: THROTTLED",
 	"ack refused: not delivered", "batch decompressed by a worker",

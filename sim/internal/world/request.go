@@ -11,6 +11,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
+// silentTimeoutEvery is the number of requests of which one is not canceled when its client gives up.
+const silentTimeoutEvery = 3
+
 // Answer takes a call's outcome. It runs once.
 type Answer func(result call.ClientResult, err *model.Error)
 
@@ -49,7 +52,10 @@ func (w *World) Call(n *Node, client string, c call.Client, timeout time.Duratio
 		if r.done != nil {
 			r.finish(nil, model.Reasoned(model.DeadlineExceeded, model.ReasonUnknownOutcome, 0,
 				"no response within %v", timeout))
-			r.cancel()
+			// The connection of some clients stays open, so that only the deadline ends the request.
+			if r.id%silentTimeoutEvery != 0 {
+				r.cancel()
+			}
 		}
 	})
 	return func() {

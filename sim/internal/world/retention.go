@@ -21,6 +21,10 @@ type retainedLog struct {
 	time  time.Duration
 	bytes uint64
 
+	// compacts is set if the topic ever did. Then peak is the largest size since the last deletion.
+	compacts bool
+	peak     uint64
+
 	applied uint64
 	next    model.Offset
 	appends []appended // of the messages that are kept, oldest first
@@ -41,6 +45,7 @@ func (r retention) observeTopic(t *model.Topic) {
 			r[g] = &retainedLog{time: math.MaxInt64, bytes: math.MaxUint64}
 		}
 		l := r[g]
+		l.compacts = l.compacts || t.Cleanup.Compacts()
 		if t.Cleanup.Policy == model.CleanupCompact {
 			continue
 		}
@@ -69,7 +74,16 @@ func (r retention) check(n *Node, g model.GroupID, applied uint64, m *partition.
 	for deleted < len(l.appends) && l.appends[deleted].next <= min(m.LogStart(), m.ReadStart()) {
 		deleted++
 	}
-	if deleted > 0 && m.Bytes() < l.bytes && l.appends[deleted-1].next > n.deletedBelow(g) {
+	// Compaction can shrink the log between the leader's decision to delete and its entry.
+	size := m.Bytes()
+	if l.compacts {
+		size = max(size, l.peak)
+	}
+	l.peak = size
+	if deleted > 0 {
+		l.peak = m.Bytes()
+	}
+	if deleted > 0 && size < l.bytes && l.appends[deleted-1].next > n.deletedBelow(g) {
 		newest := l.appends[deleted-1]
 		if age := time.Duration(m.LogTime() - newest.at); age < l.time {
 			n.World.Violate(retentionKeeps, "%s group %d deleted offset %d at the age of %v, and keeps %d bytes",

@@ -1,0 +1,73 @@
+package config
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/sim/internal/random"
+)
+
+// Values of LoadFields.Compact.
+const (
+	CompactFromStart = 1 + iota
+	CompactLater     // the policy is set during the faults
+	CompactAtTimes   // the policy changes back and forth, and ends as compaction
+)
+
+// Values of LoadFields.Redrive.
+const (
+	RedriveToAll = 1 + iota
+	RedriveOnlyFailed
+)
+
+// Compacts reports whether the run compacts a topic at some time.
+func (o *Options) Compacts(topic string) bool {
+	return o.Load.Compact > 0 && len(o.Topics) > 0 && o.Topics[0].Name == topic
+}
+
+// drawTopicFeatures adds any subset of the features that work on the first topic beside its ordinary clients.
+// They are drawn last and independently, so that each meets every other feature and fault. The more CPU time
+// a feature takes, the fewer seeds have it.
+func drawTopicFeatures(s *random.Stream, o *Options) {
+	l := &o.Load
+	l.Push = random.Pick(s, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 8)
+	l.Kafka = random.Pick(s, 0, 0, 0, 0, 0, 0, 0, 1, 1, 2)
+	if l.Kafka > 0 {
+		l.Group = random.Pick(s, 0, 0, 0, 0, 0, 2, 2, 3)
+	}
+	if s.IntN(4) == 0 {
+		drawScheduling(s, o)
+	}
+	if s.IntN(4) == 0 {
+		drawCompaction(s, o)
+	}
+	if s.IntN(5) == 0 {
+		drawRedrive(s, o)
+	}
+}
+
+func drawScheduling(s *random.Stream, o *Options) {
+	l := &o.Limits
+	o.Load.Schedulers = random.Pick(s, 1, 1, 2)
+	l.ScheduleBytes = random.Pick(s, 300, 2<<10, 8<<10, 0)
+	if s.IntN(2) == 0 { // releases and copies compete
+		l.TransferBytes, l.BackgroundReads = l.ScheduleBytes/2, 1
+	}
+	l.SegmentAge = min(l.SegmentAge, 5*time.Second) // only closed segments are trimmed
+}
+
+func drawCompaction(s *random.Stream, o *Options) {
+	l := &o.Limits
+	o.Load.Compact = random.Pick(s, CompactFromStart, CompactFromStart, CompactLater, CompactAtTimes)
+	o.Load.Keys = random.Pick(s, 4, 15, 40)
+	l.CompactionKeys = random.Pick(s, 0, 0, 30)
+	l.CompactionRate = random.Pick(s, 0, 0, 256<<10)
+}
+
+func drawRedrive(s *random.Stream, o *Options) {
+	o.Load.Redrive = random.Pick(s, RedriveToAll, RedriveOnlyFailed)
+	hasDeadLetters := slices.ContainsFunc(o.Work, func(w WorkOptions) bool { return w.Attempts > 0 })
+	if !hasDeadLetters {
+		o.Work = append(o.Work, WorkOptions{Shared: true, Attempts: 1, Poison: 3, Workers: 1, Consumers: 1})
+	}
+}

@@ -1,0 +1,30 @@
+package workload
+
+import "slices"
+
+// featureProbes has, for the features that a run can draw and then fail to use, a probe that shows their use.
+// A cluster of an old version refuses most of them.
+var featureProbes = map[string]string{
+	"scheduling": probeScheduledReleased,
+	"compaction": probeCompactedGap,
+	"redrive":    probeRedriven,
+	"kafka":      probeKafkaAcknowledged,
+}
+
+// featuresUnderFaults returns the features that the run used, or none if it had no fault. The contracts share the
+// probes, but hit none of featureProbes.
+func (r *Runner) featuresUnderFaults() []string {
+	if r.nemesis == nil || len(r.nemesis.Struck) == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(r.features), func(name string) bool {
+		switch name {
+		case "push":
+			return r.push == nil || r.push.sub == nil
+		case "consumer-groups":
+			name = "kafka"
+		}
+		probe, needsProbe := featureProbes[name]
+		return needsProbe && r.World.Probes[probe] == 0
+	})
+}

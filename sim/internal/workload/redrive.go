@@ -1,0 +1,184 @@
+package workload
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/config"
+	"github.com/tapedeck/tapedeck/sim/internal/random"
+)
+
+// The history's checks find letters that are republished twice, or delivered to the wrong subscription.
+const (
+	redriveRepublishes = "a redrive republishes the letters that it passes"
+
+	probeRedriven = "dead letter redriven"
+)
+
+// firstOutboxProducer plus its group is the producer of the messages that a partition releases or redrives.
+const firstOutboxProducer = 1 << 63
+
+// redriveLoad is operators who compete to republish the dead letters of the first topic's subscriptions.
+// Its methods accept a nil receiver.
+type redriveLoad struct {
+	run        *Runner
+	onlyFailed bool
+	sources    []int                    // indexes of Options.Work
+	producers  map[model.ProducerID]int // of the copies: the index of the subscription that the letters came from
+}
+
+func (r *Runner) startRedrives() {
+	o := &r.World.Opts
+	l := &redriveLoad{run: r, onlyFailed: o.Load.Redrive == config.RedriveOnlyFailed,
+		producers: map[model.ProducerID]int{}}
+	for i, w := range o.Work {
+		if w.Attempts > 0 {
+			l.sources = append(l.sources, i)
+		}
+	}
+	if o.Load.Redrive == 0 || len(l.sources) == 0 {
+		return
+	}
+	r.redriving = l
+	for i := range 2 {
+		c := r.NewClient(fmt.Sprint("redrive", i+1))
+		c.repeat(r.paced(3*time.Second), func() {
+			topic := graveyard(random.Pick(c.rand, l.sources...))
+			q := l.request(topic, model.Partition(c.rand.IntN(int(r.partitions(topic)))))
+			q.MaxMessages = random.Pick[uint32](c.rand, 0, 1, 3)
+			c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
+				if err == nil {
+					l.checkResult(result.(*call.RedriveResult))
+				}
+			})
+		})
+	}
+}
+
+func (l *redriveLoad) request(topic string, p model.Partition) *call.Redrive {
+	return &call.Redrive{Topic: topic, Partition: p, OnlyFailed: l.onlyFailed}
+}
+
+func (l *redriveLoad) checkResult(result *call.RedriveResult) {
+	l.run.checkVersion3("a redrive")
+	if result.Redriven > 0 {
+		l.run.probe(probeRedriven)
+	}
+	if len(result.Skipped) > 0 {
+		l.run.World.Violate(redriveRepublishes, "a valid letter was skipped: %+v", result.Skipped[0])
+	}
+}
+
+// drainRedrives requires that redrives pass all letters, and waits until their copies are stored.
+func (r *Runner) drainRedrives(c *Client) string {
+	l := r.redriving
+	if l == nil || !r.hasVersion3() {
+		return ""
+	}
+	for _, i := range l.sources {
+		for p := range r.partitions(graveyard(i)) {
+			if stuck := l.redriveAll(c, l.request(graveyard(i), model.Partition(p))); stuck != "" {
+				return stuck
+			}
+		}
+	}
+	catalog, why := r.World.Catalog()
+	for ; why != "" && r.World.Broken == nil; catalog, why = r.World.Catalog() {
+		r.World.Run(time.Second, nil)
+	}
+	for _, i := range l.sources {
+		t, _ := catalog.Topic(graveyard(i))
+		for _, g := range t.Partitions {
+			l.producers[firstOutboxProducer|model.ProducerID(g)] = i
+		}
+	}
+	return ""
+}
+
+// redriveAll repeats a request until it finds nothing to do, which it reports only with an empty outbox.
+func (l *redriveLoad) redriveAll(c *Client, q *call.Redrive) string {
+	for passed := true; passed && l.run.World.Broken == nil; {
+		done := l.run.must(c, q, func(result call.ClientResult) {
+			l.checkResult(result.(*call.RedriveResult))
+			passed = result.(*call.RedriveResult).Redriven > 0
+		})
+		if stuck := l.run.Until(done, fmt.Sprintf("the redrive of %s/%d", q.Topic, q.Partition)); stuck != "" {
+			return stuck
+		}
+	}
+	return ""
+}
+
+// isCopy reports whether a stored message's producer is a redrive.
+func (l *redriveLoad) isCopy(producer model.ProducerID) bool {
+	if l == nil {
+		return false
+	}
+	_, ok := l.producers[producer]
+	return ok
+}
+
+// recipient returns the only subscription that may get a stored message, or "" if all are to get it.
+func (l *redriveLoad) recipient(producer model.ProducerID) string {
+	if !l.isCopy(producer) || !l.onlyFailed {
+		return ""
+	}
+	return l.run.workRef(l.producers[producer])
+}
+
+// checkRedriven requires one copy in the final logs for each letter that counts as passed, and none for the others.
+func (r *Runner) checkRedriven(c *Client) string {
+	l := r.redriving
+	if l == nil || !r.hasVersion3() {
+		return ""
+	}
+	for _, source := range l.sources {
+		missing, payloads, stuck := l.passedLetters(c, graveyard(source))
+		if stuck != "" {
+			return stuck
+		}
+		complete := true
+		for _, log := range r.finalLogs(r.World.Opts.Topics[0].Name) {
+			complete = complete && len(log.Messages) == int(log.HighWatermark)
+			for _, m := range log.Messages {
+				if l.isCopy(m.Producer) && l.producers[m.Producer] == source {
+					missing[m.Payload]--
+				}
+			}
+		}
+		for _, payload := range payloads {
+			if n := missing[payload]; n < 0 || (n > 0 && complete) {
+				r.World.Violate(redriveRepublishes, "payload %d has %d passed letters in %s more than copies",
+					payload, n, graveyard(source))
+			}
+		}
+	}
+	return ""
+}
+
+// passedLetters counts the letters of a topic's final logs that redrives have passed, and lists all payloads.
+func (l *redriveLoad) passedLetters(c *Client, topic string) (passed map[uint64]int, payloads []uint64, stuck string) {
+	const perRequest = 500
+	var positions []call.PartitionOffset
+	for _, log := range l.run.finalLogs(topic) {
+		for _, m := range log.Messages {
+			positions = append(positions, call.PartitionOffset{Partition: log.Partition, Offset: m.Offset})
+			payloads = append(payloads, m.Payload)
+		}
+	}
+	passed = map[uint64]int{}
+	for from := 0; from < len(positions) && stuck == ""; from += perRequest {
+		q := &call.GetRedrive{Topic: topic, Positions: positions[from:min(from+perRequest, len(positions))]}
+		done := l.run.must(c, q, func(result call.ClientResult) {
+			for i, isPassed := range result.(*call.GetRedriveResult).Passed {
+				if isPassed {
+					passed[payloads[from+i]]++
+				}
+			}
+		})
+		stuck = l.run.Until(done, "reading the state of the redrives")
+	}
+	return passed, payloads, stuck
+}

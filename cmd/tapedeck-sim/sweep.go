@@ -20,13 +20,14 @@ import (
 // sweepCommand runs a range of seeds.
 type sweepCommand struct {
 	seedFlags
-	Seeds   string        `required:"" placeholder:"FROM..TO" help:"Range of seeds to run, inclusive."`
-	Workers int           `help:"Number of parallel runs (default: number of cores)."`
-	Corpus  string        `type:"path" help:"Directory in which to record failing seeds."`
-	First   bool          `help:"Stop at the first seed that fails."`
-	CPU     time.Duration `help:"Start no further seed after this much CPU time (default: no limit)."`
-	Probes  bool          `help:"Print the hit count of each coverage probe."`
-	NoCold  bool          `help:"Exit as undecided if any coverage probe was never hit."`
+	Seeds    string        `required:"" placeholder:"FROM..TO" help:"Range of seeds to run, inclusive."`
+	Workers  int           `help:"Number of parallel runs (default: number of cores)."`
+	Corpus   string        `type:"path" help:"Directory in which to record failing seeds."`
+	First    bool          `help:"Stop at the first seed that fails."`
+	CPU      time.Duration `help:"Start no further seed after this much CPU time (default: no limit)."`
+	Probes   bool          `help:"Print the hit count of each coverage probe."`
+	Features bool          `help:"Print each feature's share of the seeds and events, and the features that it never met under faults."`
+	NoCold   bool          `help:"Exit as undecided if any coverage probe was never hit."`
 }
 
 // tally is what a sweep adds up.
@@ -35,6 +36,7 @@ type tally struct {
 	virtual                     time.Duration
 	failed                      map[uint64]sim.Result
 	probes                      map[string]int
+	features                    featureTally
 }
 
 // parseSeeds reads FROM..TO, or one seed.
@@ -77,6 +79,7 @@ func (c *sweepCommand) Run(out *output) error {
 	if cold := printCold(out, t.probes); cold > 0 && c.NoCold {
 		out.worsen(sim.Undecided)
 	}
+	t.features.print(out, t.events, c.Features)
 	fmt.Fprintf(out, "swept     %d seeds, %d failed: %s\n", t.seeds, len(t.failed), sim.ExitName(out.exit))
 	fmt.Fprintf(out, "cost      %d events, %d calls, %d messages; %.0f events per core-second, %.2f core-seconds a seed\n",
 		t.events, t.calls, t.acked, float64(t.events)/core.Seconds(), core.Seconds()/float64(max(t.seeds, 1)))
@@ -89,7 +92,7 @@ func (c *sweepCommand) Run(out *output) error {
 // sweep runs the seeds on workers. With First no seed above a failed one is
 // begun, so that the lowest failing seed is found whatever the workers' pace.
 func (c *sweepCommand) sweep(out *output, from, to uint64) tally {
-	t := tally{failed: map[uint64]sim.Result{}, probes: map[string]int{}}
+	t := tally{failed: map[uint64]sim.Result{}, probes: map[string]int{}, features: newFeatureTally()}
 	workers := c.Workers
 	if workers <= 0 {
 		workers = runtime.GOMAXPROCS(0)
@@ -171,6 +174,7 @@ func (t *tally) add(seed uint64, r sim.Result) {
 	t.calls += uint64(r.Operations)
 	t.acked += uint64(r.Acked)
 	t.virtual += r.Virtual
+	t.features.add(r.Features, r.Events)
 	for name, n := range r.Probes {
 		t.probes[name] += n
 	}

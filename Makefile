@@ -36,7 +36,7 @@ export GORACE ?= atexit_sleep_ms=0
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure check check-million vet house wasm lint format \
 	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
-	kafka-matrix sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench bench-peers bench-kafka bench-tiering bench-security sqlstore stampede request-costs bench-sim bench-go bench-disk generate generate-check fuzz fuzz-tape clean
+	kafka-matrix sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench bench-peers bench-kafka bench-tiering bench-security sqlstore stampede request-costs bench-sim bench-go bench-disk generate generate-check fuzz clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -221,9 +221,6 @@ generate-check: ## fail if the generated code is out of date (needs npm)
 
 fuzz: ## run each fuzz target for FUZZTIME=20s
 	@GO='$(GO)' sh tools/fuzz.sh $(FUZZTIME)
-
-fuzz-tape: ## compare coverage-guided and random simulation for TIME=30s each
-	$(GO) run ./tools/tapes -time $(TIME)
 
 include web/web.mk
 

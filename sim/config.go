@@ -138,7 +138,7 @@ const Lanes = random.Lanes
 // String returns the text that ParseTape reads.
 func (t *Tape) String() string { return (*random.Tape)(t).String() }
 
-// ParseTape reads a tape's text, or an input that Go's fuzzer saved for FuzzTape.
+// ParseTape reads a tape's text, or a corpus file of Go's fuzzer with the seed and the lanes.
 func ParseTape(text string) (Tape, error) {
 	t, err := random.ParseTape(text)
 	return Tape(t), err

@@ -12,6 +12,5 @@
 //	choices ff       # rare code paths
 //	weather 10       # delays, packet loss and the nodes' own randomness
 //
-// FuzzTape in package sim keeps tapes that reach new probes or reach them more often. tapedeck-sim run --tape
-// also reads its files in sim/testdata/fuzz/FuzzTape. make fuzz-tape compares this search with a random sweep.
+// A tape can also be a corpus file of Go's fuzzer, with the seed as a uint64 and then one []byte per stream.
 package random

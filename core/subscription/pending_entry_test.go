@@ -1,0 +1,46 @@
+package subscription
+
+import (
+	"testing"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// The nack's entry would follow the end of the session and have no effect.
+func TestNackIsRefusedWhileItsMemberLeaves(t *testing.T) {
+	b := newBench(t, 1)
+	delivered := b.pull("a", 1, 3)
+	b.nacked("a", delivered.Generation, 0, 0) // also returns offset 1, so the next nack only records its sequence
+	b.Call(&call.Leave{Target: target(), Member: "a"})
+	nack := b.Call(&call.NackCursors{Target: target(), Member: "a", Generation: delivered.Generation, Sequence: 1,
+		Offsets: inPartition(0, 1)})
+	b.Settle()
+
+	answer := b.Answers[nack]
+	err := answer.Err
+	if err == nil {
+		err = answer.Resp.(*call.Acked).Results[0].Err
+	}
+	if err == nil || err.Reason != model.ReasonFenced {
+		t.Errorf("the nack returned %v, want %s", err, model.ReasonFenced)
+	}
+}
+
+// The leases of a canceled pull are returned by a further entry. If a retry got them before that entry is
+// applied, two members would hold the same messages.
+func TestRetriedPullDoesNotReplayLeasesThatAreBeingReturned(t *testing.T) {
+	b := sharedBench(t, 1, model.SubscriptionSettings{})
+	generation := b.grant("a", 1).Generation
+	b.Cancel(b.Call(&call.Deliver{Target: target(), Member: "a", Generation: generation, PullSequence: 1, Token: 7,
+		Ranges: []call.Range{span(0, 0, 3)}}))
+	b.Commit(1)
+	if b.Pending() != 1 {
+		t.Fatalf("%d entries are pending, want the one that returns the leases", b.Pending())
+	}
+
+	retry := b.Call(&call.Grant{Target: target(), Member: "a", PullSequence: 1})
+	if granted := b.granted(retry); granted.Replay {
+		t.Errorf("the retry replays %v", granted.Ranges)
+	}
+}

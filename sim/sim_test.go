@@ -21,7 +21,7 @@ func replay(t *testing.T, o sim.Options, line func(string)) sim.Result {
 	t.Helper()
 	r := sim.Run(o, line)
 	if r.Exit != sim.Passed {
-		t.Errorf("seed %d %s: %s\n%s%s\ntapedeck-sim run --seed %d replays it, with --mixed for a regression seed",
+		t.Errorf("seed %d %s: %s\n%s%s\ntapedeck-sim run --seed %d replays it",
 			o.Seed, sim.ExitName(r.Exit), r.Why, r.Report, r.Stack, o.Seed)
 	}
 	return r

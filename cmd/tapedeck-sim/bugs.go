@@ -323,27 +323,26 @@ func firstVerdict(printed string) (seed int, why string) {
 }
 
 // overlay writes what lays the bug over the source tree, which stays as it is, for
-// the go command. Packages are those that it changes.
-func (b *bug) overlay(root, temp string) (config string, packages []string, err error) {
+// the go command.
+func (b *bug) overlay(root, temp string) (config string, err error) {
 	changed, err := b.apply(root)
 	if err != nil {
-		return "", nil, err
+		return "", err
 	}
 	replace := map[string]string{}
 	for path, text := range changed {
 		to := filepath.Join(temp, fmt.Sprintf("bug%d-%d.go", b.number, len(replace)))
 		if err := os.WriteFile(to, []byte(text), 0o644); err != nil {
-			return "", nil, err
+			return "", err
 		}
 		replace[path] = to
-		packages = append(packages, filepath.Dir(path))
 	}
 	list, err := json.Marshal(map[string]any{"Replace": replace})
 	if err != nil {
-		return "", nil, err
+		return "", err
 	}
 	config = filepath.Join(temp, fmt.Sprintf("overlay%d.json", b.number))
-	return config, packages, os.WriteFile(config, list, 0o644)
+	return config, os.WriteFile(config, list, 0o644)
 }
 
 // build compiles the simulator with the bug.
@@ -351,7 +350,7 @@ func (b *bug) build(root, temp string) (string, error) {
 	if b.binary != "" {
 		return b.binary, nil
 	}
-	config, _, err := b.overlay(root, temp)
+	config, err := b.overlay(root, temp)
 	if err != nil {
 		return "", err
 	}

@@ -22,9 +22,7 @@ func allBugs(t *testing.T) (root string, bugs []bug) {
 }
 
 // Every planted bug applies to the product's text as it stands.
-func TestBugsApply(t *testing.T) { applyBugs(t, false) }
-
-func applyBugs(t *testing.T, compile bool) {
+func TestBugsApply(t *testing.T) {
 	root, bugs := allBugs(t)
 	for i, b := range bugs {
 		if i > 0 && bugs[i-1].number == b.number {
@@ -35,11 +33,7 @@ func applyBugs(t *testing.T, compile bool) {
 		}
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
-			config, packages, err := b.overlay(root, t.TempDir())
-			if err == nil && compile {
-				err = b.compile(root, config, packages...)
-			}
-			if err != nil {
+			if _, err := b.overlay(root, t.TempDir()); err != nil {
 				t.Error(err)
 			}
 		})

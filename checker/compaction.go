@@ -21,6 +21,7 @@ func (j *judge) judgeCompaction(p *part) {
 		return
 	}
 	replaced := map[int32]bool{}           // by key: a higher offset has it
+	hasValue := map[int32]bool{}           // by key: a higher offset of the final log has it
 	removedTombstones := map[int32]*slot{} // by key: at a higher offset
 	unseen := j.unseenTombstones(p)
 	for i := len(p.list) - 1; i >= 0 && p.list[i].offset >= p.final.LogStart; i-- {
@@ -41,11 +42,13 @@ func (j *judge) judgeCompaction(p *part) {
 		}
 		// A copy for one subscription replaces nothing. Only the final log says which copies are such.
 		mayBePrivate := s.only != 0 || (!s.inFinal && s.ackOp == noOp && len(p.topic.redriven) > 0)
-		if !s.inFinal && m.tombstone && !mayBePrivate {
+		// A final log that was read during a compaction can have old messages before a replaced tombstone.
+		if !s.inFinal && m.tombstone && !mayBePrivate && !hasValue[m.key] {
 			removedTombstones[m.key] = s
 		}
 		if s.only == 0 {
 			replaced[m.key] = true
+			hasValue[m.key] = hasValue[m.key] || s.inFinal
 		}
 	}
 }

@@ -43,7 +43,7 @@ var (
 const compactionEvery = 5
 
 // contracts are numbered from 1 in scenario files, so new ones go at the end, and generatedCheck takes
-// the place of any that the model covers.
+// the place of any that the model or the fault run covers.
 var contracts = [config.Contracts]contract{
 	{"invalid requests change nothing", invalidRequests},
 	generatedCheck,
@@ -88,7 +88,7 @@ var contracts = [config.Contracts]contract{
 	{"slow links only slow down", slowLinks},
 	{"clock steps age nothing", clockSteps},
 	{"scheduled messages appear once, when due", scheduledMessages},
-	{"redrive republishes once", redrives},
+	generatedCheck,
 	{"shared dispatch is fair", fairDispatch},
 }
 

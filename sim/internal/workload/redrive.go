@@ -2,6 +2,7 @@ package workload
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -12,10 +13,13 @@ import (
 
 // The history's checks find letters that are republished twice, or delivered to the wrong subscription.
 const (
-	redriveRepublishes = "a redrive republishes the letters that it passes"
+	redriveRepublishes = "redrive republishes once"
 
 	probeRedriven = "dead letter redriven"
 )
+
+// positionsPerRequest keeps a GetRedrive within its limit.
+const positionsPerRequest = 500
 
 // firstOutboxProducer plus its group is the producer of the messages that a partition releases or redrives.
 const firstOutboxProducer = 1 << 63
@@ -25,14 +29,15 @@ const firstOutboxProducer = 1 << 63
 type redriveLoad struct {
 	run        *Runner
 	onlyFailed bool
-	sources    []int                    // indexes of Options.Work
-	producers  map[model.ProducerID]int // of the copies: the index of the subscription that the letters came from
+	sources    []int                             // indexes of Options.Work
+	producers  map[model.ProducerID]int          // of the copies: the index of the subscription that the letters came from
+	passed     map[string][]call.PartitionOffset // by topic, at the end of the run
 }
 
 func (r *Runner) startRedrives() {
 	o := &r.World.Opts
 	l := &redriveLoad{run: r, onlyFailed: o.Load.Redrive == config.RedriveOnlyFailed,
-		producers: map[model.ProducerID]int{}}
+		producers: map[model.ProducerID]int{}, passed: map[string][]call.PartitionOffset{}}
 	for i, w := range o.Work {
 		if w.Attempts > 0 {
 			l.sources = append(l.sources, i)
@@ -78,6 +83,9 @@ func (r *Runner) drainRedrives(c *Client) string {
 		return ""
 	}
 	for _, i := range l.sources {
+		if stuck := l.redriveNewest(c, graveyard(i)); stuck != "" {
+			return stuck
+		}
 		for p := range r.partitions(graveyard(i)) {
 			if stuck := l.redriveAll(c, l.request(graveyard(i), model.Partition(p))); stuck != "" {
 				return stuck
@@ -94,6 +102,26 @@ func (r *Runner) drainRedrives(c *Client) string {
 			l.producers[firstOutboxProducer|model.ProducerID(g)] = i
 		}
 	}
+	return ""
+}
+
+// redriveNewest names the newest letter of partition 0, if it waits. That republishes it whatever its state, so the
+// request must be the only one in progress, and cannot be retried.
+func (l *redriveLoad) redriveNewest(c *Client, topic string) string {
+	log, stuck := l.run.readLog(c, topic, 0)
+	if stuck != "" || log.HighWatermark == 0 {
+		return stuck
+	}
+	newest, waits := log.HighWatermark-1, false
+	state := &call.GetRedrive{Topic: topic, Positions: []call.PartitionOffset{{Offset: newest}}}
+	known := l.run.must(c, state, func(result call.ClientResult) { waits = !result.(*call.GetRedriveResult).Passed[0] })
+	if stuck := l.run.Until(known, "reading the state of the redrives"); !waits {
+		return stuck
+	}
+	q := l.request(topic, 0)
+	q.Only = &newest
+	c.Ask(q, time.Second, func(call.ClientResult, *model.Error) {})
+	l.run.awaitPublishes()
 	return ""
 }
 
@@ -160,7 +188,6 @@ func (r *Runner) checkRedriven(c *Client) string {
 
 // passedLetters counts the letters of a topic's final logs that redrives have passed, and lists all payloads.
 func (l *redriveLoad) passedLetters(c *Client, topic string) (passed map[uint64]int, payloads []uint64, stuck string) {
-	const perRequest = 500
 	var positions []call.PartitionOffset
 	for _, log := range l.run.finalLogs(topic) {
 		for _, m := range log.Messages {
@@ -169,16 +196,41 @@ func (l *redriveLoad) passedLetters(c *Client, topic string) (passed map[uint64]
 		}
 	}
 	passed = map[uint64]int{}
-	for from := 0; from < len(positions) && stuck == ""; from += perRequest {
-		q := &call.GetRedrive{Topic: topic, Positions: positions[from:min(from+perRequest, len(positions))]}
+	for from := 0; from < len(positions) && stuck == ""; from += positionsPerRequest {
+		q := &call.GetRedrive{Topic: topic, Positions: positions[from:min(from+positionsPerRequest, len(positions))]}
 		done := l.run.must(c, q, func(result call.ClientResult) {
 			for i, isPassed := range result.(*call.GetRedriveResult).Passed {
 				if isPassed {
 					passed[payloads[from+i]]++
+					l.passed[topic] = append(l.passed[topic], positions[from+i])
 				}
 			}
 		})
 		stuck = l.run.Until(done, "reading the state of the redrives")
 	}
 	return passed, payloads, stuck
+}
+
+// checkRedrivesRestored requires that the backup of an idle cluster knows which letters were republished.
+func (d *drill) checkRedrivesRestored() string {
+	l := d.source.redriving
+	if l == nil || !d.exact {
+		return ""
+	}
+	for _, source := range l.sources {
+		q := &call.GetRedrive{Topic: graveyard(source)}
+		for _, at := range l.passed[q.Topic] {
+			if at.Offset < d.recovered(q.Topic, at.Partition).End && len(q.Positions) < positionsPerRequest {
+				q.Positions = append(q.Positions, at)
+			}
+		}
+		result, stuck := d.call(q)
+		if result == nil {
+			return stuck
+		}
+		if i := slices.Index(result.(*call.GetRedriveResult).Passed, false); i >= 0 {
+			d.World.Violate(redriveRepublishes, "letter %+v of %s waits again after a restore", q.Positions[i], q.Topic)
+		}
+	}
+	return ""
 }

@@ -97,8 +97,9 @@ func (r *Runner) restoreDrill() string {
 	case backup.Incomplete() || d.source.lacksObjects():
 		stuck = d.inOrder(d.checkDamagedBackup, d.scheduleAfterRestore)
 	default:
-		stuck = d.inOrder(d.checkWarnings, d.checkPushRestored, d.checkScheduledRestored, d.checkCursors, d.checkGroup,
-			d.checkIDs, d.scheduleAfterRestore, d.resume, d.checkGroup, d.checkMessages, d.settle, d.followUp)
+		stuck = d.inOrder(d.checkWarnings, d.checkPushRestored, d.checkScheduledRestored, d.checkRedrivesRestored,
+			d.checkCursors, d.checkGroup, d.checkIDs, d.scheduleAfterRestore, d.resume, d.checkGroup,
+			d.checkMessages, d.settle, d.followUp)
 	}
 	r.World.Trace.Note(r.World.Loop.Now, 0, world.KindPhase, d.World.Trace.Hash())
 	if r.World.Broken = d.World.Broken; stuck != "" {

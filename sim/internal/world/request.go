@@ -66,7 +66,7 @@ func (w *World) Call(n *Node, client string, c call.Client, timeout time.Duratio
 
 func publishes(c call.Client) bool {
 	switch c.(type) {
-	case *call.Publish, *call.PublishBatch:
+	case *call.Publish, *call.PublishBatch, *call.Schedule, *call.Redrive:
 		return true
 	}
 	return false

@@ -146,8 +146,8 @@ sweep: build ## run many seeds: SEEDS=1..2000
 replay: ## measure exact replay with the example application's bugs and those planted in client, node/live and net
 	$(GO) test -tags integration -count 1 -timeout 1h -v -run '^TestIntegrationReplay' ./cmd/tapedeck-sim -args -full
 
-coverage: ## run many seeds and report the statement coverage of core: SEEDS=1..2000
-	@GO='$(GO)' sh tools/coverage.sh $(SEEDS)
+coverage: ## run many seeds and report the statement coverage of core: SEEDS=1..2000 SWEEP=flags
+	@GO='$(GO)' sh tools/coverage.sh $(SEEDS) $(SWEEP)
 
 mutate: ## test 50 random mutations of core, node and disk and list the survivors: SAMPLE=1 MUTATE=flags
 	$(GO) run ./tools/mutate -sample $(SAMPLE) $(MUTATE)

@@ -35,7 +35,8 @@ func (c *engineFlag) name() string {
 // seedFlags choose how a seed becomes a run.
 type seedFlags struct {
 	engineFlag
-	Mixed bool `help:"Draw a long run with many features for any seed, not only for one in 16."`
+	Mixed       bool `help:"Draw a long run with many features for any seed, not only for one in 16."`
+	NoContracts bool `help:"Run only the faults and their checks, without the reference model and the contracts."`
 }
 
 // sweepEngines returns the engines on which a sweep runs a seed.
@@ -43,9 +44,9 @@ func (c *seedFlags) sweepEngines(seed uint64) []seedFlags {
 	switch {
 	case c.isReal() || c.Journal == simulated:
 	case seed%engineEvery == 7:
-		return []seedFlags{*c, {engineFlag{journal.Tidwall}, c.Mixed}}
+		return []seedFlags{*c, {engineFlag{journal.Tidwall}, c.Mixed, c.NoContracts}}
 	case seed%engineEvery == 17:
-		return []seedFlags{*c, {engineFlag{journal.Own}, c.Mixed}}
+		return []seedFlags{*c, {engineFlag{journal.Own}, c.Mixed, c.NoContracts}}
 	}
 	return []seedFlags{*c}
 }
@@ -58,10 +59,14 @@ func (c *seedFlags) prepare(seed uint64) (o sim.Options, done func() error) {
 }
 
 func (c *seedFlags) draw(seed uint64) sim.Options {
+	o := sim.FromSeed(seed)
 	if c.Mixed {
-		return sim.MixedFromSeed(seed)
+		o = sim.MixedFromSeed(seed)
 	}
-	return sim.FromSeed(seed)
+	if c.NoContracts {
+		o.Load.Contract = 0
+	}
+	return o
 }
 
 // engage hands a run its journal engine.

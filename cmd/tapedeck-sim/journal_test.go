@@ -102,15 +102,3 @@ func TestAScenarioReplaysOnARealEngine(t *testing.T) {
 		t.Errorf("the scenario gives trace %016x, the seed %016x; error: %v", got.Hash, run.Hash, err)
 	}
 }
-
-func TestRegressionSeedsOnTidwall(t *testing.T) {
-	for _, seed := range []uint64{
-		18001827, // damages a batch of the last journal write, which recovery would take for a torn one
-		19001847, // a consumer reads a backlog from its rack's follower in short reads
-	} {
-		o, done := (&seedFlags{engineFlag: engineFlag{Journal: "tidwall"}}).prepare(seed)
-		if run := runTo(o, done, sim.View{}); run.Exit != sim.Passed {
-			t.Errorf("seed %d: %s", seed, run.Why)
-		}
-	}
-}

@@ -74,8 +74,8 @@ func (c *runCommand) options() (sim.Options, error) {
 	if c.Tape == "" {
 		return c.draw(c.Seed), nil
 	}
-	if c.Mixed {
-		return sim.Options{}, errors.New("--mixed applies to --seed, not to --tape")
+	if c.Mixed || c.NoContracts {
+		return sim.Options{}, errors.New("--mixed and --no-contracts apply to --seed, not to --tape")
 	}
 	text, err := input.ReadFile(c.Tape)
 	if err != nil {

@@ -116,7 +116,7 @@ func (c *shrinkCommand) shrinkBug(out *output, root, temp string) error {
 	}
 	if c.Seed == 0 {
 		printed, _ := exec.Command(binary, "sweep", "--first", "--journal="+c.name(), fmt.Sprint("--mixed=", c.Mixed),
-			fmt.Sprintf("--seeds=1..%d", c.Most)).Output()
+			fmt.Sprint("--no-contracts=", c.NoContracts), fmt.Sprintf("--seeds=1..%d", c.Most)).Output()
 		seed, _ := firstVerdict(string(printed))
 		if c.Seed = uint64(seed); seed == 0 {
 			return fmt.Errorf("bug %d is not caught by seeds 1..%d", b.number, c.Most)
@@ -128,7 +128,8 @@ func (c *shrinkCommand) shrinkBug(out *output, root, temp string) error {
 	args := []string{"shrink", fmt.Sprintf("--seed=%d", c.Seed), "--out", c.Out, fmt.Sprintf("--tries=%d", c.Tries),
 		"--title", fmt.Sprintf("Bug %d, %s (%s), reduced; without the bug the verdict is passed.", b.number, b.name,
 			b.seen)}
-	args = append(args, "--journal="+c.name(), fmt.Sprint("--mixed=", c.Mixed))
+	args = append(args, "--journal="+c.name(), fmt.Sprint("--mixed=", c.Mixed),
+		fmt.Sprint("--no-contracts=", c.NoContracts))
 	if c.Steps {
 		args = append(args, "--steps")
 	}

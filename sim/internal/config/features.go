@@ -52,7 +52,8 @@ func (o *Options) featureTable() []feature {
 		{"retention", op.Retention > 0 ||
 			topic(func(t TopicOptions) bool { return t.RetentionTime > 0 || t.RetentionBytes > 0 })},
 		{"topic-changes", op.Topic > 0 || op.Partitions > 0 || op.Names > 0},
-		{"access-control", op.Access > 0},
+		{"access-control", op.Access > 0 || load.Secured > 0},
+		{"quotas", load.Secured == SecuredWithQuotas},
 		{"tiered-storage", o.Objects.Latency > 0},
 		{"restore", o.Objects.Latency > 0 && o.Objects.Disaster > 0},
 		{"moves", op.Move > 0 || op.Transfer > 0},

@@ -19,6 +19,7 @@ var filters = []string{
 	`attributes["tag"].startsWith("re") && !attributes.tag.endsWith("n")`,
 	`"tag" in attributes && !(attributes.tag != 'red') || has(attributes.none)`,
 	`!(!(attributes.tag in ["amber", "red"]) || attributes.tag == "amber")`,
+	`(false || attributes.tag.contains("\u0065d")) && true && attributes.tag in ["red"]`,
 }
 
 // drawFilters gives a third of the runs subscriptions with a filter.

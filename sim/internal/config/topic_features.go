@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
@@ -18,6 +19,12 @@ const (
 const (
 	RedriveToAll = 1 + iota
 	RedriveOnlyFailed
+)
+
+// Values of LoadFields.Secured.
+const (
+	SecuredByRules = 1 + iota
+	SecuredWithQuotas
 )
 
 // Compacts reports whether the run compacts a topic at some time.
@@ -43,6 +50,12 @@ func drawTopicFeatures(s *random.Stream, o *Options) {
 	}
 	if s.IntN(5) == 0 {
 		drawRedrive(s, o)
+	}
+	// The policy is created first. Version 1 has none, and version 2 no rules for groups.
+	from := o.Operator.Upgrade.From
+	hasPolicy := from != compat.V1 && (from != compat.V2 || l.Group == 0)
+	if s.IntN(5) == 0 && hasPolicy {
+		l.Secured = random.Pick(s, SecuredByRules, SecuredWithQuotas)
 	}
 }
 

@@ -21,15 +21,24 @@ type Client struct {
 	Node int
 	away *random.Stream // which batches go elsewhere; nil: none
 	dead bool           // stopped for good: answers are dropped
+
+	security *security // nil: its calls are unrestricted
 }
 
 func (r *Runner) NewClient(name string) *Client {
 	r.clients++
 	c := &Client{run: r, id: checker.ClientID(r.clients), name: name, rand: r.World.Stream("workload " + name)}
-	c.Node = c.rand.IntN(len(r.World.Nodes))
+	c.Node, c.security = c.rand.IntN(len(r.World.Nodes)), r.security
 	if r.World.Opts.Load.Scattered > 0 {
 		c.away = r.World.Stream("balancer " + name)
 	}
+	return c
+}
+
+// newAdmin returns a client that no policy restricts.
+func (r *Runner) newAdmin(name string) *Client {
+	c := r.NewClient(name)
+	c.security = nil
 	return c
 }
 
@@ -47,12 +56,13 @@ func (c *Client) Ask(q call.Client, timeout time.Duration, done world.Answer) {
 	if _, batch := q.(*call.PublishBatch); batch && c.away != nil && c.away.IntN(w.Opts.Load.Scattered) == 0 {
 		at = w.Nodes[c.away.IntN(len(w.Nodes))]
 	}
-	w.Call(at, c.name, q, timeout, func(result call.ClientResult, err *model.Error) {
+	w.Call(at, c.name, c.security.guard(at, q), timeout, func(result call.ClientResult, err *model.Error) {
 		c.run.Recorder.Open--
 		if c.dead {
 			return // the process is gone: nobody got this answer
 		}
 		w.CheckError(q, err)
+		c.security.checkAllowed(at, q, err)
 		note(result, err)
 		if err != nil && (err.Code == model.Unavailable || err.Code == model.DeadlineExceeded) && c.Node == at.Index {
 			c.Node = c.other()

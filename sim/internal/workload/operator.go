@@ -36,7 +36,7 @@ type operator struct {
 }
 
 func (r *Runner) startOperator() *operator {
-	o := &operator{r: r, c: r.NewClient("operator"), creating: map[string]*bool{},
+	o := &operator{r: r, c: r.newAdmin("operator"), creating: map[string]*bool{},
 		again: r.World.Stream("operator again"), back: map[model.NodeID]bool{}}
 	r.operator = o
 	p := &r.World.Opts.Operator

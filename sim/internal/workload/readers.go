@@ -2,6 +2,7 @@ package workload
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -126,10 +127,37 @@ func (r *Runner) startKeeper(ref string, every time.Duration) {
 func (r *Runner) startDescriber(ref, topic string, every time.Duration) {
 	c := r.NewClient("describer." + ref)
 	c.repeat(every, func() {
+		var q call.Client = &call.GetSubscription{Subscription: ref}
 		if c.rand.IntN(4) == 0 {
-			c.Ask(&call.GetTopic{Name: topic}, 2*time.Second, func(call.ClientResult, *model.Error) {})
-			return
+			q = &call.GetTopic{Name: topic}
 		}
-		c.Ask(&call.GetSubscription{Subscription: ref}, 2*time.Second, func(call.ClientResult, *model.Error) {})
+		c.Ask(q, 2*time.Second, func(call.ClientResult, *model.Error) {})
+	})
+}
+
+// startLister lists what the setup has created. No fault may hide it, and no list may have a hidden topic.
+func (r *Runner) startLister() {
+	const listsComplete = "lists are complete"
+	c, topic, refs := r.NewClient("lister"), r.World.Opts.Topics[0].Name, slices.Clone(r.Refs)
+	c.repeat(time.Second, func() {
+		q := random.Pick[call.Client](c.rand, &call.ListTopics{}, &call.ListSubscriptions{}, &call.Lookup{Topic: topic})
+		c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
+			if err != nil && err.Code == model.NotFound {
+				r.World.Violate(listsComplete, "%T failed: %v", q, err)
+			}
+			switch list := result.(type) {
+			case *call.ListTopicsResult:
+				hasTopic := slices.ContainsFunc(list.Topics, func(t model.Topic) bool { return t.Name == topic })
+				if !hasTopic || slices.ContainsFunc(list.Topics, func(t model.Topic) bool { return t.IsHidden() }) {
+					r.World.Violate(listsComplete, "the topics are %+v", list.Topics)
+				}
+			case *call.ListSubscriptionsResult:
+				for _, ref := range refs {
+					if !slices.ContainsFunc(list.Subscriptions, func(s model.Subscription) bool { return s.Ref() == ref }) {
+						r.World.Violate(listsComplete, "subscription %s is missing", ref)
+					}
+				}
+			}
+		})
 	})
 }

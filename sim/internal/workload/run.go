@@ -88,6 +88,7 @@ type Runner struct {
 	scheduling *scheduleLoad    // nil without scheduled messages
 	compaction *compactionLoad  // nil without compaction
 	redriving  *redriveLoad     // nil without redrives
+	security   *security        // nil without a policy for the clients
 	processed  map[message]bool // by some consumer's user
 	owed       []*bool          // creations that must succeed before the cluster can be at rest
 	healed     bool             // the liveness phase has begun
@@ -227,6 +228,7 @@ func (r *Runner) phases() (stuck string) {
 	}
 	r.nemesis.Stop()
 	operator.stop()
+	r.liftQuotas()
 	w.Choices = nil
 	r.healed = true
 	for _, p := range r.producers {
@@ -304,6 +306,10 @@ func (r *Runner) All(c *Client, within time.Duration, what string, qs ...call.Cl
 // setup makes topics and subscriptions before anything breaks.
 func (r *Runner) setup() string {
 	c := r.NewClient("setup")
+	if stuck := r.setUpSecurity(c); stuck != "" {
+		return stuck
+	}
+	c.security = r.security
 	var qs []call.Client
 	for _, t := range r.World.Opts.Topics {
 		r.Counts[t.Name] = t.Partitions
@@ -334,6 +340,9 @@ func (r *Runner) startLoad() {
 	r.startScheduling()
 	r.startCompaction()
 	r.startRedrives()
+	if l.Secured > 0 {
+		r.startLister()
+	}
 	for _, t := range o.Topics {
 		for i := range l.Producers {
 			r.startProducer(t.Name, i+1, every)
@@ -397,7 +406,7 @@ func (r *Runner) liveness() string {
 	if stuck := r.Eventually(within, r.unpublished); stuck != "" {
 		return stuck
 	}
-	c := r.NewClient("final")
+	c := r.newAdmin("final")
 	if stuck := r.drainScheduled(c); stuck != "" {
 		return stuck
 	}

@@ -65,7 +65,9 @@ func (w *World) Call(n *Node, client string, c call.Client, timeout time.Duratio
 }
 
 func publishes(c call.Client) bool {
-	switch c.(type) {
+	switch c := c.(type) {
+	case *call.Authenticated:
+		return publishes(c.Call)
 	case *call.Publish, *call.PublishBatch, *call.Schedule, *call.Redrive:
 		return true
 	}

@@ -20,7 +20,7 @@ func (g *Gateway) enableTiering(rq *request, req call.Request, then func()) {
 
 func (g *Gateway) topicTiering(t *model.Topic) call.TopicTiering {
 	settings := tier.SettingsOf(g.h.Catalog())
-	out := call.TopicTiering{Enabled: settings.Enabled(), LocalRetention: settings.LocalRetention(t)}
+	out := call.TopicTiering{Enabled: settings.Enabled(), LocalRetention: tier.LocalRetention(g.h.Catalog(), t)}
 	if t.Settings.LocalRetentionTime != 0 || out.LocalRetention != 0 {
 		out.Warning = tier.LocalRetentionWarning(g.h.Catalog(), g.cfg.ObjectStore)
 	}

@@ -4,9 +4,7 @@ import (
 	"cmp"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/settings"
-	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -52,25 +50,6 @@ func (s *state) followChunks(of *model.Topic) {
 		t := *old
 		s.addPartitions(&t, partitions)
 		s.putTopic(&t)
-	}
-}
-
-// keepLocalRetention stores the default local retention of a topic that becomes compacted. A compacted
-// topic has no default, so its first pass would bring all evicted messages back to the disk.
-func (s *state) keepLocalRetention(old, t *model.Topic) {
-	usesDefault := t.Settings.LocalRetentionTime == 0
-	if usesDefault && t.Cleanup.Compacts() && compat.Active(s) >= compat.V4 {
-		t.Settings.LocalRetentionTime = min(s.tiering.LocalRetention(old), t.Settings.RetentionTime)
-	}
-}
-
-// limitKeptLocalRetention lets a local retention that keepLocalRetention may have stored follow a shorter
-// retention, as the default does. The update would otherwise fail because of a value that nobody set.
-func (s *state) limitKeptLocalRetention(t *model.Topic) {
-	set := &t.Settings
-	mayBeDefault := t.Cleanup.Policy != 0 && set.LocalRetentionTime <= tier.DefaultLocalRetention
-	if mayBeDefault && compat.Active(s) >= compat.V4 {
-		set.LocalRetentionTime = min(set.LocalRetentionTime, set.RetentionTime)
 	}
 }
 

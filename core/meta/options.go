@@ -108,9 +108,6 @@ func (s *state) defineTopic(name string, r *call.WithOptions) *model.Error {
 	}
 	t := *s.index.topic[name]
 	t.Labels, t.Cleanup = labels, cleanup
-	if exists {
-		s.keepLocalRetention(old, &t)
-	}
 	update(&t.Token, r.Token)
 	s.putTopic(&t)
 	s.followChunks(&t)

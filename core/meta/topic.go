@@ -236,9 +236,6 @@ func (s *state) updateTopic(r *call.UpdateTopic) *model.Error {
 			"the replicas of topic %q cannot be changed from %d; create a new topic", r.Name, set.Replicas)
 	}
 	*set = settings.Topic.Update(*set, r.Settings)
-	if r.Settings.LocalRetentionTime == 0 {
-		s.limitKeptLocalRetention(&t)
-	}
 	if err := validateRetentions(*set); err != nil {
 		return err
 	}

@@ -52,10 +52,7 @@ func (m *Machine) MaintainTier(given group.Host) {
 	if !ok || !settings.Marked {
 		return
 	}
-	if topic.HoldsChunks() {
-		topic = model.OwnerOf(h.Catalog(), topic)
-	}
-	if d := settings.LocalRetention(topic); d != l.tier.localRetention {
+	if d := tier.LocalRetention(h.Catalog(), topic); d != l.tier.localRetention {
 		l.tier.localRetention = d
 		l.tendAt = min(l.tendAt, m.due(h))
 		m.wake(h, l.tendAt)

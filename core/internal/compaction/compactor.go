@@ -267,7 +267,7 @@ func (c *Compactor) deleteChunks(chunks model.GroupID) model.Mono {
 // a pass would bring all evicted messages back to the disk.
 func (c *Compactor) evictChunks(topic *model.Topic, chunks model.GroupID) model.Mono {
 	e, catalog := &c.evicting, c.h.Catalog()
-	keep := tier.SettingsOf(catalog).LocalRetention(topic)
+	keep := tier.LocalRetention(catalog, topic)
 	if keep == 0 || e.asked || compat.Active(catalog) < compat.V4 {
 		return model.Never
 	}

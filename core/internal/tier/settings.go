@@ -61,16 +61,24 @@ func SettingsOf(c model.Catalog) Settings {
 // Enabled reports whether the cluster uses an object store. It implies cluster version 2.
 func (s Settings) Enabled() bool { return s.FirstTopic != 0 }
 
-// LocalRetention returns how long uploaded messages stay on disk; 0: until retention removes them.
+// LocalRetention returns how long a topic's uploaded messages stay on disk; 0: until retention removes them.
 // The default is not stored in the topic, where it would conflict with a shorter retention.
-func (s Settings) LocalRetention(t *model.Topic) time.Duration {
-	switch {
-	case !s.Enabled(), t.Cleanup.Compacts() && t.Settings.LocalRetentionTime == 0:
-		return 0
-	case t.Settings.LocalRetentionTime == 0 && t.ID >= s.FirstTopic:
-		return min(DefaultLocalRetention, t.Retention())
+func LocalRetention(c model.Catalog, t *model.Topic) time.Duration {
+	settings := SettingsOf(c)
+	if t.HoldsChunks() {
+		t = model.OwnerOf(c, t)
 	}
-	return t.Settings.LocalRetentionTime
+	switch {
+	case !settings.Enabled():
+		return 0
+	case t.Settings.LocalRetentionTime != 0:
+		return t.Settings.LocalRetentionTime
+	case t.ID < settings.FirstTopic:
+		return 0
+	case t.Cleanup.Compacts() && compat.Active(c) < compat.V4:
+		return 0 // the leaders of earlier releases apply no default either
+	}
+	return min(DefaultLocalRetention, t.Retention())
 }
 
 // CheckOpen returns an error while clients must not use the cluster's topics.

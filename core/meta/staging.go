@@ -9,7 +9,7 @@ import (
 )
 
 // A topic that has had scheduled messages has a staging topic, which follows its replication factor
-// and ends with it. Its partition trims its own log and keeps it on disk.
+// and ends with it. Its partition trims its own log.
 
 func (s *state) createStaging(r *call.CreateStaging) *model.Error {
 	t, ok := s.TopicByID(r.Topic)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/host"
@@ -293,9 +294,10 @@ type stagingLog struct {
 	h host.Group
 }
 
-func (s stagingLog) Outbox() *outbox.State { return &s.st.outbox }
-func (s stagingLog) Roll()                 { s.proposeRoll(s.h) }
-func (s stagingLog) Wake()                 { s.wakeTransfers(s.h) }
+func (s stagingLog) LogStart() model.Offset { return s.st.readStart() }
+func (s stagingLog) Outbox() *outbox.State  { return &s.st.outbox }
+func (s stagingLog) Roll()                  { s.proposeRoll(s.h) }
+func (s stagingLog) Wake()                  { s.wakeTransfers(s.h) }
 
 func (s stagingLog) StartsSegment(o model.Offset) bool {
 	_, ok := s.st.segmentAt(o)
@@ -324,6 +326,18 @@ func (s stagingLog) Transfer(t *call.Transfer, done func(ok bool)) {
 	s.transfer(s.h, t, func(_ []model.Offset, err *model.Error) { done(err == nil) })
 }
 
+func (s stagingLog) CanTrim(before model.Offset) bool {
+	if before < s.st.localStart() {
+		// The leaders of earlier releases would try to read the deleted records.
+		return compat.Active(s.h.Catalog()) >= compat.V4
+	}
+	return s.StartsSegment(before)
+}
+
 func (s stagingLog) Trim(before model.Offset) {
-	s.propose(s.h, nobody, command{kind: cmdCompact, offset: before})
+	kind := cmdCompact
+	if before < s.st.localStart() {
+		kind = cmdDelete // the objects follow, as after a deletion of records
+	}
+	s.propose(s.h, nobody, command{kind: kind, offset: before})
 }

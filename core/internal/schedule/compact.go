@@ -27,7 +27,7 @@ func (r *Releaser) closedChunks() []chunk { return r.chunks[:r.chunkAt(r.log.Clo
 
 // surveyDue reports whether to start a survey. It checks at most once per pollEvery, and a call uses up that check.
 func (r *Releaser) surveyDue(h host.Group) bool {
-	if r.trimTo != 0 || r.mayHaveLost() || h.Now() < r.surveyAt {
+	if r.trimTo != 0 || r.mayHaveLost() || r.avoidsStore(h.Now()) || h.Now() < r.surveyAt {
 		return false
 	}
 	r.surveyAt = h.Now().Add(pollEvery)
@@ -46,8 +46,7 @@ func (r *Releaser) planCompaction() {
 		bytes += c.bytes
 		live += c.live
 		atMostHalfPending := 2*live <= bytes
-		// A trim deletes whole segments, so the prefix must end where one starts.
-		if atMostHalfPending && r.log.StartsSegment(c.to) {
+		if atMostHalfPending && r.log.CanTrim(c.to) {
 			r.trimTo = c.to
 			trimmed = bytes
 		}
@@ -73,7 +72,7 @@ func (r *Releaser) readCopies(h host.Group) {
 		r.log.Wake() // the next Advance can trim
 		return
 	}
-	if r.outboxStalled(h.Now()) || !r.copyBytes.Take(r.chunks[i].live) {
+	if r.copiesWait(h.Now()) || r.outboxStalled(h.Now()) || !r.copyBytes.Take(r.chunks[i].live) {
 		return
 	}
 	r.fetch(h, r.copiedTo, r.chunks[i].to, func(records []Record, next model.Offset) {
@@ -89,6 +88,12 @@ func (r *Releaser) readCopies(h host.Group) {
 				Batches: []call.Outgoing{{Topic: r.topic, Batch: batch.Encode(kept, batch.Options{})}}}
 		}
 	})
+}
+
+// copiesWait reports whether the next records of a compaction must not be copied yet.
+func (r *Releaser) copiesWait(now model.Mono) bool {
+	evicted := r.copiedTo < r.log.LocalStart()
+	return evicted && r.avoidsStore(now)
 }
 
 func (r *Releaser) sendCopies(h host.Group) {
@@ -116,7 +121,7 @@ func (r *Releaser) compact(h host.Group) {
 
 	trimmed := r.log.LogStart() >= r.trimTo
 	// Segments can be merged, and a trim to an offset inside a segment has no effect.
-	boundaryLost := !r.log.StartsSegment(r.trimTo)
+	boundaryLost := !r.log.CanTrim(r.trimTo)
 	if trimmed || boundaryLost {
 		r.trimTo = 0
 		return

@@ -10,6 +10,9 @@
 // chunks refills the window. When the start of the log is mostly finished messages, the Releaser
 // appends copies of the pending ones and trims it.
 //
+// The log is evicted under its topic's local retention. While the object store is unavailable, the messages
+// that sort before all evicted ones are still released (outage.go). A new leader must first read the whole log.
+//
 // Invariants:
 //   - A message is released only once the median of the nodes' clocks has reached its due time.
 //   - Messages that are pending together are released in the order of due time, then ID.

@@ -35,7 +35,7 @@ type index struct {
 	readProblem string // why the last read failed, until one succeeds or none is needed
 }
 
-// chunk is a range of whole batches within one segment.
+// chunk is a range of whole batches. On disk, it is within one segment.
 type chunk struct {
 	from, to model.Offset
 	bytes    int
@@ -53,6 +53,9 @@ type pass struct {
 	recount bool // it reads those of them in which a message has finished
 	// unseen is set in a search, which reads all chunks. It has the pending messages that were not found yet.
 	unseen *outbox.Set
+
+	entered chunk  // the chunk that at is within, as it was before the pass
+	failure string // of a read from the object store; the pass then skips the evicted chunks
 }
 
 func (r *Releaser) readBytes() int { return r.limits.WindowBytes / 16 }
@@ -127,6 +130,9 @@ func (r *Releaser) fetch(h host.Group, from, to model.Offset, then func(records 
 		if err != nil && !isGap {
 			r.readProblem = "cannot read the scheduled messages: " + err.Error()
 			r.readAt = h.Now().Add(retryPause)
+			if r.log.LogStart() <= from && from < r.log.LocalStart() {
+				r.storeFailed(h.Now(), from)
+			}
 			return
 		}
 		r.readProblem = ""
@@ -245,6 +251,7 @@ func (r *Releaser) readPass(h host.Group) {
 	r.fetch(h, p.at, r.chunks[i].to, func(records []Record, next model.Offset) {
 		c := &r.chunks[r.chunkAt(p.at)]
 		if p.at == c.from {
+			p.entered = *c
 			// load counts the chunk anew, without the messages that have finished since the last read.
 			c.live = 0
 			c.ids = idRange{}
@@ -259,6 +266,9 @@ func (r *Releaser) readPass(h host.Group) {
 
 func (r *Releaser) passWants(c *chunk) bool {
 	p := r.pass
+	if p.failure != "" && c.from < r.log.LocalStart() {
+		return false
+	}
 	mustLoad := c.earliest.before(p.limit)
 	mustCount := p.survey || (p.recount && c.ids.changed(&r.log.Outbox().Open))
 	searches := p.unseen != nil
@@ -274,6 +284,7 @@ func (r *Releaser) endPass() {
 	if len(r.window.records) > 0 {
 		r.firstAfterPass = r.window.records[0].key()
 	}
+	r.storeProblem = r.pass.failure
 	if r.pass.unseen != nil {
 		r.endSearch()
 	}

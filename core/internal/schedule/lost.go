@@ -66,7 +66,7 @@ func (r *Releaser) mayHaveLost() bool { return r.searchDue || len(r.Lost()) > 0 
 
 // startSearch starts a search pass if one is due, and reports whether it did.
 func (r *Releaser) startSearch(h host.Group, now model.Wall) bool {
-	if !r.searchDue || h.Now() < r.searchAt {
+	if !r.searchDue || r.avoidsStore(h.Now()) || h.Now() < r.searchAt {
 		return false
 	}
 	r.searchDue = false

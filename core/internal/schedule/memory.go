@@ -118,7 +118,8 @@ func (r *Releaser) updateMemory(now model.Mono, wall model.Wall) {
 		r.readSlot.Release()
 	}
 	stalled := r.outboxStalled(now)
-	copying := r.copies != nil || r.copiedTo < r.trimTo || (r.reading && r.trimTo != 0)
+	readsCopies := r.copiedTo < r.trimTo && !r.copiesWait(now)
+	copying := r.copies != nil || readsCopies || (r.reading && r.trimTo != 0)
 	if stalled || readStalled || r.readProblem != "" || !copying {
 		r.copyBytes.Release()
 	}

@@ -47,13 +47,16 @@ type topic struct {
 
 	start, closedEnd model.Offset
 	lost             []model.Offset // reads of them fail
+	evictedEnd       model.Offset
+	storeReads       int // left until the store fails; negative: no limit
+	storeFailures    int
 }
 
 func newNode(t *testing.T, topics int, l Limits) *node {
 	n := &node{t: t, now: 1}
 	n.limits.Windows.Limit, n.limits.Transfers.Limit, n.limits.Reads.Limit = testWindows, testTransfers, testReads
 	for i := range topics {
-		log := &topic{n: n}
+		log := &topic{n: n, storeReads: -1}
 		log.r = NewReleaser(log, &model.Topic{Partitions: []model.GroupID{model.GroupID(i)}}, l, &n.limits)
 		n.topics = append(n.topics, log)
 	}
@@ -71,8 +74,18 @@ func (n *node) Call(g model.GroupID, req call.Request, then func(call.Response, 
 	n.events = append(n.events, func() {
 		n.reads--
 		log := n.topics[g]
+		limit := int(read.MaxMessages)
+		if read.Offset < log.evictedEnd {
+			if log.storeReads == 0 {
+				log.storeFailures++
+				then(nil, model.Errorf(model.Unavailable, "the store is down"))
+				return
+			}
+			log.storeReads--
+			limit = 1 // a read ends with its object
+		}
 		var batches []batch.View
-		for o := read.Offset; len(batches) < int(read.MaxMessages) && !slices.Contains(log.lost, o); o++ {
+		for o := read.Offset; len(batches) < limit && !slices.Contains(log.lost, o); o++ {
 			batches = append(batches, log.batches[o])
 		}
 		if len(batches) == 0 {
@@ -127,6 +140,8 @@ func (anyTopic) Topic(string) (*model.Topic, bool) {
 }
 
 func (l *topic) LogStart() model.Offset               { return l.start }
+func (l *topic) LocalStart() model.Offset             { return max(l.start, l.evictedEnd) }
+func (l *topic) CanTrim(o model.Offset) bool          { return o <= l.evictedEnd || l.StartsSegment(o) }
 func (l *topic) ClosedEnd() model.Offset              { return l.closedEnd }
 func (l *topic) Trim(before model.Offset)             { l.start = before }
 func (l *topic) Next() model.Offset                   { return model.Offset(len(l.batches)) }
@@ -150,11 +165,32 @@ func (l *topic) Transfer(t *call.Transfer, done func(bool)) {
 		l.released = append(l.released, l.due[id])
 	}
 	l.outbox.Open.Close(t.Offsets)
+	if len(t.Offsets) == 0 {
+		l.appendCopies(t.Batches[0].Batch)
+	}
 	l.Wake()
 	n.events = append(n.events, func() {
 		n.inTransit -= bytes
 		done(true)
 	})
+}
+
+func (l *topic) appendCopies(v batch.View) {
+	messages, err := v.Messages(nil)
+	if err != nil {
+		l.n.t.Fatal(err)
+	}
+	for _, m := range messages {
+		copied := batch.Encode([]batch.Message{m}, batch.Options{})
+		copied.Stamp(l.Next(), 0)
+		l.outbox.Open.Close([]model.Offset{l.Next()})
+		l.batches, l.due = append(l.batches, copied), append(l.due, m.EventTime)
+	}
+}
+
+func (l *topic) cancel(ids ...model.Offset) {
+	l.outbox.Open.Close(ids)
+	l.Wake()
 }
 
 func (l *topic) schedule(delay time.Duration, size int) *model.Error {

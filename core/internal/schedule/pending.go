@@ -97,9 +97,10 @@ func (r *Releaser) recountDue(h host.Group) bool {
 		}
 		if open.Count(c.ids.from, c.ids.to) == 0 {
 			c.live = 0
+			c.earliest = never // later messages need not wait for a read of the chunk
 		} else {
 			changed = true
 		}
 	}
-	return changed && r.PendingBytes()+recountMargin > r.limits.PendingBytes
+	return changed && !r.avoidsStore(h.Now()) && r.PendingBytes()+recountMargin > r.limits.PendingBytes
 }

@@ -32,6 +32,8 @@ type Limits struct {
 // Log is the staging partition, at its leader.
 type Log interface {
 	LogStart() model.Offset
+	// LocalStart returns the first offset on disk. Reads below it need the object store.
+	LocalStart() model.Offset
 	ClosedEnd() model.Offset
 	TieredEnd() model.Offset
 	Next() model.Offset
@@ -43,7 +45,9 @@ type Log interface {
 	Outbox() *outbox.State
 	// Transfer proposes a transfer, and calls done once it is refused or its batches are stored.
 	Transfer(t *call.Transfer, done func(ok bool))
-	// Roll and Trim propose to close the active segment, and to delete the segments below an offset.
+	// CanTrim reports whether Trim works for an offset that starts a batch. On disk, it must start a segment.
+	CanTrim(before model.Offset) bool
+	// Roll and Trim propose to close the active segment, and to delete the records below an offset.
 	Roll()
 	Trim(before model.Offset)
 	// Wake asks for a call of Advance.
@@ -59,6 +63,7 @@ type Releaser struct {
 	index
 	memory
 	losses
+	outage
 	stopped bool
 
 	// Messages that are due up to cutoff can be released: all that were stored by then are indexed.
@@ -94,6 +99,9 @@ func (r *Releaser) Advance(h host.Group) model.Mono {
 		return h.Now().Add(pollEvery)
 	}
 	r.dropTrimmed()
+	if r.unloaded.due > now+passAhead {
+		r.storeProblem = "" // no message needs the skipped chunks yet
+	}
 	if r.Problem() == "" {
 		r.troubledSince = now
 	}
@@ -266,7 +274,9 @@ func (r *Releaser) Overdue(now model.Wall) time.Duration {
 }
 
 // Problem returns why pending messages cannot be read, or "".
-func (r *Releaser) Problem() string { return cmp.Or(r.readProblem, r.recordProblem, r.lostProblem()) }
+func (r *Releaser) Problem() string {
+	return cmp.Or(r.readProblem, r.storeProblem, r.recordProblem, r.lostProblem())
+}
 
 // Audit checks the Releaser's counters and limits.
 func (r *Releaser) Audit(a *audit.Report) {

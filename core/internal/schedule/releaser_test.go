@@ -37,11 +37,12 @@ type oneRecordLog struct {
 	outbox outbox.State
 }
 
-func (l *oneRecordLog) LogStart() model.Offset  { return l.start }
-func (l *oneRecordLog) ClosedEnd() model.Offset { return 1 }
-func (l *oneRecordLog) Next() model.Offset      { return 1 }
-func (l *oneRecordLog) Outbox() *outbox.State   { return &l.outbox }
-func (l *oneRecordLog) Wake()                   {}
+func (l *oneRecordLog) LogStart() model.Offset   { return l.start }
+func (l *oneRecordLog) LocalStart() model.Offset { return l.start }
+func (l *oneRecordLog) ClosedEnd() model.Offset  { return 1 }
+func (l *oneRecordLog) Next() model.Offset       { return 1 }
+func (l *oneRecordLog) Outbox() *outbox.State    { return &l.outbox }
+func (l *oneRecordLog) Wake()                    {}
 
 func TestAFailedReadIsAProblemOnlyWhileItsRecordsAreNeeded(t *testing.T) {
 	// The only message was canceled before a pass loaded it, so its chunk still asks for a read.

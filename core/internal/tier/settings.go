@@ -62,12 +62,21 @@ func SettingsOf(c model.Catalog) Settings {
 func (s Settings) Enabled() bool { return s.FirstTopic != 0 }
 
 // LocalRetention returns how long a topic's uploaded messages stay on disk; 0: until retention removes them.
-// The default is not stored in the topic, where it would conflict with a shorter retention.
+// A hidden topic follows its owner. The default is not stored in the topic, where it would conflict with
+// a shorter retention.
 func LocalRetention(c model.Catalog, t *model.Topic) time.Duration {
-	settings := SettingsOf(c)
-	if t.HoldsChunks() {
-		t = model.OwnerOf(c, t)
+	owner := model.OwnerOf(c, t)
+	keep := ownLocalRetention(c, owner)
+	// Scheduled messages can be older than the retention. They stay on disk if all of their topic does.
+	// Before version 4, a leader could not trim them once they are evicted.
+	if t.IsStaging() && (keep >= owner.Retention() || compat.Active(c) < compat.V4) {
+		return 0
 	}
+	return keep
+}
+
+func ownLocalRetention(c model.Catalog, t *model.Topic) time.Duration {
+	settings := SettingsOf(c)
 	switch {
 	case !settings.Enabled():
 		return 0

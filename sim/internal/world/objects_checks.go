@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
@@ -196,7 +195,7 @@ func (b *Objects) checkResponse(request call.Client, result call.ClientResult, e
 		b.w.Violate(lossIsReal, "%T failed: %v", request, err)
 	}
 	switch request.(type) {
-	case *call.Fetch, *call.Pull, *call.Seek, *call.CreateSubscriptionCall, *call.Redrive:
+	case *call.Fetch, *call.Pull, *call.Seek, *call.CreateSubscriptionCall, *call.Redrive, *call.ListScheduled:
 	default:
 		b.w.Violate(outageIsIsolated, "%T failed: %v", request, err)
 	}
@@ -223,8 +222,10 @@ func (b *Objects) Unfinished() string {
 		}
 		// A restored log can be ahead of all clocks, because those of its source may have jumped.
 		t, _ := cat.TopicByID(g.Topic)
-		evicts := model.OwnerOf(cat, t).Settings.LocalRetentionTime > 0 && !t.IsStaging()
-		evicts = evicts && model.OwnerOf(cat, t).Settings.LocalRetentionTime <= time.Minute // the default outlasts a run
+		owner := model.OwnerOf(cat, t)
+		local := owner.Settings.LocalRetentionTime
+		staysOnDisk := t.IsStaging() && (local >= owner.Retention() || compat.Active(cat) < compat.V4)
+		evicts := local > 0 && !staysOnDisk
 		if evicts && b.w.ClocksAgree() && !b.Restored && m.LocalStart() < m.Next() {
 			return fmt.Sprintf("tiering: group %d has not evicted [%d, %d)", g.ID, m.LocalStart(), m.Next())
 		}

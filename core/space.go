@@ -10,6 +10,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
+	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/replica"
@@ -18,8 +19,12 @@ import (
 // A disk is low below Limits.FreeLow, and until it has FreeHigh again; each node says so in its
 // packets, along with its room for batches. A leader takes a batch only if it and a quorum have room
 // for it on disks that are not low. A replica takes no batches that the disk budget has no room for.
-// All else goes on: acks and deletes are small, and retention makes room. So does compaction, whose
-// chunks need only room in the disk budget.
+// All else goes on: acks and deletes are small, and retention makes room. So do compaction and the
+// trimming of scheduled messages, whose copies need only room in the disk budget.
+
+// spaceAdvice lists the ways to make room. The topic that fails need not be the one that fills the disk.
+const spaceAdvice = "enlarge the disk, delete a topic, cancel scheduled messages, " +
+	"or shorten the retention of a topic that is not compacted"
 
 // sizeText writes a number of bytes for people.
 func sizeText(n uint64) string {
@@ -41,24 +46,66 @@ func (s *Shard) diskSpace(ev DiskSpace) {
 	s.reclaimSpace()
 }
 
-// reclaimSpace tells the compacted partitions that this node leads whether low disks stop their publishes.
+// reclaimSpace tells the partitions that free space by copying how far low disks restrict them.
 func (s *Shard) reclaimSpace() {
 	for _, m := range s.members {
 		p, ok := m.partition()
 		if !ok || !p.LeadsCompaction() {
 			continue
 		}
-		full := s.quorumNeeds(m, s.lowDisk) != nil
-		if changed := p.SetDisksFull(m, full); changed {
+		if changed := p.SetDiskPressure(m, s.diskPressure(m)); changed {
 			s.touch(m)
 		}
 	}
 }
 
-// holdsChunks reports whether a group's batches are written by compaction, which then deletes their originals.
-func holdsChunks(m *member) bool {
+func (s *Shard) diskPressure(m *member) diskspace.Pressure {
+	switch {
+	case s.quorumNeeds(m, s.lowDisk) == nil:
+		return diskspace.NoPressure
+	case s.quorumNeeds(m, s.lowDiskWithout(s.space.MayStartRelease)) == nil:
+		return diskspace.LowPressure
+	}
+	return diskspace.HighPressure
+}
+
+// lowDiskWithout returns a test for the nodes whose disk is low and lacks enough room.
+func (s *Shard) lowDiskWithout(enough func(diskspace.Room) bool) func(model.NodeID) bool {
+	return func(n model.NodeID) bool {
+		switch {
+		case !s.lowDisk(n):
+			return false
+		case n == s.cfg.Self:
+			return !enough(s.space.Room())
+		}
+		return !enough(s.peers.get(n).room)
+	}
+}
+
+// refusesBatch returns a test for the nodes whose disk is too low for a batch.
+func (s *Shard) refusesBatch(m *member, b []byte) func(model.NodeID) bool {
 	t, ok := m.Catalog().TopicByID(m.g.group.Topic)
-	return ok && t.HoldsChunks()
+	if !ok {
+		return s.lowDisk
+	}
+	fromStaging := sentByStaging(m.Catalog(), t, b)
+	switch {
+	case t.HoldsChunks(), fromStaging && t.IsStaging():
+		return func(model.NodeID) bool { return false } // the originals of these copies are deleted next
+	case fromStaging:
+		return s.lowDiskWithout(s.space.MayStoreRelease)
+	}
+	return s.lowDisk
+}
+
+// sentByStaging reports whether a batch for a topic comes from the log of that topic's scheduled messages.
+func sentByStaging(c model.Catalog, t *model.Topic, b []byte) bool {
+	v, err := batch.ParseHeader(b)
+	if err != nil {
+		return false
+	}
+	staging, ok := c.Topic(model.StagingName(t.StagedTopic()))
+	return ok && v.Producer() == outbox.Producer(staging.Partitions[0])
 }
 
 func (s *Shard) updateDiskLow() {
@@ -67,8 +114,8 @@ func (s *Shard) updateDiskLow() {
 	case s.diskLow && !was:
 		s.cfg.Probe.Hit(probe.DiskLow)
 		s.note("the disk is nearly full (%s free; see --disk-low and --disk-high): publishes that need this node are "+
-			"rejected, and its replicas fall behind when no more messages fit: shorten retention, delete a topic, or "+
-			"enlarge the disk; too few free inodes count as 0 bytes", free)
+			"rejected, and its replicas fall behind when no more messages fit: %s; "+
+			"too few free inodes count as 0 bytes", free, spaceAdvice)
 		s.makeRoom()
 	case was && !s.diskLow:
 		s.cfg.Probe.Hit(probe.DiskRoom)
@@ -231,18 +278,22 @@ func disksAre(nodes []string) string {
 }
 
 // room says why a group does not take a batch; nil if it does, and then the space is reserved.
-func (s *Shard) room(m *member, batchBytes int) *model.Error {
+func (s *Shard) room(m *member, b []byte) *model.Error {
+	batchBytes := len(b)
 	if s.segmentsFull(batchBytes) {
 		return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
 			"the disk of node %s cannot keep up with segment writes", s.cfg.Self)
 	}
-	freesSpace := holdsChunks(m)
-	if low := s.quorumNeeds(m, s.lowDisk); low != nil && !freesSpace {
+	tooLow := s.lowDisk
+	if len(nodesOf(m, s.lowDisk)) > 0 { // spares other publishes the look-ups
+		tooLow = s.refusesBatch(m, b)
+	}
+	if low := s.quorumNeeds(m, tooLow); low != nil {
 		if !s.diskLow {
 			s.cfg.Probe.Hit(probe.OthersDisksLow)
 		}
 		return model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, time.Second,
-			"%s nearly full: free space, or shorten retention; publishing resumes automatically", disksAre(low))
+			"%s nearly full: %s; publishing resumes automatically", disksAre(low), spaceAdvice)
 	}
 	cost := diskspace.EntryCost(batchBytes)
 	for _, verdict := range [...]diskspace.Verdict{diskspace.Full, diskspace.Later} {
@@ -251,7 +302,7 @@ func (s *Shard) room(m *member, batchBytes int) *model.Error {
 			if p == nil || !s.peers.reachable(p) {
 				return false
 			}
-			return (p.diskLow && !freesSpace) || s.space.Fits(cost, p.room) >= verdict
+			return tooLow(n) || s.space.Fits(cost, p.room) >= verdict
 		})
 		if short != nil {
 			return noRoom(verdict, short, batchBytes)

@@ -5,6 +5,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/compaction"
+	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/logtime"
@@ -23,24 +24,33 @@ func (m *Machine) Chunks() ([]compaction.Chunk, model.Offset) {
 
 // CompactionStatus returns nil unless this replica leads a partition of a topic that was ever compacted.
 func (m *Machine) CompactionStatus() *call.CompactionStatus {
-	if !m.LeadsCompaction() {
+	if m.lead == nil || m.lead.compactor == nil {
 		return nil
 	}
 	return m.lead.compactor.Status()
 }
 
-// LeadsCompaction reports whether CompactionStatus has a result.
-func (m *Machine) LeadsCompaction() bool { return m.lead != nil && m.lead.compactor != nil }
+// LeadsCompaction reports whether this replica leads a partition that frees space by copying the
+// messages that survive: a compacted one, or the log of scheduled messages.
+func (m *Machine) LeadsCompaction() bool {
+	return m.lead != nil && (m.lead.compactor != nil || m.lead.transfers.releaser != nil)
+}
 
-// SetDisksFull says whether low disks stop the partition's publishes, and reports whether that started any work.
-// While they do, every message that is old enough is compacted. The caller has checked LeadsCompaction.
-func (m *Machine) SetDisksFull(given group.Host, full bool) bool {
+// SetDiskPressure says how far low disks restrict the partition, and reports whether that started any work.
+// While they do, it frees all the space that it can. The caller has checked LeadsCompaction.
+func (m *Machine) SetDiskPressure(given group.Host, pressure diskspace.Pressure) bool {
 	h, l := m.host.Of(given), m.lead
+	full := pressure != diskspace.NoPressure
 	topic, ok := h.Catalog().TopicByID(m.cfg.Topic)
+	copies := ok && (topic.Cleanup.Compacts() || topic.IsStaging())
 	// Without publishes, the open segment would close only at its age limit.
-	rolls := full && ok && topic.Cleanup.Compacts() && l.activeBytes > 0
+	rolls := full && copies && l.activeBytes > 0
 	if rolls {
 		m.proposeRoll(h)
+	}
+	if releaser := l.transfers.releaser; releaser != nil {
+		changed := releaser.SetDiskPressure(pressure)
+		return rolls || changed
 	}
 	changed := l.compactor.SetDisksFull(full)
 	if changed {

@@ -23,7 +23,7 @@ func (b *Budget) Fits(bytes uint64, peer Room) Verdict {
 	if b.free == math.MaxInt64 { // without measurements, it only grows
 		recent = 0
 	}
-	switch room := uint64(peer-1) << 10; {
+	switch room := peer.bytes(); {
 	case peer == 0 || bytes+recent <= room:
 		return Reserved
 	case bytes <= room+recent:
@@ -31,3 +31,25 @@ func (b *Budget) Fits(bytes uint64, peer Room) Verdict {
 	}
 	return Full
 }
+
+// Pressure says how far low disks restrict a partition.
+type Pressure uint8
+
+// The values of Pressure.
+const (
+	NoPressure   Pressure = iota
+	LowPressure           // publishes fail
+	HighPressure          // no release of scheduled messages may start either
+)
+
+// A release frees space only later, when its messages are trimmed in both of their logs. So it leaves
+// a part of a low disk to the copies that come before a trim. It needs more room to start than to be stored,
+// because a release that is refused blocks those copies.
+
+// MayStartRelease reports whether a node with a low disk has room for another release.
+func (b *Budget) MayStartRelease(room Room) bool { return room.bytes() >= b.low/4 }
+
+// MayStoreRelease reports whether a node with a low disk has room for a release that has started.
+func (b *Budget) MayStoreRelease(room Room) bool { return room.bytes() >= b.low/8 }
+
+func (r Room) bytes() uint64 { return uint64(max(r, 1)-1) << 10 }

@@ -1,6 +1,8 @@
 package schedule
 
 import (
+	"slices"
+
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
@@ -11,6 +13,8 @@ import (
 // compactor is a Releaser's work on the size of the log. A survey counts the pending records
 // whenever the closed segments have doubled or the pending messages have halved. A compaction then
 // removes the longest prefix of which at most half is pending.
+//
+// On low disks, any finished message causes a count, and a compaction trims each segment before it copies the next.
 type compactor struct {
 	surveyAt        model.Mono
 	surveyedBytes   int // of the closed segments that remained
@@ -34,6 +38,9 @@ func (r *Releaser) surveyDue(h host.Group) bool {
 	bytes := 0
 	for _, c := range r.closedChunks() {
 		bytes += c.bytes
+	}
+	if r.disksLow() {
+		return bytes > 0 && (bytes != r.surveyedBytes || r.Pending() != r.surveyedPending)
 	}
 	logDoubled := bytes >= 2*r.surveyedBytes
 	pendingHalved := 2*r.Pending() <= r.surveyedPending
@@ -93,7 +100,25 @@ func (r *Releaser) readCopies(h host.Group) {
 // copiesWait reports whether the next records of a compaction must not be copied yet.
 func (r *Releaser) copiesWait(now model.Mono) bool {
 	evicted := r.copiedTo < r.log.LocalStart()
+	if r.disksLow() {
+		// A copy of evicted records takes space and frees none.
+		return evicted || r.nextTrim() <= r.copiedTo
+	}
 	return evicted && r.avoidsStore(now)
+}
+
+// nextTrim returns the offset of a compaction's next trim. Low disks have no room for all copies at once.
+func (r *Releaser) nextTrim() model.Offset {
+	if !r.disksLow() {
+		return r.trimTo
+	}
+	copied := r.chunks[:r.chunkAt(min(r.copiedTo, r.trimTo))]
+	for _, c := range slices.Backward(copied) {
+		if r.log.CanTrim(c.to) {
+			return c.to
+		}
+	}
+	return r.trimTo
 }
 
 func (r *Releaser) sendCopies(h host.Group) {
@@ -112,7 +137,8 @@ func (r *Releaser) compact(h host.Group) {
 	if r.trimTo == 0 {
 		return
 	}
-	copiesStored := r.copiedTo >= r.trimTo && r.copies == nil
+	before := r.nextTrim()
+	copiesStored := r.copiedTo >= before && r.copies == nil
 	// The trim drops the originals' chunks, so a pass must be able to find the copies in others.
 	copiesIndexed := r.indexed >= r.copiesEnd
 	if !copiesStored || !copiesIndexed {
@@ -141,5 +167,5 @@ func (r *Releaser) compact(h host.Group) {
 	}
 	// Nothing reports a lost proposal, so it is repeated until the log's start has moved.
 	r.proposeAt = h.Now().Add(pollEvery)
-	r.log.Trim(r.trimTo)
+	r.log.Trim(before)
 }

@@ -10,6 +10,9 @@
 // chunks refills the window. When the start of the log is mostly finished messages, the Releaser
 // appends copies of the pending ones and trims it.
 //
+// Copies and releases go on while low disks stop publishes. Releases pause first, so that the copies
+// find room (package diskspace).
+//
 // The log is evicted under its topic's local retention. While the object store is unavailable, the messages
 // that sort before all evicted ones are still released (outage.go). A new leader must first read the whole log.
 //

@@ -270,7 +270,9 @@ func (r *Releaser) passWants(c *chunk) bool {
 		return false
 	}
 	mustLoad := c.earliest.before(p.limit)
-	mustCount := p.survey || (p.recount && c.ids.changed(&r.log.Outbox().Open))
+	// On low disks a survey can be due every second, so it skips the chunks whose counts are still right.
+	countsAll := p.survey && !r.disksLow()
+	mustCount := countsAll || ((p.survey || p.recount) && c.ids.changed(&r.log.Outbox().Open))
 	searches := p.unseen != nil
 	return searches || mustLoad || (mustCount && c.live > 0)
 }

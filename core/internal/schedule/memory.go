@@ -125,7 +125,7 @@ func (r *Releaser) updateMemory(now model.Mono, wall model.Wall) {
 	}
 
 	// A slow read keeps this claim. Its message would otherwise be evicted on arrival, every time.
-	oversizedDue := first.size > r.share() && first.due <= wall && r.readProblem == ""
+	oversizedDue := first.size > r.share() && first.due <= wall && r.readProblem == "" && !r.releasesPaused()
 	switch {
 	case stalled:
 		r.releaseBytes.Release()

@@ -33,7 +33,7 @@ type node struct {
 	mostReads, mostInTransit, mostLoaded int
 }
 
-// topic is a staging log of at most one closed segment, with one message per batch.
+// topic is a staging log with one message per batch.
 type topic struct {
 	Log
 	n        *node
@@ -47,6 +47,7 @@ type topic struct {
 
 	start, closedEnd model.Offset
 	lost             []model.Offset // reads of them fail
+	rolls            []model.Offset // further starts of segments
 	evictedEnd       model.Offset
 	storeReads       int // left until the store fails; negative: no limit
 	storeFailures    int
@@ -139,17 +140,27 @@ func (anyTopic) Topic(string) (*model.Topic, bool) {
 	return &model.Topic{Name: model.StagingName("t"), Partitions: make([]model.GroupID, 1)}, true
 }
 
-func (l *topic) LogStart() model.Offset               { return l.start }
-func (l *topic) LocalStart() model.Offset             { return max(l.start, l.evictedEnd) }
-func (l *topic) CanTrim(o model.Offset) bool          { return o <= l.evictedEnd || l.StartsSegment(o) }
-func (l *topic) ClosedEnd() model.Offset              { return l.closedEnd }
-func (l *topic) Trim(before model.Offset)             { l.start = before }
-func (l *topic) Next() model.Offset                   { return model.Offset(len(l.batches)) }
-func (l *topic) StartsSegment(o model.Offset) bool    { return o == 0 || o == l.closedEnd }
-func (l *topic) SegmentEnd(model.Offset) model.Offset { return l.Next() }
-func (l *topic) BytesFrom(o model.Offset) uint64      { return uint64(len(slices.Concat(l.batches[o:]...))) }
-func (l *topic) Outbox() *outbox.State                { return &l.outbox }
-func (l *topic) Wake()                                { l.wakeAt = l.n.now }
+func (l *topic) LogStart() model.Offset          { return l.start }
+func (l *topic) LocalStart() model.Offset        { return max(l.start, l.evictedEnd) }
+func (l *topic) CanTrim(o model.Offset) bool     { return o <= l.evictedEnd || l.StartsSegment(o) }
+func (l *topic) ClosedEnd() model.Offset         { return l.closedEnd }
+func (l *topic) Trim(before model.Offset)        { l.start = before }
+func (l *topic) Next() model.Offset              { return model.Offset(len(l.batches)) }
+func (l *topic) BytesFrom(o model.Offset) uint64 { return uint64(len(slices.Concat(l.batches[o:]...))) }
+func (l *topic) Outbox() *outbox.State           { return &l.outbox }
+func (l *topic) Wake()                           { l.wakeAt = l.n.now }
+
+func (l *topic) StartsSegment(o model.Offset) bool {
+	return o == 0 || o == l.closedEnd || slices.Contains(l.rolls, o)
+}
+
+func (l *topic) SegmentEnd(o model.Offset) model.Offset {
+	o++
+	for o < l.Next() && !l.StartsSegment(o) {
+		o++
+	}
+	return o
+}
 
 func (l *topic) Transfer(t *call.Transfer, done func(bool)) {
 	if l.stalled {

@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
@@ -64,7 +65,8 @@ type Releaser struct {
 	memory
 	losses
 	outage
-	stopped bool
+	stopped  bool
+	pressure diskspace.Pressure
 
 	// Messages that are due up to cutoff can be released: all that were stored by then are indexed.
 	// It moves to markTime once the index reaches markEnd.
@@ -89,6 +91,21 @@ func NewReleaser(log Log, staging *model.Topic, l Limits, node *nodelimit.Schedu
 		memory: newMemory(node, log.Wake),
 		index:  index{indexed: log.LogStart(), unloaded: never}, cutoff: math.MinInt64, markTime: math.MinInt64}
 }
+
+// SetDiskPressure says how far low disks restrict the log, and reports whether that has changed.
+func (r *Releaser) SetDiskPressure(pressure diskspace.Pressure) bool {
+	if pressure == r.pressure {
+		return false
+	}
+	r.pressure = pressure
+	r.log.Wake()
+	return true
+}
+
+func (r *Releaser) disksLow() bool { return r.pressure != diskspace.NoPressure }
+
+// releasesPaused reports whether the remaining disk space is kept for a compaction's copies.
+func (r *Releaser) releasesPaused() bool { return r.pressure == diskspace.HighPressure }
 
 // Advance does the work that is possible now, and returns when to call it again at the latest.
 func (r *Releaser) Advance(h host.Group) model.Mono {
@@ -169,6 +186,9 @@ func (r *Releaser) release(h host.Group) bool {
 		return false
 	}
 	r.recordProblem = "" // the message may have been canceled
+	if r.releasesPaused() {
+		return false
+	}
 	due, full := r.claimDue()
 	topic, _ := h.Catalog().Topic(staging.StagedTopic())
 	partitions := uint32(len(topic.Partitions))
@@ -267,15 +287,23 @@ func (r *Releaser) transfer(h host.Group, t *call.Transfer, succeeded func()) {
 
 // Overdue returns how long the earliest known message has been due, or the log has been unreadable.
 func (r *Releaser) Overdue(now model.Wall) time.Duration {
+	since := min(now, r.first().due)
 	if r.Problem() != "" { // messages that cannot be read may be due
-		return time.Duration(now - min(now, r.troubledSince))
+		since = min(since, r.troubledSince)
 	}
-	return time.Duration(now - min(now, r.first().due))
+	return time.Duration(now - since)
 }
 
-// Problem returns why pending messages cannot be read, or "".
+// Problem returns why pending messages cannot be read or released, or "".
 func (r *Releaser) Problem() string {
-	return cmp.Or(r.readProblem, r.storeProblem, r.recordProblem, r.lostProblem())
+	return cmp.Or(r.readProblem, r.storeProblem, r.recordProblem, r.lostProblem(), r.spaceProblem())
+}
+
+func (r *Releaser) spaceProblem() string {
+	if r.releasesPaused() && r.first().due <= r.cutoff {
+		return "due messages wait for disk space; see tapedeck cluster status"
+	}
+	return ""
 }
 
 // Audit checks the Releaser's counters and limits.

@@ -175,3 +175,19 @@ func TestRedriveIntoACompactedTopic(t *testing.T) {
 		t.Errorf("the target is not compacted, but:\n%s", out)
 	}
 }
+
+func TestCompactedDeadLetterTopic(t *testing.T) {
+	t.Parallel()
+	s := singleNode(t)
+	const warning = "warning: topic c is compacted, so a dead letter is lost"
+	s.ok("", "topic create c --replicas 1 --cleanup compact")
+	s.ok("", "subscription create t/failed --max-attempts 1 --dead-letter-topic c", warning)
+	s.ok("", "subscription create t/other")
+	s.ok("", "subscription update t/other --max-attempts 1 --dead-letter-topic c", warning)
+	s.ok("", "topic get c", warning)
+
+	s.ok("b=1\na=1\na=2\n", "pub c --key-separator = --attribute tapedeck.dead-letter.topic=t")
+	s.awaitCompacted("3")
+	s.fails("dlq redrive c 0/1", "no message at offset 1")
+	s.ok("", "dlq redrive c", "sent 2 messages back")
+}

@@ -143,6 +143,8 @@ type redriving struct {
 	keyless map[model.TopicID]model.Partition
 }
 
+var errCompacted = errors.New("compaction has removed it")
+
 // letter is a decoded dead letter.
 type letter struct {
 	batch.Message
@@ -196,7 +198,7 @@ func decodeLetters(views []batch.View, offsets []model.Offset, unpack batch.Unpa
 			break
 		}
 		if len(holding) == 0 {
-			letters = append(letters, letter{offset: offset, err: errors.New("compaction has removed it")})
+			letters = append(letters, letter{offset: offset, err: errCompacted})
 			continue
 		}
 		messages, err := slicer.Messages(holding[0], offset, offset+1)
@@ -228,10 +230,14 @@ func (r *redriving) transfer(letters []letter, open *call.OpenOffsets) {
 		if stop != nil || l.err == nil && !batches.Add(to, l.Message) {
 			break
 		}
-		if t.Offsets = append(t.Offsets, l.offset); l.err == nil {
+		t.Offsets = append(t.Offsets, l.offset)
+		switch {
+		case l.err == nil:
 			out.Redriven++
 			r.warnOfCompaction(out, to.Topic)
-		} else {
+		case errors.Is(l.err, errCompacted) && !t.Again:
+			// Like a letter that retention has removed, it is not left for the caller to deal with.
+		default:
 			out.Skipped = append(out.Skipped, call.SkippedLetter{Offset: l.offset, Reason: l.err.Error()})
 		}
 	}

@@ -73,6 +73,7 @@ func (c *subscriptionCreateCmd) run(ctx context.Context, cl *client.Client, p *p
 	if err != nil {
 		return err
 	}
+	warnOfDeadLetterTopic(ctx, cl, p.std, c.DeadLetter)
 	return p.value(resp, "subscription %s begins at %s", c.Ref, c.From)
 }
 
@@ -249,7 +250,23 @@ func (c *subscriptionUpdateCmd) run(ctx context.Context, cl *client.Client, p *p
 	req.Subscription = c.Ref
 	return c.apply(p.std, p, "subscription "+c.Ref,
 		func() ([]setting, error) { return subscriptionSettings(ctx, cl, c.Ref) },
-		func() (proto.Message, error) { return cl.UpdateSubscription(ctx, req) })
+		func() (proto.Message, error) {
+			resp, err := cl.UpdateSubscription(ctx, req)
+			if err == nil {
+				warnOfDeadLetterTopic(ctx, cl, p.std, req.GetDeadLetterTopic())
+			}
+			return resp, err
+		})
+}
+
+// warnOfDeadLetterTopic prints the warnings of a dead-letter topic, if one is given and the caller may read them.
+func warnOfDeadLetterTopic(ctx context.Context, cl *client.Client, std *cli.Stdio, topic string) {
+	if topic == "" {
+		return
+	}
+	if t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topic}); err == nil {
+		warn(std, t.GetWarnings())
+	}
 }
 
 // given is a flag's duration; nil: it was not given.

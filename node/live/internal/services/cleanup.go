@@ -91,6 +91,16 @@ func storedPolicyWarnings(t *model.Topic) []string {
 	return policyWarnings(c.Policy, s, c)
 }
 
+// cleanupWarnings returns the warnings about a topic's cleanup settings.
+func cleanupWarnings(r *call.GetTopicResult) []string {
+	warnings := storedPolicyWarnings(&r.Topic)
+	if r.Topic.Cleanup.Compacts() && len(r.DeadLetterSources) > 0 {
+		warnings = append(warnings, "topic "+r.Topic.Name+" is compacted, so a dead letter is lost once "+
+			"a later one has its key; use the cleanup policy delete to keep them all")
+	}
+	return warnings
+}
+
 // changeWarnings returns the warnings for the settings of a request that has succeeded.
 func (d *Dispatcher) changeWarnings(ctx context.Context, topic string, s model.TopicSettings, c model.Cleanup,
 ) []string {

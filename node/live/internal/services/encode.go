@@ -246,7 +246,7 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 		RetentionBytes: t.RetentionBytes, LocalRetentionTime: t.LocalRetentionTime,
 		MaxMessageBytes: t.MaxMessageBytes, Owner: t.Owner, CreateTime: t.CreateTime,
 		MapVersion: r.Topic.MapVersion, Labels: t.Labels, ExtendedRetentionTime: t.ExtendedRetentionTime,
-		DeadLetterSources: r.DeadLetterSources, Cleanup: t.Cleanup, Warnings: storedPolicyWarnings(&r.Topic),
+		DeadLetterSources: r.DeadLetterSources, Cleanup: t.Cleanup, Warnings: cleanupWarnings(r),
 		Durability: &tapedeckv1.Durability{
 			CopiesAtAck: survived + 1, LossesSurvived: survived, LossesWhileAvailable: survived,
 			SurvivesRackLoss: r.SurvivesRackLoss, RackRisk: r.RackRisk, LossesToleratedNow: &now,

@@ -94,7 +94,11 @@ func (e *exporter) exportScheduled(ctx context.Context, t *model.Topic) error {
 	e.std.Notef("%s: exported %s", t.Name, cli.Count(len(exported), "scheduled message"))
 	if pending := p.Pending(); uint64(len(exported)) < pending {
 		e.lacksScheduled = true
-		e.std.Notef("warning: %s: %d are pending, and the others are not on this disk", t.Name, pending)
+		where := "not on this disk"
+		if p.LogStart < p.LocalStart {
+			where = "in the object store; use tapedeck restore"
+		}
+		e.std.Notef("warning: %s: %d are pending, and the others are %s", t.Name, pending, where)
 	}
 	return nil
 }

@@ -157,7 +157,8 @@ func (r *Releaser) compact(h host.Group) {
 	}
 
 	// A restore must find each pending message, so the originals stay until the copies are uploaded.
-	awaitsUpload := tier.SettingsOf(h.Catalog()).Enabled() && r.log.TieredEnd() < r.copiesEnd
+	hasStore := tier.SettingsOf(h.Catalog()).Enabled()
+	awaitsUpload := hasStore && r.log.TieredEnd() < r.copiesEnd
 	if awaitsUpload {
 		if r.log.ClosedEnd() < r.copiesEnd { // only closed segments are uploaded
 			r.proposeAt = h.Now().Add(pollEvery)
@@ -167,5 +168,6 @@ func (r *Releaser) compact(h host.Group) {
 	}
 	// Nothing reports a lost proposal, so it is repeated until the log's start has moved.
 	r.proposeAt = h.Now().Add(pollEvery)
+	r.checkTrim(before, hasStore)
 	r.log.Trim(before)
 }

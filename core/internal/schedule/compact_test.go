@@ -91,3 +91,19 @@ func TestPausedReleaseIsReported(t *testing.T) {
 	n.run(time.Second)
 	log.expect(1)
 }
+
+func TestOriginalsStayUntilTheirCopiesAreUploaded(t *testing.T) {
+	n, log := segmentedLog(t, 1)
+	n.catalog.tiering.FirstTopic = 1
+	log.tieredEnd = 2
+	log.cancel(0)
+	n.run(5 * time.Second)
+	if log.start != 0 || log.closedEnd != 3 {
+		t.Fatalf("before the upload, the closed segments are [%d, %d)", log.start, log.closedEnd)
+	}
+	log.tieredEnd = 3
+	n.run(2 * pollEvery)
+	if log.start != 2 {
+		t.Errorf("after the upload, the log starts at %d", log.start)
+	}
+}

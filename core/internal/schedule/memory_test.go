@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -29,6 +30,9 @@ type node struct {
 	topics []*topic
 	events []func() // of the next step
 
+	catalog     anyTopic
+	timeUnknown bool
+
 	reads, inTransit                     int
 	mostReads, mostInTransit, mostLoaded int
 }
@@ -44,10 +48,13 @@ type topic struct {
 	stalled  bool         // its transfers never end
 	released []model.Wall // the due times, in the order of release
 	due      []model.Wall // by offset
+	sent     []call.Outgoing
+	refusals int // of the next transfers
 
 	start, closedEnd model.Offset
 	lost             []model.Offset // reads of them fail
 	rolls            []model.Offset // further starts of segments
+	tieredEnd        model.Offset
 	evictedEnd       model.Offset
 	storeReads       int // left until the store fails; negative: no limit
 	storeFailures    int
@@ -65,8 +72,8 @@ func newNode(t *testing.T, topics int, l Limits) *node {
 }
 
 func (n *node) Now() model.Mono                 { return n.now }
-func (n *node) ClusterTime() (model.Wall, bool) { return model.Wall(n.now), true }
-func (n *node) Catalog() model.Catalog          { return anyTopic{} }
+func (n *node) ClusterTime() (model.Wall, bool) { return model.Wall(n.now), !n.timeUnknown }
+func (n *node) Catalog() model.Catalog          { return n.catalog }
 
 func (n *node) Call(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
 	read := req.(*call.Read)
@@ -130,19 +137,27 @@ func (n *node) check() {
 	}
 }
 
-type anyTopic struct{ model.Catalog }
+type anyTopic struct {
+	model.Catalog
+	tiering    tier.Settings
+	partitions int // 0: one
+}
+
+func (c anyTopic) Tiering() tier.Settings { return c.tiering }
 
 func (anyTopic) Version() uint64 { return 1 }
 
 func (c anyTopic) TopicByID(model.TopicID) (*model.Topic, bool) { return c.Topic("t") }
 
-func (anyTopic) Topic(string) (*model.Topic, bool) {
-	return &model.Topic{Name: model.StagingName("t"), Partitions: make([]model.GroupID, 1)}, true
+func (c anyTopic) Topic(string) (*model.Topic, bool) {
+	return &model.Topic{Name: model.StagingName("t"), Partitions: make([]model.GroupID, max(1, c.partitions))}, true
 }
 
 func (l *topic) LogStart() model.Offset          { return l.start }
 func (l *topic) LocalStart() model.Offset        { return max(l.start, l.evictedEnd) }
 func (l *topic) CanTrim(o model.Offset) bool     { return o <= l.evictedEnd || l.StartsSegment(o) }
+func (l *topic) TieredEnd() model.Offset         { return l.tieredEnd }
+func (l *topic) Roll()                           { l.rolls, l.closedEnd = append(l.rolls, l.closedEnd), l.Next() }
 func (l *topic) ClosedEnd() model.Offset         { return l.closedEnd }
 func (l *topic) Trim(before model.Offset)        { l.start = before }
 func (l *topic) Next() model.Offset              { return model.Offset(len(l.batches)) }
@@ -166,6 +181,12 @@ func (l *topic) Transfer(t *call.Transfer, done func(bool)) {
 	if l.stalled {
 		return
 	}
+	if l.refusals > 0 {
+		l.refusals--
+		done(false)
+		return
+	}
+	l.sent = append(l.sent, t.Batches...)
 	n, bytes := l.n, len(t.Batches[0].Batch)
 	n.inTransit += bytes
 	n.mostInTransit = max(n.mostInTransit, n.inTransit)
@@ -207,6 +228,10 @@ func (l *topic) cancel(ids ...model.Offset) {
 func (l *topic) schedule(delay time.Duration, size int) *model.Error {
 	m := call.ScheduledMessage{Due: model.Wall(l.n.now.Add(delay))}
 	m.Payload = make([]byte, size)
+	return l.add(m)
+}
+
+func (l *topic) add(m call.ScheduledMessage) *model.Error {
 	v := batch.Encode([]batch.Message{Encode(&m)}, batch.Options{})
 	if err := l.r.Admit(v, l.Next()); err != nil {
 		return err

@@ -70,3 +70,15 @@ func TestCanceledEvictedMessageDelaysNoOther(t *testing.T) {
 	n.run(3 * pollEvery)
 	log.expect(1)
 }
+
+func TestOutageDuringASearchReportsNoMessageAsLost(t *testing.T) {
+	n, log := evictedLog(t, time.Hour, time.Hour)
+	log.storeReads = 0
+	log.r.gaps = []gap{{from: 1, to: 2}}
+	log.r.gapsChanged()
+	n.run(5 * time.Second)
+	log.expect(0)
+	if !log.r.mayHaveLost() {
+		t.Error("the search counts as complete")
+	}
+}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
@@ -65,8 +64,9 @@ type Releaser struct {
 	memory
 	losses
 	outage
-	stopped  bool
-	pressure diskspace.Pressure
+	violation string // of an invariant, for Audit
+	stopped   bool
+	pressure  diskspace.Pressure
 
 	// Messages that are due up to cutoff can be released: all that were stored by then are indexed.
 	// It moves to markTime once the index reaches markEnd.
@@ -198,6 +198,7 @@ func (r *Releaser) release(h host.Group) bool {
 	keyless := model.Partition(epochHash % uint64(partitions))
 	t := &call.Transfer{Catalog: h.Catalog().Version()}
 	var batches outbox.Builder
+	var last key
 	for i := range due {
 		record := &due[i]
 		if !r.log.Outbox().Open.Contains(record.ID) {
@@ -223,10 +224,12 @@ func (r *Releaser) release(h host.Group) bool {
 			break
 		}
 		t.Offsets = append(t.Offsets, record.ID)
+		last = record.key()
 	}
 	if len(t.Offsets) == 0 {
 		return false
 	}
+	r.checkRelease(h, last)
 	t.Batches = batches.Batches()
 	// After a full transfer more messages are due already, so the next one does not wait.
 	if !full {
@@ -304,18 +307,4 @@ func (r *Releaser) spaceProblem() string {
 		return "due messages wait for disk space; see tapedeck cluster status"
 	}
 	return ""
-}
-
-// Audit checks the Releaser's counters and limits.
-func (r *Releaser) Audit(a *audit.Report) {
-	records := r.window.records
-	a.Equal("bytes of loaded scheduled messages", r.window.bytes,
-		audit.Sum(records, func(r Record) int { return r.size() }))
-	for i := 1; i < len(records); i++ {
-		a.Require("loaded scheduled messages are sorted", records[i-1].key().before(records[i].key()))
-	}
-	a.AtMost("bytes of loaded scheduled messages", r.window.bytes, r.windowLimit())
-	a.Require("loaded scheduled messages count toward the node's limit", r.sharing || len(records) == 0)
-	a.Pending("a scan of scheduled messages", audit.Count(r.pass != nil))
-	a.Pending("a compaction of scheduled messages", audit.Count(r.trimTo != 0))
 }

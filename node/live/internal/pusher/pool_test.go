@@ -1,6 +1,7 @@
 package pusher
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 )
@@ -38,6 +39,27 @@ func TestMessagesBeyondAShareWaitForMemory(t *testing.T) {
 		a.cover(0)
 		if synctest.Wait(); !began || !b.cover(600) {
 			t.Fatal("the turn did not get the returned memory")
+		}
+	})
+}
+
+func TestCanceledWaitLeavesThePoolAsItWas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPool(1, 2000)
+		holder, waiter := &turn{pool: p, share: p.share(1, 1)}, &turn{pool: p, share: p.share(1, 1)}
+		holder.begin(t.Context(), 0)
+		wanted := p.whenWanted()
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() {
+			<-wanted // which tells a resting holder to end its turn
+			cancel()
+		}()
+		if waiter.begin(ctx, 2000) {
+			t.Fatal("two workers have the only connection")
+		}
+		waiter.end()
+		if !holder.cover(2000) || p.waiters() != 0 || p.queued.Load() != 0 {
+			t.Errorf("memory is missing, or %d and %d workers still wait", p.waiters(), p.queued.Load())
 		}
 	})
 }

@@ -148,7 +148,7 @@ func (r *compactionRun) failManifestUploads() {
 
 // loseChunkObject removes an object whose chunks are on disk. The next leader must upload it again.
 func (r *compactionRun) loseChunkObject() {
-	if r.Objects.Store == nil || r.topic("t").Tiering.LocalRetention != 0 {
+	if r.Objects.Store == nil || r.topic("t").Tiering.LocalRetention == time.Second { // the chunks may be evicted
 		return
 	}
 	r.awaitCompacted()

@@ -134,7 +134,14 @@ func mix(old, now []byte, rng *rand.Rand) []byte {
 // Clone copies a disk as it would be after the process died: for setting a
 // folder back to an old copy, and for trying many crashes of one state.
 func (d *Disk) Clone() *Disk {
-	out := &Disk{root: nil, epoch: d.epoch, limited: d.limited, capacity: d.capacity, used: d.used}
+	out, _ := d.clone()
+	return out
+}
+
+// clone also returns the copy of each file and folder.
+func (d *Disk) clone() (*Disk, map[*node]*node) {
+	out := &Disk{root: nil, epoch: d.epoch, limited: d.limited, capacity: d.capacity, used: d.used,
+		corrupted: d.corrupted}
 	copies := map[*node]*node{}
 	var clone func(n *node) *node
 	table := func(m map[string]*node) map[string]*node {
@@ -168,5 +175,5 @@ func (d *Disk) Clone() *Disk {
 		return c
 	}
 	out.root = clone(d.root)
-	return out
+	return out, copies
 }

@@ -9,6 +9,9 @@ func (d *Disk) Heal() { d.faults, d.limited, d.stop = nil, false, nil }
 // Limited says that the free space is bounded.
 func (d *Disk) Limited() bool { return d.limited }
 
+// Corrupted reports whether FlipBit or Overwrite has ever changed the disk.
+func (d *Disk) Corrupted() bool { return d.corrupted }
+
 // Bytes is a file's content as it is now, for whoever chooses what to damage;
 // nil if there is no such file. It must not be changed.
 func (d *Disk) Bytes(name string) []byte {
@@ -31,5 +34,6 @@ func (d *Disk) Overwrite(name string, off int64, b []byte) error {
 		return &fs.PathError{Op: "overwrite", Path: name, Err: fs.ErrInvalid}
 	}
 	copy(n.data[off:], b)
+	d.corrupted = true
 	return nil
 }

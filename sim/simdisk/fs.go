@@ -81,6 +81,7 @@ func (f *fileSystem) Remove(name string) error {
 	}
 	dir.edit(change{base, nil})
 	f.d.unlink(n)
+	f.d.discarded(Discard{Op: "remove", Name: name, dirs: []*node{dir}})
 	return nil
 }
 
@@ -113,6 +114,7 @@ func (f *fileSystem) Rename(from, to string) error {
 		a.edit(change{baseA, nil})
 	}
 	f.d.unlink(target)
+	f.d.discarded(Discard{Op: "rename", Name: to, dirs: slices.Compact([]*node{a, b})})
 	return nil
 }
 
@@ -275,6 +277,9 @@ func (f *file) Truncate(size int64) error {
 	n.undo = append(n.undo, u)
 	if f.fs.d.resize(n, size) < size {
 		return noSpace("truncate", f.name)
+	}
+	if size < have {
+		f.fs.d.discarded(Discard{Op: "truncate", Name: f.name, file: n})
 	}
 	return nil
 }

@@ -37,7 +37,10 @@ type Disk struct {
 	stop     func(op, name string) bool // see Interrupt
 	observer func(op, name string) Fate
 
+	onDiscard func(Discard)
+
 	interrupted, failed bool // since the last crash
+	corrupted           bool // see Corrupted
 }
 
 // node is a file or a folder.
@@ -147,6 +150,7 @@ func (d *Disk) FlipBit(name string, bit int64) error {
 		return &fs.PathError{Op: "flip", Path: name, Err: fs.ErrInvalid}
 	}
 	n.data[bit/8] ^= 1 << (bit % 8)
+	d.corrupted = true
 	return nil
 }
 

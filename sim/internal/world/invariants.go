@@ -46,6 +46,7 @@ type Invariants struct {
 	subscriptions map[string]appliedSubscription
 
 	retention retention
+	powerLoss powerLossChecks
 	// AuditEvery is the number of steps between audits; 0: defaultAuditEvery.
 	AuditEvery int
 	steps      int // since the last audit
@@ -107,7 +108,8 @@ func newInvariants(w *World) *Invariants {
 		stepBytes: limits.StepBytes, maxBytes: map[[2]string]uint32{},
 		watch: checker.NewInvariants(), leaders: map[leadership]bool{}, subscriptions: map[string]appliedSubscription{},
 		ends: map[logOf]logEnd{}, Limits: map[string]OutLimits{}, retention: retention{},
-		seen: make([]map[model.GroupID]*lastLook, w.Opts.Nodes)}
+		powerLoss: newPowerLossChecks(w.Opts.Seed),
+		seen:      make([]map[model.GroupID]*lastLook, w.Opts.Nodes)}
 }
 
 // started and stopped begin and end a boot.
@@ -257,7 +259,9 @@ func (v *Invariants) log(n *Node, r *replica.Replica, view *replica.View, look *
 			return
 		}
 		look.checked = i
-		v.judge(n, v.watch.Committed(view.Group, view.Replica, view.Term, i, term, xxhash.Sum64(data)))
+		hash := xxhash.Sum64(data)
+		v.judge(n, v.watch.Committed(view.Group, view.Replica, view.Term, i, term, hash))
+		v.powerLoss.noteCommitted(view, data, hash)
 	}
 }
 

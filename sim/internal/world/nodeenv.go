@@ -40,6 +40,7 @@ type Node struct {
 
 	Release        compat.Version   // the highest cluster version that the next start supports
 	durableVersion compat.Directory // as last read from the disk in this boot
+	promisedAtStop promises
 
 	// book is whose address this boot was told: to others it cannot send.
 	book addresses
@@ -135,6 +136,7 @@ func (n *Node) Start() {
 	n.journal, n.lanes, n.wake = journalLane{}, map[node.Lane]*lane{}, wake{}
 	n.pending, n.delays, n.nextDelay = map[uint64]*request{}, map[node.Lane]*Delay{}, nil
 	n.Disk.Observe(n.reportDisk)
+	n.Disk.OnDiscard(n.samplePowerLoss)
 	w.clockFaults.started(n)
 	n.Clock.boot(w.Loop.Now, model.Mono(n.rand.Int64N(int64(time.Hour))))
 	n.Disk.SetCapacity(n.Harm.Capacity)
@@ -189,6 +191,7 @@ func (n *Node) Crash(keep config.Unsynced) {
 	w.Trace.Note(w.Loop.Now, n.Index, kindCrash, n.Boot)
 	w.Fault(n.ID, kindCrash, "unsynced=%s", keep)
 	n.World.Invariants.stopped(n)
+	n.promisedAtStop = n.promises()
 	if c := n.Host.Shard().Catalog(); c != nil && (w.stoppedCatalog == nil || c.Version() > w.stoppedCatalog.Version()) {
 		w.stoppedCatalog = c
 	}

@@ -35,7 +35,7 @@ var ownProbes = []string{
 	"operator rebuilds a node", probeAddressChanged, probeDiscovery,
 	ProbeDiskEnlarged, ProbeNodeReplaced,
 	probeStoreOmitted, probeStoreWrong,
-	probeMixedSettings, probeCrashInDiskWork, probeCrashInRecovery,
+	probeMixedSettings, probeCrashInDiskWork, probeCrashInRecovery, probePowerLossChecked,
 	probeNodeUpgraded, probeNodeRolledBack, ProbeRollbackRefused, ProbeUpgradeRefused,
 	ProbeFeatureRefused, ProbeFeatureUsed, ProbeAccessAllowed, ProbeAccessRevoked,
 }

@@ -35,7 +35,7 @@ const (
 	eventsPerReplica = 10
 	bytesPerEvent    = 1 << 10
 	// budgetPercent is the share of a run's events that the checks may cost.
-	budgetPercent = 10
+	budgetPercent = 15
 )
 
 // powerLossMode says which unsynced changes reach the disk.

@@ -133,6 +133,10 @@ func (mem *partitionMemory) bound(
 		return to
 	}
 	for _, f := range part.failed[part.failedAt(from):] {
+		// While a later message is being moved, condemned names that one and not this.
+		if f.exhausted(t.attempts) {
+			return min(to, f.offset)
+		}
 		if f.attempts+2 < t.attempts {
 			continue
 		}

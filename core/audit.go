@@ -4,6 +4,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // AuditReport is the result of Shard.Audit.
@@ -21,6 +22,10 @@ func (s *Shard) Audit() *AuditReport {
 	}
 	s.tiering.writers.Audit(a, "manifest writers", backup.MaxWriters)
 	s.auditGroups(a)
+	a.Equal("running compactions", s.compactions, a.Compactions)
+	if m := s.byGroup[model.MetaGroup]; m != nil && m.Leading() && s.placement.reconciler != nil {
+		s.placement.reconciler.Audit(a)
+	}
 	a.Equal("indexed calls", len(s.calls.asked), len(s.calls.refs))
 	a.AtMost("calls", len(s.calls.refs), 4*s.cfg.Limits.Requests)
 	a.Equal("journal queue bytes", s.journal.waiting, audit.Sum(s.journal.queue, func(q queued) int { return q.bytes }))
@@ -50,7 +55,11 @@ func (s *Shard) auditGroups(a *audit.Report) {
 	for i, m := range s.members {
 		a.Require("replicas are indexed and sorted", s.byGroup[m.id] == m && !m.gone && (i == 0 || s.members[i-1].id < m.id))
 		m.r.Audit(a)
+		a.SetTimer(s.now.Mono, m.wakeAt)
 		m.machine.Audit(a)
+		if m.backup != nil {
+			m.backup.Audit(a)
+		}
 		candidates += audit.Count(m.runs)
 		shares[i] = &m.recent
 		a.Pending("copies and repairs", audit.Count(m.copying != nil, m.repair != nil, m.emptying))

@@ -193,6 +193,7 @@ func (m *Machine) Audit(a *audit.Report) {
 		if err := g.check(); err != nil {
 			a.Require(err.Error(), false)
 		}
+		g.audit(a, m.lead != nil)
 		recounted.charge(g.owner, g.size())
 	}
 	a.Equal("bytes of consumer groups", m.state.bytes, recounted.bytes)

@@ -1,6 +1,9 @@
 package gateway
 
-import "github.com/tapedeck/tapedeck/core/internal/audit"
+import (
+	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/model"
+)
 
 // Audit checks that every call belongs to an open request and has a timer.
 func (g *Gateway) Audit(a *audit.Report) {
@@ -14,9 +17,11 @@ func (g *Gateway) Audit(a *audit.Report) {
 	for i, c := range g.dues {
 		a.Require("call timers form a heap", c.pos == i && g.dues[(i-1)/2].due <= c.due)
 		a.Require("calls are indexed", g.asks[c.id] == c && c.owner.asks[c.id] == c)
+		g.auditTimer(a, c.owner, c.due)
 	}
 	for _, w := range g.waiters {
 		a.Require("only open requests wait for the catalog", !w.rq.done)
+		g.auditTimer(a, w.rq, w.until)
 	}
 	for _, c := range g.window.started {
 		a.Require("only open calls use the append window", g.asks[c.id] == c && !c.queued)
@@ -26,4 +31,10 @@ func (g *Gateway) Audit(a *audit.Report) {
 	}
 	g.redrives.Audit(a, "redrives")
 	a.Pending("requests", len(g.requests))
+}
+
+func (g *Gateway) auditTimer(a *audit.Report, rq *request, at model.Mono) {
+	// A node that was paused can start a step of a request after its deadline.
+	latest := max(rq.deadline, g.h.Now())
+	a.Require("a request waits at most one try beyond its deadline", at.Add(-g.cfg.TryTimeout) <= latest)
 }

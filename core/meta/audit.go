@@ -14,12 +14,17 @@ func (m *Machine) Audit(a *audit.Report) {
 	for _, t := range s.topics {
 		a.Require("topics are indexed", s.index.topic[t.Name] == t && s.index.topicByID[t.ID] == t && t.ID < s.nextTopic)
 		partitions += len(t.Partitions)
+		for p, id := range t.Partitions {
+			g := s.index.group[id]
+			a.Require("a topic's partitions are groups of that topic", g != nil && g.Topic == t.ID && int(g.Partition) == p)
+		}
 	}
 	for _, d := range s.subscriptions {
 		a.Require("subscriptions are indexed", s.index.subscription[d.Ref()] == d && s.index.subscriptionByID[d.ID] == d &&
 			(d.Alias == "" || s.index.alias[d.Alias] == d) && d.ID < s.nextSubscription)
 		t := s.index.topicByID[d.Topic]
 		a.Require("a subscription's topic retains its messages", t != nil && t.SubscriptionRetention >= d.Retention)
+		a.Require("a subscription's coordinator exists", s.index.group[d.Coordinator] != nil)
 		aliases += audit.Count(d.Alias != "")
 	}
 	for _, g := range s.groups {

@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"slices"
+
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
@@ -19,14 +21,55 @@ func (m *Machine) Audit(a *audit.Report) {
 	appends, reads := m.Waiting()
 	a.HeldCalls += appends + reads
 	m.auditReaders(a)
+	m.st.audit(a)
 	m.st.producers.audit(a)
 	if l := m.lead; l != nil {
 		l.audit(a)
 		if l.transfers.audit(a); l.compactor != nil {
 			l.compactor.Audit(a)
 		}
+		if sender := l.transfers.sender; sender != nil {
+			sender.Audit(a, &m.st.outbox)
+		}
+		m.auditTimers(a)
 		a.AtMost("waiting publishes", l.waiting, m.cfg.Limits.Waiting)
 		a.Require("a leader without proposals is at the applied offset", len(l.live()) > 0 || l.next == m.st.next)
+	}
+}
+
+func (s *state) audit(a *audit.Report) {
+	s.remote.Audit(a)
+	s.compacted.Audit(a, s.next)
+	s.outbox.Audit(a, s.next)
+	bounds := []model.Offset{s.logStart(), s.localStart(), s.tieredEnd(), s.next}
+	a.Require("the tiers lie in order", slices.IsSorted(bounds))
+	a.Require("only closed segments are in the object store", s.tieredEnd() <= s.active().Base)
+	a.Require("readers start within the log", s.readStart() <= s.next)
+	a.Require("the log time is not before the last append", s.lastAppend <= s.clock.Time)
+	for i := range s.segments {
+		g, end := &s.segments[i], s.next
+		if i+1 < len(s.segments) {
+			end = s.segments[i+1].Base
+			a.Require("a closed segment holds a batch", g.Base < end)
+		}
+		a.Require("a segment has bytes if and only if it has offsets", g.Base <= end && (g.Bytes == 0) == (g.Base == end))
+		if g.Bytes > 0 {
+			a.Require("append times ascend along the segments",
+				g.FirstTime <= g.LastTime && (i == 0 || s.segments[i-1].LastTime <= g.FirstTime))
+		}
+	}
+}
+
+// auditTimers checks that a leader's periodic work goes on without further requests.
+func (m *Machine) auditTimers(a *audit.Report) {
+	l := m.lead
+	a.Deadline("a transfer", l.transfers.at, 0)
+	a.Deadline("compaction", l.compactAt, 0)
+	a.Deadline("retention", l.tendAt, 0)
+	canExpire := m.st.bytes > 0 || len(m.st.compacted.Chunks) > 0
+	// A roll that is proposed clears the time, and its apply sets it again.
+	if canExpire && m.st.settings.version != 0 && len(l.live()) == 0 {
+		a.Require("a leader with messages applies retention within tendMax", l.tendAt <= a.Now().Add(tendMax))
 	}
 }
 

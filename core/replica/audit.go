@@ -5,6 +5,7 @@ import "github.com/tapedeck/tapedeck/core/internal/audit"
 // Audit checks the accounting and the size of the in-memory log.
 func (r *Replica) Audit(a *audit.Report) {
 	log := r.log.entries
+	a.Require("entries above the applied index stay in memory", r.log.first <= r.applied+1)
 	applied := min(int(r.applied+1-r.log.first), len(log))
 	appliedBytes := audit.Sum(log[:applied], entrySize)
 	a.Equal("bytes of applied entries", r.log.kept, appliedBytes)

@@ -1,6 +1,11 @@
 package subscription
 
-import "github.com/tapedeck/tapedeck/core/internal/audit"
+import (
+	"cmp"
+
+	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/model"
+)
 
 // Audit checks that the state would load from a snapshot, and that the leader's memory agrees with it.
 func (m *Machine) Audit(a *audit.Report) {
@@ -46,5 +51,51 @@ func (ls *leadSubscription) audit(a *audit.Report, st *subscription) {
 	}
 	if ls.delivery != nil {
 		ls.delivery.audit(a)
+	}
+	ls.auditTimers(a, st)
+}
+
+// auditTimers checks that sessions and an unused subscription end without further requests.
+func (ls *leadSubscription) auditTimers(a *audit.Report, st *subscription) {
+	if !ls.known || ls.busy != 0 { // the apply of a structural command sets the timer again
+		return
+	}
+	timeout := cmp.Or(ls.settings.SessionTimeout, model.DefaultSessionTimeout)
+	timeout = min(max(timeout, minSessionTimeout), maxSessionTimeout)
+	for _, s := range ls.sessions { // order: see audit.Report
+		if !s.ending {
+			a.Deadline("a session", s.heard.Add(timeout), proposeRetry)
+		}
+	}
+	if ls.settings.ExpireWhenUnusedIn > 0 && len(st.members) == 0 && !st.ending {
+		a.Deadline("a subscription's expiry", a.Now().Add(max(expiryLook, comeBack)), 0)
+	}
+}
+
+// auditLeases checks the leader's memory of each partition.
+func (d *orderedDelivery) auditLeases(a *audit.Report) {
+	for p := range d.partitions {
+		mem, part := &d.partitions[p], &d.st.partitions[p]
+		if mem.fence != part.fence {
+			continue // it is void, and reset at its next use
+		}
+		// The next use also raises both ends to the cursor.
+		delivered := max(mem.delivered, part.cursor)
+		a.Require("only delivered messages are leased", mem.leased <= delivered)
+		a.Require("pulls go on within the delivered messages", mem.position <= delivered)
+		for i := 0; i < len(mem.leases) && !mem.lapsing; i++ {
+			a.Deadline("an ordered lease", mem.leases[i].deadline, proposeRetry)
+		}
+	}
+}
+
+func (d *sharedDelivery) auditLeases(a *audit.Report) {
+	for p := range d.st.partitions {
+		slots := d.st.partitions[p].slots
+		for i := range slots {
+			if slots[i].expires() {
+				a.Deadline("a shared lease", slots[i].deadline, proposeRetry)
+			}
+		}
 	}
 }

@@ -173,6 +173,7 @@ func (d *sharedDelivery) forgetSessions() {
 
 func (d *sharedDelivery) audit(a *audit.Report) {
 	a.AtMost("sessions of a delivery mode", len(d.workers), len(d.st.members))
+	d.auditLeases(a)
 	for _, r := range d.reservations {
 		a.Require("reservations end with their session", d.st.session(r.session) != nil)
 	}

@@ -397,4 +397,5 @@ func (d *orderedDelivery) partitionStatus(p model.Partition, limited memberLimit
 
 func (d *orderedDelivery) audit(a *audit.Report) {
 	a.AtMost("sessions of a delivery mode", len(d.runs), len(d.st.members))
+	d.auditLeases(a)
 }

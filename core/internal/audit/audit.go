@@ -8,7 +8,12 @@
 // When you add a queue, counter or index to core, add it to its package's audit.go.
 package audit
 
-import "fmt"
+import (
+	"fmt"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
 
 // Report holds the findings for one node. They do not depend on the order of the checks, so a
 // check may range over a map.
@@ -19,6 +24,10 @@ type Report struct {
 	InProgress []string
 	// HeldCalls counts the calls that wait in some queue, and will therefore get a response.
 	HeldCalls int
+	// Compactions counts the passes that hold one of the node's slots.
+	Compactions int
+
+	now, wakeAt model.Mono // see SetTimer
 }
 
 func record(finding *string, text string) { *finding = max(*finding, text) }
@@ -48,6 +57,20 @@ func (r *Report) AtMost(what string, n, limit int) {
 func (r *Report) Pending(what string, n int) {
 	if n != 0 {
 		r.InProgress = append(r.InProgress, what)
+	}
+}
+
+// SetTimer gives Deadline the time, and when the state machine that is audited next gets its Tick.
+func (r *Report) SetTimer(now, wakeAt model.Mono) { r.now, r.wakeAt = now, wakeAt }
+
+// Now returns the time of SetTimer.
+func (r *Report) Now() model.Mono { return r.now }
+
+// Deadline checks that the state machine wakes by a deadline, or within retry from now if that is later.
+// Clients see a deadline that is missed only as slowness, and the next request usually hides it.
+func (r *Report) Deadline(what string, at model.Mono, retry time.Duration) {
+	if r.wakeAt > max(at, r.now.Add(retry)) {
+		record(&r.Inconsistent, fmt.Sprintf("no timer is set for %s, which is due in %v", what, at.Sub(r.now)))
 	}
 }
 

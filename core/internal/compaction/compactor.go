@@ -9,7 +9,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -326,9 +325,4 @@ func (c *Compactor) Status() *call.CompactionStatus {
 		s.Percent = c.pass.percent()
 	}
 	return s
-}
-
-// Audit reports the work in progress.
-func (c *Compactor) Audit(a *audit.Report) {
-	a.Pending("compactions", audit.Count(c.pass != nil, c.deleting.asked, c.evicting.asked))
 }

@@ -40,3 +40,21 @@ func (s *Slots) Audit(a *audit.Report, what string, total int) {
 	a.Require("no task waits for a free slot", s.Free <= 0 || len(s.waiting) == 0)
 	a.Pending(what, total-s.Free)
 }
+
+// Audit checks that the objects cover their offsets without gaps or overlaps.
+func (l *Log) Audit(a *audit.Report) {
+	if l.Empty() {
+		return
+	}
+	first := &l.Refs[0]
+	a.Require("a log starts in its first object", first.Base <= l.Start && l.Start < first.End && l.Skipped < first.Bytes)
+	for i := range l.Refs {
+		r := &l.Refs[i]
+		a.Require("an object holds offsets", r.Base < r.End)
+		a.AtMost("levels of pages", int(r.Level), maxLevel)
+		if i > 0 {
+			a.Require("each object continues the previous one", l.Refs[i-1].End == r.Base)
+			a.Require("levels of pages never rise along a log", l.Refs[i-1].Level >= r.Level)
+		}
+	}
+}

@@ -1,0 +1,30 @@
+package consumergroup
+
+import (
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/audit"
+)
+
+// audit checks more than a snapshot needs to load, and a leader's timers.
+func (g *consumerGroup) audit(a *audit.Report, leading bool) {
+	ids, instances := map[string]bool{}, map[string]bool{}
+	for _, m := range g.members {
+		a.Require("member IDs are unique", !ids[m.id])
+		a.Require("an instance ID belongs to one member", m.instance == "" || !instances[m.instance])
+		ids[m.id], instances[m.instance] = true, true
+		if g.State == call.GroupCompleting {
+			a.Require("a generation keeps no assignment of an earlier one", len(m.assignment) == 0)
+		}
+		if leading {
+			a.Require("each member of a group has a session", m.expires != 0)
+			a.Deadline("the session of a group member", m.expires, 0)
+		}
+	}
+	if g.State >= call.GroupCompleting {
+		a.Require("all members support the generation's protocol", g.supports(nil, g.Protocol))
+	}
+	if leading && g.State != call.GroupStable {
+		a.Require("a rebalance or an empty group has a deadline", g.timers.round == g.round && g.timers.deadline != 0)
+		a.Deadline("a consumer group", g.timers.deadline, 0)
+	}
+}

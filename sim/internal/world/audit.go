@@ -23,6 +23,7 @@ func (n *Node) audit() []string {
 	if !n.Up || n.Harm.stopping {
 		return nil
 	}
+	n.checkCatalogRecords()
 	report := n.Host.Shard().Audit()
 	report.Pending("segment writes", int(n.Host.Queued()))
 	if report.Inconsistent != "" {

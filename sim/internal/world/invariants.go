@@ -45,8 +45,10 @@ type Invariants struct {
 	// subscriptions has the newest state that any replica has applied, by reference.
 	subscriptions map[string]appliedSubscription
 
-	retention retention
-	powerLoss powerLossChecks
+	retention  retention
+	powerLoss  powerLossChecks
+	compaction compactionChecks
+	transfers  map[model.GroupID]transferProgress
 	// AuditEvery is the number of steps between audits; 0: defaultAuditEvery.
 	AuditEvery int
 	steps      int // since the last audit
@@ -108,7 +110,8 @@ func newInvariants(w *World) *Invariants {
 		stepBytes: limits.StepBytes, maxBytes: map[[2]string]uint32{},
 		watch: checker.NewInvariants(), leaders: map[leadership]bool{}, subscriptions: map[string]appliedSubscription{},
 		ends: map[logOf]logEnd{}, Limits: map[string]OutLimits{}, retention: retention{},
-		powerLoss: newPowerLossChecks(w.Opts.Seed),
+		powerLoss: newPowerLossChecks(w.Opts.Seed), compaction: newCompactionChecks(),
+		transfers: map[model.GroupID]transferProgress{},
 		seen:      make([]map[model.GroupID]*lastLook, w.Opts.Nodes)}
 }
 
@@ -262,6 +265,7 @@ func (v *Invariants) log(n *Node, r *replica.Replica, view *replica.View, look *
 		hash := xxhash.Sum64(data)
 		v.judge(n, v.watch.Committed(view.Group, view.Replica, view.Term, i, term, hash))
 		v.powerLoss.noteCommitted(view, data, hash)
+		v.compaction.noteCommitted(view.Group, data)
 	}
 }
 
@@ -307,10 +311,13 @@ func (v *Invariants) machine(n *Node, view *replica.View) {
 		v.w.checkPlacement(m.Cluster(), m.Catalog())
 		for _, t := range m.Catalog().Topics() {
 			v.retention.observeTopic(t)
+			v.compaction.observeTopic(m.Catalog(), t)
 		}
 	case *partition.Machine:
 		v.retention.check(n, view.Group, view.Applied, m)
 		v.w.Objects.checkPartition(n, view.Group, view.Applied, m)
+		v.compaction.check(n, view, m)
+		v.checkTransfers(n, view, m)
 		v.judge(n, v.watch.HighWatermark(view.Group, view.Replica, m.HighWatermark()))
 	case *subscription.Machine:
 		if v.w.OnCoordinator != nil {

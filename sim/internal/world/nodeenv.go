@@ -41,6 +41,7 @@ type Node struct {
 	Release        compat.Version   // the highest cluster version that the next start supports
 	durableVersion compat.Directory // as last read from the disk in this boot
 	promisedAtStop promises
+	catalogRecords catalogRecords // as of the last audit
 
 	// book is whose address this boot was told: to others it cannot send.
 	book addresses

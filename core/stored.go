@@ -46,6 +46,7 @@ func (p *StoredPartition) Scheduled(staging *model.Topic, v batch.View) ([]call.
 	var pending []call.ScheduledMessage
 	for i := range records {
 		r := &records[i]
+		r.Identify(p.outbox.Open.Contains)
 		if !p.outbox.Open.Contains(r.ID) {
 			continue
 		}

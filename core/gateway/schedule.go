@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"slices"
 	"fmt"
 	"time"
 
@@ -260,21 +261,30 @@ func (l *listing) filter(from model.Offset, res *call.ReadResult) {
 		l.fail(err)
 		return
 	}
-	req := &call.ListOpen{Among: make([]model.Offset, len(records))}
-	for i := range records {
-		req.Among[i] = records[i].ID
+	req := &call.ListOpen{Among: make([]model.Offset, 0, len(records))}
+	for _, r := range records {
+		req.Among = append(req.Among, r.ID)
+		if r.Offset != r.ID {
+			req.Among = append(req.Among, r.Offset)
+		}
 	}
 	askFor(l.g, l.rq, l.staging.Partitions[0], req, func(o *call.OpenOffsets) {
 		l.end = o.End
+		slices.Sort(o.Offsets)
+		isOpen := func(id model.Offset) bool {
+			_, found := slices.BinarySearch(o.Offsets, id)
+			return found
+		}
 		listed := map[model.Offset]bool{} // a page comes from one read
-		for _, r := range records {       // Offsets is a subsequence of Among
+		for _, r := range records {
 			if len(l.out.Messages) == l.limit {
 				break
 			}
-			if from = r.Offset + 1; len(o.Offsets) == 0 || o.Offsets[0] != r.ID {
+			from = r.Offset + 1
+			r.Identify(isOpen)
+			if !isOpen(r.ID) {
 				continue
 			}
-			o.Offsets = o.Offsets[1:]
 			// A compaction's copy shares the log with earlier records of its message until the trim, which
 			// can wait long for the object store. The listing has passed an original that is still there.
 			originalListed := r.Offset != r.ID && r.ID >= o.LogStart

@@ -144,6 +144,9 @@ func (r *Releaser) fetch(h host.Group, from, to model.Offset, then func(records 
 			then(nil, min(failure.End, to))
 			return
 		}
+		for i := range records {
+			records[i].Identify(r.log.Outbox().Open.Contains)
+		}
 		next := min(from+model.Offset(len(records)), to)
 		r.removeGaps(from, next)
 		then(records[:next-from], next)

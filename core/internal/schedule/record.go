@@ -50,6 +50,15 @@ func (r *Record) stored() batch.Message {
 	return batch.Message{EventTime: r.Due, Key: binary.LittleEndian.AppendUint64(nil, uint64(r.ID)), Payload: r.body}
 }
 
+// Identify makes a copy whose own offset is open a message with that ID. The offset of a copy closes when it is
+// appended, so only a restore without a manifest leaves it open. Such a restore cannot know which of the trimmed
+// IDs were pending, and closes them all.
+func (r *Record) Identify(isOpen func(model.Offset) bool) {
+	if r.ID != r.Offset && isOpen(r.Offset) {
+		r.ID = r.Offset
+	}
+}
+
 // Message decodes the record, without its ID. The result aliases the record.
 func (r *Record) Message() (call.ScheduledMessage, error) {
 	b := body{Due: r.Due}

@@ -69,6 +69,10 @@ func (r *compactionRun) vanishingDelivery() {
 // steadyWrites requires that compaction keeps up with the maximum lag while the newest messages are too young for it.
 func (r *compactionRun) steadyWrites() {
 	const minLag, maxLag, passTime = 6 * time.Second, 8 * time.Second, 20 * time.Second
+	const keysPerWrite = 10
+	if keys := r.options.Limits.CompactionKeys; keys > 0 && keys < keysPerWrite { // a pass covers less than a write
+		return
+	}
 	r.configure(model.Cleanup{MinLag: minLag, MaxLag: maxLag})
 	due, deadline := r.end(), r.Loop.Now+maxLag+passTime
 	for log := r.log("t"); log == nil || log.CompactedEnd() < due; log = r.log("t") {

@@ -94,10 +94,14 @@ func (r *Runner) awaitCompacted() string {
 		return ""
 	}
 	defer func() { k.dead = true }()
-	if !r.hasVersion3() || !r.World.ClocksAgree() {
+	if !r.hasVersion3() {
 		return ""
 	}
-	return r.Eventually(r.World.Opts.Liveness, k.backlog)
+	stuck := r.Eventually(r.World.Opts.Liveness, k.backlog)
+	if !r.World.ClocksAgree() { // a leader whose clock is not trusted closes no segment by age
+		return ""
+	}
+	return stuck
 }
 
 func (k *compactionLoad) backlog() string {

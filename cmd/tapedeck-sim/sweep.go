@@ -26,7 +26,7 @@ type sweepCommand struct {
 	First    bool          `help:"Stop at the first seed that fails."`
 	CPU      time.Duration `help:"Start no further seed after this much CPU time (default: no limit)."`
 	Probes   bool          `help:"Print the hit count of each coverage probe."`
-	Features bool          `help:"Print each feature's share of the seeds and events, and the features that it never met under faults."`
+	Features bool          `help:"Print each feature's share of the sweep, and the features that it never met."`
 	NoCold   bool          `help:"Exit as undecided if any coverage probe was never hit."`
 }
 

@@ -14,7 +14,8 @@ func TestFeatureTallyNamesThePairsThatNeverMet(t *testing.T) {
 	var out strings.Builder
 	tally.print(&out, 100, true)
 
-	line := regexp.MustCompile(`(?m)^feature +push +2 seeds +50% of events; never with (.*)$`).FindStringSubmatch(out.String())
+	push := regexp.MustCompile(`(?m)^feature +push +2 seeds +50% of events; never with (.*)$`)
+	line := push.FindStringSubmatch(out.String())
 	if line == nil || !strings.Contains(line[1], "scheduling") || strings.Contains(line[1], "redrive") {
 		t.Errorf("the line of push is wrong:\n%s", &out)
 	}

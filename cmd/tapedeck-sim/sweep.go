@@ -79,7 +79,7 @@ func (c *sweepCommand) Run(out *output) error {
 	if cold := printCold(out, t.probes); cold > 0 && c.NoCold {
 		out.worsen(sim.Undecided)
 	}
-	t.features.print(out, t.events, c.Features)
+	fmt.Fprint(out, t.features.report(t.events, c.Features))
 	fmt.Fprintf(out, "swept     %d seeds, %d failed: %s\n", t.seeds, len(t.failed), sim.ExitName(out.exit))
 	fmt.Fprintf(out, "cost      %d events, %d calls, %d messages; %.0f events per core-second, %.2f core-seconds a seed\n",
 		t.events, t.calls, t.acked, float64(t.events)/core.Seconds(), core.Seconds()/float64(max(t.seeds, 1)))

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/tapedeck/tapedeck/sim"
@@ -27,8 +26,9 @@ func (t featureTally) add(features []string, events uint64) {
 	}
 }
 
-// print writes how many pairs met and, if detailed, a line for each feature.
-func (t featureTally) print(out io.Writer, allEvents uint64, detailed bool) {
+// report says how many pairs met and, if detailed, a line for each feature.
+func (t featureTally) report(allEvents uint64, detailed bool) string {
+	var out strings.Builder
 	all, met := sim.Features(), 0
 	for _, a := range all {
 		var unmet []string
@@ -41,12 +41,13 @@ func (t featureTally) print(out io.Writer, allEvents uint64, detailed bool) {
 		if !detailed {
 			continue
 		}
-		fmt.Fprintf(out, "feature   %-16s %6d seeds %3d%% of events", a, t.seeds[[2]string{a, a}],
+		fmt.Fprintf(&out, "feature   %-16s %6d seeds %3d%% of events", a, t.seeds[[2]string{a, a}],
 			100*t.events[a]/max(allEvents, 1))
 		if len(unmet) > 0 {
-			fmt.Fprintf(out, "; never with %s", strings.Join(unmet, " "))
+			fmt.Fprintf(&out, "; never with %s", strings.Join(unmet, " "))
 		}
-		fmt.Fprintln(out)
+		fmt.Fprintln(&out)
 	}
-	fmt.Fprintf(out, "features  %d of %d pairs met under faults\n", met/2, len(all)*(len(all)-1)/2)
+	fmt.Fprintf(&out, "features  %d of %d pairs met under faults\n", met/2, len(all)*(len(all)-1)/2)
+	return out.String()
 }

@@ -2,8 +2,8 @@ package gateway
 
 import (
 	"cmp"
-	"slices"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"

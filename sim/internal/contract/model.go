@@ -47,6 +47,11 @@ func record(c *cluster) *recorder {
 	const steps = 150
 	l := &c.options.Limits
 	l.SegmentBytes = random.Pick[int64](c.rand, 0, 2<<10)
+	// observeCopies needs the entries of a step to be in memory after it.
+	l.WindowBytes, l.RecentBytes = 0, 0
+	if l.WindowEntries > 0 {
+		l.WindowEntries = max(l.WindowEntries, 16)
+	}
 	c.options.Harm.MixedSettings = 0 // the model knows only the default limits
 	restoreAt := -1
 	if c.rand.IntN(3) == 0 {

@@ -156,6 +156,9 @@ func (r *compactionRun) loseChunkObject() {
 	name := model.ChunkTopicName("t")
 	keys := r.log(name).ObjectKeys()
 	key := keys[len(keys)-1]
+	if strings.HasSuffix(key, ".page") { // the disk does not have what a page holds
+		return
+	}
 	r.Objects.Damaged = true
 	r.Objects.Store.Lose(key)
 	r.failLeader(name)

@@ -2,6 +2,7 @@ package pusher
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,14 +14,14 @@ import (
 // watched is an idleSet whose polls wait for the test's responses.
 type watched struct {
 	idleSet
-	polls     int
+	polls     atomic.Int32
 	responses chan *call.LocatePartitionsResult // nil fails the poll
 }
 
 func newWatched(t *testing.T) *watched {
 	w := &watched{responses: make(chan *call.LocatePartitionsResult)}
 	ask := func(ctx context.Context, _ string, _ call.Client, _ time.Duration) (call.ClientResult, *model.Error) {
-		w.polls++
+		w.polls.Add(1)
 		select {
 		case result := <-w.responses:
 			if result != nil {
@@ -58,8 +59,8 @@ func TestOnePollWakesTheWorkersWithABacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWatched(t)
 		behind, current := w.sleep(3), w.sleep(4)
-		if w.polls != 1 || w.count() != 2 {
-			t.Fatalf("%d polls for %d idle workers", w.polls, w.count())
+		if w.polls.Load() != 1 || w.count() != 2 {
+			t.Fatalf("%d polls for %d idle workers", w.polls.Load(), w.count())
 		}
 		w.respond(call.LocatedPosition{Located: &call.Located{HighWatermark: 4}})
 		if !behind.awake() || current.awake() {
@@ -88,11 +89,11 @@ func TestUnavailablePartitionIsNotPolledInABusyLoop(t *testing.T) {
 		w := newWatched(t)
 		k := w.sleep(0)
 		w.respond(call.LocatedPosition{Err: model.Errorf(model.Unavailable, "no leader")})
-		atOnce := w.polls
+		atOnce := w.polls.Load()
 		time.Sleep(watchRetry)
 		synctest.Wait()
-		if k.awake() || atOnce != 1 || w.polls != 2 {
-			t.Errorf("awake: %t, with %d polls before the pause and %d after it", k.awake(), atOnce, w.polls)
+		if k.awake() || atOnce != 1 || w.polls.Load() != 2 {
+			t.Errorf("awake: %t, with %d polls before the pause and %d after it", k.awake(), atOnce, w.polls.Load())
 		}
 	})
 }

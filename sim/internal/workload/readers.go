@@ -142,8 +142,11 @@ func (r *Runner) startLister() {
 	c.repeat(time.Second, func() {
 		q := random.Pick[call.Client](c.rand, &call.ListTopics{}, &call.ListSubscriptions{}, &call.Lookup{Topic: topic})
 		c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
-			if err != nil && err.Code == model.NotFound {
-				r.World.Violate(listsComplete, "%T failed: %v", q, err)
+			if err != nil {
+				if err.Code == model.NotFound {
+					r.World.Violate(listsComplete, "%T failed: %v", q, err)
+				}
+				return
 			}
 			switch list := result.(type) {
 			case *call.ListTopicsResult:

@@ -35,20 +35,31 @@ func (s *Service) ReadPage(g model.GroupID, page Ref, done func([]Ref, error)) {
 	s.readIndex(g, page, func(x *index, err error) { done(x.refs, err) })
 }
 
-// CheckFirst reads the index of a log's first data object. Objects are deleted oldest first, so an
-// error that wraps ErrLost reveals that a history which was undone has deleted some of them.
+// CheckFirst reads the index of the first data object that each cluster has in a log. A cluster's objects are deleted
+// oldest first, so an error that wraps ErrLost reveals that a history which was undone has deleted some of them.
+// The objects that a restore has inherited can stay while later ones are deleted.
 func (s *Service) CheckFirst(g model.GroupID, log Log, done func(error)) {
-	if log.Empty() {
-		done(nil)
-		return
-	}
-	s.readIndex(g, log.Refs[search(log.Refs, AtOffset(log.Start))], func(x *index, err error) {
-		if err != nil {
-			done(err)
+	checked := map[uint64]bool{}
+	var check func(refs []Ref)
+	check = func(refs []Ref) {
+		// A page lists no object of a later cluster than the one that wrote it.
+		i := slices.IndexFunc(refs, func(r Ref) bool { return r.End > log.Start && !checked[r.Cluster] })
+		if i < 0 {
+			done(nil)
 			return
 		}
-		s.CheckFirst(g, Log{Refs: x.refs, Start: log.Start}, done)
-	})
+		s.readIndex(g, refs[i], func(x *index, err error) {
+			if err != nil {
+				done(err)
+				return
+			}
+			if refs[i].Level == 0 {
+				checked[refs[i].Cluster] = true
+			}
+			check(slices.Concat(x.refs, refs[i+1:]))
+		})
+	}
+	check(log.Refs)
 }
 
 // Survey finds the objects of a log that are missing or truncated. It reads pages and listings, but no messages.

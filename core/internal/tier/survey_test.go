@@ -3,10 +3,12 @@ package tier
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/disk/objectstore"
 	"github.com/tapedeck/tapedeck/sim/simstore"
 )
 
@@ -60,6 +62,31 @@ func TestCheckFirstIgnoresTrimmedObjects(t *testing.T) {
 		h.CheckFirst(testGroup, Log{Refs: h.log.Refs, Start: start}, func(e error) { err = e })
 		if h.drain(); start == 0 && !errors.Is(err, ErrLost) || start > 0 && err != nil {
 			t.Errorf("start %d: %v", start, err)
+		}
+	}
+}
+
+// A restored cluster deletes its own objects, and leaves those of its source.
+func TestCheckFirstChecksEachCluster(t *testing.T) {
+	for _, inherited := range []model.Offset{1, 3, 4, 9} {
+		h := newHarness(t, int(inherited))
+		h.start(2)
+		h.uploadObjects(inherited, 28)
+		check := func() error {
+			err := errNotWritten
+			h.CheckFirst(testGroup, h.log, func(e error) { err = e })
+			h.drain()
+			return err
+		}
+		if err := check(); err != nil || h.store.Gets > 8 {
+			t.Errorf("%d inherited objects: %d requests for an intact log, and %v", inherited, h.store.Gets, err)
+		}
+		own := slices.DeleteFunc(h.store.Objects(DataPrefix(2, testGroup)), func(o objectstore.Info) bool {
+			return strings.HasSuffix(o.Key, pageSuffix)
+		})
+		h.store.Lose(own[0].Key)
+		if err := check(); !errors.Is(err, ErrLost) {
+			t.Errorf("%d inherited objects: the loss of the first own one gives %v", inherited, err)
 		}
 	}
 }

@@ -48,6 +48,13 @@ func segmentsOf(n model.Offset) Segments {
 
 func newHarness(t *testing.T, objects int) *harness {
 	h := &harness{t: t, store: simstore.New()}
+	h.start(1)
+	h.uploadObjects(0, model.Offset(objects))
+	return h
+}
+
+// start replaces the service by one of the given cluster.
+func (h *harness) start(cluster uint64) {
 	h.Service = New(Config{CacheBytes: 512 << 10, BlockBytes: 1 << 10, ObjectBytes: 1 << 20, Interval: time.Second,
 		Now: func() model.Mono { return h.now }, Note: func(string) {}, Info: func(string) {},
 		Start: func(id uint64, _ model.GroupID, job Job) {
@@ -56,17 +63,21 @@ func newHarness(t *testing.T, objects int) *harness {
 				h.Done(id, result, err)
 			})
 		}})
-	h.Check(1, Settings{}, true)
+	h.Check(cluster, Settings{}, true)
 	h.drain()
+}
+
+// uploadObjects appends the objects with the numbers [from, to) to the log.
+func (h *harness) uploadObjects(from, to model.Offset) {
 	add := func(apply func(Ref)) func(Ref, error) {
 		return func(r Ref, err error) {
 			if err != nil {
-				t.Fatal(err)
+				h.t.Fatal(err)
 			}
 			apply(r)
 		}
 	}
-	for i := range model.Offset(objects) {
+	for i := from; i < to; i++ {
 		h.Upload(Upload{Group: testGroup, Base: i * objectBatches, End: (i + 1) * objectBatches,
 			Canceled: func() bool { return false }}, add(h.log.Append))
 		for h.drain(); h.log.FullPage(3) != nil; h.drain() {
@@ -74,7 +85,6 @@ func newHarness(t *testing.T, objects int) *harness {
 		}
 	}
 	h.store.Gets, h.roundTrips = 0, 0
-	return h
 }
 
 // roundTrip completes the requests that are in progress.

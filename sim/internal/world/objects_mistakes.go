@@ -8,6 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/simdisk"
 	"github.com/tapedeck/tapedeck/sim/simstore"
@@ -117,6 +118,13 @@ func Covers(store *simstore.Store, g model.GroupID, from, to model.Offset) bool 
 
 // Lost reports whether the store lacks objects that a partition lists.
 func (b *Objects) Lost(g model.GroupID) bool {
+	// Objects of another cluster or history can cover the offsets of one that the partition lists.
+	if leader := b.w.LeaderOf(g); leader != nil {
+		m, ok := leader.Host.Shard().Replica(g).Machine().(*partition.Machine)
+		if ok && slices.ContainsFunc(m.ObjectKeys(), func(key string) bool { return !b.Store.Intact(key) }) {
+			return true
+		}
+	}
 	p := b.partitions[g]
 	return p != nil && !Covers(b.Store, g, p.logStart, p.TieredEnd)
 }

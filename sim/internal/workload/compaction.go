@@ -1,7 +1,6 @@
 package workload
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -122,13 +121,27 @@ func (k *compactionLoad) backlog() string {
 		}
 		log := leader.Host.Shard().Replica(g).Machine().(*partition.Machine)
 		if end := max(log.CompactedEnd(), log.ReadStart()); end < log.Next() {
-			status := cmp.Or(log.CompactionStatus(), &call.CompactionStatus{})
-			return fmt.Sprintf("compaction: %s/%d ends at %d, and is compacted up to %d; a pass is at %d%%",
-				t.Name, p, log.Next(), end, status.Percent)
+			return fmt.Sprintf("compaction: %s/%d ends at %d, and is compacted up to %d%s",
+				t.Name, p, log.Next(), end, compactionProgress(leader))
 		}
 	}
 	k.complete = true
 	return ""
+}
+
+// compactionProgress describes a node's running passes. With tiny segments and an object store a pass can take
+// minutes, and a wait goes on for longer while its text changes.
+func compactionProgress(n *world.Node) (text string) {
+	if !n.Up {
+		return ""
+	}
+	for _, g := range n.Host.Shard().Replicas() {
+		log, ok := n.Host.Shard().Replica(g).Machine().(*partition.Machine)
+		if ok && log.CompactionStatus() != nil && log.CompactionStatus().Running {
+			text += fmt.Sprintf("; a pass of group %d is at %d%%", g, log.CompactionStatus().Percent)
+		}
+	}
+	return text
 }
 
 // checkCompacted requires that the final logs of a completely compacted topic have each key once.

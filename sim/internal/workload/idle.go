@@ -12,7 +12,13 @@ func (r *Runner) checkIdle() (stuck string) {
 	w := r.World
 	random.Pick(w.Stream("directory check"), w.Nodes...).CheckDirectory(r.Final.Logs)
 	for _, n := range w.Nodes {
-		stuck = cmp.Or(stuck, r.Eventually(w.Opts.Liveness, n.LeftoverWork()))
+		leftover := n.LeftoverWork()
+		stuck = cmp.Or(stuck, r.Eventually(w.Opts.Liveness, func() string {
+			if work := leftover(); work != "" {
+				return work + compactionProgress(n)
+			}
+			return ""
+		}))
 	}
 	if s := w.Stream("verification"); stuck == "" {
 		faults.CheckVerification(random.Pick(s, w.Nodes...), s, r.Final.Logs)

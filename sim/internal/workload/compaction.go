@@ -2,6 +2,7 @@ package workload
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -192,7 +193,11 @@ func (d *drill) checkLatestValues(old, got *checker.FinalLog, end model.Offset) 
 		}
 	}
 	for _, m := range old.Messages {
-		require(d.keys[m.Payload], m.Offset)
+		// A private copy of a tombstone expires too, but deletes no earlier value.
+		mayBePrivate := m.Producer >= firstOutboxProducer && m.Sequence > math.MaxUint32
+		if key := d.keys[m.Payload]; !mayBePrivate || !tombstoneKey(key) {
+			require(key, m.Offset)
+		}
 	}
 	for _, op := range d.source.Recorder.History.Ops {
 		p := op.Publish

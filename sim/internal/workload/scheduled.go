@@ -144,6 +144,9 @@ func (s *scheduler) cancel() {
 
 func (l *scheduleLoad) cancel(c *Client, ids []string) {
 	for _, id := range ids {
+		if l.byID[id] == nil { // its scheduler gave up without a response
+			l.byID[id] = &scheduledMessage{id: id}
+		}
 		l.byID[id].cancelRequested = true
 	}
 	q := &call.CancelScheduled{Topic: l.topic, IDs: ids}
@@ -206,19 +209,28 @@ func (r *Runner) drainScheduled(c *Client) string {
 	if l == nil {
 		return ""
 	}
-	defer func() {
-		for _, s := range l.schedulers {
-			s.dead = true
-		}
-	}()
 	if !r.hasVersion3() {
+		l.stop()
 		return ""
 	}
-	start := r.World.Loop.Now
-	return r.Eventually(r.World.Opts.Liveness, func() string {
-		if slices.ContainsFunc(l.schedulers, func(s *scheduler) bool { return s.busy }) {
+	// Wrong clocks may have been set back by more than the run can wait, or leave no node able to tell the time.
+	const patienceWithWrongClocks = 5 * time.Second
+	giveUpAt := r.World.Loop.Now + patienceWithWrongClocks
+	givesUp := func() bool { return !r.World.ClocksAgree() && r.World.Loop.Now > giveUpAt }
+	stuck := r.Eventually(r.World.Opts.Liveness, func() string {
+		if slices.ContainsFunc(l.schedulers, func(s *scheduler) bool { return s.busy }) && !givesUp() {
 			return "scheduling: a request does not succeed"
 		}
+		return ""
+	})
+	l.stop()
+	if stuck != "" {
+		return stuck
+	}
+	if givesUp() {
+		r.awaitPublishes()
+	}
+	return r.Eventually(r.World.Opts.Liveness, func() string {
 		listed, page, stuck := r.listScheduled(c, l.topic)
 		if stuck != "" {
 			return stuck
@@ -233,13 +245,18 @@ func (r *Runner) drainScheduled(c *Client) string {
 		if len(waiting) == 0 && int(page.Pending) == len(distant) {
 			return ""
 		}
-		// The clocks may have been set back by more than the run can wait.
-		if !r.World.ClocksAgree() && r.World.Loop.Now > start+5*time.Second && len(waiting) > 0 {
+		if givesUp() && len(waiting) > 0 {
 			l.cancel(c, waiting)
 		}
 		return fmt.Sprintf("scheduling: %d of %d pending messages are not released: %s",
 			int(page.Pending)-len(distant), page.Pending, page.Problem)
 	})
+}
+
+func (l *scheduleLoad) stop() {
+	for _, s := range l.schedulers {
+		s.dead = true
+	}
 }
 
 // distant returns the IDs of the messages that must stay pending.

@@ -228,6 +228,7 @@ func (s *step) updateSubscription(q *call.UpdateSubscription, o call.Options) {
 	set := s.patchSubscription(d.settings, q.Settings)
 	s.refuseIf(set.Mode != d.settings.Mode || set.KeyOrdered != d.settings.KeyOrdered, model.FailedPrecondition)
 	if s.needDeadLetterTopic(set); !s.refused() {
+		d.formerAckDeadline = d.settings.AckDeadline
 		d.settings, d.labels, d.retention = set, patchLabels(d.labels, o), cmp.Or(o.Retention, d.retention)
 		d.changed = s.now.To
 	}

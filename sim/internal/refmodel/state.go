@@ -82,6 +82,8 @@ type sub struct {
 
 	uneven     time.Duration // shares have been uneven or incomplete since this time at the earliest; else never
 	reassigned time.Duration // the members or coordinator last changed by then
+
+	formerAckDeadline time.Duration // before the latest update
 }
 
 // partition is a subscription's view of one partition.

@@ -163,6 +163,10 @@ func (s *step) failover() {
 	for i := range s.subscriptions {
 		d := &s.subscriptions[i]
 		restarted := s.now.add(d.settings.AckDeadline)
+		// A node that has just restarted can lead the coordinator before it has applied the update again.
+		if s.now.From-d.changed < time.Second {
+			restarted.To = max(restarted.To, s.now.To+d.formerAckDeadline)
+		}
 		d.reassigned = s.now.To
 		d.each(func(_, _ int, m *message) {
 			if !d.shared() {

@@ -35,13 +35,15 @@ func TestBlindSampleApplies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	bugs, err := readSample(filepath.Join(root, "scenarios", "blind", "3"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, b := range bugs {
-		if _, err := b.apply(root); err != nil {
-			t.Error(err)
+	for _, sample := range []string{"4", "5"} {
+		bugs, err := readSample(filepath.Join(root, "scenarios", "blind", sample))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, b := range bugs {
+			if _, err := b.apply(root); err != nil {
+				t.Error(err)
+			}
 		}
 	}
 }

@@ -63,8 +63,9 @@ api)
 		(cd "$tmp/source" && "$apidiff" -m -w "$tmp/released.api" "$module")
 		# apidiff exits with 0 even if it reports changes.
 		"$apidiff" -m -incompatible "$tmp/released.api" "$tmp/current.api" >"$tmp/all"
-		# It also counts commands, which no program can import. This benchmark is now part of bench/suite.
-		grep -vF "package $module/bench/workqueue: removed" "$tmp/all" >"$tmp/changes" || true
+		# It also counts commands, which no program can import. The benchmark is now part of bench/suite.
+		grep -vF -e "package $module/bench/workqueue: removed" -e "package $module/tools/tapes: removed" \
+			"$tmp/all" >"$tmp/changes" || true
 		if [ -s "$tmp/changes" ]; then
 			echo "release: these changes break programs written against the Go API of release $version:" >&2
 			cat "$tmp/changes" >&2

@@ -15,9 +15,6 @@ import (
 
 // This file records the appends that no client makes: dead letters, releases and redrives.
 
-// brokerProducers is the lowest ID under which a partition appends to another.
-const brokerProducers = 1 << 63
-
 // observeCopies reads the entries that a partition has newly applied.
 func (r *recorder) observeCopies(n *world.Node, g model.GroupID, applied uint64) {
 	replica, from := n.Host.Shard().Replica(g), r.scanned[g]+1
@@ -26,7 +23,7 @@ func (r *recorder) observeCopies(n *world.Node, g model.GroupID, applied uint64)
 	for i := from; ok && !t.IsHidden() && i <= applied; i++ {
 		_, data, _ := replica.Entry(i)
 		v, err := batch.ParseHeader(data)
-		if err != nil || v.Producer() < brokerProducers && t.Name != refmodel.DeadLetterTopic {
+		if err != nil || v.Producer() < world.FirstOutboxProducer && t.Name != refmodel.DeadLetterTopic {
 			continue
 		}
 		messages, err := v.Clone().Messages(world.Decompress)

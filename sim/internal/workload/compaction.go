@@ -194,7 +194,7 @@ func (d *drill) checkLatestValues(old, got *checker.FinalLog, end model.Offset) 
 	}
 	for _, m := range old.Messages {
 		// A private copy of a tombstone expires too, but deletes no earlier value.
-		mayBePrivate := m.Producer >= firstOutboxProducer && m.Sequence > math.MaxUint32
+		mayBePrivate := m.Producer >= world.FirstOutboxProducer && m.Sequence > math.MaxUint32
 		if key := d.keys[m.Payload]; !mayBePrivate || !tombstoneKey(key) {
 			require(key, m.Offset)
 		}

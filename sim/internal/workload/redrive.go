@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 // The history's checks find letters that are republished twice, or delivered to the wrong subscription.
@@ -20,9 +21,6 @@ const (
 
 // positionsPerRequest keeps a GetRedrive within its limit.
 const positionsPerRequest = 500
-
-// firstOutboxProducer plus its group is the producer of the messages that a partition releases or redrives.
-const firstOutboxProducer = 1 << 63
 
 // redriveLoad is operators who compete to republish the dead letters of the first topic's subscriptions.
 // Its methods accept a nil receiver.
@@ -92,14 +90,18 @@ func (r *Runner) drainRedrives(c *Client) string {
 			}
 		}
 	}
-	catalog, why := r.World.Catalog()
-	for ; why != "" && r.World.Broken == nil; catalog, why = r.World.Catalog() {
-		r.World.Run(time.Second, nil)
+	var catalog model.Catalog
+	stuck := r.Eventually(r.World.Opts.Liveness, func() (why string) {
+		catalog, why = r.World.Catalog()
+		return why
+	})
+	if stuck != "" || r.World.Broken != nil {
+		return stuck
 	}
 	for _, i := range l.sources {
 		t, _ := catalog.Topic(graveyard(i))
 		for _, g := range t.Partitions {
-			l.producers[firstOutboxProducer|model.ProducerID(g)] = i
+			l.producers[world.FirstOutboxProducer|model.ProducerID(g)] = i
 		}
 	}
 	return ""

@@ -205,7 +205,7 @@ func (d *drill) checkIDs() string {
 	for _, log := range d.source.Final.Logs {
 		for _, m := range log.Messages {
 			id := m.Producer
-			if id >= firstOutboxProducer { // it stands for a partition, which keeps its ID
+			if id >= world.FirstOutboxProducer { // it stands for a partition, which keeps its ID
 				continue
 			}
 			if issuer, _, anonymous := id.Issuer(); anonymous {

@@ -143,6 +143,9 @@ func (l *compactedLog) checkKeys(n *Node, m *partition.Machine) {
 
 // isPrivateCopy reports whether a redrive has sent a batch to one subscription. See core/internal/outbox.
 func isPrivateCopy(v batch.View) bool {
-	const firstOutboxProducer, firstAudience = 1 << 63, 1 << 20
-	return v.Producer() >= firstOutboxProducer && v.Sequence() >= firstAudience
+	const firstAudience = 1 << 20
+	return v.Producer() >= FirstOutboxProducer && v.Sequence() >= firstAudience
 }
+
+// FirstOutboxProducer plus its group is the producer of the messages that a partition releases or redrives.
+const FirstOutboxProducer = 1 << 63

@@ -1,6 +1,8 @@
 package core
 
 import (
+	"strings"
+
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 )
@@ -42,6 +44,12 @@ type GroupHealth struct {
 	Applied, LeaderCommit uint64
 	Elections             uint64 // won since the replica started
 	partition.Usage
+}
+
+// OwnerTopic returns Topic, or the topic that it belongs to if it is hidden.
+func (g *GroupHealth) OwnerTopic() string {
+	owner := strings.TrimSuffix(g.Topic, model.ChunkTopicName(""))
+	return strings.TrimSuffix(owner, model.StagingName(""))
 }
 
 // Health takes time proportional to the number of groups in the cluster. It changes no state.

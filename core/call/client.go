@@ -50,6 +50,8 @@ type (
 		Start     bool
 		NoForward bool // as in Publish
 		Verified  bool // the host has run batch.Parse and Verify on Batch, and will not use its bytes again
+		// TopicID, unless it is 0, makes another topic with the same name count as missing.
+		TopicID model.TopicID
 	}
 	// PublishBatchResult gives the first message's offset.
 	PublishBatchResult struct {
@@ -68,6 +70,8 @@ type (
 		Wait        time.Duration
 		NoForward   bool // as in Publish
 		Unpacked    bool // as in Pull
+
+		TopicID model.TopicID // as in PublishBatch
 	}
 	// FetchResult holds whole batches; only [Offset, Next) of them was asked for. In a compacted
 	// topic, offsets can be missing before each of them.

@@ -185,6 +185,7 @@ type LeaveGroup struct{ GroupMemberRef }
 const NoOffset = -1
 
 // GroupOffset is a committed offset. Clients name the topic, and coordinators store only its ID.
+// A client may also give the ID, as in PublishBatch.
 type GroupOffset struct {
 	Topic     string
 	TopicID   model.TopicID

@@ -51,8 +51,9 @@ type UpdateTopic struct {
 // takes them along. So does one that subscriptions of other topics name as their
 // dead-letter topic: those stay, and what is out of attempts there waits.
 type DeleteTopic struct {
-	Name  string
-	Force bool
+	Name    string
+	Force   bool
+	TopicID model.TopicID // as in PublishBatch; it needs cluster version 4
 }
 
 // CreateSubscription defines a subscription whose start is resolved.

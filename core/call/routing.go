@@ -3,6 +3,8 @@ package call
 import (
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -27,6 +29,7 @@ func (m *RegisterBroker) Code(c *wire.Codec) {
 // so the result can be stale. Topics that the node does not know or the caller may not see are left out.
 type GetRouting struct {
 	Topics    []string
+	TopicIDs  []model.TopicID
 	AllTopics bool
 }
 
@@ -37,6 +40,9 @@ type GetRoutingResult struct {
 	Self      model.NodeID
 	NodeCount int
 	Isolated  bool // this node cannot reach a metadata quorum
+	Current   bool // the metadata leader has confirmed the catalog, so a missing topic does not exist
+
+	ClusterVersion compat.Version
 }
 
 // BrokerStatus is a node with a Kafka listener.
@@ -44,12 +50,14 @@ type BrokerStatus struct {
 	model.Broker
 	Rack      string
 	Reachable bool
+	Draining  bool // it gets no new replicas
 }
 
 // TopicRouting lists a topic's partitions by number.
 type TopicRouting struct {
 	Name       string
 	Partitions []PartitionRouting
+	ID         model.TopicID
 }
 
 // PartitionRouting is what a node knows of a partition without asking it.
@@ -57,6 +65,8 @@ type PartitionRouting struct {
 	Leader   model.NodeID // empty: unknown
 	Replicas []model.NodeID
 	Offline  bool // too few replicas are reachable to elect a leader
+	// Adding and Removing are the nodes that gain and lose a replica in a change under way. Each may be empty.
+	Adding, Removing model.NodeID
 }
 
 // LocatePartitions is Locate for partitions of any topics.
@@ -73,6 +83,7 @@ type Position struct {
 	Topic     string
 	Partition model.Partition
 	Locate
+	TopicID model.TopicID // as in PublishBatch
 }
 
 // LocatePartitionsResult has one entry per position.
@@ -81,8 +92,15 @@ type LocatePartitionsResult struct{ Positions []LocatedPosition }
 // LocatedPosition holds a result or an error. After a poll it holds neither if the partition was slow.
 type LocatedPosition struct {
 	*Located
-	Err *model.Error
+	Err        *model.Error
+	FoundTopic model.TopicID // 0: the partition was not found
 }
 
 func (c *GetRouting) client() *row       { return rowOf(c) }
 func (c *LocatePartitions) client() *row { return rowOf(c) }
+
+// deletedTopicID declares the tagged field of DeleteTopic.
+func deletedTopicID() tagged.Fields[any] {
+	field := func(c any) *model.TopicID { return &c.(*DeleteTopic).TopicID }
+	return tagged.Of(tagged.Value(1, "deleting a topic by its ID", compat.V4, field, wire.Uint[model.TopicID]))
+}

@@ -296,6 +296,7 @@ func metadataCommands() []row {
 			access: needs(auth.Manage, func(r *ResizeTopic) string { return r.Name })},
 		{call: is[DeleteTopic](), kind: 66, since: v1, response: is[Done](),
 			effect: writes, repeatable: never, wait: noWait,
+			fields: deletedTopicID(),
 			access: needs(auth.Manage, func(r *DeleteTopic) string { return r.Name })},
 		{call: is[DetachTopic](), kind: 129, since: v2, feature: "keeping the subscriptions of a deleted topic",
 			response: is[Done](), effect: writes, repeatable: never, wait: noWait,

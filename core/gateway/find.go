@@ -98,6 +98,17 @@ func lookTopic(name string, n named) func(model.Catalog) (*model.Topic, *model.E
 	}
 }
 
+// lookTopicWithID is lookTopic for a request that may also give the topic's ID.
+func lookTopicWithID(name string, id model.TopicID, n named) func(model.Catalog) (*model.Topic, *model.Error) {
+	return func(c model.Catalog) (*model.Topic, *model.Error) {
+		t, err := lookTopic(name, n)(c)
+		if t == nil {
+			return nil, err
+		}
+		return t, cmp.Or(t.CheckID(id), err)
+	}
+}
+
 // deleted reports whether a group belonged to a topic that has been deleted. Callers take groups from
 // this node's catalog, so one that is missing is gone, unless the catalog is being rebuilt.
 func (g *Gateway) deleted(id model.GroupID) bool {
@@ -132,11 +143,16 @@ func lookSubscription(ref string, n named) func(model.Catalog) (subscribed, *mod
 
 // topic finds a topic that has the partitions.
 func (g *Gateway) topic(rq *request, name string, n named, then func(*model.Topic)) {
+	g.topicWithID(rq, name, 0, n, then)
+}
+
+// topicWithID is topic for a request that may also give the topic's ID.
+func (g *Gateway) topicWithID(rq *request, name string, id model.TopicID, n named, then func(*model.Topic)) {
 	if err := model.ValidateTopicName("topic", name); err != nil {
 		g.reply(rq, nil, err)
 		return
 	}
-	find(g, rq, lookTopic(name, n), then)
+	find(g, rq, lookTopicWithID(name, id, n), then)
 }
 
 // subscription finds a subscription whose topic has the partitions.

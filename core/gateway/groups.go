@@ -78,6 +78,9 @@ func (g *Gateway) commitOffsets(rq *request, coordinator model.GroupID, c *call.
 	result := &call.OffsetsCommitted{Errs: make([]*model.Error, len(c.Offsets))}
 	for i, o := range c.Offsets {
 		t, err := kafkaTopic(catalog, o.Topic, o.Partition)
+		if t != nil {
+			err = cmp.Or(t.CheckID(o.TopicID), err)
+		}
 		if result.Errs[i] = cmp.Or(err, consumergroup.ValidateOffset(&o)); result.Errs[i] == nil {
 			o.TopicID = t.ID
 			valid.Offsets = append(valid.Offsets, o)

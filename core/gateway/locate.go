@@ -36,7 +36,7 @@ func (g *Gateway) locatePartitions(rq *request, c *call.LocatePartitions) {
 	l := &locator{g: g, rq: rq, c: c, results: make([]call.LocatedPosition, len(c.Positions)),
 		pending: len(c.Positions), until: g.h.Now().Add(g.readWait(rq, c.Wait))}
 	unknown := func(p call.Position) bool {
-		_, err := l.group(p)
+		_, err := l.topic(p)
 		return err != nil
 	}
 	if slices.ContainsFunc(c.Positions, unknown) {
@@ -46,17 +46,13 @@ func (g *Gateway) locatePartitions(rq *request, c *call.LocatePartitions) {
 	}
 }
 
-func (l *locator) group(p call.Position) (model.GroupID, *model.Error) {
+func (l *locator) topic(p call.Position) (*model.Topic, *model.Error) {
 	catalog := l.g.h.Catalog()
 	// The error of lookTopic would cost a search for a similar name, which the caller may not be allowed to see.
 	if t, ok := catalog.Topic(p.Topic); !ok || t.IsHidden() {
-		return 0, model.Errorf(model.NotFound, "topic %.260q does not exist", p.Topic)
+		return nil, model.Errorf(model.NotFound, "topic %.260q does not exist", p.Topic)
 	}
-	t, err := lookTopic(p.Topic, named{"partition", p.Partition})(catalog)
-	if err != nil {
-		return 0, err
-	}
-	return t.Partitions[p.Partition], nil
+	return lookTopicWithID(p.Topic, p.TopicID, named{"partition", p.Partition})(catalog)
 }
 
 // start asks every partition. stale is the error of the catalog's refresh, if that failed.
@@ -65,17 +61,21 @@ func (l *locator) start(stale *model.Error) {
 		l.at(l.until, l.reply)
 	}
 	for i, p := range l.c.Positions {
-		group, err := l.group(p)
-		switch {
-		case l.rq.done:
+		if l.rq.done {
 			return
-		case err != nil:
-			l.located(i, 0, nil, cmp.Or(stale, err))
-		case !l.g.mayLead(group):
-			l.located(i, 0, nil, l.g.noLeader(group, 0))
-		default:
-			l.g.ask(l.rq, group, &p.Locate, 0, func(resp call.Response, err *model.Error) { l.located(i, group, resp, err) })
 		}
+		t, err := l.topic(p)
+		if err != nil {
+			l.located(i, 0, nil, cmp.Or(stale, err))
+			continue
+		}
+		l.results[i].FoundTopic = t.ID
+		group := t.Partitions[p.Partition]
+		if !l.g.mayLead(group) {
+			l.located(i, 0, nil, l.g.noLeader(group, 0))
+			continue
+		}
+		l.g.ask(l.rq, group, &p.Locate, 0, func(resp call.Response, err *model.Error) { l.located(i, group, resp, err) })
 	}
 }
 
@@ -92,7 +92,7 @@ func (l *locator) located(i int, group model.GroupID, resp call.Response, err *m
 		read := &call.Read{Offset: offset, MaxBytes: 1, Wait: wait}
 		l.g.ask(l.rq, group, read, wait, func(resp call.Response, err *model.Error) {
 			if err != nil {
-				*result = call.LocatedPosition{Err: err}
+				result.Located, result.Err = nil, err
 			} else {
 				r := resp.(*call.ReadResult)
 				result.Located = &call.Located{Offset: offset, LogStart: result.LogStart,

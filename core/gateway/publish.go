@@ -24,14 +24,14 @@ func maxMessage(t *model.Topic) int {
 // opened finds the topic that a producer publishes to. The producer must have got
 // its id and epoch from OpenProducer: a made-up one would be taken for somebody
 // else's, whose first messages would then pass for repetitions of these.
-func (g *Gateway) opened(rq *request, topic string, n named, p model.ProducerID, e model.Epoch,
+func (g *Gateway) opened(rq *request, topic string, id model.TopicID, n named, p model.ProducerID, e model.Epoch,
 	then func(*model.Topic)) {
 	if err := model.ValidateTopicName("topic", topic); err != nil {
 		g.reply(rq, nil, err)
 		return
 	}
 	find(g, rq, func(c model.Catalog) (*model.Topic, *model.Error) {
-		t, err := lookTopic(topic, n)(c)
+		t, err := lookTopicWithID(topic, id, n)(c)
 		if err != nil {
 			return nil, err
 		}
@@ -61,7 +61,7 @@ func (g *Gateway) publish(rq *request, c *call.Publish) {
 	if c.HasPartition {
 		names = named{"partition", c.Partition}
 	}
-	g.opened(rq, c.Topic, names, c.Producer, c.Epoch, func(t *model.Topic) {
+	g.opened(rq, c.Topic, 0, names, c.Producer, c.Epoch, func(t *model.Topic) {
 		g.publishTo(rq, c, t, 0)
 	})
 }
@@ -220,7 +220,7 @@ func (g *Gateway) publishBatch(rq *request, c *call.PublishBatch) {
 		g.reply(rq, nil, model.Invalid("batch", "is not exactly one valid batch: %v", perr))
 		return
 	}
-	g.opened(rq, c.Topic, named{"partition", c.Partition}, v.Producer(), v.Epoch(), func(t *model.Topic) {
+	g.opened(rq, c.Topic, c.TopicID, named{"partition", c.Partition}, v.Producer(), v.Epoch(), func(t *model.Topic) {
 		if err := checkBatchSize(v, t); err != nil {
 			g.reply(rq, nil, err)
 			return
@@ -263,7 +263,7 @@ func bytesOr(n uint32) uint32 {
 // fetch reads without a subscription, at the leader.
 func (g *Gateway) fetch(rq *request, c *call.Fetch) {
 	rq.stay = c.NoForward
-	g.topic(rq, c.Topic, named{"partition", c.Partition}, func(t *model.Topic) {
+	g.topicWithID(rq, c.Topic, c.TopicID, named{"partition", c.Partition}, func(t *model.Topic) {
 		wait := g.readWait(rq, c.Wait)
 		req := &call.Read{Offset: c.Offset, MaxBytes: bytesOr(c.MaxBytes), MaxMessages: c.MaxMessages, Wait: wait,
 			Leader: true, Unjoined: true}

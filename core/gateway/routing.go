@@ -4,25 +4,32 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 func (g *Gateway) getRouting(rq *request, c *call.GetRouting) {
-	reply := func(*model.Error) { g.reply(rq, g.routing(c), nil) }
-	if (c.AllTopics || len(c.Topics) > 0) && g.canForward(model.MetaGroup) {
-		g.refresh(rq, reply) // after a failure, stale routes are better than none
-	} else {
-		reply(nil)
+	wantsTopics := c.AllTopics || len(c.Topics) > 0 || len(c.TopicIDs) > 0
+	if !wantsTopics || !g.canForward(model.MetaGroup) {
+		g.reply(rq, g.routing(c), nil)
+		return
 	}
+	g.refresh(rq, func(err *model.Error) {
+		routing := g.routing(c) // after a failure, stale routes are better than none
+		routing.Current = err == nil
+		g.reply(rq, routing, nil)
+	})
 }
 
 func (g *Gateway) routing(c *call.GetRouting) *call.GetRoutingResult {
 	catalog := g.h.Catalog()
 	nodes := catalog.Nodes()
-	out := &call.GetRoutingResult{Self: g.h.Self(), NodeCount: len(nodes), Isolated: !g.canForward(model.MetaGroup)}
+	out := &call.GetRoutingResult{Self: g.h.Self(), NodeCount: len(nodes), Isolated: !g.canForward(model.MetaGroup),
+		ClusterVersion: compat.Active(catalog)}
 	for _, b := range model.BrokersOf(catalog) {
 		if i := slices.IndexFunc(nodes, func(n *model.Node) bool { return n.ID == b.Node }); i >= 0 && b.Address != "" {
-			out.Brokers = append(out.Brokers, call.BrokerStatus{Broker: b, Rack: nodes[i].Rack, Reachable: g.responds(b.Node)})
+			out.Brokers = append(out.Brokers, call.BrokerStatus{Broker: b, Rack: nodes[i].Rack,
+				Reachable: g.responds(b.Node), Draining: nodes[i].Draining || nodes[i].Leaving})
 		}
 	}
 	var topics []*model.Topic
@@ -31,6 +38,11 @@ func (g *Gateway) routing(c *call.GetRouting) *call.GetRoutingResult {
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(c.Topics))) {
 		if t, ok := catalog.Topic(name); ok {
+			topics = append(topics, t)
+		}
+	}
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(c.TopicIDs))) {
+		if t, ok := catalog.TopicByID(id); ok {
 			topics = append(topics, t)
 		}
 	}
@@ -43,7 +55,7 @@ func (g *Gateway) routing(c *call.GetRouting) *call.GetRoutingResult {
 }
 
 func (g *Gateway) topicRouting(t *model.Topic) call.TopicRouting {
-	out := call.TopicRouting{Name: t.Name, Partitions: make([]call.PartitionRouting, len(t.Partitions))}
+	out := call.TopicRouting{Name: t.Name, ID: t.ID, Partitions: make([]call.PartitionRouting, len(t.Partitions))}
 	for i, id := range t.Partitions {
 		p := &out.Partitions[i]
 		if p.Leader, _ = g.h.Leader(id); p.Leader == "" {
@@ -53,7 +65,11 @@ func (g *Gateway) topicRouting(t *model.Topic) call.TopicRouting {
 		if group, ok := g.h.Catalog().Group(id); ok {
 			for _, r := range group.Replicas {
 				p.Replicas = append(p.Replicas, r.Node)
+				if r.ID == group.Change.Remove {
+					p.Removing = r.Node
+				}
 			}
+			p.Adding = group.Change.Add.Node
 		}
 	}
 	return out

@@ -30,7 +30,7 @@ func (g *Gateway) scheduleMessages(rq *request, c *call.Schedule) {
 			names.highest = max(names.highest, m.Partition)
 		}
 	}
-	g.opened(rq, c.Topic, names, c.Producer, c.Epoch, func(t *model.Topic) {
+	g.opened(rq, c.Topic, 0, names, c.Producer, c.Epoch, func(t *model.Topic) {
 		times, err := g.dueTimes(c.Messages)
 		for i := 0; i < len(c.Messages) && err == nil && t.Cleanup.Compacts(); i++ {
 			if len(c.Messages[i].Key) == 0 {

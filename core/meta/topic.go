@@ -272,6 +272,9 @@ func (s *state) deleteTopic(r *call.DeleteTopic) *model.Error {
 	if !ok {
 		return model.TopicNotFound(s, r.Name)
 	}
+	if err := t.CheckID(r.TopicID); err != nil {
+		return err
+	}
 	subscriptions := s.subscriptionsOf(t)
 	if why := s.heldBy(t, subscriptions); why != "" && !r.Force {
 		return model.Errorf(model.FailedPrecondition, "topic %q %s", r.Name, why)

@@ -33,3 +33,11 @@ func AnonymousProducer(issuer ProducerID, serial Epoch) (ProducerID, bool) {
 func (id ProducerID) Issuer() (issuer ProducerID, serial Epoch, anonymous bool) {
 	return id &^ anonymousFlag >> anonymousSerialBits, Epoch(id % (1 << anonymousSerialBits)), id>>62 == 1
 }
+
+// CheckID returns NOT_FOUND if a request is meant for another topic with this name. An id of 0 matches any topic.
+func (t *Topic) CheckID(id TopicID) *Error {
+	if id == 0 || id == t.ID {
+		return nil
+	}
+	return Errorf(NotFound, "topic %q with ID %d does not exist; the name now belongs to ID %d", t.Name, id, t.ID)
+}

@@ -50,17 +50,24 @@ const (
 	InvalidProducerEpoch               Code = 47
 	InvalidProducerIDMapping           Code = 49
 	TransactionalIDAuthorizationFailed Code = 53
+	SecurityDisabled                   Code = 54
 	KafkaStorageError                  Code = 56
 	SASLAuthenticationFailed           Code = 58
 	NonEmptyGroup                      Code = 68
 	GroupIDNotFound                    Code = 69
 	FetchSessionIDNotFound             Code = 70
+	FencedLeaderEpoch                  Code = 74
+	UnknownLeaderEpoch                 Code = 75
 	UnsupportedCompressionType         Code = 76
 	MemberIDRequired                   Code = 79
 	GroupMaxSizeReached                Code = 81
 	FencedInstanceID                   Code = 82
 	GroupSubscribedToTopic             Code = 86
 	InvalidRecord                      Code = 87
+	UnknownTopicID                     Code = 100
+	MismatchedEndpointType             Code = 114
+	UnsupportedEndpointType            Code = 115
+	RebootstrapRequired                Code = 129
 )
 
 // Error is a code with its explanation, which newer protocol versions pass to the client.

@@ -166,3 +166,32 @@ func Metadata(topics ...string) *kmsg.MetadataRequest {
 	}
 	return req
 }
+
+// EpochEnd returns an OffsetForLeaderEpoch request for partition 0.
+func EpochEnd(topic string, epoch int32) *kmsg.OffsetForLeaderEpochRequest {
+	partitions := []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: -1, LeaderEpoch: epoch}}
+	return &kmsg.OffsetForLeaderEpochRequest{Version: 4, ReplicaID: -1,
+		Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: topic, Partitions: partitions}}}
+}
+
+// AllACLs returns a request whose filter matches everything.
+func AllACLs() *kmsg.DescribeACLsRequest {
+	return &kmsg.DescribeACLsRequest{Version: 3, ResourceType: kmsg.ACLResourceTypeAny, Operation: kmsg.ACLOperationAny,
+		ResourcePatternType: kmsg.ACLResourcePatternTypeAny, PermissionType: kmsg.ACLPermissionTypeAny}
+}
+
+// ByID returns a request for partition 0 of each API that can give a topic by its ID.
+func ByID(id [16]byte, group string) map[string]kmsg.Request {
+	produce, fetch, commit := Produce("", 0, Plain("x")), Fetch("", 0), Commit(group, "", 0, 1)
+	produce.Version, produce.Topics[0].TopicID = 13, id
+	fetch.Version, fetch.Topics[0].TopicID = 18, id
+	commit.Version, commit.Topics[0].TopicID = 10, id
+	offsets := kmsg.OffsetFetchRequestGroup{Group: group,
+		Topics: []kmsg.OffsetFetchRequestGroupTopic{{TopicID: id, Partitions: []int32{0}}}}
+	return map[string]kmsg.Request{
+		"Produce": produce, "Fetch": fetch, "OffsetCommit": commit,
+		"OffsetFetch":  &kmsg.OffsetFetchRequest{Version: 10, Groups: []kmsg.OffsetFetchRequestGroup{offsets}},
+		"Metadata":     &kmsg.MetadataRequest{Version: 13, Topics: []kmsg.MetadataRequestTopic{{TopicID: id}}},
+		"DeleteTopics": &kmsg.DeleteTopicsRequest{Version: 6, Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: id}}},
+	}
+}

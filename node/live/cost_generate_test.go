@@ -43,6 +43,9 @@ const (
 // twice, with its partition.
 var kafkaListLimits = map[kmsg.Key]int{kmsg.Produce: 20_000 / 2, kmsg.LeaveGroup: 1000}
 
+// lastVersionWithNames has the APIs whose highest version gives topics by ID. In the samples, those IDs are unknown.
+var lastVersionWithNames = map[kmsg.Key]int16{kmsg.Produce: 12, kmsg.Fetch: 12, kmsg.OffsetCommit: 9, kmsg.OffsetFetch: 9}
+
 // listLimits are the limits below maxListEntries, by message and field.
 var listLimits = map[protoreflect.FullName]int{
 	"tapedeck.v1.PublishRequest.messages":      maxPublishMessages,
@@ -193,11 +196,11 @@ func kafkaCases(key kmsg.Key, version int16, scale int) []costCase {
 	}
 	encode := func(req kmsg.Request) []byte { return kmsg.NewRequestFormatter().AppendRequest(nil, req, 1) }
 	sample, root := fresh()
-	cases := []costCase{{"sample", encode(sample), 0}}
+	cases := []costCase{{fmt.Sprintf("v%d sample", version), encode(sample), 0}}
 	for _, path := range kafkaPaths(root.Type(), nil) {
 		for _, shape := range []string{"repeated", "distinct", "null"} {
 			req, root := fresh()
-			field, name := kafkaField(root, path), "."+strings.Join(path, ".")
+			field, name := kafkaField(root, path), fmt.Sprintf("v%d .%s", version, strings.Join(path, "."))
 			isList := field.Kind() == reflect.Slice && field.Type().Elem().Kind() != reflect.Uint8
 			entries := 0
 			switch {

@@ -133,7 +133,7 @@ func emptySamples(methods string) map[string]string {
 	return samples
 }
 
-// kafkaSamples returns a new request for every API. The test sets the highest version.
+// kafkaSamples returns a new request for every API. The test sets the version.
 func kafkaSamples() map[kmsg.Key]kmsg.Request {
 	produce := kafkatest.Produce("w", 0, kafkatest.Plain("x"))
 	produce.TimeoutMillis = 1
@@ -150,7 +150,17 @@ func kafkaSamples() map[kmsg.Key]kmsg.Request {
 		kmsg.Fetch:            fetch,
 		kmsg.ListOffsets:      kafkatest.ListOffsets("t", 1),
 		kmsg.Metadata:         metadata,
-		kmsg.FindCoordinator:  &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"},
+		kmsg.FindCoordinator:  &kmsg.FindCoordinatorRequest{CoordinatorKey: "g", CoordinatorKeys: []string{"g"}},
+
+		kmsg.DescribeCluster: &kmsg.DescribeClusterRequest{EndpointType: 1},
+		kmsg.DescribeTopicPartitions: &kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 2000,
+			Topics: []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "t"}}},
+		kmsg.DescribeLogDirs: &kmsg.DescribeLogDirsRequest{
+			Topics: []kmsg.DescribeLogDirsRequestTopic{{Topic: "t", Partitions: []int32{0}}}},
+		kmsg.ListPartitionReassignments: &kmsg.ListPartitionReassignmentsRequest{
+			Topics: []kmsg.ListPartitionReassignmentsRequestTopic{{Topic: "t", Partitions: []int32{0}}}},
+		kmsg.OffsetForLeaderEpoch: kafkatest.EpochEnd("t", 0),
+		kmsg.DescribeACLs:         kafkatest.AllACLs(),
 
 		kmsg.JoinGroup:    kafkatest.Join("joined"),
 		kmsg.SyncGroup:    &kmsg.SyncGroupRequest{Group: "g", MemberID: "m"},
@@ -158,7 +168,9 @@ func kafkaSamples() map[kmsg.Key]kmsg.Request {
 		kmsg.LeaveGroup:   &kmsg.LeaveGroupRequest{Group: "g", Members: []kmsg.LeaveGroupRequestMember{{MemberID: "m"}}},
 		kmsg.OffsetCommit: kafkatest.Commit("committed", "t", 0, 0),
 		kmsg.OffsetFetch: &kmsg.OffsetFetchRequest{Group: "g",
-			Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}}},
+			Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}},
+			Groups: []kmsg.OffsetFetchRequestGroup{
+				{Group: "g", Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: "t", Partitions: []int32{0}}}}}},
 		kmsg.OffsetDelete: &kmsg.OffsetDeleteRequest{Group: "g",
 			Topics: []kmsg.OffsetDeleteRequestTopic{
 				{Topic: "w", Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1)}}},
@@ -168,7 +180,8 @@ func kafkaSamples() map[kmsg.Key]kmsg.Request {
 
 		kmsg.CreateTopics: &kmsg.CreateTopicsRequest{ValidateOnly: true,
 			Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "x", NumPartitions: 1, ReplicationFactor: 1}}},
-		kmsg.DeleteTopics: &kmsg.DeleteTopicsRequest{TopicNames: []string{"x"}},
+		kmsg.DeleteTopics: &kmsg.DeleteTopicsRequest{TopicNames: []string{"x"},
+			Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: new("x")}}},
 		kmsg.CreatePartitions: &kmsg.CreatePartitionsRequest{ValidateOnly: true,
 			Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "w", Count: 2}}},
 		kmsg.DeleteRecords: &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{

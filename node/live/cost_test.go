@@ -68,7 +68,11 @@ func TestIntegrationRequestCosts(t *testing.T) {
 			if kafkaSamples()[key] == nil {
 				t.Fatal("kafkaSamples has no request for this API")
 			}
-			n.checkCosts(t, n.sendKafka, true, kafkaCases(key, api.MaxVersion, *costScale))
+			cases := kafkaCases(key, api.MaxVersion, *costScale)
+			if version, ok := lastVersionWithNames[key]; ok {
+				cases = append(cases, kafkaCases(key, version, *costScale)...)
+			}
+			n.checkCosts(t, n.sendKafka, true, cases)
 		})
 	}
 }

@@ -174,7 +174,7 @@ func (n *Node) start(h engine.Host) {
 
 	e.Run(n.directory.Net)
 	e.Go(n.server.Run)
-	n.kafka = kafkaapi.Start(kafkaapi.Config(cfg.Kafka), d, n.credentials)
+	n.kafka = kafkaapi.Start(kafkaapi.Config(cfg.Kafka), d, n.credentials, cfg.FS)
 	e.Go(func() { e.WatchDisk(cfg.FS, cfg.Limits.FreeLow) })
 	startup := peers.Startup{Engine: e, Directory: n.directory, Log: n.log, Peers: cfg.Peers, Join: cfg.Join,
 		JoinClusterID: cfg.JoinClusterID}

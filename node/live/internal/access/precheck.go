@@ -91,6 +91,15 @@ func (g *Guard) CheckPublishQuota(ctx context.Context) *model.Error {
 	return err
 }
 
+// Rules returns the caller's rules as this node knows them. Without authentication, they allow everything.
+func (g *Guard) Rules(ctx context.Context) auth.Rules {
+	s := SessionOf(ctx)
+	if s == nil {
+		return auth.Rules{{Permission: auth.Admin}}
+	}
+	return g.auth.policy.Load().RulesOf(s.Caller)
+}
+
 // currentRules returns a session's rules. If they do not suffice it reads the policy again first, so that a new
 // rule works at once. After an error, the rules may be stale.
 func (a *authenticator) currentRules(ctx context.Context, s *session, suffice func(auth.Rules) bool,

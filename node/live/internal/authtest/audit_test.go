@@ -89,7 +89,9 @@ func TestEveryKafkaChangeIsAudited(t *testing.T) {
 	// A new API must be listed above or here.
 	unaudited := []kmsg.Key{kmsg.Produce, kmsg.InitProducerID, kmsg.Fetch, kmsg.ListOffsets, kmsg.FindCoordinator,
 		kmsg.JoinGroup, kmsg.SyncGroup, kmsg.Heartbeat, kmsg.OffsetFetch, kmsg.DescribeGroups, kmsg.ListGroups,
-		kmsg.DescribeConfigs}
+		kmsg.DescribeConfigs, kmsg.DescribeCluster, kmsg.DescribeTopicPartitions, kmsg.OffsetForLeaderEpoch,
+		kmsg.DescribeLogDirs, kmsg.ListPartitionReassignments, kmsg.DescribeACLs}
+	c.grant("ann", "admin")
 	for key, rule := range kafkaRules {
 		if changing[key.Int16()] || rule.allowed == open {
 			continue

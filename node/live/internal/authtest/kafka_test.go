@@ -36,6 +36,14 @@ var kafkaRules = map[kmsg.Key]struct {
 	kmsg.Metadata:         {describe, kafkatest.Metadata("t"), 0},
 	kmsg.FindCoordinator:  {anyPrincipal, &kmsg.FindCoordinatorRequest{CoordinatorKey: "t"}, 0},
 
+	kmsg.DescribeCluster: {anyPrincipal, &kmsg.DescribeClusterRequest{}, 0},
+	kmsg.DescribeTopicPartitions: {describe, &kmsg.DescribeTopicPartitionsRequest{
+		Topics: []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "t"}}}, 0},
+	kmsg.OffsetForLeaderEpoch:       {describe, kafkatest.EpochEnd("t", 0), 0},
+	kmsg.DescribeLogDirs:            {"monitor", &kmsg.DescribeLogDirsRequest{Version: 3}, 0},
+	kmsg.ListPartitionReassignments: {"monitor", &kmsg.ListPartitionReassignmentsRequest{}, 0},
+	kmsg.DescribeACLs:               {"", kafkatest.AllACLs(), 0},
+
 	kmsg.JoinGroup:    {"consume", kafkatest.Join("t"), kafka.MemberIDRequired},
 	kmsg.SyncGroup:    {"consume", &kmsg.SyncGroupRequest{Group: "t"}, kafka.UnknownMemberID},
 	kmsg.Heartbeat:    {"consume", &kmsg.HeartbeatRequest{Group: "t"}, kafka.UnknownMemberID},
@@ -212,6 +220,26 @@ func TestKafkaPrincipalsAreIsolated(t *testing.T) {
 	}
 	if must(alice.Login("PLAIN", bob.token())).ErrorCode == 0 {
 		t.Error("a connection changed its principal")
+	}
+}
+
+// IDs are easy to guess, so a request by ID must need the same permissions and reveal no name.
+func TestKafkaTopicIDsAreGuarded(t *testing.T) {
+	c := startKafka(t)
+	c.topics("secret")
+	metadata := kafkatest.Metadata("secret")
+	metadata.Version = 13
+	id := must(c.login(c.user("carol", "consume *")).Call(metadata)).(*kmsg.MetadataResponse).Topics[0].TopicID
+	alice := c.login(c.user("alice", "publish t", "consume t", "manage t", "consume group:g"))
+	for name, req := range kafkatest.ByID(id, "g") {
+		want := kafka.TopicAuthorizationFailed
+		if name == "Metadata" || name == "DeleteTopics" {
+			want = kafka.UnknownTopicID
+		}
+		resp := must(alice.Call(req))
+		if firstCode(resp) != want || strings.Contains(string(resp.AppendTo(nil)), "secret") {
+			t.Errorf("%s: got %q with code %d, want code %d and no name", name, resp.AppendTo(nil), firstCode(resp), want)
+		}
 	}
 }
 

@@ -17,35 +17,43 @@ type api struct {
 	open                   bool // needs no authentication
 }
 
-// apis returns the table of served APIs. ApiVersions advertises exactly these.
+// apis returns the table of served APIs. ApiVersions advertises exactly these. Clients infer a broker's release
+// from the highest versions, so those are all Kafka 4.4's.
 func apis() map[kmsg.Key]api {
 	return map[kmsg.Key]api{
-		kmsg.ApiVersions: open(handle(0, 3, (*request).apiVersions)),
+		kmsg.ApiVersions: open(handle(0, 5, (*request).apiVersions)),
 		// librdkafka needs version 0 of SaslHandshake and Produce in the list. Their handlers refuse it.
 		kmsg.SASLHandshake:    open(handle(0, 1, (*request).saslHandshake)),
-		kmsg.SASLAuthenticate: open(handle(0, 1, (*request).saslAuthenticate)),
-		kmsg.Produce:          handle(0, 8, (*request).produce),
-		kmsg.InitProducerID:   handle(0, 4, (*request).initProducerID), // kafka-python needs 3 to recover
-		kmsg.Fetch:            handle(4, 11, (*request).fetch),
+		kmsg.SASLAuthenticate: open(handle(0, 2, (*request).saslAuthenticate)),
+		kmsg.Produce:          handle(0, 13, (*request).produce),
+		kmsg.InitProducerID:   handle(0, 5, (*request).initProducerID),
+		kmsg.Fetch:            handle(4, 18, (*request).fetch),
 		kmsg.ListOffsets:      handle(1, 5, (*request).listOffsets),
-		kmsg.Metadata:         handle(0, 8, (*request).metadata),
-		kmsg.FindCoordinator:  handle(0, 2, (*request).findCoordinator),
+		kmsg.Metadata:         handle(0, 13, (*request).metadata),
+		kmsg.FindCoordinator:  handle(0, 6, (*request).findCoordinator),
+
+		kmsg.DescribeCluster:            handle(0, 2, (*request).describeCluster),
+		kmsg.DescribeTopicPartitions:    handle(0, 0, (*request).describeTopicPartitions),
+		kmsg.DescribeLogDirs:            handle(1, 5, (*request).describeLogDirs),
+		kmsg.ListPartitionReassignments: handle(0, 0, (*request).listReassignments),
+		kmsg.OffsetForLeaderEpoch:       handle(2, 4, (*request).offsetForLeaderEpoch),
+		kmsg.DescribeACLs:               handle(1, 3, (*request).describeACLs),
 
 		kmsg.JoinGroup:      handle(0, 9, (*request).joinGroup),
-		kmsg.SyncGroup:      handle(0, 3, (*request).syncGroup),
-		kmsg.Heartbeat:      handle(0, 3, (*request).heartbeat),
-		kmsg.LeaveGroup:     handle(0, 3, (*request).leaveGroup),
-		kmsg.OffsetCommit:   handle(0, 7, (*request).offsetCommit),
-		kmsg.OffsetFetch:    handle(0, 5, (*request).offsetFetch),
+		kmsg.SyncGroup:      handle(0, 5, (*request).syncGroup),
+		kmsg.Heartbeat:      handle(0, 4, (*request).heartbeat),
+		kmsg.LeaveGroup:     handle(0, 5, (*request).leaveGroup),
+		kmsg.OffsetCommit:   handle(0, 10, (*request).offsetCommit),
+		kmsg.OffsetFetch:    handle(0, 10, (*request).offsetFetch),
 		kmsg.OffsetDelete:   handle(0, 0, (*request).offsetDelete),
-		kmsg.DescribeGroups: handle(0, 4, (*request).describeGroups),
+		kmsg.DescribeGroups: handle(0, 6, (*request).describeGroups),
 		kmsg.ListGroups:     handle(0, 5, (*request).listGroups),
-		kmsg.DeleteGroups:   handle(0, 1, (*request).deleteGroups),
+		kmsg.DeleteGroups:   handle(0, 3, (*request).deleteGroups),
 
 		kmsg.CreateTopics:            handle(0, 4, (*request).createTopics),
-		kmsg.DeleteTopics:            handle(0, 3, (*request).deleteTopics),
-		kmsg.CreatePartitions:        handle(0, 1, (*request).createPartitions),
-		kmsg.DeleteRecords:           handle(0, 1, (*request).deleteRecords),
+		kmsg.DeleteTopics:            handle(0, 6, (*request).deleteTopics),
+		kmsg.CreatePartitions:        handle(0, 3, (*request).createPartitions),
+		kmsg.DeleteRecords:           handle(0, 2, (*request).deleteRecords),
 		kmsg.DescribeConfigs:         handle(0, 2, (*request).describeConfigs),
 		kmsg.AlterConfigs:            handle(0, 1, (*request).alterConfigs),
 		kmsg.IncrementalAlterConfigs: handle(0, 0, (*request).incrementalAlterConfigs),
@@ -58,8 +66,10 @@ func isListing(req kmsg.Request) bool {
 	case *kmsg.MetadataRequest:
 		return wantsAllTopics(req)
 	case *kmsg.OffsetFetchRequest:
-		return req.Topics == nil
-	case *kmsg.DescribeGroupsRequest, *kmsg.ListGroupsRequest, *kmsg.DescribeConfigsRequest:
+		wantsAll := func(g kmsg.OffsetFetchRequestGroup) bool { return g.Topics == nil }
+		return (req.Version < 8 && req.Topics == nil) || slices.ContainsFunc(req.Groups, wantsAll)
+	case *kmsg.DescribeGroupsRequest, *kmsg.ListGroupsRequest, *kmsg.DescribeConfigsRequest, *kmsg.DescribeACLsRequest,
+		*kmsg.DescribeLogDirsRequest, *kmsg.DescribeTopicPartitionsRequest, *kmsg.ListPartitionReassignmentsRequest:
 		return true
 	}
 	return false
@@ -79,6 +89,11 @@ func open(a api) api {
 func (r *request) apiVersions(req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
 	if req.Version > r.api.maxVersion { // the client reads this in version 0 and tries again
 		resp.Version, resp.ErrorCode = 0, int16(kafka.UnsupportedVersion)
+	}
+	// The node's ID is not compared, because any node can serve any request.
+	if req.ClusterID != nil && *req.ClusterID != r.server.node.Engine.ClusterID(r.ctx) {
+		resp.ErrorCode = r.code(kafka.RebootstrapRequired)
+		return
 	}
 	for _, key := range slices.Sorted(maps.Keys(r.server.apis)) {
 		a := r.server.apis[key]

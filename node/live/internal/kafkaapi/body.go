@@ -122,9 +122,13 @@ func (b *bodyReader) decode(data []byte) bool {
 	return true
 }
 
-// countEntries returns the number of array elements at any depth of a decoded request, except bytes.
+// countEntries returns the number of array elements and tagged fields at any depth of a decoded request, except bytes.
 func countEntries(v reflect.Value) (entries int) {
 	switch v.Kind() {
+	case reflect.Map:
+		entries = v.Len()
+	case reflect.Pointer:
+		entries = countEntries(v.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
 			entries += countEntries(v.Field(i))

@@ -25,7 +25,7 @@ const (
 )
 
 // conn is a client's connection. Its reader goroutine owns the fields; the handlers of open
-// APIs may use them too, because the reader waits for those.
+// APIs may use them too, because the reader waits for those. Only exclusive requests use joined.
 type conn struct {
 	server *Server
 	socket net.Conn
@@ -40,7 +40,8 @@ type conn struct {
 	inFlight    chan struct{}
 	// These are closed when a request and all before it are complete. All but Produce requests are exclusive.
 	last, lastExclusive chan struct{}
-	appends             map[topicPartition]*pendingAppend // the latest of each partition
+	appends             map[appendKey]*pendingAppend // the latest of each partition
+	joined              joinedGeneration
 
 	refused       sync.Once
 	resetsOnClose atomic.Bool
@@ -48,7 +49,7 @@ type conn struct {
 
 func newConn(s *Server, socket net.Conn) *conn {
 	c := &conn{server: s, socket: socket, reader: bufio.NewReaderSize(socket, readBufferBytes),
-		inFlight: make(chan struct{}, maxInFlight), last: make(chan struct{}), appends: map[topicPartition]*pendingAppend{}}
+		inFlight: make(chan struct{}, maxInFlight), last: make(chan struct{}), appends: map[appendKey]*pendingAppend{}}
 	c.base = s.node.Control.Conns.ConnContext(tlsnet.ConnContext(s.node.Engine.Context(), socket), socket)
 	c.reading, c.stopReading = context.WithCancel(s.accepting)
 	c.connected, c.disconnect = context.WithCancel(context.Background())

@@ -1,6 +1,7 @@
 package kafkaapi
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,6 +17,8 @@ const (
 	maxFetchWait  = time.Minute
 	// minReadBytes is a partition's smallest share of a response. Smaller reads would cut most batches.
 	minReadBytes = 256 << 10
+	// fetchByID is the first version with topic IDs in place of names.
+	fetchByID = 13
 )
 
 // fetcher builds one Fetch response.
@@ -29,7 +32,8 @@ type fetcher struct {
 }
 
 type fetchPartition struct {
-	topic       string
+	topic       topicRef     // its ID is set by the first poll, so that all reads are from one topic
+	epoch       int32        // the leader epoch that the client knows
 	next        model.Offset // after the records
 	records     [][]byte     // the batches of each read
 	size, limit int          // bytes of records
@@ -37,25 +41,37 @@ type fetchPartition struct {
 }
 
 func (r *request) fetch(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
-	if req.SessionID != 0 { // responses decline sessions with ID 0
+	// Epochs -1 and 0 close the session, if any, and name all partitions. Responses decline a new one with ID 0.
+	isIncremental := req.SessionID != 0 && req.SessionEpoch != -1 && req.SessionEpoch != 0
+	if isIncremental {
 		resp.ErrorCode = r.code(kafka.FetchSessionIDNotFound)
 		return
 	}
 	f := fetcher{request: r, deadline: time.Now().Add(min(millis(req.MaxWaitMillis), maxFetchWait)),
 		limit: int(min(max(req.MaxBytes, 1), maxFetchBytes))}
-	for _, t := range req.Topics {
+	topics := r.resolveTopics(len(req.Topics), req.Version >= fetchByID, func(i int) (string, uuid) {
+		return req.Topics[i].Topic, req.Topics[i].TopicID
+	})
+	var all []*fetchPartition
+	for at, t := range req.Topics {
 		out := make([]kmsg.FetchResponseTopicPartition, len(t.Partitions))
 		for i, p := range t.Partitions {
 			out[i].Default()
 			out[i].Partition, out[i].HighWatermark, out[i].RecordBatches = p.Partition, -1, []byte{}
-			f.partitions = append(f.partitions, &fetchPartition{topic: t.Topic, next: model.Offset(p.FetchOffset),
-				limit: int(max(p.PartitionMaxBytes, 1)), out: &out[i]})
+			partition := &fetchPartition{topic: topics[at], epoch: p.CurrentLeaderEpoch, next: model.Offset(p.FetchOffset),
+				limit: int(max(p.PartitionMaxBytes, 1)), out: &out[i]}
+			all = append(all, partition)
+			if err := topics[at].err; err != nil {
+				f.failPartition(partition, err)
+			} else {
+				f.partitions = append(f.partitions, partition)
+			}
 		}
-		resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: t.Topic, Partitions: out})
+		resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: out})
 	}
 	for {
 		wait := max(0, time.Until(f.deadline))
-		if req.MinBytes <= 0 {
+		if req.MinBytes <= 0 || f.complete {
 			wait = 0
 		}
 		ready := f.poll(wait)
@@ -65,7 +81,7 @@ func (r *request) fetch(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
 		}
 	}
 	if f.size > 0 {
-		for _, p := range f.partitions {
+		for _, p := range all {
 			r.fetched = append(r.fetched, p.records)
 		}
 	}
@@ -75,11 +91,16 @@ func (r *request) fetch(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
 func (f *fetcher) poll(wait time.Duration) (ready []*fetchPartition) {
 	c := &call.LocatePartitions{Poll: true, Wait: wait}
 	for _, p := range f.partitions {
-		c.Positions = append(c.Positions, call.Position{Topic: p.topic, Partition: model.Partition(p.out.Partition),
-			Locate: call.Locate{Where: model.Start{Kind: model.StartLatest}, Offset: p.next}})
+		c.Positions = append(c.Positions, call.Position{Topic: p.topic.name, TopicID: p.topic.id,
+			Partition: model.Partition(p.out.Partition),
+			Locate:    call.Locate{Where: model.Start{Kind: model.StartLatest}, Offset: p.next}})
 	}
 	for i, found := range f.locate(c) {
-		switch p := f.partitions[i]; {
+		p := f.partitions[i]
+		p.topic.id = cmp.Or(found.FoundTopic, p.topic.id)
+		switch epochCode := kafka.CheckEpoch(p.epoch, found.FoundTopic); {
+		case epochCode != kafka.None:
+			f.refusePartition(p, epochCode)
 		case found.Err != nil:
 			f.failPartition(p, found.Err)
 		case found.Located != nil:
@@ -97,10 +118,16 @@ func (p *fetchPartition) setBounds(start, end model.Offset) {
 	p.out.LastStableOffset = p.out.HighWatermark // librdkafka reads only up to this offset by default
 }
 
-// failPartition reports an error, unless the partition has records. The next fetch then meets the error.
 func (f *fetcher) failPartition(p *fetchPartition, err *model.Error) {
-	if f.complete = true; p.size == 0 {
-		p.out.ErrorCode = f.readCode(err)
+	f.refusePartition(p, p.topic.code(readCode(err), err))
+}
+
+// refusePartition reports an error, unless the partition has records. The next fetch then meets the error.
+func (f *fetcher) refusePartition(p *fetchPartition, code kafka.Code) {
+	f.complete = true
+	if p.size == 0 {
+		p.out.ErrorCode = f.code(code)
+		p.out.LogStartOffset, p.out.HighWatermark, p.out.LastStableOffset = -1, -1, -1
 	}
 }
 

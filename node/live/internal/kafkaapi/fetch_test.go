@@ -23,7 +23,7 @@ func TestFetchBoundsAndErrors(t *testing.T) {
 		got = append(got, fmt.Sprintf("%d %d %d [%s]", p.ErrorCode, p.HighWatermark, p.LastStableOffset, values(p)))
 	}
 	equal(t, "code, high watermark, stable offset, records", strings.Join(got, "; "),
-		"0 3 3 [1=b 2=c]; 0 0 0 []; 1 0 0 []; 3 -1 -1 []")
+		"0 3 3 [1=b 2=c]; 0 0 0 []; 1 -1 -1 []; 3 -1 -1 []")
 	equal(t, "negative offset", c.fetch(kafkatest.Fetch("t", -1))[0].ErrorCode, int16(kafka.OffsetOutOfRange))
 
 	for timestamp, want := range map[int64]int64{-2: 0, -1: 3, 0: 0, 1 << 62: -1} {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -14,11 +15,13 @@ const (
 	openRequestBytes    = 64 << 10 // of the requests that need no authentication
 	defaultRequestBytes = 512 << 10
 	maxProduceBytes     = 100 << 20 // as in Kafka; small nodes allow less
-	// maxProduceEntries bounds the topics and partitions of a Produce request.
+	// maxProduceEntries bounds the topics, partitions and tagged fields of a Produce request.
 	maxProduceEntries = 20_000
 	// kmsg checks each array's length against the bytes that remain, so a decoded request
-	// is at most decodedFactor times as large as its encoding.
-	decodedFactor = 32
+	// is at most decodedFactor times as large as its encoding. In a flexible version, three bytes can
+	// make it allocate a map for unknown tagged fields.
+	decodedFactor         = 32
+	flexibleDecodedFactor = 128
 )
 
 var (
@@ -62,37 +65,61 @@ func (h frameHeader) check(a api, produceBytes int) error {
 	return nil
 }
 
+// request returns an empty request of the frame's API and version.
+func (h frameHeader) request() kmsg.Request {
+	body := h.key.Request()
+	body.SetVersion(h.version)
+	return body
+}
+
 // decodeBound is the most memory that decoding can add to a request. For Produce, see produceEntries.
 func (h frameHeader) decodeBound(a api) int {
-	if a.open || h.key == kmsg.Produce { // the open requests have no arrays
+	switch {
+	case a.open || h.key == kmsg.Produce: // the open requests have no arrays
 		return 0
+	case h.request().IsFlexible():
+		return h.size * flexibleDecodedFactor
 	}
 	return h.size * decodedFactor
 }
 
-// produceEntries counts the topics and partitions of a Produce request without decoding it, and returns 0 for
-// other requests.
+// scan returns a scanner at the start of a request's body.
+func (h frameHeader) scan(data []byte) (s scanner, clientID []byte) {
+	s = scanner{rest: data, flexible: h.request().IsFlexible()}
+	clientID = s.take(s.int16())
+	s.skipTags()
+	return s, clientID
+}
+
+// produceEntries counts the topics, partitions and tagged fields of a Produce request without decoding it, and
+// returns 0 for other requests.
 func (h frameHeader) produceEntries(data []byte) (int, error) {
 	if h.key != kmsg.Produce {
 		return 0, nil
 	}
-	s := scanner{rest: data}
-	s.take(s.int16()) // client ID
+	s, _ := h.scan(data)
 	if h.version >= 3 {
-		s.take(s.int16()) // transactional ID
+		s.text() // transactional ID
 	}
 	s.take(6) // acks, timeout
-	topics := max(0, s.int32())
+	topics := max(0, s.length())
 	entries := topics
 	for ; topics > 0 && !s.failed && entries <= maxProduceEntries; topics-- {
-		s.take(s.int16())
-		partitions := max(0, s.int32())
+		if h.version >= produceByID {
+			s.take(len(uuid{}))
+		} else {
+			s.text()
+		}
+		partitions := max(0, s.length())
 		entries += partitions
 		for range min(partitions, maxProduceEntries) {
 			s.take(4)
-			s.take(s.int32())
+			s.take(s.length())
+			entries += s.skipTags()
 		}
+		entries += s.skipTags()
 	}
+	entries += s.skipTags()
 	if s.failed || entries > maxProduceEntries {
 		return 0, errMalformed
 	}
@@ -101,25 +128,39 @@ func (h frameHeader) produceEntries(data []byte) (int, error) {
 
 // decode decodes the rest of a request that check and produceEntries have accepted. Byte fields alias data.
 func (h frameHeader) decode(a api, data []byte) (body kmsg.Request, clientID string, err error) {
-	body = h.key.Request()
-	if body.SetVersion(h.version); h.key == kmsg.ApiVersions {
-		return body, "", nil // the version may be unknown, and the fields do not matter
+	body = h.request()
+	if h.version > a.maxVersion { // of ApiVersions, whose response tells the client the right one
+		return body, "", nil
 	}
-	s := scanner{rest: data}
-	clientID = string(s.take(s.int16()))
-	if body.IsFlexible() {
-		kmsg.SkipTags(&s)
-	}
-	if s.failed || body.ReadFrom(s.rest) != nil {
+	s, client := h.scan(data)
+	if s.failed || (a.open && !h.hasFewTags(s)) || body.ReadFrom(s.rest) != nil {
 		return nil, "", errMalformed
 	}
-	return body, clientID, nil
+	return body, string(client), nil
 }
 
-// scanner reads fields without allocating. It implements kmsg.TagReader.
+// hasFewTags reports whether the tagged fields of an open request, which is charged only for its size, are harmless.
+func (h frameHeader) hasFewTags(s scanner) bool {
+	const maxTags = 16
+	if !s.flexible {
+		return true
+	}
+	s.take(s.length()) // the SASL message, or the client's software name
+	if h.key == kmsg.ApiVersions {
+		s.text()
+	}
+	if h.key == kmsg.ApiVersions && h.version >= 5 {
+		s.text()
+		s.take(4)
+	}
+	return s.skipTags() <= maxTags
+}
+
+// scanner reads fields without allocating.
 type scanner struct {
-	rest   []byte
-	failed bool
+	rest     []byte
+	flexible bool
+	failed   bool
 }
 
 // take treats a negative length as null.
@@ -146,14 +187,41 @@ func (s *scanner) int32() int {
 	return 0
 }
 
-func (s *scanner) Span(n int) []byte { return s.take(n) }
-func (s *scanner) Ok() bool          { return !s.failed }
-
-func (s *scanner) Uvarint() uint32 {
+func (s *scanner) uvarint() int {
 	v, n := binary.Uvarint(s.rest)
-	s.failed = s.failed || n <= 0
-	s.take(n)
-	return uint32(v)
+	s.failed = s.failed || n <= 0 || v > math.MaxInt32
+	if s.take(n) == nil {
+		return 0
+	}
+	return int(v)
+}
+
+// length reads the length of an array or of bytes.
+func (s *scanner) length() int {
+	if s.flexible {
+		return s.uvarint() - 1
+	}
+	return s.int32()
+}
+
+func (s *scanner) text() []byte {
+	if s.flexible {
+		return s.take(s.length())
+	}
+	return s.take(s.int16())
+}
+
+// skipTags returns the number of tagged fields at the end of a structure.
+func (s *scanner) skipTags() int {
+	if !s.flexible {
+		return 0
+	}
+	count := s.uvarint()
+	for i := 0; i < count && !s.failed; i++ {
+		s.uvarint()
+		s.take(s.uvarint())
+	}
+	return count
 }
 
 // appendResponse appends a response with its header.

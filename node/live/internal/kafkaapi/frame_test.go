@@ -2,6 +2,7 @@ package kafkaapi
 
 import (
 	"bytes"
+	"encoding/binary"
 	"reflect"
 	"runtime"
 	"slices"
@@ -108,11 +109,82 @@ func TestArrayLengthsCannotExceedTheCharge(t *testing.T) {
 			t.Errorf("cannot decode %x", frame)
 		}
 		for at := 12; at+4 <= len(frame); at++ {
+			if frame[at] == 2 { // one element, in a flexible version
+				checkAllocation(t, pad(slices.Concat(frame[:at], binary.AppendUvarint(nil, zeros/4), frame[at+1:]), zeros))
+			}
 			if be.Uint32(frame[at:]) == 1 {
 				data := pad(frame, zeros)
 				be.PutUint32(data[at:], zeros)
 				checkAllocation(t, data)
 			}
+		}
+	}
+}
+
+// The smallest tagged field takes two bytes, and makes kmsg allocate a map.
+func TestTaggedFieldsCannotExceedTheCharge(t *testing.T) {
+	for _, frame := range sampleFrames() {
+		req, _ := readFrame(frame)
+		if !req.IsFlexible() {
+			continue
+		}
+		for path := range 32 {
+			tagged, _ := readFrame(frame)
+			if addTags(reflect.ValueOf(tagged).Elem(), &path) {
+				checkAllocation(t, encode(tagged))
+			}
+		}
+	}
+}
+
+// addTags goes to the n-th list of structures or set of tags. It fills the list with empty elements that have one
+// tag each, or the set with many tags.
+func addTags(v reflect.Value, n *int) bool {
+	const count = 4000
+	for field, value := range v.Fields() {
+		tags, isTags := value.Addr().Interface().(*kmsg.Tags)
+		isList := field.Type.Kind() == reflect.Slice && field.Type.Elem().Kind() == reflect.Struct
+		if isTags || isList {
+			*n--
+		}
+		switch {
+		case isTags && *n < 0:
+			for i := range uint32(count) {
+				tags.Set(10+i, nil)
+			}
+			return true
+		case isList && *n < 0:
+			value.Set(reflect.MakeSlice(field.Type, count, count))
+			for _, element := range value.Seq2() {
+				element.FieldByName("UnknownTags").Addr().Interface().(*kmsg.Tags).Set(10, nil)
+			}
+			return true
+		case isList && value.Len() > 0 && addTags(value.Index(0), n):
+			return true
+		}
+	}
+	return false
+}
+
+func TestSplicedFetchEqualsItsEncoding(t *testing.T) {
+	chunks := [][][]byte{nil, {[]byte("ab"), bytes.Repeat([]byte("c"), 300)}, nil, {[]byte("d")}}
+	for version := servedAPIs[kmsg.Fetch].minVersion; version <= servedAPIs[kmsg.Fetch].maxVersion; version++ {
+		response := func(withRecords bool) *kmsg.FetchResponse {
+			resp := &kmsg.FetchResponse{Version: version, Topics: []kmsg.FetchResponseTopic{{Topic: "a"}, {}, {Topic: "bc"}}}
+			for i, records := range chunks {
+				p := kmsg.NewFetchResponseTopicPartition()
+				p.RecordBatches = []byte{}
+				if withRecords {
+					p.RecordBatches = append(p.RecordBatches, slices.Concat(records...)...)
+				}
+				topic := &resp.Topics[i/3*2]
+				topic.Partitions = append(topic.Partitions, p)
+			}
+			return resp
+		}
+		got := slices.Concat(spliceRecords(appendResponse(nil, 7, response(false)), response(false), chunks)...)
+		if want := appendResponse(nil, 7, response(true)); !bytes.Equal(got, want) {
+			t.Errorf("version %d:\n got %x\nwant %x", version, got, want)
 		}
 	}
 }
@@ -133,7 +205,7 @@ func TestLimitsBeforeDecoding(t *testing.T) {
 		"large metadata":      {kafkatest.Metadata(make([]string, defaultRequestBytes/2)...), false},
 		"large token":         {&kmsg.SASLAuthenticateRequest{SASLAuthBytes: make([]byte, openRequestBytes)}, false},
 		"unknown API":         {&kmsg.EndTxnRequest{}, false},
-		"unknown version":     {&kmsg.FetchRequest{Version: 12}, false},
+		"unknown version":     {&kmsg.FetchRequest{Version: 19}, false},
 	} {
 		if body, _ := readFrame(encode(c.req)); (body != nil) != c.fits {
 			t.Errorf("%s: decoded: %v", name, body != nil)

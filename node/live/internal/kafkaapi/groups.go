@@ -13,9 +13,17 @@ import (
 
 func distinct(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 
+func groupError(err *model.Error) *kafka.Error {
+	if err == nil {
+		return nil
+	}
+	return &kafka.Error{Code: kafka.GroupCode(err), Message: err.Message}
+}
+
 func (r *request) describeGroups(req *kmsg.DescribeGroupsRequest, resp *kmsg.DescribeGroupsResponse) {
 	names := distinct(req.Groups)
 	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(names))
+	authorized := r.authorizer()
 	parallel(len(names), func(i int) {
 		out := &resp.Groups[i]
 		out.Default()
@@ -34,8 +42,14 @@ func (r *request) describeGroups(req *kmsg.DescribeGroupsRequest, resp *kmsg.Des
 			}
 		case err.Code == model.NotFound:
 			out.State = "Dead"
+			if req.Version >= 6 {
+				out.ErrorCode, out.ErrorMessage = r.fail(groupError(err))
+			}
 		default:
-			out.ErrorCode = r.groupCode(err)
+			out.ErrorCode, out.ErrorMessage = r.fail(groupError(err))
+		}
+		if req.IncludeAuthorizedOperations && out.ErrorCode == 0 {
+			out.AuthorizedOperations = authorized(kmsg.ACLResourceTypeGroup, names[i])
 		}
 	})
 }
@@ -69,6 +83,8 @@ func (r *request) deleteGroups(req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteG
 	resp.Groups = make([]kmsg.DeleteGroupsResponseGroup, len(names))
 	parallel(len(names), func(i int) {
 		_, err := submit[*call.Done](r.ctx, r, &call.DeleteGroup{GroupRef: call.GroupRef{Group: names[i]}}, 0)
-		resp.Groups[i] = kmsg.DeleteGroupsResponseGroup{Group: names[i], ErrorCode: r.groupCode(err)}
+		out := &resp.Groups[i]
+		out.Group = names[i]
+		out.ErrorCode, out.ErrorMessage = r.fail(groupError(err))
 	})
 }

@@ -14,11 +14,13 @@ const maxPositions = model.MaxPartitions
 // errRepeated is the result of a position whose partition the request has named before, with another offset or time.
 var errRepeated = model.Invalid("partition", "is repeated")
 
-func (r *request) readCode(err *model.Error) int16 {
+func (r *request) readCode(err *model.Error) int16 { return r.code(readCode(err)) }
+
+func readCode(err *model.Error) kafka.Code {
 	if err == errRepeated {
-		return r.code(kafka.InvalidRequest)
+		return kafka.InvalidRequest
 	}
-	return r.code(kafka.ReadCode(err))
+	return kafka.ReadCode(err)
 }
 
 // locate returns one result per position. A denied topic does not fail the others. Each partition is asked once,
@@ -26,8 +28,11 @@ func (r *request) readCode(err *model.Error) int16 {
 func (r *request) locate(c *call.LocatePartitions) []call.LocatedPosition {
 	first := *c
 	first.Positions = make([]call.Position, 0, len(c.Positions))
-	index := make(map[topicPartition]int, len(c.Positions)) // in first.Positions
-	keyOf := func(p call.Position) topicPartition { return topicPartition{p.Topic, int32(p.Partition)} }
+	index := make(map[call.Position]int, len(c.Positions)) // in first.Positions
+	keyOf := func(p call.Position) call.Position {
+		p.Locate = call.Locate{}
+		return p
+	}
 	results := make([]call.LocatedPosition, len(c.Positions))
 	for i, p := range c.Positions {
 		switch at, seen := index[keyOf(p)]; {

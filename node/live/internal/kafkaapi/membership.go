@@ -13,6 +13,13 @@ import (
 // maxLeavingMembers is the size of the largest group. Each member that a request names takes a raft entry.
 const maxLeavingMembers = 1000
 
+// joinedGeneration is the result of a connection's latest join. A generation has one protocol, so it stays true.
+type joinedGeneration struct {
+	group, member          string
+	generation             int32
+	protocolType, protocol string
+}
+
 func memberRef(group, member string, instance *string, generation int32) call.GroupMemberRef {
 	ref := call.GroupMemberRef{GroupRef: call.GroupRef{Group: group}, Member: member, Generation: generation}
 	if instance != nil {
@@ -50,6 +57,7 @@ func (r *request) joinGroup(req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResp
 			resp.ErrorCode = r.code(kafka.JoinCode(err, !confirmed))
 		case !joined.Pending:
 			describeGeneration(&c, joined, resp)
+			r.conn.joined = joinedGeneration{req.Group, joined.Member, joined.Generation, c.ProtocolType, joined.Protocol}
 		case c.Member == "" && c.Instance == "" && req.Version >= 4:
 			// Not counted as an error: it is the first step of every join.
 			resp.ErrorCode, resp.MemberID = int16(kafka.MemberIDRequired), joined.Member
@@ -76,6 +84,17 @@ func describeGeneration(c *call.JoinGroup, joined *call.GroupJoined, resp *kmsg.
 }
 
 func (r *request) syncGroup(req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse) {
+	protocolType, protocol := req.ProtocolType, req.Protocol
+	// Clients synchronize on the connection on which they have joined. On another one, their word counts.
+	joined := r.conn.joined
+	if joined.group == req.Group && joined.member == req.MemberID && joined.generation == req.Generation {
+		protocolType, protocol = &joined.protocolType, &joined.protocol
+	}
+	differs := func(sent, actual *string) bool { return sent != nil && *sent != *actual }
+	if differs(req.ProtocolType, protocolType) || differs(req.Protocol, protocol) {
+		resp.ErrorCode = r.code(kafka.InconsistentGroupProtocol)
+		return
+	}
 	c := &call.SyncGroup{GroupMemberRef: memberRef(req.Group, req.MemberID, req.InstanceID, req.Generation)}
 	for _, a := range req.GroupAssignment {
 		c.Assignments = append(c.Assignments, call.NamedBytes{Name: a.MemberID, Data: a.MemberAssignment})
@@ -85,7 +104,8 @@ func (r *request) syncGroup(req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResp
 		if resp.ErrorCode = r.groupCode(err); err != nil {
 			return
 		}
-		if resp.MemberAssignment = synced.Assignment; !synced.Pending {
+		if !synced.Pending {
+			resp.ProtocolType, resp.Protocol, resp.MemberAssignment = protocolType, protocol, synced.Assignment
 			return
 		}
 	}

@@ -81,10 +81,10 @@ func TestRepeatedAndMissingNamesCauseNoFurtherWork(t *testing.T) {
 	equal(t, "positions", positions.Load(), 2)
 
 	changes.Store(0)
-	remove := &kmsg.DeleteTopicsRequest{TopicNames: []string{"t", "x", "t"}}
+	remove := &kmsg.DeleteTopicsRequest{TopicNames: []string{"t", "x", "y", "y"}}
 	deleted := call[*kmsg.DeleteTopicsResponse](c.conn, remove).Topics
 	equal(t, "deleted", [3]int16{deleted[0].ErrorCode, deleted[1].ErrorCode, deleted[2].ErrorCode},
-		[3]int16{0, int16(kafka.UnknownTopicOrPartition), 0})
+		[3]int16{0, int16(kafka.UnknownTopicOrPartition), int16(kafka.InvalidRequest)})
 	equal(t, "changes", changes.Load(), 1)
 
 	leave := &kmsg.LeaveGroupRequest{Version: 3, Group: "g", Members: make([]kmsg.LeaveGroupRequestMember, 1001)}

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/cespare/xxhash/v2"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -44,56 +43,115 @@ func hostPort(b call.BrokerStatus) (string, int32) {
 	return host, int32(number)
 }
 
+// controller returns a broker for the requests that change topics. Any broker works, because gateways forward.
+func (b *brokers) controller() int32 { return b.usable[0].ID }
+
+// ids leaves out the nodes that have no Kafka listener.
+func (b *brokers) ids(nodes ...model.NodeID) (ids []int32) {
+	for _, node := range nodes {
+		if broker, ok := b.byNode[node]; ok {
+			ids = append(ids, broker.ID)
+		}
+	}
+	return ids
+}
+
 func (r *request) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	c := &call.GetRouting{AllTopics: wantsAllTopics(req)}
+	var uuids []uuid
 	for _, t := range req.Topics {
-		if t.Topic != nil {
+		if t.TopicID != (uuid{}) {
+			uuids, c.TopicIDs = append(uuids, t.TopicID), append(c.TopicIDs, r.topicIDOf(t.TopicID))
+		} else if t.Topic != nil {
 			c.Topics = append(c.Topics, *t.Topic)
 		}
 	}
-	routing, b := r.routing(c)
-	if b != nil && servesNothing(routing) {
-		// librdkafka asks the same node again for as long as the connection lasts. It still needs this response: after
-		// a few attempts without one, a new consumer waits five minutes to join its group.
-		r.closeAfter = &refusal{"unavailable", errNoQuorum}
+	if len(uuids) > 0 { // as in Kafka, IDs take precedence over all names
+		c.Topics = nil
 	}
-	var failures map[string]kafka.Code
-	if b != nil {
-		var found bool
-		autoCreate := r.server.cfg.AutoCreateTopics && (req.AllowAutoTopicCreation || req.Version < 4)
-		if failures, found = r.explainMissing(c.Topics, routing, autoCreate); found {
-			routing, b = r.routing(c)
-		}
-	}
+	autoCreate := r.server.cfg.AutoCreateTopics && (req.AllowAutoTopicCreation || req.Version < 4)
+	routing, b, failures := r.routeTopics(c, autoCreate)
 	if b == nil {
 		r.sendElsewhere(errNoQuorum)
 		return
 	}
-	resp.ClusterID, resp.ControllerID = new(r.server.node.Engine.ClusterID(r.ctx)), b.usable[0].ID
+	if servesNothing(routing) {
+		// librdkafka asks the same node again for as long as the connection lasts. It still needs this response: after
+		// a few attempts without one, a new consumer waits five minutes to join its group.
+		r.closeAfter = &refusal{"unavailable", errNoQuorum}
+	}
+	resp.ClusterID, resp.ControllerID = new(r.server.node.Engine.ClusterID(r.ctx)), b.controller()
 	for _, broker := range b.usable {
-		out := kmsg.MetadataResponseBroker{NodeID: broker.ID}
-		if out.Host, out.Port = hostPort(broker); broker.Rack != "" {
-			out.Rack = &broker.Rack
-		}
+		out := kmsg.MetadataResponseBroker{NodeID: broker.ID, Rack: nullable(broker.Rack)}
+		out.Host, out.Port = hostPort(broker)
 		resp.Brokers = append(resp.Brokers, out)
 	}
-	for _, t := range routing.Topics {
+	add := func(name *string, id uuid, code kafka.Code) *kmsg.MetadataResponseTopic {
 		topic := kmsg.NewMetadataResponseTopic()
-		topic.Topic = &t.Name
-		for i, p := range t.Partitions {
-			topic.Partitions = append(topic.Partitions, r.describePartition(b, i, p))
-		}
+		topic.Topic, topic.TopicID, topic.ErrorCode = name, id, r.code(code)
 		resp.Topics = append(resp.Topics, topic)
-		delete(failures, t.Name)
+		return &resp.Topics[len(resp.Topics)-1]
+	}
+	listed := map[uuid]bool{}
+	for _, t := range routing.Topics {
+		topic := add(&t.Name, r.uuidOf(t.ID), kafka.None)
+		for i := range t.Partitions {
+			topic.Partitions = append(topic.Partitions, r.describePartition(b, &t, i))
+		}
+		listed[topic.TopicID] = true
 	}
 	for _, name := range c.Topics {
 		if code, failed := failures[name]; failed {
-			topic := kmsg.NewMetadataResponseTopic()
-			topic.Topic, topic.ErrorCode = &name, r.code(code)
-			resp.Topics = append(resp.Topics, topic)
+			add(&name, uuid{}, code)
 			delete(failures, name)
 		}
 	}
+	unknownID := kafka.UnknownTopicID
+	if !routing.Current {
+		unknownID = kafka.LeaderNotAvailable
+	}
+	for _, id := range uuids {
+		if !listed[id] {
+			add(nil, id, unknownID)
+		}
+		listed[id] = true
+	}
+	r.addAuthorizedOperations(req, resp)
+}
+
+func (r *request) addAuthorizedOperations(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
+	if req.IncludeClusterAuthorizedOperations {
+		resp.AuthorizedOperations = r.authorizer()(kmsg.ACLResourceTypeCluster, clusterResource)
+	}
+	if !req.IncludeTopicAuthorizedOperations {
+		return
+	}
+	authorized := r.authorizer()
+	for i, t := range resp.Topics {
+		if t.Topic != nil {
+			resp.Topics[i].AuthorizedOperations = authorized(kmsg.ACLResourceTypeTopic, *t.Topic)
+		}
+	}
+}
+
+// routeTopics is routing with a code for each requested name that the result lacks.
+func (r *request) routeTopics(c *call.GetRouting, autoCreate bool,
+) (*call.GetRoutingResult, *brokers, map[string]kafka.Code) {
+	routing, b := r.routing(c)
+	if b == nil {
+		return nil, nil, nil
+	}
+	failures, found := r.explainMissing(c.Topics, routing, autoCreate)
+	if found {
+		routing, b = r.routing(c)
+	}
+	if b == nil {
+		return nil, nil, nil
+	}
+	for _, t := range routing.Topics {
+		delete(failures, t.Name)
+	}
+	return routing, b, failures
 }
 
 // servesNothing reports whether an isolated node can serve none of the partitions that a client asked about.
@@ -164,16 +222,24 @@ func (r *request) change(change call.Request) *model.Error {
 	return err
 }
 
+// assignedNodes returns the nodes that have a replica, or are getting one.
+func assignedNodes(p call.PartitionRouting) []model.NodeID {
+	if p.Adding == "" || slices.Contains(p.Replicas, p.Adding) {
+		return p.Replicas
+	}
+	return append(slices.Clone(p.Replicas), p.Adding)
+}
+
 // describePartition names the best broker as the leader. Any broker works, because gateways forward.
-func (r *request) describePartition(b *brokers, index int, p call.PartitionRouting,
-) kmsg.MetadataResponseTopicPartition {
-	out := kmsg.NewMetadataResponseTopicPartition()
-	out.Partition = int32(index)
+func (r *request) describePartition(b *brokers, t *call.TopicRouting, index int) kmsg.MetadataResponseTopicPartition {
+	p := t.Partitions[index]
+	out := kmsg.MetadataResponseTopicPartition{Partition: int32(index), LeaderEpoch: kafka.LeaderEpoch(t.ID),
+		Replicas: b.ids(assignedNodes(p)...)}
 	for _, node := range p.Replicas {
 		if broker, ok := b.byNode[node]; ok && broker.Reachable {
-			out.Replicas, out.ISR = append(out.Replicas, broker.ID), append(out.ISR, broker.ID)
+			out.ISR = append(out.ISR, broker.ID)
 		} else if ok {
-			out.Replicas, out.OfflineReplicas = append(out.Replicas, broker.ID), append(out.OfflineReplicas, broker.ID)
+			out.OfflineReplicas = append(out.OfflineReplicas, broker.ID)
 		}
 	}
 	switch leader := b.byNode[p.Leader]; {
@@ -187,40 +253,6 @@ func (r *request) describePartition(b *brokers, index int, p call.PartitionRouti
 		out.Leader = b.usable[index%len(b.usable)].ID
 	}
 	return out
-}
-
-// coordinator spreads groups over the brokers. Any broker works, because gateways forward.
-func (b *brokers) coordinator(group string) call.BrokerStatus {
-	return b.usable[xxhash.Sum64String(group)%uint64(len(b.usable))]
-}
-
-func (r *request) findCoordinator(req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse) {
-	resp.NodeID, resp.Port = -1, -1
-	if req.CoordinatorType != 0 {
-		resp.ErrorCode, resp.ErrorMessage = r.fail(errTransactions)
-		return
-	}
-	routing, b := r.routing(&call.GetRouting{})
-	if b == nil {
-		r.sendElsewhere(errNoQuorum)
-		return
-	}
-	broker := b.coordinator(req.CoordinatorKey)
-	if routing.Isolated {
-		// A refusal would also move the client. But without a quorum all nodes would refuse, and KafkaJS stops for good.
-		broker = r.server.otherBroker(b.usable)
-	}
-	resp.NodeID = broker.ID
-	resp.Host, resp.Port = hostPort(broker)
-}
-
-// otherBroker returns each of the other nodes in turn, because an isolated node cannot know which of them is up.
-func (s *Server) otherBroker(all []call.BrokerStatus) call.BrokerStatus {
-	others := slices.DeleteFunc(slices.Clone(all), func(b call.BrokerStatus) bool { return b.Node == s.node.Engine.ID() })
-	if len(others) == 0 {
-		return all[0]
-	}
-	return others[s.referrals.Add(1)%uint64(len(others))]
 }
 
 func wantsAllTopics(req *kmsg.MetadataRequest) bool {

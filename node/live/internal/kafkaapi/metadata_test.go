@@ -124,7 +124,7 @@ func TestMissingTopics(t *testing.T) {
 func TestUnsupportedRequests(t *testing.T) {
 	c := start(t, 1)
 	var resp kmsg.ApiVersionsResponse
-	equal(t, "error", c.Receive(must(c.Send(&kmsg.ApiVersionsRequest{Version: 4})), &resp), nil)
+	equal(t, "error", c.Receive(must(c.Send(&kmsg.ApiVersionsRequest{Version: 6})), &resp), nil)
 	equal(t, "a newer ApiVersions", resp.ErrorCode, int16(kafka.UnsupportedVersion))
 	for _, key := range []kmsg.Key{kmsg.EndTxn, kmsg.ConsumerGroupHeartbeat, kmsg.ShareFetch} {
 		if slices.ContainsFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == key.Int16() }) {

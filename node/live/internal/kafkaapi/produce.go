@@ -1,6 +1,7 @@
 package kafkaapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -20,6 +21,8 @@ const (
 	maxProduceTimeout = 30 * time.Second
 	// rememberedAppends is the number of partitions above which a connection forgets finished appends.
 	rememberedAppends = 1024
+	// produceByID is the first version with topic IDs in place of names.
+	produceByID = 13
 )
 
 var errTransactions = kafka.Errorf(kafka.TransactionalIDAuthorizationFailed,
@@ -30,14 +33,21 @@ type topicPartition struct {
 	partition int32
 }
 
+// appendKey is a partition as a Produce request gives it.
+type appendKey struct {
+	topicPartition
+	topicID uuid
+}
+
 // pendingAppend is one batch of a Produce request.
 type pendingAppend struct {
-	topicPartition
-	records  []byte
-	previous *pendingAppend // the connection's previous batch for the partition, or nil
-	position kafka.Position
-	oldest   bool // see kafka.Batch.Oldest
-	done     chan struct{}
+	topic     topicRef // set when the request is served
+	partition int32
+	records   []byte
+	previous  *pendingAppend // the connection's previous batch for the partition, or nil
+	position  kafka.Position
+	oldest    bool // see kafka.Batch.Oldest
+	done      chan struct{}
 
 	// These are set before done is closed.
 	failed       bool
@@ -49,13 +59,13 @@ func (c *conn) enqueue(req *kmsg.ProduceRequest) (appends []*pendingAppend) {
 	if len(c.appends) > rememberedAppends {
 		// Without its predecessor, a rewind would look like a first attempt and fail again. Only existing
 		// partitions can await one, which bounds the map.
-		maps.DeleteFunc(c.appends, func(_ topicPartition, a *pendingAppend) bool { return a.finished() && !a.awaitsRewind })
+		maps.DeleteFunc(c.appends, func(_ appendKey, a *pendingAppend) bool { return a.finished() && !a.awaitsRewind })
 	}
 	for _, t := range req.Topics {
 		topic := strings.Clone(boundedName(t.Topic))
 		for _, p := range t.Partitions {
-			key := topicPartition{topic, p.Partition}
-			a := &pendingAppend{topicPartition: key, records: p.Records, previous: c.appends[key], done: make(chan struct{})}
+			key := appendKey{topicPartition{topic, p.Partition}, t.TopicID}
+			a := &pendingAppend{partition: p.Partition, records: p.Records, previous: c.appends[key], done: make(chan struct{})}
 			a.position = kafka.PositionOf(p.Records)
 			a.oldest = a.previous != nil && a.position.Rewinds(a.previous.position)
 			c.appends[key], appends = a, append(appends, a)
@@ -94,17 +104,13 @@ func (r *request) produce(req *kmsg.ProduceRequest, resp *kmsg.ProduceResponse) 
 	} else if req.Acks < -1 || req.Acks > 1 {
 		invalid = kafka.Errorf(kafka.InvalidRequiredAcks, "acks must be 0, 1 or all")
 	}
-	topics := make([]string, len(req.Topics))
-	for i, t := range req.Topics {
-		topics[i] = boundedName(t.Topic)
-	}
-	refused := r.server.node.Guard.CheckPublish(ctx, topics)
+	refused := r.server.node.Guard.CheckPublish(ctx, r.resolveAppends(req))
 	results := make([]kmsg.ProduceResponseTopicPartition, len(r.appends))
 	parallel(len(r.appends), func(i int) {
 		a, p, err := r.appends[i], &results[i], invalid
 		p.Default()
 		p.Partition, p.BaseOffset = a.partition, -1
-		if refusal := refused[a.topic]; err == nil && refusal != nil {
+		if refusal := cmp.Or(a.topic.err, refused[a.topic.name]); err == nil && refusal != nil {
 			err = produceError(refusal, a)
 		}
 		if err == nil {
@@ -117,7 +123,8 @@ func (r *request) produce(req *kmsg.ProduceRequest, resp *kmsg.ProduceResponse) 
 		close(a.done)
 	})
 	for _, t := range req.Topics {
-		resp.Topics = append(resp.Topics, kmsg.ProduceResponseTopic{Topic: t.Topic, Partitions: results[:len(t.Partitions)]})
+		resp.Topics = append(resp.Topics, kmsg.ProduceResponseTopic{Topic: t.Topic, TopicID: t.TopicID,
+			Partitions: results[:len(t.Partitions)]})
 		results = results[len(t.Partitions):]
 	}
 	if req.Acks != 0 {
@@ -126,9 +133,29 @@ func (r *request) produce(req *kmsg.ProduceRequest, resp *kmsg.ProduceResponse) 
 	r.response = nil
 	for _, a := range r.appends {
 		if a.failed { // a disconnect is the only signal that this producer gets
-			r.closeAfter = &refusal{"produce_failed", fmt.Errorf("a batch with acks=0 for topic %q failed", a.topic)}
+			r.closeAfter = &refusal{"produce_failed", fmt.Errorf("a batch with acks=0 for topic %q failed", a.topic.name)}
 		}
 	}
+}
+
+// resolveAppends sets the topic of each batch, and returns the topics' names.
+func (r *request) resolveAppends(req *kmsg.ProduceRequest) (names []string) {
+	topics := r.resolveTopics(len(req.Topics), req.Version >= produceByID, func(i int) (string, uuid) {
+		// The connection remembers a batch's topic after the request's bytes are released.
+		return strings.Clone(boundedName(req.Topics[i].Topic)), req.Topics[i].TopicID
+	})
+	appends := r.appends
+	for i, t := range topics {
+		count := len(req.Topics[i].Partitions)
+		for _, a := range appends[:count] {
+			a.topic = t
+		}
+		appends = appends[count:]
+		if t.err == nil {
+			names = append(names, t.name)
+		}
+	}
+	return names
 }
 
 // appendBatch returns the batch's offset, or -1 and an error.
@@ -158,7 +185,11 @@ func (r *request) appendBatch(ctx context.Context, a *pendingAppend) (int64, *ka
 }
 
 func produceError(err *model.Error, a *pendingAppend) *kafka.Error {
-	return &kafka.Error{Code: kafka.ProduceCode(err, a.oldest), Message: err.Message}
+	code := a.topic.code(kafka.ProduceCode(err, a.oldest), err)
+	if a.topic.byID && code == kafka.TopicAuthorizationFailed { // the message would reveal the topic's name
+		return kafka.Errorf(code, "the principal may not publish to the topic with this ID, or not as this producer")
+	}
+	return &kafka.Error{Code: code, Message: err.Message}
 }
 
 // initProducerID derives a new ID from the next epoch of a producer name; see model.AnonymousProducer.

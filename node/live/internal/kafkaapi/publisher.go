@@ -84,7 +84,8 @@ func (p *publisher) transcode() *call.PublishBatch {
 	p.sequence, b.Sequence = b.Sequence, max(b.Sequence, p.wide)
 	b.Oldest = p.oldest
 	compression, pack := storedCompression(b.Compression)
-	c := b.Publish(p.topic, model.Partition(p.partition), compression, pack)
+	c := b.Publish(p.topic.name, model.Partition(p.partition), compression, pack)
+	c.TopicID = p.topic.id
 	if len(c.Batch) > model.MaxLargeRequestBytes {
 		p.invalid = kafka.Errorf(kafka.MessageTooLarge, "the batch takes %d bytes when stored", len(c.Batch))
 	}

@@ -37,8 +37,8 @@ type partitionReader struct {
 func (r *request) readPartition(p *fetchPartition, limit int, deadline time.Time) readResult {
 	reader := partitionReader{request: r, deadline: deadline,
 		memory: r.server.node.Control.Responses.Hold(engine.ClientOf(r.ctx)),
-		fetch: call.Fetch{Topic: p.topic, Partition: model.Partition(p.out.Partition), Offset: p.next,
-			MaxBytes: uint32(limit), Unpacked: true}}
+		fetch: call.Fetch{Topic: p.topic.name, TopicID: p.topic.id, Partition: model.Partition(p.out.Partition),
+			Offset: p.next, MaxBytes: uint32(limit), Unpacked: true}}
 	r.hold(reader.memory.Release)
 	reader.result.err = r.retryThrottled(deadline, func() *model.Error {
 		err := reader.read()
@@ -70,6 +70,7 @@ func (r *partitionReader) read() *model.Error {
 	if err != nil {
 		return err
 	}
+	kafka.SetLeaderEpoch(records, kafka.LeaderEpoch(fetch.TopicID))
 	r.memory.Force(cap(records) - r.memory.Bytes())
 	r.result.FetchResult, r.result.records = *read, records
 	r.result.Batches = nil

@@ -2,6 +2,7 @@ package kafkaapi
 
 import (
 	"bufio"
+	"encoding/binary"
 	"math/bits"
 	"net"
 	"sync"
@@ -30,34 +31,61 @@ func borrowRecords(size int) (buffer []byte, release func()) {
 }
 
 // spliceRecords inserts each partition's records into the frame of a Fetch response that was encoded
-// without them, so that they are not copied. Before version 12, all partitions take the same number of
-// bytes, which end with the length of the records.
+// without them, so that they are not copied. The fields before a partition's records have a fixed size, because
+// the response has no tagged fields and no aborted transactions.
 func spliceRecords(frame []byte, resp *kmsg.FetchResponse, records [][][]byte) (parts [][]byte) {
-	size := func(topics ...kmsg.FetchResponseTopic) int {
-		return len(appendResponse(nil, 0, &kmsg.FetchResponse{Version: resp.Version, Topics: topics}))
+	const headerBytes = 8 // size and correlation ID
+	s := scanner{rest: frame[headerBytes:], flexible: resp.IsFlexible()}
+	since := func(version int16, bytes int) {
+		if resp.Version >= version {
+			s.take(bytes)
+		}
 	}
-	end, total, start := size(), len(frame)-4, 0
-	topicBytes := size(kmsg.FetchResponseTopic{}) - end
-	partitionBytes := size(kmsg.FetchResponseTopic{Partitions: make([]kmsg.FetchResponseTopicPartition, 1)}) -
-		topicBytes - end
-	for _, t := range resp.Topics {
-		end += topicBytes + len(t.Topic)
-		for _, chunks := range records[:len(t.Partitions)] {
-			if end += partitionBytes; len(chunks) == 0 {
+	s.skipTags()
+	s.take(4)   // throttle time
+	since(7, 6) // error code, session ID
+	start, total := 0, len(frame)-4
+	for range s.length() {
+		if resp.Version >= fetchByID {
+			s.take(len(uuid{}))
+		} else {
+			s.text()
+		}
+		for range s.length() {
+			s.take(22)   // index, error code, high watermark, last stable offset
+			since(5, 8)  // log start
+			s.length()   // aborted transactions
+			since(11, 4) // preferred replica
+			lengthAt := len(frame) - len(s.rest)
+			s.length()
+			lengthEnd := len(frame) - len(s.rest)
+			s.skipTags()
+			chunks := records[0]
+			records = records[1:]
+			size := 0
+			for _, chunk := range chunks {
+				size += len(chunk)
+			}
+			if size == 0 {
 				continue
 			}
-			length := 0
-			for _, chunk := range chunks {
-				length += len(chunk)
-			}
-			be.PutUint32(frame[end-4:], uint32(length))
-			parts = append(append(parts, frame[start:end]), chunks...)
-			start, total = end, total+length
+			length := s.appendLength(nil, size)
+			parts = append(append(parts, frame[start:lengthAt], length), chunks...)
+			total += size + len(length) - (lengthEnd - lengthAt)
+			start = lengthEnd
 		}
-		records = records[len(t.Partitions):]
+		s.skipTags()
 	}
 	be.PutUint32(frame, uint32(total))
 	return append(parts, frame[start:])
+}
+
+// appendLength is the inverse of length.
+func (s *scanner) appendLength(dst []byte, n int) []byte {
+	if s.flexible {
+		return binary.AppendUvarint(dst, uint64(n)+1)
+	}
+	return be.AppendUint32(dst, uint32(n))
 }
 
 // joinBytes is the size up to which the parts of a response are copied into one write.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/services"
@@ -34,6 +36,8 @@ type Server struct {
 	credentials *tlsnet.Credentials // nil: plaintext
 	listener    net.Listener        // nil: Kafka is off
 	apis        map[kmsg.Key]api
+	dataDir     string
+	names       topicNames
 
 	accepting  context.Context // ends with Drain
 	drain      context.CancelFunc
@@ -48,9 +52,12 @@ type Server struct {
 }
 
 // Start serves until Drain. Without a listener it only withdraws the address of an earlier run.
-func Start(cfg Config, node *services.Dispatcher, credentials *tlsnet.Credentials) *Server {
-	s := &Server{cfg: cfg, node: node, credentials: credentials, apis: apis(), registered: make(chan struct{}),
+func Start(cfg Config, node *services.Dispatcher, credentials *tlsnet.Credentials, files disk.FS) *Server {
+	s := &Server{dataDir: "memory", cfg: cfg, node: node, credentials: credentials, apis: apis(), registered: make(chan struct{}),
 		transcoders: make(chan struct{}, min(runtime.GOMAXPROCS(0), maxTranscoders))}
+	if onDisk, ok := files.(interface{ Dir() string }); ok {
+		s.dataDir, _ = filepath.Abs(onDisk.Dir()) // it fails only without a working directory
+	}
 	s.accepting, s.drain = context.WithCancel(node.Engine.Context())
 	node.Engine.Go(s.register)
 	if cfg.Listener != nil {

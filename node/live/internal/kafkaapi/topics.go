@@ -1,9 +1,6 @@
 package kafkaapi
 
 import (
-	"cmp"
-	"slices"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/auth"
@@ -30,28 +27,6 @@ func (r *request) apply(topic string, change call.Request, validateOnly bool) *k
 	check := &call.CheckAccess{Permission: auth.Manage, Resource: topic, Action: r.header.key.Name()}
 	_, err := submit[*auth.Policy](r.ctx, r, check, 0)
 	return adminError(err)
-}
-
-func (r *request) deleteTopics(req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) {
-	names := distinct(req.TopicNames)
-	codes := make([]int16, len(names))
-	parallel(len(names), func(i int) { codes[i], _ = r.fail(r.deleteTopic(names[i])) })
-	resp.Topics = make([]kmsg.DeleteTopicsResponseTopic, len(req.TopicNames))
-	for i, name := range req.TopicNames {
-		at, _ := slices.BinarySearch(names, name)
-		resp.Topics[i].Topic, resp.Topics[i].ErrorCode = &req.TopicNames[i], codes[at]
-	}
-}
-
-// deleteTopic keeps a missing name out of the metadata log, which one request could otherwise fill.
-func (r *request) deleteTopic(name string) *kafka.Error {
-	if model.ValidateTopicName("topic", name) == nil {
-		if _, err := r.lookup(name); err != nil && err.Code == model.NotFound {
-			denied := r.apply(name, nil, true)
-			return cmp.Or(denied, adminError(err))
-		}
-	}
-	return adminError(r.change(&call.DeleteTopic{Name: name}))
 }
 
 func (r *request) createPartitions(req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse) {

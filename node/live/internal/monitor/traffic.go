@@ -128,9 +128,7 @@ func largestTopics(groups []core.GroupHealth) map[string]uint64 {
 	sizes := map[string]uint64{}
 	for i := range groups {
 		if g := &groups[i]; g.Topic != "" && g.Replica != 0 {
-			owner := strings.TrimSuffix(g.Topic, model.ChunkTopicName(""))
-			owner = strings.TrimSuffix(owner, model.StagingName(""))
-			sizes[owner] += g.LocalBytes
+			sizes[g.OwnerTopic()] += g.LocalBytes
 		}
 	}
 	names := slices.SortedFunc(maps.Keys(sizes), func(a, b string) int {

@@ -1,0 +1,40 @@
+package kafkaapi
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+)
+
+func (r *request) offsetForLeaderEpoch(req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse) {
+	c := &call.LocatePartitions{}
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			c.Positions = append(c.Positions, call.Position{Topic: t.Topic, Partition: model.Partition(p.Partition),
+				Locate: call.Locate{Where: model.Start{Kind: model.StartLatest}}})
+		}
+	}
+	results := r.locate(c)
+	for _, t := range req.Topics {
+		topic := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			found := results[0]
+			results = results[1:]
+			out := kmsg.OffsetForLeaderEpochResponseTopicPartition{Partition: p.Partition, LeaderEpoch: kafka.NoEpoch,
+				EndOffset: -1}
+			code := kafka.CheckEpoch(p.CurrentLeaderEpoch, found.FoundTopic)
+			switch {
+			case code != kafka.None:
+				out.ErrorCode = r.code(code)
+			case found.Err != nil:
+				out.ErrorCode = r.readCode(found.Err)
+			default:
+				out.LeaderEpoch, out.EndOffset = kafka.EpochEnd(p.LeaderEpoch, found.FoundTopic, found.LogStart, found.HighWatermark)
+			}
+			topic.Partitions = append(topic.Partitions, out)
+		}
+		resp.Topics = append(resp.Topics, topic)
+	}
+}

@@ -1,0 +1,195 @@
+//go:build integration
+
+package oracle
+
+import (
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// difference is a deliberate difference from Kafka. Its subject is the row of docs/guides/kafka.md that says what
+// Tapedeck does, and its comment here gives the reason.
+type difference struct {
+	subject  string
+	explains func(m mismatch) bool
+	diverges bool // the brokers may have different states afterwards
+}
+
+var differences = []difference{
+	// They are out of scope.
+	{subject: "Transactions", diverges: true, explains: func(m mismatch) bool {
+		return m.sent(`TransactionID:|TransactionalID:|CoordinatorType:1|Attributes:(1[6-9]|2\d|3\d)\b`)
+	}},
+	{subject: "`group.protocol=consumer`", explains: func(m mismatch) bool {
+		return m.at(`^ApiVersions\.(ApiKeys|SupportedFeatures|FinalizedFeatures.*)$`) || m.sent(`CoordinatorType:2`)
+	}},
+	// Released clients use them.
+	{subject: "Old versions", explains: func(m mismatch) bool { return m.at(`^ApiVersions\.ApiKeys\.MinVersion`) }},
+	// Tapedeck's nodes replicate with raft, not with Kafka's requests.
+	{subject: "Requests of brokers", explains: func(m mismatch) bool {
+		isFollower := m.sent(`ReplicaID:7|ReplicaState:{ID:7`) || (m.sent(`ReplicaState:.*Epoch:5`) && m.path == "")
+		return isFollower || m.sent(`LastFetchedEpoch:(1|-2)`)
+	}},
+	// Sessions only save bytes.
+	{subject: "Fetch", explains: func(m mismatch) bool {
+		continuesSession := m.sent(`SessionEpoch:(1|-2)`) && m.at(`^Fetch\.ErrorCode`)
+		return m.at(`^Fetch\.SessionID`) || continuesSession
+	}},
+	// Records are stored as messages, which other clients read too.
+	{subject: "Batches", explains: func(m mismatch) bool {
+		isCut := m.at(`RecordBatches$`) && m.sent(`MaxBytes:(1|-1|200)\b`) || m.lacks("MaxBytes")
+		return m.at(`RecordBatches\.(Codec|ProducerID)`) || (m.at(`RecordBatches$`) && isCut) ||
+			m.at(`^Produce\.Topics\.Partitions\.(LogStartOffset|ErrorRecords)`)
+	}},
+	// No client sends them, and Kafka accepts some by accident.
+	{subject: "Malformed batches", diverges: true, explains: func(m mismatch) bool {
+		isRefused := m.ours == code(kerr.InvalidRecord) || m.ours == code(kerr.CorruptMessage) || m.ours == closed ||
+			m.ours == code(kerr.UnsupportedForMessageFormat) || m.ours == code(kerr.UnsupportedCompressionType)
+		return m.hasDamagedBatch && isRefused
+	}},
+	{subject: "`session.timeout.ms`", diverges: true, explains: func(m mismatch) bool {
+		return m.theirs == code(kerr.InvalidSessionTimeout) && m.sent(`SessionTimeoutMillis:5999`)
+	}},
+	// A member that was removed must not overwrite the offsets of its successor.
+	{subject: "Commits", diverges: true, explains: func(m mismatch) bool {
+		return m.at(`^OffsetCommit`) && m.ours == code(kerr.UnknownMemberID) && m.sent(`Generation:-\d MemberID:`)
+	}},
+	// The missing batch may still be stored; see kafka.ProduceCode.
+	{subject: "A gap in a producer's sequence numbers", diverges: true, explains: func(m mismatch) bool {
+		return m.at(`^Produce`) && m.ours == code(kerr.NotEnoughReplicas)
+	}},
+	// Names appear in URLs, tables and permission rules.
+	{subject: "Names", diverges: true, explains: func(m mismatch) bool {
+		hasOddGroup := m.sent(`(Group:|Groups:\[|Key:|Keys:\[|" )("",?|"[^"]*\\n"|"[^"]*ggggg)`) || m.lacks("Group")
+		return (hasOddGroup && m.at(`^(Offset|\w*Group|Heartbeat)`)) || (m.at(`^JoinGroup`) && m.lacks("Name"))
+	}},
+	// Refusing them would break programs that work with a released version.
+	{subject: "Tolerated mistakes", diverges: true, explains: tolerated},
+	{subject: "Choice of error", explains: otherError},
+	{subject: "Repeated entries", diverges: true, explains: func(m mismatch) bool { return repeats(reflect.ValueOf(m.req)) }},
+	{subject: "SASL without authentication", explains: func(m mismatch) bool { return m.at(`^SASL`) }},
+	{subject: "Log directories", explains: func(m mismatch) bool {
+		return m.at(`^DescribeLogDirs\.Dirs\.(Dir|TotalBytes|UsableBytes|Topics\.Partitions\.Size)$`)
+	}},
+}
+
+func tolerated(m mismatch) bool {
+	switch req := m.req.(type) {
+	case *kmsg.ProduceRequest:
+		return m.theirs == code(kerr.UnsupportedCompressionType) && req.Version < 7
+	case *kmsg.ApiVersionsRequest:
+		return m.theirs == code(kerr.InvalidRequest) || (m.theirs == code(kerr.RebootstrapRequired) && req.NodeID == 9)
+	case *kmsg.FetchRequest:
+		return req.IsolationLevel > 1
+	case *kmsg.JoinGroupRequest: // a sole member may change its protocols, and a first join only gets an ID
+		return m.theirs == code(kerr.InconsistentGroupProtocol)
+	case *kmsg.SyncGroupRequest:
+		return req.Version >= 5 && (req.Protocol == nil || req.ProtocolType == nil)
+	case *kmsg.InitProducerIDRequest:
+		return m.theirs == code(kerr.InvalidRequest)
+	case *kmsg.CreatePartitionsRequest:
+		return m.theirs == code(kerr.InvalidReplicaAssignment) && m.sent(`Assignment:\[\]`)
+	case *kmsg.MetadataRequest:
+		return req.Version < 12 && (m.sent(`TopicID:`) || m.lacks("Topic"))
+	}
+	return false
+}
+
+// otherErrors has the codes of which Kafka and Tapedeck may choose different ones.
+var otherErrors = map[kmsg.Key]struct{ theirs, ours []*kerr.Error }{
+	kmsg.Produce: {
+		theirs: []*kerr.Error{kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.InvalidRecord, kerr.UnknownServerError},
+		ours:   []*kerr.Error{kerr.InvalidTopicException, kerr.InvalidRequiredAcks, kerr.UnsupportedCompressionType},
+	},
+	kmsg.OffsetCommit: {
+		theirs: []*kerr.Error{kerr.UnknownTopicOrPartition, kerr.IllegalGeneration, kerr.GroupIDNotFound},
+		ours:   []*kerr.Error{kerr.UnknownMemberID, kerr.RebalanceInProgress, kerr.FencedInstanceID, kerr.IllegalGeneration},
+	},
+	kmsg.DeleteRecords: {theirs: []*kerr.Error{kerr.UnknownTopicOrPartition}, ours: []*kerr.Error{kerr.InvalidTopicException}},
+	kmsg.JoinGroup: {
+		theirs: []*kerr.Error{kerr.UnknownMemberID},
+		ours:   []*kerr.Error{kerr.InconsistentGroupProtocol},
+	},
+}
+
+func otherError(m mismatch) bool {
+	allowed := otherErrors[kmsg.Key(m.req.Key())]
+	isAmong := func(value any, errs []*kerr.Error) bool {
+		return slices.ContainsFunc(errs, func(err *kerr.Error) bool { return value == code(err) })
+	}
+	return m.at(`ErrorCode$`) && isAmong(m.theirs, allowed.theirs) && isAmong(m.ours, allowed.ours)
+}
+
+func explain(m mismatch) *difference {
+	at := slices.IndexFunc(differences, func(d difference) bool { return d.explains(m) })
+	if at < 0 {
+		return nil
+	}
+	return &differences[at]
+}
+
+func code(err *kerr.Error) any { return int(err.Code) }
+
+// at matches the API's name and the path of the field.
+func (m mismatch) at(pattern string) bool {
+	return matches(pattern, kmsg.NameForKey(m.req.Key())+m.path)
+}
+
+// sent matches the request as show formats it.
+func (m mismatch) sent(pattern string) bool { return matches(pattern, show(m.req)) }
+
+var patterns sync.Map
+
+func matches(pattern, text string) bool {
+	compiled, ok := patterns.Load(pattern)
+	if !ok {
+		compiled = regexp.MustCompile(pattern)
+		patterns.Store(pattern, compiled)
+	}
+	return compiled.(*regexp.Regexp).MatchString(text)
+}
+
+// lacks reports whether a field whose name ends so is zero somewhere in the request.
+func (m mismatch) lacks(suffix string) bool {
+	return anyField(reflect.ValueOf(m.req), func(name string, v reflect.Value) bool {
+		return strings.HasSuffix(name, suffix) && v.IsZero()
+	})
+}
+
+// repeats reports whether a list of a request names something twice.
+func repeats(req reflect.Value) bool {
+	return anyField(req, func(_ string, v reflect.Value) bool {
+		if v.Kind() != reflect.Slice || v.Type().Elem().Kind() == reflect.Uint8 {
+			return false
+		}
+		seen := map[string]bool{}
+		for _, element := range v.Seq2() {
+			seen[identityOf(element)] = true
+		}
+		return len(seen) < v.Len()
+	})
+}
+
+func anyField(v reflect.Value, test func(name string, v reflect.Value) bool) bool {
+	switch v = reflect.Indirect(v); {
+	case v.Kind() == reflect.Struct:
+		for f, value := range v.Fields() {
+			if f.IsExported() && (test(f.Name, value) || anyField(value, test)) {
+				return true
+			}
+		}
+	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
+		for _, element := range v.Seq2() {
+			if anyField(element, test) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,37 @@
+//go:build integration
+
+package oracle
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const manualPath = "../../../docs/guides/kafka.md"
+
+func TestIntegrationManualHasEveryDifference(t *testing.T) {
+	manual := string(must(os.ReadFile(manualPath)))
+	for _, d := range differences {
+		if !strings.Contains(manual, "\n| "+d.subject) {
+			t.Errorf("%s has no row for %q", manualPath, d.subject)
+		}
+	}
+}
+
+// checkManualVersions compares the manual's list of requests with the advertised one.
+func checkManualVersions(t *testing.T, apis []kmsg.ApiVersionsResponseApiKey) {
+	manual := strings.ToLower(string(must(os.ReadFile(manualPath))))
+	for _, api := range apis {
+		entry := fmt.Sprintf("%s %d–%d", kmsg.NameForKey(api.ApiKey), api.MinVersion, api.MaxVersion)
+		if api.MinVersion == api.MaxVersion {
+			entry = versionName(api.ApiKey, api.MinVersion)
+		}
+		if !matches(`[ |]`+strings.ToLower(entry)+`[, ]`, manual) {
+			t.Errorf("%s does not list %s", manualPath, entry)
+		}
+	}
+}

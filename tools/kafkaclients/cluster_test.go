@@ -31,6 +31,11 @@ type cluster struct {
 
 func start(t *testing.T, secured bool, flags ...string) *cluster {
 	t.Parallel()
+	return launch(t, secured, flags...)
+}
+
+// launch is start for a test's second cluster.
+func launch(t *testing.T, secured bool, flags ...string) *cluster {
 	stage := harness.New("../../bin/tapedeck", t.TempDir(), rand.Uint64())
 	stage.Secured = secured
 	t.Cleanup(stage.Close)

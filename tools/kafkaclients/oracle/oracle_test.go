@@ -60,7 +60,7 @@ func startPair(t *testing.T) *pair {
 		t.Fatal(err)
 	}
 	if p.kafka == "" {
-		p.kafka = realkafka.Start(t, stage, kafkaSettings...)
+		p.kafka = realkafka.Start(t, kafkaSettings...)
 	}
 	return p
 }

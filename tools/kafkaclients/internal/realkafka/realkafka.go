@@ -4,6 +4,7 @@ package realkafka
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
@@ -35,8 +36,8 @@ offsets.topic.num.partitions=1
 group.initial.rebalance.delay.ms=0
 `
 
-// Java returns the arguments of java that run a class from Kafka's jars.
-func Java(t *testing.T, class string, args ...string) []string {
+// java returns a command that runs a class from Kafka's jars.
+func java(t *testing.T, class string, args ...string) *exec.Cmd {
 	t.Helper()
 	_, source, _, _ := runtime.Caller(0)
 	script := filepath.Join(filepath.Dir(source), "../../../../bench/peers/kafka.sh")
@@ -45,14 +46,15 @@ func Java(t *testing.T, class string, args ...string) []string {
 	if err != nil || jars == "" {
 		t.Fatalf("cannot get Kafka's jars; run testdata/setup-integration.sh: %v", err)
 	}
-	return append([]string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx1g",
-		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", jars + "/*", class}, args...)
+	options := []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx1g",
+		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", jars + "/*", class}
+	return exec.CommandContext(t.Context(), "java", append(options, args...)...)
 }
 
 // Start returns the address of a Kafka that runs until the test ends. A setting has the form key=value.
-func Start(t *testing.T, stage *harness.Stage, settings ...string) (address string) {
+func Start(t *testing.T, settings ...string) (address string) {
 	t.Helper()
-	addresses, err := stage.FreeAddresses(2)
+	addresses, err := harness.New("", "", rand.Uint64()).FreeAddresses(2)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,11 +64,11 @@ func Start(t *testing.T, stage *harness.Stage, settings ...string) (address stri
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	format := Java(t, "kafka.tools.StorageTool", "format", "-t", "dGFwZWRlY2stb3JhY2xlAA", "-c", config)
-	if out, err := exec.CommandContext(t.Context(), "java", format...).CombinedOutput(); err != nil {
+	format := java(t, "kafka.tools.StorageTool", "format", "-t", "dGFwZWRlY2stb3JhY2xlAA", "-c", config)
+	if out, err := format.CombinedOutput(); err != nil {
 		t.Fatalf("format Kafka's directory: %v\n%s", err, out)
 	}
-	Run(t, log, "kafka.Kafka", config)
+	run(t, config, log)
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	for !coordinatesGroups(ctx, addresses[0]) {
@@ -79,26 +81,22 @@ func Start(t *testing.T, stage *harness.Stage, settings ...string) (address stri
 	return addresses[0]
 }
 
-// Run starts a class in the background, with its output in a file. stop kills it, as the end of the test does.
-func Run(t *testing.T, log, class string, args ...string) (stop func()) {
+// run starts Kafka in the background, with its output in a file. The end of the test kills it.
+func run(t *testing.T, config, log string) {
 	t.Helper()
 	out, err := os.Create(log)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cmd := exec.CommandContext(ctx, "java", Java(t, class, args...)...)
+	cmd := java(t, "kafka.Kafka", config)
 	cmd.Stdout, cmd.Stderr = out, out
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	stop = func() {
-		cancel()
+	t.Cleanup(func() {
 		_ = cmd.Wait() // it was killed
 		_ = out.Close()
-	}
-	t.Cleanup(stop)
-	return stop
+	})
 }
 
 // coordinatesGroups is the last thing that becomes true of a new broker.

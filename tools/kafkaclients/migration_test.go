@@ -1,0 +1,266 @@
+//go:build integration
+
+package kafkaclients
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tapedeck/tapedeck/tools/kafkaclients/internal/realkafka"
+)
+
+// migratedTopics are a plain, a compacted and a keep-forever topic, with settings that real systems have.
+var migratedTopics = map[string]map[string]string{
+	"orders": {"compression.type": "zstd", "retention.ms": "259200000"},
+	"prices": {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.1", "segment.ms": "600000"},
+	"ledger": {"retention.ms": "-1", "index.interval.bytes": "8192"},
+}
+
+const (
+	migratedPartitions = 2
+	historyRecords     = 2000 // of each topic, stamped over the past ten hours
+	// smallKafka lets MirrorMaker create its topics on one node.
+	smallKafka = "replication.factor=1\ncheckpoints.topic.replication.factor=1\nheartbeats.topic.replication.factor=1\n" +
+		"offset-syncs.topic.replication.factor=1\noffset.storage.replication.factor=1\n" +
+		"status.storage.replication.factor=1\nconfig.storage.replication.factor=1"
+)
+
+// side is one of the two clusters of a migration.
+type side struct {
+	*cluster
+	admin *kadm.Client
+}
+
+func newSide(c *cluster, brokers ...string) side {
+	s := side{cluster: &cluster{Cluster: c.Cluster, t: c.t, brokers: brokers}}
+	s.admin = kadm.NewClient(s.franz())
+	return s
+}
+
+// load is the applications. A record's value is its number in its topic.
+type load struct {
+	next  int
+	began time.Time
+}
+
+func (l *load) produce(ctx context.Context, producer *kgo.Client, count int) error {
+	var records []*kgo.Record
+	for n := l.next; n < l.next+count; n++ {
+		stamp := time.Now()
+		if n < historyRecords { // out of order by up to half an hour
+			age := 10*time.Hour*time.Duration(historyRecords-n)/historyRecords + time.Duration(n*7%30)*time.Minute
+			stamp = l.began.Add(-age)
+		}
+		for topic := range migratedTopics {
+			r := &kgo.Record{Topic: topic, Key: fmt.Append(nil, "k", n%97), Value: fmt.Append(nil, n), Timestamp: stamp,
+				Headers: []kgo.RecordHeader{{Key: "h", Value: []byte("1")}, {Key: "h", Value: []byte("2")}}}
+			if topic == "prices" && n%11 == 0 {
+				r.Value = nil
+			}
+			records = append(records, r)
+		}
+	}
+	l.next += count
+	return producer.ProduceSync(ctx, records...).FirstErr()
+}
+
+// during produces for as long as act takes.
+func (l *load) during(s side, act func()) {
+	producer := s.franz()
+	stopped, stop := context.WithCancel(s.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for tick := time.Tick(50 * time.Millisecond); stopped.Err() == nil; <-tick {
+			if err := l.produce(s.t.Context(), producer, 5); err != nil {
+				s.t.Error(err)
+				return
+			}
+		}
+	})
+	defer running.Wait()
+	defer stop()
+	act()
+}
+
+func (s side) ends(topic string) kadm.ListedOffsets {
+	return must(s.admin.ListEndOffsets(s.context(), topic))
+}
+
+// numberAt returns the value of the record at an offset, or -1 at the end.
+func (s side) numberAt(topic string, partition int32, offset int64) int {
+	if end, _ := s.ends(topic).Lookup(topic, partition); offset < 0 || offset >= end.Offset {
+		return -1
+	}
+	consumer := s.franz(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {partition: kgo.NewOffset().At(offset)}}))
+	defer consumer.Close()
+	fetches := consumer.PollRecords(s.context(), 1)
+	check(s.t, fetches.Err())
+	number, _ := strconv.Atoi(string(fetches.Records()[0].Value)) // a tombstone counts as 0
+	return number
+}
+
+// commit puts the group billing some records before the end of orders, and returns the numbers that it reads next.
+func (s side) commit(lag int64) (next [migratedPartitions]int) {
+	var offsets kadm.Offsets
+	s.ends("orders").Each(func(end kadm.ListedOffset) {
+		offsets.AddOffset("orders", end.Partition, end.Offset-lag, -1)
+		next[end.Partition] = s.numberAt("orders", end.Partition, end.Offset-lag)
+	})
+	check(s.t, s.admin.CommitAllOffsets(s.context(), "billing", offsets))
+	return next
+}
+
+// awaitGroup waits until the group resumes a little before the given numbers, and fails if it would skip one.
+func (s side) awaitGroup(want [migratedPartitions]int) {
+	const maxRepeated = 200
+	s.eventually(s.context(), func() error {
+		offsets, err := s.admin.FetchOffsets(s.context(), "billing")
+		for partition := range int32(migratedPartitions) {
+			committed, ok := offsets.Lookup("orders", partition)
+			if err != nil || !ok {
+				return fmt.Errorf("the group has no offset for partition %d: %w", partition, err)
+			}
+			got := s.numberAt("orders", partition, committed.At)
+			if got < 0 || got > want[partition] {
+				s.t.Fatalf("the group resumes partition %d at record %d, and skips %d", partition, got, want[partition])
+			}
+			if got < want[partition]-maxRepeated {
+				return fmt.Errorf("the group resumes partition %d at record %d, want about %d", partition, got, want[partition])
+			}
+		}
+		return nil
+	})
+}
+
+// awaitCopying waits until the copy has more records than at the call, and at least the history.
+func (s side) awaitCopying() {
+	total := func() (sum int64) {
+		ends, _ := s.admin.ListEndOffsets(s.context(), "ledger") // the topic may not exist yet
+		ends.Each(func(end kadm.ListedOffset) { sum += max(end.Offset, 0) })
+		return sum
+	}
+	want := max(total(), historyRecords) + 100
+	s.eventually(s.context(), func() error {
+		if got := total(); got < want {
+			return fmt.Errorf("the copy has %d records, want %d", got, want)
+		}
+		return nil
+	})
+}
+
+func compareTimeLookups(old, copied side, began time.Time) {
+	for _, topic := range slices.Sorted(maps.Keys(migratedTopics)) {
+		for _, age := range []time.Duration{11 * time.Hour, 6 * time.Hour, time.Hour, 0, -time.Hour} {
+			found := func(s side) (numbers [migratedPartitions]int) {
+				offsets := must(s.admin.ListOffsetsAfterMilli(s.context(), began.Add(-age).UnixMilli(), topic))
+				check(s.t, offsets.Error())
+				offsets.Each(func(o kadm.ListedOffset) { numbers[o.Partition] = s.numberAt(topic, o.Partition, o.Offset) })
+				return numbers
+			}
+			if want, got := found(old), found(copied); got != want {
+				old.t.Errorf("%s, %v ago: the copy finds the records %v, and the source %v", topic, age, got, want)
+			}
+		}
+	}
+}
+
+func TestIntegrationMigrationFromKafka(t *testing.T) {
+	c := start(t, false)
+	migrate(newSide(c, realkafka.Start(t)), newSide(c, c.brokers...), smallKafka)
+}
+
+func TestIntegrationMigrationBetweenTapedecks(t *testing.T) {
+	if !*full {
+		t.Skip("make kafka-migration runs it")
+	}
+	c := start(t, false)
+	source := launch(t, false)
+	migrate(newSide(source, source.brokers...), newSide(c, c.brokers...), "")
+}
+
+// migrate follows the manual. forOld has the properties that MirrorMaker needs to write to the old cluster.
+func migrate(old, tapedeck side, forOld string) {
+	t, blocks := old.t, shellBlocks("guides/kafka-migration.md")
+	if len(blocks) != 6 {
+		t.Fatalf("the guide has %d blocks of commands; update this test", len(blocks))
+	}
+	variables, copying, verifying, awaitCopy, stopCopy, goBack := blocks[0], blocks[1], blocks[2], blocks[3], blocks[4], blocks[5]
+	sh := startShell(tapedeck.cluster)
+	t.Cleanup(func() {
+		if log, _ := os.ReadFile(filepath.Join(sh.dir, "mm2.log")); t.Failed() {
+			t.Logf("MirrorMaker:\n%s", log[max(0, len(log)-20_000):])
+		}
+	})
+	sh.run(variables + fmt.Sprintf("OLD=%s NEW=%s", old.bootstrap(), tapedeck.bootstrap()))
+
+	for topic, settings := range migratedTopics {
+		configs := map[string]*string{}
+		for key, value := range settings {
+			configs[key] = &value
+		}
+		must(old.admin.CreateTopic(old.context(), migratedPartitions, -1, configs, topic))
+	}
+	applications := &load{began: time.Now()}
+	check(t, applications.produce(old.context(), old.franz(), historyRecords))
+	var trimmed kadm.Offsets // so that offsets differ between the clusters
+	trimmed.AddOffset("orders", 0, 100, -1)
+	check(t, must(old.admin.DeleteRecords(old.context(), trimmed)).Error())
+	old.commit(500)
+
+	applications.during(old, func() {
+		sh.run(copying + verifying)
+		tapedeck.awaitCopying()
+		victim := tapedeck.Node(must(tapedeck.leaderOf("ledger")))
+		victim.Kill()
+		tapedeck.awaitCopying()
+		check(t, victim.Start(tapedeck.context()))
+	})
+	position := old.commit(10)
+	sh.run(awaitCopy)
+	tapedeck.awaitGroup(position)
+	sh.run(stopCopy)
+	compareTimeLookups(old, tapedeck, applications.began)
+	for topic, settings := range migratedTopics { // so that verify does not pass on two empty outputs
+		described := sh.run(`settings "$NEW" ` + topic)
+		for key, value := range settings {
+			contains(t, described, key+"="+value)
+		}
+	}
+	if got := len(tapedeck.consume("ledger", applications.next)); got != applications.next {
+		t.Errorf("the copy of ledger has %d records, want %d", got, applications.next)
+	}
+
+	check(t, applications.produce(tapedeck.context(), tapedeck.franz(), 500))
+	if differs := sh.run("verify || true"); !strings.Contains(differs, "the records differ") {
+		t.Errorf("verify overlooks new records: %q", differs)
+	}
+	applications.during(tapedeck, func() {
+		sh.run(fmt.Sprintf("export MIRROR_EXTRA='%s'\n%s", forOld, goBack))
+		old.awaitCopying()
+	})
+	position = tapedeck.commit(10)
+	sh.run(awaitCopy)
+	old.awaitGroup(position)
+}
+
+// leaderOf returns the node that leads partition 0.
+func (s side) leaderOf(topic string) (string, error) {
+	for _, n := range s.Nodes {
+		if slices.Contains(s.LedBy(s.context(), topic, n.ID), 0) {
+			return n.ID, nil
+		}
+	}
+	return "", fmt.Errorf("partition 0 of %s has no leader", topic)
+}

@@ -1,0 +1,66 @@
+//go:build integration
+
+package kafkaclients
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+// A consumer is frozen while its topic is replaced by a longer one, so no offset of its is ever out of range.
+func TestIntegrationConsumersNoticeARecreatedTopic(t *testing.T) {
+	const partitions = 3
+	for client, command := range map[string]string{
+		"java":         "java testdata/matrix/Driver.java",
+		"confluent":    "python matrix/driver.py",
+		"kafka-python": "python matrix/driver.py",
+	} {
+		t.Run(client, func(t *testing.T) {
+			c := start(t, false)
+			admin := kadm.NewClient(c.franz())
+			c.createTopic("matrix", partitions)
+			ends := must(admin.ListEndOffsets(c.context(), "matrix"))
+			check(t, admin.CommitAllOffsets(c.context(), "dynamic", ends.Offsets()))
+
+			log := must(os.Create(filepath.Join(t.TempDir(), "log")))
+			consumer := exec.CommandContext(c.context(), "sh", strings.Fields("testdata/run.sh "+command)...)
+			consumer.Env = append(os.Environ(), "KAFKA_BOOTSTRAP_SERVERS="+c.bootstrap(), "MATRIX_ROLES=member",
+				"MATRIX_CLIENT="+client)
+			consumer.Stdout, consumer.Stderr = log, log
+			check(t, consumer.Start())
+			t.Cleanup(func() {
+				_ = consumer.Wait() // the end of the test has killed it
+				_ = log.Close()
+			})
+			awaitRead := func(offset int, value string) {
+				c.eventually(c.context(), func() error {
+					output := string(must(os.ReadFile(log.Name())))
+					for partition := range partitions {
+						if line := fmt.Sprintln("read dynamic", partition, offset, value); !strings.Contains(output, line) {
+							return fmt.Errorf("missing %q in:\n%s", line, output[max(0, len(output)-6000):])
+						}
+					}
+					return nil
+				})
+			}
+			c.fill("matrix", partitions, "old")
+			awaitRead(0, "old")
+
+			check(t, consumer.Process.Signal(syscall.SIGSTOP))
+			must(admin.DeleteTopic(c.context(), "matrix"))
+			c.createTopic("matrix", partitions)
+			c.fill("matrix", partitions, "first")
+			c.fill("matrix", partitions, "second")
+			check(t, consumer.Process.Signal(syscall.SIGCONT))
+			awaitRead(0, "first")
+			awaitRead(1, "second")
+		})
+	}
+}

@@ -5,17 +5,22 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// Options holds what cluster version 2 adds to the creation or update of a topic or subscription.
+// Options holds what later cluster versions add to the creation or update of a topic or subscription.
 type Options struct {
 	Labels       model.Labels // added or overwritten
 	RemoveLabels []string
 	// Exclusive makes a creation fail with ALREADY_EXISTS if another request created the name.
 	Exclusive bool
 	Cleanup   model.Cleanup // for topics; it selects the kind, which needs cluster version 3
+	// KafkaConfig and RemoveKafkaConfig change model.Topic.KafkaConfig like labels. They need cluster version 4.
+	KafkaConfig       model.Labels
+	RemoveKafkaConfig []string
 
 	// The remaining fields are for subscriptions.
 	Alias     string        // creation only; see model.Subscription
@@ -29,6 +34,22 @@ type WithOptions struct {
 	Options
 	Token uint64 // chosen by the gateway, so that an exclusive creation recognizes its own retries
 }
+
+// optionFields returns the tagged fields of a WithOptions: its own, and those of its request.
+func optionFields(ofRequest tagged.Fields[any]) tagged.Fields[any] {
+	const name = "storing Kafka's topic configuration"
+	request := from(func(m *WithOptions) any { return m.Request })
+	set := from(func(m *WithOptions) *model.Labels { return &m.KafkaConfig })
+	remove := from(func(m *WithOptions) *[]string { return &m.RemoveKafkaConfig })
+	return tagged.Within(request, ofRequest,
+		tagged.List(firstOptionTag, name, compat.V4, set, CodeLabels),
+		tagged.List(firstOptionTag+1, name, compat.V4, remove, codeKeys))
+}
+
+// firstOptionTag is the lowest tag of an option. The requests inside a WithOptions use the lower ones.
+const firstOptionTag = 16
+
+func codeKeys(c *wire.Codec, keys *[]string) { wire.Slice(c, keys, wire.String[string]) }
 
 // Unwrap returns the request inside a WithOptions, and any other request as it is.
 func Unwrap(req Request) Request {
@@ -77,7 +98,7 @@ func (m *WithOptions) Code(c *wire.Codec) {
 		m.Request.Code(c)
 	}
 	CodeLabels(c, &m.Labels)
-	wire.Slice(c, &m.RemoveLabels, wire.String[string])
+	codeKeys(c, &m.RemoveLabels)
 	c.Bool(&m.Exclusive)
 	wire.String(c, &m.Alias)
 	c.Duration(&m.Retention)

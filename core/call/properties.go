@@ -105,11 +105,11 @@ func (p Properties) Feature() compat.Feature {
 	return compat.Feature{Name: p.row.feature, Since: p.row.since}
 }
 
-// taggedFields returns the call's tagged fields and the value that holds them. A WithOptions has those
+// taggedFields returns the call's tagged fields and the value that holds them. A WithOptions also has those
 // of its request.
 func (p Properties) taggedFields() (tagged.Fields[any], any) {
 	if wrapper, ok := p.call.(*WithOptions); ok {
-		p = PropertiesOf(wrapper.Request)
+		return optionFields(PropertiesOf(wrapper.Request).row.fields), wrapper
 	}
 	return p.row.fields, p.call
 }

@@ -3,6 +3,7 @@ package call
 import (
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -37,6 +38,8 @@ type GetRoutingResult struct {
 	Self      model.NodeID
 	NodeCount int
 	Isolated  bool // this node cannot reach a metadata quorum
+
+	ClusterVersion compat.Version
 }
 
 // BrokerStatus is a node with a Kafka listener.

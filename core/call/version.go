@@ -57,6 +57,10 @@ func featureOfValues(req Request) compat.Feature {
 			return ConsumerGroups()
 		}
 	case *WithOptions:
+		// Older replicas would reject the inner request as invalid, so it must not be sent to them.
+		if inner := featureOfValues(r.Request); inner.Since >= compat.V4 {
+			return inner
+		}
 		if r.Cleanup != (model.Cleanup{}) {
 			return compat.Feature{Name: "compaction", Since: compat.V3}
 		}
@@ -85,6 +89,9 @@ func topicNamedBy(req Request) string {
 }
 
 func topicFeature(s model.TopicSettings) compat.Feature {
+	if s.LocalRetentionTime == model.NoLocalRetention {
+		return compat.Feature{Name: "removing the local retention", Since: compat.V4}
+	}
 	if max(s.RetentionTime, s.LocalRetentionTime) > maxRetentionV1 {
 		return compat.Feature{Name: "retention longer than 30 days", Since: compat.V2}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -20,6 +21,7 @@ func (g *Gateway) routing(c *call.GetRouting) *call.GetRoutingResult {
 	catalog := g.h.Catalog()
 	nodes := catalog.Nodes()
 	out := &call.GetRoutingResult{Self: g.h.Self(), NodeCount: len(nodes), Isolated: !g.canForward(model.MetaGroup)}
+	out.ClusterVersion = compat.Active(catalog)
 	for _, b := range model.BrokersOf(catalog) {
 		if i := slices.IndexFunc(nodes, func(n *model.Node) bool { return n.ID == b.Node }); i >= 0 && b.Address != "" {
 			out.Brokers = append(out.Brokers, call.BrokerStatus{Broker: b, Rack: nodes[i].Rack, Reachable: g.responds(b.Node)})

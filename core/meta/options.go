@@ -11,7 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// maxAllLabelBytes bounds the labels and aliases of the whole catalog.
+// maxAllLabelBytes bounds the labels, aliases and Kafka configuration of the whole catalog.
 const maxAllLabelBytes = 16 << 20
 
 // SubscriptionByAlias is read by model.SubscriptionByAlias.
@@ -36,18 +36,24 @@ func validateOptions(r *call.WithOptions) *model.Error {
 	switch {
 	case !subscription && (r.Alias != "" || r.Retention != 0),
 		subscription && r.Cleanup != (model.Cleanup{}),
+		subscription && len(r.KafkaConfig)+len(r.RemoveKafkaConfig) > 0,
 		!creates && (r.Alias != "" || r.Exclusive),
-		creates && len(r.RemoveLabels) > 0:
+		creates && len(r.RemoveLabels)+len(r.RemoveKafkaConfig) > 0:
 		return model.Invalid("options", "include one that cannot be used with %T", r.Request)
 	case len(r.Alias) > model.MaxAliasBytes || !utf8.ValidString(r.Alias):
 		return model.Invalid("alias", "must be text of at most %d bytes", model.MaxAliasBytes)
 	}
-	var removed model.Labels
-	for _, key := range r.RemoveLabels {
-		removed = append(removed, model.Label{Key: key})
-	}
-	return cmp.Or(validate(r.Request), r.Labels.Validate("labels"), removed.Validate("remove_labels"),
+	return cmp.Or(validate(r.Request), r.Labels.Validate("labels"), validateKeys("remove_labels", r.RemoveLabels),
+		r.KafkaConfig.Validate("kafka_config"), validateKeys("kafka_config", r.RemoveKafkaConfig),
 		settings.CheckRetention("retention_time", r.Retention))
+}
+
+func validateKeys(field string, keys []string) *model.Error {
+	var labels model.Labels
+	for _, key := range keys {
+		labels = append(labels, model.Label{Key: key})
+	}
+	return labels.Validate(field)
 }
 
 func (s *state) applyWithOptions(r *call.WithOptions) *model.Error {
@@ -55,7 +61,7 @@ func (s *state) applyWithOptions(r *call.WithOptions) *model.Error {
 	case *call.CreateTopic:
 		if t, ok := s.Topic(inner.Name); ok {
 			return cmp.Or(checkExisting(r, "topic", t.Name, t.Token, t.Labels), sameTopic(t, inner),
-				sameCleanup(t, r.Cleanup))
+				sameCleanup(t, r.Cleanup), sameKafkaConfig(t, r.KafkaConfig))
 		}
 		return s.defineTopic(inner.Name, r)
 	case *call.UpdateTopic:
@@ -92,6 +98,13 @@ func checkExisting(r *call.WithOptions, what, name string, token uint64, labels 
 	return nil
 }
 
+func sameKafkaConfig(t *model.Topic, asked model.Labels) *model.Error {
+	if !slices.Equal(t.KafkaConfig, t.KafkaConfig.Patch(asked, nil)) {
+		return model.Errorf(model.AlreadyExists, "topic %q exists with a different Kafka configuration", t.Name)
+	}
+	return nil
+}
+
 func (s *state) defineTopic(name string, r *call.WithOptions) *model.Error {
 	old, exists := s.Topic(name)
 	before := cmp.Or(old, &model.Topic{})
@@ -99,15 +112,16 @@ func (s *state) defineTopic(name string, r *call.WithOptions) *model.Error {
 	if err == nil && exists && r.Cleanup != (model.Cleanup{}) {
 		err = old.CheckAttached()
 	}
-	if err = cmp.Or(err, s.checkChunkRoom(old, cleanup, r.Request)); err != nil {
+	config := before.KafkaConfig.Patch(r.KafkaConfig, r.RemoveKafkaConfig)
+	if err = cmp.Or(err, s.checkChunkRoom(old, cleanup, r.Request), config.Validate("kafka_config")); err != nil {
 		return err
 	}
-	labels, err := s.applyInner(r, before.Labels)
+	labels, err := s.applyInner(r, before.Labels, labelBytes(config)-labelBytes(before.KafkaConfig))
 	if err != nil {
 		return err
 	}
 	t := *s.index.topic[name]
-	t.Labels, t.Cleanup = labels, cleanup
+	t.Labels, t.Cleanup, t.KafkaConfig = labels, cleanup, config
 	update(&t.Token, r.Token)
 	s.putTopic(&t)
 	s.followChunks(&t)
@@ -119,7 +133,7 @@ func (s *state) defineSubscription(ref string, r *call.WithOptions) *model.Error
 	if d, ok := s.Subscription(ref); ok {
 		old = d.Labels
 	}
-	labels, err := s.applyInner(r, old)
+	labels, err := s.applyInner(r, old, len(r.Alias))
 	if err != nil {
 		return err
 	}
@@ -134,14 +148,16 @@ func (s *state) defineSubscription(ref string, r *call.WithOptions) *model.Error
 }
 
 // applyInner applies the wrapped request if the resulting labels fit the limits, and returns them.
-func (s *state) applyInner(r *call.WithOptions, old model.Labels) (model.Labels, *model.Error) {
+// otherBytes is what the other options add to the total that maxAllLabelBytes bounds.
+func (s *state) applyInner(r *call.WithOptions, old model.Labels, otherBytes int) (model.Labels, *model.Error) {
 	labels := old.Patch(r.Labels, r.RemoveLabels)
 	if err := labels.Validate("labels"); err != nil {
 		return nil, err
 	}
-	if more := labelBytes(labels) - labelBytes(old) + len(r.Alias); more > 0 && s.labelBytes()+more > maxAllLabelBytes {
+	if more := labelBytes(labels) - labelBytes(old) + otherBytes; more > 0 && s.labelBytes()+more > maxAllLabelBytes {
 		return nil, model.Errorf(model.ResourceExhausted,
-			"the cluster has reached its limit of %d bytes of labels and aliases; remove some", maxAllLabelBytes)
+			"the cluster has reached its limit of %d bytes of labels, aliases and Kafka configuration; remove some",
+			maxAllLabelBytes)
 	}
 	_, err := s.apply(r.Request)
 	return labels, err
@@ -157,7 +173,7 @@ func labelBytes(labels model.Labels) (n int) {
 
 func (s *state) labelBytes() (n int) {
 	for _, t := range s.topics {
-		n += labelBytes(t.Labels)
+		n += labelBytes(t.Labels) + labelBytes(t.KafkaConfig)
 	}
 	for _, d := range s.subscriptions {
 		n += labelBytes(d.Labels) + len(d.Alias)

@@ -95,3 +95,27 @@ func TestOptionsSurviveABackup(t *testing.T) {
 		}
 	}
 }
+
+func TestKafkaConfigNeedsVersion4AndSurvivesABackup(t *testing.T) {
+	source, target := machineAtV2(t), machineAtV2(t)
+	config := model.Labels{{Key: "preallocate", Value: "true"}, {Key: "segment.ms", Value: "1"}}
+	create := &call.WithOptions{Request: &call.CreateTopic{Name: "t"}, Options: call.Options{KafkaConfig: config}}
+	noLocal := &call.UpdateTopic{Name: "t", Settings: model.TopicSettings{LocalRetentionTime: model.NoLocalRetention}}
+	update := &call.WithOptions{Request: noLocal, Options: call.Options{RemoveKafkaConfig: []string{"preallocate"}}}
+	applyAll(t, source, model.OK, &call.SetClusterVersion{Version: compat.V3})
+	applyAll(t, source, model.FailedPrecondition, create, update, noLocal)
+	if feature := call.FeatureOf(&call.WithOptions{Request: noLocal}); feature.Since != compat.V4 {
+		t.Errorf("a gateway sends the removal of a local retention at version %d", feature.Since)
+	}
+
+	upgrade := &call.SetClusterVersion{Version: compat.V4}
+	applyAll(t, source, model.OK, upgrade, create, create, update)
+	applyAll(t, source, model.AlreadyExists, create)
+	tooLong := model.Labels{{Key: "k", Value: strings.Repeat("v", model.MaxLabelValueBytes+1)}}
+	applyAll(t, source, model.InvalidArgument,
+		&call.WithOptions{Request: noLocal, Options: call.Options{KafkaConfig: tooLong}})
+	applyAll(t, target, model.OK, upgrade, &call.BeginRestore{Source: 99, Catalog: source.BackupState()})
+	if got, _ := target.state.Topic("t"); !reflect.DeepEqual(got.KafkaConfig, config[1:]) {
+		t.Errorf("the restored topic has %v", got.KafkaConfig)
+	}
+}

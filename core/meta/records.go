@@ -24,6 +24,8 @@ var topicFields = tagged.Within(func(t *model.Topic) *model.TopicSettings { retu
 	tagged.List(5, "restored ends", compat.V3,
 		func(t *model.Topic) *[]model.Offset { return &t.RestoredEnds }, codeOffsets),
 	tagged.Value(6, "cleanup", compat.V3, func(t *model.Topic) *model.Cleanup { return &t.Cleanup }, call.CodeCleanup),
+	tagged.List(7, "Kafka configuration", compat.V4,
+		func(t *model.Topic) *model.Labels { return &t.KafkaConfig }, call.CodeLabels),
 )
 
 var subscriptionFields = tagged.Within(func(d *model.Subscription) *model.SubscriptionSettings { return &d.Settings },

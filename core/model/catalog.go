@@ -46,6 +46,8 @@ type Topic struct {
 	Detached              bool          // deleted, and kept under another name for its remaining subscriptions
 
 	Cleanup Cleanup
+	// KafkaConfig has the configuration that Kafka clients have set, so that it reads back. The core never interprets it.
+	KafkaConfig Labels
 
 	// RestoredEnds has, for a staging topic, the end of its log after each restore. Later offsets were reused.
 	RestoredEnds []Offset
@@ -78,6 +80,9 @@ type TopicSettings struct {
 
 // RetentionForever is the retention time of a topic whose messages never expire by age.
 const RetentionForever time.Duration = math.MaxInt64
+
+// NoLocalRetention removes a topic's local retention time in a request. It needs cluster version 4.
+const NoLocalRetention time.Duration = math.MinInt64
 
 // Mode is a subscription's way to share messages out.
 type Mode uint8

@@ -1,5 +1,6 @@
-// Package kafka maps Kafka's record batches, producer sequences and error codes to Tapedeck's. It is
-// pure, so the simulator checks the same code that the listener (node/live/internal/kafkaapi) runs.
+// Package kafka maps Kafka's record batches, producer sequences, topic configuration and error codes to
+// Tapedeck's. It is pure, so the simulator checks the same code that the listener
+// (node/live/internal/kafkaapi) runs.
 //
 // Invariants:
 //   - One Kafka batch becomes exactly one Tapedeck batch, because deduplication matches sequence and count.

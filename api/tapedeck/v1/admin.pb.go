@@ -521,9 +521,11 @@ type GetTopicResponse struct {
 	// Absent if the topic has never had a compaction setting.
 	Cleanup *Cleanup `protobuf:"bytes,18,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
 	// The hidden partition that holds the topic's scheduled messages. Absent if it has never had any.
-	Scheduled     *PartitionInfo `protobuf:"bytes,19,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Scheduled *PartitionInfo `protobuf:"bytes,19,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	// The configuration keys that Kafka clients have set and that have no effect in Tapedeck.
+	UnusedKafkaConfig map[string]string `protobuf:"bytes,20,rep,name=unused_kafka_config,json=unusedKafkaConfig,proto3" json:"unused_kafka_config,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *GetTopicResponse) Reset() {
@@ -685,6 +687,13 @@ func (x *GetTopicResponse) GetCleanup() *Cleanup {
 func (x *GetTopicResponse) GetScheduled() *PartitionInfo {
 	if x != nil {
 		return x.Scheduled
+	}
+	return nil
+}
+
+func (x *GetTopicResponse) GetUnusedKafkaConfig() map[string]string {
+	if x != nil {
+		return x.UnusedKafkaConfig
 	}
 	return nil
 }
@@ -4629,7 +4638,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"W\n" +
 	"\x0fGetTopicRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xe6\a\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x92\t\n" +
 	"\x10GetTopicResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1a\n" +
@@ -4656,8 +4665,12 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x17extended_retention_time\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x15extendedRetentionTime\x12.\n" +
 	"\x13dead_letter_sources\x18\x11 \x03(\tR\x11deadLetterSources\x12.\n" +
 	"\acleanup\x18\x12 \x01(\v2\x14.tapedeck.v1.CleanupR\acleanup\x128\n" +
-	"\tscheduled\x18\x13 \x01(\v2\x1a.tapedeck.v1.PartitionInfoR\tscheduled\x1a9\n" +
+	"\tscheduled\x18\x13 \x01(\v2\x1a.tapedeck.v1.PartitionInfoR\tscheduled\x12d\n" +
+	"\x13unused_kafka_config\x18\x14 \x03(\v24.tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntryR\x11unusedKafkaConfig\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aD\n" +
+	"\x16UnusedKafkaConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xde\x03\n" +
 	"\rPartitionInfo\x12\x1c\n" +
@@ -5086,7 +5099,7 @@ func file_tapedeck_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_tapedeck_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_tapedeck_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_tapedeck_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_tapedeck_v1_admin_proto_goTypes = []any{
 	(CleanupPolicy)(0),                 // 0: tapedeck.v1.CleanupPolicy
 	(Mode)(0),                          // 1: tapedeck.v1.Mode
@@ -5145,160 +5158,162 @@ var file_tapedeck_v1_admin_proto_goTypes = []any{
 	(*RebuildNodeRequest)(nil),         // 54: tapedeck.v1.RebuildNodeRequest
 	(*RebuildNodeResponse)(nil),        // 55: tapedeck.v1.RebuildNodeResponse
 	nil,                                // 56: tapedeck.v1.GetTopicResponse.LabelsEntry
-	nil,                                // 57: tapedeck.v1.Topic.LabelsEntry
-	nil,                                // 58: tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	nil,                                // 59: tapedeck.v1.Subscription.LabelsEntry
-	(*durationpb.Duration)(nil),        // 60: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 61: google.protobuf.Timestamp
-	(*status.Status)(nil),              // 62: google.rpc.Status
-	(*emptypb.Empty)(nil),              // 63: google.protobuf.Empty
-	(*PushConfig)(nil),                 // 64: tapedeck.v1.PushConfig
-	(*PushSettings)(nil),               // 65: tapedeck.v1.PushSettings
-	(*PushStatus)(nil),                 // 66: tapedeck.v1.PushStatus
-	(*SeekCursor)(nil),                 // 67: tapedeck.v1.SeekCursor
-	(*NodePush)(nil),                   // 68: tapedeck.v1.NodePush
+	nil,                                // 57: tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
+	nil,                                // 58: tapedeck.v1.Topic.LabelsEntry
+	nil,                                // 59: tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	nil,                                // 60: tapedeck.v1.Subscription.LabelsEntry
+	(*durationpb.Duration)(nil),        // 61: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 62: google.protobuf.Timestamp
+	(*status.Status)(nil),              // 63: google.rpc.Status
+	(*emptypb.Empty)(nil),              // 64: google.protobuf.Empty
+	(*PushConfig)(nil),                 // 65: tapedeck.v1.PushConfig
+	(*PushSettings)(nil),               // 66: tapedeck.v1.PushSettings
+	(*PushStatus)(nil),                 // 67: tapedeck.v1.PushStatus
+	(*SeekCursor)(nil),                 // 68: tapedeck.v1.SeekCursor
+	(*NodePush)(nil),                   // 69: tapedeck.v1.NodePush
 }
 var file_tapedeck_v1_admin_proto_depIdxs = []int32{
-	60,  // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	60,  // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	61,  // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	61,  // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
 	4,   // 2: tapedeck.v1.CreateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
 	0,   // 3: tapedeck.v1.Cleanup.policy:type_name -> tapedeck.v1.CleanupPolicy
-	60,  // 4: tapedeck.v1.Cleanup.tombstone_retention:type_name -> google.protobuf.Duration
-	60,  // 5: tapedeck.v1.Cleanup.min_compaction_lag:type_name -> google.protobuf.Duration
-	60,  // 6: tapedeck.v1.Cleanup.max_compaction_lag:type_name -> google.protobuf.Duration
-	61,  // 7: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
-	60,  // 8: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
-	60,  // 9: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
-	61,  // 10: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
+	61,  // 4: tapedeck.v1.Cleanup.tombstone_retention:type_name -> google.protobuf.Duration
+	61,  // 5: tapedeck.v1.Cleanup.min_compaction_lag:type_name -> google.protobuf.Duration
+	61,  // 6: tapedeck.v1.Cleanup.max_compaction_lag:type_name -> google.protobuf.Duration
+	62,  // 7: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
+	61,  // 8: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
+	61,  // 9: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
+	62,  // 10: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
 	8,   // 11: tapedeck.v1.GetTopicResponse.partitions:type_name -> tapedeck.v1.PartitionInfo
 	12,  // 12: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
 	10,  // 13: tapedeck.v1.GetTopicResponse.tiering:type_name -> tapedeck.v1.TopicTiering
 	56,  // 14: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
-	60,  // 15: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
+	61,  // 15: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
 	4,   // 16: tapedeck.v1.GetTopicResponse.cleanup:type_name -> tapedeck.v1.Cleanup
 	8,   // 17: tapedeck.v1.GetTopicResponse.scheduled:type_name -> tapedeck.v1.PartitionInfo
-	62,  // 18: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
-	11,  // 19: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
-	9,   // 20: tapedeck.v1.PartitionInfo.compaction:type_name -> tapedeck.v1.PartitionCompaction
-	60,  // 21: tapedeck.v1.PartitionCompaction.stalled_for:type_name -> google.protobuf.Duration
-	60,  // 22: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
-	15,  // 23: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
-	60,  // 24: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
-	60,  // 25: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
-	61,  // 26: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
-	57,  // 27: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
-	60,  // 28: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
-	4,   // 29: tapedeck.v1.Topic.cleanup:type_name -> tapedeck.v1.Cleanup
-	60,  // 30: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	60,  // 31: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
-	4,   // 32: tapedeck.v1.UpdateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
-	63,  // 33: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
-	63,  // 34: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
-	61,  // 35: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
-	1,   // 36: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
-	60,  // 37: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	60,  // 38: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	60,  // 39: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	60,  // 40: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	60,  // 41: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	64,  // 42: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	63,  // 43: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
-	63,  // 44: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
-	61,  // 45: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
-	1,   // 46: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
-	60,  // 47: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
-	60,  // 48: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
-	60,  // 49: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
-	60,  // 50: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
-	60,  // 51: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
-	61,  // 52: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
-	24,  // 53: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
-	25,  // 54: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
-	60,  // 55: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
-	60,  // 56: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
-	58,  // 57: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	60,  // 58: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
-	65,  // 59: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
-	66,  // 60: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
-	61,  // 61: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
-	60,  // 62: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
-	60,  // 63: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
-	60,  // 64: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
-	62,  // 65: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
-	60,  // 66: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
-	28,  // 67: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
-	63,  // 68: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
-	63,  // 69: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
-	61,  // 70: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
-	1,   // 71: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
-	60,  // 72: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
-	60,  // 73: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
-	60,  // 74: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	60,  // 75: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
-	60,  // 76: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
-	61,  // 77: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	59,  // 78: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
-	60,  // 79: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
-	65,  // 80: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
-	60,  // 81: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	60,  // 82: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	60,  // 83: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	60,  // 84: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	60,  // 85: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	64,  // 86: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	37,  // 87: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
-	37,  // 88: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
-	61,  // 89: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
-	67,  // 90: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
-	43,  // 91: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
-	44,  // 92: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
-	42,  // 93: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
-	68,  // 94: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
-	2,   // 95: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	45,  // 96: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	3,   // 97: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	6,   // 98: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	13,  // 99: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	16,  // 100: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	18,  // 101: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	20,  // 102: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	22,  // 103: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	26,  // 104: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	29,  // 105: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	31,  // 106: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	33,  // 107: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	35,  // 108: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	38,  // 109: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	40,  // 110: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	46,  // 111: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	48,  // 112: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	50,  // 113: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	52,  // 114: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	54,  // 115: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	5,   // 116: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	7,   // 117: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	14,  // 118: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	17,  // 119: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	19,  // 120: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	21,  // 121: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	23,  // 122: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	27,  // 123: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	30,  // 124: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	32,  // 125: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	34,  // 126: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	36,  // 127: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	39,  // 128: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	41,  // 129: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	47,  // 130: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	49,  // 131: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	51,  // 132: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	53,  // 133: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	55,  // 134: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	116, // [116:135] is the sub-list for method output_type
-	97,  // [97:116] is the sub-list for method input_type
-	97,  // [97:97] is the sub-list for extension type_name
-	97,  // [97:97] is the sub-list for extension extendee
-	0,   // [0:97] is the sub-list for field type_name
+	57,  // 18: tapedeck.v1.GetTopicResponse.unused_kafka_config:type_name -> tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
+	63,  // 19: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
+	11,  // 20: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
+	9,   // 21: tapedeck.v1.PartitionInfo.compaction:type_name -> tapedeck.v1.PartitionCompaction
+	61,  // 22: tapedeck.v1.PartitionCompaction.stalled_for:type_name -> google.protobuf.Duration
+	61,  // 23: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
+	15,  // 24: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
+	61,  // 25: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
+	61,  // 26: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
+	62,  // 27: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
+	58,  // 28: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
+	61,  // 29: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
+	4,   // 30: tapedeck.v1.Topic.cleanup:type_name -> tapedeck.v1.Cleanup
+	61,  // 31: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	61,  // 32: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	4,   // 33: tapedeck.v1.UpdateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
+	64,  // 34: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
+	64,  // 35: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
+	62,  // 36: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
+	1,   // 37: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
+	61,  // 38: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	61,  // 39: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	61,  // 40: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	61,  // 41: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	61,  // 42: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	65,  // 43: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	64,  // 44: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
+	64,  // 45: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
+	62,  // 46: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
+	1,   // 47: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
+	61,  // 48: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
+	61,  // 49: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
+	61,  // 50: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
+	61,  // 51: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
+	61,  // 52: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
+	62,  // 53: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
+	24,  // 54: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
+	25,  // 55: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
+	61,  // 56: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
+	61,  // 57: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
+	59,  // 58: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	61,  // 59: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
+	66,  // 60: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
+	67,  // 61: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
+	62,  // 62: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
+	61,  // 63: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
+	61,  // 64: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
+	61,  // 65: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
+	63,  // 66: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
+	61,  // 67: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
+	28,  // 68: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
+	64,  // 69: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
+	64,  // 70: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
+	62,  // 71: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
+	1,   // 72: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
+	61,  // 73: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
+	61,  // 74: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
+	61,  // 75: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	61,  // 76: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	61,  // 77: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
+	62,  // 78: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
+	60,  // 79: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
+	61,  // 80: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
+	66,  // 81: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
+	61,  // 82: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	61,  // 83: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	61,  // 84: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	61,  // 85: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	61,  // 86: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	65,  // 87: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	37,  // 88: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
+	37,  // 89: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
+	62,  // 90: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
+	68,  // 91: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
+	43,  // 92: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
+	44,  // 93: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
+	42,  // 94: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
+	69,  // 95: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
+	2,   // 96: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	45,  // 97: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	3,   // 98: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	6,   // 99: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	13,  // 100: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	16,  // 101: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	18,  // 102: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	20,  // 103: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	22,  // 104: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	26,  // 105: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	29,  // 106: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	31,  // 107: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	33,  // 108: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	35,  // 109: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	38,  // 110: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	40,  // 111: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	46,  // 112: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	48,  // 113: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	50,  // 114: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	52,  // 115: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	54,  // 116: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	5,   // 117: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	7,   // 118: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	14,  // 119: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	17,  // 120: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	19,  // 121: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	21,  // 122: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	23,  // 123: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	27,  // 124: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	30,  // 125: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	32,  // 126: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	34,  // 127: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	36,  // 128: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	39,  // 129: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	41,  // 130: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	47,  // 131: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	49,  // 132: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	51,  // 133: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	53,  // 134: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	55,  // 135: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	117, // [117:136] is the sub-list for method output_type
+	98,  // [98:117] is the sub-list for method input_type
+	98,  // [98:98] is the sub-list for extension type_name
+	98,  // [98:98] is the sub-list for extension extendee
+	0,   // [0:98] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }
@@ -5337,7 +5352,7 @@ func file_tapedeck_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_admin_proto_rawDesc), len(file_tapedeck_v1_admin_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   57,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

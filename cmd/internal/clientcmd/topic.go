@@ -114,8 +114,12 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 	if cleanup.Compacts() {
 		facts = append(facts, "cleanup", cleanupText(cleanup))
 	}
-	p.facts(append(facts, "replicas", t.GetReplicas(), "durability", durability, "racks", rackSurvival(d),
-		"labels", labelText(t.GetLabels()))...)
+	facts = append(facts, "replicas", t.GetReplicas(), "durability", durability, "racks", rackSurvival(d),
+		"labels", labelText(t.GetLabels()))
+	if unused := t.GetUnusedKafkaConfig(); len(unused) > 0 {
+		facts = append(facts, "kafka config", "stored, but without effect: "+labelText(unused))
+	}
+	p.facts(facts...)
 	rows := make([][]any, 0, len(t.GetPartitions()))
 	for name, x := range topicParts(t) {
 		state := "ok"

@@ -17,7 +17,7 @@ var Topic = Table[model.TopicSettings]{[]row[model.TopicSettings]{
 		field: func(s *model.TopicSettings) *time.Duration { return &s.RetentionTime }},
 	topicSetting[uint64]{name: "retention_bytes", reset: math.MaxUint64,
 		field: func(s *model.TopicSettings) *uint64 { return &s.RetentionBytes }},
-	topicSetting[time.Duration]{name: "local_retention_time", check: CheckRetention,
+	topicSetting[time.Duration]{name: "local_retention_time", check: CheckRetention, reset: model.NoLocalRetention,
 		field: func(s *model.TopicSettings) *time.Duration { return &s.LocalRetentionTime }},
 	topicSetting[uint32]{name: "max_message_bytes", check: checkMessageBytes, byDefault: model.MaxMessageBytes,
 		field: func(s *model.TopicSettings) *uint32 { return &s.MaxMessageBytes }},

@@ -56,6 +56,9 @@ var notDrawn = map[string]string{
 	"Pull.Ahead":                                  "the consumers of the client library",
 	"WithOptions.Options.Alias":                   "subscriptions are created by their own call",
 	"CreateSubscriptionCall.Options.RemoveLabels": "the labels contract",
+
+	"CreateSubscriptionCall.Options.KafkaConfig":       "it is for topics",
+	"CreateSubscriptionCall.Options.RemoveKafkaConfig": "it is for topics",
 }
 
 // visit calls f with the path of each field of a request, and whether the field is set.

@@ -26,6 +26,12 @@ func (g *Generator) options(creation, subscription bool) (o call.Options) {
 	if subscription {
 		o.Retention = optional(g, "subscription retention", time.Hour, 20*day)
 	}
+	if key := optional(g, "Kafka config", "segment.ms", "preallocate"); key != "" && !subscription {
+		o.KafkaConfig = model.Labels{{Key: key, Value: random.Pick(g.rand, "", "1")}}
+	}
+	if key := optional(g, "remove Kafka config", "segment.ms", "preallocate"); key != "" && !subscription && !creation {
+		o.RemoveKafkaConfig = []string{key}
+	}
 	if creation && subscription {
 		o.Alias = optional(g, "alias", "first", "second")
 	}
@@ -44,7 +50,7 @@ func (g *Generator) topicSettings(valid bool) model.TopicSettings {
 		RetentionTime:   optional(g, "retention", 2*time.Hour, 10*day, model.RetentionForever),
 		RetentionBytes:  optional[uint64](g, "retention bytes", 1<<30, math.MaxUint64),
 		MaxMessageBytes: optional[uint32](g, "max message bytes", 1<<10, 2<<20)}
-	s.LocalRetentionTime = optional(g, "local retention", time.Second, time.Second, time.Hour)
+	s.LocalRetentionTime = optional(g, "local retention", time.Second, time.Second, time.Hour, model.NoLocalRetention)
 	if !valid && g.rarely("long local retention") {
 		s.LocalRetentionTime = day
 	}

@@ -71,12 +71,20 @@ func patch[T comparable](field *T, update, none T) {
 }
 
 func patchLabels(old map[string]string, o call.Options) map[string]string {
+	return patchMap(old, o.Labels, o.RemoveLabels)
+}
+
+func patchKafkaConfig(old map[string]string, o call.Options) map[string]string {
+	return patchMap(old, o.KafkaConfig, o.RemoveKafkaConfig)
+}
+
+func patchMap(old map[string]string, set model.Labels, remove []string) map[string]string {
 	labels := map[string]string{}
 	maps.Copy(labels, old)
-	for _, key := range o.RemoveLabels {
+	for _, key := range remove {
 		delete(labels, key)
 	}
-	for _, l := range o.Labels {
+	for _, l := range set {
 		labels[l.Key] = l.Value
 	}
 	return labels
@@ -87,7 +95,7 @@ func (s *step) patchTopic(set, update model.TopicSettings) model.TopicSettings {
 	patch(&set.Replicas, update.Replicas, 0)
 	patch(&set.RetentionTime, update.RetentionTime, 0)
 	patch(&set.RetentionBytes, update.RetentionBytes, math.MaxUint64)
-	patch(&set.LocalRetentionTime, update.LocalRetentionTime, 0)
+	patch(&set.LocalRetentionTime, update.LocalRetentionTime, model.NoLocalRetention)
 	patch(&set.MaxMessageBytes, update.MaxMessageBytes, 0)
 	s.refuseIf(set.LocalRetentionTime > set.RetentionTime, model.InvalidArgument)
 	return set
@@ -98,13 +106,15 @@ func (s *step) createTopic(q *call.CreateTopic, o call.Options) {
 	set, t := s.patchTopic(defaults, q.Settings), s.topicNamed(q.Name)
 	if t != nil && !s.refusedEarly() {
 		same := (&step{}).patchTopic(t.settings, q.Settings) == t.settings && cmp.Or(q.Owner, t.owner) == t.owner &&
-			cmp.Or(int(q.Partitions), len(t.logs)) == len(t.logs) && maps.Equal(patchLabels(t.labels, o), t.labels)
+			cmp.Or(int(q.Partitions), len(t.logs)) == len(t.logs) && maps.Equal(patchLabels(t.labels, o), t.labels) &&
+			maps.Equal(patchKafkaConfig(t.kafkaConfig, o), t.kafkaConfig)
 		s.refuseIf(!same || o.Exclusive, model.AlreadyExists)
 	}
 	if !s.refused() && t == nil {
 		s.lastTopic++
 		s.topics = append(s.topics, topic{id: s.lastTopic, name: q.Name, owner: q.Owner, settings: set,
-			labels: patchLabels(nil, o), logs: make([]partitionLog, cmp.Or(q.Partitions, 1)), created: s.now})
+			labels: patchLabels(nil, o), kafkaConfig: patchKafkaConfig(nil, o),
+			logs: make([]partitionLog, cmp.Or(q.Partitions, 1)), created: s.now})
 	}
 }
 
@@ -119,7 +129,7 @@ func (s *step) updateTopic(q *call.UpdateTopic, o call.Options) {
 	if s.refused() {
 		return
 	}
-	t.settings, t.labels = set, patchLabels(t.labels, o)
+	t.settings, t.labels, t.kafkaConfig = set, patchLabels(t.labels, o), patchKafkaConfig(t.kafkaConfig, o)
 	for len(t.logs) < partitions {
 		t.logs = append(t.logs, partitionLog{})
 		for i := range s.subscriptions {

@@ -51,9 +51,9 @@ func (s *step) describe(q call.Client) {
 func (s *step) checkTopic(got *model.Topic) {
 	t := s.topicNamed(got.Name)
 	expect(t != nil, "topic %s does not exist", got.Name)
-	expectEqual("owner, partitions, settings, retention and labels",
-		[]any{got.Owner, len(got.Partitions), got.Settings, got.Retention(), got.Labels},
-		[]any{t.owner, len(t.logs), t.settings, s.retention(t), model.LabelsOf(t.labels)})
+	expectEqual("owner, partitions, settings, retention, labels and Kafka configuration",
+		[]any{got.Owner, len(got.Partitions), got.Settings, got.Retention(), got.Labels, got.KafkaConfig},
+		[]any{t.owner, len(t.logs), t.settings, s.retention(t), model.LabelsOf(t.labels), model.LabelsOf(t.kafkaConfig)})
 }
 
 func (s *step) checkSubscription(got *model.Subscription) {

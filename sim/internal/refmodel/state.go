@@ -36,13 +36,14 @@ type state struct {
 }
 
 type topic struct {
-	id       int
-	name     string // empty once it is detached
-	owner    string
-	settings model.TopicSettings
-	labels   map[string]string
-	logs     []partitionLog
-	created  Window
+	id          int
+	name        string // empty once it is detached
+	owner       string
+	settings    model.TopicSettings
+	labels      map[string]string
+	kafkaConfig map[string]string
+	logs        []partitionLog
+	created     Window
 
 	pending []pending
 	staging partitionLog   // every message that was scheduled, for the producers' sequences

@@ -60,7 +60,9 @@ func TestEveryKafkaChangeIsAudited(t *testing.T) {
 		{kafkatest.Metadata("auto"), `action=CreateTopic detail="Name=auto `},
 		{&kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "new", Count: 2}}},
 			`action=UpdateTopic detail="Name=new Partitions=2"`},
-		{kafkaRules[kmsg.AlterConfigs].request, `action=UpdateTopic detail="Name=t `},
+		{&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: 2, ResourceName: "t",
+			Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "segment.ms", Value: new("1")}},
+		}}}, `Options.KafkaConfig=[{segment.ms 1}]`},
 		{&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 			ResourceType: 2, ResourceName: "new",
 			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "cleanup.policy", Value: new("compact")}},

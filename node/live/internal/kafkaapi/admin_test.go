@@ -24,18 +24,6 @@ func (c conn) createTopic(name string, partitions int32, replicas int16, configs
 	return kafka.Code(out.ErrorCode), text(out.ErrorMessage)
 }
 
-// overrides returns the configs that are not defaults.
-func (c conn) overrides(topic string) string {
-	var all []string
-	for _, config := range call[*kmsg.DescribeConfigsResponse](c, &kmsg.DescribeConfigsRequest{Version: 2,
-		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: 2, ResourceName: topic}}}).Resources[0].Configs {
-		if config.Source == kmsg.ConfigSourceDynamicTopicConfig {
-			all = append(all, config.Name+"="+*config.Value)
-		}
-	}
-	return strings.Join(all, " ")
-}
-
 func TestTopicAdministration(t *testing.T) {
 	c := start(t, 1)
 	long := "KSTREAM-" + strings.Repeat("X", 241)
@@ -64,59 +52,6 @@ func TestTopicAdministration(t *testing.T) {
 		equal(t, "DeleteTopics", deleted.Topics[i].ErrorCode, int16(want))
 	}
 	equal(t, "topics", topicCodes(c.metadata()), "T:0:2 t:0:4")
-}
-
-func TestTopicConfiguration(t *testing.T) {
-	c := start(t, 1)
-	for _, config := range []string{"cleanup.policy=compact,x", "delete.retention.ms=-1", "max.compaction.lag.ms=999",
-		"min.compaction.lag.ms=-1", "min.insync.replicas=2", "retention.ms=0",
-		"retention.bytes=0", "segment.bytes=52428799",
-		"max.message.bytes=4294968320", "segment.ms=1", "preallocate=true", "local.retention.ms=x"} {
-		key, _, _ := strings.Cut(config, "=")
-		if code, message := c.createTopic("u", 1, 1, config); code != kafka.InvalidConfig || !strings.Contains(message, key) {
-			t.Errorf("%s: got %d, %q", config, code, message)
-		}
-	}
-	c.createTopic("u", 1, 1, "retention.ms=-1", "retention.bytes=5000", "cleanup.policy=delete", "flush.ms=9",
-		"segment.bytes=52428800") // as Kafka Streams asks
-	equal(t, "created", c.overrides("u"), "retention.bytes=5000 retention.ms=-1")
-
-	type change = kmsg.IncrementalAlterConfigsRequestResourceConfig
-	alter := func(changes ...change) {
-		must(c.Call(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{
-			{ResourceType: 2, ResourceName: "u", Configs: changes}}}))
-	}
-	alter(change{Name: "retention.bytes", Op: 1}, change{Name: "max.message.bytes", Value: new("2048")})
-	alter(change{Name: "retention.ms", Value: new("5000")}, change{Name: "cleanup.policy", Value: new("")})
-	equal(t, "altered", c.overrides("u"), "max.message.bytes=2048 retention.ms=-1")
-
-	must(c.Call(&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: 2,
-		ResourceName: "u",
-		Configs:      []kmsg.AlterConfigsRequestResourceConfig{{Name: "retention.bytes", Value: new("7000")}}}}}))
-	equal(t, "replaced", c.overrides("u"), "retention.bytes=7000")
-}
-
-func TestCompactionConfiguration(t *testing.T) {
-	c := start(t, 1)
-	code, _ := c.createTopic("u", 1, 1, "min.compaction.lag.ms=2000", "max.compaction.lag.ms=1000")
-	equal(t, "crossed lags", code, kafka.InvalidConfig)
-	c.createTopic("u", 1, 1, "cleanup.policy=delete, compact", "delete.retention.ms=0", "min.compaction.lag.ms=5",
-		"max.compaction.lag.ms=2000")
-	equal(t, "created", c.overrides("u"),
-		"cleanup.policy=compact,delete delete.retention.ms=1 max.compaction.lag.ms=2000 min.compaction.lag.ms=5")
-	c.produce(kafkatest.Produce("u", 0, kafkatest.Plain("no key")), kafka.InvalidRecord, -1)
-
-	must(c.Call(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{
-		{ResourceType: 2, ResourceName: "u", Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			{Name: "cleanup.policy", Value: new("compact")}, {Name: "max.compaction.lag.ms", Op: 1},
-			{Name: "delete.retention.ms", Value: new("9223372036854775807")}}}}}))
-	equal(t, "altered", c.overrides("u"),
-		"cleanup.policy=compact delete.retention.ms=9223372036854775807 min.compaction.lag.ms=5")
-
-	must(c.Call(&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{
-		{ResourceType: 2, ResourceName: "u"}}}))
-	equal(t, "replaced", c.overrides("u"), "")
-	c.produce(kafkatest.Produce("u", 0, kafkatest.Plain("no key")), 0, 0)
 }
 
 func TestDeleteRecords(t *testing.T) {

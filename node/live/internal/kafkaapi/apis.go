@@ -42,13 +42,13 @@ func apis() map[kmsg.Key]api {
 		kmsg.ListGroups:     handle(0, 5, (*request).listGroups),
 		kmsg.DeleteGroups:   handle(0, 1, (*request).deleteGroups),
 
-		kmsg.CreateTopics:            handle(0, 4, (*request).createTopics),
+		kmsg.CreateTopics:            handle(0, 7, (*request).createTopics),
 		kmsg.DeleteTopics:            handle(0, 3, (*request).deleteTopics),
 		kmsg.CreatePartitions:        handle(0, 1, (*request).createPartitions),
 		kmsg.DeleteRecords:           handle(0, 1, (*request).deleteRecords),
-		kmsg.DescribeConfigs:         handle(0, 2, (*request).describeConfigs),
-		kmsg.AlterConfigs:            handle(0, 1, (*request).alterConfigs),
-		kmsg.IncrementalAlterConfigs: handle(0, 0, (*request).incrementalAlterConfigs),
+		kmsg.DescribeConfigs:         handle(0, 4, (*request).describeConfigs),
+		kmsg.AlterConfigs:            handle(0, 2, (*request).alterConfigs),
+		kmsg.IncrementalAlterConfigs: handle(0, 1, (*request).incrementalAlterConfigs),
 	}
 }
 
@@ -57,6 +57,8 @@ func isListing(req kmsg.Request) bool {
 	switch req := req.(type) {
 	case *kmsg.MetadataRequest:
 		return wantsAllTopics(req)
+	case *kmsg.CreateTopicsRequest:
+		return len(req.Topics) > maxParallel // each topic's whole configuration is returned
 	case *kmsg.OffsetFetchRequest:
 		return req.Topics == nil
 	case *kmsg.DescribeGroupsRequest, *kmsg.ListGroupsRequest, *kmsg.DescribeConfigsRequest:

@@ -2,126 +2,225 @@ package kafkaapi
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
-// maxDescribed bounds a DescribeConfigs response, which is far larger than its request.
+// maxDescribed bounds the configurations in a response, which is far larger than its request.
 const maxDescribed = 10_000
+
+var errTooManyDescribed = kafka.Errorf(kafka.InvalidRequest, "a request can name at most %d resources", maxDescribed)
+
+// configResource identifies a topic or broker in a request.
+type configResource struct {
+	kind kmsg.ConfigResourceType
+	name string
+}
 
 func (r *request) describeConfigs(req *kmsg.DescribeConfigsRequest, resp *kmsg.DescribeConfigsResponse) {
 	resp.Resources = make([]kmsg.DescribeConfigsResponseResource, len(req.Resources))
-	keys := kafka.ConfigKeys()
+	describe := func(i int) ([]kafka.ConfigEntry, *kafka.Error) {
+		if i >= maxDescribed {
+			return nil, errTooManyDescribed
+		}
+		return r.describeResource(configResource{req.Resources[i].ResourceType, req.Resources[i].ResourceName})
+	}
 	parallel(len(req.Resources), func(i int) {
 		resource, out := req.Resources[i], &resp.Resources[i]
-		out.ResourceType, out.ResourceName = resource.ResourceType, resource.ResourceName
-		switch {
-		case resource.ResourceType == kmsg.ConfigResourceTypeBroker: // it has no Kafka settings
-			return
-		case resource.ResourceType != kmsg.ConfigResourceTypeTopic || i >= maxDescribed:
-			out.ErrorCode = r.code(kafka.InvalidRequest)
+		out.ResourceType, out.ResourceName, out.ErrorMessage = resource.ResourceType, resource.ResourceName, new("")
+		entries, err := describe(i)
+		if err != nil {
+			out.ErrorCode, out.ErrorMessage = r.fail(err)
 			return
 		}
-		topic, err := r.lookup(resource.ResourceName)
-		if out.ErrorCode, out.ErrorMessage = r.fail(adminError(err)); err != nil {
-			return
+		if len(resource.ConfigNames) > 0 {
+			entries = slices.DeleteFunc(entries, func(e kafka.ConfigEntry) bool {
+				return !slices.Contains(resource.ConfigNames, e.Name)
+			})
 		}
-		current := kafka.Config{TopicSettings: topic.Settings, Cleanup: topic.Cleanup}
-		for _, key := range keys {
-			if len(resource.ConfigNames) > 0 && !slices.Contains(resource.ConfigNames, key.Name) {
-				continue
-			}
-			config := kmsg.DescribeConfigsResponseResourceConfig{Name: key.Name, Value: new(key.Get(current)),
-				Source: kmsg.ConfigSourceDynamicTopicConfig}
-			if key.Default == "" || *config.Value == key.Default {
-				config.IsDefault, config.Source = true, kmsg.ConfigSourceDefaultConfig
-			}
-			out.Configs = append(out.Configs, config)
+		out.Configs = make([]kmsg.DescribeConfigsResponseResourceConfig, len(entries))
+		for j, entry := range entries {
+			out.Configs[j] = describedConfig(req, entry)
+			out.Configs[j].ReadOnly = resource.ResourceType != kmsg.ConfigResourceTypeTopic
 		}
 	})
 }
 
-// configChange sets a key, or restores its default if value is nil.
-type configChange struct {
-	name  string
-	value *string
+func describedConfig(req *kmsg.DescribeConfigsRequest, e kafka.ConfigEntry) kmsg.DescribeConfigsResponseResourceConfig {
+	out := kmsg.DescribeConfigsResponseResourceConfig{Name: e.Name, Value: new(e.Value),
+		IsDefault: e.Source == kafka.DefaultSource, Source: kmsg.ConfigSource(e.Source), ConfigType: kmsg.ConfigType(e.Type)}
+	if req.IncludeDocumentation {
+		out.Documentation = new(e.Doc)
+	}
+	if !req.IncludeSynonyms {
+		return out
+	}
+	type synonym = kmsg.DescribeConfigsResponseResourceConfigConfigSynonym
+	if !out.IsDefault {
+		out.ConfigSynonyms = []synonym{{Name: e.Name, Value: out.Value, Source: out.Source}}
+	}
+	if e.Synonym != "" {
+		out.ConfigSynonyms = append(out.ConfigSynonyms,
+			synonym{Name: e.Synonym, Value: new(e.Default), Source: kmsg.ConfigSourceDefaultConfig})
+	}
+	return out
+}
+
+func (r *request) describeResource(resource configResource) ([]kafka.ConfigEntry, *kafka.Error) {
+	switch resource.kind {
+	case kmsg.ConfigResourceTypeTopic:
+		topic, err := r.lookup(resource.name)
+		if err != nil {
+			return nil, adminError(err)
+		}
+		return kafka.DescribeConfig(topic), nil
+	case kmsg.ConfigResourceTypeBroker:
+		return r.describeBroker(resource.name)
+	default:
+		return nil, kafka.Errorf(kafka.InvalidRequest, "only topics and brokers have a configuration")
+	}
+}
+
+// describeBroker answers only for this node, whose flags the others do not know.
+func (r *request) describeBroker(name string) ([]kafka.ConfigEntry, *kafka.Error) {
+	if name == "" { // the defaults that were set for all brokers
+		return nil, nil
+	}
+	routing, err := submit[*call.GetRoutingResult](r.ctx, r, &call.GetRouting{}, 0)
+	if err != nil {
+		return nil, adminError(err)
+	}
+	for _, b := range routing.Brokers {
+		if b.Node == routing.Self && name == strconv.Itoa(int(b.ID)) {
+			config := kafka.BrokerConfig{ID: b.ID, Rack: b.Rack, AutoCreateTopics: r.server.cfg.AutoCreateTopics,
+				DefaultReplicas: defaultReplicas(routing.NodeCount)}
+			return config.Describe(), nil
+		}
+	}
+	return nil, kafka.Errorf(kafka.InvalidRequest, "this node is not broker %.100q; ask that broker", name)
+}
+
+// alteration is one resource of an AlterConfigs or IncrementalAlterConfigs request.
+type alteration struct {
+	configResource
+	changes []kafka.ConfigChange
+	err     *kafka.Error
+}
+
+func (a *alteration) add(name string, op kafka.ConfigOp, value *string) {
+	change := kafka.ConfigChange{Name: name, Op: op}
+	if value != nil {
+		change.Value = *value
+	} else if op != kafka.DeleteConfig && a.err == nil {
+		a.err = kafka.Errorf(kafka.InvalidRequest, "the value of %.100q is null", name)
+	}
+	a.changes = append(a.changes, change)
 }
 
 // alterConfigs replaces a topic's whole configuration.
 func (r *request) alterConfigs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) {
-	keys := kafka.ConfigKeys()
-	for _, resource := range req.Resources {
-		var changes []configChange
+	all := make([]alteration, len(req.Resources))
+	for i, resource := range req.Resources {
+		all[i].configResource = configResource{resource.ResourceType, resource.ResourceName}
 		for _, config := range resource.Configs {
-			changes = append(changes, configChange{config.Name, config.Value})
+			all[i].add(config.Name, kafka.SetConfig, config.Value)
 		}
-		for _, key := range keys {
-			if !slices.ContainsFunc(changes, func(c configChange) bool { return c.name == key.Name }) {
-				changes = append(changes, configChange{name: key.Name})
-			}
-		}
-		out := kmsg.AlterConfigsResponseResource{ResourceType: resource.ResourceType, ResourceName: resource.ResourceName}
-		out.ErrorCode, out.ErrorMessage = r.fail(r.configure(out.ResourceType, out.ResourceName, changes, req.ValidateOnly))
+	}
+	r.alterAll(all, func(a *alteration) *kafka.Error {
+		return r.alterTopic(a.name, kafka.DeleteOtherKeys(a.changes), req.ValidateOnly)
+	})
+	for _, a := range all {
+		out := kmsg.AlterConfigsResponseResource{ResourceType: a.kind, ResourceName: a.name}
+		out.ErrorCode, out.ErrorMessage = r.fail(a.err)
 		resp.Resources = append(resp.Resources, out)
 	}
 }
 
 func (r *request) incrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest,
 	resp *kmsg.IncrementalAlterConfigsResponse) {
-	for _, resource := range req.Resources {
-		var changes []configChange
-		var err *kafka.Error
+	all := make([]alteration, len(req.Resources))
+	for i, resource := range req.Resources {
+		all[i].configResource = configResource{resource.ResourceType, resource.ResourceName}
 		for _, config := range resource.Configs {
-			switch config.Op {
-			case kmsg.IncrementalAlterConfigOpSet:
-				changes = append(changes, configChange{config.Name, config.Value})
-			case kmsg.IncrementalAlterConfigOpDelete:
-				changes = append(changes, configChange{name: config.Name})
-			default:
-				err = kafka.Errorf(kafka.InvalidConfig, "%.100q can only be set or deleted", config.Name)
-			}
+			all[i].add(config.Name, kafka.ConfigOp(config.Op), config.Value)
 		}
-		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: resource.ResourceType,
-			ResourceName: resource.ResourceName}
-		if err == nil {
-			err = r.configure(out.ResourceType, out.ResourceName, changes, req.ValidateOnly)
-		}
-		out.ErrorCode, out.ErrorMessage = r.fail(err)
+	}
+	r.alterAll(all, func(a *alteration) *kafka.Error { return r.alterTopic(a.name, a.changes, req.ValidateOnly) })
+	for _, a := range all {
+		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: a.kind, ResourceName: a.name}
+		out.ErrorCode, out.ErrorMessage = r.fail(a.err)
 		resp.Resources = append(resp.Resources, out)
 	}
 }
 
-// configure applies all changes or none.
-func (r *request) configure(kind kmsg.ConfigResourceType, name string, changes []configChange, validateOnly bool,
-) *kafka.Error {
-	if kind != kmsg.ConfigResourceTypeTopic {
-		return kafka.Errorf(kafka.InvalidConfig, "only topics can be configured; nodes take flags of tapedeck serve")
+// alterAll calls alter for each well-formed alteration of a topic, and sets the err of all.
+func (r *request) alterAll(all []alteration, alter func(*alteration) *kafka.Error) {
+	mentions := map[configResource]int{}
+	for _, a := range all {
+		mentions[a.configResource]++
 	}
+	parallel(len(all), func(i int) {
+		a := &all[i]
+		if mentions[a.configResource] > 1 {
+			a.err = kafka.Errorf(kafka.InvalidRequest, "the request names the resource more than once")
+		}
+		if a.err == nil {
+			a.err = a.check()
+		}
+		if a.err == nil {
+			a.err = alter(a)
+		}
+	})
+}
+
+// check finds the errors that do not depend on the topic, which Kafka reports even if that does not exist.
+func (a *alteration) check() *kafka.Error {
+	named := map[string]bool{}
+	for _, c := range a.changes {
+		if named[c.Name] {
+			return kafka.Errorf(kafka.InvalidRequest, "the request names %.100q more than once", c.Name)
+		}
+		named[c.Name] = true
+	}
+	switch a.kind {
+	case kmsg.ConfigResourceTypeTopic:
+	case kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger, kmsg.ConfigResourceTypeClientMetrics,
+		kmsg.ConfigResourceTypeGroupConfig:
+		return kafka.Errorf(kafka.InvalidConfig, "only topics can be configured; nodes take flags of tapedeck serve")
+	default:
+		return kafka.Errorf(kafka.InvalidRequest, "resource type %d is unknown", a.kind)
+	}
+	if a.name == "" {
+		return kafka.Errorf(kafka.InvalidRequest, "the defaults of topics cannot be changed; name a topic")
+	}
+	if err := model.ValidateTopicName("topic", a.name); err != nil {
+		return adminError(err)
+	}
+	return kafka.CheckConfig(a.changes)
+}
+
+// alterTopic applies all changes or none.
+func (r *request) alterTopic(name string, changes []kafka.ConfigChange, validateOnly bool) *kafka.Error {
 	topic, err := r.lookup(name)
 	if err != nil {
 		return adminError(err)
 	}
-	// The update names no other setting, so it cannot undo a concurrent change of one.
-	update := kafka.Config{TopicSettings: model.TopicSettings{Replicas: topic.Settings.Replicas}}
-	current := kafka.Config{TopicSettings: topic.Settings}
-	for _, c := range changes {
-		if err := kafka.SetConfig(&current, c.name, c.value); err != nil {
-			return err
-		}
-		_ = kafka.SetConfig(&update, c.name, c.value) // it accepts what the current settings accept
+	// The lookup has brought the local catalog, and so its cluster version, up to date.
+	routing, err := submit[*call.GetRoutingResult](r.ctx, r, &call.GetRouting{}, 0)
+	if err != nil {
+		return adminError(err)
 	}
-	update.Replicas = 0
-	cleanup, invalid := kafka.CleanupChange(topic.Cleanup, update.Cleanup)
+	plan, invalid := kafka.PlanConfig(topic, changes, routing.ClusterVersion >= compat.V4)
 	if invalid != nil {
 		return invalid
 	}
-	var change call.Request = &call.UpdateTopic{Name: name, Settings: update.TopicSettings}
-	if cleanup != (model.Cleanup{}) {
-		change = &call.WithOptions{Request: change, Options: call.Options{Cleanup: cleanup}}
-	}
-	return r.apply(name, change, validateOnly)
+	update := &call.WithOptions{Request: &call.UpdateTopic{Name: name, Settings: plan.Settings}, Options: plan.Options}
+	// MirrorMaker restates every topic's configuration periodically, which must not fill the metadata log.
+	return r.apply(name, update, validateOnly || plan.ChangesNothing(topic))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription"
+	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/peers"
 )
@@ -247,6 +248,7 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 		MaxMessageBytes: t.MaxMessageBytes, Owner: t.Owner, CreateTime: t.CreateTime,
 		MapVersion: r.Topic.MapVersion, Labels: t.Labels, ExtendedRetentionTime: t.ExtendedRetentionTime,
 		DeadLetterSources: r.DeadLetterSources, Cleanup: t.Cleanup, Warnings: cleanupWarnings(r),
+		UnusedKafkaConfig: kafka.UnusedConfig(&r.Topic).Map(),
 		Durability: &tapedeckv1.Durability{
 			CopiesAtAck: survived + 1, LossesSurvived: survived, LossesWhileAvailable: survived,
 			SurvivesRackLoss: r.SurvivesRackLoss, RackRisk: r.RackRisk, LossesToleratedNow: &now,

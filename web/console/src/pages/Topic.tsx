@@ -269,6 +269,9 @@ function Settings({ topic }: Props) {
             "Maximum message size": bytes(topic.maxMessageBytes),
             Owner: topic.owner || none,
             Labels: labels(topic.labels),
+            ...(Object.keys(topic.unusedKafkaConfig).length > 0 && {
+              "Kafka settings without effect": labels(topic.unusedKafkaConfig),
+            }),
             Created: time(topic.createTime),
           }}
         />

@@ -1,0 +1,93 @@
+package kafka
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// plan takes the keys to set as "key=value;key=value", for a topic with three replicas.
+func plan(t model.Topic, configs string, canStore bool) (*ConfigPlan, *Error) {
+	var changes []ConfigChange
+	for config := range strings.SplitSeq(configs, ";") {
+		name, value, _ := strings.Cut(config, "=")
+		changes = append(changes, ConfigChange{Name: name, Value: value})
+	}
+	t.Settings.Replicas = 3
+	return PlanConfig(&t, changes, canStore)
+}
+
+func TestEveryKeyAcceptsItsDefault(t *testing.T) {
+	if !slices.IsSortedFunc(configKeys, func(a, b configKey) int { return strings.Compare(a.name, b.name) }) {
+		t.Fatal("the keys are not sorted")
+	}
+	for _, e := range DescribeConfig(&model.Topic{Settings: model.TopicSettings{Replicas: 3}}) {
+		if e.Source != DefaultSource || strings.HasPrefix(e.Doc, noEffect) != (findKey(e.Name).set == nil) {
+			t.Errorf("a new topic has %+v", e)
+		}
+		for _, canStore := range []bool{false, true} {
+			if _, err := plan(model.Topic{}, e.Name+"="+e.Value, canStore); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+}
+
+func TestValuesReadBackAsInKafka(t *testing.T) {
+	for config, want := range map[string]string{
+		"retention.ms= +05000 ": "5000", "retention.ms=0": "0", "retention.ms=" + maxLong: maxLong,
+		"retention.bytes=-5": "-5", "retention.bytes=0": "0", "delete.retention.ms=0": "0",
+		"max.compaction.lag.ms=1": "1", "local.retention.ms=-2": "-2", "min.insync.replicas=1": "1",
+		"cleanup.policy=delete , compact,delete": "delete,compact", "preallocate=TRUE": "true",
+		"min.cleanable.dirty.ratio=1e-4": "1.0E-4", "min.cleanable.dirty.ratio=1": "1.0",
+		"min.cleanable.dirty.ratio=.5f": "0.5", "message.format.version=2.8-IV1": "2.8-IV1",
+		"leader.replication.throttled.replicas=0:1, 1:2": "0:1,1:2",
+	} {
+		p, err := plan(model.Topic{}, config, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		set := slices.DeleteFunc(p.Result, func(e ConfigEntry) bool { return e.Source != TopicSource })
+		if len(set) != 1 || set[0].Value != want {
+			t.Errorf("%s reads back as %+v", config, set)
+		}
+	}
+}
+
+func TestRefusalsNameTheKey(t *testing.T) {
+	for _, configs := range []string{"x=1", "retention.ms=", "retention.ms=-2", "cleanup.policy=Compact",
+		"cleanup.policy=", "cleanup.policy=compact,", "compression.gzip.level=0", "segment.bytes=2147483648",
+		"min.cleanable.dirty.ratio=", "min.cleanable.dirty.ratio=1.1", "leader.replication.throttled.replicas=*,0:1",
+		"message.format.version=\xff", "message.format.version=" + strings.Repeat("1", 1025),
+		"min.insync.replicas=3", "max.message.bytes=1023", "max.message.bytes=10485761", "local.retention.ms=-1",
+		"message.timestamp.type=LogAppendTime", "message.timestamp.after.max.ms=1", "max.decompressed.message.bytes=9",
+		"unclean.leader.election.enable=true", "max.compaction.lag.ms=4;min.compaction.lag.ms=5",
+	} {
+		name, _, _ := strings.Cut(configs, "=")
+		_, err := plan(model.Topic{}, configs, true)
+		if err == nil || err.Code != InvalidConfig || !strings.Contains(err.Message, name) {
+			t.Errorf("%.50s: got %v", configs, err)
+		}
+	}
+	limited := model.Topic{KafkaConfig: model.Labels{{Key: "max.decompressed.message.bytes", Value: "2000000"}}}
+	if _, err := plan(limited, "max.message.bytes=3000000", true); err == nil {
+		t.Error("a change broke the value of another key")
+	}
+}
+
+func TestClusterVersion3StoresNothing(t *testing.T) {
+	p, err := plan(model.Topic{},
+		"segment.bytes=52428800;flush.ms=9;min.insync.replicas=1;retention.ms=-1;local.retention.ms=-2", false)
+	if err != nil || p.Options.KafkaConfig != nil ||
+		p.Settings != (model.TopicSettings{RetentionTime: model.RetentionForever}) {
+		t.Errorf("got %+v, %v", p, err)
+	}
+	tiered := model.Topic{Settings: model.TopicSettings{LocalRetentionTime: model.DefaultRetention}}
+	for _, config := range []string{"segment.ms=600000", "compression.type=zstd", "local.retention.ms=-2"} {
+		if _, err := plan(tiered, config, false); err == nil || !strings.Contains(err.Message, "cluster version 4") {
+			t.Errorf("%s: got %v", config, err)
+		}
+	}
+}

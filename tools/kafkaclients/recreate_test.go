@@ -18,9 +18,9 @@ import (
 func TestIntegrationConsumersNoticeARecreatedTopic(t *testing.T) {
 	const partitions = 3
 	for client, command := range map[string]string{
-		"java":         "java testdata/matrix/Driver.java",
-		"confluent":    "python matrix/driver.py",
-		"kafka-python": "python matrix/driver.py",
+		"java":         "sh testdata/run.sh java testdata/matrix/Driver.java",
+		"confluent":    "sh testdata/run.sh python matrix/driver.py",
+		"kafka-python": "sh testdata/run.sh python matrix/driver.py",
 	} {
 		t.Run(client, func(t *testing.T) {
 			c := start(t, false)
@@ -30,10 +30,11 @@ func TestIntegrationConsumersNoticeARecreatedTopic(t *testing.T) {
 			check(t, admin.CommitAllOffsets(c.context(), "dynamic", ends.Offsets()))
 
 			log := must(os.Create(filepath.Join(t.TempDir(), "log")))
-			consumer := exec.CommandContext(c.context(), "sh", strings.Fields("testdata/run.sh "+command)...)
+			consumer := exec.CommandContext(c.context(), "sh", "-c", "exec "+command)
 			consumer.Env = append(os.Environ(), "KAFKA_BOOTSTRAP_SERVERS="+c.bootstrap(), "MATRIX_ROLES=member",
 				"MATRIX_CLIENT="+client)
 			consumer.Stdout, consumer.Stderr = log, log
+			must(consumer.StdinPipe()) // a driver stops at the end of its input
 			check(t, consumer.Start())
 			t.Cleanup(func() {
 				_ = consumer.Wait() // the end of the test has killed it

@@ -166,9 +166,9 @@ func (g *generator) damage(batch []byte) []byte {
 	const atAttributes, atLastDelta, atCount = 22, 26, 60 // the lowest byte of each
 	switch g.uniform(10) {
 	case 0:
-		return nil
+		return []byte{} // Kafka never responds to null
 	case 1:
-		return batch[:g.pick(usually(0, 10, batchHeaderBytes-1, len(batch)-1)).(int)]
+		return batch[:g.pick(usually(10, batchHeaderBytes-1, len(batch)-1)).(int)]
 	case 2:
 		return append(batch, batch...)
 	case 3:

@@ -66,6 +66,12 @@ func (r *request) createTopic(t *kmsg.CreateTopicsRequestTopic, validateOnly boo
 		return err
 	}
 
+	if !validateOnly && r.header.version >= 7 {
+		// If the lookup fails, the topic still exists. Clients then get its ID with their next metadata.
+		if created, err := r.lookup(t.Topic); err == nil {
+			out.TopicID = r.uuidOf(created.ID)
+		}
+	}
 	out.NumPartitions, out.ReplicationFactor = int32(partitions), int16(replicas)
 	out.Configs = make([]kmsg.CreateTopicsResponseTopicConfig, len(plan.Result))
 	for i, e := range plan.Result {

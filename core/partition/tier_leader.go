@@ -31,6 +31,14 @@ type tierWork struct {
 	cut            tier.Cut // the last result of FindCut
 	check          tier.Task
 	storedEnd      model.Offset // the check has just found the objects of the segments below it
+	lost           lostRead
+}
+
+// lostRead is a read that found an evicted object missing or corrupt. The status shows it until a retry succeeds.
+type lostRead struct {
+	retry  tier.Task
+	err    error // nil: there is none
+	offset model.Offset
 }
 
 // upload is an object that is not in the replicated state yet.
@@ -58,6 +66,7 @@ func (m *Machine) MaintainTier(given group.Host) {
 		m.wake(h, l.tendAt)
 	}
 	m.startUploads(h, s)
+	m.retryLostRead(s)
 	if l.tier.proposed {
 		return
 	}
@@ -156,8 +165,57 @@ func (m *Machine) checkStored(h host.Group, s *tier.Service, bound model.Offset)
 	})
 }
 
-// LacksObject reports whether a segment cannot be evicted because its object is lost. It must be called on the leader.
-func (m *Machine) LacksObject() bool { return errors.Is(m.lead.tier.check.Err, tier.ErrLost) }
+// LacksObject reports whether an eviction or a read has found an object lost. It must be called on the leader.
+func (m *Machine) LacksObject() bool {
+	return m.lead.tier.lost.err != nil || errors.Is(m.lead.tier.check.Err, tier.ErrLost)
+}
+
+// noteLostRead keeps the failure of a read for the status. Retention removes the latest lost object last.
+func (m *Machine) noteLostRead(err *model.Error) {
+	if m.lead == nil {
+		return
+	}
+	lost := &m.lead.tier.lost
+	if lost.err == nil || err.End > lost.offset {
+		lost.err = errors.New(err.Message)
+		lost.offset = err.End - 1
+	}
+}
+
+// retryLostRead finds out whether the object of a failed read is back or no longer needed. It uploads a lost page again.
+func (m *Machine) retryLostRead(s *tier.Service) {
+	l := m.lead
+	lost := &l.tier.lost
+	if lost.offset < m.st.logStart() {
+		lost.err = nil
+	}
+	if lost.err == nil || !lost.retry.Due(s) {
+		return
+	}
+	lost.retry.Running = true
+	offset := lost.offset
+	finish := func(err error) {
+		lost.retry.Finish(s, m.cfg.Group, err)
+		if err == nil && lost.offset == offset {
+			lost.err = nil
+		}
+	}
+	s.CheckEvicted(m.cfg.Group, slices.Clone(m.st.remote.Refs), offset, offset+1, func(_ model.Offset, err error) {
+		if err != nil || m.lead != l || offset < m.st.logStart() {
+			finish(err)
+			return
+		}
+		// The object exists, but only a read shows whether its messages are intact.
+		q := tier.Query{Group: m.cfg.Group, Log: &m.st.remote, From: tier.AtOffset(offset), MaxBytes: 1}
+		s.Read(q, func(_ []byte, failure *model.Error) {
+			if failure != nil {
+				finish(failure)
+				return
+			}
+			finish(nil)
+		})
+	})
+}
 
 // cutDue reports whether retention allows the leader's cut. It looks for the next cut when the
 // log start has moved, so an idle partition reads no pages.
@@ -243,7 +301,7 @@ func (m *Machine) TierStatus() *call.TierStatus {
 	w := &m.lead.tier
 	status := &call.TierStatus{LocalStart: m.st.localStart(), TieredEnd: m.st.tieredEnd(),
 		LocalBytes: m.st.bytes, TieredBytes: m.st.remote.Bytes(), PendingBytes: m.PendingUploadBytes()}
-	err := w.page.Err
+	err := cmp.Or(w.lost.err, w.page.Err)
 	if m.st.evictedBytes > 0 {
 		err = cmp.Or(err, w.trim.Err)
 	}

@@ -16,6 +16,7 @@ func (m *Machine) readEvicted(h host.Group, r *reader, from tier.Position) {
 	}
 	if r.lost != nil && r.logStart == m.st.logStart() {
 		s.ReportLost(r.lost)
+		m.noteLostRead(r.lost)
 		m.finish(h, r, nil, r.lost)
 		return
 	}

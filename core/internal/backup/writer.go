@@ -71,6 +71,10 @@ type Writer struct {
 	indexes, closed lag
 	lost            error // one of the partition's objects is missing
 
+	// The check of the evicted objects, which can take several passes.
+	evictedFrom    model.Offset // where it continues
+	checkEvictedAt model.Mono
+
 	// The newest verified manifest.
 	object      objectstore.Info
 	saved       State  // without Data, except in partitions
@@ -240,8 +244,8 @@ func (w *Writer) checkStillEmpty(done func(error)) {
 	done(nil)
 }
 
-// checkObjects finds out whether the store has lost the start of the saved log, or any of the objects
-// whose messages are on disk. It uploads those again.
+// checkObjects finds out whether the store has lost objects of the saved log. It uploads those again
+// whose messages are on disk.
 func (w *Writer) checkObjects(done func(error)) {
 	s := w.Service
 	var b tier.Backup
@@ -253,7 +257,9 @@ func (w *Writer) checkObjects(done func(error)) {
 	repair := tier.Repair{Group: w.ID, Refs: b.Log.Refs, From: max(local, b.Log.Start), To: b.End, Lost: w.setLost}
 	steps := []step{func(done func(error)) { s.Repair(repair, done) }}
 	if b.Log.Start < local {
-		steps = append(steps, func(done func(error)) { s.CheckFirst(w.ID, b.Log, done) })
+		steps = append(steps,
+			func(done func(error)) { w.checkEvicted(b.Log, local, done) },
+			func(done func(error)) { s.CheckFirst(w.ID, b.Log, done) })
 	}
 	sequence(steps, func(err error) {
 		switch {
@@ -263,6 +269,28 @@ func (w *Writer) checkObjects(done func(error)) {
 			w.setLost(err)
 			w.sweepAt = min(w.sweepAt, s.Now().Add(sweepRepeats*s.Interval))
 			err = nil
+		}
+		done(err)
+	})
+}
+
+// checkEvicted continues the check of the objects below an offset. It does not pass a lost object, so that
+// each sweep reports it. A complete check pauses, because retention can cause a sweep in every interval.
+func (w *Writer) checkEvicted(log tier.Log, local model.Offset, done func(error)) {
+	s := w.Service
+	if s.Now() < w.checkEvictedAt && w.lost == nil {
+		w.sweepAt = min(w.sweepAt, w.checkEvictedAt)
+		done(nil)
+		return
+	}
+	s.CheckEvicted(w.ID, log.Refs, max(w.evictedFrom, log.Start), local, func(next model.Offset, err error) {
+		if next < local {
+			w.evictedFrom = next
+			w.checkEvictedAt = 0
+			w.sweepAt = min(w.sweepAt, s.Now().Add(sweepRepeats*s.Interval))
+		} else {
+			w.evictedFrom = 0
+			w.checkEvictedAt = s.Now().Add(sweepIntervals * s.Interval)
 		}
 		done(err)
 	})

@@ -21,6 +21,7 @@
 // ones share an entry, and retention deletes in steps of about 0.2% of the partition.
 //
 // A data object that is lost while its messages are on disk is uploaded again under the same key (repair.go).
+// So is a lost page, if the objects that it lists give the same hash (repair_page.go).
 //
 // The marker is read after each write, so a write to the bare mount point of an unmounted store fails.
 // A node with nothing to write tries to create the marker again, to learn within a minute that the

@@ -3,6 +3,7 @@ package tier
 import (
 	"encoding/binary"
 	"errors"
+	"math"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
@@ -27,7 +28,8 @@ type Rebuild struct {
 	s       *Service
 	cluster uint64
 	group   model.GroupID
-	after   string // the last key listed
+	after   string       // the last key listed
+	end     model.Offset // objects that end later are left out
 	listed  bool
 	pending []objectstore.Info
 	retries int // of pending[0]
@@ -41,7 +43,7 @@ type candidate struct {
 
 // NewRebuild prepares to read the objects that a cluster wrote for a partition.
 func (s *Service) NewRebuild(cluster uint64, g model.GroupID) *Rebuild {
-	return &Rebuild{s: s, cluster: cluster, group: g}
+	return &Rebuild{s: s, cluster: cluster, group: g, end: math.MaxUint64}
 }
 
 // Run lists and reads the objects. After an error, another call continues where it stopped.
@@ -65,14 +67,18 @@ func (b *Rebuild) Run(done func(error)) {
 
 func (b *Rebuild) list(done func(error)) {
 	b.s.List(DataPrefix(b.cluster, b.group), b.after, surveyListLimit, func(listed []objectstore.Info, err error) {
+		passedEnd := false
 		for _, o := range listed {
-			if _, _, _, ok := ParseName(o.Key); ok && !strings.HasSuffix(o.Key, pageSuffix) && o.Size > 0 {
+			base, end, _, ok := ParseName(o.Key)
+			passedEnd = ok && model.Offset(base) >= b.end
+			isData := ok && !strings.HasSuffix(o.Key, pageSuffix) && o.Size > 0
+			if isData && model.Offset(end) <= b.end {
 				b.pending, b.Found = append(b.pending, o), b.Found+1
 			}
 			b.after = o.Key
 		}
 		b.pending = b.pending[max(0, len(b.pending)-maxRebuildObjects):]
-		b.listed = err == nil && len(listed) < surveyListLimit
+		b.listed = err == nil && (passedEnd || len(listed) < surveyListLimit)
 		done(err)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/objectstore"
@@ -11,6 +12,9 @@ import (
 
 // maxSalt bounds the search for an object's salt, which is the number of its uploads that were found corrupt.
 const maxSalt = 255
+
+// maxEvictedChecks bounds one call of CheckEvicted to about 50 requests.
+const maxEvictedChecks = 10_000
 
 // Repair asks for a check of the objects whose messages are also on disk.
 type Repair struct {
@@ -39,13 +43,58 @@ func (s *Service) Repair(q Repair, done func(error)) {
 		}
 		q.Lost(fmt.Errorf("object %s %w, and is being uploaded again", v.FirstKey, ErrLost))
 		s.uploadAgain(q.Group, v.confirmed, nil, func(err error) {
-			if err != nil || v.Lost == len(v.confirmed) {
+			switch {
+			case err != nil:
 				done(err)
-				return
+			case slices.ContainsFunc(v.confirmed, isPage): // the objects that it lists were not checked
+				s.Repair(q, done)
+			case v.Lost > len(v.confirmed):
+				q.From = v.confirmed[len(v.confirmed)-1].End
+				s.Repair(q, done)
+			default:
+				done(nil)
 			}
-			q.From = v.confirmed[len(v.confirmed)-1].End
-			s.Repair(q, done)
 		})
+	})
+}
+
+func isPage(r Ref) bool { return r.Level > 0 }
+
+// CheckEvicted looks for lost objects among those of the offsets [from, to), whose messages are not on disk, and
+// uploads lost pages again. It stops after maxEvictedChecks objects, and passes the offset at which to continue
+// to done. If an object remains lost, that offset is in it and the error wraps ErrLost.
+func (s *Service) CheckEvicted(g model.GroupID, refs []Ref, from, to model.Offset, done func(model.Offset, error)) {
+	v := s.NewSurvey(g, Log{Refs: refs, Start: from})
+	v.end = to
+	v.budget = maxEvictedChecks
+	v.Run(func(err error) {
+		switch {
+		case err != nil:
+			done(from, err)
+		case v.Lost == 0 && len(v.pending) == 0:
+			done(to, nil)
+		case v.Lost == 0:
+			done(v.pending[0].Base, nil)
+		default:
+			s.repairEvicted(v, refs, done)
+		}
+	})
+}
+
+// repairEvicted uploads the pages again that a survey has found lost, and then checks their objects.
+func (s *Service) repairEvicted(v *Survey, refs []Ref, done func(model.Offset, error)) {
+	pages := slices.DeleteFunc(slices.Clone(v.confirmed), func(r Ref) bool { return !isPage(r) })
+	if len(pages) == 0 {
+		first := v.confirmed[0]
+		done(v.From, fmt.Errorf("offsets %d to %d: object %s %w", first.Base, first.End-1, v.FirstKey, ErrLost))
+		return
+	}
+	s.uploadAgain(v.group, pages, nil, func(err error) {
+		if err != nil {
+			done(v.From, err)
+			return
+		}
+		s.CheckEvicted(v.group, refs, v.From, v.end, done)
 	})
 }
 
@@ -71,10 +120,10 @@ func (s *Service) uploadAgain(g model.GroupID, refs []Ref, failure error, done f
 	})
 }
 
-// recreate writes the data object that a Ref describes from the segments.
+// recreate writes the object that a Ref describes: a data object from the segments, or a page.
 func (s *Service) recreate(g model.GroupID, r Ref, done func(error)) {
 	if r.Level > 0 {
-		done(errors.New("a page is not on disk"))
+		s.recreatePage(g, r, done)
 		return
 	}
 	blockBytes := int64(s.BlockBytes)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 func (h *harness) repair(q Repair) (reported bool, err error) {
@@ -48,5 +50,97 @@ func TestRepairReportsATruncatedObjectAndGoesOn(t *testing.T) {
 	_, err := h.repair(Repair{To: h.log.End()})
 	if !errors.Is(err, ErrLost) || !strings.Contains(err.Error(), keys[1]) || !h.store.Intact(keys[3]) {
 		t.Errorf("error %v; the missing object is back: %t", err, h.store.Intact(keys[3]))
+	}
+}
+
+func (h *harness) pageKeys() (keys []string) {
+	for _, o := range h.store.Objects(DataPrefix(1, testGroup)) {
+		if strings.HasSuffix(o.Key, pageSuffix) {
+			keys = append(keys, o.Key)
+		}
+	}
+	return keys
+}
+
+func (h *harness) checkEvicted(from model.Offset) (next model.Offset, err error) {
+	err = errNotWritten
+	h.CheckEvicted(testGroup, h.log.Refs, from, h.log.End(), func(o model.Offset, e error) { next, err = o, e })
+	h.drain()
+	return next, err
+}
+
+func TestEveryLostPageIsUploadedAgain(t *testing.T) {
+	h := newHarness(t, 13)
+	for _, key := range h.pageKeys() {
+		h.store.Lose(key)
+		if reported, err := h.repair(Repair{To: h.log.End()}); !reported || err != nil || !h.store.Intact(key) {
+			t.Fatalf("%s, on disk: reported %t, error %v", key, reported, err)
+		}
+		h.store.Lose(key)
+		if next, err := h.checkEvicted(0); next != h.log.End() || err != nil || !h.store.Intact(key) {
+			t.Fatalf("%s, evicted: checked up to %d, error %v", key, next, err)
+		}
+	}
+}
+
+func TestRepairChecksTheObjectsBehindALostPage(t *testing.T) {
+	h := newHarness(t, 9)
+	behind := h.dataKeys()[4]
+	h.store.Lose(behind)
+	h.store.Lose(h.log.Refs[0].Key(testGroup))
+	if _, err := h.repair(Repair{To: h.log.End(), ReadAll: true}); err != nil || !h.store.Intact(behind) {
+		t.Errorf("error %v; the object is back: %t", err, h.store.Intact(behind))
+	}
+}
+
+func TestAPageThatCannotBeDerivedIsReportedAndRetriedLater(t *testing.T) {
+	h := newHarness(t, 2)
+	h.ageDistance += 5
+	h.uploadObjects(2, 3)
+	page := h.pageKeys()[0]
+	h.store.Lose(page)
+	attempt := func() (gets int) {
+		h.store.Gets = 0
+		if _, err := h.checkEvicted(0); !errors.Is(err, ErrLost) || !strings.Contains(err.Error(), page) {
+			t.Fatalf("error %v", err)
+		}
+		return h.store.Gets
+	}
+	first := attempt()
+	paused := attempt()
+	h.now = h.now.Add(pageRetryIntervals * h.Interval)
+	if later := attempt(); paused != getAttempts || later != first || len(h.pageKeys()) > 0 {
+		t.Errorf("%d, %d and %d requests; pages %v", first, paused, later, h.pageKeys())
+	}
+}
+
+func TestCheckEvictedStopsAtALostObject(t *testing.T) {
+	h := newHarness(t, 11)
+	key := h.dataKeys()[4]
+	h.store.Lose(key)
+	next, err := h.checkEvicted(0)
+	if next != 4*objectBatches || !errors.Is(err, ErrLost) || !strings.Contains(err.Error(), key) {
+		t.Errorf("stopped at %d with %v", next, err)
+	}
+	if next, err := h.checkEvicted(5 * objectBatches); next != h.log.End() || err != nil {
+		t.Errorf("after it: stopped at %d with %v", next, err)
+	}
+}
+
+func TestCheckEvictedIsBounded(t *testing.T) {
+	h := newHarness(t, 0)
+	for o := range model.Offset(maxEvictedChecks + 5) {
+		r := Ref{Cluster: 1, Base: o, End: o + 1, Bytes: 1}
+		h.log.Append(r)
+		if err := h.store.Put(r.Key(testGroup), bytes.NewReader([]byte{1}), 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	next, err := h.checkEvicted(0)
+	if next != maxEvictedChecks || err != nil {
+		t.Fatalf("stopped at %d with %v", next, err)
+	}
+	if next, err := h.checkEvicted(next); next != h.log.End() || err != nil {
+		t.Errorf("then at %d with %v", next, err)
 	}
 }

@@ -67,6 +67,8 @@ type Service struct {
 	cache   cache
 	streams streams
 
+	pageRetryAt map[string]model.Mono // by the key of a lost page that could not be derived
+
 	marked    bool  // the store has the cluster's marker
 	problem   error // of the last health check
 	writes    writeHealth
@@ -81,7 +83,7 @@ type Service struct {
 func New(cfg Config) *Service {
 	return &Service{Config: cfg, jobs: map[uint64]func(any, error){}, uploads: Slots{Free: maxUploads},
 		cache:   cache{entries: map[cacheKey]*entry{}, next: model.Never},
-		streams: streams{byGroup: map[model.GroupID][]*stream{}}}
+		streams: streams{byGroup: map[model.GroupID][]*stream{}}, pageRetryAt: map[string]model.Mono{}}
 }
 
 func run[T any](s *Service, g model.GroupID, job func(objectstore.Store, Segments) (T, error), done func(T, error)) {

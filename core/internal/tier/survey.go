@@ -74,6 +74,7 @@ type Survey struct {
 	start   model.Offset
 	end     model.Offset // objects that start here or later are not checked
 	reads   int          // how many more data objects are checked by their index instead of a listing
+	budget  int          // how many more data objects are checked at all
 	pending []Ref
 	prefix  string             // of listed
 	listed  []objectstore.Info // the objects after the last one checked
@@ -84,7 +85,7 @@ type Survey struct {
 
 // NewSurvey prepares a survey of a log.
 func (s *Service) NewSurvey(g model.GroupID, log Log) *Survey {
-	return &Survey{s: s, group: g, start: log.Start, end: math.MaxUint64, pending: log.Refs}
+	return &Survey{s: s, group: g, start: log.Start, end: math.MaxUint64, budget: math.MaxInt, pending: log.Refs}
 }
 
 // Run completes the survey. After an error, another call continues where it stopped.
@@ -93,6 +94,9 @@ func (v *Survey) Run(done func(error)) {
 		r := v.pending[0]
 		if r.End <= v.start || r.Base >= v.end {
 			continue
+		}
+		if v.budget == 0 {
+			break
 		}
 		if !slices.Contains(v.Clusters, r.Cluster) {
 			v.Clusters = append(v.Clusters, r.Cluster)
@@ -120,6 +124,7 @@ func (v *Survey) Run(done func(error)) {
 		default:
 			v.lose(r)
 		}
+		v.budget--
 	}
 	done(nil)
 }

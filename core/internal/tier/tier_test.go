@@ -28,6 +28,8 @@ type harness struct {
 	now        model.Mono
 	pending    []func()
 	roundTrips int
+
+	ageDistance model.Wall // by which the age clock is behind the append times
 }
 
 func testBatch(o model.Offset) batch.View {
@@ -47,7 +49,7 @@ func segmentsOf(n model.Offset) Segments {
 }
 
 func newHarness(t *testing.T, objects int) *harness {
-	h := &harness{t: t, store: simstore.New()}
+	h := &harness{t: t, store: simstore.New(), ageDistance: 3}
 	h.start(1)
 	h.uploadObjects(0, model.Offset(objects))
 	return h
@@ -78,7 +80,9 @@ func (h *harness) uploadObjects(from, to model.Offset) {
 		}
 	}
 	for i := from; i < to; i++ {
-		h.Upload(Upload{Group: testGroup, Base: i * objectBatches, End: (i + 1) * objectBatches,
+		end := (i + 1) * objectBatches
+		aged := testBatch(end-1).AppendTime() - h.ageDistance
+		h.Upload(Upload{Group: testGroup, Base: i * objectBatches, End: end, LastAged: aged,
 			Canceled: func() bool { return false }}, add(h.log.Append))
 		for h.drain(); h.log.FullPage(3) != nil; h.drain() {
 			h.UploadPage(testGroup, h.log.FullPage(3), 0, add(h.log.Replace))

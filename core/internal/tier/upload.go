@@ -84,10 +84,7 @@ func (s *Service) upload(g model.GroupID, canceled func() bool, plan func(object
 // UploadPage writes and verifies a page that lists refs.
 func (s *Service) UploadPage(g model.GroupID, refs []Ref, salt uint32, done func(Ref, error)) {
 	data := wire.Encode(&index{salt: salt, refs: refs})
-	first, last := refs[0], refs[len(refs)-1]
-	page := Ref{Cluster: s.Cluster, Level: first.Level + 1, Base: first.Base, End: last.End,
-		FirstTime: first.FirstTime, LastTime: last.LastTime, LastAged: last.LastAged,
-		Bytes: (&Log{Refs: refs}).Bytes(), IndexBytes: uint32(len(data)), Hash: xxhash.Sum64(data)}
+	page := pageRef(s.Cluster, refs, data)
 	s.uploads.Acquire(func() bool {
 		s.Put(page.Key(g), data, func(err error) {
 			s.uploads.Release()
@@ -95,6 +92,14 @@ func (s *Service) UploadPage(g model.GroupID, refs []Ref, salt uint32, done func
 		})
 		return true
 	})
+}
+
+// pageRef describes the page that lists refs, given its encoding.
+func pageRef(cluster uint64, refs []Ref, data []byte) Ref {
+	first, last := refs[0], refs[len(refs)-1]
+	return Ref{Cluster: cluster, Level: first.Level + 1, Base: first.Base, End: last.End,
+		FirstTime: first.FirstTime, LastTime: last.LastTime, LastAged: last.LastAged,
+		Bytes: (&Log{Refs: refs}).Bytes(), IndexBytes: uint32(len(data)), Hash: xxhash.Sum64(data)}
 }
 
 // layout describes a data object before it is written. It depends only on the batches, not on

@@ -182,7 +182,8 @@ func (m *Machine) noteLostRead(err *model.Error) {
 	}
 }
 
-// retryLostRead finds out whether the object of a failed read is back or no longer needed. It uploads a lost page again.
+// retryLostRead finds out whether the object of a failed read is back or no longer needed.
+// If that object is a page, it uploads it again.
 func (m *Machine) retryLostRead(s *tier.Service) {
 	l := m.lead
 	lost := &l.tier.lost

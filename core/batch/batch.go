@@ -10,7 +10,8 @@
 //	 4 stampCRC   u32  crc32c of [8,32)
 //	 8 base       u64  offset of the first message
 //	16 appendTime i64  nanoseconds since the Unix epoch
-//	24 stampFlags u64  bit 0 stamped by a leader, bit 1 start, bit 2 untrusted time, bit 3 verified
+//	24 stampFlags u64  bit 0 stamped by a leader, bit 1 start, bit 2 untrusted time, bit 3 verified,
+//	                   bit 4 has a timestamp bound, bit 5 the append time counts toward it, bits 16-63 the bound in ms
 //	32 crc        u32  crc32c of [36,size)
 //	36 size       u32  bytes of the whole batch, stamp included
 //	40 version    u16  1
@@ -206,7 +207,7 @@ const (
 	StampVerified StampFlags = 1 << 3
 )
 
-// StampFlags are zero, apart from StampVerified, until a leader stamped the batch.
+// StampFlags are zero, apart from StampVerified and StampTimes, until a leader stamped the batch.
 func (v View) StampFlags() StampFlags { return StampFlags(le.Uint64(v[24:])) }
 
 // Stamp writes offset and append time in place, without flags.

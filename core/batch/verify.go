@@ -1,6 +1,11 @@
 package batch
 
-import "fmt"
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
 
 // ExpandedSize is the size of the batch without compression.
 func (v View) ExpandedSize() int { return HeaderSize + TableEntry*int(v.Count()) + int(v.RawSize()) }
@@ -29,29 +34,34 @@ func (v View) rawBody(unpack Unpack) ([]byte, error) {
 
 // Verify returns an error if Messages would. It allocates only the decompressed body.
 func (v View) Verify(unpack Unpack) error {
-	_, err := v.verifiedBody(unpack)
+	_, err := v.VerifyTimes(unpack)
 	return err
 }
 
-func (v View) verifiedBody(unpack Unpack) ([]byte, error) {
+func (v View) verifiedBody(unpack Unpack) ([]byte, StampFlags, error) {
 	body, err := v.rawBody(unpack)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
+	var bound timeBound
 	rest := body
 	for i := range int(v.Count()) {
 		_, size := v.Entry(i)
 		c := cutter{rest[:size], true}
 		for n := c.skipToAttributes(); n > 0 && c.ok; n-- {
-			c.take(c.u16())
-			c.take(c.u16())
+			name := c.take(c.u16())
+			value := c.take(c.u16())
+			if string(name) == TombstoneAttribute && bytes.Contains(value, []byte(timeItem)) {
+				bound.addItems(string(value))
+			}
 		}
 		if !c.ok || len(c.b) != 0 {
-			return nil, fmt.Errorf("message %d of %d: its %d bytes are not a message", i, v.Count(), size)
+			return nil, 0, fmt.Errorf("message %d of %d: its %d bytes are not a message", i, v.Count(), size)
 		}
+		bound.addEventTime(model.Wall(le.Uint64(rest)))
 		rest = rest[size:]
 	}
-	return body, nil
+	return body, bound.flags(), nil
 }
 
 // skipToAttributes skips event time, key and payload, and returns the attribute count.
@@ -66,7 +76,7 @@ func (c *cutter) skipToAttributes() uint64 {
 // false. The attribute slice is reused between calls. If any message cannot be decoded,
 // ScanAttributes returns an error without calling visit.
 func (v View) ScanAttributes(unpack Unpack, first int, visit func(i int, attributes []Attribute) bool) error {
-	body, err := v.verifiedBody(unpack)
+	body, _, err := v.verifiedBody(unpack)
 	if err != nil {
 		return err
 	}

@@ -52,6 +52,8 @@ type (
 		Verified  bool // the host has run batch.Parse and Verify on Batch, and will not use its bytes again
 		// TopicID, unless it is 0, makes another topic with the same name count as missing.
 		TopicID model.TopicID
+		// Times is the result of batch.View.VerifyTimes, if the batch is Verified. It may be 0.
+		Times batch.StampFlags
 	}
 	// PublishBatchResult gives the first message's offset.
 	PublishBatchResult struct {

@@ -83,7 +83,9 @@ type Position struct {
 	Topic     string
 	Partition model.Partition
 	Locate
-	TopicID model.TopicID // as in PublishBatch
+	TopicID   model.TopicID // as in PublishBatch
+	Timestamp int64         // in milliseconds, with model.StartTimestamp
+	Tier      bool          // the result needs its TierStatus
 }
 
 // LocatePartitionsResult has one entry per position.
@@ -94,6 +96,9 @@ type LocatedPosition struct {
 	*Located
 	Err        *model.Error
 	FoundTopic model.TopicID // 0: the partition was not found
+	// Timestamp is that of the message found by model.StartTimestamp or StartMaxTimestamp, in milliseconds.
+	Timestamp int64
+	Tier      *TierStatus // nil unless it was asked for and the cluster has an object store
 }
 
 func (c *GetRouting) client() *row       { return rowOf(c) }

@@ -202,6 +202,10 @@ func partitionRequests() []row {
 			effect: writes, repeatable: always, wait: noWait},
 		{call: is[DescribeCompaction](), kind: 240, since: v3, response: is[CompactionStatus](),
 			effect: reads, repeatable: always, wait: noWait},
+		{call: is[FindTimeSpan](), kind: 250, since: compat.V4, response: is[FoundTimeSpan](),
+			effect: reads, repeatable: always, wait: noWait},
+		{call: is[IndexTimeSpans](), kind: 252, since: compat.V4, response: is[Done](),
+			effect: writes, repeatable: always, wait: noWait},
 		{call: is[EvictChunks](), kind: 245, since: compat.V4, response: is[Done](),
 			effect: writes, repeatable: always, wait: noWait},
 	}
@@ -409,6 +413,7 @@ func responses() []row {
 		{call: is[GroupDescription](), kind: 234, since: v3},
 		{call: is[GroupList](), kind: 236, since: v3},
 		{call: is[CompactionStatus](), kind: 241, since: v3},
+		{call: is[FoundTimeSpan](), kind: 251, since: compat.V4},
 	}
 }
 

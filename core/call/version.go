@@ -45,6 +45,9 @@ func FeatureOf(req Request) compat.Feature {
 
 // featureOfValues lists the values that are newer than the field that holds them.
 func featureOfValues(req Request) compat.Feature {
+	if r, ok := Unwrap(req).(*CreateSubscription); ok && r.Start.Kind == model.StartEventTime {
+		return compat.Feature{Name: "creating a subscription at an event time", Since: compat.V4}
+	}
 	if PushOf(req) != (model.Push{}) {
 		return compat.Feature{Name: "push delivery", Since: compat.V3}
 	}

@@ -36,7 +36,11 @@ func OfEntry(g model.GroupID, data []byte) (Version, error) {
 		}
 		v = max(v, CoordinatorCommandKind.Code(&c, 0))
 	case len(data) >= batch.HeaderSize && binary.LittleEndian.Uint32(data) == batch.Magic:
-		return Batch.Since(uint32(binary.LittleEndian.Uint16(data[batchFormatAt:])))
+		ofFormat, err := Batch.Since(uint32(binary.LittleEndian.Uint16(data[batchFormatAt:])))
+		if batch.View(data).StampFlags()&batch.StampTimes != 0 { // Apply indexes it
+			return max(ofFormat, V4), err
+		}
+		return ofFormat, err
 	default:
 		v = max(v, PartitionCommand.Code(&c, 0), PartitionCommandKind.Code(&c, 0))
 	}

@@ -91,14 +91,17 @@ var table = [...]struct {
 		{225, 237, V3}, // consumer groups
 		{238, 241, V3}, // compaction
 		{245, 245, V4}, // EvictChunks
+		{250, 252, V4}, // the time index
 	}},
 
 	MetaCommand:  {"metadata command format", []numbers{{1, 1, V1}}},
 	MetaSnapshot: {"metadata snapshot format", []numbers{{3, 3, V1}, {4, 4, V2}, {5, 5, V3}, {6, 6, V4}}},
 
-	PartitionCommand:     {"partition command format", []numbers{{1, 1, V1}}},
-	PartitionCommandKind: {"partition command", []numbers{{1, 6, V1}, {7, 12, V2}, {13, 16, V3}, {25, 26, V3}}},
-	PartitionSnapshot:    {"partition snapshot format", []numbers{{1, 1, V1}, {2, 2, V2}, {3, 3, V3}}},
+	PartitionCommand: {"partition command format", []numbers{{1, 1, V1}}},
+	PartitionCommandKind: {"partition command", []numbers{
+		{1, 6, V1}, {7, 12, V2}, {13, 16, V3}, {25, 26, V3}, {30, 30, V4},
+	}},
+	PartitionSnapshot: {"partition snapshot format", []numbers{{1, 1, V1}, {2, 2, V2}, {3, 3, V3}, {4, 4, V4}}},
 
 	CoordinatorCommand:     {"coordinator command format", []numbers{{5, 5, V1}}},
 	CoordinatorCommandKind: {"coordinator command", []numbers{{1, 19, V1}, {20, 23, V2}, {24, 25, V3}, {36, 40, V3}}},

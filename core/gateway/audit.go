@@ -29,6 +29,7 @@ func (g *Gateway) Audit(a *audit.Report) {
 	for _, c := range g.window.queued {
 		a.Require("only open calls wait for the append window", g.asks[c.id] == c && c.queued)
 	}
+	g.lookups.Audit(a)
 	g.redrives.Audit(a, "redrives")
 	a.Pending("requests", len(g.requests))
 }

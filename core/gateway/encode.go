@@ -8,6 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -20,6 +21,7 @@ type encodedBatch struct {
 	partition model.Partition
 	indexes   []int // of its messages in the request
 	batch     batch.View
+	times     batch.StampFlags
 }
 
 func (rq *request) ended() bool { return rq.done }
@@ -37,8 +39,13 @@ func (g *Gateway) encode(rq *request, c *call.Publish, t *model.Topic, indexes [
 	topic, keyless := *t, g.keyless(t)
 	g.node.Submit(&work.Job{
 		Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: size, Inline: size <= work.InlineBytes, Canceled: rq.ended,
-		Run:  func() { batches, err = encodeBatches(c, &topic, keyless, indexes) },
-		Done: func() { then(batches, err) },
+		Run: func() { batches, err = encodeBatches(c, &topic, keyless, indexes) },
+		Done: func() {
+			for _, b := range batches {
+				g.stampVerified(b.batch, b.times)
+			}
+			then(batches, err)
+		},
 	})
 }
 
@@ -70,8 +77,7 @@ func encodeBatches(c *call.Publish, t *model.Topic, keyless model.Partition, ind
 		if err := checkBatchSize(v, t); err != nil {
 			return nil, err
 		}
-		v.StampWith(0, 0, batch.StampVerified)
-		out = append(out, encodedBatch{partition, parts[partition], v})
+		out = append(out, encodedBatch{partition, parts[partition], v, batch.TimesOf(messages)})
 	}
 	return out, nil
 }
@@ -105,7 +111,7 @@ func (g *Gateway) verify(rq *request, c *call.PublishBatch, t *model.Topic, then
 	v := batch.View(c.Batch)
 	switch {
 	case c.Verified:
-		v.StampWith(0, 0, batch.StampVerified)
+		g.stampVerified(v, c.Times)
 		then()
 		return
 	case !g.canVerify(v):
@@ -113,21 +119,30 @@ func (g *Gateway) verify(rq *request, c *call.PublishBatch, t *model.Topic, then
 		then()
 		return
 	}
+	var times batch.StampFlags
 	var err error
 	unpack := g.cfg.Unpack
 	g.node.Submit(&work.Job{
 		Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: v.ExpandedSize(), Canceled: rq.ended,
 		Inline: v.Compression() == batch.None && len(v) <= work.InlineBytes,
-		Run:    func() { err = v.Verify(unpack) },
+		Run:    func() { times, err = v.VerifyTimes(unpack) },
 		Done: func() {
 			if err != nil {
 				g.reply(rq, nil, model.Invalid("batch", "cannot be decoded: %v", err))
 				return
 			}
-			v.StampWith(0, 0, batch.StampVerified)
+			g.stampVerified(v, times)
 			then()
 		},
 	})
+}
+
+// stampVerified replaces the stamp of a batch that can be decoded.
+func (g *Gateway) stampVerified(v batch.View, times batch.StampFlags) {
+	if compat.Active(g.h.Catalog()) < compat.V4 {
+		times = 0
+	}
+	v.StampWith(0, 0, batch.StampVerified|times&batch.StampTimes)
 }
 
 // canVerify reports whether this gateway can decode the batch's body.

@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/pull"
+	"github.com/tapedeck/tapedeck/core/internal/timeindex"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -22,6 +23,8 @@ type request struct {
 	// stay: partitions that another node leads are not asked; the client wants to
 	// know the leader and go there itself.
 	stay bool
+	// looksUp: the request has started a lookup by timestamp.
+	looksUp bool
 
 	guard *guard           // nil: unrestricted
 	claim *nodelimit.Claim // released when the request ends; may be nil
@@ -51,6 +54,7 @@ type Gateway struct {
 	sticky   uint64                      // turns keyless messages around the partitions
 
 	pulls    pull.Service
+	lookups  timeindex.Service
 	access   access
 	redrives nodelimit.Budget
 
@@ -62,6 +66,7 @@ func New(cfg Config, h Host) *Gateway {
 	return &Gateway{cfg: cfg, h: h, node: host.NodeOf(h), requests: map[uint64]*request{}, asks: map[uint64]*ask{},
 		leaders: map[model.GroupID]model.NodeID{}, mute: map[model.NodeID]model.Mono{},
 		redrives: nodelimit.Budget{Limit: cfg.MaxRedrives},
+		lookups:  timeindex.Service{Unpack: cfg.Unpack},
 		pulls:    pull.Service{Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack, ReadBytes: cfg.ReadBytes}}
 }
 
@@ -239,6 +244,9 @@ func (g *Gateway) end(rq *request) {
 	if rq.claim != nil {
 		rq.claim.Release()
 	}
+	if rq.looksUp {
+		g.lookups.Forget()
+	}
 }
 
 func (g *Gateway) sortedAsks() []*ask {
@@ -247,9 +255,9 @@ func (g *Gateway) sortedAsks() []*ask {
 
 // Next is when Tick has something to do.
 func (g *Gateway) Next() model.Mono {
-	next := model.Never
+	next := g.lookups.Next()
 	if len(g.dues) > 0 {
-		next = g.dues[0].due
+		next = min(next, g.dues[0].due)
 	}
 	for _, w := range g.waiters {
 		next = min(next, w.until)
@@ -266,6 +274,7 @@ func (g *Gateway) Tick() {
 		g.schedule(a)
 		g.expire(a)
 	}
+	g.lookups.Tick(now)
 	g.wakeWaiters()
 }
 

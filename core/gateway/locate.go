@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/timeindex"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -75,7 +76,34 @@ func (l *locator) start(stale *model.Error) {
 			l.located(i, 0, nil, l.g.noLeader(group, 0))
 			continue
 		}
-		l.g.ask(l.rq, group, &p.Locate, 0, func(resp call.Response, err *model.Error) { l.located(i, group, resp, err) })
+		l.locate(i, group)
+	}
+}
+
+func (l *locator) locate(i int, group model.GroupID) {
+	p, result := l.c.Positions[i], &l.results[i]
+	lookup := lookupHost{l.g, l.rq, group, l.rq.deadline}
+	lookedUp := func(found *call.Located, millis int64, err *model.Error) {
+		result.Timestamp = millis
+		l.located(i, group, found, err)
+	}
+	switch p.Where.Kind {
+	case model.StartTimestamp:
+		lookup.lookUp(timeindex.AtTimestamp(p.Timestamp), lookedUp)
+	case model.StartMaxTimestamp:
+		lookup.lookUp(timeindex.AtMaxTimestamp(), lookedUp)
+	default:
+		l.g.askUntil(l.rq, group, &p.Locate, l.rq.deadline, func(resp call.Response, err *model.Error) {
+			if !p.Tier {
+				l.located(i, group, resp, err)
+				return
+			}
+			status := &call.PartitionStatus{Err: err}
+			l.g.describeTier(l.rq, group, l.rq.deadline, status, func() {
+				result.Tier = status.Tier
+				l.located(i, group, resp, status.Err)
+			})
+		})
 	}
 }
 

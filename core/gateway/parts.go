@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/timeindex"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -89,9 +90,14 @@ func (g *Gateway) describePart(rq *request, id model.GroupID, locate *model.Star
 	})
 }
 
-// askUntil is ask with a deadline that is no later than the request's.
+// askUntil is ask with a deadline that is no later than the request's. It also takes a Locate by event time.
 func (g *Gateway) askUntil(rq *request, id model.GroupID, req call.Request, deadline model.Mono,
 	then func(call.Response, *model.Error)) {
+	if locate, ok := req.(*call.Locate); ok && locate.Where.Kind == model.StartEventTime {
+		lookupHost{g, rq, id, deadline}.lookUp(timeindex.AtEventTime(locate.Where.Time),
+			func(found *call.Located, _ int64, err *model.Error) { then(found, err) })
+		return
+	}
 	a := g.newAsk(rq, id, req, 0)
 	a.deadline = deadline
 	a.then = then

@@ -346,7 +346,11 @@ func (g *Gateway) onEach(rq *request, t *model.Topic, parts []model.Partition,
 			g.reply(rq, nil, err) // an answer named it, not the client
 			return
 		}
-		askFor(g, rq, t.Partitions[p], req(p), func(resp call.Response) {
+		g.askUntil(rq, t.Partitions[p], req(p), rq.deadline, func(resp call.Response, err *model.Error) {
+			if err != nil {
+				g.reply(rq, nil, err)
+				return
+			}
 			out[i] = resp
 			if left--; left == 0 && !rq.done {
 				then(out)

@@ -225,7 +225,7 @@ func (g *Gateway) createSubscription(rq *request, c *call.CreateSubscriptionCall
 		g.reply(rq, nil, err)
 		return
 	}
-	if c.Start.Kind > model.StartTime {
+	if c.Start.Kind > model.StartTime && c.Start.Kind != model.StartEventTime {
 		g.reply(rq, nil, model.Invalid("start", "must be earliest, latest or a time"))
 		return
 	}

@@ -75,7 +75,11 @@ func describeStart(s model.Start) string {
 	case model.StartLatest:
 		return "latest"
 	}
-	return time.Unix(0, int64(s.Time)).UTC().Format(time.RFC3339Nano)
+	text := time.Unix(0, int64(s.Time)).UTC().Format(time.RFC3339Nano)
+	if s.Kind == model.StartEventTime {
+		return "event time " + text
+	}
+	return text
 }
 
 func describeMode(m model.Mode) string {

@@ -100,7 +100,7 @@ func validateNewSubscription(r *call.CreateSubscription) *model.Error {
 		return err
 	}
 	switch r.Start.Kind {
-	case model.StartEarliest, model.StartLatest, model.StartTime:
+	case model.StartEarliest, model.StartLatest, model.StartTime, model.StartEventTime:
 	default:
 		return model.Invalid("start", "kind %d is unknown; start at earliest, latest or a time", r.Start.Kind)
 	}

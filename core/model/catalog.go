@@ -103,12 +103,18 @@ const (
 	StartTime     StartKind = 2
 	StartOffsets  StartKind = 3 // seek only
 	StartSnapshot StartKind = 4 // seek only
+
+	// The first message whose event time, or append time if it has none, is at least Start.Time.
+	StartEventTime StartKind = 5
+	// Only for call.LocatePartitions: the first message with at least a Kafka timestamp, or with the highest.
+	StartTimestamp    StartKind = 6
+	StartMaxTimestamp StartKind = 7
 )
 
 // Start is a requested place to begin.
 type Start struct {
 	Kind StartKind
-	Time Wall // with StartTime
+	Time Wall // with StartTime and StartEventTime
 }
 
 // SubscriptionSettings are what CreateSubscription and UpdateSubscription set.

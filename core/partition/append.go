@@ -121,7 +121,7 @@ func (m *Machine) proposeBatch(h host.Group, ref group.Ref, v batch.View, start 
 		// Stamped before: a raft log may hold these very bytes.
 		v = v.Clone()
 	}
-	flags := batch.Stamped | v.StampFlags()&batch.StampVerified
+	flags := batch.Stamped | v.StampFlags()&batch.StampVerified | stampTimes(h, v)
 	if start {
 		flags |= batch.StampStart
 	}

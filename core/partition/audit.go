@@ -40,6 +40,7 @@ func (m *Machine) Audit(a *audit.Report) {
 func (s *state) audit(a *audit.Report) {
 	s.remote.Audit(a)
 	s.compacted.Audit(a, s.next)
+	s.times.Audit(a, s.readStart(), s.next)
 	s.outbox.Audit(a, s.next)
 	bounds := []model.Offset{s.logStart(), s.localStart(), s.tieredEnd(), s.next}
 	a.Require("the tiers lie in order", slices.IsSorted(bounds))

@@ -8,9 +8,11 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/compaction"
 	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/internal/timeindex"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -45,6 +47,9 @@ const (
 	cmdImportOutbox commandKind = 16 // cmdImport of a backup with an outbox or deleted messages
 	cmdDelete       commandKind = 25 // hide the messages below offset
 	cmdCompacted    commandKind = 26 // replace messages by chunks
+
+	// Cluster version 4.
+	cmdIndexTimes commandKind = 30 // set spans of the time index
 )
 
 // command is every entry but a batch. at is its log time.
@@ -66,10 +71,14 @@ type command struct {
 
 	transfer call.Transfer
 	step     compaction.Step
+	times    []call.TimeSpan // of cmdIndexTimes and the imports
 }
 
 // commandFields lists the fields that were added to released kinds of commands.
-var commandFields = tagged.Of[*command]()
+var commandFields = tagged.Of(
+	tagged.List(1, "the time index", compat.V4, func(c *command) *[]call.TimeSpan { return &c.times },
+		timeindex.CodeSpans),
+)
 
 // Code implements wire.Coder.
 func (m *command) Code(c *wire.Codec) {
@@ -102,7 +111,7 @@ func (m *command) Code(c *wire.Codec) {
 		m.backup.Code(c)
 	case cmdMerge:
 		wire.Uint(c, &m.parts)
-	case cmdExpire:
+	case cmdExpire, cmdIndexTimes:
 	default:
 		c.Fail(fmt.Errorf("command kind %d is unknown to this build", m.kind))
 	}

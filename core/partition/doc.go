@@ -11,7 +11,8 @@
 //     stored segments (hot.go, read.go, locate.go);
 //   - the decisions to upload, evict and read from the object store (tier_*.go);
 //   - transfers to other partitions, for scheduled messages and redrive (transfer.go);
-//   - the index of the compacted messages, and reads of them (compact.go).
+//   - the index of the compacted messages, and reads of them (compact.go);
+//   - the index of the messages' timestamps (times.go).
 //
 // Duties. The leader dedupes, stamps offset and time, and proposes; apply
 // verifies and gives an offset only to a batch whose base is the next offset

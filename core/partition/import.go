@@ -1,14 +1,17 @@
 package partition
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/compaction"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/internal/timeindex"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -28,7 +31,7 @@ func (m *Machine) importLog(h host.Group, ref group.Ref, req *call.ImportLog) {
 		h.Reply(ref, nil, model.Invalid("manifest", "%v", err))
 		return
 	}
-	if err := m.importOutbox(h, &c); err != nil {
+	if err := cmp.Or(m.importOutbox(h, &c), importTimes(h, &c)); err != nil {
 		h.Reply(ref, nil, model.Invalid("manifest", "%v", err))
 		return
 	}
@@ -67,8 +70,21 @@ func (m *Machine) importOutbox(h host.Group, c *command) error {
 	return nil
 }
 
+// importTimes moves the time index of an import command's backup to its tagged field.
+func importTimes(h host.Group, c *command) error {
+	encoded := c.backup.Times
+	c.backup.Times = nil
+	if len(encoded) == 0 || compat.Active(h.Catalog()) < compat.V4 {
+		return nil
+	}
+	var times timeindex.Index
+	err := wire.Decode(encoded, &times)
+	c.times = times.Spans
+	return err
+}
+
 // applyImport makes a backup the evicted part of an empty partition.
-func (m *Machine) applyImport(h host.Group, b *tier.Backup) {
+func (m *Machine) applyImport(h host.Group, b *tier.Backup, times []call.TimeSpan) {
 	s := &m.st
 	if s.next > 0 {
 		return
@@ -95,5 +111,6 @@ func (m *Machine) applyImport(h host.Group, b *tier.Backup) {
 		s.clock.Time, s.clock.Aged = max(s.clock.Time, last.LastTime), last.LastAged
 	}
 	s.segments = []Segment{{Base: b.End, Created: s.clock.Time}}
+	s.times.Set(times, s.readStart(), s.next)
 	h.SegmentSkip(b.End)
 }

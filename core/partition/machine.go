@@ -195,13 +195,16 @@ func (m *Machine) Apply(given group.Host, e group.Entry) {
 	case cmdCompacted:
 		m.applyCompacted(&c.step)
 	case cmdImport, cmdImportOutbox:
-		m.applyImport(h, &c.backup)
+		m.applyImport(h, &c.backup, c.times)
+	case cmdIndexTimes:
+		m.st.times.Set(c.times, m.st.readStart(), m.st.next)
 	case cmdMerge:
 		m.st.merge(c.parts)
 	default:
 		m.applyTier(h, &c)
 	}
 	m.st.trimCompacted()
+	m.st.times.Trim(m.st.readStart())
 	m.settle(h, e.Data, true)
 	m.wakeTransfers(h)
 	m.wakeCompactor(h)
@@ -249,6 +252,8 @@ func (m *Machine) Handle(given group.Host, ref group.Ref, req call.Request) {
 		m.listOpen(h, ref, req)
 	case *call.RollSegment, *call.DescribeCompaction, *call.EvictChunks:
 		m.handleCompaction(h, ref, req)
+	case *call.FindTimeSpan, *call.IndexTimeSpans:
+		m.handleTimes(h, ref, req)
 	case *call.Locate:
 		m.locate(h, ref, req)
 	default:

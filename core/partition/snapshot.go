@@ -20,6 +20,9 @@ func (s *state) Code(c *wire.Codec) {
 	if s.outbox.Used() || s.deletedBelow > 0 || s.compacted.Used() {
 		version = compat.V3
 	}
+	if len(s.times.Spans) > 0 {
+		version = compat.V4
+	}
 	version = compat.PartitionSnapshot.Code(c, version)
 	wire.Uint(c, &s.next)
 	wire.Int(c, &s.lastAppend)
@@ -51,6 +54,12 @@ func (s *state) Code(c *wire.Codec) {
 	}
 	if tiered {
 		s.codeTier(c)
+	}
+	if version >= compat.V4 {
+		s.times.Code(c)
+		if n := len(s.times.Spans); n > 0 && s.times.Spans[n-1].To > s.next {
+			c.Fail(fmt.Errorf("the time index ends at offset %d, and the log at %d", s.times.Spans[n-1].To, s.next))
+		}
 	}
 }
 

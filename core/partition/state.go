@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/compaction"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/internal/timeindex"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -39,6 +40,7 @@ type state struct {
 
 	deletedBelow model.Offset     // at most next; see readStart
 	compacted    compaction.Index // see compact.go
+	times        timeindex.Index  // see times.go
 
 	remote       tier.Log   // see tier_state.go
 	evictedBytes uint64     // of [logStart, localStart)
@@ -83,6 +85,7 @@ func (s *state) acceptBatch(v batch.View) bool {
 		s.remember(v)
 	}
 	a := s.active()
+	s.times.Append(v, a.Bytes == 0)
 	if a.Bytes == 0 {
 		a.FirstTime = v.AppendTime()
 	}

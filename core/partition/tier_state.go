@@ -143,5 +143,8 @@ func (m *Machine) BackupState() []byte {
 	if m.st.outbox.Used() {
 		b.Outbox = wire.Encode(&m.st.outbox)
 	}
+	if times := m.st.times.Below(b.End); len(times.Spans) > 0 {
+		b.Times = wire.Encode(times)
+	}
 	return wire.Encode(&b)
 }

@@ -178,7 +178,8 @@ func (b *Batch) Publish(topic string, partition model.Partition, c batch.Compres
 	if cap(v) > 2*len(v) { // the log would keep the room for the uncompressed records
 		v = v.Clone()
 	}
-	return &call.PublishBatch{Topic: topic, Partition: partition, Batch: v, Verified: true, Start: b.Oldest}
+	return &call.PublishBatch{Topic: topic, Partition: partition, Batch: v, Verified: true, Start: b.Oldest,
+		Times: batch.TimesOf(b.Messages)}
 }
 
 // Append appends b, which needs at least one message, as an uncompressed Kafka batch. Messages

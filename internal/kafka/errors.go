@@ -11,6 +11,7 @@ type Code int16
 
 // The codes in use, with the names that Kafka gives them.
 const (
+	UnknownServerError                 Code = -1
 	None                               Code = 0
 	OffsetOutOfRange                   Code = 1
 	CorruptMessage                     Code = 2

@@ -170,6 +170,8 @@ type Backup struct {
 	DeletedBelow model.Offset
 	// Compacted follows DeletedBelow in the same way.
 	Compacted Compacted
+	// Times is an encoded timeindex.Index. It follows Compacted in the same way, and needs cluster version 4.
+	Times []byte
 }
 
 // Compacted describes the compacted messages that precede a backup's Log.
@@ -187,20 +189,33 @@ func (b *Backup) Code(c *wire.Codec) {
 	if wire.Uint(c, &b.End); c.Decoding && !b.Log.Empty() && b.Log.End() != b.End {
 		c.Fail(fmt.Errorf("the objects end at offset %d instead of %d", b.Log.End(), b.End))
 	}
-	compacted := len(b.Compacted.Index) > 0
-	if len(b.Outbox) > 0 || b.DeletedBelow > 0 || compacted || c.Decoding && len(c.Buf) > 0 {
+	// A field is stored if it or a later one is set.
+	hasTimes := len(b.Times) > 0
+	hasCompacted := hasTimes || len(b.Compacted.Index) > 0
+	hasDeleted := hasCompacted || b.DeletedBelow > 0
+	hasOutbox := hasDeleted || len(b.Outbox) > 0
+	follows := func(stored bool) bool { return stored || (c.Decoding && len(c.Buf) > 0) }
+	if follows(hasOutbox) {
 		c.Bytes(&b.Outbox)
 	}
-	if b.DeletedBelow > 0 || compacted || c.Decoding && len(c.Buf) > 0 {
+	if follows(hasDeleted) {
 		wire.Uint(c, &b.DeletedBelow)
 	}
-	if v := &b.Compacted; compacted || c.Decoding && len(c.Buf) > 0 {
-		if c.Bytes(&v.Index); len(v.Index) == 0 {
-			c.Fail(errors.New("the compacted messages have no index"))
-		}
+	if !follows(hasCompacted) {
+		return
+	}
+	v := &b.Compacted
+	c.Bytes(&v.Index)
+	if len(v.Index) > 0 {
 		wire.Uint(c, &v.Start)
 		wire.Int(c, &v.LastTime)
 		wire.Uint(c, &v.FirstPosition)
 		wire.Uint(c, &v.EndPosition)
+	}
+	if follows(hasTimes) {
+		c.Bytes(&b.Times)
+	}
+	if len(v.Index) == 0 && len(b.Times) == 0 {
+		c.Fail(errors.New("the compacted messages have no index"))
 	}
 }

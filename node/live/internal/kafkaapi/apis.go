@@ -28,7 +28,7 @@ func apis() map[kmsg.Key]api {
 		kmsg.Produce:          handle(0, 13, (*request).produce),
 		kmsg.InitProducerID:   handle(0, 5, (*request).initProducerID),
 		kmsg.Fetch:            handle(4, 18, (*request).fetch),
-		kmsg.ListOffsets:      handle(1, 5, (*request).listOffsets),
+		kmsg.ListOffsets:      handle(1, 11, (*request).listOffsets),
 		kmsg.Metadata:         handle(0, 13, (*request).metadata),
 		kmsg.FindCoordinator:  handle(0, 6, (*request).findCoordinator),
 

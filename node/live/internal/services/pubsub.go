@@ -133,7 +133,10 @@ func (d *Dispatcher) pullResponse(ctx context.Context, raw bool, r *call.PullRes
 func preverify(c *call.PublishBatch) *call.PublishBatch {
 	if v, err := batch.ParseHeader(c.Batch); err == nil && v.Compression() == batch.None {
 		_, err = batch.Parse(v)
-		c.Verified = err == nil && v.Verify(nil) == nil
+		if err == nil {
+			c.Times, err = v.VerifyTimes(nil)
+		}
+		c.Verified = err == nil
 	}
 	return c
 }

@@ -1,0 +1,46 @@
+package partition
+
+import (
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/timeindex"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// This file connects core/internal/timeindex to the partition.
+
+// stampTimes returns the batch.StampTimes that a leader stores with a batch.
+func stampTimes(h host.Group, v batch.View) batch.StampFlags {
+	if compat.Active(h.Catalog()) < compat.V4 {
+		return 0
+	}
+	times := v.StampFlags() & batch.StampTimes
+	// Dead letters, scheduled and redriven messages pass no gateway that adds the bound.
+	if times == 0 && v.StampFlags()&batch.StampVerified != 0 && v.Compression() == batch.None {
+		times, _ = v.VerifyTimes(nil)
+	}
+	return times
+}
+
+// handleTimes needs no quorum: an outdated index has gaps, but no wrong bounds.
+func (m *Machine) handleTimes(h host.Group, ref group.Ref, req call.Request) {
+	if m.lead == nil {
+		h.Reply(ref, nil, h.NotLeader())
+		return
+	}
+	switch req := req.(type) {
+	case *call.FindTimeSpan:
+		largeBytes := uint64(m.cfg.Limits.SegmentBytes / 64)
+		h.Reply(ref, m.st.times.Find(req, m.st.readStart(), largeBytes), nil)
+	case *call.IndexTimeSpans:
+		if len(req.Spans) == 0 || !timeindex.Valid(req.Spans) {
+			h.Reply(ref, nil, model.Invalid("spans", "must ascend and must not be empty"))
+			return
+		}
+		m.propose(h, nobody, command{kind: cmdIndexTimes, times: req.Spans})
+		h.Reply(ref, &call.Done{}, nil)
+	}
+}

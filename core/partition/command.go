@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/compaction"
 	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
@@ -49,7 +48,8 @@ const (
 	cmdCompacted    commandKind = 26 // replace messages by chunks
 
 	// Cluster version 4.
-	cmdIndexTimes commandKind = 30 // set spans of the time index
+	cmdIndexTimes  commandKind = 30 // set spans of the time index
+	cmdImportTimes commandKind = 31 // cmdImportOutbox of a backup with a time index
 )
 
 // command is every entry but a batch. at is its log time.
@@ -71,14 +71,11 @@ type command struct {
 
 	transfer call.Transfer
 	step     compaction.Step
-	times    []call.TimeSpan // of cmdIndexTimes and the imports
+	times    []call.TimeSpan
 }
 
 // commandFields lists the fields that were added to released kinds of commands.
-var commandFields = tagged.Of(
-	tagged.List(1, "the time index", compat.V4, func(c *command) *[]call.TimeSpan { return &c.times },
-		timeindex.CodeSpans),
-)
+var commandFields = tagged.Of[*command]()
 
 // Code implements wire.Coder.
 func (m *command) Code(c *wire.Codec) {
@@ -107,11 +104,13 @@ func (m *command) Code(c *wire.Codec) {
 		tier.CodeRef(c, &m.ref)
 	case cmdTrimEvicted:
 		m.cut.Code(c)
-	case cmdImport, cmdImportOutbox:
+	case cmdImport, cmdImportOutbox, cmdImportTimes:
 		m.backup.Code(c)
 	case cmdMerge:
 		wire.Uint(c, &m.parts)
-	case cmdExpire, cmdIndexTimes:
+	case cmdIndexTimes:
+		timeindex.CodeSpans(c, &m.times)
+	case cmdExpire:
 	default:
 		c.Fail(fmt.Errorf("command kind %d is unknown to this build", m.kind))
 	}

@@ -70,21 +70,19 @@ func (m *Machine) importOutbox(h host.Group, c *command) error {
 	return nil
 }
 
-// importTimes moves the time index of an import command's backup to its tagged field.
+// importTimes adapts an import command to the backup's time index.
 func importTimes(h host.Group, c *command) error {
-	encoded := c.backup.Times
-	c.backup.Times = nil
-	if len(encoded) == 0 || compat.Active(h.Catalog()) < compat.V4 {
+	// A partition's manifest can be from a later cluster version than the catalog's, which decides about a restore.
+	if len(c.backup.Times) == 0 || compat.Active(h.Catalog()) < compat.V4 {
+		c.backup.Times = nil
 		return nil
 	}
-	var times timeindex.Index
-	err := wire.Decode(encoded, &times)
-	c.times = times.Spans
-	return err
+	c.kind = cmdImportTimes
+	return wire.Decode(c.backup.Times, &timeindex.Index{})
 }
 
 // applyImport makes a backup the evicted part of an empty partition.
-func (m *Machine) applyImport(h host.Group, b *tier.Backup, times []call.TimeSpan) {
+func (m *Machine) applyImport(h host.Group, b *tier.Backup) {
 	s := &m.st
 	if s.next > 0 {
 		return
@@ -111,6 +109,12 @@ func (m *Machine) applyImport(h host.Group, b *tier.Backup, times []call.TimeSpa
 		s.clock.Time, s.clock.Aged = max(s.clock.Time, last.LastTime), last.LastAged
 	}
 	s.segments = []Segment{{Base: b.End, Created: s.clock.Time}}
-	s.times.Set(times, s.readStart(), s.next)
+	if len(b.Times) > 0 {
+		var times timeindex.Index
+		if err := wire.Decode(b.Times, &times); err != nil {
+			panic(fmt.Sprintf("partition group %d cannot import its time index: %v", m.cfg.Group, err))
+		}
+		s.times.Set(times.Spans, s.readStart(), s.next)
+	}
 	h.SegmentSkip(b.End)
 }

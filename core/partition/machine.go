@@ -194,8 +194,8 @@ func (m *Machine) Apply(given group.Host, e group.Entry) {
 		m.applyCompact(h, c.offset)
 	case cmdCompacted:
 		m.applyCompacted(&c.step)
-	case cmdImport, cmdImportOutbox:
-		m.applyImport(h, &c.backup, c.times)
+	case cmdImport, cmdImportOutbox, cmdImportTimes:
+		m.applyImport(h, &c.backup)
 	case cmdIndexTimes:
 		m.st.times.Set(c.times, m.st.readStart(), m.st.next)
 	case cmdMerge:

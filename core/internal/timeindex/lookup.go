@@ -113,7 +113,7 @@ func (l *lookup) beginSpan(span *call.FoundTimeSpan) {
 	l.cursor = span.From
 	l.spanMax = math.MinInt64
 	l.unreported = nil
-	l.reportAt = l.Host.Now().Add(reportEvery)
+	l.planReport()
 	if span.Appended == 0 {
 		l.advance()
 		return
@@ -158,10 +158,16 @@ func (l *lookup) endSpan() {
 	l.nextSpan()
 }
 
+// planReport keeps the next report before the deadline, however close that is.
+func (l *lookup) planReport() {
+	now := l.Host.Now()
+	l.reportAt = now.Add(min(reportEvery, l.Deadline.Sub(now)/2))
+}
+
 func (l *lookup) report() {
 	req := &call.IndexTimeSpans{Spans: l.unreported}
 	l.unreported = nil
-	l.reportAt = l.Host.Now().Add(reportEvery)
+	l.planReport()
 	if !l.hasIndex() {
 		l.advance()
 		return

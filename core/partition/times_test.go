@@ -1,0 +1,61 @@
+package partition
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+func stampedAt(millis int64) batch.View {
+	content := []batch.Message{{EventTime: model.Wall(millis * 1e6)}}
+	v := batch.Encode(content, batch.Options{})
+	v.StampWith(0, 0, batch.StampVerified|batch.TimesOf(content))
+	return v
+}
+
+func TestTimeIndexNeedsVersion4(t *testing.T) {
+	h, m := lead(t, Limits{})
+	for _, version := range []compat.Version{compat.V3, compat.V4} {
+		h.Cat.Cluster = version
+		put(t, h, stampedAt(5))
+		needed, err := compat.OfSnapshot(model.FirstPartitionGroup, m.Snapshot())
+		if err != nil || (needed == compat.V4) != (version == compat.V4) {
+			t.Errorf("at version %d, the snapshot needs version %d (%v)", version, needed, err)
+		}
+	}
+}
+
+func TestTimeIndexSurvivesSnapshotAndBackup(t *testing.T) {
+	h, m := lead(t, Limits{SegmentBytes: 1})
+	put(t, h, stampedAt(7)) // from before the upgrade
+	h.Cat.Cluster = compat.V4
+	put(t, h, stampedAt(3))
+	put(t, h, stampedAt(9))
+	if _, err := h.Do(&call.IndexTimeSpans{Spans: []call.TimeSpan{{To: 1, Max: 7}}}); err != nil {
+		t.Fatal(err)
+	}
+	h.Settle()
+	want := m.st.times.Spans
+	if len(want) != 3 || want[0].Max != 7 || want[1].Max != 3 || want[2].Max != 9 {
+		t.Fatalf("the index is %+v", want)
+	}
+
+	replica := New(m.cfg)
+	if err := replica.Restore(m.Snapshot()); err != nil || !reflect.DeepEqual(replica.st.times.Spans, want) {
+		t.Errorf("a replica has %+v (%v), want %+v", replica.st.times.Spans, err, want)
+	}
+
+	m.st.remote.Append(tier.Ref{End: 2, Bytes: 1})
+	restoredHost, restored := lead(t, Limits{})
+	restoredHost.Cat.Cluster = compat.V4
+	_, _ = restoredHost.Do(&call.ImportLog{Manifest: m.BackupState()}) // it asks for a retry
+	restoredHost.Settle()
+	if !reflect.DeepEqual(restored.st.times.Spans, want[:2]) {
+		t.Errorf("the restored index is %+v, want %+v", restored.st.times.Spans, want[:2])
+	}
+}

@@ -119,10 +119,11 @@ func (c *Client) DeleteTopic(ctx context.Context, r *tapedeckv1.DeleteTopicReque
 // CreateSubscription defines a subscription. The same again succeeds.
 func (c *Client) CreateSubscription(ctx context.Context, r *tapedeckv1.CreateSubscriptionRequest,
 ) (*tapedeckv1.CreateSubscriptionResponse, error) {
-	return repeat(ctx, c, session.Route{}, withVersion3("push", r.GetPush() != nil,
+	create := withEventTime(r.GetEventTime() != nil,
 		func(ctx context.Context, n *node) (*tapedeckv1.CreateSubscriptionResponse, error) {
 			return n.admin.CreateSubscription(ctx, r)
-		}))
+		})
+	return repeat(ctx, c, session.Route{}, withVersion3("push", r.GetPush() != nil, create))
 }
 
 // GetSubscription describes a subscription: settings, members, cursors, lag.
@@ -163,9 +164,10 @@ func (c *Client) DeleteSubscription(ctx context.Context, subscription string) er
 
 // Seek moves a subscription's cursors; what was delivered before is void.
 func (c *Client) Seek(ctx context.Context, r *tapedeckv1.SeekRequest) (*tapedeckv1.SeekResponse, error) {
-	return do(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.SeekResponse, error) {
-		return n.pubsub.Seek(ctx, r)
-	})
+	return do(ctx, c, session.Route{}, withEventTime(r.GetEventTime() != nil,
+		func(ctx context.Context, n *node) (*tapedeckv1.SeekResponse, error) {
+			return n.pubsub.Seek(ctx, r)
+		}))
 }
 
 // CreateSnapshot keeps a subscription's cursors under a name, to seek to.

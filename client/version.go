@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 )
@@ -44,5 +45,27 @@ func withVersion3[T any](feature string, needed bool, rpc func(context.Context, 
 			}
 		}
 		return rpc(ctx, n)
+	}
+}
+
+// withEventTime is withVersion3 for a request with an event time. A release that has them is recognized by
+// how it refuses a GetTopic with both kinds of time.
+func withEventTime[T any](needed bool, rpc func(context.Context, *node) (T, error),
+) func(context.Context, *node) (T, error) {
+	if !needed {
+		return rpc
+	}
+	return func(ctx context.Context, n *node) (none T, _ error) {
+		epoch := &timestamppb.Timestamp{}
+		_, err := n.admin.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Time: epoch, EventTime: epoch})
+		e := wrap(err)
+		switch {
+		case err == nil || e.Field == "event_time":
+			return rpc(ctx, n)
+		case e.Code == connect.CodeInvalidArgument || e.Code == connect.CodePermissionDenied:
+			return none, &Error{Code: connect.CodeUnimplemented,
+				Message: "the node runs an older release, which cannot look up event times; upgrade it"}
+		}
+		return none, err
 	}
 }

@@ -54,3 +54,26 @@ func TestCommandsExplainTheTimesThatTheyRead(t *testing.T) {
 		}
 	}
 }
+
+func TestCommandsTakeEventTimes(t *testing.T) {
+	t.Parallel()
+	s := singleNode(t)
+	s.ok("", "topic create events --partitions 1 --replicas 1")
+	caller{t, "http://" + strings.TrimPrefix(s.server, "http://")}.call("/v1/topics/events/publish", `{"messages": [
+		{"payload": "YQ==", "eventTime": "2020-01-01T00:00:00Z"}, {"payload": "Yg==", "eventTime": "2020-01-05T00:00:00Z"},
+		{"payload": "Yw==", "eventTime": "2020-01-02T00:00:00Z"}, {"payload": "ZA=="}]}`)
+	const at = " 2020-01-03T00:00:00Z"
+	for _, c := range []struct{ line, want string }{
+		{"subscription create events/s --event-time --from" + at, "begins at event time"},
+		{"subscription get events/s --json", `"2020-01-03T00:00:00Z"`},
+		{"sub events/s", "0/1\t\tb\n0/2\t\tc\n0/3\t\td\n"},
+		{"subscription seek events/s --event-time --dry-run" + at, "cursor 4 -> 1"},
+		{"sub events/s --event-time --seek 2020-01-06T00:00:00Z", "cursor 4 -> 3"},
+		{"search events --event-time --since" + at, "0/1\t\tb\n0/3\t\td\ntime:"},
+		{"search events --event-time --until" + at, "0/0\t\ta\n0/2\t\tc\ntime:"},
+	} {
+		if got := s.ok("", c.line); !strings.Contains(got, c.want) {
+			t.Errorf("%s printed %q, want %q", c.line, got, c.want)
+		}
+	}
+}

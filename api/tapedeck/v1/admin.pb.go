@@ -442,7 +442,9 @@ type GetTopicRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// If set, each partition also reports offset_at_time.
-	Time          *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
+	Time *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
+	// Like time, which it excludes, but for the offset that a seek to this event time would select.
+	EventTime     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -487,6 +489,13 @@ func (x *GetTopicRequest) GetTopic() string {
 func (x *GetTopicRequest) GetTime() *timestamppb.Timestamp {
 	if x != nil {
 		return x.Time
+	}
+	return nil
+}
+
+func (x *GetTopicRequest) GetEventTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EventTime
 	}
 	return nil
 }
@@ -718,6 +727,7 @@ type PartitionInfo struct {
 	Tiering *PartitionTiering `protobuf:"bytes,10,opt,name=tiering,proto3" json:"tiering,omitempty"`
 	// The first retained offset appended at or after the request's time, or the high watermark if
 	// there is none. Absent without a time, if the lookup failed, and from release 1.
+	// For the request's event_time, see SeekRequest; releases 1 to 3 do not report that.
 	OffsetAtTime *uint64 `protobuf:"varint,11,opt,name=offset_at_time,json=offsetAtTime,proto3,oneof" json:"offset_at_time,omitempty"`
 	// Absent if the topic is not compacted, or if error is set.
 	Compaction    *PartitionCompaction `protobuf:"bytes,12,opt,name=compaction,proto3" json:"compaction,omitempty"`
@@ -1695,6 +1705,7 @@ type CreateSubscriptionRequest struct {
 	//	*CreateSubscriptionRequest_Earliest
 	//	*CreateSubscriptionRequest_Latest
 	//	*CreateSubscriptionRequest_Time
+	//	*CreateSubscriptionRequest_EventTime
 	Start isCreateSubscriptionRequest_Start `protobuf_oneof:"start"`
 	Mode  Mode                              `protobuf:"varint,6,opt,name=mode,proto3,enum=tapedeck.v1.Mode" json:"mode,omitempty"`
 	// In shared mode, deliver each key's messages in order, to one member at a time.
@@ -1800,6 +1811,15 @@ func (x *CreateSubscriptionRequest) GetTime() *timestamppb.Timestamp {
 	if x != nil {
 		if x, ok := x.Start.(*CreateSubscriptionRequest_Time); ok {
 			return x.Time
+		}
+	}
+	return nil
+}
+
+func (x *CreateSubscriptionRequest) GetEventTime() *timestamppb.Timestamp {
+	if x != nil {
+		if x, ok := x.Start.(*CreateSubscriptionRequest_EventTime); ok {
+			return x.EventTime
 		}
 	}
 	return nil
@@ -1912,11 +1932,18 @@ type CreateSubscriptionRequest_Time struct {
 	Time *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3,oneof"`
 }
 
+type CreateSubscriptionRequest_EventTime struct {
+	// As in SeekRequest. It needs cluster version 4, and releases 1 to 3 ignore it.
+	EventTime *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=event_time,json=eventTime,proto3,oneof"`
+}
+
 func (*CreateSubscriptionRequest_Earliest) isCreateSubscriptionRequest_Start() {}
 
 func (*CreateSubscriptionRequest_Latest) isCreateSubscriptionRequest_Start() {}
 
 func (*CreateSubscriptionRequest_Time) isCreateSubscriptionRequest_Start() {}
+
+func (*CreateSubscriptionRequest_EventTime) isCreateSubscriptionRequest_Start() {}
 
 type CreateSubscriptionResponse struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -2017,6 +2044,7 @@ type GetSubscriptionResponse struct {
 	//	*GetSubscriptionResponse_Earliest
 	//	*GetSubscriptionResponse_Latest
 	//	*GetSubscriptionResponse_Time
+	//	*GetSubscriptionResponse_EventTime
 	Start                isGetSubscriptionResponse_Start `protobuf_oneof:"start"`
 	Mode                 Mode                            `protobuf:"varint,6,opt,name=mode,proto3,enum=tapedeck.v1.Mode" json:"mode,omitempty"`
 	KeyOrdered           bool                            `protobuf:"varint,7,opt,name=key_ordered,json=keyOrdered,proto3" json:"key_ordered,omitempty"`
@@ -2130,6 +2158,15 @@ func (x *GetSubscriptionResponse) GetTime() *timestamppb.Timestamp {
 	if x != nil {
 		if x, ok := x.Start.(*GetSubscriptionResponse_Time); ok {
 			return x.Time
+		}
+	}
+	return nil
+}
+
+func (x *GetSubscriptionResponse) GetEventTime() *timestamppb.Timestamp {
+	if x != nil {
+		if x, ok := x.Start.(*GetSubscriptionResponse_EventTime); ok {
+			return x.EventTime
 		}
 	}
 	return nil
@@ -2333,11 +2370,17 @@ type GetSubscriptionResponse_Time struct {
 	Time *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3,oneof"`
 }
 
+type GetSubscriptionResponse_EventTime struct {
+	EventTime *timestamppb.Timestamp `protobuf:"bytes,32,opt,name=event_time,json=eventTime,proto3,oneof"`
+}
+
 func (*GetSubscriptionResponse_Earliest) isGetSubscriptionResponse_Start() {}
 
 func (*GetSubscriptionResponse_Latest) isGetSubscriptionResponse_Start() {}
 
 func (*GetSubscriptionResponse_Time) isGetSubscriptionResponse_Start() {}
+
+func (*GetSubscriptionResponse_EventTime) isGetSubscriptionResponse_Start() {}
 
 // MemberInfo is one consumer.
 type MemberInfo struct {
@@ -2699,6 +2742,7 @@ type Subscription struct {
 	//	*Subscription_Earliest
 	//	*Subscription_Latest
 	//	*Subscription_Time
+	//	*Subscription_EventTime
 	Start                isSubscription_Start   `protobuf_oneof:"start"`
 	Mode                 Mode                   `protobuf:"varint,6,opt,name=mode,proto3,enum=tapedeck.v1.Mode" json:"mode,omitempty"`
 	KeyOrdered           bool                   `protobuf:"varint,7,opt,name=key_ordered,json=keyOrdered,proto3" json:"key_ordered,omitempty"`
@@ -2801,6 +2845,15 @@ func (x *Subscription) GetTime() *timestamppb.Timestamp {
 	if x != nil {
 		if x, ok := x.Start.(*Subscription_Time); ok {
 			return x.Time
+		}
+	}
+	return nil
+}
+
+func (x *Subscription) GetEventTime() *timestamppb.Timestamp {
+	if x != nil {
+		if x, ok := x.Start.(*Subscription_EventTime); ok {
+			return x.EventTime
 		}
 	}
 	return nil
@@ -2955,11 +3008,17 @@ type Subscription_Time struct {
 	Time *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3,oneof"`
 }
 
+type Subscription_EventTime struct {
+	EventTime *timestamppb.Timestamp `protobuf:"bytes,25,opt,name=event_time,json=eventTime,proto3,oneof"`
+}
+
 func (*Subscription_Earliest) isSubscription_Start() {}
 
 func (*Subscription_Latest) isSubscription_Start() {}
 
 func (*Subscription_Time) isSubscription_Start() {}
+
+func (*Subscription_EventTime) isSubscription_Start() {}
 
 // Unset fields keep their current values.
 type UpdateSubscriptionRequest struct {
@@ -4635,10 +4694,12 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x13CreateTopicResponse\x12\x1f\n" +
 	"\vmap_version\x18\x01 \x01(\x04R\n" +
 	"mapVersion\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"W\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x92\x01\n" +
 	"\x0fGetTopicRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x92\t\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x129\n" +
+	"\n" +
+	"event_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\"\x92\t\n" +
 	"\x10GetTopicResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1a\n" +
@@ -4777,13 +4838,15 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"6\n" +
 	"\x13DeleteTopicResponse\x12\x1f\n" +
 	"\vmap_version\x18\x01 \x01(\x04R\n" +
-	"mapVersion\"\xf9\x06\n" +
+	"mapVersion\"\xb6\a\n" +
 	"\x19CreateSubscriptionRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
 	"\bearliest\x18\x03 \x01(\v2\x16.google.protobuf.EmptyH\x00R\bearliest\x120\n" +
 	"\x06latest\x18\x04 \x01(\v2\x16.google.protobuf.EmptyH\x00R\x06latest\x120\n" +
-	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampH\x00R\x04time\x12%\n" +
+	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampH\x00R\x04time\x12;\n" +
+	"\n" +
+	"event_time\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampH\x00R\teventTime\x12%\n" +
 	"\x04mode\x18\x06 \x01(\x0e2\x11.tapedeck.v1.ModeR\x04mode\x12\x1f\n" +
 	"\vkey_ordered\x18\a \x01(\bR\n" +
 	"keyOrdered\x12<\n" +
@@ -4805,13 +4868,15 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x1aCreateSubscriptionResponse\x12'\n" +
 	"\x0fsubscription_id\x18\x01 \x01(\x04R\x0esubscriptionId\"<\n" +
 	"\x16GetSubscriptionRequest\x12\"\n" +
-	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"\xce\f\n" +
+	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"\x8b\r\n" +
 	"\x17GetSubscriptionResponse\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
 	"\bearliest\x18\x03 \x01(\v2\x16.google.protobuf.EmptyH\x00R\bearliest\x120\n" +
 	"\x06latest\x18\x04 \x01(\v2\x16.google.protobuf.EmptyH\x00R\x06latest\x120\n" +
-	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampH\x00R\x04time\x12%\n" +
+	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampH\x00R\x04time\x12;\n" +
+	"\n" +
+	"event_time\x18  \x01(\v2\x1a.google.protobuf.TimestampH\x00R\teventTime\x12%\n" +
 	"\x04mode\x18\x06 \x01(\x0e2\x11.tapedeck.v1.ModeR\x04mode\x12\x1f\n" +
 	"\vkey_ordered\x18\a \x01(\bR\n" +
 	"keyOrdered\x12<\n" +
@@ -4886,13 +4951,16 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x19ListSubscriptionsResponse\x12?\n" +
 	"\rsubscriptions\x18\x01 \x03(\v2\x19.tapedeck.v1.SubscriptionR\rsubscriptions\x12+\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tH\x00R\rnextPageToken\x88\x01\x01B\x12\n" +
-	"\x10_next_page_token\"\xd2\t\n" +
+	"\x10_next_page_token\"\x8f\n" +
+	"\n" +
 	"\fSubscription\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
 	"\bearliest\x18\x03 \x01(\v2\x16.google.protobuf.EmptyH\x00R\bearliest\x120\n" +
 	"\x06latest\x18\x04 \x01(\v2\x16.google.protobuf.EmptyH\x00R\x06latest\x120\n" +
-	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampH\x00R\x04time\x12%\n" +
+	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampH\x00R\x04time\x12;\n" +
+	"\n" +
+	"event_time\x18\x19 \x01(\v2\x1a.google.protobuf.TimestampH\x00R\teventTime\x12%\n" +
 	"\x04mode\x18\x06 \x01(\x0e2\x11.tapedeck.v1.ModeR\x04mode\x12\x1f\n" +
 	"\vkey_ordered\x18\a \x01(\bR\n" +
 	"keyOrdered\x12<\n" +
@@ -5181,139 +5249,143 @@ var file_tapedeck_v1_admin_proto_depIdxs = []int32{
 	61,  // 5: tapedeck.v1.Cleanup.min_compaction_lag:type_name -> google.protobuf.Duration
 	61,  // 6: tapedeck.v1.Cleanup.max_compaction_lag:type_name -> google.protobuf.Duration
 	62,  // 7: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
-	61,  // 8: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
-	61,  // 9: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
-	62,  // 10: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
-	8,   // 11: tapedeck.v1.GetTopicResponse.partitions:type_name -> tapedeck.v1.PartitionInfo
-	12,  // 12: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
-	10,  // 13: tapedeck.v1.GetTopicResponse.tiering:type_name -> tapedeck.v1.TopicTiering
-	56,  // 14: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
-	61,  // 15: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
-	4,   // 16: tapedeck.v1.GetTopicResponse.cleanup:type_name -> tapedeck.v1.Cleanup
-	8,   // 17: tapedeck.v1.GetTopicResponse.scheduled:type_name -> tapedeck.v1.PartitionInfo
-	57,  // 18: tapedeck.v1.GetTopicResponse.unused_kafka_config:type_name -> tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
-	63,  // 19: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
-	11,  // 20: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
-	9,   // 21: tapedeck.v1.PartitionInfo.compaction:type_name -> tapedeck.v1.PartitionCompaction
-	61,  // 22: tapedeck.v1.PartitionCompaction.stalled_for:type_name -> google.protobuf.Duration
-	61,  // 23: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
-	15,  // 24: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
-	61,  // 25: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
-	61,  // 26: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
-	62,  // 27: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
-	58,  // 28: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
-	61,  // 29: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
-	4,   // 30: tapedeck.v1.Topic.cleanup:type_name -> tapedeck.v1.Cleanup
-	61,  // 31: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	61,  // 32: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
-	4,   // 33: tapedeck.v1.UpdateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
-	64,  // 34: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
-	64,  // 35: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
-	62,  // 36: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
-	1,   // 37: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
-	61,  // 38: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	61,  // 39: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	61,  // 40: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	61,  // 41: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	61,  // 42: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	65,  // 43: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	64,  // 44: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
-	64,  // 45: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
-	62,  // 46: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
-	1,   // 47: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
-	61,  // 48: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
-	61,  // 49: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
-	61,  // 50: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
-	61,  // 51: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
-	61,  // 52: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
-	62,  // 53: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
-	24,  // 54: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
-	25,  // 55: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
-	61,  // 56: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
-	61,  // 57: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
-	59,  // 58: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	61,  // 59: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
-	66,  // 60: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
-	67,  // 61: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
-	62,  // 62: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
-	61,  // 63: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
-	61,  // 64: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
-	61,  // 65: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
-	63,  // 66: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
-	61,  // 67: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
-	28,  // 68: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
-	64,  // 69: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
-	64,  // 70: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
-	62,  // 71: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
-	1,   // 72: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
-	61,  // 73: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
-	61,  // 74: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
-	61,  // 75: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	61,  // 76: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
-	61,  // 77: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
-	62,  // 78: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	60,  // 79: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
-	61,  // 80: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
-	66,  // 81: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
-	61,  // 82: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	61,  // 83: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	61,  // 84: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	61,  // 85: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	61,  // 86: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	65,  // 87: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	37,  // 88: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
-	37,  // 89: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
-	62,  // 90: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
-	68,  // 91: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
-	43,  // 92: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
-	44,  // 93: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
-	42,  // 94: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
-	69,  // 95: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
-	2,   // 96: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	45,  // 97: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	3,   // 98: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	6,   // 99: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	13,  // 100: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	16,  // 101: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	18,  // 102: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	20,  // 103: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	22,  // 104: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	26,  // 105: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	29,  // 106: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	31,  // 107: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	33,  // 108: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	35,  // 109: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	38,  // 110: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	40,  // 111: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	46,  // 112: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	48,  // 113: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	50,  // 114: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	52,  // 115: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	54,  // 116: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	5,   // 117: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	7,   // 118: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	14,  // 119: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	17,  // 120: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	19,  // 121: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	21,  // 122: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	23,  // 123: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	27,  // 124: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	30,  // 125: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	32,  // 126: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	34,  // 127: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	36,  // 128: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	39,  // 129: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	41,  // 130: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	47,  // 131: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	49,  // 132: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	51,  // 133: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	53,  // 134: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	55,  // 135: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	117, // [117:136] is the sub-list for method output_type
-	98,  // [98:117] is the sub-list for method input_type
-	98,  // [98:98] is the sub-list for extension type_name
-	98,  // [98:98] is the sub-list for extension extendee
-	0,   // [0:98] is the sub-list for field type_name
+	62,  // 8: tapedeck.v1.GetTopicRequest.event_time:type_name -> google.protobuf.Timestamp
+	61,  // 9: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
+	61,  // 10: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
+	62,  // 11: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
+	8,   // 12: tapedeck.v1.GetTopicResponse.partitions:type_name -> tapedeck.v1.PartitionInfo
+	12,  // 13: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
+	10,  // 14: tapedeck.v1.GetTopicResponse.tiering:type_name -> tapedeck.v1.TopicTiering
+	56,  // 15: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
+	61,  // 16: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
+	4,   // 17: tapedeck.v1.GetTopicResponse.cleanup:type_name -> tapedeck.v1.Cleanup
+	8,   // 18: tapedeck.v1.GetTopicResponse.scheduled:type_name -> tapedeck.v1.PartitionInfo
+	57,  // 19: tapedeck.v1.GetTopicResponse.unused_kafka_config:type_name -> tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
+	63,  // 20: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
+	11,  // 21: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
+	9,   // 22: tapedeck.v1.PartitionInfo.compaction:type_name -> tapedeck.v1.PartitionCompaction
+	61,  // 23: tapedeck.v1.PartitionCompaction.stalled_for:type_name -> google.protobuf.Duration
+	61,  // 24: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
+	15,  // 25: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
+	61,  // 26: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
+	61,  // 27: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
+	62,  // 28: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
+	58,  // 29: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
+	61,  // 30: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
+	4,   // 31: tapedeck.v1.Topic.cleanup:type_name -> tapedeck.v1.Cleanup
+	61,  // 32: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	61,  // 33: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	4,   // 34: tapedeck.v1.UpdateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
+	64,  // 35: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
+	64,  // 36: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
+	62,  // 37: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
+	62,  // 38: tapedeck.v1.CreateSubscriptionRequest.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 39: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
+	61,  // 40: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	61,  // 41: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	61,  // 42: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	61,  // 43: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	61,  // 44: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	65,  // 45: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	64,  // 46: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
+	64,  // 47: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
+	62,  // 48: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
+	62,  // 49: tapedeck.v1.GetSubscriptionResponse.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 50: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
+	61,  // 51: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
+	61,  // 52: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
+	61,  // 53: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
+	61,  // 54: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
+	61,  // 55: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
+	62,  // 56: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
+	24,  // 57: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
+	25,  // 58: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
+	61,  // 59: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
+	61,  // 60: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
+	59,  // 61: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	61,  // 62: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
+	66,  // 63: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
+	67,  // 64: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
+	62,  // 65: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
+	61,  // 66: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
+	61,  // 67: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
+	61,  // 68: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
+	63,  // 69: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
+	61,  // 70: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
+	28,  // 71: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
+	64,  // 72: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
+	64,  // 73: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
+	62,  // 74: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
+	62,  // 75: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 76: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
+	61,  // 77: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
+	61,  // 78: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
+	61,  // 79: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	61,  // 80: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	61,  // 81: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
+	62,  // 82: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
+	60,  // 83: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
+	61,  // 84: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
+	66,  // 85: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
+	61,  // 86: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	61,  // 87: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	61,  // 88: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	61,  // 89: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	61,  // 90: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	65,  // 91: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	37,  // 92: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
+	37,  // 93: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
+	62,  // 94: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
+	68,  // 95: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
+	43,  // 96: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
+	44,  // 97: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
+	42,  // 98: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
+	69,  // 99: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
+	2,   // 100: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	45,  // 101: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	3,   // 102: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	6,   // 103: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	13,  // 104: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	16,  // 105: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	18,  // 106: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	20,  // 107: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	22,  // 108: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	26,  // 109: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	29,  // 110: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	31,  // 111: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	33,  // 112: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	35,  // 113: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	38,  // 114: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	40,  // 115: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	46,  // 116: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	48,  // 117: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	50,  // 118: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	52,  // 119: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	54,  // 120: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	5,   // 121: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	7,   // 122: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	14,  // 123: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	17,  // 124: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	19,  // 125: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	21,  // 126: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	23,  // 127: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	27,  // 128: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	30,  // 129: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	32,  // 130: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	34,  // 131: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	36,  // 132: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	39,  // 133: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	41,  // 134: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	47,  // 135: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	49,  // 136: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	51,  // 137: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	53,  // 138: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	55,  // 139: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	121, // [121:140] is the sub-list for method output_type
+	102, // [102:121] is the sub-list for method input_type
+	102, // [102:102] is the sub-list for extension type_name
+	102, // [102:102] is the sub-list for extension extendee
+	0,   // [0:102] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }
@@ -5332,17 +5404,20 @@ func file_tapedeck_v1_admin_proto_init() {
 		(*CreateSubscriptionRequest_Earliest)(nil),
 		(*CreateSubscriptionRequest_Latest)(nil),
 		(*CreateSubscriptionRequest_Time)(nil),
+		(*CreateSubscriptionRequest_EventTime)(nil),
 	}
 	file_tapedeck_v1_admin_proto_msgTypes[20].OneofWrappers = []any{
 		(*GetSubscriptionResponse_Earliest)(nil),
 		(*GetSubscriptionResponse_Latest)(nil),
 		(*GetSubscriptionResponse_Time)(nil),
+		(*GetSubscriptionResponse_EventTime)(nil),
 	}
 	file_tapedeck_v1_admin_proto_msgTypes[24].OneofWrappers = []any{}
 	file_tapedeck_v1_admin_proto_msgTypes[25].OneofWrappers = []any{
 		(*Subscription_Earliest)(nil),
 		(*Subscription_Latest)(nil),
 		(*Subscription_Time)(nil),
+		(*Subscription_EventTime)(nil),
 	}
 	file_tapedeck_v1_admin_proto_msgTypes[26].OneofWrappers = []any{}
 	file_tapedeck_v1_admin_proto_msgTypes[33].OneofWrappers = []any{}

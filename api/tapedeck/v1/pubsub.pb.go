@@ -2076,6 +2076,7 @@ type SeekRequest struct {
 	//	*SeekRequest_Time
 	//	*SeekRequest_Offsets
 	//	*SeekRequest_Snapshot
+	//	*SeekRequest_EventTime
 	Target isSeekRequest_Target `protobuf_oneof:"target"`
 	// The partitions to move. If empty, all partitions, or those listed in offsets.
 	Partitions    []uint32 `protobuf:"varint,7,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
@@ -2172,6 +2173,15 @@ func (x *SeekRequest) GetSnapshot() string {
 	return ""
 }
 
+func (x *SeekRequest) GetEventTime() *timestamppb.Timestamp {
+	if x != nil {
+		if x, ok := x.Target.(*SeekRequest_EventTime); ok {
+			return x.EventTime
+		}
+	}
+	return nil
+}
+
 func (x *SeekRequest) GetPartitions() []uint32 {
 	if x != nil {
 		return x.Partitions
@@ -2205,6 +2215,12 @@ type SeekRequest_Snapshot struct {
 	Snapshot string `protobuf:"bytes,6,opt,name=snapshot,proto3,oneof"`
 }
 
+type SeekRequest_EventTime struct {
+	// The first message whose event time, or append time if it has none, is at or after this time.
+	// Later messages are delivered too, whatever their event times.
+	EventTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=event_time,json=eventTime,proto3,oneof"`
+}
+
 func (*SeekRequest_Earliest) isSeekRequest_Target() {}
 
 func (*SeekRequest_Latest) isSeekRequest_Target() {}
@@ -2214,6 +2230,8 @@ func (*SeekRequest_Time) isSeekRequest_Target() {}
 func (*SeekRequest_Offsets) isSeekRequest_Target() {}
 
 func (*SeekRequest_Snapshot) isSeekRequest_Target() {}
+
+func (*SeekRequest_EventTime) isSeekRequest_Target() {}
 
 // SeekOffsets lists target offsets by partition.
 type SeekOffsets struct {
@@ -2788,14 +2806,16 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"generation\x127\n" +
 	"\aoffsets\x18\x04 \x03(\v2\x1d.tapedeck.v1.DeliveredOffsetsR\aoffsets\x127\n" +
 	"\textension\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\textension\"\x15\n" +
-	"\x13ExtendLeaseResponse\"\xc9\x02\n" +
+	"\x13ExtendLeaseResponse\"\x86\x03\n" +
 	"\vSeekRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x124\n" +
 	"\bearliest\x18\x02 \x01(\v2\x16.google.protobuf.EmptyH\x00R\bearliest\x120\n" +
 	"\x06latest\x18\x03 \x01(\v2\x16.google.protobuf.EmptyH\x00R\x06latest\x120\n" +
 	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampH\x00R\x04time\x124\n" +
 	"\aoffsets\x18\x05 \x01(\v2\x18.tapedeck.v1.SeekOffsetsH\x00R\aoffsets\x12\x1c\n" +
-	"\bsnapshot\x18\x06 \x01(\tH\x00R\bsnapshot\x12\x1e\n" +
+	"\bsnapshot\x18\x06 \x01(\tH\x00R\bsnapshot\x12;\n" +
+	"\n" +
+	"event_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampH\x00R\teventTime\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\a \x03(\rR\n" +
 	"partitionsB\b\n" +
@@ -2931,35 +2951,36 @@ var file_tapedeck_v1_pubsub_proto_depIdxs = []int32{
 	40, // 31: tapedeck.v1.SeekRequest.latest:type_name -> google.protobuf.Empty
 	37, // 32: tapedeck.v1.SeekRequest.time:type_name -> google.protobuf.Timestamp
 	27, // 33: tapedeck.v1.SeekRequest.offsets:type_name -> tapedeck.v1.SeekOffsets
-	28, // 34: tapedeck.v1.SeekOffsets.offsets:type_name -> tapedeck.v1.SeekOffset
-	41, // 35: tapedeck.v1.SeekResponse.cursors:type_name -> tapedeck.v1.SeekCursor
-	2,  // 36: tapedeck.v1.PubSubService.Publish:input_type -> tapedeck.v1.PublishRequest
-	5,  // 37: tapedeck.v1.PubSubService.PublishBatch:input_type -> tapedeck.v1.PublishBatchRequest
-	7,  // 38: tapedeck.v1.PubSubService.Fetch:input_type -> tapedeck.v1.FetchRequest
-	11, // 39: tapedeck.v1.PubSubService.Pull:input_type -> tapedeck.v1.PullRequest
-	15, // 40: tapedeck.v1.PubSubService.StreamPull:input_type -> tapedeck.v1.StreamPullRequest
-	16, // 41: tapedeck.v1.PubSubService.Ack:input_type -> tapedeck.v1.AckRequest
-	22, // 42: tapedeck.v1.PubSubService.Nack:input_type -> tapedeck.v1.NackRequest
-	24, // 43: tapedeck.v1.PubSubService.ExtendLease:input_type -> tapedeck.v1.ExtendLeaseRequest
-	26, // 44: tapedeck.v1.PubSubService.Seek:input_type -> tapedeck.v1.SeekRequest
-	30, // 45: tapedeck.v1.PubSubService.LeaveSubscription:input_type -> tapedeck.v1.LeaveSubscriptionRequest
-	32, // 46: tapedeck.v1.PubSubService.OpenProducer:input_type -> tapedeck.v1.OpenProducerRequest
-	3,  // 47: tapedeck.v1.PubSubService.Publish:output_type -> tapedeck.v1.PublishResponse
-	6,  // 48: tapedeck.v1.PubSubService.PublishBatch:output_type -> tapedeck.v1.PublishBatchResponse
-	8,  // 49: tapedeck.v1.PubSubService.Fetch:output_type -> tapedeck.v1.FetchResponse
-	12, // 50: tapedeck.v1.PubSubService.Pull:output_type -> tapedeck.v1.PullResponse
-	12, // 51: tapedeck.v1.PubSubService.StreamPull:output_type -> tapedeck.v1.PullResponse
-	19, // 52: tapedeck.v1.PubSubService.Ack:output_type -> tapedeck.v1.AckResponse
-	23, // 53: tapedeck.v1.PubSubService.Nack:output_type -> tapedeck.v1.NackResponse
-	25, // 54: tapedeck.v1.PubSubService.ExtendLease:output_type -> tapedeck.v1.ExtendLeaseResponse
-	29, // 55: tapedeck.v1.PubSubService.Seek:output_type -> tapedeck.v1.SeekResponse
-	31, // 56: tapedeck.v1.PubSubService.LeaveSubscription:output_type -> tapedeck.v1.LeaveSubscriptionResponse
-	33, // 57: tapedeck.v1.PubSubService.OpenProducer:output_type -> tapedeck.v1.OpenProducerResponse
-	47, // [47:58] is the sub-list for method output_type
-	36, // [36:47] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	37, // 34: tapedeck.v1.SeekRequest.event_time:type_name -> google.protobuf.Timestamp
+	28, // 35: tapedeck.v1.SeekOffsets.offsets:type_name -> tapedeck.v1.SeekOffset
+	41, // 36: tapedeck.v1.SeekResponse.cursors:type_name -> tapedeck.v1.SeekCursor
+	2,  // 37: tapedeck.v1.PubSubService.Publish:input_type -> tapedeck.v1.PublishRequest
+	5,  // 38: tapedeck.v1.PubSubService.PublishBatch:input_type -> tapedeck.v1.PublishBatchRequest
+	7,  // 39: tapedeck.v1.PubSubService.Fetch:input_type -> tapedeck.v1.FetchRequest
+	11, // 40: tapedeck.v1.PubSubService.Pull:input_type -> tapedeck.v1.PullRequest
+	15, // 41: tapedeck.v1.PubSubService.StreamPull:input_type -> tapedeck.v1.StreamPullRequest
+	16, // 42: tapedeck.v1.PubSubService.Ack:input_type -> tapedeck.v1.AckRequest
+	22, // 43: tapedeck.v1.PubSubService.Nack:input_type -> tapedeck.v1.NackRequest
+	24, // 44: tapedeck.v1.PubSubService.ExtendLease:input_type -> tapedeck.v1.ExtendLeaseRequest
+	26, // 45: tapedeck.v1.PubSubService.Seek:input_type -> tapedeck.v1.SeekRequest
+	30, // 46: tapedeck.v1.PubSubService.LeaveSubscription:input_type -> tapedeck.v1.LeaveSubscriptionRequest
+	32, // 47: tapedeck.v1.PubSubService.OpenProducer:input_type -> tapedeck.v1.OpenProducerRequest
+	3,  // 48: tapedeck.v1.PubSubService.Publish:output_type -> tapedeck.v1.PublishResponse
+	6,  // 49: tapedeck.v1.PubSubService.PublishBatch:output_type -> tapedeck.v1.PublishBatchResponse
+	8,  // 50: tapedeck.v1.PubSubService.Fetch:output_type -> tapedeck.v1.FetchResponse
+	12, // 51: tapedeck.v1.PubSubService.Pull:output_type -> tapedeck.v1.PullResponse
+	12, // 52: tapedeck.v1.PubSubService.StreamPull:output_type -> tapedeck.v1.PullResponse
+	19, // 53: tapedeck.v1.PubSubService.Ack:output_type -> tapedeck.v1.AckResponse
+	23, // 54: tapedeck.v1.PubSubService.Nack:output_type -> tapedeck.v1.NackResponse
+	25, // 55: tapedeck.v1.PubSubService.ExtendLease:output_type -> tapedeck.v1.ExtendLeaseResponse
+	29, // 56: tapedeck.v1.PubSubService.Seek:output_type -> tapedeck.v1.SeekResponse
+	31, // 57: tapedeck.v1.PubSubService.LeaveSubscription:output_type -> tapedeck.v1.LeaveSubscriptionResponse
+	33, // 58: tapedeck.v1.PubSubService.OpenProducer:output_type -> tapedeck.v1.OpenProducerResponse
+	48, // [48:59] is the sub-list for method output_type
+	37, // [37:48] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_pubsub_proto_init() }
@@ -2979,6 +3000,7 @@ func file_tapedeck_v1_pubsub_proto_init() {
 		(*SeekRequest_Time)(nil),
 		(*SeekRequest_Offsets)(nil),
 		(*SeekRequest_Snapshot)(nil),
+		(*SeekRequest_EventTime)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -19,6 +19,8 @@ var helpTexts = map[string]string{
 	"dlq_redrive_at_help": "Republish only these messages, even if they were republished before.",
 	"filter_help": "Deliver only messages whose attributes match, for example attributes.region == " +
 		"\"eu\" && !has(attributes.test) || attributes.name.startsWith(\"a\").",
+	"event_time_help": "Look up the time among the messages' event times instead of their append times. A message " +
+		"without one counts with its append time.",
 	"from_help": "Start position: earliest, latest, now, a time (\"2026-12-24 10:00\") or a duration " +
 		"before now (10m, -1h, 7d).",
 	"input_format_help": "Input format: lines (text, one message per line), raw (one message per line, bytes " +

@@ -26,6 +26,7 @@ type searchCmd struct {
 	Attribute []string `help:"Attribute that a message has. Repeatable." placeholder:"NAME[=VALUE]" sep:"none" env:"-"`
 	Since     string   `help:"Earliest append time, such as 1h (default: the oldest message)." placeholder:"TIME" env:"-"`
 	Until     string   `help:"Append time before which to stop (default: now)." placeholder:"TIME" env:"-"`
+	EventTime bool     `help:"Apply --since and --until to event times, or append times without one." env:"-"`
 	Partition *uint32  `help:"Partition to search (default: all)." env:"-"`
 	Max       int      `help:"Maximum number of matches to print." default:"100" least:"1"`
 
@@ -61,7 +62,11 @@ func parseTimeFlag(std *cli.Stdio, flag, text string) (at *timestamppb.Timestamp
 func (c *searchCmd) offsetsAt(ctx context.Context, cl *client.Client, at *timestamppb.Timestamp,
 	otherwise func(*tapedeckv1.PartitionInfo) uint64,
 ) (offsets []uint64, err error) {
-	t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: c.Topic, Time: at})
+	req := &tapedeckv1.GetTopicRequest{Topic: c.Topic, Time: at}
+	if c.EventTime {
+		req.Time, req.EventTime = nil, at
+	}
+	t, err := cl.GetTopic(ctx, req)
 	for _, p := range t.GetPartitions() {
 		switch {
 		case c.Partition != nil && *c.Partition != p.GetPartition():
@@ -80,7 +85,9 @@ func (c *searchCmd) offsetsAt(ctx context.Context, cl *client.Client, at *timest
 	return offsets, err
 }
 
-func (c *searchCmd) scanner(ctx context.Context, cl *client.Client, std *cli.Stdio) (*search.Scanner, error) {
+// scanner selects the offsets to read. With --event-time, it adds the time range to the query.
+func (c *searchCmd) scanner(ctx context.Context, cl *client.Client, std *cli.Stdio, q *search.Query,
+) (*search.Scanner, error) {
 	since, err := parseTimeFlag(std, "--since", c.Since)
 	if err != nil {
 		return nil, err
@@ -91,6 +98,13 @@ func (c *searchCmd) scanner(ctx context.Context, cl *client.Client, std *cli.Std
 	}
 	if since != nil && until != nil && since.AsTime().After(until.AsTime()) {
 		return nil, errors.New("--since is later than --until")
+	}
+	if c.EventTime && since != nil {
+		q.Since = new(since.AsTime())
+	}
+	if c.EventTime && until != nil {
+		q.Until = new(until.AsTime())
+		until = nil // an earlier event time can follow at any offset
 	}
 	from, err := c.offsetsAt(ctx, cl, since, (*tapedeckv1.PartitionInfo).GetLogStart)
 	if err != nil {
@@ -117,7 +131,7 @@ func (c *searchCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		return err
 	}
 	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, _ *printer) error {
-		s, err := c.scanner(ctx, cl, std)
+		s, err := c.scanner(ctx, cl, std, &q)
 		if err != nil {
 			return err
 		}
@@ -131,7 +145,7 @@ func (c *searchCmd) Run(ctx context.Context, std *cli.Stdio) error {
 			std.Notef("retention deleted %s during the search", cli.Count(s.Deleted, "message"))
 		}
 		rest := ""
-		if at, ok := s.Resume(); ok {
+		if at, ok := s.Resume(); ok && !c.EventTime {
 			rest = ", or continue with --since " + at.UTC().Format(time.RFC3339Nano)
 		}
 		switch {

@@ -3,6 +3,7 @@ package clientcmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -96,6 +97,10 @@ func noteSeek(std *cli.Stdio, summary string, before []*tapedeckv1.SubscriptionP
 func (c *subscriptionSeekCmd) request(std *cli.Stdio, partitions []uint32) (*tapedeckv1.SeekRequest, error) {
 	req := &tapedeckv1.SeekRequest{Subscription: c.Ref, Partitions: c.Partitions}
 	switch at, isTime := parseTime(std, c.Target); {
+	case c.EventTime && !isTime:
+		return nil, errors.New("--event-time needs a time as the seek target")
+	case c.EventTime:
+		req.Target = &tapedeckv1.SeekRequest_EventTime{EventTime: at}
 	case c.Snapshot != "":
 		req.Target = &tapedeckv1.SeekRequest_Snapshot{Snapshot: c.Snapshot}
 	case c.Target == "earliest":
@@ -153,7 +158,7 @@ func (c *subscriptionSeekCmd) offsets(partitions []uint32) ([]*tapedeckv1.SeekOf
 func previewSeek(
 	ctx context.Context, cl *client.Client, topic string, req *tapedeckv1.SeekRequest,
 ) (*tapedeckv1.SeekResponse, error) {
-	t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topic, Time: req.GetTime()})
+	t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topic, Time: req.GetTime(), EventTime: req.GetEventTime()})
 	if err != nil {
 		return nil, err
 	}
@@ -189,6 +194,7 @@ func previewSeek(
 
 // previewCursor resolves a target in one partition. offset is the request's or the snapshot's.
 func previewCursor(req *tapedeckv1.SeekRequest, p *tapedeckv1.PartitionInfo, offset uint64) (uint64, error) {
+	byTime := req.GetTime() != nil || req.GetEventTime() != nil
 	switch {
 	case p.GetError() != nil:
 		return 0, fmt.Errorf("partition %d is unavailable: %s", p.GetPartition(), p.GetError().GetMessage())
@@ -196,9 +202,9 @@ func previewCursor(req *tapedeckv1.SeekRequest, p *tapedeckv1.PartitionInfo, off
 		return p.GetLogStart(), nil
 	case req.GetLatest() != nil:
 		return p.GetHighWatermark(), nil
-	case req.GetTime() != nil && p.OffsetAtTime == nil:
+	case byTime && p.OffsetAtTime == nil:
 		return 0, fmt.Errorf("the node did not find the time in partition %d; try again, or upgrade it", p.GetPartition())
-	case req.GetTime() != nil:
+	case byTime:
 		return p.GetOffsetAtTime(), nil
 	case req.GetOffsets() != nil && (offset < p.GetLogStart() || offset > p.GetHighWatermark()):
 		return 0, fmt.Errorf("offset %d of partition %d is out of range; %s", offset, p.GetPartition(),

@@ -26,10 +26,15 @@ type subCmd struct {
 	Member string        `help:"Member ID; only one process can use it at a time (default: random)."`
 	Wait   time.Duration `help:"${sub_wait_help}" default:"5s" least:"1ms"`
 	Rack   string        `help:"Read from replicas in this rack where possible." placeholder:"NAME"`
+
+	EventTime bool `help:"${event_time_help}" env:"-"`
 }
 
 // Run prints messages and acknowledges them.
 func (c *subCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	if c.EventTime && c.Seek == "" {
+		return errors.New("--event-time needs a time in --seek")
+	}
 	c.rack = c.Rack
 	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, _ *printer) error {
 		if c.Create {
@@ -49,7 +54,7 @@ func (c *subCmd) Run(ctx context.Context, std *cli.Stdio) error {
 			}
 		}
 		if c.Seek != "" {
-			to := subscriptionSeekCmd{Ref: c.Ref, Target: c.Seek}
+			to := subscriptionSeekCmd{Ref: c.Ref, Target: c.Seek, EventTime: c.EventTime}
 			if _, err := to.seek(ctx, cl, std); err != nil {
 				return err
 			}

@@ -36,6 +36,7 @@ type subscriptionCreateCmd struct {
 	Flags
 	Ref            string        `arg:"" name:"topic/name" help:"Subscription to create, as TOPIC/NAME."`
 	From           string        `help:"${from_help}" default:"earliest"`
+	EventTime      bool          `help:"${event_time_help}" env:"-"`
 	Mode           string        `help:"${mode_help}" enum:"ordered,shared" default:"ordered"`
 	KeyOrdered     bool          `help:"With --mode shared, deliver each key in order to one member at a time."`
 	MemberLimit    uint32        `help:"Maximum unacknowledged messages per member (0: 10000)." placeholder:"N"`
@@ -57,6 +58,14 @@ func (c *subscriptionCreateCmd) run(ctx context.Context, cl *client.Client, p *p
 	if err != nil {
 		return err
 	}
+	begin := c.From
+	if c.EventTime {
+		if req.GetTime() == nil {
+			return errors.New("--event-time needs a time in --from")
+		}
+		req.Start = &tapedeckv1.CreateSubscriptionRequest_EventTime{EventTime: req.GetTime()}
+		begin = "event time " + c.From
+	}
 	req.AckDeadline, req.SessionTimeout = optional(c.AckDeadline), optional(c.SessionTimeout)
 	req.MaxDeliveryAttempts, req.DeadLetterTopic = c.MaxAttempts, c.DeadLetter
 	req.MinBackoff, req.MaxBackoff = optional(c.MinBackoff), optional(c.MaxBackoff)
@@ -74,7 +83,7 @@ func (c *subscriptionCreateCmd) run(ctx context.Context, cl *client.Client, p *p
 		return err
 	}
 	warnOfDeadLetterTopic(ctx, cl, p.std, c.DeadLetter)
-	return p.value(resp, "subscription %s begins at %s", c.Ref, c.From)
+	return p.value(resp, "subscription %s begins at %s", c.Ref, begin)
 }
 
 func createRequest(std *cli.Stdio, ref, from string) (*tapedeckv1.CreateSubscriptionRequest, error) {
@@ -294,6 +303,7 @@ type subscriptionSeekCmd struct {
 	Flags
 	Ref        string   `arg:"" name:"topic/name" help:"Subscription, as TOPIC/NAME."`
 	Target     string   `arg:"" optional:"" help:"${seek_help}"`
+	EventTime  bool     `help:"${event_time_help}" env:"-"`
 	Snapshot   string   `help:"Seek to the cursors saved in this snapshot." placeholder:"NAME"`
 	Partitions []uint32 `help:"Seek only these partitions." placeholder:"N" env:"-"`
 	DryRun     bool     `help:"Show what the seek would skip or replay, and change nothing." env:"-"`

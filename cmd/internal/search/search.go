@@ -21,10 +21,21 @@ type Query struct {
 	Key        *string            // the whole key
 	Text       string             // a part of the payload
 	Attributes map[string]*string // a nil value matches any value
+	// The event time, or the append time of a message without one, is in [Since, Until).
+	Since, Until *time.Time
 }
 
 // Matches reports whether a message satisfies the query.
 func (q *Query) Matches(m *client.Message) bool {
+	at := m.EventTime
+	if at.IsZero() {
+		at = m.AppendTime
+	}
+	tooEarly := q.Since != nil && at.Before(*q.Since)
+	tooLate := q.Until != nil && !at.Before(*q.Until)
+	if tooEarly || tooLate {
+		return false
+	}
 	for name, want := range q.Attributes {
 		if got, ok := m.Attributes[name]; !ok || want != nil && got != *want {
 			return false

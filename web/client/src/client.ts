@@ -110,8 +110,16 @@ export class Client {
   }
 
   /** Returns, by partition number, the offset that a seek to the given time would select. */
-  async offsetsAt(topic: string, time: Date, options: { signal?: AbortSignal } = {}): Promise<bigint[]> {
-    const { partitions } = await this.admin.getTopic({ topic, time: toTimestamp("time", time) }, options);
+  async offsetsAt(
+    topic: string,
+    time: Date | { eventTime: Date },
+    options: { signal?: AbortSignal } = {},
+  ): Promise<bigint[]> {
+    const byEventTime = typeof time === "object" && time !== null && "eventTime" in time;
+    const at = byEventTime
+      ? { eventTime: toTimestamp("eventTime", time.eventTime) }
+      : { time: toTimestamp("time", time) };
+    const { partitions } = await this.admin.getTopic({ topic, ...at }, options);
     return partitions.map(({ error, offsetAtTime }) => {
       if (error) throw TapedeckError.fromStatus(error);
       if (offsetAtTime === undefined)

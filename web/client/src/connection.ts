@@ -4,7 +4,13 @@ import { AdminService, PubSubService, RedriveService, ScheduleService } from "./
 import { backoffMs, ranOutOfTime, sleep } from "./async.js";
 import { canceled, integer, invalid, TapedeckError } from "./errors.js";
 import { checkRequest } from "./request.js";
-import { explainMissingService, ignorableFeature, requireVersion3 } from "./version.js";
+import {
+  explainMissingService,
+  ignorableFeature,
+  requireEventTime,
+  requireVersion3,
+  usesEventTime,
+} from "./version.js";
 
 export interface ClientOptions {
   /** URLs of one or more nodes of a cluster. The client uses one at a time, and the next after a failure. */
@@ -62,9 +68,13 @@ export class Connection {
       this.#attempt(header, signal, async (transport, headers, url) => {
         const toError = (cause: unknown) => transportError(url, cause);
         const feature = ignorableFeature(method, input);
-        if (feature) {
+        const byEventTime = usesEventTime(input);
+        if (feature || byEventTime) {
           const began = performance.now();
-          await requireVersion3(feature, transport, { signal, timeoutMs, headers }, toError);
+          const call = { signal, timeoutMs, headers };
+          // A release with event times also has every feature of version 3.
+          if (byEventTime) await requireEventTime(transport, call, toError);
+          else if (feature) await requireVersion3(feature, transport, call, toError);
           timeoutMs &&= Math.max(1, Math.ceil(timeoutMs - (performance.now() - began)));
         }
         return transport.unary(method, signal, timeoutMs, headers, input, context).catch((cause: unknown) => {

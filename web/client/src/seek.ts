@@ -4,9 +4,17 @@ import type { Connection } from "./connection.js";
 import { invalid } from "./errors.js";
 import { toTimestamp } from "./message.js";
 
-/** A position to move cursors to. A Date selects the first message appended at or after that time. */
+/**
+ * A position to move cursors to. A Date selects the first message appended at or after that time. `eventTime`
+ * selects the first message whose event time, or append time if it has none, is at or after it.
+ */
 export type SeekTarget =
-  "earliest" | "latest" | Date | { snapshot: string } | { offsets: { partition: number; offset: bigint }[] };
+  | "earliest"
+  | "latest"
+  | Date
+  | { eventTime: Date }
+  | { snapshot: string }
+  | { offsets: { partition: number; offset: bigint }[] };
 
 export interface SeekOptions {
   /** The partitions to move. Default: all. */
@@ -28,6 +36,7 @@ function encodeTarget(target: SeekTarget): MessageInitShape<typeof SeekRequestSc
   if (target === "earliest" || target === "latest") return { case: target, value: {} };
   if (target instanceof Date) return { case: "time", value: toTimestamp("target", target) };
   if (typeof target !== "object")
-    throw invalid("target", 'use "earliest", "latest", a Date, { snapshot } or { offsets }');
+    throw invalid("target", 'use "earliest", "latest", a Date, { eventTime }, { snapshot } or { offsets }');
+  if ("eventTime" in target) return { case: "eventTime", value: toTimestamp("eventTime", target.eventTime) };
   return "snapshot" in target ? { case: "snapshot", value: target.snapshot } : { case: "offsets", value: target };
 }

@@ -1,6 +1,6 @@
 import type { DescMethod } from "@bufbuild/protobuf";
 import { Code, createClient, type CallOptions, type Transport } from "@connectrpc/connect";
-import { GroupService, RedriveService, ScheduleService } from "./api.js";
+import { AdminService, GroupService, RedriveService, ScheduleService } from "./api.js";
 import { TapedeckError } from "./errors.js";
 
 /** The features of cluster version 3, by the services and the request fields that older releases lack. */
@@ -56,5 +56,29 @@ export async function requireVersion3(
     const error = toError(cause);
     if (lacksProcedure(error)) throw needsVersion3(feature, error);
     if (error.retryable) throw new TapedeckError(error.code, error.message, { ...error, cause, outcomeUnknown: false });
+  }
+}
+
+/** Reports whether a request starts or seeks at an event time, which an older release would not recognize. */
+export function usesEventTime(request: object): boolean {
+  const { start, target } = request as Record<string, { case?: string } | undefined>;
+  return (start ?? target)?.case === "eventTime";
+}
+
+/** Like requireVersion3. A release with event times is recognized by how it refuses both kinds of time at once. */
+export async function requireEventTime(
+  node: Transport,
+  call: CallOptions,
+  toError: (cause: unknown) => TapedeckError,
+): Promise<void> {
+  try {
+    await createClient(AdminService, node).getTopic({ time: {}, eventTime: {} }, call);
+  } catch (cause) {
+    const error = toError(cause);
+    if (error.field === "event_time") return;
+    if (error.code !== Code.InvalidArgument && error.code !== Code.PermissionDenied)
+      throw new TapedeckError(error.code, error.message, { ...error, cause, outcomeUnknown: false });
+    const message = "the node runs an older release, which cannot look up event times; upgrade it";
+    throw new TapedeckError(Code.Unimplemented, message, { cause });
   }
 }

@@ -106,6 +106,17 @@ test.describe("calls", () => {
   });
 });
 
+test("seeks to the first message with an event time, and previews that", async () => {
+  await client.admin.createTopic({ name: "event-times", partitions: 1, replicas: 1 });
+  await client.admin.createSubscription({ topic: "event-times", name: "s" });
+  const producer = client.producer("event-times");
+  for (const ms of [1000, 3000, 2000]) await producer.publish({ payload: "x", eventTime: new Date(ms) });
+  await producer.close();
+  const eventTime = new Date(2000);
+  expect(await client.offsetsAt("event-times", { eventTime })).toEqual([1n]);
+  expect((await client.seek("event-times/s", { eventTime })).cursors).toMatchObject([{ cursor: 1n }]);
+});
+
 test.describe("producer", () => {
   test("publishes text, JSON and bytes, and rejects only the invalid message of a batch", async () => {
     const { producer, stored } = await setUp();

@@ -39,6 +39,13 @@ for (const release of [1, 2]) {
           outcomeUnknown: false,
         });
       }
+      const start = { case: "eventTime", value: {} } as const;
+      for (const call of [
+        () => admin.createSubscription({ topic: "t", name: "late", start }),
+        () => client.seek("t/s", { eventTime: new Date() }),
+        () => client.offsetsAt("t", { eventTime: new Date() }),
+      ])
+        await expect(call()).rejects.toMatchObject({ code: Code.Unimplemented });
       expect((await admin.listTopics({})).topics).toMatchObject([{ name: "t", partitions: 1 }]);
       expect((await admin.listSubscriptions({})).subscriptions).toMatchObject([{ name: "s", maxInFlight: 0 }]);
       await expect(admin.getTopic({ topic: "missing" })).rejects.toMatchObject({ code: Code.NotFound });

@@ -152,6 +152,10 @@ test("browse by page, offset and time, and replay from a time", async ({ page })
   await button(page, "Go").click();
   await expect.poll(async () => new Set(await shownIds())).toEqual(new Set(later));
   await screenshot(page, "messages");
+  await page.getByLabel("Start at").selectOption("Event time");
+  await page.getByLabel("Local time").fill(localTime);
+  await button(page, "Go").click();
+  await expect.poll(async () => new Set(await shownIds())).toEqual(new Set(later));
   await open(page, "/topics/orders/messages?partition=1&from=offset&at=7");
   await expect(rows(page).first().locator(".number")).toContainText([/^1$/, /^7$/]);
 });

@@ -77,12 +77,11 @@ func describeOffsets(offsets []call.GroupOffset) string {
 }
 
 func describeStart(s model.Start) string {
-	if s.Kind == model.StartTime {
-		return time.Unix(0, int64(s.Time)).UTC().Format(time.RFC3339Nano)
-	}
+	at := time.Unix(0, int64(s.Time)).UTC().Format(time.RFC3339Nano)
 	return map[model.StartKind]string{
 		model.StartEarliest: "earliest", model.StartLatest: "latest",
 		model.StartOffsets: "offsets", model.StartSnapshot: "snapshot",
+		model.StartTime: at, model.StartEventTime: "event-time:" + at,
 	}[s.Kind]
 }
 

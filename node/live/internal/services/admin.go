@@ -52,6 +52,16 @@ func (n admin) GetTopic(ctx context.Context, req *tapedeckv1.GetTopicRequest) (*
 		}
 		c.Locate = &model.Start{Kind: model.StartTime, Time: at}
 	}
+	if req.GetEventTime() != nil {
+		at, failure := moment("event_time", req.GetEventTime())
+		if c.Locate != nil { // clients recognize a release with event times by this error
+			failure = model.Invalid("event_time", "cannot be combined with time")
+		}
+		if failure != nil {
+			return nil, n.WireError(failure)
+		}
+		c.Locate = &model.Start{Kind: model.StartEventTime, Time: at}
+	}
 	return respond(ctx, n.Dispatcher, c, n.fromGetTopic)
 }
 

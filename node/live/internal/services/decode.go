@@ -186,6 +186,12 @@ func toSeek(req *tapedeckv1.SeekRequest) (*call.Seek, *model.Error) {
 			return nil, err
 		}
 		c.To = model.Start{Kind: model.StartTime, Time: at}
+	case *tapedeckv1.SeekRequest_EventTime:
+		at, err := moment("event_time", t.EventTime)
+		if err != nil {
+			return nil, err
+		}
+		c.To = model.Start{Kind: model.StartEventTime, Time: at}
 	case *tapedeckv1.SeekRequest_Offsets:
 		c.To.Kind = model.StartOffsets
 		for _, o := range t.Offsets.GetOffsets() {
@@ -197,7 +203,7 @@ func toSeek(req *tapedeckv1.SeekRequest) (*call.Seek, *model.Error) {
 	case *tapedeckv1.SeekRequest_Snapshot:
 		c.To.Kind, c.Snapshot = model.StartSnapshot, t.Snapshot
 	default:
-		return nil, model.Invalid("target", "is missing; give one of earliest, latest, time, offsets, snapshot")
+		return nil, model.Invalid("target", "is missing; give one of earliest, latest, time, event_time, offsets, snapshot")
 	}
 	return c, nil
 }
@@ -247,6 +253,12 @@ func toCreateSubscription(req *tapedeckv1.CreateSubscriptionRequest) (*call.Crea
 			return nil, err
 		}
 		c.Start = model.Start{Kind: model.StartTime, Time: at}
+	case *tapedeckv1.CreateSubscriptionRequest_EventTime:
+		at, err := moment("event_time", s.EventTime)
+		if err != nil {
+			return nil, err
+		}
+		c.Start = model.Start{Kind: model.StartEventTime, Time: at}
 	}
 	switch req.GetMode() {
 	case tapedeckv1.Mode_MODE_UNSPECIFIED, tapedeckv1.Mode_MODE_ORDERED:

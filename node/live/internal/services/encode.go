@@ -306,6 +306,8 @@ func fromSubscription(s *model.Subscription) *tapedeckv1.Subscription {
 		out.Start = &tapedeckv1.Subscription_Latest{Latest: &emptypb.Empty{}}
 	case model.StartTime:
 		out.Start = &tapedeckv1.Subscription_Time{Time: timestamppb.New(time.Unix(0, int64(s.Start.Time)))}
+	case model.StartEventTime:
+		out.Start = &tapedeckv1.Subscription_EventTime{EventTime: timestamppb.New(time.Unix(0, int64(s.Start.Time)))}
 	default:
 		out.Start = &tapedeckv1.Subscription_Earliest{Earliest: &emptypb.Empty{}}
 	}
@@ -332,6 +334,8 @@ func (d *Dispatcher) fromGetSubscription(
 		out.Start = &tapedeckv1.GetSubscriptionResponse_Latest{Latest: at.Latest}
 	case *tapedeckv1.Subscription_Time:
 		out.Start = &tapedeckv1.GetSubscriptionResponse_Time{Time: at.Time}
+	case *tapedeckv1.Subscription_EventTime:
+		out.Start = &tapedeckv1.GetSubscriptionResponse_EventTime{EventTime: at.EventTime}
 	case *tapedeckv1.Subscription_Earliest:
 		out.Start = &tapedeckv1.GetSubscriptionResponse_Earliest{Earliest: at.Earliest}
 	}

@@ -32,7 +32,15 @@ interface BrowserProps {
 }
 type ListProps = BrowserProps & { partition: number | undefined };
 
-const starts = { newest: "Newest", oldest: "Oldest", time: "Time", offset: "Offset", live: "Live tail" };
+const starts = {
+  newest: "Newest",
+  oldest: "Oldest",
+  time: "Time",
+  eventTime: "Event time",
+  offset: "Offset",
+  live: "Live tail",
+};
+const isTime = (from: string) => from === "time" || from === "eventTime";
 
 export function MessageBrowser(props: BrowserProps) {
   const [get, set] = useParams();
@@ -43,11 +51,11 @@ export function MessageBrowser(props: BrowserProps) {
   const changeStart = (from: string) =>
     set({
       from,
-      at: from === "time" ? new Date(time(new Date(Date.now() - 600_000))).toISOString() : from === "offset" ? "0" : "",
+      at: isTime(from) ? new Date(time(new Date(Date.now() - 600_000))).toISOString() : from === "offset" ? "0" : "",
     });
   const submit = (form: FormData) => {
     const at = (form.get("at") as string | null) ?? "";
-    set({ at: from === "time" ? new Date(at).toISOString() : at });
+    set({ at: isTime(from) ? new Date(at).toISOString() : at });
     setReloads(reloads + 1);
   };
   return (
@@ -76,7 +84,7 @@ export function MessageBrowser(props: BrowserProps) {
             ))}
           </select>
         </Field>
-        {from === "time" && (
+        {isTime(from) && (
           <input
             name="at"
             aria-label="Local time"
@@ -127,7 +135,8 @@ async function firstRanges(
   signal: AbortSignal,
 ): Promise<Range[]> {
   if (from === "offset" && !/^\d+$/.test(at)) throw new Error("The offset must be a whole number.");
-  const atTime = from === "time" ? await client.offsetsAt(topic, new Date(at), { signal }) : [];
+  const start = from === "eventTime" ? { eventTime: new Date(at) } : new Date(at);
+  const atTime = isTime(from) ? await client.offsetsAt(topic, start, { signal }) : [];
   return retainedRanges(await client.admin.getTopic({ topic }, { signal }), partition).map((range) => ({
     ...range,
     from: max(range.from, from === "offset" ? BigInt(at) : (atTime[range.partition] ?? 0n)),

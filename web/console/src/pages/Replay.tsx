@@ -17,9 +17,11 @@ export function Replay({ state }: { state: GetSubscriptionResponse }) {
   const [target, setTarget] = useState("Time");
   const [at, setAt] = useState(() => minutesAgo(10));
   const [confirmed, setConfirmed] = useState("");
+  const [byEventTime, setByEventTime] = useState(false);
   const lookup = useQuery({
-    queryKey: ["offsets", topicOf(state), at],
-    queryFn: ({ signal }) => client.offsetsAt(topicOf(state), new Date(at), { signal }),
+    queryKey: ["offsets", topicOf(state), at, byEventTime],
+    queryFn: ({ signal }) =>
+      client.offsetsAt(topicOf(state), byEventTime ? { eventTime: new Date(at) } : new Date(at), { signal }),
     enabled: target === "Time" && at !== "",
     gcTime: 0,
   });
@@ -63,7 +65,7 @@ export function Replay({ state }: { state: GetSubscriptionResponse }) {
   const skipped = sum(moves, ({ cursor, offset }) => max(0n, offset - cursor));
   const deleted = sum(targets ?? [], ([p, offset]) => max(0n, (state.partitions[p]?.logStart ?? 0n) - offset));
   // A confirmation applies to one target only.
-  const choice = JSON.stringify([target, at, offsets, snapshotName]);
+  const choice = JSON.stringify([target, at, byEventTime, offsets, snapshotName]);
   const maySkip = confirmed === choice;
   const seek = async () => {
     // Using the previewed offsets ensures that no message is skipped that the user was not told about.
@@ -89,7 +91,9 @@ export function Replay({ state }: { state: GetSubscriptionResponse }) {
       </div>
       {target === "Time" && (
         <>
-          <Field label={`Append time (${Intl.DateTimeFormat().resolvedOptions().timeZone})`}>
+          <Field
+            label={`${byEventTime ? "Event" : "Append"} time (${Intl.DateTimeFormat().resolvedOptions().timeZone})`}
+          >
             <input type="datetime-local" step={1} required value={at} onChange={(event) => setAt(event.target.value)} />
           </Field>
           <div className="row wrap">
@@ -99,6 +103,10 @@ export function Replay({ state }: { state: GetSubscriptionResponse }) {
               </button>
             ))}
           </div>
+          <label className="row">
+            <input type="checkbox" checked={byEventTime} onChange={(event) => setByEventTime(event.target.checked)} />{" "}
+            Use the event times of the messages
+          </label>
         </>
       )}
       {target === "Offset" && (

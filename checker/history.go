@@ -265,6 +265,8 @@ const (
 	TargetTime     Target = "time"
 	TargetOffsets  Target = "offsets"
 	TargetSnapshot Target = "snapshot"
+	// A history has no event times, so the checks accept any offset in the log.
+	TargetEventTime Target = "event_time"
 )
 
 // Kind names what an operation does.

@@ -312,7 +312,7 @@ func (r *Recorder) nack(client checker.ClientID, c *call.Nack) Respond {
 
 func Target(k model.StartKind) checker.Target {
 	return [...]checker.Target{checker.TargetEarliest, checker.TargetLatest, checker.TargetTime,
-		checker.TargetOffsets, checker.TargetSnapshot}[k]
+		checker.TargetOffsets, checker.TargetSnapshot, checker.TargetEventTime}[k]
 }
 
 func cursors(list []call.PartitionOffset) []checker.Cursor {

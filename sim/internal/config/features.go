@@ -47,6 +47,7 @@ func (o *Options) featureTable() []feature {
 		{"scheduling", load.Schedulers > 0},
 		{"compaction", load.Compact > 0},
 		{"redrive", load.Redrive > 0},
+		{"lookups", load.Lookups > 0},
 		{"kafka", load.Kafka > 0},
 		{"consumer-groups", load.Group > 0},
 		{"retention", op.Retention > 0 ||

@@ -144,6 +144,7 @@ type LoadFields[R ~int] struct {
 	Group         int // members of a Kafka group on the first topic, which crash, pause, leave and have offsets reset
 	Schedulers    int // clients that schedule and cancel messages of the first topic
 	Compact       int // the first topic is compacted: 1 from the start, 2 from some time on, 3 at times
+	Lookups       int // clients that look up timestamps in the first topic; messages then get event times out of order
 	Redrive       int // dead letters are republished: 1 to all subscriptions, 2 to the one in which they failed
 	Secured       int // 1: the clients are a principal with just the rules that they need; 2: it also has quotas
 	Visitors      int // clients per topic with a subscription that expires after being idle for Unused

@@ -57,6 +57,7 @@ func drawTopicFeatures(s *random.Stream, o *Options) {
 	if s.IntN(5) == 0 && hasPolicy {
 		l.Secured = random.Pick(s, SecuredByRules, SecuredWithQuotas)
 	}
+	l.Lookups = random.Pick(s, 0, 0, 0, 0, 1, 2)
 }
 
 func drawScheduling(s *random.Stream, o *Options) {

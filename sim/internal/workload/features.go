@@ -1,6 +1,10 @@
 package workload
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/tapedeck/tapedeck/sim/internal/world"
+)
 
 // featureProbes has, for the features that a run can draw and then fail to use, a probe that shows their use.
 // A cluster of an old version refuses most of them.
@@ -9,6 +13,7 @@ var featureProbes = map[string]string{
 	"compaction": probeCompactedGap,
 	"redrive":    probeRedriven,
 	"kafka":      probeKafkaAcknowledged,
+	"lookups":    world.ProbeLookupChecked,
 }
 
 // featuresUnderFaults returns the features that the run used, or none if it had no fault. The contracts share the

@@ -92,6 +92,9 @@ func (r *Runner) value(c *Client, number int) batch.Message {
 // message makes a unique message for any partition. For a compacted topic it has a key, and may be a tombstone.
 func (r *Runner) message(c *Client, topic string, number int) batch.Message {
 	m := r.value(c, number)
+	if r.World.Opts.Load.Lookups > 0 {
+		r.stamp(c, &m)
+	}
 	compacted := r.World.Opts.Compacts(topic)
 	if key := c.rand.IntN(r.World.Opts.Load.Keys + 1); key > 0 || compacted {
 		m.Key = fmt.Appendf(nil, "k%d", key)

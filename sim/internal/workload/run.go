@@ -340,6 +340,7 @@ func (r *Runner) startLoad() {
 	r.startScheduling()
 	r.startCompaction()
 	r.startRedrives()
+	r.startLookups()
 	if l.Secured > 0 {
 		r.startLister()
 	}
@@ -451,6 +452,9 @@ func (r *Runner) liveness() string {
 	r.checkKafka()
 	r.checkScheduled()
 	r.checkCompacted()
+	if stuck := r.checkLookups(); stuck != "" {
+		return stuck
+	}
 	if stuck := r.checkRedriven(c); stuck != "" {
 		return stuck
 	}

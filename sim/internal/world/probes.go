@@ -37,8 +37,11 @@ var ownProbes = []string{
 	probeStoreOmitted, probeStoreWrong,
 	probeMixedSettings, probeCrashInDiskWork, probeCrashInRecovery, probePowerLossChecked,
 	probeNodeUpgraded, probeNodeRolledBack, ProbeRollbackRefused, ProbeUpgradeRefused,
-	ProbeFeatureRefused, ProbeFeatureUsed, ProbeAccessAllowed, ProbeAccessRevoked,
+	ProbeFeatureRefused, ProbeFeatureUsed, ProbeAccessAllowed, ProbeAccessRevoked, ProbeLookupChecked,
 }
+
+// ProbeLookupChecked counts the lookups by timestamp whose message was read afterwards.
+const ProbeLookupChecked = "lookup by timestamp checked"
 
 // Probes of access control.
 const (

@@ -158,7 +158,8 @@ func (c *subscriptionSeekCmd) offsets(partitions []uint32) ([]*tapedeckv1.SeekOf
 func previewSeek(
 	ctx context.Context, cl *client.Client, topic string, req *tapedeckv1.SeekRequest,
 ) (*tapedeckv1.SeekResponse, error) {
-	t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topic, Time: req.GetTime(), EventTime: req.GetEventTime()})
+	t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topic, Time: req.GetTime(),
+		EventTime: req.GetEventTime()})
 	if err != nil {
 		return nil, err
 	}

@@ -194,6 +194,9 @@ func (b *Objects) checkResponse(request call.Client, result call.ClientResult, e
 	if err.Reason == model.ReasonObjectLost && !b.Damaged {
 		b.w.Violate(lossIsReal, "%T failed: %v", request, err)
 	}
+	if get, ok := request.(*call.GetTopic); ok && get.Locate != nil && get.Locate.Kind == model.StartEventTime {
+		return
+	}
 	switch request.(type) {
 	case *call.Fetch, *call.Pull, *call.Seek, *call.CreateSubscriptionCall, *call.Redrive, *call.ListScheduled:
 	default:

@@ -260,6 +260,27 @@ func TestKafkaSessionEndsWithItsToken(t *testing.T) {
 	}
 }
 
+func TestKafkaOAuthBearerMessages(t *testing.T) {
+	c := startKafka(t)
+	pairs := "\x01auth=Bearer " + c.issuer.sign(nil) + "\x01"
+	for message, accepted := range map[string]bool{
+		"n,a=oidc:ann," + pairs + "\x01": true, "n,a=ann," + pairs + "trace=1\x01\x01": true, "y,," + pairs + "\x01": true,
+		"n,a=admin," + pairs + "\x01": false, "p=tls-unique,," + pairs + "\x01": false, pairs + "\x01": false,
+		"n,," + pairs: false, "n,," + pairs + pairs[1:] + "\x01": false, "n,a=," + pairs + "\x01": false,
+	} {
+		conn := c.dial(c.caller(0, "", ""))
+		must(conn.Call(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "OAUTHBEARER"}))
+		code := firstCode(must(conn.Call(&kmsg.SASLAuthenticateRequest{Version: 1, SASLAuthBytes: []byte(message)})))
+		want := kafka.SASLAuthenticationFailed
+		if accepted {
+			want = kafka.None
+		}
+		if code != want {
+			t.Errorf("%.30q: got code %d", message, code)
+		}
+	}
+}
+
 func TestKafkaQuotas(t *testing.T) {
 	c := startKafka(t)
 	alice := c.user("alice", "publish t", "consume t")

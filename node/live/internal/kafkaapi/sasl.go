@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
@@ -41,13 +43,32 @@ func (l *login) logout() {
 	}
 }
 
-// authenticate starts a session for a token, or for the certificate if token is nil. The connection
+// credential is the content of a client's first SASL message.
+type credential struct {
+	token string
+	actAs string // the authorization identity; empty: the token's principal
+}
+
+// allows reports whether a principal is the requested identity. Kafka names an OIDC principal without a prefix.
+func (c *credential) allows(principal string) bool {
+	return c.actAs == "" || c.actAs == principal || auth.OIDCPrefix+c.actAs == principal
+}
+
+// authenticate starts a session for a credential, or for the certificate if that is nil. The connection
 // closes when the token expires or is revoked, unless the client has authenticated again.
-func (c *conn) authenticate(token *string) *model.Error {
+func (c *conn) authenticate(offered *credential) *model.Error {
 	guard := c.server.node.Guard
+	var token *string
+	if offered != nil {
+		token = &offered.token
+	}
 	ctx, err := guard.Login(c.base, c.socket.RemoteAddr().String(), token, loginAction)
 	if err != nil {
 		return err
+	}
+	if offered != nil && guard.Enabled() && !offered.allows(access.SessionOf(ctx).Principal) {
+		err := model.Errorf(model.Unauthenticated, "the authorization identity is not the token's principal")
+		return guard.Refuse(ctx, &call.CheckAccess{Action: loginAction}, err)
 	}
 	if c.session != nil && guard.Enabled() && access.SessionOf(c.session).Principal != access.SessionOf(ctx).Principal {
 		err := model.Errorf(model.Unauthenticated, "a connection cannot change its principal")
@@ -83,12 +104,12 @@ func (r *request) saslHandshake(req *kmsg.SASLHandshakeRequest, resp *kmsg.SASLH
 
 func (r *request) saslAuthenticate(req *kmsg.SASLAuthenticateRequest, resp *kmsg.SASLAuthenticateResponse) {
 	c := r.conn
-	token, failure := parseToken(c.mechanism, string(req.SASLAuthBytes))
+	offered, failure := parseCredential(c.mechanism, string(req.SASLAuthBytes))
 	c.mechanism = ""
 	if failure != nil {
 		c.auditFailedLogin(failure.Message)
 	} else {
-		switch err := c.authenticate(&token); {
+		switch err := c.authenticate(offered); {
 		case err == nil:
 			if s := access.SessionOf(c.session); s != nil && s.Expires != 0 {
 				resp.SessionLifetimeMillis = max(1, kafka.Millis(s.Expires-access.WallNow()))
@@ -105,22 +126,62 @@ func (r *request) saslAuthenticate(req *kmsg.SASLAuthenticateRequest, resp *kmsg
 	r.closeAfter = &refusal{"unauthenticated", errors.New("SASL authentication failed")}
 }
 
-// parseToken returns the token in a client's first message (RFC 4616, RFC 7628). The token alone
-// determines the principal.
-func parseToken(mechanism, message string) (string, *kafka.Error) {
+// parseCredential parses a client's first message. The token alone determines the principal.
+func parseCredential(mechanism, message string) (*credential, *kafka.Error) {
+	var offered *credential
 	switch mechanism {
 	case "":
-		return "", kafka.Errorf(kafka.IllegalSASLState, "SaslHandshake must come first")
+		return nil, kafka.Errorf(kafka.IllegalSASLState, "SaslHandshake must come first")
 	case "PLAIN":
-		if fields := strings.SplitN(message, "\x00", 4); len(fields) == 3 && (fields[0] == "" || fields[0] == fields[1]) {
-			return fields[2], nil
-		}
+		offered = parsePlain(message)
 	default:
-		for field := range strings.SplitSeq(message, "\x01") {
-			if scheme, token, _ := strings.Cut(field, " "); strings.EqualFold(scheme, "auth=Bearer") {
-				return strings.TrimSpace(token), nil
-			}
+		offered = parseOAuthBearer(message)
+	}
+	if offered == nil {
+		return nil, kafka.Errorf(kafka.SASLAuthenticationFailed, "the %s message is invalid", mechanism)
+	}
+	return offered, nil
+}
+
+// parsePlain follows RFC 4616, and ignores the user name. It returns nil for an invalid message.
+func parsePlain(message string) *credential {
+	fields := strings.SplitN(message, "\x00", 4)
+	if len(fields) != 3 {
+		return nil
+	}
+	identity, user, password := fields[0], fields[1], fields[2]
+	if identity != "" && identity != user {
+		return nil
+	}
+	return &credential{token: password}
+}
+
+// oauthBearerMessage is the grammar of RFC 7628, section 3.1: a GS2 header and key-value pairs. The header's flag
+// cannot be p, which requires channel binding. The groups are the authorization identity and the pairs.
+var oauthBearerMessage = regexp.MustCompile(
+	`^[ny],(?:a=((?:[^\x00=,]|=2C|=3D)+))?,\x01((?:[A-Za-z]+=[\x21-\x7E \t\r\n]*\x01)*)\x01$`)
+
+var saslNameEscapes = strings.NewReplacer("=2C", ",", "=3D", "=")
+
+// parseOAuthBearer ignores extensions. It returns nil for an invalid message.
+func parseOAuthBearer(message string) *credential {
+	groups := oauthBearerMessage.FindStringSubmatch(message)
+	if groups == nil {
+		return nil
+	}
+	var authorizations []string
+	for pair := range strings.SplitSeq(groups[2], "\x01") {
+		if value, ok := strings.CutPrefix(pair, "auth="); ok {
+			authorizations = append(authorizations, value)
 		}
 	}
-	return "", kafka.Errorf(kafka.SASLAuthenticationFailed, "the %s message is invalid", mechanism)
+	if len(authorizations) != 1 {
+		return nil
+	}
+	scheme, token, _ := strings.Cut(authorizations[0], " ")
+	token = strings.TrimSpace(token)
+	if !strings.EqualFold(scheme, "Bearer") || token == "" {
+		return nil
+	}
+	return &credential{token: token, actAs: saslNameEscapes.Replace(groups[1])}
 }

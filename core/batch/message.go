@@ -192,14 +192,15 @@ func decodeMessage(b []byte, m *Message) error {
 // Check holds a message to the limits; field is the prefix of the field named
 // in the error, such as "messages[3]".
 func (m *Message) Check(field string, maxBytes int) *model.Error {
-	switch {
-	case len(m.Key) > model.MaxKeyBytes:
+	if len(m.Key) > model.MaxKeyBytes && !m.hasKafkaParts() {
 		return model.Invalid(field+".key", "has %d bytes; at most %d are allowed", len(m.Key), model.MaxKeyBytes)
-	case len(m.Attributes) > model.AttributeLimit(maxBytes):
-		return model.Invalid(field+".attributes", "has %d; at most %d are allowed",
-			len(m.Attributes), model.AttributeLimit(maxBytes))
-	case m.Size()-Overhead > maxBytes:
-		return model.Invalid(field, "has %d bytes; this topic allows at most %d", m.Size()-Overhead, maxBytes)
+	}
+	limit := model.AttributeLimit(maxBytes)
+	if len(m.Attributes) > limit && len(m.Attributes) > limit+m.kafkaParts() {
+		return model.Invalid(field+".attributes", "has %d; at most %d are allowed", len(m.Attributes), limit)
+	}
+	if err := m.checkSize(field, maxBytes); err != nil {
+		return err
 	}
 	for _, a := range m.Attributes {
 		if !utf8.ValidString(a.Name) || !utf8.ValidString(a.Value) {

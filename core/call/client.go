@@ -54,6 +54,8 @@ type (
 		TopicID model.TopicID
 		// Times is the result of batch.View.VerifyTimes, if the batch is Verified. It may be 0.
 		Times batch.StampFlags
+		// Needs is what the cluster must support because of how the host has encoded the messages.
+		Needs compat.Feature
 	}
 	// PublishBatchResult gives the first message's offset.
 	PublishBatchResult struct {

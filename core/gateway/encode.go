@@ -89,6 +89,29 @@ func checkBatchSize(v batch.View, t *model.Topic) *model.Error {
 	return nil
 }
 
+// checkMessageSizes calls then if no message of a client's batch exceeds the topic's limit.
+func (g *Gateway) checkMessageSizes(rq *request, v batch.View, t *model.Topic, then func()) {
+	limit := maxMessage(t)
+	if v.FitsSizeLimit(limit) {
+		then()
+		return
+	}
+	var err *model.Error
+	unpack := g.cfg.Unpack
+	g.node.Submit(&work.Job{
+		Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: v.ExpandedSize(), Canceled: rq.ended,
+		Inline: v.Compression() == batch.None && len(v) <= work.InlineBytes,
+		Run:    func() { err = v.CheckSizes("batch", limit, unpack) },
+		Done: func() {
+			if err != nil {
+				g.reply(rq, nil, err)
+				return
+			}
+			then()
+		},
+	})
+}
+
 func checkMessages(messages []batch.Message, maxBytes int) *model.Error {
 	total := 0
 	for i := range messages {

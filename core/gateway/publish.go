@@ -225,19 +225,18 @@ func (g *Gateway) publishBatch(rq *request, c *call.PublishBatch) {
 			g.reply(rq, nil, err)
 			return
 		}
-		for i := range int(v.Count()) {
-			if _, n := v.Entry(i); int(n)-batch.Overhead > maxMessage(t) {
-				g.reply(rq, nil, model.Invalid(fmt.Sprintf("batch.messages[%d]", i),
-					"has %d bytes; this topic allows at most %d", int(n)-batch.Overhead, maxMessage(t)))
-				return
-			}
+		if err := c.Needs.Check(g.h.Catalog()); err != nil {
+			g.reply(rq, nil, model.Invalid("batch", "cannot be stored: %s", err.Message))
+			return
 		}
 		appendBatch := func() {
 			askFor(g, rq, t.Partitions[c.Partition], &call.Append{Batch: v, Start: c.Start}, func(a *call.Appended) {
 				g.reply(rq, &call.PublishBatchResult{Base: a.Base, AppendTime: a.AppendTime, Duplicate: a.Duplicate}, nil)
 			})
 		}
-		g.checkBatchKeys(rq, v, t, func() { g.verify(rq, c, t, appendBatch) })
+		g.checkMessageSizes(rq, v, t, func() {
+			g.checkBatchKeys(rq, v, t, func() { g.verify(rq, c, t, appendBatch) })
+		})
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -71,6 +72,8 @@ type Batch struct {
 	// Oldest says that the producer has the outcome of all its earlier batches; see Position.Rewinds. A partition
 	// that has forgotten the producer then accepts any sequence, as in Kafka.
 	Oldest bool
+	// Extended says that a message has a form that nodes before cluster version 4 would not convert back.
+	Extended bool
 }
 
 // Errorf returns an Error.
@@ -134,6 +137,7 @@ func DecodeBatch(data []byte, decompress Decompress) (*Batch, *Error) {
 	if len(d.rest) > 0 {
 		return nil, Errorf(InvalidRecord, "%d bytes follow the batch's last record", len(d.rest))
 	}
+	b.Extended = d.extended
 	return b, nil
 }
 
@@ -178,8 +182,12 @@ func (b *Batch) Publish(topic string, partition model.Partition, c batch.Compres
 	if cap(v) > 2*len(v) { // the log would keep the room for the uncompressed records
 		v = v.Clone()
 	}
-	return &call.PublishBatch{Topic: topic, Partition: partition, Batch: v, Verified: true, Start: b.Oldest,
+	publish := &call.PublishBatch{Topic: topic, Partition: partition, Batch: v, Verified: true, Start: b.Oldest,
 		Times: batch.TimesOf(b.Messages)}
+	if b.Extended {
+		publish.Needs = compat.Feature{Name: "a record with more than 32 KiB of key or encoded headers", Since: compat.V4}
+	}
+	return publish
 }
 
 // Append appends b, which needs at least one message, as an uncompressed Kafka batch. Messages

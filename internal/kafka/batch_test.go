@@ -3,7 +3,6 @@ package kafka
 import (
 	"bytes"
 	"fmt"
-	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafkatest"
 )
@@ -22,8 +22,9 @@ var noProducer = kmsg.RecordBatch{ProducerID: -1}
 // roundTrip stores an accepted batch, and compares what kmsg decodes before and after.
 func roundTrip(t rapid.TB, data []byte, b *Batch) {
 	for _, m := range b.Messages {
-		if err := m.Check("message", math.MaxInt32); err != nil || len(m.Attributes) > model.MaxAttributes {
-			t.Fatalf("native clients could not publish this message: %v", err)
+		// Kafka's default limit is 12 bytes higher than Tapedeck's.
+		if err := m.Check("message", len(data)-12); err != nil {
+			t.Fatalf("a topic that Kafka's limit allows this batch for refuses it: %v", err)
 		}
 	}
 	stored, err := batch.Parse(b.Publish("t", 0, batch.None, nil).Batch)
@@ -64,6 +65,38 @@ func TestRecordsRoundTrip(t *testing.T) {
 	})
 }
 
+func TestLargeRecordsRoundTripWithinTheLimit(t *testing.T) {
+	const fillsAPart = (maxAttributeValueBytes - len("bytes:YQ:")) * 3 / 4
+	records := kafkatest.LargeRecords()
+	for size := fillsAPart - 8; size < fillsAPart+8; size++ {
+		h := kmsg.Header{Key: "a", Value: bytes.Repeat([]byte{0xff}, size)}
+		long := kmsg.Header{Key: "a", Value: make([]byte, 2*size)}
+		records = append(records, kmsg.Record{Headers: []kmsg.Header{h, long, h}})
+	}
+	for _, count := range []int{maxUnlistedHeaders, maxUnlistedHeaders + 1, model.MaxAttributes} {
+		sorted := kmsg.Record{Value: []byte{}, TimestampDelta64: 1}
+		for i := range count {
+			sorted.Headers = append(sorted.Headers, kmsg.Header{Key: string(rune('0' + i)), Value: []byte{}})
+		}
+		records = append(records, sorted)
+	}
+	for i, r := range records {
+		data := kafkatest.Batch(noProducer, nil, r)
+		b, err := DecodeBatch(data, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		roundTrip(t, data, b)
+		if b.Messages[0].Check("message", (len(data)-headerBytes)*3/4) == nil {
+			t.Errorf("record %d passes a limit that it exceeds", i)
+		}
+		isLarge := len(data) > maxAttributeValueBytes
+		if needs := b.Publish("t", 0, batch.None, nil).Needs; (needs.Since == compat.V4) != isLarge {
+			t.Errorf("record %d of %d bytes needs %+v", i, len(data), needs)
+		}
+	}
+}
+
 func FuzzDecodeBatch(f *testing.F) {
 	f.Add(kafkatest.Plain("a", ""))
 	f.Add(kafkatest.Batch(noProducer, nil, kmsg.Record{Key: []byte{}, Headers: []kmsg.Header{{Key: "b"}, {Key: "a"}}}))
@@ -80,12 +113,14 @@ func FuzzDecodeBatch(f *testing.F) {
 
 // Any native publisher can set the reserved attribute.
 func FuzzExtras(f *testing.F) {
-	for _, extras := range []string{"tombstone", "empty-key", "attr:YQ,attr:YQ", "time:x", "bytes:YQ:!", "null:YQ,"} {
+	for _, extras := range []string{"tombstone", "empty-key", "attr:YQ,attr:YQ", "time:x", "bytes:YQ:!", "null:YQ,",
+		"parts:0", "parts:1", "parts:-1", "parts:1,parts:1"} {
 		f.Add(extras)
 	}
 	f.Fuzz(func(t *testing.T, extras string) {
 		b := Batch{Messages: []batch.Message{{Key: []byte("k"), Payload: []byte("v"),
-			Attributes: []batch.Attribute{{Name: "a", Value: "1"}, {Name: ExtrasAttribute, Value: extras}}}}}
+			Attributes: []batch.Attribute{{Name: "a", Value: "1"}, {Name: ExtrasAttribute, Value: extras},
+				{Name: partPrefix + "1", Value: extras}}}}}
 		records, err := kafkatest.Records(b.Append(nil, 0))
 		kept := func(h kmsg.Header) bool { return h.Key == "a" && string(h.Value) == "1" }
 		if err != nil || string(records[0].Key)+string(records[0].Value) != "kv" ||
@@ -113,6 +148,20 @@ func TestStoredForm(t *testing.T) {
 	}
 }
 
+func TestStoredParts(t *testing.T) {
+	r := kmsg.Record{TimestampDelta64: 1, Headers: []kmsg.Header{{Key: "b"}, {Key: "a", Value: make([]byte, 40_000)}}}
+	b, _ := DecodeBatch(kafkatest.Batch(noProducer, nil, r), nil)
+	var got []string
+	for _, a := range b.Messages[0].Attributes {
+		got = append(got, fmt.Sprintf("%s=%.17s/%d", a.Name, a.Value, len(a.Value)))
+	}
+	want := []string{"tapedeck.kafka.1=null:Yg/7", "tapedeck.kafka.2=bytes:YQ:AAAAAAAA/32768",
+		"tapedeck.kafka.3=more:AAAAAAAAAAAA/20580", "tapedeck.kafka=tombstone,parts:3/17"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestInvalidBatches(t *testing.T) {
 	set := func(at int, value byte) []byte {
 		data := kafkatest.Plain("a")
@@ -134,9 +183,7 @@ func TestInvalidBatches(t *testing.T) {
 		"transactional":  {kafkatest.Seal(set(atAttributes+1, 0x10)), InvalidRecord},
 		"unknown codec":  {kafkatest.Seal(set(atAttributes+1, 5)), UnsupportedCompressionType},
 		"named producer": {kafkatest.Batch(kmsg.RecordBatch{ProducerID: 1}, nil, kmsg.Record{}), InvalidProducerIDMapping},
-		"long key":       {one(kmsg.Record{Key: make([]byte, model.MaxKeyBytes+1)}), MessageTooLarge},
-		"many headers":   {one(kmsg.Record{Headers: make([]kmsg.Header, maxRecordHeaders+1)}), MessageTooLarge},
-		"long header":    {one(kmsg.Record{Headers: []kmsg.Header{{Value: make([]byte, 1<<15)}}}), MessageTooLarge},
+		"many headers":   {one(kmsg.Record{Headers: make([]kmsg.Header, maxBatchHeaders+1)}), MessageTooLarge},
 	} {
 		if _, err := DecodeBatch(c.data, nil); err == nil || err.Code != c.want {
 			t.Errorf("%s: got %+v, want code %d", name, err, c.want)

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"bytes"
 	"encoding/base64"
 	"math"
 	"slices"
@@ -22,9 +23,22 @@ import (
 //	attr:NAME     the next header is the attribute with this name
 //	bytes:NAME:V  the next header has this name and value
 //	null:NAME     the next header has this name and a null value
+//	parts:N       the items continue in the attributes tapedeck.kafka.1 to tapedeck.kafka.N
 //
 // NAME and V are unpadded URL-safe base64. Attributes that no item names follow the listed headers.
-const ExtrasAttribute = "tapedeck.kafka"
+//
+// parts exists from cluster version 4 on. It is the last item, and the parts have all items for headers. A part
+// that continues the last item of the previous one starts with "more:". A record with a long key also has parts,
+// if only 0, because that exempts its message from the limit on keys. batch.Message.Check knows these items too.
+const ExtrasAttribute = batch.TombstoneAttribute
+
+const (
+	partPrefix   = ExtrasAttribute + "."
+	continuation = "more:"
+	// maxUnlistedHeaders is the most headers that a message without extras has. An attribute takes two bytes
+	// more than a header, and more than these would outweigh the framing that counts toward Kafka's size limit.
+	maxUnlistedHeaders = 28
+)
 
 // The limits of batch.Message.Check.
 const (
@@ -36,8 +50,6 @@ const millisecond = int64(time.Millisecond)
 
 var base64URL = base64.RawURLEncoding
 
-func encodeText(s string) string { return base64URL.EncodeToString([]byte(s)) }
-
 // Millis converts a time to a Kafka timestamp.
 func Millis(t model.Wall) int64 { return int64(t) / millisecond }
 
@@ -46,21 +58,27 @@ func Wall(millis int64) model.Wall {
 	return model.Wall(min(millis, math.MaxInt64/millisecond) * millisecond)
 }
 
+// IsExtrasPart reports whether an attribute has the name of a part of ExtrasAttribute.
+func IsExtrasPart(name string) bool { return strings.HasPrefix(name, partPrefix) }
+
 // fitsAttribute reports whether a header can be added to a message's attributes.
 func (h header) fitsAttribute(attributes []batch.Attribute) bool {
-	return !h.null && h.name != "" && h.name != ExtrasAttribute && len(attributes) < model.MaxAttributes-1 &&
-		len(h.name) <= maxAttributeNameBytes && len(h.value) <= maxAttributeValueBytes &&
-		utf8.ValidString(h.name) && utf8.ValidString(h.value) && indexOf(attributes, h.name) < 0
+	hasRoom := len(attributes) < model.MaxAttributes-1
+	isShort := len(h.name) <= maxAttributeNameBytes && len(h.value) <= maxAttributeValueBytes
+	if !hasRoom || !isShort || len(h.name) == 0 || h.value == nil {
+		return false
+	}
+	isReserved := string(h.name) == ExtrasAttribute || bytes.HasPrefix(h.name, []byte(partPrefix))
+	hasSameName := func(a batch.Attribute) bool { return a.Name == string(h.name) }
+	return !isReserved && utf8.Valid(h.name) && utf8.Valid(h.value) && !slices.ContainsFunc(attributes, hasSameName)
 }
 
 func indexOf(attributes []batch.Attribute, name string) int {
 	return slices.IndexFunc(attributes, func(a batch.Attribute) bool { return a.Name == name })
 }
 
-func (r *record) toMessage(m *batch.Message) *Error {
-	if len(r.key) > model.MaxKeyBytes {
-		return Errorf(MessageTooLarge, "the key has %d bytes; at most %d are allowed", len(r.key), model.MaxKeyBytes)
-	}
+// toMessage reports whether the message has parts.
+func (r *record) toMessage(m *batch.Message) (extended bool) {
 	*m = batch.Message{Key: r.key, Payload: r.value}
 	var extras []string
 	if r.value == nil {
@@ -74,46 +92,108 @@ func (r *record) toMessage(m *batch.Message) *Error {
 	} else {
 		extras = append(extras, "time:"+strconv.FormatInt(r.timestamp, 10))
 	}
-	if extras = r.convertHeaders(m, extras); len(extras) == 0 {
-		return nil
+	var list []byte
+	if complete := r.convertHeaders(m); !complete {
+		list = r.listHeaders(m.Attributes)
 	}
-	value := strings.Join(extras, ",")
-	if len(value) > maxAttributeValueBytes {
-		return Errorf(MessageTooLarge, "the binary, repeated and long headers take %d bytes when encoded; "+
-			"at most %d are allowed", len(value), maxAttributeValueBytes)
+	size := len(list)
+	for _, item := range extras {
+		size += len(item) + 1
 	}
-	m.Attributes = append(m.Attributes, batch.Attribute{Name: ExtrasAttribute, Value: value})
-	return nil
+	extended = size > maxAttributeValueBytes || len(r.key) > model.MaxKeyBytes
+	if extended {
+		parts := splitList(list)
+		m.Attributes = append(m.Attributes, parts...)
+		list = []byte("parts:" + strconv.Itoa(len(parts)))
+	}
+	if len(list) > 0 {
+		extras = append(extras, string(list))
+	}
+	if len(extras) > 0 {
+		m.Attributes = append(m.Attributes, batch.Attribute{Name: ExtrasAttribute, Value: strings.Join(extras, ",")})
+	}
+	return extended
 }
 
-// convertHeaders sets the attributes, and lists the headers in extras unless the attributes tell everything.
-func (r *record) convertHeaders(m *batch.Message, extras []string) []string {
-	sorted := true
-	for i, h := range r.headers {
+// convertHeaders sets the attributes, and reports whether they tell everything about the headers.
+func (r *record) convertHeaders(m *batch.Message) (complete bool) {
+	for h := range r.headers() {
 		if h.fitsAttribute(m.Attributes) {
-			m.Attributes = append(m.Attributes, batch.Attribute{Name: h.name, Value: h.value})
+			m.Attributes = append(m.Attributes, batch.Attribute{Name: string(h.name), Value: string(h.value)})
 		}
-		sorted = sorted && (i == 0 || r.headers[i-1].name < h.name)
 	}
-	if sorted && len(m.Attributes) == len(r.headers) {
-		return extras
-	}
-	rest := m.Attributes
-	for _, h := range r.headers {
+	hasAll := len(m.Attributes) == r.headerCount && r.headerCount <= maxUnlistedHeaders
+	return hasAll && slices.IsSortedFunc(m.Attributes, byName)
+}
+
+func byName(a, b batch.Attribute) int { return strings.Compare(a.Name, b.Name) }
+
+// listHeaders returns an item for each header. The attributes are in the order of their headers.
+func (r *record) listHeaders(attributes []batch.Attribute) []byte {
+	const framingBytes = len(",bytes::") + 2 // each base64 field is rounded up
+	list := make([]byte, 0, base64URL.EncodedLen(len(r.encodedHeaders))+framingBytes*r.headerCount)
+	for h := range r.headers() {
+		isNextAttribute := len(attributes) > 0 &&
+			attributes[0].Name == string(h.name) && attributes[0].Value == string(h.value)
 		switch {
-		case h.null:
-			extras = append(extras, "null:"+encodeText(h.name))
-		case len(rest) > 0 && rest[0] == batch.Attribute{Name: h.name, Value: h.value}:
-			extras, rest = append(extras, "attr:"+encodeText(h.name)), rest[1:]
+		case h.value == nil:
+			list = base64URL.AppendEncode(append(list, ",null:"...), h.name)
+		case isNextAttribute:
+			list = base64URL.AppendEncode(append(list, ",attr:"...), h.name)
+			attributes = attributes[1:]
 		default:
-			extras = append(extras, "bytes:"+encodeText(h.name)+":"+encodeText(h.value))
+			list = base64URL.AppendEncode(append(list, ",bytes:"...), h.name)
+			list = base64URL.AppendEncode(append(list, ':'), h.value)
 		}
 	}
-	return extras
+	return list[1:]
+}
+
+// splitList returns the parts that hold a list of items. It cuts between items where it can, so only a long
+// header is continued.
+func splitList(list []byte) (parts []batch.Attribute) {
+	for prefix := ""; len(list) > 0; {
+		end := min(len(list), maxAttributeValueBytes-len(prefix))
+		value, rest, next := list[:end], list[end:], continuation
+		if comma := bytes.LastIndexByte(value, ','); len(rest) > 0 && comma >= 0 {
+			value, rest, next = list[:comma], list[comma+1:], ""
+		}
+		name := partPrefix + strconv.Itoa(len(parts)+1)
+		parts = append(parts, batch.Attribute{Name: name, Value: prefix + string(value)})
+		list, prefix = rest, next
+	}
+	return parts
+}
+
+// joinParts is the inverse of splitList. It also returns the attributes that are not parts.
+func joinParts(count int, attributes []batch.Attribute) (list string, rest []batch.Attribute, ok bool) {
+	// The search for named attributes takes quadratic time, and only a forged message has this many.
+	const maxOthers = 2 * model.MaxLargeAttributes
+	if count < 0 || count > len(attributes) || len(attributes)-count > maxOthers {
+		return "", nil, false
+	}
+	pieces := make([]string, 2*count) // each part follows its separator
+	for _, a := range attributes {
+		suffix, isPart := strings.CutPrefix(a.Name, partPrefix)
+		if !isPart {
+			rest = append(rest, a)
+			continue
+		}
+		n, _ := strconv.Atoi(suffix)
+		if n < 1 || n > count {
+			return "", nil, false
+		}
+		value, continues := strings.CutPrefix(a.Value, continuation)
+		if !continues && n > 1 {
+			pieces[2*n-2] = ","
+		}
+		pieces[2*n-1] = value
+	}
+	return strings.Join(pieces, ""), rest, len(rest)+count == len(attributes)
 }
 
 func (r *record) fromMessage(m *batch.Message, appendTime model.Wall) {
-	plain := record{value: m.Payload, timestamp: Millis(m.EventTime), headers: r.headers[:0]}
+	plain := record{value: m.Payload, timestamp: Millis(m.EventTime), encodedHeaders: r.encodedHeaders[:0]}
 	if len(m.Key) > 0 {
 		plain.key = m.Key
 	}
@@ -133,27 +213,31 @@ func (r *record) fromMessage(m *batch.Message, appendTime model.Wall) {
 		}
 	}
 	for _, a := range rest {
-		r.headers = append(r.headers, header{name: a.Name, value: a.Value})
+		addHeader(r, a.Name, a.Value, false)
 	}
 }
 
 // applyExtras returns the attributes that extras does not name. It never hides a key or a payload.
 func (r *record) applyExtras(extras string, attributes []batch.Attribute) (rest []batch.Attribute, ok bool) {
+	hasParts := false
 	for item := range strings.SplitSeq(extras, ",") {
 		kind, argument, _ := strings.Cut(item, ":")
-		switch kind {
-		case "tombstone":
+		switch {
+		case hasParts:
+			ok = false
+		case kind == "tombstone":
 			ok, r.value = len(r.value) == 0, nil
-		case "empty-key":
+		case kind == "empty-key":
 			ok, r.key = len(r.key) == 0, []byte{}
-		case "time":
+		case kind == "time":
 			var err error
 			r.timestamp, err = strconv.ParseInt(argument, 10, 64)
 			ok = err == nil
-		case "attr", "bytes", "null":
-			attributes, ok = r.addHeader(kind, argument, attributes)
+		case kind == "parts":
+			hasParts = true
+			attributes, ok = r.applyParts(argument, attributes)
 		default:
-			ok = false
+			attributes, ok = r.applyHeader(item, attributes)
 		}
 		if !ok {
 			return nil, false
@@ -162,22 +246,40 @@ func (r *record) applyExtras(extras string, attributes []batch.Attribute) (rest 
 	return attributes, true
 }
 
-func (r *record) addHeader(kind, argument string, attributes []batch.Attribute) (rest []batch.Attribute, ok bool) {
+func (r *record) applyParts(argument string, attributes []batch.Attribute) (rest []batch.Attribute, ok bool) {
+	count, err := strconv.Atoi(argument)
+	list, rest, ok := joinParts(count, attributes)
+	if err != nil || !ok {
+		return nil, false
+	}
+	if count == 0 {
+		return rest, true
+	}
+	for item := range strings.SplitSeq(list, ",") {
+		if rest, ok = r.applyHeader(item, rest); !ok {
+			return nil, false
+		}
+	}
+	return rest, true
+}
+
+func (r *record) applyHeader(item string, attributes []batch.Attribute) (rest []batch.Attribute, ok bool) {
+	kind, argument, _ := strings.Cut(item, ":")
 	encodedName, encodedValue, _ := strings.Cut(argument, ":")
 	name, nameErr := base64URL.DecodeString(encodedName)
 	value, valueErr := base64URL.DecodeString(encodedValue)
-	h := header{name: string(name), null: kind == "null"}
 	switch kind {
-	case "bytes":
-		h.value = string(value)
+	case "bytes", "null":
+		addHeader(r, name, value, kind == "null")
 	case "attr":
-		i := indexOf(attributes, h.name)
+		i := indexOf(attributes, string(name))
 		if i < 0 {
 			return nil, false
 		}
-		h.value = attributes[i].Value
+		addHeader(r, attributes[i].Name, attributes[i].Value, false)
 		attributes = slices.Delete(attributes, i, i+1)
+	default:
+		return nil, false
 	}
-	r.headers = append(r.headers, h)
 	return attributes, nameErr == nil && valueErr == nil
 }

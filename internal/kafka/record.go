@@ -2,24 +2,38 @@ package kafka
 
 import (
 	"encoding/binary"
+	"iter"
 	"math/bits"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 )
 
-// maxRecordHeaders bounds the work per record. More would not fit into the attributes.
-const maxRecordHeaders = 1024
-
 // record is a Kafka record. A nil key or value is null.
 type record struct {
 	key, value []byte
 	timestamp  int64 // milliseconds
-	headers    []header
+	// A record can have a million headers, so they stay in Kafka's encoding.
+	encodedHeaders []byte
+	headerCount    int
 }
 
-type header struct {
-	name, value string
-	null        bool
+// header has a nil value if that is null.
+type header struct{ name, value []byte }
+
+func (r *record) headers() iter.Seq[header] {
+	return func(yield func(header) bool) {
+		d := recordDecoder{rest: r.encodedHeaders}
+		for range r.headerCount {
+			if !yield(d.header()) {
+				return
+			}
+		}
+	}
+}
+
+func addHeader[T string | []byte](r *record, name, value T, null bool) {
+	r.encodedHeaders = appendField(appendField(r.encodedHeaders, name, false), value, null)
+	r.headerCount++
 }
 
 // recordDecoder reads the records of one batch.
@@ -28,7 +42,7 @@ type recordDecoder struct {
 	baseTimestamp int64
 	headerCount   int // of all records so far
 	malformed     bool
-	record        record // reused
+	extended      bool // see Batch.Extended
 }
 
 func (d *recordDecoder) varint() int64 {
@@ -51,8 +65,15 @@ func (d *recordDecoder) take(n int64) []byte {
 	return field
 }
 
+func (d *recordDecoder) header() header {
+	name := d.take(d.varint())
+	d.malformed = d.malformed || name == nil
+	return header{name, d.take(d.varint())}
+}
+
 func (d *recordDecoder) next(index int, m *batch.Message) *Error {
-	r, length := &d.record, d.varint()
+	var r record
+	length := d.varint()
 	end := int64(len(d.rest)) - length
 	d.take(1) // attributes, which Kafka does not use
 	r.timestamp = d.baseTimestamp + d.varint()
@@ -60,38 +81,33 @@ func (d *recordDecoder) next(index int, m *batch.Message) *Error {
 	r.key = d.take(d.varint())
 	r.value = d.take(d.varint())
 	count := d.varint()
-	if d.headerCount += int(count); count > maxRecordHeaders || d.headerCount > maxBatchHeaders {
-		return Errorf(MessageTooLarge, "too many headers; the limits are %d per record and %d per batch",
-			maxRecordHeaders, maxBatchHeaders)
-	}
-	r.headers = r.headers[:0]
+	headers := d.rest
 	for i := int64(0); i < count && !d.malformed; i++ {
-		name := d.take(d.varint())
-		value := d.take(d.varint())
-		d.malformed = d.malformed || name == nil
-		r.headers = append(r.headers, header{string(name), string(value), value == nil})
+		d.header()
 	}
 	if d.malformed || count < 0 || offsetDelta != int64(index) || end != int64(len(d.rest)) {
 		return Errorf(InvalidRecord, "the encoding is invalid")
 	}
-	return r.toMessage(m)
+	r.encodedHeaders, r.headerCount = headers[:len(headers)-len(d.rest)], int(count)
+	d.headerCount += r.headerCount
+	if d.headerCount > maxBatchHeaders {
+		return Errorf(MessageTooLarge, "the batch has more than %d headers", maxBatchHeaders)
+	}
+	if r.toMessage(m) {
+		d.extended = true
+	}
+	return nil
 }
 
 func (r *record) append(dst []byte, index int, baseTimestamp int64) []byte {
 	delta := r.timestamp - baseTimestamp
 	length := 1 + varintSize(delta) + varintSize(int64(index)) + fieldSize(len(r.key)) + fieldSize(len(r.value)) +
-		varintSize(int64(len(r.headers)))
-	for _, h := range r.headers {
-		length += fieldSize(len(h.name)) + fieldSize(len(h.value))
-	}
+		varintSize(int64(r.headerCount)) + len(r.encodedHeaders)
 	dst = append(binary.AppendVarint(dst, int64(length)), 0)
 	dst = binary.AppendVarint(binary.AppendVarint(dst, delta), int64(index))
 	dst = appendField(appendField(dst, r.key, r.key == nil), r.value, r.value == nil)
-	dst = binary.AppendVarint(dst, int64(len(r.headers)))
-	for _, h := range r.headers {
-		dst = appendField(appendField(dst, h.name, false), h.value, h.null)
-	}
-	return dst
+	dst = binary.AppendVarint(dst, int64(r.headerCount))
+	return append(dst, r.encodedHeaders...)
 }
 
 func appendField[T string | []byte](dst []byte, field T, null bool) []byte {

@@ -3,11 +3,13 @@
 package kafkatest
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -102,6 +104,19 @@ func Plain(values ...string) []byte {
 		records[i].Value = []byte(v)
 	}
 	return Batch(kmsg.RecordBatch{ProducerID: -1, FirstTimestamp: 1}, nil, records...)
+}
+
+// LargeRecords returns records with a key that exceed the limits of native messages, but not Kafka's default limit.
+func LargeRecords() []kmsg.Record {
+	key := []byte("key")
+	trace := kmsg.Header{Key: "kafka_exception-stacktrace", Value: bytes.Repeat([]byte("\tat a.b(C.java)\n"), 2500)}
+	binaryHeader := kmsg.Header{Key: "\xff", Value: bytes.Repeat([]byte{0xff}, 1_000_000)}
+	return []kmsg.Record{
+		{Key: key, Value: []byte("v"), TimestampDelta64: 1, Headers: []kmsg.Header{trace, {Key: "a", Value: key}, trace}},
+		{Key: bytes.Repeat(key, 20_000), Value: []byte("v"), TimestampDelta64: 1},
+		{Key: []byte("binary"), TimestampDelta64: -1, Headers: []kmsg.Header{binaryHeader}},
+		{Key: []byte("many"), Headers: slices.Repeat([]kmsg.Header{{Value: []byte{}}}, 150_000)},
+	}
 }
 
 // Record is a record with its absolute offset and timestamp.

@@ -53,6 +53,7 @@ var notDrawn = map[string]string{
 	"ChangePolicy.Change.Quota": "the access contract", "ChangePolicy.Change.Token.": "the policy contract",
 	"CreateTopic.Known": "the gateway", "ChangePolicy.Change.Known": "the gateway", "WithOptions.Token": "the gateway",
 	"Schedule.Messages[].ID":                      "only a listing sets it",
+	"PublishBatch.Needs":                          "the tests of the Kafka listener",
 	"Pull.Ahead":                                  "the consumers of the client library",
 	"WithOptions.Options.Alias":                   "subscriptions are created by their own call",
 	"CreateSubscriptionCall.Options.RemoveLabels": "the labels contract",

@@ -24,6 +24,10 @@ const (
 	xerialHeaderBytes = 16
 )
 
+// maxZstdWindow is the largest window that the reference library can write. Streams declare up to 128 MiB at the
+// highest level, however short they are. The window takes no memory here, because the output buffer serves as it.
+const maxZstdWindow = 1 << 31
+
 var (
 	errTooLarge   = errors.New("too large")
 	errAboveLimit = kafka.Errorf(kafka.MessageTooLarge, "the batch is larger than expected")
@@ -32,7 +36,7 @@ var (
 // These are not created on first use, because their channels must not belong to a testing/synctest bubble.
 // The constructors fail only for invalid options.
 var (
-	zstdDecoder, _ = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(kafka.MaxBatchBytes), zstd.WithDecoderConcurrency(0),
+	zstdDecoder, _ = zstd.NewReader(nil, zstd.WithDecoderMaxWindow(maxZstdWindow), zstd.WithDecoderConcurrency(0),
 		zstd.WithDecodeAllCapLimit(true))
 	zstdEncoder = newZstdEncoder()
 )
@@ -123,7 +127,12 @@ func decodeSnappy(data []byte, limit int) (raw []byte, err error) {
 		return appendSnappyBlock(nil, data, limit)
 	}
 	s := scanner{rest: data}
-	for s.take(xerialHeaderBytes); len(s.rest) > 0 && err == nil; {
+	for len(s.rest) > 0 && err == nil {
+		startsStream := len(s.rest) >= xerialHeaderBytes && bytes.HasPrefix(s.rest, []byte(xerialMagic))
+		if startsStream { // streams can be concatenated
+			s.take(xerialHeaderBytes)
+			continue
+		}
 		raw, err = appendSnappyBlock(raw, s.take(s.int32()), limit) // a missing block is invalid
 	}
 	return raw, err

@@ -81,6 +81,21 @@ func FuzzTranscode(f *testing.F) {
 	})
 }
 
+func TestFramingsOfOtherLibraries(t *testing.T) {
+	const zstdLevel22 = "\x28\xb5\x2f\xfd\x00\x88" // a stream with a window of 128 MiB
+	raw := []byte("records")
+	twice := func(codec string) []byte { return bytes.Repeat(Codecs[codec].Compress(raw), 2) }
+	for codec, compressed := range map[string][]byte{
+		"zstd":          []byte(zstdLevel22 + "\x71\x00\x00recordsrecords"),
+		"gzip":          twice("gzip"),
+		"framed snappy": twice("framed snappy"),
+	} {
+		if got, err := decompress(Codecs[codec].Type, compressed); string(got) != "recordsrecords" {
+			t.Errorf("%s: got %q, %v", codec, got, err)
+		}
+	}
+}
+
 func TestDecompressionIsBounded(t *testing.T) {
 	large := make([]byte, kafka.MaxBatchBytes+1)
 	for name, c := range Codecs {

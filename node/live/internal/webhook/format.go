@@ -13,6 +13,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/deadletter"
+	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/messageid"
 	"github.com/tapedeck/tapedeck/internal/push"
 )
@@ -91,7 +92,8 @@ var (
 		x-rewrite-`)
 )
 
-// setMetadata omits the attributes that cannot be headers.
+// setMetadata omits the attributes that cannot be headers. It also omits a Kafka record's long key and encoded
+// headers, for which every server would refuse the request.
 func setMetadata(body *googleBody, header http.Header) {
 	set := func(name, value string) {
 		if httpguts.ValidHeaderFieldName(name) && httpguts.ValidHeaderFieldValue(value) {
@@ -101,7 +103,7 @@ func setMetadata(body *googleBody, header http.Header) {
 	m := &body.Message
 	for name, value := range m.Attributes {
 		plain := strings.ReplaceAll(strings.ToLower(name), "_", "-") // some servers treat both alike
-		if !slices.Contains(reservedHeaders, plain) &&
+		if !kafka.IsExtrasPart(name) && !slices.Contains(reservedHeaders, plain) &&
 			!slices.ContainsFunc(reservedPrefixes, func(prefix string) bool { return strings.HasPrefix(plain, prefix) }) {
 			set(name, value)
 		}
@@ -109,7 +111,7 @@ func setMetadata(body *googleBody, header http.Header) {
 	set("X-Goog-Pubsub-Subscription-Name", body.Subscription)
 	set("X-Goog-Pubsub-Message-Id", m.MessageID)
 	set("X-Goog-Pubsub-Publish-Time", m.PublishTime.Format(time.RFC3339Nano))
-	if m.OrderingKey != "" {
+	if m.OrderingKey != "" && len(m.OrderingKey) <= model.MaxKeyBytes {
 		set("X-Goog-Pubsub-Ordering-Key", m.OrderingKey)
 	}
 	if body.DeliveryAttempt > 0 {

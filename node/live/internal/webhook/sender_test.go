@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -194,6 +195,17 @@ func TestJSONBodyIsThePushMessageOfTheAPI(t *testing.T) {
 		got.GetEventTime().GetSeconds())
 	if err != nil || text != "t/s 1 7 2 k hi red 1000000000 2000000000\n" {
 		t.Errorf("got %q, %v", text, err)
+	}
+}
+
+func TestHeadersOmitTheLongPartsOfAKafkaRecord(t *testing.T) {
+	m := &push.Message{Message: batch.Message{Key: bytes.Repeat([]byte("k"), model.MaxKeyBytes+1),
+		Attributes: []batch.Attribute{{Name: "tapedeck.kafka.1", Value: strings.Repeat("A", 1<<15)}}}}
+	var size int
+	measure := func(_ http.ResponseWriter, r *http.Request) { size = len(fmt.Sprint(r.Header)) }
+	newSender(t, model.PushPubSubMetadata, time.Minute, measure).Send(t.Context(), m)
+	if size == 0 || size > 1000 {
+		t.Errorf("the headers have %d bytes", size)
 	}
 }
 

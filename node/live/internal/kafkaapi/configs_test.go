@@ -15,7 +15,8 @@ import (
 	"github.com/tapedeck/tapedeck/internal/kafkatest"
 )
 
-func (c conn) describe(kind kmsg.ConfigResourceType, name string, keys ...string) kmsg.DescribeConfigsResponseResource {
+func (c conn) describeConfigs(kind kmsg.ConfigResourceType, name string, keys ...string,
+) kmsg.DescribeConfigsResponseResource {
 	return call[*kmsg.DescribeConfigsResponse](c, &kmsg.DescribeConfigsRequest{Version: 4,
 		IncludeSynonyms: true, IncludeDocumentation: true,
 		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name, ConfigNames: keys}},
@@ -25,7 +26,7 @@ func (c conn) describe(kind kmsg.ConfigResourceType, name string, keys ...string
 // overrides returns the configs that are not defaults.
 func (c conn) overrides(topic string) string {
 	var all []string
-	for _, config := range c.describe(kmsg.ConfigResourceTypeTopic, topic).Configs {
+	for _, config := range c.describeConfigs(kmsg.ConfigResourceTypeTopic, topic).Configs {
 		if config.Source == kmsg.ConfigSourceDynamicTopicConfig {
 			all = append(all, config.Name+"="+*config.Value)
 		}
@@ -64,7 +65,7 @@ func TestConfigurationReadsBackAsSet(t *testing.T) {
 	c.conn = c.dial("n1")
 	equal(t, "created", c.overrides("u"), all)
 
-	described := c.describe(kmsg.ConfigResourceTypeTopic, "u", "compression.type").Configs[0]
+	described := c.describeConfigs(kmsg.ConfigResourceTypeTopic, "u", "compression.type").Configs[0]
 	equal(t, "documentation", strings.HasPrefix(*described.Documentation, "Has no effect"), true)
 	equal(t, "the default", *described.ConfigSynonyms[1].Value, "producer")
 	native := must(c.native.GetTopic(t.Context(), &tapedeckv1.GetTopicRequest{Topic: "u"}))
@@ -128,7 +129,7 @@ func TestCreationDescribesTheTopic(t *testing.T) {
 
 	answered := 0
 	for _, b := range c.metadata().Brokers {
-		out := c.describe(kmsg.ConfigResourceTypeBroker, fmt.Sprint(b.NodeID), "default.replication.factor")
+		out := c.describeConfigs(kmsg.ConfigResourceTypeBroker, fmt.Sprint(b.NodeID), "default.replication.factor")
 		if out.ErrorCode == 0 {
 			answered++
 			equal(t, "what Debezium reads", *out.Configs[0].Value, "3")

@@ -3,10 +3,8 @@
 package oracle
 
 import (
-	"errors"
 	"fmt"
 	"net"
-	"os"
 	"sync"
 	"time"
 
@@ -22,15 +20,12 @@ type client struct {
 	conn    *kafkatest.Conn
 }
 
-// call returns nil if the broker closes the connection, and an empty response to a Produce with acks=0.
+// call returns nil if the broker closes the connection or stays silent, and an empty response to a Produce with acks=0.
 func (c *client) call(req kmsg.Request) kmsg.Response {
 	if c.conn == nil {
 		c.conn = &kafkatest.Conn{Conn: must(net.Dial("tcp", c.address))}
 	}
 	resp, err := c.exchange(req)
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		panic(fmt.Sprintf("%s did not respond to %s", c.address, show(req)))
-	}
 	if err != nil {
 		c.close()
 		return nil

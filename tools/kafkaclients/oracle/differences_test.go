@@ -64,6 +64,10 @@ var differences = []difference{
 	{subject: "A gap in a producer's sequence numbers", diverges: true, explains: func(m mismatch) bool {
 		return m.at(`^Produce`) && m.ours == code(kerr.NotEnoughReplicas)
 	}},
+	// A replayed or mirrored record can have any timestamp.
+	{subject: "`message.timestamp.type=LogAppendTime`", diverges: true, explains: func(m mismatch) bool {
+		return m.theirs == code(kerr.InvalidTimestamp)
+	}},
 	// Names appear in URLs, tables and permission rules.
 	{subject: "Names", diverges: true, explains: func(m mismatch) bool {
 		hasOddGroup := m.sent(`(Group:|Groups:\[|Key:|Keys:\[|" )("",?|"[^"]*\\n"|"[^"]*ggggg)`) || m.lacks("Group")

@@ -112,6 +112,9 @@ func (s *sequence) begin(l link, req kmsg.Request) pending {
 func (s *sequence) finish(p pending) kmsg.Response {
 	theirs, ours := <-p.theirs, <-p.ours
 	s.history = append(s.history, show(p.req))
+	if _, joins := p.req.(*kmsg.JoinGroupRequest); joins && theirs == nil && ours == nil {
+		s.t.Fatalf("a rebalance did not end:\n%s", strings.Join(s.history, "\n"))
+	}
 	s.judge(p.req, theirs, ours)
 	return theirs
 }

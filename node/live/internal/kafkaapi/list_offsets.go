@@ -1,6 +1,8 @@
 package kafkaapi
 
 import (
+	"cmp"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -37,6 +39,7 @@ func hasTimestamp(version int16, timestamp int64) bool {
 type offsetQuery struct {
 	topicPartition
 	timestamp int64
+	epoch     int32 // the leader epoch that the client knows
 	refusal   kafka.Code
 }
 
@@ -45,7 +48,8 @@ func offsetQueries(req *kmsg.ListOffsetsRequest) (queries []offsetQuery) {
 	index := map[topicPartition]int{}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			q := offsetQuery{topicPartition: topicPartition{t.Topic, p.Partition}, timestamp: p.Timestamp}
+			q := offsetQuery{topicPartition: topicPartition{t.Topic, p.Partition}, timestamp: p.Timestamp,
+				epoch: p.CurrentLeaderEpoch}
 			if i, repeated := index[q.topicPartition]; repeated {
 				queries[i].refusal = kafka.InvalidRequest
 				continue
@@ -132,11 +136,15 @@ func (r *request) listedOffset(q offsetQuery, found call.LocatedPosition) kmsg.L
 	out := kmsg.NewListOffsetsResponseTopicPartition()
 	out.Partition = q.partition
 	denied := found.Err != nil && found.Err.Code == model.PermissionDenied
+	refusal := cmp.Or(q.refusal, kafka.CheckEpoch(q.epoch, found.FoundTopic))
 	switch {
-	case q.refusal != kafka.None && !denied:
-		out.ErrorCode = r.code(q.refusal)
+	case refusal != kafka.None && !denied:
+		out.ErrorCode = r.code(refusal)
 	case found.Err == nil:
 		out.Offset, out.Timestamp = q.answer(found)
+		if out.Offset >= 0 {
+			out.LeaderEpoch = kafka.LeaderEpoch(found.FoundTopic)
+		}
 	case found.Err.Code == model.FailedPrecondition && found.Err.Reason == "":
 		// The lookup needs a cluster upgrade. Clients would take UNSUPPORTED_FOR_MESSAGE_FORMAT for "no such record".
 		out.ErrorCode = r.code(kafka.UnsupportedVersion)

@@ -22,9 +22,13 @@ func (m *importer) checkChunks() {
 	for _, use := range m.chunks {
 		out := &m.report.Partitions[use.row]
 		have := rows[call.RestoredPartition{Topic: model.ChunkTopicName(out.Topic), Partition: out.Partition}]
-		if have == nil || have.Start > use.first || have.End < use.end {
+		switch {
+		case have == nil || have.Start > use.first || have.End < use.end:
 			out.Warning = joinWarnings(out.Warning, fmt.Sprintf("the backup lacks compacted messages, so reads "+
 				"from offset %d fail; delete them with Kafka's DeleteRecords, or restore a later backup", out.Start))
+		case have.Warning != "": // such as a lost object, which leaves the range of positions as it is
+			out.Warning = joinWarnings(out.Warning, fmt.Sprintf("its compacted messages may be incomplete; "+
+				"see the warning for %s/%d", have.Topic, have.Partition))
 		}
 	}
 }

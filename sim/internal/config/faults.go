@@ -82,6 +82,9 @@ type ObjectOptions struct {
 	Disaster time.Duration
 	CopyFor  time.Duration // that copy lists the store and then takes this long; 0: it is atomic
 	FollowUp FollowUp
+	// Lose makes the store lose data objects after the run: up to this many of each partition in the copy for a
+	// further restore, and then one of each partition that has the messages on disk.
+	Lose int
 	// RestoreFaults is the mean time between faults at the operations of a restore; 0: none.
 	RestoreFaults time.Duration
 }

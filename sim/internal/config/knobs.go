@@ -114,6 +114,7 @@ func (o *Options) LoadKnobs() []Knob {
 		numberKnob("rivals", &l.Rivals), numberKnob("payload", &l.Payload), durationKnob("session", &l.Session),
 		numberKnob("restart", &l.Restart), numberKnob("filtered", &l.Filtered), numberKnob("wanted", &l.Wanted),
 		numberKnob("filter", &l.Filter), numberKnob("scattered", &l.Scattered), numberKnob("compressed", &l.Compressed),
+		numberKnob("invalid", &l.Invalid), durationKnob("min_lag", &l.MinLag),
 		numberKnob("pace", &l.Pace), numberKnob("brief", &l.Brief), durationKnob("setup_faults", &l.SetupFaults)}
 }
 
@@ -240,6 +241,6 @@ func (o *Options) objectKnobs() []Knob {
 		numberKnob("interrupt", &b.Interrupt), durationKnob("backup_every", &o.Timing.BackupEvery),
 		numberKnob("page_entries", &l.ObjectPageEntries), numberKnob("block_bytes", &l.ObjectBlockBytes),
 		numberKnob("cache_bytes", &l.ObjectCacheBytes), numberKnob("max_segments", &l.MaxSegments),
-		durationKnob("disaster", &b.Disaster), durationKnob("copy_for", &b.CopyFor),
+		durationKnob("disaster", &b.Disaster), durationKnob("copy_for", &b.CopyFor), numberKnob("lose", &b.Lose),
 		numberKnob("follow_up", &b.FollowUp), durationKnob("restore_faults", &b.RestoreFaults)}
 }

@@ -57,6 +57,22 @@ func drawTopicFeatures(s *random.Stream, o *Options) {
 	if s.IntN(5) == 0 && hasPolicy {
 		l.Secured = random.Pick(s, SecuredByRules, SecuredWithQuotas)
 	}
+	l.Invalid = random.Pick(s, 0, 0, 0, 10)
+	if o.Objects.Latency > 0 {
+		drawWithStore(s, o)
+	}
+}
+
+// drawWithStore adds the conditions in which hidden topics and the object store depend on each other.
+func drawWithStore(s *random.Stream, o *Options) {
+	l := &o.Load
+	hasHiddenTopics := l.Schedulers > 0 || l.Compact > 0
+	if hasHiddenTopics || s.IntN(4) == 0 {
+		o.Objects.Lose = random.Pick(s, 1, 1, 2)
+	}
+	if l.Compact > 0 && o.Objects.LocalRetention > 0 && s.IntN(3) > 0 {
+		l.MinLag = o.Objects.LocalRetention + 4*time.Second // messages are evicted before they are compacted
+	}
 }
 
 func drawScheduling(s *random.Stream, o *Options) {

@@ -1,9 +1,7 @@
 package contract
 
 import (
-	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"math"
 	"slices"
 	"strings"
@@ -12,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/generator"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
@@ -77,20 +76,13 @@ func (c *cluster) invalidTopics() {
 	c.refused(model.Unimplemented, admin(&call.UpdateTopic{Name: "t", Settings: model.TopicSettings{Replicas: 1}}))
 }
 
-var malformedFilters = []string{" ", "\xff", "attributes", "attributes.", "attributes.a", `attributes.a = "x"`,
-	"attributes.a == 1", `attributes.a == "x`, `attributes.a == "\q"`, `attributes.a == "\ud800"`, "attributes[a]",
-	`attributes.a.matches("x")`, `attributes.a in ["x"`, `attributes.a < "x"`, `has(attributes.a.contains("x"))`,
-	"true & true", "true true", `true "x"`, "(true", "true ||", `key == "x"`, "#",
-	strings.Repeat("!", 33) + "true", strings.Repeat("(", 33) + "true" + strings.Repeat(")", 33),
-	"true" + strings.Repeat(" ", 4093)}
-
 func (c *cluster) invalidSubscriptions() {
 	check := func(want any, s settings) {
 		c.refused(want, &call.CreateSubscriptionCall{Topic: "t", Name: "new", Settings: s},
 			admin(&call.UpdateSubscription{Subscription: sub, Settings: s}))
 	}
 	outside := func(least, most time.Duration) time.Duration { return random.Pick(c.rand, least-1, most+1) }
-	for _, text := range malformedFilters {
+	for _, text := range generator.MalformedFilters {
 		err := c.refused("filter", admin(&call.UpdateSubscription{Subscription: sub, Settings: settings{Filter: text}}))
 		c.mentions(err.Message, "at character")
 	}
@@ -134,20 +126,8 @@ func (c *cluster) invalidPublishes() {
 		from(p.ID, p.Epoch, c.messages(1)))
 }
 
-// invalidBatches damages each field that describes a batch's structure, with a valid checksum.
 func (c *cluster) invalidBatches() {
-	const checksum, size, version, flags, count, rawSize = 32, 36, 40, 42, 44, 76
-	const length, body = batch.HeaderSize + 4, batch.HeaderSize + batch.TableEntry
-	valid := batch.Encode(c.messages(1), batch.Options{})
-	for _, at := range []int{size, version, flags, count, rawSize, rawSize + 3, length, body + 8, len(valid) - 2} {
-		b := slices.Clone(valid)
-		b[at] ^= random.Pick[byte](c.rand, 0x10, 0x40)
-		binary.LittleEndian.PutUint32(b[checksum:], crc32.Checksum(b[size:], crc32.MakeTable(crc32.Castagnoli)))
-		c.refused("batch", &call.PublishBatch{Topic: "t", Batch: b})
-	}
-	flipped := slices.Clone(valid)
-	flipped[checksum+c.rand.IntN(len(valid)-checksum)] ^= 1
-	for _, b := range [][]byte{flipped, valid[:c.rand.IntN(len(valid))], slices.Concat(valid, valid)} {
+	for _, b := range generator.MalformedBatches(c.rand, c.messages(1)[0]) {
 		c.refused("batch", &call.PublishBatch{Topic: "t", Batch: b})
 	}
 	c.refused("batch.messages[0]", &call.PublishBatch{Topic: "t",

@@ -149,10 +149,11 @@ func (s *Shrinker) load() {
 			"consumers": &l.Consumers, "raw consumers": &l.Raw, "readers": &l.Readers, "seekers": &l.Seekers,
 			"describers": &l.Describers, "keepers": &l.Keepers, "rivals": &l.Rivals, "visitors": &l.Visitors,
 			"latecomers": &l.Latecomers, "push": &l.Push, "kafka": &l.Kafka, "group members": &l.Group,
-			"schedulers": &l.Schedulers, "compaction": &l.Compact, "redrive": &l.Redrive, "security": &l.Secured}
+			"schedulers": &l.Schedulers, "compaction": &l.Compact, "redrive": &l.Redrive, "security": &l.Secured,
+			"invalid requests": &l.Invalid}
 	}
 	for _, name := range []string{"keepers", "visitors", "latecomers", "push", "kafka", "group members",
-		"schedulers", "compaction", "redrive", "security",
+		"schedulers", "compaction", "redrive", "security", "invalid requests",
 		"seekers", "describers", "readers", "rivals", "raw consumers", "plain producers",
 		"consumers", "subscriptions", "producers"} {
 		for _, n := range []int{0, 1} {

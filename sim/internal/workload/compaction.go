@@ -44,6 +44,9 @@ func (r *Runner) startCompaction() {
 	r.compaction = k
 	k.cleanup = model.Cleanup{Policy: model.CleanupCompact, MaxLag: 3 * time.Second,
 		MinLag: random.Pick(k.rand, 0, 0, 2*time.Second)}
+	if lag := o.Load.MinLag; lag > 0 {
+		k.cleanup.MinLag, k.cleanup.MaxLag = lag, lag+2*time.Second
+	}
 	if r.retains() {
 		k.cleanup.Policy = model.CleanupCompactDelete
 	}
@@ -104,7 +107,46 @@ func (r *Runner) awaitCompacted() string {
 	return stuck
 }
 
+// compactUnderWrites requires that the first partition's messages are compacted while newer ones keep arriving,
+// which are too young for it.
+func (r *Runner) compactUnderWrites() string {
+	k := r.compaction
+	if k == nil || r.World.Opts.Load.MinLag == 0 || !r.hasVersion3() || !r.World.ClocksAgree() {
+		return ""
+	}
+	writer := r.NewClient("steady writer")
+	written, due := 0, model.Offset(math.MaxUint64)
+	over := false
+	var write func()
+	write = func() {
+		if over {
+			return
+		}
+		written++
+		m := r.value(writer, written)
+		m.Key = r.keyIn(k.topic, 0, "steady")
+		q := &call.Publish{Topic: k.topic, HasPartition: true, Messages: []batch.Message{m}}
+		writer.Ask(q, 3*time.Second, func(result call.ClientResult, err *model.Error) {
+			if err == nil && result.(*call.PublishResult).Results[0].Err == nil {
+				due = min(due, result.(*call.PublishResult).Results[0].Offset)
+			}
+			writer.later(500*time.Millisecond, write)
+		})
+	}
+	write()
+	stuck := r.Eventually(r.World.Opts.Liveness, func() string { return k.backlogBelow(1, due) })
+	over = true
+	return stuck
+}
+
 func (k *compactionLoad) backlog() string {
+	why := k.backlogBelow(math.MaxInt, math.MaxUint64)
+	k.complete = why == ""
+	return why
+}
+
+// backlogBelow names one of the first partitions that has messages to compact below an offset.
+func (k *compactionLoad) backlogBelow(partitions int, due model.Offset) string {
 	catalog, why := k.run.World.Catalog()
 	if why != "" {
 		return why
@@ -115,18 +157,17 @@ func (k *compactionLoad) backlog() string {
 		k.setPolicy(true)
 		return "compaction: the policy is not set"
 	}
-	for p, g := range t.Partitions {
+	for p, g := range t.Partitions[:min(partitions, len(t.Partitions))] {
 		leader := k.run.World.LeaderOf(g)
 		if leader == nil {
 			return fmt.Sprintf("compaction: %s/%d has no leader", t.Name, p)
 		}
 		log := leader.Host.Shard().Replica(g).Machine().(*partition.Machine)
-		if end := max(log.CompactedEnd(), log.ReadStart()); end < log.Next() {
-			return fmt.Sprintf("compaction: %s/%d ends at %d, and is compacted up to %d%s",
-				t.Name, p, log.Next(), end, compactionProgress(leader))
+		if end := max(log.CompactedEnd(), log.ReadStart()); end < min(due, log.Next()) {
+			return fmt.Sprintf("compaction: %s/%d is compacted up to %d instead of %d%s",
+				t.Name, p, end, min(due, log.Next()), compactionProgress(leader))
 		}
 	}
-	k.complete = true
 	return ""
 }
 

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -53,7 +54,7 @@ func (r *Runner) startRedrives() {
 			q.MaxMessages = random.Pick[uint32](c.rand, 0, 1, 3)
 			c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
 				if err == nil {
-					l.checkResult(result.(*call.RedriveResult))
+					l.checkResult(q, result.(*call.RedriveResult))
 				}
 			})
 		})
@@ -64,10 +65,14 @@ func (l *redriveLoad) request(topic string, p model.Partition) *call.Redrive {
 	return &call.Redrive{Topic: topic, Partition: p, OnlyFailed: l.onlyFailed}
 }
 
-func (l *redriveLoad) checkResult(result *call.RedriveResult) {
+func (l *redriveLoad) checkResult(q *call.Redrive, result *call.RedriveResult) {
 	l.run.checkVersion3("a redrive")
 	if result.Redriven > 0 {
 		l.run.probe(probeRedriven)
+	}
+	const defaultLimit = 1000
+	if limit := cmp.Or(q.MaxMessages, defaultLimit); result.Redriven > limit {
+		l.run.World.Violate(redriveRepublishes, "%d letters answer a request for %d", result.Redriven, limit)
 	}
 	if len(result.Skipped) > 0 {
 		l.run.World.Violate(redriveRepublishes, "a valid letter was skipped: %+v", result.Skipped[0])
@@ -131,7 +136,7 @@ func (l *redriveLoad) redriveNewest(c *Client, topic string) string {
 func (l *redriveLoad) redriveAll(c *Client, q *call.Redrive) string {
 	for passed := true; passed && l.run.World.Broken == nil; {
 		done := l.run.must(c, q, func(result call.ClientResult) {
-			l.checkResult(result.(*call.RedriveResult))
+			l.checkResult(q, result.(*call.RedriveResult))
 			passed = result.(*call.RedriveResult).Redriven > 0
 		})
 		if stuck := l.run.Until(done, fmt.Sprintf("the redrive of %s/%d", q.Topic, q.Partition)); stuck != "" {

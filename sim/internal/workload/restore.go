@@ -86,6 +86,20 @@ func (r *Runner) restoreDrill() string {
 	if saved.Store = backup.Listed; !saved.HasCatalog() {
 		return ""
 	}
+	stuck := r.restoreFrom(saved, backup)
+	most := r.World.Opts.Objects.Lose
+	if stuck != "" || r.World.Broken != nil || most == 0 || saved.Restored {
+		return stuck
+	}
+	damaged := backup.WithoutDataObjects(r.World.Stream("lost objects"), most)
+	if !damaged.Incomplete() {
+		return ""
+	}
+	return r.restoreFrom(saved, damaged)
+}
+
+// restoreFrom restores one copy of the store in a new cluster.
+func (r *Runner) restoreFrom(saved world.Objects, backup *world.Backup) string {
 	saved.Store = backup.Store
 	d := &drill{Runner: r.Successor(saved.Store.Clone(), r.World.Trace.Line), source: r, saved: &saved, backup: backup,
 		exact: saved.AtDisaster == nil, unfiltered: map[string]string{}}

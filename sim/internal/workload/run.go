@@ -340,6 +340,7 @@ func (r *Runner) startLoad() {
 	r.startScheduling()
 	r.startCompaction()
 	r.startRedrives()
+	r.startInvalid()
 	if l.Secured > 0 {
 		r.startLister()
 	}
@@ -406,6 +407,9 @@ func (r *Runner) liveness() string {
 	if stuck := r.Eventually(within, r.unpublished); stuck != "" {
 		return stuck
 	}
+	if stuck := r.compactUnderWrites(); stuck != "" {
+		return stuck
+	}
 	c := r.newAdmin("final")
 	if stuck := r.drainScheduled(c); stuck != "" {
 		return stuck
@@ -451,6 +455,7 @@ func (r *Runner) liveness() string {
 	r.checkKafka()
 	r.checkScheduled()
 	r.checkCompacted()
+	r.checkInvalidChangedNothing()
 	if stuck := r.checkRedriven(c); stuck != "" {
 		return stuck
 	}
@@ -470,7 +475,7 @@ func (r *Runner) liveness() string {
 		return stuck
 	}
 	contract.Run(r.World)
-	return r.restoreDrill()
+	return r.inOrder(r.restoreDrill, r.loseObjectsOnDisk)
 }
 
 // awaitPublishes runs until no publish can still be committed.

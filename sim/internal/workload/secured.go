@@ -55,7 +55,7 @@ func (r *Runner) setUpSecurity(c *Client) string {
 	if o.Load.Group > 0 {
 		grant(s.app, auth.GroupPrefix+"Group*", auth.Consume, auth.Manage)
 	}
-	grant(s.stranger, o.Topics[0].Name+"-other/*", auth.Consume, auth.Manage)
+	grant(s.stranger, strangersTopic(o.Topics[0].Name)+"/*", auth.Consume, auth.Manage)
 	if o.Load.Secured == config.SecuredWithQuotas {
 		change(auth.Change{Op: auth.SetQuota, Quota: auth.Quota{Principal: s.app.Principal,
 			PublishBytesPerSecond: quotaBytesPerSecond, ConsumeBytesPerSecond: quotaBytesPerSecond}})
@@ -64,6 +64,9 @@ func (r *Runner) setUpSecurity(c *Client) string {
 	r.security = s
 	return stuck
 }
+
+// strangersTopic returns a name that starts like a topic's, and that no topic has.
+func strangersTopic(topic string) string { return topic + "-other" }
 
 // liftQuotas lets the backlog drain at full speed.
 func (r *Runner) liftQuotas() {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
@@ -149,6 +150,26 @@ func sliceBatches(s *batch.Slicer, batches []batch.View, from, to model.Offset) 
 	}
 	if err != nil {
 		panic(err) // the simulator stores only decodable batches
+	}
+	return batches
+}
+
+// sliceInParts is sliceBatches as the server does it for a pull. The parts must follow each other without a gap.
+func sliceInParts(s *batch.Slicer, batches []batch.View, from, to model.Offset) []batch.View {
+	var joined []byte
+	next := from
+	err := s.Runs(batches, from, to, func(partFrom, partTo model.Offset, run []byte) {
+		if partFrom != next || partTo > to {
+			panic(fmt.Sprintf("the part [%d, %d) is not the start of [%d, %d)", partFrom, partTo, next, to))
+		}
+		next = partTo
+		joined = append(joined, run...)
+	})
+	if err == nil {
+		batches, err = batch.Split(joined)
+	}
+	if err != nil {
+		panic(err)
 	}
 	return batches
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
+	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/simdisk"
 	"github.com/tapedeck/tapedeck/sim/simstore"
 )
@@ -56,6 +57,26 @@ func (b *Objects) BeginCopy() (backup *Backup, next func() bool) {
 
 // Incomplete reports whether objects were deleted before they were copied.
 func (c *Backup) Incomplete() bool { return len(c.Store.Objects("")) < len(c.Listed.Objects("")) }
+
+// WithoutDataObjects returns a copy in which each partition has lost up to a number of its data objects and pages.
+func (c *Backup) WithoutDataObjects(s *random.Stream, most int) *Backup {
+	keys := map[model.GroupID][]string{}
+	for _, o := range c.Store.Objects("") {
+		if k := ParseObjectKey(o.Key); k.Data {
+			keys[k.Group] = append(keys[k.Group], o.Key)
+		}
+	}
+	damaged := &Backup{Store: c.Store.Clone(), Listed: c.Listed, Promised: c.Promised}
+	for _, g := range slices.Sorted(maps.Keys(keys)) {
+		if s.IntN(3) == 0 {
+			continue // an intact partition must not suffer from the others
+		}
+		for range most {
+			damaged.Store.Lose(random.Pick(s, keys[g]...))
+		}
+	}
+	return damaged
+}
 
 // copyForDisaster reads BACKUP-END as an operator does, and then copies the store.
 func (b *Objects) copyForDisaster() {

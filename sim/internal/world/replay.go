@@ -42,7 +42,7 @@ func (n *Node) replay() {
 	loaded := host.Loaded()
 	for _, id := range n.Host.Shard().Replicas() {
 		v := n.Host.Shard().Replica(id).View()
-		m, self, ok := loaded.Replay(id, v.Applied, w.Opts.Limits, nobody{})
+		m, self, ok := loaded.Replay(id, v.Applied, w.Opts.Limits, follower{n, id})
 		if !ok || self != v.Replica {
 			continue // the live one applied what a snapshot brought, or began just now
 		}
@@ -54,26 +54,44 @@ func (n *Node) replay() {
 	}
 }
 
-// nobody is the host of a machine that only applies: nothing it asks for is done.
-type nobody struct{}
+// follower is the host of a machine that only applies entries. It reports a machine that acts as a leader, and shows
+// what the machine would tell the operator in the trace.
+type follower struct {
+	node  *Node
+	group model.GroupID
+}
 
-var _ group.Host = nobody{}
+var _ group.Host = follower{}
 
-func (nobody) Now() model.Mono                              { return 0 }
-func (nobody) Wall() model.Wall                             { return 0 }
-func (nobody) WallTrusted() bool                            { return false }
-func (nobody) WallShared() bool                             { return false }
-func (nobody) Propose([]byte) bool                          { return false }
-func (nobody) Reply(group.Ref, call.Response, *model.Error) {}
-func (nobody) ReadIndex(group.Ref)                          {}
-func (nobody) Wake(model.Mono)                              {}
-func (nobody) Ask(uint64, model.GroupID, call.Request)      {}
-func (nobody) Rand() uint64                                 { return 0 }
-func (nobody) Catalog() model.Catalog                       { return nil }
-func (nobody) NotLeader() *model.Error                      { return nil }
-func (nobody) Leading() bool                                { return false }
-func (nobody) SegmentAppend([]byte)                         {}
-func (nobody) SegmentRoll(model.Offset)                     {}
-func (nobody) SegmentDrop(model.Offset)                     {}
-func (nobody) Read(uint64, model.Offset, int)               {}
-func (nobody) ReadAt(uint64, model.Wall)                    {}
+func (f follower) Note(text string) {
+	w := f.node.World
+	w.Trace.Say(w.Loop.Now, string(f.node.ID), KindNotice, "replay of group %d: %s", f.group, text)
+}
+
+func (f follower) forbid(action string) {
+	f.node.World.Violate("only a leader acts on an entry", "%s group %d %s during a replay", f.node.ID, f.group, action)
+}
+
+func (f follower) Propose([]byte) bool {
+	f.forbid("proposes")
+	return false
+}
+
+func (f follower) Reply(group.Ref, call.Response, *model.Error) { f.forbid("replies") }
+func (f follower) ReadIndex(group.Ref)                          { f.forbid("confirms its leadership") }
+func (f follower) Ask(uint64, model.GroupID, call.Request)      { f.forbid("calls another group") }
+
+func (follower) Now() model.Mono                { return 0 }
+func (follower) Wall() model.Wall               { return 0 }
+func (follower) WallTrusted() bool              { return false }
+func (follower) WallShared() bool               { return false }
+func (follower) Wake(model.Mono)                {}
+func (follower) Rand() uint64                   { return 0 }
+func (follower) Catalog() model.Catalog         { return nil }
+func (follower) NotLeader() *model.Error        { return nil }
+func (follower) Leading() bool                  { return false }
+func (follower) SegmentAppend([]byte)           {}
+func (follower) SegmentRoll(model.Offset)       {}
+func (follower) SegmentDrop(model.Offset)       {}
+func (follower) Read(uint64, model.Offset, int) {}
+func (follower) ReadAt(uint64, model.Wall)      {}

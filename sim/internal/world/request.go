@@ -202,7 +202,7 @@ func copyResult(result call.ClientResult) call.ClientResult {
 		d := *r
 		d.Ranges = slices.Clone(r.Ranges)
 		for i, g := range d.Ranges {
-			d.Ranges[i].Batches = sliceBatches(&slicer, g.Batches, g.From, g.To)
+			d.Ranges[i].Batches = sliceInParts(&slicer, g.Batches, g.From, g.To)
 		}
 		return &d
 	}

@@ -129,37 +129,38 @@ type LoadFields[R ~int] struct {
 	Operations    int // approximate number of client operations in the safety phase
 	Stop          int // number of operations after which no new one starts; 0: never
 	Keys          int
-	Producers     int           // idempotent producers per topic
-	Plain         int           // publishers without a producer ID, per topic
-	Subscriptions int           // per topic
-	Consumers     int           // client library consumers per subscription
-	Raw           int           // consumers per subscription that send late and repeated acks
-	Readers       int           // clients per topic that fetch without a subscription
-	Seekers       int           // clients per subscription that seek
-	Describers    int           // clients per subscription that read its cursors
-	Keepers       int           // clients per subscription that take snapshots and seek to them
-	Rivals        int           // pairs of producers that fence each other, per topic
-	Push          int           // concurrency of a push subscription on the first topic, whose endpoint fails and hangs; 0: none
-	Kafka         int           // 1: Kafka producers and a consumer use the first topic; 2: its records are also deleted
-	Group         int           // members of a Kafka group on the first topic, which crash, pause, leave and have offsets reset
-	Schedulers    int           // clients that schedule and cancel messages of the first topic
-	Compact       int           // the first topic is compacted: 1 from the start, 2 from some time on, 3 at times
-	Redrive       int           // dead letters are republished: 1 to all subscriptions, 2 to the one in which they failed
-	Secured       int           // 1: the clients are a principal with just the rules that they need; 2: it also has quotas
-	Invalid       int           // requests per second that are invalid or not permitted
-	MinLag        time.Duration // of compaction, which must then keep up with steady writes; 0: at most 2s
-	Visitors      int           // clients per topic with a subscription that expires after being idle for Unused
+	Producers     int // idempotent producers per topic
+	Plain         int // publishers without a producer ID, per topic
+	Subscriptions int // per topic
+	Consumers     int // client library consumers per subscription
+	Raw           int // consumers per subscription that send late and repeated acks
+	Readers       int // clients per topic that fetch without a subscription
+	Seekers       int // clients per subscription that seek
+	Describers    int // clients per subscription that read its cursors
+	Keepers       int // clients per subscription that take snapshots and seek to them
+	Rivals        int // pairs of producers that fence each other, per topic
+	Push          int // concurrency of a push subscription on the first topic, whose endpoint fails and hangs; 0: none
+	Kafka         int // 1: Kafka producers and a consumer use the first topic; 2: its records are also deleted
+	Group         int // members of a Kafka group on the first topic, which crash, pause, leave and have offsets reset
+	Schedulers    int // clients that schedule and cancel messages of the first topic
+	Compact       int // the first topic is compacted: 1 from the start, 2 from some time on, 3 at times
+	Redrive       int // dead letters are republished: 1 to all subscriptions, 2 to the one in which they failed
+	Secured       int // 1: the clients are a principal with just the rules that they need; 2: it also has quotas
+	Invalid       int // requests per second that are invalid or not permitted
+	Visitors      int // clients per topic with a subscription that expires after being idle for Unused
 	Unused        time.Duration
-	Latecomers    int // clients per topic that create a subscription during the run, at the end or at a time
-	Payload       int // maximum payload size in bytes
-	Session       time.Duration
-	Restart       R   // probability that a consumer crashes and restarts at each step
-	Filtered      int // subscriptions per topic that have a filter
-	Wanted        int // a filter matches one in this many messages; 0: messages have no tags
-	Filter        int // variant of the filter expression
-	Scattered     int // one in this many batches goes to a random node instead of the leader; 0: none
-	Compressed    int // producers per topic that compress; if not 0, another client sends malformed batches
-	Contract      int // the contract that is checked after the run, from 1; 0: none
+	// MinLag is the minimum compaction lag, under steady writes at the end; 0: at most 2s, and no such writes.
+	MinLag     time.Duration
+	Latecomers int // clients per topic that create a subscription during the run, at the end or at a time
+	Payload    int // maximum payload size in bytes
+	Session    time.Duration
+	Restart    R   // probability that a consumer crashes and restarts at each step
+	Filtered   int // subscriptions per topic that have a filter
+	Wanted     int // a filter matches one in this many messages; 0: messages have no tags
+	Filter     int // variant of the filter expression
+	Scattered  int // one in this many batches goes to a random node instead of the leader; 0: none
+	Compressed int // producers per topic that compress; if not 0, another client sends malformed batches
+	Contract   int // the contract that is checked after the run, from 1; 0: none
 	// Pace makes workers, seekers and keepers act so many times as often, and gives each worker a mix
 	// of actions of its own; 0: the usual intervals and mix.
 	Pace  int

@@ -37,10 +37,14 @@ var (
 	modelCheck      = contract{"responses match the model", modelRun}
 	generatedCheck  = contract{"generated requests survive faults", generatedUnderFaults}
 	compactionCheck = contract{"compaction keeps the latest message of each key", compaction}
+	reclaimCheck    = contract{"compaction frees a full disk", (*cluster).compactedDisks}
 )
 
 // compactionEvery is the share of the contract numbers that also run compactionCheck.
 const compactionEvery = 5
+
+// reclaimEvery is the share of the contract numbers that also run reclaimCheck.
+const reclaimEvery = 11
 
 // contracts are numbered from 1 in scenario files, so new ones go at the end, and generatedCheck takes
 // the place of any that the model or the fault run covers.
@@ -101,6 +105,9 @@ func Run(parent *world.World) {
 		runOne(parent, contracts[(number-1+len(contracts)/2)%len(contracts)])
 		if number%compactionEvery == 0 {
 			runOne(parent, compactionCheck)
+		}
+		if number%reclaimEvery == 0 {
+			runOne(parent, reclaimCheck)
 		}
 	}
 }

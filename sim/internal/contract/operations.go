@@ -84,7 +84,7 @@ func fullDisks(c *cluster) {
 	published = append(published, c.publish(1)...)
 	c.equal("messages", c.read("t"), published)
 	c.options.Harm.Full = 0
-	random.Pick(c.rand, c.finiteDisks, c.finiteDisks, c.compactedDisks)()
+	c.finiteDisks()
 }
 
 // idleCluster checks that a cluster releases the space of expired messages, and then neither

@@ -144,7 +144,7 @@ func (k *invalidLoad) message() invalidRequest {
 	case 0:
 		m.Key = make([]byte, 32<<10+1)
 	case 1:
-		m.Attributes = slices.Repeat([]batch.Attribute{{Name: "a"}}, 65)
+		m.Attributes = slices.Repeat([]batch.Attribute{{Name: "a"}}, model.MaxLargeAttributes+1)
 	case 2:
 		m.Attributes = []batch.Attribute{{Name: "a", Value: "\xff"}}
 	default:

@@ -147,18 +147,21 @@ type LoadFields[R ~int] struct {
 	Lookups       int // clients that look up timestamps in the first topic; messages then get event times out of order
 	Redrive       int // dead letters are republished: 1 to all subscriptions, 2 to the one in which they failed
 	Secured       int // 1: the clients are a principal with just the rules that they need; 2: it also has quotas
+	Invalid       int // requests per second that are invalid or not permitted
 	Visitors      int // clients per topic with a subscription that expires after being idle for Unused
 	Unused        time.Duration
-	Latecomers    int // clients per topic that create a subscription during the run, at the end or at a time
-	Payload       int // maximum payload size in bytes
-	Session       time.Duration
-	Restart       R   // probability that a consumer crashes and restarts at each step
-	Filtered      int // subscriptions per topic that have a filter
-	Wanted        int // a filter matches one in this many messages; 0: messages have no tags
-	Filter        int // variant of the filter expression
-	Scattered     int // one in this many batches goes to a random node instead of the leader; 0: none
-	Compressed    int // producers per topic that compress; if not 0, another client sends malformed batches
-	Contract      int // the contract that is checked after the run, from 1; 0: none
+	// MinLag is the minimum compaction lag, under steady writes at the end; 0: at most 2s, and no such writes.
+	MinLag     time.Duration
+	Latecomers int // clients per topic that create a subscription during the run, at the end or at a time
+	Payload    int // maximum payload size in bytes
+	Session    time.Duration
+	Restart    R   // probability that a consumer crashes and restarts at each step
+	Filtered   int // subscriptions per topic that have a filter
+	Wanted     int // a filter matches one in this many messages; 0: messages have no tags
+	Filter     int // variant of the filter expression
+	Scattered  int // one in this many batches goes to a random node instead of the leader; 0: none
+	Compressed int // producers per topic that compress; if not 0, another client sends malformed batches
+	Contract   int // the contract that is checked after the run, from 1; 0: none
 	// Pace makes workers, seekers and keepers act so many times as often, and gives each worker a mix
 	// of actions of its own; 0: the usual intervals and mix.
 	Pace  int

@@ -341,6 +341,7 @@ func (r *Runner) startLoad() {
 	r.startCompaction()
 	r.startRedrives()
 	r.startLookups()
+	r.startInvalid()
 	if l.Secured > 0 {
 		r.startLister()
 	}
@@ -407,6 +408,9 @@ func (r *Runner) liveness() string {
 	if stuck := r.Eventually(within, r.unpublished); stuck != "" {
 		return stuck
 	}
+	if stuck := r.compactUnderWrites(); stuck != "" {
+		return stuck
+	}
 	c := r.newAdmin("final")
 	if stuck := r.drainScheduled(c); stuck != "" {
 		return stuck
@@ -455,6 +459,7 @@ func (r *Runner) liveness() string {
 	if stuck := r.checkLookups(); stuck != "" {
 		return stuck
 	}
+	r.checkInvalidChangedNothing()
 	if stuck := r.checkRedriven(c); stuck != "" {
 		return stuck
 	}
@@ -474,7 +479,7 @@ func (r *Runner) liveness() string {
 		return stuck
 	}
 	contract.Run(r.World)
-	return r.restoreDrill()
+	return r.inOrder(r.restoreDrill, r.loseObjectsOnDisk)
 }
 
 // awaitPublishes runs until no publish can still be committed.

@@ -123,6 +123,8 @@ func invalidProduce(field string) Code {
 		return UnknownTopicOrPartition
 	case field == "producer.id":
 		return InvalidProducerIDMapping
+	case field == "producer.sequence": // it overlaps a stored batch
+		return OutOfOrderSequenceNumber
 	case strings.HasPrefix(field, "batch"): // the listener's batches are well formed
 		return MessageTooLarge
 	}

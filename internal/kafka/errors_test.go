@@ -38,7 +38,7 @@ var nativeErrors = []struct {
 	{model.InvalidArgument, "", "partitions", InvalidRecord, UnknownTopicOrPartition, InvalidPartitions},
 	{model.InvalidArgument, "", "replicas", InvalidRecord, UnknownTopicOrPartition, InvalidReplicationFactor},
 	{model.InvalidArgument, "", "producer.id", InvalidProducerIDMapping, UnknownTopicOrPartition, InvalidConfig},
-	{model.InvalidArgument, "", "producer.sequence", InvalidRecord, UnknownTopicOrPartition, InvalidConfig},
+	{model.InvalidArgument, "", "producer.sequence", OutOfOrderSequenceNumber, UnknownTopicOrPartition, InvalidConfig},
 	{model.InvalidArgument, "", "batch.messages[0]", MessageTooLarge, UnknownTopicOrPartition, InvalidConfig},
 
 	{model.Unavailable, model.ReasonUnknownOutcome, "", RequestTimedOut, NotLeaderOrFollower, RequestTimedOut},

@@ -16,9 +16,15 @@ type mismatch struct {
 	req  kmsg.Request
 	path string // the names of the fields, such as ".Topics.Partitions.ErrorCode"; "" if a broker closed the connection
 	// The values, with pointers followed. A list that differs in length is given as the identities of its elements.
-	theirs, ours    any
-	within          string // the identities of the enclosing elements
-	hasDamagedBatch bool
+	theirs, ours any
+	within       string // the identities of the enclosing elements
+	circumstances
+}
+
+// circumstances are what a listed difference may depend on, apart from the request.
+type circumstances struct {
+	hasDamagedBatch   bool // the request has
+	hasDeletedRecords bool // an earlier request has
 }
 
 func (m mismatch) String() string {
@@ -93,7 +99,7 @@ func (s *sequence) compare(req kmsg.Request, theirs, ours kmsg.Response) []misma
 const responded, closed = "responded", "closed"
 
 func (c *comparison) add(at place, theirs, ours any) {
-	c.mismatches = append(c.mismatches, mismatch{c.req, at.path, theirs, ours, at.within, c.hasDamagedBatch})
+	c.mismatches = append(c.mismatches, mismatch{c.req, at.path, theirs, ours, at.within, c.circumstances})
 }
 
 // hideOthers removes the topics and groups that a listing has from other sequences, and topics that say nothing.

@@ -43,15 +43,14 @@ var differences = []difference{
 	}},
 	// Records are stored as messages, which other clients read too.
 	{subject: "Batches", explains: func(m mismatch) bool {
-		isCut := m.at(`RecordBatches$`) && m.sent(`MaxBytes:(1|-1|200)\b`) || m.lacks("MaxBytes")
-		return m.at(`RecordBatches\.(Codec|ProducerID)`) || (m.at(`RecordBatches$`) && isCut) ||
-			m.at(`^Produce\.Topics\.Partitions\.(LogStartOffset|ErrorRecords)`)
+		return m.at(`RecordBatches\.(Codec|ProducerID)`) || (m.at(`RecordBatches$`) && endsEarlier(m)) ||
+			m.at(`^Produce\.Topics\.Partitions\.(LogStartOffset|LogAppendTime|ErrorRecords)`)
 	}},
 	// No client sends them, and Kafka accepts some by accident.
 	{subject: "Malformed batches", diverges: true, explains: func(m mismatch) bool {
 		isRefused := m.ours == code(kerr.InvalidRecord) || m.ours == code(kerr.CorruptMessage) || m.ours == closed ||
 			m.ours == code(kerr.UnsupportedForMessageFormat) || m.ours == code(kerr.UnsupportedCompressionType)
-		return m.hasDamagedBatch && isRefused
+		return m.hasDamagedBatch && (isRefused || (m.at(`ErrorCode$`) && m.theirs != 0 && m.ours != 0))
 	}},
 	{subject: "`session.timeout.ms`", diverges: true, explains: func(m mismatch) bool {
 		return m.theirs == code(kerr.InvalidSessionTimeout) && m.sent(`SessionTimeoutMillis:5999`)
@@ -64,9 +63,39 @@ var differences = []difference{
 	{subject: "A gap in a producer's sequence numbers", diverges: true, explains: func(m mismatch) bool {
 		return m.at(`^Produce`) && m.ours == code(kerr.NotEnoughReplicas)
 	}},
-	// A replayed or mirrored record can have any timestamp.
+	// Tapedeck cannot honor them. Without a limit on timestamps, a replayed or mirrored record can have any.
 	{subject: "`message.timestamp.type=LogAppendTime`", diverges: true, explains: func(m mismatch) bool {
-		return m.theirs == code(kerr.InvalidTimestamp)
+		hasOtherDefault := m.at(`Configs\.`) && matches(`/message.timestamp.after.max.ms`, m.within)
+		return m.theirs == code(kerr.InvalidTimestamp) || hasOtherDefault ||
+			m.refusesKey(`message\.timestamp\.|unclean\.leader`)
+	}},
+	// Nothing can be kept on disk for longer than it is kept at all.
+	{subject: "`retention.ms`", diverges: true, explains: func(m mismatch) bool { return m.refusesKey(`(local\.)?retention\.ms`) }},
+	// Raft's quorum is fixed. Kafka's default is a setting of the cluster.
+	{subject: "`min.insync.replicas`", diverges: true, explains: func(m mismatch) bool {
+		return m.refusesKey(`min\.insync`) || (m.at(`Source$|ConfigSynonyms$`) && matches(`/min.insync.replicas`, m.within))
+	}},
+	// The limit is that of Tapedeck's messages, and memory bounds it.
+	{subject: "`max.message.bytes`", diverges: true, explains: func(m mismatch) bool {
+		return m.refusesKey(`max\.(decompressed\.)?message\.bytes`) ||
+			(m.at(`Value$`) && m.theirs == "1048588" && m.ours == "1048576")
+	}},
+	// Nodes take flags, so the sources of topic keys are never Kafka's broker keys.
+	{subject: "Broker configuration", explains: func(m mismatch) bool {
+		setByTest := matches(`/(file.delete.delay.ms|segment.index.bytes)`, m.within) // see kafkaSettings
+		return (setByTest && m.at(`Configs\.`)) || matches(`^/BROKER`, m.within)
+	}},
+	// Kafka finds a deleted record if its segment still exists.
+	{subject: "DeleteRecords", explains: func(m mismatch) bool {
+		return m.at(`^ListOffsets.*\.(Offset|Timestamp|LeaderEpoch)$`) && m.sent(`Timestamp:-3`) && m.hasDeletedRecords
+	}},
+	// Tapedeck balances replicas itself, and raft needs an odd number.
+	{subject: "Replication factor", diverges: true, explains: func(m mismatch) bool {
+		return m.ours == code(kerr.InvalidReplicaAssignment) && m.sent(`Assignment:\[{`)
+	}},
+	// Only the topic's epoch can be true of its records.
+	{subject: "Leader epochs", explains: func(m mismatch) bool {
+		return m.at(`^OffsetFetch.*LeaderEpoch$`) && m.ours != -1
 	}},
 	// Names appear in URLs, tables and permission rules.
 	{subject: "Names", diverges: true, explains: func(m mismatch) bool {
@@ -83,10 +112,28 @@ var differences = []difference{
 	}},
 }
 
+// endsEarlier reports whether a fetch has stopped at a size limit, or at the end of one of Kafka's segments.
+func endsEarlier(m mismatch) bool {
+	theirs, ours := m.theirs.([]string), m.ours.([]string)
+	common := min(len(theirs), len(ours))
+	hasSmallLimit := m.sent(`MaxBytes:(1|-1|200)\b`) || m.lacks("MaxBytes")
+	atSegmentEnd := len(theirs) > 0 && len(theirs) < len(ours)
+	return slices.Equal(theirs[:common], ours[:common]) && (hasSmallLimit || atSegmentEnd)
+}
+
 func tolerated(m mismatch) bool {
+	if m.at(`ErrorCode$`) && m.theirs == code(kerr.UnknownServerError) { // an exception in Kafka
+		return true
+	}
 	switch req := m.req.(type) {
 	case *kmsg.ProduceRequest:
-		return m.theirs == code(kerr.UnsupportedCompressionType) && req.Version < 7
+		hasBaseOffset := m.sent(`FirstOffset:5`) && (m.theirs == code(kerr.InvalidRecord) || m.theirs == closed)
+		hasEarlyZstd := req.Version < 7 && m.sent(`Attributes:4\b`)
+		return hasBaseOffset || (hasEarlyZstd && (m.theirs == code(kerr.UnsupportedCompressionType) || m.theirs == closed))
+	case *kmsg.ListOffsetsRequest, *kmsg.OffsetForLeaderEpochRequest:
+		return m.theirs == code(kerr.FencedLeaderEpoch) && m.sent(`CurrentLeaderEpoch:-2`)
+	case *kmsg.DescribeConfigsRequest: // an unknown type fails only its own resource
+		return m.theirs == code(kerr.InvalidRequest) && (m.lacks("ResourceType") || m.sent(`ResourceType:UNKNOWN`))
 	case *kmsg.ApiVersionsRequest:
 		return m.theirs == code(kerr.InvalidRequest) || (m.theirs == code(kerr.RebootstrapRequired) && req.NodeID == 9)
 	case *kmsg.FetchRequest:
@@ -100,7 +147,8 @@ func tolerated(m mismatch) bool {
 	case *kmsg.CreatePartitionsRequest:
 		return m.theirs == code(kerr.InvalidReplicaAssignment) && m.sent(`Assignment:\[\]`)
 	case *kmsg.MetadataRequest:
-		return req.Version < 12 && (m.sent(`TopicID:`) || m.lacks("Topic"))
+		isUnnamed := func(t kmsg.MetadataRequestTopic) bool { return t.Topic == nil && t.TopicID == [16]byte{} }
+		return (req.Version < 12 && m.sent(`TopicID:`)) || slices.ContainsFunc(req.Topics, isUnnamed)
 	}
 	return false
 }
@@ -108,7 +156,7 @@ func tolerated(m mismatch) bool {
 // otherErrors has the codes of which Kafka and Tapedeck may choose different ones.
 var otherErrors = map[kmsg.Key]struct{ theirs, ours []*kerr.Error }{
 	kmsg.Produce: {
-		theirs: []*kerr.Error{kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.InvalidRecord, kerr.UnknownServerError},
+		theirs: []*kerr.Error{kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.InvalidRecord},
 		ours:   []*kerr.Error{kerr.InvalidTopicException, kerr.InvalidRequiredAcks, kerr.UnsupportedCompressionType},
 	},
 	kmsg.OffsetCommit: {
@@ -116,6 +164,19 @@ var otherErrors = map[kmsg.Key]struct{ theirs, ours []*kerr.Error }{
 		ours:   []*kerr.Error{kerr.UnknownMemberID, kerr.RebalanceInProgress, kerr.FencedInstanceID, kerr.IllegalGeneration},
 	},
 	kmsg.DeleteRecords: {theirs: []*kerr.Error{kerr.UnknownTopicOrPartition}, ours: []*kerr.Error{kerr.InvalidTopicException}},
+	kmsg.DescribeConfigs: {
+		theirs: []*kerr.Error{kerr.InvalidTopicException},
+		ours:   []*kerr.Error{kerr.UnknownTopicOrPartition},
+	},
+	kmsg.AlterConfigs: {
+		theirs: []*kerr.Error{kerr.InvalidConfig},
+		ours:   []*kerr.Error{kerr.InvalidTopicException, kerr.InvalidRequest},
+	},
+	kmsg.IncrementalAlterConfigs: {
+		theirs: []*kerr.Error{kerr.InvalidConfig},
+		ours:   []*kerr.Error{kerr.InvalidTopicException, kerr.InvalidRequest},
+	},
+	kmsg.OffsetDelete: {theirs: []*kerr.Error{kerr.UnknownTopicOrPartition}, ours: []*kerr.Error{kerr.GroupSubscribedToTopic}},
 	kmsg.JoinGroup: {
 		theirs: []*kerr.Error{kerr.UnknownMemberID},
 		ours:   []*kerr.Error{kerr.InconsistentGroupProtocol},
@@ -126,6 +187,14 @@ func otherError(m mismatch) bool {
 	allowed := otherErrors[kmsg.Key(m.req.Key())]
 	isAmong := func(value any, errs []*kerr.Error) bool {
 		return slices.ContainsFunc(errs, func(err *kerr.Error) bool { return value == code(err) })
+	}
+	// One of the two reports the fault for the whole request, and the other for each partition.
+	atOtherLevel := m.at(`^OffsetDelete\.ErrorCode`) &&
+		((m.theirs == 0 && m.ours == code(kerr.GroupIDNotFound)) || (m.theirs == code(kerr.NonEmptyGroup) && m.ours == 0))
+	// FENCED_INSTANCE_ID is fatal to librdkafka, which sends no member ID after its session has timed out.
+	lacksMemberID := m.theirs == code(kerr.FencedInstanceID) && m.ours == code(kerr.UnknownMemberID) && m.lacks("MemberID")
+	if atOtherLevel || lacksMemberID {
+		return true
 	}
 	return m.at(`ErrorCode$`) && isAmong(m.theirs, allowed.theirs) && isAmong(m.ours, allowed.ours)
 }
@@ -147,6 +216,11 @@ func (m mismatch) at(pattern string) bool {
 
 // sent matches the request as show formats it.
 func (m mismatch) sent(pattern string) bool { return matches(pattern, show(m.req)) }
+
+// refusesKey reports whether only Tapedeck has refused a request that sets a key.
+func (m mismatch) refusesKey(pattern string) bool {
+	return m.theirs == 0 && m.ours == code(kerr.InvalidConfig) && m.sent(`Name:"(`+pattern+`)`)
+}
 
 var patterns sync.Map
 

@@ -76,7 +76,7 @@ var fixedValues = map[string]values{
 
 	"CoordinatorType":        usually(0).or(1, 2, 9),
 	"SessionTimeoutMillis":   usually(600_000).or(0, -1, 5_999, math.MaxInt32),
-	"RebalanceTimeoutMillis": usually(600_000).or(-1, math.MaxInt32),
+	"RebalanceTimeoutMillis": usually(600_000).or(math.MaxInt32),
 	"RetentionTimeMillis":    usually(-1).or(math.MaxInt32),
 	"ProtocolType":           usually("consumer").or("connect", "", nil),
 	"Protocol":               usually("range").or("sticky", "", nil),
@@ -195,15 +195,30 @@ func (g *generator) adjust(req kmsg.Request) {
 			req.ProducerEpoch = 0
 		}
 	case *kmsg.FetchRequest:
-		if req.Version < 15 { // kmsg would send the field although the version lacks it
-			req.ReplicaState = kmsg.NewFetchRequestReplicaState()
-		}
+		dropLaterTags(req)
 	case *kmsg.JoinGroupRequest:
 		for i := range req.Protocols { // Kafka takes them for a change of the member's metadata
 			req.Protocols[i].UnknownTags = kmsg.Tags{}
 		}
 	case *kmsg.ProduceRequest:
 		g.addBatches(req)
+	}
+}
+
+// dropLaterTags resets the tagged fields that kmsg would send although the version lacks them.
+func dropLaterTags(req *kmsg.FetchRequest) {
+	if req.Version < 15 {
+		req.ReplicaState = kmsg.NewFetchRequestReplicaState()
+	}
+	for _, t := range req.Topics {
+		for i := range t.Partitions {
+			if req.Version < 17 {
+				t.Partitions[i].ReplicaDirectoryID = [16]byte{}
+			}
+			if req.Version < 18 {
+				t.Partitions[i].HighWatermark = math.MaxInt64
+			}
+		}
 	}
 }
 

@@ -129,3 +129,13 @@ func (s *sequence) sync(req *kmsg.SyncGroupRequest) {
 		s.exchange(l, req)
 	}
 }
+
+// deleteIfUnused removes the group that Kafka creates for a join or commit that it refuses. Kafka would do so itself
+// within ten minutes.
+func (s *sequence) deleteIfUnused(group string) {
+	isOnlyInKafka := describeGroup(s.toKafka, group).State == "Empty" && describeGroup(s.toTapedeck, group).State == "Dead"
+	offsets, _ := s.toKafka.call(&kmsg.OffsetFetchRequest{Version: 5, Group: group}).(*kmsg.OffsetFetchResponse)
+	if isOnlyInKafka && len(offsets.Topics) == 0 {
+		s.toKafka.call(&kmsg.DeleteGroupsRequest{Groups: []string{group}})
+	}
+}

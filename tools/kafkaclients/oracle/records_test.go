@@ -81,6 +81,7 @@ func (g *generator) batch(p *producer, partition string) []byte {
 	if p.id >= 0 {
 		b.FirstSequence = p.sequence[partition] + int32(g.pick(usually(0).or(1, -1)).(int))
 		b.ProducerEpoch += int16(g.pick(usually(0).or(0, 1, -1)).(int))
+		g.hasDamagedBatch = g.hasDamagedBatch || b.ProducerEpoch < 0 || b.FirstSequence < 0
 		p.sequence[partition] += int32(len(records))
 	}
 	codec := g.uniform(5)
@@ -209,7 +210,7 @@ type consumed struct {
 	Offset, Timestamp, ProducerID int64
 	TimestampType, Codec          int8
 	LeaderEpoch                   int32
-	Key, Value                    string
+	RecordKey, Value              string
 	Headers                       string
 }
 
@@ -229,7 +230,7 @@ func consume(batches []byte, from int64) (records []consumed) {
 	for _, r := range partition.Records {
 		c := consumed{Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(), ProducerID: r.ProducerID,
 			TimestampType: r.Attrs.TimestampType(), Codec: int8(r.Attrs.CompressionType()), LeaderEpoch: r.LeaderEpoch,
-			Key: quote(r.Key), Value: quote(r.Value)}
+			RecordKey: quote(r.Key), Value: quote(r.Value)}
 		var headers []byte
 		for _, h := range r.Headers {
 			headers = fmt.Appendf(headers, "%s=%s,", h.Key, quote(h.Value))

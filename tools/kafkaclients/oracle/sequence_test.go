@@ -36,8 +36,8 @@ type sequence struct {
 	members   []*member
 	history   []string
 
-	hasDamagedBatch bool // the latest request
-	diverged        bool // the brokers' states differ, so the sequence ends
+	circumstances
+	diverged bool // the brokers' states differ, so the sequence ends
 }
 
 // link is a connection to each broker.
@@ -72,11 +72,18 @@ func (s *sequence) step(req kmsg.Request) {
 	switch req := req.(type) {
 	case *kmsg.JoinGroupRequest:
 		s.join(req)
+		s.deleteIfUnused(req.Group)
 	case *kmsg.SyncGroupRequest:
 		s.sync(req)
 	case *kmsg.LeaveGroupRequest:
 		s.exchange(s.link, req)
 		s.completeRebalance(req.Group)
+	case *kmsg.DeleteRecordsRequest:
+		s.hasDeletedRecords = true
+		s.exchange(s.link, req)
+	case *kmsg.OffsetCommitRequest:
+		s.exchange(s.link, req)
+		s.deleteIfUnused(req.Group)
 	case *kmsg.InitProducerIDRequest:
 		s.addProducer(s.exchange(s.link, req))
 	case *kmsg.CreateTopicsRequest, *kmsg.DeleteTopicsRequest, *kmsg.CreatePartitionsRequest,

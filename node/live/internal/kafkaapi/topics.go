@@ -42,11 +42,11 @@ func (r *request) addPartitions(t *kmsg.CreatePartitionsRequestTopic, validateOn
 	switch topic, err := r.lookup(t.Topic); {
 	case err != nil:
 		return adminError(err)
-	case len(t.Assignment) > 0:
-		return errAssignment
 	case int(t.Count) <= len(topic.Partitions) || t.Count > model.MaxPartitions:
 		return kafka.Errorf(kafka.InvalidPartitions, "the new partition count must be above the current %d and at most %d",
 			len(topic.Partitions), model.MaxPartitions)
+	case len(t.Assignment) > 0:
+		return errAssignment
 	}
 	return r.apply(t.Topic, &call.UpdateTopic{Name: t.Topic, Partitions: uint32(t.Count)}, validateOnly)
 }

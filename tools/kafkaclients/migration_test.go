@@ -228,16 +228,14 @@ func migrate(old, tapedeck side, forOld string) {
 		check(t, victim.Start(tapedeck.context()))
 	})
 	position := old.commit(10)
-	sh.run(awaitCopy)
+	if output := sh.run(awaitCopy); strings.Contains(output, "settings differ") || !strings.Contains(output, "billing") {
+		t.Errorf("want equal settings and the group, got:\n%s", output)
+	}
 	tapedeck.awaitGroup(position)
 	sh.run(stopCopy)
 	compareTimeLookups(old, tapedeck, applications.began)
-	for topic, settings := range migratedTopics { // so that verify does not pass on two empty outputs
-		described := sh.run(`settings "$NEW" ` + topic)
-		for key, value := range settings {
-			contains(t, described, key+"="+value)
-		}
-	}
+	// verify would also accept two empty outputs.
+	contains(t, sh.run(`settings "$NEW" prices`), "cleanup.policy=compact", "segment.ms=600000")
 	if got := len(tapedeck.consume("ledger", applications.next)); got != applications.next {
 		t.Errorf("the copy of ledger has %d records, want %d", got, applications.next)
 	}

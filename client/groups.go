@@ -2,6 +2,9 @@ package client
 
 import (
 	"context"
+	"errors"
+
+	"connectrpc.com/connect/v2"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/session"
@@ -33,4 +36,17 @@ func (c *Client) DeleteGroup(ctx context.Context, group string) error {
 		return n.groups.DeleteGroup(ctx, &tapedeckv1.DeleteGroupRequest{Group: group})
 	})
 	return needsVersion3(err, groupsFeature)
+}
+
+// SetGroupOffsets commits offsets for a Kafka consumer group that has no members. It creates a missing group.
+func (c *Client) SetGroupOffsets(ctx context.Context, r *tapedeckv1.SetGroupOffsetsRequest) error {
+	_, err := do(ctx, c, session.Route{},
+		func(ctx context.Context, n *node) (*tapedeckv1.SetGroupOffsetsResponse, error) {
+			return n.groupOffsets.SetGroupOffsets(ctx, r)
+		})
+	if e, ok := errors.AsType[*Error](err); ok && lacksProcedure(e) {
+		e.Code = connect.CodeUnimplemented
+		e.Message = "the node's release cannot set a group's offsets; upgrade it, or use Kafka's tools"
+	}
+	return err
 }

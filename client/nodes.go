@@ -58,6 +58,7 @@ type node struct {
 	schedule       tapedeckv1connect.ScheduleServiceClient
 	redrive        tapedeckv1connect.RedriveServiceClient
 	groups         tapedeckv1connect.GroupServiceClient
+	groupOffsets   tapedeckv1connect.GroupOffsetServiceClient
 
 	endpoint *identity.Endpoint
 	insecure error // why the token must not be sent here
@@ -204,6 +205,7 @@ func (n *nodes) at(base string) *node {
 	made.schedule = tapedeckv1connect.NewScheduleServiceClient(over(plain))
 	made.redrive = tapedeckv1connect.NewRedriveServiceClient(over(plain))
 	made.groups = tapedeckv1connect.NewGroupServiceClient(over(plain))
+	made.groupOffsets = tapedeckv1connect.NewGroupOffsetServiceClient(over(plain))
 	framed := n.ownHTTP && !n.shut // a proxy may not let an upgrade through
 	if u, err := url.Parse(base); err == nil && framed && endpoint.Dials() && u.Path == "" {
 		port := u.Port()

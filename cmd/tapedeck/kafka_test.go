@@ -45,6 +45,13 @@ func TestDevServesKafka(t *testing.T) {
 	check(err)
 	s.ok("", "group list", "billing  Empty  0        2")
 	s.ok("", "group get billing", "lag 2", "new/0      1       3    2")
+	s.ok("", "group reset billing new latest --dry-run", "new/0      1    3    3")
+	s.ok(`{"payload":"d","eventTime":"2200-01-02T00:00:00Z"}`, "pub new --format jsonl")
+	s.ok("", "group reset billing new 2200-01-01T00:00:00Z --dry-run", "new/0      1    3    4")
+	s.ok("", "group reset billing new earliest", "new/0      1    0    4")
+	s.ok("", "group reset billing new 0:2", "new/0      0    2    4")
+	s.fails("group reset billing new 5", "out of range")
+	s.ok("", "group list --json", `"topics":["new"]`, `"lag":"2"`)
 	s.ok("", "group delete billing", "group billing deleted")
 	s.fails("group get billing", "does not exist")
 

@@ -3,6 +3,7 @@ package kafka
 import (
 	"bytes"
 	"encoding/base64"
+	"iter"
 	"math"
 	"slices"
 	"strconv"
@@ -214,6 +215,19 @@ func (r *record) fromMessage(m *batch.Message, appendTime model.Wall) {
 	}
 	for _, a := range rest {
 		addHeader(r, a.Name, a.Value, false)
+	}
+}
+
+// Headers returns the headers that a Kafka client sees for a message, in their order. A null value is nil.
+func Headers(m *batch.Message) iter.Seq2[string, []byte] {
+	return func(yield func(string, []byte) bool) {
+		var r record
+		r.fromMessage(m, 0)
+		for h := range r.headers() {
+			if !yield(string(h.name), h.value) {
+				return
+			}
+		}
 	}
 }
 

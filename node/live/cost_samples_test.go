@@ -48,8 +48,9 @@ var rpcSamples = map[string]map[string]string{
 		"ListScheduled":   `{"topic":"w"}`,
 		"CancelScheduled": `{"topic":"w","ids":["0-0-0"]}`,
 	},
-	"tapedeck.v1.RedriveService": {"Redrive": `{"topic":"w"}`, "GetRedriveState": `{"topic":"t"}`},
-	"tapedeck.v1.GroupService":   {"ListGroups": `{}`, "GetGroup": `{"group":"g"}`, "DeleteGroup": `{"group":"x"}`},
+	"tapedeck.v1.RedriveService":     {"Redrive": `{"topic":"w"}`, "GetRedriveState": `{"topic":"t"}`},
+	"tapedeck.v1.GroupService":       {"ListGroups": `{}`, "GetGroup": `{"group":"g"}`, "DeleteGroup": `{"group":"x"}`},
+	"tapedeck.v1.GroupOffsetService": {"SetGroupOffsets": `{"group":"y","topic":"t","offsets":[{"offset":1}]}`},
 	"tapedeck.v1.AdminService": {
 		"CreateTopic":        `{"name":"w","replicas":1}`,
 		"GetTopic":           `{"topic":"t"}`,

@@ -24,6 +24,103 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type SetGroupOffsetsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Topic string                 `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The next offset to read in each partition that changes. As in Kafka, it need not be in the log.
+	Offsets       []*SeekOffset `protobuf:"bytes,3,rep,name=offsets,proto3" json:"offsets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetGroupOffsetsRequest) Reset() {
+	*x = SetGroupOffsetsRequest{}
+	mi := &file_tapedeck_v1_group_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetGroupOffsetsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetGroupOffsetsRequest) ProtoMessage() {}
+
+func (x *SetGroupOffsetsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_group_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetGroupOffsetsRequest.ProtoReflect.Descriptor instead.
+func (*SetGroupOffsetsRequest) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *SetGroupOffsetsRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *SetGroupOffsetsRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *SetGroupOffsetsRequest) GetOffsets() []*SeekOffset {
+	if x != nil {
+		return x.Offsets
+	}
+	return nil
+}
+
+type SetGroupOffsetsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetGroupOffsetsResponse) Reset() {
+	*x = SetGroupOffsetsResponse{}
+	mi := &file_tapedeck_v1_group_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetGroupOffsetsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetGroupOffsetsResponse) ProtoMessage() {}
+
+func (x *SetGroupOffsetsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_group_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetGroupOffsetsResponse.ProtoReflect.Descriptor instead.
+func (*SetGroupOffsetsResponse) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{1}
+}
+
 type ListGroupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The most groups to return (default and maximum 100).
@@ -36,7 +133,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_tapedeck_v1_group_proto_msgTypes[0]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -48,7 +145,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_group_proto_msgTypes[0]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -61,7 +158,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{0}
+	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ListGroupsRequest) GetPageSize() uint32 {
@@ -89,7 +186,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_tapedeck_v1_group_proto_msgTypes[1]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -101,7 +198,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_group_proto_msgTypes[1]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -114,7 +211,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{1}
+	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*ConsumerGroup {
@@ -140,7 +237,7 @@ type GetGroupRequest struct {
 
 func (x *GetGroupRequest) Reset() {
 	*x = GetGroupRequest{}
-	mi := &file_tapedeck_v1_group_proto_msgTypes[2]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -152,7 +249,7 @@ func (x *GetGroupRequest) String() string {
 func (*GetGroupRequest) ProtoMessage() {}
 
 func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_group_proto_msgTypes[2]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -165,7 +262,7 @@ func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{2}
+	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetGroupRequest) GetGroup() string {
@@ -187,7 +284,7 @@ type GetGroupResponse struct {
 
 func (x *GetGroupResponse) Reset() {
 	*x = GetGroupResponse{}
-	mi := &file_tapedeck_v1_group_proto_msgTypes[3]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -199,7 +296,7 @@ func (x *GetGroupResponse) String() string {
 func (*GetGroupResponse) ProtoMessage() {}
 
 func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_group_proto_msgTypes[3]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -212,7 +309,7 @@ func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{3}
+	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetGroupResponse) GetGroup() *ConsumerGroup {
@@ -245,7 +342,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_tapedeck_v1_group_proto_msgTypes[4]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -257,7 +354,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_group_proto_msgTypes[4]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -270,7 +367,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{4}
+	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DeleteGroupRequest) GetGroup() string {
@@ -288,7 +385,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_tapedeck_v1_group_proto_msgTypes[5]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -300,7 +397,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_group_proto_msgTypes[5]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -313,7 +410,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{5}
+	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{7}
 }
 
 type ConsumerGroup struct {
@@ -328,14 +425,16 @@ type ConsumerGroup struct {
 	Protocol    string `protobuf:"bytes,5,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	MemberCount uint32 `protobuf:"varint,6,opt,name=member_count,json=memberCount,proto3" json:"member_count,omitempty"`
 	// The sum of the partitions' lags. Unset if no offset is committed, or if a partition is unavailable.
-	Lag           *uint64 `protobuf:"varint,7,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
+	Lag *uint64 `protobuf:"varint,7,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
+	// The topics of GetGroupResponse.partitions, by name. Releases 1 to 3 do not report them.
+	Topics        []string `protobuf:"bytes,8,rep,name=topics,proto3" json:"topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConsumerGroup) Reset() {
 	*x = ConsumerGroup{}
-	mi := &file_tapedeck_v1_group_proto_msgTypes[6]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -347,7 +446,7 @@ func (x *ConsumerGroup) String() string {
 func (*ConsumerGroup) ProtoMessage() {}
 
 func (x *ConsumerGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_group_proto_msgTypes[6]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -360,7 +459,7 @@ func (x *ConsumerGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumerGroup.ProtoReflect.Descriptor instead.
 func (*ConsumerGroup) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{6}
+	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ConsumerGroup) GetName() string {
@@ -412,6 +511,13 @@ func (x *ConsumerGroup) GetLag() uint64 {
 	return 0
 }
 
+func (x *ConsumerGroup) GetTopics() []string {
+	if x != nil {
+		return x.Topics
+	}
+	return nil
+}
+
 type GroupMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -425,7 +531,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_tapedeck_v1_group_proto_msgTypes[7]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -437,7 +543,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_group_proto_msgTypes[7]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -450,7 +556,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{7}
+	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GroupMember) GetId() string {
@@ -501,7 +607,7 @@ type GroupPartition struct {
 
 func (x *GroupPartition) Reset() {
 	*x = GroupPartition{}
-	mi := &file_tapedeck_v1_group_proto_msgTypes[8]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -513,7 +619,7 @@ func (x *GroupPartition) String() string {
 func (*GroupPartition) ProtoMessage() {}
 
 func (x *GroupPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_group_proto_msgTypes[8]
+	mi := &file_tapedeck_v1_group_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -526,7 +632,7 @@ func (x *GroupPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPartition.ProtoReflect.Descriptor instead.
 func (*GroupPartition) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{8}
+	return file_tapedeck_v1_group_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GroupPartition) GetTopic() string {
@@ -582,7 +688,12 @@ var File_tapedeck_v1_group_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_group_proto_rawDesc = "" +
 	"\n" +
-	"\x17tapedeck/v1/group.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\"O\n" +
+	"\x17tapedeck/v1/group.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x18tapedeck/v1/pubsub.proto\"w\n" +
+	"\x16SetGroupOffsetsRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\x121\n" +
+	"\aoffsets\x18\x03 \x03(\v2\x17.tapedeck.v1.SeekOffsetR\aoffsets\"\x19\n" +
+	"\x17SetGroupOffsetsResponse\"O\n" +
 	"\x11ListGroupsRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
@@ -600,7 +711,7 @@ const file_tapedeck_v1_group_proto_rawDesc = "" +
 	"partitions\"*\n" +
 	"\x12DeleteGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\"\x15\n" +
-	"\x13DeleteGroupResponse\"\xdc\x01\n" +
+	"\x13DeleteGroupResponse\"\xf4\x01\n" +
 	"\rConsumerGroup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1e\n" +
@@ -610,7 +721,8 @@ const file_tapedeck_v1_group_proto_rawDesc = "" +
 	"\rprotocol_type\x18\x04 \x01(\tR\fprotocolType\x12\x1a\n" +
 	"\bprotocol\x18\x05 \x01(\tR\bprotocol\x12!\n" +
 	"\fmember_count\x18\x06 \x01(\rR\vmemberCount\x12\x15\n" +
-	"\x03lag\x18\a \x01(\x04H\x00R\x03lag\x88\x01\x01B\x06\n" +
+	"\x03lag\x18\a \x01(\x04H\x00R\x03lag\x88\x01\x01\x12\x16\n" +
+	"\x06topics\x18\b \x03(\tR\x06topicsB\x06\n" +
 	"\x04_lag\"o\n" +
 	"\vGroupMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
@@ -634,7 +746,9 @@ const file_tapedeck_v1_group_proto_rawDesc = "" +
 	"ListGroups\x12\x1e.tapedeck.v1.ListGroupsRequest\x1a\x1f.tapedeck.v1.ListGroupsResponse\"\x15\x82\xd3\xe4\x93\x02\f\x12\n" +
 	"/v1/groups\x90\x02\x01\x12]\n" +
 	"\bGetGroup\x12\x1c.tapedeck.v1.GetGroupRequest\x1a\x1d.tapedeck.v1.GetGroupResponse\"\x14\x82\xd3\xe4\x93\x02\v\x12\t/v1/group\x90\x02\x01\x12c\n" +
-	"\vDeleteGroup\x12\x1f.tapedeck.v1.DeleteGroupRequest\x1a .tapedeck.v1.DeleteGroupResponse\"\x11\x82\xd3\xe4\x93\x02\v*\t/v1/groupB9Z7github.com/tapedeck/tapedeck/api/tapedeck/v1;tapedeckv1b\x06proto3"
+	"\vDeleteGroup\x12\x1f.tapedeck.v1.DeleteGroupRequest\x1a .tapedeck.v1.DeleteGroupResponse\"\x11\x82\xd3\xe4\x93\x02\v*\t/v1/group2\x93\x01\n" +
+	"\x12GroupOffsetService\x12}\n" +
+	"\x0fSetGroupOffsets\x12#.tapedeck.v1.SetGroupOffsetsRequest\x1a$.tapedeck.v1.SetGroupOffsetsResponse\"\x1f\x82\xd3\xe4\x93\x02\x19:\x01*\"\x14/v1/group:setOffsetsB9Z7github.com/tapedeck/tapedeck/api/tapedeck/v1;tapedeckv1b\x06proto3"
 
 var (
 	file_tapedeck_v1_group_proto_rawDescOnce sync.Once
@@ -648,34 +762,40 @@ func file_tapedeck_v1_group_proto_rawDescGZIP() []byte {
 	return file_tapedeck_v1_group_proto_rawDescData
 }
 
-var file_tapedeck_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_tapedeck_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_tapedeck_v1_group_proto_goTypes = []any{
-	(*ListGroupsRequest)(nil),   // 0: tapedeck.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),  // 1: tapedeck.v1.ListGroupsResponse
-	(*GetGroupRequest)(nil),     // 2: tapedeck.v1.GetGroupRequest
-	(*GetGroupResponse)(nil),    // 3: tapedeck.v1.GetGroupResponse
-	(*DeleteGroupRequest)(nil),  // 4: tapedeck.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil), // 5: tapedeck.v1.DeleteGroupResponse
-	(*ConsumerGroup)(nil),       // 6: tapedeck.v1.ConsumerGroup
-	(*GroupMember)(nil),         // 7: tapedeck.v1.GroupMember
-	(*GroupPartition)(nil),      // 8: tapedeck.v1.GroupPartition
+	(*SetGroupOffsetsRequest)(nil),  // 0: tapedeck.v1.SetGroupOffsetsRequest
+	(*SetGroupOffsetsResponse)(nil), // 1: tapedeck.v1.SetGroupOffsetsResponse
+	(*ListGroupsRequest)(nil),       // 2: tapedeck.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),      // 3: tapedeck.v1.ListGroupsResponse
+	(*GetGroupRequest)(nil),         // 4: tapedeck.v1.GetGroupRequest
+	(*GetGroupResponse)(nil),        // 5: tapedeck.v1.GetGroupResponse
+	(*DeleteGroupRequest)(nil),      // 6: tapedeck.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),     // 7: tapedeck.v1.DeleteGroupResponse
+	(*ConsumerGroup)(nil),           // 8: tapedeck.v1.ConsumerGroup
+	(*GroupMember)(nil),             // 9: tapedeck.v1.GroupMember
+	(*GroupPartition)(nil),          // 10: tapedeck.v1.GroupPartition
+	(*SeekOffset)(nil),              // 11: tapedeck.v1.SeekOffset
 }
 var file_tapedeck_v1_group_proto_depIdxs = []int32{
-	6, // 0: tapedeck.v1.ListGroupsResponse.groups:type_name -> tapedeck.v1.ConsumerGroup
-	6, // 1: tapedeck.v1.GetGroupResponse.group:type_name -> tapedeck.v1.ConsumerGroup
-	7, // 2: tapedeck.v1.GetGroupResponse.members:type_name -> tapedeck.v1.GroupMember
-	8, // 3: tapedeck.v1.GetGroupResponse.partitions:type_name -> tapedeck.v1.GroupPartition
-	0, // 4: tapedeck.v1.GroupService.ListGroups:input_type -> tapedeck.v1.ListGroupsRequest
-	2, // 5: tapedeck.v1.GroupService.GetGroup:input_type -> tapedeck.v1.GetGroupRequest
-	4, // 6: tapedeck.v1.GroupService.DeleteGroup:input_type -> tapedeck.v1.DeleteGroupRequest
-	1, // 7: tapedeck.v1.GroupService.ListGroups:output_type -> tapedeck.v1.ListGroupsResponse
-	3, // 8: tapedeck.v1.GroupService.GetGroup:output_type -> tapedeck.v1.GetGroupResponse
-	5, // 9: tapedeck.v1.GroupService.DeleteGroup:output_type -> tapedeck.v1.DeleteGroupResponse
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	11, // 0: tapedeck.v1.SetGroupOffsetsRequest.offsets:type_name -> tapedeck.v1.SeekOffset
+	8,  // 1: tapedeck.v1.ListGroupsResponse.groups:type_name -> tapedeck.v1.ConsumerGroup
+	8,  // 2: tapedeck.v1.GetGroupResponse.group:type_name -> tapedeck.v1.ConsumerGroup
+	9,  // 3: tapedeck.v1.GetGroupResponse.members:type_name -> tapedeck.v1.GroupMember
+	10, // 4: tapedeck.v1.GetGroupResponse.partitions:type_name -> tapedeck.v1.GroupPartition
+	2,  // 5: tapedeck.v1.GroupService.ListGroups:input_type -> tapedeck.v1.ListGroupsRequest
+	4,  // 6: tapedeck.v1.GroupService.GetGroup:input_type -> tapedeck.v1.GetGroupRequest
+	6,  // 7: tapedeck.v1.GroupService.DeleteGroup:input_type -> tapedeck.v1.DeleteGroupRequest
+	0,  // 8: tapedeck.v1.GroupOffsetService.SetGroupOffsets:input_type -> tapedeck.v1.SetGroupOffsetsRequest
+	3,  // 9: tapedeck.v1.GroupService.ListGroups:output_type -> tapedeck.v1.ListGroupsResponse
+	5,  // 10: tapedeck.v1.GroupService.GetGroup:output_type -> tapedeck.v1.GetGroupResponse
+	7,  // 11: tapedeck.v1.GroupService.DeleteGroup:output_type -> tapedeck.v1.DeleteGroupResponse
+	1,  // 12: tapedeck.v1.GroupOffsetService.SetGroupOffsets:output_type -> tapedeck.v1.SetGroupOffsetsResponse
+	9,  // [9:13] is the sub-list for method output_type
+	5,  // [5:9] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_group_proto_init() }
@@ -683,17 +803,18 @@ func file_tapedeck_v1_group_proto_init() {
 	if File_tapedeck_v1_group_proto != nil {
 		return
 	}
-	file_tapedeck_v1_group_proto_msgTypes[6].OneofWrappers = []any{}
+	file_tapedeck_v1_pubsub_proto_init()
 	file_tapedeck_v1_group_proto_msgTypes[8].OneofWrappers = []any{}
+	file_tapedeck_v1_group_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_group_proto_rawDesc), len(file_tapedeck_v1_group_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_tapedeck_v1_group_proto_goTypes,
 		DependencyIndexes: file_tapedeck_v1_group_proto_depIdxs,

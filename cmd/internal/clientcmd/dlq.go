@@ -1,6 +1,7 @@
 package clientcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,8 +16,10 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/internal/errtext"
+	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
 // Attributes by which a dead letter says where it came from.
@@ -285,13 +288,34 @@ func (c *dlqShowCmd) run(ctx context.Context, cl *client.Client, p *printer) err
 	facts := []any{"from", from, "attempts", m.Attributes[letterAttempts], "reason", m.Attributes[letterReason],
 		"error", m.Attributes[letterError],
 		"moved", m.AppendTime.Format(time.RFC3339), "key", readable(m.Key), "payload", readable(m.Payload)}
+	p.facts(append(facts, attributeFacts(m)...)...)
+	return nil
+}
+
+// attributeFacts lists a dead letter's own attributes, or its headers if it has ones that only Kafka can express.
+func attributeFacts(m *client.Message) (facts []any) {
+	stored := batch.Message{Key: m.Key, Payload: m.Payload}
 	for _, name := range slices.Sorted(maps.Keys(m.Attributes)) {
 		if !strings.HasPrefix(name, letterPrefix) {
+			stored.Attributes = append(stored.Attributes, batch.Attribute{Name: name, Value: m.Attributes[name]})
 			facts = append(facts, "attribute "+cellText(name), m.Attributes[name])
 		}
 	}
-	p.facts(facts...)
-	return nil
+	if _, isRecord := m.Attributes[kafka.ExtrasAttribute]; !isRecord {
+		return facts
+	}
+	facts = nil
+	if m.Tombstone {
+		facts = append(facts, "tombstone", "yes")
+	}
+	for name, value := range kafka.Headers(&stored) {
+		shown := cmp.Or(readable(value), `""`)
+		if value == nil {
+			shown = "(null)"
+		}
+		facts = append(facts, "header "+cellText(readable([]byte(name))), shown)
+	}
+	return facts
 }
 
 var errNoSource = errors.New("has no subscription that sends dead letters here")

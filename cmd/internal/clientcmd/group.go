@@ -14,6 +14,7 @@ import (
 type groupCommands struct {
 	List   groupListCmd   `cmd:"" help:"List the groups with their state and lag."`
 	Get    groupGetCmd    `cmd:"" help:"Show a group's members, offsets and lag."`
+	Reset  groupResetCmd  `cmd:"" help:"Move the offsets of a group that has no members."`
 	Delete groupDeleteCmd `cmd:"" help:"Delete a group that has no members, with its offsets."`
 }
 

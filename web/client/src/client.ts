@@ -4,6 +4,7 @@ import {
   AuthService,
   ClusterService,
   PubSubService,
+  GroupOffsetService,
   GroupService,
   RedriveService,
   ScheduleService,
@@ -49,6 +50,8 @@ export class Client {
   readonly redrives: ServiceClient<typeof RedriveService>;
   /** The RPCs that show and delete Kafka consumer groups. */
   readonly groups: ServiceClient<typeof GroupService>;
+  /** The RPC that moves the offsets of a Kafka consumer group. */
+  readonly groupOffsets: ServiceClient<typeof GroupOffsetService>;
   readonly #connection: Connection;
   readonly #scheduler: Scheduler;
 
@@ -61,6 +64,7 @@ export class Client {
     this.scheduled = createClient(ScheduleService, this.#connection.retrying);
     this.redrives = createClient(RedriveService, this.#connection.retrying);
     this.groups = createClient(GroupService, this.#connection.retrying);
+    this.groupOffsets = createClient(GroupOffsetService, this.#connection.retrying);
     this.#scheduler = new Scheduler(this.#connection);
   }
 

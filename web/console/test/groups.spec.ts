@@ -90,6 +90,29 @@ test("consumer groups: sort, inspect, delete, and see an unavailable partition",
   await page.getByRole("link", { name: odd }).click();
   await expect(page.getByRole("heading", { level: 1 })).toHaveText(odd);
   await expect(page.getByRole("note")).toContainText("the backlog is 24 messages");
+  await button(page, "Reset offsets").click();
+  await expect(stat(page, "Read again")).toHaveText("6");
+  await expectBothWidths(page, "group-reset");
+  await button(page, "End").click();
+  await expect(button(page, "Skip messages")).toBeDisabled();
+  await button(page, "Time").click();
+  await expect(stat(page, "Read again")).toHaveText("6");
+  await button(page, "Reset").click();
+  await expect(page.getByRole("note")).toContainText("the backlog is 30 messages");
+
+  const attributes = {
+    a: "1",
+    "tapedeck.kafka": "parts:2",
+    "tapedeck.kafka.1": "attr:YQ,bytes:YQ:_",
+    "tapedeck.kafka.2": "more:w,null:Yw",
+  };
+  await producer.publish({ partition: 0, json: {}, attributes });
+  await page.goto(`${cluster.urls[0]}/console/topics/orders/messages?message=0-10`);
+  const headers = page.getByRole("dialog").getByRole("cell");
+  await expect(headers).toHaveText(["a", "1", "a", /binary.*ff/i, "c", "Null"]);
+  await page.goto(`${cluster.urls[0]}/console/topics/orders/groups`);
+  await page.getByRole("link", { name: odd }).click();
+
   const topic = await client.admin.getTopic({ topic: "orders" });
   await cluster.kill(topic.partitions.findLast((p) => p.leader !== "n1")!.leader);
   await expect(page.getByText(/\d partitions? unavailable/)).toBeVisible();

@@ -16,6 +16,8 @@ import (
 const (
 	// GroupServiceName is the fully-qualified name of the GroupService service.
 	GroupServiceName = "tapedeck.v1.GroupService"
+	// GroupOffsetServiceName is the fully-qualified name of the GroupOffsetService service.
+	GroupOffsetServiceName = "tapedeck.v1.GroupOffsetService"
 )
 
 // These constants are the procedure names of the RPCs defined in this package. They're exposed at
@@ -32,6 +34,9 @@ const (
 	GroupServiceGetGroupProcedure = "/tapedeck.v1.GroupService/GetGroup"
 	// GroupServiceDeleteGroupProcedure is the procedure name of the GroupService's DeleteGroup RPC.
 	GroupServiceDeleteGroupProcedure = "/tapedeck.v1.GroupService/DeleteGroup"
+	// GroupOffsetServiceSetGroupOffsetsProcedure is the procedure name of the GroupOffsetService's
+	// SetGroupOffsets RPC.
+	GroupOffsetServiceSetGroupOffsetsProcedure = "/tapedeck.v1.GroupOffsetService/SetGroupOffsets"
 )
 
 var (
@@ -172,6 +177,78 @@ func (h groupServiceHandler) deleteGroup(ctx context.Context, _ connect.Spec, st
 		return err
 	}
 	res, err := h.svc.DeleteGroup(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+var (
+	groupOffsetServiceSetGroupOffsetsSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     v1.File_tapedeck_v1_group_proto.Services().ByName("GroupOffsetService").Methods().ByName("SetGroupOffsets"),
+			Procedure:  GroupOffsetServiceSetGroupOffsetsProcedure,
+		}
+	})
+)
+
+// GroupOffsetServiceClient is a client for the tapedeck.v1.GroupOffsetService service.
+type GroupOffsetServiceClient interface {
+	// SetGroupOffsets commits offsets for a group that has no members, and creates the group if it
+	// does not exist. GetTopic finds the offsets for the start, the end or a time.
+	SetGroupOffsets(context.Context, *v1.SetGroupOffsetsRequest) (*v1.SetGroupOffsetsResponse, error)
+}
+
+// NewGroupOffsetServiceClient constructs a client for the tapedeck.v1.GroupOffsetService service.
+// Multiple service clients may share a single connect.Client.
+func NewGroupOffsetServiceClient(client *connect.Client) GroupOffsetServiceClient {
+	return &groupOffsetServiceClient{client: client}
+}
+
+// GroupOffsetServiceHandler is an implementation of the tapedeck.v1.GroupOffsetService service.
+type GroupOffsetServiceHandler interface {
+	// SetGroupOffsets commits offsets for a group that has no members, and creates the group if it
+	// does not exist. GetTopic finds the offsets for the start, the end or a time.
+	SetGroupOffsets(context.Context, *v1.SetGroupOffsetsRequest) (*v1.SetGroupOffsetsResponse, error)
+}
+
+// RegisterGroupOffsetServiceHandler registers svc as the tapedeck.v1.GroupOffsetService
+// implementation on server.
+func RegisterGroupOffsetServiceHandler(server *connect.Server, svc GroupOffsetServiceHandler) {
+	adapter := groupOffsetServiceHandler{svc: svc}
+	server.Register(
+		connect.Method{Spec: groupOffsetServiceSetGroupOffsetsSpec(), Handler: adapter.setGroupOffsets},
+	)
+}
+
+// UnimplementedGroupOffsetServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedGroupOffsetServiceHandler struct{}
+
+func (UnimplementedGroupOffsetServiceHandler) SetGroupOffsets(context.Context, *v1.SetGroupOffsetsRequest) (*v1.SetGroupOffsetsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "tapedeck.v1.GroupOffsetService.SetGroupOffsets is not implemented")
+}
+
+type groupOffsetServiceClient struct {
+	client *connect.Client
+}
+
+func (c *groupOffsetServiceClient) SetGroupOffsets(ctx context.Context, req *v1.SetGroupOffsetsRequest) (*v1.SetGroupOffsetsResponse, error) {
+	var res v1.SetGroupOffsetsResponse
+	if err := c.client.CallUnary(ctx, groupOffsetServiceSetGroupOffsetsSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+type groupOffsetServiceHandler struct{ svc GroupOffsetServiceHandler }
+
+func (h groupOffsetServiceHandler) setGroupOffsets(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.SetGroupOffsetsRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.SetGroupOffsets(ctx, &req)
 	if err != nil {
 		return err
 	}

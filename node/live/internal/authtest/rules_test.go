@@ -53,6 +53,8 @@ var methodRules = map[string]struct {
 	"GetGroup":    {"consume manage monitor", `{"group":"t"}`, notFound},
 	"DeleteGroup": {"manage", `{"group":"t"}`, notFound},
 
+	"SetGroupOffsets": {"consume manage", `{"group":"tg","topic":"t","offsets":[{}]}`, success},
+
 	"CreateTopic":        {"manage", `{"name":"t2","replicas":1}`, success},
 	"GetTopic":           {"publish consume manage monitor", `{"topic":"t"}`, success},
 	"ListTopics":         {anyPrincipal, `{}`, success},

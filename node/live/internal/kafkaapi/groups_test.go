@@ -65,6 +65,10 @@ func TestGroupFromJoinToLag(t *testing.T) {
 		listed += len(call[*kmsg.ListGroupsResponse](c.dial(node), &kmsg.ListGroupsRequest{}).Groups)
 	}
 	equal(t, "listed by all brokers together", listed, 1)
+	reset := &tapedeckv1.SetGroupOffsetsRequest{Group: name, Topic: "t", Offsets: []*tapedeckv1.SeekOffset{{}}}
+	if err := c.native.SetGroupOffsets(t.Context(), reset); err == nil || !strings.Contains(err.Error(), "stop them") {
+		t.Errorf("reset of a group with members: %v", err)
+	}
 	if err := c.native.DeleteGroup(t.Context(), name); err == nil || !strings.Contains(err.Error(), "stop them first") {
 		t.Errorf("deleting a group with a member: %v", err)
 	}

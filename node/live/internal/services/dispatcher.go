@@ -44,7 +44,8 @@ type (
 // Names lists the services that Register adds.
 var Names = []string{tapedeckv1connect.AdminServiceName, tapedeckv1connect.PubSubServiceName,
 	tapedeckv1connect.ClusterServiceName, tapedeckv1connect.AuthServiceName,
-	tapedeckv1connect.ScheduleServiceName, tapedeckv1connect.RedriveServiceName, tapedeckv1connect.GroupServiceName}
+	tapedeckv1connect.ScheduleServiceName, tapedeckv1connect.RedriveServiceName, tapedeckv1connect.GroupServiceName,
+	tapedeckv1connect.GroupOffsetServiceName}
 
 // Register adds Tapedeck's services to a server.
 func (d *Dispatcher) Register(server *connect.Server) {
@@ -55,6 +56,7 @@ func (d *Dispatcher) Register(server *connect.Server) {
 	tapedeckv1connect.RegisterScheduleServiceHandler(server, scheduleService{d})
 	tapedeckv1connect.RegisterRedriveServiceHandler(server, redriveService{d})
 	tapedeckv1connect.RegisterGroupServiceHandler(server, groupService{d})
+	tapedeckv1connect.RegisterGroupOffsetServiceHandler(server, groupService{d})
 }
 
 // Call is Guard.Ask through Intercept.

@@ -3,6 +3,7 @@ package services
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
@@ -13,7 +14,7 @@ import (
 
 const maxGroupPage = 100
 
-// groupService serves GroupService.
+// groupService serves GroupService and GroupOffsetService.
 type groupService struct{ dispatcher *Dispatcher }
 
 // ListGroups implements GroupService.
@@ -62,6 +63,59 @@ func (s groupService) DeleteGroup(ctx context.Context, req *tapedeckv1.DeleteGro
 		func(*call.Done) *tapedeckv1.DeleteGroupResponse { return &tapedeckv1.DeleteGroupResponse{} })
 }
 
+// SetGroupOffsets implements GroupOffsetService.
+func (s groupService) SetGroupOffsets(ctx context.Context, req *tapedeckv1.SetGroupOffsetsRequest,
+) (*tapedeckv1.SetGroupOffsetsResponse, error) {
+	invalid := cmp.Or(model.ValidateGroupName("group", req.GetGroup()), model.ValidateTopicName("topic", req.GetTopic()))
+	if invalid != nil {
+		return nil, s.dispatcher.WireError(invalid)
+	}
+	// A commit skips invalid offsets and stores the others, so they are checked first.
+	found, err := askFor[*call.LookupResult](ctx, s.dispatcher, &call.Lookup{Topic: req.GetTopic(), Fresh: true})
+	if err != nil {
+		return nil, err
+	}
+	commit, invalid := toCommit(req, &found.Topic)
+	if invalid != nil {
+		return nil, s.dispatcher.WireError(invalid)
+	}
+	result, failure := s.dispatcher.Call(ctx, commit, 0)
+	if committed, ok := result.(*call.OffsetsCommitted); ok && failure == nil {
+		failure = cmp.Or(committed.Errs...)
+	}
+	if failure != nil && failure.Reason == call.ReasonUnknownMember {
+		failure = model.Reasoned(model.FailedPrecondition, call.ReasonGroupInUse, 0,
+			"consumer group %q has members; stop them first", req.GetGroup())
+	}
+	if failure != nil {
+		return nil, s.dispatcher.WireError(failure)
+	}
+	return &tapedeckv1.SetGroupOffsetsResponse{}, nil
+}
+
+func toCommit(req *tapedeckv1.SetGroupOffsetsRequest, t *model.Topic) (*call.CommitOffsets, *model.Error) {
+	if len(req.GetOffsets()) == 0 {
+		return nil, model.Invalid("offsets", "is empty; name at least one partition")
+	}
+	commit := &call.CommitOffsets{}
+	commit.Group, commit.Generation = req.GetGroup(), -1
+	named := map[uint32]bool{}
+	for _, o := range req.GetOffsets() {
+		switch partition := o.GetPartition(); {
+		case int(partition) >= len(t.Partitions):
+			return nil, model.Invalid("offsets", "topic %q has no partition %d", t.Name, partition)
+		case named[partition]:
+			return nil, model.Invalid("offsets", "partition %d is listed twice", partition)
+		case o.GetOffset() > math.MaxInt64:
+			return nil, model.Invalid("offsets", "%d exceeds Kafka's largest offset", o.GetOffset())
+		}
+		named[o.GetPartition()] = true
+		commit.Offsets = append(commit.Offsets, call.GroupOffset{Topic: t.Name, TopicID: t.ID,
+			Partition: model.Partition(o.GetPartition()), Offset: int64(o.GetOffset())})
+	}
+	return commit, nil
+}
+
 func encodeGroup(d *call.GroupDescription) *tapedeckv1.GetGroupResponse {
 	group := &tapedeckv1.ConsumerGroup{Name: d.Name, State: d.State.String(), Generation: d.Generation,
 		ProtocolType: text(d.ProtocolType), Protocol: text(d.Protocol), MemberCount: uint32(len(d.Members))}
@@ -84,7 +138,9 @@ func encodeGroup(d *call.GroupDescription) *tapedeckv1.GetGroupResponse {
 			row.Lag, group.Lag = &lag, new(group.GetLag()+lag)
 		}
 		out.Partitions = append(out.Partitions, row)
+		group.Topics = append(group.Topics, p.Topic)
 	}
+	group.Topics = slices.Compact(group.Topics)
 	if slices.ContainsFunc(d.Partitions, func(p call.GroupPartition) bool { return p.Err != nil }) {
 		group.Lag = nil
 	}

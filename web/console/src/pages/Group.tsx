@@ -10,6 +10,7 @@ import { Bar, Card, Name, Page, Stats } from "../ui/layout";
 import { Badge, current, Empty, Loaded, Notice } from "../ui/status";
 import { PagedTable } from "../ui/table";
 import { GroupState } from "./Groups";
+import { ResetOffsetsAction } from "./ResetOffsets";
 
 type Props = { state: GetGroupResponse };
 
@@ -32,12 +33,15 @@ export function GroupPage({ name }: { name: string }) {
       badge={group && !query.error && <GroupState group={group} />}
       actions={
         group && (
-          <DeleteAction kind="group" name={name} onDelete={() => client.groups.deleteGroup({ group: name })}>
-            <p>
-              This deletes the group with its committed offsets. Stop its consumers first. The topics keep their
-              messages.
-            </p>
-          </DeleteAction>
+          <>
+            <ResetOffsetsAction state={current(query)!} />
+            <DeleteAction kind="group" name={name} onDelete={() => client.groups.deleteGroup({ group: name })}>
+              <p>
+                This deletes the group with its committed offsets. Stop its consumers first. The topics keep their
+                messages.
+              </p>
+            </DeleteAction>
+          </>
         )
       }
     >

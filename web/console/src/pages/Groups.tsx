@@ -23,47 +23,54 @@ export function GroupState({ group }: { group: ConsumerGroup }) {
 }
 
 export function GroupsPage() {
-  const query = useGroups();
   return (
     <Page title="Consumer groups">
-      <Loaded query={query}>
-        {(groups) => (
-          <Card>
-            <PagedTable
-              columns={["Name", "State", "Assignor", ">Members", ">Lag"]}
-              items={groups}
-              search={{ label: "Filter groups", text: (group) => group.name }}
-              sort={{
-                State: (group) => (isRebalancing(group) ? 2 : Number(group.state === "Empty")),
-                Members: (group) => group.memberCount,
-                Lag: lagOrder,
-              }}
-              empty={
-                <EmptyList items="consumer groups" title="No consumer groups yet" Icon={UsersRound}>
-                  <p>A group appears when a Kafka consumer joins it or commits an offset.</p>
-                </EmptyList>
-              }
-            >
-              {(group) => (
-                <tr key={group.name}>
-                  <th scope="row" className="name">
-                    {/* A name can be any text, such as "..", so it cannot be part of the path. */}
-                    <Link href={`/groups?name=${encodeURIComponent(group.name)}`}>
-                      <Name>{group.name}</Name>
-                    </Link>
-                  </th>
-                  <td>
-                    <GroupState group={group} />
-                  </td>
-                  <td className="key">{escapeControls(group.protocol) || none}</td>
-                  <td className="number">{count(group.memberCount)}</td>
-                  <td className="number">{group.lag === undefined ? "Unknown" : count(group.lag)}</td>
-                </tr>
-              )}
-            </PagedTable>
-          </Card>
-        )}
-      </Loaded>
+      <GroupList />
     </Page>
+  );
+}
+
+/** Lists all groups, or those that read a topic. */
+export function GroupList({ topic }: { topic?: string }) {
+  const query = useGroups();
+  return (
+    <Loaded query={query}>
+      {(groups) => (
+        <Card note={topic && "The lag includes a group's other topics"} title={topic && "Consumer groups"}>
+          <PagedTable
+            columns={["Name", "State", "Assignor", ">Members", ">Lag"]}
+            items={groups.filter(({ topics }) => topic === undefined || topics.includes(topic))}
+            search={{ label: "Filter groups", text: (group) => group.name }}
+            sort={{
+              State: (group) => (isRebalancing(group) ? 2 : Number(group.state === "Empty")),
+              Members: (group) => group.memberCount,
+              Lag: lagOrder,
+            }}
+            empty={
+              <EmptyList items="consumer groups" title="No consumer groups yet" Icon={UsersRound}>
+                <p>A group appears when a Kafka consumer joins it or commits an offset.</p>
+              </EmptyList>
+            }
+          >
+            {(group) => (
+              <tr key={group.name}>
+                <th scope="row" className="name">
+                  {/* A name can be any text, such as "..", so it cannot be part of the path. */}
+                  <Link href={`/groups?name=${encodeURIComponent(group.name)}`}>
+                    <Name>{group.name}</Name>
+                  </Link>
+                </th>
+                <td>
+                  <GroupState group={group} />
+                </td>
+                <td className="key">{escapeControls(group.protocol) || none}</td>
+                <td className="number">{count(group.memberCount)}</td>
+                <td className="number">{group.lag === undefined ? "Unknown" : count(group.lag)}</td>
+              </tr>
+            )}
+          </PagedTable>
+        </Card>
+      )}
+    </Loaded>
   );
 }

@@ -3,6 +3,7 @@ import type { Message } from "@tapedeck/client";
 import type { GetTopicResponse } from "@tapedeck/client/api";
 import { ChevronLeft, ChevronRight, Pause, Play, RefreshCw } from "lucide-react";
 import { memo, useState, type ReactNode } from "react";
+import { kafkaHeaders } from "../data/headers";
 import {
   hasGaps,
   max,
@@ -345,31 +346,47 @@ function Details({ topic, actions, position, onClose }: BrowserProps & { positio
                 }}
               />
               <Payload data={message.payload} fileName={`${topic.name}-${position}.bin`} />
-              <h3>Attributes</h3>
-              {Object.keys(message.attributes).length === 0 ? (
-                <p className="muted">This message has no attributes.</p>
-              ) : (
-                <div className="card attributes">
-                  <Table columns={["Name", "Value"]}>
-                    {Object.entries(message.attributes)
-                      .sort()
-                      .map(([name, value]) => (
-                        <tr key={name}>
-                          <td>
-                            <code>{escapeControls(name)}</code>
-                          </td>
-                          <td>
-                            <code>{escapeControls(value)}</code>
-                          </td>
-                        </tr>
-                      ))}
-                  </Table>
-                </div>
-              )}
+              <Attributes attributes={message.attributes} />
             </>
           )}
         </Loaded>
       </div>
     </Dialog>
+  );
+}
+
+/** A record can have far more headers than a page can show. */
+const maxShownHeaders = 1000;
+
+function Attributes({ attributes }: { attributes: Record<string, string> }) {
+  const headers = kafkaHeaders(attributes);
+  const pairs: [name: string, value: string | null][] = headers
+    ? headers
+        .slice(0, maxShownHeaders)
+        .map(({ name, value }) => [preview(name, Infinity), value && preview(value, Infinity)])
+    : Object.entries(attributes)
+        .sort()
+        .map(([name, value]) => [escapeControls(name), escapeControls(value)]);
+  return (
+    <>
+      <h3>{headers ? "Kafka headers" : "Attributes"}</h3>
+      {pairs.length === 0 ? (
+        <p className="muted">This message has no attributes.</p>
+      ) : (
+        <div className="card attributes">
+          <Table columns={["Name", "Value"]}>
+            {pairs.map(([name, value], i) => (
+              <tr key={i}>
+                <td>
+                  <code>{name}</code>
+                </td>
+                <td>{value === null ? <span className="muted">Null</span> : <code>{value}</code>}</td>
+              </tr>
+            ))}
+          </Table>
+        </div>
+      )}
+      {headers && headers.length > pairs.length && <p className="muted">And {headers.length - pairs.length} more.</p>}
+    </>
   );
 }

@@ -20,6 +20,7 @@ import { Badge, current, Loaded, Notice } from "../ui/status";
 import { PagedTable } from "../ui/table";
 import { Compaction, cleanupFacts, CompactionProblem } from "./Compaction";
 import { EditTopic } from "./EditSettings";
+import { GroupList } from "./Groups";
 import { MessageBrowser } from "./Messages";
 import { Publish } from "./Publish";
 import { Scheduled } from "./Scheduled";
@@ -39,6 +40,7 @@ const tabs = [
     label: "Subscriptions",
     View: ({ topic }: Props) => <SubscriptionList topic={topic.name} />,
   },
+  { path: "groups", label: "Groups", View: ({ topic }: Props) => <GroupList topic={topic.name} /> },
   { path: "settings", label: "Settings", View: Settings },
 ];
 

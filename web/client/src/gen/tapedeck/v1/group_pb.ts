@@ -6,13 +6,57 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { SeekOffset } from "./pubsub_pb.js";
+import { file_tapedeck_v1_pubsub } from "./pubsub_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file tapedeck/v1/group.proto.
  */
 export const file_tapedeck_v1_group: GenFile = /*@__PURE__*/
-  fileDesc("Chd0YXBlZGVjay92MS9ncm91cC5wcm90bxILdGFwZWRlY2sudjEiOgoRTGlzdEdyb3Vwc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkiWQoSTGlzdEdyb3Vwc1Jlc3BvbnNlEioKBmdyb3VwcxgBIAMoCzIaLnRhcGVkZWNrLnYxLkNvbnN1bWVyR3JvdXASFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIiAKD0dldEdyb3VwUmVxdWVzdBINCgVncm91cBgBIAEoCSKZAQoQR2V0R3JvdXBSZXNwb25zZRIpCgVncm91cBgBIAEoCzIaLnRhcGVkZWNrLnYxLkNvbnN1bWVyR3JvdXASKQoHbWVtYmVycxgCIAMoCzIYLnRhcGVkZWNrLnYxLkdyb3VwTWVtYmVyEi8KCnBhcnRpdGlvbnMYAyADKAsyGy50YXBlZGVjay52MS5Hcm91cFBhcnRpdGlvbiIjChJEZWxldGVHcm91cFJlcXVlc3QSDQoFZ3JvdXAYASABKAkiFQoTRGVsZXRlR3JvdXBSZXNwb25zZSKZAQoNQ29uc3VtZXJHcm91cBIMCgRuYW1lGAEgASgJEg0KBXN0YXRlGAIgASgJEhIKCmdlbmVyYXRpb24YAyABKAUSFQoNcHJvdG9jb2xfdHlwZRgEIAEoCRIQCghwcm90b2NvbBgFIAEoCRIUCgxtZW1iZXJfY291bnQYBiABKA0SEAoDbGFnGAcgASgESACIAQFCBgoEX2xhZyJPCgtHcm91cE1lbWJlchIKCgJpZBgBIAEoCRITCgtpbnN0YW5jZV9pZBgCIAEoCRIRCgljbGllbnRfaWQYAyABKAkSDAoEaG9zdBgEIAEoCSLPAQoOR3JvdXBQYXJ0aXRpb24SDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEg4KBm1lbWJlchgDIAEoCRIdChBjb21taXR0ZWRfb2Zmc2V0GAQgASgDSACIAQESGwoOaGlnaF93YXRlcm1hcmsYBSABKARIAYgBARIQCgNsYWcYBiABKARIAogBARINCgVlcnJvchgHIAEoCUITChFfY29tbWl0dGVkX29mZnNldEIRCg9faGlnaF93YXRlcm1hcmtCBgoEX2xhZzKCAgoMR3JvdXBTZXJ2aWNlElIKCkxpc3RHcm91cHMSHi50YXBlZGVjay52MS5MaXN0R3JvdXBzUmVxdWVzdBofLnRhcGVkZWNrLnYxLkxpc3RHcm91cHNSZXNwb25zZSIDkAIBEkwKCEdldEdyb3VwEhwudGFwZWRlY2sudjEuR2V0R3JvdXBSZXF1ZXN0Gh0udGFwZWRlY2sudjEuR2V0R3JvdXBSZXNwb25zZSIDkAIBElAKC0RlbGV0ZUdyb3VwEh8udGFwZWRlY2sudjEuRGVsZXRlR3JvdXBSZXF1ZXN0GiAudGFwZWRlY2sudjEuRGVsZXRlR3JvdXBSZXNwb25zZUI5WjdnaXRodWIuY29tL3RhcGVkZWNrL3RhcGVkZWNrL2FwaS90YXBlZGVjay92MTt0YXBlZGVja3YxYgZwcm90bzM");
+  fileDesc("Chd0YXBlZGVjay92MS9ncm91cC5wcm90bxILdGFwZWRlY2sudjEiYAoWU2V0R3JvdXBPZmZzZXRzUmVxdWVzdBINCgVncm91cBgBIAEoCRINCgV0b3BpYxgCIAEoCRIoCgdvZmZzZXRzGAMgAygLMhcudGFwZWRlY2sudjEuU2Vla09mZnNldCIZChdTZXRHcm91cE9mZnNldHNSZXNwb25zZSI6ChFMaXN0R3JvdXBzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SEgoKcGFnZV90b2tlbhgCIAEoCSJZChJMaXN0R3JvdXBzUmVzcG9uc2USKgoGZ3JvdXBzGAEgAygLMhoudGFwZWRlY2sudjEuQ29uc3VtZXJHcm91cBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiIAoPR2V0R3JvdXBSZXF1ZXN0Eg0KBWdyb3VwGAEgASgJIpkBChBHZXRHcm91cFJlc3BvbnNlEikKBWdyb3VwGAEgASgLMhoudGFwZWRlY2sudjEuQ29uc3VtZXJHcm91cBIpCgdtZW1iZXJzGAIgAygLMhgudGFwZWRlY2sudjEuR3JvdXBNZW1iZXISLwoKcGFydGl0aW9ucxgDIAMoCzIbLnRhcGVkZWNrLnYxLkdyb3VwUGFydGl0aW9uIiMKEkRlbGV0ZUdyb3VwUmVxdWVzdBINCgVncm91cBgBIAEoCSIVChNEZWxldGVHcm91cFJlc3BvbnNlIqkBCg1Db25zdW1lckdyb3VwEgwKBG5hbWUYASABKAkSDQoFc3RhdGUYAiABKAkSEgoKZ2VuZXJhdGlvbhgDIAEoBRIVCg1wcm90b2NvbF90eXBlGAQgASgJEhAKCHByb3RvY29sGAUgASgJEhQKDG1lbWJlcl9jb3VudBgGIAEoDRIQCgNsYWcYByABKARIAIgBARIOCgZ0b3BpY3MYCCADKAlCBgoEX2xhZyJPCgtHcm91cE1lbWJlchIKCgJpZBgBIAEoCRITCgtpbnN0YW5jZV9pZBgCIAEoCRIRCgljbGllbnRfaWQYAyABKAkSDAoEaG9zdBgEIAEoCSLPAQoOR3JvdXBQYXJ0aXRpb24SDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEg4KBm1lbWJlchgDIAEoCRIdChBjb21taXR0ZWRfb2Zmc2V0GAQgASgDSACIAQESGwoOaGlnaF93YXRlcm1hcmsYBSABKARIAYgBARIQCgNsYWcYBiABKARIAogBARINCgVlcnJvchgHIAEoCUITChFfY29tbWl0dGVkX29mZnNldEIRCg9faGlnaF93YXRlcm1hcmtCBgoEX2xhZzKCAgoMR3JvdXBTZXJ2aWNlElIKCkxpc3RHcm91cHMSHi50YXBlZGVjay52MS5MaXN0R3JvdXBzUmVxdWVzdBofLnRhcGVkZWNrLnYxLkxpc3RHcm91cHNSZXNwb25zZSIDkAIBEkwKCEdldEdyb3VwEhwudGFwZWRlY2sudjEuR2V0R3JvdXBSZXF1ZXN0Gh0udGFwZWRlY2sudjEuR2V0R3JvdXBSZXNwb25zZSIDkAIBElAKC0RlbGV0ZUdyb3VwEh8udGFwZWRlY2sudjEuRGVsZXRlR3JvdXBSZXF1ZXN0GiAudGFwZWRlY2sudjEuRGVsZXRlR3JvdXBSZXNwb25zZTJyChJHcm91cE9mZnNldFNlcnZpY2USXAoPU2V0R3JvdXBPZmZzZXRzEiMudGFwZWRlY2sudjEuU2V0R3JvdXBPZmZzZXRzUmVxdWVzdBokLnRhcGVkZWNrLnYxLlNldEdyb3VwT2Zmc2V0c1Jlc3BvbnNlQjlaN2dpdGh1Yi5jb20vdGFwZWRlY2svdGFwZWRlY2svYXBpL3RhcGVkZWNrL3YxO3RhcGVkZWNrdjFiBnByb3RvMw", [file_tapedeck_v1_pubsub]);
+
+/**
+ * @generated from message tapedeck.v1.SetGroupOffsetsRequest
+ */
+export type SetGroupOffsetsRequest = Message<"tapedeck.v1.SetGroupOffsetsRequest"> & {
+  /**
+   * @generated from field: string group = 1;
+   */
+  group: string;
+
+  /**
+   * @generated from field: string topic = 2;
+   */
+  topic: string;
+
+  /**
+   * The next offset to read in each partition that changes. As in Kafka, it need not be in the log.
+   *
+   * @generated from field: repeated tapedeck.v1.SeekOffset offsets = 3;
+   */
+  offsets: SeekOffset[];
+};
+
+/**
+ * Describes the message tapedeck.v1.SetGroupOffsetsRequest.
+ * Use `create(SetGroupOffsetsRequestSchema)` to create a new message.
+ */
+export const SetGroupOffsetsRequestSchema: GenMessage<SetGroupOffsetsRequest> = /*@__PURE__*/
+  messageDesc(file_tapedeck_v1_group, 0);
+
+/**
+ * @generated from message tapedeck.v1.SetGroupOffsetsResponse
+ */
+export type SetGroupOffsetsResponse = Message<"tapedeck.v1.SetGroupOffsetsResponse"> & {
+};
+
+/**
+ * Describes the message tapedeck.v1.SetGroupOffsetsResponse.
+ * Use `create(SetGroupOffsetsResponseSchema)` to create a new message.
+ */
+export const SetGroupOffsetsResponseSchema: GenMessage<SetGroupOffsetsResponse> = /*@__PURE__*/
+  messageDesc(file_tapedeck_v1_group, 1);
 
 /**
  * @generated from message tapedeck.v1.ListGroupsRequest
@@ -38,7 +82,7 @@ export type ListGroupsRequest = Message<"tapedeck.v1.ListGroupsRequest"> & {
  * Use `create(ListGroupsRequestSchema)` to create a new message.
  */
 export const ListGroupsRequestSchema: GenMessage<ListGroupsRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_group, 0);
+  messageDesc(file_tapedeck_v1_group, 2);
 
 /**
  * @generated from message tapedeck.v1.ListGroupsResponse
@@ -62,7 +106,7 @@ export type ListGroupsResponse = Message<"tapedeck.v1.ListGroupsResponse"> & {
  * Use `create(ListGroupsResponseSchema)` to create a new message.
  */
 export const ListGroupsResponseSchema: GenMessage<ListGroupsResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_group, 1);
+  messageDesc(file_tapedeck_v1_group, 3);
 
 /**
  * @generated from message tapedeck.v1.GetGroupRequest
@@ -79,7 +123,7 @@ export type GetGroupRequest = Message<"tapedeck.v1.GetGroupRequest"> & {
  * Use `create(GetGroupRequestSchema)` to create a new message.
  */
 export const GetGroupRequestSchema: GenMessage<GetGroupRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_group, 2);
+  messageDesc(file_tapedeck_v1_group, 4);
 
 /**
  * @generated from message tapedeck.v1.GetGroupResponse
@@ -108,7 +152,7 @@ export type GetGroupResponse = Message<"tapedeck.v1.GetGroupResponse"> & {
  * Use `create(GetGroupResponseSchema)` to create a new message.
  */
 export const GetGroupResponseSchema: GenMessage<GetGroupResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_group, 3);
+  messageDesc(file_tapedeck_v1_group, 5);
 
 /**
  * @generated from message tapedeck.v1.DeleteGroupRequest
@@ -125,7 +169,7 @@ export type DeleteGroupRequest = Message<"tapedeck.v1.DeleteGroupRequest"> & {
  * Use `create(DeleteGroupRequestSchema)` to create a new message.
  */
 export const DeleteGroupRequestSchema: GenMessage<DeleteGroupRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_group, 4);
+  messageDesc(file_tapedeck_v1_group, 6);
 
 /**
  * @generated from message tapedeck.v1.DeleteGroupResponse
@@ -138,7 +182,7 @@ export type DeleteGroupResponse = Message<"tapedeck.v1.DeleteGroupResponse"> & {
  * Use `create(DeleteGroupResponseSchema)` to create a new message.
  */
 export const DeleteGroupResponseSchema: GenMessage<DeleteGroupResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_group, 5);
+  messageDesc(file_tapedeck_v1_group, 7);
 
 /**
  * @generated from message tapedeck.v1.ConsumerGroup
@@ -186,6 +230,13 @@ export type ConsumerGroup = Message<"tapedeck.v1.ConsumerGroup"> & {
    * @generated from field: optional uint64 lag = 7;
    */
   lag?: bigint;
+
+  /**
+   * The topics of GetGroupResponse.partitions, by name. Releases 1 to 3 do not report them.
+   *
+   * @generated from field: repeated string topics = 8;
+   */
+  topics: string[];
 };
 
 /**
@@ -193,7 +244,7 @@ export type ConsumerGroup = Message<"tapedeck.v1.ConsumerGroup"> & {
  * Use `create(ConsumerGroupSchema)` to create a new message.
  */
 export const ConsumerGroupSchema: GenMessage<ConsumerGroup> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_group, 6);
+  messageDesc(file_tapedeck_v1_group, 8);
 
 /**
  * @generated from message tapedeck.v1.GroupMember
@@ -227,7 +278,7 @@ export type GroupMember = Message<"tapedeck.v1.GroupMember"> & {
  * Use `create(GroupMemberSchema)` to create a new message.
  */
 export const GroupMemberSchema: GenMessage<GroupMember> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_group, 7);
+  messageDesc(file_tapedeck_v1_group, 9);
 
 /**
  * @generated from message tapedeck.v1.GroupPartition
@@ -284,7 +335,7 @@ export type GroupPartition = Message<"tapedeck.v1.GroupPartition"> & {
  * Use `create(GroupPartitionSchema)` to create a new message.
  */
 export const GroupPartitionSchema: GenMessage<GroupPartition> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_group, 8);
+  messageDesc(file_tapedeck_v1_group, 10);
 
 /**
  * GroupService shows the consumer groups of Kafka clients. Its routes take a group's name as a
@@ -325,4 +376,24 @@ export const GroupService: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_tapedeck_v1_group, 0);
+
+/**
+ * GroupOffsetService changes the offsets of Kafka consumer groups. Releases 1 to 3 lack it.
+ *
+ * @generated from service tapedeck.v1.GroupOffsetService
+ */
+export const GroupOffsetService: GenService<{
+  /**
+   * SetGroupOffsets commits offsets for a group that has no members, and creates the group if it
+   * does not exist. GetTopic finds the offsets for the start, the end or a time.
+   *
+   * @generated from rpc tapedeck.v1.GroupOffsetService.SetGroupOffsets
+   */
+  setGroupOffsets: {
+    methodKind: "unary";
+    input: typeof SetGroupOffsetsRequestSchema;
+    output: typeof SetGroupOffsetsResponseSchema;
+  },
+}> = /*@__PURE__*/
+  serviceDesc(file_tapedeck_v1_group, 1);
 

@@ -1,0 +1,108 @@
+package clientcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"connectrpc.com/connect/v2"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
+)
+
+type groupResetCmd struct {
+	Flags
+	Group      string   `arg:"" help:"Group name."`
+	Topic      string   `arg:"" help:"Topic name."`
+	Target     string   `arg:"" help:"earliest, latest, a record timestamp, a duration before now, 17 or 0:17,1:5."`
+	Partitions []uint32 `help:"Reset only these partitions." placeholder:"N" env:"-"`
+	DryRun     bool     `help:"Show the new offsets, and change nothing." env:"-"`
+}
+
+func (c *groupResetCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	topic, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: c.Topic})
+	if err != nil {
+		return err
+	}
+	req, err := c.request(ctx, cl, p.std, topic)
+	if err != nil {
+		return err
+	}
+	group, err := cl.GetGroup(ctx, c.Group)
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == connect.CodeNotFound {
+		p.std.Notef("group %s does not exist; a reset creates it", cell(c.Group))
+	} else if err != nil {
+		return err
+	}
+
+	summary := "skipped %s and replayed %d"
+	if c.DryRun {
+		summary = "dry run: the reset would skip %s and replay %d"
+		if n := len(group.GetMembers()); n > 0 {
+			p.std.Notef("warning: the group has %s, which must stop before a reset", cli.Count(n, "member"))
+		}
+	} else if err := cl.SetGroupOffsets(ctx, req); err != nil {
+		return err
+	}
+	rows, skipped, replayed := describeReset(req, topic, group)
+	err = p.proto(req, func() error { return p.table("PARTITION OLD NEW END", rows) })
+	p.std.Notef(summary, cli.Count(skipped, "message"), replayed)
+	return err
+}
+
+// request resolves the target as a subscription's seek would. As in Kafka, a time refers to the records' timestamps.
+func (c *groupResetCmd) request(ctx context.Context, cl *client.Client, std *cli.Stdio,
+	topic *tapedeckv1.GetTopicResponse) (*tapedeckv1.SetGroupOffsetsRequest, error) {
+	var partitions []uint32
+	for _, x := range topic.GetPartitions() {
+		partitions = append(partitions, x.GetPartition())
+	}
+	_, isTime := input.ParseTime(c.Target, time.Now())
+	target := subscriptionSeekCmd{Ref: c.Topic, Target: c.Target, Partitions: c.Partitions, EventTime: isTime}
+	seek, err := target.request(std, partitions)
+	if err != nil {
+		return nil, err
+	}
+	resolved, err := previewSeek(ctx, cl, c.Topic, seek)
+	if err != nil {
+		return nil, err
+	}
+	req := &tapedeckv1.SetGroupOffsetsRequest{Group: c.Group, Topic: c.Topic}
+	for _, x := range resolved.GetCursors() {
+		req.Offsets = append(req.Offsets, &tapedeckv1.SeekOffset{Partition: x.GetPartition(), Offset: x.GetCursor()})
+	}
+	return req, nil
+}
+
+// describeReset returns a row for each partition, and counts the retained messages that the offsets pass. A partition
+// without a committed offset counts from its start.
+func describeReset(req *tapedeckv1.SetGroupOffsetsRequest, topic *tapedeckv1.GetTopicResponse,
+	group *tapedeckv1.GetGroupResponse) (rows [][]any, skipped, replayed uint64) {
+	committed := map[uint32]*tapedeckv1.GroupPartition{}
+	for _, x := range group.GetPartitions() {
+		if x.GetTopic() == req.GetTopic() && x.CommittedOffset != nil {
+			committed[x.GetPartition()] = x
+		}
+	}
+	logs := map[uint32]*tapedeckv1.PartitionInfo{}
+	for _, x := range topic.GetPartitions() {
+		logs[x.GetPartition()] = x
+	}
+	for _, x := range req.GetOffsets() {
+		log, to := logs[x.GetPartition()], x.GetOffset()
+		end := max(log.GetHighWatermark(), to) // the log can have grown since it was described
+		from, old := log.GetLogStart(), "-"
+		if before := committed[x.GetPartition()]; before != nil {
+			from = min(max(from, uint64(before.GetCommittedOffset())), end)
+			old = orDash(before.CommittedOffset)
+		}
+		skipped += to - min(from, to)
+		replayed += from - min(from, to)
+		rows = append(rows, []any{fmt.Sprintf("%s/%d", req.GetTopic(), x.GetPartition()), old, to, end})
+	}
+	return rows, skipped, replayed
+}

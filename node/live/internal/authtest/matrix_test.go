@@ -27,7 +27,7 @@ func (c *cluster) credentials() map[string]credential {
 	revoked := c.user("revoked", "admin")
 	must(revoked.call("WhoAmI", "{}"))
 	c.revoke("revoked")
-	c.grant("cert:carl", "consume t*", "consume group:t")
+	c.grant("cert:carl", "consume t*", "consume group:t*")
 	c.grant("oidc:ann", "publish t*")
 	expired := must(c.admin.CreateToken(c.t.Context(),
 		&tapedeckv1.CreateTokenRequest{Principal: "root", Ttl: durationpb.New(1)}))

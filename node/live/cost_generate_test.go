@@ -44,7 +44,8 @@ const (
 var kafkaListLimits = map[kmsg.Key]int{kmsg.Produce: 20_000 / 2, kmsg.LeaveGroup: 1000}
 
 // lastVersionWithNames has the APIs whose highest version gives topics by ID. In the samples, those IDs are unknown.
-var lastVersionWithNames = map[kmsg.Key]int16{kmsg.Produce: 12, kmsg.Fetch: 12, kmsg.OffsetCommit: 9, kmsg.OffsetFetch: 9}
+var lastVersionWithNames = map[kmsg.Key]int16{
+	kmsg.Produce: 12, kmsg.Fetch: 12, kmsg.OffsetCommit: 9, kmsg.OffsetFetch: 9}
 
 // listLimits are the limits below maxListEntries, by message and field.
 var listLimits = map[protoreflect.FullName]int{

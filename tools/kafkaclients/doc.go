@@ -5,6 +5,9 @@
 // make kafka-matrix runs seven client libraries under the faults of tapedeck-sim exec; see the command matrix.
 // CI runs one short seed with three of them.
 //
+// make kafka-oracle compares the listener with Apache Kafka; see the package oracle. make kafka-migration follows
+// docs/guides/kafka-migration.md.
+//
 // make test-kafka-suites runs the tests of franz-go and Watermill at their full size, and
 // docs/reference/measurements.md has the results. CI runs six short Watermill tests, and the franz-go
 // tests except TestClient_Produce and those that fail.

@@ -103,7 +103,8 @@ func (s side) numberAt(topic string, partition int32, offset int64) int {
 	if end, _ := s.ends(topic).Lookup(topic, partition); offset < 0 || offset >= end.Offset {
 		return -1
 	}
-	consumer := s.franz(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {partition: kgo.NewOffset().At(offset)}}))
+	from := map[int32]kgo.Offset{partition: kgo.NewOffset().At(offset)}
+	consumer := s.franz(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: from}))
 	defer consumer.Close()
 	fetches := consumer.PollRecords(s.context(), 1)
 	check(s.t, fetches.Err())
@@ -196,7 +197,8 @@ func migrate(old, tapedeck side, forOld string) {
 	if len(blocks) != 6 {
 		t.Fatalf("the guide has %d blocks of commands; update this test", len(blocks))
 	}
-	variables, copying, verifying, awaitCopy, stopCopy, goBack := blocks[0], blocks[1], blocks[2], blocks[3], blocks[4], blocks[5]
+	variables, copying, verifying := blocks[0], blocks[1], blocks[2]
+	awaitCopy, stopCopy, goBack := blocks[3], blocks[4], blocks[5]
 	sh := startShell(tapedeck.cluster)
 	t.Cleanup(func() {
 		if log, _ := os.ReadFile(filepath.Join(sh.dir, "mm2.log")); t.Failed() {

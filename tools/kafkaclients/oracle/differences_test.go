@@ -52,6 +52,7 @@ var differences = []difference{
 			m.ours == code(kerr.UnsupportedForMessageFormat) || m.ours == code(kerr.UnsupportedCompressionType)
 		return m.hasDamagedBatch && (isRefused || (m.at(`ErrorCode$`) && m.theirs != 0 && m.ours != 0))
 	}},
+	// Tests and development need short sessions.
 	{subject: "`session.timeout.ms`", diverges: true, explains: func(m mismatch) bool {
 		return m.theirs == code(kerr.InvalidSessionTimeout) && m.sent(`SessionTimeoutMillis:5999`)
 	}},
@@ -70,7 +71,9 @@ var differences = []difference{
 			m.refusesKey(`message\.timestamp\.|unclean\.leader`)
 	}},
 	// Nothing can be kept on disk for longer than it is kept at all.
-	{subject: "`retention.ms`", diverges: true, explains: func(m mismatch) bool { return m.refusesKey(`(local\.)?retention\.ms`) }},
+	{subject: "`retention.ms`", diverges: true, explains: func(m mismatch) bool {
+		return m.refusesKey(`(local\.)?retention\.ms`)
+	}},
 	// Raft's quorum is fixed. Kafka's default is a setting of the cluster.
 	{subject: "`min.insync.replicas`", diverges: true, explains: func(m mismatch) bool {
 		return m.refusesKey(`min\.insync`) || (m.at(`Source$|ConfigSynonyms$`) && matches(`/min.insync.replicas`, m.within))
@@ -104,9 +107,15 @@ var differences = []difference{
 	}},
 	// Refusing them would break programs that work with a released version.
 	{subject: "Tolerated mistakes", diverges: true, explains: tolerated},
+	// The checks happen in the gateway and the raft groups, in the order that all of Tapedeck's APIs share.
 	{subject: "Choice of error", explains: otherError},
-	{subject: "Repeated entries", diverges: true, explains: func(m mismatch) bool { return repeats(reflect.ValueOf(m.req)) }},
+	// Kafka's own treatment differs by API, and follows from the order of its hash maps.
+	{subject: "Repeated entries", diverges: true, explains: func(m mismatch) bool {
+		return repeats(reflect.ValueOf(m.req))
+	}},
+	// An application can then use the same settings against a development cluster.
 	{subject: "SASL without authentication", explains: func(m mismatch) bool { return m.at(`^SASL`) }},
+	// The two store other bytes in other places.
 	{subject: "Log directories", explains: func(m mismatch) bool {
 		return m.at(`^DescribeLogDirs\.Dirs\.(Dir|TotalBytes|UsableBytes|Topics\.Partitions\.Size)$`)
 	}},
@@ -163,7 +172,10 @@ var otherErrors = map[kmsg.Key]struct{ theirs, ours []*kerr.Error }{
 		theirs: []*kerr.Error{kerr.UnknownTopicOrPartition, kerr.IllegalGeneration, kerr.GroupIDNotFound},
 		ours:   []*kerr.Error{kerr.UnknownMemberID, kerr.RebalanceInProgress, kerr.FencedInstanceID, kerr.IllegalGeneration},
 	},
-	kmsg.DeleteRecords: {theirs: []*kerr.Error{kerr.UnknownTopicOrPartition}, ours: []*kerr.Error{kerr.InvalidTopicException}},
+	kmsg.DeleteRecords: {
+		theirs: []*kerr.Error{kerr.UnknownTopicOrPartition},
+		ours:   []*kerr.Error{kerr.InvalidTopicException},
+	},
 	kmsg.DescribeConfigs: {
 		theirs: []*kerr.Error{kerr.InvalidTopicException},
 		ours:   []*kerr.Error{kerr.UnknownTopicOrPartition},
@@ -176,7 +188,10 @@ var otherErrors = map[kmsg.Key]struct{ theirs, ours []*kerr.Error }{
 		theirs: []*kerr.Error{kerr.InvalidConfig},
 		ours:   []*kerr.Error{kerr.InvalidTopicException, kerr.InvalidRequest},
 	},
-	kmsg.OffsetDelete: {theirs: []*kerr.Error{kerr.UnknownTopicOrPartition}, ours: []*kerr.Error{kerr.GroupSubscribedToTopic}},
+	kmsg.OffsetDelete: {
+		theirs: []*kerr.Error{kerr.UnknownTopicOrPartition},
+		ours:   []*kerr.Error{kerr.GroupSubscribedToTopic},
+	},
 	kmsg.JoinGroup: {
 		theirs: []*kerr.Error{kerr.UnknownMemberID},
 		ours:   []*kerr.Error{kerr.InconsistentGroupProtocol},

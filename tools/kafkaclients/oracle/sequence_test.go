@@ -59,7 +59,9 @@ func (s *sequence) run() {
 	s.step(&kmsg.MetadataRequest{Version: 2, Topics: []kmsg.MetadataRequestTopic{}}) // for the cluster's ID
 	var apis []kmsg.ApiVersionsResponseApiKey
 	for _, api := range s.apis {
-		apis = append(apis, slices.Repeat([]kmsg.ApiVersionsResponseApiKey{api}, max(1, frequencies[kmsg.Key(api.ApiKey)]))...)
+		for range max(1, frequencies[kmsg.Key(api.ApiKey)]) {
+			apis = append(apis, api)
+		}
 	}
 	for steps := 1 + s.uniform(maxSteps); steps > 0 && !s.diverged; steps-- {
 		api := apis[s.uniform(len(apis))]

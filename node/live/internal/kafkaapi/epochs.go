@@ -31,7 +31,8 @@ func (r *request) offsetForLeaderEpoch(req *kmsg.OffsetForLeaderEpochRequest, re
 			case found.Err != nil:
 				out.ErrorCode = r.readCode(found.Err)
 			default:
-				out.LeaderEpoch, out.EndOffset = kafka.EpochEnd(p.LeaderEpoch, found.FoundTopic, found.LogStart, found.HighWatermark)
+				out.LeaderEpoch, out.EndOffset = kafka.EpochEnd(p.LeaderEpoch, found.FoundTopic,
+					found.LogStart, found.HighWatermark)
 			}
 			topic.Partitions = append(topic.Partitions, out)
 		}

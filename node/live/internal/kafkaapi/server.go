@@ -53,8 +53,8 @@ type Server struct {
 
 // Start serves until Drain. Without a listener it only withdraws the address of an earlier run.
 func Start(cfg Config, node *services.Dispatcher, credentials *tlsnet.Credentials, files disk.FS) *Server {
-	s := &Server{dataDir: "memory", cfg: cfg, node: node, credentials: credentials, apis: apis(), registered: make(chan struct{}),
-		transcoders: make(chan struct{}, min(runtime.GOMAXPROCS(0), maxTranscoders))}
+	s := &Server{cfg: cfg, node: node, credentials: credentials, apis: apis(), registered: make(chan struct{}),
+		dataDir: "memory", transcoders: make(chan struct{}, min(runtime.GOMAXPROCS(0), maxTranscoders))}
 	if onDisk, ok := files.(interface{ Dir() string }); ok {
 		s.dataDir, _ = filepath.Abs(onDisk.Dir()) // it fails only without a working directory
 	}

@@ -101,7 +101,8 @@ func TestLeaderEpochsRevealARecreatedTopic(t *testing.T) {
 	equal(t, "decoding", batch.ReadFrom(c.fetch(fetch)[0].RecordBatches), nil)
 	equal(t, "the batch's epoch", batch.PartitionLeaderEpoch, old)
 	end := func(epoch int32) int64 {
-		return call[*kmsg.OffsetForLeaderEpochResponse](c.conn, kafkatest.EpochEnd("t", epoch)).Topics[0].Partitions[0].EndOffset
+		resp := call[*kmsg.OffsetForLeaderEpochResponse](c.conn, kafkatest.EpochEnd("t", epoch))
+		return resp.Topics[0].Partitions[0].EndOffset
 	}
 	equal(t, "the end of the current epoch", end(old), 1)
 

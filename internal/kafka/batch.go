@@ -182,8 +182,8 @@ func (b *Batch) Publish(topic string, partition model.Partition, c batch.Compres
 	if cap(v) > 2*len(v) { // the log would keep the room for the uncompressed records
 		v = v.Clone()
 	}
-	publish := &call.PublishBatch{Topic: topic, Partition: partition, Batch: v, Verified: true, Start: b.Oldest,
-		Times: batch.TimesOf(b.Messages)}
+	publish := &call.PublishBatch{Topic: topic, Partition: partition, Batch: v, Verified: true,
+		Times: batch.TimesOf(b.Messages), Start: b.Oldest}
 	if b.Extended {
 		publish.Needs = compat.Feature{Name: "a record with more than 32 KiB of key or encoded headers", Since: compat.V4}
 	}

@@ -239,15 +239,15 @@ func (c *lookupClient) compare(results []lookupResult, fetched *call.FetchResult
 	}
 }
 
-// checkLookups requires that lookups succeed and are right in each partition of a cluster at rest.
-func (r *Runner) checkLookups() string {
+// checkLookups requires that lookups succeed and are right in the first topic of a cluster at rest.
+func (r *Runner) checkLookups(partitions int) string {
 	o := &r.World.Opts
 	if o.Load.Lookups == 0 {
 		return ""
 	}
-	for _, log := range r.finalLogs(o.Topics[0].Name) {
-		c := &lookupClient{Client: r.newAdmin(fmt.Sprint("final-lookups", log.Partition)), topic: log.Topic,
-			partition: log.Partition, end: log.HighWatermark}
+	for p := range partitions {
+		c := &lookupClient{Client: r.newAdmin(fmt.Sprint("final-lookups", p)), topic: o.Topics[0].Name,
+			partition: model.Partition(p)}
 		finished := false
 		var next func()
 		next = func() {
@@ -263,4 +263,8 @@ func (r *Runner) checkLookups() string {
 		}
 	}
 	return ""
+}
+
+func (d *drill) checkRestoredLookups() string {
+	return d.checkLookups(len(d.finalLogs(d.World.Opts.Topics[0].Name)))
 }

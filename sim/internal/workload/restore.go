@@ -113,7 +113,7 @@ func (r *Runner) restoreFrom(saved world.Objects, backup *world.Backup) string {
 	default:
 		stuck = d.inOrder(d.checkWarnings, d.checkPushRestored, d.checkScheduledRestored, d.checkRedrivesRestored,
 			d.checkCursors, d.checkGroup, d.checkIDs, d.scheduleAfterRestore, d.resume, d.checkGroup,
-			d.checkMessages, d.checkLookups, d.settle, d.followUp)
+			d.checkMessages, d.checkRestoredLookups, d.settle, d.followUp)
 	}
 	r.World.Trace.Note(r.World.Loop.Now, 0, world.KindPhase, d.World.Trace.Hash())
 	if r.World.Broken = d.World.Broken; stuck != "" {

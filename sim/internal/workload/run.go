@@ -449,6 +449,10 @@ func (r *Runner) liveness() string {
 	if stuck := r.awaitCompacted(); stuck != "" {
 		return stuck
 	}
+	// The checker takes a later read that compaction has changed for a gap, so this precedes the final logs.
+	if stuck := r.checkLookups(int(r.World.Opts.Topics[0].Partitions)); stuck != "" {
+		return stuck
+	}
 	if stuck := r.ReadBack(c); stuck != "" {
 		return stuck
 	}
@@ -456,9 +460,6 @@ func (r *Runner) liveness() string {
 	r.checkKafka()
 	r.checkScheduled()
 	r.checkCompacted()
-	if stuck := r.checkLookups(); stuck != "" {
-		return stuck
-	}
 	r.checkInvalidChangedNothing()
 	if stuck := r.checkRedriven(c); stuck != "" {
 		return stuck

@@ -106,7 +106,7 @@ func (g *generator) record(isFirst bool) (r kmsg.Record) {
 	for range g.pick(usually(0, 0, 1, 3).or(8)).(int) {
 		r.Headers = append(r.Headers, kmsg.Header{Key: g.pick(names).(string), Value: g.pick(data).([]byte)})
 	}
-	if g.rarely() && g.rarely() {
+	if g.uniform(256) == 255 {
 		for i := range 2000 {
 			r.Headers = append(r.Headers, kmsg.Header{Key: fmt.Sprint(i), Value: []byte("v")})
 		}

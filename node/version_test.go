@@ -70,7 +70,7 @@ var newerFormats = []struct {
 	{"metadata command", "journal/", "", editLastFrame(func(frame []byte) bool {
 		at := bytes.Index(frame, call.Encode(nil, &call.OpenProducer{Name: "marker"}))
 		if at >= 0 {
-			frame[at] = 250
+			frame[at] = 253 // no call has this kind
 		}
 		return at >= 0
 	})},

@@ -138,6 +138,7 @@ func emptySamples(methods string) map[string]string {
 func kafkaSamples() map[kmsg.Key]kmsg.Request {
 	produce := kafkatest.Produce("w", 0, kafkatest.Plain("x"))
 	produce.TimeoutMillis = 1
+	produce.Topics[0].TopicID = [16]byte{1}
 	fetch := kafkatest.Fetch("t", 0)
 	fetch.Topics[0].Partitions[0].PartitionMaxBytes = 16 << 20
 	metadata := kafkatest.Metadata("t")

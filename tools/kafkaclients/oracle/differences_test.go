@@ -100,6 +100,10 @@ var differences = []difference{
 	{subject: "Leader epochs", explains: func(m mismatch) bool {
 		return m.at(`^OffsetFetch.*LeaderEpoch$`) && m.ours != -1
 	}},
+	// Java's producer cannot use a response for the ID 0.
+	{subject: "Topic IDs", diverges: true, explains: func(m mismatch) bool {
+		return m.at(`^Produce$`) && m.ours == closed && m.req.GetVersion() >= 13 && m.lacks("TopicID")
+	}},
 	// Names appear in URLs, tables and permission rules.
 	{subject: "Names", diverges: true, explains: func(m mismatch) bool {
 		hasOddGroup := m.sent(`(Group:|Groups:\[|Key:|Keys:\[|" )("",?|"[^"]*\\n"|"[^"]*ggggg)`) || m.lacks("Group")

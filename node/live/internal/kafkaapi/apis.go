@@ -97,9 +97,23 @@ func (r *request) apiVersions(req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersio
 		resp.ErrorCode = r.code(kafka.RebootstrapRequired)
 		return
 	}
-	for _, key := range slices.Sorted(maps.Keys(r.server.apis)) {
-		a := r.server.apis[key]
-		resp.ApiKeys = append(resp.ApiKeys,
-			kmsg.ApiVersionsResponseApiKey{ApiKey: key.Int16(), MinVersion: a.minVersion, MaxVersion: a.maxVersion})
+	resp.ApiKeys = advertise(r.server.apis, r.server.allNodesHaveTopicIDs(r.ctx))
+}
+
+// firstByID has the versions from which a request gives topics only by their IDs.
+var firstByID = map[kmsg.Key]int16{kmsg.Produce: produceByID, kmsg.Fetch: fetchByID,
+	kmsg.OffsetCommit: offsetsByID, kmsg.OffsetFetch: offsetsByID}
+
+// advertise leaves out the versions by ID while a client may get its metadata from a node that has none. Java's
+// producer would send the ID 0.
+func advertise(apis map[kmsg.Key]api, withTopicIDs bool) (keys []kmsg.ApiVersionsResponseApiKey) {
+	for _, key := range slices.Sorted(maps.Keys(apis)) {
+		versions := kmsg.ApiVersionsResponseApiKey{ApiKey: key.Int16(), MinVersion: apis[key].minVersion,
+			MaxVersion: apis[key].maxVersion}
+		if first, ok := firstByID[key]; ok && !withTopicIDs {
+			versions.MaxVersion = first - 1
+		}
+		keys = append(keys, versions)
 	}
+	return keys
 }

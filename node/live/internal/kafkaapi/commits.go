@@ -18,7 +18,7 @@ func (r *request) commit(c *call.CommitOffsets) (offsetErrs []*model.Error, err 
 }
 
 func (r *request) offsetCommit(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
-	topics := r.resolveTopics(len(req.Topics), req.Version >= 10, func(i int) (string, uuid) {
+	topics := r.resolveTopics(len(req.Topics), req.Version >= offsetsByID, func(i int) (string, uuid) {
 		return req.Topics[i].Topic, req.Topics[i].TopicID
 	})
 	sender := memberRef(req.Group, req.MemberID, req.InstanceID, req.Generation)

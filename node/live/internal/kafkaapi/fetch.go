@@ -17,8 +17,6 @@ const (
 	maxFetchWait  = time.Minute
 	// minReadBytes is a partition's smallest share of a response. Smaller reads would cut most batches.
 	minReadBytes = 256 << 10
-	// fetchByID is the first version with topic IDs in place of names.
-	fetchByID = 13
 )
 
 // fetcher builds one Fetch response.

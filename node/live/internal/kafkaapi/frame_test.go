@@ -212,3 +212,19 @@ func TestLimitsBeforeDecoding(t *testing.T) {
 		}
 	}
 }
+
+// While nodes of release 3 may answer Metadata, no advertised version may need an ID from it.
+func TestMixedClustersAdvertiseNames(t *testing.T) {
+	const id = "0123456789abcdef"
+	byID := kafkatest.ByID(uuid([]byte(id)), "g")
+	for _, api := range advertise(servedAPIs, false) {
+		name := kmsg.NameForKey(api.ApiKey)
+		alsoHasNames := name == "Metadata" || name == "DeleteTopics"
+		if req := byID[name]; req != nil && !alsoHasNames {
+			req.SetVersion(api.MaxVersion)
+			if bytes.Contains(encode(req), []byte(id)) {
+				t.Errorf("%s %d needs a topic ID", name, api.MaxVersion)
+			}
+		}
+	}
+}

@@ -30,7 +30,7 @@ func (r *request) offsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFet
 			continue
 		}
 		answered[g.Group] = true
-		f := offsetFetcher{request: r, byID: req.Version >= 10, wanted: g.Topics}
+		f := offsetFetcher{request: r, byID: req.Version >= offsetsByID, wanted: g.Topics}
 		f.out.Group = g.Group
 		if room > 0 {
 			f.read()

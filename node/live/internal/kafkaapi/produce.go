@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,8 +22,6 @@ const (
 	maxProduceTimeout = 30 * time.Second
 	// rememberedAppends is the number of partitions above which a connection forgets finished appends.
 	rememberedAppends = 1024
-	// produceByID is the first version with topic IDs in place of names.
-	produceByID = 13
 )
 
 var errTransactions = kafka.Errorf(kafka.TransactionalIDAuthorizationFailed,
@@ -126,6 +125,13 @@ func (r *request) produce(req *kmsg.ProduceRequest, resp *kmsg.ProduceResponse) 
 		resp.Topics = append(resp.Topics, kmsg.ProduceResponseTopic{Topic: t.Topic, TopicID: t.TopicID,
 			Partitions: results[:len(t.Partitions)]})
 		results = results[len(t.Partitions):]
+	}
+	lacksID := func(t kmsg.ProduceRequestTopic) bool { return t.TopicID == uuid{} }
+	if req.Version >= produceByID && slices.ContainsFunc(req.Topics, lacksID) {
+		// Its metadata is from before an upgrade. Java's producer cannot match the response to its batch, and would
+		// wait for ever. After a disconnect it gets new metadata.
+		r.sendElsewhere(errUnknownTopicID)
+		return
 	}
 	if req.Acks != 0 {
 		return

@@ -38,6 +38,7 @@ type Server struct {
 	apis        map[kmsg.Key]api
 	dataDir     string
 	names       topicNames
+	hasTopicIDs atomic.Bool // see allNodesHaveTopicIDs
 
 	accepting  context.Context // ends with Drain
 	drain      context.CancelFunc

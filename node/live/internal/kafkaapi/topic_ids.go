@@ -2,10 +2,12 @@ package kafkaapi
 
 import (
 	"cmp"
+	"context"
 	"strconv"
 	"sync"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 )
@@ -13,6 +15,9 @@ import (
 // uuid is a topic's ID in the Kafka protocol: its ID in the catalog, and then the cluster's. A restored topic
 // therefore gets a new one, which is right, because it assigns lost offsets again.
 type uuid = [16]byte
+
+// The first versions with topic IDs in place of names.
+const produceByID, fetchByID, offsetsByID = 13, 13, 10
 
 // maxCachedNames bounds topicNames, which would otherwise keep every deleted topic.
 const maxCachedNames = 1 << 16
@@ -61,6 +66,17 @@ func (c *topicNames) add(topics []call.TopicRouting) {
 	for _, t := range topics {
 		c.names[t.ID] = t.Name
 	}
+}
+
+// allNodesHaveTopicIDs reports whether the cluster version excludes the releases whose metadata has no IDs.
+func (s *Server) allNodesHaveTopicIDs(ctx context.Context) bool {
+	if !s.hasTopicIDs.Load() {
+		result, _ := s.node.Engine.Submit(ctx, &call.GetRouting{}, 0)
+		if routing, ok := result.(*call.GetRoutingResult); ok && routing.ClusterVersion >= compat.V4 {
+			s.hasTopicIDs.Store(true)
+		}
+	}
+	return s.hasTopicIDs.Load()
 }
 
 func (r *request) clusterNumber() uint64 {

@@ -112,3 +112,9 @@ func TestLeaderEpochsRevealARecreatedTopic(t *testing.T) {
 	equal(t, "the ends of the old, new, unset and next epoch", [4]int64{end(old), end(current), end(0), end(current + 1)},
 		[4]int64{0, 2, 2, -1})
 }
+
+func TestAProduceWithoutItsIDEndsTheConnection(t *testing.T) {
+	if resp, err := start(t, 1).Call(kafkatest.ByID([16]byte{}, "g")["Produce"]); err == nil {
+		t.Errorf("got the response %+v", resp)
+	}
+}

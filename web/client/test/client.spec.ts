@@ -109,7 +109,7 @@ test.describe("calls", () => {
 test("seeks to the first message with an event time, and previews that", async () => {
   await client.admin.createTopic({ name: "event-times", partitions: 1, replicas: 1 });
   await client.admin.createSubscription({ topic: "event-times", name: "s" });
-  const producer = client.producer("event-times");
+  const producer = await client.producer("event-times");
   for (const ms of [1000, 3000, 2000]) await producer.publish({ payload: "x", eventTime: new Date(ms) });
   await producer.close();
   const eventTime = new Date(2000);

@@ -249,6 +249,7 @@ func migrate(old, tapedeck side, forOld string) {
 	applications.during(tapedeck, func() {
 		sh.run(fmt.Sprintf("export MIRROR_EXTRA='%s'\n%s", forOld, goBack))
 		old.awaitCopying()
+		old.awaitCopying() // MirrorMaker maps few offsets while it catches up
 	})
 	position = tapedeck.commit(10)
 	sh.run(awaitCopy)

@@ -5,6 +5,7 @@ package kafkaclients
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -79,7 +81,17 @@ func startFranz(c *cluster) *remote {
 	r, cl := newRemote(c.t), c.franz()
 	r.produce = func(topic, value string) {
 		record := &kgo.Record{Topic: topic, Value: []byte(value)}
-		cl.Produce(c.t.Context(), record, func(_ *kgo.Record, err error) { r.report(value, err) })
+		cl.Produce(c.t.Context(), record, func(_ *kgo.Record, err error) {
+			if !errors.Is(err, kerr.UnknownTopicID) {
+				r.report(value, err)
+				return
+			}
+			// franz-go leaves it to the application to accept a recreated topic. The purge waits for this callback.
+			go func() {
+				cl.PurgeTopicsFromClient(topic)
+				r.produce(topic, value)
+			}()
+		})
 	}
 	return r
 }

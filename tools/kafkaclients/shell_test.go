@@ -19,7 +19,7 @@ import (
 // kafkaScripts are the classes behind the scripts of Kafka's archive, which Maven does not have.
 var kafkaScripts = map[string]string{
 	"kafka-topics.sh":          "org.apache.kafka.tools.TopicCommand",
-	"kafka-configs.sh":         "kafka.admin.ConfigCommand",
+	"kafka-configs.sh":         "org.apache.kafka.tools.ConfigCommand",
 	"kafka-get-offsets.sh":     "org.apache.kafka.tools.GetOffsetShell",
 	"kafka-consumer-groups.sh": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
 	"connect-mirror-maker.sh":  "org.apache.kafka.connect.mirror.MirrorMaker",

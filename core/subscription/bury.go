@@ -206,7 +206,7 @@ func (m *Machine) AskDone(given group.Host, ask uint64, resp call.Response, err 
 		return
 	}
 	b := ls.burials[a.source]
-	if res, ok := resp.(*call.ReadResult); ok && len(res.Filtered) > 0 { // compaction has removed the message
+	if res, ok := resp.(*call.ReadResult); ok && startsWithGapAt(res, b.offset) { // compaction has removed the message
 		b.ask, b.trouble, b.retryAt = 0, nil, h.Now().Add(buryRetry)
 		gap := pass{a.source, st.partitions[a.source].fence, interval{b.offset, res.Filtered[0].To}}
 		m.propose(h, &passCommand{skip: skipCommand{id: st.id}, passes: []pass{gap}, limit: m.aheadLimit(h)})
@@ -239,6 +239,12 @@ func (m *Machine) AskDone(given group.Host, ask uint64, resp call.Response, err 
 		b.retryAt = h.Now().Add(buryRetry)
 	}
 	m.advance(h, a.id)
+}
+
+// startsWithGapAt reports whether a read's first gap includes an offset. A read also reports the gaps after its first
+// message, and the offset can change while the read is under way.
+func startsWithGapAt(res *call.ReadResult, offset model.Offset) bool {
+	return len(res.Filtered) > 0 && res.Filtered[0].From <= offset && offset < res.Filtered[0].To
 }
 
 // beginLetter makes the copy of a message that was read and replicates its move.

@@ -133,11 +133,11 @@ kafka-matrix: build ## run seven Kafka clients under faults (about 30 minutes); 
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 0 -v -run 'TestIntegrationMatrix/$(RUN)' . -args -matrix-seeds $(or $(MATRIX_SEEDS),1..30)
 
-kafka-migration: build ## follow the guide to moving from Kafka, and also between two Tapedeck clusters (about six minutes)
+kafka-migration: build ## follow the guide to moving from Kafka, and also between two Tapedeck clusters (about five minutes)
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -run Migration . -args -full
 
-kafka-oracle: build ## compare the Kafka listener with Apache Kafka in SEQUENCES=10000 random request sequences (about 20 minutes)
+kafka-oracle: build ## compare the Kafka listener with Apache Kafka in SEQUENCES=10000 random request sequences
 	cd tools/kafkaclients/oracle && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 0 -v . -args -sequences $(or $(SEQUENCES),10000)
 

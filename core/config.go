@@ -90,7 +90,7 @@ type Limits struct {
 	StepBytes         int           // message bytes that one step handles before it postpones the rest, 16 MiB
 	MaxSegments       int           // entries of a partition's segment list, 4,096, then adjacent ones are merged
 	ObjectCacheBytes  int           // downloads from the object store, 128 MiB
-	ObjectBlockBytes  int           // the smallest download, 256 KiB
+	ObjectBlockBytes  int           // the smallest download, 256 KiB; repair of lost objects expects a power of two
 	ObjectPageEntries int           // objects that one page lists, 256
 	CompactionKeys    int           // of one compaction pass, 3,145,728
 	CompactionRate    int           // bytes per second that a pass reads and writes, 32 MiB

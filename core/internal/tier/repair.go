@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/bits"
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/model"
@@ -128,18 +129,33 @@ func (s *Service) recreate(g model.GroupID, r Ref, done func(error)) {
 	}
 	blockBytes := int64(s.BlockBytes)
 	plan := func(_ objectstore.Store, local Segments) (*layout, error) {
+		return findLayout(local, r, blockBytes)
+	}
+	s.upload(g, func() bool { return false }, plan, func(_ Ref, err error) { done(err) })
+}
+
+// findLayout returns the layout that has a Ref's hash. A Ref does not record the block size, and the node that
+// wrote the object may have had another one. So the powers of two are tried after this node's own.
+func findLayout(local Segments, r Ref, ownBlockBytes int64) (*layout, error) {
+	blockSizes := []int64{ownBlockBytes}
+	for size := int64(1) << bits.Len64(r.Bytes); size > 0; size /= 2 {
+		blockSizes = append(blockSizes, size)
+	}
+	for i, blockBytes := range blockSizes {
 		l := &layout{ref: Ref{Cluster: r.Cluster, Base: r.Base, End: r.Base}}
 		if err := l.scan(local, r.End, blockBytes, int64(r.Bytes)); err != nil {
 			return nil, err
 		}
-		for l.ref.Hash != r.Hash {
-			if l.salt == maxSalt {
-				return nil, errors.New("the messages on disk give another object")
-			}
+		if i > 0 && l.ref.IndexBytes > 2*r.IndexBytes {
+			break // too many blocks already
+		}
+		for l.ref.Hash != r.Hash && l.salt < maxSalt {
 			l.salt++
 			l.seal()
 		}
-		return l, nil
+		if l.ref.Hash == r.Hash {
+			return l, nil
+		}
 	}
-	s.upload(g, func() bool { return false }, plan, func(_ Ref, err error) { done(err) })
+	return nil, errors.New("the messages on disk give another object")
 }

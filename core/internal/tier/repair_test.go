@@ -39,6 +39,25 @@ func TestRepairUploadsTheLostObjectsOfItsRange(t *testing.T) {
 	}
 }
 
+func TestRepairWithAnotherBlockSize(t *testing.T) {
+	for _, written := range []int{1, 64, 256, 256 << 10} {
+		for _, current := range []int{1, 200, 256 << 10} {
+			h := newHarness(t, 1)
+			h.BlockBytes = written
+			from := h.log.End()
+			h.Upload(Upload{Group: testGroup, Base: from, End: from + objectBatches, Salt: 1,
+				Canceled: func() bool { return false }}, func(r Ref, _ error) { h.log.Append(r) })
+			h.drain()
+			key := h.dataKeys()[1]
+			h.store.Lose(key)
+			h.BlockBytes = current
+			if _, err := h.repair(Repair{From: from, To: h.log.End()}); err != nil || !h.store.Intact(key) {
+				t.Errorf("written with blocks of %d bytes, repaired with %d: %v", written, current, err)
+			}
+		}
+	}
+}
+
 func TestRepairReportsATruncatedObjectAndGoesOn(t *testing.T) {
 	h := newHarness(t, 5)
 	keys := h.dataKeys()

@@ -126,7 +126,7 @@ func drawStore(s *random.Stream, o *Options) {
 		Stale:   random.Pick[random.Rate](s, 0, 500, 3000), Interrupt: random.Pick[random.Rate](s, 0, 10, 50)}
 	o.Timing.BackupEvery = s.Between(time.Second, 3*time.Second)
 	o.Limits.ObjectPageEntries = random.Pick(s, 2, 3, 8)
-	o.Limits.ObjectBlockBytes = random.Pick(s, 200, 1<<10, 16<<10)
+	o.Limits.ObjectBlockBytes = random.Pick(s, 256, 1<<10, 16<<10)
 	o.Limits.ObjectCacheBytes = random.Pick(s, 16<<10, 128<<10, 4<<20)
 	o.Objects.Disaster = random.Pick(s, 0, 0, s.Between(time.Second, o.Safety), time.Hour)
 }

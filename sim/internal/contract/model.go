@@ -55,7 +55,7 @@ func record(c *cluster) *recorder {
 	c.options.Harm.MixedSettings = 0 // the model knows only the default limits
 	restoreAt := -1
 	if c.rand.IntN(3) == 0 {
-		c.options.Objects.Latency, l.ObjectBlockBytes = 2*time.Millisecond, random.Pick(c.rand, 0, 200)
+		c.options.Objects.Latency, l.ObjectBlockBytes = 2*time.Millisecond, random.Pick(c.rand, 0, 256)
 		l.ObjectPageEntries, l.SegmentAge = random.Pick(c.rand, 0, 2), random.Pick(c.rand, 0, time.Second, 5*time.Second)
 		restoreAt = steps/3 + c.rand.IntN(steps)
 	}

@@ -43,7 +43,7 @@ func mixSettings(s *random.Stream, c core.Config) core.Config {
 	vary(s, &l.StateBytes, 4<<10, 32<<20)
 	vary(s, &l.MaxSegments, 16, 4096)
 	vary(s, &l.ObjectPageEntries, 2, 8)
-	vary(s, &l.ObjectBlockBytes, 200, 16<<10)
+	vary(s, &l.ObjectBlockBytes, 256, 16<<10)
 	vary(s, &t.Heartbeat, t.Heartbeat*4/5)
 	vary(s, &t.Election, t.Election*4/5)
 	vary(s, &t.MarkAfter, 20*time.Millisecond, time.Second)

@@ -30,3 +30,15 @@ func (m *Message) MarkTombstone() {
 		a.Value = TombstoneValue + "," + a.Value
 	}
 }
+
+// HasKey reports whether compaction can tell the message's key. Kafka distinguishes an empty key from none, and
+// such a record has the item "empty-key" at the start of TombstoneAttribute or after TombstoneValue.
+func (m *Message) HasKey() bool {
+	return len(m.Key) > 0 || slices.ContainsFunc(m.Attributes, func(a Attribute) bool {
+		if a.Name != TombstoneAttribute {
+			return false
+		}
+		item, _, _ := strings.Cut(strings.TrimPrefix(a.Value, TombstoneValue+","), ",")
+		return item == "empty-key"
+	})
+}

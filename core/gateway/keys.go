@@ -16,7 +16,7 @@ func missingKey(field string, i int, t *model.Topic) *model.Error {
 // checkKeys returns an error if the topic is compacted and a message has no key.
 func checkKeys(field string, messages []batch.Message, t *model.Topic) *model.Error {
 	if t.Cleanup.Compacts() {
-		if i := slices.IndexFunc(messages, func(m batch.Message) bool { return len(m.Key) == 0 }); i >= 0 {
+		if i := slices.IndexFunc(messages, func(m batch.Message) bool { return !m.HasKey() }); i >= 0 {
 			return missingKey(field, i, t)
 		}
 	}

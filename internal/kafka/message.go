@@ -30,7 +30,7 @@ import (
 //
 // parts exists from cluster version 4 on. It is the last item, and the parts have all items for headers. A part
 // that continues the last item of the previous one starts with "more:". A record with a long key also has parts,
-// if only 0, because that exempts its message from the limit on keys. batch.Message.Check knows these items too.
+// if only 0, because that exempts its message from the limit on keys. Package batch knows some items too.
 const ExtrasAttribute = batch.TombstoneAttribute
 
 const (

@@ -49,7 +49,7 @@ func (r *rewriter) collect(views []batch.View, from model.Offset) {
 		for i := first; i < min(end, len(messages)); i++ {
 			key := messages[i].Key
 			r.collected++
-			if len(key) == 0 {
+			if !messages[i].HasKey() {
 				r.keyless++
 				continue
 			}
@@ -69,7 +69,7 @@ func (r *rewriter) mostlyLive() bool { return 2*(r.keys.keys+r.keyless) > r.coll
 
 // survives keeps the last message of the pass even if it is an expired tombstone: see the package's invariants.
 func (r *rewriter) survives(m *batch.Message, o model.Offset) bool {
-	if len(m.Key) == 0 {
+	if !m.HasKey() {
 		return true
 	}
 	if r.keys.replaces(m.Key, o) {
@@ -150,7 +150,7 @@ func (r *rewriter) add(v batch.View, messages []batch.Message) {
 		c.Compressed = true
 	}
 	// A message without a key is never removed, so it must not make a pass due.
-	isKeyedTombstone := func(m batch.Message) bool { return len(m.Key) > 0 && m.IsTombstone() }
+	isKeyedTombstone := func(m batch.Message) bool { return m.HasKey() && m.IsTombstone() }
 	if i := slices.IndexFunc(messages, isKeyedTombstone); i >= 0 {
 		c.Tombstone = cmp.Or(c.Tombstone, v.Base()+model.Offset(i)+1)
 	}

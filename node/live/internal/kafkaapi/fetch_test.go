@@ -133,3 +133,18 @@ func TestFetchPassesGaps(t *testing.T) {
 		equal(t, fmt.Sprint("offset at ", timestamp), [2]int64{int64(p.ErrorCode), p.Offset}, [2]int64{0, want})
 	}
 }
+
+func TestAnEmptyKeyIsCompactedLikeAnyOther(t *testing.T) {
+	c := start(t, 1)
+	c.createTopic("u", 1, 1, "cleanup.policy=compact", "max.compaction.lag.ms=1000")
+	records := []kmsg.Record{{Key: []byte{}, Value: []byte("old")}, {Key: []byte{}}, {Key: []byte{}, Value: []byte("new")},
+		{Key: []byte("k"), Value: []byte("other")}}
+	c.produce(kafkatest.Produce("u", 0, kafkatest.Batch(kmsg.RecordBatch{ProducerID: -1, FirstTimestamp: 1}, nil,
+		records...)), 0, 0)
+	eventually(t, "the topic is compacted", func() bool {
+		return values(c.fetch(kafkatest.Fetch("u", 0))[0]) == "2=new 3=other"
+	})
+	if r := must(kafkatest.Records(c.fetch(kafkatest.Fetch("u", 0))[0].RecordBatches)); r[0].Key == nil {
+		t.Error("the empty key reads back as null")
+	}
+}

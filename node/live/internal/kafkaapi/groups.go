@@ -67,7 +67,8 @@ func (r *request) listGroups(req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsR
 		return
 	}
 	matches := func(filter []string, value string) bool {
-		return len(filter) == 0 || slices.ContainsFunc(filter, func(s string) bool { return strings.EqualFold(s, value) })
+		isValue := func(s string) bool { return strings.EqualFold(strings.TrimSpace(s), value) }
+		return len(filter) == 0 || slices.ContainsFunc(filter, isValue)
 	}
 	for _, g := range list.Groups {
 		if b.coordinator(g.Name).Address == b.byNode[routing.Self].Address &&

@@ -23,8 +23,11 @@ type mismatch struct {
 
 // circumstances are what a listed difference may depend on, apart from the request.
 type circumstances struct {
-	hasDamagedBatch   bool // the request has
-	hasDeletedRecords bool // an earlier request has
+	hasDamagedBatch    bool // the request has
+	hasFutureTimestamp bool // the same
+	hasDeletedRecords  bool // an earlier request has
+	hasLostLeader      bool // the members are joining again because the leader has left
+	isRebalancing      bool // a group in Kafka's response is
 }
 
 func (m mismatch) String() string {
@@ -81,6 +84,8 @@ func (p place) enter(field string) place {
 
 func (s *sequence) compare(req kmsg.Request, theirs, ours kmsg.Response) []mismatch {
 	c := comparison{sequence: s, req: req}
+	described, _ := theirs.(*kmsg.DescribeGroupsResponse)
+	s.isRebalancing = described != nil && strings.Contains(show(described), `Rebalance"`)
 	switch {
 	case theirs != nil && ours != nil:
 		for _, resp := range []kmsg.Response{theirs, ours} {

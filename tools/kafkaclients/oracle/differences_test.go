@@ -67,12 +67,16 @@ var differences = []difference{
 	// Tapedeck cannot honor them. Without a limit on timestamps, a replayed or mirrored record can have any.
 	{subject: "`message.timestamp.type=LogAppendTime`", diverges: true, explains: func(m mismatch) bool {
 		hasOtherDefault := m.at(`Configs\.`) && matches(`/message.timestamp.after.max.ms`, m.within)
-		return m.theirs == code(kerr.InvalidTimestamp) || hasOtherDefault ||
-			m.refusesKey(`message\.timestamp\.|unclean\.leader`)
+		isRefused := m.theirs == code(kerr.InvalidTimestamp) || (m.theirs == closed && m.hasFutureTimestamp) // with acks=0
+		return isRefused || hasOtherDefault || m.refusesKey(`message\.timestamp\.|unclean\.leader`)
 	}},
 	// Nothing can be kept on disk for longer than it is kept at all.
 	{subject: "`retention.ms`", diverges: true, explains: func(m mismatch) bool {
 		return m.refusesKey(`(local\.)?retention\.ms`)
+	}},
+	// It would be a second way to keep records forever, in which retention.ms reads back but has no effect.
+	{subject: "`cleanup.policy`", diverges: true, explains: func(m mismatch) bool {
+		return m.refusesKey(`cleanup\.policy" (Value:""|Op:SUBTRACT)`)
 	}},
 	// Raft's quorum is fixed. Kafka's default is a setting of the cluster.
 	{subject: "`min.insync.replicas`", diverges: true, explains: func(m mismatch) bool {
@@ -84,13 +88,24 @@ var differences = []difference{
 			(m.at(`Value$`) && m.theirs == "1048588" && m.ours == "1048576")
 	}},
 	// Nodes take flags, so the sources of topic keys are never Kafka's broker keys.
-	{subject: "Broker configuration", explains: func(m mismatch) bool {
+	{subject: "Broker configuration", diverges: true, explains: func(m mismatch) bool {
+		// The test's Kafka has no tiered storage.
+		if m.theirs == code(kerr.InvalidConfig) && m.sent(`"remote.storage.enable" Value:"true"`) {
+			return true
+		}
 		setByTest := matches(`/(file.delete.delay.ms|segment.index.bytes)`, m.within) // see kafkaSettings
 		return (setByTest && m.at(`Configs\.`)) || matches(`^/BROKER`, m.within)
 	}},
-	// Kafka finds a deleted record if its segment still exists.
-	{subject: "DeleteRecords", explains: func(m mismatch) bool {
-		return m.at(`^ListOffsets.*\.(Offset|Timestamp|LeaderEpoch)$`) && m.sent(`Timestamp:-3`) && m.hasDeletedRecords
+	// Kafka finds a deleted record if its segment still exists. Release 3 deletes records of compacted topics.
+	{subject: "DeleteRecords", diverges: true, explains: func(m mismatch) bool {
+		asksForHighest := m.at(`^ListOffsets.*\.(Offset|Timestamp|LeaderEpoch)$`) && m.sent(`Timestamp:-3`)
+		isCompacted := m.at(`^DeleteRecords`) && m.theirs == code(kerr.PolicyViolation)
+		return (asksForHighest && m.hasDeletedRecords) || isCompacted
+	}},
+	// Kafka's choice of a leader follows from the order of a hash map, and the old assignments no longer hold.
+	{subject: "A rebalance", diverges: true, explains: func(m mismatch) bool {
+		hasOtherLeader := m.at(`^JoinGroup\.LeaderID`) && m.hasLostLeader
+		return hasOtherLeader || (m.at(`^DescribeGroups.*MemberAssignment`) && m.ours == "[]" && m.isRebalancing)
 	}},
 	// Tapedeck balances replicas itself, and raft needs an odd number.
 	{subject: "Replication factor", diverges: true, explains: func(m mismatch) bool {
@@ -195,6 +210,10 @@ var otherErrors = map[kmsg.Key]struct{ theirs, ours []*kerr.Error }{
 	kmsg.OffsetDelete: {
 		theirs: []*kerr.Error{kerr.UnknownTopicOrPartition},
 		ours:   []*kerr.Error{kerr.GroupSubscribedToTopic},
+	},
+	kmsg.SyncGroup: {
+		theirs: []*kerr.Error{kerr.UnknownMemberID, kerr.FencedInstanceID},
+		ours:   []*kerr.Error{kerr.InconsistentGroupProtocol},
 	},
 	kmsg.JoinGroup: {
 		theirs: []*kerr.Error{kerr.UnknownMemberID},

@@ -155,6 +155,7 @@ type generator struct {
 
 func (s *sequence) generate(key kmsg.Key, version int16) kmsg.Request {
 	s.hasDamagedBatch = false
+	s.hasFutureTimestamp = false
 	g := generator{sequence: s, api: key.Name(), version: version}
 	if len(s.members) > 0 && s.uniform(4) > 0 {
 		g.member = s.members[len(s.members)-1-s.uniform(min(len(s.members), 3))]

@@ -109,7 +109,9 @@ func (s *sequence) completeRebalance(group string) {
 	s.exchange(s.link, &kmsg.HeartbeatRequest{Version: 4, Group: group, MemberID: members[0].join.MemberID,
 		Generation: members[0].generation})
 	if !s.diverged {
+		s.hasLostLeader = !slices.ContainsFunc(members, func(m *member) bool { return m.isLeader })
 		s.rejoin(members)()
+		s.hasLostLeader = false
 	}
 }
 
@@ -133,7 +135,8 @@ func (s *sequence) sync(req *kmsg.SyncGroupRequest) {
 // deleteIfUnused removes the group that Kafka creates for a join or commit that it refuses. Kafka would do so itself
 // within ten minutes.
 func (s *sequence) deleteIfUnused(group string) {
-	isOnlyInKafka := describeGroup(s.toKafka, group).State == "Empty" && describeGroup(s.toTapedeck, group).State == "Dead"
+	// Kafka can describe such a group as dead until its next write.
+	isOnlyInKafka := len(describeGroup(s.toKafka, group).Members) == 0 && describeGroup(s.toTapedeck, group).State == "Dead"
 	offsets, _ := s.toKafka.call(&kmsg.OffsetFetchRequest{Version: 5, Group: group}).(*kmsg.OffsetFetchResponse)
 	if isOnlyInKafka && len(offsets.Topics) == 0 {
 		s.toKafka.call(&kmsg.DeleteGroupsRequest{Groups: []string{group}})

@@ -78,6 +78,7 @@ func (g *generator) batch(p *producer, partition string) []byte {
 		records[i] = g.record(i == 0)
 		b.MaxTimestamp = max(b.MaxTimestamp, b.FirstTimestamp+records[i].TimestampDelta64)
 	}
+	g.hasFutureTimestamp = g.hasFutureTimestamp || b.MaxTimestamp > time.Now().UnixMilli()
 	if p.id >= 0 {
 		b.FirstSequence = p.sequence[partition] + int32(g.pick(usually(0).or(1, -1)).(int))
 		b.ProducerEpoch += int16(g.pick(usually(0).or(0, 1, -1)).(int))

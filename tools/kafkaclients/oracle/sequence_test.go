@@ -55,7 +55,11 @@ func newSequence(t *rapid.T, p *pair, prefix string) *sequence {
 }
 
 func (s *sequence) run() {
-	s.step(createTopic(s.prefix+"a", 2))
+	create := createTopic(s.prefix+"a", 2)
+	if s.uniform(6) == 5 {
+		create.Topics[0].Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "cleanup.policy", Value: new("compact")}}
+	}
+	s.step(create)
 	s.step(&kmsg.MetadataRequest{Version: 2, Topics: []kmsg.MetadataRequestTopic{}}) // for the cluster's ID
 	var apis []kmsg.ApiVersionsResponseApiKey
 	for _, api := range s.apis {

@@ -101,7 +101,11 @@ func (f *fetcher) poll(wait time.Duration) (ready []*fetchPartition) {
 			f.refusePartition(p, epochCode)
 		case found.Err != nil:
 			f.failPartition(p, found.Err)
-		case found.Located != nil:
+		case found.Located == nil:
+		case p.next < found.LogStart || p.next > found.HighWatermark:
+			// A read would fail too, but a full response leaves partitions unread.
+			f.refusePartition(p, kafka.OffsetOutOfRange)
+		default:
 			if p.setBounds(found.LogStart, found.HighWatermark); found.HighWatermark != p.next {
 				ready = append(ready, p)
 			}

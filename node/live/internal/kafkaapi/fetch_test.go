@@ -24,6 +24,9 @@ func TestFetchBoundsAndErrors(t *testing.T) {
 	}
 	equal(t, "code, high watermark, stable offset, records", strings.Join(got, "; "),
 		"0 3 3 [1=b 2=c]; 0 0 0 []; 1 -1 -1 []; 3 -1 -1 []")
+	full := kafkatest.Fetch("t", 0, 1)
+	full.MaxBytes = 1
+	equal(t, "beyond the end, in a full response", c.fetch(full)[1].ErrorCode, int16(kafka.OffsetOutOfRange))
 	equal(t, "negative offset", c.fetch(kafkatest.Fetch("t", -1))[0].ErrorCode, int16(kafka.OffsetOutOfRange))
 
 	for timestamp, want := range map[int64]int64{-2: 0, -1: 3, 0: 0, 1 << 62: -1} {

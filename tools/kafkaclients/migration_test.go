@@ -40,7 +40,8 @@ const (
 // side is one of the two clusters of a migration.
 type side struct {
 	*cluster
-	admin *kadm.Client
+	admin  *kadm.Client
+	prefix string // of the topics' names
 }
 
 func newSide(c *cluster, brokers ...string) side {
@@ -95,16 +96,16 @@ func (l *load) during(s side, act func()) {
 }
 
 func (s side) ends(topic string) kadm.ListedOffsets {
-	return must(s.admin.ListEndOffsets(s.context(), topic))
+	return must(s.admin.ListEndOffsets(s.context(), s.prefix+topic))
 }
 
 // numberAt returns the value of the record at an offset, or -1 at the end.
 func (s side) numberAt(topic string, partition int32, offset int64) int {
-	if end, _ := s.ends(topic).Lookup(topic, partition); offset < 0 || offset >= end.Offset {
+	if end, _ := s.ends(topic).Lookup(s.prefix+topic, partition); offset < 0 || offset >= end.Offset {
 		return -1
 	}
 	from := map[int32]kgo.Offset{partition: kgo.NewOffset().At(offset)}
-	consumer := s.franz(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: from}))
+	consumer := s.franz(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.prefix + topic: from}))
 	defer consumer.Close()
 	fetches := consumer.PollRecords(s.context(), 1)
 	check(s.t, fetches.Err())
@@ -124,12 +125,11 @@ func (s side) commit(lag int64) (next [migratedPartitions]int) {
 }
 
 // awaitGroup waits until the group resumes a little before the given numbers, and fails if it would skip one.
-func (s side) awaitGroup(want [migratedPartitions]int) {
-	const maxRepeated = 200
+func (s side) awaitGroup(want [migratedPartitions]int, maxRepeated int) {
 	s.eventually(s.context(), func() error {
 		offsets, err := s.admin.FetchOffsets(s.context(), "billing")
 		for partition := range int32(migratedPartitions) {
-			committed, ok := offsets.Lookup("orders", partition)
+			committed, ok := offsets.Lookup(s.prefix+"orders", partition)
 			if err != nil || !ok {
 				return fmt.Errorf("the group has no offset for partition %d: %w", partition, err)
 			}
@@ -148,7 +148,7 @@ func (s side) awaitGroup(want [migratedPartitions]int) {
 // awaitCopying waits until the copy has more records than at the call, and at least the history.
 func (s side) awaitCopying() {
 	total := func() (sum int64) {
-		ends, _ := s.admin.ListEndOffsets(s.context(), "ledger") // the topic may not exist yet
+		ends, _ := s.admin.ListEndOffsets(s.context(), s.prefix+"ledger") // the topic may not exist yet
 		ends.Each(func(end kadm.ListedOffset) { sum += max(end.Offset, 0) })
 		return sum
 	}
@@ -165,7 +165,7 @@ func compareTimeLookups(old, copied side, began time.Time) {
 	for _, topic := range slices.Sorted(maps.Keys(migratedTopics)) {
 		for _, age := range []time.Duration{11 * time.Hour, 6 * time.Hour, time.Hour, 0, -time.Hour} {
 			found := func(s side) (numbers [migratedPartitions]int) {
-				offsets := must(s.admin.ListOffsetsAfterMilli(s.context(), began.Add(-age).UnixMilli(), topic))
+				offsets := must(s.admin.ListOffsetsAfterMilli(s.context(), began.Add(-age).UnixMilli(), s.prefix+topic))
 				check(s.t, offsets.Error())
 				offsets.Each(func(o kadm.ListedOffset) { numbers[o.Partition] = s.numberAt(topic, o.Partition, o.Offset) })
 				return numbers
@@ -179,7 +179,7 @@ func compareTimeLookups(old, copied side, began time.Time) {
 
 func TestIntegrationMigrationFromKafka(t *testing.T) {
 	c := start(t, false)
-	migrate(newSide(c, realkafka.Start(t)), newSide(c, c.brokers...), smallKafka)
+	migrate(newSide(c, realkafka.Start(t, "log.retention.hours=2160")), newSide(c, c.brokers...), smallKafka)
 }
 
 func TestIntegrationMigrationBetweenTapedecks(t *testing.T) {
@@ -191,61 +191,158 @@ func TestIntegrationMigrationBetweenTapedecks(t *testing.T) {
 	migrate(newSide(source, source.brokers...), newSide(c, c.brokers...), "")
 }
 
-// migrate follows the manual. forOld has the properties that MirrorMaker needs to write to the old cluster.
-func migrate(old, tapedeck side, forOld string) {
-	t, blocks := old.t, shellBlocks("guides/kafka-migration.md")
-	if len(blocks) != 6 {
-		t.Fatalf("the guide has %d blocks of commands; update this test", len(blocks))
+// TestIntegrationMigrationWithDefaults changes only what a one-node Kafka needs, and turns the copying of groups on.
+func TestIntegrationMigrationWithDefaults(t *testing.T) {
+	if !*full {
+		t.Skip("make kafka-migration runs it")
 	}
-	variables, copying, verifying := blocks[0], blocks[1], blocks[2]
-	awaitCopy, stopCopy, goBack := blocks[3], blocks[4], blocks[5]
-	sh := startShell(tapedeck.cluster)
-	t.Cleanup(func() {
-		if log, _ := os.ReadFile(filepath.Join(sh.dir, "mm2.log")); t.Failed() {
-			t.Logf("MirrorMaker:\n%s", log[max(0, len(log)-20_000):])
-		}
-	})
-	sh.run(variables + fmt.Sprintf("OLD=%s NEW=%s", old.bootstrap(), tapedeck.bootstrap()))
+	c := start(t, false)
+	old, tapedeck := newSide(c, realkafka.Start(t)), newSide(c, c.brokers...)
+	tapedeck.prefix = "old."
+	sh := startMirrorShell(tapedeck)
+	properties := fmt.Sprintf(`clusters = old, new
+old.bootstrap.servers = %s
+new.bootstrap.servers = %s
+old->new.enabled = true
+sync.group.offsets.enabled = true
+old.config.storage.replication.factor = 1
+old.offset.storage.replication.factor = 1
+old.status.storage.replication.factor = 1
+old->new.offset-syncs.topic.replication.factor = 1
+new->old.heartbeats.topic.replication.factor = 1
+`, old.bootstrap(), tapedeck.bootstrap())
+	check(t, os.WriteFile(filepath.Join(sh.dir, "mm2.properties"), []byte(properties), 0o600))
 
+	applications := old.fill()
+	applications.during(old, func() {
+		sh.run("connect-mirror-maker.sh mm2.properties >mm2.log 2>&1 &")
+		tapedeck.killWhileCopying()
+	})
+	tapedeck.awaitGroup(old.commit(10), 1000) // MirrorMaker maps only every hundredth offset
+	tapedeck.checkSettings()
+	for topic := range migratedTopics {
+		want := old.firstCopies(topic)
+		tapedeck.eventually(tapedeck.context(), func() error {
+			if got := tapedeck.firstCopies(topic); !slices.Equal(got, want) {
+				return fmt.Errorf("the copy of %s has %d records that differ from the %d in Kafka", topic, len(got), len(want))
+			}
+			return nil
+		})
+	}
+	compareTimeLookups(old, tapedeck, applications.began)
+}
+
+// firstCopies returns a topic's records by partition, without those that a producer has sent again.
+func (s side) firstCopies(topic string) (records []string) {
+	var total int64
+	starts := must(s.admin.ListStartOffsets(s.context(), s.prefix+topic))
+	s.ends(topic).Each(func(end kadm.ListedOffset) { total += end.Offset - starts[end.Topic][end.Partition].Offset })
+	stored := s.consume(s.prefix+topic, int(total))
+	slices.SortStableFunc(stored, func(a, b *kgo.Record) int { return int(a.Partition - b.Partition) })
+	seen := map[string]bool{}
+	for _, r := range stored {
+		text := fmt.Sprint(r.Partition, r.Key, r.Value, r.Value == nil, r.Timestamp.UnixMilli(), r.Headers)
+		if !seen[text] {
+			seen[text] = true
+			records = append(records, text)
+		}
+	}
+	return records
+}
+
+// fill creates the topics with their history, and the group billing. That also has an offset in the empty topic quiet.
+func (s side) fill() *load {
 	for topic, settings := range migratedTopics {
 		configs := map[string]*string{}
 		for key, value := range settings {
 			configs[key] = &value
 		}
-		must(old.admin.CreateTopic(old.context(), migratedPartitions, -1, configs, topic))
+		must(s.admin.CreateTopic(s.context(), migratedPartitions, -1, configs, topic))
 	}
+	must(s.admin.CreateTopic(s.context(), 1, -1, map[string]*string{"retention.ms": new("-1")}, "quiet"))
 	applications := &load{began: time.Now()}
-	check(t, applications.produce(old.context(), old.franz(), historyRecords))
-	var trimmed kadm.Offsets // so that offsets differ between the clusters
-	trimmed.AddOffset("orders", 0, 100, -1)
-	check(t, must(old.admin.DeleteRecords(old.context(), trimmed)).Error())
-	old.commit(500)
+	check(s.t, applications.produce(s.context(), s.franz(), historyRecords))
+	var trimmed, quiet kadm.Offsets
+	trimmed.AddOffset("orders", 0, 100, -1) // so that offsets differ between the clusters
+	check(s.t, must(s.admin.DeleteRecords(s.context(), trimmed)).Error())
+	quiet.AddOffset("quiet", 0, 0, -1)
+	check(s.t, s.admin.CommitAllOffsets(s.context(), "billing", quiet))
+	s.commit(500)
+	return applications
+}
 
+func (s side) killWhileCopying() {
+	s.awaitCopying()
+	victim := s.Node(must(s.leaderOf(s.prefix + "ledger")))
+	victim.Kill()
+	s.awaitCopying()
+	check(s.t, victim.Start(s.context()))
+}
+
+// checkSettings also covers the keys without effect, which the guide's verify ignores.
+func (s side) checkSettings() {
+	for topic, settings := range migratedTopics {
+		described := map[string]string{}
+		for _, config := range must(s.admin.DescribeTopicConfigs(s.context(), s.prefix+topic))[0].Configs {
+			described[config.Key] = config.MaybeValue()
+		}
+		for key, want := range settings {
+			if described[key] != want {
+				s.t.Errorf("the copy of %s has %s=%s, want %s", topic, key, described[key], want)
+			}
+		}
+	}
+}
+
+// startMirrorShell returns a shell whose mm2.log is printed if the test fails.
+func startMirrorShell(s side) *shell {
+	sh := startShell(s.cluster)
+	s.t.Cleanup(func() {
+		if log, _ := os.ReadFile(filepath.Join(sh.dir, "mm2.log")); s.t.Failed() {
+			s.t.Logf("MirrorMaker:\n%s", log[max(0, len(log)-20_000):])
+		}
+	})
+	return sh
+}
+
+// migrate follows the manual. forOld has the properties that MirrorMaker needs to write to the old cluster.
+func migrate(old, tapedeck side, forOld string) {
+	const maxRepeated = 200
+	t, blocks := old.t, shellBlocks("guides/kafka-migration.md")
+	if len(blocks) != 7 {
+		t.Fatalf("the guide has %d blocks of commands; update this test", len(blocks))
+	}
+	variables, copying, verifying, setInherited := blocks[0], blocks[1], blocks[2], blocks[3]
+	stopCopy, goBack := blocks[5], blocks[6]
+	awaitCopy, _, _ := strings.Cut(blocks[4], "sleep 30") // awaitGroup takes its place
+	sh := startMirrorShell(tapedeck)
+	sh.run(variables + fmt.Sprintf(`OLD=%s NEW=%s TOPICS="$TOPICS|quiet"`, old.bootstrap(), tapedeck.bootstrap()))
+
+	applications := old.fill()
 	applications.during(old, func() {
 		sh.run(copying + verifying)
-		tapedeck.awaitCopying()
-		victim := tapedeck.Node(must(tapedeck.leaderOf("ledger")))
-		victim.Kill()
-		tapedeck.awaitCopying()
-		check(t, victim.Start(tapedeck.context()))
+		tapedeck.killWhileCopying()
 	})
 	position := old.commit(10)
-	if output := sh.run(awaitCopy); strings.Contains(output, "settings differ") || !strings.Contains(output, "billing") {
-		t.Errorf("want equal settings and the group, got:\n%s", output)
+	if isKafka := forOld != ""; isKafka {
+		contains(t, sh.run("(TOPICS=prices; ! verify)"), "the settings differ", "retention.ms=7776000000")
+		sh.run(setInherited)
 	}
-	tapedeck.awaitGroup(position)
+	contains(t, sh.run(awaitCopy), "ledger: equal", "orders: equal", "prices: equal")
+	tapedeck.awaitGroup(position, maxRepeated)
 	sh.run(stopCopy)
+	if _, ok := must(tapedeck.admin.FetchOffsets(tapedeck.context(), "billing")).Lookup("quiet", 0); !ok {
+		t.Error("the group has no offset in the empty topic")
+	}
+	tapedeck.awaitGroup(position, maxRepeated)
 	compareTimeLookups(old, tapedeck, applications.began)
-	// verify would also accept two empty outputs.
-	contains(t, sh.run(`settings "$NEW" prices`), "cleanup.policy=compact", "segment.ms=600000")
+	tapedeck.checkSettings()
 	if got := len(tapedeck.consume("ledger", applications.next)); got != applications.next {
 		t.Errorf("the copy of ledger has %d records, want %d", got, applications.next)
 	}
 
 	check(t, applications.produce(tapedeck.context(), tapedeck.franz(), 500))
-	if differs := sh.run("verify || true"); !strings.Contains(differs, "the records differ") {
-		t.Errorf("verify overlooks new records: %q", differs)
-	}
+	contains(t, sh.run("! verify"), "the records differ")
 	applications.during(tapedeck, func() {
 		sh.run(fmt.Sprintf("export MIRROR_EXTRA='%s'\n%s", forOld, goBack))
 		old.awaitCopying()
@@ -253,7 +350,10 @@ func migrate(old, tapedeck side, forOld string) {
 	})
 	position = tapedeck.commit(10)
 	sh.run(awaitCopy)
-	old.awaitGroup(position)
+	old.awaitGroup(position, maxRepeated)
+	if *full {
+		contains(t, sh.run("(TOPICS=misspelled; ! verify)"), "no topic matches")
+	}
 }
 
 // leaderOf returns the node that leads partition 0.

@@ -12,9 +12,15 @@ import (
 	"time"
 )
 
-// compileJava compiles a directory against Kafka's jars, and returns a class path with its classes and resources.
+// jars returns the directory with the dependencies of a pom.xml, by default with Kafka's jars.
+func (c *cluster) jars(pom ...string) string {
+	return strings.TrimSpace(c.run("", "sh", append([]string{"../../bench/peers/kafka.sh"}, pom...)...))
+}
+
+// compileJava compiles a directory against the dependencies of its pom.xml, or else against Kafka's jars.
+// It returns a class path with its classes and resources.
 func (c *cluster) compileJava(dir string) string {
-	jars := strings.TrimSpace(c.run("", "sh", "../../bench/peers/kafka.sh")) + "/*"
+	jars := c.jars(must(filepath.Glob(dir+"/pom.xml"))...) + "/*"
 	classes := c.t.TempDir()
 	c.run("", "javac", append([]string{"-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "-proc:none", "-cp", jars,
 		"-d", classes}, must(filepath.Glob(dir+"/*.java"))...)...)

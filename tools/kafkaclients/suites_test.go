@@ -17,6 +17,14 @@ import (
 
 var full = flag.Bool("full", false, "run the other projects' suites at their full size")
 
+// skipSlowEcosystemTest keeps a slow test out of make test-kafka.
+func skipSlowEcosystemTest(t *testing.T) {
+	t.Helper()
+	if !*full {
+		t.Skip("make kafka-ecosystem runs it")
+	}
+}
+
 // franzGoTests are the tests of package kgo that use the brokers in KGO_SEEDS, except TestTxnEtl, which
 // needs transactions. The package's other tests use no broker, or one with SCRAM or unsigned tokens.
 var franzGoTests = strings.Fields(`
@@ -64,7 +72,7 @@ func runSuite(t *testing.T, env []string, expectedFailures map[string]string, ar
 	cmd.Env, cmd.Stderr = append(os.Environ(), env...), os.Stderr
 	out := must(cmd.StdoutPipe())
 	check(t, cmd.Start())
-	counts, output, ended := map[string]int{}, map[string][]string{}, []string{}
+	counts, output, ended, failed := map[string]int{}, map[string][]string{}, []string{}, []string{}
 	unfinished := 0 // tests that a crash has cut off
 	for decoder := json.NewDecoder(out); decoder.More(); {
 		var e struct{ Action, Test, Output string }
@@ -76,16 +84,16 @@ func runSuite(t *testing.T, env []string, expectedFailures map[string]string, ar
 		case e.Action == "run":
 			unfinished++
 		case e.Test != "" && (e.Action == "pass" || e.Action == "skip" || e.Action == "fail"):
-			if !slices.ContainsFunc(ended, func(name string) bool { return strings.HasPrefix(name, e.Test+"/") }) {
+			isSubtest := func(name string) bool { return strings.HasPrefix(name, e.Test+"/") }
+			if !slices.ContainsFunc(ended, isSubtest) {
 				counts[e.Action]++
 			}
 			unfinished, ended = unfinished-1, append(ended, e.Test)
-			if reason := expectedFailures[e.Test]; e.Action == "fail" && reason != "" {
-				t.Logf("%s fails because %s", e.Test, reason)
-			} else if e.Action == "fail" {
-				t.Errorf("%s", strings.Join(lines[max(0, len(lines)-40):], ""))
-			} else {
+			if e.Action != "fail" {
 				t.Log(e.Action, e.Test)
+			} else if !slices.ContainsFunc(failed, isSubtest) { // a subtest's failure also fails its parents
+				failed = append(failed, e.Test)
+				explainFailure(t, expectedFailures, e.Test, strings.Join(lines[max(0, len(lines)-40):], ""))
 			}
 		}
 	}
@@ -93,5 +101,15 @@ func runSuite(t *testing.T, env []string, expectedFailures map[string]string, ar
 	t.Logf("%d passed, %d skipped, %d failed", counts["pass"], counts["skip"], counts["fail"])
 	if counts["pass"] == 0 || unfinished > 0 || err != nil && counts["fail"] == 0 {
 		t.Errorf("%v, with %d tests unfinished\n%s", err, unfinished, strings.Join(output[""], ""))
+	}
+}
+
+// explainFailure logs the reason for the failure of a suite's test, or fails t if none is listed.
+func explainFailure(t *testing.T, expectedFailures map[string]string, test, output string) {
+	t.Helper()
+	if reason := expectedFailures[test]; reason != "" {
+		t.Logf("%s fails because %s", test, reason)
+	} else {
+		t.Errorf("%s failed:\n%s", test, output)
 	}
 }

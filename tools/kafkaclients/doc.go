@@ -8,6 +8,8 @@
 // make kafka-oracle compares the listener with Apache Kafka; see the package oracle. make kafka-migration follows
 // docs/guides/kafka-migration.md.
 //
+// make kafka-ecosystem runs Spring Kafka, Debezium and the tests of kafka-python and kafka-go. CI runs only Spring.
+//
 // make test-kafka-suites runs the tests of franz-go and Watermill at their full size, and
 // docs/reference/measurements.md has the results. CI runs six short Watermill tests, and the franz-go
 // tests except TestClient_Produce and those that fail.

@@ -257,8 +257,13 @@ func (d *orderedDelivery) extendOne(w want, req *call.ExtendLeases, now model.Mo
 		return d.st.fenced(&ack{member: req.Member, generation: req.Generation}, w.partition)
 	}
 	mem, last := d.at(w.partition), w.end()-1
-	over := last >= mem.leased && last < mem.delivered && !d.st.partitions[w.partition].isAcked(last)
-	if over || mem.lapsing && mem.due(last, now) {
+	isAcked := d.st.partitions[w.partition].isAcked(last)
+	isExpiring := mem.lapsing && mem.due(last, now)
+	if isAcked && isExpiring {
+		return nil // the lease that expires is that of other messages, and must stay due
+	}
+	over := last >= mem.leased && last < mem.delivered && !isAcked
+	if over || isExpiring {
 		err := d.st.fencedAt(req.Generation, w.partition)
 		err.Message = "the lease has expired and the message will be redelivered; discard it"
 		return err

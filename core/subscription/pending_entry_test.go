@@ -2,6 +2,7 @@ package subscription
 
 import (
 	"testing"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -42,5 +43,25 @@ func TestRetriedPullDoesNotReplayLeasesThatAreBeingReturned(t *testing.T) {
 	retry := b.Call(&call.Grant{Target: target(), Member: "a", PullSequence: 1})
 	if granted := b.granted(retry); granted.Replay {
 		t.Errorf("the retry replays %v", granted.Ranges)
+	}
+}
+
+func TestExtendingAnAckedMessageSucceedsWhileALaterLeaseExpires(t *testing.T) {
+	b := configured(t, 1, model.SubscriptionSettings{AckDeadline: time.Second})
+	generation := b.pull("a", 1, 4).Generation
+	b.acked("a", generation, 0, 2, 2)
+	b.Advance(time.Second + 100*time.Millisecond)
+	if b.Pending() == 0 {
+		t.Fatal("the lease is not expiring")
+	}
+	extend := func(offset model.Offset) func() *model.Error {
+		ref := b.Call(&call.ExtendLeases{Target: target(), Member: "a", Generation: generation,
+			Offsets: inPartition(0, offset)})
+		return func() *model.Error { return b.Answers[ref].Resp.(*call.Acked).Results[0].Err }
+	}
+	acked, expiring := extend(1), extend(3)
+	b.Settle()
+	if acked() != nil || expiring() == nil {
+		t.Errorf("the acked message got the error %v, and the expiring one %v", acked(), expiring())
 	}
 }

@@ -141,9 +141,9 @@ kafka-migration: build ## follow the guide to moving from Kafka, and also betwee
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -run Migration . -args -full
 
-kafka-oracle: build ## compare the Kafka listener with Apache Kafka in SEQUENCES=10000 random request sequences
+kafka-oracle: build ## compare the Kafka listener with Apache Kafka in SEQUENCES=10000 random request sequences; ORACLE_SEED repeats a run
 	cd tools/kafkaclients/oracle && sh testdata/setup-integration.sh && \
-		$(GO) test -tags integration -count 1 -timeout 0 -v . -args -sequences $(or $(SEQUENCES),10000)
+		$(GO) test -tags integration -count 1 -timeout 0 -v . -args -sequences $(or $(SEQUENCES),10000) -rapid.seed $(or $(ORACLE_SEED),0)
 
 exec-examples: build ## run the Python, Java and TypeScript examples under tapedeck-sim exec, with and without their bugs (half an hour); RUN=Java limits it
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \

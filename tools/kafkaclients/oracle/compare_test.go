@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -27,7 +28,9 @@ type circumstances struct {
 	hasFutureTimestamp bool // the same
 	hasDeletedRecords  bool // an earlier request has
 	hasLostLeader      bool // the members are joining again because the leader has left
+	hasTiedVote        bool // as many of the joining members prefer one protocol as the other
 	isRebalancing      bool // a group in Kafka's response is
+	hasException       bool // Kafka's response has UNKNOWN_SERVER_ERROR
 }
 
 func (m mismatch) String() string {
@@ -84,6 +87,9 @@ func (p place) enter(field string) place {
 
 func (s *sequence) compare(req kmsg.Request, theirs, ours kmsg.Response) []mismatch {
 	c := comparison{sequence: s, req: req}
+	s.hasException = anyField(reflect.ValueOf(theirs), func(name string, v reflect.Value) bool {
+		return name == "ErrorCode" && v.Int() == int64(kerr.UnknownServerError.Code)
+	})
 	described, _ := theirs.(*kmsg.DescribeGroupsResponse)
 	s.isRebalancing = described != nil && strings.Contains(show(described), `Rebalance"`)
 	switch {

@@ -19,6 +19,7 @@ type difference struct {
 	subject  string
 	explains func(m mismatch) bool
 	diverges bool // the brokers may have different states afterwards
+	isRare   bool // 10,000 sequences can miss it
 }
 
 var differences = []difference{
@@ -75,7 +76,7 @@ var differences = []difference{
 		return m.refusesKey(`(local\.)?retention\.ms`)
 	}},
 	// It would be a second way to keep records forever, in which retention.ms reads back but has no effect.
-	{subject: "`cleanup.policy`", diverges: true, explains: func(m mismatch) bool {
+	{subject: "`cleanup.policy`", diverges: true, isRare: true, explains: func(m mismatch) bool {
 		return m.refusesKey(`cleanup\.policy" (Value:""|Op:SUBTRACT)`)
 	}},
 	// Raft's quorum is fixed. Kafka's default is a setting of the cluster.
@@ -102,10 +103,17 @@ var differences = []difference{
 		isCompacted := m.at(`^DeleteRecords`) && m.theirs == code(kerr.PolicyViolation)
 		return (asksForHighest && m.hasDeletedRecords) || isCompacted
 	}},
-	// Kafka's choice of a leader follows from the order of a hash map, and the old assignments no longer hold.
-	{subject: "A rebalance", diverges: true, explains: func(m mismatch) bool {
+	// Kafka's choices follow from the order of a hash map, and the old assignments no longer hold.
+	{subject: "A rebalance", diverges: true, isRare: true, explains: func(m mismatch) bool {
 		hasOtherLeader := m.at(`^JoinGroup\.LeaderID`) && m.hasLostLeader
-		return hasOtherLeader || (m.at(`^DescribeGroups.*MemberAssignment`) && m.ours == "[]" && m.isRebalancing)
+		hasOtherProtocol := m.at(`^JoinGroup\.Protocol$`) && m.hasTiedVote
+		lacksAssignment := m.at(`^DescribeGroups.*MemberAssignment`) && m.ours == "[]" && m.isRebalancing
+		return hasOtherLeader || hasOtherProtocol || lacksAssignment
+	}},
+	// Kafka leaves a member that has restarted with other topics on its old partitions.
+	{subject: "Static members", diverges: true, isRare: true, explains: func(m mismatch) bool {
+		isRestart := m.at(`^JoinGroup\.Generation`) && m.sent(`InstanceID:`) && m.lacks("MemberID")
+		return isRestart && m.ours == m.theirs.(int)+1
 	}},
 	// Tapedeck balances replicas itself, and raft needs an odd number.
 	{subject: "Replication factor", diverges: true, explains: func(m mismatch) bool {
@@ -130,7 +138,7 @@ var differences = []difference{
 	{subject: "Choice of error", explains: otherError},
 	// Kafka's own treatment differs by API, and follows from the order of its hash maps.
 	{subject: "Repeated entries", diverges: true, explains: func(m mismatch) bool {
-		return repeats(reflect.ValueOf(m.req))
+		return repeats(reflect.ValueOf(m.req)) || removesInstanceTwice(m.req)
 	}},
 	// An application can then use the same settings against a development cluster.
 	{subject: "SASL without authentication", explains: func(m mismatch) bool { return m.at(`^SASL`) }},
@@ -150,7 +158,7 @@ func endsEarlier(m mismatch) bool {
 }
 
 func tolerated(m mismatch) bool {
-	if m.at(`ErrorCode$`) && m.theirs == code(kerr.UnknownServerError) { // an exception in Kafka
+	if m.hasException {
 		return true
 	}
 	switch req := m.req.(type) {
@@ -188,8 +196,9 @@ var otherErrors = map[kmsg.Key]struct{ theirs, ours []*kerr.Error }{
 		ours:   []*kerr.Error{kerr.InvalidTopicException, kerr.InvalidRequiredAcks, kerr.UnsupportedCompressionType},
 	},
 	kmsg.OffsetCommit: {
-		theirs: []*kerr.Error{kerr.UnknownTopicOrPartition, kerr.IllegalGeneration, kerr.GroupIDNotFound},
-		ours:   []*kerr.Error{kerr.UnknownMemberID, kerr.RebalanceInProgress, kerr.FencedInstanceID, kerr.IllegalGeneration},
+		theirs: []*kerr.Error{kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.IllegalGeneration,
+			kerr.GroupIDNotFound},
+		ours: []*kerr.Error{kerr.UnknownMemberID, kerr.RebalanceInProgress, kerr.FencedInstanceID, kerr.IllegalGeneration},
 	},
 	kmsg.DeleteRecords: {
 		theirs: []*kerr.Error{kerr.UnknownTopicOrPartition},
@@ -290,6 +299,26 @@ func repeats(req reflect.Value) bool {
 		}
 		return len(seen) < v.Len()
 	})
+}
+
+// removesInstanceTwice reports whether a LeaveGroup names a static member by its instance ID, and then again.
+func removesInstanceTwice(req kmsg.Request) bool {
+	leave, ok := req.(*kmsg.LeaveGroupRequest)
+	if !ok {
+		return false
+	}
+	seen := map[string]bool{}
+	for _, m := range leave.Members {
+		instance, _, _ := strings.Cut(m.MemberID, "-") // Kafka's member IDs start with it
+		if m.InstanceID != nil {
+			instance = *m.InstanceID
+		}
+		if seen[instance] && matches(`^i\d$`, instance) {
+			return true
+		}
+		seen[instance] = true
+	}
+	return false
 }
 
 func anyField(v reflect.Value, test func(name string, v reflect.Value) bool) bool {

@@ -131,6 +131,7 @@ var configValues = usually("-1", "86400000", "1073741824", "true", "false", "com
 func (s *sequence) uniform(n int) int {
 	const spread = 0x9e3779b97f4a7c15
 	drawn := rapid.Uint64().Draw(s.t, "") ^ rapid.Uint64().Draw(s.t, "")<<20
+	drawn *= uint64(2*s.worker + 1) // the workers share one seed
 	return int((drawn * spread >> 33) % uint64(n))
 }
 

@@ -54,6 +54,7 @@ func (s *sequence) join(req *kmsg.JoinGroupRequest) {
 		isReplaced := req.InstanceID != nil && other.join.InstanceID != nil && *req.InstanceID == *other.join.InstanceID
 		return other == m || isReplaced
 	})
+	s.hasTiedVote = isTied(append(others, &member{join: *req}))
 	first := s.begin(m.link, req)
 	await("the join ends or starts a rebalance", func() bool {
 		inKafka := len(first.theirs) > 0 || isPreparing(s.toKafka, req.Group)
@@ -77,6 +78,16 @@ func (s *sequence) join(req *kmsg.JoinGroupRequest) {
 		second.MemberID = resp.MemberID
 		s.join(&second)
 	}
+}
+
+func isTied(members []*member) bool {
+	votes := map[string]int{}
+	for _, m := range members {
+		if len(m.join.Protocols) > 0 {
+			votes[m.join.Protocols[0].Name]++
+		}
+	}
+	return votes["range"] == votes["sticky"]
 }
 
 func (s *sequence) finishJoin(m *member, p pending) *kmsg.JoinGroupResponse {
@@ -110,6 +121,7 @@ func (s *sequence) completeRebalance(group string) {
 		Generation: members[0].generation})
 	if !s.diverged {
 		s.hasLostLeader = !slices.ContainsFunc(members, func(m *member) bool { return m.isLeader })
+		s.hasTiedVote = isTied(members)
 		s.rejoin(members)()
 		s.hasLostLeader = false
 	}

@@ -69,13 +69,14 @@ func TestIntegrationOracle(t *testing.T) {
 	p := startPair(t)
 	p.apis = commonVersions(t, p)
 	p.configs = topicDefaults(p.kafka)
-	count, parallel := *sequences, workers
+	count, parallel, seed := *sequences, workers, rand.Uint64()
 	if count == 0 {
-		count, parallel = sampleSequences, 1
-		if flag.Lookup("rapid.seed").Value.String() == "0" {
-			_ = flag.Set("rapid.seed", "1")
-		}
+		count, parallel, seed = sampleSequences, 1, 1
 	}
+	if flag.Lookup("rapid.seed").Value.String() == "0" {
+		_ = flag.Set("rapid.seed", strconv.FormatUint(seed, 10))
+	}
+	t.Logf("-rapid.seed %s", flag.Lookup("rapid.seed").Value)
 	_ = flag.Set("rapid.checks", strconv.Itoa((count+parallel-1)/parallel))
 	_ = flag.Set("rapid.nofailfile", "true")
 	run := rand.Uint32() // so that a Kafka that was used before has no names in common
@@ -84,7 +85,7 @@ func TestIntegrationOracle(t *testing.T) {
 		running.Go(func() {
 			t.Run(strconv.Itoa(worker), func(t *testing.T) {
 				rapid.Check(t, func(t *rapid.T) {
-					s := newSequence(t, p, fmt.Sprintf("s%08x-%06d-", run, p.started.Add(1)))
+					s := newSequence(t, p, worker, fmt.Sprintf("s%08x-%06d-", run, p.started.Add(1)))
 					defer s.cleanUp()
 					s.run()
 				})
@@ -112,7 +113,7 @@ func (p *pair) report(t *testing.T) {
 		return
 	}
 	for _, d := range differences {
-		if p.listed[d.subject] == 0 {
+		if p.listed[d.subject] == 0 && !d.isRare {
 			t.Errorf("the difference %q did not occur; remove it from the list and the manual", d.subject)
 		}
 	}

@@ -61,9 +61,20 @@ func (g *generator) addBatches(req *kmsg.ProduceRequest) {
 			if !isRetry {
 				p.last[partition] = g.batch(p, partition)
 			}
+			g.noteCircumstances(p.last[partition])
 			t.Partitions[i].Records = g.damage(slices.Clone(p.last[partition]))
 		}
 	}
+}
+
+func (g *generator) noteCircumstances(encoded []byte) {
+	var b kmsg.RecordBatch
+	if err := b.ReadFrom(encoded); err != nil {
+		panic(err)
+	}
+	lacksSequence := b.ProducerID >= 0 && (b.ProducerEpoch < 0 || b.FirstSequence < 0)
+	g.hasDamagedBatch = g.hasDamagedBatch || lacksSequence
+	g.hasFutureTimestamp = g.hasFutureTimestamp || b.FirstTimestamp > time.Now().UnixMilli()
 }
 
 func (g *generator) batch(p *producer, partition string) []byte {
@@ -78,11 +89,9 @@ func (g *generator) batch(p *producer, partition string) []byte {
 		records[i] = g.record(i == 0)
 		b.MaxTimestamp = max(b.MaxTimestamp, b.FirstTimestamp+records[i].TimestampDelta64)
 	}
-	g.hasFutureTimestamp = g.hasFutureTimestamp || b.MaxTimestamp > time.Now().UnixMilli()
 	if p.id >= 0 {
 		b.FirstSequence = p.sequence[partition] + int32(g.pick(usually(0).or(1, -1)).(int))
 		b.ProducerEpoch += int16(g.pick(usually(0).or(0, 1, -1)).(int))
-		g.hasDamagedBatch = g.hasDamagedBatch || b.ProducerEpoch < 0 || b.FirstSequence < 0
 		p.sequence[partition] += int32(len(records))
 	}
 	codec := g.uniform(5)

@@ -27,6 +27,7 @@ var frequencies = map[kmsg.Key]int{kmsg.Produce: 8, kmsg.Fetch: 5, kmsg.ListOffs
 type sequence struct {
 	*pair
 	t      *rapid.T
+	worker int
 	prefix string
 	link   // for the requests that do not block
 	translation
@@ -50,8 +51,8 @@ func (l link) close() {
 	l.toTapedeck.close()
 }
 
-func newSequence(t *rapid.T, p *pair, prefix string) *sequence {
-	return &sequence{pair: p, t: t, prefix: prefix, link: p.newLink(), translation: newTranslation()}
+func newSequence(t *rapid.T, p *pair, worker int, prefix string) *sequence {
+	return &sequence{pair: p, t: t, worker: worker, prefix: prefix, link: p.newLink(), translation: newTranslation()}
 }
 
 func (s *sequence) run() {
@@ -90,6 +91,12 @@ func (s *sequence) step(req kmsg.Request) {
 	case *kmsg.OffsetCommitRequest:
 		s.exchange(s.link, req)
 		s.deleteIfUnused(req.Group)
+	case *kmsg.ProduceRequest:
+		isClosed := s.exchange(s.link, req) == nil
+		// A closed connection does not tell which batches a broker has stored, so a listed difference could go unseen.
+		if isClosed && (len(req.Topics) > 1 || (len(req.Topics) == 1 && len(req.Topics[0].Partitions) > 1)) {
+			s.diverged = true
+		}
 	case *kmsg.InitProducerIDRequest:
 		s.addProducer(s.exchange(s.link, req))
 	case *kmsg.CreateTopicsRequest, *kmsg.DeleteTopicsRequest, *kmsg.CreatePartitionsRequest,

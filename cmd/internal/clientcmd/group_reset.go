@@ -18,7 +18,7 @@ type groupResetCmd struct {
 	Flags
 	Group      string   `arg:"" help:"Group name."`
 	Topic      string   `arg:"" help:"Topic name."`
-	Target     string   `arg:"" help:"earliest, latest, a record timestamp, a duration before now, 17 or 0:17,1:5."`
+	Target     string   `arg:"" help:"earliest, latest, 2026-01-31T12:00:00Z, 6h (ago), offset 17, or 0:17,1:5."`
 	Partitions []uint32 `help:"Reset only these partitions." placeholder:"N" env:"-"`
 	DryRun     bool     `help:"Show the new offsets, and change nothing." env:"-"`
 }

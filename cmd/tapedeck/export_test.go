@@ -91,7 +91,15 @@ func TestExportOfV1Directories(t *testing.T) {
 		if err := json.Unmarshal(text, &want); err != nil {
 			t.Fatal(err)
 		}
-		out, report := export(t, 0, extractV1(t, fixture)+"/n2")
+		wantCode := 0
+		for _, topic := range want.Topics {
+			for _, p := range topic.Partitions {
+				if !slices.Contains(p.Replicas, "n2") {
+					wantCode = 1
+				}
+			}
+		}
+		out, report := export(t, wantCode, extractV1(t, fixture)+"/n2")
 		exported := parseExport(t, out)
 		for _, topic := range want.Topics {
 			for i, p := range topic.Partitions {
@@ -155,7 +163,7 @@ func TestExportContinuesAfterDamage(t *testing.T) {
 		"/segments/*/00000000000000000000.*": "are missing", "/journal/0*/*": "ends at the last checkpoint",
 	} {
 		dir := extractV1(t, "own-killed") + "/n1"
-		whole, _ := export(t, 0, dir)
+		whole, _ := export(t, 1, dir) // n1 lacks some partitions
 		files, _ := filepath.Glob(dir + pattern)
 		data, _ := os.ReadFile(files[0])
 		data[min(90, len(data)/2)] ^= 1
@@ -164,6 +172,7 @@ func TestExportContinuesAfterDamage(t *testing.T) {
 		}
 		part, report := export(t, 1, dir)
 		expectText(t, report, want)
+		expectText(t, report, "the directory is damaged")
 		if part == "" || part == whole {
 			t.Errorf("%s: exported %d of %d bytes", pattern, len(part), len(whole))
 		}
@@ -192,5 +201,32 @@ func TestExportTakesTheLongestReplica(t *testing.T) {
 		if strings.Count(out, `"first"`) != 1 || strings.Count(out, `"second"`) != 1 {
 			t.Errorf("%v exported:\n%s", dirs, out)
 		}
+	}
+}
+
+func TestExportFailsWithoutAPartition(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := startTestCluster(t, 2, dir)
+	shell{t, c.Nodes[0].URL()}.ok("", "topic create a --replicas 1 --partitions 2")
+	shell{t, c.Nodes[0].URL()}.ok("", "cluster wait")
+	if err := c.Stop(time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	_, report := export(t, 1, dir+"/n1")
+	expectText(t, report, "not exported, because this node has no replica")
+	export(t, 0, dir+"/n1", "--data", dir+"/n2")
+}
+
+func TestExportFailsWithoutEvictedMessages(t *testing.T) {
+	dir := t.TempDir()
+	const fixture = "../../tools/fixtures/testdata/v2/directories/own-restored.tar.gz"
+	if out, err := exec.Command("tar", "-xzf", fixture, "-C", dir).CombinedOutput(); err != nil {
+		t.Fatal(err, string(out))
+	}
+	out, report := export(t, 1, dir+"/n1", "--data", dir+"/n2", "--data", dir+"/n3", "--topic", "orders")
+	expectText(t, report, "orders/0: offsets 0 to 10 are not exported, because they are only in the object store")
+	if out == "" {
+		t.Error("the messages that are on disk were not exported")
 	}
 }

@@ -41,11 +41,9 @@ type exporter struct {
 	std     *cli.Stdio
 	out     *bufio.Writer
 	damaged bool
-	// incomplete says that compacted messages are missing.
+	// incomplete says that intact directories lack some of the requested messages.
 	incomplete bool
 	topics     []*model.Topic // including the hidden ones
-
-	lacksScheduled bool
 }
 
 // exportDir is an open data directory.
@@ -93,7 +91,7 @@ func (e *exporter) longestReplica(id model.GroupID) (longest *storedReplica, _ e
 	return longest, nil
 }
 
-// Run exports every readable message, and then fails if it found damage.
+// Run exports every readable message, and then fails if it found damage or left messages out.
 func (c *ExportCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	e := &exporter{std: std, out: bufio.NewWriterSize(std.Out, 64<<10)}
 	defer func() {
@@ -130,10 +128,7 @@ func (c *ExportCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		return errors.New("the directory is damaged, so the export may be incomplete; see above")
 	}
 	if e.incomplete {
-		return errors.New("the export lacks compacted messages; see above")
-	}
-	if e.lacksScheduled {
-		return errors.New("the export lacks scheduled messages; see above")
+		return errors.New("the export is incomplete; see the warnings above")
 	}
 	return nil
 }
@@ -152,6 +147,12 @@ func (e *exporter) reportDamage(format string, args ...any) {
 	e.std.Notef("DAMAGED "+format, args...)
 }
 
+// reportIncomplete names messages that the export leaves out, and makes it fail.
+func (e *exporter) reportIncomplete(format string, args ...any) {
+	e.incomplete = true
+	e.std.Notef("warning: "+format, args...)
+}
+
 func (e *exporter) exportPartition(ctx context.Context, t *model.Topic, number uint32) error {
 	name := fmt.Sprintf("%s/%d", t.Name, number)
 	p, err := e.longestReplica(t.Partitions[number])
@@ -159,7 +160,8 @@ func (e *exporter) exportPartition(ctx context.Context, t *model.Topic, number u
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	if p == nil {
-		e.std.Notef("warning: %s: not exported, because this node has no replica of it", name)
+		e.reportIncomplete("%s: not exported, because this node has no replica of it; "+
+			"add --data with a node that has one", name)
 		return nil
 	}
 	next, exported := p.LogStart, 0
@@ -188,8 +190,8 @@ func (e *exporter) exportPartition(ctx context.Context, t *model.Topic, number u
 	start := next
 	skipTo := func(offset model.Offset) {
 		if evicted := min(offset, p.LocalStart); next < evicted {
-			e.std.Notef("warning: %s: offsets %d to %d are only in the object store; use tapedeck restore",
-				name, next, evicted-1)
+			e.reportIncomplete("%s: offsets %d to %d are not exported, because they are only in the object store; "+
+				"use tapedeck restore", name, next, evicted-1)
 			next = evicted
 		}
 		if next < offset {

@@ -80,7 +80,6 @@ func (e *exporter) scanChunks(name string, from *storedReplica, chunks []core.St
 }
 
 func (e *exporter) reportMissing(name string, chunks []core.StoredChunk, cause string) {
-	e.incomplete = true
-	e.std.Notef("warning: %s: the compacted messages at offsets %d to %d are not exported, because %s",
+	e.reportIncomplete("%s: the compacted messages at offsets %d to %d are not exported, because %s",
 		name, chunks[0].From, chunks[len(chunks)-1].End-1, cause)
 }

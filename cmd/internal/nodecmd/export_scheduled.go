@@ -38,7 +38,8 @@ func (e *exporter) stagingReplica(t *model.Topic) (*model.Topic, *storedReplica,
 		e.std.Notef("warning: %s: scheduled messages are not exported, because this node has no replica of %s",
 			t.Name, staging.Name)
 	case p.Releasing():
-		e.std.Notef("warning: %s: scheduled messages were being released, and may be missing from the export", t.Name)
+		// They are no longer pending and may be in no partition yet, so both kinds of export can lack them.
+		e.reportIncomplete("%s: scheduled messages were being released, and may be missing from the export", t.Name)
 	}
 	return staging, p, nil
 }
@@ -57,7 +58,7 @@ func (e *exporter) reportScheduled(t *model.Topic) error {
 func (e *exporter) exportScheduled(ctx context.Context, t *model.Topic) error {
 	staging, p, err := e.stagingReplica(t)
 	if p == nil {
-		e.lacksScheduled = e.lacksScheduled || staging != nil
+		e.incomplete = e.incomplete || staging != nil
 		return err
 	}
 	exported := map[string]bool{}
@@ -93,12 +94,11 @@ func (e *exporter) exportScheduled(ctx context.Context, t *model.Topic) error {
 	}
 	e.std.Notef("%s: exported %s", t.Name, cli.Count(len(exported), "scheduled message"))
 	if pending := p.Pending(); uint64(len(exported)) < pending {
-		e.lacksScheduled = true
 		where := "not on this disk"
 		if p.LogStart < p.LocalStart {
 			where = "in the object store; use tapedeck restore"
 		}
-		e.std.Notef("warning: %s: %d are pending, and the others are %s", t.Name, pending, where)
+		e.reportIncomplete("%s: %d are pending, and the others are %s", t.Name, pending, where)
 	}
 	return nil
 }

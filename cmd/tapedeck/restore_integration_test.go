@@ -5,6 +5,8 @@ package main
 import (
 	"fmt"
 	"io/fs"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -46,7 +48,7 @@ func (c *storedCluster) start() {
 	for i, address := range c.addresses {
 		id := fmt.Sprint("n", i+1)
 		cmd := exec.Command("../../bin/tapedeck", "serve", "--id", id, "--listen", address, "--peers",
-			strings.Join(peers, ","), "--data", filepath.Join(c.data, id))
+			strings.Join(peers, ","), "--data", filepath.Join(c.data, id), "--push-allow", "loopback")
 		if c.store != "" {
 			cmd.Args = append(cmd.Args, "--object-store", c.storeURL())
 		}
@@ -234,6 +236,36 @@ func TestIntegrationRestoreOfAStoreCopiedWhileItChanged(t *testing.T) {
 		"recovered offsets 0 to 4", "ownership was not taken")
 	restored.expectMessages(want)
 	restored.fails(restored.restore("--take-ownership --accept-warnings"), "owned by this cluster", "may be incomplete")
+}
+
+func TestIntegrationRestoreAdviceWorksWithAPushSubscription(t *testing.T) {
+	t.Parallel()
+	endpoint := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer endpoint.Close()
+	c := startStoredCluster(t, 1, t.TempDir())
+	c.ok("", createOrders+" --replicas 1")
+	c.ok("", "subscription create orders/hook --mode shared --push-url "+endpoint.URL)
+	c.publishAndSave("m", 1, 1)
+	awaitTrue(t, "the subscription is saved", func() bool {
+		manifests, _ := filepath.Glob(filepath.Join(c.store, "*", "*", "manifest", "*"))
+		groups, named := map[string]bool{}, false
+		for _, file := range manifests {
+			data, _ := os.ReadFile(file)
+			groups[filepath.Dir(file)] = true
+			named = named || strings.Contains(string(data), "hook")
+		}
+		return named && len(groups) >= 3 // the catalog, the partition and the coordinator
+	})
+	c.stop()
+
+	restored := startStoredCluster(t, 1, c.store)
+	restored.fails(restored.restore("--take-ownership"), "ownership was not taken", "no loss of messages")
+	report, _ := restored.run("", strings.Fields(restored.restore(""))...)
+	advice := regexp.MustCompile(`repeat with (.*) once the source`).FindStringSubmatch(report)
+	if advice == nil || strings.Contains(report, "may be incomplete") {
+		t.Fatal(report)
+	}
+	restored.fails(restored.restore(advice[1]), "owned by this cluster", "orders/hook posts nothing")
 }
 
 func TestIntegrationRestoreOfARestore(t *testing.T) {

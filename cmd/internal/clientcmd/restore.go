@@ -19,6 +19,9 @@ import (
 
 const restorePoll = 200 * time.Millisecond
 
+// pushWarningEnd ends the warning that every restored push subscription has. The API has no kinds of warnings.
+const pushWarningEnd = " posts nothing until you set its push URL and secret again"
+
 type restoreCmd struct {
 	Flags
 	From           string `required:"" placeholder:"URL" help:"Object store with the backup. The new cluster must use it."`
@@ -57,15 +60,28 @@ func (c *restoreCmd) Run(ctx context.Context, std *cli.Stdio) error {
 			return err
 		}
 		warnings := restoreWarnings(r)
-		switch warn(std, warnings); {
-		case len(warnings) == 0:
-			return nil
-		case c.TakeOwnership && !r.GetOwned():
-			return errors.New("the restore has finished but may be incomplete, so ownership was not taken; " +
-				"restore another copy of the store into a new cluster, or add --accept-warnings")
-		}
-		return errors.New("the restore has finished but may be incomplete; see the warnings")
+		warn(std, warnings)
+		return restoreFailure(warnings, c.TakeOwnership && !r.GetOwned())
 	})
+}
+
+// restoreFailure returns the error of a finished restore, or nil if it has no warnings.
+func restoreFailure(warnings []string, ownershipRefused bool) error {
+	mayLackData := slices.ContainsFunc(warnings, func(w string) bool { return !strings.HasSuffix(w, pushWarningEnd) })
+	switch {
+	case len(warnings) == 0:
+		return nil
+	case mayLackData && ownershipRefused:
+		return errors.New("the restore has finished but may be incomplete, so ownership was not taken; " +
+			"restore another copy of the store into a new cluster, or add --accept-warnings")
+	case mayLackData:
+		return errors.New("the restore has finished but may be incomplete; see the warnings")
+	case ownershipRefused:
+		return errors.New("the restore has finished, but ownership was not taken; " +
+			"its only warnings are about push subscriptions and mean no loss of messages, so add --accept-warnings")
+	}
+	return errors.New("the restore has finished; its only warnings are about push subscriptions " +
+		"and mean no loss of messages")
 }
 
 func awaitRestore(ctx context.Context, std *cli.Stdio, cl *client.Client, req *tapedeckv1.RestoreClusterRequest,
@@ -113,6 +129,9 @@ func printRestore(p *printer, r *tapedeckv1.RestoreClusterResponse) error {
 	objects := "read-only; repeat with --take-ownership once the source is gone for good"
 	if r.GetOwned() {
 		objects = "owned by this cluster"
+	} else if len(restoreWarnings(r)) > 0 {
+		objects = "read-only; read the warnings, and repeat with --take-ownership --accept-warnings " +
+			"once the source is gone for good"
 	}
 	facts := []any{"restored from", r.GetSourceClusterId(), "catalog saved", at(r.GetCatalogTime()),
 		"source objects", objects}

@@ -10,7 +10,8 @@ func (m *Metrics) collectBudgets(to monitor.Sink) {
 	c := m.sources.Control
 	b, conns := c.Budgets, c.Conns.Stats()
 	to.Gauge("tapedeck_requests_bytes",
-		"Bytes held by requests in flight.")(float64(c.Requests.Load() + c.Conversions.Load()))
+		"Bytes held by requests in flight, and by Kafka batches being converted or stored.",
+	)(float64(c.Requests.Load() + c.Conversions.Load()))
 	to.Gauge("tapedeck_answers_bytes",
 		"Bytes of large responses that clients have not read yet.")(float64(c.Responses.Load()))
 	memory := to.Gauge("tapedeck_memory_budget_bytes",

@@ -95,7 +95,7 @@ house: ## check imports, purity, line width and documentation (tools/house)
 wasm: ## build the simulated packages for WebAssembly
 	GOOS=js GOARCH=wasm $(GO) build ./core/... ./node ./sim ./checker/... ./web/playground/wasm
 
-lint: ## run the pinned golangci-lint on the Go files added since release 1; PATHS=client limits it
+lint: ## run the pinned golangci-lint on the Go files added since release 40f2275; PATHS=client limits it
 	@commit=$$(sh tools/release.sh commit) && linter=$$(sh tools/tool.sh golangci-lint) && \
 		$(GO) run ./tools/lint "$$linter" "$$commit" $(PATHS)
 
@@ -110,7 +110,10 @@ compat-schema: ## compare the protobuf schema with every release (buf breaking; 
 compat-names: ## check the released flags, routes, metrics and scenario commands (also part of make test)
 	$(GO) test -run '^TestReleased' ./cmd/tapedeck ./cmd/tapedeck-sim ./node/live ./scenarios
 
-build-releases: $(RELEASES:%=build-v%) ## build each release N from the git history as bin/tapedeck-vN; build-vN builds one
+test-systemd: ## follow the deployment page on three emulated Debian machines (as root; half an hour on two busy cores)
+	@GO='$(GO)' bash tools/systemd.sh
+
+build-releases: $(RELEASES:%=build-v%) ## build each release from the git history as bin/tapedeck-vN, where N is its cluster version; build-vN builds one
 
 $(RELEASES:%=build-v%): build-v%: bin/tapedeck-v%
 
@@ -195,7 +198,7 @@ bench: build ## benchmark three local nodes against the hardware baseline; QUICK
 	$(if $(wildcard bin/bench-peers),$(GO) build -C bench/peers -o ../../bin/bench-peers .)
 	bin/suite $(if $(QUICK),--quick,$(COMPARE)) $(if $(wildcard bin/bench-peers),--peers bin/bench-peers) $(BENCH)
 
-bench-peers: build-v1 ## run bench and compare with Kafka, NATS JetStream and release 1 (about an hour; Kafka needs Java and Maven)
+bench-peers: build-v1 ## run bench and compare with Kafka, NATS JetStream and release 40f2275 (about an hour; Kafka needs Java and Maven)
 	$(GO) build -C bench/peers -o ../../bin/bench-peers .
 	sh tools/release.sh suite
 	jars=$$(sh bench/peers/kafka.sh) && \

@@ -61,7 +61,7 @@ func (o *outcome) report(system string) **bench.Report {
 
 func (o *outcome) label(system string) string {
 	if system == workload.Baseline && o.BaselineBinary == "tapedeck-v1" {
-		return "release 1"
+		return "release 40f2275"
 	}
 	return map[string]string{
 		workload.Tapedeck: "Tapedeck", workload.Baseline: "baseline", workload.Physical: "physical",

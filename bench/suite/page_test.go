@@ -63,7 +63,7 @@ func TestPageFromSavedResults(t *testing.T) {
 		"| 256-in-flight | 0.9 × physical | - | not enough data |",
 		"| eight-partitions | 1.0 × Kafka default | 0.50 (0.45–0.55) | **missed** |",
 		"| 25.0% (10–30) | **missed** |",
-		"| no worse than release 1 | 1 of 2 figures regressed, and 1 more were worse within the noise | **missed** |",
+		"| no worse than release 40f2275 | 1 of 2 figures regressed, and 1 more were worse within the noise | **missed** |",
 		"| one-partition | messages/s | 0.88 (0.80–0.90) | **missed** |", // although the ranges overlap
 	)
 	svg, err := os.ReadFile(filepath.Join(dir, "page-latency.svg"))

@@ -1,5 +1,5 @@
 // Package pubsub serves the Google Cloud Pub/Sub API (google.pubsub.v1) by translating it into
-// core/call requests. docs/guides/pubsub.md lists the differences from Google's service.
+// core/call requests. docs/reference/pubsub.md lists the differences from Google's service.
 //
 // Invariants:
 //   - The package keeps no durable state, so any node can serve any request.

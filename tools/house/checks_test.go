@@ -15,11 +15,11 @@ var (
 	guaranteeTitle = regexp.MustCompile(`(?m)^\d+\. \*\*(.+?)\.\*\*`)
 )
 
-// simulatorChecks verifies the "Simulator check" column of docs/internals/invariants.md: each row quotes
+// simulatorChecks verifies the "Simulator check" column of docs/reference/invariants.md: each row quotes
 // checks that the simulator or the checker can report, or explains why there is none. It also
 // requires a row for each guarantee of DESIGN.md.
 func simulatorChecks(t *Tree, page, design string) (breaches []Breach) {
-	breach := func(what string) { breaches = append(breaches, Breach{"docs/internals/invariants.md", what}) }
+	breach := func(what string) { breaches = append(breaches, Breach{"docs/reference/invariants.md", what}) }
 	known := checkNames(t)
 	for _, table := range []struct {
 		title   string
@@ -66,7 +66,7 @@ func checkNames(t *Tree) map[string]bool {
 }
 
 func TestInvariantsNameSimulatorChecks(t *testing.T) {
-	checkPage(t, "docs/internals/invariants.md", func(tree *Tree, page string) ([]Breach, error) {
+	checkPage(t, "docs/reference/invariants.md", func(tree *Tree, page string) ([]Breach, error) {
 		design, err := os.ReadFile(filepath.Join(tree.Root, "DESIGN.md"))
 		return simulatorChecks(tree, page, string(design)), err
 	})

@@ -39,10 +39,10 @@ func Design(t *Tree, design string) ([]Breach, error) {
 	return breaches, nil
 }
 
-// Invariants checks that the tests and scenarios named in docs/internals/invariants.md exist.
+// Invariants checks that the tests and scenarios named in docs/reference/invariants.md exist.
 func Invariants(t *Tree, page string) ([]Breach, error) {
 	var breaches []Breach
-	breach := func(what string) { breaches = append(breaches, Breach{"docs/internals/invariants.md", what}) }
+	breach := func(what string) { breaches = append(breaches, Breach{"docs/reference/invariants.md", what}) }
 	invariants := tableRows(page, "Invariant")
 	if len(invariants) == 0 {
 		breach("the page has no table of invariants")

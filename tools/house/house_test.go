@@ -115,7 +115,7 @@ func TestDocs(t *testing.T) { report(t, Docs(loaded(t))) }
 
 func TestDesign(t *testing.T) { checkPage(t, "docs/internals/packages.md", Design) }
 
-func TestInvariants(t *testing.T) { checkPage(t, "docs/internals/invariants.md", Invariants) }
+func TestInvariants(t *testing.T) { checkPage(t, "docs/reference/invariants.md", Invariants) }
 
 func checkPage(t *testing.T, name string, check func(*Tree, string) ([]Breach, error)) {
 	t.Helper()

@@ -63,7 +63,8 @@ var differences = []difference{
 	}},
 	// The missing batch may still be stored; see kafka.ProduceCode.
 	{subject: "A gap in a producer's sequence numbers", diverges: true, explains: func(m mismatch) bool {
-		return m.at(`^Produce`) && m.ours == code(kerr.NotEnoughReplicas)
+		isClosedAtGap := m.ours == closed && m.sent(`FirstSequence:[1-9]`) // with acks=0
+		return m.at(`^Produce`) && (m.ours == code(kerr.NotEnoughReplicas) || isClosedAtGap)
 	}},
 	// Tapedeck cannot honor them. Without a limit on timestamps, a replayed or mirrored record can have any.
 	{subject: "`message.timestamp.type=LogAppendTime`", diverges: true, explains: func(m mismatch) bool {

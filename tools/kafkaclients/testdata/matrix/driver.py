@@ -55,7 +55,7 @@ def confluent_produce(role: str) -> int:
 
 
 def confluent_consume(role: str) -> None:
-    from confluent_kafka import Consumer, KafkaException
+    from confluent_kafka import Consumer, KafkaError, KafkaException
 
     settings = {"bootstrap.servers": BROKERS, "group.id": GROUPS[role], "debug": "cgrp", **SETTINGS[role]}
     # If its first Metadata request is lost, librdkafka joins only after its next refresh: by default in five minutes.
@@ -63,6 +63,8 @@ def confluent_consume(role: str) -> None:
     consumer.subscribe([TOPIC])
     while True:
         message = consumer.poll()
+        if message.error() and message.error().code() == KafkaError._TRANSPORT:
+            continue  # an OffsetFetch was lost, and the session timed out before its retry
         if message.error():
             raise KafkaException(message.error())
         say("read", GROUPS[role], message.partition(), message.offset(), message.value().decode())

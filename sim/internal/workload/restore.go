@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
@@ -362,10 +363,23 @@ func (d *drill) settle() string {
 
 // restoreAgain destroys the restored cluster at the moment when its restore was done, or now that it is idle.
 func (d *drill) restoreAgain() string {
-	if d.c.rand.IntN(2) == 0 {
+	// A restored scheduled message can become due at any time, so the cluster may not be idle.
+	if d.c.rand.IntN(2) == 0 && !d.hasGrownSinceReadBack() {
 		d.World.Objects.AtDisaster = nil
 	}
 	d.probe(world.ProbeRestoredTwice)
 	d.World.Opts.Objects.Disaster, d.World.Opts.Objects.Interrupt = 1, d.source.World.Opts.Objects.Interrupt
 	return d.restoreDrill()
+}
+
+func (d *drill) hasGrownSinceReadBack() bool {
+	return slices.ContainsFunc(d.Final.Logs, func(log checker.FinalLog) bool {
+		g := d.World.Objects.Groups[fmt.Sprintf("%s/%d", log.Topic, log.Partition)]
+		leader := d.World.LeaderOf(g)
+		if leader == nil {
+			return true // unknown
+		}
+		m, ok := leader.Host.Shard().Replica(g).Machine().(*partition.Machine)
+		return ok && m.Next() > log.HighWatermark
+	})
 }

@@ -241,7 +241,8 @@ func (s side) firstCopies(topic string) (records []string) {
 	slices.SortStableFunc(stored, func(a, b *kgo.Record) int { return int(a.Partition - b.Partition) })
 	seen := map[string]bool{}
 	for _, r := range stored {
-		text := fmt.Sprint(r.Partition, r.Key, r.Value, r.Value == nil, r.Timestamp.UnixMilli(), r.Headers)
+		text := fmt.Sprintf("%d %q %q %t %d %q", r.Partition, r.Key, r.Value, r.Value == nil, r.Timestamp.UnixMilli(),
+			r.Headers)
 		if !seen[text] {
 			seen[text] = true
 			records = append(records, text)

@@ -145,20 +145,35 @@ func (s side) awaitGroup(want [migratedPartitions]int, maxRepeated int) {
 	})
 }
 
+func (s side) ledgerRecords() (sum int64) {
+	ends, _ := s.admin.ListEndOffsets(s.context(), s.prefix+"ledger") // the topic may not exist yet
+	ends.Each(func(end kadm.ListedOffset) { sum += max(end.Offset, 0) })
+	return sum
+}
+
 // awaitCopying waits until the copy has more records than at the call, and at least the history.
 func (s side) awaitCopying() {
-	total := func() (sum int64) {
-		ends, _ := s.admin.ListEndOffsets(s.context(), s.prefix+"ledger") // the topic may not exist yet
-		ends.Each(func(end kadm.ListedOffset) { sum += max(end.Offset, 0) })
-		return sum
-	}
-	want := max(total(), historyRecords) + 100
+	want := max(s.ledgerRecords(), historyRecords) + 100
 	s.eventually(s.context(), func() error {
-		if got := total(); got < want {
+		if got := s.ledgerRecords(); got < want {
 			return fmt.Errorf("the copy has %d records, want %d", got, want)
 		}
 		return nil
 	})
+}
+
+// awaitLiveCopying waits until MirrorMaker has caught up, and has then copied more. It maps few offsets of a backlog,
+// so a group would resume far before its position.
+func (s side) awaitLiveCopying(source side) {
+	const maxLag = 30
+	s.eventually(s.context(), func() error {
+		if lag := source.ledgerRecords() - s.ledgerRecords(); lag > maxLag {
+			return fmt.Errorf("the copy lags by %d records", lag)
+		}
+		return nil
+	})
+	s.awaitCopying()
+	s.awaitCopying()
 }
 
 func compareTimeLookups(old, copied side, began time.Time) {
@@ -217,6 +232,7 @@ new->old.heartbeats.topic.replication.factor = 1
 	applications.during(old, func() {
 		sh.run("connect-mirror-maker.sh mm2.properties >mm2.log 2>&1 &")
 		tapedeck.killWhileCopying()
+		tapedeck.awaitLiveCopying(old)
 	})
 	tapedeck.awaitGroup(old.commit(10), 1000) // MirrorMaker maps only every hundredth offset
 	tapedeck.checkSettings()
@@ -323,6 +339,7 @@ func migrate(old, tapedeck side, forOld string) {
 	applications.during(old, func() {
 		sh.run(copying + verifying)
 		tapedeck.killWhileCopying()
+		tapedeck.awaitLiveCopying(old)
 	})
 	position := old.commit(10)
 	if isKafka := forOld != ""; isKafka {
@@ -346,8 +363,7 @@ func migrate(old, tapedeck side, forOld string) {
 	contains(t, sh.run("! verify"), "the records differ")
 	applications.during(tapedeck, func() {
 		sh.run(fmt.Sprintf("export MIRROR_EXTRA='%s'\n%s", forOld, goBack))
-		old.awaitCopying()
-		old.awaitCopying() // MirrorMaker maps few offsets while it catches up
+		old.awaitLiveCopying(tapedeck)
 	})
 	position = tapedeck.commit(10)
 	sh.run(awaitCopy)

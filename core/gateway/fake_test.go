@@ -25,7 +25,8 @@ type fake struct {
 	leaders   map[model.GroupID]model.NodeID
 	held      map[model.GroupID]model.Offset // what the replicas here have, exclusive
 	down      map[model.NodeID]bool
-	hangs     bool // the disk here
+	frozen    model.NodeID // connected, but not heard
+	hangs     bool         // the disk here
 	lowDisk   model.NodeID
 	producers map[model.ProducerID]model.Epoch // latest epochs given
 
@@ -82,7 +83,7 @@ func (f *fake) Catalog() model.Catalog {
 func (f *fake) Leader(g model.GroupID) (model.NodeID, bool) { n, ok := f.leaders[g]; return n, ok }
 func (f *fake) Holds(g model.GroupID, r *call.Read) bool    { return r.Offset < f.held[g] }
 func (f *fake) Peers() []model.Node                         { return f.nodesOf("a", "b", "c") }
-func (f *fake) Reachable(n model.NodeID) bool               { return !f.down[n] }
+func (f *fake) Reachable(n model.NodeID) bool               { return !f.down[n] && n != f.frozen }
 func (f *fake) DiskHangs() bool                             { return f.hangs }
 func (f *fake) DiskLow(n model.NodeID) bool                 { return n == f.lowDisk }
 func (f *fake) Status() []call.GroupStatus                  { return nil }

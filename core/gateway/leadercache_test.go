@@ -19,3 +19,17 @@ func TestRequestsFollowTheLocalReplicasNewLeader(t *testing.T) {
 		t.Fatalf("asked %s and then %s; want the new leader c second", first.to, to)
 	}
 }
+
+// The cache can date from a time when the local replica knew no leader, for example while it was rebuilt.
+func TestACachedLeaderThatIsSilentYieldsToTheLocalReplicas(t *testing.T) {
+	f := newFake(t)
+	f.request(1, one("k"))
+	first := f.next()
+	delete(f.leaders, first.group)
+	f.answer(first, &call.Appended{})
+	f.leaders[first.group], f.frozen = "c", first.to
+	f.request(2, one("k"))
+	if to := f.next().to; to != "c" || first.to == "c" {
+		t.Fatalf("asked %s and then %s; want the new leader c second", first.to, to)
+	}
+}

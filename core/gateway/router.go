@@ -163,11 +163,16 @@ func (g *Gateway) leader(group model.GroupID) (model.NodeID, bool) {
 	if g.cfg.Choice.Rare(choice.LeaderUnknown) {
 		return "", false
 	}
+	local, isKnown := g.h.Leader(group)
+	isKnown = isKnown && g.h.Up(local)
 	if n, ok := g.leaders[group]; ok && g.h.Up(n) && !g.muted(n) {
-		return n, true
+		// A frozen node is muted only once a request has timed out, and an append waits until its deadline.
+		isSuperseded := isKnown && !g.h.Reachable(n)
+		if !isSuperseded {
+			return n, true
+		}
 	}
-	n, ok := g.h.Leader(group)
-	return n, ok && g.h.Up(n)
+	return local, isKnown
 }
 
 // A node that hangs keeps its connections. What is remembered of leaders would send every

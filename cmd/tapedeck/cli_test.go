@@ -77,7 +77,13 @@ func TestCommandsOfAPersonsFirstHour(t *testing.T) {
 	s.ok("", "topic create orders --partitions 2", "topic orders: 2 partitions")
 	s.ok("", "topic create orders --partitions 2")
 	s.ok("", "topic list", "orders", "7d")
-	s.ok("", "cluster wait") // until its followers respond, a new partition is at risk
+	s.ok("", "cluster wait")
+	// A partition is at risk until its followers have responded to its current leader.
+	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+		if !strings.Contains(s.ok("", "topic get orders"), "AT RISK") {
+			break
+		}
+	}
 	s.ok("", "topic get orders", "survives the loss of 1", "PARTITION")
 	s.ok("ann:one\nbob:two\nann:three\n", "pub orders --key-separator :", "published 3 messages to orders")
 

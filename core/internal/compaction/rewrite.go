@@ -75,10 +75,14 @@ func (r *rewriter) survives(m *batch.Message, o model.Offset) bool {
 	if r.keys.replaces(m.Key, o) {
 		return false
 	}
-	expiredTombstone := o < r.horizon && m.IsTombstone()
+	expiredTombstone := o < r.horizon && canExpire(*m)
 	lastOfPass := o == r.end-1
 	return !expiredTombstone || lastOfPass
 }
+
+// canExpire reports whether a message is a tombstone that its retention removes. That of Kafka's empty key stays,
+// because a node of cluster version 3 can have left values of that key before it.
+func canExpire(m batch.Message) bool { return len(m.Key) > 0 && m.IsTombstone() }
 
 // rewrite adds the surviving messages of [from, r.end) to the chunks.
 func (r *rewriter) rewrite(views []batch.View, from model.Offset) {
@@ -149,9 +153,8 @@ func (r *rewriter) add(v batch.View, messages []batch.Message) {
 	if r.fromCompressed {
 		c.Compressed = true
 	}
-	// A message without a key is never removed, so it must not make a pass due.
-	isKeyedTombstone := func(m batch.Message) bool { return m.HasKey() && m.IsTombstone() }
-	if i := slices.IndexFunc(messages, isKeyedTombstone); i >= 0 {
+	// A tombstone that never expires must not make a pass due.
+	if i := slices.IndexFunc(messages, canExpire); i >= 0 {
 		c.Tombstone = cmp.Or(c.Tombstone, v.Base()+model.Offset(i)+1)
 	}
 }

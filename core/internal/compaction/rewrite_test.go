@@ -103,3 +103,13 @@ func TestStepMustJoinTheIndex(t *testing.T) {
 		t.Errorf("after a trim: %+v", x)
 	}
 }
+
+// Release 97a0b851 keeps all messages with an empty key, so its compacted log can have values before their tombstone.
+func TestTombstoneOfTheEmptyKeyDoesNotExpire(t *testing.T) {
+	marks := batch.Attribute{Name: batch.TombstoneAttribute, Value: "tombstone,empty-key"}
+	tombstone := batch.Message{Attributes: []batch.Attribute{marks}}
+	r := &rewriter{keys: keyMap{maxKeys: 9}, end: 9, horizon: 9}
+	if !r.survives(&tombstone, 1) {
+		t.Error("the tombstone is removed, so the value before it would return")
+	}
+}

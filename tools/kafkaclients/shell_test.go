@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -36,8 +35,7 @@ type shell struct {
 
 func startShell(c *cluster) *shell {
 	s := &shell{t: c.t, dir: c.t.TempDir()}
-	tools := strings.TrimSpace(c.run("", "sh", "../../bench/peers/kafka.sh"))
-	mirror := strings.TrimSpace(c.run("", "sh", "../../bench/peers/kafka.sh", "testdata/mirror/pom.xml"))
+	tools, mirror := c.jars(), c.jars("testdata/mirror/pom.xml")
 	for name, class := range kafkaScripts {
 		jars, prepare := tools, ""
 		if name == "connect-mirror-maker.sh" {

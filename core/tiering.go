@@ -153,6 +153,9 @@ func (t *tiering) restore(m *member, req *call.Restore) (call.Response, *model.E
 
 // describe answers DescribeTier.
 func (t *tiering) describe(m *member) (call.Response, *model.Error) {
+	if m.id == model.MetaGroup && m.backup != nil && m.Leading() {
+		return &call.TierStatus{BackupEnd: model.Offset(m.backup.NextGroup)}, nil
+	}
 	p, ok := m.partition()
 	if !ok || !m.Leading() {
 		return nil, m.NotLeader()

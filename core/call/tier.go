@@ -12,7 +12,8 @@ type EnableTiering struct {
 	Marked bool // the cluster's marker object exists
 }
 
-// DescribeTier asks a partition's leader for its TierStatus.
+// DescribeTier asks a partition's leader for its TierStatus. From cluster version 4 on, the metadata leader
+// responds too, with BackupEnd alone: the saved catalog has all groups below that ID.
 type DescribeTier struct{}
 
 // TierStatus describes where a partition's messages are stored.

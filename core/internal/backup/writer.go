@@ -63,9 +63,10 @@ type Writer struct {
 	ID      model.GroupID
 	Group   Group
 
-	// What a restore would return: the applied index up to which the backup is current, and a partition's end.
-	Covered uint64
-	End     model.Offset
+	// What a restore would return:
+	Covered   uint64        // the applied index up to which the backup is current
+	End       model.Offset  // of a partition
+	NextGroup model.GroupID // of the catalog
 
 	task            tier.Task
 	indexes, closed lag
@@ -99,12 +100,13 @@ func (w *Writer) Age() time.Duration {
 
 // promise publishes what the writer's manifest holds. The caller knows that a restore would choose it.
 func (w *Writer) promise() {
+	w.NextGroup = w.saved.NextGroup
 	if w.newest, w.Covered, w.End = true, w.written, w.saved.End; w.lost != nil {
 		w.End = 0
 	}
 }
 
-func (w *Writer) retract() { w.newest, w.Covered, w.End = false, 0, 0 }
+func (w *Writer) retract() { w.newest, w.Covered, w.End, w.NextGroup = false, 0, 0, 0 }
 
 // garbageMark grows whenever objects become obsolete.
 func (s *State) garbageMark() uint64 {

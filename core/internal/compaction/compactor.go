@@ -81,6 +81,8 @@ type Compactor struct {
 	disksFull bool // low disks stop the partition's publishes
 	deferred  bool // a pass that would free little has let others use the remaining space first
 
+	chunkTopicSaved bool // the backup of the catalog is known to have the chunk topic
+
 	// Deletion of unused chunks:
 	deleted  model.Offset // the position below which it is done
 	deleting struct {
@@ -228,6 +230,12 @@ func (c *Compactor) startPass(topic *model.Topic, chunks model.GroupID) model.Mo
 	c.resume()
 	c.pass = newPass(c, topic, chunks, max(backlog.End, x.End()))
 	return now
+}
+
+// awaitsCatalogBackup reports whether a step must first ask the metadata leader. Earlier releases do not respond.
+func (c *Compactor) awaitsCatalogBackup() bool {
+	catalog := c.h.Catalog()
+	return !c.chunkTopicSaved && tier.SettingsOf(catalog).Enabled() && compat.Active(catalog) >= compat.V4
 }
 
 // deleteChunks deletes the chunks that neither the index nor its backup needs.

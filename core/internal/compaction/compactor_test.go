@@ -8,7 +8,9 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -177,5 +179,51 @@ func TestAPassOnAFullDiskLetsOthersFreeSpace(t *testing.T) {
 	run(giveUpAfter)
 	if s := c.Status(); h.passes > 0 || s.Problem != "no room" {
 		t.Errorf("without space, %d slots are in use; status %+v", h.passes, s)
+	}
+}
+
+type tieredCatalog struct{ oneTopic }
+
+func (tieredCatalog) Tiering() tier.Settings         { return tier.Settings{FirstTopic: 1} }
+func (tieredCatalog) ClusterVersion() compat.Version { return compat.V4 }
+
+// tieredHost has every message in its backup, and the groups below nextSavedGroup.
+type tieredHost struct {
+	fakeHost
+	nextSavedGroup model.Offset
+}
+
+func (*tieredHost) Catalog() model.Catalog { return tieredCatalog{} }
+func (*tieredHost) Wall() model.Wall       { return 1 }
+
+func (h *tieredHost) Call(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
+	_, describes := req.(*call.DescribeTier)
+	switch {
+	case !describes:
+		h.fakeHost.Call(g, req, then)
+	case g == model.MetaGroup:
+		then(&call.TierStatus{BackupEnd: h.nextSavedGroup}, nil)
+	default:
+		then(&call.TierStatus{BackupEnd: 1000}, nil)
+	}
+}
+
+// Otherwise a restore returns a topic that is not compacted, and whose messages are in chunks that it lacks.
+func TestAStepWaitsUntilTheSavedCatalogHasTheChunkTopic(t *testing.T) {
+	h, log := &tieredHost{fakeHost: fakeHost{now: 1}, nextSavedGroup: 2}, &fakeLog{}
+	c := New(Config{StepBytes: 1 << 20}, h, log)
+	run := func() {
+		for end := h.now.Add(time.Minute); h.now < end; h.now = h.now.Add(100 * time.Millisecond) {
+			c.Advance()
+		}
+	}
+	run()
+	if len(log.positions) > 0 || c.Status().Problem == "" {
+		t.Fatalf("%d steps were proposed before the catalog was saved; status %+v", len(log.positions), c.Status())
+	}
+	h.nextSavedGroup = 3
+	run()
+	if len(log.positions) != 1 {
+		t.Errorf("%d steps were proposed after the catalog was saved", len(log.positions))
 	}
 }

@@ -28,6 +28,6 @@
 //   - The last offset of a chunk holds a message, so a reader never ends in a gap.
 //   - A tombstone is removed no sooner than its retention after End() has passed it.
 //   - A chunk's position is higher than those of all chunks that were committed before it.
-//   - With an object store, the backup has a chunk, and the messages that replace those missing from
-//     it, before the Index does. A chunk is deleted only after the backup's Index has dropped it.
+//   - With an object store, the backup has a chunk, its topic, and the messages that replace those missing
+//     from it, before the Index does. A chunk is deleted only after the backup's Index has dropped it.
 package compaction

@@ -282,6 +282,14 @@ func (p *pass) commit() model.Mono {
 	switch {
 	case p.state == rolling:
 		p.call(p.chunkGroup, &call.RollSegment{}, func(call.Response) { p.state = rolled })
+	case p.state == rolled && c.awaitsCatalogBackup():
+		// A restore finds the chunks only if the saved catalog has their topic.
+		p.call(model.MetaGroup, &call.DescribeTier{}, func(resp call.Response) {
+			c.chunkTopicSaved = model.GroupID(resp.(*call.TierStatus).BackupEnd) > p.chunkGroup
+			if !c.chunkTopicSaved {
+				p.at = c.stall("waiting for the backup of the topic's settings")
+			}
+		})
 	case p.state == rolled && tier.SettingsOf(c.h.Catalog()).Enabled():
 		// A restore would lose messages if the backup's index listed a chunk that the backup lacks.
 		p.call(p.chunkGroup, &call.DescribeTier{}, func(resp call.Response) {

@@ -3,6 +3,7 @@ package world
 import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/core/replica"
@@ -17,6 +18,8 @@ const (
 // cannot, because the two are different raft groups.
 type compactionChecks struct {
 	byOwner, byChunkGroup map[model.GroupID]*compactedLog
+	catalogIndex          uint64 // the highest metadata entry whose topics were observed
+	isVersion4            bool   // at that entry
 }
 
 // compactedLog is the newest state of a compacted partition that any replica has applied.
@@ -27,12 +30,25 @@ type compactedLog struct {
 	unused            model.Offset          // above all positions that the index has had
 	uploads           bool                  // the partition had objects before its latest entries
 
+	// createdAfter is a metadata entry before the chunk topic's creation. It is 0 if that was before cluster
+	// version 4, when compaction did not wait for the catalog's backup.
+	createdAfter uint64
+
 	// stored has the batches of the chunk group by position, except those that were imported by a restore.
 	stored map[model.Offset]batch.View
 }
 
 func newCompactionChecks() compactionChecks {
-	return compactionChecks{map[model.GroupID]*compactedLog{}, map[model.GroupID]*compactedLog{}}
+	return compactionChecks{byOwner: map[model.GroupID]*compactedLog{}, byChunkGroup: map[model.GroupID]*compactedLog{}}
+}
+
+func (c *compactionChecks) observeCatalog(cat model.Catalog, applied uint64) {
+	for _, t := range cat.Topics() {
+		c.observeTopic(cat, t)
+	}
+	if applied > c.catalogIndex {
+		c.catalogIndex, c.isVersion4 = applied, compat.Active(cat) >= compat.V4
+	}
 }
 
 func (c *compactionChecks) observeTopic(cat model.Catalog, t *model.Topic) {
@@ -43,6 +59,9 @@ func (c *compactionChecks) observeTopic(cat model.Catalog, t *model.Topic) {
 		chunkGroup, ok := model.ChunkGroup(cat, t.ID, model.Partition(p))
 		if ok && c.byOwner[g] == nil {
 			l := &compactedLog{owner: g, chunkGroup: chunkGroup, stored: map[model.Offset]batch.View{}}
+			if c.isVersion4 {
+				l.createdAfter = c.catalogIndex
+			}
 			c.byOwner[g], c.byChunkGroup[chunkGroup] = l, l
 		}
 	}
@@ -98,6 +117,11 @@ func (l *compactedLog) checkIndex(n *Node, m *partition.Machine) {
 		}
 		if tiered := w.Objects.partitions[l.chunkGroup]; l.uploads && (tiered == nil || tiered.TieredEnd <= position) {
 			w.Violate(chunksOutliveIndex, "%s group %d adds the chunk at %d before its upload", n.ID, l.owner, position)
+		}
+		mustBeSaved := l.uploads && l.createdAfter > 0 && !w.Objects.Damaged
+		if mustBeSaved && uint64(w.Objects.NewestManifest(model.MetaGroup).First) <= l.createdAfter {
+			w.Violate(chunksOutliveIndex, "%s group %d adds the chunk at %d before the catalog's backup has its topic",
+				n.ID, l.owner, position)
 		}
 		unused = max(unused, position+1)
 	}

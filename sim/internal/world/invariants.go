@@ -311,8 +311,8 @@ func (v *Invariants) machine(n *Node, view *replica.View) {
 		v.w.checkPlacement(m.Cluster(), m.Catalog())
 		for _, t := range m.Catalog().Topics() {
 			v.retention.observeTopic(t)
-			v.compaction.observeTopic(m.Catalog(), t)
 		}
+		v.compaction.observeCatalog(m.Catalog(), view.Applied)
 	case *partition.Machine:
 		v.retention.check(n, view.Group, view.Applied, m)
 		v.w.Objects.checkPartition(n, view.Group, view.Applied, m)

@@ -25,7 +25,8 @@ DIST      ?= dist
 
 # The cluster versions of the releases. `make chaos SCENARIO=upgrade` starts from FROM.
 RELEASES := $(shell cut -d ' ' -f 1 tools/released/releases.txt)
-FROM     ?= $(lastword $(RELEASES))
+LATEST   := $(lastword $(RELEASES))
+FROM     ?= $(LATEST)
 
 GO ?= go
 UNIT_PACKAGES = ./...
@@ -36,7 +37,7 @@ export GORACE ?= atexit_sleep_ms=0
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure check check-million vet house wasm lint format \
 	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
-	test-systemd kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench bench-peers bench-kafka bench-tiering bench-security sqlstore stampede request-costs bench-sim bench-go bench-disk generate generate-check fuzz clean
+	test-systemd kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-tiering bench-security sqlstore stampede request-costs bench-sim bench-go bench-disk generate generate-check fuzz clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -196,18 +197,21 @@ chaos: build $(if $(filter upgrade,$(SCENARIO)),build-v$(FROM)) ## inject faults
 bench: build ## benchmark three local nodes against the hardware baseline; QUICK=1 takes under a minute
 	$(GO) build -o bin/ ./bench/physical ./bench/suite
 	$(if $(wildcard bin/bench-peers),$(GO) build -C bench/peers -o ../../bin/bench-peers .)
-	bin/suite $(if $(QUICK),--quick,$(COMPARE)) $(if $(wildcard bin/bench-peers),--peers bin/bench-peers) $(BENCH)
+	bin/suite $(if $(QUICK),--quick) $(if $(wildcard bin/bench-peers),--peers bin/bench-peers) $(BENCH)
 
-bench-peers: build-v1 ## run bench and compare with Kafka, NATS JetStream and release 40f2275 (about an hour; Kafka needs Java and Maven)
+build-bench: build build-v$(LATEST) ## build the programs of bench-peers, including the suite with the latest release's client
+	$(GO) build -o bin/ ./bench/physical ./bench/suite
 	$(GO) build -C bench/peers -o ../../bin/bench-peers .
-	sh tools/release.sh suite
+	sh tools/release.sh suite $(LATEST)
+
+PEERS = --peers bin/bench-peers --kafka "$$jars" --baseline bin/tapedeck-v$(LATEST) --baseline-client bin/suite-v$(LATEST)
+
+bench-peers: build-bench ## run bench and compare with Kafka, NATS JetStream and the latest release (over an hour; Kafka needs Java and Maven)
+	jars=$$(sh bench/peers/kafka.sh) && bin/suite $(PEERS) $(if $(QUICK),--quick) $(BENCH)
+
+bench-everyday: build-bench ## compare the everyday workloads with Kafka and the latest release; BENCH='--only fleet --rounds 1' shortens it
 	jars=$$(sh bench/peers/kafka.sh) && \
-		$(MAKE) bench COMPARE="--kafka '$$jars' --baseline bin/tapedeck-v1 --baseline-client bin/suite-v1"
-
-bench-kafka: ## compare Tapedeck's Kafka listener with Kafka under the same franz-go load (about five minutes)
-	$(GO) build -C bench/peers -o ../../bin/bench-peers .
-	jars=$$(sh bench/peers/kafka.sh) && $(MAKE) bench COMPARE="--kafka '$$jars' --kafka-warmup 60s --systems kafka \
-		--only '^(eight-partitions|consume-segments)\$$\$$' --out bench/out/kafka"
+		bin/suite $(PEERS) --everyday --rounds 3 --duration 2.5s --kafka-warmup 60s --out bench/out/everyday $(BENCH)
 
 bench-tiering: build ## benchmark replay from a local S3 server (builds versitygw on first use)
 	$(GO) run ./bench/suite --tiering 2.5 $(BENCH)

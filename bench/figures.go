@@ -64,6 +64,12 @@ type Figures struct {
 	// Heap allocations per message, of the Go processes.
 	NodeAllocations   float64 `json:"nodeAllocationsPerMessage,omitempty"`
 	ClientAllocations float64 `json:"clientAllocationsPerMessage,omitempty"`
+	// NodeSteps is the number of events that the nodes' cores handled per message.
+	NodeSteps float64 `json:"nodeStepsPerMessage,omitempty"`
+	// WireBytes is the number of bytes that the clients sent and received per message.
+	WireBytes float64 `json:"wireBytesPerMessage,omitempty"`
+	// Offered is the intended rate of a fleet of clients, in messages per second.
+	Offered float64 `json:"offeredPerSecond,omitempty"`
 	// Gap is the longest time without an ack, in milliseconds: failover only.
 	Gap float64 `json:"gapMs,omitempty"`
 }
@@ -127,6 +133,9 @@ func MedianOf(rounds []Figures) Figures {
 		WrittenPerAcked:   of(func(f *Figures) float64 { return f.WrittenPerAcked }),
 		NodeAllocations:   of(func(f *Figures) float64 { return f.NodeAllocations }),
 		ClientAllocations: of(func(f *Figures) float64 { return f.ClientAllocations }),
+		NodeSteps:         of(func(f *Figures) float64 { return f.NodeSteps }),
+		WireBytes:         of(func(f *Figures) float64 { return f.WireBytes }),
+		Offered:           of(func(f *Figures) float64 { return f.Offered }),
 		Gap:               of(func(f *Figures) float64 { return f.Gap }),
 		Ack:               medianLatency(rounds, func(f *Figures) *Latency { return f.Ack }),
 		EndToEnd:          medianLatency(rounds, func(f *Figures) *Latency { return f.EndToEnd }),

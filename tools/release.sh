@@ -3,7 +3,7 @@
 # stay compatible with. It needs the git history. N is a release's cluster version.
 #   release.sh commit [N]   print the release's commit (default: 1)
 #   release.sh build [N]    write bin/tapedeck-vN
-#   release.sh suite [N]    write bin/suite-vN, today's benchmark suite with the release's client
+#   release.sh suite N      write bin/suite-vN, today's benchmark suite with the release's client
 #   release.sh api          fail if the exported Go API changed incompatibly since any release
 #   release.sh schema       the same for the protobuf schema (needs npm)
 set -eu
@@ -49,11 +49,11 @@ build)
 	;;
 suite)
 	extract "$version"
-	rm -r "$tmp/source/bench/suite"
-	cp -R bench/internal bench/suite "$tmp/source/bench"
-	mkdir -p "$tmp/source/internal"
+	rm -r "$tmp/source/bench" "$tmp/source/internal/harness"
+	mkdir "$tmp/source/bench"
+	cp -R bench/*.go bench/internal bench/suite "$tmp/source/bench"
 	cp -R internal/harness "$tmp/source/internal"
-	go build -C "$tmp/source" -tags release1 -buildvcs=false -trimpath -o "$root/bin/suite-v$version" ./bench/suite
+	go build -C "$tmp/source" -buildvcs=false -trimpath -o "$root/bin/suite-v$version" ./bench/suite
 	;;
 api)
 	apidiff=$(sh tools/tool.sh apidiff)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -15,6 +16,7 @@ import (
 )
 
 func (k *kafka) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
+	opts = slices.Concat(opts, k.security)
 	return kgo.NewClient(append(opts, kgo.SeedBrokers(k.brokers...), kgo.DisableClientMetrics(),
 		kgo.MetadataMinAge(20*time.Millisecond), kgo.RequestRetries(200),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))...)
@@ -22,11 +24,11 @@ func (k *kafka) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
 
 type kafkaTopic struct {
 	*kafka
-	spec     *workload.Spec
-	name     string
-	producer *kgo.Client
-	admin    *kadm.Client
-	slots    []kafkaSlot
+	spec      *workload.Spec
+	name      string
+	producers []*kgo.Client
+	admin     *kadm.Client
+	slots     []*kafkaSlot // filled on first use
 }
 
 // kafkaSlot avoids allocations per message.
@@ -35,43 +37,66 @@ type kafkaSlot struct {
 	done   func(*kgo.Record, error)
 }
 
-func (k *kafka) CreateTopic(ctx context.Context, name string, req *workload.Request) (workload.Topic, error) {
+var codecs = map[string]kgo.CompressionCodec{
+	"": kgo.NoCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
+}
+
+// producerOptions adds to franz-go's defaults, which include acks=all and idempotence.
+func (k *kafka) producerOptions(req *workload.Request) []kgo.Opt {
 	s := req.Spec
+	opts := []kgo.Opt{kgo.MaxBufferedRecords(2 * s.Window), kgo.UnknownTopicRetries(-1)}
+	if s.Kind == workload.Fleet {
+		return append(opts, kgo.ProducerLinger(s.Linger))
+	}
 	linger := 2 * time.Millisecond
-	if s.Window < 256 || s.Window == 256 && k.noLinger[req.System] {
+	if s.Window < 256 || (s.Window == 256 && k.noLinger[req.System]) {
 		linger = 0
 	}
-	// franz-go defaults to acks=all and idempotence.
-	opts := []kgo.Opt{kgo.ProducerLinger(linger), kgo.MaxBufferedRecords(2 * s.Window), kgo.UnknownTopicRetries(-1),
-		kgo.ProducerBatchCompression(kgo.NoCompression())}
-	producer, err := k.newClient(opts...)
-	if err != nil {
-		return nil, err
+	return append(opts, kgo.ProducerLinger(linger), kgo.ProducerBatchCompression(codecs[s.Codec]))
+}
+
+func (k *kafka) CreateTopic(ctx context.Context, name string, req *workload.Request) (workload.Topic, error) {
+	s := req.Spec
+	t := &kafkaTopic{kafka: k, spec: s, name: name, slots: make([]*kafkaSlot, s.Window)}
+	for range s.ProducersPerTopic() {
+		producer, err := k.newClient(k.producerOptions(req)...)
+		if err != nil {
+			t.closeProducers()
+			return nil, err
+		}
+		t.producers = append(t.producers, producer)
 	}
-	t := &kafkaTopic{k, s, name, producer, kadm.NewClient(producer), make([]kafkaSlot, s.Window)}
+	t.admin = kadm.NewClient(t.producers[0])
 	config := map[string]*string{}
 	if req.System == workload.KafkaFsync {
 		config["flush.messages"] = new("1")
 	}
 	if _, err := t.admin.CreateTopic(ctx, int32(s.Partitions), workload.Replicas, config, name); err != nil {
-		producer.Close()
+		t.closeProducers()
 		return nil, err
 	}
 	return t, nil
 }
 
+func (t *kafkaTopic) closeProducers() {
+	for _, producer := range t.producers {
+		producer.Close()
+	}
+}
+
 var matchHeader = []kgo.RecordHeader{{Key: "match", Value: []byte("true")}}
 
 func (t *kafkaTopic) Publish(ctx context.Context, m *workload.Message) error {
-	s := &t.slots[m.Slot]
-	if s.done == nil {
-		s.done = func(_ *kgo.Record, err error) { m.Done(err) }
+	s := t.slots[m.Slot]
+	if s == nil {
+		s = &kafkaSlot{done: func(_ *kgo.Record, err error) { m.Done(err) }}
+		t.slots[m.Slot] = s
 	}
 	s.record = kgo.Record{Topic: t.name, Key: m.Key, Value: m.Payload}
 	if t.spec.Filter && workload.Matches(m.Sequence) {
 		s.record.Headers = matchHeader
 	}
-	t.producer.Produce(ctx, &s.record, s.done)
+	t.producers[t.spec.ProducerOf(m)].Produce(ctx, &s.record, s.done)
 	return nil
 }
 
@@ -82,7 +107,7 @@ func (t *kafkaTopic) Stored(ctx context.Context) (sum int64, err error) {
 }
 
 func (t *kafkaTopic) Delete(ctx context.Context) error {
-	defer t.producer.Close()
+	defer t.closeProducers()
 	if _, err := t.admin.DeleteTopic(ctx, t.name); err != nil {
 		return err
 	}
@@ -109,10 +134,16 @@ func (t *kafkaTopic) Subscribe(ctx context.Context, name string) (_ workload.Sub
 	}()
 	assigned, markAssigned := context.WithCancel(ctx)
 	defer markAssigned()
-	// The commit interval equals the ack interval of Tapedeck's client.
-	opts := []kgo.Opt{kgo.ConsumerGroup(name), kgo.AutoCommitInterval(100 * time.Millisecond),
-		kgo.FetchMaxPartitionBytes(int32(max(1<<20, 4<<20/t.spec.Partitions))),
+	opts := []kgo.Opt{kgo.ConsumerGroup(name),
 		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { markAssigned() })}
+	if t.spec.Kind == workload.Fleet {
+		// This is the default of the Java client and librdkafka. franz-go waits ten times as long.
+		opts = append(opts, kgo.FetchMaxWait(500*time.Millisecond))
+	} else {
+		// The commit interval equals the ack interval of Tapedeck's client.
+		opts = append(opts, kgo.AutoCommitInterval(100*time.Millisecond),
+			kgo.FetchMaxPartitionBytes(int32(max(1<<20, 4<<20/t.spec.Partitions))))
+	}
 	if t.spec.Shared {
 		// Acks wait behind a pending fetch, so a long wait would delay the last ones.
 		opts = []kgo.Opt{kgo.ShareGroup(name), kgo.ShareMaxRecords(int32(t.spec.Buffer)),
@@ -145,7 +176,7 @@ func (g *kafkaGroup) startAtEarliest(ctx context.Context) error {
 			{Name: "share.auto.offset.reset", Value: new("earliest")},
 		},
 	}}
-	resp, err := req.RequestWith(ctx, g.producer)
+	resp, err := req.RequestWith(ctx, g.producers[0])
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tapedeck/tapedeck/bench"
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
@@ -29,18 +30,25 @@ var jvmFlags = strings.Fields(`-Xms1g -Xmx1g -XX:+AlwaysPreTouch -XX:+UseG1GC -X
 // kafka is three nodes that serve Kafka clients: Kafka's combined brokers and controllers, or Tapedeck's.
 type kafka struct {
 	workload.Processes
-	jars, dir string
-	brokers   []string
-	noLinger  map[string]bool // by system: whether a window of 256 is faster without linger
+	jars, dir  string
+	properties string // of all nodes
+	brokers    []string
+	security   []kgo.Opt       // of all clients
+	noLinger   map[string]bool // by system: whether a window of 256 is faster without linger
 
 	awaitDeletion func(ctx context.Context, topic string) error // waits until the topic's files are gone
 }
 
 // serveKafka is the driver process for both Kafka configurations.
-func serveKafka(jars string, warmup time.Duration, dir string) error {
-	k := &kafka{jars: jars, dir: dir, noLinger: map[string]bool{}}
+func serveKafka(jars string, warmup time.Duration, dir string, tls bool) error {
+	k := &kafka{jars: jars, dir: dir, properties: kafkaProperties, noLinger: map[string]bool{}}
 	k.awaitDeletion = func(ctx context.Context, topic string) error {
 		return workload.AwaitNoMatch(ctx, filepath.Join(dir, "*", topic+"-*"))
+	}
+	if tls {
+		if err := k.enableTLS(); err != nil {
+			return err
+		}
 	}
 	defer k.Stop()
 	if err := k.start(); err != nil {
@@ -48,7 +56,12 @@ func serveKafka(jars string, warmup time.Duration, dir string) error {
 		return fmt.Errorf("start Kafka: %w\n%s", err, log[max(0, len(log)-2000):])
 	}
 	r := &workload.Runner{Broker: k}
-	note := k.warmUp(r, warmup)
+	var note string
+	if tls {
+		k.warmUpBulk(r, warmup/3)
+	} else {
+		note = k.warmUp(r, warmup)
+	}
 	// Idle JVMs compile, collect garbage and poll each other, so they run only during requests.
 	if err := k.signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -123,8 +136,8 @@ func (k *kafka) format(node int, controllers []string) error {
 		voters = append(voters, fmt.Sprintf("%d@%s", i, address))
 	}
 	file := k.path(node, ".properties")
-	config := fmt.Appendf([]byte(kafkaProperties),
-		"node.id=%d\nlog.dirs=%s\nlisteners=PLAINTEXT://%s,CONTROLLER://%s\ncontroller.quorum.voters=%s\n",
+	config := fmt.Appendf([]byte(k.properties),
+		"node.id=%d\nlog.dirs=%s\nlisteners=BROKER://%s,CONTROLLER://%s\ncontroller.quorum.voters=%s\n",
 		node, k.path(node, ""), k.brokers[node], controllers[node], strings.Join(voters, ","))
 	if err := os.WriteFile(file, config, 0o666); err != nil {
 		return err
@@ -137,12 +150,10 @@ func (k *kafka) format(node int, controllers []string) error {
 	return nil
 }
 
-// warmUp exercises each code path, then repeats the workload that warms up most slowly until
-// its rate stops rising or the time is up. It then selects the linger for a small window,
-// and returns a description for the report.
-func (k *kafka) warmUp(r *workload.Runner, limit time.Duration) string {
+// warmUpRunner returns a function that runs a workload for a time, and logs and returns its rate.
+func warmUpRunner(r *workload.Runner) func(system string, s workload.Spec, d time.Duration) float64 {
 	ctx, start := context.Background(), time.Now()
-	run := func(system string, s workload.Spec, d time.Duration) (rate float64) {
+	return func(system string, s workload.Spec, d time.Duration) float64 {
 		result, err := r.Run(ctx, &workload.Request{System: system, Spec: &s, Duration: d})
 		if err := errors.Join(err, r.DeleteBacklogs(ctx)); err != nil {
 			fmt.Fprintf(os.Stderr, "      Kafka warm-up: %s: %v\n", s.Name, err)
@@ -152,6 +163,21 @@ func (k *kafka) warmUp(r *workload.Runner, limit time.Duration) string {
 			time.Since(start).Seconds(), s.Name, result.Median.PerSecond)
 		return result.Median.PerSecond
 	}
+}
+
+// warmUpBulk exercises the code paths of the bulk workloads.
+func (k *kafka) warmUpBulk(r *workload.Runner, limit time.Duration) {
+	run, names := warmUpRunner(r), []string{"publish-lz4", "publish-zstd", "eight-partitions", "consume-segments"}
+	for _, name := range names {
+		run(workload.KafkaDefault, workload.Find(name), limit/time.Duration(len(names)))
+	}
+}
+
+// warmUp exercises each code path, then repeats the workload that warms up most slowly until
+// its rate stops rising or the time is up. It then selects the linger for a small window,
+// and returns a description for the report.
+func (k *kafka) warmUp(r *workload.Runner, limit time.Duration) string {
+	start, run := time.Now(), warmUpRunner(r)
 	// The JIT compiler counts calls, so small messages and requests warm it fastest.
 	shared, single := workload.Find("shared-50"), workload.Find("end-to-end-1000")
 	shared.Workers, shared.MessageBytes, shared.Window = 8, 100, 2000
@@ -163,6 +189,7 @@ func (k *kafka) warmUp(r *workload.Runner, limit time.Duration) string {
 	run(workload.KafkaFsync, pipelined, limit/10)
 	run(workload.KafkaDefault, pipelined, limit/3)
 	run(workload.KafkaDefault, shared, limit/8)
+	k.warmUpBulk(r, limit/8)
 	var rates []float64
 	for time.Since(start) < limit && !stable(rates) {
 		rates = append(rates, run(workload.KafkaDefault, single, 5*time.Second))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/bench"
+	"github.com/tapedeck/tapedeck/bench/internal/workload"
 )
 
 func main() {
@@ -30,14 +31,15 @@ func drive(args []string) error {
 	switch {
 	case len(args) == 3 && args[0] == "nats":
 		return serveNATS(args[1], args[2])
-	case len(args) == 3 && args[0] == "tapedeck":
-		return serveKafkaAPI(args[1], args[2])
-	case len(args) == 4 && args[0] == "kafka":
-		warmup, err := time.ParseDuration(args[2])
+	case len(args) == 4 && args[0] == "tapedeck":
+		return serveKafkaAPI(args[2], args[3], args[1] == workload.TLS)
+	case len(args) == 5 && args[0] == "kafka":
+		warmup, err := time.ParseDuration(args[3])
 		if err != nil {
 			return err
 		}
-		return serveKafka(args[1], warmup, args[3])
+		return serveKafka(args[2], warmup, args[4], args[1] == workload.TLS)
 	}
-	return errors.New("usage: driver nats always|default DIR, driver tapedeck BINARY DIR, or driver kafka JARS WARMUP DIR")
+	return errors.New("usage: driver nats always|default DIR, driver tapedeck plaintext|tls BINARY DIR, " +
+		"or driver kafka plaintext|tls JARS WARMUP DIR")
 }

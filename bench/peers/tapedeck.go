@@ -2,34 +2,35 @@ package main
 
 import (
 	"context"
-	"math/rand/v2"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"github.com/tapedeck/tapedeck/bench/internal/nodes"
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
-	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 // serveKafkaAPI is the driver process for Tapedeck's Kafka listener. It runs the same client as serveKafka.
-func serveKafkaAPI(binary, dir string) error {
-	ctx, stage := context.Background(), harness.New(binary, dir, rand.Uint64())
-	defer stage.Close()
-	cluster, err := stage.NewCluster(workload.Replicas)
+func serveKafkaAPI(binary, dir string, secured bool) error {
+	ctx := context.Background()
+	n, err := nodes.Start(ctx, nodes.Config{Binary: binary, Dir: dir, Secured: secured, Kafka: true})
 	if err != nil {
 		return err
 	}
-	k := &kafka{awaitDeletion: func(ctx context.Context, _ string) error { return workload.AwaitNoSegments(ctx, dir) }}
-	if k.brokers, err = workload.FreeAddresses(workload.Replicas); err != nil {
-		return err
+	defer n.Close()
+	k := &kafka{brokers: n.Kafka}
+	k.awaitDeletion = func(ctx context.Context, _ string) error { return workload.AwaitNoSegments(ctx, dir) }
+	for _, node := range n.Cluster.Nodes {
+		k.Cmds = append(k.Cmds, node.Process().Cmd)
 	}
-	for i, n := range cluster.Nodes {
-		n.Flags = []string{"--kafka-listen", k.brokers[i]}
+	if security := n.Cluster.Security; security != nil {
+		token, err := security.LoadConfig().TokenSource(ctx)
+		if err != nil {
+			return err
+		}
+		k.security = []kgo.Opt{kgo.Dialer(security.Dial), kgo.SASL(plain.Auth{User: "load", Pass: token}.AsMechanism())}
 	}
-	if err := cluster.Start(ctx); err != nil {
-		return err
-	}
-	for _, n := range cluster.Nodes {
-		k.Cmds = append(k.Cmds, n.Process().Cmd)
-	}
-	r := &workload.Runner{Broker: k}
+	r := &workload.Runner{Broker: k, Profile: n.Profile, Counters: n.Counters}
 	if err := r.WarmUp(ctx); err != nil {
 		return err
 	}

@@ -1,5 +1,3 @@
-//go:build !release1
-
 package main
 
 import (
@@ -48,10 +46,10 @@ func (t *batchTopic) flush(ctx context.Context) {
 	go func() {
 		messages := make([]*client.Message, len(batch))
 		for i, m := range batch {
-			messages[i] = &t.slots[m.Slot].message
+			messages[i] = &t.slotOf(m).message
 			messages[i].Key, messages[i].Payload = m.Key, m.Payload
 		}
-		_, err := t.producer.PublishBatch(ctx, messages)
+		_, err := t.producers[0].PublishBatch(ctx, messages)
 		for _, m := range batch {
 			m.Done(err)
 		}

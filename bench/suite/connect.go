@@ -34,7 +34,7 @@ type connectTopic struct {
 func newConnectTopic(ctx context.Context, base *topic) *connectTopic {
 	t := &connectTopic{topic: base, queue: make(chan *workload.Message, base.spec.Window),
 		http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connectCallers}}}
-	for _, address := range t.cluster.Addresses() {
+	for _, address := range t.Cluster.Addresses() {
 		transport := connecthttp.NewTransport(t.http, "http://"+address)
 		t.nodes = append(t.nodes, tapedeckv1connect.NewPubSubServiceClient(connect.NewClient(transport)))
 	}

@@ -47,7 +47,7 @@ func (b *tapedeck) idle(ctx context.Context, req *workload.Request) (*bench.Resu
 
 // awaitLeaders waits until each partition has a leader.
 func (b *tapedeck) awaitLeaders(ctx context.Context, topic string) error {
-	return b.cluster.Await(ctx, time.Minute, func(ctx context.Context) error {
+	return b.Cluster.Await(ctx, time.Minute, func(ctx context.Context) error {
 		got, err := b.client.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topic})
 		for _, p := range got.GetPartitions() {
 			if p.GetError() != nil {
@@ -60,7 +60,7 @@ func (b *tapedeck) awaitLeaders(ctx context.Context, topic string) error {
 
 // memory sums a field of the nodes' status, in bytes.
 func (b *tapedeck) memory(field string) (sum float64, _ error) {
-	for _, n := range b.cluster.Nodes {
+	for _, n := range b.Cluster.Nodes {
 		bytes := n.Process().Memory(field)
 		if bytes == 0 {
 			return 0, fmt.Errorf("cannot read %s of node %s", field, n.ID)

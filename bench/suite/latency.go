@@ -13,7 +13,7 @@ import (
 // Latency limits, in milliseconds at p99.
 const (
 	publishLimit  = 10
-	endToEndLimit = 100
+	endToEndLimit = workload.EndToEndLimitMs
 )
 
 // series lists the plotted systems. Those that do not fsync before acknowledging are dashed.

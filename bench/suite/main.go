@@ -30,7 +30,7 @@ type options struct {
 	kafka                     string
 	dir, out                  string
 	quick, again, profile     bool
-	secured                   bool
+	secured, everyday         bool
 	only, systems             string
 	write                     string
 	warmup, duration          time.Duration
@@ -43,7 +43,7 @@ func main() {
 	timers.Relax() // and so are those of all that it starts, ours or others'
 	var err error
 	if len(os.Args) == 5 && os.Args[1] == "driver" {
-		err = serveTapedeck(os.Args[3], os.Args[4], os.Args[2] == workload.Secured)
+		err = serveTapedeck(os.Args[3], os.Args[4], os.Args[2] == workload.TLS)
 	} else {
 		err = run(parseFlags())
 	}
@@ -70,7 +70,8 @@ func parseFlags() *options {
 	flag.StringVar(&o.systems, "systems", "", "run the systems that match this regular expression instead of "+
 		"each workload's defaults: "+strings.Join(workload.Systems, ", "))
 	flag.BoolVar(&o.quick, "quick", false, "run fewer and shorter workloads")
-	flag.BoolVar(&o.profile, "profile", false, "save CPU profiles of Tapedeck's last publish or consume round in -out")
+	flag.BoolVar(&o.everyday, "everyday", false, "run only the workloads and systems of the everyday table")
+	flag.BoolVar(&o.profile, "profile", false, "save CPU profiles of Tapedeck's last round in -out")
 	flag.StringVar(&o.write, "write", "", "run the manual's workloads, and write its page to this Markdown file")
 	flag.BoolVar(&o.again, "again", false, "show the last results in -out without measuring")
 	flag.IntVar(&o.rounds, "rounds", 5, "number of rounds; the result is their median")
@@ -109,7 +110,8 @@ func (o *options) plan() (plan []workload.Spec, err error) {
 	available := map[string]bool{
 		workload.Tapedeck: true, workload.Baseline: o.baseline != "", workload.Physical: o.physical != "",
 		workload.Secured: o.secured, workload.BatchAPI: true, workload.KafkaAPI: o.peers != "",
-		workload.NATSAlways: nats, workload.NATSDefault: nats, workload.KafkaFsync: kafka, workload.KafkaDefault: kafka,
+		workload.BaselineKafkaAPI: o.peers != "" && o.baseline != "",
+		workload.NATSAlways:       nats, workload.NATSDefault: nats, workload.KafkaFsync: kafka, workload.KafkaDefault: kafka,
 	}
 	for _, system := range workload.Systems {
 		if o.systems != "" && systems.MatchString(system) && !available[system] {
@@ -121,8 +123,11 @@ func (o *options) plan() (plan []workload.Spec, err error) {
 	for _, w := range workload.All() {
 		names = append(names, w.Name)
 		candidates := w.Systems
-		if o.systems != "" {
+		switch {
+		case o.systems != "":
 			candidates = workload.Systems
+		case o.everyday:
+			candidates = w.Everyday
 		}
 		w.Systems = slices.DeleteFunc(slices.Clone(candidates), func(system string) bool {
 			return !available[system] || !systems.MatchString(system) || !w.Supports(system)
@@ -140,6 +145,9 @@ func (o *options) plan() (plan []workload.Spec, err error) {
 
 // selects reports whether a workload runs without --only.
 func (o *options) selects(w *workload.Spec) bool {
+	if o.everyday {
+		return len(w.Everyday) > 0
+	}
 	return (w.Quick || !o.quick) && (o.write == "" || onPage(w))
 }
 
@@ -200,7 +208,7 @@ func (o *options) show(r *outcome) error {
 	if err := r.Table(os.Stdout); err != nil {
 		return err
 	}
-	for _, t := range []table{r.comparison(), r.kafkaAPITable(), r.shardTable()} {
+	for _, t := range []table{r.comparison(), r.shardTable(), r.everydayTable(), r.costsTable(), r.everydayTargets()} {
 		fmt.Print(t.plain())
 	}
 	fmt.Printf("written: %s, %s and %s\n", o.file(), report, html)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/bench"
@@ -15,15 +16,16 @@ import (
 // outcome is the saved form of a run. It holds everything that the report needs.
 type outcome struct {
 	*bench.Report
-	BatchAPI     *bench.Report `json:"batch_api,omitempty"`
-	KafkaAPI     *bench.Report `json:"kafka_api,omitempty"`
-	Baseline     *bench.Report `json:"baseline,omitempty"`
-	Secured      *bench.Report `json:"secured,omitempty"`
-	Physical     *bench.Report `json:"physical,omitempty"`
-	NATSAlways   *bench.Report `json:"nats_always,omitempty"`
-	NATSDefault  *bench.Report `json:"nats_default,omitempty"`
-	KafkaFsync   *bench.Report `json:"kafka_fsync,omitempty"`
-	KafkaDefault *bench.Report `json:"kafka_default,omitempty"`
+	BatchAPI         *bench.Report `json:"batch_api,omitempty"`
+	KafkaAPI         *bench.Report `json:"kafka_api,omitempty"`
+	Baseline         *bench.Report `json:"baseline,omitempty"`
+	BaselineKafkaAPI *bench.Report `json:"baseline_kafka_api,omitempty"`
+	Secured          *bench.Report `json:"secured,omitempty"`
+	Physical         *bench.Report `json:"physical,omitempty"`
+	NATSAlways       *bench.Report `json:"nats_always,omitempty"`
+	NATSDefault      *bench.Report `json:"nats_default,omitempty"`
+	KafkaFsync       *bench.Report `json:"kafka_fsync,omitempty"`
+	KafkaDefault     *bench.Report `json:"kafka_default,omitempty"`
 
 	Commit         string                `json:"commit,omitempty"`
 	Rounds         int                   `json:"rounds"`
@@ -55,19 +57,20 @@ func (o *outcome) report(system string) **bench.Report {
 		workload.Tapedeck: &o.Report, workload.Baseline: &o.Baseline, workload.Physical: &o.Physical,
 		workload.Secured: &o.Secured, workload.NATSAlways: &o.NATSAlways, workload.NATSDefault: &o.NATSDefault,
 		workload.KafkaFsync: &o.KafkaFsync, workload.KafkaDefault: &o.KafkaDefault, workload.BatchAPI: &o.BatchAPI,
-		workload.KafkaAPI: &o.KafkaAPI,
+		workload.KafkaAPI: &o.KafkaAPI, workload.BaselineKafkaAPI: &o.BaselineKafkaAPI,
 	}[system]
 }
 
 func (o *outcome) label(system string) string {
-	if system == workload.Baseline && o.BaselineBinary == "tapedeck-v1" {
-		return "release 40f2275"
+	version, released := strings.CutPrefix(o.BaselineBinary, "tapedeck-v")
+	if system == workload.Baseline && released {
+		return "release " + version
 	}
 	return map[string]string{
 		workload.Tapedeck: "Tapedeck", workload.Baseline: "baseline", workload.Physical: "physical",
 		workload.Secured: "secured", workload.NATSAlways: "NATS fsync", workload.NATSDefault: "NATS default",
 		workload.KafkaFsync: "Kafka fsync", workload.KafkaDefault: "Kafka default", workload.BatchAPI: "batch API",
-		workload.KafkaAPI: "Kafka API",
+		workload.KafkaAPI: "Kafka API", workload.BaselineKafkaAPI: "baseline's Kafka API",
 	}[system]
 }
 

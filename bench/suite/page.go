@@ -16,7 +16,7 @@ import (
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
 )
 
-// notes have the figures of Kafka clients and the bottlenecks. They do not come from this run.
+// notes have the memory of Kafka connections and the bottlenecks. They do not come from this run.
 //
 //go:embed notes.md
 var notes string
@@ -35,7 +35,8 @@ var pageWorkloads = []string{
 
 // onPage reports whether the manual's page shows a workload.
 func onPage(w *workload.Spec) bool {
-	return slices.Contains(pageWorkloads, w.Name) || w.Kind == workload.EndToEnd || w.Kind == workload.Idle
+	inTable := slices.Contains(pageWorkloads, w.Name) || len(w.Everyday) > 0
+	return inTable || w.Kind == workload.EndToEnd || w.Kind == workload.Idle
 }
 
 // writeManualPage writes the manual's performance page to file, and its plot beside it.
@@ -54,6 +55,7 @@ func (o *outcome) writeManualPage(file string) error {
 	err := render(file, pageTemplate+"\n"+notes, map[string]any{
 		"Run": o, "Plot": filepath.Base(plot), "IdlePercent": 100 * o.IdleCPU / max(o.IdleSeconds, 1),
 		"SmallSync": disk("disk-4KiB-sync"), "LargeSync": disk("disk-1MiB-sync"), "Peers": o.peersTable(), "Idle": idle,
+		"Everyday": o.everydayTable(),
 	})
 	return errors.Join(err, os.WriteFile(plot, []byte(o.plot()), 0o666))
 }
@@ -64,6 +66,7 @@ func (o *outcome) writeReport(file string) error {
 		"Run": o, "Baseline": o.label(workload.Baseline),
 		"Targets": o.targets(), "Results": o.resultsTable(), "Remarks": o.remarks(),
 		"Comparison": o.comparison(), "Regressions": o.regressions(), "Shard": o.shardTable(), "Limits": o.limitsTable(),
+		"Everyday": o.everydayTable(), "Costs": o.costsTable(), "EverydayTargets": o.everydayTargets(),
 	})
 }
 
@@ -139,20 +142,6 @@ func (o *outcome) peersTable() table {
 				row = append(row, spread(divide(o.values(name, system, rate), o.values(name, peer, rate)), 2))
 			}
 			t.add(row...)
-		}
-	}
-	return t
-}
-
-// kafkaAPITable compares Tapedeck's Kafka listener with Kafka, under the same client.
-func (o *outcome) kafkaAPITable() table {
-	t := table{{"workload", "Kafka API messages/s", "CPU µs per message", "Kafka default", "Kafka fsync"}}
-	for _, w := range workload.All() {
-		if x := o.find(workload.KafkaAPI, w.Name); x != nil {
-			ours := o.values(w.Name, workload.KafkaAPI, rate)
-			t.add(w.Name, spread(ours, 0), figure(1e6/x.Median.PerCoreSecond, 1),
-				spread(divide(ours, o.values(w.Name, workload.KafkaDefault, rate)), 2),
-				spread(divide(ours, o.values(w.Name, workload.KafkaFsync, rate)), 2))
 		}
 	}
 	return t

@@ -13,7 +13,7 @@ import (
 )
 
 func sampleOutcome() *outcome {
-	o := &outcome{Report: bench.NewReport(), BaselineBinary: "tapedeck-v1", Failures: []string{"filter: timeout"},
+	o := &outcome{Report: bench.NewReport(), BaselineBinary: "tapedeck-v3", Failures: []string{"filter: timeout"},
 		Commit: "abc1234", Shard: map[string][]shardCPU{"shard-8/tapedeck": {{1, 10}, {9, 30}}}}
 	add := func(name, system string, p99 float64, rates ...float64) {
 		for _, rate := range rates {
@@ -63,7 +63,7 @@ func TestPageFromSavedResults(t *testing.T) {
 		"| 256-in-flight | 0.9 × physical | - | not enough data |",
 		"| eight-partitions | 1.0 × Kafka default | 0.50 (0.45–0.55) | **missed** |",
 		"| 25.0% (10–30) | **missed** |",
-		"| no worse than release 40f2275 | 1 of 2 figures regressed, and 1 more were worse within the noise | **missed** |",
+		"| no worse than release 3 | 1 of 2 figures regressed, and 1 more were worse within the noise | **missed** |",
 		"| one-partition | messages/s | 0.88 (0.80–0.90) | **missed** |", // although the ranges overlap
 	)
 	svg, err := os.ReadFile(filepath.Join(dir, "page-latency.svg"))
@@ -112,12 +112,12 @@ func TestShardSamplesCountOnce(t *testing.T) {
 	got := parseTraces(`Duration: 1s, Total samples = 2000ms (200%)
 -----------+------
      500ms   core.(*Shard).Step
-             live.(*loop).takeUp
+             engine.(*loop).takeUp
 -----------+------
-     250ms   live.(*loop).flush (inline)
+     250ms   engine.(*loop).flush (inline)
 -----------+------
-    1250ms   live.(*loop).await
-             live.(*loop).run
+    1250ms   engine.(*loop).await
+             engine.(*loop).run
 -----------+------
 `)
 	if want := (shardCPU{Holding: 0.75, Total: 2}); got != want {

@@ -20,32 +20,49 @@ import (
 type scheduler struct {
 	*options
 	dataDir string
-	drivers map[string]*driver // by system
+	drivers map[cluster]*driver
 	run     *outcome
+}
+
+// cluster identifies a driver. Each system has separate nodes for the workloads with TLS.
+type cluster struct {
+	system string
+	tls    bool
 }
 
 func newScheduler(o *options, dir string) (*scheduler, error) {
 	self, err := os.Executable()
-	newDriver := func(name, binary string, args ...string) *driver {
-		return &driver{dir: filepath.Join(dir, name), command: append([]string{binary, "driver"}, args...)}
-	}
-	kafka := newDriver("kafka", o.peers, "kafka", o.kafka, o.kafkaWarmup.String())
-	kafka.warmup = o.kafkaWarmup
-	return &scheduler{options: o, dataDir: dir,
+	s := &scheduler{options: o, dataDir: dir, drivers: map[cluster]*driver{},
 		run: &outcome{Report: bench.NewReport(), Rounds: o.rounds, Warmup: o.warmup, Duration: o.duration,
 			Commit:         buildCommit(),
 			BaselineBinary: filepath.Base(o.baseline), BaselineClient: o.baselineClient != "", Shard: map[string][]shardCPU{}},
-		drivers: map[string]*driver{
-			workload.Tapedeck:     newDriver(workload.Tapedeck, self, workload.Tapedeck, o.tapedeck),
-			workload.BatchAPI:     newDriver(workload.BatchAPI, self, workload.BatchAPI, o.tapedeck),
-			workload.KafkaAPI:     newDriver(workload.KafkaAPI, o.peers, "tapedeck", o.tapedeck),
-			workload.Secured:      newDriver(workload.Secured, self, workload.Secured, o.tapedeck),
-			workload.Baseline:     newDriver(workload.Baseline, cmp.Or(o.baselineClient, self), workload.Baseline, o.baseline),
-			workload.NATSAlways:   newDriver(workload.NATSAlways, o.peers, "nats", "always"),
-			workload.NATSDefault:  newDriver(workload.NATSDefault, o.peers, "nats", "default"),
-			workload.KafkaFsync:   kafka,
-			workload.KafkaDefault: kafka,
-		}}, err
+	}
+	for transport, tls := range map[string]bool{workload.Plaintext: false, workload.TLS: true} {
+		add := func(system string, command ...string) *driver {
+			d := &driver{dir: filepath.Join(dir, system+"-"+transport), command: command}
+			s.drivers[cluster{system, tls}] = d
+			return d
+		}
+		add(workload.Tapedeck, self, "driver", transport, o.tapedeck)
+		add(workload.BatchAPI, self, "driver", transport, o.tapedeck)
+		add(workload.Secured, self, "driver", workload.TLS, o.tapedeck)
+		add(workload.Baseline, cmp.Or(o.baselineClient, self), "driver", transport, o.baseline)
+		add(workload.KafkaAPI, o.peers, "driver", "tapedeck", transport, o.tapedeck)
+		add(workload.BaselineKafkaAPI, o.peers, "driver", "tapedeck", transport, o.baseline)
+		if !tls {
+			add(workload.NATSAlways, o.peers, "driver", "nats", "always")
+			add(workload.NATSDefault, o.peers, "driver", "nats", "default")
+		}
+		kafka := add(workload.KafkaDefault, o.peers, "driver", "kafka", transport, o.kafka, o.kafkaWarmup.String())
+		kafka.warmup = o.kafkaWarmup
+		s.drivers[cluster{workload.KafkaFsync, tls}] = kafka
+	}
+	return s, err
+}
+
+// driverOf returns the driver that runs a workload on a system, or nil for the physical reference.
+func (s *scheduler) driverOf(w *workload.Spec, system string) *driver {
+	return s.drivers[cluster{system, w.TLS}]
 }
 
 func (s *scheduler) logf(format string, args ...any) {
@@ -63,39 +80,44 @@ func (s *scheduler) check(step, system string, err error) bool {
 	return err == nil
 }
 
-func usesSystem(plan []workload.Spec, system string) bool {
-	return slices.ContainsFunc(plan, func(w workload.Spec) bool { return slices.Contains(w.Systems, system) })
-}
-
 func (s *scheduler) runAll(ctx context.Context, plan []workload.Spec) {
 	defer s.stopUnused(nil)
-	for _, system := range workload.Systems {
-		if !usesSystem(plan, system) || ctx.Err() != nil {
-			continue
-		}
-		s.logf("starting %s", system)
+	usesPhysical := slices.ContainsFunc(plan, func(w workload.Spec) bool {
+		return slices.Contains(w.Systems, workload.Physical)
+	})
+	fullRun := s.only == "" && !s.quick
+	if usesPhysical && (fullRun || s.write != "") {
 		var err error
-		if system != workload.Physical {
-			err = s.drivers[system].start(ctx)
-		} else if s.write != "" || s.only == "" && !s.quick {
-			s.run.Physical, err = runPhysical(ctx, s.physical, s.dataDir, "disk", &workload.Request{})
-		}
-		s.check("start", system, err)
+		s.run.Physical, err = runPhysical(ctx, s.physical, s.dataDir, "disk", &workload.Request{})
+		s.check("start", workload.Physical, err)
 	}
-	s.run.KafkaNote = s.drivers[workload.KafkaDefault].note
 	for i := 0; i < len(plan) && ctx.Err() == nil; i++ {
+		s.startDrivers(ctx, &plan[i])
 		s.runWorkload(ctx, &plan[i], s.reserve(plan[i+1:]))
 		s.stopUnused(plan[i+1:])
 	}
 }
 
+// startDrivers starts the drivers that a workload is the first to need.
+func (s *scheduler) startDrivers(ctx context.Context, w *workload.Spec) {
+	for _, system := range w.Systems {
+		if d := s.driverOf(w, system); d != nil && d.starts == 0 && ctx.Err() == nil {
+			s.logf("starting %s", filepath.Base(d.dir))
+			s.check("start", system, d.start(ctx))
+		}
+	}
+	s.run.KafkaNote = s.drivers[cluster{system: workload.KafkaDefault}].note
+}
+
 // stopUnused stops the drivers that the remaining workloads do not need.
 func (s *scheduler) stopUnused(remaining []workload.Spec) {
 	needed := map[*driver]bool{}
-	for system, d := range s.drivers {
-		needed[d] = needed[d] || usesSystem(remaining, system)
+	for _, w := range remaining {
+		for _, system := range w.Systems {
+			needed[s.driverOf(&w, system)] = true
+		}
 	}
-	for d := range needed {
+	for _, d := range s.drivers {
 		if !needed[d] {
 			d.stop()
 		}
@@ -139,7 +161,7 @@ func (s *scheduler) runWorkload(ctx context.Context, w *workload.Spec, reserve t
 		}
 	}
 	for _, system := range w.Systems {
-		if d := s.drivers[system]; w.Kind == workload.Consume && d.cmd != nil && ctx.Err() == nil {
+		if d := s.driverOf(w, system); w.Kind == workload.Consume && d.cmd != nil && ctx.Err() == nil {
 			_, err := d.call(ctx, &workload.Request{})
 			s.check("cleanup of "+w.Name, system, err)
 		}
@@ -154,6 +176,11 @@ func (s *scheduler) request(w *workload.Spec, system string) *workload.Request {
 		req.Rounds = s.rounds
 	case workload.Failover:
 		req.Rounds = s.kills
+	case workload.Fleet:
+		// A search has many steps already.
+		if w.BackToBack && !w.Search {
+			req.Rounds = s.rounds
+		}
 	}
 	if w.Profile || s.profile {
 		req.Profile = filepath.Join(s.out, w.Name+"-"+system)
@@ -167,7 +194,7 @@ func (s *scheduler) measure(ctx context.Context, w *workload.Spec, system string
 	if err := exec.CommandContext(ctx, "sync").Run(); err != nil {
 		return fmt.Errorf("sync: %w", err)
 	}
-	defer s.meterIdleSystems(ctx, system)()
+	defer s.meterIdleSystems(ctx, s.driverOf(w, system))()
 	req := s.request(w, system)
 	result, err := s.call(ctx, req)
 	if err != nil {
@@ -182,7 +209,7 @@ func (s *scheduler) measure(ctx context.Context, w *workload.Spec, system string
 		}
 	}
 	m := &result.Median
-	s.logf("%-21s %-13s %7.0f/s %7.0f/core-s  %s  %s", w.Name, system, m.PerSecond, m.PerCoreSecond,
+	s.logf("%-21s %-18s %7.0f/s %7.0f/core-s  %s  %s", w.Name, system, m.PerSecond, m.PerCoreSecond,
 		percentiles(m.Ack), percentiles(m.EndToEnd))
 	result.Name = w.Name
 	s.run.add(system, result)
@@ -192,17 +219,17 @@ func (s *scheduler) measure(ctx context.Context, w *workload.Spec, system string
 
 func (s *scheduler) call(ctx context.Context, req *workload.Request) (*bench.Result, error) {
 	if req.System != workload.Physical {
-		return s.drivers[req.System].call(ctx, req)
+		return s.driverOf(req.Spec, req.System).call(ctx, req)
 	}
 	report, err := runPhysical(ctx, s.physical, s.dataDir, req.Spec.Name, req)
 	return report.Find(req.Spec.Name), err
 }
 
 // meterIdleSystems accounts for the CPU time of all other systems until stop is called.
-func (s *scheduler) meterIdleSystems(ctx context.Context, system string) (stop func()) {
+func (s *scheduler) meterIdleSystems(ctx context.Context, measured *driver) (stop func()) {
 	var pids []int
 	for _, d := range s.drivers {
-		if d != s.drivers[system] {
+		if d != measured {
 			pids = append(pids, d.pids...)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
@@ -12,45 +11,38 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/bench"
+	"github.com/tapedeck/tapedeck/bench/internal/nodes"
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
 const nodeCount = workload.Replicas
 
 // tapedeck runs workloads against a Tapedeck cluster with the Go client.
 type tapedeck struct {
-	*harness.Stage
-	cluster *harness.Cluster
-	pprof   []string // the addresses of the nodes' profiles
-	client  *client.Client
-	runner  workload.Runner
+	*nodes.Nodes
+	client *client.Client
+	runner workload.Runner
 }
 
 // startTapedeck starts a cluster in dir and connects to it.
-func startTapedeck(ctx context.Context, binary, dir string, secured bool) (_ *tapedeck, err error) {
-	b := &tapedeck{Stage: harness.New(binary, dir, rand.Uint64())}
-	defer func() {
-		if err != nil {
-			b.Close()
-		}
-	}()
-	b.Secured, b.runner = secured, workload.Runner{Broker: b, Profile: b.profile, NodeAllocations: b.allocations}
-	if b.cluster, err = b.NewCluster(nodeCount); err != nil {
+func startTapedeck(ctx context.Context, binary, dir string, secured bool) (*tapedeck, error) {
+	n, err := nodes.Start(ctx, nodes.Config{Binary: binary, Dir: dir, Secured: secured})
+	if err != nil {
 		return nil, err
 	}
-	b.pprof, err = workload.FreeAddresses(nodeCount)
-	for i, address := range b.pprof {
-		b.cluster.Nodes[i].Flags = []string{"--pprof", address}
-	}
-	if err := errors.Join(err, os.MkdirAll(dir, 0o777), b.cluster.Start(ctx)); err != nil {
+	b := &tapedeck{Nodes: n}
+	b.runner = workload.Runner{Broker: b, Profile: n.Profile, Counters: n.Counters}
+	if b.client, err = b.newClient(); err != nil {
+		n.Close()
 		return nil, err
 	}
-	if b.client, err = client.New(b.cluster.Security.LoadConfig(b.cluster.Addresses()...)); err == nil {
-		b.Defer(b.client.Close)
-	}
-	return b, err
+	n.Defer(b.client.Close)
+	return b, nil
+}
+
+func (b *tapedeck) newClient() (*client.Client, error) {
+	return client.New(b.Cluster.Security.LoadConfig(b.Cluster.Addresses()...))
 }
 
 // serveTapedeck is the driver process for a Tapedeck binary.
@@ -92,15 +84,6 @@ func (b *tapedeck) runFresh(ctx context.Context, req *workload.Request) (*bench.
 	return r, err
 }
 
-func (b *tapedeck) PIDs() (pids []int) {
-	for _, n := range b.cluster.Nodes {
-		if p := n.Process(); p.Alive() {
-			pids = append(pids, p.Cmd.Process.Pid)
-		}
-	}
-	return pids
-}
-
 // run handles a request. Workloads that only Tapedeck runs use the generators of package bench.
 func (b *tapedeck) run(ctx context.Context, req *workload.Request) (_ *bench.Result, err error) {
 	s := req.Spec
@@ -120,15 +103,15 @@ func (b *tapedeck) run(ctx context.Context, req *workload.Request) (_ *bench.Res
 		return bench.Behind(ctx, b.client, load, int64(s.Backlog), meter)
 	case workload.Failover:
 		return bench.Failover{Load: load, Times: req.Rounds, Settle: 1500 * time.Millisecond,
-			Kill:    func(_ context.Context, id string) error { b.cluster.Node(id).Kill(); return nil },
-			Restore: func(ctx context.Context, id string) error { return b.cluster.Node(id).Start(ctx) },
+			Kill:    func(_ context.Context, id string) error { b.Cluster.Node(id).Kill(); return nil },
+			Restore: func(ctx context.Context, id string) error { return b.Cluster.Node(id).Start(ctx) },
 		}.Run(ctx, b.client)
 	case workload.Zipf:
 		load.Zipf = 1.2
 	case workload.Publishers:
 		load.Publishers, load.Producers = 100, 4
 	}
-	waitForProfile := b.profile(ctx, req)
+	waitForProfile := b.Profile(ctx, req)
 	result, err := bench.Publish(ctx, b.client, load, meter)
 	return result, errors.Join(err, waitForProfile())
 }
@@ -140,10 +123,11 @@ func (b *tapedeck) deleteTopic(ctx context.Context, name string) error {
 
 type topic struct {
 	*tapedeck
-	name     string
-	spec     *workload.Spec
-	producer *client.Producer
-	slots    []slot
+	name      string
+	spec      *workload.Spec
+	producers []*client.Producer
+	clients   []*client.Client // of a fleet's producers and consumer
+	slots     []*slot          // filled on first use
 }
 
 // slot avoids allocations per message.
@@ -157,15 +141,12 @@ func (b *tapedeck) CreateTopic(ctx context.Context, name string, req *workload.R
 	if _, err := bench.MakeTopic(ctx, b.client, name, uint32(s.Partitions), nodeCount); err != nil {
 		return nil, err
 	}
-	opts := []client.ProducerOption{client.WithPendingLimits(2*s.Window*(s.MessageBytes+256), 2*s.Window)}
-	if s.Rate == 0 && s.Window > 1 {
-		opts = append(opts, client.WithLinger(-1))
+	t := &topic{tapedeck: b, name: name, spec: s, slots: make([]*slot, s.Window)}
+	for range s.ProducersPerTopic() {
+		if err := t.addProducer(ctx); err != nil {
+			return nil, errors.Join(err, t.Delete(ctx))
+		}
 	}
-	producer, err := b.client.NewProducer(context.WithoutCancel(ctx), name, opts...)
-	if err != nil {
-		return nil, err
-	}
-	t := &topic{tapedeck: b, name: name, spec: s, producer: producer, slots: make([]slot, s.Window)}
 	if req.System == workload.BatchAPI {
 		return newBatchTopic(t), nil
 	}
@@ -175,18 +156,54 @@ func (b *tapedeck) CreateTopic(ctx context.Context, name string, req *workload.R
 	return t, nil
 }
 
+// connect returns the client for a new producer or consumer. Those of a fleet share no connections.
+func (t *topic) connect() (*client.Client, error) {
+	if t.spec.Kind != workload.Fleet {
+		return t.client, nil
+	}
+	c, err := t.newClient()
+	if err == nil {
+		t.clients = append(t.clients, c)
+	}
+	return c, err
+}
+
+func (t *topic) addProducer(ctx context.Context) error {
+	s := t.spec
+	opts := []client.ProducerOption{client.WithPendingLimits(2*s.Window*(s.MessageBytes+256), 2*s.Window)}
+	switch {
+	case s.Kind == workload.Fleet:
+		opts = append(opts, client.WithLinger(s.Linger))
+	case s.Rate == 0 && s.Window > 1:
+		opts = append(opts, client.WithLinger(-1))
+	}
+	c, err := t.connect()
+	if err != nil {
+		return err
+	}
+	producer, err := c.NewProducer(context.WithoutCancel(ctx), t.name, opts...)
+	if err == nil {
+		t.producers = append(t.producers, producer)
+	}
+	return err
+}
+
+func (t *topic) slotOf(m *workload.Message) *slot {
+	if t.slots[m.Slot] == nil {
+		t.slots[m.Slot] = &slot{done: func(_ client.Result, err error) { m.Done(err) }}
+	}
+	return t.slots[m.Slot]
+}
+
 var filterAttributes = map[bool]map[string]string{true: {"match": "true"}, false: {"match": "false"}}
 
 func (t *topic) Publish(ctx context.Context, m *workload.Message) error {
-	s := &t.slots[m.Slot]
-	if s.done == nil {
-		s.done = func(_ client.Result, err error) { m.Done(err) }
-	}
+	s := t.slotOf(m)
 	s.message.Key, s.message.Payload = m.Key, m.Payload
 	if t.spec.Filter {
 		s.message.Attributes = filterAttributes[workload.Matches(m.Sequence)]
 	}
-	return t.producer.PublishAsync(ctx, &s.message, s.done)
+	return t.producers[t.spec.ProducerOf(m)].PublishAsync(ctx, &s.message, s.done)
 }
 
 func (t *topic) Stored(ctx context.Context) (sum int64, err error) {
@@ -198,13 +215,18 @@ func (t *topic) Stored(ctx context.Context) (sum int64, err error) {
 }
 
 func (t *topic) Delete(ctx context.Context) error {
-	return errors.Join(t.producer.Close(ctx), t.deleteTopic(ctx, t.name))
+	err := workload.Parallel(len(t.producers), func(i int) error { return t.producers[i].Close(ctx) })
+	for _, c := range t.clients {
+		c.Close()
+	}
+	return errors.Join(err, t.deleteTopic(ctx, t.name))
 }
 
 type subscription struct {
 	*topic
-	path string
-	run  func(stop context.Context, subscriber *client.Subscriber, handle func([]byte)) error
+	consumer *client.Client
+	path     string
+	run      func(stop context.Context, subscriber *client.Subscriber, handle func([]byte)) error
 
 	running sync.WaitGroup
 	acked   sync.Once
@@ -220,8 +242,11 @@ func (t *topic) Subscribe(ctx context.Context, name string) (workload.Subscripti
 	if t.spec.Filter {
 		req.Filter = `attributes.match == "true"`
 	}
-	_, err := t.client.CreateSubscription(ctx, req)
-	return &subscription{topic: t, path: t.name + "/" + name, run: runPerMessage}, err
+	consumer, err := t.connect()
+	if err == nil {
+		_, err = t.client.CreateSubscription(ctx, req)
+	}
+	return &subscription{topic: t, consumer: consumer, path: t.name + "/" + name, run: runPerMessage}, err
 }
 
 func runPerMessage(stop context.Context, subscriber *client.Subscriber, handle func([]byte)) error {
@@ -232,7 +257,7 @@ func runPerMessage(stop context.Context, subscriber *client.Subscriber, handle f
 }
 
 func (s *subscription) Consume(ctx, stop context.Context, _ int, handle func([]byte)) error {
-	subscriber, err := s.client.Subscribe(ctx, s.path, client.WithBuffer(s.spec.Buffer))
+	subscriber, err := s.consumer.Subscribe(ctx, s.path, client.WithBuffer(s.spec.Buffer))
 	if err != nil {
 		return err
 	}
@@ -245,7 +270,9 @@ func (s *subscription) Consume(ctx, stop context.Context, _ int, handle func([]b
 	select {
 	case err = <-failed:
 	case <-stop.Done(): // Run also leaves the subscription, which is not timed for any system.
-		s.acked.Do(func() { err = s.awaitAcks(ctx) })
+		if s.spec.Kind != workload.Fleet { // its acks are not timed, and are checked later
+			s.acked.Do(func() { err = s.awaitAcks(ctx) })
+		}
 	}
 	return err
 }

@@ -106,7 +106,9 @@ func (o *outcome) regressions() table {
 		}
 		switch {
 		case w.Profile || !slices.Contains(w.Systems, workload.Baseline):
-		case w.Kind == workload.Idle:
+		case w.Search:
+			add("highest rate", offered, notLower)
+		case w.Kind == workload.Idle, w.Kind == workload.Fleet:
 			add("CPU time", nodeCores, notHigher)
 		case w.Kind == workload.Failover:
 			add("publish pause", pause, notHigher)

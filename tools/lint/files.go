@@ -63,7 +63,6 @@ var targets = []target{
 	{"darwin", "arm64", "integration"},
 	{"js", "wasm", "integration"},
 	{"windows", "amd64", "integration"},
-	{runtime.GOOS, runtime.GOARCH, "release1"}, // see tools/release.sh
 }
 
 // job is one run of golangci-lint.

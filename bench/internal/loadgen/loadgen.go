@@ -50,14 +50,16 @@ type Config struct {
 	// Stamp starts each payload with 16 bytes for Age and Sequence. Otherwise all payloads are equal.
 	Stamp         bool
 	FirstSequence int64
-	Key           func(sequence int64) []byte
+	// Payload, if set, makes the payload of each slot. By default payloads are incompressible.
+	Payload func() []byte
+	Key     func(sequence int64) []byte
 	// Publish must cause a call of m.Done, unless it returns an error. Its calls are not concurrent.
 	Publish func(ctx context.Context, m *Message) error
 	// Result, if set, sees each result before the slot is reused. Its calls may be concurrent.
 	Result func(m *Message, err error)
 }
 
-// Publisher sends incompressible messages. It is not safe for concurrent use.
+// Publisher sends messages. It is not safe for concurrent use.
 type Publisher struct {
 	cfg  Config
 	free chan *Message
@@ -71,7 +73,9 @@ func New(cfg Config) *Publisher {
 	_, _ = rand.NewChaCha8([32]byte{}).Read(payload) // never fails
 	for i := range cfg.Window {
 		m := &Message{Slot: i, Payload: payload}
-		if cfg.Stamp {
+		if cfg.Payload != nil {
+			m.Payload = cfg.Payload()
+		} else if cfg.Stamp {
 			m.Payload = slices.Clone(payload)
 		}
 		m.Done = func(err error) {

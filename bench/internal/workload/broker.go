@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/tapedeck/tapedeck/bench"
@@ -20,7 +21,7 @@ type Broker interface {
 	CreateTopic(ctx context.Context, name string, req *Request) (Topic, error)
 }
 
-// Topic is a topic with an open producer.
+// Topic is a topic with open producers.
 type Topic interface {
 	// Publish calls m.Done with the result, unless it returns an error. Calls are not concurrent.
 	Publish(ctx context.Context, m *Message) error
@@ -84,8 +85,13 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
+// polling keeps the topics of a fleet from listing thousands of directories at the same time.
+var polling sync.Mutex
+
 // AwaitNoMatch waits until no path matches the pattern.
 func AwaitNoMatch(ctx context.Context, pattern string) error {
+	polling.Lock()
+	defer polling.Unlock()
 	return Retry(ctx, func() error {
 		left, err := filepath.Glob(pattern)
 		if len(left) > 0 {

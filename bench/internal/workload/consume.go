@@ -71,7 +71,7 @@ func (r *Runner) subscribe(ctx context.Context, topic Topic, s *Spec) (*consumer
 
 // start starts the workers. If limit is positive, each subscription stops after that many messages.
 func (c *consumers) start(ctx context.Context, fail func(error), limit int64) {
-	timed := c.spec.Kind == EndToEnd
+	timed := c.spec.Kind == EndToEnd || c.spec.Kind == Fleet
 	for _, r := range c.receivers {
 		stop, cancel := context.WithCancel(ctx)
 		c.cancels = append(c.cancels, cancel)
@@ -174,7 +174,7 @@ func (r *Runner) consume(ctx context.Context, req *Request, result *bench.Result
 	waitForProfile := r.startProfile(ctx, req)
 	defer func() { err = errors.Join(err, waitForProfile()) }()
 	var total drains
-	figures, err := r.countAllocations(ctx, func() (_ bench.Figures, err error) {
+	figures, err := r.count(ctx, func() (_ bench.Figures, err error) {
 		for start, passes := time.Now(), 1.0; err == nil; passes++ {
 			err = r.drain(ctx, topic, req.Spec, &total)
 			if time.Since(start).Seconds()*(passes+1)/passes > req.Duration.Seconds() {

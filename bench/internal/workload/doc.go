@@ -14,6 +14,6 @@
 // disk work toward the quota, which can pause a thread for 15 ms per period for up to a minute after
 // heavy writes.
 //
-// This package, loadgen, internal/harness and bench/suite are also compiled in the source tree of release 1,
-// with the build tag release1, to measure that release's client. They may use only its API and dependencies.
+// The directories bench and internal/harness are also compiled in the source tree of the latest release,
+// to measure that release's client. They may use only its API and dependencies.
 package workload

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -65,9 +66,18 @@ func newPublisher(topic Topic, s *Spec, fail func(error)) *publisher {
 	} else if s.Partitions > 1 {
 		keys = loadgen.Keys(Keys)
 	}
+	var payload func() []byte
+	if s.JSON {
+		payload = newEvents()
+	}
+	key := func(sequence int64) []byte { return keys[sequence%int64(len(keys))] }
+	if s.Kind == Fleet {
+		// Topics and producers take turns, so keys in turn would give each producer the same few keys.
+		key = func(int64) []byte { return keys[rand.IntN(len(keys))] }
+	}
 	p.Publisher = loadgen.New(loadgen.Config{
 		Window: s.Window, MessageBytes: s.MessageBytes, Stamp: true, Publish: topic.Publish,
-		Key: func(sequence int64) []byte { return keys[sequence%int64(len(keys))] },
+		Key: key, Payload: payload,
 		Result: func(m *Message, err error) {
 			if err != nil {
 				fail(fmt.Errorf("publish: %w", err))
@@ -90,11 +100,18 @@ func (p *publisher) fill(ctx context.Context, n int) error {
 	return p.verify(ctx)
 }
 
+func (p *publisher) checkAcked() error {
+	if acked := p.acked.Load(); acked != p.Sent() {
+		return fmt.Errorf("%d of %d messages were acknowledged", acked, p.Sent())
+	}
+	return nil
+}
+
 // verify waits until every sent message is acknowledged and the broker stores exactly that many.
 func (p *publisher) verify(ctx context.Context) error {
 	return Retry(ctx, func() error {
-		if acked := p.acked.Load(); acked != p.Sent() {
-			return fmt.Errorf("%d of %d messages were acknowledged", acked, p.Sent())
+		if err := p.checkAcked(); err != nil {
+			return err
 		}
 		stored, err := p.topic.Stored(ctx)
 		if err == nil && stored != p.Sent() {
@@ -156,7 +173,7 @@ func (r *Runner) measure(ctx context.Context, req *Request, p *publisher, c *con
 	if err := Sleep(ctx, req.Warmup); err != nil {
 		return bench.Figures{}, err
 	}
-	return r.countAllocations(ctx, func() (bench.Figures, error) {
+	return r.count(ctx, func() (bench.Figures, error) {
 		var used Cost
 		p.latency.start()
 		c.latency.start()

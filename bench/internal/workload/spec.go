@@ -4,31 +4,40 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // Names of the compared systems.
 const (
-	Tapedeck     = "tapedeck"
-	BatchAPI     = "batch-api" // Tapedeck with PublishBatch and RunBatch
-	KafkaAPI     = "kafka-api" // Tapedeck with Kafka's client
-	Baseline     = "baseline"
-	Secured      = "secured" // Tapedeck with TLS, tokens and permissions
-	Physical     = "physical"
-	NATSAlways   = "nats-always"
-	NATSDefault  = "nats-default"
-	KafkaFsync   = "kafka-fsync"
-	KafkaDefault = "kafka-default"
+	Tapedeck         = "tapedeck"
+	BatchAPI         = "batch-api" // Tapedeck with PublishBatch and RunBatch
+	KafkaAPI         = "kafka-api" // Tapedeck with Kafka's client
+	Baseline         = "baseline"
+	BaselineKafkaAPI = "baseline-kafka-api" // the baseline with Kafka's client
+	Secured          = "secured"            // Tapedeck with TLS, tokens and permissions
+	Physical         = "physical"
+	NATSAlways       = "nats-always"
+	NATSDefault      = "nats-default"
+	KafkaFsync       = "kafka-fsync"
+	KafkaDefault     = "kafka-default"
 )
 
 // Systems lists the systems in the order of the report.
-var Systems = []string{Tapedeck, BatchAPI, KafkaAPI, Baseline, Secured, Physical, KafkaFsync, KafkaDefault,
-	NATSAlways, NATSDefault}
+var Systems = []string{Tapedeck, BatchAPI, KafkaAPI, Baseline, BaselineKafkaAPI, Secured, Physical,
+	KafkaFsync, KafkaDefault, NATSAlways, NATSDefault}
 
-// Kinds of workloads. Only the first three run on other brokers.
+// Transports, as arguments of drivers.
+const (
+	Plaintext = "plaintext"
+	TLS       = "tls"
+)
+
+// Kinds of workloads. Only the first four run on other brokers.
 const (
 	Publish    = "publish"
 	EndToEnd   = "e2e"
 	Consume    = "consume"
+	Fleet      = "fleet" // many topics and clients, at a low rate each
 	Zipf       = "zipf"
 	Publishers = "publishers"
 	Behind     = "behind"
@@ -55,6 +64,14 @@ type Spec struct {
 	Window       int     `json:"window"`            // limit of unacknowledged publishes
 	Rate         float64 `json:"rate"`              // messages per second; 0 means unlimited
 	Connect      bool    `json:"connect,omitempty"` // use the generated Connect client
+	JSON         bool    `json:"json,omitempty"`    // payloads are JSON events instead of random bytes
+	Codec        string  `json:"codec,omitempty"`   // compression of Kafka's client: lz4 or zstd
+	TLS          bool    `json:"tls,omitempty"`     // runs on separate clusters that use TLS
+
+	Topics    int           `json:"topics,omitempty"`
+	Producers int           `json:"producers,omitempty"` // of all topics, each with a client of its own
+	Linger    time.Duration `json:"linger,omitempty"`
+	Search    bool          `json:"search,omitempty"` // for the highest rate that meets EndToEndLimitMs, from Rate on
 
 	Backlog       int  `json:"messages,omitempty"` // published before consuming
 	Subscriptions int  `json:"subscriptions,omitempty"`
@@ -64,34 +81,49 @@ type Spec struct {
 	Shared        bool `json:"shared,omitempty"`
 	Filter        bool `json:"filter,omitempty"`
 
-	Systems []string `json:"-"` // measured by default
-	Scale   float64  `json:"-"` // multiplies the warm-up and the round; 0 means 1
-	Quick   bool     `json:"-"` // part of a quick run
-	Profile bool     `json:"-"` // measures the share of CPU time that holds the shard
+	Systems    []string `json:"-"` // measured by default
+	Everyday   []string `json:"-"` // measured for the table of everyday workloads
+	Scale      float64  `json:"-"` // multiplies the warm-up and the round; 0 means 1
+	BackToBack bool     `json:"-"` // each system runs all its rounds in one request
+	Quick      bool     `json:"-"` // part of a quick run
+	Profile    bool     `json:"-"` // measures the share of CPU time that holds the shard
 }
 
 // Generic reports whether Runner generates the load itself.
-func (s *Spec) Generic() bool { return s.Kind == Publish || s.Kind == EndToEnd || s.Kind == Consume }
+func (s *Spec) Generic() bool {
+	return s.Kind == Publish || s.Kind == EndToEnd || s.Kind == Consume || s.Kind == Fleet
+}
+
+// ProducersPerTopic returns the number of producers that a Topic opens.
+func (s *Spec) ProducersPerTopic() int { return s.Producers / s.Topics }
+
+// ProducerOf returns the index of the producer that sends a message, among those of its topic.
+func (s *Spec) ProducerOf(m *Message) int { return int(m.Sequence) / s.Topics % s.ProducersPerTopic() }
 
 // SingleRequest reports whether one request runs all rounds, because the setup is expensive.
 func (s *Spec) SingleRequest() bool {
-	return s.Profile || s.Kind == Behind || s.Kind == Idle || s.Kind == Failover
+	return s.BackToBack || s.Profile || s.Kind == Behind || s.Kind == Idle || s.Kind == Failover
 }
 
 // Supports reports whether the system can run the workload.
 func (s *Spec) Supports(system string) bool {
 	switch system {
 	case Tapedeck, Baseline:
-		return true
+		return s.Codec == ""
 	case Physical, BatchAPI:
 		return slices.Contains(s.Systems, system)
-	case KafkaAPI:
+	case KafkaAPI, BaselineKafkaAPI:
 		return !s.Shared && s.Supports(KafkaDefault)
 	case KafkaFsync: // the setting does not affect consumers
 		return s.Kind != Consume && s.Supports(KafkaDefault)
+	case KafkaDefault:
+		return s.Kind == Fleet || s.portable()
 	}
-	return s.Generic() && !s.Connect && !s.Profile && s.Partitions <= 8
+	return s.portable() && s.Codec == "" && !s.TLS
 }
+
+// portable reports whether the drivers of all brokers can run the workload.
+func (s *Spec) portable() bool { return s.Generic() && !s.Connect && !s.Profile && s.Partitions <= 8 }
 
 // Find returns the named workload, which must exist.
 func Find(name string) Spec {
@@ -106,7 +138,51 @@ var (
 	defaults            = []string{Tapedeck, KafkaDefault, NATSDefault}
 	defaultsAndBaseline = []string{Tapedeck, BatchAPI, Baseline, KafkaDefault, NATSDefault}
 	perMessage          = []string{Tapedeck, Baseline, Secured, Physical, KafkaFsync, KafkaDefault, NATSDefault}
+
+	franzGo     = []string{KafkaAPI, BaselineKafkaAPI, KafkaDefault}
+	goClient    = []string{Tapedeck, KafkaAPI, Baseline, KafkaDefault}
+	bothClients = []string{Tapedeck, KafkaAPI, Baseline, BaselineKafkaAPI, KafkaDefault}
 )
+
+// fleets returns the workloads of many services that batch little.
+func fleets() []Spec {
+	fleets := []Spec{
+		{Name: "fleet", Topics: 20, Rate: 500, Everyday: bothClients},
+		{Name: "fleet-idle", Topics: 20, Everyday: bothClients, BackToBack: true},
+		{Name: "fleet-x10", Topics: 200, Rate: 500, Everyday: []string{Tapedeck, KafkaAPI}, BackToBack: true},
+		{Name: "fleet-highest-rate", Topics: 20, Rate: 2000, Search: true, Everyday: bothClients, Scale: 0.5,
+			BackToBack: true},
+	}
+	for i := range fleets {
+		s := &fleets[i]
+		s.Kind, s.JSON, s.Partitions, s.Window = Fleet, true, 12, 16_384
+		s.Producers, s.Linger = 5*s.Topics, 5*time.Millisecond
+		s.Buffer = 2000 // the Go client's default
+	}
+	return fleets
+}
+
+// events returns the workloads that publish and consume compressed JSON.
+func events(codec string) []Spec {
+	return []Spec{
+		{Name: "publish-" + codec, Partitions: 8, JSON: true, Codec: codec, Everyday: franzGo},
+		{Name: "consume-" + codec, Kind: Consume, Partitions: 8, Backlog: 500_000, JSON: true, Codec: codec,
+			Everyday: franzGo},
+	}
+}
+
+// withTLS returns variants of the main bulk workloads that use TLS.
+func withTLS(all []Spec) (variants []Spec) {
+	for _, s := range all {
+		if slices.Contains([]string{"publish-lz4", "consume-lz4", "eight-partitions", "consume-segments"}, s.Name) {
+			s.Name += "-tls"
+			s.TLS, s.Quick, s.Systems = true, false, nil
+			s.Everyday = []string{Tapedeck, KafkaAPI, KafkaDefault}
+			variants = append(variants, s)
+		}
+	}
+	return variants
+}
 
 // All returns the workloads in the order in which they run. Latency comes first, because a disk
 // can stall for a while after heavy writes.
@@ -123,15 +199,17 @@ func All() []Spec {
 		}
 		all = append(all, s)
 	}
-	all = append(all, []Spec{
+	all = slices.Concat(all, fleets(), events("lz4"), events("zstd"), []Spec{
 		{Name: "256-in-flight", Window: 256, Systems: perMessage, Quick: true},
-		{Name: "one-partition", Window: 8192, Systems: perMessage, Quick: true},
-		{Name: "eight-partitions", Partitions: 8, Systems: append([]string{BatchAPI}, perMessage...), Quick: true},
-		{Name: "100-bytes", Partitions: 8, MessageBytes: 100,
+		{Name: "one-partition", Window: 8192, Systems: perMessage, Everyday: goClient, Quick: true},
+		{Name: "eight-partitions", Partitions: 8, Systems: append([]string{BatchAPI}, perMessage...), Everyday: goClient,
+			Quick: true},
+		{Name: "100-bytes", Partitions: 8, MessageBytes: 100, Everyday: goClient,
 			Systems: []string{Tapedeck, BatchAPI, KafkaFsync, KafkaDefault, NATSDefault}},
 		// 3,000 messages per partition fit in a leader's cache.
 		{Name: "consume-memory", Kind: Consume, Partitions: 8, Backlog: 24_000, Systems: defaultsAndBaseline, Quick: true},
-		{Name: "consume-segments", Kind: Consume, Partitions: 8, Backlog: 200_000, Systems: defaultsAndBaseline},
+		{Name: "consume-segments", Kind: Consume, Partitions: 8, Backlog: 200_000, Systems: defaultsAndBaseline,
+			Everyday: goClient},
 		{Name: "shared-1", Kind: Consume, Partitions: 8, Backlog: 60_000, Shared: true, Buffer: 5000, Systems: defaults},
 		{Name: "shared-50", Kind: Consume, Partitions: 8, Backlog: 100_000, Shared: true, Workers: 50, Buffer: 500,
 			Systems: defaults},
@@ -155,7 +233,8 @@ func All() []Spec {
 		{Name: "gigabyte-behind", Kind: Behind, Partitions: 8, Backlog: 1_000_000, Systems: releases, Scale: 2. / 3},
 		{Name: "idle", Kind: Idle, Systems: releases},
 		{Name: "failover", Kind: Failover, Window: 100_000, Rate: 2000, Systems: releases},
-	}...)
+	})
+	all = append(all, withTLS(all)...)
 	// These have no systems, so they run only with --systems.
 	for _, q := range []Spec{
 		{Name: "queue-1", Workers: 1}, {Name: "queue-50", Workers: 50}, {Name: "queue-500", Workers: 500},
@@ -172,9 +251,17 @@ func All() []Spec {
 
 func (s *Spec) setDefaults() {
 	s.Kind, s.Scale = cmp.Or(s.Kind, Publish), cmp.Or(s.Scale, 1)
+	s.Topics, s.Producers = cmp.Or(s.Topics, 1), cmp.Or(s.Producers, 1)
+	if s.JSON {
+		s.MessageBytes = EventBytes
+	}
+	// A full run includes the everyday table.
+	s.Systems = slices.DeleteFunc(slices.Clone(Systems), func(system string) bool {
+		return !slices.Contains(s.Systems, system) && !slices.Contains(s.Everyday, system)
+	})
 	s.Partitions, s.MessageBytes = cmp.Or(s.Partitions, 1), cmp.Or(s.MessageBytes, 1024)
 	s.Window = cmp.Or(s.Window, 32_768)
-	if s.Kind == Consume || s.Kind == EndToEnd {
+	if s.Kind == Consume || s.Kind == EndToEnd || s.Kind == Fleet {
 		s.Subscriptions, s.Workers, s.Buffer = cmp.Or(s.Subscriptions, 1), cmp.Or(s.Workers, 1), cmp.Or(s.Buffer, 20_000)
 	}
 }

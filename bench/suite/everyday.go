@@ -1,0 +1,160 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/tapedeck/tapedeck/bench"
+	"github.com/tapedeck/tapedeck/bench/internal/workload"
+)
+
+// clients lists the two ways into Tapedeck, each with the system that runs the same client on the baseline.
+var clients = []struct{ name, system, baseline string }{
+	{"franz-go", workload.KafkaAPI, workload.BaselineKafkaAPI},
+	{"Go client", workload.Tapedeck, workload.Baseline},
+}
+
+func offered(f *bench.Figures) float64         { return f.Offered }
+func wireBytes(f *bench.Figures) float64       { return f.WireBytes }
+func nodeAllocations(f *bench.Figures) float64 { return f.NodeAllocations }
+func nodeSteps(f *bench.Figures) float64       { return f.NodeSteps }
+func nodeMicros(f *bench.Figures) float64      { return microsPerMessage(f.NodesCPU, f) }
+func clientMicros(f *bench.Figures) float64    { return microsPerMessage(f.ClientCPU, f) }
+
+func microsPerMessage(seconds float64, f *bench.Figures) float64 {
+	if f.Messages == 0 {
+		return 0
+	}
+	return 1e6 * seconds / f.Messages
+}
+
+// headline is a figure by which a workload is judged.
+type headline struct {
+	name   string
+	metric metric
+	places int
+}
+
+var (
+	rateHeadline    = headline{"messages/s", rate, 0}
+	offeredHeadline = headline{"highest rate", offered, 0}
+	coresHeadline   = headline{"node cores", nodeCores, 2}
+	latencyHeadline = headline{"end-to-end p99 ms", endToEndP99, 1}
+	wireHeadline    = headline{"wire bytes per message", wireBytes, 0}
+)
+
+func headlines(w *workload.Spec) []headline {
+	switch {
+	case w.Search:
+		return []headline{offeredHeadline}
+	case w.Kind == workload.Fleet && w.Rate > 0:
+		return []headline{coresHeadline, latencyHeadline}
+	case w.Kind == workload.Fleet:
+		return []headline{coresHeadline}
+	case w.Codec != "" && w.Kind == workload.Consume:
+		return []headline{rateHeadline, wireHeadline}
+	}
+	return []headline{rateHeadline}
+}
+
+// everydayTable has a row for each figure of each everyday workload that was measured, with each client.
+func (o *outcome) everydayTable() table {
+	t := table{{"workload", "client", "figure", "Tapedeck", "ratio to the last release", "ratio to Kafka",
+		"node CPU µs per message", "node allocations per message"}}
+	for _, w := range workload.All() {
+		for _, c := range clients {
+			if len(w.Everyday) == 0 || o.find(c.system, w.Name) == nil {
+				continue
+			}
+			costs := []string{o.median(w.Name, c.system, nodeMicros, 1), o.median(w.Name, c.system, nodeAllocations, 2)}
+			for _, h := range headlines(&w) {
+				ours := o.values(w.Name, c.system, h.metric)
+				t.add(w.Name, c.name, h.name, spread(ours, h.places),
+					spread(divide(ours, o.values(w.Name, c.baseline, h.metric)), 2),
+					spread(divide(ours, o.values(w.Name, workload.KafkaDefault, h.metric)), 2), costs[0], costs[1])
+				costs = []string{"", ""}
+			}
+		}
+	}
+	return t
+}
+
+func (o *outcome) median(name, system string, m metric, places int) string {
+	return figure(bench.Median(o.values(name, system, m)), places)
+}
+
+// costsTable has the medians of every system in the everyday workloads.
+func (o *outcome) costsTable() table {
+	t := table{{"workload", "system", "messages/s", "node cores", "end-to-end p99 ms",
+		"node µs", "client µs", "node allocations", "steps", "wire bytes"}}
+	columns := []headline{rateHeadline, coresHeadline, latencyHeadline, {metric: nodeMicros, places: 2},
+		{metric: clientMicros, places: 2}, {metric: nodeAllocations, places: 2}, {metric: nodeSteps, places: 3}, wireHeadline}
+	for _, w := range workload.All() {
+		for _, system := range workload.Systems {
+			if len(w.Everyday) == 0 || o.find(system, w.Name) == nil {
+				continue
+			}
+			row := []string{w.Name, o.label(system)}
+			for _, c := range columns {
+				row = append(row, o.median(w.Name, system, c.metric, c.places))
+			}
+			t.add(row...)
+		}
+	}
+	return t
+}
+
+// everydayTarget bounds the ratio of a system's figure to that of another system or workload.
+type everydayTarget struct {
+	workload, system string
+	figure           headline
+	atMost           bool
+	factor           float64
+	other            string // a system, or a workload on the same system
+}
+
+func everydayTargets() (targets []everydayTarget) {
+	const atLeast, atMost = false, true
+	add := func(name, system string, figure headline, bound bool, factor float64, other string) {
+		targets = append(targets, everydayTarget{name, system, figure, bound, factor, other})
+	}
+	for _, codec := range []string{"lz4", "zstd"} {
+		add("consume-"+codec, workload.KafkaAPI, rateHeadline, atLeast, 0.9, workload.KafkaDefault)
+		add("consume-"+codec, workload.KafkaAPI, wireHeadline, atMost, 1.1, workload.KafkaDefault)
+		add("publish-"+codec, workload.KafkaAPI, rateHeadline, atLeast, 1, workload.KafkaDefault)
+	}
+	add("fleet", workload.KafkaAPI, coresHeadline, atMost, 0.5, workload.BaselineKafkaAPI)
+	add("fleet-highest-rate", workload.KafkaAPI, offeredHeadline, atLeast, 3, workload.BaselineKafkaAPI)
+	add("fleet-idle", workload.KafkaAPI, coresHeadline, atMost, 0.25, workload.BaselineKafkaAPI)
+	for _, c := range clients {
+		add("fleet-x10", c.system, headline{name: "node CPU per message", metric: nodeMicros}, atMost, 2, "fleet")
+	}
+	for _, name := range []string{"one-partition", "eight-partitions", "100-bytes"} {
+		add(name, workload.Tapedeck, rateHeadline, atLeast, 1, workload.KafkaAPI)
+	}
+	add("consume-segments", workload.Tapedeck, rateHeadline, atLeast, 0.9, workload.KafkaDefault)
+	return targets
+}
+
+// everydayTargets compares the run with the targets for which it has both figures.
+func (o *outcome) everydayTargets() table {
+	t := table{{"workload", "system", "figure", "target", "measured", "result"}}
+	for _, target := range everydayTargets() {
+		m := target.figure.metric
+		other, theirs := target.other, o.values(target.other, target.system, m)
+		if slices.Contains(workload.Systems, other) {
+			other, theirs = o.label(other), o.values(target.workload, other, m)
+		}
+		ratios := divide(o.values(target.workload, target.system, m), theirs)
+		if len(ratios) == 0 {
+			continue
+		}
+		bound, ok := "at least", bench.Median(ratios) >= target.factor
+		if target.atMost {
+			bound, ok = "at most", bench.Median(ratios) <= target.factor
+		}
+		t.add(target.workload, o.label(target.system), target.figure.name,
+			fmt.Sprintf("%s %g × %s", bound, target.factor, other), spread(ratios, 2), verdict(true, ok))
+	}
+	return t
+}

@@ -75,12 +75,27 @@ func (o *operator) replace(lost, added *world.Node) {
 	case why != "" || !listed(added):
 		again(nil)
 	case listed(lost):
-		o.try(&call.Admin{Request: &call.DrainNode{Node: lost.ID}}, func(*model.Error) {
+		o.try(&call.Admin{Request: &call.DrainNode{Node: lost.ID}}, func(err *model.Error) {
+			if err != nil && err.Code == model.FailedPrecondition {
+				o.lowerReplication(cat)
+			}
 			o.try(&call.Admin{Request: &call.RemoveNode{Node: lost.ID}}, again)
 		})
 	default:
 		w.Probe(world.ProbeNodeReplaced)
 		o.leaving = nil
 		o.keepOut(lost)
+	}
+}
+
+// lowerReplication follows the advice of a refused drain. A topic may have grown while the lost node still counted.
+func (o *operator) lowerReplication(cat model.Catalog) {
+	for _, t := range cat.Topics() {
+		needsEveryNode := int(t.Settings.Replicas) >= len(cat.Nodes())
+		if needsEveryNode && t.Settings.Replicas > 1 && !t.IsHidden() {
+			update := call.UpdateTopic{Name: t.Name}
+			update.Settings.Replicas = t.Settings.Replicas - 2
+			o.ask(&call.Admin{Request: &call.ResizeTopic{UpdateTopic: update}})
+		}
 	}
 }

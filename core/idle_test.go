@@ -45,7 +45,7 @@ func TestIdleGroupsAreQuietAndFailOver(t *testing.T) {
 	r.createTopic("orders", partitions, 3)
 	r.run(15 * time.Second) // leaders are where placement wants them
 	before, _ := r.nodes["n1"].terms()
-	if n, all := r.raftSent(10*time.Second), 10*second*4*partitions; n > all*3/10 {
+	if n, all := r.raftSent(10*time.Second), 10*second*4*partitions; n > all/10 {
 		t.Errorf("%d raft messages in ten seconds without load; a heartbeat and its answer each time are %d", n, all)
 	}
 	if after, _ := r.nodes["n1"].terms(); !slices.Equal(before, after) {
@@ -84,5 +84,30 @@ func TestALeaderThatIsNoneIsFoundOut(t *testing.T) {
 	}
 	if len(lost) == 0 {
 		t.Error("n2 led nothing")
+	}
+}
+
+// At any age of a pause, followers keep a leader that is there, and an isolated leader steps down.
+func TestHeartbeatsBackOffWithoutElections(t *testing.T) {
+	r := newRig(t, 3, Limits{})
+	r.startAll()
+	r.createTopic("orders", 20, 3)
+	r.run(15 * time.Second)
+	_, leaders := r.nodes["n1"].terms()
+	for _, idle := range []time.Duration{time.Second, 2 * time.Second, 3 * time.Second, 9 * time.Second} {
+		r.publish("n1", "orders", "wakes a group")
+		for range idle / (20 * time.Millisecond) {
+			r.run(20 * time.Millisecond)
+			for _, id := range r.names {
+				if _, known := r.nodes[id].terms(); !slices.Equal(known, leaders) {
+					t.Fatalf("%s knows the leaders %v instead of %v", id, known, leaders)
+				}
+			}
+		}
+	}
+	r.cut = func(from, to model.NodeID) bool { return from == "n2" || to == "n2" }
+	r.run(3 * time.Second)
+	if _, known := r.nodes["n2"].terms(); slices.Contains(known, "n2") {
+		t.Errorf("three seconds after its isolation, n2 knows the leaders %v", known)
 	}
 }

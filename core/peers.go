@@ -52,6 +52,7 @@ type peer struct {
 	wall       model.Wall        // its wall clock when last heard
 	tells      link.Notices
 	beaten     uint64 // the last of this node's beats that it hears of
+	watched    bool   // followers here have no timer for its silence; see electionDeadline
 
 	link  peerLink
 	reads readWindow

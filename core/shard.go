@@ -53,9 +53,10 @@ type Shard struct {
 	heard     model.Mono
 	elections nodelimit.Campaigns[*member]
 	beatAt    model.Mono
-	beats     uint64 // intervals that have passed
-	late      uint64 // of them, how many in one go
-	handOvers int    // to preferred leaders, in this beat
+	silenceAt model.Mono // when a watched peer may have become silent
+	beats     uint64     // intervals that have passed
+	late      uint64     // of them, how many in one go
+	handOvers int        // to preferred leaders, in this beat
 
 	peers   peerSet
 	in      wire.Codec // the packet being read; kept for its room
@@ -128,7 +129,7 @@ type answer struct {
 func New(cfg Config) *Shard {
 	cfg = cfg.WithDefaults()
 	s := &Shard{env: env{cfg: cfg}, rng: cfg.Seed, byGroup: map[model.GroupID]*member{}, beatAt: model.Never,
-		helloAt: model.Never, announceAt: model.Never, livesAt: model.Never,
+		helloAt: model.Never, announceAt: model.Never, livesAt: model.Never, silenceAt: model.Never,
 		groupAsks: map[uint64]groupAsk{}, leaving: map[model.GroupID]bool{}}
 	e := &s.env
 	s.clock.env, s.clock.peers = e, &s.peers
@@ -319,6 +320,9 @@ func (s *Shard) tick() {
 	if s.heard >= s.beatAt {
 		s.beat()
 	}
+	if s.heard >= s.silenceAt {
+		s.checkSilence()
+	}
 	for len(s.alarms) > 0 && s.alarms[0].at <= s.heard {
 		a := heap.Pop(&s.alarms).(alarm)
 		m := a.member
@@ -385,10 +389,11 @@ func (s *Shard) beat() {
 			continue
 		}
 		s.beatAt = s.now.Mono.Add(s.cfg.Timing.Heartbeat)
-		if !s.beatsNow(m) {
+		if s.beatsNow(m) {
+			m.r.Beat()
+		} else if !s.reviewsNow(m) {
 			continue
 		}
-		m.r.Beat()
 		if s.journal.disk.Hangs {
 			s.yield(m)
 			continue
@@ -402,28 +407,6 @@ func (s *Shard) beat() {
 		}
 		s.stepDownIfBlocked(m)
 	}
-}
-
-// beatsNow says whether a group takes part in this beat. A thousand idle groups would
-// keep a node busy with nothing but their heartbeats, so a settled one's come once in
-// an election timeout. In between it does that each of its nodes is told something at
-// each beat, by whatever group: followers take that for their leader's word; see
-// leaderHeard. Only time depends on this, never what raft may do: a heartbeat left out
-// is one that was lost.
-func (s *Shard) beatsNow(m *member) bool {
-	round := max(1, uint64(s.cfg.Timing.Election/s.cfg.Timing.Heartbeat))
-	now := !m.r.Settled() || (s.beats+uint64(m.id))%round < s.late
-	replicas := m.r.Group().Replicas
-	for i := 0; i < len(replicas) && !now; i++ {
-		p := s.peers.get(replicas[i].Node)
-		now = p != nil && p.beaten != s.beats
-	}
-	for i := 0; i < len(replicas) && now; i++ {
-		if p := s.peers.get(replicas[i].Node); p != nil && p.inc.Disk == replicas[i].Disk {
-			p.beaten = s.beats
-		}
-	}
-	return now
 }
 
 // handOver hands leadership to any replica.
@@ -499,7 +482,7 @@ func (s *Shard) plan(m *member) {
 	if s.beatAt == model.Never && m.r.IsLeader() {
 		s.beatAt = s.now.Mono.Add(s.cfg.Timing.Heartbeat)
 	}
-	at := min(m.r.Deadline(), m.wakeAt)
+	at := min(s.electionDeadline(m), m.wakeAt)
 	if m.copying != nil {
 		at = min(at, m.copying.retryAt)
 	}
@@ -516,7 +499,7 @@ func (s *Shard) plan(m *member) {
 // wake asks for a Tick at the next moment that matters.
 func (s *Shard) wake() {
 	at := min(s.beatAt, s.helloAt, s.gate.Next(), s.journal.next(s.founding != nil), s.livesAt, s.reader.scrub.at,
-		s.announceAt, s.peers.tellAt, s.journal.disk.At, s.tiering.next(), s.placement.tickAt)
+		s.announceAt, s.peers.tellAt, s.journal.disk.At, s.tiering.next(), s.placement.tickAt, s.silenceAt)
 	for len(s.alarms) > 0 && (s.alarms[0].member.gone || s.alarms[0].member.alarm != s.alarms[0].at) {
 		heap.Pop(&s.alarms) // overtaken by a later plan
 	}

@@ -28,7 +28,8 @@ func (r *Replica) check(m *pb.Message) error {
 		return nil
 	case pb.MsgHeartbeatResp:
 		return r.checkConfirmed(m)
-	case pb.MsgAppResp, pb.MsgVote, pb.MsgVoteResp, pb.MsgPreVote, pb.MsgPreVoteResp, pb.MsgTimeoutNow:
+	case pb.MsgAppResp, pb.MsgVote, pb.MsgVoteResp, pb.MsgPreVote, pb.MsgPreVoteResp, pb.MsgTimeoutNow,
+		pb.MsgForgetLeader:
 		return nil
 	}
 	return fmt.Errorf("message type %v is not allowed between nodes", m.GetType())

@@ -30,7 +30,7 @@ func (c *clock) rearm(r *Replica) {
 	c.ranOut = false
 	c.forgetAt = now.Add(r.cfg.Election)
 	c.campaignAt = c.forgetAt.Add(r.jitter())
-	c.vouchedTo = c.forgetAt.Add(r.cfg.Election)
+	c.vouchedTo = c.forgetAt.Add(r.toleratedPause())
 }
 
 // vouch takes it that a leader leads on whose node was heard at the given moment: a
@@ -137,12 +137,8 @@ func (r *Replica) Beat() {
 	if r.beats%sampleBeats == 0 {
 		r.past, r.seen = r.seen, r.applied
 	}
-	r.settled = r.log.last()
-	r.rn.WithProgress(func(_ uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if pr.State != tracker.StateReplicate || pr.Match != r.log.last() {
-			r.settled = 0
-		}
-	})
+	r.observeProgress()
+	r.activity.contactedAt = r.s.Now()
 	r.s.Touched(r.cfg.Group.ID)
 }
 
@@ -158,12 +154,6 @@ func (r *Replica) InSync(id model.ReplicaID) (ok bool) {
 		}
 	})
 	return ok
-}
-
-// Settled says of a leader that all replicas have all there is, and nobody waits for
-// their word: heartbeats have nothing to bring about but that it is not forgotten.
-func (r *Replica) Settled() bool {
-	return r.settled == r.log.last() && len(r.writes) == 0 && r.reads.idle() && !r.handing
 }
 
 // retrySnapshots reports snapshots under way as failed: a lost one would keep
@@ -203,6 +193,7 @@ func (r *Replica) PeerDown(node model.NodeID) {
 	if r.lead != raft.None && on(r.lead) {
 		// Shorten the wait; the pre-vote still decides.
 		now := r.s.Now()
+		r.clock.vouch(r, now) // the timers lag while the node's timer stands in for them
 		r.clock.forgetAt, r.clock.vouchedTo = now, now
 		r.clock.campaignAt = min(r.clock.campaignAt, now.Add(r.cfg.Heartbeat/2+r.jitter()/2))
 	}

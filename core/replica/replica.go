@@ -38,6 +38,8 @@ type Config struct {
 	InTransit func(node model.NodeID, mark *uint64) bool
 	// Grace returns how much longer than Election a node may be silent at the moment. It may be nil.
 	Grace func(node model.NodeID) time.Duration
+	// BacksOff reports whether all replicas allow long pauses between an idle group's heartbeats. It may be nil.
+	BacksOff func() bool
 }
 
 // Services is what a replica asks of its shard.
@@ -116,6 +118,7 @@ type Replica struct {
 	// be needed to elect a leader.
 	confLogged, confAt uint64
 
+	activity     activity
 	commits      commitWatch
 	abstainUntil model.Mono // no campaigns until then; see StepDown
 
@@ -152,6 +155,7 @@ func New(cfg Config, l *Loader, m group.Machine, s Services, host group.Host) (*
 	r.rn = rn
 	st := rn.BasicStatus()
 	r.role, r.term, r.lead = st.RaftState, st.GetTerm(), st.Lead
+	r.activity.since = s.Now()
 	r.clock.rearm(r)
 	if len(cfg.Group.Replicas) > 0 && cfg.Group.Replicas[0].ID == cfg.Self {
 		// The preferred leader of a young group tries early, so that a new topic
@@ -175,7 +179,11 @@ func (r *Replica) Step(m *pb.Message) {
 		return
 	}
 	r.heard[m.GetFrom()] = r.s.Now()
+	r.observeReceived(m)
 	switch m.GetType() {
+	case pb.MsgForgetLeader:
+		r.leaderSteppedDown(m)
+		return
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
 		if m.GetTerm() >= r.term {
 			r.clock.rearm(r)
@@ -388,6 +396,7 @@ func (r *Replica) SetGroup(g model.Group) {
 
 func (r *Replica) send(m *pb.Message) {
 	r.noteAsked(m)
+	r.observeSent(m)
 	if p, ok := r.peers[m.GetTo()]; ok && !r.repeats(m) {
 		r.s.SendRaft(r.cfg.Group.ID, p, m)
 	}
@@ -434,6 +443,9 @@ func (r *Replica) observe() {
 	if st.RaftState != r.role || st.GetTerm() != r.term {
 		if r.leading {
 			r.stopLeading()
+		}
+		if r.role == raft.StateLeader {
+			r.announceStepDown()
 		}
 		r.role, r.term = st.RaftState, st.GetTerm()
 		r.uncommitted, r.settled, r.confIndex, r.givenUp, r.confirmed, r.yieldUntil = 0, 0, 0, 0, 0, 0
@@ -483,6 +495,7 @@ func (r *Replica) propose() {
 	}
 	es := r.proposals
 	r.proposals = nil
+	r.activity.contactedAt = r.s.Now()
 	self := uint64(r.cfg.Self)
 	if err := r.rn.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: &self, To: &self, Entries: es}); err != nil {
 		// Dropped as a whole: leadership was just lost. A leader's proposals raft has no

@@ -11,6 +11,9 @@ import (
 
 // ClusterVersion returns the version needed to apply the message's snapshot and entries in group g.
 func (m *Message) ClusterVersion(g model.GroupID) (compat.Version, error) {
+	if m.GetType() == pb.MsgForgetLeader {
+		return compat.V4, nil
+	}
 	return clusterVersion(g, m.GetSnapshot().GetData(), m.GetEntries())
 }
 

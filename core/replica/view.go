@@ -125,6 +125,7 @@ const maxPeers = 4096
 func (r *Replica) Stop() {
 	if r.leading {
 		r.stopLeading()
+		r.announceStepDown()
 	}
 }
 

@@ -36,6 +36,17 @@ func sampleOutcome() *outcome {
 	add("end-to-end-5000", workload.Tapedeck, 50, 5000)
 	add("end-to-end-10000", workload.Tapedeck, 5, 8000)
 	add("end-to-end-20000", workload.Tapedeck, 5, 20_000)
+	for system, nodesCPU := range map[string]float64{
+		workload.KafkaAPI: 1, workload.BaselineKafkaAPI: 4, workload.KafkaDefault: 2,
+	} {
+		result := &bench.Result{Name: "fleet", Rounds: []bench.Figures{
+			{Seconds: 2, Messages: 1000, NodesCPU: nodesCPU, NodeAllocations: 300},
+		}}
+		o.add(system, result)
+	}
+	o.add(workload.KafkaAPI, &bench.Result{Name: "fleet-x10", Rounds: []bench.Figures{
+		{Seconds: 2, Messages: 1000, NodesCPU: 3},
+	}})
 	return o
 }
 
@@ -54,6 +65,7 @@ func TestPageFromSavedResults(t *testing.T) {
 	wantText(t, o.write,
 		"- filter: timeout",
 		", at commit abc1234; do not edit it.",
+		"| fleet | franz-go | node cores | 0.50 | 0.25 | 0.50 | 1000.0 | 300.00 |",
 		"| one-partition | 100 (90–110) |  | 0.00 + 0.00 | 0.50 (0.45–0.55) | 2.00 (1.10–3.00) | - | 1.00 (0.90–1.10) |",
 	)
 	wantText(t, filepath.Join(dir, "full.md"),
@@ -62,6 +74,8 @@ func TestPageFromSavedResults(t *testing.T) {
 		"| one-partition | 0.9 × physical | 1.00 (0.90–1.10) | met |",
 		"| 256-in-flight | 0.9 × physical | - | not enough data |",
 		"| eight-partitions | 1.0 × Kafka default | 0.50 (0.45–0.55) | **missed** |",
+		"| fleet | Kafka API | node cores | at most 0.5 × baseline's Kafka API | 0.25 | met |",
+		"| fleet-x10 | Kafka API | node CPU per message | at most 2 × fleet | 3.00 | **missed** |",
 		"| 25.0% (10–30) | **missed** |",
 		"| no worse than release 3 | 1 of 2 figures regressed, and 1 more were worse within the noise | **missed** |",
 		"| one-partition | messages/s | 0.88 (0.80–0.90) | **missed** |", // although the ranges overlap
@@ -93,7 +107,8 @@ func wantText(t *testing.T, file string, texts ...string) {
 
 // The manual's page must have the text and the rows that the next run would write.
 func TestManualMatchesTemplate(t *testing.T) {
-	want := []string{notes, (&outcome{}).peersTable().String()}
+	empty := &outcome{}
+	want := []string{notes, empty.everydayTable().String(), empty.peersTable().String()}
 	for _, name := range pageWorkloads {
 		want = append(want, "\n| "+name+" | ")
 		if !slices.ContainsFunc(workload.All(), func(w workload.Spec) bool { return w.Name == name }) {

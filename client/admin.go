@@ -36,7 +36,7 @@ func (c *Client) Fetch(ctx context.Context, r FetchRequest) (*FetchResult, error
 	resp, err := query(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.FetchResponse, error) {
 		return n.pubsub.Fetch(ctx, &tapedeckv1.FetchRequest{
 			Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, MaxMessages: r.MaxMessages,
-			MaxBytes: r.MaxBytes, Wait: duration(r.Wait), RawBatches: true,
+			MaxBytes: r.MaxBytes, Wait: duration(r.Wait), RawBatches: true, KafkaBatches: true,
 		})
 	})
 	if err != nil {

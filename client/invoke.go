@@ -103,7 +103,7 @@ func (c *Client) invokeGetTopic(ctx context.Context, n *node, r *call.GetTopic) 
 func (c *Client) invokePull(ctx context.Context, n *node, r *call.Pull) (call.ClientResult, error) {
 	resp, err := n.pubsub.Pull(ctx, &tapedeckv1.PullRequest{
 		Subscription: r.Subscription, Member: string(r.Member), Static: r.Static, PullSequence: r.PullSequence,
-		MaxMessages: r.MaxMessages, MaxBytes: r.MaxBytes, Wait: duration(r.Wait), RawBatches: true,
+		MaxMessages: r.MaxMessages, MaxBytes: r.MaxBytes, Wait: duration(r.Wait), RawBatches: true, KafkaBatches: true,
 		Started: timestamppb.New(time.Unix(0, int64(r.Started))), Rack: c.cfg.Rack, Ahead: r.Ahead,
 	})
 	if err != nil {

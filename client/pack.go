@@ -8,6 +8,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/internal/kafkacodec"
 )
 
 // Compression is how a producer packs its batches, once: the broker stores them
@@ -82,6 +83,8 @@ func unpack(c batch.Compression, packed []byte, rawSize int) ([]byte, error) {
 		if raw, err = decoder.DecodeAll(packed, make([]byte, 0, rawSize)); err != nil {
 			return nil, err
 		}
+	case batch.Kafka:
+		return kafkacodec.Unpack(packed, rawSize)
 	default:
 		return nil, fmt.Errorf("compression %d is unknown to this client", c)
 	}

@@ -15,7 +15,7 @@
 //	32 crc        u32  crc32c of [36,size)
 //	36 size       u32  bytes of the whole batch, stamp included
 //	40 version    u16  1
-//	42 flags      u16  bits 0-3 compression: 0 none, 1 zstd, 2 s2
+//	42 flags      u16  bits 0-3 compression: 0 none, 1 zstd, 2 s2, 3 Kafka
 //	44 count      u32  messages, at least 1
 //	48 producer   u64  0: none
 //	56 epoch      u64
@@ -56,7 +56,7 @@ const (
 	Overhead = 18
 )
 
-// Compression says how a batch's body is packed. Only clients pack.
+// Compression says how a batch's body is packed.
 type Compression uint16
 
 // Known compressions.
@@ -64,6 +64,9 @@ const (
 	None Compression = 0
 	Zstd Compression = 1
 	S2   Compression = 2
+	// Kafka is the compressed batch of a Kafka producer, from cluster version 4 on. Package internal/kafka defines
+	// the body. Only a Kafka listener stores it, and only clients that ask for it receive it.
+	Kafka Compression = 3
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -104,8 +107,8 @@ func Parse(buf []byte) (View, error) {
 // checkTable holds what the producer said of the body against itself, so that
 // whoever unpacks it knows how much to expect.
 func (v View) checkTable() error {
-	if flags := le.Uint16(v[42:]); flags > uint16(S2) {
-		return fmt.Errorf("batch has unsupported flags %#x; this build supports only compression types up to %d", flags, S2)
+	if flags := le.Uint16(v[42:]); flags > uint16(Kafka) {
+		return fmt.Errorf("batch has unsupported flags %#x; this build supports compression types up to %d", flags, Kafka)
 	}
 	raw := v.RawSize()
 	if raw > MaxRawSize {

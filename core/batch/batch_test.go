@@ -112,7 +112,7 @@ func TestTableIsHeldAgainstTheBody(t *testing.T) {
 		"body size":          func(v View) { le.PutUint32(v[76:], v.RawSize()+1) },
 		"message too small":  func(v View) { le.PutUint32(v[HeaderSize+4:], Overhead-1) },
 		"sum":                func(v View) { le.PutUint32(v[HeaderSize+4:], 1000) },
-		"unknown packing":    func(v View) { le.PutUint16(v[42:], 3) },
+		"unknown packing":    func(v View) { le.PutUint16(v[42:], 4) },
 		"unknown flag":       func(v View) { le.PutUint16(v[42:], 16) },
 		"too much to unpack": func(v View) { le.PutUint16(v[42:], 1); le.PutUint32(v[76:], MaxRawSize+1) },
 		"no message":         func(v View) { le.PutUint32(v[44:], 0) },

@@ -35,7 +35,7 @@ type Options struct {
 	Sequence    model.Sequence
 	MapVersion  uint32
 	Compression Compression
-	Pack        func(dst, raw []byte) []byte // appends the packed body; needed with Compression
+	Pack        func(dst, raw []byte) []byte // appends the packed body; needed with Compression. Kafka's gets no raw
 	Buffer      []byte                       // holds the batch if its capacity suffices
 }
 
@@ -47,8 +47,12 @@ func Encode(msgs []Message, o Options) View {
 		raw += msgs[i].Size()
 	}
 	head := HeaderSize + TableEntry*len(msgs)
-	if cap(o.Buffer) < head+raw {
-		o.Buffer = make([]byte, head+raw)
+	room := head + raw
+	if o.Compression == Kafka {
+		room = head
+	}
+	if cap(o.Buffer) < room {
+		o.Buffer = make([]byte, room)
 	}
 	v := View(o.Buffer[:head]) // every byte is overwritten
 	le.PutUint32(v, Magic)
@@ -65,14 +69,17 @@ func Encode(msgs []Message, o Options) View {
 		le.PutUint32(at, uint32(KeyHash(msgs[i].Key)>>32))
 		le.PutUint32(at[4:], uint32(msgs[i].Size()))
 	}
-	if o.Compression == None {
+	switch o.Compression {
+	case None:
 		for i := range msgs {
-			v = appendMessage(v, &msgs[i])
+			v = AppendMessage(v, &msgs[i])
 		}
-	} else {
+	case Kafka:
+		v = o.Pack(v, nil)
+	default:
 		body := make([]byte, 0, raw)
 		for i := range msgs {
-			body = appendMessage(body, &msgs[i])
+			body = AppendMessage(body, &msgs[i])
 		}
 		v = o.Pack(v, body)
 	}
@@ -82,7 +89,8 @@ func Encode(msgs []Message, o Options) View {
 	return v
 }
 
-func appendMessage(b []byte, m *Message) []byte {
+// AppendMessage appends a message as it is in an uncompressed body.
+func AppendMessage(b []byte, m *Message) []byte {
 	b = le.AppendUint64(b, uint64(m.EventTime))
 	b = le.AppendUint32(b, uint32(len(m.Key)))
 	b = append(b, m.Key...)

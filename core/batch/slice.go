@@ -11,6 +11,10 @@ import (
 // last batch, so consecutive ranges of one batch decompress it once.
 type Slicer struct {
 	Unpack Unpack // may be nil if no batch is compressed
+	// KeepKafka says that the receiver reads the compression Kafka. Otherwise such batches are converted.
+	KeepKafka bool
+	// PackS2 appends raw in the format S2, for converted batches. If it is nil, they are not compressed.
+	PackS2 func(dst, raw []byte) []byte
 
 	batch View
 	body  []byte // of batch, decompressed
@@ -45,9 +49,11 @@ const MaxWholeBytes = model.MaxRequestBytes
 
 // sendWhole reports whether the stored batch can stand in for a slice of messages [first, end). It
 // must hold no others, because the receiver may not be allowed to read them, and be no larger.
-func (v View) sendWhole(first, end int) bool {
-	return end-first == int(v.Count()) && len(v) <= v.ExpandedSize()
+func (s *Slicer) sendWhole(v View, first, end int) bool {
+	return end-first == int(v.Count()) && len(v) <= v.ExpandedSize() && !s.converts(v)
 }
+
+func (s *Slicer) converts(v View) bool { return v.Compression() == Kafka && !s.KeepKafka }
 
 // SplitShared is Split, except that each view's capacity extends to the end of the run.
 // Slicer.Run can then join adjacent views without copying. Do not append to them.
@@ -65,12 +71,12 @@ func (s *Slicer) Run(batches []View, from, to model.Offset) ([]byte, error) {
 	if len(batches) == 0 {
 		return nil, nil
 	}
-	if n, size := adjacent(batches, from, to); n == len(batches) {
+	if n, size := s.adjacent(batches, from, to); n == len(batches) {
 		return batches[0][:size:size], nil
 	}
 	total := 0
 	for _, v := range batches {
-		if first, end := v.Span(from, to); v.sendWhole(first, end) {
+		if first, end := v.Span(from, to); s.sendWhole(v, first, end) {
 			total += len(v)
 		} else {
 			total += v.sliceSize(first, end)
@@ -80,11 +86,11 @@ func (s *Slicer) Run(batches []View, from, to model.Offset) ([]byte, error) {
 	for _, v := range batches {
 		switch first, end := v.Span(from, to); {
 		case first == end:
-		case v.sendWhole(first, end):
+		case s.sendWhole(v, first, end):
 			run = append(run, v...)
 		default:
 			var err error
-			if run, err = s.appendSlice(run, v, first, end); err != nil {
+			if run, err = s.appendSlice(run, v, first, end, s.converts(v)); err != nil {
 				return nil, err
 			}
 		}
@@ -112,7 +118,7 @@ func (s *Slicer) Runs(batches []View, from, to model.Offset, yield func(from, to
 		return err
 	}
 	for i := 0; i < len(batches); {
-		n, size := adjacent(batches[i:], from, to)
+		n, size := s.adjacent(batches[i:], from, to)
 		if size >= MinSharedRun {
 			if err := errors.Join(flush(i), flush(i+n)); err != nil {
 				return err
@@ -124,10 +130,11 @@ func (s *Slicer) Runs(batches []View, from, to model.Offset, yield func(from, to
 }
 
 // adjacent counts the leading batches that can be sent whole and follow each other in memory.
-func adjacent(batches []View, from, to model.Offset) (n, size int) {
+func (s *Slicer) adjacent(batches []View, from, to model.Offset) (n, size int) {
 	rest := batches[0][:cap(batches[0])]
 	for _, v := range batches {
-		if !v.sendWhole(v.Span(from, to)) || size+len(v) > len(rest) || &rest[size] != &v[0] {
+		first, end := v.Span(from, to)
+		if !s.sendWhole(v, first, end) || size+len(v) > len(rest) || &rest[size] != &v[0] {
 			break
 		}
 		n, size = n+1, size+len(v)
@@ -145,16 +152,16 @@ func (s *Slicer) Messages(v View, from, to model.Offset) ([]Message, error) {
 	case int(v.Count()):
 		return v.Messages(s.Unpack)
 	}
-	slice, err := s.appendSlice(make([]byte, 0, v.sliceSize(first, end)), v, first, end)
+	slice, err := s.appendSlice(make([]byte, 0, v.sliceSize(first, end)), v, first, end, false)
 	if err != nil {
 		return nil, err
 	}
 	return View(slice).Messages(nil)
 }
 
-// appendSlice appends an uncompressed batch of messages [first, end). Each message
+// appendSlice appends a batch of messages [first, end), which is uncompressed unless pack is set. Each message
 // keeps its offset, append time and producer sequence.
-func (s *Slicer) appendSlice(dst []byte, v View, first, end int) ([]byte, error) {
+func (s *Slicer) appendSlice(dst []byte, v View, first, end int, pack bool) ([]byte, error) {
 	if s.batch == nil || &s.batch[0] != &v[0] {
 		s.batch, s.body, s.index, s.pos = nil, nil, 0, 0
 		body, err := v.rawBody(s.Unpack)
@@ -169,10 +176,18 @@ func (s *Slicer) appendSlice(dst []byte, v View, first, end int) ([]byte, error)
 	start := len(dst)
 	dst = append(dst, v[:HeaderSize]...)
 	dst = append(dst, v[HeaderSize+TableEntry*first:HeaderSize+TableEntry*end]...)
-	dst = append(dst, body...)
+	compression := None
+	if pack && s.PackS2 != nil {
+		if packed := s.PackS2(dst, body); len(packed)-len(dst) < len(body) {
+			dst, compression = packed, S2
+		}
+	}
+	if compression == None {
+		dst = append(dst, body...)
+	}
 	out := View(dst[start:])
 	le.PutUint32(out[36:], uint32(len(out)))
-	le.PutUint16(out[42:], uint16(None))
+	le.PutUint16(out[42:], uint16(compression))
 	le.PutUint32(out[44:], uint32(end-first))
 	if v.Producer() != 0 {
 		le.PutUint64(out[64:], uint64(v.Sequence())+uint64(first))

@@ -76,6 +76,9 @@ type (
 		Unpacked    bool // as in Pull
 
 		TopicID model.TopicID // as in PublishBatch
+		// KafkaBatches is as in Pull. With Unpacked, it is for a Kafka consumer: a batch.Kafka at or after Offset
+		// counts with its stored size and is never cut, so the first one can exceed MaxBytes.
+		KafkaBatches bool
 	}
 	// FetchResult holds whole batches; only [Offset, Next) of them was asked for. In a compacted
 	// topic, offsets can be missing before each of them.
@@ -84,6 +87,7 @@ type (
 		Offset, Next  model.Offset
 		HighWatermark model.Offset
 		LogStart      model.Offset
+		Compressed    bool // as in ReadResult
 	}
 
 	// OpenProducerCall opens a producer by name; with Fence it also fences older
@@ -120,6 +124,8 @@ type (
 		// Ahead marks a pull that was sent before the response to the previous one arrived. It is
 		// served after that pull if its response had More, and is otherwise Declined.
 		Ahead bool
+		// KafkaBatches says that the client reads batch.Kafka, so such a batch can count with its stored size.
+		KafkaBatches bool
 	}
 	// PullResult holds whole batches per range; only [From, To) is delivered.
 	PullResult struct {

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -55,6 +57,13 @@ type ReadResult struct {
 	LogStart      model.Offset
 	// Cached holds the batches instead of Run, without a copy. It is encoded as Run.
 	Cached wire.Pieces
+	// Compressed says that compaction has stored the batches in a compressed chunk.
+	Compressed bool
+}
+
+func readResultFields() tagged.Fields[any] {
+	compressed := from(func(m *ReadResult) *bool { return &m.Compressed })
+	return tagged.Of(tagged.Value(1, "the compression of a chunk", compat.V4, compressed, (*wire.Codec).Bool))
 }
 
 // Size returns the bytes of the batches.

@@ -37,7 +37,9 @@ func OfEntry(g model.GroupID, data []byte) (Version, error) {
 		v = max(v, CoordinatorCommandKind.Code(&c, 0))
 	case len(data) >= batch.HeaderSize && binary.LittleEndian.Uint32(data) == batch.Magic:
 		ofFormat, err := Batch.Since(uint32(binary.LittleEndian.Uint16(data[batchFormatAt:])))
-		if batch.View(data).StampFlags()&batch.StampTimes != 0 { // Apply indexes it
+		view := batch.View(data)
+		isIndexed := view.StampFlags()&batch.StampTimes != 0 // by Apply
+		if isIndexed || view.Compression() == batch.Kafka {
 			return max(ofFormat, V4), err
 		}
 		return ofFormat, err

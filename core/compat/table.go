@@ -61,7 +61,8 @@ var table = [...]struct {
 	GroupKind:       {"group kind", []numbers{{1, 3, V1}}},
 	Founding:        {"bootstrap record format", []numbers{{1, 1, V1}, {2, 2, V2}}},
 	SegmentFooter:   {"segment format", []numbers{{1, 1, V1}}},
-	// Clients parse stored batches, so no cluster version can make a new batch format safe.
+	// Clients parse stored batches, so no cluster version can make a new batch format safe. The compression
+	// batch.Kafka of version 4 is safe because nodes convert it for clients that do not ask for it.
 	Batch: {"batch format", []numbers{{1, 1, V1}}},
 
 	// Every cluster version has its own packet format; see package core/internal/upgrade.

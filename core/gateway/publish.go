@@ -220,6 +220,11 @@ func (g *Gateway) publishBatch(rq *request, c *call.PublishBatch) {
 		g.reply(rq, nil, model.Invalid("batch", "is not exactly one valid batch: %v", perr))
 		return
 	}
+	if v.Compression() == batch.Kafka && !c.Verified {
+		// Kafka consumers get such a body as it is, and Verify checks only the messages that it unpacks to.
+		g.reply(rq, nil, model.Invalid("batch", "has compression %d, which is only for the Kafka listener", batch.Kafka))
+		return
+	}
 	g.opened(rq, c.Topic, c.TopicID, named{"partition", c.Partition}, v.Producer(), v.Epoch(), func(t *model.Topic) {
 		if err := checkBatchSize(v, t); err != nil {
 			g.reply(rq, nil, err)
@@ -277,8 +282,10 @@ func (g *Gateway) fetch(rq *request, c *call.Fetch) {
 				g.reply(rq, nil, model.Errorf(model.DataLoss, "read partition %d at offset %d: %v", c.Partition, c.Offset, perr))
 				return
 			}
-			out := &call.FetchResult{Offset: c.Offset, Next: c.Offset, HighWatermark: r.HighWatermark, LogStart: r.LogStart}
+			out := &call.FetchResult{Offset: c.Offset, Next: c.Offset, HighWatermark: r.HighWatermark, LogStart: r.LogStart,
+				Compressed: r.Compressed}
 			budget := pull.NewBudget(req.MaxBytes, c.Unpacked, false)
+			budget.KeepsKafka = c.KafkaBatches
 			out.Next = budget.TakeMessages(views, c.Offset, model.Offset(cmp.Or(c.MaxMessages, math.MaxUint32)))
 			out.Batches = pull.Overlapping(views, c.Offset, out.Next)
 			// A replica that does not lead (any more) tells no bounds; but what it

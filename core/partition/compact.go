@@ -3,6 +3,7 @@ package partition
 import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/compaction"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
@@ -222,7 +223,9 @@ func (m *Machine) serveChunk(h host.Group, r *reader, chunk compaction.Chunk, fr
 	case r.locate != nil:
 		m.placed(h, r, joinViews(views), nil)
 	default:
-		m.give(h, r, m.sparseResult(r, views))
+		res := m.sparseResult(r, views)
+		res.Compressed = chunk.Compressed && compat.Active(h.Catalog()) >= compat.V4
+		m.give(h, r, res)
 	}
 }
 

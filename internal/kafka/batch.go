@@ -74,6 +74,13 @@ type Batch struct {
 	Oldest bool
 	// Extended says that a message has a form that nodes before cluster version 4 would not convert back.
 	Extended bool
+	// Padded says that a record has a varint that is longer than it has to be. Java's consumer may refuse it.
+	Padded bool
+	// RecordsBytes is the size of the records after decompression.
+	RecordsBytes int
+
+	encoded      []byte // the input of DecodeBatch
+	maxTimestamp int64  // of the records; the header's can be wrong
 }
 
 // Errorf returns an Error.
@@ -137,7 +144,8 @@ func DecodeBatch(data []byte, decompress Decompress) (*Batch, *Error) {
 	if len(d.rest) > 0 {
 		return nil, Errorf(InvalidRecord, "%d bytes follow the batch's last record", len(d.rest))
 	}
-	b.Extended = d.extended
+	b.Extended, b.Padded = d.extended, d.padded
+	b.RecordsBytes, b.encoded, b.maxTimestamp = len(body), data, d.maxTimestamp
 	return b, nil
 }
 
@@ -174,69 +182,26 @@ func decodeHeader(data []byte) (*Batch, *Error) {
 }
 
 // Publish returns the call that stores the batch. It does not set Start: a producer's later batch
-// could then overtake a first one that was refused.
+// could then overtake a first one that was refused. The compression batch.Kafka is for a compressed batch from
+// DecodeBatch, and needs no pack.
 func (b *Batch) Publish(topic string, partition model.Partition, c batch.Compression, pack func(dst, raw []byte) []byte,
 ) *call.PublishBatch {
-	v := batch.Encode(b.Messages,
-		batch.Options{Producer: b.Producer, Epoch: b.Epoch, Sequence: b.Sequence, Compression: c, Pack: pack})
+	o := batch.Options{Producer: b.Producer, Epoch: b.Epoch, Sequence: b.Sequence, Compression: c, Pack: pack}
+	if c == batch.Kafka {
+		o.Buffer = make([]byte, batch.HeaderSize+batch.TableEntry*len(b.Messages)+bodyPrefixBytes+len(b.encoded))
+		o.Pack = func(dst, _ []byte) []byte { return b.appendBody(dst) }
+	}
+	v := batch.Encode(b.Messages, o)
 	if cap(v) > 2*len(v) { // the log would keep the room for the uncompressed records
 		v = v.Clone()
 	}
 	publish := &call.PublishBatch{Topic: topic, Partition: partition, Batch: v, Verified: true,
 		Times: batch.TimesOf(b.Messages), Start: b.Oldest}
+	if c == batch.Kafka {
+		publish.Needs = compat.Feature{Name: "storing a Kafka batch as it is", Since: compat.V4}
+	}
 	if b.Extended {
 		publish.Needs = compat.Feature{Name: "a record with more than 32 KiB of key or encoded headers", Since: compat.V4}
 	}
 	return publish
-}
-
-// Append appends b, which needs at least one message, as an uncompressed Kafka batch. Messages
-// without an event time get appendTime.
-func (b *Batch) Append(dst []byte, appendTime model.Wall) []byte {
-	start := len(dst)
-	dst = append(dst, make([]byte, headerBytes)...)
-	var r record
-	var baseTimestamp, maxTimestamp int64
-	for i := range b.Messages {
-		r.fromMessage(&b.Messages[i], appendTime)
-		if i == 0 {
-			baseTimestamp, maxTimestamp = r.timestamp, r.timestamp
-		}
-		maxTimestamp = max(maxTimestamp, r.timestamp)
-		dst = r.append(dst, i, baseTimestamp)
-	}
-	producer, epoch, sequence := int64(-1), int16(-1), int32(-1)
-	if b.Producer != 0 {
-		producer, epoch, sequence = int64(b.Producer), int16(b.Epoch-1), int32(b.Sequence%sequenceSpan)
-	}
-	h := dst[start:]
-	be.PutUint64(h[atBaseOffset:], uint64(b.BaseOffset))
-	be.PutUint32(h[atLength:], uint32(len(h)-atLeaderEpoch))
-	be.PutUint32(h[atLeaderEpoch:], 1<<32-1) // -1: consumers never see entries that raft truncates
-	h[atMagic] = magic
-	be.PutUint32(h[atLastDelta:], uint32(len(b.Messages)-1))
-	be.PutUint64(h[atBaseTimestamp:], uint64(baseTimestamp))
-	be.PutUint64(h[atMaxTimestamp:], uint64(maxTimestamp))
-	be.PutUint64(h[atProducer:], uint64(producer))
-	be.PutUint16(h[atEpoch:], uint16(epoch))
-	be.PutUint32(h[atSequence:], uint32(sequence))
-	be.PutUint32(h[atCount:], uint32(len(b.Messages)))
-	be.PutUint32(h[atCRC:], crc32.Checksum(h[atAttributes:], castagnoli))
-	return dst
-}
-
-// AppendStored appends the messages [from, to) of stored batches as Kafka batches.
-func AppendStored(dst []byte, stored []batch.View, from, to model.Offset, unpack batch.Unpack) ([]byte, error) {
-	slicer := batch.Slicer{Unpack: unpack}
-	for _, v := range stored {
-		messages, err := slicer.Messages(v, from, to)
-		if err != nil {
-			return nil, fmt.Errorf("decode the batch at offset %d: %w", v.Base(), err)
-		}
-		if len(messages) > 0 {
-			b := Batch{BaseOffset: max(from, v.Base()), Messages: messages}
-			dst = b.Append(dst, v.AppendTime())
-		}
-	}
-	return dst, nil
 }

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafkatest"
@@ -32,7 +33,7 @@ func roundTrip(t rapid.TB, data []byte, b *Batch) {
 		t.Fatal(err)
 	}
 	stored.Stamp(0, 12345)
-	fetched, err := AppendStored(nil, []batch.View{stored}, 0, stored.Next(), nil)
+	fetched, err := new(Encoder).Append(nil, &call.FetchResult{Batches: []batch.View{stored}, Next: stored.Next()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +122,7 @@ func FuzzExtras(f *testing.F) {
 		b := Batch{Messages: []batch.Message{{Key: []byte("k"), Payload: []byte("v"),
 			Attributes: []batch.Attribute{{Name: "a", Value: "1"}, {Name: ExtrasAttribute, Value: extras},
 				{Name: partPrefix + "1", Value: extras}}}}}
-		records, err := kafkatest.Records(b.Append(nil, 0))
+		records, err := kafkatest.Records(b.Encode(nil))
 		kept := func(h kmsg.Header) bool { return h.Key == "a" && string(h.Value) == "1" }
 		if err != nil || string(records[0].Key)+string(records[0].Value) != "kv" ||
 			!slices.ContainsFunc(records[0].Headers, kept) {

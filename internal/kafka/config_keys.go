@@ -40,7 +40,7 @@ const (
 	maxLong = "9223372036854775807"
 
 	noEffect         = "Has no effect in Tapedeck, "
-	compressionDoc   = noEffect + "which stores batches as zstd or s2 and serves them uncompressed."
+	compressionDoc   = noEffect + "which keeps the producer's compression."
 	flushDoc         = noEffect + "which calls fsync before every acknowledgment."
 	segmentDoc       = noEffect + "which closes a segment at 64 MiB or after an hour."
 	fileDoc          = noEffect + "which has its own file layout."

@@ -47,7 +47,7 @@ func EpochEnd(epoch int32, id model.TopicID, start, end model.Offset) (known int
 	return epoch, int64(start)
 }
 
-// SetLeaderEpoch stamps the batches that AppendStored has encoded. Their checksums do not cover the field.
+// SetLeaderEpoch stamps the batches that an Encoder has encoded. Their checksums do not cover the field.
 func SetLeaderEpoch(batches []byte, epoch int32) {
 	for len(batches) > 0 {
 		be.PutUint32(batches[atLeaderEpoch:], uint32(epoch))

@@ -42,7 +42,11 @@ type recordDecoder struct {
 	baseTimestamp int64
 	headerCount   int // of all records so far
 	malformed     bool
-	extended      bool // see Batch.Extended
+	extended      bool  // see Batch.Extended
+	padded        bool  // a varint is longer than it has to be
+	maxTimestamp  int64 // of the records so far
+	offsetDelta   int64 // of the last record
+	allowsGaps    bool  // in the offsets, which only consumers see
 }
 
 func (d *recordDecoder) varint() int64 {
@@ -50,6 +54,9 @@ func (d *recordDecoder) varint() int64 {
 	if n <= 0 {
 		d.malformed = true
 		return 0
+	}
+	if n > 1 && d.rest[n-1] == 0 {
+		d.padded = true
 	}
 	d.rest = d.rest[n:]
 	return v
@@ -85,8 +92,13 @@ func (d *recordDecoder) next(index int, m *batch.Message) *Error {
 	for i := int64(0); i < count && !d.malformed; i++ {
 		d.header()
 	}
-	if d.malformed || count < 0 || offsetDelta != int64(index) || end != int64(len(d.rest)) {
+	inOrder := offsetDelta == int64(index) || (d.allowsGaps && offsetDelta > d.offsetDelta)
+	if d.malformed || count < 0 || !inOrder || end != int64(len(d.rest)) {
 		return Errorf(InvalidRecord, "the encoding is invalid")
+	}
+	d.offsetDelta = offsetDelta
+	if index == 0 || r.timestamp > d.maxTimestamp {
+		d.maxTimestamp = r.timestamp
 	}
 	r.encodedHeaders, r.headerCount = headers[:len(headers)-len(d.rest)], int(count)
 	d.headerCount += r.headerCount
@@ -99,12 +111,12 @@ func (d *recordDecoder) next(index int, m *batch.Message) *Error {
 	return nil
 }
 
-func (r *record) append(dst []byte, index int, baseTimestamp int64) []byte {
+func (r *record) append(dst []byte, offsetDelta, baseTimestamp int64) []byte {
 	delta := r.timestamp - baseTimestamp
-	length := 1 + varintSize(delta) + varintSize(int64(index)) + fieldSize(len(r.key)) + fieldSize(len(r.value)) +
+	length := 1 + varintSize(delta) + varintSize(offsetDelta) + fieldSize(len(r.key)) + fieldSize(len(r.value)) +
 		varintSize(int64(r.headerCount)) + len(r.encodedHeaders)
 	dst = append(binary.AppendVarint(dst, int64(length)), 0)
-	dst = binary.AppendVarint(binary.AppendVarint(dst, delta), int64(index))
+	dst = binary.AppendVarint(binary.AppendVarint(dst, delta), offsetDelta)
 	dst = appendField(appendField(dst, r.key, r.key == nil), r.value, r.value == nil)
 	dst = binary.AppendVarint(dst, int64(r.headerCount))
 	return append(dst, r.encodedHeaders...)

@@ -10,7 +10,7 @@ import (
 func TestRewinds(t *testing.T) {
 	at := func(producer model.ProducerID, epoch model.Epoch, sequence model.Sequence) Position {
 		b := Batch{Producer: producer, Epoch: epoch, Sequence: sequence, Messages: []batch.Message{{}}}
-		return PositionOf(b.Append(nil, 1))
+		return PositionOf(b.Encode(nil))
 	}
 	const last = sequenceSpan - 1
 	for name, c := range map[string]struct {

@@ -126,7 +126,7 @@ type Record struct {
 	Headers           []kmsg.Header
 }
 
-// Records decodes uncompressed batches.
+// Records decodes batches.
 func Records(data []byte) (records []Record, err error) {
 	for len(data) > 0 {
 		var b kmsg.RecordBatch
@@ -137,6 +137,9 @@ func Records(data []byte) (records []Record, err error) {
 			return nil, fmt.Errorf("the batch at offset %d has a wrong checksum", b.FirstOffset)
 		}
 		data = data[12+b.Length:]
+		if b.Records, err = decompress(&b); err != nil {
+			return nil, err
+		}
 		for range b.NumRecords {
 			var r kmsg.Record
 			length, n := binary.Varint(b.Records)

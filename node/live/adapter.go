@@ -120,7 +120,7 @@ func (b Backend) ReadLimitFor(ctx context.Context, maxBytes uint32) uint32 {
 
 // Decode calls build, which decodes the batches of ranges, once the node has memory for the result.
 func (b Backend) Decode(ctx context.Context, ranges []call.PulledRange, build func() *model.Error) *model.Error {
-	_, err := admission.WithSlot(ctx, b.dispatcher.Control, false, ranges,
+	_, err := admission.WithSlot(ctx, b.dispatcher.Control, admission.Decoded, ranges,
 		func() (*struct{}, *model.Error) { return nil, build() })
 	return err
 }

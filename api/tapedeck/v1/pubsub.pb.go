@@ -534,7 +534,9 @@ type FetchRequest struct {
 	// Return encoded batches in ranges instead of decoded messages.
 	RawBatches bool `protobuf:"varint,7,opt,name=raw_batches,json=rawBatches,proto3" json:"raw_batches,omitempty"`
 	// As in PublishRequest.
-	NoForward     bool `protobuf:"varint,8,opt,name=no_forward,json=noForward,proto3" json:"no_forward,omitempty"`
+	NoForward bool `protobuf:"varint,8,opt,name=no_forward,json=noForward,proto3" json:"no_forward,omitempty"`
+	// As in PullRequest.
+	KafkaBatches  bool `protobuf:"varint,9,opt,name=kafka_batches,json=kafkaBatches,proto3" json:"kafka_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -621,6 +623,13 @@ func (x *FetchRequest) GetRawBatches() bool {
 func (x *FetchRequest) GetNoForward() bool {
 	if x != nil {
 		return x.NoForward
+	}
+	return false
+}
+
+func (x *FetchRequest) GetKafkaBatches() bool {
+	if x != nil {
+		return x.KafkaBatches
 	}
 	return false
 }
@@ -923,7 +932,10 @@ type PullRequest struct {
 	// Set on a pull that is sent before the response to the previous sequence has arrived, which
 	// a node allows after a response with more. It is served after that pull, or declined. Process
 	// responses in sequence order. If one is lost, discard the later ones and restart at 1.
-	Ahead         bool `protobuf:"varint,11,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	Ahead bool `protobuf:"varint,11,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	// With raw_batches, the client also reads batches with compression 3, which hold a Kafka
+	// producer's batch. Otherwise the node converts them.
+	KafkaBatches  bool `protobuf:"varint,12,opt,name=kafka_batches,json=kafkaBatches,proto3" json:"kafka_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1031,6 +1043,13 @@ func (x *PullRequest) GetRack() string {
 func (x *PullRequest) GetAhead() bool {
 	if x != nil {
 		return x.Ahead
+	}
+	return false
+}
+
+func (x *PullRequest) GetKafkaBatches() bool {
+	if x != nil {
+		return x.KafkaBatches
 	}
 	return false
 }
@@ -1351,7 +1370,9 @@ type StreamPullRequest struct {
 	// As in PullRequest.
 	Started *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=started,proto3" json:"started,omitempty"`
 	// As in PullRequest.
-	Rack          string `protobuf:"bytes,10,opt,name=rack,proto3" json:"rack,omitempty"`
+	Rack string `protobuf:"bytes,10,opt,name=rack,proto3" json:"rack,omitempty"`
+	// As in PullRequest.
+	KafkaBatches  bool `protobuf:"varint,11,opt,name=kafka_batches,json=kafkaBatches,proto3" json:"kafka_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1454,6 +1475,13 @@ func (x *StreamPullRequest) GetRack() string {
 		return x.Rack
 	}
 	return ""
+}
+
+func (x *StreamPullRequest) GetKafkaBatches() bool {
+	if x != nil {
+		return x.KafkaBatches
+	}
+	return false
 }
 
 type AckRequest struct {
@@ -2645,7 +2673,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\x04base\x18\x01 \x01(\x04R\x04base\x12;\n" +
 	"\vappend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"appendTime\x12\x1c\n" +
-	"\tduplicate\x18\x03 \x01(\bR\tduplicate\"\x89\x02\n" +
+	"\tduplicate\x18\x03 \x01(\bR\tduplicate\"\xae\x02\n" +
 	"\fFetchRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x16\n" +
@@ -2656,7 +2684,8 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\vraw_batches\x18\a \x01(\bR\n" +
 	"rawBatches\x12\x1d\n" +
 	"\n" +
-	"no_forward\x18\b \x01(\bR\tnoForward\"\xde\x01\n" +
+	"no_forward\x18\b \x01(\bR\tnoForward\x12#\n" +
+	"\rkafka_batches\x18\t \x01(\bR\fkafkaBatches\"\xde\x01\n" +
 	"\rFetchResponse\x127\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1b.tapedeck.v1.FetchedMessageR\bmessages\x12\x1f\n" +
 	"\vnext_offset\x18\x02 \x01(\x04R\n" +
@@ -2689,7 +2718,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\x02to\x18\x03 \x01(\x04R\x02to\x12\x10\n" +
 	"\x03run\x18\x04 \x01(\fR\x03run\x12\x18\n" +
 	"\aattempt\x18\x05 \x01(\rR\aattempt\x12\x1a\n" +
-	"\bdelivery\x18\x06 \x01(\x04R\bdelivery\"\xf6\x02\n" +
+	"\bdelivery\x18\x06 \x01(\x04R\bdelivery\"\x9b\x03\n" +
 	"\vPullRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x16\n" +
@@ -2703,7 +2732,8 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\astarted\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x12\x12\n" +
 	"\x04rack\x18\n" +
 	" \x01(\tR\x04rack\x12\x14\n" +
-	"\x05ahead\x18\v \x01(\bR\x05ahead\"\x98\x03\n" +
+	"\x05ahead\x18\v \x01(\bR\x05ahead\x12#\n" +
+	"\rkafka_batches\x18\f \x01(\bR\fkafkaBatches\"\x98\x03\n" +
 	"\fPullResponse\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x1e\n" +
 	"\n" +
@@ -2743,7 +2773,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\fSkippedRange\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x0e\n" +
-	"\x02to\x18\x03 \x01(\x04R\x02to\"\xdb\x02\n" +
+	"\x02to\x18\x03 \x01(\x04R\x02to\"\x80\x03\n" +
 	"\x11StreamPullRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x16\n" +
@@ -2756,7 +2786,8 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\rpull_sequence\x18\b \x01(\x04R\fpullSequence\x124\n" +
 	"\astarted\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x12\x12\n" +
 	"\x04rack\x18\n" +
-	" \x01(\tR\x04rack\"\xc6\x01\n" +
+	" \x01(\tR\x04rack\x12#\n" +
+	"\rkafka_batches\x18\v \x01(\bR\fkafkaBatches\"\xc6\x01\n" +
 	"\n" +
 	"AckRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x16\n" +

@@ -16,12 +16,17 @@ const (
 // Budget holds a response to max_bytes. Messages count with their uncompressed
 // size, except in a compressed batch that goes out whole and expands to at most 8 MiB. In ordered mode,
 // acks or nacks during a pull of raw batches, or before its repetition, can make the response larger.
+// A Kafka consumer gets whole batches of a Kafka producer; see call.Fetch.KafkaBatches.
 // A pull can also return as little as half of max_bytes although more is available.
 type Budget struct {
+	// KeepsKafka says that a whole batch.Kafka goes out as stored. Otherwise it counts as uncompressed.
+	KeepsKafka bool
+
 	limit, used int
 	// Framing that counts in addition to the messages.
 	perRange, perBatch, perMessage int
 	keepsBatches                   bool // a batch that is taken whole goes out as stored
+	decoded                        bool
 
 	decompressed int
 	lastBatch    *byte // the last batch counted in decompressed
@@ -31,7 +36,7 @@ type Budget struct {
 // NewBudget returns the budget of a response of decoded messages or of raw batches.
 // If scattered is true, each message may end up in a range of its own.
 func NewBudget(maxBytes uint32, decoded, scattered bool) Budget {
-	b := Budget{limit: int(maxBytes)}
+	b := Budget{limit: int(maxBytes), decoded: decoded}
 	switch {
 	case decoded:
 	case scattered:
@@ -60,9 +65,17 @@ func (b *Budget) Take(views []batch.View, from, to model.Offset) model.Offset {
 			break
 		}
 		framing += b.perBatch
-		if whole := framing + b.bodyBytes(v) + end*b.perMessage; end-first == int(v.Count()) && b.used+whole <= b.limit {
-			b.used, at, framing = b.used+whole, v.Next(), 0
+		isWhole := end-first == int(v.Count())
+		// The rest of a batch that is cut would have to be converted too.
+		indivisible := isWhole && b.forKafkaConsumer(v)
+		wholeBytes := framing + b.bodyBytes(v) + end*b.perMessage
+		if (isWhole && b.used+wholeBytes <= b.limit) || (indivisible && b.used == 0) {
+			b.used, at, framing = b.used+wholeBytes, v.Next(), 0
 			continue
+		}
+		if indivisible {
+			b.closed = true
+			break
 		}
 		if b.keepsBatches && len(v) >= batch.MinSharedRun && b.used > b.limit-b.limit/8 && b.used+len(v) > b.limit {
 			b.closed = true // a cut batch is copied, and read again by the next pull
@@ -101,8 +114,17 @@ func (b *Budget) TakeMessages(views []batch.View, from, count model.Offset) mode
 	return from
 }
 
+// forKafkaConsumer reports whether the batch goes out as a Kafka batch; see call.Fetch.KafkaBatches.
+func (b *Budget) forKafkaConsumer(v batch.View) bool {
+	return b.decoded && b.KeepsKafka && v.Compression() == batch.Kafka
+}
+
 func (b *Budget) bodyBytes(v batch.View) int {
-	if b.keepsBatches && v.ExpandedSize() <= batch.MaxWholeBytes {
+	if b.forKafkaConsumer(v) {
+		return len(v.Body())
+	}
+	isConverted := v.Compression() == batch.Kafka && !b.KeepsKafka
+	if b.keepsBatches && !isConverted && v.ExpandedSize() <= batch.MaxWholeBytes {
 		return min(len(v.Body()), int(v.RawSize()))
 	}
 	return int(v.RawSize())

@@ -54,6 +54,7 @@ func (r *round) startReading(wanted uint32) {
 	// The coordinator may split ranges around messages leased to others, and at each redelivered
 	// message. An ordered grant announces redeliveries by setting Room.
 	r.budget = NewBudget(r.req.MaxBytes, r.req.Unpacked, r.shared() || r.granted.Room > 0)
+	r.budget.KeepsKafka = r.req.KafkaBatches && !r.req.Unpacked
 	r.plan = plan{limit: amount{uint64(wanted), uint64(r.req.MaxBytes)}, readBytes: uint64(r.ReadBytes),
 		filtered: r.sub.Settings.Filter != "" && !r.granted.Replay}
 	if r.wanted, r.room = wanted, wanted; r.competes() {

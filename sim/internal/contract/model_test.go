@@ -54,6 +54,8 @@ var notDrawn = map[string]string{
 	"CreateTopic.Known": "the gateway", "ChangePolicy.Change.Known": "the gateway", "WithOptions.Token": "the gateway",
 	"Schedule.Messages[].ID":                      "only a listing sets it",
 	"PublishBatch.Needs":                          "the tests of the Kafka listener",
+	"Fetch.KafkaBatches":                          "the Kafka workload",
+	"Pull.KafkaBatches":                           "the consumers of the client library",
 	"PublishBatch.Times":                          "the Kafka workload",
 	"PublishBatch.TopicID":                        "the tests of the Kafka listener",
 	"Fetch.TopicID":                               "the tests of the Kafka listener",

@@ -55,16 +55,17 @@ func (r *Runner) startConsumer(ref string, number, life int) {
 	s := session.NewConsumer(cfg)
 	c := &consumer{driver: driver{Client: cl, machine: s}, session: s, ref: ref, number: number, life: life,
 		work: r.work(ref), desks: map[model.Partition]*desk{}}
-	c.after, c.says, c.got, c.heard = c.take, c.judgeAck, c.brought, c.judgePull
+	c.after, c.got, c.heard = c.take, c.brought, c.judgePull
 	c.direct = r.direct()
 	c.splitsRanges = (number+life)%2 == 1
-	if racks := r.World.Opts.Operator.Placement.Racks; racks > 0 {
-		c.says = func(q call.Client) {
-			if pull, ok := q.(*call.Pull); ok {
+	c.says = func(q call.Client) {
+		if pull, ok := q.(*call.Pull); ok {
+			pull.KafkaBatches = number%2 == 0 // released clients do not ask for them
+			if racks := r.World.Opts.Operator.Placement.Racks; racks > 0 {
 				pull.Rack = fmt.Sprint("r", (number+life)%racks+1)
 			}
-			c.judgeAck(q)
 		}
+		c.judgeAck(q)
 	}
 	r.consumers = append(r.consumers, c)
 	c.pump()

@@ -2,7 +2,6 @@ package workload
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"slices"
 	"time"
@@ -26,6 +25,8 @@ const (
 	kafkaFreshEnd = "a Kafka consumer sees the end of the log"
 
 	probeKafkaAcknowledged = "kafka batch acknowledged"
+	probeKafkaCopied       = "kafka batch fetched as it was produced"
+	probeKafkaCompacted    = "kafka fetch from a compressed chunk"
 )
 
 // kafkaLoad is Kafka clients on the first topic. They make the listener's calls, and see only
@@ -71,7 +72,7 @@ func (r *Runner) startKafka(every time.Duration) {
 
 // single encodes one record, for comparisons.
 func single(m batch.Message) []byte {
-	return (&kafka.Batch{Messages: []batch.Message{m}}).Append(nil, 0)
+	return (&kafka.Batch{Messages: []batch.Message{m}}).Encode(nil)
 }
 
 // kafkaProducer writes to one partition, and reacts to error codes as librdkafka does. After a failure, it waits
@@ -95,6 +96,7 @@ type kafkaBatch struct {
 	kafka.Batch
 	number   int
 	inFlight bool
+	converts bool // it was refused as batch.Kafka
 }
 
 func (k *kafkaLoad) startProducer(name string, idempotent bool, every time.Duration) {
@@ -187,8 +189,9 @@ func (p *kafkaProducer) enqueue(messages []batch.Message) {
 }
 
 func (p *kafkaProducer) send(b *kafkaBatch) {
-	encoded := b.Append(nil, 0)
-	decoded, invalid := kafka.DecodeBatch(encoded, nil)
+	b.Compression = random.Pick(p.rand, kafka.Uncompressed, kafka.LZ4, kafka.Zstd)
+	encoded := b.Encode(world.Compress)
+	decoded, invalid := kafka.DecodeBatch(encoded, world.DecompressKafka)
 	if invalid != nil {
 		p.run.World.Violate(kafkaReads, "a valid batch was refused: %v", invalid)
 		return
@@ -197,7 +200,15 @@ func (p *kafkaProducer) send(b *kafkaBatch) {
 	decoded.Oldest = position.Rewinds(p.lastSent)
 	p.lastSent = position
 	b.inFlight = true
-	q := decoded.Publish(p.load.topic, p.partition, batch.None, nil)
+	stored := batch.None
+	if decoded.Compression != kafka.Uncompressed {
+		// Unlike the listener, this does not know the cluster version. It relies on the gateway's refusal.
+		stored = batch.Kafka
+		if b.converts {
+			stored = batch.S2
+		}
+	}
+	q := decoded.Publish(p.load.topic, p.partition, stored, world.Compress)
 	p.Ask(q, random.Pick(p.rand, 300*time.Millisecond, 2*time.Second), func(result call.ClientResult, err *model.Error) {
 		i := slices.Index(p.queue, b)
 		if b.inFlight = false; i < 0 {
@@ -217,6 +228,8 @@ func (p *kafkaProducer) send(b *kafkaBatch) {
 			p.queue = slices.Delete(p.queue, i, i+1)
 		case code == kafka.OutOfOrderSequenceNumber:
 			p.outOfOrder = true
+		case err.Code == model.InvalidArgument && stored == batch.Kafka:
+			b.converts = true
 		}
 	})
 }
@@ -235,6 +248,10 @@ func (k *kafkaLoad) startConsumer() {
 func (c *kafkaConsumer) poll() {
 	if c.run.resting() {
 		return
+	}
+	if replays := c.rand.IntN(20) == 0; replays { // it can start inside a batch, or in compacted messages
+		p := c.rand.IntN(len(c.next))
+		c.next[p] = model.Offset(c.rand.IntN(int(c.next[p]) + 1))
 	}
 	q, acked := &call.LocatePartitions{Poll: true, Wait: 500 * time.Millisecond}, slices.Clone(c.load.acked)
 	for p, offset := range c.next {
@@ -275,7 +292,7 @@ func (c *kafkaConsumer) fetch(ready []int) {
 	}
 	p := ready[0]
 	q := &call.Fetch{Topic: c.load.topic, Partition: model.Partition(p), Offset: c.next[p], Unpacked: true,
-		MaxBytes: random.Pick[uint32](c.rand, 200, 1<<20)}
+		MaxBytes: random.Pick[uint32](c.rand, 200, 1<<20), KafkaBatches: true}
 	c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
 		if err != nil {
 			c.failed(p, err)
@@ -287,28 +304,42 @@ func (c *kafkaConsumer) fetch(ready []int) {
 }
 
 func (c *kafkaConsumer) consume(p int, read *call.FetchResult) (problem string) {
-	data, err := kafka.AppendStored(nil, read.Batches, read.Offset, read.Next, world.Decompress)
+	encoder := kafka.Encoder{Unpack: world.Decompress, Gzip: world.Compress, Zstd: c.rand.IntN(4) > 0}
+	data, err := encoder.Append(nil, read)
 	if err != nil {
 		return err.Error()
 	}
-	for len(data) > 0 {
-		size := 12 + binary.BigEndian.Uint32(data[8:]) // base offset, length and the rest
-		b, invalid := kafka.DecodeBatch(data[:size], nil)
-		data = data[size:]
-		if invalid == nil && c.run.compaction != nil { // the history's checks decide whether the gap is right
-			c.next[p] = max(c.next[p], b.BaseOffset)
-		}
-		if invalid != nil || b.BaseOffset != c.next[p] {
-			return fmt.Sprintf("got %+v, %v", b, invalid)
-		}
-		for _, m := range b.Messages {
-			if sent, ok := c.load.sent[xxhash.Sum64(m.Payload)]; ok && !bytes.Equal(single(m), sent) {
-				return fmt.Sprintf("the record has changed to %+v", m)
-			}
-			c.next[p]++
+	if len(read.Batches) > 0 && encoder.Copies(read.Batches[0], read.Offset, read.Next) {
+		c.run.probe(probeKafkaCopied)
+	}
+	if read.Compressed {
+		c.run.probe(probeKafkaCompacted)
+	}
+	var stored []model.Offset
+	for _, v := range read.Batches {
+		for offset := v.Base(); offset < v.Next(); offset++ {
+			stored = append(stored, offset)
 		}
 	}
-	return ""
+	var consumed []model.Offset
+	invalid := kafka.Consume(data, world.DecompressKafka, func(offset model.Offset, m *batch.Message) {
+		isGap := offset > c.next[p] && c.run.compaction != nil // the history's checks decide whether it is right
+		if offset != c.next[p] && !isGap {
+			problem = fmt.Sprintf("got offset %d after %d", offset, c.next[p])
+		}
+		if sent, ok := c.load.sent[xxhash.Sum64(m.Payload)]; ok && !bytes.Equal(single(*m), sent) {
+			problem = fmt.Sprintf("the record has changed to %+v", *m)
+		}
+		c.next[p] = offset + 1
+		consumed = append(consumed, offset)
+	})
+	switch {
+	case invalid != nil:
+		return invalid.Message
+	case !slices.Equal(consumed, stored):
+		return fmt.Sprintf("got the offsets %v of %v", consumed, stored)
+	}
+	return problem
 }
 
 // startDeleter deletes records of partition 0 that were acknowledged.

@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
 // Invariants about what requests expand to.
@@ -38,7 +39,10 @@ func Compress(dst, raw []byte) []byte {
 }
 
 // Decompress implements batch.Unpack.
-func Decompress(_ batch.Compression, packed []byte, rawSize int) ([]byte, error) {
+func Decompress(c batch.Compression, packed []byte, rawSize int) ([]byte, error) {
+	if c == batch.Kafka {
+		return kafka.Unpack(packed, rawSize, DecompressKafka)
+	}
 	raw := make([]byte, 0, rawSize)
 	for i := 0; i < len(packed); i++ {
 		b, n := packed[i], byte(1)
@@ -51,6 +55,15 @@ func Decompress(_ batch.Compression, packed []byte, rawSize int) ([]byte, error)
 		for range n {
 			raw = append(raw, b)
 		}
+	}
+	return raw, nil
+}
+
+// DecompressKafka implements kafka.Decompress. Compress stands in for each of Kafka's codecs too.
+func DecompressKafka(_ kafka.Compression, compressed []byte) ([]byte, *kafka.Error) {
+	raw, err := Decompress(batch.S2, compressed, 0)
+	if err != nil {
+		return nil, kafka.Errorf(kafka.InvalidRecord, "%v", err)
 	}
 	return raw, nil
 }
@@ -98,14 +111,24 @@ func (v *Invariants) byteLimit(c call.Client) uint32 {
 }
 
 // checkResponseSize checks that the messages of a response, compressed or not, fit into
-// max_bytes, unless there is only one.
+// max_bytes, unless there is only one, or only one batch that a Kafka consumer gets as it was produced.
 func (v *Invariants) checkResponseSize(c call.Client, result call.ClientResult) {
+	keepsKafka, isKafkaConsumer := readsKafkaBatches(c)
 	var last *byte
 	size, count, left := 0, 0, 0 // a batch counts with its stored size at most
 	for _, r := range rangesOf(result) {
 		for _, b := range r.Batches {
 			if last != &b[0] {
 				last, left = &b[0], len(b)
+			}
+			isWhole := r.From <= b.Base() && b.Next() <= r.To
+			switch {
+			case b.Compression() != batch.Kafka:
+			case isKafkaConsumer && isWhole:
+				size, count = size+len(b.Body()), count+1
+				continue
+			case !keepsKafka:
+				left = b.ExpandedSize()
 			}
 			for i, end := b.Span(r.From, r.To); i < end; i++ {
 				_, n := b.Entry(i)
@@ -117,6 +140,19 @@ func (v *Invariants) checkResponseSize(c call.Client, result call.ClientResult) 
 	if count > 1 && size > int(v.byteLimit(c)) {
 		v.w.Violate(invariantResponseSize, "%d messages of %d bytes answer a request for %d", count, size, v.byteLimit(c))
 	}
+}
+
+// readsKafkaBatches reports whether a request asks for batch.Kafka, and whether it is a Kafka consumer's.
+func readsKafkaBatches(c call.Client) (asks, isKafkaConsumer bool) {
+	switch c := c.(type) {
+	case *call.Authenticated:
+		return readsKafkaBatches(c.Call)
+	case *call.Fetch:
+		return c.KafkaBatches, c.KafkaBatches && c.Unpacked
+	case *call.Pull:
+		return c.KafkaBatches, false
+	}
+	return false, false
 }
 
 func rangesOf(result call.ClientResult) []call.PulledRange {

@@ -13,6 +13,7 @@ var ownProbes = []string{
 	"leader elected", "retry deduplicated", "publish timed out", "rival fenced", "seek",
 	"seek to a snapshot", "state replayed", "visitor finds its subscription expired", "latecomer",
 	"push probes a failing endpoint", "push resumes", "kafka batch acknowledged",
+	"kafka batch fetched as it was produced", "kafka fetch from a compressed chunk",
 	"group member fenced", "group member evicted", "group member revokes cooperatively", "group offsets reset",
 	"final log has gaps from compaction", "scheduled message released", "scheduled message canceled",
 	"dead letter redriven", "consumer leaves during faults", "invalid request refused",

@@ -128,7 +128,7 @@ func (r *request) reply(result call.ClientResult, err *model.Error, delay *Delay
 	r.w.checkDeclared(r.call, result, err)
 	r.w.checkLag(result)
 	r.w.Objects.checkResponse(r.call, result, err)
-	result = copyResult(result)
+	result = copyResult(r.call, result)
 	r.w.checkSentBytes(result)
 	finish := func() { r.finish(result, err) }
 	if delay != nil {
@@ -191,8 +191,9 @@ func copyCall(c call.Client) call.Client {
 }
 
 // copyResult copies the bytes that belong to the node, as the wire would.
-func copyResult(result call.ClientResult) call.ClientResult {
-	slicer := batch.Slicer{Unpack: Decompress}
+func copyResult(c call.Client, result call.ClientResult) call.ClientResult {
+	slicer := batch.Slicer{Unpack: Decompress, PackS2: Compress}
+	slicer.KeepKafka, _ = readsKafkaBatches(c)
 	switch r := result.(type) {
 	case *call.FetchResult:
 		d := *r

@@ -79,7 +79,7 @@ func TestResponsesCountWhileTheyWaitToBeBuilt(t *testing.T) {
 	build := func() (*int, *model.Error) { return nil, nil }
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := WithSlot(ctx, c, false, ranges, build); err == nil || err.Reason != model.ReasonThrottled {
+	if _, err := WithSlot(ctx, c, Decoded, ranges, build); err == nil || err.Reason != model.ReasonThrottled {
 		t.Errorf("got %v, want THROTTLED", err)
 	}
 }

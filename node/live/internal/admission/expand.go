@@ -24,17 +24,36 @@ var (
 	largeSlots = make(chan struct{}, max(1, engine.ComputeWorkers/8))
 )
 
+// Form is how a response holds its messages.
+type Form uint8
+
+// Forms.
+const (
+	Decoded    Form = iota
+	Raw             // batches in the compressions that every client reads
+	RawOrKafka      // also batch.Kafka
+)
+
+// keeps reports whether a batch that is sent whole needs no decompression.
+func (f Form) keeps(v batch.View) bool {
+	return f == RawOrKafka || (f == Raw && v.Compression() != batch.Kafka)
+}
+
 // expansion estimates the memory needed to build a response, beyond its stored batches.
-func expansion(raw bool, ranges []call.PulledRange) (size int) {
+func expansion(form Form, ranges []call.PulledRange) (size int) {
 	var last *byte
 	for _, r := range ranges {
-		if !raw {
+		if form == Decoded {
 			size += decodedMessageBytes * int(r.To-r.From)
 		}
 		for _, v := range r.Batches {
 			whole := r.From <= v.Base() && v.Next() <= r.To
-			if v.Compression() != batch.None && (!raw || !whole) && last != &v[0] {
-				size, last = size+v.ExpandedSize(), &v[0]
+			if v.Compression() == batch.None || (whole && form.keeps(v)) || last == &v[0] {
+				continue
+			}
+			size, last = size+v.ExpandedSize(), &v[0]
+			if v.Compression() == batch.Kafka { // its records are decompressed, and then converted
+				size += v.ExpandedSize()
 			}
 		}
 	}
@@ -57,9 +76,9 @@ func storedBytes(ranges []call.PulledRange) (size int) {
 // WithSlot calls build once a slot for the expansion of ranges is free. Meanwhile their batches
 // count against the node's response budget.
 func WithSlot[T any](
-	ctx context.Context, control *Control, raw bool, ranges []call.PulledRange, build func() (*T, *model.Error),
+	ctx context.Context, control *Control, form Form, ranges []call.PulledRange, build func() (*T, *model.Error),
 ) (*T, *model.Error) {
-	if expansion(raw, ranges) <= freeExpansion {
+	if expansion(form, ranges) <= freeExpansion {
 		return build()
 	}
 	release, refusal := control.ReserveResponse(ctx, storedBytes(ranges))
@@ -67,7 +86,7 @@ func WithSlot[T any](
 		return nil, refusal
 	}
 	defer release()
-	end, refusal := control.BeginExpansion(ctx, raw, ranges)
+	end, refusal := control.BeginExpansion(ctx, form, ranges)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -76,9 +95,9 @@ func WithSlot[T any](
 }
 
 // BeginExpansion waits for the slot of WithSlot, for a caller that has charged the batches of ranges.
-func (c *Control) BeginExpansion(ctx context.Context, raw bool, ranges []call.PulledRange,
+func (c *Control) BeginExpansion(ctx context.Context, form Form, ranges []call.PulledRange,
 ) (end func(), err *model.Error) {
-	size := expansion(raw, ranges)
+	size := expansion(form, ranges)
 	if size <= freeExpansion {
 		return func() {}, nil
 	}

@@ -1,6 +1,9 @@
 package engine
 
-import "github.com/klauspost/compress/zstd"
+import (
+	"github.com/klauspost/compress/s2"
+	"github.com/klauspost/compress/zstd"
+)
 
 // zstdEncoder serves a node's two concurrent compactions. Like the decoder, it is not created on first use.
 var zstdEncoder = func() *zstd.Encoder {
@@ -14,3 +17,6 @@ var zstdEncoder = func() *zstd.Encoder {
 
 // Pack implements core.Config.Pack.
 func Pack(dst, raw []byte) []byte { return zstdEncoder.EncodeAll(raw, dst) }
+
+// PackS2 appends raw in the format batch.S2.
+func PackS2(dst, raw []byte) []byte { return append(dst, s2.Encode(dst[len(dst):cap(dst)], raw)...) }

@@ -7,6 +7,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/internal/kafkacodec"
 )
 
 // maxRawBytes bounds what one batch may unpack to, so that a small request
@@ -41,6 +42,8 @@ func Unpack(c batch.Compression, packed []byte, rawSize int) ([]byte, error) {
 		if raw, err = s2.Decode(make([]byte, rawSize), packed); err != nil {
 			return nil, err
 		}
+	case batch.Kafka:
+		return kafkacodec.Unpack(packed, rawSize)
 	default:
 		return nil, fmt.Errorf("compression %d is not known", c)
 	}

@@ -97,7 +97,7 @@ func (r *request) apiVersions(req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersio
 		resp.ErrorCode = r.code(kafka.RebootstrapRequired)
 		return
 	}
-	resp.ApiKeys = advertise(r.server.apis, r.server.allNodesHaveTopicIDs(r.ctx))
+	resp.ApiKeys = advertise(r.server.apis, r.server.atVersion4(r.ctx))
 }
 
 // firstByID has the versions from which a request gives topics only by their IDs.

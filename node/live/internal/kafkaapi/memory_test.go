@@ -14,7 +14,6 @@ import (
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/kafkatest"
 	"github.com/tapedeck/tapedeck/node/live"
-	"github.com/tapedeck/tapedeck/node/live/internal/kafkaapi"
 )
 
 // A generation has all members only if their joins can wait at the same time.
@@ -42,10 +41,11 @@ func TestLargeJoinsWaitTogether(t *testing.T) {
 func TestBatchesThatExpandMoreThanExpected(t *testing.T) {
 	c := start(t, 1)
 	offset := int64(0)
-	for name, codec := range kafkaapi.Codecs {
-		header := kmsg.RecordBatch{ProducerID: -1, Attributes: int16(codec.Type)}
+	for _, codec := range kafkatest.Codecs() {
+		name := codec.Name
+		header := kmsg.RecordBatch{ProducerID: -1, Attributes: codec.Type}
 		compress := codec.Compress
-		if codec.Type == kafka.Gzip { // the size at the end is only that of the last member
+		if name == "gzip" { // the size at the end is only that of the last member
 			compress = func(raw []byte) []byte {
 				return append(codec.Compress(raw[:900_000]), codec.Compress(raw[900_000:])...)
 			}

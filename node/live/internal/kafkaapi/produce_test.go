@@ -15,7 +15,6 @@ import (
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/kafkatest"
 	"github.com/tapedeck/tapedeck/node/live"
-	"github.com/tapedeck/tapedeck/node/live/internal/kafkaapi"
 )
 
 func TestEveryCodecRoundTrips(t *testing.T) {
@@ -23,14 +22,14 @@ func TestEveryCodecRoundTrips(t *testing.T) {
 	header := kmsg.RecordBatch{ProducerID: -1, FirstTimestamp: 1_700_000_000_000}
 	records := []kmsg.Record{{Key: []byte("k")}, {Value: []byte(strings.Repeat("v", 5000)), TimestampDelta64: -5,
 		Headers: []kmsg.Header{{Key: "b", Value: []byte{0xff}}, {Key: "a"}}}}
-	for name, codec := range kafkaapi.Codecs {
+	for _, codec := range kafkatest.Codecs() {
 		want := must(kafkatest.Records(kafkatest.Batch(header, nil, records...)))
 		compressed := header
-		compressed.Attributes = int16(codec.Type)
+		compressed.Attributes = codec.Type
 		c.produce(kafkatest.Produce("t", 0, kafkatest.Batch(compressed, codec.Compress, records...)), 0, header.FirstOffset)
 		got := must(kafkatest.Records(c.fetch(kafkatest.Fetch("t", header.FirstOffset))[0].RecordBatches))
 		if !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: got %+v, want %+v", name, got, want)
+			t.Errorf("%s: got %+v, want %+v", codec.Name, got, want)
 		}
 		header.FirstOffset += 2
 	}

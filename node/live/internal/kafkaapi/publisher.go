@@ -3,16 +3,18 @@ package kafkaapi
 import (
 	"context"
 
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/internal/kafkacodec"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 const maxTranscoders = 4
 
-// publisher makes the attempts for one batch. Each transcodes it again, because the gateway keeps the bytes, and
+// publisher makes the attempts for one batch. Each converts it again, because the gateway keeps the bytes, and
 // because a batch that waits for its next attempt then holds no more than its part of the request.
 type publisher struct {
 	*request
@@ -50,10 +52,11 @@ func (p *publisher) attempt(ctx context.Context) *model.Error {
 	return err
 }
 
-// convert transcodes the batch once memory has room for that.
+// convert checks the batch and gives it its stored form, once memory has room for that.
 func (p *publisher) convert(ctx context.Context, memory *admission.Hold) (*call.PublishBatch, *model.Error) {
 	codec, count, records := kafka.Outline(p.records)
-	p.limit = max(p.limit, expectedSize(codec, records))
+	p.limit = max(p.limit, kafkacodec.ExpectedSize(codec, records))
+	mayKeep := codec != kafka.Uncompressed && p.server.atVersion4(ctx)
 	// Two of this charge never fit, so the largest batches run one at a time. One still fits beside a client that
 	// is held to half of the budget.
 	maxCharge := p.server.node.Control.Conversions.Largest() / 16 * 9
@@ -63,27 +66,32 @@ func (p *publisher) convert(ctx context.Context, memory *admission.Hold) (*call.
 			return nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, 0,
 				"this node had no memory to convert the batch in time")
 		}
-		c := p.transcode()
-		if p.invalid != errAboveLimit {
+		c := p.encode(mayKeep)
+		if p.invalid != kafkacodec.ErrAboveLimit {
 			return c, nil
 		}
 		memory.Release() // waiting while holding some could deadlock
-		p.limit, p.invalid = nextLimit(p.limit), nil
+		p.limit, p.invalid = kafkacodec.NextLimit(p.limit), nil
 	}
 }
 
-func nextLimit(limit int) int { return min(4*limit, kafka.MaxBatchBytes) }
-
-func (p *publisher) transcode() *call.PublishBatch {
+// encode keeps the producer's compression if it may, and if every consumer can read the batch.
+func (p *publisher) encode(mayKeep bool) *call.PublishBatch {
 	p.server.transcoders <- struct{}{}
 	defer func() { <-p.server.transcoders }()
+	decompressor := kafkacodec.Decompressor{Limit: p.limit}
+	defer decompressor.Release()
 	var b *kafka.Batch
-	if b, p.invalid = kafka.DecodeBatch(p.records, decompressUpTo(p.limit)); p.invalid != nil {
+	if b, p.invalid = kafka.DecodeBatch(p.records, decompressor.Decompress); p.invalid != nil {
 		return nil
 	}
 	p.sequence, b.Sequence = b.Sequence, max(b.Sequence, p.wide)
 	b.Oldest = p.oldest
-	compression, pack := storedCompression(b.Compression)
+	compression, pack := nativeCompression(b.Compression)
+	_, _, records := kafka.Outline(p.records)
+	if mayKeep && !b.Padded && kafkacodec.IsPortable(b.Compression, records, b.RecordsBytes) {
+		compression, pack = batch.Kafka, nil
+	}
 	c := b.Publish(p.topic.name, model.Partition(p.partition), compression, pack)
 	c.TopicID = p.topic.id
 	if len(c.Batch) > model.MaxLargeRequestBytes {

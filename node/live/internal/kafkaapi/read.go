@@ -2,17 +2,22 @@ package kafkaapi
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/internal/kafkacodec"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // usualBatchBytes is the least that a read reserves, because even a small one loads a whole batch.
 const usualBatchBytes = 1 << 20
+
+// fetchWithZstd is the first version of Fetch whose clients can read zstd.
+const fetchWithZstd = 10
 
 var errNoRoom = model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, 0, "the response budget is full")
 
@@ -26,6 +31,7 @@ type readResult struct {
 type partitionReader struct {
 	*request
 	fetch    call.Fetch
+	encoder  kafka.Encoder
 	deadline time.Time       // of waiting for memory or a quota
 	memory   *admission.Hold // in the response budget
 	need     int             // bytes of a read that was discarded for lack of memory, or 0
@@ -38,7 +44,8 @@ func (r *request) readPartition(p *fetchPartition, limit int, deadline time.Time
 	reader := partitionReader{request: r, deadline: deadline,
 		memory: r.server.node.Control.Responses.Hold(engine.ClientOf(r.ctx)),
 		fetch: call.Fetch{Topic: p.topic.name, TopicID: p.topic.id, Partition: model.Partition(p.out.Partition),
-			Offset: p.next, MaxBytes: uint32(limit), Unpacked: true}}
+			Offset: p.next, MaxBytes: uint32(limit), Unpacked: true, KafkaBatches: true},
+		encoder: kafka.Encoder{Unpack: engine.Unpack, Gzip: kafkacodec.Gzip, Zstd: r.body.GetVersion() >= fetchWithZstd}}
 	r.hold(reader.memory.Release)
 	reader.result.err = r.retryThrottled(deadline, func() *model.Error {
 		err := reader.read()
@@ -56,25 +63,35 @@ func (r *partitionReader) read() *model.Error {
 		return err
 	}
 	defer endTurn()
-	fetch := r.fetch
-	read, err := submit[*call.FetchResult](r.ctx, r.request, &fetch, 0)
+	read, err := r.load()
 	if err != nil {
 		return err
 	}
-	size := estimateRecords(read)
+	size, converted := r.estimate(read)
 	if !r.charge(size) {
 		r.need = size
 		return errNoRoom
 	}
-	records, err := r.transcode(read, size)
+	records, err := r.encode(read, size, converted)
 	if err != nil {
 		return err
 	}
-	kafka.SetLeaderEpoch(records, kafka.LeaderEpoch(fetch.TopicID))
+	kafka.SetLeaderEpoch(records, kafka.LeaderEpoch(r.fetch.TopicID))
 	r.memory.Force(cap(records) - r.memory.Bytes())
 	r.result.FetchResult, r.result.records = *read, records
 	r.result.Batches = nil
 	return nil
+}
+
+// load reads the stored batches.
+func (r *partitionReader) load() (*call.FetchResult, *model.Error) {
+	read, err := submit[*call.FetchResult](r.ctx, r.request, new(r.fetch), 0)
+	if err == nil && r.fetch.KafkaBatches && slices.ContainsFunc(read.Batches, r.encoder.LacksCodec) {
+		// The limit was applied to the compressed size, and the converted batches could be far larger.
+		r.fetch.KafkaBatches = false
+		return r.load()
+	}
+	return read, err
 }
 
 // reserve takes memory for a read. A client without room takes a turn instead, since its batches may be small.
@@ -97,15 +114,21 @@ func (r *partitionReader) reserve() (endTurn func(), err *model.Error) {
 	return func() {}, nil
 }
 
-// estimateRecords returns the size of a read's messages, assuming that those of a batch are equally large.
-func estimateRecords(read *call.FetchResult) (size int) {
-	for _, v := range read.Batches {
+// estimate returns the room that a read's records need, and the batches that are not just copied. It assumes that
+// the messages of a batch are equally large.
+func (r *partitionReader) estimate(read *call.FetchResult) (size int, converted []call.PulledRange) {
+	for i, v := range read.Batches {
 		from, to := max(v.Base(), read.Offset), min(v.Next(), read.Next)
-		if from < to {
-			size += v.ExpandedSize() * int(to-from) / int(v.Next()-v.Base())
+		switch {
+		case r.encoder.Copies(v, from, to):
+			size += len(v.Body())
+		case from < to:
+			size += v.ExpandedSize() * int(to-from) / int(v.Count())
+			converted = append(converted,
+				call.PulledRange{Range: call.Range{From: from, To: to}, Batches: read.Batches[i : i+1]})
 		}
 	}
-	return size
+	return size, converted
 }
 
 // charge raises the reservation to the size of a read's records, and reports whether they fit.
@@ -119,16 +142,16 @@ func (r *partitionReader) charge(size int) bool {
 	return r.memory.TakeInTurn(size-reserved, size-reserved)
 }
 
-// transcode returns Kafka's batches, which take about size bytes. They are valid until the response is written.
-func (r *partitionReader) transcode(read *call.FetchResult, size int) ([]byte, *model.Error) {
-	ranges := []call.PulledRange{{Range: call.Range{From: read.Offset, To: read.Next}, Batches: read.Batches}}
-	end, refusal := r.server.node.Control.BeginExpansion(r.ctx, false, ranges)
+// encode returns Kafka's batches, which take up to about size bytes. They are valid until the response is written.
+func (r *partitionReader) encode(read *call.FetchResult, size int, converted []call.PulledRange,
+) ([]byte, *model.Error) {
+	end, refusal := r.server.node.Control.BeginExpansion(r.ctx, admission.Decoded, converted)
 	if refusal != nil {
 		return nil, refusal
 	}
 	defer end()
 	buffer, release := borrowRecords(size)
-	records, err := kafka.AppendStored(buffer, read.Batches, read.Offset, read.Next, engine.Unpack)
+	records, err := r.encoder.Append(buffer, read)
 	if err != nil {
 		release()
 		return nil, model.Errorf(model.DataLoss, "%v", err)

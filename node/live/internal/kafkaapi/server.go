@@ -31,14 +31,14 @@ type Config struct {
 
 // Server serves a node's Kafka listener.
 type Server struct {
-	cfg         Config
-	node        *services.Dispatcher
-	credentials *tlsnet.Credentials // nil: plaintext
-	listener    net.Listener        // nil: Kafka is off
-	apis        map[kmsg.Key]api
-	dataDir     string
-	names       topicNames
-	hasTopicIDs atomic.Bool // see allNodesHaveTopicIDs
+	cfg          Config
+	node         *services.Dispatcher
+	credentials  *tlsnet.Credentials // nil: plaintext
+	listener     net.Listener        // nil: Kafka is off
+	apis         map[kmsg.Key]api
+	dataDir      string
+	names        topicNames
+	isAtVersion4 atomic.Bool // see atVersion4
 
 	accepting  context.Context // ends with Drain
 	drain      context.CancelFunc

@@ -68,15 +68,15 @@ func (c *topicNames) add(topics []call.TopicRouting) {
 	}
 }
 
-// allNodesHaveTopicIDs reports whether the cluster version excludes the releases whose metadata has no IDs.
-func (s *Server) allNodesHaveTopicIDs(ctx context.Context) bool {
-	if !s.hasTopicIDs.Load() {
+// atVersion4 reports whether the cluster version excludes the releases without topic IDs and batch.Kafka.
+func (s *Server) atVersion4(ctx context.Context) bool {
+	if !s.isAtVersion4.Load() {
 		result, _ := s.node.Engine.Submit(ctx, &call.GetRouting{}, 0)
 		if routing, ok := result.(*call.GetRoutingResult); ok && routing.ClusterVersion >= compat.V4 {
-			s.hasTopicIDs.Store(true)
+			s.isAtVersion4.Store(true)
 		}
 	}
-	return s.hasTopicIDs.Load()
+	return s.isAtVersion4.Load()
 }
 
 func (r *request) clusterNumber() uint64 {

@@ -15,6 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription"
 	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/peers"
 )
@@ -58,6 +59,26 @@ type received struct {
 	attributes map[string]string
 	eventTime  *timestamppb.Timestamp
 	appendTime *timestamppb.Timestamp
+}
+
+// readRequest is a request for messages.
+type readRequest interface {
+	GetRawBatches() bool
+	GetKafkaBatches() bool
+}
+
+func formOf(req readRequest) admission.Form {
+	switch {
+	case !req.GetRawBatches():
+		return admission.Decoded
+	case req.GetKafkaBatches():
+		return admission.RawOrKafka
+	}
+	return admission.Raw
+}
+
+func newSlicer(form admission.Form) *batch.Slicer {
+	return &batch.Slicer{Unpack: engine.Unpack, KeepKafka: form == admission.RawOrKafka, PackS2: engine.PackS2}
 }
 
 // eachMessage calls f for the messages of [from, to) in batches.
@@ -118,7 +139,7 @@ func fromFetch(req *tapedeckv1.FetchRequest, r *call.FetchResult) (*tapedeckv1.F
 	out := &tapedeckv1.FetchResponse{
 		NextOffset: uint64(r.Next), HighWatermark: uint64(r.HighWatermark), LogStart: uint64(r.LogStart),
 	}
-	slicer := &batch.Slicer{Unpack: engine.Unpack}
+	slicer := newSlicer(formOf(req))
 	if req.GetRawBatches() {
 		if len(r.Batches) > 0 {
 			run, err := slicer.Run(r.Batches, r.Offset, r.Next)
@@ -140,7 +161,8 @@ func fromFetch(req *tapedeckv1.FetchRequest, r *call.FetchResult) (*tapedeckv1.F
 	return out, err
 }
 
-func fromPull(book *peers.Directory, raw bool, r *call.PullResult) (*tapedeckv1.PullResponse, *model.Error) {
+func fromPull(book *peers.Directory, form admission.Form, r *call.PullResult) (*tapedeckv1.PullResponse, *model.Error) {
+	raw := form != admission.Decoded
 	out := &tapedeckv1.PullResponse{Member: string(r.Member), Generation: uint64(r.Generation)}
 	if r.More || r.Declined { // otherwise JSON omits them
 		out.More, out.Declined = &r.More, &r.Declined
@@ -153,7 +175,7 @@ func fromPull(book *peers.Directory, raw bool, r *call.PullResult) (*tapedeckv1.
 			Partition: uint32(s.Partition), From: uint64(s.From), To: uint64(s.To),
 		})
 	}
-	slicer := &batch.Slicer{Unpack: engine.Unpack}
+	slicer := newSlicer(form)
 	for i := range r.Ranges {
 		p := &r.Ranges[i]
 		if raw {

@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 )
 
 // A batch comes as its producer made it. One whose attributes are no text must not make
@@ -19,7 +20,7 @@ import (
 func TestAttributesThatAreNoTextArriveAllTheSame(t *testing.T) {
 	v := batch.Encode([]batch.Message{{Attributes: []batch.Attribute{{Name: "a\xff", Value: "\xfe!"}}}},
 		batch.Options{})
-	res, failure := fromPull(nil, false, &call.PullResult{Ranges: []call.PulledRange{
+	res, failure := fromPull(nil, admission.Decoded, &call.PullResult{Ranges: []call.PulledRange{
 		{Range: call.Range{To: 1}, Batches: []batch.View{v}}}})
 	if failure != nil {
 		t.Fatal(failure)

@@ -44,13 +44,13 @@ func (n pubsub) Fetch(ctx context.Context, req *tapedeckv1.FetchRequest) (*taped
 	r, err := askFor[*call.FetchResult](ctx, n.Dispatcher, &call.Fetch{
 		Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()), Offset: model.Offset(req.GetOffset()),
 		MaxMessages: req.GetMaxMessages(), MaxBytes: n.Control.ReadLimit(ctx, req.GetMaxBytes()), Wait: wait,
-		NoForward: req.GetNoForward(), Unpacked: !req.GetRawBatches(),
+		NoForward: req.GetNoForward(), Unpacked: !req.GetRawBatches(), KafkaBatches: formOf(req) == admission.RawOrKafka,
 	})
 	if err != nil {
 		return nil, err
 	}
 	ranges := []call.PulledRange{{Range: call.Range{From: r.Offset, To: r.Next}, Batches: r.Batches}}
-	res, failure := admission.WithSlot(ctx, n.Control, req.GetRawBatches(), ranges,
+	res, failure := admission.WithSlot(ctx, n.Control, formOf(req), ranges,
 		func() (*tapedeckv1.FetchResponse, *model.Error) { return fromFetch(req, r) })
 	return res, n.WireError(failure)
 }
@@ -68,11 +68,12 @@ func (n pubsub) Pull(ctx context.Context, req *tapedeckv1.PullRequest) (*tapedec
 		PullSequence: req.GetPullSequence(), MaxMessages: req.GetMaxMessages(),
 		MaxBytes: n.Control.ReadLimit(ctx, req.GetMaxBytes()),
 		Wait:     wait, Started: started, Unpacked: !req.GetRawBatches(), Rack: req.GetRack(), Ahead: req.GetAhead(),
+		KafkaBatches: formOf(req) == admission.RawOrKafka,
 	})
 	if err != nil {
 		return nil, err
 	}
-	return n.pullResponse(ctx, req.GetRawBatches(), r)
+	return n.pullResponse(ctx, formOf(req), r)
 }
 
 // Ack implements PubSubService.
@@ -119,10 +120,11 @@ func (n pubsub) OpenProducer(
 	return &tapedeckv1.OpenProducerResponse{Id: uint64(r.ID), Epoch: uint64(r.Epoch)}, nil
 }
 
-func (d *Dispatcher) pullResponse(ctx context.Context, raw bool, r *call.PullResult) (*tapedeckv1.PullResponse, error) {
+func (d *Dispatcher) pullResponse(ctx context.Context, form admission.Form, r *call.PullResult,
+) (*tapedeckv1.PullResponse, error) {
 	d.Metrics.ObserveRackBytes(r.RackBytes)
-	res, failure := admission.WithSlot(ctx, d.Control, raw, r.Ranges, func() (*tapedeckv1.PullResponse, *model.Error) {
-		return fromPull(d.Directory, raw, r)
+	res, failure := admission.WithSlot(ctx, d.Control, form, r.Ranges, func() (*tapedeckv1.PullResponse, *model.Error) {
+		return fromPull(d.Directory, form, r)
 	})
 	return res, d.WireError(failure)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
@@ -31,7 +32,7 @@ func (n pubsub) StreamPull(
 		Subscription: req.GetSubscription(), Member: model.MemberID(req.GetMember()), Static: req.GetStatic(),
 		MaxMessages: req.GetMaxMessages(), MaxBytes: req.GetMaxBytes(), MaxInFlight: req.GetMaxInFlight(),
 		PullSequence: max(req.GetPullSequence(), 1), Started: started,
-		Unpacked: !req.GetRawBatches(), Rack: req.GetRack(),
+		Unpacked: !req.GetRawBatches(), KafkaBatches: formOf(req) == admission.RawOrKafka, Rack: req.GetRack(),
 	}
 	// Clients and proxies wait for the headers, and the first response may take streamWait.
 	if err := out.SendHeaders(); err != nil {
@@ -48,7 +49,7 @@ func (n pubsub) StreamPull(
 			return err
 		}
 		pull.Member, pull.Follows = r.Member, true
-		res, err := n.pullResponse(ctx, req.GetRawBatches(), r)
+		res, err := n.pullResponse(ctx, formOf(req), r)
 		if err != nil {
 			return err
 		}

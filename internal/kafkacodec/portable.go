@@ -1,0 +1,164 @@
+package kafkacodec
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/tapedeck/tapedeck/internal/kafka"
+)
+
+// IsPortable reports whether records that a Decompressor has expanded to size bytes have the form that Kafka's clients
+// write. The libraries here accept more than those of other consumers: several frames, extensions, larger windows.
+// A stored batch in such a form could stop a consumer for ever.
+func IsPortable(c kafka.Compression, compressed []byte, size int) bool {
+	switch c {
+	case kafka.Gzip:
+		// The trailer has the size of the last member.
+		return len(compressed) >= 4 && int(binary.LittleEndian.Uint32(compressed[len(compressed)-4:])) == size
+	case kafka.Snappy:
+		return isPortableSnappy(compressed)
+	case kafka.LZ4:
+		return isPortableLZ4(compressed, size)
+	case kafka.Zstd:
+		return isPortableZstd(compressed)
+	}
+	return false
+}
+
+// isPortableSnappy accepts a block, or one stream of them.
+func isPortableSnappy(data []byte) bool {
+	if !bytes.HasPrefix(data, []byte(xerialMagic)) {
+		return isSnappyBlock(data)
+	}
+	in := cursor{rest: data}
+	if string(in.take(len(xerialHeader))) != xerialHeader {
+		return false
+	}
+	for in.more() {
+		if !isSnappyBlock(in.xerialBlock()) {
+			return false
+		}
+	}
+	return true
+}
+
+// isSnappyBlock reports whether a valid S2 block is not empty and lacks S2's extension, a short copy with offset 0.
+func isSnappyBlock(block []byte) bool {
+	const literal, shortCopy, mediumCopy = 0, 1, 2
+	const maxInlineLength = 59
+	size, n := binary.Uvarint(block)
+	if size == 0 {
+		return false
+	}
+	in := cursor{rest: block[n:]}
+	for in.more() {
+		tag := in.number(1)
+		switch tag & 3 {
+		case literal:
+			length := tag >> 2
+			if length > maxInlineLength {
+				length = in.number(int(length - maxInlineLength))
+			}
+			in.take(int(length) + 1)
+		case shortCopy:
+			if offset := tag>>5<<8 | in.number(1); offset == 0 {
+				return false
+			}
+		case mediumCopy:
+			in.take(2)
+		default:
+			in.take(4)
+		}
+	}
+	return in.atEnd()
+}
+
+// isPortableLZ4 accepts one frame of independent blocks, which is all that Java's client reads.
+func isPortableLZ4(data []byte, size int) bool {
+	const (
+		magic                                      = 0x184d2204
+		requiredFlags                              = 0x60 // version 1, independent blocks
+		hasBlockChecksums, hasSize, hasEndChecksum = 0x10, 0x08, 0x04
+		blockSizeBits                              = 0x70
+		uncompressedBlock                          = 1 << 31
+	)
+	in := cursor{rest: data}
+	isFrame := in.number(4) == magic
+	flags, descriptor := in.number(1), in.number(1)
+	otherFlags := flags &^ (hasBlockChecksums | hasSize | hasEndChecksum)
+	if !isFrame || otherFlags != requiredFlags || descriptor&^blockSizeBits != 0 || descriptor>>4 < 4 {
+		return false
+	}
+	if flags&hasSize != 0 && in.number(8) != uint64(size) {
+		return false
+	}
+	in.take(1) // the header's checksum
+	for length := in.number(4); length != 0; length = in.number(4) {
+		block := in.take(int(length &^ uncompressedBlock))
+		isCompressed := length&uncompressedBlock == 0
+		if len(block) == 0 || (isCompressed && !endsWithLiterals(block)) {
+			return false
+		}
+		if flags&hasBlockChecksums != 0 {
+			in.take(4)
+		}
+	}
+	if flags&hasEndChecksum != 0 {
+		in.take(4)
+	}
+	return in.atEnd()
+}
+
+// endsWithLiterals reports whether a valid lz4 block keeps the format's rules for its end, on which the reference
+// decoder relies.
+func endsWithLiterals(block []byte) bool {
+	const minMatch, minLastLiterals, minLastMatchToEnd = 4, 5, 12
+	in := cursor{rest: block}
+	match := 0
+	for in.more() {
+		token := int(in.number(1))
+		literals := in.lz4Length(token >> 4)
+		in.take(literals)
+		if in.atEnd() {
+			return match == 0 || (literals >= minLastLiterals && match+literals >= minLastMatchToEnd)
+		}
+		in.take(2) // the offset
+		match = minMatch + in.lz4Length(token&15)
+	}
+	return false
+}
+
+// lz4Length completes a length that starts in a token.
+func (c *cursor) lz4Length(length int) int {
+	for continues := length == 15; continues; {
+		next := int(c.number(1))
+		length += next
+		continues = next == 255
+	}
+	return length
+}
+
+// isPortableZstd accepts one frame with a window that the reference decoder allows by default.
+func isPortableZstd(data []byte) bool {
+	const maxWindow, repeatedByteBlock = 128 << 20, 1
+	var frame zstd.Header
+	if frame.Decode(data) != nil || frame.Skippable || frame.WindowSize > maxWindow {
+		return false
+	}
+	in := cursor{rest: data[frame.HeaderSize:]}
+	for isLast := false; !isLast && !in.short; {
+		header := in.number(3)
+		isLast = header&1 != 0
+		length := int(header >> 3)
+		if header>>1&3 == repeatedByteBlock {
+			length = 1
+		}
+		in.take(length)
+	}
+	if frame.HasCheckSum {
+		in.take(4)
+	}
+	return in.atEnd()
+}

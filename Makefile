@@ -127,7 +127,7 @@ test-integration: setup build build-releases web-test ## run the slower tests an
 test-pubsub: build ## test and lint with Google's Pub/Sub clients in four languages (part of test-integration); RUN=Python limits it
 	cd tools/pubsubtest && sh testdata/setup-integration.sh && $(GO) test -tags integration -count 1 -run '$(RUN)' .
 
-test-kafka: build ## test with Kafka's clients and tools (part of test-integration); RUN=Java limits it
+test-kafka: build build-releases ## test with Kafka's clients and tools (part of test-integration); RUN=Java limits it
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && $(GO) test -tags integration -count 1 -run '$(RUN)' .
 
 test-kafka-suites: build ## run franz-go's and Watermill's own tests at their full size, and print the counts; RUN=Watermill limits it

@@ -36,7 +36,11 @@ func start(t *testing.T, secured bool, flags ...string) *cluster {
 
 // launch is start for a test's second cluster.
 func launch(t *testing.T, secured bool, flags ...string) *cluster {
-	stage := harness.New("../../bin/tapedeck", t.TempDir(), rand.Uint64())
+	return launchRelease(t, "../../bin/tapedeck", secured, flags...)
+}
+
+func launchRelease(t *testing.T, bin string, secured bool, flags ...string) *cluster {
+	stage := harness.New(bin, t.TempDir(), rand.Uint64())
 	stage.Secured = secured
 	t.Cleanup(stage.Close)
 	c := &cluster{Cluster: must(stage.NewCluster(3, flags...)), t: t, brokers: must(stage.FreeAddresses(3))}
@@ -66,8 +70,9 @@ func (c *cluster) createTopic(name string, partitions int32) {
 }
 
 // consume reads the first count records of a topic.
-func (c *cluster) consume(topic string, count int) (records []*kgo.Record) {
-	cl, ctx := c.franz(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())), c.context()
+func (c *cluster) consume(topic string, count int, options ...kgo.Opt) (records []*kgo.Record) {
+	options = append(options, kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	cl, ctx := c.franz(options...), c.context()
 	for len(records) < count {
 		fetches := cl.PollFetches(ctx)
 		check(c.t, fetches.Err())

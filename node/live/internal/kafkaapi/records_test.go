@@ -25,7 +25,11 @@ func TestLargeRecordsSurviveRedriveAndRepublishing(t *testing.T) {
 		MaxDeliveryAttempts: 1, DeadLetterTopic: "dead"}))
 	records := kafkatest.LargeRecords()
 	for i, r := range records {
-		c.produce(kafkatest.Produce("u", 0, kafkatest.Batch(kmsg.RecordBatch{ProducerID: -1}, nil, r)), 0, int64(i))
+		var codec kafkatest.Codec
+		if i%2 == 0 {
+			codec = kafkatest.Codecs()[i]
+		}
+		c.produce(kafkatest.Produce("u", 0, codec.Batch(0, r)), 0, int64(i))
 	}
 	tooLarge := kmsg.Record{Headers: []kmsg.Header{{Value: make([]byte, 1<<20+100)}}}
 	c.produce(kafkatest.Produce("u", 0, kafkatest.Batch(kmsg.RecordBatch{ProducerID: -1}, nil, tooLarge)),

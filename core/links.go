@@ -84,6 +84,11 @@ func (ps *peerSet) outdatedStatus(p *peer, h *header) bool {
 // flushLink sends a peer's packets, and a probe after the data if one is due.
 func (ps *peerSet) flushLink(p *peer) {
 	l := &p.link
+	for on := range lanes {
+		if l.out[on].Len() > 0 {
+			ps.putNotices(p, on, model.Never)
+		}
+	}
 	ps.sendPacket(p, dataLane)
 	l.backlog.Advance(&l.Link, ps.cfg.Limits.InflightBytes/4)
 	p.reads.sent.Advance(&l.Link, ps.cfg.Limits.InflightBytes/4)

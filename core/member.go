@@ -55,10 +55,14 @@ type member struct {
 	storedTo model.Offset
 	emptying bool // the store is about to be; the journal's word of it is not durable yet
 	recent   nodelimit.Share
+	lastAck  appendAck
 	dirty    bool
 	runs     bool // for leader, but its turn to campaign has not come
 	gone     bool
 }
+
+// appendAck is a follower's confirmation of its log up to an index.
+type appendAck struct{ term, index uint64 }
 
 var (
 	_ host.Group    = (*member)(nil)
@@ -399,7 +403,12 @@ func (v raftServices) Journal(g model.GroupID, index, term uint64, payload wire.
 
 // SendRaft implements replica.Services.
 func (v raftServices) SendRaft(g model.GroupID, to model.Replica, msg *pb.Message) {
-	v.m.s.peers.sendRaft(g, to, msg)
+	isRepeatedAck := false
+	if msg.GetType() == pb.MsgAppResp && !msg.GetReject() {
+		ack := appendAck{msg.GetTerm(), msg.GetIndex()}
+		isRepeatedAck, v.m.lastAck = ack == v.m.lastAck, ack
+	}
+	v.m.s.peers.sendRaft(g, to, msg, isRepeatedAck)
 }
 
 // Touched implements replica.Services.

@@ -50,7 +50,7 @@ type peer struct {
 	room       diskspace.Room    // the same
 	toldStop   bool              // it answered since this node is stopping
 	wall       model.Wall        // its wall clock when last heard
-	tells      link.Notices
+	tells      [lanes]link.Notices
 	beaten     uint64 // the last of this node's beats that it hears of
 	watched    bool   // followers here have no timer for its silence; see electionDeadline
 
@@ -233,17 +233,20 @@ type callBuffer [wire.SplitBytes - 1]byte
 
 func item(c *wire.Codec, kind uint8) { c.Buf = append(c.Buf, kind) }
 
-func (ps *peerSet) sendRaft(g model.GroupID, to model.Replica, m *pb.Message) {
+// sendRaft lets commit notices and repeated acknowledgements wait for a packet that goes anyway.
+func (ps *peerSet) sendRaft(g model.GroupID, to model.Replica, m *pb.Message, isRepeatedAck bool) {
 	p := ps.get(to.Node)
 	if p == nil || p.inc.Disk != to.Disk {
 		return // a wiped node is not the replica this message is for
 	}
-	if m.GetType() == pb.MsgApp && ps.cfg.Timing.Tell >= 0 {
-		if len(m.GetEntries()) == 0 && g != model.MetaGroup && !ps.cfg.Choice.Rare(choice.TellNow) {
-			ps.tellAt = min(ps.tellAt, p.tells.Hold(g, m, ps.now.Mono.Add(ps.cfg.Timing.Tell)))
+	if t := m.GetType(); (t == pb.MsgApp || t == pb.MsgAppResp) && ps.cfg.Timing.Tell >= 0 {
+		waiting := &p.tells[raftLane(m)]
+		isNotice := t == pb.MsgApp && len(m.GetEntries()) == 0
+		if (isNotice || isRepeatedAck) && g != model.MetaGroup && !ps.cfg.Choice.Rare(choice.TellNow) {
+			ps.tellAt = min(ps.tellAt, waiting.Hold(g, m, ps.now.Mono.Add(ps.cfg.Timing.Tell)))
 			return
 		}
-		p.tells.Drop(g)
+		waiting.Drop(g)
 	}
 	ps.putRaft(p, g, m)
 }
@@ -253,8 +256,15 @@ func (ps *peerSet) sendRaft(g model.GroupID, to model.Replica, m *pb.Message) {
 func (ps *peerSet) tellAll() {
 	ps.tellAt = model.Never
 	for _, p := range ps.all {
-		ps.tellAt = min(ps.tellAt, p.tells.Flush(ps.now.Mono, func(g model.GroupID, m *pb.Message) { ps.putRaft(p, g, m) }))
+		for on := range lanes {
+			ps.tellAt = min(ps.tellAt, ps.putNotices(p, on, ps.now.Mono))
+		}
 	}
+}
+
+// putNotices adds the notices that are due by a moment to a packet, and returns when the next one is.
+func (ps *peerSet) putNotices(p *peer, on lane, by model.Mono) model.Mono {
+	return p.tells[on].Flush(by, func(g model.GroupID, m *pb.Message) { ps.putRaft(p, g, m) })
 }
 
 func (ps *peerSet) putRaft(p *peer, g model.GroupID, m *pb.Message) {
@@ -445,7 +455,8 @@ func (s *Shard) incarnation(p *peer, inc model.Incarnation) bool {
 		s.peerDown(p.node.ID) // whatever was under way there died with it
 		s.calls.forgetAsks(p.node.ID)
 	}
-	p.inc, p.since, p.empty, p.cluster, p.backs, p.seen, p.tells = inc, s.now.Mono, false, 0, 0, [lanes]window{}, nil
+	p.inc, p.since, p.empty, p.cluster, p.backs, p.seen = inc, s.now.Mono, false, 0, 0, [lanes]window{}
+	p.tells = [lanes]link.Notices{}
 	p.link.statusAt, p.link.pingedAt, p.room = 0, 0, 0
 	p.link.delay = link.Delay{}
 	p.versions, p.tooNew, p.tooOld = upgrade.Advertisement{}, false, false

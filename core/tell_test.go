@@ -60,6 +60,40 @@ func packetsPerPublish(t *testing.T, tell time.Duration) (packets float64, lag, 
 	return packets, lag, applied()
 }
 
+// Messages for different partitions bring each other's commit notices and the responses to them.
+func TestCommitNoticesShareOtherGroupsPackets(t *testing.T) {
+	const partitions, publishes = 30, 90
+	r := newRig(t, 3, Limits{})
+	r.startAll()
+	r.createTopic("orders", partitions, 3)
+	r.run(15 * time.Second)
+	leader, sent := r.nodes["n1"], 0
+	var led []model.Partition
+	for _, m := range leader.s.members {
+		if g := m.r.Group(); g.Kind == model.GroupPartition && m.r.Leading() {
+			led = append(led, g.Partition)
+		}
+	}
+	r.stop = func(_ *rigNode, e Effect) bool {
+		if _, ok := e.(Send); ok {
+			sent++
+		}
+		return false
+	}
+	for i := range publishes {
+		id := uint64(1_000_000 + i)
+		leader.step(Request{ID: id, Deadline: r.now.Add(time.Second), Call: &call.Publish{Topic: "orders",
+			HasPartition: true, Partition: led[i%len(led)], Messages: []batch.Message{{Payload: []byte("m")}}}})
+		r.run(2 * time.Millisecond)
+		if leader.replies[id].Result == nil {
+			t.Fatalf("publish %d has no response: %v", i, leader.replies[id].Err)
+		}
+	}
+	if packets := float64(sent) / publishes; packets > 5 {
+		t.Errorf("%.1f packets for each publish", packets)
+	}
+}
+
 // A message that comes alone takes a packet to each follower and one back: that it
 // is committed goes with the next message, or a moment later.
 func TestWhatIsCommittedGoesWithTheNextEntries(t *testing.T) {

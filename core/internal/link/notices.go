@@ -12,7 +12,8 @@ import (
 // each follower when its commit index moves: for a message that comes alone, that
 // is every second packet to a follower, and another one back, while publishers wait
 // for the processor. The next append with entries says the same, so the one that
-// waits is dropped for it; only when there is none in time it goes by itself.
+// waits is dropped for it. Any other packet to the peer takes it along; only when there
+// is none in time it goes by itself. The follower's response repeats its last one, and waits likewise.
 //
 // Nobody waits for what a follower has applied, but for meta's, which every
 // gateway reads from its own memory: those are not held back. Raft lets messages

@@ -114,6 +114,7 @@ type Host struct {
 	queued   int64               // bytes of batches that wait to be written to segments
 	small    int64               // of those, in batches below core.BulkBytes
 	behind   core.SegmentsBehind // as the shard was told
+	spacious bool                // the disk had plenty of space at the last measurement
 	work     *JournalWork
 	cp       *checkpoint
 	manifest manifest
@@ -160,7 +161,7 @@ func (h *Host) Step(ev core.Event) {
 		h.runStore(st)
 	}
 	h.touched = h.touched[:0]
-	if w := h.work; w != nil {
+	if w := h.work; w != nil && w.isDue() {
 		h.work = nil
 		h.env.RunJournal(w)
 	}
@@ -237,11 +238,18 @@ func (h *Host) effect(e core.Effect) {
 	}
 }
 
-// JournalWork is what one step asked of the journal.
+// JournalWork is what one step asked of the journal, after the records of earlier steps that needed no sync.
 type JournalWork struct {
-	ops   []journalOp
-	first [1]journalOp // backs ops in most steps
+	ops    []journalOp
+	first  [2]journalOp // backs ops in most steps
+	urgent bool
 }
+
+// maxUnsyncedOps bounds the records that wait for a sync to be passed on with.
+const maxUnsyncedOps = 64
+
+// isDue reports whether to wake the journal's lane. It would only buffer a record that needs no sync.
+func (w *JournalWork) isDue() bool { return w.urgent || len(w.ops) >= maxUnsyncedOps }
 
 // Bytes is the size of the records in it.
 func (w *JournalWork) Bytes() int {
@@ -270,6 +278,8 @@ func (h *Host) journal(op journalOp) {
 		h.work.ops = h.work.first[:0]
 	}
 	h.work.ops = append(h.work.ops, op)
+	isRecord := op.sequence != 0
+	h.work.urgent = h.work.urgent || op.sync || !isRecord
 }
 
 // DoJournal carries out queued journal work; called on the journal's lane only.

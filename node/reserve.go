@@ -83,6 +83,7 @@ func (h *Host) diskSpace(free uint64) (ev core.DiskSpace, ok bool) {
 	if !h.reserve.there {
 		ev.Free -= min(free, uint64(h.cfg.ReserveBytes))
 	}
+	h.spacious = ev.Free >= h.cfg.Core.Limits.FreeHigh+uint64(h.maxDeferredBytes())
 	switch {
 	case free < h.cfg.Core.Limits.FreeLow/2:
 		h.releaseReserve()

@@ -31,6 +31,9 @@ type store struct {
 	// below is up to where segments are to go once a durable manifest no longer
 	// names them; 0: nothing is.
 	below model.Offset
+
+	writing  []core.Effect // the operations of the work that is running
+	deferral deferral
 }
 
 type reader interface {
@@ -70,6 +73,7 @@ func (h *Host) segment(e core.Effect) {
 	if a, ok := e.(core.SegmentAppend); ok {
 		h.countQueued(a.Batch, 1)
 	}
+	st.deferral.add(e, h.env.Now().Mono)
 	st.ops = append(st.ops, e)
 	if !slices.Contains(h.touched, st) {
 		h.touched = append(h.touched, st)
@@ -85,6 +89,7 @@ func (h *Host) dropSegments(marks []core.SegmentMark) {
 			continue
 		}
 		st.ops = append(st.ops, core.SegmentDrop{Group: m.Group, Before: min(st.below, m.Start)})
+		st.deferral.urgent = true
 		if m.Start >= st.below {
 			st.below = 0
 		}
@@ -116,15 +121,16 @@ func (h *Host) runStore(st *store) {
 	if st.syncing {
 		ops, syncs = appends(ops), nil // the next sync begins when this one is done
 	}
-	if st.running || len(ops) == 0 && len(syncs) == 0 {
+	if st.running || len(ops) == 0 && len(syncs) == 0 || h.defersWrites(st) {
 		return
 	}
 	st.ops, st.syncs = dropFirst(st.ops, len(ops)), dropFirst(st.syncs, len(syncs))
+	st.deferral.reset(len(st.ops) > 0, len(syncs) > 0)
 	if len(ops) == 0 && !st.dirty {
 		settle(syncs, nil)
 		return
 	}
-	st.running, st.dirty = true, false
+	st.running, st.dirty, st.writing = true, false, ops
 	h.env.Run(Lane{LaneSegment, st.group}, func() func() {
 		done, answers, err := st.carryOut(ops)
 		var rest func() error
@@ -137,7 +143,7 @@ func (h *Host) runStore(st *store) {
 					h.countQueued(a.Batch, -1)
 				}
 			}
-			st.running, st.dirty = false, st.dirty || rest == nil
+			st.running, st.dirty, st.writing = false, st.dirty || rest == nil, nil
 			if rest != nil {
 				h.finishSync(st, rest, syncs)
 				syncs = nil
@@ -249,7 +255,7 @@ func (st *store) do(op core.Effect) error {
 // and a sync that failed does whatever its error was: what it was for may be gone.
 func (h *Host) ranStore(st *store, left []core.Effect, answers []core.Event, syncs []func(error), err error) {
 	if len(left) > 0 {
-		st.ops = slices.Concat(left, st.ops)
+		st.ops, st.deferral.urgent = slices.Concat(left, st.ops), true
 	}
 	for _, ev := range answers {
 		h.Step(ev)
@@ -312,7 +318,7 @@ func (h *Host) beginAgain(st *store) {
 		return
 	}
 	if next := h.store(st.group); next != nil {
-		next.ops = st.ops
+		next.ops, next.deferral.urgent = st.ops, true
 		h.runStore(next)
 	}
 }
@@ -333,6 +339,10 @@ func (h *Host) sortedStores() []*store {
 
 func (h *Host) read(id uint64, g model.GroupID, read func(reader) ([]byte, error)) {
 	st := h.stores[g]
+	var source reader
+	if st != nil {
+		source = queueReader{st.Store, st.writing, st.ops}
+	}
 	var start model.Offset
 	if r := h.Shard().Replica(g); st != nil && r != nil {
 		start = r.Machine().(*partition.Machine).LocalStart()
@@ -341,7 +351,7 @@ func (h *Host) read(id uint64, g model.GroupID, read func(reader) ([]byte, error
 		ev := core.ReadDone{ID: id}
 		if st != nil {
 			st.SetLogStart(start)
-			data, err := read(st)
+			data, err := read(source)
 			ev.Data, ev.Err, ev.Damage = data, diskError(err), damage(err)
 		}
 		return func() {

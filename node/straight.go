@@ -47,7 +47,11 @@ func (h *Host) straightTo(rec *core.JournalRecord) *store {
 	}
 	for _, piece := range rec.Payload {
 		if len(piece) >= limit/segment.Fewer && stamped(piece) != nil {
-			return h.store(rec.Group)
+			st := h.store(rec.Group)
+			if st != nil {
+				st.deferral.getsLargeBatches = true
+			}
+			return st
 		}
 	}
 	return nil

@@ -57,7 +57,10 @@ func corruption(c *cluster) {
 
 // unreadCorruption damages a message that no client reads, so only the background scan can find it.
 func (c *cluster) unreadCorruption() {
-	c.start(2, func(n *node.Config) { n.Core.Timing.ScrubEvery = 2 * time.Second })
+	c.start(2, func(n *node.Config) {
+		n.Core.Timing.ScrubEvery = 2 * time.Second
+		n.Core.Timing.CheckpointAfter = time.Second // it writes the small batches to their segments
+	})
 	messages := c.messages(6)
 	for i, m := range messages {
 		c.must(publishTo(model.Partition(i%2), m))

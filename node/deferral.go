@@ -1,0 +1,101 @@
+package node
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// Small batches wait in memory before they are written to their segment. The journal has them, and readers get
+// them from memory, so a write of each would wake a thread for nobody. Any other operation on the partition's
+// segments ends the wait.
+
+const (
+	maxDeferredStoreBytes = 64 << 10
+	// maxDeferral is checked at each measurement of the disk.
+	maxDeferral = 10 * time.Second
+)
+
+// deferral describes the operations that are queued for a store.
+type deferral struct {
+	bytes  int        // of the appends
+	since  model.Mono // when the first was queued
+	urgent bool       // they are not all appends, or an earlier attempt has left some
+
+	// getsLargeBatches lasts until the next sync. A large batch can be written in place only if the ones before it are.
+	getsLargeBatches bool
+}
+
+func (d *deferral) add(op core.Effect, now model.Mono) {
+	a, isAppend := op.(core.SegmentAppend)
+	if d.bytes == 0 {
+		d.since = now
+	}
+	d.bytes += len(a.Batch)
+	d.urgent = d.urgent || !isAppend
+}
+
+// reset follows the start of a work on the store's lane.
+func (d *deferral) reset(opsRemain, syncs bool) {
+	*d = deferral{urgent: opsRemain, getsLargeBatches: d.getsLargeBatches && !syncs}
+}
+
+// maxDeferredBytes bounds the waiting batches of all partitions, far below the point of backpressure.
+func (h *Host) maxDeferredBytes() int64 { return h.cfg.Core.Limits.SegmentQueueBytes / 8 }
+
+// defersWrites reports whether a store's queued operations can wait.
+func (h *Host) defersWrites(st *store) bool {
+	d := &st.deferral
+	isAwaited := d.urgent || d.getsLargeBatches || len(st.syncs) > 0
+	hasRoom := h.spacious && d.bytes < maxDeferredStoreBytes && h.queued < h.maxDeferredBytes()
+	return !isAwaited && hasRoom && h.env.Now().Mono.Sub(d.since) < maxDeferral
+}
+
+// queueReader reads a store, followed by the batches that were queued for it when the read began.
+type queueReader struct {
+	stored          reader
+	writing, queued []core.Effect
+}
+
+func (r queueReader) Read(offset model.Offset, maxBytes int) ([]byte, error) {
+	run, err := r.stored.Read(offset, maxBytes)
+	if len(run) > 0 || err != nil {
+		return run, err
+	}
+	for v := range r.batches {
+		if v.Base() > offset || (len(run) > 0 && len(run)+len(v) > maxBytes) {
+			break
+		}
+		if v.Next() > offset {
+			run, offset = append(run, v...), v.Next()
+		}
+	}
+	return run, nil
+}
+
+func (r queueReader) ReadAt(t model.Wall) ([]byte, error) {
+	run, err := r.stored.ReadAt(t)
+	if len(run) > 0 || err != nil {
+		return run, err
+	}
+	for v := range r.batches {
+		if v.AppendTime() >= t {
+			return slices.Clone(v), nil
+		}
+	}
+	return nil, nil
+}
+
+// batches yields the appends up to the first other operation, which may end a segment or void what follows.
+func (r queueReader) batches(yield func(batch.View) bool) {
+	for _, ops := range [][]core.Effect{r.writing, r.queued} {
+		for _, op := range ops {
+			if a, isAppend := op.(core.SegmentAppend); !isAppend || !yield(a.Batch) {
+				return
+			}
+		}
+	}
+}

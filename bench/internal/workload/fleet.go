@@ -41,8 +41,7 @@ func (r *Runner) runFleet(ctx context.Context, req *Request, result *bench.Resul
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	f := &fleet{Runner: r, spec: req.Spec, publisher: newPublisher(topics, req.Spec, fail)}
-	// With two messages per producer and partition, nearly every connection is open before the round.
-	if err := f.publisher.fill(ctx, 2*req.Spec.Producers*req.Spec.Partitions); err != nil {
+	if err := f.openConnections(ctx); err != nil {
 		return err
 	}
 	f.consumers, err = r.subscribe(ctx, topics, req.Spec)
@@ -69,6 +68,23 @@ func (r *Runner) runFleet(ctx context.Context, req *Request, result *bench.Resul
 	}
 	f.consumers.stop()
 	return f.consumers.verify(ctx, f.publisher.Sent())
+}
+
+// openConnections publishes about one message per producer and partition, so that nearly every connection and
+// segment is open before the first round. Sent all at once, these messages would overload the nodes.
+func (f *fleet) openConnections(ctx context.Context) error {
+	const wave = 100
+	for range f.spec.Producers * f.spec.Partitions / wave {
+		for range wave {
+			if err := f.publisher.Send(ctx); err != nil {
+				return err
+			}
+		}
+		if err := Retry(ctx, f.publisher.checkAcked); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (f *fleet) round(ctx context.Context, req *Request) (bench.Figures, error) {

@@ -117,6 +117,7 @@ func actualDefaults(t *testing.T) map[string]string {
 
 		"WithConcurrency":     fmt.Sprint(max(1, field(s, "cfg.concurrency").Int())),
 		"WithBuffer":          fmt.Sprint(subscriber("MaxBuffered")),
+		"WithBufferBytes":     fmt.Sprintf("%d MiB", subscriber("MaxBufferedBytes")>>20),
 		"WithAckInterval":     duration(subscriber("AckInterval")),
 		"WithPullWait":        duration(subscriber("Wait")),
 		"WithMember":          random(s, subscribers[1], "s.cfg.Member"),

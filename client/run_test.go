@@ -15,6 +15,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/node/livetest"
 	"github.com/tapedeck/tapedeck/sim/apptest"
 )
@@ -159,5 +160,37 @@ func TestLimitIsReportedInDescriptionAndMetrics(t *testing.T) {
 		return gauge.MatchString(body(http.Get("http://" + a + "/metrics"))) //nolint:bodyclose // body closes it
 	}) {
 		t.Error("no node counts the partition")
+	}
+}
+
+func TestBufferBytesLimitsWhatIsPulled(t *testing.T) {
+	apptest.Run(t, apptest.Options{}, testBufferBytesLimitsWhatIsPulled)
+}
+
+func testBufferBytesLimitsWhatIsPulled(t *testing.T, cluster *apptest.Cluster) {
+	const count, limit = 200, 400
+	c := cluster.Client()
+	ref := fillQueue(t, c, &tapedeckv1.CreateSubscriptionRequest{Topic: "jobs"}, count)
+	if _, err := c.Subscribe(t.Context(), ref, client.WithBufferBytes(-1)); err == nil {
+		t.Error("a negative size was accepted")
+	}
+	s, err := c.Subscribe(t.Context(), ref, client.WithBufferBytes(limit))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	received := 0
+	err = s.RunBatch(ctx, count, func(_ context.Context, messages []*client.Message) error {
+		if len(messages)*batch.Overhead > limit {
+			t.Errorf("%d messages do not fit into %d bytes", len(messages), limit)
+		}
+		if received += len(messages); received == count {
+			cancel()
+		}
+		return nil
+	})
+	if err != nil || received != count {
+		t.Errorf("received %d of %d messages: %v", received, count, err)
 	}
 }

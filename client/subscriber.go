@@ -49,6 +49,13 @@ func WithBuffer(messages int) SubscriberOption {
 	}
 }
 
+// WithBufferBytes bounds the uncompressed size of the messages received and not yet processed, 64 MiB.
+// The subscriber pulls only when it has room for the response. It can exceed the bound if
+// responses suddenly grow, because of a very large message or of batches that expand much.
+func WithBufferBytes(bytes int) SubscriberOption {
+	return func(c *subscriberConfig) { c.session.MaxBufferedBytes = bytes }
+}
+
 // WithAckInterval sets how long acks are gathered, 100 ms; negative: not at all.
 func WithAckInterval(d time.Duration) SubscriberOption {
 	return func(c *subscriberConfig) { c.session.AckInterval = d }
@@ -62,7 +69,7 @@ func WithPullWait(d time.Duration) SubscriberOption {
 // WithConcurrency lets Run call its function from up to n goroutines, 1 by default. In
 // ordered mode the messages of a partition are handled one at a time, in order. In shared
 // mode any messages run concurrently, except those of one key in a key-ordered
-// subscription. WithBuffer also limits the number of concurrent calls.
+// subscription. WithBuffer and WithBufferBytes also limit the number of concurrent calls.
 func WithConcurrency(n int) SubscriberOption {
 	return func(c *subscriberConfig) { c.concurrency = n }
 }
@@ -114,6 +121,10 @@ func (c *Client) Subscribe(ctx context.Context, subscription string, opts ...Sub
 	}}
 	for _, o := range opts {
 		o(&cfg)
+	}
+	if bytes := cfg.session.MaxBufferedBytes; bytes < 0 {
+		bad = model.Invalid("WithBufferBytes", "is %d; use a positive size, or 0 for the default", bytes)
+		return nil, fromModel(bad, false)
 	}
 	s, err := c.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: subscription})
 	if err != nil {

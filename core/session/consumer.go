@@ -35,6 +35,10 @@ type ConsumerConfig struct {
 	MaxBuffered int           // messages held and not yet processed, 2,000; in mode shared 5,000 at most
 	LowMark     int           // pulls again below it, half of MaxBuffered
 
+	// MaxBufferedBytes bounds the uncompressed size of the messages held, 64 MiB. MaxBytes is lowered
+	// to a quarter of it. Responses that are larger than MaxBytes and than the one before can exceed it.
+	MaxBufferedBytes int
+
 	AckInterval    time.Duration // from the first processed message to the ack, 100 ms; negative: none
 	AckMessages    int           // processed messages that make an ack due at once, a quarter of MaxBuffered; 500 to 2,500
 	SessionTimeout time.Duration // the subscription's; heartbeats come each third of it, 10 s
@@ -65,6 +69,8 @@ func (c ConsumerConfig) withDefaults() ConsumerConfig {
 	def(&c.TryTimeout, 5*time.Second)
 	def(&c.MinBackoff, 20*time.Millisecond)
 	def(&c.MaxBackoff, 2*time.Second)
+	def(&c.MaxBufferedBytes, 64<<20)
+	c.MaxBytes = uint32(min(int64(c.MaxBytes), int64(max(c.MaxBufferedBytes/(maxAhead+1), 1))))
 	c.Wait = max(c.Wait, 0)
 	c.AckInterval = max(c.AckInterval, 0)
 	c.LowMark = min(max(c.LowMark, c.Concurrency), c.MaxBuffered)
@@ -138,6 +144,9 @@ type Consumer struct {
 	cancels []uint64
 	failure *model.Error // why pulls keep failing
 	fatal   *model.Error
+
+	heldBytes   int // of the messages that held counts
+	pulledBytes int // of the messages of the last response
 }
 
 // track is what a consumer knows about one partition. A run is a stretch of
@@ -249,7 +258,7 @@ func (c *Consumer) Processed(now model.Mono, d Delivery) {
 		return
 	}
 	t.processing--
-	c.held--
+	c.unhold(&d)
 	if i := t.open(&d); i >= 0 {
 		t.handed[i].processed = true
 		c.advance(now, t)
@@ -405,6 +414,9 @@ func (c *Consumer) pullReady() model.Mono {
 	if c.leaving || c.fatal != nil || c.held >= c.cfg.LowMark || c.cfg.KeyOrdered && len(c.nacks) > 0 ||
 		len(c.overlap.ahead) > 0 ||
 		len(c.nacks) >= c.cfg.MaxBuffered { // each error text takes a request, and their leases run meanwhile
+		return model.Never
+	}
+	if !c.hasRoomForPull() {
 		return model.Never
 	}
 	return c.pull.next()

@@ -89,6 +89,9 @@ func (c *Consumer) aheadReady() model.Mono {
 		c.credit() < min(max(c.cfg.MaxBuffered/(maxAhead+1), 1), int(c.cfg.MaxMessages)) {
 		return model.Never
 	}
+	if !c.hasRoomForPull() {
+		return model.Never
+	}
 	return 0
 }
 

@@ -1,8 +1,6 @@
 package session
 
 import (
-	"slices"
-
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -47,7 +45,7 @@ func (c *Consumer) Begin(d Delivery) bool {
 		if c.holds(&d) {
 			return true
 		}
-		c.held--
+		c.unhold(&d)
 		return false
 	}
 	t := c.tracks[d.Partition] // there is one: the message was taken
@@ -55,7 +53,7 @@ func (c *Consumer) Begin(d Delivery) bool {
 		return true
 	}
 	t.processing--
-	c.held--
+	c.unhold(&d)
 	return false
 }
 
@@ -109,9 +107,7 @@ func (c *Consumer) disclaim(which func(place, *holding) bool) {
 
 // dropUnheld leaves in the buffer what counts.
 func (c *Consumer) dropUnheld() {
-	before := len(c.buffer)
-	c.buffer = slices.DeleteFunc(c.buffer, func(d Delivery) bool { return !c.holds(&d) })
-	c.held -= before - len(c.buffer)
+	c.dropFromBuffer(func(d *Delivery) bool { return !c.holds(d) })
 	c.recalls++
 }
 

@@ -14,6 +14,7 @@ type decodedPull struct {
 	*call.PullResult
 	all    []Delivery
 	ranges [][]Delivery // parts of all
+	bytes  int          // of all
 	err    *model.Error
 }
 
@@ -41,7 +42,11 @@ func (c *Consumer) Decode(result call.ClientResult) call.ClientResult {
 				d.err = model.Errorf(model.DataLoss, "partition %d, batch at offset %d: %v", x.Partition, v.Base(), err)
 				return d
 			}
+			before := len(d.all)
 			d.all = appendDeliveries(d.all, x, v, messages, r.Generation)
+			for j := before; j < len(d.all); j++ {
+				d.bytes += d.all[j].Message.Size()
+			}
 		}
 		d.ranges[i] = d.all[first:]
 	}
@@ -65,6 +70,7 @@ func (c *Consumer) receive(now model.Mono, decoded *decodedPull) (again bool, er
 	if len(c.buffer) == 0 {
 		c.buffer = decoded.all[:0] // the accepted messages stay in place, or move forward
 	}
+	c.pulledBytes = decoded.bytes
 	for i := range ranges {
 		c.arrive(now, r, &r.Ranges[i], ranges[i])
 	}
@@ -156,11 +162,11 @@ func (c *Consumer) arrive(now model.Mono, p *call.PullResult, r *call.PulledRang
 	for i := range ds {
 		d := &ds[i]
 		d.run, d.pull = t.run, c.pulling
+		c.hold(d)
 		t.received = max(t.received, d.Offset+1)
 		t.handed = append(t.handed, handed{offset: d.Offset, generation: generation, pull: d.pull})
 	}
 	c.buffer = append(c.buffer, ds...)
-	c.held += len(ds)
 }
 
 // restartAtCursor must follow whenever the consumer discards messages that the coordinator counts as
@@ -217,9 +223,7 @@ func (c *Consumer) dropRun(t *track) {
 }
 
 func (c *Consumer) dropBuffered(t *track, which func(*Delivery) bool) {
-	before := len(c.buffer)
-	c.buffer = slices.DeleteFunc(c.buffer, func(d Delivery) bool { return d.Partition == t.partition && which(&d) })
-	c.held -= before - len(c.buffer)
+	c.dropFromBuffer(func(d *Delivery) bool { return d.Partition == t.partition && which(d) })
 }
 
 // fenced drops what pulls of this generation and older ones delivered of a

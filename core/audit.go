@@ -22,6 +22,7 @@ func (s *Shard) Audit() *AuditReport {
 	}
 	s.tiering.writers.Audit(a, "manifest writers", backup.MaxWriters)
 	s.auditGroups(a)
+	s.auditWatermarks(a)
 	a.Equal("running compactions", s.compactions, a.Compactions)
 	if m := s.byGroup[model.MetaGroup]; m != nil && m.Leading() && s.placement.reconciler != nil {
 		s.placement.reconciler.Audit(a)
@@ -70,4 +71,15 @@ func (s *Shard) auditGroups(a *audit.Report) {
 		candidates)
 	a.AtMost("campaigns", len(s.elections.Running), nodelimit.MaxCampaigns)
 	a.Pending("queued campaigns", len(s.elections.Waiting))
+}
+
+func (s *Shard) auditWatermarks(a *audit.Report) {
+	led := 0
+	for _, m := range s.members {
+		if g, bounds := &m.g.group, m.bounds(); bounds.Led {
+			a.Require("polls see a leader's bounds", s.watermarks.Topic(g.Topic).Bounds(g.Partition) == bounds)
+			led++
+		}
+	}
+	s.watermarks.Audit(a, led)
 }

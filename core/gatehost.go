@@ -3,6 +3,7 @@ package core
 import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/watermark"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
@@ -123,3 +124,6 @@ func (h gateHost) Responsive(n model.NodeID) bool {
 
 // Submit implements host.Node.
 func (h gateHost) Submit(j *work.Job) { h.s.work.Submit(j) }
+
+// Watermarks implements host.Node.
+func (h gateHost) Watermarks() *watermark.Table { return &h.s.watermarks }

@@ -15,6 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
+	"github.com/tapedeck/tapedeck/core/internal/watermark"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -237,6 +238,7 @@ func (s *Shard) dropMember(m *member, version uint64) {
 func (s *Shard) endMember(m *member) {
 	m.r.Stop()
 	m.gone = true
+	m.publishBounds()
 	s.recent.Remove(&m.recent)
 	s.reader.dropRepair(m)
 	s.copier.endCopy(m)
@@ -252,6 +254,22 @@ func (s *Shard) endMember(m *member) {
 			s.calls.replyRef(ref, nil, model.Reasoned(model.FailedPrecondition, model.ReasonNotLeader, retryHint,
 				"node %s no longer has a replica of group %d", s.cfg.Self, m.id))
 		}
+	}
+}
+
+// bounds returns the offsets of a partition that this replica leads, or else zeros.
+func (m *member) bounds() watermark.Bounds {
+	p, isPartition := m.partition()
+	if !isPartition || m.gone || !m.r.Leading() {
+		return watermark.Bounds{}
+	}
+	return watermark.Bounds{Start: p.ReadStart(), End: p.Next(), Led: true}
+}
+
+// publishBounds passes a partition's bounds to the polls.
+func (m *member) publishBounds() {
+	if g := &m.g.group; g.Kind == model.GroupPartition {
+		m.s.watermarks.Set(g.Topic, g.Partition, m.bounds())
 	}
 }
 

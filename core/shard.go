@@ -16,6 +16,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/stall"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
+	"github.com/tapedeck/tapedeck/core/internal/watermark"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -27,6 +28,7 @@ import (
 type Shard struct {
 	compactions int // that are running
 	scheduling  nodelimit.Scheduling
+	watermarks  watermark.Table
 
 	env
 	self model.Incarnation
@@ -250,6 +252,7 @@ func (s *Shard) settle() {
 				s.bequeath(m)
 			}
 			s.recent.Recount(&m.recent)
+			m.publishBounds()
 			s.touched = append(s.touched, m.id)
 			s.plan(m)
 		case s.campaign():
@@ -261,6 +264,7 @@ func (s *Shard) settle() {
 		case len(s.answers) > 0:
 			a := takeNext(&s.answers, s.cfg.Choice.Rare(choice.AnswersReversed))
 			s.gate.Answer(a.ask, a.from, a.resp, a.err)
+		case s.watermarks.Wake():
 		default:
 			s.dirty, s.askDone = s.dirtied[:0], nil
 			return

@@ -79,6 +79,9 @@ type (
 		// KafkaBatches is as in Pull. With Unpacked, it is for a Kafka consumer: a batch.Kafka at or after Offset
 		// counts with its stored size and is never cut, so the first one can exceed MaxBytes.
 		KafkaBatches bool
+		// Unconfirmed lets any replica serve the messages that it has, without a quorum round. The bounds in the result
+		// can then be too low. An offset beyond the end is still refused only by a confirmed leader.
+		Unconfirmed bool
 	}
 	// FetchResult holds whole batches; only [Offset, Next) of them was asked for. In a compacted
 	// topic, offsets can be missing before each of them.

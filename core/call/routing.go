@@ -74,6 +74,8 @@ type LocatePartitions struct {
 	Positions []Position
 	// Poll is for readers, whose positions are offsets, and needs the consume permission. The response
 	// comes when a position is not at the end of its log or has failed, or after Wait.
+	// Bounds that contain the offset can be those of a leader that was deposed and has not noticed yet.
+	// Others are confirmed by a quorum.
 	Poll bool
 	Wait time.Duration
 }
@@ -86,9 +88,17 @@ type Position struct {
 	TopicID   model.TopicID // as in PublishBatch
 	Timestamp int64         // in milliseconds, with model.StartTimestamp
 	Tier      bool          // the result needs its TierStatus
+	// Known lets a poll's result leave out a position at the end of a log that has not changed.
+	Known KnownLog
 }
 
-// LocatePartitionsResult has one entry per position.
+// KnownLog is what an earlier poll has said of a partition. The zero value matches no log.
+type KnownLog struct {
+	Topic      model.TopicID
+	Start, End model.Offset
+}
+
+// LocatePartitionsResult has one entry per position, in their order, except those that Position.Known leaves out.
 type LocatePartitionsResult struct{ Positions []LocatedPosition }
 
 // LocatedPosition holds a result or an error. After a poll it holds neither if the partition was slow.
@@ -99,6 +109,7 @@ type LocatedPosition struct {
 	// Timestamp is that of the message found by model.StartTimestamp or StartMaxTimestamp, in milliseconds.
 	Timestamp int64
 	Tier      *TierStatus // nil unless it was asked for and the cluster has an object store
+	Index     int         // in the call's Positions
 }
 
 func (c *GetRouting) client() *row       { return rowOf(c) }

@@ -19,6 +19,12 @@ func (g *Gateway) Audit(a *audit.Report) {
 		a.Require("calls are indexed", g.asks[c.id] == c && c.owner.asks[c.id] == c)
 		g.auditTimer(a, c.owner, c.due)
 	}
+	for i, l := range g.polls {
+		a.Require("poll timers form a heap", l.pos == i && g.polls[(i-1)/2].due <= l.due)
+		a.Require("only open polls have timers", !l.rq.done)
+		g.auditTimer(a, l.rq, l.due)
+		a.Require("a poll does not wait for a message that has arrived", !l.missedWakeUp())
+	}
 	for _, w := range g.waiters {
 		a.Require("only open requests wait for the catalog", !w.rq.done)
 		g.auditTimer(a, w.rq, w.until)
@@ -38,4 +44,27 @@ func (g *Gateway) auditTimer(a *audit.Report, rq *request, at model.Mono) {
 	// A node that was paused can start a step of a request after its deadline.
 	latest := max(rq.deadline, g.h.Now())
 	a.Require("a request waits at most one try beyond its deadline", at.Add(-g.cfg.TryTimeout) <= latest)
+}
+
+// missedWakeUp reports whether a poll still waits although one of the partitions that it watches has changed.
+func (l *locator) missedWakeUp() bool {
+	if l.ready || l.waiter == nil {
+		return false
+	}
+	asked := map[model.GroupID]bool{}
+	for _, a := range l.rq.asks { // order: see audit.Report
+		asked[a.group] = true
+	}
+	for i := range l.c.Positions {
+		p := &l.c.Positions[i]
+		t, err := l.lookUp(p)
+		if err != nil || l.pending > 0 || asked[t.Partitions[p.Partition]] {
+			continue
+		}
+		bounds := l.g.node.Watermarks().Topic(t.ID).Bounds(p.Partition)
+		if bounds.Led && bounds.End != p.Offset {
+			return true
+		}
+	}
+	return false
 }

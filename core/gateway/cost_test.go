@@ -33,7 +33,7 @@ func TestLocatingAMissingTopicSearchesForNoSimilarName(t *testing.T) {
 	h := &listingHost{fake: newFake(t)}
 	g := New(h.g.cfg, h)
 	l := &locator{g: g}
-	if _, err := l.topic(call.Position{Topic: "order"}); err == nil || err.Code != model.NotFound || h.listings > 0 {
+	if _, err := l.lookUp(&call.Position{Topic: "order"}); err == nil || err.Code != model.NotFound || h.listings > 0 {
 		t.Errorf("got %v after %d searches", err, h.listings)
 	}
 }

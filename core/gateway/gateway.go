@@ -28,6 +28,8 @@ type request struct {
 
 	guard *guard           // nil: unrestricted
 	claim *nodelimit.Claim // released when the request ends; may be nil
+
+	locator *locator // nil unless it is a LocatePartitions
 }
 
 // waiter is a request that waits for the catalog.
@@ -48,6 +50,7 @@ type Gateway struct {
 	lastAsk  uint64
 	newest   uint64 // the highest catalog version that an ask may be based on
 	dues     dues
+	polls    pollTimers
 	waiters  []waiter
 	leaders  map[model.GroupID]model.NodeID
 	mute     map[model.NodeID]model.Mono // when a node last owed an answer for too long; see muted
@@ -237,8 +240,13 @@ func (g *Gateway) end(rq *request) {
 		g.access.count(rq.guard, -1)
 	}
 	delete(g.requests, rq.id)
-	for _, id := range slices.Sorted(maps.Keys(rq.asks)) {
-		g.withdraw(rq.asks[id])
+	if len(rq.asks) > 0 { // sorting allocates
+		for _, id := range slices.Sorted(maps.Keys(rq.asks)) {
+			g.withdraw(rq.asks[id])
+		}
+	}
+	if rq.locator != nil {
+		rq.locator.stop()
 	}
 	g.waiters = slices.DeleteFunc(g.waiters, func(w waiter) bool { return w.rq == rq })
 	if rq.claim != nil {
@@ -255,7 +263,7 @@ func (g *Gateway) sortedAsks() []*ask {
 
 // Next is when Tick has something to do.
 func (g *Gateway) Next() model.Mono {
-	next := g.lookups.Next()
+	next := min(g.lookups.Next(), g.polls.next())
 	if len(g.dues) > 0 {
 		next = min(next, g.dues[0].due)
 	}
@@ -274,6 +282,7 @@ func (g *Gateway) Tick() {
 		g.schedule(a)
 		g.expire(a)
 	}
+	g.polls.fire(now)
 	g.lookups.Tick(now)
 	g.wakeWaiters()
 }

@@ -2,13 +2,12 @@ package gateway
 
 import (
 	"cmp"
-	"maps"
-	"math"
 	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/timeindex"
+	"github.com/tapedeck/tapedeck/core/internal/watermark"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -21,33 +20,98 @@ const (
 	maxStragglerWait = time.Second
 )
 
-// locator runs one LocatePartitions.
+// locator runs one LocatePartitions. A poll takes the bounds of the partitions that this node leads from its
+// watermarks, and has one waiter and one timer for all of them. Every other position is a call of its leader.
 type locator struct {
 	g       *Gateway
 	rq      *request
 	c       *call.LocatePartitions
 	results []call.LocatedPosition
-	pending int        // positions without a result
-	until   model.Mono // end of the poll
-	ready   bool       // the poll has something to report
-	readyAt model.Mono
+	slots   []int32        // by position: 1 + its index in results, or 0
+	bounds  []call.Located // allocated together for results
+	pending int            // positions that wait for their leader's bounds or for the catalog
+
+	// topic is that of the position before. Neighbors usually share it, and so share its lookup.
+	topic locatedTopic
+
+	until   model.Mono        // end of the poll
+	waiter  *watermark.Waiter // nil until a partition is watched
+	ready   bool              // the poll has something to report, or its time is up
+	readyAt model.Mono        // since when it waits for stragglers, or model.Never
+	due     model.Mono        // of its timer
+	pos     int               // in pollTimers, or -1
+}
+
+// locatedTopic is the outcome of a lookup. It is valid only within one pass over positions.
+type locatedTopic struct {
+	name       string
+	id         model.TopicID // as the position gives it
+	found      *model.Topic  // nil: none
+	watermarks *watermark.Topic
 }
 
 func (g *Gateway) locatePartitions(rq *request, c *call.LocatePartitions) {
-	l := &locator{g: g, rq: rq, c: c, results: make([]call.LocatedPosition, len(c.Positions)),
-		pending: len(c.Positions), until: g.h.Now().Add(g.readWait(rq, c.Wait))}
-	unknown := func(p call.Position) bool {
-		_, err := l.topic(p)
-		return err != nil
+	l := &locator{g: g, rq: rq, c: c, until: g.h.Now().Add(g.readWait(rq, c.Wait)), readyAt: model.Never, pos: -1}
+	rq.locator = l
+	if len(c.Positions) == 0 {
+		g.polls.set(l, l.until)
+		return
 	}
-	if slices.ContainsFunc(c.Positions, unknown) {
-		g.refresh(rq, l.start)
-	} else {
-		l.start(nil)
+	if reportsAll := c.Positions[0].Known.Topic == 0; reportsAll {
+		l.results = make([]call.LocatedPosition, 0, len(c.Positions))
 	}
+	var unknown []int
+	l.beginPass()
+	for i := range c.Positions {
+		if !l.start(i) {
+			unknown = append(unknown, i)
+		}
+	}
+	l.endPass(unknown)
 }
 
-func (l *locator) topic(p call.Position) (*model.Topic, *model.Error) {
+// restart looks again at the watched partitions that have changed.
+func (l *locator) restart(changed []int) {
+	var unknown []int
+	l.beginPass()
+	for _, i := range changed {
+		if !l.start(i) {
+			unknown = append(unknown, i)
+		}
+	}
+	l.endPass(unknown)
+}
+
+// beginPass holds the response back until endPass, so that the first result does not hide those after it.
+func (l *locator) beginPass() {
+	l.topic = locatedTopic{}
+	l.pending++
+}
+
+// endPass starts the positions that the catalog does not have once it is refreshed.
+func (l *locator) endPass(unknown []int) {
+	if len(unknown) == 0 {
+		l.pending--
+		l.advance()
+		return
+	}
+	for _, i := range unknown {
+		l.result(i).Located = nil
+	}
+	l.g.refresh(l.rq, func(stale *model.Error) {
+		l.topic = locatedTopic{}
+		for _, i := range unknown {
+			if !l.start(i) {
+				_, err := l.lookUp(&l.c.Positions[i])
+				l.fail(i, cmp.Or(stale, err))
+			}
+		}
+		l.endPass(nil)
+	})
+	l.advance()
+}
+
+func (l *locator) lookUp(p *call.Position) (*model.Topic, *model.Error) {
 	catalog := l.g.h.Catalog()
 	// The error of lookTopic would cost a search for a similar name, which the caller may not be allowed to see.
 	if t, ok := catalog.Topic(p.Topic); !ok || t.IsHidden() {
@@ -56,35 +120,81 @@ func (l *locator) topic(p call.Position) (*model.Topic, *model.Error) {
 	return lookTopicWithID(p.Topic, p.TopicID, named{"partition", p.Partition})(catalog)
 }
 
-// start asks every partition. stale is the error of the catalog's refresh, if that failed.
-func (l *locator) start(stale *model.Error) {
-	if l.pending == 0 {
-		l.at(l.until, l.reply)
-	}
-	for i, p := range l.c.Positions {
-		if l.rq.done {
-			return
-		}
-		t, err := l.topic(p)
+// start begins to locate a position, and reports whether the catalog has its partition.
+func (l *locator) start(i int) bool {
+	p, t := &l.c.Positions[i], &l.topic
+	if t.found == nil || p.Topic != t.name || p.TopicID != t.id || int(p.Partition) >= len(t.found.Partitions) {
+		found, err := l.lookUp(p)
 		if err != nil {
-			l.located(i, 0, nil, cmp.Or(stale, err))
-			continue
+			return false
 		}
-		l.results[i].FoundTopic = t.ID
-		group := t.Partitions[p.Partition]
-		if !l.g.mayLead(group) {
-			l.located(i, 0, nil, l.g.noLeader(group, 0))
-			continue
-		}
-		l.locate(i, group)
+		*t = locatedTopic{p.Topic, p.TopicID, found, l.g.node.Watermarks().Topic(found.ID)}
 	}
+	// An offset outside the local bounds goes to the leader, which confirms them with a quorum. A deposed leader
+	// would otherwise make a consumer reset an offset that its successor has served.
+	bounds := t.watermarks.Bounds(p.Partition)
+	isWithin := bounds.Led && bounds.Start <= p.Offset && p.Offset <= bounds.End
+	if l.c.Poll && p.Where.Kind == model.StartLatest && !p.Tier && isWithin {
+		l.pollLocal(i, bounds)
+	} else {
+		l.askLeader(i)
+	}
+	return true
 }
 
-func (l *locator) locate(i int, group model.GroupID) {
-	p, result := l.c.Positions[i], &l.results[i]
+func (l *locator) pollLocal(i int, bounds watermark.Bounds) {
+	p := &l.c.Positions[i]
+	atEnd := p.Offset == bounds.End
+	isKnown := p.Known == call.KnownLog{Topic: l.topic.found.ID, Start: bounds.Start, End: bounds.End}
+	if !atEnd || !isKnown {
+		result := l.result(i)
+		result.FoundTopic, result.Located = l.topic.found.ID, l.newLocated()
+		*result.Located = call.Located{Offset: bounds.End, LogStart: bounds.Start, HighWatermark: bounds.End}
+	}
+	l.ready = l.ready || !atEnd
+	if l.ready || l.c.Wait <= 0 {
+		return
+	}
+	if l.waiter == nil {
+		l.waiter = watermark.NewWaiter(l.restart)
+		l.g.polls.set(l, l.until)
+	}
+	l.topic.watermarks.Watch(p.Partition, l.waiter, i)
+}
+
+// result returns a position's entry in the response, and adds it if necessary. It is valid until the next call.
+func (l *locator) result(i int) *call.LocatedPosition {
+	if l.slots == nil {
+		l.slots = make([]int32, len(l.c.Positions))
+	}
+	if l.slots[i] == 0 {
+		l.results = append(l.results, call.LocatedPosition{Index: i})
+		l.slots[i] = int32(len(l.results))
+	}
+	return &l.results[l.slots[i]-1]
+}
+
+func (l *locator) newLocated() *call.Located {
+	if len(l.bounds) == 0 {
+		l.bounds = make([]call.Located, cap(l.results)-len(l.results)+1)
+	}
+	located := &l.bounds[0]
+	l.bounds = l.bounds[1:]
+	return located
+}
+
+func (l *locator) askLeader(i int) {
+	p := l.c.Positions[i]
+	group := l.topic.found.Partitions[p.Partition]
+	*l.result(i) = call.LocatedPosition{Index: i, FoundTopic: l.topic.found.ID}
+	if !l.g.mayLead(group) {
+		l.fail(i, l.g.noLeader(group, 0))
+		return
+	}
+	l.pending++
 	lookup := lookupHost{l.g, l.rq, group, l.rq.deadline}
 	lookedUp := func(found *call.Located, millis int64, err *model.Error) {
-		result.Timestamp = millis
+		l.result(i).Timestamp = millis
 		l.located(i, group, found, err)
 	}
 	switch p.Where.Kind {
@@ -100,84 +210,105 @@ func (l *locator) locate(i int, group model.GroupID) {
 			}
 			status := &call.PartitionStatus{Err: err}
 			l.g.describeTier(l.rq, group, l.rq.deadline, status, func() {
-				result.Tier = status.Tier
+				l.result(i).Tier = status.Tier
 				l.located(i, group, resp, status.Err)
 			})
 		})
 	}
 }
 
+// located takes a leader's response.
 func (l *locator) located(i int, group model.GroupID, resp call.Response, err *model.Error) {
-	result, offset := &l.results[i], l.c.Positions[i].Offset
-	if result.Err = err; err == nil {
-		result.Located = resp.(*call.Located)
-	}
 	l.pending--
-	switch wait := l.until.Sub(l.g.h.Now()); {
-	case l.c.Poll && (err != nil || result.HighWatermark != offset):
-		l.report()
-	case l.c.Poll && wait > 0 && !l.ready:
-		read := &call.Read{Offset: offset, MaxBytes: 1, Wait: wait}
-		l.g.ask(l.rq, group, read, wait, func(resp call.Response, err *model.Error) {
-			if err != nil {
-				result.Located, result.Err = nil, err
-			} else {
-				r := resp.(*call.ReadResult)
-				result.Located = &call.Located{Offset: offset, LogStart: result.LogStart,
-					HighWatermark: max(r.HighWatermark, r.Next)}
-			}
-			l.report()
-		})
-	case l.pending == 0:
-		l.reply()
+	defer l.advance()
+	if err != nil {
+		l.fail(i, err)
+		return
+	}
+	found := resp.(*call.Located)
+	l.result(i).Located = found
+	if !l.c.Poll {
+		return
+	}
+	l.ready = l.ready || found.HighWatermark != l.c.Positions[i].Offset
+	if wait := l.until.Sub(l.g.h.Now()); wait > 0 && !l.ready {
+		l.parkRead(i, group, wait)
 	}
 }
 
-func (l *locator) report() {
-	if l.pending == 0 {
+// parkRead waits for a partition's next message at its leader.
+func (l *locator) parkRead(i int, group model.GroupID, wait time.Duration) {
+	offset := l.c.Positions[i].Offset
+	read := &call.Read{Offset: offset, MaxBytes: 1, Wait: wait}
+	l.g.ask(l.rq, group, read, wait, func(resp call.Response, err *model.Error) {
+		defer l.advance()
+		if err != nil {
+			l.fail(i, err)
+			return
+		}
+		r, result := resp.(*call.ReadResult), l.result(i)
+		result.Located = &call.Located{Offset: offset, LogStart: result.LogStart,
+			HighWatermark: max(r.HighWatermark, r.Next)}
+		l.ready = true
+	})
+}
+
+func (l *locator) fail(i int, err *model.Error) {
+	result := l.result(i)
+	result.Located, result.Err = nil, err
+	l.ready = l.ready || l.c.Poll
+}
+
+// advance responds if nothing is left to wait for.
+func (l *locator) advance() {
+	now := l.g.h.Now()
+	switch {
+	case l.rq.done:
+	case l.pending == 0 && (l.ready || !l.c.Poll || now >= l.until):
 		l.reply()
-	} else if !l.ready {
-		l.ready, l.readyAt = true, l.g.h.Now()
-		l.at(l.readyAt.Add(stragglerWait), l.awaitStragglers)
+	case l.ready && l.readyAt == model.Never:
+		l.readyAt = now
+		l.g.polls.set(l, now.Add(stragglerWait))
 	}
 }
 
-func (l *locator) awaitStragglers() {
+// timerFired ends the poll's wait, or one of its waits for stragglers.
+func (l *locator) timerFired() {
+	if l.readyAt == model.Never {
+		l.ready = true
+		l.advance()
+		return
+	}
 	now := l.g.h.Now()
 	next := now.Add(stragglerWait)
 	hasTime := now.Sub(l.readyAt) < maxStragglerWait && next < l.rq.deadline
 	if hasTime && l.expectsBounds() {
-		l.at(next, l.awaitStragglers)
+		l.g.polls.set(l, next)
 	} else {
 		l.reply()
 	}
 }
 
-// expectsBounds reports whether a partition's first attempt is under way at a node that responds.
+// expectsBounds reports whether a first attempt to find a partition or its bounds is under way at a node that responds.
 func (l *locator) expectsBounds() bool {
-	for _, id := range slices.Sorted(maps.Keys(l.rq.asks)) {
-		a := l.rq.asks[id]
-		_, locates := a.req.(*call.Locate)
-		if locates && a.inFlight && a.last == nil && l.g.responds(a.node) {
+	for _, a := range l.rq.asks { // order: any match gives the same result
+		_, waitsForMessages := a.req.(*call.Read)
+		if !waitsForMessages && a.inFlight && a.last == nil && l.g.responds(a.node) {
 			return true
 		}
 	}
 	return false
 }
 
-// at runs then at the given time, unless the request has ended.
-func (l *locator) at(at model.Mono, then func()) {
-	if l.rq.done {
-		return
-	}
-	// No catalog has this version, so the waiter is a timer. A stalled disk ends it early.
-	l.g.waiters = append(l.g.waiters, waiter{rq: l.rq, version: math.MaxUint64, until: at, then: func(err *model.Error) {
-		if l.g.h.DiskHangs() {
-			l.g.reply(l.rq, nil, err)
-			return
-		}
-		then()
-	}})
+func (l *locator) reply() {
+	slices.SortFunc(l.results, func(a, b call.LocatedPosition) int { return a.Index - b.Index })
+	l.g.reply(l.rq, &call.LocatePartitionsResult{Positions: l.results}, nil)
 }
 
-func (l *locator) reply() { l.g.reply(l.rq, &call.LocatePartitionsResult{Positions: l.results}, nil) }
+// stop runs when the request ends.
+func (l *locator) stop() {
+	l.g.polls.stop(l)
+	if l.waiter != nil {
+		l.waiter.Stop()
+	}
+}

@@ -270,7 +270,7 @@ func (g *Gateway) fetch(rq *request, c *call.Fetch) {
 	g.topicWithID(rq, c.Topic, c.TopicID, named{"partition", c.Partition}, func(t *model.Topic) {
 		wait := g.readWait(rq, c.Wait)
 		req := &call.Read{Offset: c.Offset, MaxBytes: bytesOr(c.MaxBytes), MaxMessages: c.MaxMessages, Wait: wait,
-			Leader: true, Unjoined: true}
+			Leader: !c.Unconfirmed, Unjoined: true}
 		g.ask(rq, t.Partitions[c.Partition], req, wait, func(resp call.Response, err *model.Error) {
 			if err != nil {
 				g.reply(rq, nil, err)

@@ -212,7 +212,7 @@ func (r *Recorder) fetch(client checker.ClientID, c *call.Fetch) Respond {
 			res := result.(*call.FetchResult)
 			op.Fetch.Messages = Delivered(r.Cluster.Decode, res.Batches, 0, c.Offset, res.Next, 0)
 			op.Fetch.HighWatermark, op.Fetch.LogStart = res.HighWatermark, res.LogStart
-			op.Fetch.Fresh = res.Next == res.HighWatermark // there is no more
+			op.Fetch.Fresh = res.Next == res.HighWatermark && !c.Unconfirmed // there is no more
 		}
 	}
 }

@@ -129,9 +129,11 @@ func (k checker) openProducer(c *call.OpenProducerCall) *model.Error {
 
 func (k checker) locate(c *call.LocatePartitions) (err *model.Error) {
 	for i := 0; i < len(c.Positions) && err == nil; i++ {
-		if topic := c.Positions[i].Topic; c.Poll {
+		switch topic := c.Positions[i].Topic; {
+		case i > 0 && topic == c.Positions[i-1].Topic: // it was just checked
+		case c.Poll:
 			err = k.need(auth.Consume, topic)
-		} else {
+		default:
 			err = k.describe(k.rules.ShowTopic(topic), topic)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/internal/watermark"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -69,6 +70,8 @@ type Node interface {
 	PrepareUpgrade(v compat.Version)
 	// DelayStart returns the time from which the delay of a scheduled message counts, and whether it is known.
 	DelayStart() (model.Wall, bool)
+	// Watermarks returns the bounds of the partitions that the node leads.
+	Watermarks() *watermark.Table
 }
 
 // Adapter completes the host of one state machine without allocating. Its zero value is ready.
@@ -143,4 +146,5 @@ func (basicNode) Responsive(model.NodeID) bool               { return true }
 func (basicNode) Versions(*model.Node) (_, _ compat.Version) { return 0, 0 }
 func (basicNode) Ping(model.NodeID, model.Mono) bool         { return false }
 func (basicNode) DelayStart() (model.Wall, bool)             { return 0, false }
+func (basicNode) Watermarks() *watermark.Table               { return &watermark.Table{} }
 func (basicNode) PrepareUpgrade(compat.Version)              {}

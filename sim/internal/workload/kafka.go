@@ -1,7 +1,6 @@
 package workload
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"time"
@@ -23,6 +22,7 @@ const (
 	kafkaReads    = "a Kafka consumer reads what was produced"
 	kafkaNoReset  = "a Kafka consumer is not reset"
 	kafkaFreshEnd = "a Kafka consumer sees the end of the log"
+	kafkaWakeUp   = "a message ends a Kafka consumer's wait"
 
 	probeKafkaAcknowledged = "kafka batch acknowledged"
 	probeKafkaCopied       = "kafka batch fetched as it was produced"
@@ -232,114 +232,6 @@ func (p *kafkaProducer) send(b *kafkaBatch) {
 			b.converts = true
 		}
 	})
-}
-
-// kafkaConsumer polls all partitions and reads those with news.
-type kafkaConsumer struct {
-	*Client
-	load *kafkaLoad
-	next []model.Offset
-}
-
-func (k *kafkaLoad) startConsumer() {
-	(&kafkaConsumer{k.run.NewClient("kafka-consumer"), k, make([]model.Offset, len(k.acked))}).poll()
-}
-
-func (c *kafkaConsumer) poll() {
-	if c.run.resting() {
-		return
-	}
-	if replays := c.rand.IntN(20) == 0; replays { // it can start inside a batch, or in compacted messages
-		p := c.rand.IntN(len(c.next))
-		c.next[p] = model.Offset(c.rand.IntN(int(c.next[p]) + 1))
-	}
-	q, acked := &call.LocatePartitions{Poll: true, Wait: 500 * time.Millisecond}, slices.Clone(c.load.acked)
-	for p, offset := range c.next {
-		q.Positions = append(q.Positions, call.Position{Topic: c.load.topic, Partition: model.Partition(p),
-			Locate: call.Locate{Where: model.Start{Kind: model.StartLatest}, Offset: offset}})
-	}
-	c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
-		var ready []int
-		for p := range c.next {
-			if err != nil {
-				c.failed(p, err)
-			} else if found := result.(*call.LocatePartitionsResult).Positions[p]; found.Err != nil {
-				c.failed(p, found.Err)
-			} else if found.Located != nil && found.HighWatermark < acked[p] {
-				c.run.World.Violate(kafkaFreshEnd, "partition %d ends at %d, not %d", p, acked[p], found.HighWatermark)
-			} else if found.Located != nil && found.HighWatermark != c.next[p] {
-				ready = append(ready, p)
-			}
-		}
-		c.fetch(ready)
-	})
-}
-
-func (c *kafkaConsumer) failed(p int, err *model.Error) {
-	if kafka.ReadCode(err) != kafka.OffsetOutOfRange {
-		return
-	}
-	if err.Start <= c.next[p] {
-		c.run.World.Violate(kafkaNoReset, "offset %d of partition %d is out of range because of %v", c.next[p], p, err)
-	}
-	c.next[p] = err.Start
-}
-
-func (c *kafkaConsumer) fetch(ready []int) {
-	if len(ready) == 0 {
-		c.later(c.rand.About(30*time.Millisecond), c.poll)
-		return
-	}
-	p := ready[0]
-	q := &call.Fetch{Topic: c.load.topic, Partition: model.Partition(p), Offset: c.next[p], Unpacked: true,
-		MaxBytes: random.Pick[uint32](c.rand, 200, 1<<20), KafkaBatches: true}
-	c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
-		if err != nil {
-			c.failed(p, err)
-		} else if problem := c.consume(p, result.(*call.FetchResult)); problem != "" {
-			c.run.World.Violate(kafkaReads, "partition %d at offset %d: %s", p, c.next[p], problem)
-		}
-		c.fetch(ready[1:])
-	})
-}
-
-func (c *kafkaConsumer) consume(p int, read *call.FetchResult) (problem string) {
-	encoder := kafka.Encoder{Unpack: world.Decompress, Gzip: world.Compress, Zstd: c.rand.IntN(4) > 0}
-	data, err := encoder.Append(nil, read)
-	if err != nil {
-		return err.Error()
-	}
-	if len(read.Batches) > 0 && encoder.Copies(read.Batches[0], read.Offset, read.Next) {
-		c.run.probe(probeKafkaCopied)
-	}
-	if read.Compressed {
-		c.run.probe(probeKafkaCompacted)
-	}
-	var stored []model.Offset
-	for _, v := range read.Batches {
-		for offset := v.Base(); offset < v.Next(); offset++ {
-			stored = append(stored, offset)
-		}
-	}
-	var consumed []model.Offset
-	invalid := kafka.Consume(data, world.DecompressKafka, func(offset model.Offset, m *batch.Message) {
-		isGap := offset > c.next[p] && c.run.compaction != nil // the history's checks decide whether it is right
-		if offset != c.next[p] && !isGap {
-			problem = fmt.Sprintf("got offset %d after %d", offset, c.next[p])
-		}
-		if sent, ok := c.load.sent[xxhash.Sum64(m.Payload)]; ok && !bytes.Equal(single(*m), sent) {
-			problem = fmt.Sprintf("the record has changed to %+v", *m)
-		}
-		c.next[p] = offset + 1
-		consumed = append(consumed, offset)
-	})
-	switch {
-	case invalid != nil:
-		return invalid.Message
-	case !slices.Equal(consumed, stored):
-		return fmt.Sprintf("got the offsets %v of %v", consumed, stored)
-	}
-	return problem
 }
 
 // startDeleter deletes records of partition 0 that were acknowledged.

@@ -5,9 +5,12 @@ import (
 	"math"
 	"time"
 
+	"go.etcd.io/raft/v3"
+
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/partition"
 )
 
 // LeaderOf is the node that leads a group behind an open own-term gate; of two that
@@ -97,6 +100,39 @@ func (w *World) LogStart(topic string, p model.Partition) model.Offset {
 		return math.MaxUint64
 	}
 	return start
+}
+
+// LocalLog is a node's own replica of a partition.
+type LocalLog struct {
+	End     model.Offset
+	LedTerm uint64 // 0 unless it serves as the leader
+	Follows bool   // it neither leads nor campaigns. That is also true of a replica that is missing
+}
+
+// LocalLog returns the node's replica of a partition.
+func (n *Node) LocalLog(topic string, p model.Partition) LocalLog {
+	missing := LocalLog{Follows: true}
+	if !n.Up {
+		return missing
+	}
+	catalog := n.Host.Shard().Catalog()
+	if catalog == nil {
+		return missing
+	}
+	t, ok := catalog.Topic(topic)
+	if !ok || int(p) >= len(t.Partitions) {
+		return missing
+	}
+	r := n.Host.Shard().Replica(t.Partitions[p])
+	if r == nil {
+		return missing
+	}
+	view := r.View()
+	log := LocalLog{End: view.Machine.(*partition.Machine).Next(), Follows: view.Role == raft.StateFollower}
+	if view.Leading {
+		log.LedTerm = view.Term
+	}
+	return log
 }
 
 // HighestTerms returns each group's highest term on the running nodes.

@@ -57,6 +57,7 @@ const (
 	NonEmptyGroup                      Code = 68
 	GroupIDNotFound                    Code = 69
 	FetchSessionIDNotFound             Code = 70
+	InvalidFetchSessionEpoch           Code = 71
 	FencedLeaderEpoch                  Code = 74
 	UnknownLeaderEpoch                 Code = 75
 	UnsupportedCompressionType         Code = 76
@@ -66,6 +67,7 @@ const (
 	GroupSubscribedToTopic             Code = 86
 	InvalidRecord                      Code = 87
 	UnknownTopicID                     Code = 100
+	FetchSessionTopicIDError           Code = 106
 	MismatchedEndpointType             Code = 114
 	UnsupportedEndpointType            Code = 115
 	RebootstrapRequired                Code = 129

@@ -31,6 +31,8 @@ type circumstances struct {
 	hasTiedVote        bool // as many of the joining members prefer one protocol as the other
 	isRebalancing      bool // a group in Kafka's response is
 	hasException       bool // Kafka's response has UNKNOWN_SERVER_ERROR
+
+	sessionRequests []kmsg.Request // the earlier ones of an incremental Fetch
 }
 
 func (m mismatch) String() string {
@@ -228,10 +230,12 @@ func (c *comparison) structs(at place, theirs, ours reflect.Value) {
 }
 
 func (c *comparison) fetchOffset(topic string, partition int32) int64 {
-	for _, t := range c.req.(*kmsg.FetchRequest).Topics {
-		for _, p := range t.Partitions {
-			if c.topicOf(reflect.ValueOf(t), "") == topic && p.Partition == partition {
-				return p.FetchOffset
+	for _, req := range slices.Backward(append(slices.Clip(c.sessionRequests), c.req)) {
+		for _, t := range req.(*kmsg.FetchRequest).Topics {
+			for _, p := range t.Partitions {
+				if c.topicOf(reflect.ValueOf(t), "") == topic && p.Partition == partition {
+					return p.FetchOffset
+				}
 			}
 		}
 	}
@@ -241,7 +245,7 @@ func (c *comparison) fetchOffset(topic string, partition int32) int64 {
 // lists compares the elements that have the same identity.
 func (c *comparison) lists(at place, theirs, ours reflect.Value) {
 	asTheirs := func(value any) any {
-		if reflect.TypeOf(value).Kind() == reflect.Int64 || c.theirValue[value] == nil {
+		if reflect.ValueOf(value).CanInt() || c.theirValue[value] == nil {
 			return value
 		}
 		return c.theirValue[value]

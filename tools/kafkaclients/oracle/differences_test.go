@@ -37,11 +37,6 @@ var differences = []difference{
 		isFollower := m.sent(`ReplicaID:7|ReplicaState:{ID:7`) || (m.sent(`ReplicaState:.*Epoch:5`) && m.path == "")
 		return isFollower || m.sent(`LastFetchedEpoch:(1|-2)`)
 	}},
-	// Sessions only save bytes.
-	{subject: "Fetch", explains: func(m mismatch) bool {
-		continuesSession := m.sent(`SessionEpoch:(1|-2)`) && m.at(`^Fetch\.ErrorCode`)
-		return m.at(`^Fetch\.SessionID`) || continuesSession
-	}},
 	// Records are stored as messages, which other clients read too.
 	{subject: "Batches", explains: func(m mismatch) bool {
 		return m.at(`RecordBatches\.(Codec|ProducerID)`) || (m.at(`RecordBatches$`) && endsEarlier(m)) ||
@@ -174,7 +169,8 @@ func tolerated(m mismatch) bool {
 	case *kmsg.ApiVersionsRequest:
 		return m.theirs == code(kerr.InvalidRequest) || (m.theirs == code(kerr.RebootstrapRequired) && req.NodeID == 9)
 	case *kmsg.FetchRequest:
-		return req.IsolationLevel > 1
+		addsZeroID := req.Version >= 13 && req.SessionEpoch > 0 && m.lacks("TopicID") // it gets UNKNOWN_TOPIC_ID
+		return req.IsolationLevel > 1 || (addsZeroID && m.theirs == closed)
 	case *kmsg.JoinGroupRequest: // a sole member may change its protocols, and a first join only gets an ID
 		return m.theirs == code(kerr.InconsistentGroupProtocol)
 	case *kmsg.SyncGroupRequest:
@@ -263,7 +259,14 @@ func (m mismatch) at(pattern string) bool {
 }
 
 // sent matches the request as show formats it.
-func (m mismatch) sent(pattern string) bool { return matches(pattern, show(m.req)) }
+func (m mismatch) sent(pattern string) bool {
+	return m.inAnyRequest(func(req kmsg.Request) bool { return matches(pattern, show(req)) })
+}
+
+// inAnyRequest tests the request, and the earlier ones of its fetch session, whose partitions it still has.
+func (m mismatch) inAnyRequest(test func(kmsg.Request) bool) bool {
+	return test(m.req) || slices.ContainsFunc(m.sessionRequests, test)
+}
 
 // refusesKey reports whether only Tapedeck has refused a request that sets a key.
 func (m mismatch) refusesKey(pattern string) bool {
@@ -283,9 +286,8 @@ func matches(pattern, text string) bool {
 
 // lacks reports whether a field whose name ends so is zero somewhere in the request.
 func (m mismatch) lacks(suffix string) bool {
-	return anyField(reflect.ValueOf(m.req), func(name string, v reflect.Value) bool {
-		return strings.HasSuffix(name, suffix) && v.IsZero()
-	})
+	isMissing := func(name string, v reflect.Value) bool { return strings.HasSuffix(name, suffix) && v.IsZero() }
+	return m.inAnyRequest(func(req kmsg.Request) bool { return anyField(reflect.ValueOf(req), isMissing) })
 }
 
 // repeats reports whether a list of a request names something twice.

@@ -45,7 +45,7 @@ var fixedValues = map[string]values{
 	"PartitionMaxBytes":  usually(10<<20).or(0, 1, -1, 200, math.MaxInt32),
 	"IsolationLevel":     usually(0, 1).or(0, 1, 2),
 	"SessionID":          usually(0).or(12345),
-	"SessionEpoch":       usually(-1, 0).or(1, -2),
+	"SessionEpoch":       usually(-1, 0, 0).or(1, -2),
 	"FetchOffset":        usually(0, 0, 0, 1, 2, 5).or(-1, -2, 1000, math.MaxInt64),
 	"LogStartOffset":     usually(-1).or(0, 3),
 	"HighWatermark":      usually(math.MaxInt64).or(-1, 3),
@@ -149,9 +149,10 @@ type generator struct {
 	*sequence
 	api     string
 	version int16
-	member  *member // the sender of a group request, or nil
-	topic   string  // of the enclosing structure
-	key     string  // the configuration key of the enclosing structure
+	member  *member       // the sender of a group request, or nil
+	session *fetchSession // of a Fetch, or nil
+	topic   string        // of the enclosing structure
+	key     string        // the configuration key of the enclosing structure
 }
 
 func (s *sequence) generate(key kmsg.Key, version int16) kmsg.Request {
@@ -163,6 +164,13 @@ func (s *sequence) generate(key kmsg.Key, version int16) kmsg.Request {
 	}
 	if key == kmsg.JoinGroup && s.uniform(2) == 0 {
 		g.member = nil
+	}
+	if key == kmsg.Fetch {
+		g.session = s.continuedSession()
+	}
+	if g.session != nil && !s.rarely() {
+		version = g.session.requests[0].GetVersion()
+		g.version = version
 	}
 	req := key.Request()
 	g.fill(reflect.ValueOf(req).Elem(), "")
@@ -198,6 +206,9 @@ func (g *generator) adjust(req kmsg.Request) {
 		}
 	case *kmsg.FetchRequest:
 		dropLaterTags(req)
+		if g.session != nil {
+			g.useSession(req, g.session)
+		}
 	case *kmsg.JoinGroupRequest:
 		for i := range req.Protocols { // Kafka takes them for a change of the member's metadata
 			req.Protocols[i].UnknownTags = kmsg.Tags{}

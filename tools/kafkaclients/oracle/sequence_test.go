@@ -19,7 +19,7 @@ const (
 )
 
 // frequencies favor the requests that build up state. All others have 1.
-var frequencies = map[kmsg.Key]int{kmsg.Produce: 8, kmsg.Fetch: 5, kmsg.ListOffsets: 3, kmsg.JoinGroup: 3,
+var frequencies = map[kmsg.Key]int{kmsg.Produce: 8, kmsg.Fetch: 9, kmsg.ListOffsets: 3, kmsg.JoinGroup: 3,
 	kmsg.SyncGroup: 3, kmsg.OffsetCommit: 4, kmsg.OffsetFetch: 3, kmsg.InitProducerID: 2, kmsg.CreateTopics: 2,
 	kmsg.IncrementalAlterConfigs: 2, kmsg.DescribeConfigs: 2}
 
@@ -36,6 +36,9 @@ type sequence struct {
 	producers []*producer
 	members   []*member
 	history   []string
+
+	fetchSessions   []*fetchSession // all so far
+	sessionDiverged bool            // the latest one may differ between the brokers
 
 	circumstances
 	diverged bool // the brokers' states differ, so the sequence ends
@@ -85,6 +88,8 @@ func (s *sequence) step(req kmsg.Request) {
 	case *kmsg.LeaveGroupRequest:
 		s.exchange(s.link, req)
 		s.completeRebalance(req.Group)
+	case *kmsg.FetchRequest:
+		s.fetch(req)
 	case *kmsg.DeleteRecordsRequest:
 		s.hasDeletedRecords = true
 		s.exchange(s.link, req)
@@ -153,6 +158,7 @@ func (s *sequence) judge(req kmsg.Request, theirs, ours kmsg.Response) {
 		}
 		s.listed[d.subject]++
 		s.diverged = s.diverged || (d.diverges && changesState(req))
+		s.sessionDiverged = s.sessionDiverged || (d.diverges && req.Key() == kmsg.Fetch.Int16())
 	}
 	// After a divergence, other parts of the response, and concurrent responses, can differ for the same reason.
 	if len(unlisted) > 0 && !s.diverged {
@@ -204,6 +210,7 @@ func (s *sequence) learnTopics() {
 }
 
 func (s *sequence) cleanUp() {
+	s.closeFetchSessions()
 	for _, c := range []*client{s.toKafka, s.toTapedeck} {
 		for _, group := range s.groupNames() {
 			leave := &kmsg.LeaveGroupRequest{Version: 3, Group: group}

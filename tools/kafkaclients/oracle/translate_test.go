@@ -12,7 +12,7 @@ import (
 
 // translation pairs the values that each broker chooses for itself.
 type translation struct {
-	ourValue, theirValue map[any]any         // topic, member, producer and cluster IDs
+	ourValue, theirValue map[any]any         // topic, member, producer, session and cluster IDs
 	names                map[[16]byte]string // of Kafka's topic IDs
 	epochs               map[string]int32    // Tapedeck's leader epoch of each topic; Kafka's is 0
 	clusterID            string              // Kafka's
@@ -30,6 +30,8 @@ func isChosen(field string, value any) bool {
 		return value != [16]byte{}
 	case "ProducerID":
 		return value != int64(-1)
+	case "SessionID":
+		return value != int32(0)
 	case "MemberID", "LeaderID", "ClusterID":
 		text, isText := value.(string)
 		return isText && text != ""

@@ -33,6 +33,7 @@ type Budgets struct {
 	RequestBytes, ResponseBytes, PacketBytes int64
 	Core                                     core.Limits
 	PushBytes                                int64 // of the messages that push workers hold
+	FetchSessionBytes                        int64 // of Kafka's fetch sessions
 
 	StorageFiles int
 	ClientConns  int
@@ -64,8 +65,8 @@ func NewBudgets(cfg Resources) Budgets {
 		return min(max(cfg.Memory/divisor, least), most)
 	}
 	// The shares add up to 7/16, plus 1/8 with an object store and 1/32 with push. Scheduled messages take up to
-	// 3/32, compaction 1/16 and consumer groups 1/8, if they are used. The rest is for copies made while
-	// decoding and encoding, for the state of partitions and subscriptions, and for garbage between collections.
+	// 3/32, compaction 1/16, consumer groups 1/8 and fetch sessions 1/64, if they are used. The rest is for copies made
+	// while decoding and encoding, for the state of partitions and subscriptions, and for uncollected garbage.
 	// Control.Conversions, and the quarter by which several clients may exceed a Budget, also come from the rest.
 	b := Budgets{
 		RequestBytes:  share(16, minRequestBytes, MaxRequestBytes),
@@ -75,6 +76,7 @@ func NewBudgets(cfg Resources) Budgets {
 		PushBytes:     share(32, model.MaxRequestBytes, 256<<20),
 		Core:          cfg.Limits,
 	}
+	b.FetchSessionBytes = share(64, 4<<20, 128<<20)
 	l, most := &b.Core, core.Config{}.WithDefaults().Limits
 	// The cache makes up for the request budget of a small node, which exceeds its share.
 	excess := max(b.RequestBytes-share(16, 0, MaxRequestBytes), 0)

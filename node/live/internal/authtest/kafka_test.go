@@ -223,6 +223,26 @@ func TestKafkaPrincipalsAreIsolated(t *testing.T) {
 	}
 }
 
+func TestKafkaFetchSessionsAreGuarded(t *testing.T) {
+	c := startKafka(t)
+	c.topics("u")
+	alice, bob := c.login(c.user("alice", "consume t", "consume u")), c.login(c.user("bob", "consume *"))
+	full := kafkatest.Fetch("t", 0)
+	full.Topics = append(full.Topics, kafkatest.Fetch("u", 0).Topics...)
+	next := &kmsg.FetchRequest{Version: full.Version, SessionEpoch: 1, MinBytes: 1, MaxWaitMillis: 60_000,
+		SessionID: must(alice.Call(full)).(*kmsg.FetchResponse).SessionID}
+	if code := firstCode(must(bob.Call(next))); code != kafka.FetchSessionIDNotFound {
+		t.Errorf("another principal got the code %d", code)
+	}
+
+	correlation, resp := must(alice.Send(next)), &kmsg.FetchResponse{Version: next.Version}
+	check(t, c.admin.RevokePermission(t.Context(), rule("alice", "consume u")), success)
+	check(t, alice.Receive(correlation, resp), success)
+	if len(resp.Topics) != 1 || resp.Topics[0].Topic != "u" || firstCode(resp) != kafka.TopicAuthorizationFailed {
+		t.Errorf("after the revocation, the session got %+v", resp)
+	}
+}
+
 // IDs are easy to guess, so a request by ID must need the same permissions and reveal no name.
 func TestKafkaTopicIDsAreGuarded(t *testing.T) {
 	c := startKafka(t)

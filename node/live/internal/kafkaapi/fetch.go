@@ -2,6 +2,7 @@ package kafkaapi
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -9,12 +10,16 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/fetchsession"
 )
 
 const (
 	maxFetchBytes = 16 << 20
 	maxFetchWait  = time.Minute
+	// maxFetchSessions is ten times Kafka's default, because a budget bounds their memory.
+	maxFetchSessions = 10_000
 	// minReadBytes is a partition's smallest share of a response. Smaller reads would cut most batches.
 	minReadBytes = 256 << 10
 )
@@ -22,7 +27,11 @@ const (
 // fetcher builds one Fetch response.
 type fetcher struct {
 	*request
+	session *fetchsession.Session
+	// partitions are those that the response may need: all of a full request, or else those that a poll has reported.
 	partitions []*fetchPartition
+	byIndex    map[int]*fetchPartition // of an incremental request
+	unnamed    int                     // partitions whose topic ID has no name
 	deadline   time.Time
 	size       int  // bytes of records in the response
 	limit      int  // of size
@@ -30,83 +39,143 @@ type fetcher struct {
 }
 
 type fetchPartition struct {
+	index       int          // in the session
 	topic       topicRef     // its ID is set by the first poll, so that all reads are from one topic
-	epoch       int32        // the leader epoch that the client knows
 	next        model.Offset // after the records
 	records     [][]byte     // the batches of each read
 	size, limit int          // bytes of records
-	out         *kmsg.FetchResponseTopicPartition
+	number      model.Partition
+	code        int16
+	start, end  int64 // of the log; -1: unknown
 }
 
 func (r *request) fetch(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
-	// Epochs -1 and 0 close the session, if any, and name all partitions. Responses decline a new one with ID 0.
-	isIncremental := req.SessionID != 0 && req.SessionEpoch != -1 && req.SessionEpoch != 0
-	if isIncremental {
-		resp.ErrorCode = r.code(kafka.FetchSessionIDNotFound)
+	principal := ""
+	if login := access.SessionOf(r.ctx); login != nil {
+		principal = login.Principal
+	}
+	now := time.Now()
+	session, code := r.server.fetchSessions.Begin(principal, req, now)
+	if code != kafka.None {
+		resp.ErrorCode = r.code(code)
 		return
 	}
-	f := fetcher{request: r, deadline: time.Now().Add(min(millis(req.MaxWaitMillis), maxFetchWait)),
+	f := fetcher{request: r, session: session, deadline: now.Add(min(millis(req.MaxWaitMillis), maxFetchWait)),
 		limit: int(min(max(req.MaxBytes, 1), maxFetchBytes))}
-	topics := r.resolveTopics(len(req.Topics), req.Version >= fetchByID, func(i int) (string, uuid) {
-		return req.Topics[i].Topic, req.Topics[i].TopicID
-	})
-	var all []*fetchPartition
-	for at, t := range req.Topics {
-		out := make([]kmsg.FetchResponseTopicPartition, len(t.Partitions))
-		for i, p := range t.Partitions {
-			out[i].Default()
-			out[i].Partition, out[i].HighWatermark, out[i].RecordBatches = p.Partition, -1, []byte{}
-			partition := &fetchPartition{topic: topics[at], epoch: p.CurrentLeaderEpoch, next: model.Offset(p.FetchOffset),
-				limit: int(max(p.PartitionMaxBytes, 1)), out: &out[i]}
-			all = append(all, partition)
-			if err := topics[at].err; err != nil {
-				f.failPartition(partition, err)
-			} else {
-				f.partitions = append(f.partitions, partition)
-			}
+	if !session.Incremental {
+		f.addAllPartitions()
+	}
+	if session.ByID {
+		f.nameTopics()
+	}
+	f.collect(int(req.MinBytes))
+	f.respond(resp)
+	r.server.fetchSessions.End(session, time.Now())
+}
+
+func (f *fetcher) addAllPartitions() {
+	all := make([]fetchPartition, len(f.session.Partitions))
+	f.partitions = make([]*fetchPartition, len(all))
+	for i := range all {
+		all[i] = f.newPartition(i)
+		f.partitions[i] = &all[i]
+	}
+}
+
+func (f *fetcher) newPartition(index int) fetchPartition {
+	asked, position := &f.session.Partitions[index], &f.session.Positions[index]
+	return fetchPartition{index: index, number: position.Partition, next: position.Offset, start: -1, end: -1,
+		limit: int(max(asked.MaxBytes, 1)),
+		topic: topicRef{name: position.Topic, id: position.TopicID, byID: f.session.ByID}}
+}
+
+// partition returns the state of one of the session's partitions, and adds it if necessary.
+func (f *fetcher) partition(index int) *fetchPartition {
+	if !f.session.Incremental {
+		return f.partitions[index]
+	}
+	if f.byIndex == nil {
+		f.byIndex = map[int]*fetchPartition{}
+	}
+	if f.byIndex[index] == nil {
+		f.byIndex[index] = new(f.newPartition(index))
+		f.partitions = append(f.partitions, f.byIndex[index])
+	}
+	return f.byIndex[index]
+}
+
+// nameTopics finds the names of the topic IDs that are new to the session, or had none in its last request.
+func (f *fetcher) nameTopics() {
+	var unnamed []int
+	for i := range f.session.Positions {
+		if f.session.Positions[i].Topic == "" {
+			unnamed = append(unnamed, i)
 		}
-		resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: out})
+	}
+	topics := f.resolveTopics(len(unnamed), true, func(i int) (string, uuid) {
+		return "", f.session.Partitions[unnamed[i]].TopicID
+	})
+	for i, topic := range topics {
+		p, position := f.partition(unnamed[i]), &f.session.Positions[unnamed[i]]
+		p.topic, position.Topic, position.TopicID = topic, topic.name, topic.id
+		if topic.err != nil {
+			f.failPartition(p, topic.err)
+			f.unnamed++
+		}
+	}
+}
+
+// collect reads until the response has minBytes, or the wait is over.
+func (f *fetcher) collect(minBytes int) {
+	if forgotAll := f.session.Incremental && len(f.session.Partitions) == 0; forgotAll {
+		return
 	}
 	for {
 		wait := max(0, time.Until(f.deadline))
-		if req.MinBytes <= 0 || f.complete {
+		if minBytes <= 0 || f.complete {
 			wait = 0
 		}
 		ready := f.poll(wait)
+		f.sortByTurn(ready)
 		f.read(ready)
-		if len(ready) == 0 || f.complete || f.size >= int(req.MinBytes) || time.Now().After(f.deadline) {
-			break
+		if len(ready) == 0 || f.complete || f.size >= minBytes || time.Now().After(f.deadline) {
+			return
 		}
 	}
-	if f.size > 0 {
-		for _, p := range all {
-			r.fetched = append(r.fetched, p.records)
-		}
+}
+
+func (f *fetcher) sortByTurn(partitions []*fetchPartition) {
+	if !f.session.Incremental {
+		return // they are in the request's order
 	}
+	slices.SortFunc(partitions, func(a, b *fetchPartition) int {
+		return cmp.Compare(f.session.Partitions[a.index].Turn, f.session.Partitions[b.index].Turn)
+	})
 }
 
 // poll waits for messages, and returns the partitions that are not at their end.
 func (f *fetcher) poll(wait time.Duration) (ready []*fetchPartition) {
-	c := &call.LocatePartitions{Poll: true, Wait: wait}
-	for _, p := range f.partitions {
-		c.Positions = append(c.Positions, call.Position{Topic: p.topic.name, TopicID: p.topic.id,
-			Partition: model.Partition(p.out.Partition),
-			Locate:    call.Locate{Where: model.Start{Kind: model.StartLatest}, Offset: p.next}})
+	results := f.locateNamed(wait)
+	if slices.ContainsFunc(results, func(found call.LocatedPosition) bool { return found.Err != nil }) {
+		// The call may have been canceled. The gateway then reads its positions until it has noticed that.
+		f.session.Positions = slices.Clone(f.session.Positions)
 	}
-	for i, found := range f.locate(c) {
-		p := f.partitions[i]
+	for _, found := range results {
+		p := f.partition(found.Index)
 		p.topic.id = cmp.Or(found.FoundTopic, p.topic.id)
-		switch epochCode := kafka.CheckEpoch(p.epoch, found.FoundTopic); {
+		f.session.Positions[p.index].TopicID = p.topic.id
+		switch epochCode := kafka.CheckEpoch(f.session.Partitions[p.index].LeaderEpoch, found.FoundTopic); {
 		case epochCode != kafka.None:
 			f.refusePartition(p, epochCode)
 		case found.Err != nil:
 			f.failPartition(p, found.Err)
 		case found.Located == nil:
 		case p.next < found.LogStart || p.next > found.HighWatermark:
-			// A read would fail too, but a full response leaves partitions unread.
+			// A quorum has confirmed such bounds. A read would fail too, but a full response leaves partitions unread.
 			f.refusePartition(p, kafka.OffsetOutOfRange)
 		default:
-			if p.setBounds(found.LogStart, found.HighWatermark); found.HighWatermark != p.next {
+			p.setBounds(found.LogStart, found.HighWatermark)
+			if found.HighWatermark != p.next {
 				ready = append(ready, p)
 			}
 		}
@@ -114,10 +183,72 @@ func (f *fetcher) poll(wait time.Duration) (ready []*fetchPartition) {
 	return ready
 }
 
+// locateNamed polls the partitions whose topics have names. The results have their indexes in the session.
+func (f *fetcher) locateNamed(wait time.Duration) []call.LocatedPosition {
+	locate := f.locateDistinct
+	if mayRepeat := f.session.ID == 0; mayRepeat {
+		locate = f.locate
+	}
+	if f.unnamed == 0 {
+		return locate(&call.LocatePartitions{Positions: f.session.Positions, Poll: true, Wait: wait})
+	}
+	c := &call.LocatePartitions{Poll: true, Wait: wait}
+	var indexes []int
+	for i, position := range f.session.Positions {
+		if position.Topic != "" {
+			c.Positions, indexes = append(c.Positions, position), append(indexes, i)
+		}
+	}
+	results := locate(c)
+	for i := range results {
+		results[i].Index = indexes[results[i].Index]
+	}
+	return results
+}
+
+// respond lists the partitions that the client must hear of.
+func (f *fetcher) respond(resp *kmsg.FetchResponse) {
+	resp.SessionID = f.session.ID
+	f.sortByTurn(f.partitions)
+	listed := make([]kmsg.FetchResponseTopicPartition, 0, len(f.partitions))
+	for _, p := range f.partitions {
+		if !f.session.Answer(p.index, p.outcome()) {
+			continue
+		}
+		key := &f.session.Partitions[p.index].Key
+		last := len(resp.Topics) - 1
+		if last < 0 || resp.Topics[last].Topic != key.Topic || resp.Topics[last].TopicID != key.TopicID {
+			resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: key.Topic, TopicID: key.TopicID})
+			last++
+		}
+		listed = append(listed, p.response())
+		topic := &resp.Topics[last]
+		topic.Partitions = listed[len(listed)-len(topic.Partitions)-1:]
+		if f.size > 0 {
+			f.fetched = append(f.fetched, p.records)
+		}
+	}
+}
+
+func (p *fetchPartition) outcome() fetchsession.Outcome {
+	outcome := fetchsession.Outcome{Failed: p.code != 0, HasRecords: p.size > 0}
+	if p.end >= 0 {
+		outcome.Log = call.KnownLog{Topic: p.topic.id, Start: model.Offset(p.start), End: model.Offset(p.end)}
+	}
+	return outcome
+}
+
+// response leaves the records to spliceRecords.
+func (p *fetchPartition) response() kmsg.FetchResponseTopicPartition {
+	out := kmsg.NewFetchResponseTopicPartition()
+	out.Partition, out.ErrorCode, out.RecordBatches = int32(p.number), p.code, []byte{}
+	out.LogStartOffset, out.HighWatermark = p.start, p.end
+	out.LastStableOffset = p.end // librdkafka reads only up to this offset by default
+	return out
+}
+
 func (p *fetchPartition) setBounds(start, end model.Offset) {
-	p.out.LogStartOffset = max(p.out.LogStartOffset, int64(start))
-	p.out.HighWatermark = max(p.out.HighWatermark, int64(end))
-	p.out.LastStableOffset = p.out.HighWatermark // librdkafka reads only up to this offset by default
+	p.start, p.end = max(p.start, int64(start)), max(p.end, int64(end))
 }
 
 func (f *fetcher) failPartition(p *fetchPartition, err *model.Error) {
@@ -128,12 +259,11 @@ func (f *fetcher) failPartition(p *fetchPartition, err *model.Error) {
 func (f *fetcher) refusePartition(p *fetchPartition, code kafka.Code) {
 	f.complete = true
 	if p.size == 0 {
-		p.out.ErrorCode = f.code(code)
-		p.out.LogStartOffset, p.out.HighWatermark, p.out.LastStableOffset = -1, -1, -1
+		p.code, p.start, p.end = f.code(code), -1, -1
 	}
 }
 
-// read adds records to the response, in the request's order of partitions, until it is full.
+// read adds records to the response, in the given order of partitions, until it is full.
 func (f *fetcher) read(ready []*fetchPartition) {
 	for len(ready) > 0 {
 		free := int(f.server.node.Control.ReadLimit(f.ctx, maxFetchBytes))
@@ -175,6 +305,7 @@ func (f *fetcher) add(p *fetchPartition, read *readResult) bool {
 	}
 	f.size, p.size = f.size+len(read.records), p.size+len(read.records)
 	p.next, p.records = read.Next, append(p.records, read.records)
+	f.session.Positions[p.index].Offset = p.next
 	p.setBounds(read.LogStart, read.HighWatermark)
 	f.complete = f.complete || read.Next < read.HighWatermark || p.size >= p.limit
 	return true

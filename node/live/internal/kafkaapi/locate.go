@@ -23,35 +23,51 @@ func readCode(err *model.Error) kafka.Code {
 	return kafka.ReadCode(err)
 }
 
-// locate returns one result per position. A denied topic does not fail the others. Each partition is asked once,
+// locate returns one result per position, whose Known must be zero. Each partition is asked once,
 // because every repetition would take one of its places for waiting requests, or read from its disk.
 func (r *request) locate(c *call.LocatePartitions) []call.LocatedPosition {
-	first := *c
-	first.Positions = make([]call.Position, 0, len(c.Positions))
-	index := make(map[call.Position]int, len(c.Positions)) // in first.Positions
-	keyOf := func(p call.Position) call.Position {
-		p.Locate = call.Locate{}
-		return p
+	type partition struct {
+		topic  string
+		id     model.TopicID
+		number model.Partition
 	}
+	firsts := make(map[partition]int, len(c.Positions))
+	first := make([]int, len(c.Positions)) // by position: the first one of its partition
+	for i := range c.Positions {
+		p := &c.Positions[i]
+		key := partition{p.Topic, p.TopicID, p.Partition}
+		at, seen := firsts[key]
+		if !seen {
+			at, firsts[key] = i, i
+		}
+		first[i] = at
+	}
+	if len(firsts) == len(c.Positions) {
+		return r.locateDistinct(c)
+	}
+
+	distinct := &call.LocatePartitions{Poll: c.Poll, Wait: c.Wait}
+	index := make([]int, len(c.Positions)) // by position: in distinct.Positions
 	results := make([]call.LocatedPosition, len(c.Positions))
 	for i, p := range c.Positions {
-		switch at, seen := index[keyOf(p)]; {
-		case !seen:
-			index[keyOf(p)] = len(first.Positions)
-			first.Positions = append(first.Positions, p)
-		case p != first.Positions[at]:
-			results[i].Err, first.Wait = errRepeated, 0 // like any error, it ends a poll
+		switch {
+		case first[i] == i:
+			index[i], distinct.Positions = len(distinct.Positions), append(distinct.Positions, p)
+		case p != c.Positions[first[i]]:
+			results[i].Err, distinct.Wait = errRepeated, 0 // like any error, it ends a poll
 		}
 	}
-	found := r.locateDistinct(&first)
-	for i, p := range c.Positions {
+	found := r.locateDistinct(distinct)
+	for i := range results {
 		if results[i].Err == nil {
-			results[i] = found[index[keyOf(p)]]
+			results[i] = found[index[first[i]]]
 		}
+		results[i].Index = i
 	}
 	return results
 }
 
+// locateDistinct is locate for distinct positions, which may have Known. A denied topic does not fail the others.
 func (r *request) locateDistinct(c *call.LocatePartitions) []call.LocatedPosition {
 	if len(c.Positions) > maxPositions {
 		return r.locateParts(c, slices.Collect(slices.Chunk(c.Positions, maxPositions)))
@@ -71,7 +87,11 @@ func (r *request) locateDistinct(c *call.LocatePartitions) []call.LocatedPositio
 	if len(topics) > 1 {
 		return r.locateParts(c, topics)
 	}
-	return slices.Repeat([]call.LocatedPosition{{Err: err}}, len(c.Positions))
+	results := make([]call.LocatedPosition, len(c.Positions))
+	for i := range results {
+		results[i] = call.LocatedPosition{Err: err, Index: i}
+	}
+	return results
 }
 
 // locateParts makes a call without a wait for each part of c's positions.
@@ -80,5 +100,12 @@ func (r *request) locateParts(c *call.LocatePartitions, parts [][]call.Position)
 	parallel(len(parts), func(i int) {
 		results[i] = r.locateDistinct(&call.LocatePartitions{Positions: parts[i], Poll: c.Poll})
 	})
+	first := 0
+	for i, part := range results {
+		for j := range part {
+			part[j].Index += first
+		}
+		first += len(parts[i])
+	}
 	return slices.Concat(results...)
 }

@@ -43,8 +43,8 @@ type partitionReader struct {
 func (r *request) readPartition(p *fetchPartition, limit int, deadline time.Time) readResult {
 	reader := partitionReader{request: r, deadline: deadline,
 		memory: r.server.node.Control.Responses.Hold(engine.ClientOf(r.ctx)),
-		fetch: call.Fetch{Topic: p.topic.name, TopicID: p.topic.id, Partition: model.Partition(p.out.Partition),
-			Offset: p.next, MaxBytes: uint32(limit), Unpacked: true, KafkaBatches: true},
+		fetch: call.Fetch{Topic: p.topic.name, TopicID: p.topic.id, Partition: p.number,
+			Offset: p.next, MaxBytes: uint32(limit), Unpacked: true, KafkaBatches: true, Unconfirmed: true},
 		encoder: kafka.Encoder{Unpack: engine.Unpack, Gzip: kafkacodec.Gzip, Zstd: r.body.GetVersion() >= fetchWithZstd}}
 	r.hold(reader.memory.Release)
 	reader.result.err = r.retryThrottled(deadline, func() *model.Error {

@@ -19,6 +19,7 @@ import (
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
+	"github.com/tapedeck/tapedeck/node/live/internal/fetchsession"
 	"github.com/tapedeck/tapedeck/node/live/internal/services"
 )
 
@@ -40,6 +41,8 @@ type Server struct {
 	names        topicNames
 	isAtVersion4 atomic.Bool // see atVersion4
 
+	fetchSessions *fetchsession.Cache
+
 	accepting  context.Context // ends with Drain
 	drain      context.CancelFunc
 	registered chan struct{} // closed once the catalog has this node's address
@@ -56,6 +59,8 @@ type Server struct {
 func Start(cfg Config, node *services.Dispatcher, credentials *tlsnet.Credentials, files disk.FS) *Server {
 	s := &Server{cfg: cfg, node: node, credentials: credentials, apis: apis(), registered: make(chan struct{}),
 		dataDir: "memory", transcoders: make(chan struct{}, min(runtime.GOMAXPROCS(0), maxTranscoders))}
+	s.fetchSessions = fetchsession.NewCache(fetchsession.Usage{Sessions: maxFetchSessions,
+		Bytes: int(node.Control.Budgets.FetchSessionBytes)})
 	if onDisk, ok := files.(interface{ Dir() string }); ok {
 		s.dataDir, _ = filepath.Abs(onDisk.Dir()) // it fails only without a working directory
 	}
@@ -86,6 +91,18 @@ func (s *Server) registerMetrics() {
 	s.requests = counter("tapedeck_kafka_requests_total", "Kafka requests.", "api")
 	s.errors = counter("tapedeck_kafka_errors_total", "Error codes in Kafka responses.", "api", "code")
 	s.refusals = counter("tapedeck_kafka_refused_connections_total", "Kafka connections closed by the node.", "reason")
+
+	factory.NewGaugeFunc(prometheus.GaugeOpts{Name: "tapedeck_kafka_fetch_sessions", Help: "Cached fetch sessions."},
+		func() float64 { return float64(s.fetchSessions.Stats().Sessions) })
+	factory.NewGaugeFunc(prometheus.GaugeOpts{Name: "tapedeck_kafka_fetch_sessions_bytes",
+		Help: "Memory charged to fetch sessions."},
+		func() float64 { return float64(s.fetchSessions.Stats().Bytes) })
+	factory.NewCounterFunc(prometheus.CounterOpts{Name: "tapedeck_kafka_fetch_sessions_evicted_total",
+		Help: "Fetch sessions that were removed for lack of room."},
+		func() float64 { return float64(s.fetchSessions.Stats().Evicted) })
+	factory.NewCounterFunc(prometheus.CounterOpts{Name: "tapedeck_kafka_fetch_sessions_declined_total",
+		Help: "Fetch requests that got no new session for lack of room."},
+		func() float64 { return float64(s.fetchSessions.Stats().Declined) })
 }
 
 func (s *Server) accept() {

@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/node/live/internal/fetchsession"
 )
 
 // uuid is a topic's ID in the Kafka protocol: its ID in the catalog, and then the cluster's. A restored topic
@@ -17,7 +18,7 @@ import (
 type uuid = [16]byte
 
 // The first versions with topic IDs in place of names.
-const produceByID, fetchByID, offsetsByID = 13, 13, 10
+const produceByID, fetchByID, offsetsByID = 13, fetchsession.FirstVersionByID, 10
 
 // maxCachedNames bounds topicNames, which would otherwise keep every deleted topic.
 const maxCachedNames = 1 << 16
@@ -105,12 +106,18 @@ func (r *request) topicIDOf(u uuid) model.TopicID {
 func (r *request) resolveTopics(n int, byID bool, topic func(i int) (string, uuid)) []topicRef {
 	refs := make([]topicRef, n)
 	var uncached []model.TopicID
+	var previous uuid
 	for i := range refs {
 		name, u := topic(i)
 		if !byID {
 			refs[i].name = name
 			continue
 		}
+		if i > 0 && u == previous { // Fetch gives the ID of each partition
+			refs[i] = refs[i-1]
+			continue
+		}
+		previous = u
 		id := r.topicIDOf(u)
 		refs[i] = topicRef{name: r.server.names.get(id), id: id, byID: true}
 		if id == 0 {

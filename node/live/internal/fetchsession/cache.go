@@ -1,0 +1,272 @@
+package fetchsession
+
+import (
+	"container/list"
+	"math"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+)
+
+// The epochs of a full request, which names all partitions and closes any earlier session.
+const (
+	openingEpoch     = 0 // it asks for a new session
+	sessionlessEpoch = -1
+)
+
+// maxPartitions of a session are as many as one poll can wait for.
+const maxPartitions = model.MaxPartitions
+
+// A session can be evicted once it has been unused for this long. Evicting one that is in use would only make
+// its client ask for another.
+const (
+	continuedIdle = 2 * time.Minute // as in Kafka
+	// openedIdle applies until the first incremental request. Some programs open a session with every request.
+	openedIdle = 5 * time.Second
+)
+
+// Usage is an amount of sessions.
+type Usage struct{ Sessions, Bytes int }
+
+func (u *Usage) add(other Usage) {
+	u.Sessions += other.Sessions
+	u.Bytes += other.Bytes
+}
+
+func (u Usage) hasRoom(more, limit Usage) bool {
+	u.add(more)
+	return u.Sessions <= limit.Sessions && u.Bytes <= limit.Bytes
+}
+
+// Stats describe a cache.
+type Stats struct {
+	Usage
+	Evicted  int // to make room, or because they outgrew it
+	Declined int // for lack of room
+}
+
+// Cache has the sessions of a node. It is safe for concurrent use.
+type Cache struct {
+	limit Usage
+
+	mu       sync.Mutex
+	sessions map[int32]*Session
+	owners   map[string]*owner
+	stats    Stats
+}
+
+// owner is a principal that has sessions.
+type owner struct {
+	principal         string
+	used              Usage
+	opened, continued queue
+}
+
+// queue has sessions in the order of their last use.
+type queue struct {
+	list.List
+	idle time.Duration
+}
+
+// NewCache returns an empty cache. A principal can use half of the limit.
+func NewCache(limit Usage) *Cache {
+	return &Cache{limit: limit, sessions: map[int32]*Session{}, owners: map[string]*owner{}}
+}
+
+// Stats returns the cache's usage and counters.
+func (c *Cache) Stats() Stats {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.stats
+}
+
+// Begin returns the partitions of a request, or else the error code of its response. principal is empty if
+// authentication is off.
+func (c *Cache) Begin(principal string, req *kmsg.FetchRequest, now time.Time) (*Session, kafka.Code) {
+	if req.SessionEpoch != openingEpoch && req.SessionEpoch != sessionlessEpoch {
+		return c.resume(principal, req, now)
+	}
+	if req.SessionID != 0 {
+		c.close(principal, req.SessionID)
+	}
+	s := newSession(req)
+	if req.SessionEpoch == openingEpoch && s.buildIndex() {
+		c.open(principal, s, now)
+	}
+	return s, kafka.None
+}
+
+// End lets the next request use a session.
+func (c *Cache) End(s *Session, now time.Time) {
+	if s.ID == 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s.busy = false
+	if s.owner != nil {
+		s.touch(s.queue, now)
+	}
+}
+
+// find does not tell another principal's session from a missing one.
+func (c *Cache) find(principal string, id int32) *Session {
+	if s := c.sessions[id]; s != nil && s.owner.principal == principal {
+		return s
+	}
+	return nil
+}
+
+func (c *Cache) close(principal string, id int32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s := c.find(principal, id); s != nil {
+		c.remove(s)
+	}
+}
+
+// open gives s an ID if there is room for it.
+func (c *Cache) open(principal string, s *Session, now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	need := Usage{Sessions: 1, Bytes: s.bytes()}
+	if len(s.Partitions) > maxPartitions || !c.makeRoom(principal, need, now) {
+		c.stats.Declined++
+		return
+	}
+	for s.ID == 0 || c.sessions[s.ID] != nil {
+		s.ID = rand.Int32()
+	}
+	c.sessions[s.ID] = s
+	if c.owners[principal] == nil {
+		c.owners[principal] = &owner{principal: principal,
+			opened: queue{idle: openedIdle}, continued: queue{idle: continuedIdle}}
+	}
+	s.owner, s.epoch, s.busy = c.owners[principal], 1, true
+	c.charge(s, need)
+	s.touch(&s.owner.opened, now)
+}
+
+func (c *Cache) resume(principal string, req *kmsg.FetchRequest, now time.Time) (*Session, kafka.Code) {
+	s, code := c.acquire(principal, req, now)
+	if code != kafka.None {
+		return nil, code
+	}
+	s.update(req) // without the mutex, because a request can name thousands of partitions
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	growth := Usage{Bytes: s.bytes() - s.charged}
+	switch {
+	case s.owner == nil: // another request has closed it
+		return nil, kafka.FetchSessionIDNotFound
+	case len(s.Partitions) == 0: // as in Kafka, the response's ID tells the client that the session has ended
+		c.remove(s)
+		last := newSession(req) // it has partitions only if the request has both named and forgotten them
+		last.Incremental = true
+		return last, kafka.None
+	case len(s.Partitions) > maxPartitions || !c.makeRoom(principal, growth, now):
+		c.remove(s)
+		c.stats.Evicted++
+		return nil, kafka.FetchSessionIDNotFound
+	}
+	c.charge(s, growth)
+	return s, kafka.None
+}
+
+// acquire checks an incremental request, and marks its session as busy.
+func (c *Cache) acquire(principal string, req *kmsg.FetchRequest, now time.Time) (*Session, kafka.Code) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.find(principal, req.SessionID)
+	switch {
+	case s == nil:
+		return nil, kafka.FetchSessionIDNotFound
+	case s.epoch != req.SessionEpoch || s.busy: // a client cannot know the next epoch before it has the response
+		return nil, kafka.InvalidFetchSessionEpoch
+	case s.ByID != (req.Version >= FirstVersionByID):
+		return nil, kafka.FetchSessionTopicIDError
+	}
+	s.epoch = s.epoch%math.MaxInt32 + 1
+	s.busy = true
+	s.touch(&s.owner.continued, now)
+	return s, kafka.None
+}
+
+// touch moves s to the end of a queue.
+func (s *Session) touch(q *queue, now time.Time) {
+	s.lastUsed = now
+	if s.queue == q {
+		q.MoveToBack(s.element)
+		return
+	}
+	if s.queue != nil {
+		s.queue.Remove(s.element)
+	}
+	s.queue, s.element = q, q.PushBack(s)
+}
+
+func (c *Cache) charge(s *Session, change Usage) {
+	s.charged += change.Bytes
+	s.owner.used.add(change)
+	c.stats.add(change)
+}
+
+func (c *Cache) remove(s *Session) {
+	c.charge(s, Usage{Sessions: -1, Bytes: -s.charged})
+	s.queue.Remove(s.element)
+	delete(c.sessions, s.ID)
+	if s.owner.used.Sessions == 0 {
+		delete(c.owners, s.owner.principal)
+	}
+	s.owner = nil
+}
+
+// makeRoom evicts idle sessions until a principal can have more, and reports whether it can.
+func (c *Cache) makeRoom(principal string, more Usage, now time.Time) bool {
+	share := c.limit
+	if principal != "" {
+		share = Usage{Sessions: c.limit.Sessions / 2, Bytes: c.limit.Bytes / 2}
+	}
+	if !(Usage{}).hasRoom(more, share) {
+		return false
+	}
+	if o := c.owners[principal]; o != nil {
+		for !o.used.hasRoom(more, share) {
+			if !c.evictFrom(o, now) {
+				return false
+			}
+		}
+	}
+	if c.stats.hasRoom(more, c.limit) {
+		return true
+	}
+	for _, o := range c.owners {
+		for c.evictFrom(o, now) {
+			if c.stats.hasRoom(more, c.limit) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// evictFrom removes one of an owner's sessions, and reports whether any was idle.
+func (c *Cache) evictFrom(o *owner, now time.Time) bool {
+	for _, q := range []*queue{&o.opened, &o.continued} {
+		if q.Len() == 0 {
+			continue
+		}
+		if oldest := q.Front().Value.(*Session); now.Sub(oldest.lastUsed) >= q.idle {
+			c.remove(oldest)
+			c.stats.Evicted++
+			return true
+		}
+	}
+	return false
+}

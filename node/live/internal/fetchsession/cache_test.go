@@ -1,0 +1,189 @@
+package fetchsession
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"pgregory.net/rapid"
+
+	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/internal/kafkatest"
+)
+
+// fixture is a cache with a clock.
+type fixture struct {
+	*Cache
+	now time.Time
+}
+
+func newFixture(sessions, bytes int) *fixture {
+	return &fixture{Cache: NewCache(Usage{Sessions: sessions, Bytes: bytes})}
+}
+
+func request(id, epoch int32, partitions int) *kmsg.FetchRequest {
+	req := kafkatest.Fetch("t", make([]int64, partitions)...)
+	req.SessionID, req.SessionEpoch = id, epoch
+	return req
+}
+
+// fetch returns the session ID and the error code of the response.
+func (f *fixture) fetch(principal string, req *kmsg.FetchRequest) (int32, kafka.Code) {
+	s, code := f.Begin(principal, req, f.now)
+	if code != kafka.None {
+		return 0, code
+	}
+	f.End(s, f.now)
+	return s.ID, code
+}
+
+func (f *fixture) open(principal string) int32 {
+	id, _ := f.fetch(principal, request(0, 0, 1))
+	return id
+}
+
+func (f *fixture) expect(t *testing.T, principal string, req *kmsg.FetchRequest, want kafka.Code) {
+	t.Helper()
+	if _, code := f.fetch(principal, req); code != want {
+		t.Fatalf("epoch %d of %q got the code %d, want %d", req.SessionEpoch, principal, code, want)
+	}
+}
+
+func TestEpochs(t *testing.T) {
+	f := newFixture(10, 1<<20)
+	id := f.open("")
+	f.expect(t, "", request(id, 2, 0), kafka.InvalidFetchSessionEpoch)
+	f.expect(t, "", request(id, 1, 0), kafka.None)
+	f.expect(t, "", request(id, 1, 0), kafka.InvalidFetchSessionEpoch)
+	byID := request(id, 2, 0)
+	byID.Version = FirstVersionByID
+	f.expect(t, "", byID, kafka.FetchSessionTopicIDError)
+
+	f.sessions[id].epoch = math.MaxInt32
+	waiting, _ := f.Begin("", request(id, math.MaxInt32, 0), f.now)
+	f.expect(t, "", request(id, 1, 0), kafka.InvalidFetchSessionEpoch)
+	f.End(waiting, f.now)
+	waiting, _ = f.Begin("", request(id, 1, 0), f.now)
+	f.expect(t, "", request(id, -1, 0), kafka.None)
+	f.End(waiting, f.now)
+	f.expect(t, "", request(id, 2, 0), kafka.FetchSessionIDNotFound)
+}
+
+func TestPrincipalsAreSeparate(t *testing.T) {
+	f := newFixture(4, 1<<20)
+	id := f.open("a")
+	f.expect(t, "b", request(id, 1, 0), kafka.FetchSessionIDNotFound)
+	f.expect(t, "b", request(id, -1, 0), kafka.None)
+	f.expect(t, "a", request(id, 1, 0), kafka.None)
+	if f.open("a") == 0 || f.open("a") != 0 || f.open("b") == 0 {
+		t.Error("a principal does not get exactly half of the sessions")
+	}
+}
+
+// Kafka once evicted sessions that were in use, because only a change of their size counted as use (KAFKA-9137).
+func TestOnlyIdleSessionsAreEvicted(t *testing.T) {
+	f := newFixture(3, 1<<20)
+	active, idle, abandoned := f.open(""), f.open(""), f.open("")
+	f.expect(t, "", request(active, 1, 0), kafka.None)
+	f.expect(t, "", request(idle, 1, 0), kafka.None)
+	if f.open("") != 0 {
+		t.Fatal("a new session was evicted")
+	}
+	f.now = f.now.Add(openedIdle)
+	successor := f.open("")
+	f.expect(t, "", request(abandoned, 1, 0), kafka.FetchSessionIDNotFound)
+	f.expect(t, "", request(successor, 1, 0), kafka.None)
+	f.expect(t, "", request(active, 2, 0), kafka.None)
+
+	f.now = f.now.Add(continuedIdle - time.Second)
+	if f.open("") == 0 || f.open("") != 0 {
+		t.Fatal("not exactly one session was evicted")
+	}
+	f.expect(t, "", request(idle, 2, 0), kafka.FetchSessionIDNotFound)
+	f.expect(t, "", request(active, 3, 0), kafka.None)
+	if got := f.Stats(); got.Evicted != 2 || got.Declined != 2 {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestASessionCannotOutgrowTheLimits(t *testing.T) {
+	f := newFixture(10, 16<<20)
+	f.expect(t, "", request(f.open(""), 1, maxPartitions+1), kafka.FetchSessionIDNotFound)
+	longNames := request(f.open(""), 1, 1000)
+	longNames.Topics[0].Topic = strings.Repeat("n", 30_000)
+	f.expect(t, "", longNames, kafka.FetchSessionIDNotFound)
+	if got := f.Stats().Usage; got != (Usage{}) {
+		t.Errorf("%+v is left", got)
+	}
+}
+
+// Every session has the partitions that its client believes, and the usage is their sum.
+func TestAgainstAModel(t *testing.T) {
+	type client struct {
+		principal  string
+		id, epoch  int32
+		partitions map[int32]bool
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		f := newFixture(4, 12_000)
+		clients := []*client{{principal: "a"}, {principal: "a"}, {principal: "a"}, {principal: "b"}, {principal: "c"}}
+		numbers := rapid.SliceOfNDistinct(rapid.Int32Range(0, 11), 0, 6, rapid.ID)
+		for range 40 {
+			f.now = f.now.Add(rapid.SampledFrom([]time.Duration{0, openedIdle, continuedIdle}).Draw(t, "pause"))
+			c := rapid.SampledFrom(clients).Draw(t, "client")
+			req := request(c.id, c.epoch, 0)
+			if c.epoch == 0 {
+				c.partitions = map[int32]bool{}
+			}
+			for _, p := range numbers.Draw(t, "added") {
+				req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.FetchRequestTopicPartition{Partition: p})
+				c.partitions[p] = true
+			}
+			if c.epoch > 0 {
+				req.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: "t", Partitions: numbers.Draw(t, "forgotten")}}
+				for _, p := range req.ForgottenTopics[0].Partitions {
+					delete(c.partitions, p)
+				}
+			}
+			c.id, _ = f.fetch(c.principal, req)
+			c.epoch++
+			if c.id == 0 {
+				c.epoch = 0
+			} else {
+				checkPartitions(t, f.sessions[c.id], c.partitions)
+			}
+			checkUsage(t, f.Cache)
+		}
+	})
+}
+
+func checkPartitions(t *rapid.T, s *Session, want map[int32]bool) {
+	isUnwanted := func(p Partition) bool {
+		at := s.index[p.Key]
+		return !want[p.Partition] || s.Partitions[at] != p || int32(s.Positions[at].Partition) != p.Partition
+	}
+	if len(s.Partitions) != len(want) || len(s.index) != len(want) || slices.ContainsFunc(s.Partitions, isUnwanted) {
+		t.Fatalf("got %+v, want %v", s.Partitions, want)
+	}
+}
+
+func checkUsage(t *rapid.T, c *Cache) {
+	var total Usage
+	owned := map[*owner]Usage{}
+	for _, s := range c.sessions {
+		total.add(Usage{1, s.bytes()})
+		owned[s.owner] = Usage{owned[s.owner].Sessions + 1, owned[s.owner].Bytes + s.bytes()}
+	}
+	if total != c.stats.Usage || !total.hasRoom(Usage{}, c.limit) || len(owned) != len(c.owners) {
+		t.Fatalf("the sessions take %+v, and the cache says %+v", total, c.stats)
+	}
+	for o, used := range owned {
+		isWithinShare := used.hasRoom(used, c.limit)
+		if used != o.used || !isWithinShare || o.opened.Len()+o.continued.Len() != used.Sessions {
+			t.Fatalf("the sessions of %s take %+v, and the cache says %+v", o.principal, used, o.used)
+		}
+	}
+}

@@ -47,7 +47,7 @@ func (c *conn) readBody(r *request, loginDeadline time.Time) bool {
 // read returns the encoded request. The size in its header reserves nothing, because the rest may never come.
 func (b *bodyReader) read() (data []byte, ok bool) {
 	c, size := b.conn, b.header.size
-	if !c.readUntil(b.deadline) {
+	if mustWait := c.reader.Buffered() < size; mustWait && !c.readUntil(b.deadline) {
 		return nil, false
 	}
 	if _, err := c.reader.Peek(min(size, readBufferBytes)); err != nil {

@@ -169,6 +169,7 @@ func (c *conn) readRequest(loginDeadline time.Time) bool {
 		return c.refuse("plaintext", errors.New("this node requires TLS"))
 	}
 	r := &request{server: s, conn: c, header: h, api: s.apis[h.key]}
+	r.releases = r.usualReleases[:0]
 	produceBytes := int(min(maxProduceBytes, s.node.Control.Budgets.RequestBytes/8*3))
 	if err := h.check(r.api, produceBytes); err != nil {
 		return c.refuse("invalid", err)
@@ -186,8 +187,9 @@ func (c *conn) readRequest(loginDeadline time.Time) bool {
 		return false
 	}
 	// The request may have waited in the socket while the node was frozen. Its client has then sent it to another
-	// node and gone on, so it would repeat a batch out of order or set a committed offset back.
-	if r.awaitsResponse() && c.clientHasLeft() {
+	// node and gone on, so it would repeat a batch out of order or set a committed offset back. A Fetch does no harm,
+	// and is frequent enough for the system call to matter.
+	if h.key != kmsg.Fetch && r.awaitsResponse() && c.clientHasLeft() {
 		r.release()
 		c.countRefusal("abandoned", errors.New("the client closed the connection before its request was read"))
 		c.disconnect()
@@ -233,18 +235,16 @@ func (c *conn) start(r *request) {
 	if produce, ok := r.body.(*kmsg.ProduceRequest); ok {
 		r.ctx, r.appends = c.session, c.enqueue(produce)
 		if r.awaitsResponse() { // a producer with acks=0 may leave before its batches are written
-			r.cancelWith(c.connected)
+			r.ctx = c.sessionWhileConnected
 		}
 	} else {
 		c.lastExclusive = done
 		if !r.api.open {
-			r.ctx = c.session
-			r.cancelWith(c.reading)
-			r.cancelWith(c.connected)
+			r.ctx = c.sessionWhileReading
 		}
 	}
 	c.last = done
-	go func() {
+	c.server.workers.start(func() {
 		defer close(done)
 		defer r.release()
 		endTurn := r.awaitTurn()
@@ -253,7 +253,7 @@ func (c *conn) start(r *request) {
 		parts := c.encodeResponse(r)
 		endTurn()
 		c.respond(r, parts)
-	}()
+	})
 	if r.api.open {
 		<-done
 	}

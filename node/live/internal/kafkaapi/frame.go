@@ -35,13 +35,19 @@ type frameHeader struct {
 	key         kmsg.Key
 	version     int16
 	correlation uint32
+	flexible    bool // the version has compact lengths and tagged fields
 }
 
 func readFrameHeader(r io.Reader) (frameHeader, error) {
 	var b [12]byte
 	_, err := io.ReadFull(r, b[:])
-	return frameHeader{size: int(int32(be.Uint32(b[:]))) - 8, key: kmsg.Key(be.Uint16(b[4:])),
-		version: int16(be.Uint16(b[6:])), correlation: be.Uint32(b[8:])}, err
+	h := frameHeader{size: int(int32(be.Uint32(b[:]))) - 8, key: kmsg.Key(be.Uint16(b[4:])),
+		version: int16(be.Uint16(b[6:])), correlation: be.Uint32(b[8:])}
+	if body := h.key.Request(); body != nil { // check refuses an unknown key
+		body.SetVersion(h.version)
+		h.flexible = body.IsFlexible()
+	}
+	return h, err
 }
 
 // check returns an error if a request cannot be served.
@@ -77,7 +83,7 @@ func (h frameHeader) decodeBound(a api) int {
 	switch {
 	case a.open || h.key == kmsg.Produce: // the open requests have no arrays
 		return 0
-	case h.request().IsFlexible():
+	case h.flexible:
 		return h.size * flexibleDecodedFactor
 	}
 	return h.size * decodedFactor
@@ -85,7 +91,7 @@ func (h frameHeader) decodeBound(a api) int {
 
 // scan returns a scanner at the start of a request's body.
 func (h frameHeader) scan(data []byte) (s scanner, clientID []byte) {
-	s = scanner{rest: data, flexible: h.request().IsFlexible()}
+	s = scanner{rest: data, flexible: h.flexible}
 	clientID = s.take(s.int16())
 	s.skipTags()
 	return s, clientID

@@ -40,9 +40,10 @@ type request struct {
 	closeAfter *refusal      // if set, the connection closes after the response
 	appends    []*pendingAppend
 
-	mu        sync.Mutex
-	releases  []func()
-	throttled time.Duration // by a quota
+	mu            sync.Mutex
+	releases      []func()
+	usualReleases [8]func()     // the first array of releases
+	throttled     time.Duration // by a quota
 }
 
 // refusal is the reason for closing a connection.
@@ -56,17 +57,6 @@ func (r *request) hold(release func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.releases = append(r.releases, release)
-}
-
-// cancelWith makes r.ctx also end when other does.
-func (r *request) cancelWith(other context.Context) {
-	ctx, cancel := context.WithCancel(r.ctx)
-	stop := context.AfterFunc(other, cancel)
-	r.ctx = ctx
-	r.hold(func() {
-		stop()
-		cancel()
-	})
 }
 
 // awaitTurn delays a listing until it may build its response.

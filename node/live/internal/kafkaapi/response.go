@@ -96,7 +96,11 @@ func writeParts(socket net.Conn, parts [][]byte) error {
 		_, err := patientWriter{socket}.Write(parts[0])
 		return err
 	}
-	w := bufio.NewWriterSize(patientWriter{socket}, joinBytes)
+	size := 0
+	for _, part := range parts {
+		size += len(part)
+	}
+	w := bufio.NewWriterSize(patientWriter{socket}, min(size, joinBytes))
 	for _, part := range parts {
 		_, _ = w.Write(part) // Flush returns the error
 	}

@@ -24,9 +24,11 @@ var mechanisms = []string{"PLAIN", "OAUTHBEARER"}
 
 // login is a connection's authentication state.
 type login struct {
-	session    context.Context // nil: not authenticated
-	endSession func()
-	mechanism  string // between the handshake and its authentication
+	session context.Context // nil: not authenticated
+	// These end with session, and also with the connection's connected, or with that and its reading.
+	sessionWhileConnected, sessionWhileReading context.Context
+	endSession                                 func()
+	mechanism                                  string // between the handshake and its authentication
 }
 
 type clientKey struct{}
@@ -77,11 +79,27 @@ func (c *conn) authenticate(offered *credential) *model.Error {
 	c.logout()
 	session, release := guard.SessionContext(ctx)
 	stop := context.AfterFunc(session, c.close)
-	c.session, c.endSession = context.WithValue(session, clientKey{}, c.socket.RemoteAddr()), func() {
+	c.session = context.WithValue(session, clientKey{}, c.socket.RemoteAddr())
+	whileConnected, endConnected := alsoEndingWith(c.session, c.connected)
+	whileReading, endReading := alsoEndingWith(whileConnected, c.reading)
+	c.sessionWhileConnected, c.sessionWhileReading = whileConnected, whileReading
+	c.endSession = func() {
 		stop()
+		endReading()
+		endConnected()
 		release()
 	}
 	return nil
+}
+
+// alsoEndingWith returns a child of ctx that also ends when other does.
+func alsoEndingWith(ctx, other context.Context) (child context.Context, end func()) {
+	child, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(other, cancel)
+	return child, func() {
+		stop()
+		cancel()
+	}
 }
 
 func (c *conn) auditFailedLogin(reason string) {

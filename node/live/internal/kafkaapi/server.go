@@ -42,6 +42,7 @@ type Server struct {
 	isAtVersion4 atomic.Bool // see atVersion4
 
 	fetchSessions *fetchsession.Cache
+	workers       *workers
 
 	accepting  context.Context // ends with Drain
 	drain      context.CancelFunc
@@ -65,6 +66,7 @@ func Start(cfg Config, node *services.Dispatcher, credentials *tlsnet.Credential
 		s.dataDir, _ = filepath.Abs(onDisk.Dir()) // it fails only without a working directory
 	}
 	s.accepting, s.drain = context.WithCancel(node.Engine.Context())
+	s.workers = newWorkers(s.accepting)
 	node.Engine.Go(s.register)
 	if cfg.Listener != nil {
 		s.registerMetrics()

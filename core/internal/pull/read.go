@@ -77,7 +77,7 @@ func (r *round) startReading(wanted uint32) {
 	switch r.queue = r.open; {
 	case len(r.open) == 0:
 		r.retry(emptyGrantPause)
-	case len(r.open) == 1 && !r.granted.Replay:
+	case !r.granted.Replay && (len(r.open) == 1 || (r.idle && len(r.open) <= maxPolls)):
 		r.poll()
 	default:
 		r.nextWindow()
@@ -207,6 +207,7 @@ func (r *round) endWindow() {
 		r.queue = append(unfinished, r.queue...)
 	}
 	polled := r.polling
+	r.idle = polled && r.waiting == 0 && r.empty()
 	r.waiting, r.polling = 0, false
 	switch {
 	case len(r.queue) > 0 && (r.granted.Replay || !r.plan.satisfied() && !r.budget.closed):

@@ -57,6 +57,15 @@ func TestLongPollEndsWithTheFirstMessage(t *testing.T) {
 	}
 }
 
+func TestIdlePullReadsEachPartitionOncePerRound(t *testing.T) {
+	r := newRig(t, 0, 0)
+	r.pull(call.Pull{Wait: 3 * time.Second}).expect("")
+	const firstWindow = 2
+	if reads, rounds := len(sent[*call.Read](r)), len(sent[*call.Grant](r)); reads != firstWindow+2*rounds {
+		t.Errorf("%d reads in %d rounds", reads, rounds)
+	}
+}
+
 func TestEmptyPullRenewsItsSessionUntilItsWaitEnds(t *testing.T) {
 	for timeout, grants := range map[time.Duration]int{time.Minute: 3, 1500 * time.Millisecond: 6} {
 		r := newRig(t, 0)

@@ -146,11 +146,14 @@ func (s *step) nackOrdered(d *sub, q *call.Nack, m *member, named positions) (ou
 		}
 	}
 	outcomes = s.checkDelivered(d, q.Member, q.Generation, named)
-	if !slices.Contains(outcomes, nil) {
-		return outcomes
-	}
-	if number.session != 0 {
+	maySucceed := slices.Contains(outcomes, nil)
+	// The number outlasts a seek, after which the model judges the subscription again.
+	succeededUnjudged := d.unknown && s.Err == nil
+	if number.session != 0 && (maySucceed || succeededUnjudged) {
 		part.nacked = number
+	}
+	if !maySucceed {
+		return outcomes
 	}
 	d.unknown = d.unknown || len(outcomes) > 1 && s.Err != nil // it may be this partition's error
 	// Which of its messages are leased is decided before a nack takes effect, and a pull or an

@@ -66,6 +66,8 @@ type Objects struct {
 	OwnsSource bool            // the operator has allowed the deletion of the source's objects
 	RolledBack bool            // all directories were set back
 	undone     *simstore.Store // at that moment
+
+	atColdCopy []objectstore.Info // the cluster's objects when the directories were copied
 }
 
 // forget clears what is known about the cluster's history.

@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
+	"github.com/tapedeck/tapedeck/disk/objectstore"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/simdisk"
@@ -147,7 +148,16 @@ func (b *Objects) Lost(g model.GroupID) bool {
 		}
 	}
 	p := b.partitions[g]
-	return p != nil && !Covers(b.Store, g, p.logStart, p.TieredEnd)
+	return p != nil && (!Covers(b.Store, g, p.logStart, p.TieredEnd) || b.lostSinceCopy(g, p))
+}
+
+// lostSinceCopy finds the objects that an undone history has deleted, also those that only a page lists.
+func (b *Objects) lostSinceCopy(g model.GroupID, p *TieredPartition) bool {
+	return b.RolledBack && slices.ContainsFunc(b.atColdCopy, func(o objectstore.Info) bool {
+		k := ParseObjectKey(o.Key)
+		holdsMessages := k.Group == g && k.Data && !strings.HasSuffix(o.Key, ".page")
+		return holdsMessages && k.First < p.TieredEnd && k.Second > p.logStart && !b.Store.Has(o.Key)
+	})
 }
 
 // BackupMetrics returns the highest age of messages, cursors and the catalog, and how many nodes
@@ -175,6 +185,9 @@ func (w *World) CopyDirectories() (disks ColdCopy) {
 	w.stopAll()
 	for _, n := range w.Nodes {
 		disks = append(disks, n.Disk.Clone())
+	}
+	if b := w.Objects; b.Store != nil {
+		b.atColdCopy = b.Store.Objects(b.cluster)
 	}
 	w.startAll()
 	return disks

@@ -8,6 +8,12 @@ import (
 // An idle group's heartbeats are rare; see core/replica/idle.go. In their place, a leader's node sends each
 // node of its followers some group's heartbeat in every interval, and followers watch that node with one timer.
 
+// hasTurn reports whether it is a settled group's turn, which comes once per election timeout.
+func (s *Shard) hasTurn(m *member) bool {
+	round := max(1, uint64(s.cfg.Timing.Election/s.cfg.Timing.Heartbeat))
+	return (s.beats+uint64(m.id))%round < s.late
+}
+
 // beatsNow reports whether a group that is led here sends a heartbeat in this interval.
 func (s *Shard) beatsNow(m *member) bool {
 	replicas := m.r.Group().Replicas
@@ -18,7 +24,7 @@ func (s *Shard) beatsNow(m *member) bool {
 			covered = covered && p.beaten == s.beats
 		}
 	}
-	if m.r.SkipBeat(reachable) && covered {
+	if covered && m.r.Settled() && (!s.hasTurn(m) || m.r.SkipBeat(reachable)) {
 		return false
 	}
 	for i := range replicas {
@@ -27,12 +33,6 @@ func (s *Shard) beatsNow(m *member) bool {
 		}
 	}
 	return true
-}
-
-// reviewsNow reports whether it is an idle group's turn for the leader's other duties, once per election timeout.
-func (s *Shard) reviewsNow(m *member) bool {
-	round := max(1, uint64(s.cfg.Timing.Election/s.cfg.Timing.Heartbeat))
-	return (s.beats+uint64(m.id))%round < s.late
 }
 
 // silent reports whether a peer has sent nothing for an election timeout.

@@ -395,7 +395,7 @@ func (s *Shard) beat() {
 		s.beatAt = s.now.Mono.Add(s.cfg.Timing.Heartbeat)
 		if s.beatsNow(m) {
 			m.r.Beat()
-		} else if !s.reviewsNow(m) {
+		} else if !s.hasTurn(m) {
 			continue
 		}
 		if s.journal.disk.Hangs {

@@ -48,21 +48,19 @@ func (r *Replica) observeReceived(m *pb.Message) {
 	}
 }
 
-// SkipBeat reports whether a leader's heartbeat can wait for a later interval. reachable says that the
-// nodes of all replicas are responding; otherwise the leader must find out soon whether it still has a quorum.
+// SkipBeat reports whether a settled leader's heartbeat can wait for another election timeout. reachable says that
+// the nodes of all replicas are responding; otherwise the leader must find out soon whether it still has a quorum.
 func (r *Replica) SkipBeat(reachable bool) bool {
-	if !r.Settled() {
-		return false
-	}
 	r.watchCommits()
 	a, now := &r.activity, r.s.Now()
 	if !reachable || !r.backsOff() {
 		a.since = now
+		return false
 	}
-	// Groups that became idle together drift apart, which keeps the steps short.
-	longest := maxPauseTimeouts*r.cfg.Election - time.Duration(r.cfg.Group.ID%8)*r.cfg.Heartbeat
-	pause := max(min(a.contactedAt.Sub(a.since), longest), r.cfg.Election)
-	return a.contactedAt != 0 && now.Add(r.cfg.Heartbeat) <= a.contactedAt.Add(pause)
+	pause := min(a.contactedAt.Sub(a.since), maxPauseTimeouts*r.cfg.Election)
+	// The turns come a little late, which must not cost a whole one.
+	latest := a.contactedAt.Add(max(pause, r.cfg.Election) + r.cfg.Heartbeat)
+	return a.contactedAt != 0 && now.Add(r.cfg.Election) < latest
 }
 
 // Settled says of a leader that all replicas have all there is, and nobody waits for

@@ -256,6 +256,7 @@ func (s *Shard) meetNode(n model.Node) {
 		s.helloAt = s.now.Mono
 	}
 	p.absent = n.Health != model.NodeUp
+	p.hasRack = n.Rack != ""
 	if p.registered != n.Disk {
 		if p.inc.Disk != n.Disk && p.inc.Disk == p.registered {
 			// The folder known here is no more: get to know the one that is.

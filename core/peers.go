@@ -57,6 +57,7 @@ type peer struct {
 	link  peerLink
 	reads readWindow
 
+	hasRack bool       // in the catalog
 	absent  bool       // the catalog lists it as unreachable
 	probeAt model.Mono // the next hello while it is absent
 
@@ -243,12 +244,21 @@ func (ps *peerSet) sendRaft(g model.GroupID, to model.Replica, m *pb.Message, is
 		waiting := &p.tells[raftLane(m)]
 		isNotice := t == pb.MsgApp && len(m.GetEntries()) == 0
 		if (isNotice || isRepeatedAck) && g != model.MetaGroup && !ps.cfg.Choice.Rare(choice.TellNow) {
-			ps.tellAt = min(ps.tellAt, waiting.Hold(g, m, ps.now.Mono.Add(ps.cfg.Timing.Tell)))
+			ps.tellAt = min(ps.tellAt, waiting.Hold(g, m, ps.now.Mono.Add(ps.noticeDelay(p, isNotice))))
 			return
 		}
 		waiting.Drop(g)
 	}
 	ps.putRaft(p, g, m)
+}
+
+// noticeDelay is how long a message may wait for a packet. Consumers wait for a follower's commit index only if
+// they read in its rack.
+func (ps *peerSet) noticeDelay(p *peer, isCommitNotice bool) time.Duration {
+	if isCommitNotice && p.hasRack {
+		return ps.cfg.Timing.Tell
+	}
+	return max(ps.cfg.Timing.Tell, ps.cfg.Timing.Heartbeat)
 }
 
 // tellAll sends what waited for its time. The alarm stays when what it was for is

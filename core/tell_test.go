@@ -12,12 +12,20 @@ import (
 // packetsPerPublish publishes one after the other at a partition's leader, and says
 // how many packets go between the nodes meanwhile, and what follower has applied
 // at the end and a moment later.
-func packetsPerPublish(t *testing.T, tell time.Duration) (packets float64, lag, later uint64) {
+func packetsPerPublish(t *testing.T, tell time.Duration, racks bool) (packets float64, lag, later uint64) {
 	t.Helper()
 	const publishes = 50
 	r := newRig(t, 3, Limits{})
 	r.cfg.Timing.Tell = tell
+	moment := 80 * time.Millisecond // a heartbeat interval
+	if racks {
+		for id, n := range r.nodes {
+			n.rack = "rack-" + string(id)
+		}
+		r.cfg.Placement.RepairAfter, moment = time.Hour, 10*time.Millisecond // only the reconciler records racks
+	}
 	r.startAll()
+	r.run(5 * time.Second)
 	r.createTopic("orders", 1, 3)
 	r.publish("n1", "orders", "first")
 	r.run(200 * time.Millisecond)
@@ -56,7 +64,7 @@ func packetsPerPublish(t *testing.T, tell time.Duration) (packets float64, lag, 
 		return leader.s.byGroup[g].r.Applied() - follower.s.byGroup[g].r.Applied()
 	}
 	lag = applied()
-	r.run(10 * time.Millisecond)
+	r.run(moment)
 	return packets, lag, applied()
 }
 
@@ -97,11 +105,14 @@ func TestCommitNoticesShareOtherGroupsPackets(t *testing.T) {
 // A message that comes alone takes a packet to each follower and one back: that it
 // is committed goes with the next message, or a moment later.
 func TestWhatIsCommittedGoesWithTheNextEntries(t *testing.T) {
-	packets, lag, later := packetsPerPublish(t, 0)
-	if packets > 5 || lag == 0 || later != 0 {
-		t.Errorf("%.1f packets for each publish; a follower is %d entries behind, a moment later %d", packets, lag, later)
+	for _, racks := range []bool{false, true} {
+		packets, lag, later := packetsPerPublish(t, 0, racks)
+		if packets > 5 || lag == 0 || later != 0 {
+			t.Errorf("racks %v: %.1f packets for each publish; a follower is %d entries behind, a moment later %d",
+				racks, packets, lag, later)
+		}
 	}
-	if packets, lag, _ := packetsPerPublish(t, -1); packets < 7 || lag != 0 {
+	if packets, lag, _ := packetsPerPublish(t, -1, false); packets < 7 || lag != 0 {
 		t.Errorf("told at once, %.1f packets for each publish; a follower is %d entries behind", packets, lag)
 	}
 }

@@ -23,7 +23,7 @@ const (
 type deferral struct {
 	bytes  int        // of the appends
 	since  model.Mono // when the first was queued
-	urgent bool       // they are not all appends, or an earlier attempt has left some
+	urgent bool       // such as when they are not all appends, or an earlier attempt has left some
 
 	// getsLargeBatches lasts until the next sync. A large batch can be written in place only if the ones before it are.
 	getsLargeBatches bool

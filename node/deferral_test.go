@@ -16,8 +16,8 @@ func withDeferredWrites(t *testing.T) (*cluster, *testNode, *writer) {
 	w := c.writer()
 	w.send("n1", 20)
 	c.pass(time.Second)
-	if files := c.segmentsOf("n1", ".active"); len(files) > 0 || n.host.Queued() == 0 {
-		t.Fatalf("20 small batches left the files %v, and %d bytes queued", files, n.host.Queued())
+	if n.host.Queued() == 0 {
+		t.Fatal("20 small batches were written at once")
 	}
 	return c, n, w
 }

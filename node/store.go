@@ -109,6 +109,7 @@ func (h *Host) store(g model.GroupID) *store {
 		return nil
 	}
 	st := &store{Store: s, group: g}
+	st.deferral.urgent = true // the first batch creates the files, which a burst of delayed writes should not do
 	h.stores[g] = st
 	return st
 }

@@ -123,6 +123,11 @@ var differences = []difference{
 	{subject: "Topic IDs", diverges: true, explains: func(m mismatch) bool {
 		return m.at(`^Produce$`) && m.ours == closed && m.req.GetVersion() >= 13 && m.lacks("TopicID")
 	}},
+	// Kafka's session remembers the topic's name, so its code depends on when the session first met the ID.
+	{subject: "Topic IDs", explains: func(m mismatch) bool {
+		isByName := m.theirs == code(kerr.UnknownTopicOrPartition) || m.theirs == code(kerr.InconsistentTopicID)
+		return len(m.sessionRequests) > 0 && isByName && m.ours == code(kerr.UnknownTopicID)
+	}},
 	// Names appear in URLs, tables and permission rules.
 	{subject: "Names", diverges: true, explains: func(m mismatch) bool {
 		hasOddGroup := m.sent(`(Group:|Groups:\[|Key:|Keys:\[|" )("",?|"[^"]*\\n"|"[^"]*ggggg)`) || m.lacks("Group")

@@ -15,43 +15,62 @@ import (
 
 const (
 	maxDeferredStoreBytes = 64 << 10
-	// maxDeferral is checked at each measurement of the disk.
-	maxDeferral = 10 * time.Second
+	maxDeferral           = 10 * time.Second
 )
 
 // deferral describes the operations that are queued for a store.
 type deferral struct {
-	bytes  int        // of the appends
-	since  model.Mono // when the first was queued
-	urgent bool       // such as when they are not all appends, or an earlier attempt has left some
+	bytes  int  // of the appends
+	urgent bool // such as when they are not all appends, or an earlier attempt has left some
 
 	// getsLargeBatches lasts until the next sync. A large batch can be written in place only if the ones before it are.
 	getsLargeBatches bool
+	// dueAt is set while the store is in Host.deferred.
+	dueAt model.Mono
 }
 
-func (d *deferral) add(op core.Effect, now model.Mono) {
+func (d *deferral) add(op core.Effect) {
 	a, isAppend := op.(core.SegmentAppend)
-	if d.bytes == 0 {
-		d.since = now
-	}
 	d.bytes += len(a.Batch)
 	d.urgent = d.urgent || !isAppend
 }
 
 // reset follows the start of a work on the store's lane.
 func (d *deferral) reset(opsRemain, syncs bool) {
-	*d = deferral{urgent: opsRemain, getsLargeBatches: d.getsLargeBatches && !syncs}
+	d.bytes, d.urgent = 0, opsRemain
+	d.getsLargeBatches = d.getsLargeBatches && !syncs
 }
 
 // maxDeferredBytes bounds the waiting batches of all partitions, far below the point of backpressure.
 func (h *Host) maxDeferredBytes() int64 { return h.cfg.Core.Limits.SegmentQueueBytes / 8 }
 
-// defersWrites reports whether a store's queued operations can wait.
-func (h *Host) defersWrites(st *store) bool {
+// deferWrites lets a store's queued operations wait, and reports whether they can.
+func (h *Host) deferWrites(st *store) bool {
 	d := &st.deferral
 	isAwaited := d.urgent || d.getsLargeBatches || len(st.syncs) > 0
 	hasRoom := h.spacious && d.bytes < maxDeferredStoreBytes && h.queued < h.maxDeferredBytes()
-	return !isAwaited && hasRoom && h.env.Now().Mono.Sub(d.since) < maxDeferral
+	if isAwaited || !hasRoom {
+		return false
+	}
+	if d.dueAt == 0 {
+		d.dueAt = h.env.Now().Mono.Add(maxDeferral)
+		h.deferred = append(h.deferred, st)
+	}
+	return true
+}
+
+// writeOverdue ends the waits that have lasted long enough. It needs no timer, because heartbeats cause steps.
+func (h *Host) writeOverdue() {
+	for len(h.deferred) > 0 && h.deferred[0].deferral.dueAt <= h.env.Now().Mono {
+		st := h.deferred[0]
+		h.deferred[0] = nil
+		h.deferred = h.deferred[1:]
+		st.deferral.dueAt = 0
+		if len(st.ops) > 0 && h.stores[st.group] == st {
+			st.deferral.urgent = true
+			h.runStore(st)
+		}
+	}
 }
 
 // queueReader reads a store, followed by the batches that were queued for it when the read began.

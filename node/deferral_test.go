@@ -34,7 +34,7 @@ func TestDeferredBatchesAreReadableAndDurable(t *testing.T) {
 
 func TestDeferredBatchesAreWrittenInTimeOrWhenSpaceRunsLow(t *testing.T) {
 	for name, cause := range map[string]func(*cluster){
-		"time":  func(c *cluster) { c.pass(10 * time.Second); c.look("n1") },
+		"time":  func(c *cluster) { c.pass(10 * time.Second) },
 		"space": func(c *cluster) { c.free("n1", 4*low) },
 	} {
 		t.Run(name, func(t *testing.T) {

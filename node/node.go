@@ -111,6 +111,7 @@ type Host struct {
 	ids      uint64                              // state of the source of generation ids
 	stores   map[model.GroupID]*store
 	touched  []*store            // with operations queued in this step
+	deferred []*store            // whose writes may be waiting, by deferral.dueAt
 	queued   int64               // bytes of batches that wait to be written to segments
 	small    int64               // of those, in batches below core.BulkBytes
 	behind   core.SegmentsBehind // as the shard was told
@@ -161,6 +162,7 @@ func (h *Host) Step(ev core.Event) {
 		h.runStore(st)
 	}
 	h.touched = h.touched[:0]
+	h.writeOverdue()
 	if w := h.work; w != nil && w.isDue() {
 		h.work = nil
 		h.env.RunJournal(w)

@@ -73,7 +73,7 @@ func (h *Host) segment(e core.Effect) {
 	if a, ok := e.(core.SegmentAppend); ok {
 		h.countQueued(a.Batch, 1)
 	}
-	st.deferral.add(e, h.env.Now().Mono)
+	st.deferral.add(e)
 	st.ops = append(st.ops, e)
 	if !slices.Contains(h.touched, st) {
 		h.touched = append(h.touched, st)
@@ -122,7 +122,7 @@ func (h *Host) runStore(st *store) {
 	if st.syncing {
 		ops, syncs = appends(ops), nil // the next sync begins when this one is done
 	}
-	if st.running || len(ops) == 0 && len(syncs) == 0 || h.defersWrites(st) {
+	if st.running || len(ops) == 0 && len(syncs) == 0 || h.deferWrites(st) {
 		return
 	}
 	st.ops, st.syncs = dropFirst(st.ops, len(ops)), dropFirst(st.syncs, len(syncs))

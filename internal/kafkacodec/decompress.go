@@ -54,7 +54,7 @@ var (
 // ExpectedSize returns the likely size of a batch's records after decompression. The sizes that the formats
 // declare are optional, and can be wrong.
 func ExpectedSize(c kafka.Compression, compressed []byte) int {
-	const usualRatio, highestRatio = 8, 1024
+	const usualRatio, zstdRatio, highestRatio = 8, 16, 1024
 	size := usualRatio * len(compressed)
 	var frame zstd.Header
 	switch {
@@ -64,6 +64,8 @@ func ExpectedSize(c kafka.Compression, compressed []byte) int {
 		size = int(binary.LittleEndian.Uint32(compressed[len(compressed)-4:]))
 	case c == kafka.Zstd && frame.Decode(compressed) == nil && frame.HasFCS:
 		size = int(min(frame.FrameContentSize, kafka.MaxBatchBytes))
+	case c == kafka.Zstd: // Java's client declares no size
+		size = zstdRatio * len(compressed)
 	}
 	return max(1, min(size, highestRatio*len(compressed), kafka.MaxBatchBytes))
 }

@@ -48,31 +48,30 @@ func isPortableSnappy(data []byte) bool {
 func isSnappyBlock(block []byte) bool {
 	const literal, shortCopy, mediumCopy = 0, 1, 2
 	const maxInlineLength = 59
-	size, n := binary.Uvarint(block)
-	if size == 0 {
-		return false
-	}
-	in := cursor{rest: block[n:]}
-	for in.more() {
-		tag := in.number(1)
+	size, at := binary.Uvarint(block)
+	for at < len(block) {
+		tag := int(block[at])
+		at++
 		switch tag & 3 {
 		case literal:
 			length := tag >> 2
-			if length > maxInlineLength {
-				length = in.number(int(length - maxInlineLength))
+			if lengthBytes := length - maxInlineLength; lengthBytes > 0 {
+				length = int((&cursor{rest: block[at:]}).number(lengthBytes))
+				at += lengthBytes
 			}
-			in.take(int(length) + 1)
+			at += length + 1
 		case shortCopy:
-			if offset := tag>>5<<8 | in.number(1); offset == 0 {
+			if tag>>5 == 0 && block[at] == 0 {
 				return false
 			}
+			at++
 		case mediumCopy:
-			in.take(2)
+			at += 2
 		default:
-			in.take(4)
+			at += 4
 		}
 	}
-	return in.atEnd()
+	return size > 0
 }
 
 // isPortableLZ4 accepts one frame of independent blocks, which is all that Java's client reads.
@@ -114,30 +113,31 @@ func isPortableLZ4(data []byte, size int) bool {
 // endsWithLiterals reports whether a valid lz4 block keeps the format's rules for its end, on which the reference
 // decoder relies.
 func endsWithLiterals(block []byte) bool {
-	const minMatch, minLastLiterals, minLastMatchToEnd = 4, 5, 12
-	in := cursor{rest: block}
+	const offsetBytes, minMatch, minLastLiterals, minLastMatchToEnd = 2, 4, 5, 12
 	match := 0
-	for in.more() {
-		token := int(in.number(1))
-		literals := in.lz4Length(token >> 4)
-		in.take(literals)
-		if in.atEnd() {
+	// This runs for every few bytes that are produced, so it does without a cursor.
+	for at := 0; at < len(block); {
+		token := int(block[at])
+		var literals int
+		literals, at = lz4Length(block, at+1, token>>4)
+		at += literals
+		if at == len(block) {
 			return match == 0 || (literals >= minLastLiterals && match+literals >= minLastMatchToEnd)
 		}
-		in.take(2) // the offset
-		match = minMatch + in.lz4Length(token&15)
+		match, at = lz4Length(block, at+offsetBytes, token&15)
+		match += minMatch
 	}
 	return false
 }
 
-// lz4Length completes a length that starts in a token.
-func (c *cursor) lz4Length(length int) int {
-	for continues := length == 15; continues; {
-		next := int(c.number(1))
-		length += next
-		continues = next == 255
+// lz4Length completes a length that starts in a token, and returns the position after it.
+func lz4Length(block []byte, at, start int) (length, end int) {
+	length = start
+	for continues := start == 15; continues && at < len(block); at++ {
+		length += int(block[at])
+		continues = block[at] == 255
 	}
-	return length
+	return length, at
 }
 
 // isPortableZstd accepts one frame with a window that the reference decoder allows by default.

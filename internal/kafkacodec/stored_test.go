@@ -168,7 +168,7 @@ func BenchmarkStoredBatch(b *testing.B) {
 		}
 		run("produce", func() {
 			codec, _, records := kafka.Outline(produced)
-			d := Decompressor{Limit: ExpectedSize(codec, records)}
+			d := Decompressor{Limit: kafka.RecordsBytes(stored.Body())}
 			decoded, _ := kafka.DecodeBatch(produced, d.Decompress)
 			IsPortable(codec, records, decoded.RecordsBytes)
 			decoded.Publish("t", 0, batch.Kafka, nil)

@@ -12,16 +12,15 @@ import (
 )
 
 var kafkaPythonFailures = map[string]string{
-	"test_transactional_producer_messages":     noTransactions,
-	"test_transactional_producer_offsets":      noTransactions,
-	"test_create_describe_delete_acls":         noACLChanges,
-	"test_create_partitions":                   noAssignments,
-	"test_alter_partition_reassignments":       noReassignment,
-	"test_elect_leaders":                       noElections,
-	"test_alter_replica_log_dirs":              "AlterReplicaLogDirs is not served",
-	"test_describe_metadata_quorum":            "DescribeQuorum is not served",
-	"test_list_config_resources":               "ListConfigResources is not served",
-	"test_kafka_consumer_unsupported_encoding": "consumers receive uncompressed batches",
+	"test_transactional_producer_messages": noTransactions,
+	"test_transactional_producer_offsets":  noTransactions,
+	"test_create_describe_delete_acls":     noACLChanges,
+	"test_create_partitions":               noAssignments,
+	"test_alter_partition_reassignments":   noReassignment,
+	"test_elect_leaders":                   noElections,
+	"test_alter_replica_log_dirs":          "AlterReplicaLogDirs is not served",
+	"test_describe_metadata_quorum":        "DescribeQuorum is not served",
+	"test_list_config_resources":           "ListConfigResources is not served",
 
 	"test_describe_configs_broker_resource_returns_configs": "a broker's configuration lacks advertised.listeners",
 }

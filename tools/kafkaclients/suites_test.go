@@ -38,9 +38,7 @@ var franzGoTests = strings.Fields(`
 
 // franzGoFailures are the tests that fail because of a documented difference from Kafka.
 var franzGoFailures = map[string]string{
-	"TestConsumeMaxDecompressBatchBytes": "consumers receive uncompressed batches",
-	"TestPooling":                        "consumers receive uncompressed batches",
-	"TestConsumeRegex":                   "the topic __consumer_offsets does not exist",
+	"TestConsumeRegex": "the topic __consumer_offsets does not exist",
 }
 
 func TestIntegrationFranzGoSuite(t *testing.T) {

@@ -27,6 +27,7 @@ type circumstances struct {
 	hasDamagedBatch    bool // the request has
 	hasFutureTimestamp bool // the same
 	hasDeletedRecords  bool // an earlier request has
+	hasTopicCodec      bool // an earlier request names the key compression.type
 	hasLostLeader      bool // the members are joining again because the leader has left
 	hasTiedVote        bool // as many of the joining members prefer one protocol as the other
 	isRebalancing      bool // a group in Kafka's response is

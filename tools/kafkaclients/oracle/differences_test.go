@@ -37,9 +37,20 @@ var differences = []difference{
 		isFollower := m.sent(`ReplicaID:7|ReplicaState:{ID:7`) || (m.sent(`ReplicaState:.*Epoch:5`) && m.path == "")
 		return isFollower || m.sent(`LastFetchedEpoch:(1|-2)`)
 	}},
+	// A converted batch has gzip, which every client reads, or no compression. Nodes keep the producer's codec.
+	{subject: "Compression", explains: func(m mismatch) bool {
+		const gzip, zstd = 1, 4
+		if !m.at(`RecordBatches\.Codec`) {
+			return false
+		}
+		theirs, ours := m.theirs.(int), m.ours.(int)
+		mayBeCut := m.sent(`FetchOffset:[1-9]|SessionEpoch:[1-9]`) // a session remembers offsets
+		isForOldVersion := theirs == zstd && m.req.GetVersion() < 10
+		return m.hasTopicCodec || (theirs != 0 && ours <= gzip && (mayBeCut || isForOldVersion))
+	}},
 	// Records are stored as messages, which other clients read too.
 	{subject: "Batches", explains: func(m mismatch) bool {
-		return m.at(`RecordBatches\.(Codec|ProducerID)`) || (m.at(`RecordBatches$`) && endsEarlier(m)) ||
+		return m.at(`RecordBatches\.ProducerID`) || (m.at(`RecordBatches$`) && endsEarlier(m)) ||
 			m.at(`^Produce\.Topics\.Partitions\.(LogStartOffset|LogAppendTime|ErrorRecords)`)
 	}},
 	// No client sends them, and Kafka accepts some by accident.

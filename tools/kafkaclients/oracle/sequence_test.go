@@ -106,6 +106,7 @@ func (s *sequence) step(req kmsg.Request) {
 		s.addProducer(s.exchange(s.link, req))
 	case *kmsg.CreateTopicsRequest, *kmsg.DeleteTopicsRequest, *kmsg.CreatePartitionsRequest,
 		*kmsg.AlterConfigsRequest, *kmsg.IncrementalAlterConfigsRequest:
+		s.hasTopicCodec = s.hasTopicCodec || matches(`Name:"compression\.type"`, show(req))
 		s.exchange(s.link, req)
 		s.toKafka.awaitMetadata()
 		s.learnTopics()

@@ -157,7 +157,8 @@ func (c *cluster) post(method, path, body string, response any) {
 	url := "http://" + c.Nodes[0].Address + path
 	req := must(http.NewRequestWithContext(c.context(), method, url, strings.NewReader(body)))
 	req.Header.Set("Content-Type", "application/json")
-	resp := must(http.DefaultClient.Do(req))
+	resp, err := http.DefaultClient.Do(req)
+	check(c.t, err)
 	defer func() { _ = resp.Body.Close() }()
 	text := must(io.ReadAll(resp.Body))
 	if resp.StatusCode != http.StatusOK {

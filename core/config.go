@@ -57,7 +57,7 @@ type Timing struct {
 	TryTimeout      time.Duration // 1 s: a gateway's patience with one forwarded call
 	LeaderWait      time.Duration // 5 s: a gateway's patience with a group without leader
 	MarkAfter       time.Duration // 50 ms idle: then a sync mark goes to the journal
-	Tell            time.Duration // 5 ms: how long a commit index waits for a packet, with racks; negative: never waits
+	Tell            time.Duration // 5 ms that a commit index waits for a packet, with racks; negative: it never waits
 	ScrubEvery      time.Duration // 1 h between two readings of all that is stored
 	CheckpointAfter time.Duration // 60 s at most between checkpoints while there is something new
 	BackupEvery     time.Duration // 10 s between a changing group's manifests in the object store

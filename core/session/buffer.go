@@ -17,16 +17,13 @@ func (c *Consumer) unhold(d *Delivery) {
 
 // dropFromBuffer removes the selected messages that were not taken yet.
 func (c *Consumer) dropFromBuffer(which func(*Delivery) bool) {
-	kept := c.buffer[:0]
-	for i := range c.buffer {
-		if d := &c.buffer[i]; which(d) {
+	c.buffer.remove(func(d *Delivery) bool {
+		drop := which(d)
+		if drop {
 			c.unhold(d)
-		} else {
-			kept = append(kept, *d)
 		}
-	}
-	clear(c.buffer[len(kept):])
-	c.buffer = kept
+		return drop
+	})
 }
 
 // hasRoomForPull reports whether the responses to the open pulls and to one more fit into MaxBufferedBytes.

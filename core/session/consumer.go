@@ -133,7 +133,7 @@ type Consumer struct {
 	left      bool
 	cancelAt  model.Mono // when the pull under way is given up, leaving; Never: it was, or there is none
 
-	buffer  []Delivery // received and not taken, in order of arrival
+	buffer  deliveryQueue
 	tracks  map[model.Partition]*track
 	order   []*track // tracks by partition
 	runs    uint64
@@ -212,20 +212,23 @@ func (c *Consumer) Left() bool { return c.left }
 func (c *Consumer) Held() int { return c.held }
 
 // Buffered is the number of messages that Take would return.
-func (c *Consumer) Buffered() int { return len(c.buffer) }
+func (c *Consumer) Buffered() int { return c.buffer.count }
 
 // Take hands out at most limit messages, in order per partition; 0: all there are.
 func (c *Consumer) Take(limit int) []Delivery {
-	if limit <= 0 || limit > len(c.buffer) {
-		limit = len(c.buffer)
+	if limit <= 0 || limit > c.buffer.count {
+		limit = c.buffer.count
 	}
-	out := c.buffer[:limit:limit]
-	c.buffer = c.buffer[limit:]
+	out := c.buffer.pop(limit)
+	if c.cfg.Shared {
+		return out
+	}
+	var t *track
 	for i := range out {
-		if c.cfg.Shared {
-			break
+		if t == nil || t.partition != out[i].Partition {
+			t = c.tracks[out[i].Partition]
 		}
-		c.tracks[out[i].Partition].processing++
+		t.processing++
 	}
 	return out
 }
@@ -262,17 +265,11 @@ func (c *Consumer) Processed(now model.Mono, d Delivery) {
 	if i := t.open(&d); i >= 0 {
 		t.handed[i].processed = true
 		c.advance(now, t)
-		c.flushIfIsolated(now, &d)
-	}
-}
-
-// flushIfIsolated acks at once a message that the broker may have delivered in isolation,
-// because the broker sends nothing more until it has the ack. In ordered mode the messages
-// after a redelivered one are isolated too, and arrive one at a time.
-func (c *Consumer) flushIfIsolated(now model.Mono, d *Delivery) {
-	t := c.tracks[d.Partition]
-	if c.cfg.Shared && d.Attempt > 1 && c.held == 0 || !c.cfg.Shared && t.isolated && len(t.handed) == 0 {
-		c.FlushAcks(now)
+		// The broker sends nothing more until it has the ack of a message that it delivered in isolation.
+		// The messages after a redelivered one are isolated too, and arrive one at a time.
+		if t.isolated && len(t.handed) == 0 {
+			c.FlushAcks(now)
+		}
 	}
 }
 

@@ -67,9 +67,6 @@ func (c *Consumer) receive(now model.Mono, decoded *decodedPull) (again bool, er
 	if c.cfg.Shared {
 		c.displace(r.Delivery, ranges)
 	}
-	if len(c.buffer) == 0 {
-		c.buffer = decoded.all[:0] // the accepted messages stay in place, or move forward
-	}
 	c.pulledBytes = decoded.bytes
 	for i := range ranges {
 		c.arrive(now, r, &r.Ranges[i], ranges[i])
@@ -166,7 +163,7 @@ func (c *Consumer) arrive(now model.Mono, p *call.PullResult, r *call.PulledRang
 		t.received = max(t.received, d.Offset+1)
 		t.handed = append(t.handed, handed{offset: d.Offset, generation: generation, pull: d.pull})
 	}
-	c.buffer = append(c.buffer, ds...)
+	c.buffer.push(ds)
 }
 
 // restartAtCursor must follow whenever the consumer discards messages that the coordinator counts as

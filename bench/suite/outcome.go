@@ -117,11 +117,17 @@ type metric func(*bench.Figures) float64
 func rate(f *bench.Figures) float64        { return f.PerSecond }
 func efficiency(f *bench.Figures) float64  { return f.PerCoreSecond }
 func pause(f *bench.Figures) float64       { return f.Gap }
-func nodeCores(f *bench.Figures) float64   { return f.NodesCPU / f.Seconds }
 func ackP50(f *bench.Figures) float64      { return cmp.Or(f.Ack, &bench.Latency{}).P50 }
 func ackP99(f *bench.Figures) float64      { return cmp.Or(f.Ack, &bench.Latency{}).P99 }
 func endToEndP50(f *bench.Figures) float64 { return cmp.Or(f.EndToEnd, &bench.Latency{}).P50 }
 func endToEndP99(f *bench.Figures) float64 { return cmp.Or(f.EndToEnd, &bench.Latency{}).P99 }
+
+func nodeCores(f *bench.Figures) float64 {
+	if f.Seconds == 0 { // a search that found no rate
+		return 0
+	}
+	return f.NodesCPU / f.Seconds
+}
 
 // values returns a metric for each round.
 func (o *outcome) values(name, system string, m metric) (values []float64) {

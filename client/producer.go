@@ -66,7 +66,7 @@ func WithPendingLimits(bytes, messages int) ProducerOption {
 	return func(c *producerConfig) { c.session.MaxPendingBytes, c.session.MaxPendingMessages = bytes, messages }
 }
 
-// WithInFlight sets the number of requests under way per partition, 8.
+// WithInFlight sets the number of requests under way per partition, 32, which is also the maximum.
 func WithInFlight(n int) ProducerOption {
 	return func(c *producerConfig) { c.session.InFlight = n }
 }

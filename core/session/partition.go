@@ -92,7 +92,7 @@ func (q *partition) next(p *Producer) (*outgoing, model.Mono) {
 		return nil, model.Never
 	case p.flush, p.cfg.eager && !p.dense && len(p.flights) == 0:
 		return q.filling, 0
-	case q.inFlight >= maxUnfilled, q.inFlight > 0 && len(p.flights) >= busyRequests:
+	case q.inFlight >= maxUnfilled, q.inFlight > 0 && len(p.flights) >= busyRequests, len(p.flights) >= saturatedRequests:
 		return nil, model.Never
 	}
 	return q.filling, q.filling.due
@@ -107,6 +107,10 @@ const maxUnfilled = 3
 // busyRequests is the number of requests in flight, over all partitions, from which the other
 // partitions keep the nodes busy. A partial batch then waits for all responses of its partition.
 const busyRequests = 4
+
+// saturatedRequests is the number of requests in flight, over all partitions, from which only full batches are
+// sent. More bytes in flight let the nodes write more per fsync, but more small requests would only add cost.
+const saturatedRequests = 64
 
 // maxStretch bounds how many batches go out after one that is not decided yet. A
 // partition remembers the last model.ProducerMemory batches of a producer: the

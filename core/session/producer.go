@@ -29,8 +29,8 @@ type ProducerConfig struct {
 	MaxBatchMessages   int // 4,096
 	MaxPendingBytes    int // 64 MiB
 	MaxPendingMessages int // 100,000
-	InFlight           int // requests per partition, 8; at most half of model.ProducerMemory
-	MaxRequests        int // of all partitions, 64: beyond it batches fill while they wait
+	InFlight           int // requests per partition, 32; at most half of model.ProducerMemory
+	MaxRequests        int // of all partitions, 128: beyond it batches fill while they wait
 
 	TryTimeout      time.Duration // of one request, 6 s
 	DeliveryTimeout time.Duration // of a message from Add on, 2 min
@@ -56,8 +56,8 @@ func (c ProducerConfig) withDefaults() ProducerConfig {
 	def(&c.MaxBatchMessages, 4096)
 	def(&c.MaxPendingBytes, 64<<20)
 	def(&c.MaxPendingMessages, 100_000)
-	def(&c.InFlight, 8)
-	def(&c.MaxRequests, 64)
+	def(&c.InFlight, 32)
+	def(&c.MaxRequests, 128)
 	def(&c.TryTimeout, 6*time.Second)
 	def(&c.DeliveryTimeout, 2*time.Minute)
 	def(&c.MinBackoff, 20*time.Millisecond)

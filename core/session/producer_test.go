@@ -142,7 +142,8 @@ func (r *rig) check(t fataler) {
 func TestProducerUnderFaults(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := newRig(rapid.Uint64().Draw(t, "seed"), ProducerConfig{
-			MaxBatchMessages: rapid.IntRange(1, 5).Draw(t, "batch"), InFlight: rapid.IntRange(1, 8).Draw(t, "inflight"),
+			MaxBatchMessages: rapid.IntRange(1, 5).Draw(t, "batch"), InFlight: rapid.IntRange(1, 32).Draw(t,
+				"inflight"),
 			DeliveryTimeout: time.Duration(rapid.IntRange(1, 40).Draw(t, "delivery")) * time.Second,
 			TryTimeout:      500 * time.Millisecond,
 		}, rapid.IntRange(1, 4).Draw(t, "partitions"))
@@ -551,6 +552,23 @@ func TestRequestsAreBounded(t *testing.T) {
 		if len(r.b.log(p).messages) == 0 {
 			t.Fatalf("partition %d got nothing", p)
 		}
+	}
+}
+
+func TestOnlyFullBatchesUseTheLastRequests(t *testing.T) {
+	for batchMessages, want := range map[int]int{1: 128, 1000: saturatedRequests} {
+		r := newRig(1, ProducerConfig{MaxBatchMessages: batchMessages, Linger: -1}, 200)
+		r.run(100 * time.Millisecond)
+		for token := uint64(1); token <= 1000; token++ {
+			if err := r.add(fmt.Sprint("key", token), token); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := len(r.p.flights); got != want {
+			t.Errorf("batches of up to %d messages: %d requests are in flight, want %d", batchMessages, got, want)
+		}
+		r.run(10 * time.Second)
+		r.check(t)
 	}
 }
 

@@ -67,6 +67,7 @@ func (k *kafka) CreateTopic(ctx context.Context, name string, req *workload.Requ
 		t.producers = append(t.producers, producer)
 	}
 	t.admin = kadm.NewClient(t.producers[0])
+	t.admin.SetTimeoutMillis(60_000) // a fleet deletes hundreds of topics at once
 	config := map[string]*string{}
 	if req.System == workload.KafkaFsync {
 		config["flush.messages"] = new("1")

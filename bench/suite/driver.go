@@ -65,7 +65,7 @@ func (d *driver) call(ctx context.Context, req *workload.Request) (*bench.Result
 		d.stop()
 		return nil, err
 	}
-	resp, err := d.receive(ctx, req.Timeout()+time.Minute)
+	resp, err := d.receive(ctx, req.Timeout()+4*time.Minute)
 	if resp.Error == "" {
 		return resp.Result, err
 	}

@@ -9,8 +9,10 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
+	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
@@ -27,6 +29,7 @@ type Nodes struct {
 	Cluster *harness.Cluster
 	Kafka   []string // addresses of the Kafka listeners
 	pprof   []string // addresses of the profiles
+	monitor *client.Client
 }
 
 // Start starts a cluster and waits until it is ready.
@@ -61,7 +64,16 @@ func (n *Nodes) start(ctx context.Context, kafka bool) error {
 			node.Flags = append(node.Flags, "--kafka-listen", n.Kafka[i])
 		}
 	}
-	return n.Cluster.Start(ctx)
+	if err := n.Cluster.Start(ctx); err != nil {
+		return err
+	}
+	cfg := n.Cluster.Security.LoadConfig(n.Cluster.Addresses()...)
+	cfg.CallTimeout = time.Minute // a busy node with thousands of partitions takes seconds to list its metrics
+	if n.monitor, err = client.New(cfg); err != nil {
+		return err
+	}
+	n.Defer(n.monitor.Close)
+	return nil
 }
 
 // PIDs returns the process IDs of the running nodes.
@@ -77,7 +89,7 @@ func (n *Nodes) PIDs() (pids []int) {
 // Counters sums the nodes' counters.
 func (n *Nodes) Counters(ctx context.Context) (sum workload.Counters, _ error) {
 	for _, node := range n.Cluster.Nodes {
-		metrics, err := node.Client.Metrics(ctx, node.Address)
+		metrics, err := n.monitor.Metrics(ctx, node.Address)
 		if err != nil {
 			return sum, fmt.Errorf("read the metrics of node %s: %w", node.ID, err)
 		}

@@ -111,7 +111,7 @@ func (r *Runner) startProfile(ctx context.Context, req *Request) (wait func() er
 
 // cleanUp calls f even if ctx has ended.
 func cleanUp(ctx context.Context, f func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Minute)
 	defer cancel()
 	return f(ctx)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 )
 
@@ -11,15 +12,21 @@ import (
 type topicSet []Topic
 
 // createTopicSet creates the topics of a fleet. The caller deletes the result even after an error.
-func (r *Runner) createTopicSet(ctx context.Context, req *Request) (set topicSet, _ error) {
-	for range req.Spec.Topics {
-		topic, err := r.Broker.CreateTopic(ctx, r.newName(), req)
-		if err != nil {
-			return set, err
-		}
-		set = append(set, topic)
+func (r *Runner) createTopicSet(ctx context.Context, req *Request) (set topicSet, err error) {
+	const concurrency = 10
+	prefix := r.newName()
+	for len(set) < req.Spec.Topics && err == nil {
+		created := make([]Topic, min(concurrency, req.Spec.Topics-len(set)))
+		err = Parallel(len(created), func(i int) error {
+			topic, err := r.Broker.CreateTopic(ctx, fmt.Sprintf("%s-%03d", prefix, len(set)+i), req)
+			if err == nil {
+				created[i] = topic
+			}
+			return err
+		})
+		set = append(set, slices.DeleteFunc(created, func(t Topic) bool { return t == nil })...)
 	}
-	return set, nil
+	return set, err
 }
 
 func (set topicSet) Publish(ctx context.Context, m *Message) error {

@@ -124,7 +124,7 @@ func (ct *callTable) deliver(o origin, g model.GroupID, req call.Request) {
 	if g == model.MetaGroup && ct.s.placement.intercept(o, m, req) {
 		return
 	}
-	if a, ok := req.(*call.Append); ok && m.r.Leading() { // else another may have room
+	if a, ok := req.(*call.Append); ok && m.r.Leading() && !m.isRetry(a) { // else another may have room
 		if err := cmp.Or(ct.s.room(m, a.Batch), ct.s.peers.linkRoom(m, len(a.Batch))); err != nil {
 			ct.replyOrigin(o, nil, err)
 			return

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -322,4 +323,11 @@ func noRoom(verdict diskspace.Verdict, nodes []string, batchBytes int) *model.Er
 			disksAre(nodes), sizeText(uint64(batchBytes)))
 	}
 	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint, "%s close to full", disksAre(nodes))
+}
+
+// isRetry reports whether an append repeats a batch, and so needs no room. Refusing it would hide from its producer
+// that the batch is stored.
+func (m *member) isRetry(a *call.Append) bool {
+	p, ok := m.partition()
+	return ok && p.IsRetry(a.Batch)
 }

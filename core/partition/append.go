@@ -79,6 +79,15 @@ func (m *Machine) admitOne(h host.Group, ref group.Ref, req *call.Append, how ma
 	return v
 }
 
+// IsRetry reports whether this leader has passed a batch's sequence, and so will not append it.
+func (m *Machine) IsRetry(b []byte) bool {
+	v, err := batch.ParseHeader(b)
+	if err != nil || m.lead == nil || v.Producer() == 0 {
+		return false
+	}
+	return fitOf(m.lead.standing(&m.st, v.Producer()), v, false) == fitPast
+}
+
 // lacks says that something before the batch is missing here.
 func (m *Machine) lacks(v batch.View, start bool) bool {
 	f := fitOf(m.lead.standing(&m.st, v.Producer()), v, start)

@@ -60,8 +60,10 @@ func (r *Runner) objectsOnDisk(g model.GroupID) []string {
 	if leader == nil {
 		return nil
 	}
-	log, ok := leader.Host.Shard().Replica(g).Machine().(*partition.Machine)
-	if !ok {
+	replica := leader.Host.Shard().Replica(g)
+	log, ok := replica.Machine().(*partition.Machine)
+	// An entry in flight can be an eviction, which has already checked its objects.
+	if !ok || replica.UnappliedBytes() > 0 {
 		return nil
 	}
 	start := max(log.LocalStart(), log.ReadStart(), log.CompactedEnd())

@@ -147,9 +147,10 @@ var (
 // fleets returns the workloads of many services that batch little.
 func fleets() []Spec {
 	fleets := []Spec{
-		{Name: "fleet", Topics: 20, Rate: 500, Everyday: bothClients},
+		// Small batches reach their segments up to ten seconds later, and a shorter round would miss that work.
+		{Name: "fleet", Topics: 20, Rate: 500, Everyday: bothClients, Scale: 4},
 		{Name: "fleet-idle", Topics: 20, Everyday: bothClients, BackToBack: true},
-		{Name: "fleet-x10", Topics: 200, Rate: 500, Everyday: []string{Tapedeck, KafkaAPI}, BackToBack: true},
+		{Name: "fleet-x10", Topics: 200, Rate: 500, Everyday: []string{Tapedeck, KafkaAPI}, BackToBack: true, Scale: 2},
 		{Name: "fleet-highest-rate", Topics: 20, Rate: 2000, Search: true, Everyday: bothClients, Scale: 0.5,
 			BackToBack: true},
 	}

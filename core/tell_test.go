@@ -9,6 +9,18 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
+// countPackets returns a counter of the packets that are sent from now on.
+func (r *rig) countPackets() *int {
+	sent := new(int)
+	r.stop = func(_ *rigNode, e Effect) bool {
+		if _, ok := e.(Send); ok {
+			*sent++
+		}
+		return false
+	}
+	return sent
+}
+
 // packetsPerPublish publishes one after the other at a partition's leader, and says
 // how many packets go between the nodes meanwhile, and what follower has applied
 // at the end and a moment later.
@@ -43,13 +55,7 @@ func packetsPerPublish(t *testing.T, tell time.Duration, racks bool) (packets fl
 			}
 		}
 	}
-	sent := 0
-	r.stop = func(_ *rigNode, e Effect) bool {
-		if _, ok := e.(Send); ok {
-			sent++
-		}
-		return false
-	}
+	sent := r.countPackets()
 	for i := range publishes {
 		id := uint64(1_000_000 + i)
 		leader.step(Request{ID: id, Deadline: r.now.Add(time.Second), Call: &call.Publish{Topic: "orders",
@@ -59,7 +65,7 @@ func packetsPerPublish(t *testing.T, tell time.Duration, racks bool) (packets fl
 			t.Fatalf("publish %d has no answer within a moment: %v", i, leader.replies[id].Err)
 		}
 	}
-	packets = float64(sent) / publishes
+	packets = float64(*sent) / publishes
 	applied := func() uint64 {
 		return leader.s.byGroup[g].r.Applied() - follower.s.byGroup[g].r.Applied()
 	}
@@ -75,19 +81,14 @@ func TestCommitNoticesShareOtherGroupsPackets(t *testing.T) {
 	r.startAll()
 	r.createTopic("orders", partitions, 3)
 	r.run(15 * time.Second)
-	leader, sent := r.nodes["n1"], 0
+	leader := r.nodes["n1"]
 	var led []model.Partition
 	for _, m := range leader.s.members {
 		if g := m.r.Group(); g.Kind == model.GroupPartition && m.r.Leading() {
 			led = append(led, g.Partition)
 		}
 	}
-	r.stop = func(_ *rigNode, e Effect) bool {
-		if _, ok := e.(Send); ok {
-			sent++
-		}
-		return false
-	}
+	sent := r.countPackets()
 	for i := range publishes {
 		id := uint64(1_000_000 + i)
 		leader.step(Request{ID: id, Deadline: r.now.Add(time.Second), Call: &call.Publish{Topic: "orders",
@@ -97,7 +98,7 @@ func TestCommitNoticesShareOtherGroupsPackets(t *testing.T) {
 			t.Fatalf("publish %d has no response: %v", i, leader.replies[id].Err)
 		}
 	}
-	if packets := float64(sent) / publishes; packets > 5 {
+	if packets := float64(*sent) / publishes; packets > 5 {
 		t.Errorf("%.1f packets for each publish", packets)
 	}
 }

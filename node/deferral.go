@@ -10,7 +10,7 @@ import (
 )
 
 // Small batches wait in memory before they are written to their segment. The journal has them, and readers get
-// them from memory, so a write of each would wake a thread for nobody. Any other operation on the partition's
+// them from memory, so waking a thread to write each one is unnecessary. Any other operation on the partition's
 // segments ends the wait.
 
 const (

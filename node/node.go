@@ -247,7 +247,7 @@ type JournalWork struct {
 	urgent bool
 }
 
-// maxUnsyncedOps bounds the records that wait for a sync to be passed on with.
+// maxUnsyncedOps bounds the records that are held back until the next sync.
 const maxUnsyncedOps = 64
 
 // isDue reports whether to wake the journal's lane. It would only buffer a record that needs no sync.

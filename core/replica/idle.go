@@ -63,8 +63,8 @@ func (r *Replica) SkipBeat(reachable bool) bool {
 	return a.contactedAt != 0 && now.Add(r.cfg.Election) < latest
 }
 
-// Settled says of a leader that all replicas have all there is, and nobody waits for
-// their word: heartbeats have nothing to bring about but that it is not forgotten.
+// Settled reports whether all replicas have the leader's whole log, and no read or transfer waits for them.
+// Heartbeats then only keep the followers from electing another leader.
 func (r *Replica) Settled() bool {
 	if r.promising() || !r.reads.idle() || r.handing {
 		return false

@@ -23,8 +23,8 @@
 //   - Packet checksums are derived from batch checksums or verified outside the loop.
 //   - Commit notifications and the responses to them wait for the next packet (core.Timing.Tell), so a
 //     single message needs four packets instead of eight.
-//   - Journal records that need no sync, and small batches on their way to a segment, wait for company
-//     (package node), so neither wakes a thread.
+//   - Journal records that need no sync, and small batches for a segment, are written later in groups
+//     (package node), which saves a thread wakeup for each.
 //   - Batches are encoded and decoded in place, and cached ones of 64 KiB or more go to the socket in one
 //     writev; see go test -bench Call ./net/callnet. A producer's batch limit includes the headers, so
 //     whole batches fit evenly into a 4 MiB pull.

@@ -127,3 +127,13 @@ func (h gateHost) Submit(j *work.Job) { h.s.work.Submit(j) }
 
 // Watermarks implements host.Node.
 func (h gateHost) Watermarks() *watermark.Table { return &h.s.watermarks }
+
+// ReplicaEnd implements host.Node.
+func (h gateHost) ReplicaEnd(g model.GroupID) (model.Offset, bool) {
+	if m := h.s.byGroup[g]; m != nil {
+		if p, ok := m.partition(); ok {
+			return p.Next(), true
+		}
+	}
+	return 0, false
+}

@@ -43,6 +43,15 @@ type Read struct {
 	Stored bool
 	// Unjoined lets the result have Cached instead of Run. It is not sent to other nodes.
 	Unjoined bool
+	// Unconfirmed lets a leader return an empty result without a quorum round. The result may then be stale, so it
+	// suits a caller that will read again. It needs cluster version 4.
+	Unconfirmed bool
+}
+
+// readFields returns the tagged fields of a Read or a FollowerRead.
+func readFields[T any](read func(*T) *Read) tagged.Fields[any] {
+	unconfirmed := from(func(m *T) *bool { return &read(m).Unconfirmed })
+	return tagged.Of(tagged.Value(1, "an unconfirmed read", compat.V4, unconfirmed, (*wire.Codec).Bool))
 }
 
 // ReadResult answers Read. Run is stamped batches laid end to end; the first may

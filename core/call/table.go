@@ -168,6 +168,7 @@ func partitionRequests() []row {
 			effect: writes, wait: noWait,
 			repeatable: from(func(r *Append) bool { return batch.View(r.Batch).Producer() != 0 })},
 		{call: is[Read](), kind: 3, since: v1, response: is[ReadResult](),
+			fields: readFields(func(r *Read) *Read { return r }),
 			effect: reads, repeatable: always,
 			wait: from(func(r *Read) time.Duration { return r.Wait }),
 			variants: []variant{
@@ -176,6 +177,7 @@ func partitionRequests() []row {
 					func() *Read { return &Read{MaxMessages: 1} }),
 			}},
 		{call: is[FollowerRead](), kind: 125, since: v2, response: is[ReadResult](),
+			fields: readFields(func(r *FollowerRead) *Read { return &r.Read }),
 			effect: reads, repeatable: always,
 			wait: from(func(r *FollowerRead) time.Duration { return r.Wait }),
 			variants: []variant{

@@ -60,6 +60,8 @@ func (h *pullHost) Ended() bool                                 { return h.rq.do
 func (h *pullHost) LimitWait(d time.Duration) time.Duration     { return h.g.readWait(h.rq, d) }
 func (h *pullHost) Reply(r call.ClientResult, err *model.Error) { h.g.reply(h.rq, r, err) }
 
+func (h *pullHost) ReplicaEnd(g model.GroupID) (model.Offset, bool) { return h.g.node.ReplicaEnd(g) }
+
 func (h *pullHost) Replicates(n model.NodeID, id model.GroupID) bool {
 	g, ok := h.Catalog().Group(id)
 	return ok && slices.ContainsFunc(g.Replicas, func(r model.Replica) bool { return r.Node == n && !r.Learner })

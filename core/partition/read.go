@@ -44,6 +44,7 @@ type reader struct {
 	fresh    bool           // a ReadIndex was done for the present judgement
 	follower bool           // see call.FollowerRead
 	unjoined bool           // see call.Read
+	mayLag   bool           // see call.Read.Unconfirmed
 	deleted  bool           // see call.Read.Stored
 	stage    stage
 	storeID  uint64
@@ -98,6 +99,7 @@ func (m *Machine) read(h host.Group, ref group.Ref, req *call.Read, follower boo
 	r := &reader{ref: ref, led: m.lead != nil, bounds: req.Leader, offset: req.Offset, maxBytes: readBytes(req)}
 	r.end, r.follower, r.unjoined = readEnd(req), follower, req.Unjoined && req.Filter == ""
 	r.deleted, r.confirm = req.Stored, confirm
+	r.mayLag = req.Unconfirmed && !req.Leader
 	if req.Wait > 0 {
 		r.until = h.Now().Add(req.Wait)
 	}
@@ -125,7 +127,7 @@ func (m *Machine) take(h host.Group, r *reader) bool {
 
 // judge answers a read from the state as it is, or says what it waits for.
 // Whatever tells where the log ends is said only after a ReadIndex: a leader
-// that was deposed without noticing would tell an old end.
+// that was deposed without noticing would tell an old end. An unconfirmed read accepts that.
 func (m *Machine) judge(h host.Group, r *reader) {
 	switch {
 	case m.beforeStart(r):
@@ -141,7 +143,7 @@ func (m *Machine) judge(h host.Group, r *reader) {
 		r.stage, r.fresh = stageParked, false
 		m.parked = append(m.parked, r)
 		m.wake(h, r.until)
-	case m.lead == nil:
+	case m.lead == nil || (r.mayLag && r.offset == m.st.next):
 		m.finish(h, r, m.result(nil, r.offset), nil)
 	case !r.fresh:
 		m.index(h, r)

@@ -130,6 +130,24 @@ func TestEndIsToldFreshly(t *testing.T) {
 	}
 }
 
+func TestUnconfirmedReadNeedsAQuorumOnlyToBeRefused(t *testing.T) {
+	h, _ := lead(t, Limits{})
+	tens(t, h, 1)
+	end := h.Call(&call.Read{Offset: 10, Unconfirmed: true})
+	poll := h.Call(&call.Read{Offset: 10, Unconfirmed: true, Wait: time.Second})
+	above := h.Call(&call.Read{Offset: 15, Unconfirmed: true})
+	bounds := h.Call(&call.Read{Offset: 10, Unconfirmed: true, Leader: true})
+	waiting(t, h, poll)
+	h.Advance(time.Second)
+	for _, ref := range []group.Ref{end, poll} {
+		if a := answered(t, h, ref); a.Err != nil || a.Resp.(*call.ReadResult).Next != 10 {
+			t.Errorf("got %+v, %v", a.Resp, a.Err)
+		}
+	}
+	waiting(t, h, above)
+	waiting(t, h, bounds)
+}
+
 func TestLongPoll(t *testing.T) {
 	h, m := lead(t, Limits{})
 	tens(t, h, 1)

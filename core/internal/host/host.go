@@ -72,6 +72,8 @@ type Node interface {
 	DelayStart() (model.Wall, bool)
 	// Watermarks returns the bounds of the partitions that the node leads.
 	Watermarks() *watermark.Table
+	// ReplicaEnd returns the end of a partition's local replica, and whether the node has one.
+	ReplicaEnd(g model.GroupID) (model.Offset, bool)
 }
 
 // Adapter completes the host of one state machine without allocating. Its zero value is ready.
@@ -141,10 +143,11 @@ func NodeOf(h any) Node {
 
 type basicNode struct{ inline }
 
-func (basicNode) InTransit(model.NodeID, *uint64) bool       { return false }
-func (basicNode) Responsive(model.NodeID) bool               { return true }
-func (basicNode) Versions(*model.Node) (_, _ compat.Version) { return 0, 0 }
-func (basicNode) Ping(model.NodeID, model.Mono) bool         { return false }
-func (basicNode) DelayStart() (model.Wall, bool)             { return 0, false }
-func (basicNode) Watermarks() *watermark.Table               { return &watermark.Table{} }
-func (basicNode) PrepareUpgrade(compat.Version)              {}
+func (basicNode) InTransit(model.NodeID, *uint64) bool          { return false }
+func (basicNode) Responsive(model.NodeID) bool                  { return true }
+func (basicNode) Versions(*model.Node) (_, _ compat.Version)    { return 0, 0 }
+func (basicNode) Ping(model.NodeID, model.Mono) bool            { return false }
+func (basicNode) DelayStart() (model.Wall, bool)                { return 0, false }
+func (basicNode) Watermarks() *watermark.Table                  { return &watermark.Table{} }
+func (basicNode) ReplicaEnd(model.GroupID) (model.Offset, bool) { return 0, false }
+func (basicNode) PrepareUpgrade(compat.Version)                 {}

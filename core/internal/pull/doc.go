@@ -48,6 +48,8 @@ type Host interface {
 	Replicates(n model.NodeID, g model.GroupID) bool
 	// Holds reports whether a local replica can answer a read as fully as the leader.
 	Holds(g model.GroupID, req *call.Read) bool
+	// ReplicaEnd returns the end of a partition's local replica, and whether the node has one.
+	ReplicaEnd(g model.GroupID) (model.Offset, bool)
 	// Leader returns a group's leader if it is known and connected.
 	Leader(g model.GroupID) (model.NodeID, bool)
 	// MayLead reports whether a group has a leader or enough reachable replicas to elect one.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -77,12 +78,35 @@ func (r *round) startReading(wanted uint32) {
 	switch r.queue = r.open; {
 	case len(r.open) == 0:
 		r.retry(emptyGrantPause)
-	case !r.granted.Replay && (len(r.open) == 1 || (r.idle && len(r.open) <= maxPolls)):
+	case !r.granted.Replay && (len(r.open) == 1 || r.isCaughtUp()):
 		r.poll()
 	default:
 		r.nextWindow()
 	}
 }
+
+// isCaughtUp reports whether the partitions are unlikely to have messages, so that the round can poll without
+// reading them first. A poll still returns any that they have, but only those of the first partition to respond.
+func (r *round) isCaughtUp() bool {
+	if len(r.open) > maxPolls {
+		return false
+	}
+	if r.idle {
+		return true
+	}
+	if r.pollWait() == 0 {
+		return false
+	}
+	// A replica that ends before the cursor is behind, and says nothing about the leader's log.
+	return !slices.ContainsFunc(r.open, func(s *scan) bool {
+		end, isLocal := r.h.ReplicaEnd(s.group)
+		return !isLocal || end != s.rest.From
+	})
+}
+
+// needsTrueEnd reports whether an empty read must prove that the partition has no more messages. A pull that waits
+// reads again, or is followed by another.
+func (r *round) needsTrueEnd() bool { return r.req.Wait <= 0 || r.granted.Replay }
 
 // backlog reports whether the round was limited by the size of the response.
 func (r *round) backlog() bool { return r.more || r.plan.satisfied() }
@@ -139,12 +163,14 @@ func (r *round) poll() {
 // readWindow reads the first n partitions of the queue. Those with a backlog get the larger amount.
 func (r *round) readWindow(n int, small, large amount, wait time.Duration) {
 	r.window, r.queue, r.waiting = r.queue[:n:n], r.queue[n:], n
+	unconfirmed := !r.needsTrueEnd() && compat.Active(r.h.Catalog()) >= compat.V4
 	for _, s := range r.window {
 		each := small
 		if s.backlog {
 			each = large
 		}
-		req := &call.Read{Offset: s.rest.From, MaxBytes: uint32(each.bytes), Wait: wait, Unjoined: true}
+		req := &call.Read{Offset: s.rest.From, MaxBytes: uint32(each.bytes), Wait: wait, Unjoined: true,
+			Unconfirmed: unconfirmed}
 		if !r.granted.Replay { // recorded messages are repeated even if the filter has changed
 			req.Filter = r.sub.Settings.Filter
 		}

@@ -33,6 +33,8 @@ type rig struct {
 	logs    [][]batch.View
 	cursors []model.Offset
 	rand    uint64
+	// replicaEnds has the ends of n1's own replicas, if it has any.
+	replicaEnds []model.Offset
 	// leaderless is a group that cannot elect a leader.
 	leaderless model.GroupID
 	// intercept replaces the outcome of a call, unless it returns neither a response nor an error.
@@ -260,6 +262,13 @@ func (q *request) After(d time.Duration, f func())                 { q.after(d, 
 func (q *request) Deadline() model.Mono                            { return model.Never }
 func (q *request) LimitWait(d time.Duration) time.Duration         { return d }
 func (q *request) Ended() bool                                     { return q.ended }
+
+func (q *request) ReplicaEnd(g model.GroupID) (model.Offset, bool) {
+	if q.r.replicaEnds == nil {
+		return 0, false
+	}
+	return q.r.replicaEnds[g-firstPartition], true
+}
 
 func (q *request) Resolve(then func(*model.Subscription, *model.Topic)) { then(q.r.sub, q.r.topic) }
 

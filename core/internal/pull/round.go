@@ -42,9 +42,7 @@ type pull struct {
 	overtaken      int // see maxOvertaken
 	waitedForStore bool
 	timed          bool // see watchQueue
-	// idle says that the last long poll has ended without messages. The next round then polls at once, because
-	// a read that finds nothing costs its partition a quorum round.
-	idle bool
+	idle           bool // the last long poll has ended without messages
 }
 
 // round is one grant, its reads and their delivery.

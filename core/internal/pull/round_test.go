@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -63,6 +64,42 @@ func TestIdlePullReadsEachPartitionOncePerRound(t *testing.T) {
 	const firstWindow = 2
 	if reads, rounds := len(sent[*call.Read](r)), len(sent[*call.Grant](r)); reads != firstWindow+2*rounds {
 		t.Errorf("%d reads in %d rounds", reads, rounds)
+	}
+}
+
+func TestPullThatHasCaughtUpPollsAtOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		replicaEnds []model.Offset
+		wait        time.Duration
+		want        string
+	}{
+		"replicas at the cursors":     {[]model.Offset{1, 1}, time.Second, "0:[1,2)"},
+		"a replica with messages":     {[]model.Offset{1, 2}, time.Second, "0:[1,2) 1:[1,2)"},
+		"a replica behind the cursor": {[]model.Offset{1, 0}, time.Second, "0:[1,2) 1:[1,2)"},
+		"no replicas":                 {nil, time.Second, "0:[1,2) 1:[1,2)"},
+		"no wait":                     {[]model.Offset{1, 1}, 0, "0:[1,2) 1:[1,2)"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, 2, 2)
+			r.cursors, r.replicaEnds = []model.Offset{1, 1}, c.replicaEnds
+			r.pull(call.Pull{Wait: c.wait}).expect(c.want)
+		})
+	}
+}
+
+func TestOnlyAPullThatWaitsSkipsTheQuorumRound(t *testing.T) {
+	for _, c := range []struct {
+		version compat.Version
+		wait    time.Duration
+		want    bool
+	}{{compat.V4, time.Second, true}, {compat.V4, 0, false}, {compat.V3, time.Second, false}} {
+		r := newRig(t, 0, 0)
+		r.version = c.version
+		r.pull(call.Pull{Wait: c.wait}).expect("")
+		reads := sent[*call.Read](r)
+		if len(reads) == 0 || slices.ContainsFunc(reads, func(read *call.Read) bool { return read.Unconfirmed != c.want }) {
+			t.Errorf("%+v: some of %d reads differ", c, len(reads))
+		}
 	}
 }
 

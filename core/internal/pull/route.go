@@ -134,9 +134,8 @@ func (r *round) readFromNode(s *scan, req *call.Read, follower model.NodeID) {
 	c, started := Call{Group: s.group, Request: req, Wait: req.Wait}, r.h.Now()
 	direct := follower != "" && r.h.Usable(follower)
 	if direct {
-		// A pull that does not wait, or repeats an earlier one, needs the true end of the log. A
-		// follower refuses a plain read at its own end.
-		if c.Node = follower; r.req.Wait > 0 && !r.granted.Replay {
+		c.Node = follower
+		if !r.needsTrueEnd() { // a follower refuses a plain read at its own end
 			c.Request = &call.FollowerRead{Read: *req}
 		}
 	}

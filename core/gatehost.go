@@ -128,6 +128,9 @@ func (h gateHost) Submit(j *work.Job) { h.s.work.Submit(j) }
 // Watermarks implements host.Node.
 func (h gateHost) Watermarks() *watermark.Table { return &h.s.watermarks }
 
+// HasReplica implements host.Node.
+func (h gateHost) HasReplica(g model.GroupID) bool { return h.s.byGroup[g] != nil }
+
 // ReplicaEnd implements host.Node.
 func (h gateHost) ReplicaEnd(g model.GroupID) (model.Offset, bool) {
 	if m := h.s.byGroup[g]; m != nil {

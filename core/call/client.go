@@ -292,7 +292,11 @@ type (
 	// ListSubscriptionsResult answers ListSubscriptions.
 	ListSubscriptionsResult struct{ Subscriptions []model.Subscription }
 	// GetCluster describes nodes and groups as this node knows them.
-	GetCluster struct{}
+	GetCluster struct {
+		// Group, if set, leaves out all other groups, and this one's Term and Complete. The cost then does not depend
+		// on the number of partitions.
+		Group model.GroupID
+	}
 	// GetClusterResult answers GetCluster.
 	GetClusterResult struct {
 		Self       model.NodeID

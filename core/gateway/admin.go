@@ -223,7 +223,7 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 
 // getCluster says what this node knows by itself; it needs nobody's answer. Before
 // there is a cluster, that is who of the configured nodes can be reached.
-func (g *Gateway) getCluster(rq *request) {
+func (g *Gateway) getCluster(rq *request, c *call.GetCluster) {
 	out := &call.GetClusterResult{Self: g.h.Self(), DiskHangs: g.h.DiskHangs()}
 	cat := g.h.Catalog()
 	if cat == nil {
@@ -240,10 +240,20 @@ func (g *Gateway) getCluster(rq *request) {
 			DiskLow: g.h.DiskLow(n.ID), SupportedVersion: supported, PreparedVersion: prepared})
 	}
 	local := map[model.GroupID]call.GroupStatus{}
-	for _, st := range g.h.Status() {
-		local[st.ID] = st
+	var groups []*model.Group
+	if c.Group == 0 {
+		groups = cat.Groups()
+		for _, st := range g.h.Status() {
+			local[st.ID] = st
+		}
+	} else if gr, ok := cat.Group(c.Group); ok {
+		groups = []*model.Group{gr}
+		// A local replica that knows no leader overrides the cached one, which may be long gone.
+		if leader, isKnown := g.h.Leader(gr.ID); isKnown || g.node.HasReplica(gr.ID) {
+			local[gr.ID] = call.GroupStatus{Leader: leader}
+		}
 	}
-	for _, gr := range cat.Groups() {
+	for _, gr := range groups {
 		st := call.GroupStatus{Group: *gr, Leader: g.leaders[gr.ID]}
 		if l, ok := local[gr.ID]; ok {
 			st.Leader, st.Term, st.Complete = l.Leader, l.Term, l.Complete

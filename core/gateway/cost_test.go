@@ -70,3 +70,17 @@ func TestOnePrincipalsPollsLeaveRoomForOthers(t *testing.T) {
 		t.Errorf("still counted: %v", f.g.access.requests)
 	}
 }
+
+// Clients check the health of each node that they wait for, so the check must not visit every partition.
+func TestStatusOfOneGroupVisitsNoOther(t *testing.T) {
+	f := newFake(t)
+	f.leaders[model.MetaGroup] = "b"
+	f.request(1, &call.GetCluster{Group: model.MetaGroup})
+	groups := f.result(1).(*call.GetClusterResult).Groups
+	if len(groups) != 1 || groups[0].ID != model.MetaGroup || groups[0].Leader != "b" {
+		t.Errorf("got %+v, want the metadata group with its leader", groups)
+	}
+	if f.statuses != 0 {
+		t.Error("the status of all replicas was collected")
+	}
+}

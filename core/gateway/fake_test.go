@@ -31,6 +31,7 @@ type fake struct {
 	producers map[model.ProducerID]model.Epoch // latest epochs given
 
 	asks      []try
+	statuses  int // calls of Status
 	withdrawn []uint64
 	replies   map[uint64]reply
 }
@@ -86,9 +87,12 @@ func (f *fake) Peers() []model.Node                         { return f.nodesOf("
 func (f *fake) Reachable(n model.NodeID) bool               { return !f.down[n] && n != f.frozen }
 func (f *fake) DiskHangs() bool                             { return f.hangs }
 func (f *fake) DiskLow(n model.NodeID) bool                 { return n == f.lowDisk }
-func (f *fake) Status() []call.GroupStatus                  { return nil }
 func (f *fake) Ask(to model.NodeID, ask uint64, g model.GroupID, req call.Request) {
 	f.asks = append(f.asks, try{to, ask, g, req})
+}
+func (f *fake) Status() []call.GroupStatus {
+	f.statuses++
+	return nil
 }
 func (f *fake) Withdraw(_ model.NodeID, ask uint64) { f.withdrawn = append(f.withdrawn, ask) }
 func (f *fake) Reply(id uint64, result call.ClientResult, err *model.Error) {

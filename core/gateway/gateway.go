@@ -183,7 +183,7 @@ func (g *Gateway) handle(rq *request, c call.Client) {
 	case *call.ListSnapshots:
 		g.listSnapshots(rq, c)
 	case *call.GetCluster:
-		g.getCluster(rq)
+		g.getCluster(rq, c)
 	case *call.Restore:
 		g.forward(rq, model.MetaGroup, c)
 	case *call.GetRebalance:

@@ -76,7 +76,7 @@ func (b Backend) Call(ctx context.Context, c call.Client, wait time.Duration) (c
 // NodeCount returns the number of nodes in the cluster, reachable or not, or 0 if that is unknown.
 // It needs no permission.
 func (b Backend) NodeCount() int {
-	result, _ := b.dispatcher.Guard.Ask(b.dispatcher.Engine.Context(), &call.GetCluster{}, 0)
+	result, _ := b.dispatcher.Guard.Ask(b.dispatcher.Engine.Context(), &call.GetCluster{Group: model.MetaGroup}, 0)
 	if cluster, ok := result.(*call.GetClusterResult); ok {
 		return len(cluster.Nodes)
 	}

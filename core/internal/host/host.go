@@ -72,6 +72,8 @@ type Node interface {
 	DelayStart() (model.Wall, bool)
 	// Watermarks returns the bounds of the partitions that the node leads.
 	Watermarks() *watermark.Table
+	// HasReplica reports whether the node runs a replica of a group.
+	HasReplica(g model.GroupID) bool
 	// ReplicaEnd returns the end of a partition's local replica, and whether the node has one.
 	ReplicaEnd(g model.GroupID) (model.Offset, bool)
 }
@@ -149,5 +151,6 @@ func (basicNode) Versions(*model.Node) (_, _ compat.Version)    { return 0, 0 }
 func (basicNode) Ping(model.NodeID, model.Mono) bool            { return false }
 func (basicNode) DelayStart() (model.Wall, bool)                { return 0, false }
 func (basicNode) Watermarks() *watermark.Table                  { return &watermark.Table{} }
+func (basicNode) HasReplica(model.GroupID) bool                 { return false }
 func (basicNode) ReplicaEnd(model.GroupID) (model.Offset, bool) { return 0, false }
 func (basicNode) PrepareUpgrade(compat.Version)                 {}

@@ -134,7 +134,7 @@ func (g *Guard) warnIfUnenforced() {
 	if g.engine.WaitReady(g.engine.Context()) != nil {
 		return
 	}
-	result, _ := g.Ask(g.engine.Context(), &call.GetCluster{}, 0)
+	result, _ := g.Ask(g.engine.Context(), &call.GetCluster{Group: model.MetaGroup}, 0)
 	if cluster, ok := result.(*call.GetClusterResult); !ok || cluster.ClusterVersion < compat.V2 {
 		return // there is no policy
 	}

@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/grpchealth"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/services"
 )
@@ -52,7 +53,7 @@ func (s *Server) serving(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, healthPatience)
 	defer cancel()
-	result, _ := s.guard.Ask(ctx, &call.GetCluster{}, 0)
+	result, _ := s.guard.Ask(ctx, &call.GetCluster{Group: model.MetaGroup}, 0)
 	r, ok := result.(*call.GetClusterResult)
 	return ok && engine.MetaLeader(r) != "" && !r.DiskHangs && !s.engine.Stopping()
 }

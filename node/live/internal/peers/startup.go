@@ -37,7 +37,7 @@ func (s *Startup) awaitReady() {
 	defer cancel()
 	patience := firstWait
 	for quiet := time.Now(); !s.Engine.Stopping(); {
-		result, _ := s.Engine.Submit(ctx, &call.GetCluster{}, 0)
+		result, _ := s.Engine.Submit(ctx, &call.GetCluster{Group: model.MetaGroup}, 0)
 		r, ok := result.(*call.GetClusterResult)
 		s.Engine.ClusterID(ctx) // loads the id for the response header
 		if ok && engine.MetaLeader(r) != "" {

@@ -58,7 +58,7 @@ func (s *Startup) comparePeers(ctx context.Context, r *call.GetClusterResult) {
 	if _, err := s.Engine.Submit(ctx, &call.ListTopics{}, 0); err != nil {
 		return
 	}
-	result, _ := s.Engine.Submit(ctx, &call.GetCluster{}, 0)
+	result, _ := s.Engine.Submit(ctx, &call.GetCluster{Group: model.MetaGroup}, 0)
 	if r, ok := result.(*call.GetClusterResult); ok {
 		if other := otherPeers(s.Peers, r); other != "" {
 			s.Log.Info("the configured peers differ from the cluster's nodes", "how", other)

@@ -83,7 +83,7 @@ func (d *Dispatcher) pushStatus(ctx context.Context, s *model.Subscription) *tap
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	status := &tapedeckv1.PushStatus{Reason: "the coordinator's leader did not report; try again"}
-	result, err := d.Engine.Submit(ctx, &call.GetCluster{}, 0)
+	result, err := d.Engine.Submit(ctx, &call.GetCluster{Group: s.Coordinator}, 0)
 	if err != nil {
 		return status
 	}

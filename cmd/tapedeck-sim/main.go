@@ -10,11 +10,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"runtime"
 	"runtime/debug"
 	"slices"
-	"strings"
 
 	"github.com/alecthomas/kong"
 
@@ -135,7 +133,8 @@ func asMeant(args []string) []string {
 	return args
 }
 
-// version is the commit this binary was built from, and by which Go.
+// version names the commit and the Go version of this binary. Without VCS information the commit is
+// unknown: the working directory can be another project, or a later checkout of this one.
 func version() string {
 	commit := "unknown"
 	if info, ok := debug.ReadBuildInfo(); ok {
@@ -143,11 +142,6 @@ func version() string {
 			if s.Key == "vcs.revision" && len(s.Value) >= 12 {
 				commit = s.Value[:12]
 			}
-		}
-	}
-	if commit == "unknown" {
-		if b, err := exec.Command("git", "rev-parse", "--short=12", "HEAD").Output(); err == nil {
-			commit = strings.TrimSpace(string(b))
 		}
 	}
 	return fmt.Sprintf("commit %s %s", commit, runtime.Version())

@@ -69,7 +69,7 @@ func (c *execCommand) Run(out *output) error {
 	}
 	interrupted, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	out.printf("real time a seed fixes the faults, but not the timing, so a run does not replay exactly\n")
+	out.printf("note      a seed fixes the faults, but not the timing, so a run does not replay exactly\n")
 	s := &execSweep{execCommand: c, out: out}
 	err := s.sweep(interrupted)
 	if interrupted.Err() != nil {

@@ -58,6 +58,12 @@ func TestExecVerdicts(t *testing.T) {
 		"exit status 3", "wrong total", "exec-seed-1.faults", "swept     1 seeds")
 }
 
+func TestExecNamesTheLogsOfItsProcesses(t *testing.T) {
+	t.Parallel()
+	expectExec(t, []string{"--seeds=1", "--app", "exit 2", "--", "false"}, sim.SafetyBroken,
+		"/app1.log\n", "/test.log\n", "note      a seed fixes the faults")
+}
+
 func TestExecEndsAllProcesses(t *testing.T) {
 	t.Parallel()
 	pids := filepath.Join(t.TempDir(), "pids")

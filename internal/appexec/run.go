@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -47,7 +48,7 @@ type Result struct {
 	appreplay.Report
 	// Why is the first line of the first failure.
 	Why string
-	// Output has the end of the command's output, and then the cluster's report.
+	// Output has the end of the command's output, the cluster's report, and the paths of the processes' logs.
 	Output string
 	// Injected counts the faults that took effect.
 	Injected int
@@ -118,8 +119,10 @@ func Run(ctx context.Context, options Options, request appreplay.Request) (Resul
 	}
 	result.Injected = r.injected
 	result.Output = lastLines(r.outputs[testHost].String(), printedLines) + report.String()
-	for host, output := range r.outputs {
-		err = errors.Join(err, os.WriteFile(filepath.Join(request.Files, host+".log"), []byte(output.String()), 0o644))
+	for _, host := range slices.Sorted(maps.Keys(r.outputs)) {
+		path := filepath.Join(request.Files, host+".log")
+		err = errors.Join(err, os.WriteFile(path, []byte(r.outputs[host].String()), 0o644))
+		result.Output += "wrote " + path + "\n" // the report shows no service's output, not even why it exits
 	}
 	return result, err
 }

@@ -76,6 +76,7 @@ func clusterLacks(ctx context.Context, cl *client.Client, s *tapedeckv1.GetClust
 ) (newest *tapedeckv1.GetClusterResponse, withoutStore []string, lack string) {
 	withoutStore = []string{}
 	var away, blank, incomplete []string
+	var views []*tapedeckv1.GetClusterResponse
 	var noRelay string
 	complete := map[uint64]bool{}
 	for _, n := range s.GetNodes() {
@@ -87,6 +88,7 @@ func clusterLacks(ctx context.Context, cl *client.Client, s *tapedeckv1.GetClust
 			away = append(away, n.GetId())
 			continue
 		}
+		views = append(views, seen)
 		if seen.GetObjectStoreUnusable() {
 			withoutStore = append(withoutStore, n.GetId())
 		}
@@ -108,6 +110,7 @@ func clusterLacks(ctx context.Context, cl *client.Client, s *tapedeckv1.GetClust
 	if len(away) > 0 {
 		out = append(out, "no response from "+strings.Join(away, ", ")+noRelay)
 	}
+	out = append(out, cutLinks(views)...)
 	if len(blank) > 0 {
 		out = append(out, "no cluster metadata yet on "+strings.Join(blank, ", "))
 	}
@@ -123,4 +126,25 @@ func clusterLacks(ctx context.Context, cl *client.Client, s *tapedeckv1.GetClust
 		out = append(out, fmt.Sprintf("%d of %s under-replicated: %s", n, cli.Count(len(s.GetGroups()), "group"), some))
 	}
 	return s, withoutStore, strings.Join(out, "; ")
+}
+
+// cutLinks describes the nodes that responded to the command, but that another node cannot reach.
+// A leader does not notice a cut link between its followers, which would have no quorum without it.
+func cutLinks(views []*tapedeckv1.GetClusterResponse) (cuts []string) {
+	responded := map[string]bool{}
+	for _, view := range views {
+		responded[view.GetSelf()] = true
+	}
+	for _, view := range views {
+		var unreachable []string
+		for _, n := range view.GetNodes() {
+			if responded[n.GetId()] && !n.GetReachable() {
+				unreachable = append(unreachable, n.GetId())
+			}
+		}
+		if len(unreachable) > 0 {
+			cuts = append(cuts, view.GetSelf()+" cannot reach "+strings.Join(unreachable, ", "))
+		}
+	}
+	return cuts
 }

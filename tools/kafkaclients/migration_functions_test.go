@@ -1,0 +1,69 @@
+//go:build integration
+
+package kafkaclients
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// stubScripts imitate Kafka's scripts, which print most errors on stdout and exit with 0.
+// FAIL names the server and the action that fail, and STATUS is the exit status in that case.
+var stubScripts = map[string]string{
+	"kafka-consumer-groups.sh": `case "$2 $3" in
+"$FAIL") echo "Error: stub"; exit "$STATUS" ;;
+"old --describe") printf 'billing orders 0 5\nbilling orders 1 0\n' ;;
+"new --describe") echo 'billing orders 0 5' ;;
+*) echo "$*" >>resets.txt ;;
+esac`,
+	"kafka-topics.sh":  `printf 'orders\nprices\n'`,
+	"kafka-configs.sh": `case "$2 $6" in "old prices") echo '  retention.ms=9' ;; *) echo '  retention.ms=7' ;; esac`,
+	"kcat":             `echo "a record in $2"`,
+}
+
+// runWithStubs runs commands after the guide's functions, and returns their output and the resets of groups.
+func runWithStubs(t *testing.T, commands string) (output, resets string, err error) {
+	dir := t.TempDir()
+	for name, script := range stubScripts {
+		check(t, os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+script+"\n"), 0o700))
+	}
+	blocks := shellBlocks("guides/kafka-migration.md")
+	groupFunctions, _, _ := strings.Cut(blocks[5], `kill "$MIRROR"`)
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", blocks[2]+groupFunctions+commands)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "OLD=old", "NEW=new", "TOPICS=orders|prices")
+	printed, err := cmd.CombinedOutput()
+	recorded, _ := os.ReadFile(filepath.Join(dir, "resets.txt")) // missing if nothing was reset
+	return string(printed), string(recorded), err
+}
+
+func TestIntegrationMigrationResetsOnlyMissingPositions(t *testing.T) {
+	output, resets, err := runWithStubs(t, "complete_groups old new")
+	if err != nil || strings.Count(resets, "\n") != 1 || !strings.Contains(resets, "--topic orders:1") {
+		t.Errorf("error %v, resets %q, output:\n%s", err, resets, output)
+	}
+}
+
+// If a failed listing of the target counted as empty, every group would go back to the start.
+func TestIntegrationMigrationReportsErrorsOfTheGroupTool(t *testing.T) {
+	for _, failing := range []string{"old --describe", "new --describe", "new --reset-offsets"} {
+		for _, status := range []string{"0", "1"} {
+			output, resets, err := runWithStubs(t, "export FAIL='"+failing+"' STATUS="+status+"; complete_groups old new")
+			if err == nil || resets != "" || !strings.Contains(output, "Error: stub") {
+				t.Errorf("%s with status %s: error %v, resets %q, output:\n%s", failing, status, err, resets, output)
+			}
+		}
+	}
+}
+
+// The records differ for as long as the producers run. That must not hide the settings of the next topic.
+func TestIntegrationMigrationVerifiesEveryTopic(t *testing.T) {
+	output, _, err := runWithStubs(t, "verify")
+	if err == nil {
+		t.Error("verify succeeded")
+	}
+	contains(t, output, "orders: the records differ", "prices: the settings differ", "retention.ms=9")
+}

@@ -80,6 +80,8 @@ func TestFramingsOfOtherLibraries(t *testing.T) {
 		"zstd frames":        {kafka.Zstd, twice("zstd"), false},
 		"zstd skippable":     {kafka.Zstd, skippableFrame + zstdMagic + "\x00\x88" + zstdBlock, false},
 		"gzip members":       {kafka.Gzip, twice("gzip"), false},
+		"gzip empty first":   {kafka.Gzip, string(Gzip(Gzip(nil, nil), []byte(want))), false},
+		"gzip empty last":    {kafka.Gzip, string(Gzip(Gzip(nil, []byte(want)), nil)), false},
 		"xerial streams":     {kafka.Snappy, twice("xerial"), false},
 		"lz4 literals":       {kafka.LZ4, lz4Frame("\xe0" + want), true},
 		"lz4 frames":         {kafka.LZ4, twice("lz4"), false},

@@ -15,8 +15,7 @@ import (
 func IsPortable(c kafka.Compression, compressed []byte, size int) bool {
 	switch c {
 	case kafka.Gzip:
-		// The trailer has the size of the last member.
-		return len(compressed) >= 4 && int(binary.LittleEndian.Uint32(compressed[len(compressed)-4:])) == size
+		return isPortableGzip(compressed, size)
 	case kafka.Snappy:
 		return isPortableSnappy(compressed)
 	case kafka.LZ4:
@@ -25,6 +24,14 @@ func IsPortable(c kafka.Compression, compressed []byte, size int) bool {
 		return isPortableZstd(compressed)
 	}
 	return false
+}
+
+// isPortableGzip accepts one member. librdkafka reads only the first, and aborts if that is empty.
+func isPortableGzip(data []byte, size int) bool {
+	// An empty member ends with a checksum and a size of 0. A chance match only costs a conversion.
+	const emptyTrailer, magic = "\x00\x00\x00\x00\x00\x00\x00\x00", "\x1f\x8b"
+	lastHasAll := len(data) >= 4 && int(binary.LittleEndian.Uint32(data[len(data)-4:])) == size
+	return lastHasAll && !bytes.Contains(data, []byte(emptyTrailer+magic))
 }
 
 // isPortableSnappy accepts a block, or one stream of them.

@@ -78,12 +78,6 @@ func TestCommandsOfAPersonsFirstHour(t *testing.T) {
 	s.ok("", "topic create orders --partitions 2")
 	s.ok("", "topic list", "orders", "7d")
 	s.ok("", "cluster wait")
-	// A healthy partition is briefly at risk after each of its leader's quorum checks, until the followers respond.
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		if !strings.Contains(s.ok("", "topic get orders"), "AT RISK") {
-			break
-		}
-	}
 	s.ok("", "topic get orders", "survives the loss of 1", "PARTITION")
 	s.ok("ann:one\nbob:two\nann:three\n", "pub orders --key-separator :", "published 3 messages to orders")
 

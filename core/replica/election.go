@@ -124,6 +124,7 @@ func (r *Replica) Beat() {
 	if r.role != raft.StateLeader {
 		return
 	}
+	r.previousBeatAt, r.beatAt = r.beatAt, r.s.Now()
 	r.excuseSilence()
 	r.rn.Tick()
 	r.beats++
@@ -150,7 +151,7 @@ const sampleBeats = 10
 func (r *Replica) InSync(id model.ReplicaID) (ok bool) {
 	r.rn.WithProgress(func(at uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if at == uint64(id) {
-			ok = pr.State == tracker.StateReplicate && pr.RecentActive && pr.Match >= r.past
+			ok = pr.State == tracker.StateReplicate && r.isActive(at, &pr) && pr.Match >= r.past
 		}
 	})
 	return ok

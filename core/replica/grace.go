@@ -34,3 +34,9 @@ func (r *Replica) excuseSilence() {
 		r.step(&pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: &id, To: new(uint64(r.cfg.Self)), Term: new(r.term)})
 	}
 }
+
+// isActive reports whether a follower responds to its leader. Each of raft's quorum checks clears RecentActive until
+// the next response, so the response to the heartbeat before counts too.
+func (r *Replica) isActive(id uint64, pr *tracker.Progress) bool {
+	return pr.RecentActive || r.heard[id] >= r.previousBeatAt
+}

@@ -85,6 +85,8 @@ type Replica struct {
 	heard   map[uint64]model.Mono // the last message from each
 	asked   asked
 
+	beatAt, previousBeatAt model.Mono // the leader's last two heartbeats
+
 	applied, appliedTerm uint64
 	conf                 *pb.ConfState
 	writes               []write   // FIFO, not yet durable

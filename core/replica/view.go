@@ -154,7 +154,7 @@ func (r *Replica) handTo(to model.ReplicaID, least uint64, passed probe.Point) b
 	ready := false
 	r.rn.WithProgress(func(id uint64, t raft.ProgressType, pr tracker.Progress) {
 		if id == uint64(to) && t == raft.ProgressTypePeer && pr.State == tracker.StateReplicate &&
-			pr.RecentActive && pr.Match >= least {
+			r.isActive(id, &pr) && pr.Match >= least {
 			ready = true
 		}
 	})

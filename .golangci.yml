@@ -5,7 +5,7 @@ version: "2"
 run:
   allow-serial-runners: true
 
-# make lint drops the findings in files of release 1, so the report must be complete.
+# make lint drops the findings in files of release 40f2275, so the report must be complete.
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0

@@ -18,12 +18,12 @@ import (
 const ReasonWrongCluster = string(model.ReasonWrongCluster)
 
 // ClusterID returns Config.ClusterID or the id that the client has learned. It is
-// empty before the first call, and while only nodes of release 1 have responded.
+// empty before the first call, and while only nodes of release 40f2275 have responded.
 func (c *Client) ClusterID() string { return c.nodes.cluster.ID() }
 
 // GetClusterFrom returns the named node's view of the cluster. Another node relays
 // the request, so the named node need not be reachable from the client. The call is
-// not retried. Nodes of release 1 cannot relay; the error code is then Unimplemented.
+// not retried. Nodes of release 40f2275 cannot relay; the error code is then Unimplemented.
 func (c *Client) GetClusterFrom(ctx context.Context, name string) (*tapedeckv1.GetClusterResponse, error) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc

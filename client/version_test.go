@@ -67,7 +67,7 @@ func TestOlderNodeIsNotSentSettingsThatItIgnores(t *testing.T) {
 	}
 }
 
-// Releases 1 and 2 refuse an unknown procedure with not_found and these texts.
+// Releases 40f2275 and 937e9f1 refuse an unknown procedure with not_found and these texts.
 func TestReleasedNodesAreRecognized(t *testing.T) {
 	for _, text := range []string{"nothing is served at", "no route for"} {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -94,7 +94,7 @@ func (o *outcome) costsTable() table {
 			if len(w.Everyday) == 0 || o.find(system, w.Name) == nil {
 				continue
 			}
-			row := []string{w.Name, o.label(system)}
+			row := []string{w.Name, label(system)}
 			for _, c := range columns {
 				row = append(row, o.median(w.Name, system, c.metric, c.places))
 			}
@@ -143,7 +143,7 @@ func (o *outcome) everydayTargets() table {
 		m := target.figure.metric
 		other, theirs := target.other, o.values(target.other, target.system, m)
 		if slices.Contains(workload.Systems, other) {
-			other, theirs = o.label(other), o.values(target.workload, other, m)
+			other, theirs = label(other), o.values(target.workload, other, m)
 		}
 		ratios := divide(o.values(target.workload, target.system, m), theirs)
 		if len(ratios) == 0 {
@@ -153,7 +153,7 @@ func (o *outcome) everydayTargets() table {
 		if target.atMost {
 			bound, ok = "at most", bench.Median(ratios) <= target.factor
 		}
-		t.add(target.workload, o.label(target.system), target.figure.name,
+		t.add(target.workload, label(target.system), target.figure.name,
 			fmt.Sprintf("%s %g × %s", bound, target.factor, other), spread(ratios, 2), verdict(true, ok))
 	}
 	return t

@@ -66,7 +66,7 @@ func (o *outcome) limitsTable() table {
 		fmt.Sprintf("end-to-end p99 under %d ms", endToEndLimit), "both"}}
 	for _, s := range series {
 		if points := o.curve(s.system); len(points) > 0 {
-			t.add(o.label(s.system), highestRate(points, publishLimit, math.Inf(1)),
+			t.add(label(s.system), highestRate(points, publishLimit, math.Inf(1)),
 				highestRate(points, math.Inf(1), endToEndLimit), highestRate(points, publishLimit, endToEndLimit))
 		}
 	}
@@ -86,7 +86,7 @@ func (o *outcome) plot() string {
 		if len(o.curve(s.system)) > 0 {
 			i++
 			fmt.Fprintf(&b, `<path d="M%d 380h30" stroke="%s" stroke-width="2" stroke-dasharray="%s"/>`+
-				`<text x="%d" y="384" text-anchor="start">%s</text>`+"\n", 90+150*i, s.color, s.dash, 126+150*i, o.label(s.system))
+				`<text x="%d" y="384" text-anchor="start">%s</text>`+"\n", 90+150*i, s.color, s.dash, 126+150*i, label(s.system))
 		}
 	}
 	return b.String() + "</svg>\n"

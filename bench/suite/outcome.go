@@ -6,7 +6,6 @@ import (
 	"os"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/bench"
@@ -61,11 +60,7 @@ func (o *outcome) report(system string) **bench.Report {
 	}[system]
 }
 
-func (o *outcome) label(system string) string {
-	version, released := strings.CutPrefix(o.BaselineBinary, "tapedeck-v")
-	if system == workload.Baseline && released {
-		return "release " + version
-	}
+func label(system string) string {
 	return map[string]string{
 		workload.Tapedeck: "Tapedeck", workload.Baseline: "baseline", workload.Physical: "physical",
 		workload.Secured: "secured", workload.NATSAlways: "NATS fsync", workload.NATSDefault: "NATS default",

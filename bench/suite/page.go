@@ -63,7 +63,7 @@ func (o *outcome) writeManualPage(file string) error {
 // writeReport writes all results to file.
 func (o *outcome) writeReport(file string) error {
 	return render(file, reportTemplate, map[string]any{
-		"Run": o, "Baseline": o.label(workload.Baseline),
+		"Run": o, "Baseline": label(workload.Baseline),
 		"Targets": o.targets(), "Results": o.resultsTable(), "Remarks": o.remarks(),
 		"Comparison": o.comparison(), "Regressions": o.regressions(), "Shard": o.shardTable(), "Limits": o.limitsTable(),
 		"Everyday": o.everydayTable(), "Costs": o.costsTable(), "EverydayTargets": o.everydayTargets(),
@@ -125,7 +125,7 @@ func (o *outcome) peersTable() table {
 	peers := []string{workload.KafkaDefault, workload.KafkaFsync, workload.NATSDefault, workload.Physical}
 	t := table{{"workload", "messages/s", "CPU µs per message", "allocations per message, nodes + client"}}
 	for _, peer := range peers {
-		t[0] = append(t[0], o.label(peer))
+		t[0] = append(t[0], label(peer))
 	}
 	for _, name := range pageWorkloads {
 		for i, system := range []string{workload.Tapedeck, workload.BatchAPI} {
@@ -155,7 +155,7 @@ func (o *outcome) remarks() (remarks []string) {
 			if x == nil || len(x.Notes) == 0 {
 				continue
 			}
-			remark := fmt.Sprintf("%s, %s: %s", w.Name, o.label(system), strings.Join(x.Notes, "; "))
+			remark := fmt.Sprintf("%s, %s: %s", w.Name, label(system), strings.Join(x.Notes, "; "))
 			if w.Kind == workload.Failover {
 				remark += fmt.Sprintf("; publishing paused for %s ms", spread(o.values(w.Name, system, pause), 0))
 			}
@@ -174,7 +174,7 @@ func (o *outcome) comparison() table {
 			if theirs == nil || x.Kind == workload.Idle {
 				continue
 			}
-			row := []string{x.Name, o.label(other), figure(theirs.Median.PerSecond, 0), percentiles(theirs.Median.Ack)}
+			row := []string{x.Name, label(other), figure(theirs.Median.PerSecond, 0), percentiles(theirs.Median.Ack)}
 			for _, m := range []metric{rate, ackP50, ackP99, endToEndP50, endToEndP99, efficiency} {
 				row = append(row, spread(o.ratios(x.Name, other, m), 2))
 			}

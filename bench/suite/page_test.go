@@ -77,7 +77,7 @@ func TestPageFromSavedResults(t *testing.T) {
 		"| fleet | Kafka API | node cores | at most 0.5 × baseline's Kafka API | 0.25 | met |",
 		"| fleet-x10 | Kafka API | node CPU per message | at most 2 × fleet | 3.00 | **missed** |",
 		"| 25.0% (10–30) | **missed** |",
-		"| no worse than release 3 | 1 of 2 figures regressed, and 1 more were worse within the noise | **missed** |",
+		"| no worse than baseline | 1 of 2 figures regressed, and 1 more were worse within the noise | **missed** |",
 		"| one-partition | messages/s | 0.88 (0.80–0.90) | **missed** |", // although the ranges overlap
 	)
 	svg, err := os.ReadFile(filepath.Join(dir, "page-latency.svg"))

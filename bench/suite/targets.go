@@ -30,7 +30,7 @@ func (o *outcome) targets() table {
 	t := table{{"workload", "target", "measured", "result"}}
 	atLeast := func(name string, factor float64, other string) {
 		ratios := o.ratios(name, other, rate)
-		t.add(name, fmt.Sprintf("%.1f × %s", factor, o.label(other)), spread(ratios, 2),
+		t.add(name, fmt.Sprintf("%.1f × %s", factor, label(other)), spread(ratios, 2),
 			verdict(len(ratios) > 0, bench.Median(ratios) >= factor))
 	}
 	for _, name := range []string{"one-partition", "eight-partitions"} {
@@ -57,7 +57,7 @@ func (o *outcome) targets() table {
 	for _, row := range o.regressions()[1:] {
 		counts[row[len(row)-1]]++
 	}
-	t.add("all", "no worse than "+o.label(workload.Baseline),
+	t.add("all", "no worse than "+label(workload.Baseline),
 		fmt.Sprintf("%d of %d figures regressed, and %d more were worse within the noise", counts[missed],
 			counts[met]+counts[withinNoise]+counts[missed], counts[withinNoise]),
 		verdict(counts[undecided] == 0 || counts[missed] > 0, counts[missed] == 0))
@@ -85,7 +85,7 @@ func (o *outcome) shardTable() table {
 	for _, w := range workload.All() {
 		for _, system := range w.Systems {
 			if share, text := o.shardShare(w.Name, system); share > 0 {
-				t.add(w.Name, o.label(system), text)
+				t.add(w.Name, label(system), text)
 			}
 		}
 	}
@@ -94,7 +94,7 @@ func (o *outcome) shardTable() table {
 
 // regressions compares the main figures of each workload with the baseline's.
 func (o *outcome) regressions() table {
-	t := table{{"workload", "figure", "ratio to " + o.label(workload.Baseline), "result"}}
+	t := table{{"workload", "figure", "ratio to " + label(workload.Baseline), "result"}}
 	for _, w := range workload.All() {
 		add := func(figure string, m metric, compare func(ours, theirs []float64) string) {
 			ours, theirs := o.values(w.Name, workload.Tapedeck, m), o.values(w.Name, workload.Baseline, m)

@@ -24,7 +24,7 @@ func TestReleasedNumbersMatchTheGoldenSamples(t *testing.T) {
 		format Format
 		n      uint32
 	}
-	// Release 1 ignores the hello trailer and never writes it, so it has no sample.
+	// Release 40f2275 ignores the hello trailer and never writes it, so it has no sample.
 	since := map[number]Version{{PacketItem, 8}: V1}
 	for _, s := range fixtures.Samples(t) { // oldest first
 		for name, n := range s.Covers {

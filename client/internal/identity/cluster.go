@@ -59,7 +59,7 @@ func (c *Cluster) ID() string {
 
 // report is a node's response to the identity request.
 type report struct {
-	id    string                 // empty from release 1
+	id    string                 // empty from release 40f2275
 	nodes []*tapedeckv1.NodeInfo // those with a known data directory, by name
 	// opaque means that the server does not offer GetCluster. It may be a proxy
 	// that allows only some calls, or a test double.
@@ -68,7 +68,7 @@ type report struct {
 
 func (r report) empty() bool { return r.id == "" && len(r.nodes) == 0 }
 
-// foundingID computes the id that release 1 gives a cluster created by these
+// foundingID computes the id that release 40f2275 gives a cluster created by these
 // nodes. It is the real id until a node is added, removed or wiped.
 func (r report) foundingID() string {
 	var c wire.Codec

@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	// Without a quorum, release 1 answers GetCluster only at the request's timeout.
+	// Without a quorum, release 40f2275 answers GetCluster only at the request's timeout.
 	// The timeout therefore starts short, and grows if the node is merely slow.
 	firstProbeTimeout = 250 * time.Millisecond
 	lastProbeTimeout  = 16 * time.Second
-	// maxReportBytes is large because release 1 also lists every partition.
+	// maxReportBytes is large because release 40f2275 also lists every partition.
 	maxReportBytes = 64 << 20
 )
 

@@ -77,7 +77,7 @@ func (s *scan) run(views []batch.View) {
 func (s *scan) search(v batch.View, first, end int) int64 {
 	messages, err := v.Messages(s.unpack)
 	if err != nil {
-		// Release 1 stored batches without decoding them. Such messages have only an append time.
+		// Release 40f2275 stored batches without decoding them. Such messages have only an append time.
 		messages = make([]batch.Message, v.Count())
 	}
 	highest := int64(math.MinInt64)

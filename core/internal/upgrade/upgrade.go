@@ -35,7 +35,7 @@ import (
 // Advertisement is what a hello reports about its sender. The zero value means unknown.
 type Advertisement struct {
 	Supported, Prepared compat.Version
-	NoStore             bool // it has no object store that works; releases 1 and 2 never say so
+	NoStore             bool // it has no object store that works; releases 40f2275 and 937e9f1 never say so
 }
 
 // Code implements wire.Coder. The fields are length-prefixed and the decoder ignores

@@ -104,7 +104,7 @@ var differences = []difference{
 		setByTest := matches(`/(file.delete.delay.ms|segment.index.bytes)`, m.within) // see kafkaSettings
 		return (setByTest && m.at(`Configs\.`)) || matches(`^/BROKER`, m.within)
 	}},
-	// Kafka finds a deleted record if its segment still exists. Release 3 deletes records of compacted topics.
+	// Kafka finds a deleted record if its segment still exists. Release 97a0b851 deletes records of compacted topics.
 	{subject: "DeleteRecords", diverges: true, explains: func(m mismatch) bool {
 		asksForHighest := m.at(`^ListOffsets.*\.(Offset|Timestamp|LeaderEpoch)$`) && m.sent(`Timestamp:-3`)
 		isCompacted := m.at(`^DeleteRecords`) && m.theirs == code(kerr.PolicyViolation)

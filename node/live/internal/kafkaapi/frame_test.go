@@ -213,7 +213,7 @@ func TestLimitsBeforeDecoding(t *testing.T) {
 	}
 }
 
-// While nodes of release 3 may answer Metadata, no advertised version may need an ID from it.
+// While nodes of release 97a0b851 may answer Metadata, no advertised version may need an ID from it.
 func TestMixedClustersAdvertiseNames(t *testing.T) {
 	const id = "0123456789abcdef"
 	byID := kafkatest.ByID(uuid([]byte(id)), "g")

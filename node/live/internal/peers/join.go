@@ -94,7 +94,7 @@ func (s *Startup) introduce(nodes []*tapedeckv1.NodeInfo) {
 	}
 }
 
-// peerAddressOf also handles release 1, which reports a single address.
+// peerAddressOf also handles release 40f2275, which reports a single address.
 func peerAddressOf(node *tapedeckv1.NodeInfo) string {
 	return cmp.Or(node.GetPeerAddress(), node.GetAddress())
 }

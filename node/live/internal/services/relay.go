@@ -12,7 +12,7 @@ import (
 )
 
 // relayGetCluster returns a peer's view of the cluster. It uses the peer's client
-// API, which release 1 has too. The relayed request names no node, so it cannot loop.
+// API, which release 40f2275 has too. The relayed request names no node, so it cannot loop.
 func (d *Dispatcher) relayGetCluster(ctx context.Context, req *tapedeckv1.GetClusterRequest,
 ) (*tapedeckv1.GetClusterResponse, error) {
 	if err := d.Guard.CheckAccess(ctx, auth.Monitor, "GetCluster"); err != nil { // the peer sees only this node
@@ -44,7 +44,7 @@ func (d *Dispatcher) relayGetCluster(ctx context.Context, req *tapedeckv1.GetClu
 	return view, nil
 }
 
-// differentClusters compares this node's identity with a peer's view. Release 1
+// differentClusters compares this node's identity with a peer's view. Release 40f2275
 // reports no cluster id, but two clusters never share a data directory.
 func differentClusters(own, peer *tapedeckv1.GetClusterResponse) bool {
 	switch {

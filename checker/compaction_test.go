@@ -31,6 +31,14 @@ func redrivenBook(copies int, only string) *book {
 	return b
 }
 
+// repeatWithout2 adds a pull of [2, 5) above the cursor, and its repetition that lacks offset 2.
+func repeatWithout2(b *book) *book {
+	b.pull(span{1000, 1001}, "m1", 1, 0, 2).Pull.Sequence = 1
+	b.pull(span{1010, 1011}, "m1", 1, 2, 5).Pull.Sequence = 2
+	b.pull(span{1020, 1021}, "m1", 1, 3, 5).Pull.Sequence = 2
+	return b
+}
+
 func TestCompactionAndRedriveAreNoViolations(t *testing.T) {
 	for name, build := range map[string]func() *book{
 		"replaced messages": func() *book { return compactedBook(0, 1, 2) },
@@ -40,6 +48,7 @@ func TestCompactionAndRedriveAreNoViolations(t *testing.T) {
 			b.pull(span{1010, 1011}, "m1", 1, 3, 6)
 			return b
 		},
+		"a repeated pull without its compacted first message": func() *book { return repeatWithout2(compactedBook(2)) },
 		"an expired tombstone": func() *book {
 			b := compactedBook(0, 1)
 			b.message(0).Key, b.message(1).Key, b.message(1).Tombstone = "gone", "gone", true
@@ -80,6 +89,9 @@ func init() {
 			b := compactedBook(0, 1)
 			b.fetch(span{1000, 1001}, 3, 6, 10).Fetch.Offset = 0
 			return b
+		}},
+		{NonMonotonic, "a repeated pull lacks a message that compaction kept", func() *book {
+			return repeatWithout2(compactedBook(5))
 		}},
 		{Duplicate, "a dead letter is redriven twice", func() *book { return redrivenBook(2, "") }},
 		{Unwanted, "a copy for another subscription", func() *book {

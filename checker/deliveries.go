@@ -177,7 +177,7 @@ func (j *judge) judgeRun(s *sub, sp *subPart, d *delivery, ev *subEvent) {
 	if client != d.client {
 		d.client, d.taken = client, ev.by
 	}
-	if d.running && !sp.nacked && !ev.repeat && !d.leaseOver(s, ev) {
+	if d.running && !sp.nacked && !j.repeats(s, sp, ev) && !d.leaseOver(s, ev) {
 		j.checked(NonMonotonic)
 		if ev.low < d.end && !j.wasCursor(s, sp, d, ev) {
 			j.fail(NonMonotonic, []int32{ev.op}, "%s of %s: deliveries went back from %d to %d, where the cursor never was",
@@ -185,6 +185,11 @@ func (j *judge) judgeRun(s *sub, sp *subPart, d *delivery, ev *subEvent) {
 		}
 	}
 	d.end, d.running = ev.high, true
+}
+
+// repeats reports whether a pull repeats an earlier answer, whose first messages compaction may have removed since.
+func (j *judge) repeats(s *sub, sp *subPart, ev *subEvent) bool {
+	return ev.repeat || (ev.omitted > 0 && j.wantedFrom(s, sp, ev.low-ev.omitted, ev.low) == ev.low)
 }
 
 // leaseOver says that a pull may begin with a message whose lease ended. That may happen although

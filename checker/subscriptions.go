@@ -87,6 +87,7 @@ const (
 type subEvent struct {
 	call, by   Moment // by is Open when it is not known to have happened
 	low, high  model.Offset
+	omitted    model.Offset     // how far before low an earlier answer to the same pull began
 	generation model.Generation // 0: not told
 	op         int32
 	member     int32
@@ -181,6 +182,9 @@ func (j *judge) readRun(s *sub, i int32, op *Op, member int32, first Message, en
 	} else if p.Sequence != 0 {
 		low, there := sp.given[pullKey{member, p.Sequence}]
 		e.repeat = there && low == e.low
+		if there && low < e.low {
+			e.omitted = e.low - low
+		}
 		sp.given[pullKey{member, p.Sequence}] = e.low
 	} else {
 		e.atCursor = true

@@ -92,7 +92,7 @@ func (q *partition) next(p *Producer) (*outgoing, model.Mono) {
 		return nil, model.Never
 	case p.flush, p.cfg.eager && !p.dense && len(p.flights) == 0:
 		return q.filling, 0
-	case q.inFlight >= maxUnfilled, q.inFlight > 0 && len(p.flights) >= busyRequests, len(p.flights) >= saturatedRequests:
+	case q.inFlight >= maxUnfilled, q.inFlight > 0 && len(p.flights) >= busyRequests:
 		return nil, model.Never
 	}
 	return q.filling, q.filling.due

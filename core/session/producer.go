@@ -353,23 +353,38 @@ func (p *Producer) Poll(now model.Mono) []Send {
 // leaves out comes first the next time.
 func (p *Producer) publish(now model.Mono, sends []Send) []Send {
 	throttled := p.throttledSince()
+	// The next call starts at the first partition that found no room. Otherwise the low partitions would take every
+	// request that becomes free.
+	first, isAnyWaiting := p.turn, false
+	p.turn = 0
 	for i := range p.order {
-		at := (p.turn + i) % len(p.order)
+		at := (first + i) % len(p.order)
 		part := p.order[at]
 		for {
 			b, due := part.next(p)
 			if due > now || b.since > throttled {
 				break
 			}
+			if p.hasRoomFor(part, b) {
+				sends = append(sends, p.send(now, part, b))
+				continue
+			}
+			if !isAnyWaiting {
+				p.turn, isAnyWaiting = at, true
+			}
 			if p.busy() {
-				p.turn = at
 				return sends
 			}
-			sends = append(sends, p.send(now, part, b))
+			break
 		}
 	}
-	p.turn = 0
 	return sends
+}
+
+// hasRoomFor reports whether the requests in flight leave room for a partition's next batch.
+func (p *Producer) hasRoomFor(part *partition, b *outgoing) bool {
+	canGrow := b == part.filling && !p.flush
+	return !p.busy() && (!canGrow || len(p.flights) < saturatedRequests)
 }
 
 // busy says that as many requests are under way as may be.
@@ -392,7 +407,7 @@ func (p *Producer) Next() model.Mono {
 	}
 	throttled := p.throttledSince()
 	for _, part := range p.order {
-		if b, ready := part.next(p); !p.busy() && b != nil && b.since <= throttled {
+		if b, ready := part.next(p); b != nil && p.hasRoomFor(part, b) && b.since <= throttled {
 			at = min(at, ready)
 		}
 		if b := part.oldest(); b != nil {

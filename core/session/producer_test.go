@@ -572,6 +572,25 @@ func TestOnlyFullBatchesUseTheLastRequests(t *testing.T) {
 	}
 }
 
+func TestPartitionsTakeTurnsWithPartialBatches(t *testing.T) {
+	const partitions = 500
+	r := newRig(1, ProducerConfig{Linger: -1}, partitions)
+	r.run(100 * time.Millisecond)
+	for token := uint64(1); token <= 20_000; token++ {
+		if err := r.add(fmt.Sprint("key", token), token); err != nil {
+			t.Fatal(err)
+		}
+		if token%200 == 0 {
+			r.run(time.Millisecond)
+		}
+	}
+	for p := range model.Partition(partitions) {
+		if len(r.b.log(p).messages) == 0 {
+			t.Fatalf("partition %d got nothing while the load lasted", p)
+		}
+	}
+}
+
 // TestMessagesAllocate holds what a message takes from memory on its way through
 // a producer: its share of the batch.
 func TestMessagesAllocate(t *testing.T) {

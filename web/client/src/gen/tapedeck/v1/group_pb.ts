@@ -232,7 +232,7 @@ export type ConsumerGroup = Message<"tapedeck.v1.ConsumerGroup"> & {
   lag?: bigint;
 
   /**
-   * The topics of GetGroupResponse.partitions, by name. Releases 1 to 3 do not report them.
+   * The topics of GetGroupResponse.partitions, by name. Releases up to 97a0b851 do not report them.
    *
    * @generated from field: repeated string topics = 8;
    */
@@ -378,7 +378,7 @@ export const GroupService: GenService<{
   serviceDesc(file_tapedeck_v1_group, 0);
 
 /**
- * GroupOffsetService changes the offsets of Kafka consumer groups. Releases 1 to 3 lack it.
+ * GroupOffsetService changes the offsets of Kafka consumer groups. Releases up to 97a0b851 lack it.
  *
  * @generated from service tapedeck.v1.GroupOffsetService
  */

@@ -58,6 +58,7 @@ var notDrawn = map[string]string{
 	"Pull.KafkaBatches":                           "the consumers of the client library",
 	"PublishBatch.Times":                          "the Kafka workload",
 	"PublishBatch.TopicID":                        "the tests of the Kafka listener",
+	"GetCluster.Group":                            "only the node sets it, for its health checks",
 	"Fetch.Unconfirmed":                           "the Kafka workload",
 	"Fetch.TopicID":                               "the tests of the Kafka listener",
 	"DeleteTopic.TopicID":                         "the tests of the Kafka listener",

@@ -3,18 +3,11 @@ package main
 import (
 	"bytes"
 	"context"
-	"io"
-	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 
 	"google.golang.org/genproto/googleapis/rpc/status"
-	"google.golang.org/protobuf/proto"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
@@ -92,36 +85,15 @@ func TestSubSaysWhatItCannotRead(t *testing.T) {
 // finds no partition with a leader.
 func lateLeader(t *testing.T, node string) (address string) {
 	t.Helper()
-	to, err := url.Parse(node)
-	if err != nil {
-		t.Fatal(err)
-	}
-	proxy, asked := httputil.NewSingleHostReverseProxy(to), atomic.Int32{}
-	proxy.ModifyResponse = func(r *http.Response) error {
-		if !strings.HasSuffix(r.Request.URL.Path, "/GetSubscription") || asked.Add(1) != 2 {
-			return nil
-		}
-		body, err := io.ReadAll(r.Body)
-		if err != nil {
-			return err
-		}
-		s := &tapedeckv1.GetSubscriptionResponse{}
-		if err := proto.Unmarshal(body, s); err != nil {
-			return err
+	var asked atomic.Int32
+	return rewriteResponses(t, node, "GetSubscription", func(s *tapedeckv1.GetSubscriptionResponse) {
+		if asked.Add(1) != 2 {
+			return
 		}
 		for _, x := range s.GetPartitions() {
 			x.HighWatermark, x.Lag, x.Error = 0, 0, &status.Status{Code: 14, Message: "no leader"}
 		}
-		if body, err = proto.Marshal(s); err != nil {
-			return err
-		}
-		r.Header.Set("Content-Length", strconv.Itoa(len(body)))
-		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-		return nil
-	}
-	server := httptest.NewServer(proxy)
-	t.Cleanup(server.Close)
-	return server.URL
+	})
 }
 
 // Where a partition ends is not known while it has no leader: its first message is not the last.

@@ -1,17 +1,7 @@
 package main
 
 import (
-	"bytes"
-	"io"
-	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
-	"strconv"
-	"strings"
 	"testing"
-
-	"google.golang.org/protobuf/proto"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 )
@@ -28,36 +18,11 @@ func TestClusterWaitFailsWhileANodeCannotReachAnother(t *testing.T) {
 // reportCutLink returns the address of a proxy through which the node from reports the node to as unreachable.
 func reportCutLink(t *testing.T, node, from, to string) string {
 	t.Helper()
-	target, err := url.Parse(node)
-	if err != nil {
-		t.Fatal(err)
-	}
-	proxy := httputil.NewSingleHostReverseProxy(target)
-	proxy.ModifyResponse = func(r *http.Response) error {
-		if r.StatusCode != http.StatusOK || !strings.HasSuffix(r.Request.URL.Path, "/GetCluster") {
-			return nil
-		}
-		body, err := io.ReadAll(r.Body)
-		if err != nil {
-			return err
-		}
-		view := &tapedeckv1.GetClusterResponse{}
-		if err := proto.Unmarshal(body, view); err != nil {
-			return err
-		}
+	return rewriteResponses(t, node, "GetCluster", func(view *tapedeckv1.GetClusterResponse) {
 		for _, n := range view.GetNodes() {
 			if view.GetSelf() == from && n.GetId() == to {
 				n.Reachable = false
 			}
 		}
-		if body, err = proto.Marshal(view); err != nil {
-			return err
-		}
-		r.Header.Set("Content-Length", strconv.Itoa(len(body)))
-		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-		return nil
-	}
-	server := httptest.NewServer(proxy)
-	t.Cleanup(server.Close)
-	return server.URL
+	})
 }

@@ -293,8 +293,8 @@ type (
 	ListSubscriptionsResult struct{ Subscriptions []model.Subscription }
 	// GetCluster describes nodes and groups as this node knows them.
 	GetCluster struct {
-		// Group, if set, leaves out all other groups, and this one's Term and Complete. The cost then does not depend
-		// on the number of partitions.
+		// Group, if set, limits Groups in the result to this group, without its Term and Complete. The cost then
+		// does not depend on the number of partitions.
 		Group model.GroupID
 	}
 	// GetClusterResult answers GetCluster.

@@ -353,8 +353,7 @@ func (p *Producer) Poll(now model.Mono) []Send {
 // leaves out comes first the next time.
 func (p *Producer) publish(now model.Mono, sends []Send) []Send {
 	throttled := p.throttledSince()
-	// The next call starts at the first partition that found no room. Otherwise the low partitions would take every
-	// request that becomes free.
+	// If each call started at partition 0, the low partitions would take every request that becomes free.
 	first, isAnyWaiting := p.turn, false
 	p.turn = 0
 	for i := range p.order {

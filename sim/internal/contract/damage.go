@@ -87,8 +87,35 @@ func (c *cluster) publishAndEvict() []batch.Message {
 	return messages
 }
 
-// storeProblems loses an evicted message's object, and then restores from a damaged backup.
 func storeProblems(c *cluster) {
+	c.lostObject()
+	c.storeOutage()
+}
+
+// storeOutage checks that only reads of evicted messages fail while the store is down.
+func (c *cluster) storeOutage() {
+	c.startTiered()
+	c.subscribe("s", settings{Mode: c.anyMode()})
+	// Only the object has the append time of a batch in its middle, which a lag query looks for.
+	c.publish(1)
+	c.equal("deliveries", c.member(sub).drain(), span(0, 1))
+	c.publish(1)
+	c.publishAndEvict()
+	c.restart(c.Nodes...) // empties the caches
+	c.Objects.Down = true
+	c.publish(1)
+	c.equal("lag during the outage", c.subscription().Partitions[0].Lag, 4)
+	c.eventually("a fetch reports the outage", func() bool {
+		err := c.await(c.send(c.anyNode(), &call.Fetch{Topic: "t"})).err
+		c.require(err != nil, "a fetch of evicted messages succeeded without the store")
+		return err.Reason == model.ReasonObjectStore
+	})
+	c.Objects.Heal()
+	c.equal("deliveries after the outage", c.member(sub).drain(), span(1, 5))
+}
+
+// lostObject loses an evicted message's object, and then restores from a damaged backup.
+func (c *cluster) lostObject() {
 	c.startTiered()
 	c.subscribe("s", settings{Mode: c.anyMode()})
 	c.publishAndEvict()

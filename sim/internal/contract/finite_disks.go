@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/reports"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
+	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
 
 // checkReports waits until the status and the alerts agree with the truth.
@@ -54,6 +55,42 @@ func (c *cluster) finiteDisks() {
 	c.wait(time.Second)
 	c.publish(1)
 	c.awaitStatus(true)
+}
+
+// slowCheckpoint fills the only node's disk while a checkpoint does not complete, so that the journal is
+// as long as it can get. After a crash, the node must have room to replay it.
+func (c *cluster) slowCheckpoint() {
+	const low, capacity, size = 16 << 10, 400 << 10, 4 << 10
+	c.options.Nodes = 1
+	c.options.Limits.FreeLow, c.options.Limits.FreeHigh = low, low*3/2
+	c.options.Limits.StraightBytes = random.Pick(c.rand, -1, 1<<10)
+	c.create()
+	n := c.Nodes[0]
+	n.SetCapacity(capacity)
+	c.startNodes()
+	c.admin(&call.CreateTopic{Name: "t", Settings: model.TopicSettings{Replicas: 1}})
+	c.settle()
+
+	checkpoint := world.OperationKind{Class: world.ClassDisk, Verb: "create", Object: "checkpoint.tmp"}
+	delayed := false
+	c.Tap = func(op world.Operation) simdisk.Fate {
+		if op.OperationKind == checkpoint {
+			delayed = true
+			n.DelayWork()
+		}
+		return simdisk.Proceed
+	}
+	var responses []*response
+	for range capacity / size {
+		responses = append(responses, c.send(n, publishTo(0, batch.Message{Payload: make([]byte, size)})))
+		c.wait(20 * time.Millisecond)
+	}
+	c.require(delayed, "no checkpoint began while the disk filled")
+	c.Tap = nil
+	c.restart(n)
+	acked := slices.DeleteFunc(responses, func(r *response) bool { return !r.done || r.err != nil })
+	stored := len(c.read("t"))
+	c.require(stored >= len(acked), "%d messages are stored, but %d were acknowledged", stored, len(acked))
 }
 
 // compactedDisks overwrites a few keys until it has published several times what the disks hold.

@@ -85,6 +85,7 @@ func fullDisks(c *cluster) {
 	c.equal("messages", c.read("t"), published)
 	c.options.Harm.Full = 0
 	c.finiteDisks()
+	c.slowCheckpoint()
 }
 
 // idleCluster checks that a cluster releases the space of expired messages, and then neither

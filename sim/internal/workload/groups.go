@@ -27,6 +27,8 @@ type groupLoad struct {
 	started   []*groupMember // all processes
 	finished  bool
 
+	lateRequests *random.Stream // see groupMember.askOrDie; nil: the run has none
+
 	plans       int
 	claims      map[string][]model.Partition     // by a member's metadata: the partitions that it owns
 	assignments map[string]*assignment           // by encoding
@@ -49,6 +51,9 @@ func (r *Runner) startGroup() {
 	g.offers = random.Pick(c.rand, [][]string{{eager}}, [][]string{{cooperative}},
 		[][]string{{eager}, {cooperative, eager}, {cooperative, eager}, {eager, cooperative}})
 	g.membership, g.offsets.commits, r.group = newMembershipChecker(g), map[string]*offsetOp{}, g
+	if s := w.Stream("workload late requests"); s.IntN(3) == 0 {
+		g.lateRequests = s
+	}
 	g.watchCommits()
 	g.awaitUpgrade()
 }

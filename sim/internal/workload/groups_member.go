@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 const (
@@ -79,6 +80,24 @@ func (m *groupMember) exit(restartIn time.Duration) {
 	})
 }
 
+// askOrDie makes a call of a rebalance. In some runs the process may instead be killed while the request is in
+// transit. The request then arrives late, often after the next process has joined.
+func (m *groupMember) askOrDie(q call.Client, done world.Answer) {
+	g, s := m.group, m.group.lateRequests
+	killed := s != nil && !m.run.healed && s.IntN(6) == 0
+	if !killed {
+		g.ask(m.Client, q, done)
+		return
+	}
+	m.exit(s.Near(0, g.session/2))
+	m.run.World.Loop.After(s.Between(0, g.session), func() {
+		if !g.finished {
+			m.run.probe("request of a killed group member arrives late")
+			g.ask(m.Client, q, nil)
+		}
+	})
+}
+
 func (m *groupMember) leave(restartIn time.Duration) {
 	if m.dead {
 		return
@@ -141,7 +160,7 @@ func (m *groupMember) join() {
 	for _, name := range m.protocols {
 		q.Protocols = append(q.Protocols, call.NamedBytes{Name: name, Data: metadata})
 	}
-	g.ask(m.Client, q, func(result call.ClientResult, err *model.Error) {
+	m.askOrDie(q, func(result call.ClientResult, err *model.Error) {
 		if err != nil {
 			m.handle(err, m.join)
 			return
@@ -201,7 +220,7 @@ func appendPartitions(b []byte, topic string, partitions []model.Partition) []by
 
 func (m *groupMember) sync(q *call.SyncGroup) {
 	again := func() { m.sync(q) }
-	m.group.ask(m.Client, q, func(result call.ClientResult, err *model.Error) {
+	m.askOrDie(q, func(result call.ClientResult, err *model.Error) {
 		if err != nil {
 			m.handle(err, again)
 			return

@@ -18,7 +18,7 @@ var ownProbes = []string{
 	"final log has gaps from compaction", "scheduled message released", "scheduled message canceled",
 	"dead letter redriven", "consumer leaves during faults", "invalid request refused",
 	"object lost while its messages are on disk",
-	"group deleted", "restored group offset clamped",
+	"group deleted", "restored group offset clamped", "request of a killed group member arrives late",
 	"worker forgets", "message comes again", "nack refused: FENCED", "ack refused: THROTTLED",
 	"ack refused: not delivered", "batch decompressed by a worker",
 	"ack refused: FENCED", "ack refused: UNKNOWN_OUTCOME",

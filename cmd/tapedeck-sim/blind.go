@@ -30,7 +30,7 @@ type blindResult struct {
 	err  error
 }
 
-// readSample reads bug files that name no check, since any failure counts.
+// readSample reads the bug files in a directory.
 func readSample(dir string) (bugs []bug, err error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.txt"))
 	if err != nil || len(files) == 0 {
@@ -42,7 +42,7 @@ func readSample(dir string) (bugs []bug, err error) {
 		if err != nil {
 			return nil, err
 		}
-		b, err := parseBug(path, content+"\ncaught by: any check")
+		b, err := parseBug(path, content)
 		if err != nil {
 			return nil, err
 		} else if numbers[b.number] {

@@ -23,7 +23,7 @@ const startEvery = 100_000
 // planting is what came of one bug.
 type planting struct {
 	bug   bug
-	seeds []int    // to catch it, by start; 0: missed, or first seen by another checker
+	seeds []int    // to catch it, by start; 0: missed
 	by    []string // who saw it first, by start; empty: nobody
 	// shrunk says whether its shrunk scenario is red with it; empty: there is none.
 	// shown says the same of the scenarios that it names.
@@ -92,12 +92,12 @@ func (c *bugsCommand) plant(root, temp string, b bug) *planting {
 		return p
 	}
 	for start := range max(c.Starts, 1) {
-		seed, why, err := c.catch(binary, b.by, first(start), p.enough(start, max(c.Starts, 1), c.Most))
+		seed, why, err := c.catch(binary, first(start), p.enough(start, max(c.Starts, 1), c.Most))
 		if p.err = err; err != nil {
 			return p
 		}
 		by, n := checkerOf(why), 0
-		if _, expected := caughtBy(by, b.by); seed > 0 && expected {
+		if seed > 0 {
 			n = seed - first(start) + 1
 		}
 		p.seeds, p.by = append(p.seeds, n), append(p.by, by)
@@ -173,30 +173,21 @@ func summary(rows []string) string {
 // undecided begins what a run says that could not be judged: it shows no bug.
 const undecided = "a verdict is undecided"
 
-// catch sweeps up to so many seeds until one shows a bug to a checker that should see
-// it, by name. If none does it is the first that failed otherwise; seed 0: none did.
-func (c *bugsCommand) catch(binary string, names []string, from, most int) (first int, other string, err error) {
-	seed := 0
+// catch returns the first of so many seeds that fails, or 0. Any check counts, because a run ends at its first
+// violation, which hides those of other checks. The control sweep shows that the seed passes without the bug.
+func (c *bugsCommand) catch(binary string, from, most int) (seed int, why string, err error) {
 	for last := from + most - 1; from <= last; from = seed + 1 {
 		cmd := exec.Command(binary, "sweep", "--first", "--workers=1", fmt.Sprintf("--seeds=%d..%d", from, last))
 		printed, err := cmd.Output()
-		var exit *exec.ExitError
-		if err != nil && !errors.As(err, &exit) {
-			return 0, "", err
-		}
-		var why string
 		seed, why = firstVerdict(string(printed))
-		if _, expected := caughtBy(why, names); seed == 0 || expected {
-			if seed > 0 {
-				return seed, why, nil
-			}
-			break
+		if err != nil && seed == 0 {
+			return 0, "", fmt.Errorf("%s: the sweep ended without a verdict: %w", filepath.Base(binary), err)
 		}
-		if first == 0 && !strings.HasPrefix(why, undecided) {
-			first, other = seed, why
+		if !strings.HasPrefix(why, undecided) {
+			return seed, why, nil
 		}
 	}
-	return first, other, nil
+	return 0, "", nil
 }
 
 // moment is what an invariant's verdict says of when it broke.
@@ -249,16 +240,12 @@ func (p *planting) row(most int) (row string, good bool) {
 	}
 	median := p.median()
 	if median == 0 {
-		other := ""
-		if i := slices.IndexFunc(p.by, func(by string) bool { return by != "" }); i >= 0 {
-			other = fmt.Sprintf(" by %s; seen: %s", strings.Join(b.by, ", "), p.by[i])
-		}
-		return fmt.Sprintf("| %d | %s (%s) | MISSED%s | over %d |", b.number, b.name, b.seen, other, most), false
+		return fmt.Sprintf("| %d | %s (%s) | MISSED | over %d |", b.number, b.name, b.seen, most), false
 	}
 	var by []string
 	for i, name := range p.by {
-		if named, _ := caughtBy(name, b.by); p.seeds[i] > 0 && !slices.Contains(by, named) {
-			by = append(by, named)
+		if p.seeds[i] > 0 && !slices.Contains(by, name) {
+			by = append(by, name)
 		}
 	}
 	return fmt.Sprintf("| %d | %s (%s) | %s | %d |", b.number, b.name, b.seen, strings.Join(by, ", "), median), true
@@ -272,7 +259,7 @@ func (c *bugsCommand) boardPage(plantings []*planting, rows []string, control st
 	fmt.Fprintf(&b, `## Seeds that detect the bugs
 
 Measured with `+"`tapedeck-sim bugs --starts %d --most %d`"+`.
-"Seeds to catch" counts the seeds until an expected check fails. With several starts, it is the median of
+"Seeds to catch" counts the seeds until any check fails. With several starts, it is the median of
 sweeps from different first seeds. MISSED means that the count exceeds %d.
 
 `, max(c.Starts, 1), c.Most, c.Most)

@@ -32,7 +32,6 @@ type bug struct {
 	number int
 	name   string
 	seen   string   // where in the real world
-	by     []string // checkers that may catch it
 	shown  []string // scenario files that turn red with it
 	edits  []edit
 	cannot string // why this design cannot have it; then there is nothing else but number, name and where seen
@@ -48,7 +47,6 @@ type edit struct{ file, text, by string }
 //	number: 2
 //	name: ack before fsync
 //	seen in: NATS 7564
-//	caught by: lost write, leader completeness
 //	shown by: ack_waits_for_the_sync.txt
 //	file: core/replica/replica.go
 //	---- text
@@ -57,7 +55,7 @@ type edit struct{ file, text, by string }
 //	what shall stand there
 //	----
 //
-// or, in place of all from caught by on, a line (or more) of the form
+// or, in place of all from shown by on, a line (or more) of the form
 //
 //	cannot exist because: why not
 func parseBug(path, content string) (b bug, err error) {
@@ -89,8 +87,6 @@ func parseBug(path, content string) (b bug, err error) {
 			b.name = value
 		case isField && key == "seen in":
 			b.seen = value
-		case isField && key == "caught by":
-			b.by = strings.Split(value, ", ")
 		case isField && key == "shown by":
 			b.shown = strings.Split(value, ", ")
 		case isField && key == "cannot exist because":
@@ -101,12 +97,12 @@ func parseBug(path, content string) (b bug, err error) {
 			return b, fmt.Errorf("%s:%d: unexpected line %q", path, i+1, line)
 		}
 	}
-	planted := len(b.by) > 0 && len(b.edits) > 0
-	nothing := len(b.by) == 0 && len(b.edits) == 0 && len(b.shown) == 0
+	planted := len(b.edits) > 0
+	nothing := len(b.edits) == 0 && len(b.shown) == 0
 	if section != "" || b.number == 0 || b.name == "" || b.seen == "" || planted == (b.cannot != "") ||
 		!planted && !nothing {
 		return b, fmt.Errorf("%s: a bug file requires the fields 'number', 'name' and 'seen in', and either 'cannot exist "+
-			"because' or 'caught by', 'file', 'text' and 'by'",
+			"because' or 'file', 'text' and 'by'",
 			path)
 	}
 	return b, nil
@@ -293,16 +289,6 @@ func (b *bug) apply(root string) (map[string]string, error) {
 		changed[path] = strings.Replace(text, e.text, e.by, 1)
 	}
 	return changed, nil
-}
-
-// caughtBy says whether one of the checkers named gave the verdict.
-func caughtBy(why string, names []string) (string, bool) {
-	for _, name := range names {
-		if strings.HasPrefix(why, name) {
-			return name, true
-		}
-	}
-	return "", false
 }
 
 // firstVerdict finds the lowest failed seed in a sweep's output, and why.

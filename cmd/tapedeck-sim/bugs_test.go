@@ -40,44 +40,35 @@ func TestBugsApply(t *testing.T) {
 	}
 }
 
-// Who should catch a bug is named as its verdict begins: a name that nobody gives
-// any more would have a bug that is caught count as missed.
-func TestBugsNameVerdictsThatExist(t *testing.T) {
-	root, err := moduleRoot()
-	if err != nil {
-		t.Fatal(err)
-	}
-	var source strings.Builder
-	for _, dir := range []string{"sim/internal/*", "checker"} {
-		files, err := filepath.Glob(filepath.Join(root, dir, "*.go"))
-		if err != nil || len(files) == 0 {
-			t.Fatalf("%s has %d files: %v", dir, len(files), err)
+func TestCatchCountsTheFirstDecidedFailure(t *testing.T) {
+	const undecidedSeed = "verdict   seed 2 undecided: " + undecided
+	for _, c := range []struct {
+		name, script string
+		seed         int
+		fails        bool
+	}{
+		{"missed", "exit 0", 0, false},
+		{"any check", "echo 'verdict   seed 3 safety broken: a new check at 1.5s: details'; exit 1", 3, false},
+		{"only undecided", "[ $4 = --seeds=3..9 ] && exit 0; echo '" + undecidedSeed + "'; exit 3", 0, false},
+		{"after undecided", "[ $4 = --seeds=3..9 ] && echo 'verdict   seed 7 safety broken: gap' || echo '" +
+			undecidedSeed + "'; exit 1", 7, false},
+		{"crash", "exit 2", 0, true},
+	} {
+		simulator := filepath.Join(t.TempDir(), "simulator")
+		if err := os.WriteFile(simulator, []byte("#!/bin/sh\n"+c.script+"\n"), 0o700); err != nil {
+			t.Fatal(err)
 		}
-		for _, file := range files {
-			content, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			source.Write(content)
-		}
-	}
-	bugs, err := readBugs(root, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, b := range bugs {
-		for _, name := range b.by {
-			if !strings.Contains(source.String(), `"`+name) {
-				t.Errorf("%s: there is no verdict %q", b.path, name)
-			}
+		seed, _, err := (&bugsCommand{}).catch(simulator, 1, 9)
+		if seed != c.seed || (err != nil) != c.fails {
+			t.Errorf("%s: seed %d, %v; want seed %d", c.name, seed, err, c.seed)
 		}
 	}
 }
 
 func TestBugFilesThatCannotBeMeant(t *testing.T) {
-	const good = "number: 9\nname: n\nseen in: s\ncaught by: x, y\nfile: f.go\n---- text\na\n---- by\nb\n----\n"
+	const good = "number: 9\nname: n\nseen in: s\nfile: f.go\n---- text\na\n---- by\nb\n----\n"
 	b, err := parseBug("good", good)
-	if err != nil || b.number != 9 || len(b.by) != 2 || b.edits[0] != (edit{"f.go", "a\n", "b\n"}) {
+	if err != nil || b.number != 9 || b.edits[0] != (edit{"f.go", "a\n", "b\n"}) {
 		t.Errorf("%+v, %v", b, err)
 	}
 	const cannot = "number: 9\nname: n\nseen in: s\ncannot exist because: there is\ncannot exist because: no such thing\n"
@@ -89,7 +80,6 @@ func TestBugFilesThatCannotBeMeant(t *testing.T) {
 	}
 	for name, text := range map[string]string{
 		"planted and impossible": good + "cannot exist because: x\n",
-		"caught, not planted":    cannot + "caught by: x\n",
 		"shown, not planted":     cannot + "shown by: x.txt\n",
 		"no number":              strings.Replace(good, "number: 9\n", "", 1),
 		"no end":                 strings.TrimSuffix(good, "----\n"),
@@ -157,7 +147,7 @@ func TestWhatTheBugsShrankTo(t *testing.T) {
 func TestSomeBugsAreRenewed(t *testing.T) {
 	c := bugsCommand{Starts: 1, Most: 9}
 	of := func(n, seeds int, by string) *planting {
-		b := bug{number: n, name: fmt.Sprint("bug ", n), seen: "NATS", by: []string{by}, shown: []string{"a.txt"}}
+		b := bug{number: n, name: fmt.Sprint("bug ", n), seen: "NATS", shown: []string{"a.txt"}}
 		return &planting{bug: b,
 			seeds: []int{seeds}, by: []string{by}, shown: []string{red}}
 	}
@@ -191,7 +181,7 @@ func TestReportUpdatesKeepTheProse(t *testing.T) {
 		t.Fatal("the page has no marker, so --write would replace all of it")
 	}
 	c := bugsCommand{Starts: 1, Most: 9}
-	p := &planting{bug: bug{number: 999, name: "new", by: []string{"gap"}}, seeds: []int{3}, by: []string{"gap"}}
+	p := &planting{bug: bug{number: 999, name: "new"}, seeds: []int{3}, by: []string{"gap"}}
 	row, _ := p.row(c.Most)
 	report := c.boardPage([]*planting{p}, []string{row}, "control")
 	for partial, update := range map[bool]func(string) (string, error){

@@ -12,6 +12,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/node"
+	"github.com/tapedeck/tapedeck/sim/internal/config"
+	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -53,6 +55,25 @@ func corruption(c *cluster) {
 	file, _ := findInSegments(leader, published[offset].Payload)
 	c.require(file != "" && leader.Host.Shard().Load().Repaired == 1, "%s has not repaired its copy", leader.ID)
 	c.unreadCorruption()
+	c.corruptJournal()
+}
+
+// corruptJournal damages a synced record while a node is down. The node must not start without what it has
+// acknowledged, which the world's invariants check. Then the operator rebuilds it.
+func (c *cluster) corruptJournal() {
+	c.options.Timing.CheckpointAfter = time.Minute
+	c.start(1)
+	published := slices.Concat(c.publish(1), c.publish(1), c.publish(1))
+	n := c.anyNode()
+	n.Crash(c.DrawUnsynced(c.rand))
+	if faults.Corrupt(n, c.rand, "journal/") {
+		n.Start()
+		c.wait(time.Second)
+		n.Crash(config.LoseUnsynced)
+		n.Wipe()
+	}
+	c.startNodes()
+	c.equal("messages after the rebuild", c.read("t"), published)
 }
 
 // unreadCorruption damages a message that no client reads, so only the background scan can find it.

@@ -191,6 +191,8 @@ func (j *judge) logAppends(p *part, higher shown) ([]porcupine.Operation, []uint
 	chain = append(chain, hash)
 	if p.final != nil {
 		fill(p.final.LogStart) // retention may have taken the newest, too
+	} else if len(ends) > 0 {
+		fill(ends[len(ends)-1]) // the newest messages may be known only from a high watermark
 	}
 	return appends, chain
 }

@@ -77,6 +77,13 @@ var rightly = map[string]func() *book{
 		b.describe(span{20, 21}, 9, 0).Describe.Partitions[0].LogStart = 9
 		return b
 	},
+	"messages that nobody has read, and no final log": func() *book {
+		b := &book{}
+		b.publish(span{0, 1}, "", 100, 0)
+		b.publish(span{2, 3}, "", 101, 1).Outcome = OutcomeUnknown
+		b.fetch(span{10, 11}, 0, 1, 2)
+		return b
+	},
 	"what retention took is no gap": func() *book {
 		b := &book{}
 		b.produce(span{0, 1}, 1, 0, 100, 0)

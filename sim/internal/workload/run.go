@@ -164,10 +164,6 @@ func Watch(o config.Options, see world.View) (res Result) {
 	report, linear := r.judge()
 	res.Linear = linear
 	switch {
-	case stuck != "" && len(r.Final.Logs) == 0 && r.retains():
-		// Nobody could read where the logs begin: what retention took cannot be told
-		// from what was skipped.
-		res.Exit, res.Why = LivenessBroken, stuck
 	case report.Result() == checker.Failed:
 		f := report.Failures()[0]
 		res.Exit, res.Why = SafetyBroken, f.Name+": "+f.Detail

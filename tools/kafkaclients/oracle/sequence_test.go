@@ -4,6 +4,7 @@ package oracle
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -100,6 +101,10 @@ func (s *sequence) step(req kmsg.Request) {
 		isClosed := s.exchange(s.link, req) == nil
 		// A closed connection does not tell which batches a broker has stored, so a listed difference could go unseen.
 		if isClosed && (len(req.Topics) > 1 || (len(req.Topics) == 1 && len(req.Topics[0].Partitions) > 1)) {
+			s.diverged = true
+		}
+		// Kafka stores only the last batch for a partition that is named twice, and no response shows that.
+		if req.Acks == 0 && repeats(reflect.ValueOf(req)) {
 			s.diverged = true
 		}
 	case *kmsg.InitProducerIDRequest:

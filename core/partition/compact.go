@@ -82,10 +82,10 @@ func (m *Machine) applyCompacted(step *compaction.Step) {
 
 // expiredChunks returns the end of the chunks that retention deletes, or 0.
 func (s *state) expiredChunks(aged model.Wall) (end model.Offset) {
-	left, limit := s.totalBytes()+s.compacted.Bytes(), s.settings.retentionBytes
-	if s.settings.version == 0 || s.trimBound(aged) > s.logStart() { // replaced segments would count twice
+	if s.settings.version == 0 || len(s.compacted.Chunks) == 0 {
 		return 0
 	}
+	left, limit := s.compacted.Bytes()+s.uncompactedBytes(), s.settings.retentionBytes
 	for _, c := range s.compacted.Chunks {
 		if left -= c.Bytes; c.LastAged > minus(aged, s.settings.retentionTime) && (limit == 0 || left < limit) {
 			break
@@ -93,6 +93,21 @@ func (s *state) expiredChunks(aged model.Wall) (end model.Offset) {
 		end = c.End
 	}
 	return end
+}
+
+// uncompactedBytes is at most the size of the messages after the chunks. Segments and objects stay for a while
+// after compaction has replaced them. If they counted, retention would delete the chunks to make room for them.
+func (s *state) uncompactedBytes() (bytes uint64) {
+	end := s.compacted.End()
+	if s.logStart() >= end {
+		return s.totalBytes()
+	}
+	for _, g := range s.segments {
+		if g.Base >= end {
+			bytes += g.Bytes
+		}
+	}
+	return bytes
 }
 
 // wakeCompactor follows a command, or a change of the leadership or the catalog.

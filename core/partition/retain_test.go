@@ -7,6 +7,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/group/grouptest"
+	"github.com/tapedeck/tapedeck/core/internal/compaction"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -284,5 +286,35 @@ func TestTimeSetRightDeletesNothing(t *testing.T) {
 				t.Fatalf("not deleted: log is [%d, %d), %d producers", m.LogStart(), m.Next(), m.Producers())
 			}
 		})
+	}
+}
+
+// Segments and objects stay for a while after compaction has replaced them, and must not count toward the size limit.
+func TestChunksExpireOnlyByTheSizeOfKeptMessages(t *testing.T) {
+	const limit = 1000
+	for _, c := range []struct {
+		name        string
+		evictedFrom model.Offset // 600 bytes, up to the first segment
+		segments    []Segment
+		want        model.Offset
+	}{
+		{"replaced segments", 0, []Segment{{Base: 10, Bytes: 1200}, {Base: 20, Bytes: 500}}, 0},
+		{"a partly replaced segment", 0, []Segment{{Base: 10, Bytes: 1200}, {Base: 21, Bytes: 500}}, 0},
+		{"replaced objects", 10, []Segment{{Base: 20, Bytes: 500}}, 0},
+		{"later objects", 20, []Segment{{Base: 30, Bytes: 500}}, 20},
+		{"later segments", 10, []Segment{{Base: 20, Bytes: 950}}, 10},
+	} {
+		s := state{settings: settings{version: 1, retentionTime: day, retentionBytes: limit}, segments: c.segments}
+		s.compacted.Chunks = []compaction.Chunk{{End: 10, Bytes: 100}, {End: 20, Bytes: 100}}
+		for _, g := range c.segments {
+			s.bytes += g.Bytes
+		}
+		if c.evictedFrom > 0 {
+			s.remote = tier.Log{Start: c.evictedFrom, Refs: []tier.Ref{{Base: c.evictedFrom, End: s.localStart()}}}
+			s.evictedBytes = 600
+		}
+		if got := s.expiredChunks(0); got != c.want {
+			t.Errorf("%s: chunks expire up to offset %d, want %d", c.name, got, c.want)
+		}
 	}
 }

@@ -8,11 +8,15 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// compact TOPIC [min_lag=DURATION] [max_lag=DURATION] gives a topic the cleanup policy compact.
+// compact TOPIC [min_lag=DURATION] [max_lag=DURATION] [delete=false] gives a topic the cleanup policy compact, or
+// compact,delete.
 func (s *scenario) compact(c *command) {
 	name := c.arg("topic")
 	cleanup := model.Cleanup{Policy: model.CleanupCompact, MinLag: c.duration("min_lag", 0),
 		MaxLag: c.duration("max_lag", 0)}
+	if c.choice("delete", "false", "true") == "true" {
+		cleanup.Policy = model.CleanupCompactDelete
+	}
 	s.demand(c, &call.Admin{Request: &call.WithOptions{Request: &call.UpdateTopic{Name: name},
 		Options: call.Options{Cleanup: cleanup}}})
 	for _, n := range s.World.Nodes {

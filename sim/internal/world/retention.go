@@ -21,9 +21,8 @@ type retainedLog struct {
 	time  time.Duration
 	bytes uint64
 
-	// compacts is set if the topic ever did. Then peak is the largest size since the last deletion.
-	compacts bool
-	peak     uint64
+	compacts  bool // the topic ever did
+	compacted compactedSize
 
 	applied uint64
 	next    model.Offset
@@ -71,23 +70,19 @@ func (r retention) check(n *Node, g model.GroupID, applied uint64, m *partition.
 		return
 	}
 	deleted := 0
-	for deleted < len(l.appends) && l.appends[deleted].next <= min(m.LogStart(), m.ReadStart()) {
+	for deleted < len(l.appends) && l.appends[deleted].next <= m.ReadStart() {
 		deleted++
 	}
-	// Compaction can shrink the log between the leader's decision to delete and its entry.
 	size := m.Bytes()
+	l.compacted.observe(m) // also before the topic compacts, because only local segments show their size
 	if l.compacts {
-		size = max(size, l.peak)
-	}
-	l.peak = size
-	if deleted > 0 {
-		l.peak = m.Bytes()
+		size = l.compacted.from(m.ReadStart())
 	}
 	if deleted > 0 && size < l.bytes && l.appends[deleted-1].next > n.deletedBelow(g) {
 		newest := l.appends[deleted-1]
 		if age := time.Duration(m.LogTime() - newest.at); age < l.time {
 			n.World.Violate(retentionKeeps, "%s group %d deleted offset %d at the age of %v, and keeps %d bytes",
-				n.ID, g, newest.next-1, age, m.Bytes())
+				n.ID, g, newest.next-1, age, size)
 		}
 	}
 	if l.appends = l.appends[deleted:]; m.Next() > max(l.next, m.LogStart()) {

@@ -71,6 +71,8 @@ func compaction(c *cluster) {
 	r.checkSettled()
 	r.checkSubscription()
 	r.checkRetention()
+	c.checkIdle()
+	c.compactAtSizeLimit()
 }
 
 func (r *compactionRun) configure(c model.Cleanup) {

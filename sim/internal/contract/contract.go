@@ -127,6 +127,11 @@ func runOne(parent *world.World, selected contract) {
 		c.finish()
 	}()
 	selected.run(c)
+	c.checkIdle()
+}
+
+// checkIdle requires that the replicas converge and that no node has work left.
+func (c *cluster) checkIdle() {
 	c.eventually("replicas converge", func() bool { return c.Diverging() == "" })
 	for _, n := range c.Nodes {
 		c.resolves(n.LeftoverWork())

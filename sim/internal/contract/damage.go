@@ -55,6 +55,7 @@ func corruption(c *cluster) {
 	file, _ := findInSegments(leader, published[offset].Payload)
 	c.require(file != "" && leader.Host.Shard().Load().Repaired == 1, "%s has not repaired its copy", leader.ID)
 	c.unreadCorruption()
+	c.checkIdle()
 	c.corruptJournal()
 }
 
@@ -110,6 +111,7 @@ func (c *cluster) publishAndEvict() []batch.Message {
 
 func storeProblems(c *cluster) {
 	c.lostObject()
+	c.checkIdle()
 	c.storeOutage()
 }
 

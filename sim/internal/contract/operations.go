@@ -85,6 +85,7 @@ func fullDisks(c *cluster) {
 	c.equal("messages", c.read("t"), published)
 	c.options.Harm.Full = 0
 	c.finiteDisks()
+	c.checkIdle()
 	c.slowCheckpoint()
 }
 

@@ -53,6 +53,30 @@ func diskErrors(c *cluster) {
 	c.publish(1)
 	c.wait(time.Second)
 	c.corruptFiles(n)
+	c.checkIdle()
+	c.stalledLeader()
+}
+
+// stalledLeader stops the disk of a partition's leader. Its heartbeats need no disk, so it must give up the
+// leadership by itself.
+func (c *cluster) stalledLeader() {
+	c.options.Nodes = 3
+	c.start(1)
+	published := c.publish(1)
+	leader, group := c.leaderOf("t")
+	leader.Stalled = true
+	c.avoid = leader
+	pending := c.messages(1)
+	c.send(c.anyNode(), publishTo(0, pending...))
+	c.eventually("a node with a working disk leads", func() bool {
+		n := c.LeaderOf(group)
+		return n != nil && n != leader
+	})
+	last := c.publish(1)
+	leader.Unstall()
+	stored := c.read("t") // the pending message may be anywhere after the first, or missing
+	stored = slices.DeleteFunc(stored, func(m batch.Message) bool { return bytes.Equal(m.Payload, pending[0].Payload) })
+	c.equal("messages", stored, slices.Concat(published, last))
 }
 
 // failOneOperation makes a later operation fail, and then stores its kind in the result. It

@@ -82,14 +82,7 @@ func (c *cluster) largeRestore() {
 	m := c.allowLargeMessages()
 	c.must(publishTo(0, m))
 	c.eventually("the message is evicted", func() bool { return c.Objects.Unfinished() == "" })
-	c.wait(3 * c.options.Timing.BackupEvery)
-	backup := c.Objects.Store.Clone()
-	c.create()
-	c.Objects.Attach(backup)
-	c.Objects.Restored = true
-	c.startNodes()
-	err := c.restore(0)
-	c.require(err == nil, "restore: %v", err)
+	c.restoreLatest()
 	c.equal("restored limit", c.topic("t").Topic.Settings.MaxMessageBytes, model.MaxLargeMessageBytes)
 	c.requireOnly("t", m)
 }

@@ -27,12 +27,6 @@ func (c *cluster) compactAtSizeLimit() {
 	c.admin(&call.WithOptions{Request: &call.UpdateTopic{Name: "t", Settings: topic},
 		Options: call.Options{Cleanup: model.Cleanup{Policy: model.CleanupCompactDelete, MinLag: 6 * time.Second}}})
 	c.settle()
-	compactedEnd := func() model.Offset {
-		if log := c.log("t"); log != nil && log.CompactionStatus() != nil {
-			return log.CompactionStatus().End
-		}
-		return 0
-	}
 	for range 2 {
 		keys := random.Pick(c.rand, 3, 8, 1000)
 		for range 16 {
@@ -41,8 +35,8 @@ func (c *cluster) compactAtSizeLimit() {
 			m.Payload = append(m.Payload, make([]byte, 400)...)
 			c.must(publishTo(0, m))
 		}
-		before := compactedEnd()
-		c.Run(20*time.Second, func() bool { return compactedEnd() > before })
+		before := c.compactedEnd()
+		c.Run(20*time.Second, func() bool { return c.compactedEnd() > before })
 		c.restart(c.Nodes...)
 	}
 	// Only whole segments and chunks are deleted.
@@ -50,4 +44,12 @@ func (c *cluster) compactAtSizeLimit() {
 		log := c.log("t")
 		return log != nil && log.Bytes() < limit+2*segment
 	})
+}
+
+// compactedEnd returns the end of the compacted messages of "t", or 0 while it has no leader.
+func (c *cluster) compactedEnd() model.Offset {
+	if log := c.log("t"); log != nil && log.CompactionStatus() != nil {
+		return log.CompactionStatus().End
+	}
+	return 0
 }

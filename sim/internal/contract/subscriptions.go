@@ -72,6 +72,8 @@ func blockedDeadLetters(c *cluster) {
 	letters := c.read("dead")
 	c.require(len(letters) == 1 && string(letters[0].Key) == "key" && string(letters[0].Payload) == "poison" &&
 		slices.Contains(letters[0].Attributes, poison.Attributes[0]), "the dead letters are %+v", letters)
+	c.checkIdle()
+	c.deadLettersBetweenGaps()
 }
 
 // undecodableBatches stores a bad batch through nodes that do not verify, like the first release.

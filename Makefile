@@ -111,7 +111,7 @@ compat-schema: ## compare the protobuf schema with every release (buf breaking; 
 compat-names: ## check the released flags, routes, metrics and scenario commands (also part of make test)
 	$(GO) test -run '^TestReleased' ./cmd/tapedeck ./cmd/tapedeck-sim ./node/live ./scenarios
 
-test-systemd: ## follow the deployment page on three emulated Debian machines (as root; half an hour on two busy cores)
+test-systemd: ## follow the deployment page on three emulated Debian machines (as root; about 15 minutes)
 	@GO='$(GO)' bash tools/systemd.sh
 
 build-releases: $(RELEASES:%=build-v%) ## build each release from the git history as bin/tapedeck-vN, where N is its cluster version; build-vN builds one

@@ -1,17 +1,32 @@
 #!/bin/sh
 # Runs every fuzz target of the module, one after the other, for the given time
 # each: fuzz.sh 20s. A finding is written to testdata/fuzz beside the target and
-# is a test from then on. "context deadline exceeded" without a saved input is a race in
-# Go's fuzzer at the time limit; a count such as 100000x in place of the time avoids it.
+# is a test from then on.
 set -eu
 time=${1:?usage: fuzz.sh TIME}
 go=${GO:-go}
 failed=
+log=$(mktemp)
+trap 'rm -f "$log"' EXIT
+
+# Before Go 1.27, the fuzzer can report its own time limit as a failure (go.dev/issue/75804).
+# That error is then the whole report. A finding also names its saved input.
+only_timed_out() {
+	[ "$(sed -n '/^--- FAIL: /,/^FAIL$/p' "$log" | sed 1d)" = "$(printf '    context deadline exceeded\nFAIL')" ]
+}
+
 for file in $(git ls-files '*_test.go' | xargs grep -l '^func Fuzz'); do
 	for target in $(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\)(.*/\1/p' "$file"); do
 		echo "== $(dirname "$file") $target"
-		"$go" test "./$(dirname "$file")" -run '^$' -fuzz "^$target\$" -fuzztime "$time" -fuzzminimizetime 20x ||
+		if "$go" test "./$(dirname "$file")" -run '^$' -fuzz "^$target\$" -fuzztime "$time" -fuzzminimizetime 20x \
+			>"$log" 2>&1; then
+			tail -n 3 "$log"
+		elif only_timed_out; then
+			echo "ok: no finding within $time"
+		else
+			cat "$log"
 			failed="$failed $(dirname "$file").$target"
+		fi
 	done
 done
 [ -z "$failed" ] || {

@@ -11,7 +11,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/node"
-	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
@@ -58,20 +57,19 @@ func corruption(c *cluster) {
 	c.corruptJournal()
 }
 
-// corruptJournal damages a synced record while a node is down. The node must not start without what it has
-// acknowledged, which the world's invariants check. Then the operator rebuilds it.
+// corruptJournal damages a synced record while a node is down. The node must refuse to start.
+// Then the operator rebuilds it.
 func (c *cluster) corruptJournal() {
 	c.options.Timing.CheckpointAfter = time.Minute
 	c.start(1)
 	published := slices.Concat(c.publish(1), c.publish(1), c.publish(1))
 	n := c.anyNode()
 	n.Crash(c.DrawUnsynced(c.rand))
-	if faults.Corrupt(n, c.rand, "journal/") {
-		n.Start()
-		c.wait(time.Second)
-		n.Crash(config.LoseUnsynced)
-		n.Wipe()
-	}
+	// A draw can miss: it may select a file without synced records, or write zeros over zeros.
+	c.eventually("the journal is damaged", func() bool { return faults.Corrupt(n, c.rand, "journal/") })
+	n.Start()
+	c.require(!n.Up, "%s started with a corrupt journal", n.ID)
+	n.Wipe()
 	c.startNodes()
 	c.equal("messages after the rebuild", c.read("t"), published)
 }

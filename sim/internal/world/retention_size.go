@@ -11,9 +11,11 @@ import (
 // It counts replaced segments and objects until they are trimmed. And one compaction step can be applied
 // between the leader's decision to delete and its entry, which shrinks what the leader meant to keep.
 type compactedSize struct {
-	segments []extent    // the closed ones, including evicted and recently replaced ones
-	rest     uint64      // bytes of the open segment, and of objects from before the first observation
-	chunks   [3][]extent // now, at the previous observation, and before the last compaction step
+	segments []extent // the closed ones, including evicted and recently replaced ones
+	rest     uint64   // bytes of the open segment, and of objects from before the first observation
+
+	// The chunks now, at the previous observation, and before the last compaction step.
+	current, previous, beforeStep []extent
 }
 
 // extent is the size of a segment or chunk that ends at an offset.
@@ -44,14 +46,14 @@ func (s *compactedSize) observe(m *partition.Machine) {
 	for i := range chunks {
 		now = append(now, extent{chunks[i].End, chunks[i].Bytes})
 	}
-	previous, beforeStep := s.chunks[0], s.chunks[2]
-	onlyTrimmed := len(now) <= len(previous) && slices.Equal(now, previous[len(previous)-len(now):])
+	s.previous, s.current = s.current, now
+	trimmed := len(s.previous) - len(now)
+	onlyTrimmed := trimmed >= 0 && slices.Equal(now, s.previous[trimmed:])
 	if !onlyTrimmed {
-		beforeStep = previous
+		s.beforeStep = s.previous
 	}
-	s.chunks = [3][]extent{now, previous, beforeStep}
 
-	neededFrom := min(m.LogStart(), max(m.ReadStart(), endOf(beforeStep)))
+	neededFrom := min(m.LogStart(), max(m.ReadStart(), endOf(s.beforeStep)))
 	s.segments = slices.DeleteFunc(s.segments, func(g extent) bool {
 		isLocal := g.end > m.LocalStart() // listed again below, because segments can merge
 		return isLocal || g.end <= neededFrom
@@ -65,7 +67,7 @@ func (s *compactedSize) observe(m *partition.Machine) {
 
 // from returns the most bytes that the leader can have found from an offset on.
 func (s *compactedSize) from(start model.Offset) (most uint64) {
-	for _, chunks := range s.chunks {
+	for _, chunks := range [][]extent{s.current, s.previous, s.beforeStep} {
 		most = max(most, bytesAbove(chunks, start)+bytesAbove(s.segments, max(start, endOf(chunks))))
 	}
 	return most + s.rest

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -150,6 +152,43 @@ func TestCompactionKeepsATopicCompressed(t *testing.T) {
 	if strings.ReplaceAll(exported, `"topic":"c",`, "") != want || strings.Count(want, "text ") != 7000 {
 		t.Errorf("exported %d bytes, and fetched %d", len(exported), len(want))
 	}
+}
+
+// Every second message is replaced, so each survivor needs a batch header, which is larger than a message.
+// A topic that grew could pass its size limit, and lose the latest messages of its oldest keys.
+func TestCompactionDoesNotEnlargeATopicOfSmallMessages(t *testing.T) {
+	t.Parallel()
+	var lines strings.Builder
+	for key := range 2000 {
+		fmt.Fprintf(&lines, "%d=v\nh=v\n", key)
+	}
+	s := singleNode(t)
+	s.ok("", "topic create c --replicas 1")
+	s.ok(lines.String(), "pub c --key-separator =")
+	before := statusNumber(t, s.ok("", "topic get c --json"), "bytes")
+	first := statusNumber(t, s.awaitCompacted("4000"), "compactedBytes")
+	s.ok("new\n", "pub c --key h") // the next pass rewrites the compacted messages
+	second := statusNumber(t, s.awaitCompacted("4001"), "compactedBytes")
+	if max(first, second) > before {
+		t.Errorf("compaction turned %d bytes into %d, and then into %d", before, first, second)
+	}
+	if got := strings.Count(s.ok("", "fetch c --max 5000"), "\tv\n"); got != 2000 {
+		t.Errorf("fetched %d of the 2000 keys", got)
+	}
+}
+
+// statusNumber returns the first 64-bit field with a name in the JSON of a topic's status.
+func statusNumber(t *testing.T, status, field string) int {
+	t.Helper()
+	match := regexp.MustCompile(`"` + field + `":"(\d+)"`).FindStringSubmatch(status)
+	if match == nil {
+		t.Fatalf("no field %s in:\n%s", field, status)
+	}
+	n, err := strconv.Atoi(match[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
 }
 
 func TestRedriveIntoACompactedTopic(t *testing.T) {

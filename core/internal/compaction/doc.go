@@ -3,8 +3,9 @@
 // The partition's leader copies the surviving batches of a prefix of the log into chunks. Each chunk is
 // one message in the same partition of a hidden topic (model.ChunkTopicName), so it is replicated,
 // repaired and backed up like any other message. Its batch is compressed if it holds parts of compressed
-// ones. A raft entry then puts the chunks into the partition's Index, and the segments that they replace
-// are trimmed. Segment files are never rewritten, and all replicas have the same compacted log.
+// ones, or parts whose headers take more space than the removed messages did. A raft entry then puts the
+// chunks into the partition's Index, and the segments that they replace are trimmed. Segment files are
+// never rewritten, and all replicas have the same compacted log.
 //
 //	offsets   Start            End()                         next
 //	          | chunk | chunk |  closed segments  | open segment |

@@ -25,7 +25,7 @@ type Chunk struct {
 	FirstTime, LastTime model.Wall   // append times
 	FirstAged, LastAged model.Wall   // by the log's age clock; LastAged is not before the last append
 	Tombstone           model.Offset // 1 + the offset of the first tombstone; 0: none
-	Compressed          bool         // it holds parts of compressed batches, so it is stored compressed if that is smaller
+	Compressed          bool         // it could outgrow its source, so it is stored compressed if that is smaller
 }
 
 // mark says that the offsets below end were compacted when the age clock showed last.

@@ -111,28 +111,42 @@ func (r *rewriter) rewriteBatch(v batch.View, messages []batch.Message, first, e
 		r.add(v, messages)
 		return
 	}
+	runs, size := r.survivingRuns(messages, keep)
+	// The runs are not compressed, and each has a header. A topic that grew from that could pass its size limit.
+	compress := v.Compression() != batch.None || size > len(v)
 	slicer := batch.Slicer{Unpack: r.unpack}
-	// The offsets of a batch are consecutive, so each run of survivors becomes a batch of its own.
-	for from := first; from < end; {
+	for _, run := range runs {
+		// The batch has been decoded, so this cannot fail.
+		part, _ := slicer.Run([]batch.View{v}, v.Base()+model.Offset(run.from), v.Base()+model.Offset(run.to))
+		r.add(part, messages[run.from:run.to])
+		if compress {
+			r.open.Compressed = true
+		}
+	}
+}
+
+// messageRun is the messages [from, to) of a batch.
+type messageRun struct{ from, to int }
+
+// survivingRuns splits the kept messages into runs that fit into a chunk, and returns their size as uncompressed batches.
+// The offsets of a batch are consecutive, so a removed message also ends a run.
+func (r *rewriter) survivingRuns(messages []batch.Message, keep []bool) (runs []messageRun, total int) {
+	for from := 0; from < len(keep); {
 		if !keep[from] {
 			from++
 			continue
 		}
 		size := messages[from].Size() // the first message always fits
 		to := from + 1
-		for to < end && keep[to] && size+messages[to].Size() <= r.chunkBytes {
+		for to < len(keep) && keep[to] && size+messages[to].Size() <= r.chunkBytes {
 			size += messages[to].Size()
 			to++
 		}
-		// The batch has been decoded, so this cannot fail.
-		run, _ := slicer.Run([]batch.View{v}, v.Base()+model.Offset(from), v.Base()+model.Offset(to))
-		r.add(run, messages[from:to])
-		// The run is not compressed. Unless its chunk is, compaction can make the topic larger.
-		if v.Compression() != batch.None {
-			r.open.Compressed = true
-		}
+		runs = append(runs, messageRun{from, to})
+		total += batch.HeaderSize + (to-from)*batch.TableEntry + size
 		from = to
 	}
+	return runs, total
 }
 
 // add appends a batch to the open chunk. messages are the batch's, if it can be decoded.
@@ -159,7 +173,7 @@ func (r *rewriter) add(v batch.View, messages []batch.Message) {
 	}
 }
 
-// flush completes the open chunk. It compresses the chunk if it would otherwise undo a publisher's compression.
+// flush completes the open chunk. It compresses the chunk if it could otherwise be larger than its source.
 func (r *rewriter) flush() {
 	if len(r.payload) == 0 {
 		return

@@ -106,7 +106,25 @@ func (g *Gateway) Request(id uint64, c call.Client, deadline model.Mono) {
 func (g *Gateway) RequestGroup(id uint64, to model.GroupID, req call.Request, deadline model.Mono) {
 	rq := &request{id: id, deadline: deadline, asks: map[uint64]*ask{}}
 	g.requests[id] = rq
-	g.forward(rq, to, req)
+	a := g.newAsk(rq, to, req, 0)
+	// A chunk is read for a caller that retries. It would time out meanwhile, and blame the partition's leader.
+	_, isRead := req.(*call.Read)
+	a.failFast = isRead && holdsChunks(g.h.Catalog(), to)
+	a.then = func(resp call.Response, err *model.Error) { g.reply(rq, resp, err) }
+	g.try(a)
+}
+
+// holdsChunks reports whether a group stores the compacted messages of a partition. The catalog may be nil.
+func holdsChunks(catalog model.Catalog, id model.GroupID) bool {
+	if catalog == nil {
+		return false
+	}
+	group, ok := catalog.Group(id)
+	if !ok {
+		return false
+	}
+	topic, ok := catalog.TopicByID(group.Topic)
+	return ok && topic.HoldsChunks()
 }
 
 // askFor asks a group and runs then with the response. An error is the request's reply.

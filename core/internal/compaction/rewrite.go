@@ -128,8 +128,8 @@ func (r *rewriter) rewriteBatch(v batch.View, messages []batch.Message, first, e
 // messageRun is the messages [from, to) of a batch.
 type messageRun struct{ from, to int }
 
-// survivingRuns splits the kept messages into runs that fit into a chunk, and returns their size as uncompressed batches.
-// The offsets of a batch are consecutive, so a removed message also ends a run.
+// survivingRuns splits the kept messages into runs that fit into a chunk, and returns their size as uncompressed
+// batches. The offsets of a batch are consecutive, so a removed message also ends a run.
 func (r *rewriter) survivingRuns(messages []batch.Message, keep []bool) (runs []messageRun, total int) {
 	for from := 0; from < len(keep); {
 		if !keep[from] {

@@ -5,6 +5,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"runtime/debug"
 	"runtime/metrics"
 	"slices"
 	"strings"
@@ -33,6 +34,7 @@ type watch struct {
 // newWatch begins to watch; end ends it. Remarks go to w.
 func newWatch(w io.Writer) *watch {
 	a := &watch{running: map[uint64]time.Time{}, said: map[uint64]bool{}, stop: make(chan struct{})}
+	collectBelow(sweepMemory)
 	go func() {
 		tick := time.NewTicker(watchEvery)
 		defer tick.Stop()
@@ -87,6 +89,13 @@ func (a *watch) seeds() string {
 		out = append(out, fmt.Sprint(seed))
 	}
 	return strings.Join(out, ", ")
+}
+
+// collectBelow makes the runtime collect garbage before the heap reaches limit. Otherwise the heap grows to
+// 17 times its live size, and a healthy sweep would be stopped. A lower GOMEMLIMIT stays in effect.
+func collectBelow(limit int64) {
+	current := debug.SetMemoryLimit(-1)
+	debug.SetMemoryLimit(min(current, limit/4*3))
 }
 
 // heldMemory is the heap that is in use, in bytes, garbage of the present cycle included.

@@ -30,6 +30,9 @@ checksum() { cat "$@" | cksum | cut -d ' ' -f 1; }
 
 install_packages() { cp "$1/.npmrc" "$1/package.json" "$1/package-lock.json" . && npm ci --ignore-scripts; }
 
+# The environment is moved afterwards. That breaks its scripts, such as bin/pip, but not bin/python or bin/ruff.
+install_python() { python3 -m venv . && bin/pip install -q --no-compile --disable-pip-version-check -r "$1"; }
+
 install_checkstyle() {
 	cp "$1" . && mvn -q -B -P lint -DoutputDirectory=jars \
 		org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
@@ -40,12 +43,9 @@ compile_typescript() { cp "$1"/*.ts "$1"/*.js "$1"/*.json . && ln -s "$2" node_m
 
 case $language in
 python | python-lint)
-	dir=$tools/kafka-clients-python-$(cksum <"$here/requirements.txt" | cut -d ' ' -f 1)
-	if [ ! -f "$dir/complete" ]; then
-		python3 -m venv "$dir"
-		"$dir/bin/pip" install -q --no-compile --disable-pip-version-check -r "$here/requirements.txt" >&2
-		touch "$dir/complete"
-	fi
+	environment=$tools/kafka-clients-python-$(checksum "$here/requirements.txt")
+	build_once "$environment" install_python "$here/requirements.txt"
+	dir=$environment/out
 	[ "$language" = python-lint ] || {
 		program=$1
 		shift
@@ -58,11 +58,8 @@ python | python-lint)
 node)
 	version=2.2.4
 	dir=$tools/kafkajs-$version
-	if [ ! -f "$dir/complete" ]; then
-		npm install --prefix "$dir" --ignore-scripts --no-audit --no-fund --no-update-notifier "kafkajs@$version" >&2
-		touch "$dir/complete"
-	fi
-	NODE_PATH=$dir/node_modules exec node "$here/$1"
+	build_once "$dir" npm install --prefix . --ignore-scripts --no-audit --no-fund --no-update-notifier "kafkajs@$version"
+	NODE_PATH=$dir/out/node_modules exec node "$here/$1"
 	;;
 java)
 	jars=$(sh "$here/../../../bench/peers/kafka.sh")

@@ -235,8 +235,9 @@ func (r *round) endWindow() {
 	polled := r.polling
 	r.idle = polled && r.waiting == 0 && r.empty()
 	r.waiting, r.polling = 0, false
+	enough := r.plan.satisfied() || r.budget.closed || (r.overdue() && !r.empty())
 	switch {
-	case len(r.queue) > 0 && (r.granted.Replay || !r.plan.satisfied() && !r.budget.closed):
+	case len(r.queue) > 0 && (r.granted.Replay || !enough):
 		r.nextWindow()
 	case !r.empty():
 		r.verifyAndDeliver()
@@ -270,7 +271,7 @@ func (r *round) take(s *scan, res *call.ReadResult) bool {
 		return false
 	case r.granted.Replay:
 		return true
-	case s.reads >= maxScanReads || r.h.Now() >= r.began.Add(2*maxRoundWait): // the session needs a new grant
+	case s.reads >= maxScanReads || r.overdue():
 		return false
 	}
 	// A follower reports the end of its log only to a FollowerRead.

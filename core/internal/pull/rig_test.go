@@ -37,6 +37,8 @@ type rig struct {
 	replicaEnds []model.Offset
 	// leaderless is a group that cannot elect a leader.
 	leaderless model.GroupID
+	// readDelay is added to the latency of each read.
+	readDelay time.Duration
 	// intercept replaces the outcome of a call, unless it returns neither a response nor an error.
 	intercept func(c Call) (call.Response, *model.Error)
 
@@ -284,6 +286,7 @@ func (q *request) Send(c Call) Pending {
 	r, delay := q.r, c.Delay+latency
 	switch req := c.Request.(type) {
 	case *call.Read:
+		delay += r.readDelay
 		if req.Offset >= r.end(int(c.Group-firstPartition)) {
 			delay += req.Wait
 		}

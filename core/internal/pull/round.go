@@ -89,14 +89,23 @@ func (p *pull) target() call.Target {
 
 func (p *pull) expired() bool { return p.h.Now() >= p.until }
 
-// roundWait returns how long a round that starts now may wait.
-func (p *pull) roundWait() time.Duration {
+// renewalInterval is the longest wait of a round. Each round's grant renews the member's session.
+func (p *pull) renewalInterval() time.Duration {
 	timeout := p.sub.Settings.SessionTimeout
 	if timeout == 0 {
 		timeout = model.DefaultSessionTimeout
 	}
-	return max(0, min(p.until.Sub(p.h.Now()), maxRoundWait, timeout/3))
+	return min(maxRoundWait, timeout/3)
 }
+
+// roundWait returns how long a round that starts now may wait.
+func (p *pull) roundWait() time.Duration {
+	return max(0, min(p.until.Sub(p.h.Now()), p.renewalInterval()))
+}
+
+// overdue reports whether a round must deliver what it has. If it outlasted the member's session, the
+// coordinator would deliver nothing, and every later round would end the same way.
+func (r *round) overdue() bool { return r.h.Now() >= r.began.Add(2*r.renewalInterval()) }
 
 // startRound asks the coordinator which ranges the member may read.
 func (p *pull) startRound() {

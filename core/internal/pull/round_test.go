@@ -41,6 +41,42 @@ func TestReadsAtOnceAreLimited(t *testing.T) {
 	}
 }
 
+// The coordinator delivers nothing to a member whose session has ended, and the next pull would take as long.
+func TestSlowReadsEndWithinTheSession(t *testing.T) {
+	for _, c := range []struct {
+		name                string
+		partitions, batches int
+		readDelay           time.Duration
+	}{
+		{"many reads of one partition", 1, 40, 100 * time.Millisecond},
+		{"one read of many partitions", 100, 1, 400 * time.Millisecond},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newRig(t, make([]int, c.partitions)...)
+			for p := range c.partitions {
+				for range c.batches {
+					r.publish(p, 1)
+				}
+			}
+			r.sub.Settings.SessionTimeout = time.Second
+			r.readDelay = c.readDelay
+			r.intercept = func(sent Call) (call.Response, *model.Error) {
+				if req, ok := sent.Request.(*call.Read); ok {
+					return r.read(int(sent.Group-firstPartition), &call.Read{Offset: req.Offset, MaxBytes: 1}), nil
+				}
+				return nil, nil
+			}
+			q := r.pull(call.Pull{})
+			if q.err != nil {
+				t.Fatal(q.err)
+			}
+			if len(q.result.Ranges) == 0 || q.at >= time.Second {
+				t.Errorf("the pull returned %d ranges after %v", len(q.result.Ranges), q.at)
+			}
+		})
+	}
+}
+
 func TestPullLeavesOutAcknowledgedMessages(t *testing.T) {
 	r := newRig(t, 9)
 	answer[*call.Grant](r, 1, &call.Granted{Ranges: []call.Range{{From: 1, To: 8}},

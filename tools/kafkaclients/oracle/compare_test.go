@@ -19,6 +19,8 @@ type mismatch struct {
 	// The values, with pointers followed. A list that differs in length is given as the identities of its elements.
 	theirs, ours any
 	within       string // the identities of the enclosing elements
+	// The elements of such a list that only one response has.
+	unmatched []reflect.Value
 	circumstances
 }
 
@@ -26,12 +28,14 @@ type mismatch struct {
 type circumstances struct {
 	hasDamagedBatch    bool // the request has
 	hasFutureTimestamp bool // the same
+	deletesTopicTwice  bool // the request does, by its name and by its ID
 	hasDeletedRecords  bool // an earlier request has
 	hasTopicCodec      bool // an earlier request names the key compression.type
 	hasLostLeader      bool // the members are joining again because the leader has left
 	hasTiedVote        bool // as many of the joining members prefer one protocol as the other
 	isRebalancing      bool // a group in Kafka's response is
 	hasException       bool // Kafka's response has UNKNOWN_SERVER_ERROR
+	bothHaveRecords    bool // the responses to a Fetch
 
 	sessionRequests []kmsg.Request // the earlier ones of an incremental Fetch
 }
@@ -95,6 +99,8 @@ func (s *sequence) compare(req kmsg.Request, theirs, ours kmsg.Response) []misma
 	})
 	described, _ := theirs.(*kmsg.DescribeGroupsResponse)
 	s.isRebalancing = described != nil && strings.Contains(show(described), `Rebalance"`)
+	s.deletesTopicTwice = deletesByNameAndID(req, s.names)
+	s.bothHaveRecords = hasRecords(reflect.ValueOf(theirs)) && hasRecords(reflect.ValueOf(ours))
 	switch {
 	case theirs != nil && ours != nil:
 		for _, resp := range []kmsg.Response{theirs, ours} {
@@ -112,8 +118,8 @@ func (s *sequence) compare(req kmsg.Request, theirs, ours kmsg.Response) []misma
 
 const responded, closed = "responded", "closed"
 
-func (c *comparison) add(at place, theirs, ours any) {
-	c.mismatches = append(c.mismatches, mismatch{c.req, at.path, theirs, ours, at.within, c.circumstances})
+func (c *comparison) add(at place, theirs, ours any, unmatched ...reflect.Value) {
+	c.mismatches = append(c.mismatches, mismatch{c.req, at.path, theirs, ours, at.within, unmatched, c.circumstances})
 }
 
 // hideOthers removes the topics and groups that a listing has from other sequences, and topics that say nothing.
@@ -258,21 +264,27 @@ func (c *comparison) lists(at place, theirs, ours reflect.Value) {
 	for _, element := range ours.Seq2() {
 		ourIdentities = append(ourIdentities, identityIn(element, asTheirs))
 	}
-	unmatched := slices.Clone(ourIdentities)
-	matches := 0
+	const matched = "matched"
+	remaining := slices.Clone(ourIdentities)
+	var unmatched []reflect.Value
 	for i, identity := range theirIdentities {
-		j := slices.Index(unmatched, identity)
+		j := slices.Index(remaining, identity)
 		if j < 0 {
+			unmatched = append(unmatched, theirs.Index(i))
 			continue
 		}
-		unmatched[j] = "matched"
-		matches++
+		remaining[j] = matched
 		inner := at
 		inner.within += "/" + strings.Replace(identity, c.prefix, "", 1)
 		c.values(inner, theirs.Index(i), ours.Index(j))
 	}
-	if matches != theirs.Len() || matches != ours.Len() {
-		c.add(at, theirIdentities, ourIdentities)
+	for j, identity := range remaining {
+		if identity != matched {
+			unmatched = append(unmatched, ours.Index(j))
+		}
+	}
+	if len(unmatched) > 0 {
+		c.add(at, theirIdentities, ourIdentities, unmatched...)
 	}
 }
 

@@ -50,7 +50,7 @@ var differences = []difference{
 	}},
 	// Records are stored as messages, which other clients read too.
 	{subject: "Batches", explains: func(m mismatch) bool {
-		return m.at(`RecordBatches\.ProducerID`) || (m.at(`RecordBatches$`) && endsEarlier(m)) ||
+		return m.at(`RecordBatches\.ProducerID`) || (m.at(`RecordBatches$`) && endsEarlier(m)) || fitsOtherPartitions(m) ||
 			m.at(`^Produce\.Topics\.Partitions\.(LogStartOffset|LogAppendTime|ErrorRecords)`)
 	}},
 	// No client sends them, and Kafka accepts some by accident.
@@ -150,7 +150,7 @@ var differences = []difference{
 	{subject: "Choice of error", explains: otherError},
 	// Kafka's own treatment differs by API, and follows from the order of its hash maps.
 	{subject: "Repeated entries", diverges: true, explains: func(m mismatch) bool {
-		return repeats(reflect.ValueOf(m.req)) || removesInstanceTwice(m.req)
+		return repeats(reflect.ValueOf(m.req)) || removesInstanceTwice(m.req) || m.deletesTopicTwice
 	}},
 	// An application can then use the same settings against a development cluster.
 	{subject: "SASL without authentication", explains: func(m mismatch) bool { return m.at(`^SASL`) }},
@@ -164,9 +164,32 @@ var differences = []difference{
 func endsEarlier(m mismatch) bool {
 	theirs, ours := m.theirs.([]string), m.ours.([]string)
 	common := min(len(theirs), len(ours))
-	hasSmallLimit := m.sent(`MaxBytes:(1|-1|200)\b`) || m.lacks("MaxBytes")
 	atSegmentEnd := len(theirs) > 0 && len(theirs) < len(ours)
-	return slices.Equal(theirs[:common], ours[:common]) && (hasSmallLimit || atSegmentEnd)
+	return slices.Equal(theirs[:common], ours[:common]) && (m.hasSmallLimit() || atSegmentEnd)
+}
+
+// fitsOtherPartitions reports whether an incremental response lacks a partition only because its records did not fit.
+// Kafka fills a response with the start of a batch, where Tapedeck has room left for another partition.
+func fitsOtherPartitions(m mismatch) bool {
+	isIncremental := len(m.sessionRequests) > 0
+	if !isIncremental || !m.at(`^Fetch\.Topics(\.Partitions)?$`) {
+		return false
+	}
+	// A partition without records is there for its error or its new bounds, which both brokers must report.
+	hasOtherNews := slices.ContainsFunc(m.unmatched, lacksRecords)
+	return m.hasSmallLimit() && m.bothHaveRecords && !hasOtherNews
+}
+
+func (m mismatch) hasSmallLimit() bool { return m.sent(`MaxBytes:(1|-1|200)\b`) || m.lacks("MaxBytes") }
+
+// hasRecords reports whether any partition in a part of a response has records.
+func hasRecords(v reflect.Value) bool {
+	return anyField(v, func(name string, v reflect.Value) bool { return name == "RecordBatches" && v.Len() > 0 })
+}
+
+// lacksRecords reports whether any partition in a part of a response has none.
+func lacksRecords(v reflect.Value) bool {
+	return anyField(v, func(name string, v reflect.Value) bool { return name == "RecordBatches" && v.Len() == 0 })
 }
 
 func tolerated(m mismatch) bool {
@@ -318,6 +341,22 @@ func repeats(req reflect.Value) bool {
 		}
 		return len(seen) < v.Len()
 	})
+}
+
+// deletesByNameAndID reports whether a DeleteTopics gives a topic in both ways. names has the topic of each ID.
+func deletesByNameAndID(req kmsg.Request, names map[[16]byte]string) bool {
+	deletion, ok := req.(*kmsg.DeleteTopicsRequest)
+	if !ok {
+		return false
+	}
+	for _, byID := range deletion.Topics {
+		name, isKnown := names[byID.TopicID]
+		hasName := func(t kmsg.DeleteTopicsRequestTopic) bool { return t.Topic != nil && *t.Topic == name }
+		if isKnown && byID.Topic == nil && slices.ContainsFunc(deletion.Topics, hasName) {
+			return true
+		}
+	}
+	return false
 }
 
 // removesInstanceTwice reports whether a LeaveGroup names a static member by its instance ID, and then again.

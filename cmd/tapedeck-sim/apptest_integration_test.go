@@ -76,8 +76,17 @@ func TestIntegrationReplayApplicationBugs(t *testing.T) {
 			printed := expectTest(t, withBug("--seeds=1..20", "--first"), sim.SafetyBroken, "; 0 seeds or files did not replay")
 			t.Log(linesOf(printed, "verdict|shrunk"))
 			plan, err := appreplay.ReadPlan(strings.TrimPrefix(linesOf(printed, "written"), "written   "))
-			if err != nil || len(plan.Faults) > 3 || bug != "lost-update" && !strings.Contains(printed, "story of orders") {
-				t.Fatalf("want a story and at most three faults, got %v:\n%s", err, printed)
+			mustSucceed(t, err)
+			isRace := bug == "lost-update"
+			maxFaults := 3
+			if isRace { // removing any fault changes the goroutine schedule, which can hide the race
+				maxFaults = 10
+			}
+			if len(plan.Faults) > maxFaults {
+				t.Fatalf("got %d faults, want at most %d:\n%s", len(plan.Faults), maxFaults, printed)
+			}
+			if !isRace && !strings.Contains(printed, "story of orders") {
+				t.Fatalf("want the story of an order, got:\n%s", printed)
 			}
 			t.Log(plan)
 			_, err = os.Stat(filepath.Join(filepath.Dir(plan.Path), "run.html"))

@@ -100,7 +100,7 @@ func (r *Runner) awaitCompacted() string {
 	if !r.hasVersion3() {
 		return ""
 	}
-	stuck := r.Eventually(r.World.Opts.Liveness, k.backlog)
+	stuck := r.awaitCompaction(k.backlog)
 	if !r.World.ClocksAgree() { // a leader whose clock is not trusted closes no segment by age
 		return ""
 	}
@@ -134,9 +134,19 @@ func (r *Runner) compactUnderWrites() string {
 		})
 	}
 	write()
-	stuck := r.Eventually(r.World.Opts.Liveness, func() string { return k.backlogBelow(1, due) })
+	stuck := r.awaitCompaction(func() string { return k.backlogBelow(1, due) })
 	over = true
 	return stuck
+}
+
+// awaitCompaction is Eventually with more time in total if the key map is tiny. Each pass then advances by a few
+// messages but rewrites the whole log, so the time grows with the square of the log's length.
+func (r *Runner) awaitCompaction(missing func() string) string {
+	within := r.World.Opts.Liveness
+	if hasTinyKeyMap := r.World.Opts.Limits.CompactionKeys > 0; hasTinyKeyMap {
+		return r.eventuallyBy(within, 16*within, missing)
+	}
+	return r.Eventually(within, missing)
 }
 
 func (k *compactionLoad) backlog() string {

@@ -239,7 +239,12 @@ func (r *Runner) phases() (stuck string) {
 // of a virtual second; it returns what is missing when that has not changed for so
 // long, or much later: a slow run gets on, a stuck one does not.
 func (r *Runner) Eventually(within time.Duration, missing func() string) string {
-	deadline, last, end := r.World.Loop.Now, "", r.World.Loop.Now+4*within
+	return r.eventuallyBy(within, 4*within, missing)
+}
+
+// eventuallyBy is Eventually with a limit on the whole wait, which ends even one whose answer keeps changing.
+func (r *Runner) eventuallyBy(within, limit time.Duration, missing func() string) string {
+	deadline, last, end := r.World.Loop.Now, "", r.World.Loop.Now+limit
 	for {
 		m := missing()
 		if m == "" || r.World.Broken != nil {

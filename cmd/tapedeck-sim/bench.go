@@ -35,8 +35,7 @@ func (c *benchCommand) Run(out *output) (err error) {
 		}
 		defer pprof.StopCPUProfile()
 	}
-	var t tally
-	t.probes, t.failed = map[string]int{}, map[uint64]sim.Result{}
+	t := newTally()
 	began, made := cpuTime(), mallocs()
 	for seed := from; seed <= to; seed++ {
 		r := sim.Run(sim.FromSeed(seed), nil)

@@ -39,6 +39,10 @@ type tally struct {
 	features                    featureTally
 }
 
+func newTally() tally {
+	return tally{failed: map[uint64]sim.Result{}, probes: map[string]int{}, features: newFeatureTally()}
+}
+
 // parseSeeds reads FROM..TO, or one seed.
 func parseSeeds(s string) (from, to uint64, err error) {
 	a, b, isRange := strings.Cut(s, "..")
@@ -92,7 +96,7 @@ func (c *sweepCommand) Run(out *output) error {
 // sweep runs the seeds on workers. With First no seed above a failed one is
 // begun, so that the lowest failing seed is found whatever the workers' pace.
 func (c *sweepCommand) sweep(out *output, from, to uint64) tally {
-	t := tally{failed: map[uint64]sim.Result{}, probes: map[string]int{}, features: newFeatureTally()}
+	t := newTally()
 	workers := c.Workers
 	if workers <= 0 {
 		workers = runtime.GOMAXPROCS(0)

@@ -44,9 +44,9 @@ func newWatch(w io.Writer) *watch {
 				return
 			case now := <-tick.C:
 				a.look(w, now)
-				if held := heldMemory(); held > sweepMemory {
+				if live := liveHeap(); live > sweepMemory {
 					fmt.Fprintf(w, "stopped   heap of %d MiB exceeds the limit of %d MiB; running seeds: %s\n",
-						held>>20, sweepMemory>>20, a.seeds())
+						live>>20, sweepMemory>>20, a.seeds())
 					os.Exit(sim.Undecided)
 				}
 			}
@@ -92,15 +92,16 @@ func (a *watch) seeds() string {
 }
 
 // collectBelow makes the runtime collect garbage before the heap reaches limit. Otherwise the heap grows to
-// 17 times its live size, and a healthy sweep would be stopped. A lower GOMEMLIMIT stays in effect.
+// 17 times its live size, and liveHeap lags far behind. A lower GOMEMLIMIT stays in effect.
 func collectBelow(limit int64) {
 	current := debug.SetMemoryLimit(-1)
 	debug.SetMemoryLimit(min(current, limit/4*3))
 }
 
-// heldMemory is the heap that is in use, in bytes, garbage of the present cycle included.
-func heldMemory() uint64 {
-	s := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+// liveHeap returns the bytes that the last collection found reachable. It excludes garbage, because the runtime's
+// limit is soft: on a busy machine, the garbage of a healthy sweep can exceed it.
+func liveHeap() uint64 {
+	s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(s)
 	return s[0].Value.Uint64()
 }

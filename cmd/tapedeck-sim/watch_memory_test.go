@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"math"
 	"runtime"
 	"runtime/debug"
 	"testing"
@@ -18,18 +19,21 @@ func TestSweepLimitsItsGarbage(t *testing.T) {
 	}
 }
 
-func TestGarbageStaysBelowTheLimit(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(1600))
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
-	live := make([]byte, 64<<20)
+func TestOnlyReachableMemoryCountsAgainstTheLimit(t *testing.T) {
+	// Without a collector, the test decides how much garbage there is.
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))
+	const size = 64 << 20
+	reachable := make([]byte, size)
 	runtime.GC()
-	limit := 4 * heldMemory()
-	collectBelow(int64(limit))
-	for range 2 * limit >> 20 {
-		garbageSink = make([]byte, 1<<20)
-		if held := heldMemory(); held > limit {
-			t.Fatalf("the heap has %d bytes, and the limit is %d", held, limit)
-		}
+	before := liveHeap()
+	if before < size {
+		t.Errorf("the live heap has %d bytes, but %d are reachable", before, size)
 	}
-	runtime.KeepAlive(live)
+	garbageSink = make([]byte, size)
+	garbageSink = nil
+	if after := liveHeap(); after >= before+size {
+		t.Errorf("garbage raised the live heap from %d to %d bytes", before, after)
+	}
+	runtime.KeepAlive(reachable)
 }

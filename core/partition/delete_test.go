@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -66,5 +67,22 @@ func TestDeletedRecordsStayHiddenAfterARestore(t *testing.T) {
 	h.Propose(encodeCommand(c))
 	if h.Settle(); m.ReadStart() != 4 {
 		t.Fatalf("reads start at %d", m.ReadStart())
+	}
+}
+
+// A redrive reads from the first listed offset, so it would fail for good on a deleted one.
+func TestRetainedOpenOffsetsExcludeDeletedRecords(t *testing.T) {
+	h, _ := lead(t, Limits{})
+	fill(t, h, 5, time.Second)
+	if _, err := h.Do(&call.LogStart{Offset: 3}); err != nil {
+		t.Fatal(err)
+	}
+	resp, err := h.Do(&call.ListOpen{Retained: true, Limit: 10})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := resp.(*call.OpenOffsets)
+	if want := []model.Offset{3, 4}; got.Count != 2 || !slices.Equal(got.Offsets, want) {
+		t.Errorf("got %d open offsets, %v, want %v", got.Count, got.Offsets, want)
 	}
 }

@@ -39,6 +39,7 @@ type Node struct {
 	rand   *random.Stream // of this node's boots
 
 	Release        compat.Version   // the highest cluster version that the next start supports
+	newestRelease  compat.Version   // the highest Release before the cluster existed
 	durableVersion compat.Directory // as last read from the disk in this boot
 	promisedAtStop promises
 	catalogRecords catalogRecords // as of the last audit
@@ -131,6 +132,7 @@ func (n *Node) Start() {
 		return // removed for good, by whoever it was to be started again
 	}
 	w := n.World
+	w.observeReleases()
 	n.Boot++
 	n.Up, n.Paused, n.deferred = true, false, nil
 	n.Stalled, n.waiting, n.Harm.stopping = false, nil, false

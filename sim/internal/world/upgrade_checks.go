@@ -2,7 +2,6 @@ package world
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/compat"
@@ -38,14 +37,31 @@ func newVersions(w *World) Versions {
 		advertised: map[model.DiskID]compat.Version{}, Faults: w.Stream("upgrade faults")}
 }
 
-// observeFounding allows the version of a cluster whose nodes all got a newer release before it existed.
-func (w *World) observeFounding(catalog model.Catalog) {
-	v := compat.Active(catalog)
-	older := func(n *Node) bool { return n.Release < v }
-	if !w.Versions.founded && !slices.ContainsFunc(w.Nodes, older) {
-		w.Versions.Allowed, w.Versions.Acknowledged = max(w.Versions.Allowed, v), max(w.Versions.Acknowledged, v)
+// observeReleases allows a cluster that does not exist yet any version that all its nodes have supported. A node
+// stores and sends that version before a catalog shows it, and another node can roll back meanwhile.
+func (w *World) observeReleases() {
+	if w.Versions.founded {
+		return
 	}
-	w.Versions.founded = true
+	common := compat.Latest()
+	for _, n := range w.Nodes {
+		n.newestRelease = max(n.newestRelease, n.Release)
+		common = min(common, n.newestRelease)
+	}
+	w.Versions.Allowed = max(w.Versions.Allowed, common)
+}
+
+// observeFounding narrows the allowed versions to that of the first catalog.
+func (w *World) observeFounding(catalog model.Catalog) {
+	v := &w.Versions
+	if v.founded {
+		return
+	}
+	if active := compat.Active(catalog); active <= v.Allowed {
+		v.Acknowledged = max(v.Acknowledged, active)
+	}
+	v.Allowed = v.Acknowledged
+	v.founded = true
 }
 
 // checkFinalization runs when the metadata leader starts to use the version that it has prepared.

@@ -50,7 +50,7 @@ func judgeProducer(role string, promised promise, o *observed, log topicLog) (vi
 			violations = append(violations, violated(r, "duplicate: %q is at %v", r, copies))
 		case hasFailed:
 		case len(copies) == 0:
-			if promised.stored || isLast {
+			if promised.stored {
 				violations = append(violations, violated(r, "loss: %q was acknowledged, but is not in the log", r))
 			}
 		case told >= 0 && !slices.Contains(copies, position{r.partition(), told}):
@@ -65,7 +65,22 @@ func judgeProducer(role string, promised promise, o *observed, log topicLog) (vi
 			}
 		}
 	}
+	if sent := o.flushed[role]; sent > 0 && !promised.stored && !hasResumed(role, sent, log) {
+		last := record{role, sent - 1}
+		violations = append(violations, violated(last, "none of the last records up to %q is in the log", last))
+	}
 	return violations
+}
+
+// hasResumed reports whether the log has any record that a producer sent after its recovery. With acks=0 a healthy
+// cluster can still miss some, because the client writes them to a pooled connection that an earlier fault has broken.
+func hasResumed(role string, sent int, log topicLog) bool {
+	for number := max(0, sent-recoveryRecords); number < sent; number++ {
+		if len(log.find(record{role, number})) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 func (l topicLog) find(r record) (copies []position) {

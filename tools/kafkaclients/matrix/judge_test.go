@@ -30,6 +30,8 @@ func TestIntegrationJudge(t *testing.T) {
 		{"wrong offset", "0", "acked p 0 2\nflushed p 1\n", exactlyOnce, "acknowledged at offset 2"},
 		{"no outcome", "0", "flushed p 1\n", exactlyOnce, "exactly one outcome"},
 		{"dead producer", "", "failed p 0 x\nflushed p 1\n", promise{}, "failure"},
+		{"acks=0 on a broken connection", "0", acks, promise{}, ""},
+		{"acks=0 and nothing arrives", "", acks, promise{}, "none of the last"},
 		{"reset", "", "read static 0 0 p -1\n", promise{}, "offset reset"},
 		{"beyond the end", "", "read static 0 1 p 0\n", promise{}, "beyond"},
 	} {

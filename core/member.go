@@ -266,10 +266,16 @@ func (m *member) bounds() watermark.Bounds {
 	return watermark.Bounds{Start: p.ReadStart(), End: p.Next(), Led: true}
 }
 
-// publishBounds passes a partition's bounds to the polls.
+// publishBounds passes a partition's bounds to the polls, and a new leadership to the record of Kafka leaders.
 func (m *member) publishBounds() {
-	if g := &m.g.group; g.Kind == model.GroupPartition {
-		m.s.watermarks.Set(g.Topic, g.Partition, m.bounds())
+	g := &m.g.group
+	if g.Kind != model.GroupPartition {
+		return
+	}
+	bounds := m.bounds()
+	previous := m.s.watermarks.Set(g.Topic, g.Partition, bounds)
+	if bounds.Led && !previous.Led {
+		m.s.kafkaLeaders.Changed()
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
+	"github.com/tapedeck/tapedeck/core/internal/kafkaleader"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/stall"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
@@ -29,6 +30,8 @@ type Shard struct {
 	compactions int // that are running
 	scheduling  nodelimit.Scheduling
 	watermarks  watermark.Table
+
+	kafkaLeaders *kafkaleader.Recorder
 
 	env
 	self model.Incarnation
@@ -153,6 +156,7 @@ func New(cfg Config) *Shard {
 	s.space = diskspace.New(cfg.Limits.FreeLow, cfg.Limits.FreeHigh)
 	s.tiering = newTiering(s)
 	s.placement = newPlacement(s)
+	s.kafkaLeaders = kafkaleader.NewRecorder(kafkaLeaderHost{gateHost{s}})
 	s.work = work.NewQueue(cfg.Workers, cfg.Limits.StepBytes, func(id uint64, run func()) { s.emit(Compute{id, run}) })
 	for _, n := range cfg.Peers {
 		if n.ID != cfg.Self {
@@ -314,6 +318,7 @@ func (s *Shard) catalogMoved() bool {
 			s.touch(m)
 		}
 	}
+	s.kafkaLeaders.Changed()
 	s.gate.CatalogChanged()
 	return true
 }
@@ -376,6 +381,7 @@ func (s *Shard) tick() {
 	s.tiering.tick()
 	s.fitness.tick(s)
 	s.placement.tick()
+	s.kafkaLeaders.Tick()
 	s.gate.Tick()
 }
 
@@ -503,7 +509,8 @@ func (s *Shard) plan(m *member) {
 // wake asks for a Tick at the next moment that matters.
 func (s *Shard) wake() {
 	at := min(s.beatAt, s.helloAt, s.gate.Next(), s.journal.next(s.founding != nil), s.livesAt, s.reader.scrub.at,
-		s.announceAt, s.peers.tellAt, s.journal.disk.At, s.tiering.next(), s.placement.tickAt, s.silenceAt)
+		s.announceAt, s.peers.tellAt, s.journal.disk.At, s.tiering.next(), s.placement.tickAt, s.silenceAt,
+		s.kafkaLeaders.Next())
 	for len(s.alarms) > 0 && (s.alarms[0].member.gone || s.alarms[0].member.alarm != s.alarms[0].at) {
 		heap.Pop(&s.alarms) // overtaken by a later plan
 	}

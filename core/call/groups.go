@@ -87,9 +87,10 @@ type GroupCharge struct {
 func (g *GroupCharge) Charge() *GroupCharge { return g }
 
 // groupPrincipal declares the field of a request that embeds a GroupCharge.
-func groupPrincipal() tagged.Fields[any] {
+func groupPrincipal(others ...tagged.Field[any]) tagged.Fields[any] {
 	field := func(c any) *string { return &c.(interface{ Charge() *GroupCharge }).Charge().Principal }
-	return tagged.Of(tagged.Value(1, "charging a consumer group to a principal", compat.V4, field, wire.String[string]))
+	principal := tagged.Value(1, "charging a consumer group to a principal", compat.V4, field, wire.String[string])
+	return tagged.Of(append(others, principal)...)
 }
 
 // NamedBytes is a protocol with its metadata, or a member's ID with its assignment.
@@ -192,9 +193,29 @@ type GroupOffset struct {
 	Partition model.Partition
 	Offset    int64 // of the next message to read
 	Metadata  string
+	// Epoch is what the client has sent with the offset, from cluster version 5 on. Backups leave it out, because a
+	// restored cluster counts epochs anew.
+	Epoch CommittedEpoch
 }
 
-// CodeGroupOffset codes a GroupOffset.
+// CommittedEpoch is Kafka's leader epoch plus 1, so that the zero value stands for none.
+type CommittedEpoch int32
+
+// committedEpochs declares the Epoch of each offset in a call or response.
+func committedEpochs[T any](tag uint32, offsets func(*T) []GroupOffset) tagged.Field[any] {
+	epoch := func(o *GroupOffset) *CommittedEpoch { return &o.Epoch }
+	return tagged.Each(tag, "committing a leader epoch", compat.V5, from(offsets), epoch, wire.Int[CommittedEpoch])
+}
+
+func commitFields() tagged.Fields[any] {
+	return groupPrincipal(committedEpochs(2, func(c *CommitOffsets) []GroupOffset { return c.Offsets }))
+}
+
+func groupDescriptionFields() tagged.Fields[any] {
+	return tagged.Of(committedEpochs(1, func(d *GroupDescription) []GroupOffset { return d.Offsets }))
+}
+
+// CodeGroupOffset codes a GroupOffset without its Epoch.
 func CodeGroupOffset(c *wire.Codec, o *GroupOffset) {
 	wire.String(c, &o.Topic)
 	wire.Uint(c, &o.TopicID)

@@ -25,12 +25,34 @@ func (m *RegisterBroker) Code(c *wire.Codec) {
 	wire.String(c, &m.Address)
 }
 
+// SetKafkaLeaders is the metadata command that records model.KafkaLeader for partitions.
+type SetKafkaLeaders struct{ Leaders []PartitionLeader }
+
+// PartitionLeader is the broker that a partition's leader has chosen.
+type PartitionLeader struct {
+	Group model.GroupID
+	Node  model.NodeID
+}
+
+// Kind implements Request.
+func (m *SetKafkaLeaders) Kind() Kind { return kindOf(m) }
+
+// Code implements wire.Coder.
+func (m *SetKafkaLeaders) Code(c *wire.Codec) {
+	wire.Slice(c, &m.Leaders, func(c *wire.Codec, leader *PartitionLeader) {
+		wire.Uint(c, &leader.Group)
+		wire.String(c, &leader.Node)
+	})
+}
+
 // GetRouting asks where Kafka clients should send requests. It works without a metadata leader,
 // so the result can be stale. Topics that the node does not know or the caller may not see are left out.
 type GetRouting struct {
 	Topics    []string
 	TopicIDs  []model.TopicID
 	AllTopics bool
+	// Wait is how long the response may be held while a failover is about to replace a partition's KafkaLeader.
+	Wait time.Duration
 }
 
 // GetRoutingResult is the response to GetRouting.
@@ -67,6 +89,7 @@ type PartitionRouting struct {
 	Offline  bool // too few replicas are reachable to elect a leader
 	// Adding and Removing are the nodes that gain and lose a replica in a change under way. Each may be empty.
 	Adding, Removing model.NodeID
+	KafkaLeader      model.KafkaLeader
 }
 
 // LocatePartitions is Locate for partitions of any topics.
@@ -110,6 +133,8 @@ type LocatedPosition struct {
 	Timestamp int64
 	Tier      *TierStatus // nil unless it was asked for and the cluster has an object store
 	Index     int         // in the call's Positions
+	// LeaderEpoch is that of the partition's model.KafkaLeader in the node's catalog.
+	LeaderEpoch model.LeaderEpoch
 }
 
 func (c *GetRouting) client() *row       { return rowOf(c) }

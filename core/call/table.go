@@ -91,7 +91,8 @@ func clientCalls() []row {
 		{call: is[Lookup](), since: v1, result: is[LookupResult](),
 			effect: reads, wait: noWait, access: custom, audit: never},
 		{call: is[GetRouting](), since: v1, result: is[GetRoutingResult](),
-			effect: reads, wait: noWait, access: filtered, audit: never},
+			effect: reads, access: filtered, audit: never,
+			wait: from(func(c *GetRouting) time.Duration { return c.Wait })},
 		{call: is[DeleteRecords](), since: v3, feature: "deleting records", result: is[LogStart](),
 			effect: writes, wait: noWait, audit: always,
 			access: needs(auth.Manage, func(c *DeleteRecords) string { return c.Topic })},
@@ -137,7 +138,7 @@ func forwardedCalls() []row {
 		// A commit without a member resets or deletes offsets, or comes from a consumer that assigns its
 		// own partitions. The two cannot be told apart.
 		{call: is[CommitOffsets](), kind: 231, since: v3, feature: consumerGroups,
-			response: is[Done](), result: is[OffsetsCommitted](), fields: groupPrincipal(),
+			response: is[Done](), result: is[OffsetsCommitted](), fields: commitFields(),
 			effect: writes, repeatable: never, wait: noWait, access: custom,
 			audit: from(func(c *CommitOffsets) bool { return c.Delete || c.Member == "" })},
 		{call: is[DeleteGroup](), kind: 232, since: v3, feature: consumerGroups,
@@ -374,6 +375,9 @@ func metadataCommands() []row {
 			effect: writes, repeatable: never, wait: noWait, access: admin},
 		{call: is[RegisterBroker](), kind: 210, since: v3, feature: "the Kafka listener", response: is[Done](),
 			effect: writes, repeatable: always, wait: noWait, access: admin},
+		// A repeat that is late can name a deposed leader, which its successor then corrects.
+		{call: is[SetKafkaLeaders](), kind: 213, since: compat.V5, feature: ungated, response: is[Done](),
+			effect: writes, repeatable: always, wait: noWait, access: nodesOnly},
 
 		// Tiered storage and restore.
 		{call: is[EnableTiering](), kind: 96, since: v2, feature: ungated, response: is[Done](),
@@ -412,7 +416,7 @@ func responses() []row {
 		{call: is[OpenOffsets](), kind: 183, since: v3},
 		{call: is[GroupJoined](), kind: 226, since: v3},
 		{call: is[GroupSynced](), kind: 228, since: v3},
-		{call: is[GroupDescription](), kind: 234, since: v3},
+		{call: is[GroupDescription](), kind: 234, since: v3, fields: groupDescriptionFields()},
 		{call: is[GroupList](), kind: 236, since: v3},
 		{call: is[CompactionStatus](), kind: 241, since: v3},
 		{call: is[FoundTimeSpan](), kind: 251, since: compat.V4},

@@ -89,6 +89,7 @@ var table = [...]struct {
 		{170, 171, V3}, // NackCursors with a detail, Deliver with the ends of logs
 		{200, 202, V3}, // subscriptions with push settings
 		{210, 212, V3}, // RegisterBroker, LogStart, Read of deleted messages
+		{213, 213, V5}, // SetKafkaLeaders
 		{225, 237, V3}, // consumer groups
 		{238, 241, V3}, // compaction
 		{245, 245, V4}, // EvictChunks
@@ -106,7 +107,9 @@ var table = [...]struct {
 
 	CoordinatorCommand:     {"coordinator command format", []numbers{{5, 5, V1}}},
 	CoordinatorCommandKind: {"coordinator command", []numbers{{1, 19, V1}, {20, 23, V2}, {24, 25, V3}, {36, 40, V3}}},
-	CoordinatorSnapshot:    {"coordinator snapshot format", []numbers{{7, 8, V1}, {9, 9, V2}, {10, 10, V3}, {11, 11, V4}}},
+	CoordinatorSnapshot: {"coordinator snapshot format", []numbers{
+		{7, 8, V1}, {9, 9, V2}, {10, 10, V3}, {11, 11, V4}, {12, 12, V5},
+	}},
 
 	TieredObject: {"object format", []numbers{{1, 1, V2}}},
 }

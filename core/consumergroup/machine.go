@@ -82,6 +82,9 @@ func (m *Machine) Snapshot() []byte {
 // HasOwners reports whether a group is charged to a principal. The snapshot then needs cluster version 4.
 func (m *Machine) HasOwners() bool { return m.state.hasOwners() }
 
+// HasEpochs reports whether an offset has a leader epoch. The snapshot then needs cluster version 5.
+func (m *Machine) HasEpochs() bool { return m.state.hasEpochs() }
+
 // Restore implements group.Machine.
 func (m *Machine) Restore(snapshot []byte) error {
 	s, err := decodeState(snapshot)

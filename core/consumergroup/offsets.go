@@ -53,6 +53,7 @@ func (g *consumerGroup) store(offsets []call.GroupOffset, overwrite bool) {
 		i, _ := slices.BinarySearchFunc(g.offsets, o, compareOffsets)
 		g.offsets[i].Offset = o.Offset
 		g.offsets[i].Metadata = o.Metadata
+		g.offsets[i].Epoch = o.Epoch
 	}
 }
 

@@ -136,8 +136,16 @@ func compareOffsets(a, b call.GroupOffset) int {
 	return cmp.Or(cmp.Compare(a.TopicID, b.TopicID), cmp.Compare(a.Partition, b.Partition))
 }
 
-// ownersVersion of the snapshot adds the groups' owners. It is written only if there are any.
-const ownersVersion = 2
+// The versions of the snapshot. Each is written only if the state has what it adds.
+const (
+	ownersVersion = 2 // the groups' owners
+	epochsVersion = 3 // the leader epochs of offsets
+)
+
+func (s *state) hasEpochs() bool {
+	hasEpoch := func(o call.GroupOffset) bool { return o.Epoch != 0 }
+	return slices.ContainsFunc(s.groups, func(g *consumerGroup) bool { return slices.ContainsFunc(g.offsets, hasEpoch) })
+}
 
 func (s *state) hasOwners() bool {
 	return slices.ContainsFunc(s.groups, func(g *consumerGroup) bool { return g.owner != "" })
@@ -146,7 +154,10 @@ func (s *state) hasOwners() bool {
 // Code implements wire.Coder.
 func (s *state) Code(c *wire.Codec) {
 	version := uint8(1)
-	if c.Decoding || s.hasOwners() {
+	switch {
+	case c.Decoding || s.hasEpochs():
+		version = epochsVersion
+	case s.hasOwners():
 		version = ownersVersion
 	}
 	version = c.VersionFrom(1, version)
@@ -160,6 +171,11 @@ func (s *state) Code(c *wire.Codec) {
 		(*g).code(c)
 		if version >= ownersVersion {
 			wire.String(c, &(*g).owner)
+		}
+		if version >= epochsVersion {
+			for i := range (*g).offsets {
+				wire.Int(c, &(*g).offsets[i].Epoch)
+			}
 		}
 	})
 }

@@ -149,6 +149,7 @@ func (l *locator) pollLocal(i int, bounds watermark.Bounds) {
 	if !atEnd || !isKnown {
 		result := l.result(i)
 		result.FoundTopic, result.Located = l.topic.found.ID, l.newLocated()
+		result.LeaderEpoch = l.leaderEpoch(p.Partition)
 		*result.Located = call.Located{Offset: bounds.End, LogStart: bounds.Start, HighWatermark: bounds.End}
 	}
 	l.ready = l.ready || !atEnd
@@ -160,6 +161,13 @@ func (l *locator) pollLocal(i int, bounds watermark.Bounds) {
 		l.g.polls.set(l, l.until)
 	}
 	l.topic.watermarks.Watch(p.Partition, l.waiter, i)
+}
+
+func (l *locator) leaderEpoch(p model.Partition) model.LeaderEpoch {
+	if group, ok := l.g.h.Catalog().Group(l.topic.found.Partitions[p]); ok {
+		return group.KafkaLeader.Epoch
+	}
+	return 0
 }
 
 // result returns a position's entry in the response, and adds it if necessary. It is valid until the next call.
@@ -186,7 +194,7 @@ func (l *locator) newLocated() *call.Located {
 func (l *locator) askLeader(i int) {
 	p := l.c.Positions[i]
 	group := l.topic.found.Partitions[p.Partition]
-	*l.result(i) = call.LocatedPosition{Index: i, FoundTopic: l.topic.found.ID}
+	*l.result(i) = call.LocatedPosition{Index: i, FoundTopic: l.topic.found.ID, LeaderEpoch: l.leaderEpoch(p.Partition)}
 	if !l.g.mayLead(group) {
 		l.fail(i, l.g.noLeader(group, 0))
 		return

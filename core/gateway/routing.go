@@ -14,11 +14,42 @@ func (g *Gateway) getRouting(rq *request, c *call.GetRouting) {
 		g.reply(rq, g.routing(c), nil)
 		return
 	}
+	until := min(g.h.Now().Add(c.Wait), rq.deadline)
 	g.refresh(rq, func(err *model.Error) {
-		routing := g.routing(c) // after a failure, stale routes are better than none
-		routing.Current = err == nil
-		g.reply(rq, routing, nil)
+		g.replyAfterFailover(rq, c, err == nil, until) // after a failure, stale routes are better than none
 	})
+}
+
+// replyAfterFailover holds the routes back while they lead to a broker that has just failed. Some clients ask only a
+// few times before they fail their records.
+func (g *Gateway) replyAfterFailover(rq *request, c *call.GetRouting, isCurrent bool, until model.Mono) {
+	routing := g.routing(c)
+	routing.Current = isCurrent
+	if g.h.Now() >= until || !awaitsFailover(routing) {
+		g.reply(rq, routing, nil)
+		return
+	}
+	g.waiters = append(g.waiters, waiter{rq: rq, version: g.h.Catalog().Version() + 1, until: until,
+		then: func(err *model.Error) {
+			if err != nil { // the catalog has not changed
+				g.reply(rq, routing, nil)
+				return
+			}
+			g.replyAfterFailover(rq, c, isCurrent, until)
+		}})
+}
+
+// awaitsFailover reports whether a partition's Kafka leader is unreachable and can be replaced.
+func awaitsFailover(routing *call.GetRoutingResult) bool {
+	reachable := map[model.NodeID]bool{}
+	for _, b := range routing.Brokers {
+		reachable[b.Node] = b.Reachable
+	}
+	isFailingOver := func(p call.PartitionRouting) bool {
+		return p.KafkaLeader.Node != "" && !reachable[p.KafkaLeader.Node] && !p.Offline
+	}
+	hasFailover := func(t call.TopicRouting) bool { return slices.ContainsFunc(t.Partitions, isFailingOver) }
+	return !routing.Isolated && slices.ContainsFunc(routing.Topics, hasFailover)
 }
 
 func (g *Gateway) routing(c *call.GetRouting) *call.GetRoutingResult {
@@ -70,6 +101,7 @@ func (g *Gateway) topicRouting(t *model.Topic) call.TopicRouting {
 				}
 			}
 			p.Adding = group.Change.Add.Node
+			p.KafkaLeader = group.KafkaLeader
 		}
 	}
 	return out

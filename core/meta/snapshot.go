@@ -34,6 +34,9 @@ func (s *state) Code(c *wire.Codec) {
 	if s.clusterVersion >= compat.V2 {
 		s.codeReconciler(c)
 	}
+	if s.clusterVersion >= compat.V5 {
+		s.codeKafkaLeaders(c)
+	}
 	s.codeRecords(c)
 	wire.Slice(c, &s.producers, func(c *wire.Codec, p *producer) {
 		wire.String(c, &p.name)

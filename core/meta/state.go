@@ -32,7 +32,7 @@ type state struct {
 	// The next id of each kind; ids below are taken or were.
 	nextGroup        model.GroupID
 	nextReplica      model.ReplicaID
-	nextTopic        model.TopicID
+	nextTopic        model.TopicID // also the next model.LeaderEpoch
 	nextSubscription model.SubscriptionID
 	nextChange       uint64
 	deleted          uint64 // the version in which a topic or subscription was deleted last

@@ -75,6 +75,8 @@ func (s *state) apply(req call.Request) (call.Response, *model.Error) {
 		err = s.joinNode(r)
 	case *call.RegisterBroker:
 		err = s.registerBroker(r)
+	case *call.SetKafkaLeaders:
+		s.setKafkaLeaders(r)
 	case *call.DrainNode:
 		err = s.drainNode(r)
 	case *call.RemoveNode:
@@ -147,6 +149,7 @@ func (s *state) late(known uint64) *model.Error {
 func (s *state) addPartitions(t *model.Topic, to uint32) {
 	groups := s.place(t.ID, uint32(len(t.Partitions)), to, t.Settings.Replicas)
 	s.placeWithOwner(t, groups)
+	s.presetKafkaLeaders(t, groups)
 	s.addGroups(groups)
 	all := make([]model.GroupID, 0, to)
 	all = append(all, t.Partitions...)

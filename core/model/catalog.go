@@ -201,6 +201,8 @@ type Group struct {
 	Founders  []ReplicaID // the first voters, for replicas that begin late
 	Change    Change      // of its members, under way
 	Pinned    bool        // an operator moved a replica, so balancing leaves the group alone
+
+	KafkaLeader KafkaLeader // partition groups; only the catalog has it
 }
 
 // Change is a change of a group's members under way. Meta decides it, the

@@ -1,5 +1,7 @@
 package model
 
+import "slices"
+
 // Broker is a node's identity for Kafka clients.
 type Broker struct {
 	ID      int32 // from 1; the node keeps it until it is removed
@@ -13,6 +15,23 @@ func BrokersOf(c Catalog) []Broker {
 		return c.Brokers()
 	}
 	return nil
+}
+
+// IsBroker reports whether a catalog has a Kafka listener for a node.
+func IsBroker(c Catalog, node NodeID) bool {
+	return slices.ContainsFunc(BrokersOf(c), func(b Broker) bool { return b.Node == node && b.Address != "" })
+}
+
+// LeaderEpoch counts the changes of a partition's KafkaLeader. The first epoch of a topic's partitions is the topic's
+// ID, and each later one uses up the next ID. A topic that is created again therefore starts above all epochs of its
+// predecessor, which is how consumers notice that their offsets belong to another log.
+type LeaderEpoch uint64
+
+// KafkaLeader is the broker to which Kafka clients are sent for a partition. It is zero before cluster version 5, and
+// until the partition's leader has recorded one.
+type KafkaLeader struct {
+	Node  NodeID
+	Epoch LeaderEpoch
 }
 
 // An anonymous producer has no name in the catalog, and chooses its own epochs. Its ID consists of a

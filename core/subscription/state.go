@@ -17,11 +17,13 @@ import (
 // snapshotVersion 7 had no state.dropped. timersVersion adds delays, lease extensions and
 // detached leases, and is written only if there are any. causesVersion likewise adds why attempts failed.
 // ownersVersion has the same layout, and says that the consumer groups have owners.
+// epochsVersion likewise says that their offsets have leader epochs.
 const (
 	snapshotVersion = 8
 	timersVersion   = 9
 	causesVersion   = 10
 	ownersVersion   = 11
+	epochsVersion   = 12
 )
 
 // state is what the group replicates. Subscriptions are keyed by id: one
@@ -174,21 +176,25 @@ type snapshot struct {
 	dropped       uint64
 	subscriptions []*subscription
 	groups        []byte // the snapshot of the consumer groups
-	groupOwners   bool   // see ownersVersion
+	groupsVersion uint8  // that groups needs: ownersVersion, epochsVersion or 0
 }
 
 // Code implements wire.Coder.
 func (v *snapshot) Code(c *wire.Codec) {
 	version := uint8(snapshotVersion)
-	if c.Decoding || v.groupOwners {
-		version = ownersVersion
+	if c.Decoding {
+		version = epochsVersion
+	} else if v.groupsVersion != 0 {
+		version = v.groupsVersion
 	} else if len(v.groups) > 0 || slices.ContainsFunc(v.subscriptions, (*subscription).hasCauses) {
 		version = causesVersion
 	} else if slices.ContainsFunc(v.subscriptions, (*subscription).hasTimers) {
 		version = timersVersion
 	}
 	version = c.VersionFrom(7, version)
-	v.groupOwners = version >= ownersVersion
+	if version >= ownersVersion {
+		v.groupsVersion = version
+	}
 	v.clock.Code(c)
 	if version > 7 {
 		wire.Uint(c, &v.dropped)
@@ -252,7 +258,13 @@ func (s *subscription) code(c *wire.Codec) {
 func (s *state) encode(groups *consumergroup.Machine) []byte {
 	v := snapshot{clock: s.clock, dropped: s.dropped}
 	if groups != nil {
-		v.groups, v.groupOwners = groups.Snapshot(), groups.HasOwners()
+		v.groups = groups.Snapshot()
+		switch {
+		case groups.HasEpochs():
+			v.groupsVersion = epochsVersion
+		case groups.HasOwners():
+			v.groupsVersion = ownersVersion
+		}
 	}
 	for _, id := range s.ids() {
 		v.subscriptions = append(v.subscriptions, s.subscriptions[id])

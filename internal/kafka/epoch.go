@@ -1,51 +1,73 @@
 package kafka
 
 import (
+	"cmp"
 	"math"
 
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // NoEpoch is the leader epoch of a request or response that has none.
 const NoEpoch = -1
 
-// LeaderEpoch returns the leader epoch of all partitions of a topic, which is at least 1.
+// Epochs are the leader epochs [First, Current] that a partition has had; see model.LeaderEpoch. Both are NoEpoch
+// if the partition was not found.
 //
-// Consumers use epochs to notice that a log no longer has the records that they have read. An election never
-// causes that, because they see only committed records. Deleting a topic and creating it again does, so the epoch
-// follows the topic's ID, which only grows.
-func LeaderEpoch(id model.TopicID) int32 {
-	if id == 0 {
-		return NoEpoch
-	}
-	return int32((id-1)%math.MaxInt32) + 1
+// Consumers compare the epoch of their offset with the log to notice that it has lost records that they have read.
+// An election never causes that, because they see only committed records. All records therefore have the first
+// epoch, which ends only when the topic is deleted.
+type Epochs struct{ First, Current int32 }
+
+// FirstEpoch returns the leader epoch with which a topic's partitions begin, which is at least 1.
+func FirstEpoch(id model.TopicID) int32 { return wireEpoch(model.LeaderEpoch(id)) }
+
+// EpochsOf returns the epochs of a partition of the topic id. recorded is that of its model.KafkaLeader.
+func EpochsOf(id model.TopicID, recorded model.LeaderEpoch) Epochs {
+	return Epochs{First: FirstEpoch(id), Current: wireEpoch(cmp.Or(recorded, model.LeaderEpoch(id)))}
 }
 
-// CheckEpoch returns the code for a request that takes believed for the current leader epoch.
+// EpochsAt returns the epochs of a located partition.
+func EpochsAt(found call.LocatedPosition) Epochs {
+	return EpochsOf(found.FoundTopic, found.LeaderEpoch)
+}
+
+func wireEpoch(epoch model.LeaderEpoch) int32 {
+	if epoch == 0 {
+		return NoEpoch
+	}
+	return int32((epoch-1)%math.MaxInt32) + 1
+}
+
+// Check returns the code for a request that takes believed for the current epoch.
 // Epoch 0 always passes: programs that leave the field unset send it, and it is right for a new topic in Kafka.
-func CheckEpoch(believed int32, id model.TopicID) Code {
-	current := LeaderEpoch(id)
+func (e Epochs) Check(believed int32) Code {
 	switch {
-	case id == 0 || believed <= 0 || believed == current:
+	case e.Current == NoEpoch || believed <= 0 || believed == e.Current:
 		return None
-	case believed < current:
+	case believed < e.Current:
 		return FencedLeaderEpoch
 	}
 	return UnknownLeaderEpoch
 }
 
-// EpochEnd returns the offset at which a leader epoch ends in a log with these bounds, or NoEpoch and -1 if the
-// epoch is unknown. An earlier epoch belongs to a deleted topic, so its reader must begin at the start.
-func EpochEnd(epoch int32, id model.TopicID, start, end model.Offset) (known int32, offset int64) {
-	current := LeaderEpoch(id)
+// End returns the offset at which an epoch ends in a log with these bounds, or NoEpoch and -1 if the epoch is unknown.
+// An epoch before the first belongs to a deleted topic, so its reader must begin at the start.
+func (e Epochs) End(epoch int32, start, end model.Offset) (known int32, offset int64) {
 	switch {
-	case epoch == current || epoch == 0: // see CheckEpoch
-		return epoch, int64(end)
-	case epoch == NoEpoch || epoch > current:
+	case epoch == NoEpoch || epoch > e.Current:
 		return NoEpoch, -1
+	case epoch >= e.First || epoch == 0: // see Check
+		return epoch, int64(end)
 	}
 	return epoch, int64(start)
 }
+
+// ToCommitted returns the stored form of the epoch in a commit.
+func ToCommitted(epoch int32) call.CommittedEpoch { return call.CommittedEpoch(epoch + 1) }
+
+// FromCommitted is the inverse of ToCommitted.
+func FromCommitted(epoch call.CommittedEpoch) int32 { return int32(epoch) - 1 }
 
 // SetLeaderEpoch stamps the batches that an Encoder has encoded. Their checksums do not cover the field.
 func SetLeaderEpoch(batches []byte, epoch int32) {

@@ -43,6 +43,31 @@ func List[R any, S ~[]E, E any](tag uint32, name string, since compat.Version, f
 	}
 }
 
+// Each declares a field of every element of a list that the released layout has. It is absent if it is zero in all.
+func Each[R, E any, V comparable](tag uint32, name string, since compat.Version, list func(R) []E, field func(*E) *V,
+	code func(*wire.Codec, *V)) Field[R] {
+	return Field[R]{
+		tag:     tag,
+		feature: compat.Feature{Name: name, Since: since},
+		isSet: func(r R) bool {
+			var zero V
+			elements := list(r)
+			for i := range elements {
+				if *field(&elements[i]) != zero {
+					return true
+				}
+			}
+			return false
+		},
+		code: func(c *wire.Codec, r R) {
+			elements := list(r)
+			for i := range elements {
+				code(c, field(&elements[i]))
+			}
+		},
+	}
+}
+
 // Fields lists all tagged fields of a type. The zero value has none.
 type Fields[R any] struct{ byTag []Field[R] }
 

@@ -78,11 +78,12 @@ func (t *Topic) Watch(p model.Partition, w *Waiter, index int) {
 	t.partitions[p].watches = append(watches, watch{w, index})
 }
 
-// Set records a partition's bounds. A change ends its watches.
-func (t *Table) Set(id model.TopicID, p model.Partition, bounds Bounds) {
+// Set records a partition's bounds and returns the previous ones. A change ends its watches.
+func (t *Table) Set(id model.TopicID, p model.Partition, bounds Bounds) (previous Bounds) {
 	topic := t.topics[id]
-	if topic.Bounds(p) == bounds {
-		return
+	previous = topic.Bounds(p)
+	if previous == bounds {
+		return previous
 	}
 	if topic == nil {
 		topic = t.add(id)
@@ -97,6 +98,7 @@ func (t *Table) Set(id model.TopicID, p model.Partition, bounds Bounds) {
 	if topic.led == 0 {
 		delete(t.topics, id)
 	}
+	return previous
 }
 
 func (t *Table) add(id model.TopicID) *Topic {

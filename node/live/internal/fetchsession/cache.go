@@ -15,8 +15,8 @@ import (
 
 // The epochs of a full request, which names all partitions and closes any earlier session.
 const (
-	openingEpoch     = 0 // it asks for a new session
-	sessionlessEpoch = -1
+	OpeningEpoch     = 0 // it asks for a new session
+	SessionlessEpoch = -1
 )
 
 // maxPartitions of a session are as many as one poll can wait for.
@@ -88,14 +88,14 @@ func (c *Cache) Stats() Stats {
 // Begin returns the partitions of a request, or else the error code of its response. principal is empty if
 // authentication is off.
 func (c *Cache) Begin(principal string, req *kmsg.FetchRequest, now time.Time) (*Session, kafka.Code) {
-	if req.SessionEpoch != openingEpoch && req.SessionEpoch != sessionlessEpoch {
+	if req.SessionEpoch != OpeningEpoch && req.SessionEpoch != SessionlessEpoch {
 		return c.resume(principal, req, now)
 	}
 	if req.SessionID != 0 {
 		c.close(principal, req.SessionID)
 	}
 	s := newSession(req)
-	if req.SessionEpoch == openingEpoch && s.buildIndex() {
+	if req.SessionEpoch == OpeningEpoch && s.buildIndex() {
 		c.open(principal, s, now)
 	}
 	return s, kafka.None

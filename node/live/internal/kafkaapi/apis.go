@@ -1,12 +1,9 @@
 package kafkaapi
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
 // api is one request type. Its versions are [minVersion, maxVersion].
@@ -17,8 +14,8 @@ type api struct {
 	open                   bool // needs no authentication
 }
 
-// apis returns the table of served APIs. ApiVersions advertises exactly these. Clients infer a broker's release
-// from the highest versions, so those are all Kafka 4.4's.
+// apis returns the table of served APIs. Clients infer a broker's release from the highest versions, so those are all
+// Kafka 4.4's. See advertise for older cluster versions.
 func apis() map[kmsg.Key]api {
 	return map[kmsg.Key]api{
 		kmsg.ApiVersions: open(handle(0, 5, (*request).apiVersions)),
@@ -86,34 +83,4 @@ func handle[Q kmsg.Request, R kmsg.Response](minVersion, maxVersion int16, f fun
 func open(a api) api {
 	a.open = true
 	return a
-}
-
-func (r *request) apiVersions(req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
-	if req.Version > r.api.maxVersion { // the client reads this in version 0 and tries again
-		resp.Version, resp.ErrorCode = 0, int16(kafka.UnsupportedVersion)
-	}
-	// The node's ID is not compared, because any node can serve any request.
-	if req.ClusterID != nil && *req.ClusterID != r.server.node.Engine.ClusterID(r.ctx) {
-		resp.ErrorCode = r.code(kafka.RebootstrapRequired)
-		return
-	}
-	resp.ApiKeys = advertise(r.server.apis, r.server.atVersion4(r.ctx))
-}
-
-// firstByID has the versions from which a request gives topics only by their IDs.
-var firstByID = map[kmsg.Key]int16{kmsg.Produce: produceByID, kmsg.Fetch: fetchByID,
-	kmsg.OffsetCommit: offsetsByID, kmsg.OffsetFetch: offsetsByID}
-
-// advertise leaves out the versions by ID while a client may get its metadata from a node that has none. Java's
-// producer would send the ID 0.
-func advertise(apis map[kmsg.Key]api, withTopicIDs bool) (keys []kmsg.ApiVersionsResponseApiKey) {
-	for _, key := range slices.Sorted(maps.Keys(apis)) {
-		versions := kmsg.ApiVersionsResponseApiKey{ApiKey: key.Int16(), MinVersion: apis[key].minVersion,
-			MaxVersion: apis[key].maxVersion}
-		if first, ok := firstByID[key]; ok && !withTopicIDs {
-			versions.MaxVersion = first - 1
-		}
-		keys = append(keys, versions)
-	}
-	return keys
 }

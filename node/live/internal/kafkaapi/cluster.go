@@ -34,7 +34,7 @@ func (r *request) describeCluster(req *kmsg.DescribeClusterRequest, resp *kmsg.D
 	resp.ClusterID, resp.ControllerID = r.server.node.Engine.ClusterID(r.ctx), b.controller()
 	for _, broker := range routing.Brokers {
 		out := kmsg.DescribeClusterResponseBroker{NodeID: broker.ID, Rack: nullable(broker.Rack),
-			IsFenced: !slices.Contains(b.usable, broker)}
+			IsFenced: !slices.Contains(b.Usable, broker)}
 		out.Host, out.Port = hostPort(broker)
 		if !out.IsFenced || req.IncludeFencedBrokers {
 			resp.Brokers = append(resp.Brokers, out)
@@ -138,7 +138,7 @@ func (r *request) describeLogDirs(req *kmsg.DescribeLogDirsRequest, resp *kmsg.D
 		}
 	}
 	dir := kmsg.DescribeLogDirsResponseDir{Dir: r.server.dataDir, TotalBytes: -1, UsableBytes: -1,
-		IsCordoned: b.byNode[routing.Self].Draining}
+		IsCordoned: b.ByNode[routing.Self].Draining}
 	if usage := engine.DiskUsage(); usage != nil {
 		dir.UsableBytes = int64(min(usage.FreeBytes, math.MaxInt64))
 		dir.TotalBytes = cmp.Or(int64(usage.SizeBytes), -1)

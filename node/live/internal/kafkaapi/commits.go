@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 )
@@ -28,6 +29,7 @@ func (r *request) offsetCommit(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetC
 func (r *request) commitTopics(sender call.GroupMemberRef, asked []kmsg.OffsetCommitRequestTopic, topics []topicRef,
 ) (out []kmsg.OffsetCommitResponseTopic) {
 	c := &call.CommitOffsets{GroupMemberRef: sender}
+	keepsEpochs := r.server.atLeast(r.ctx, compat.V5)
 	for i, t := range topics {
 		if t.err != nil {
 			continue
@@ -36,6 +38,9 @@ func (r *request) commitTopics(sender call.GroupMemberRef, asked []kmsg.OffsetCo
 			o := call.GroupOffset{Topic: t.name, TopicID: t.id, Partition: model.Partition(p.Partition), Offset: p.Offset}
 			if p.Metadata != nil {
 				o.Metadata = *p.Metadata
+			}
+			if keepsEpochs {
+				o.Epoch = kafka.ToCommitted(p.LeaderEpoch)
 			}
 			c.Offsets = append(c.Offsets, o)
 		}

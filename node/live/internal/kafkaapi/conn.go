@@ -25,7 +25,7 @@ const (
 )
 
 // conn is a client's connection. Its reader goroutine owns the fields; the handlers of open
-// APIs may use them too, because the reader waits for those. Only exclusive requests use joined.
+// APIs may use them too, because the reader waits for those. Only exclusive requests use joined and knowsOldVersions.
 type conn struct {
 	server *Server
 	socket net.Conn
@@ -42,6 +42,7 @@ type conn struct {
 	last, lastExclusive chan struct{}
 	appends             map[appendKey]*pendingAppend // the latest of each partition
 	joined              joinedGeneration
+	knowsOldVersions    bool // ApiVersions was answered at cluster version 3
 
 	refused       sync.Once
 	resetsOnClose atomic.Bool
@@ -91,7 +92,7 @@ func (c *conn) close() {
 }
 
 // temporaryRefusals are the reasons after which a client should try again, here or at another node.
-var temporaryRefusals = []string{"connection_limit", "not_registered", "unavailable"}
+var temporaryRefusals = []string{"connection_limit", "not_registered", "unavailable", "upgraded"}
 
 // refuse closes the connection, which is the protocol's only response to most invalid requests.
 func (c *conn) refuse(reason string, err error) bool {

@@ -15,7 +15,7 @@ const groupKey, transactionKey = 0, 1
 
 // coordinator spreads groups over the brokers. Any broker works, because gateways forward.
 func (b *brokers) coordinator(group string) call.BrokerStatus {
-	return b.usable[xxhash.Sum64String(group)%uint64(len(b.usable))]
+	return b.Usable[xxhash.Sum64String(group)%uint64(len(b.Usable))]
 }
 
 func (r *request) findCoordinator(req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse) {
@@ -48,7 +48,7 @@ func (r *request) findCoordinator(req *kmsg.FindCoordinatorRequest, resp *kmsg.F
 		broker := b.coordinator(key)
 		if routing.Isolated {
 			// A refusal would also move the client. But without a quorum all nodes would refuse, and KafkaJS stops for good.
-			broker = r.server.otherBroker(b.usable)
+			broker = r.server.otherBroker(b.Usable)
 		}
 		out.NodeID = broker.ID
 		out.Host, out.Port = hostPort(broker)

@@ -24,15 +24,15 @@ func (r *request) offsetForLeaderEpoch(req *kmsg.OffsetForLeaderEpochRequest, re
 			results = results[1:]
 			out := kmsg.OffsetForLeaderEpochResponseTopicPartition{Partition: p.Partition, LeaderEpoch: kafka.NoEpoch,
 				EndOffset: -1}
-			code := kafka.CheckEpoch(p.CurrentLeaderEpoch, found.FoundTopic)
+			epochs := kafka.EpochsAt(found)
+			code := epochs.Check(p.CurrentLeaderEpoch)
 			switch {
 			case code != kafka.None:
 				out.ErrorCode = r.code(code)
 			case found.Err != nil:
 				out.ErrorCode = r.readCode(found.Err)
 			default:
-				out.LeaderEpoch, out.EndOffset = kafka.EpochEnd(p.LeaderEpoch, found.FoundTopic,
-					found.LogStart, found.HighWatermark)
+				out.LeaderEpoch, out.EndOffset = epochs.End(p.LeaderEpoch, found.LogStart, found.HighWatermark)
 			}
 			topic.Partitions = append(topic.Partitions, out)
 		}

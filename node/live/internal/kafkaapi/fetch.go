@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
@@ -53,6 +54,9 @@ func (r *request) fetch(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
 	principal := ""
 	if login := access.SessionOf(r.ctx); login != nil {
 		principal = login.Principal
+	}
+	if req.SessionEpoch == fetchsession.OpeningEpoch && !r.server.atLeast(r.ctx, compat.V4) {
+		req.SessionEpoch = fetchsession.SessionlessEpoch // the release of cluster version 3 declines sessions
 	}
 	now := time.Now()
 	session, code := r.server.fetchSessions.Begin(principal, req, now)
@@ -164,7 +168,7 @@ func (f *fetcher) poll(wait time.Duration) (ready []*fetchPartition) {
 		p := f.partition(found.Index)
 		p.topic.id = cmp.Or(found.FoundTopic, p.topic.id)
 		f.session.Positions[p.index].TopicID = p.topic.id
-		switch epochCode := kafka.CheckEpoch(f.session.Partitions[p.index].LeaderEpoch, found.FoundTopic); {
+		switch epochCode := kafka.EpochsAt(found).Check(f.session.Partitions[p.index].LeaderEpoch); {
 		case epochCode != kafka.None:
 			f.refusePartition(p, epochCode)
 		case found.Err != nil:

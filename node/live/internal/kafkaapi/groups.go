@@ -71,7 +71,7 @@ func (r *request) listGroups(req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsR
 		return len(filter) == 0 || slices.ContainsFunc(filter, isValue)
 	}
 	for _, g := range list.Groups {
-		if b.coordinator(g.Name).Address == b.byNode[routing.Self].Address &&
+		if b.coordinator(g.Name).Address == b.ByNode[routing.Self].Address &&
 			matches(req.StatesFilter, g.State.String()) && matches(req.TypesFilter, "classic") {
 			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: g.Name, ProtocolType: g.ProtocolType,
 				GroupState: g.State.String(), GroupType: "classic"})

@@ -136,14 +136,14 @@ func (r *request) listedOffset(q offsetQuery, found call.LocatedPosition) kmsg.L
 	out := kmsg.NewListOffsetsResponseTopicPartition()
 	out.Partition = q.partition
 	denied := found.Err != nil && found.Err.Code == model.PermissionDenied
-	refusal := cmp.Or(q.refusal, kafka.CheckEpoch(q.epoch, found.FoundTopic))
+	refusal := cmp.Or(q.refusal, kafka.EpochsAt(found).Check(q.epoch))
 	switch {
 	case refusal != kafka.None && !denied:
 		out.ErrorCode = r.code(refusal)
 	case found.Err == nil:
 		out.Offset, out.Timestamp = q.answer(found)
 		if out.Offset >= 0 {
-			out.LeaderEpoch = kafka.LeaderEpoch(found.FoundTopic)
+			out.LeaderEpoch = r.offsetEpoch(found.FoundTopic)
 		}
 	case found.Err.Code == model.FailedPrecondition && found.Err.Reason == "":
 		// The lookup needs a cluster upgrade. Clients would take UNSUPPORTED_FOR_MESSAGE_FORMAT for "no such record".

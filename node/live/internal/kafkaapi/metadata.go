@@ -4,6 +4,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -12,29 +13,24 @@ import (
 	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
+// maxFailoverWait is how long a response about partitions waits for the successor of a failed leader. An election
+// usually takes half of it.
+const maxFailoverWait = 2 * time.Second
+
 // brokers are the nodes with a Kafka listener, as this node sees them.
-type brokers struct {
-	byNode map[model.NodeID]call.BrokerStatus
-	usable []call.BrokerStatus // those that clients are told of, by ID; not empty
-}
+type brokers struct{ *kafka.Brokers }
 
 // routing returns nil brokers if it fails.
 func (r *request) routing(c *call.GetRouting) (*call.GetRoutingResult, *brokers) {
-	routing, err := submit[*call.GetRoutingResult](r.ctx, r, c, 0)
+	routing, err := submit[*call.GetRoutingResult](r.ctx, r, c, c.Wait)
 	if err != nil {
 		return nil, nil
 	}
-	b := &brokers{byNode: map[model.NodeID]call.BrokerStatus{}}
-	for _, broker := range routing.Brokers {
-		// An isolated node lists all others, so that its clients can leave it.
-		if b.byNode[broker.Node] = broker; broker.Reachable || routing.Isolated {
-			b.usable = append(b.usable, broker)
-		}
-	}
-	if len(b.usable) == 0 {
+	b := kafka.BrokersOf(routing)
+	if b == nil {
 		return nil, nil
 	}
-	return routing, b
+	return routing, &brokers{b}
 }
 
 func hostPort(b call.BrokerStatus) (string, int32) {
@@ -44,12 +40,12 @@ func hostPort(b call.BrokerStatus) (string, int32) {
 }
 
 // controller returns a broker for the requests that change topics. Any broker works, because gateways forward.
-func (b *brokers) controller() int32 { return b.usable[0].ID }
+func (b *brokers) controller() int32 { return b.Usable[0].ID }
 
 // ids leaves out the nodes that have no Kafka listener.
 func (b *brokers) ids(nodes ...model.NodeID) (ids []int32) {
 	for _, node := range nodes {
-		if broker, ok := b.byNode[node]; ok {
+		if broker, ok := b.ByNode[node]; ok {
 			ids = append(ids, broker.ID)
 		}
 	}
@@ -75,13 +71,14 @@ func (r *request) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataRespons
 		r.sendElsewhere(errNoQuorum)
 		return
 	}
+	r.renewVersions(routing.ClusterVersion)
 	if servesNothing(routing) {
 		// librdkafka asks the same node again for as long as the connection lasts. It still needs this response: after
 		// a few attempts without one, a new consumer waits five minutes to join its group.
 		r.closeAfter = &refusal{"unavailable", errNoQuorum}
 	}
 	resp.ClusterID, resp.ControllerID = new(r.server.node.Engine.ClusterID(r.ctx)), b.controller()
-	for _, broker := range b.usable {
+	for _, broker := range b.Listed() {
 		out := kmsg.MetadataResponseBroker{NodeID: broker.ID, Rack: nullable(broker.Rack)}
 		out.Host, out.Port = hostPort(broker)
 		resp.Brokers = append(resp.Brokers, out)
@@ -137,6 +134,7 @@ func (r *request) addAuthorizedOperations(req *kmsg.MetadataRequest, resp *kmsg.
 // routeTopics is routing with a code for each requested name that the result lacks.
 func (r *request) routeTopics(c *call.GetRouting, autoCreate bool,
 ) (*call.GetRoutingResult, *brokers, map[string]kafka.Code) {
+	c.Wait = maxFailoverWait
 	routing, b := r.routing(c)
 	if b == nil {
 		return nil, nil, nil
@@ -230,27 +228,19 @@ func assignedNodes(p call.PartitionRouting) []model.NodeID {
 	return append(slices.Clone(p.Replicas), p.Adding)
 }
 
-// describePartition names the best broker as the leader. Any broker works, because gateways forward.
 func (r *request) describePartition(b *brokers, t *call.TopicRouting, index int) kmsg.MetadataResponseTopicPartition {
 	p := t.Partitions[index]
-	out := kmsg.MetadataResponseTopicPartition{Partition: int32(index), LeaderEpoch: kafka.LeaderEpoch(t.ID),
-		Replicas: b.ids(assignedNodes(p)...)}
+	out := kmsg.MetadataResponseTopicPartition{Partition: int32(index), Replicas: b.ids(assignedNodes(p)...)}
 	for _, node := range p.Replicas {
-		if broker, ok := b.byNode[node]; ok && broker.Reachable {
+		if broker, ok := b.ByNode[node]; ok && broker.Reachable {
 			out.ISR = append(out.ISR, broker.ID)
 		} else if ok {
 			out.OfflineReplicas = append(out.OfflineReplicas, broker.ID)
 		}
 	}
-	switch leader := b.byNode[p.Leader]; {
-	case p.Offline:
-		out.Leader, out.ErrorCode = -1, r.code(kafka.LeaderNotAvailable)
-	case leader.Reachable:
-		out.Leader = leader.ID
-	case len(out.ISR) > 0:
-		out.Leader = out.ISR[0]
-	default:
-		out.Leader = b.usable[index%len(b.usable)].ID
+	out.Leader, out.LeaderEpoch = b.Leader(t, index)
+	if out.Leader == kafka.NoLeader {
+		out.ErrorCode = r.code(kafka.LeaderNotAvailable)
 	}
 	return out
 }

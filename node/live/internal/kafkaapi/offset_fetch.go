@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 )
@@ -80,10 +81,11 @@ type offsetFetcher struct {
 	byID   bool
 	wanted []kmsg.OffsetFetchRequestGroupTopic // nil: all
 
-	topics  []topicRef // of wanted; err is also set for a denied one
-	offsets []call.GroupOffset
-	err     *model.Error // of the whole group
-	out     kmsg.OffsetFetchResponseGroup
+	topics      []topicRef // of wanted; err is also set for a denied one
+	offsets     []call.GroupOffset
+	keepsEpochs bool         // commits store their leader epochs
+	err         *model.Error // of the whole group
+	out         kmsg.OffsetFetchResponseGroup
 }
 
 func (f *offsetFetcher) read() {
@@ -123,6 +125,7 @@ func (f *offsetFetcher) readOffsets() {
 	switch {
 	case err == nil:
 		f.offsets, f.err = group.Offsets, nil
+		f.keepsEpochs = f.server.atLeast(f.ctx, compat.V5)
 	case err.Code == model.NotFound:
 		f.err = nil
 	default:
@@ -173,5 +176,12 @@ func (f *offsetFetcher) add(name string, id uuid, o call.GroupOffset, code kafka
 	}
 	topic := &f.out.Topics[len(f.out.Topics)-1]
 	topic.Partitions = append(topic.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{Partition: int32(o.Partition),
-		Offset: o.Offset, LeaderEpoch: kafka.LeaderEpoch(o.TopicID), Metadata: &o.Metadata, ErrorCode: f.code(code)})
+		Offset: o.Offset, LeaderEpoch: f.committedEpoch(o), Metadata: &o.Metadata, ErrorCode: f.code(code)})
+}
+
+func (f *offsetFetcher) committedEpoch(o call.GroupOffset) int32 {
+	if f.keepsEpochs {
+		return kafka.FromCommitted(o.Epoch)
+	}
+	return f.offsetEpoch(o.TopicID)
 }

@@ -76,7 +76,7 @@ func (r *partitionReader) read() *model.Error {
 	if err != nil {
 		return err
 	}
-	kafka.SetLeaderEpoch(records, kafka.LeaderEpoch(r.fetch.TopicID))
+	kafka.SetLeaderEpoch(records, r.offsetEpoch(r.fetch.TopicID))
 	r.memory.Force(cap(records) - r.memory.Bytes())
 	r.result.FetchResult, r.result.records = *read, records
 	r.result.Batches = nil

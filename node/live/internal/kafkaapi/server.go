@@ -32,14 +32,15 @@ type Config struct {
 
 // Server serves a node's Kafka listener.
 type Server struct {
-	cfg          Config
-	node         *services.Dispatcher
-	credentials  *tlsnet.Credentials // nil: plaintext
-	listener     net.Listener        // nil: Kafka is off
-	apis         map[kmsg.Key]api
-	dataDir      string
-	names        topicNames
-	isAtVersion4 atomic.Bool // see atVersion4
+	cfg         Config
+	node        *services.Dispatcher
+	credentials *tlsnet.Credentials // nil: plaintext
+	listener    net.Listener        // nil: Kafka is off
+	apis        map[kmsg.Key]api
+	dataDir     string
+	names       topicNames
+
+	clusterVersion atomic.Uint32 // see atLeast
 
 	fetchSessions *fetchsession.Cache
 	workers       *workers

@@ -2,7 +2,6 @@ package kafkaapi
 
 import (
 	"cmp"
-	"context"
 	"strconv"
 	"sync"
 
@@ -69,24 +68,14 @@ func (c *topicNames) add(topics []call.TopicRouting) {
 	}
 }
 
-// atVersion4 reports whether the cluster version excludes the releases without topic IDs and batch.Kafka.
-func (s *Server) atVersion4(ctx context.Context) bool {
-	if !s.isAtVersion4.Load() {
-		result, _ := s.node.Engine.Submit(ctx, &call.GetRouting{}, 0)
-		if routing, ok := result.(*call.GetRoutingResult); ok && routing.ClusterVersion >= compat.V4 {
-			s.isAtVersion4.Store(true)
-		}
-	}
-	return s.isAtVersion4.Load()
-}
-
 func (r *request) clusterNumber() uint64 {
 	number, _ := strconv.ParseUint(r.server.node.Engine.ClusterID(r.ctx), 16, 64) // a broker has joined a cluster
 	return number
 }
 
+// uuidOf returns zero before cluster version 4, whose predecessor has no topic IDs.
 func (r *request) uuidOf(id model.TopicID) (u uuid) {
-	if id != 0 {
+	if id != 0 && r.server.atLeast(r.ctx, compat.V4) {
 		be.PutUint64(u[:], uint64(id))
 		be.PutUint64(u[8:], r.clusterNumber())
 	}

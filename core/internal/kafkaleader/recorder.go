@@ -1,0 +1,139 @@
+package kafkaleader
+
+import (
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	// gatherDelay lets the elections after a node's failure share a proposal.
+	gatherDelay = 20 * time.Millisecond
+	// retryDelay follows a proposal, so that a leader with an old catalog does not flood the metadata log.
+	retryDelay = 100 * time.Millisecond
+	// watchInterval is how often a node without a Kafka listener checks the brokers that it has named.
+	watchInterval = 250 * time.Millisecond
+)
+
+// Host is the node.
+type Host interface {
+	Now() model.Mono
+	Self() model.NodeID
+	// Catalog is nil until the node has joined a cluster.
+	Catalog() model.Catalog
+	// LedGroups yields the groups that the node leads, by ID.
+	LedGroups() iter.Seq[model.GroupID]
+	// Responds reports whether packets get to a node and back.
+	Responds(model.NodeID) bool
+	// Propose sends a command to the metadata group. It calls done once, in a later step or at the end of this one.
+	Propose(command call.Request, done func())
+}
+
+// Recorder proposes the Kafka leaders of the partitions that one node leads.
+type Recorder struct {
+	host      Host
+	due       model.Mono // of the next comparison
+	proposing bool
+}
+
+// NewRecorder returns a recorder that waits for a change.
+func NewRecorder(host Host) *Recorder { return &Recorder{host: host, due: model.Never} }
+
+// Next returns when the recorder needs a Tick.
+func (r *Recorder) Next() model.Mono { return r.due }
+
+// Changed schedules a comparison. A cluster without Kafka listeners makes none.
+func (r *Recorder) Changed() {
+	catalog := r.host.Catalog()
+	isNeeded := compat.Active(catalog) >= compat.V5 && len(model.BrokersOf(catalog)) > 0
+	if isNeeded && !r.proposing {
+		r.due = min(r.due, r.host.Now().Add(gatherDelay))
+	}
+}
+
+// Tick proposes the records that are out of date.
+func (r *Recorder) Tick() {
+	if r.host.Now() < r.due {
+		return
+	}
+	r.due = model.Never
+	catalog := r.host.Catalog()
+	if catalog == nil { // the node's metadata replica is being rebuilt
+		return
+	}
+	var changes []call.PartitionLeader
+	if model.IsBroker(catalog, r.host.Self()) {
+		changes = r.outdated(catalog, func(*model.Group) model.NodeID { return r.host.Self() })
+	} else if brokers := r.responsiveBrokers(catalog); len(brokers) > 0 {
+		changes = r.outdated(catalog, func(g *model.Group) model.NodeID { return delegate(g, brokers) })
+	}
+	if len(changes) == 0 {
+		r.watchDelegates(catalog)
+		return
+	}
+	r.proposing = true
+	r.host.Propose(&call.SetKafkaLeaders{Leaders: changes}, func() {
+		// The next comparison finds what a failed proposal has left, and what has changed meanwhile.
+		r.proposing = false
+		r.due = r.host.Now().Add(retryDelay)
+	})
+}
+
+// outdated returns the led partitions whose record is not the chosen node.
+func (r *Recorder) outdated(catalog model.Catalog, choose func(*model.Group) model.NodeID) []call.PartitionLeader {
+	var changes []call.PartitionLeader
+	for id := range r.host.LedGroups() {
+		g, exists := catalog.Group(id)
+		if !exists || !isVisible(catalog, g) {
+			continue
+		}
+		if node := choose(g); node != g.KafkaLeader.Node {
+			changes = append(changes, call.PartitionLeader{Group: id, Node: node})
+		}
+	}
+	return changes
+}
+
+// watchDelegates keeps the timer of a node without a listener running, because no election follows the failure of a
+// broker that it has named.
+func (r *Recorder) watchDelegates(catalog model.Catalog) {
+	hasListener := func(b model.Broker) bool { return b.Address != "" }
+	if !model.IsBroker(catalog, r.host.Self()) && slices.ContainsFunc(model.BrokersOf(catalog), hasListener) {
+		r.due = r.host.Now().Add(watchInterval)
+	}
+}
+
+func (r *Recorder) responsiveBrokers(catalog model.Catalog) (nodes []model.NodeID) {
+	for _, b := range model.BrokersOf(catalog) {
+		if b.Address != "" && r.host.Responds(b.Node) {
+			nodes = append(nodes, b.Node)
+		}
+	}
+	return nodes
+}
+
+// isVisible reports whether Kafka clients can see a group as a partition.
+func isVisible(catalog model.Catalog, g *model.Group) bool {
+	if g.Kind != model.GroupPartition {
+		return false
+	}
+	t, exists := catalog.TopicByID(g.Topic)
+	return exists && !t.IsHidden() && !t.Detached
+}
+
+// delegate chooses the broker that forwards to a leader without a listener. brokers is not empty.
+func delegate(g *model.Group, brokers []model.NodeID) model.NodeID {
+	if slices.Contains(brokers, g.KafkaLeader.Node) {
+		return g.KafkaLeader.Node
+	}
+	for _, replica := range g.Replicas {
+		if slices.Contains(brokers, replica.Node) {
+			return replica.Node
+		}
+	}
+	return brokers[int(g.ID)%len(brokers)]
+}

@@ -1,0 +1,33 @@
+package core
+
+import (
+	"iter"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/kafkaleader"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// kafkaLeaderHost is the shard as core/internal/kafkaleader sees it.
+type kafkaLeaderHost struct{ gateHost }
+
+var _ kafkaleader.Host = kafkaLeaderHost{}
+
+// LedGroups implements kafkaleader.Host.
+func (h kafkaLeaderHost) LedGroups() iter.Seq[model.GroupID] {
+	return func(yield func(model.GroupID) bool) {
+		for _, m := range h.s.members {
+			if m.Leading() && !yield(m.id) {
+				return
+			}
+		}
+	}
+}
+
+// Responds implements kafkaleader.Host.
+func (h kafkaLeaderHost) Responds(n model.NodeID) bool { return h.Up(n) && h.Responsive(n) }
+
+// Propose implements kafkaleader.Host.
+func (h kafkaLeaderHost) Propose(command call.Request, done func()) {
+	h.s.startAsk(groupAsk{then: func(call.Response, *model.Error) { done() }}, model.MetaGroup, command)
+}

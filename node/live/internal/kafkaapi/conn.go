@@ -42,6 +42,7 @@ type conn struct {
 	last, lastExclusive chan struct{}
 	appends             map[appendKey]*pendingAppend // the latest of each partition
 	joined              joinedGeneration
+	slowReads           *slowReads
 
 	refused       sync.Once
 	resetsOnClose atomic.Bool
@@ -54,6 +55,7 @@ func newConn(s *Server, socket net.Conn) *conn {
 	c.reading, c.stopReading = context.WithCancel(s.accepting)
 	c.connected, c.disconnect = context.WithCancel(context.Background())
 	c.lastExclusive = c.last
+	c.slowReads = newSlowReads()
 	close(c.last)
 	c.setResetOnClose(true)
 	return c

@@ -14,5 +14,6 @@
 //   - Before authentication, only ApiVersions and the SASL requests are decoded.
 //   - A request is charged to its client as its body arrives, and until its response is encoded. The response is
 //     then charged until it is written. The requests that need no authentication have their own budget.
+//   - A Fetch waits at most slowReadAfter for one partition's read. A slower one goes on in the connection's slowReads.
 //   - A batch is decompressed only after its permission and quota are checked, and its memory is reserved.
 package kafkaapi

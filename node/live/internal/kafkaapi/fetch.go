@@ -22,6 +22,9 @@ const (
 	maxFetchSessions = 10_000
 	// minReadBytes is a partition's smallest share of a response. Smaller reads would cut most batches.
 	minReadBytes = 256 << 10
+	// slowReadGrace is the least wait of a fetch that has no records when one of its reads turns out to be slow.
+	// A client that fetches once, without a wait, thus still gets records from a disk or a working object store.
+	slowReadGrace = time.Second
 )
 
 // fetcher builds one Fetch response.
@@ -32,10 +35,12 @@ type fetcher struct {
 	partitions []*fetchPartition
 	byIndex    map[int]*fetchPartition // of an incremental request
 	unnamed    int                     // partitions whose topic ID has no name
+	slow       []*fetchPartition       // those that wait for the connection's slowReads; polls leave them out
 	deadline   time.Time
-	size       int  // bytes of records in the response
-	limit      int  // of size
-	complete   bool // waiting for min_bytes is pointless: the response has an error or has reached a limit
+	graceEnd   time.Time // see slowReadGrace; zero until a read is slow
+	size       int       // bytes of records in the response
+	limit      int       // of size
+	complete   bool      // waiting for min_bytes is pointless: the response has an error or has reached a limit
 }
 
 type fetchPartition struct {
@@ -131,17 +136,32 @@ func (f *fetcher) collect(minBytes int) {
 		return
 	}
 	for {
-		wait := max(0, time.Until(f.deadline))
-		if minBytes <= 0 || f.complete {
+		wait := f.waitLeft()
+		if f.hasEnough(minBytes) {
 			wait = 0
 		}
 		ready := f.poll(wait)
 		f.sortByTurn(ready)
 		f.read(ready)
-		if len(ready) == 0 || f.complete || f.size >= minBytes || time.Now().After(f.deadline) {
+		if len(ready) == 0 || f.hasEnough(minBytes) || f.waitLeft() == 0 {
 			return
 		}
 	}
+}
+
+func (f *fetcher) hasEnough(minBytes int) bool {
+	if len(f.slow) > 0 {
+		minBytes = max(minBytes, 1)
+	}
+	return f.complete || f.size >= minBytes
+}
+
+func (f *fetcher) waitLeft() time.Duration {
+	left := max(0, time.Until(f.deadline))
+	if f.size == 0 && len(f.slow) > 0 {
+		return max(left, time.Until(f.graceEnd))
+	}
+	return left
 }
 
 func (f *fetcher) sortByTurn(partitions []*fetchPartition) {
@@ -153,9 +173,9 @@ func (f *fetcher) sortByTurn(partitions []*fetchPartition) {
 	})
 }
 
-// poll waits for messages, and returns the partitions that are not at their end.
+// poll waits for messages or for the end of a slow read, and returns the partitions that are not at their end.
 func (f *fetcher) poll(wait time.Duration) (ready []*fetchPartition) {
-	results := f.locateNamed(wait)
+	results, slowReadEnded := f.locateUntilSlowReadEnds(wait)
 	if slices.ContainsFunc(results, func(found call.LocatedPosition) bool { return found.Err != nil }) {
 		// The call may have been canceled. The gateway then reads its positions until it has noticed that.
 		f.session.Positions = slices.Clone(f.session.Positions)
@@ -180,22 +200,47 @@ func (f *fetcher) poll(wait time.Duration) (ready []*fetchPartition) {
 			}
 		}
 	}
+	// A read that ends together with the poll goes unreported, so a fetch that goes on looks at them in any case.
+	if slowReadEnded || len(ready) > 0 {
+		ready = append(ready, f.slow...)
+		f.slow = nil
+	}
 	return ready
 }
 
-// locateNamed polls the partitions whose topics have names. The results have their indexes in the session.
-func (f *fetcher) locateNamed(wait time.Duration) []call.LocatedPosition {
-	locate := f.locateDistinct
-	if mayRepeat := f.session.ID == 0; mayRepeat {
-		locate = f.locate
+// locateUntilSlowReadEnds is locateNamed, which the end of a slow read cuts short.
+func (f *fetcher) locateUntilSlowReadEnds(wait time.Duration) (results []call.LocatedPosition, hasEnded bool) {
+	if len(f.slow) == 0 {
+		return f.locateNamed(f.request, wait), false
 	}
-	if f.unnamed == 0 {
+	ctx, stop := f.conn.slowReads.untilFinished(f.ctx)
+	defer stop()
+	results = f.locateNamed(f.withContext(ctx), wait)
+	if ctx.Err() == nil || f.ctx.Err() != nil {
+		return results, false
+	}
+	wasCutShort := func(found call.LocatedPosition) bool { return found.Err != nil && found.Err.Code == model.Canceled }
+	return slices.DeleteFunc(results, wasCutShort), true
+}
+
+// locateNamed polls the partitions whose topics have names, except the slow ones. The results have their indexes in
+// the session.
+func (f *fetcher) locateNamed(r *request, wait time.Duration) []call.LocatedPosition {
+	locate := r.locateDistinct
+	if mayRepeat := f.session.ID == 0; mayRepeat {
+		locate = r.locate
+	}
+	if f.unnamed == 0 && len(f.slow) == 0 {
 		return locate(&call.LocatePartitions{Positions: f.session.Positions, Poll: true, Wait: wait})
+	}
+	isSlow := make([]bool, len(f.session.Positions))
+	for _, p := range f.slow {
+		isSlow[p.index] = true
 	}
 	c := &call.LocatePartitions{Poll: true, Wait: wait}
 	var indexes []int
 	for i, position := range f.session.Positions {
-		if position.Topic != "" {
+		if position.Topic != "" && !isSlow[i] {
 			c.Positions, indexes = append(c.Positions, position), append(indexes, i)
 		}
 	}
@@ -263,13 +308,52 @@ func (f *fetcher) refusePartition(p *fetchPartition, code kafka.Code) {
 	}
 }
 
-// read adds records to the response, in the given order of partitions, until it is full.
+func (p *fetchPartition) lag() int64 { return p.end - int64(p.next) }
+
+// read adds records to the response, and leaves the slow partitions to the background.
 func (f *fetcher) read(ready []*fetchPartition) {
-	for len(ready) > 0 {
+	ready = f.addSlowResults(ready)
+	if f.size >= f.limit {
+		// More slow reads could fill the next response too, and starve the other partitions.
+		f.complete = true
+		return
+	}
+	f.readInWaves(ready)
+	if len(f.slow) > 0 {
+		// Half, so that their results leave room for the other partitions of a later fetch.
+		room := min(f.limit, int(f.server.node.Control.ReadLimit(f.ctx, maxFetchBytes))) / 2
+		f.conn.slowReads.start(f.request, f.slow, room)
+	}
+}
+
+// addSlowResults adds the slow reads that have ended, and returns the partitions that are not known to be slow.
+func (f *fetcher) addSlowResults(ready []*fetchPartition) (others []*fetchPartition) {
+	others = ready[:0]
+	for _, p := range ready {
+		switch result, isSlow := f.conn.slowReads.take(f.request, p); {
+		case !isSlow:
+			others = append(others, p)
+		case result == nil:
+			f.slow = append(f.slow, p)
+		case !f.add(p, result):
+			f.complete = true
+		}
+	}
+	return others
+}
+
+// readInWaves reads the partitions in the given order, until the response is full or they have taken too long.
+func (f *fetcher) readInWaves(ready []*fetchPartition) {
+	for loadTime := time.Duration(0); len(ready) > 0; {
 		free := int(f.server.node.Control.ReadLimit(f.ctx, maxFetchBytes))
 		room := min(f.limit-f.size, free)
 		if room <= 0 || f.size > 0 && free < admission.LargeResponseBytes {
 			f.complete = true
+			return
+		}
+		if loadTime >= slowReadAfter {
+			// Any number of slow partitions can follow, and each wave of them would delay the rest again.
+			f.slow = append(f.slow, ready...)
 			return
 		}
 		wave := ready[:min(len(ready), maxParallel, max(1, room/minReadBytes))]
@@ -284,18 +368,32 @@ func (f *fetcher) read(ready []*fetchPartition) {
 			limit := max(1, min(p.limit-p.size, room/len(wave)))
 			results[i] = f.readPartition(p, limit, deadline)
 		})
+		longest := time.Duration(0)
 		for i, p := range wave {
-			if !f.add(p, &results[i]) {
+			longest = max(longest, results[i].loadTime)
+			if results[i].err == errSlowRead {
+				f.postpone(p)
+			} else if !f.add(p, &results[i]) {
 				f.complete, ready = true, nil
 			}
 		}
+		loadTime += longest
+	}
+}
+
+// postpone takes note of a partition whose read was too slow.
+func (f *fetcher) postpone(p *fetchPartition) {
+	f.conn.slowReads.mark(f.request, p)
+	f.slow = append(f.slow, p)
+	if f.graceEnd.IsZero() {
+		f.graceEnd = time.Now().Add(slowReadGrace)
 	}
 }
 
 // add puts a partition's records into the response, and reports whether more can follow.
 func (f *fetcher) add(p *fetchPartition, read *readResult) bool {
 	switch {
-	case read.err != nil && read.err.Reason == model.ReasonThrottled:
+	case read.isThrottled():
 		return false // not an error: the client fetches again
 	case read.err != nil:
 		f.failPartition(p, read.err)

@@ -21,11 +21,27 @@ const fetchWithZstd = 10
 
 var errNoRoom = model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, 0, "the response budget is full")
 
+var errSlowRead = model.Errorf(model.DeadlineExceeded, "the read would delay other partitions")
+
+// readRange is what a read asks of its partition: at least one record, and more up to about limit bytes.
+type readRange struct {
+	offset model.Offset
+	limit  int
+	zstd   bool // the client can read it
+}
+
+func (r *request) rangeOf(p *fetchPartition, limit int) readRange {
+	return readRange{offset: p.next, limit: max(1, limit), zstd: r.header.version >= fetchWithZstd}
+}
+
 type readResult struct {
 	call.FetchResult // without its batches, which can be much larger than the records
 	records          []byte
 	err              *model.Error
+	loadTime         time.Duration // spent waiting for the partition
 }
+
+func (r *readResult) isThrottled() bool { return r.err != nil && r.err.Reason == model.ReasonThrottled }
 
 // partitionReader reads one partition's records for a Fetch response.
 type partitionReader struct {
@@ -38,17 +54,24 @@ type partitionReader struct {
 	result   readResult
 }
 
-// readPartition reads at least one record, and more up to about limit bytes. The records are charged until the
-// response is written.
-func (r *request) readPartition(p *fetchPartition, limit int, deadline time.Time) readResult {
-	reader := partitionReader{request: r, deadline: deadline,
+// newPartitionReader returns a reader whose records are charged until r is released.
+func (r *request) newPartitionReader(p *fetchPartition, asked readRange) partitionReader {
+	reader := partitionReader{request: r,
 		memory: r.server.node.Control.Responses.Hold(engine.ClientOf(r.ctx)),
 		fetch: call.Fetch{Topic: p.topic.name, TopicID: p.topic.id, Partition: p.number,
-			Offset: p.next, MaxBytes: uint32(limit), Unpacked: true, KafkaBatches: true, Unconfirmed: true},
-		encoder: kafka.Encoder{Unpack: engine.Unpack, Gzip: kafkacodec.Gzip, Zstd: r.body.GetVersion() >= fetchWithZstd}}
+			Offset: asked.offset, MaxBytes: uint32(asked.limit), Unpacked: true, KafkaBatches: true, Unconfirmed: true},
+		encoder: kafka.Encoder{Unpack: engine.Unpack, Gzip: kafkacodec.Gzip, Zstd: asked.zstd}}
 	r.hold(reader.memory.Release)
+	return reader
+}
+
+// readPartition waits for memory or a quota until the deadline. It returns errSlowRead if the partition takes
+// longer than slowReadAfter.
+func (r *request) readPartition(p *fetchPartition, limit int, deadline time.Time) readResult {
+	reader := r.newPartitionReader(p, r.rangeOf(p, limit))
+	reader.deadline = deadline
 	reader.result.err = r.retryThrottled(deadline, func() *model.Error {
-		err := reader.read()
+		err := reader.readReserved()
 		if err != nil {
 			reader.memory.Release()
 		}
@@ -57,16 +80,39 @@ func (r *request) readPartition(p *fetchPartition, limit int, deadline time.Time
 	return reader.result
 }
 
-func (r *partitionReader) read() *model.Error {
+func (r *partitionReader) readReserved() *model.Error {
 	endTurn, err := r.reserve()
 	if err != nil {
 		return err
 	}
 	defer endTurn()
-	read, err := r.load()
+	// With a deadline instead, the gateway would end the call early, with an error like that of a missing leader.
+	ctx, cancel := context.WithCancel(r.ctx)
+	defer cancel()
+	timer := time.AfterFunc(slowReadAfter, cancel)
+	read, err := r.load(ctx)
+	wasCanceled := !timer.Stop()
+	if err != nil && wasCanceled {
+		return errSlowRead
+	}
 	if err != nil {
 		return err
 	}
+	return r.convert(read)
+}
+
+// readUnreserved waits for the partition as long as the gateway does, but not for memory or a quota.
+func (r *partitionReader) readUnreserved() readResult {
+	read, err := r.load(r.ctx)
+	if err == nil {
+		err = r.convert(read)
+	}
+	r.result.err = err
+	return r.result
+}
+
+// convert charges the records of a read, and puts them into the result.
+func (r *partitionReader) convert(read *call.FetchResult) *model.Error {
 	size, converted := r.estimate(read)
 	if !r.charge(size) {
 		r.need = size
@@ -84,12 +130,14 @@ func (r *partitionReader) read() *model.Error {
 }
 
 // load reads the stored batches.
-func (r *partitionReader) load() (*call.FetchResult, *model.Error) {
-	read, err := submit[*call.FetchResult](r.ctx, r.request, new(r.fetch), 0)
+func (r *partitionReader) load(ctx context.Context) (*call.FetchResult, *model.Error) {
+	began := time.Now()
+	read, err := submit[*call.FetchResult](ctx, r.request, new(r.fetch), 0)
+	r.result.loadTime = time.Since(began)
 	if err == nil && r.fetch.KafkaBatches && slices.ContainsFunc(read.Batches, r.encoder.LacksCodec) {
 		// The limit was applied to the compressed size, and the converted batches could be far larger.
 		r.fetch.KafkaBatches = false
-		return r.load()
+		return r.load(ctx)
 	}
 	return read, err
 }

@@ -59,6 +59,11 @@ func (r *request) hold(release func()) {
 	r.releases = append(r.releases, release)
 }
 
+// withContext returns a request for a part of r's work that ends with ctx. It has no body, and its own resources.
+func (r *request) withContext(ctx context.Context) *request {
+	return &request{server: r.server, conn: r.conn, ctx: ctx, header: r.header}
+}
+
 // awaitTurn delays a listing until it may build its response.
 func (r *request) awaitTurn() (end func()) {
 	if !isListing(r.body) {

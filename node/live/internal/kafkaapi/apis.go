@@ -21,16 +21,16 @@ type api struct {
 // from the highest versions, so those are all Kafka 4.4's.
 func apis() map[kmsg.Key]api {
 	return map[kmsg.Key]api{
-		kmsg.ApiVersions: open(handle(0, 5, (*request).apiVersions)),
-		// librdkafka needs version 0 of SaslHandshake and Produce in the list. Their handlers refuse it.
+		kmsg.ApiVersions:      open(handle(0, 5, (*request).apiVersions)),
 		kmsg.SASLHandshake:    open(handle(0, 1, (*request).saslHandshake)),
 		kmsg.SASLAuthenticate: open(handle(0, 2, (*request).saslAuthenticate)),
-		kmsg.Produce:          handle(0, 13, (*request).produce),
-		kmsg.InitProducerID:   handle(0, 5, (*request).initProducerID),
-		kmsg.Fetch:            handle(4, 18, (*request).fetch),
-		kmsg.ListOffsets:      handle(1, 11, (*request).listOffsets),
-		kmsg.Metadata:         handle(0, 13, (*request).metadata),
-		kmsg.FindCoordinator:  handle(0, 6, (*request).findCoordinator),
+		// librdkafka needs version 0 in the list. As in Kafka, the message formats of versions 0 to 2 are refused.
+		kmsg.Produce:         handle(0, 13, (*request).produce),
+		kmsg.InitProducerID:  handle(0, 5, (*request).initProducerID),
+		kmsg.Fetch:           handle(4, 18, (*request).fetch),
+		kmsg.ListOffsets:     handle(1, 11, (*request).listOffsets),
+		kmsg.Metadata:        handle(0, 13, (*request).metadata),
+		kmsg.FindCoordinator: handle(0, 6, (*request).findCoordinator),
 
 		kmsg.DescribeCluster:            handle(0, 2, (*request).describeCluster),
 		kmsg.DescribeTopicPartitions:    handle(0, 0, (*request).describeTopicPartitions),

@@ -162,7 +162,11 @@ func (c *conn) readRequest(loginDeadline time.Time) bool {
 	if !c.awaitRequest(loginDeadline) {
 		return false
 	}
-	h, err := readFrameHeader(c.reader)
+	readHeader := readFrameHeader
+	if c.expectsRawToken {
+		readHeader = readRawTokenHeader
+	}
+	h, err := readHeader(c.reader)
 	if err != nil {
 		return false
 	}
@@ -266,6 +270,9 @@ func (c *conn) start(r *request) {
 func (c *conn) encodeResponse(r *request) [][]byte {
 	if r.response == nil {
 		return nil
+	}
+	if r.header.isRawToken {
+		return [][]byte{be.AppendUint32(nil, 0)} // both mechanisms end with an empty token
 	}
 	if throttled, ok := r.response.(kmsg.SetThrottleResponse); ok {
 		throttled.SetThrottle(int32(r.throttled.Milliseconds()))

@@ -36,6 +36,7 @@ type frameHeader struct {
 	version     int16
 	correlation uint32
 	flexible    bool // the version has compact lengths and tagged fields
+	isRawToken  bool // see readRawTokenHeader
 }
 
 func readFrameHeader(r io.Reader) (frameHeader, error) {
@@ -48,6 +49,14 @@ func readFrameHeader(r io.Reader) (frameHeader, error) {
 		h.flexible = body.IsFlexible()
 	}
 	return h, err
+}
+
+// readRawTokenHeader reads the start of the SASL message that follows version 0 of SaslHandshake. That message and
+// its response have only a size before them. It is served as the SaslAuthenticate request of later versions.
+func readRawTokenHeader(r io.Reader) (frameHeader, error) {
+	var b [4]byte
+	_, err := io.ReadFull(r, b[:])
+	return frameHeader{size: int(int32(be.Uint32(b[:]))), key: kmsg.SASLAuthenticate, isRawToken: true}, err
 }
 
 // check returns an error if a request cannot be served.
@@ -134,6 +143,9 @@ func (h frameHeader) produceEntries(data []byte) (int, error) {
 
 // decode decodes the rest of a request that check and produceEntries have accepted. Byte fields alias data.
 func (h frameHeader) decode(a api, data []byte) (body kmsg.Request, clientID string, err error) {
+	if h.isRawToken {
+		return &kmsg.SASLAuthenticateRequest{SASLAuthBytes: data}, "", nil
+	}
 	body = h.request()
 	if h.version > a.maxVersion { // of ApiVersions, whose response tells the client the right one
 		return body, "", nil

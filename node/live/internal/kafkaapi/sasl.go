@@ -29,6 +29,7 @@ type login struct {
 	sessionWhileConnected, sessionWhileReading context.Context
 	endSession                                 func()
 	mechanism                                  string // between the handshake and its authentication
+	expectsRawToken                            bool   // the handshake had version 0; see readRawTokenHeader
 }
 
 type clientKey struct{}
@@ -108,22 +109,19 @@ func (c *conn) auditFailedLogin(reason string) {
 
 func (r *request) saslHandshake(req *kmsg.SASLHandshakeRequest, resp *kmsg.SASLHandshakeResponse) {
 	resp.SupportedMechanisms = mechanisms
-	switch {
-	case req.Version == 0: // its tokens are not Kafka requests
-		resp.ErrorCode = r.code(kafka.UnsupportedVersion)
-		r.conn.auditFailedLogin("SaslHandshake version 0 is not supported")
-	case !slices.Contains(mechanisms, req.Mechanism):
+	if !slices.Contains(mechanisms, req.Mechanism) {
 		resp.ErrorCode = r.code(kafka.UnsupportedSASLMechanism)
 		r.conn.auditFailedLogin("the SASL mechanism is not supported") // its name is arbitrary text
-	default:
-		r.conn.mechanism = req.Mechanism
+		return
 	}
+	r.conn.mechanism = req.Mechanism
+	r.conn.expectsRawToken = req.Version == 0
 }
 
 func (r *request) saslAuthenticate(req *kmsg.SASLAuthenticateRequest, resp *kmsg.SASLAuthenticateResponse) {
 	c := r.conn
 	offered, failure := parseCredential(c.mechanism, string(req.SASLAuthBytes))
-	c.mechanism = ""
+	c.mechanism, c.expectsRawToken = "", false
 	if failure != nil {
 		c.auditFailedLogin(failure.Message)
 	} else {
@@ -141,6 +139,9 @@ func (r *request) saslAuthenticate(req *kmsg.SASLAuthenticateRequest, resp *kmsg
 		}
 	}
 	resp.ErrorCode, resp.ErrorMessage = r.fail(failure)
+	if r.header.isRawToken { // it has no place for an error, and clients take any token for success
+		r.response = nil
+	}
 	r.closeAfter = &refusal{"unauthenticated", errors.New("SASL authentication failed")}
 }
 

@@ -43,6 +43,7 @@ type conn struct {
 	appends             map[appendKey]*pendingAppend // the latest of each partition
 	joined              joinedGeneration
 	knowsOldVersions    bool // ApiVersions was answered at cluster version 3
+	slowReads           *slowReads
 
 	refused       sync.Once
 	resetsOnClose atomic.Bool
@@ -55,6 +56,7 @@ func newConn(s *Server, socket net.Conn) *conn {
 	c.reading, c.stopReading = context.WithCancel(s.accepting)
 	c.connected, c.disconnect = context.WithCancel(context.Background())
 	c.lastExclusive = c.last
+	c.slowReads = newSlowReads()
 	close(c.last)
 	c.setResetOnClose(true)
 	return c
@@ -161,7 +163,11 @@ func (c *conn) readRequest(loginDeadline time.Time) bool {
 	if !c.awaitRequest(loginDeadline) {
 		return false
 	}
-	h, err := readFrameHeader(c.reader)
+	readHeader := readFrameHeader
+	if c.expectsRawToken {
+		readHeader = readRawTokenHeader
+	}
+	h, err := readHeader(c.reader)
 	if err != nil {
 		return false
 	}
@@ -265,6 +271,9 @@ func (c *conn) start(r *request) {
 func (c *conn) encodeResponse(r *request) [][]byte {
 	if r.response == nil {
 		return nil
+	}
+	if r.header.isRawToken {
+		return [][]byte{be.AppendUint32(nil, 0)} // both mechanisms end with an empty token
 	}
 	if throttled, ok := r.response.(kmsg.SetThrottleResponse); ok {
 		throttled.SetThrottle(int32(r.throttled.Milliseconds()))

@@ -66,6 +66,11 @@ func TestEveryKindRoundTrips(t *testing.T) {
 				if n := 0; filled {
 					fill(reflect.ValueOf(m).Elem(), &n)
 				}
+				if imported, ok := m.(*ImportGroup); ok { // backups have no leader epochs
+					for i := range imported.Offsets {
+						imported.Offsets[i].Epoch = 0
+					}
+				}
 				buf := Encode([]byte("head"), m)
 				got, err := Decode(buf[4:])
 				if err != nil || !reflect.DeepEqual(got, m) {

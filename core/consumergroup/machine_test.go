@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 const (
@@ -327,4 +328,24 @@ func TestOnlyAReplacedMemberIsFenced(t *testing.T) {
 	r.expect(withoutID.commit(1), call.ReasonUnknownMember)
 	r.expect(withoutID.heartbeat(), call.ReasonUnknownMember)
 	r.is("Stable 1 2")
+}
+
+func TestAnOffsetKeepsItsEpochInSnapshotsButNotInBackups(t *testing.T) {
+	r := newRig(t, Config{})
+	commit := outsider("g").commit(1)
+	commit.Offsets[0].Epoch = 8
+	r.expect(commit, "")
+	r.failOver()
+	if g, _ := r.m.state.group("g"); g.offsets[0].Epoch != 8 || !r.m.HasEpochs() {
+		t.Errorf("the snapshot has %+v", g.offsets)
+	}
+	var saved, restored call.CoordinatorBackup
+	r.m.Backup(&saved)
+	if err := wire.Decode(wire.Encode(&saved), &restored); err != nil || restored.Groups[0].Offsets[0].Epoch != 0 {
+		t.Errorf("the backup has %+v: %v", restored.Groups, err)
+	}
+	r.expect(outsider("g").commit(2), "")
+	if r.m.HasEpochs() {
+		t.Error("a commit without an epoch has kept the earlier one")
+	}
 }

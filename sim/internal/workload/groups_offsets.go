@@ -11,6 +11,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/consumergroup"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
@@ -95,6 +96,9 @@ func (k *offsetChecker) invoke(g *groupLoad, q call.Client) world.Answer {
 			} else {
 				o.Metadata = strconv.Itoa(k.count)
 			}
+			if !q.Delete && w.Versions.Acknowledged >= compat.V5 {
+				o.Epoch = call.CommittedEpoch(k.count % 4)
+			}
 			op.GroupOffset, op.generation = *o, q.Generation
 			writes = append(writes, k.add(op))
 			k.commits[o.Metadata] = writes[i]
@@ -121,6 +125,9 @@ func (k *offsetChecker) recordRead(w *world.World, read offsetOp) {
 	if read.Metadata == "" || commit == nil || commit.Partition != read.Partition || commit.Offset != read.Offset {
 		w.Violate(groupLinearizable, "%+v was never committed", read.GroupOffset)
 		return
+	}
+	if commit.Epoch != read.Epoch {
+		w.Violate(groupLinearizable, "%+v was committed with the epoch %d", read.GroupOffset, commit.Epoch)
 	}
 	commit.done = min(commit.done, read.done)
 }

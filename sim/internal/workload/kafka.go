@@ -36,6 +36,8 @@ type kafkaLoad struct {
 	topic string
 	sent  map[uint64][]byte // by hash of the value: the record as a batch of its own
 	acked []model.Offset    // by partition: the end of the last acknowledged batch
+
+	router *kafkaRouter // nil until a broker is registered
 }
 
 // startKafka registers a broker, which the cluster version may never allow, and then starts the clients.
@@ -61,6 +63,7 @@ func (r *Runner) startKafka(every time.Duration) {
 				k.startProducer("kafka-idempotent", true, every)
 				k.startProducer("kafka-plain", false, every)
 				k.startConsumer()
+				k.startRouter()
 				if w.Opts.Load.Kafka > 1 {
 					k.startDeleter()
 				}

@@ -97,6 +97,7 @@ func (r *Runner) losesOne() (stuck string) {
 	}
 	if stuck == "" && way.kind != config.StrikeHang {
 		l.checkReports(n, s, n)
+		r.checkKafkaLeaders(n)
 	}
 	mend()
 	return stuck

@@ -428,6 +428,7 @@ func (r *Runner) liveness() string {
 	if stuck := r.drainGroup(); stuck != "" {
 		return stuck
 	}
+	r.checkKafkaLeaders(nil)
 	if r.World.Opts.Load.Brief == 0 {
 		if stuck := r.losesOne(); stuck != "" {
 			return stuck

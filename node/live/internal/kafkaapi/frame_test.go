@@ -217,7 +217,7 @@ func TestLimitsBeforeDecoding(t *testing.T) {
 func TestMixedClustersAdvertiseNames(t *testing.T) {
 	const id = "0123456789abcdef"
 	byID := kafkatest.ByID(uuid([]byte(id)), "g")
-	for _, api := range advertise(servedAPIs, false) {
+	for _, api := range advertise(servedAPIs, true) {
 		name := kmsg.NameForKey(api.ApiKey)
 		alsoHasNames := name == "Metadata" || name == "DeleteTopics"
 		if req := byID[name]; req != nil && !alsoHasNames {

@@ -1,0 +1,125 @@
+package kafkaleader
+
+import (
+	"iter"
+	"slices"
+	"testing"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// node is n1. It leads one partition with replicas on n1 and n3, and a hidden one.
+type node struct {
+	fakeCatalog
+	now       model.Mono
+	down      model.NodeID
+	proposals []call.PartitionLeader
+	done      func()
+}
+
+type fakeCatalog struct {
+	model.Catalog
+	version compat.Version
+	brokers []model.Broker
+	leader  model.NodeID
+}
+
+const visibleGroup, hiddenGroup model.GroupID = 1000, 1001
+
+func (c *fakeCatalog) ClusterVersion() compat.Version { return c.version }
+func (c *fakeCatalog) Brokers() []model.Broker        { return c.brokers }
+
+func (c *fakeCatalog) Group(id model.GroupID) (*model.Group, bool) {
+	return &model.Group{ID: id, Kind: model.GroupPartition, Topic: model.TopicID(id),
+		Replicas: []model.Replica{{Node: "n1"}, {Node: "n3"}}, KafkaLeader: model.KafkaLeader{Node: c.leader}}, true
+}
+
+func (c *fakeCatalog) TopicByID(id model.TopicID) (*model.Topic, bool) {
+	if id == model.TopicID(hiddenGroup) {
+		return &model.Topic{Name: model.ChunkTopicName("t")}, true
+	}
+	return &model.Topic{Name: "t"}, true
+}
+
+func (n *node) Now() model.Mono               { return n.now }
+func (n *node) Self() model.NodeID            { return "n1" }
+func (n *node) Catalog() model.Catalog        { return &n.fakeCatalog }
+func (n *node) Responds(id model.NodeID) bool { return id != n.down }
+
+func (n *node) LedGroups() iter.Seq[model.GroupID] {
+	return slices.Values([]model.GroupID{visibleGroup, hiddenGroup})
+}
+
+func (n *node) Propose(command call.Request, done func()) {
+	n.proposals, n.done = command.(*call.SetKafkaLeaders).Leaders, done
+}
+
+func start(version compat.Version, listeners ...model.NodeID) (*node, *Recorder) {
+	n := &node{fakeCatalog: fakeCatalog{version: version}}
+	for _, id := range listeners {
+		n.brokers = append(n.brokers, model.Broker{Node: id, Address: "h:1"})
+	}
+	r := NewRecorder(n)
+	r.Changed()
+	return n, r
+}
+
+// expect runs the next comparison, which must name want, or propose nothing if that is empty. The proposal fails.
+func (n *node) expect(t *testing.T, r *Recorder, want model.NodeID) {
+	t.Helper()
+	if r.Next() == model.Never {
+		t.Fatal("no comparison is scheduled")
+	}
+	n.now, n.proposals = r.Next(), nil
+	r.Tick()
+	var proposals []call.PartitionLeader
+	if want != "" {
+		proposals = append(proposals, call.PartitionLeader{Group: visibleGroup, Node: want})
+	}
+	if !slices.Equal(n.proposals, proposals) {
+		t.Fatalf("got the proposal %v, want %v", n.proposals, proposals)
+	}
+	if want == "" {
+		return
+	}
+	r.Changed()
+	if r.Next() != model.Never {
+		t.Fatal("a second proposal can start before the first has ended")
+	}
+	n.done()
+}
+
+func TestALeaderProposesItselfUntilTheCatalogAgrees(t *testing.T) {
+	n, r := start(compat.V5, "n1", "n2")
+	n.expect(t, r, "n1")
+	n.expect(t, r, "n1")
+	n.leader = "n1"
+	n.expect(t, r, "")
+	if r.Next() != model.Never {
+		t.Error("the recorder does not rest")
+	}
+	n.leader = "n2" // a deposed leader's proposal was late
+	r.Changed()
+	n.expect(t, r, "n1")
+}
+
+func TestALeaderWithoutAListenerKeepsAWorkingBroker(t *testing.T) {
+	n, r := start(compat.V5, "n2", "n3")
+	n.expect(t, r, "n3") // it has a replica
+	n.leader = "n3"
+	n.expect(t, r, "")
+	n.down = "n3"
+	n.expect(t, r, "n2")
+	n.leader, n.down = "n2", ""
+	n.expect(t, r, "")
+}
+
+func TestNothingIsRecordedWithoutVersion5OrBrokers(t *testing.T) {
+	_, tooOld := start(compat.V4, "n1")
+	_, withoutKafka := start(compat.V5)
+	if tooOld.Next() != model.Never || withoutKafka.Next() != model.Never {
+		t.Errorf("comparisons are scheduled at %v and %v", tooOld.Next(), withoutKafka.Next())
+	}
+}

@@ -15,10 +15,18 @@ const StampTimes = stampBounded | stampUsesAppendTime | maxStampMillis<<stampMil
 const (
 	stampBounded        StampFlags = 1 << 4 // the other bits of StampTimes are set
 	stampUsesAppendTime StampFlags = 1 << 5 // a message has no event time
+	stampReplacesTimes  StampFlags = 1 << 6 // not part of StampTimes, so that only a leader can set it
 
 	stampMillisShift = 16
 	maxStampMillis   = 1<<48 - 1
 )
+
+// StampLogAppendTime is the StampTimes of a batch whose messages all have its append time as their timestamp, with
+// the flag that says so. It needs cluster version 5. The messages keep their event times.
+const StampLogAppendTime = stampBounded | stampUsesAppendTime | stampReplacesTimes
+
+// HasLogAppendTime reports whether the batch was stamped with StampLogAppendTime.
+func (v View) HasLogAppendTime() bool { return v.StampFlags()&stampReplacesTimes != 0 }
 
 // timeItem starts the item of TombstoneAttribute that replaces a message's timestamp.
 const timeItem = "time:"

@@ -62,6 +62,8 @@ type (
 		Base       model.Offset
 		AppendTime model.Wall
 		Duplicate  bool
+		// LogAppendTime says that AppendTime is the timestamp of the messages.
+		LogAppendTime bool
 	}
 
 	// Fetch reads without a subscription.

@@ -23,6 +23,8 @@ type Appended struct {
 	Base       model.Offset
 	AppendTime model.Wall
 	Duplicate  bool
+	// LogAppendTime says that AppendTime is the timestamp of the messages; see batch.StampLogAppendTime.
+	LogAppendTime bool
 }
 
 // Read asks for stored batches from Offset on. Any replica serves what is below

@@ -397,7 +397,7 @@ func metadataCommands() []row {
 func responses() []row {
 	return []row{
 		{call: is[Empty](), kind: 0, since: v1},
-		{call: is[Appended](), kind: 2, since: v1},
+		{call: is[Appended](), kind: 2, since: v1, fields: appendedFields()},
 		{call: is[ReadResult](), kind: 4, since: v1, fields: readResultFields()},
 		{call: is[Located](), kind: 6, since: v1},
 		{call: is[Granted](), kind: 33, since: v1},

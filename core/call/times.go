@@ -1,6 +1,8 @@
 package call
 
 import (
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -74,4 +76,9 @@ func CodeTimeSpans(c *wire.Codec, spans *[]TimeSpan) {
 		wire.Int(c, &s.MaxAhead)
 		wire.Uint(c, &s.Bytes)
 	})
+}
+
+func appendedFields() tagged.Fields[any] {
+	field := from(func(r *Appended) *bool { return &r.LogAppendTime })
+	return tagged.Of(tagged.Value(1, "LogAppendTime", compat.V5, field, (*wire.Codec).Bool))
 }

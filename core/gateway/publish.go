@@ -236,7 +236,8 @@ func (g *Gateway) publishBatch(rq *request, c *call.PublishBatch) {
 		}
 		appendBatch := func() {
 			askFor(g, rq, t.Partitions[c.Partition], &call.Append{Batch: v, Start: c.Start}, func(a *call.Appended) {
-				g.reply(rq, &call.PublishBatchResult{Base: a.Base, AppendTime: a.AppendTime, Duplicate: a.Duplicate}, nil)
+				g.reply(rq, &call.PublishBatchResult{Base: a.Base, AppendTime: a.AppendTime, Duplicate: a.Duplicate,
+					LogAppendTime: a.LogAppendTime}, nil)
 			})
 		}
 		g.checkMessageSizes(rq, v, t, func() {

@@ -75,7 +75,8 @@ type TopicSettings struct {
 	RetentionTime      time.Duration // 0: DefaultRetention
 	RetentionBytes     uint64        // per partition; 0: unbounded
 	LocalRetentionTime time.Duration
-	MaxMessageBytes    uint32 // 0: MaxMessageBytes
+	MaxMessageBytes    uint32        // 0: MaxMessageBytes
+	TimestampType      TimestampType // 0: CreateTime
 }
 
 // RetentionForever is the retention time of a topic whose messages never expire by age.

@@ -34,6 +34,25 @@ type KafkaLeader struct {
 	Epoch LeaderEpoch
 }
 
+// TimestampType says which time of a topic's new messages is their timestamp, for Kafka clients and for lookups.
+type TimestampType uint8
+
+// The timestamp types have Kafka's names.
+const (
+	// LogAppendTime selects the append time.
+	LogAppendTime TimestampType = 1
+	// CreateTime selects the event time, or the append time of a message without one. A topic stores it as 0.
+	CreateTime TimestampType = 2
+)
+
+// String returns Kafka's name of the type.
+func (t TimestampType) String() string {
+	if t == LogAppendTime {
+		return "LogAppendTime"
+	}
+	return "CreateTime"
+}
+
 // An anonymous producer has no name in the catalog, and chooses its own epochs. Its ID consists of a
 // flag, the ID of a named producer and one epoch of that producer. Every OpenProducer thus yields a new
 // anonymous ID, which belongs to the principal that owns the name.

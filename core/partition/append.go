@@ -130,7 +130,7 @@ func (m *Machine) proposeBatch(h host.Group, ref group.Ref, v batch.View, start 
 		// Stamped before: a raft log may hold these very bytes.
 		v = v.Clone()
 	}
-	flags := batch.Stamped | v.StampFlags()&batch.StampVerified | stampTimes(h, v)
+	flags := batch.Stamped | v.StampFlags()&batch.StampVerified | stampTimes(h, m.cfg.Topic, v)
 	if start {
 		flags |= batch.StampStart
 	}
@@ -264,7 +264,9 @@ func (m *Machine) repeat(h host.Group, ref group.Ref, v batch.View, s standing) 
 			if b.base < l.began {
 				h.Probe(probe.RetryAfterFailover)
 			}
-			h.Reply(ref, &call.Appended{Base: b.base, AppendTime: b.time, Duplicate: true}, nil)
+			// The batch's flags are not remembered, so the topic's present setting stands in for them.
+			h.Reply(ref, &call.Appended{Base: b.base, AppendTime: b.time, Duplicate: true,
+				LogAppendTime: usesLogAppendTime(h, m.cfg.Topic)}, nil)
 			return
 		}
 		oldest = min(oldest, p.oldest())

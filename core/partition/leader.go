@@ -298,7 +298,8 @@ func (m *Machine) answer(h host.Group, p *proposal, accepted bool) {
 			h.Reply(ref, &call.Empty{}, nil)
 		default:
 			v := p.view()
-			h.Reply(ref, &call.Appended{Base: v.Base(), AppendTime: v.AppendTime(), Duplicate: i > 0}, nil)
+			h.Reply(ref, &call.Appended{Base: v.Base(), AppendTime: v.AppendTime(), Duplicate: i > 0,
+				LogAppendTime: v.HasLogAppendTime()}, nil)
 		}
 	}
 }

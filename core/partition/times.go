@@ -12,10 +12,19 @@ import (
 
 // This file connects core/internal/timeindex to the partition.
 
+// usesLogAppendTime reports whether the topic's new batches get batch.StampLogAppendTime.
+func usesLogAppendTime(h host.Group, topic model.TopicID) bool {
+	t, ok := h.Catalog().TopicByID(topic)
+	return ok && t.Settings.TimestampType == model.LogAppendTime
+}
+
 // stampTimes returns the batch.StampTimes that a leader stores with a batch.
-func stampTimes(h host.Group, v batch.View) batch.StampFlags {
+func stampTimes(h host.Group, topic model.TopicID, v batch.View) batch.StampFlags {
 	if compat.Active(h.Catalog()) < compat.V4 {
 		return 0
+	}
+	if usesLogAppendTime(h, topic) {
+		return batch.StampLogAppendTime
 	}
 	times := v.StampFlags() & batch.StampTimes
 	// Dead letters, scheduled and redriven messages pass no gateway that adds the bound.

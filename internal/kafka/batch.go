@@ -30,6 +30,7 @@ const (
 
 	magic           = 2
 	compressionBits = 0x07
+	appendTimeBit   = 0x08 // consumers give every record the highest timestamp of the batch
 	transactionBits = 0x30 // transactional, control
 )
 

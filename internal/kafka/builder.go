@@ -17,6 +17,7 @@ type batchHeader struct {
 	count                       int
 	lastDelta                   int64
 	baseTimestamp, maxTimestamp int64
+	logAppendTime               int64 // if not 0, it replaces the timestamps of all records
 
 	producer model.ProducerID // as in Batch
 	epoch    model.Epoch
@@ -41,7 +42,24 @@ func (h *batchHeader) write(encoded []byte) {
 	be.PutUint16(encoded[atEpoch:], uint16(epoch))
 	be.PutUint32(encoded[atSequence:], uint32(sequence))
 	be.PutUint32(encoded[atCount:], uint32(h.count))
+	seal(encoded, h.logAppendTime)
+}
+
+// seal sets a batch's checksum, and its LogAppendTime unless that is 0. As in Kafka, the records stay as they are.
+func seal(encoded []byte, logAppendTime int64) {
+	if logAppendTime != 0 {
+		be.PutUint16(encoded[atAttributes:], be.Uint16(encoded[atAttributes:])|appendTimeBit)
+		be.PutUint64(encoded[atMaxTimestamp:], uint64(logAppendTime))
+	}
 	be.PutUint32(encoded[atCRC:], crc32.Checksum(encoded[atAttributes:], castagnoli))
+}
+
+// logAppendTime returns the timestamp of all messages in a batch with batch.StampLogAppendTime, or else 0.
+func logAppendTime(v batch.View) int64 {
+	if !v.HasLogAppendTime() {
+		return 0
+	}
+	return Millis(v.AppendTime())
 }
 
 // builder appends Kafka batches to a buffer.

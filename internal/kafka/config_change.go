@@ -2,11 +2,13 @@ package kafka
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -107,8 +109,8 @@ func (p *ConfigPlan) ChangesNothing(t *model.Topic) bool {
 }
 
 // PlanConfig returns the plan for changes that name each key once, or an error that names a key. For a creation,
-// t has only its replication factor. canStore says that the cluster has version 4.
-func PlanConfig(t *model.Topic, changes []ConfigChange, canStore bool) (*ConfigPlan, *Error) {
+// t has only its replication factor.
+func PlanConfig(t *model.Topic, changes []ConfigChange, version compat.Version) (*ConfigPlan, *Error) {
 	set, remove, err := resolve(t, changes)
 	if err != nil {
 		return nil, err
@@ -131,6 +133,12 @@ func PlanConfig(t *model.Topic, changes []ConfigChange, canStore bool) (*ConfigP
 	if t.Settings.LocalRetentionTime == 0 && request.LocalRetentionTime == model.NoLocalRetention {
 		request.LocalRetentionTime = 0 // there is nothing to remove, so the request works at cluster version 3
 	}
+	if t.Settings.TimestampType == 0 && request.TimestampType == model.CreateTime {
+		request.TimestampType = 0 // likewise before cluster version 5
+	}
+	if request.TimestampType != 0 && version < compat.V5 {
+		return nil, needsUpgrade("message.timestamp.type="+request.TimestampType.String(), compat.V5)
+	}
 
 	result := &model.Topic{Settings: after.TopicSettings, Cleanup: after.cleanup,
 		KafkaConfig: t.KafkaConfig.Patch(set, remove)}
@@ -139,7 +147,7 @@ func PlanConfig(t *model.Topic, changes []ConfigChange, canStore bool) (*ConfigP
 	}
 	plan := &ConfigPlan{Settings: request.TopicSettings,
 		Options: call.Options{Cleanup: cleanupChange(t.Cleanup, request.cleanup)}}
-	if canStore {
+	if canStore := version >= compat.V4; canStore {
 		plan.Options.KafkaConfig = set
 		plan.Options.RemoveKafkaConfig = storedKeys(t, remove)
 	} else {
@@ -188,18 +196,22 @@ func checkCombination(t *model.Topic) *Error {
 
 // checkUnstored refuses what would be lost before cluster version 4.
 func checkUnstored(request topicSettings, set model.Labels) *Error {
-	const advice = "needs cluster version 4; install this release on every node, then run: tapedeck cluster upgrade"
 	if request.LocalRetentionTime == model.NoLocalRetention {
-		return Errorf(InvalidConfig, "removing local.retention.ms %s", advice)
+		return needsUpgrade("removing local.retention.ms", compat.V4)
 	}
 	for _, l := range set {
 		key := findKey(l.Key)
 		isMet := key.metUnstored != nil && key.metUnstored(l.Value)
 		if key.set == nil && l.Value != key.byDefault && !isMet {
-			return Errorf(InvalidConfig, "%s=%.100s %s", l.Key, l.Value, advice)
+			return needsUpgrade(fmt.Sprintf("%s=%.100s", l.Key, l.Value), compat.V4)
 		}
 	}
 	return nil
+}
+
+func needsUpgrade(what string, version compat.Version) *Error {
+	return Errorf(InvalidConfig,
+		"%s needs cluster version %d; install this release on every node, then run: tapedeck cluster upgrade", what, version)
 }
 
 // cleanupChange returns the settings in asked that differ from the current ones, so that a topic gets no

@@ -122,8 +122,8 @@ var configKeys = []configKey{
 	{name: "message.timestamp.difference.max.ms", syntax: longFrom(0), byDefault: maxLong, unlisted: true,
 		doc: anyTimestampDoc, supports: only(maxLong), advice: anyTimestampHint},
 	{name: "message.timestamp.type", syntax: oneOf("CreateTime", "LogAppendTime"), byDefault: "CreateTime",
-		synonym: "log.message.timestamp.type", doc: noEffect + "which always keeps the producer's timestamp.",
-		supports: only("CreateTime"), advice: "CreateTime"},
+		synonym: "log.message.timestamp.type", doc: "Whether new records have the producer's timestamp or the leader's.",
+		get: func(s topicSettings) string { return s.TimestampType.String() }, set: setTimestampType},
 	{name: "min.cleanable.dirty.ratio", syntax: ratio, byDefault: "0.5", synonym: "log.cleaner.min.cleanable.ratio",
 		doc: noEffect + "where max.compaction.lag.ms makes compaction more frequent."},
 	{name: "min.compaction.lag.ms", syntax: longFrom(0), byDefault: "0", synonym: "log.cleaner.min.compaction.lag.ms",
@@ -199,6 +199,13 @@ func setPolicy(s *topicSettings, list string) {
 	}
 	if strings.Contains(list, "compact") {
 		s.cleanup.Policy |= model.CleanupCompact
+	}
+}
+
+func setTimestampType(s *topicSettings, value string) {
+	s.TimestampType = model.CreateTime
+	if value == model.LogAppendTime.String() {
+		s.TimestampType = model.LogAppendTime
 	}
 }
 

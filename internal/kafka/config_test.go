@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -16,7 +17,10 @@ func plan(t model.Topic, configs string, canStore bool) (*ConfigPlan, *Error) {
 		changes = append(changes, ConfigChange{Name: name, Value: value})
 	}
 	t.Settings.Replicas = 3
-	return PlanConfig(&t, changes, canStore)
+	if !canStore {
+		return PlanConfig(&t, changes, compat.V3)
+	}
+	return PlanConfig(&t, changes, compat.V4)
 }
 
 func TestEveryKeyAcceptsItsDefault(t *testing.T) {

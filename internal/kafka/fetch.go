@@ -47,19 +47,24 @@ func (e *Encoder) Append(dst []byte, read *call.FetchResult) ([]byte, error) {
 		compresses := !copies && (read.Compressed || v.Compression() != batch.None)
 		// Only a batch that is to be compressed is still open.
 		hasRoom := len(out.buffer)-out.start < joinBytes && v.Next()-out.open.base <= math.MaxInt32
-		if !compresses || !hasRoom {
+		appendTime := logAppendTime(v)
+		if !compresses || !hasRoom || appendTime != out.open.logAppendTime {
 			out.finish(Gzip, e.Gzip)
 		}
 		if copies {
 			start := len(out.buffer)
 			out.buffer = append(out.buffer, v.Body()[bodyPrefixBytes:]...)
 			be.PutUint64(out.buffer[start+atBaseOffset:], uint64(v.Base()))
+			if appendTime != 0 {
+				seal(out.buffer[start:], appendTime)
+			}
 			continue
 		}
 		messages, err := slicer.Messages(v, read.Offset, read.Next)
 		if err != nil {
 			return nil, fmt.Errorf("decode the batch at offset %d: %w", v.Base(), err)
 		}
+		out.open.logAppendTime = appendTime
 		out.add(messages, max(read.Offset, v.Base()), v.AppendTime())
 		if !compresses {
 			out.finish(Uncompressed, nil)
@@ -69,8 +74,10 @@ func (e *Encoder) Append(dst []byte, read *call.FetchResult) ([]byte, error) {
 	return out.buffer, nil
 }
 
-// Consume decodes the output of Append as a consumer does, for the simulator.
-func Consume(batches []byte, decompress Decompress, yield func(model.Offset, *batch.Message)) *Error {
+// Consume decodes the output of Append as a consumer does, for the simulator. logAppendTime is 0 if a record's own
+// timestamp counts.
+func Consume(batches []byte, decompress Decompress,
+	yield func(offset model.Offset, m *batch.Message, logAppendTime int64)) *Error {
 	for len(batches) > 0 {
 		encoded := batches[:atLeaderEpoch+int(be.Uint32(batches[atLength:]))]
 		batches = batches[len(encoded):]
@@ -82,16 +89,22 @@ func Consume(batches []byte, decompress Decompress, yield func(model.Offset, *ba
 		if err != nil {
 			return err
 		}
+		hasAppendTime := be.Uint16(encoded[atAttributes:])&appendTimeBit != 0
+		lastDelta, maxTimestamp := be.Uint32(encoded[atLastDelta:]), int64(be.Uint64(encoded[atMaxTimestamp:]))
+		var appendTime int64
+		if hasAppendTime {
+			appendTime = maxTimestamp
+		}
 		d := recordDecoder{rest: records, baseTimestamp: int64(be.Uint64(encoded[atBaseTimestamp:])), allowsGaps: true}
 		for i := range count {
 			var m batch.Message
 			if err := d.next(i, &m); err != nil {
 				return err
 			}
-			yield(b.BaseOffset+model.Offset(d.offsetDelta), &m)
+			yield(b.BaseOffset+model.Offset(d.offsetDelta), &m, appendTime)
 		}
-		lastDelta, maxTimestamp := be.Uint32(encoded[atLastDelta:]), be.Uint64(encoded[atMaxTimestamp:])
-		if len(d.rest) > 0 || d.offsetDelta != int64(lastDelta) || d.maxTimestamp != int64(maxTimestamp) {
+		hasRightMax := hasAppendTime || d.maxTimestamp == maxTimestamp
+		if len(d.rest) > 0 || d.offsetDelta != int64(lastDelta) || !hasRightMax {
 			return Errorf(InvalidRecord, "the header of the batch at offset %d does not match its records", b.BaseOffset)
 		}
 	}

@@ -147,8 +147,11 @@ func Records(data []byte) (records []Record, err error) {
 				return nil, err
 			}
 			b.Records = b.Records[n+int(length):]
-			records = append(records,
-				Record{b.FirstOffset + int64(r.OffsetDelta), b.FirstTimestamp + r.TimestampDelta64, r.Key, r.Value, r.Headers})
+			timestamp := b.FirstTimestamp + r.TimestampDelta64
+			if hasLogAppendTime := b.Attributes&0x08 != 0; hasLogAppendTime {
+				timestamp = b.MaxTimestamp
+			}
+			records = append(records, Record{b.FirstOffset + int64(r.OffsetDelta), timestamp, r.Key, r.Value, r.Headers})
 		}
 	}
 	return records, nil

@@ -127,8 +127,8 @@ func TestIntegrationJavaUnsupportedFeatures(t *testing.T) {
 	c := start(t, false)
 	c.createTopic("t", 1)
 	for want, args := range map[string][]string{
-		"message.timestamp.type=LogAppendTime is not supported": c.javaArgs("TopicCommand",
-			"--create --topic c --config message.timestamp.type=LogAppendTime"),
+		"unclean.leader.election.enable=true is not supported": c.javaArgs("TopicCommand",
+			"--create --topic c --config unclean.leader.election.enable=true"),
 		"does not support the new CONSUMER group protocol": c.javaArgs("consumer.ConsoleConsumer",
 			"--topic t --command-property group.protocol=consumer"),
 		// This client logs a fatal error at once, but a poll in progress lasts until its timeout.

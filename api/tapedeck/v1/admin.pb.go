@@ -533,8 +533,11 @@ type GetTopicResponse struct {
 	Scheduled *PartitionInfo `protobuf:"bytes,19,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
 	// The configuration keys that Kafka clients have set and that have no effect in Tapedeck.
 	UnusedKafkaConfig map[string]string `protobuf:"bytes,20,rep,name=unused_kafka_config,json=unusedKafkaConfig,proto3" json:"unused_kafka_config,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// A Kafka client has set message.timestamp.type=LogAppendTime. Kafka consumers and lookups by event
+	// time then use the append time of new messages. The messages keep their event_time.
+	LogAppendTime bool `protobuf:"varint,21,opt,name=log_append_time,json=logAppendTime,proto3" json:"log_append_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetTopicResponse) Reset() {
@@ -705,6 +708,13 @@ func (x *GetTopicResponse) GetUnusedKafkaConfig() map[string]string {
 		return x.UnusedKafkaConfig
 	}
 	return nil
+}
+
+func (x *GetTopicResponse) GetLogAppendTime() bool {
+	if x != nil {
+		return x.LogAppendTime
+	}
+	return false
 }
 
 // PartitionInfo is one partition as its leader describes it.
@@ -4699,7 +4709,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x129\n" +
 	"\n" +
-	"event_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\"\x92\t\n" +
+	"event_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\"\xba\t\n" +
 	"\x10GetTopicResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1a\n" +
@@ -4727,7 +4737,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x13dead_letter_sources\x18\x11 \x03(\tR\x11deadLetterSources\x12.\n" +
 	"\acleanup\x18\x12 \x01(\v2\x14.tapedeck.v1.CleanupR\acleanup\x128\n" +
 	"\tscheduled\x18\x13 \x01(\v2\x1a.tapedeck.v1.PartitionInfoR\tscheduled\x12d\n" +
-	"\x13unused_kafka_config\x18\x14 \x03(\v24.tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntryR\x11unusedKafkaConfig\x1a9\n" +
+	"\x13unused_kafka_config\x18\x14 \x03(\v24.tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntryR\x11unusedKafkaConfig\x12&\n" +
+	"\x0flog_append_time\x18\x15 \x01(\bR\rlogAppendTime\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aD\n" +

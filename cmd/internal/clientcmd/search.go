@@ -74,7 +74,7 @@ func (c *searchCmd) offsetsAt(ctx context.Context, cl *client.Client, at *timest
 		case p.GetError() != nil:
 			return nil, fmt.Errorf("partition %d is unavailable: %s; use --partition to search another one",
 				p.GetPartition(), p.GetError().GetMessage())
-		case at == nil:
+		case at == nil, c.EventTime && t.GetLogAppendTime(): // the lookup would pass event times that are ahead
 			offsets = append(offsets, otherwise(p))
 		case p.OffsetAtTime == nil:
 			return nil, errors.New("the node cannot look up offsets by time; upgrade it")

@@ -116,6 +116,9 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 	}
 	facts = append(facts, "replicas", t.GetReplicas(), "durability", durability, "racks", rackSurvival(d),
 		"labels", labelText(t.GetLabels()))
+	if t.GetLogAppendTime() {
+		facts = append(facts, "timestamps", "LogAppendTime: Kafka clients and seeks by event time use the append time")
+	}
 	if unused := t.GetUnusedKafkaConfig(); len(unused) > 0 {
 		facts = append(facts, "kafka config", "stored, but without effect: "+labelText(unused))
 	}

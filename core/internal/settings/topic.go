@@ -4,7 +4,9 @@ import (
 	"math"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 type topicSetting[V comparable] = setting[model.TopicSettings, V]
@@ -21,7 +23,17 @@ var Topic = Table[model.TopicSettings]{[]row[model.TopicSettings]{
 		field: func(s *model.TopicSettings) *time.Duration { return &s.LocalRetentionTime }},
 	topicSetting[uint32]{name: "max_message_bytes", check: checkMessageBytes, byDefault: model.MaxMessageBytes,
 		field: func(s *model.TopicSettings) *uint32 { return &s.MaxMessageBytes }},
+	topicSetting[model.TimestampType]{name: "message.timestamp.type", check: checkTimestampType, reset: model.CreateTime,
+		tag: FirstTag, since: compat.V5, code: wire.Uint[model.TimestampType],
+		field: func(s *model.TopicSettings) *model.TimestampType { return &s.TimestampType }},
 }}
+
+func checkTimestampType(name string, t model.TimestampType) *model.Error {
+	if t != model.LogAppendTime {
+		return model.Invalid(name, "%d is unknown; use CreateTime or LogAppendTime", uint8(t))
+	}
+	return nil
+}
 
 func checkReplicas(name string, n uint32) *model.Error {
 	if n != 1 && n != 3 && n != 5 {

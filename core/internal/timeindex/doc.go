@@ -1,7 +1,7 @@
 // Package timeindex finds messages by their timestamps, which need not ascend along a partition.
 //
 // A message's timestamp is the one that Kafka clients see (kafka.Timestamp): normally its event time, or its
-// append time if it has none.
+// append time if it has none or its batch has batch.StampLogAppendTime.
 //
 // A partition's Index is replicated state, and part of its snapshot and manifest. It has upper bounds of the
 // timestamps in spans of offsets, so it does not depend on where the messages are stored:

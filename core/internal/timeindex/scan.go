@@ -75,9 +75,13 @@ func (s *scan) run(views []batch.View) {
 
 // search looks at the messages [first, end) of a batch, and returns their highest timestamp.
 func (s *scan) search(v batch.View, first, end int) int64 {
-	messages, err := v.Messages(s.unpack)
-	if err != nil {
-		// Release 40f2275 stored batches without decoding them. Such messages have only an append time.
+	var messages []batch.Message
+	var err error
+	if !v.HasLogAppendTime() {
+		messages, err = v.Messages(s.unpack)
+	}
+	// Release 40f2275 stored batches without decoding them. Such messages too have only an append time.
+	if v.HasLogAppendTime() || err != nil {
 		messages = make([]batch.Message, v.Count())
 	}
 	highest := int64(math.MinInt64)

@@ -162,13 +162,20 @@ func (c *kafkaConsumer) consume(p int, read *call.FetchResult) (problem string) 
 		c.run.probe(probeKafkaCompacted)
 	}
 	var stored []model.Offset
+	appendTimes := map[model.Offset]int64{} // of the batches with LogAppendTime
 	for _, v := range read.Batches {
 		for offset := v.Base(); offset < v.Next(); offset++ {
 			stored = append(stored, offset)
+			if v.HasLogAppendTime() {
+				appendTimes[offset] = kafka.Millis(v.AppendTime())
+			}
 		}
 	}
 	var consumed []model.Offset
-	invalid := kafka.Consume(data, world.DecompressKafka, func(offset model.Offset, m *batch.Message) {
+	invalid := kafka.Consume(data, world.DecompressKafka, func(offset model.Offset, m *batch.Message, appendTime int64) {
+		if appendTime != appendTimes[offset] {
+			problem = fmt.Sprintf("offset %d has the LogAppendTime %d, not %d", offset, appendTime, appendTimes[offset])
+		}
 		isGap := offset > c.next[p] && c.run.compaction != nil // the history's checks decide whether it is right
 		if offset != c.next[p] && !isGap {
 			problem = fmt.Sprintf("got offset %d after %d", offset, c.next[p])

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
@@ -19,6 +20,8 @@ import (
 
 const (
 	lookupFinds = "a lookup by timestamp finds the first message"
+
+	probeLookupOfAppendTime = "lookup in a batch with LogAppendTime"
 
 	// lookupsPerRead is how many lookups share the read that checks them.
 	lookupsPerRead = 6
@@ -44,7 +47,10 @@ func (r *Runner) stamp(c *Client, m *batch.Message) {
 }
 
 // timestampOf returns a message's timestamp. All "time:" items in a run are valid.
-func timestampOf(m *batch.Message, appendTime model.Wall) model.Wall {
+func timestampOf(m *batch.Message, v batch.View) model.Wall {
+	if v.HasLogAppendTime() {
+		return v.AppendTime()
+	}
 	for _, a := range m.Attributes {
 		if _, rest, ok := strings.Cut(a.Value, "time:"); ok && a.Name == kafka.ExtrasAttribute {
 			number, _, _ := strings.Cut(rest, ",")
@@ -52,7 +58,7 @@ func timestampOf(m *batch.Message, appendTime model.Wall) model.Wall {
 			return model.Wall(time.Duration(millis) * time.Millisecond)
 		}
 	}
-	return cmp.Or(m.EventTime, appendTime)
+	return cmp.Or(m.EventTime, v.AppendTime())
 }
 
 // lookupResult is what a lookup claims about a partition.
@@ -107,6 +113,24 @@ func (r *Runner) startLookups() {
 		c.partition = model.Partition(i % int(t.Partitions))
 		c.work()
 	}
+	r.startTimestampSwitcher(t.Name)
+}
+
+// startTimestampSwitcher changes a topic's timestamp type in half of the runs, so that its log has both.
+func (r *Runner) startTimestampSwitcher(topic string) {
+	c := r.newAdmin("timestamp-type")
+	if c.rand.IntN(2) == 0 {
+		return
+	}
+	c.repeat(r.paced(2*time.Second), func() {
+		settings := model.TopicSettings{TimestampType: random.Pick(c.rand, model.CreateTime, model.LogAppendTime)}
+		update := &call.Admin{Request: &call.UpdateTopic{Name: topic, Settings: settings}}
+		c.Ask(update, time.Second, func(_ call.ClientResult, err *model.Error) {
+			if allowed := r.World.Versions.Allowed; err == nil && allowed < compat.V5 {
+				r.World.Violate(world.FeatureGated, "a timestamp type was accepted at cluster version %d", allowed)
+			}
+		})
+	})
 }
 
 func (c *lookupClient) work() {
@@ -225,7 +249,7 @@ func (c *lookupClient) compare(results []lookupResult, fetched *call.FetchResult
 		}
 		first, end := v.Span(fetched.Offset, fetched.Next)
 		for i := first; i < end; i++ {
-			offset, timestamp := v.Base()+model.Offset(i), timestampOf(&messages[i], v.AppendTime())
+			offset, timestamp := v.Base()+model.Offset(i), timestampOf(&messages[i], v)
 			c.times = append(c.times, timestamp)
 			for _, l := range results {
 				if why := l.contradiction(offset, timestamp); why != "" {
@@ -233,6 +257,9 @@ func (c *lookupClient) compare(results []lookupResult, fetched *call.FetchResult
 						c.topic, c.partition, timestamp, offset, l, why)
 				} else if offset == l.offset {
 					c.run.probe(world.ProbeLookupChecked)
+					if v.HasLogAppendTime() {
+						c.run.probe(probeLookupOfAppendTime)
+					}
 				}
 			}
 		}

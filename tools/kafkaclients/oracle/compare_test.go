@@ -31,6 +31,7 @@ type circumstances struct {
 	deletesTopicTwice  bool // the request does, by its name and by its ID
 	hasDeletedRecords  bool // an earlier request has
 	hasTopicCodec      bool // an earlier request names the key compression.type
+	hasTimestampType   bool // an earlier request has the value LogAppendTime
 	hasLostLeader      bool // the members are joining again because the leader has left
 	hasTiedVote        bool // as many of the joining members prefer one protocol as the other
 	isRebalancing      bool // a group in Kafka's response is
@@ -213,6 +214,8 @@ func (c *comparison) scalarsAgree(at place, theirs, ours any) bool {
 		return c.corresponds(theirs, ours)
 	case isEpoch(at.field) && theirs.(int32) >= 0 && at.topic != "":
 		return theirs.(int32)+c.epochs[at.topic] == ours.(int32)
+	case isClockReading(at.field, theirs) && isClockReading(at.field, ours):
+		return true
 	case at.field == "Port" && theirs.(int32) > 0:
 		return strings.HasSuffix(c.tapedeck, fmt.Sprint(":", ours))
 	}

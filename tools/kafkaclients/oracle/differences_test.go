@@ -50,8 +50,10 @@ var differences = []difference{
 	}},
 	// Records are stored as messages, which other clients read too.
 	{subject: "Batches", explains: func(m mismatch) bool {
-		return m.at(`RecordBatches\.ProducerID`) || (m.at(`RecordBatches$`) && endsEarlier(m)) || fitsOtherPartitions(m) ||
-			m.at(`^Produce\.Topics\.Partitions\.(LogStartOffset|LogAppendTime|ErrorRecords)`)
+		// Kafka reports a timestamp for a repeated batch even if the topic has CreateTime.
+		isRetry := m.at(`^Produce.*LogAppendTime`) && m.ours == -1 && !m.hasTimestampType
+		return isRetry || m.at(`RecordBatches\.ProducerID`) || (m.at(`RecordBatches$`) && endsEarlier(m)) ||
+			fitsOtherPartitions(m) || m.at(`^Produce\.Topics\.Partitions\.(LogStartOffset|ErrorRecords)`)
 	}},
 	// No client sends them, and Kafka accepts some by accident.
 	{subject: "Malformed batches", diverges: true, explains: func(m mismatch) bool {
@@ -73,10 +75,10 @@ var differences = []difference{
 		return m.at(`^Produce`) && (m.ours == code(kerr.NotEnoughReplicas) || isClosedAtGap)
 	}},
 	// Tapedeck cannot honor them. Without a limit on timestamps, a replayed or mirrored record can have any.
-	{subject: "`message.timestamp.type=LogAppendTime`", diverges: true, explains: func(m mismatch) bool {
+	{subject: "`unclean.leader.election.enable=true`", diverges: true, explains: func(m mismatch) bool {
 		hasOtherDefault := m.at(`Configs\.`) && matches(`/message.timestamp.after.max.ms`, m.within)
 		isRefused := m.theirs == code(kerr.InvalidTimestamp) || (m.theirs == closed && m.hasFutureTimestamp) // with acks=0
-		return isRefused || hasOtherDefault || m.refusesKey(`message\.timestamp\.|unclean\.leader`)
+		return isRefused || hasOtherDefault || m.refusesKey(`message\.timestamp\.\w+\.max|unclean\.leader`)
 	}},
 	// Nothing can be kept on disk for longer than it is kept at all.
 	{subject: "`retention.ms`", diverges: true, explains: func(m mismatch) bool {
@@ -125,10 +127,6 @@ var differences = []difference{
 	// Tapedeck balances replicas itself, and raft needs an odd number.
 	{subject: "Replication factor", diverges: true, explains: func(m mismatch) bool {
 		return m.ours == code(kerr.InvalidReplicaAssignment) && m.sent(`Assignment:\[{`)
-	}},
-	// Only the topic's epoch can be true of its records.
-	{subject: "Leader epochs", explains: func(m mismatch) bool {
-		return m.at(`^OffsetFetch.*LeaderEpoch$`) && m.ours != -1
 	}},
 	// Java's producer cannot use a response for the ID 0.
 	{subject: "Topic IDs", diverges: true, explains: func(m mismatch) bool {

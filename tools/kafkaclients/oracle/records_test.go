@@ -215,6 +215,16 @@ func replaceProducer(batch []byte, replace func(int64) int64) {
 	be.PutUint32(batch[atCRC:], checksum()^wrongBits)
 }
 
+// testsStarted is far from all generated timestamps.
+var testsStarted = time.Now().UnixMilli()
+
+// isClockReading reports whether a field has a time that a broker has taken from its own clock.
+func isClockReading(field string, value any) bool {
+	millis, isInt := value.(int64)
+	isTime := isInt && (field == "Timestamp" || field == "LogAppendTime")
+	return isTime && testsStarted <= millis && millis <= time.Now().UnixMilli()
+}
+
 // consumed is a record as a consumer gets it.
 type consumed struct {
 	Offset, Timestamp, ProducerID int64

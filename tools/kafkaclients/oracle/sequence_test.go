@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
@@ -64,6 +65,10 @@ func (s *sequence) run() {
 	if s.uniform(6) == 5 {
 		create.Topics[0].Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "cleanup.policy", Value: new("compact")}}
 	}
+	if s.uniform(6) == 5 {
+		create.Topics[0].Configs = append(create.Topics[0].Configs,
+			kmsg.CreateTopicsRequestTopicConfig{Name: "message.timestamp.type", Value: new("LogAppendTime")})
+	}
 	s.step(create)
 	s.step(&kmsg.MetadataRequest{Version: 2, Topics: []kmsg.MetadataRequestTopic{}}) // for the cluster's ID
 	var apis []kmsg.ApiVersionsResponseApiKey
@@ -98,6 +103,9 @@ func (s *sequence) step(req kmsg.Request) {
 		s.exchange(s.link, req)
 		s.deleteIfUnused(req.Group)
 	case *kmsg.ProduceRequest:
+		if s.hasTimestampType { // two batches must not share a millisecond at only one of the brokers
+			time.Sleep(2 * time.Millisecond)
+		}
 		isClosed := s.exchange(s.link, req) == nil
 		// A closed connection does not tell which batches a broker has stored, so a listed difference could go unseen.
 		if isClosed && (len(req.Topics) > 1 || (len(req.Topics) == 1 && len(req.Topics[0].Partitions) > 1)) {
@@ -111,6 +119,7 @@ func (s *sequence) step(req kmsg.Request) {
 		s.addProducer(s.exchange(s.link, req))
 	case *kmsg.CreateTopicsRequest, *kmsg.DeleteTopicsRequest, *kmsg.CreatePartitionsRequest,
 		*kmsg.AlterConfigsRequest, *kmsg.IncrementalAlterConfigsRequest:
+		s.hasTimestampType = s.hasTimestampType || matches(`LogAppendTime`, show(req))
 		s.hasTopicCodec = s.hasTopicCodec || matches(`Name:"compression\.type"`, show(req))
 		s.exchange(s.link, req)
 		s.toKafka.awaitMetadata()

@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 )
@@ -216,7 +215,7 @@ func (r *request) alterTopic(name string, changes []kafka.ConfigChange, validate
 	if err != nil {
 		return adminError(err)
 	}
-	plan, invalid := kafka.PlanConfig(topic, changes, routing.ClusterVersion >= compat.V4)
+	plan, invalid := kafka.PlanConfig(topic, changes, routing.ClusterVersion)
 	if invalid != nil {
 		return invalid
 	}

@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 )
@@ -56,7 +55,7 @@ func (r *request) createTopic(t *kmsg.CreateTopicsRequestTopic, validateOnly boo
 		return err
 	}
 	empty := &model.Topic{Settings: model.TopicSettings{Replicas: replicas}}
-	plan, err := kafka.PlanConfig(empty, changes, routing.ClusterVersion >= compat.V4)
+	plan, err := kafka.PlanConfig(empty, changes, routing.ClusterVersion)
 	if err != nil {
 		return err
 	}

@@ -113,7 +113,7 @@ func (r *request) produce(req *kmsg.ProduceRequest, resp *kmsg.ProduceResponse) 
 			err = produceError(refusal, a)
 		}
 		if err == nil {
-			p.BaseOffset, err = r.appendBatch(ctx, a)
+			err = r.appendBatch(ctx, a, p)
 		}
 		p.ErrorCode, p.ErrorMessage = r.fail(err)
 		a.awaitPrevious() // so that done covers all earlier batches
@@ -164,8 +164,9 @@ func (r *request) resolveAppends(req *kmsg.ProduceRequest) (names []string) {
 	return names
 }
 
-// appendBatch returns the batch's offset, or -1 and an error.
-func (r *request) appendBatch(ctx context.Context, a *pendingAppend) (int64, *kafka.Error) {
+// appendBatch puts the batch's offset and time into out, unless it fails.
+func (r *request) appendBatch(ctx context.Context, a *pendingAppend, out *kmsg.ProduceResponseTopicPartition,
+) *kafka.Error {
 	// The partition's leader puts idempotent batches in order, so only those can overlap.
 	overlaps := kafka.Idempotent(a.records) && a.previous != nil && !a.previous.finished()
 	if !overlaps {
@@ -183,11 +184,15 @@ func (r *request) appendBatch(ctx context.Context, a *pendingAppend) (int64, *ka
 	}
 	switch {
 	case p.invalid != nil:
-		return -1, p.invalid
+		return p.invalid
 	case err != nil:
-		return -1, produceError(err, a)
+		return produceError(err, a)
 	}
-	return int64(p.base), nil
+	out.BaseOffset = int64(p.appended.Base)
+	if p.appended.LogAppendTime {
+		out.LogAppendTime = kafka.Millis(p.appended.AppendTime)
+	}
+	return nil
 }
 
 func produceError(err *model.Error, a *pendingAppend) *kafka.Error {

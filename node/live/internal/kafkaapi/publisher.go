@@ -26,7 +26,7 @@ type publisher struct {
 	// The results:
 	sequence model.Sequence // as in the Kafka batch
 	invalid  *kafka.Error
-	base     model.Offset
+	appended *call.PublishBatchResult
 }
 
 func (p *publisher) publish(ctx context.Context) *model.Error {
@@ -46,10 +46,7 @@ func (p *publisher) attempt(ctx context.Context) *model.Error {
 		return err
 	}
 	memory.Trim(cap(c.Batch))
-	result, err := submit[*call.PublishBatchResult](ctx, p.request, c, 0)
-	if err == nil {
-		p.base = result.Base
-	}
+	p.appended, err = submit[*call.PublishBatchResult](ctx, p.request, c, 0)
 	return err
 }
 

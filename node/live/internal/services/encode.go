@@ -271,6 +271,7 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 		MapVersion: r.Topic.MapVersion, Labels: t.Labels, ExtendedRetentionTime: t.ExtendedRetentionTime,
 		DeadLetterSources: r.DeadLetterSources, Cleanup: t.Cleanup, Warnings: cleanupWarnings(r),
 		UnusedKafkaConfig: kafka.UnusedConfig(&r.Topic).Map(),
+		LogAppendTime:     r.Topic.Settings.TimestampType == model.LogAppendTime,
 		Durability: &tapedeckv1.Durability{
 			CopiesAtAck: survived + 1, LossesSurvived: survived, LossesWhileAvailable: survived,
 			SurvivesRackLoss: r.SurvivesRackLoss, RackRisk: r.RackRisk, LossesToleratedNow: &now,

@@ -92,6 +92,9 @@ func (r *request) routingForCreation(name string) (*call.GetRoutingResult, *kafk
 	if err.Code != model.NotFound {
 		return nil, adminError(err)
 	}
+	if isReservedTopic(name) {
+		return nil, reservedTopicError(name)
+	}
 	routing, err := submit[*call.GetRoutingResult](r.ctx, r, &call.GetRouting{}, 0)
 	return routing, adminError(err)
 }

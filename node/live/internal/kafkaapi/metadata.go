@@ -185,7 +185,9 @@ func (r *request) explainMissing(names []string, routing *call.GetRoutingResult,
 		if errs[i] = model.ValidateTopicName("topic", missing[i]); errs[i] != nil {
 			return
 		}
-		if _, errs[i] = r.lookup(missing[i]); autoCreate && errs[i] != nil && errs[i].Code == model.NotFound {
+		_, errs[i] = r.lookup(missing[i])
+		isUnknown := errs[i] != nil && errs[i].Code == model.NotFound
+		if autoCreate && isUnknown && !isReservedTopic(missing[i]) {
 			errs[i] = r.change(&call.CreateTopic{Name: missing[i],
 				Settings: model.TopicSettings{Replicas: defaultReplicas(routing.NodeCount)}})
 		}

@@ -137,9 +137,10 @@ kafka-ecosystem: build ## run Spring Kafka, Debezium and the tests of kafka-pyth
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -v -run 'Ecosystem$(RUN)' . -args -full
 
-kafka-matrix: build ## run seven Kafka clients under faults (about 30 minutes); MATRIX_SEEDS=1..30, RUN=java limits it
+kafka-matrix: build build-releases ## run twelve Kafka clients under faults (about 20 minutes): MATRIX_SEEDS=1..10; RUN=java or FAULT=upgrade limits it; KAFKA=1 runs Apache Kafka
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
-		$(GO) test -tags integration -count 1 -timeout 0 -v -run 'TestIntegrationMatrix/$(RUN)' . -args -matrix-seeds $(or $(MATRIX_SEEDS),1..30)
+		$(GO) test -tags integration -count 1 -timeout 0 -v -run 'TestIntegrationMatrix$$' . -args \
+		-matrix-seeds $(or $(MATRIX_SEEDS),1..10) -matrix-clients '$(RUN)' -matrix-fault '$(FAULT)' $(if $(KAFKA),-matrix-kafka)
 
 kafka-migration: build ## follow the guide to moving from Kafka, and also between two Tapedeck clusters (about five minutes)
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \

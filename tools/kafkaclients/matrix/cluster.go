@@ -2,94 +2,158 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"io"
-	"net/http"
-	"net/url"
+	"errors"
+	"net"
 	"os"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/tools/kafkaclients/internal/realkafka"
 )
 
-func brokers() []string { return strings.Split(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), ",") }
+const nodeCount = 3
 
-// control calls the HTTP API of tapedeck-sim exec.
-func control(path string, parameters url.Values) error {
-	response, err := http.PostForm(os.Getenv("TAPEDECK_SIM_CONTROL")+path, parameters)
+// process runs a node of Tapedeck or of Apache Kafka.
+type process interface {
+	Start(context.Context) error
+	Kill()
+	Stop() error // with SIGTERM
+	Pause()
+	Resume()
+}
+
+type node struct {
+	process
+	name   string
+	broker string // the address for Kafka clients
+}
+
+func nodeName(index int) string { return "n" + strconv.Itoa(index+1) }
+
+// startCluster starts the nodes, names them in the environment, and creates the topics.
+func (r *processRun) startCluster(ctx context.Context) error {
+	start := r.startTapedeck
+	if r.kafka {
+		start = r.startKafka
+	}
+	variables, err := start(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = response.Body.Close() }()
-	if response.StatusCode != http.StatusOK {
-		body, _ := io.ReadAll(response.Body)
-		return fmt.Errorf("%s: %s", path, body)
+	var addresses []string
+	for _, n := range r.nodes {
+		addresses = append(addresses, n.broker)
 	}
-	return nil
+	variables[brokersVariable] = strings.Join(addresses, ",")
+	variables[cliVariable] = r.old
+	// All are set, so that no value of the user's environment remains.
+	for _, name := range []string{brokersVariable, serversVariable, tokenVariable, caVariable, cliVariable} {
+		if err := os.Setenv(name, variables[name]); err != nil {
+			return err
+		}
+	}
+	if r.store != nil {
+		if err := r.createArchive(ctx); err != nil {
+			return err
+		}
+	}
+	return r.createTopics(ctx)
 }
 
-// prepareTopic writes one record to each partition, and commits the offset after it for both groups.
-func prepareTopic(ctx context.Context) error {
-	kafka, err := kgo.NewClient(kgo.SeedBrokers(brokers()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+func (r *processRun) startTapedeck(ctx context.Context) (variables map[string]string, err error) {
+	var flags []string
+	if faults[r.fault].needsStore {
+		r.store = startStore()
+		r.stage.Defer(r.store.Close)
+		flags = []string{"--object-store", r.store.url()}
+	}
+	if faults[r.fault].upgrades {
+		r.stage.Bin = r.old
+	}
+	r.stage.Secured = r.secured
+	c, err := r.stage.NewCluster(nodeCount, flags...)
+	if err != nil {
+		return nil, err
+	}
+	c.Env = os.Environ() // without the drivers' variables
+	r.tapedeck = c
+	addresses, err := r.stage.FreeAddresses(nodeCount)
+	if err != nil {
+		return nil, err
+	}
+	for i, n := range c.Nodes {
+		n.Flags = []string{"--kafka-listen", addresses[i]}
+		r.nodes = append(r.nodes, node{process: n, name: n.ID, broker: addresses[i]})
+	}
+	if err := c.Start(ctx); err != nil {
+		return nil, err
+	}
+	variables = map[string]string{serversVariable: strings.Join(c.Addresses(), ",")}
+	if r.secured {
+		variables[caVariable] = c.Security.CAFile()
+		variables[tokenVariable], err = c.Security.LoadConfig().TokenSource(ctx)
+	}
+	return variables, err
+}
+
+func (r *processRun) startKafka(ctx context.Context) (variables map[string]string, _ error) {
+	nodes, err := realkafka.StartCluster(ctx, r.stage, nodeCount, "min.insync.replicas=2")
+	for i, n := range nodes {
+		r.nodes = append(r.nodes, node{process: n, name: nodeName(i), broker: n.Address})
+	}
+	return map[string]string{}, err
+}
+
+func (r *processRun) topics() (topics []string) {
+	for _, t := range r.fleet {
+		topics = append(topics, t.names.topic())
+	}
+	return topics
+}
+
+func (r *processRun) createTopics(ctx context.Context) error {
+	kafka, err := connectFranz()
 	if err != nil {
 		return err
 	}
 	defer kafka.Close()
-	var offsets kadm.Offsets
-	for partition := range int32(partitions) {
-		first := &kgo.Record{Topic: topic, Partition: partition, Value: fmt.Append(nil, "skipped ", partition)}
-		if err := kafka.ProduceSync(ctx, first).FirstErr(); err != nil {
-			return err
-		}
-		offsets.AddOffset(topic, partition, firstOffset, -1)
-	}
-	for _, group := range []string{dynamicGroup, staticGroup} {
-		if err := kadm.NewClient(kafka).CommitAllOffsets(ctx, group, offsets); err != nil {
-			return err
-		}
-	}
-	return nil
+	created, err := kadm.NewClient(kafka).CreateTopics(ctx, partitions, nodeCount, nil, r.topics()...)
+	return errors.Join(err, created.Error())
 }
 
-func nativeClient() (*client.Client, error) {
-	return client.New(client.Config{Addresses: strings.Split(os.Getenv("TAPEDECK_SERVER"), ",")})
-}
-
-// printGroups shows the coordinators' view of groups that make no progress.
-func printGroups() {
-	native, err := nativeClient()
+// chooseLeader returns a node that leads a partition of as many clients as possible. The seed breaks ties.
+func (r *processRun) chooseLeader(ctx context.Context) (node, error) {
+	kafka, err := connectFranz()
 	if err != nil {
-		fmt.Println(err)
-		return
+		return node{}, err
 	}
-	defer native.Close()
-	for _, name := range []string{dynamicGroup, staticGroup} {
-		fmt.Println(native.GetGroup(context.Background(), name))
-	}
-}
-
-// readLog reads the topic through the native API, which shares no conversion with the Kafka consumers.
-func readLog(ctx context.Context) (log topicLog, err error) {
-	native, err := nativeClient()
+	defer kafka.Close()
+	metadata, err := kadm.NewClient(kafka).Metadata(ctx, r.topics()...)
 	if err != nil {
-		return log, err
+		return node{}, err
 	}
-	defer native.Close()
-	for partition := range uint32(partitions) {
-		for atEnd := false; !atEnd; {
-			request := client.FetchRequest{Topic: topic, Partition: partition, Offset: uint64(len(log[partition]))}
-			page, err := native.Fetch(ctx, request)
-			if err != nil {
-				return log, err
+	topicsLed := map[string]int{} // by the broker's address
+	for _, broker := range metadata.Brokers {
+		address := net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port)))
+		isLed := func(p kadm.PartitionDetail) bool { return p.Leader == broker.NodeID }
+		for _, topic := range metadata.Topics {
+			if slices.ContainsFunc(topic.Partitions.Sorted(), isLed) {
+				topicsLed[address]++
 			}
-			for _, m := range page.Messages {
-				log[partition] = append(log[partition], string(m.Payload))
-			}
-			atEnd = page.Next >= page.HighWatermark
 		}
 	}
-	return log, nil
+	var chosen node
+	for _, i := range r.rng.Perm(nodeCount) {
+		if topicsLed[r.nodes[i].broker] > topicsLed[chosen.broker] {
+			chosen = r.nodes[i]
+		}
+	}
+	if chosen.process == nil {
+		return chosen, errors.New("no partition has a leader")
+	}
+	r.stage.Say("%s leads partitions of %d of the %d clients", chosen.name, topicsLed[chosen.broker], len(r.fleet))
+	return chosen, nil
 }

@@ -1,8 +1,8 @@
 package main
 
 import (
+	"bufio"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 	"time"
@@ -20,35 +20,68 @@ const (
 type driver interface {
 	// produce returns when all its records have an outcome.
 	produce(role string, records <-chan record) error
-	consume(role, group string) error
+	consume(role string) error
 }
 
-var drivers = map[string]driver{"franz-go": franzDriver{}, "sarama": saramaDriver{}, "kafka-go": kafkaGoDriver{}}
+var drivers = map[string]driver{
+	"franz-go":   franzDriver{},
+	"sarama":     saramaDriver{},
+	"kafka-go":   kafkaGoDriver{},
+	nativeClient: nativeDriver{},
+	releasedCLI:  cliDriver{},
+}
+
+// names has the prefix of one client's topic and groups.
+type names string
+
+// own has the names of the driver that this process runs.
+var own = names(os.Getenv("MATRIX_PREFIX"))
+
+func (n names) topic() string              { return string(n) + "matrix" }
+func (n names) groupID(role string) string { return string(n) + groupOf(role) }
+
+func (n names) subscription(topic, role string) string { return topic + "/" + n.groupID(role) }
+
+// topicsOf returns the topics that a consumer reads.
+func (n names) topicsOf(role string) []string {
+	if role == archiveReader {
+		return []string{archiveTopic, n.topic()}
+	}
+	return []string{n.topic()}
+}
+
+func groupOf(role string) string {
+	if role == dynamicMember {
+		return dynamicGroup
+	}
+	return role
+}
 
 // drive runs the roles until the process is killed.
 func drive(d driver) {
 	inputEnded := make(chan struct{})
+	failures := make(chan string)
+	start := func(role string) {
+		if err := runRole(d, role, inputEnded); err != nil {
+			failures <- fmt.Sprintf("fatal %s %q", role, err)
+		}
+	}
+	for role := range strings.SplitSeq(os.Getenv("MATRIX_ROLES"), ",") {
+		go start(role)
+	}
 	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin)
+		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+			go start(lines.Text())
+		}
 		close(inputEnded)
 	}()
-	failures := make(chan string)
-	for role := range strings.SplitSeq(os.Getenv("MATRIX_ROLES"), ",") {
-		go func() {
-			if err := runRole(d, role, inputEnded); err != nil {
-				failures <- fmt.Sprintf("fatal %s %q", role, err)
-			}
-		}()
-	}
 	fmt.Println(<-failures)
 }
 
 func runRole(d driver, role string, inputEnded <-chan struct{}) error {
-	switch role {
-	case dynamicMember:
-		return d.consume(role, dynamicGroup)
-	case staticMember:
-		return d.consume(role, staticGroup)
+	isProducer := role == defaultProducer || role == idempotentProducer || role == serialProducer
+	if !isProducer {
+		return d.consume(role)
 	}
 	records := make(chan record)
 	count := 0
@@ -79,6 +112,10 @@ func printOutcome(payload any, offset int64, err error) {
 	}
 }
 
-func printRead(group string, partition int32, offset int64, payload []byte) {
-	fmt.Printf("read %s %d %d %s\n", group, partition, offset, payload)
+func printRead(role, topic string, partition int32, offset int64, payload []byte) {
+	verb := "read"
+	if topic == archiveTopic {
+		verb = "archived"
+	}
+	fmt.Printf("%s %s %d %d %s\n", verb, groupOf(role), partition, offset, payload)
 }

@@ -14,31 +14,31 @@ import (
 type franzDriver struct{}
 
 func (franzDriver) produce(role string, records <-chan record) error {
-	options := []kgo.Opt{kgo.SeedBrokers(brokers()...), kgo.RecordPartitioner(kgo.ManualPartitioner())}
+	options := []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())}
 	if role == serialProducer {
 		// The client gives up after the sum of these timeouts.
 		options = append(options, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(1),
 			kgo.ProduceRequestTimeout(serialRequestTimeout-time.Second), kgo.RequestTimeoutOverhead(time.Second))
 	}
-	client, err := kgo.NewClient(options...)
+	client, err := connectFranz(options...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	ctx := context.Background()
 	for r := range records {
-		sent := &kgo.Record{Topic: topic, Partition: r.partition(), Value: []byte(r.String())}
+		sent := &kgo.Record{Topic: own.topic(), Partition: r.partition(), Value: []byte(r.String())}
 		client.Produce(ctx, sent, func(sent *kgo.Record, err error) { printOutcome(r, sent.Offset, err) })
 	}
 	return client.Flush(ctx)
 }
 
-func (franzDriver) consume(role, group string) error {
-	options := []kgo.Opt{kgo.SeedBrokers(brokers()...), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic)}
+func (franzDriver) consume(role string) error {
+	options := []kgo.Opt{kgo.ConsumerGroup(own.groupID(role)), kgo.ConsumeTopics(own.topicsOf(role)...)}
 	if role == staticMember {
 		options = append(options, kgo.InstanceID(role), kgo.SessionTimeout(staticSessionTimeout))
 	}
-	client, err := kgo.NewClient(options...)
+	client, err := connectFranz(options...)
 	if err != nil {
 		return err
 	}
@@ -53,6 +53,6 @@ func (franzDriver) consume(role, group string) error {
 			}
 			fmt.Fprintln(os.Stderr, role, failure.Err)
 		}
-		fetches.EachRecord(func(r *kgo.Record) { printRead(group, r.Partition, r.Offset, r.Value) })
+		fetches.EachRecord(func(r *kgo.Record) { printRead(role, r.Topic, r.Partition, r.Offset, r.Value) })
 	}
 }

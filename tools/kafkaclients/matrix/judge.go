@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// firstOffset is where both groups start. The record below it is read only after an offset reset.
+// firstOffset is where all groups start. The record below it is read only after an offset reset.
 const firstOffset = 1
 
 // topicLog has the payloads of each partition, by offset.
@@ -27,7 +27,7 @@ func judge(producers map[string]promise, o *observed, log topicLog) (violations 
 	for _, role := range slices.Sorted(maps.Keys(producers)) {
 		violations = append(violations, judgeProducer(role, producers[role], o, log)...)
 	}
-	for _, group := range []string{dynamicGroup, staticGroup} {
+	for _, group := range slices.Sorted(maps.Keys(o.reads)) {
 		violations = append(violations, judgeGroup(group, o.reads[group], log)...)
 	}
 	return violations

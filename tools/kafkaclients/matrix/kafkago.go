@@ -7,13 +7,28 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/sasl/plain"
 )
 
 type kafkaGoDriver struct{}
 
+func kafkaGoDialer() (_ *kafka.Dialer, err error) {
+	dialer := *kafka.DefaultDialer
+	if token() != "" {
+		dialer.SASLMechanism = plain.Mechanism{Username: saslUser, Password: token()}
+		dialer.TLS, err = tlsConfig()
+	}
+	return &dialer, err
+}
+
 func (kafkaGoDriver) produce(role string, records <-chan record) error {
+	dialer, err := kafkaGoDialer()
+	if err != nil {
+		return err
+	}
+	transport := &kafka.Transport{TLS: dialer.TLS, SASL: dialer.SASLMechanism}
 	// A Writer always has one batch per partition in flight.
-	writer := &kafka.Writer{Addr: kafka.TCP(brokers()...), Topic: topic, Async: true, Transport: &kafka.Transport{},
+	writer := &kafka.Writer{Addr: kafka.TCP(brokers()...), Topic: own.topic(), Async: true, Transport: transport,
 		Balancer: kafka.BalancerFunc(func(m kafka.Message, _ ...int) int { return int(m.WriterData.(record).partition()) }),
 		Completion: func(messages []kafka.Message, err error) {
 			for _, m := range messages {
@@ -38,17 +53,26 @@ func (kafkaGoDriver) produce(role string, records <-chan record) error {
 }
 
 // consume has no static membership, which kafka-go lacks.
-func (kafkaGoDriver) consume(role, group string) error {
-	cfg := kafka.ReaderConfig{Brokers: brokers(), GroupID: group, Topic: topic}
-	if role == staticMember {
+func (kafkaGoDriver) consume(role string) error {
+	dialer, err := kafkaGoDialer()
+	if err != nil {
+		return err
+	}
+	cfg := kafka.ReaderConfig{Brokers: brokers(), Dialer: dialer, GroupID: own.groupID(role),
+		GroupTopics: own.topicsOf(role)}
+	switch role {
+	case dynamicMember:
+	case staticMember:
 		cfg.SessionTimeout = staticSessionTimeout
+	default:
+		cfg.CommitInterval = time.Second // with a commit for each record, a replay would take minutes
 	}
 	reader := kafka.NewReader(cfg)
 	ctx := context.Background()
 	for {
 		m, err := reader.FetchMessage(ctx)
 		if err == nil {
-			printRead(group, int32(m.Partition), m.Offset, m.Value)
+			printRead(role, m.Topic, int32(m.Partition), m.Offset, m.Value)
 			err = reader.CommitMessages(ctx, m)
 		}
 		if err != nil { // the reader stays usable

@@ -22,19 +22,53 @@ type record struct {
 func (r record) String() string   { return fmt.Sprint(r.role, " ", r.number) }
 func (r record) partition() int32 { return int32(r.number % partitions) }
 
+// stream is the records of one producer in one partition.
+type stream struct {
+	role      string
+	partition int32
+}
+
+// streamEnds has, for each stream, the number after the highest one that was added.
+type streamEnds map[stream]int
+
+func (e streamEnds) add(r record) {
+	s := stream{r.role, r.partition()}
+	e[s] = max(e[s], r.number+1)
+}
+
 // observed is what the clients were told.
 type observed struct {
 	acked   map[record]int64 // the offset, or -1
 	failed  map[record]string
 	flushed map[string]int                 // by role
 	reads   map[string]map[position]string // by group: the payloads
+	// archived has the partitions of the archive whose record was read.
+	archived  map[int32]bool
+	ackedEnds streamEnds
+	readEnds  map[string]streamEnds // by group
 	// problems need no log to be recognized.
 	problems []string
 }
 
 func newObserved() *observed {
-	return &observed{acked: map[record]int64{}, failed: map[record]string{}, flushed: map[string]int{},
-		reads: map[string]map[position]string{dynamicGroup: {}, staticGroup: {}}}
+	o := &observed{
+		acked:     map[record]int64{},
+		failed:    map[record]string{},
+		flushed:   map[string]int{},
+		reads:     map[string]map[position]string{},
+		archived:  map[int32]bool{},
+		ackedEnds: streamEnds{},
+		readEnds:  map[string]streamEnds{},
+	}
+	o.addGroup(dynamicGroup)
+	o.addGroup(staticGroup)
+	return o
+}
+
+// addGroup expects a group to read the topic.
+func (o *observed) addGroup(group string) {
+	o.reads[group] = map[position]string{}
+	o.readEnds[group] = streamEnds{}
 }
 
 // parse adds the complete lines of a driver's output, and returns their length.
@@ -64,6 +98,7 @@ func (o *observed) add(line string) bool {
 	switch {
 	case scans("acked %s %d %d", &r.role, &r.number, &at.offset):
 		o.acked[r] = at.offset
+		o.ackedEnds.add(r)
 	case scans("failed %s %d", &r.role, &r.number):
 		o.failed[r] = line
 	case scans("flushed %s %d", &r.role, &r.number):
@@ -73,6 +108,9 @@ func (o *observed) add(line string) bool {
 			o.problems = append(o.problems, fmt.Sprintf("group %s read both %q and %q at %v", group, earlier, r, at))
 		}
 		o.reads[group][at] = r.String()
+		o.readEnds[group].add(r)
+	case scans("archived %s %d 0 "+seedRole+" %d", &group, &at.partition, &r.number) && int(at.partition) == r.number:
+		o.archived[at.partition] = true
 	default:
 		return false
 	}
@@ -81,11 +119,9 @@ func (o *observed) add(line string) bool {
 
 // lastAcked returns the highest acknowledged number of a producer, or -1.
 func (o *observed) lastAcked(role string) int {
-	last := -1
-	for r := range o.acked {
-		if r.role == role {
-			last = max(last, r.number)
-		}
+	end := 0
+	for partition := range int32(partitions) {
+		end = max(end, o.ackedEnds[stream{role, partition}])
 	}
-	return last
+	return end - 1
 }

@@ -11,10 +11,26 @@ import (
 	"github.com/IBM/sarama"
 )
 
+// saramaDriver is also compiled with Sarama 1.38; see ../testdata/matrix/run.sh.
 type saramaDriver struct{}
 
+func saramaConfig() (cfg *sarama.Config, err error) {
+	cfg = sarama.NewConfig()
+	if token() != "" {
+		cfg.Net.SASL.Enable = true
+		cfg.Net.SASL.User = saslUser
+		cfg.Net.SASL.Password = token()
+		cfg.Net.TLS.Enable = true
+		cfg.Net.TLS.Config, err = tlsConfig()
+	}
+	return cfg, err
+}
+
 func (saramaDriver) produce(role string, records <-chan record) error {
-	cfg := sarama.NewConfig()
+	cfg, err := saramaConfig()
+	if err != nil {
+		return err
+	}
 	cfg.Producer.Partitioner = sarama.NewManualPartitioner
 	cfg.Producer.Return.Successes = true
 	switch role {
@@ -45,7 +61,7 @@ func (saramaDriver) produce(role string, records <-chan record) error {
 	})
 	for r := range records {
 		outcomes.Add(1)
-		producer.Input() <- &sarama.ProducerMessage{Topic: topic, Partition: r.partition(),
+		producer.Input() <- &sarama.ProducerMessage{Topic: own.topic(), Partition: r.partition(),
 			Value: sarama.StringEncoder(r.String())}
 	}
 	outcomes.Wait()
@@ -54,22 +70,28 @@ func (saramaDriver) produce(role string, records <-chan record) error {
 	return nil
 }
 
-func (saramaDriver) consume(role, group string) error {
-	cfg := sarama.NewConfig()
+func (saramaDriver) consume(role string) error {
+	cfg, err := saramaConfig()
+	if err != nil {
+		return err
+	}
 	if role == staticMember {
+		if !cfg.Version.IsAtLeast(sarama.V2_3_0_0) {
+			cfg.Version = sarama.V2_3_0_0 // the first with static members
+		}
 		cfg.Consumer.Group.InstanceId = role
 		cfg.Consumer.Group.Session.Timeout = staticSessionTimeout
 	}
-	consumer, err := sarama.NewConsumerGroup(brokers(), group, cfg)
+	consumer, err := sarama.NewConsumerGroup(brokers(), own.groupID(role), cfg)
 	for errors.Is(err, sarama.ErrOutOfBrokers) { // the process has started during a fault
-		consumer, err = sarama.NewConsumerGroup(brokers(), group, cfg)
+		consumer, err = sarama.NewConsumerGroup(brokers(), own.groupID(role), cfg)
 	}
 	if err != nil {
 		return err
 	}
 	for {
 		// Sarama leaves all retries beyond the first seconds to this loop.
-		err := consumer.Consume(context.Background(), []string{topic}, saramaHandler{group})
+		err := consumer.Consume(context.Background(), own.topicsOf(role), saramaHandler{role})
 		if errors.Is(err, sarama.ErrFencedInstancedId) || errors.Is(err, sarama.ErrClosedConsumerGroup) {
 			return err
 		}
@@ -80,14 +102,14 @@ func (saramaDriver) consume(role, group string) error {
 	}
 }
 
-type saramaHandler struct{ group string }
+type saramaHandler struct{ role string }
 
 func (saramaHandler) Setup(sarama.ConsumerGroupSession) error   { return nil }
 func (saramaHandler) Cleanup(sarama.ConsumerGroupSession) error { return nil }
 
 func (h saramaHandler) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
 	for m := range claim.Messages() {
-		printRead(h.group, m.Partition, m.Offset, m.Value)
+		printRead(h.role, m.Topic, m.Partition, m.Offset, m.Value)
 		session.MarkMessage(m, "")
 	}
 	return nil

@@ -4,8 +4,9 @@
 #   run.sh node FILE
 #   run.sh java CLASS|PATH.java [ARGUMENT...]
 #   run.sh typescript FILE [ARGUMENT...]
-#   run.sh python-lint|java-lint|typescript-lint
+#   run.sh python-install|python-lint|java-lint|typescript-lint
 # A FILE is relative to this directory. Java and TypeScript are compiled once, because tests restart them often.
+# PYTHON_PACKAGE=NAME==VERSION gives Python that package instead of those in requirements.txt.
 set -eu
 language=$1
 shift
@@ -31,7 +32,7 @@ checksum() { cat "$@" | cksum | cut -d ' ' -f 1; }
 install_packages() { cp "$1/.npmrc" "$1/package.json" "$1/package-lock.json" . && npm ci --ignore-scripts; }
 
 # The environment is moved afterwards. That breaks its scripts, such as bin/pip, but not bin/python or bin/ruff.
-install_python() { python3 -m venv . && bin/pip install -q --no-compile --disable-pip-version-check -r "$1"; }
+install_python() { python3 -m venv . && bin/pip install -q --no-compile --disable-pip-version-check "$@"; }
 
 install_checkstyle() {
 	cp "$1" . && mvn -q -B -P lint -DoutputDirectory=jars \
@@ -42,10 +43,16 @@ install_checkstyle() {
 compile_typescript() { cp "$1"/*.ts "$1"/*.js "$1"/*.json . && ln -s "$2" node_modules && node_modules/.bin/tsc; }
 
 case $language in
-python | python-lint)
-	environment=$tools/kafka-clients-python-$(checksum "$here/requirements.txt")
-	build_once "$environment" install_python "$here/requirements.txt"
+python | python-install | python-lint)
+	if [ -n "${PYTHON_PACKAGE-}" ]; then
+		environment=$tools/kafka-clients-python-$PYTHON_PACKAGE
+		build_once "$environment" install_python --only-binary :all: "$PYTHON_PACKAGE"
+	else
+		environment=$tools/kafka-clients-python-$(checksum "$here/requirements.txt")
+		build_once "$environment" install_python -r "$here/requirements.txt"
+	fi
 	dir=$environment/out
+	[ "$language" != python-install ] || exit 0
 	[ "$language" = python-lint ] || {
 		program=$1
 		shift

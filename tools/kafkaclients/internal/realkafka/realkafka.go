@@ -1,8 +1,9 @@
-// Package realkafka runs a one-node Apache Kafka on loopback, from the jars that bench/peers/kafka.sh downloads.
+// Package realkafka runs Apache Kafka on loopback, from the jars that bench/peers/kafka.sh downloads.
 package realkafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -22,94 +24,178 @@ import (
 
 const startTimeout = 5 * time.Minute
 
-// properties has only what one node needs. Its arguments are the two addresses and the data directory.
+// properties has only what a node needs. Its arguments are the node's ID, its two addresses, the voters,
+// the data directory and the number of nodes.
 const properties = `process.roles=broker,controller
-node.id=1
-listeners=PLAINTEXT://%[1]s,CONTROLLER://%[2]s
-advertised.listeners=PLAINTEXT://%[1]s
-controller.quorum.voters=1@%[2]s
+node.id=%[1]d
+listeners=PLAINTEXT://%[2]s,CONTROLLER://%[3]s
+advertised.listeners=PLAINTEXT://%[2]s
+controller.quorum.voters=%[4]s
 controller.listener.names=CONTROLLER
 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT
-log.dirs=%[3]s
-offsets.topic.replication.factor=1
-offsets.topic.num.partitions=1
+log.dirs=%[5]s
+offsets.topic.replication.factor=%[6]d
+offsets.topic.num.partitions=%[6]d
 group.initial.rebalance.delay.ms=0
 `
 
-// java returns a command that runs a class from Kafka's jars.
-func java(t *testing.T, class string, args ...string) *exec.Cmd {
-	t.Helper()
-	_, source, _, _ := runtime.Caller(0)
-	script := filepath.Join(filepath.Dir(source), "../../../../bench/peers/kafka.sh")
-	out, err := exec.CommandContext(t.Context(), "sh", script).Output()
-	jars := strings.TrimSpace(string(out))
-	if err != nil || jars == "" {
-		t.Fatalf("cannot get Kafka's jars; run testdata/setup-integration.sh: %v", err)
-	}
-	options := []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx1g",
-		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", jars + "/*", class}
-	return exec.CommandContext(t.Context(), "java", append(options, args...)...)
+// Node is a broker that is also a controller.
+type Node struct {
+	Address string // for clients
+	jars    string
+	config  string
+	log     string
+	process *harness.Process // nil before the first start
 }
 
-// Start returns the address of a Kafka that runs until the test ends. A setting has the form key=value.
+// Start returns the address of a one-node Kafka that runs until the test ends. A setting has the form key=value.
 func Start(t *testing.T, settings ...string) (address string) {
 	t.Helper()
-	addresses, err := harness.New("", "", rand.Uint64()).FreeAddresses(2)
+	stage := harness.New("", t.TempDir(), rand.Uint64())
+	t.Cleanup(stage.Close)
+	nodes, err := StartCluster(t.Context(), stage, 1, settings...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
-	config, log := filepath.Join(dir, "server.properties"), filepath.Join(dir, "kafka.log")
-	text := fmt.Sprintf(properties, addresses[0], addresses[1], filepath.Join(dir, "data")) + strings.Join(settings, "\n")
-	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
+	return nodes[0].Address
+}
+
+// StartCluster starts nodes that run until the stage is closed.
+func StartCluster(ctx context.Context, stage *harness.Stage, count int, settings ...string) (nodes []*Node, _ error) {
+	jars, err := findJars(ctx)
+	if err != nil {
+		return nil, err
 	}
-	format := java(t, "kafka.tools.StorageTool", "format", "-t", "dGFwZWRlY2stb3JhY2xlAA", "-c", config)
-	if out, err := format.CombinedOutput(); err != nil {
-		t.Fatalf("format Kafka's directory: %v\n%s", err, out)
+	addresses, err := stage.FreeAddresses(2 * count)
+	if err != nil {
+		return nil, err
 	}
-	run(t, config, log)
-	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
-	defer cancel()
-	for !coordinatesGroups(ctx, addresses[0]) {
-		if ctx.Err() != nil {
-			out, _ := os.ReadFile(log)
-			t.Fatalf("Kafka did not start:\n%s", out)
+	controllers := addresses[count:]
+	var voters []string
+	for i, address := range controllers {
+		voters = append(voters, fmt.Sprintf("%d@%s", i+1, address))
+	}
+	for i := range count {
+		data := filepath.Join(stage.Dir, fmt.Sprint("kafka", i+1))
+		n := &Node{Address: addresses[i], jars: jars, config: data + ".properties", log: data + ".log"}
+		nodes = append(nodes, n)
+		stage.Defer(n.Kill)
+		text := fmt.Sprintf(properties, i+1, n.Address, controllers[i], strings.Join(voters, ","), data, count)
+		if err := n.format(ctx, text+strings.Join(settings, "\n")); err != nil {
+			return nil, err
 		}
-		time.Sleep(100 * time.Millisecond)
 	}
-	return addresses[0]
+	// No node is ready without a quorum, so all start before the first is awaited.
+	for _, n := range nodes {
+		if err := n.launch(); err != nil {
+			return nil, err
+		}
+	}
+	for _, n := range nodes {
+		if err := n.awaitReady(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return nodes, nil
 }
 
-// run starts Kafka in the background, with its output in a file. The end of the test kills it.
-func run(t *testing.T, config, log string) {
-	t.Helper()
-	out, err := os.Create(log)
-	if err != nil {
-		t.Fatal(err)
+func findJars(ctx context.Context) (string, error) {
+	_, source, _, _ := runtime.Caller(0)
+	script := filepath.Join(filepath.Dir(source), "../../../../bench/peers/kafka.sh")
+	out, err := exec.CommandContext(ctx, "sh", script).Output()
+	jars := strings.TrimSpace(string(out))
+	if err != nil || jars == "" {
+		return "", errors.Join(errors.New("cannot get Kafka's jars; run testdata/setup-integration.sh"), err)
 	}
-	cmd := java(t, "kafka.Kafka", config)
-	cmd.Stdout, cmd.Stderr = out, out
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Wait() // it was killed
-		_ = out.Close()
-	})
+	return jars, nil
 }
 
-// coordinatesGroups is the last thing that becomes true of a new broker.
+// javaArgs returns the arguments of java that run a class from Kafka's jars.
+func (n *Node) javaArgs(class string, args ...string) []string {
+	options := []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx1g",
+		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", n.jars + "/*", class}
+	return append(options, args...)
+}
+
+func (n *Node) format(ctx context.Context, config string) error {
+	if err := os.WriteFile(n.config, []byte(config), 0o600); err != nil {
+		return err
+	}
+	args := n.javaArgs("kafka.tools.StorageTool", "format", "-t", "dGFwZWRlY2stb3JhY2xlAA", "-c", n.config)
+	if out, err := exec.CommandContext(ctx, "java", args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("format Kafka's directory: %w\n%s", err, out)
+	}
+	return nil
+}
+
+func (n *Node) launch() (err error) {
+	n.process, err = harness.StartProcess(n.log, 1, nil, "java", n.javaArgs("kafka.Kafka", n.config)...)
+	return err
+}
+
+func (n *Node) awaitReady(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	for !coordinatesGroups(ctx, n.Address) {
+		if !n.process.Alive() || !harness.Sleep(ctx, 100*time.Millisecond) {
+			return fmt.Errorf("the Kafka node did not start:\n%s", n.process.Said())
+		}
+	}
+	return nil
+}
+
+// Start starts a node again, and waits until it is ready.
+func (n *Node) Start(ctx context.Context) error {
+	if err := n.launch(); err != nil {
+		return err
+	}
+	return n.awaitReady(ctx)
+}
+
+// Kill ends the node's process, if it has one.
+func (n *Node) Kill() {
+	if n.process != nil {
+		n.process.Kill()
+	}
+}
+
+// Stop shuts the node down with SIGTERM.
+func (n *Node) Stop() error {
+	err := n.process.Stop()
+	// The JVM reports the signal in its status, even after a clean shutdown.
+	if n.process.Cmd.ProcessState.ExitCode() == 128+int(syscall.SIGTERM) {
+		return nil
+	}
+	return err
+}
+
+// Pause freezes the node until Resume.
+func (n *Node) Pause() { _ = n.process.Cmd.Process.Signal(syscall.SIGSTOP) }
+
+// Resume ends a pause.
+func (n *Node) Resume() { _ = n.process.Cmd.Process.Signal(syscall.SIGCONT) }
+
+// coordinatesGroups is the last thing that becomes true of a new broker. Only the coordinator that the broker
+// names can tell.
 func coordinatesGroups(ctx context.Context, address string) bool {
+	resp, err := call(ctx, address, &kmsg.FindCoordinatorRequest{CoordinatorKey: "probe"})
+	if err != nil {
+		return false
+	}
+	found := resp.(*kmsg.FindCoordinatorResponse)
+	if found.ErrorCode != 0 {
+		return false
+	}
+	coordinator := net.JoinHostPort(found.Host, fmt.Sprint(found.Port))
+	resp, err = call(ctx, coordinator, &kmsg.OffsetFetchRequest{Version: 5, Group: "probe"})
+	return err == nil && resp.(*kmsg.OffsetFetchResponse).ErrorCode == 0
+}
+
+func call(ctx context.Context, address string, request kmsg.Request) (kmsg.Response, error) {
 	socket, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
-		return false
+		return nil, err
 	}
 	defer func() { _ = socket.Close() }()
-	conn := &kafkatest.Conn{Conn: socket}
-	if _, err := conn.Call(&kmsg.FindCoordinatorRequest{CoordinatorKey: "probe"}); err != nil {
-		return false
-	}
-	resp, err := conn.Call(&kmsg.OffsetFetchRequest{Version: 5, Group: "probe"})
-	return err == nil && resp.(*kmsg.OffsetFetchResponse).ErrorCode == 0
+	return (&kafkatest.Conn{Conn: socket}).Call(request)
 }

@@ -1,9 +1,9 @@
-import java.io.IOException;
-import java.io.OutputStream;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Scanner;
+import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
@@ -16,40 +16,51 @@ import org.apache.kafka.common.serialization.StringSerializer;
 
 /** The matrix's driver for Java. The command matrix describes the roles and the output. */
 public final class Driver {
-  private static final String TOPIC = "matrix";
-  private static final Map<String, String> GROUPS = Map.of("member", "dynamic", "static", "static");
+  private static final String PREFIX = System.getenv().getOrDefault("MATRIX_PREFIX", "");
+  private static final String TOKEN = System.getenv().getOrDefault("MATRIX_TOKEN", "");
+  private static final String TOPIC = PREFIX + "matrix";
+  private static final String ARCHIVE = "archive";
+  private static final Set<String> PRODUCERS = Set.of("default", "idempotent", "serial");
   private static final Map<String, Map<String, Object>> SETTINGS =
       Map.of(
-          "default", Map.of(),
           "idempotent", Map.of("enable.idempotence", true),
           "serial",
               Map.of(
                   "enable.idempotence", false,
                   "max.in.flight.requests.per.connection", 1,
                   "request.timeout.ms", 3000),
-          "member", Map.of(),
           "static", Map.of("group.instance.id", "static", "session.timeout.ms", 10000));
   private static final CountDownLatch INPUT_ENDED = new CountDownLatch(1);
 
   private Driver() {}
 
   /** Runs the roles until the process is killed. */
-  public static void main(String[] args) throws IOException {
+  public static void main(String[] args) {
     for (String role : System.getenv("MATRIX_ROLES").split(",")) {
       new Thread(() -> run(role)).start();
     }
-    System.in.transferTo(OutputStream.nullOutputStream());
+    new Scanner(System.in).forEachRemaining(role -> new Thread(() -> run(role)).start());
     INPUT_ENDED.countDown();
   }
 
   private static void run(String role) {
-    Map<String, Object> settings = new HashMap<>(SETTINGS.get(role));
+    Map<String, Object> settings = new HashMap<>(SETTINGS.getOrDefault(role, Map.of()));
     settings.put("bootstrap.servers", System.getenv("KAFKA_BOOTSTRAP_SERVERS"));
+    if (!TOKEN.isEmpty()) {
+      settings.put("security.protocol", "SASL_SSL");
+      settings.put("ssl.truststore.type", "PEM");
+      settings.put("ssl.truststore.location", System.getenv("MATRIX_CA"));
+      settings.put("sasl.mechanism", "PLAIN");
+      settings.put(
+          "sasl.jaas.config",
+          "org.apache.kafka.common.security.plain.PlainLoginModule required"
+              + " username=\"matrix\" password=\"%s\";".formatted(TOKEN));
+    }
     try {
-      if (GROUPS.containsKey(role)) {
-        consume(GROUPS.get(role), settings);
-      } else {
+      if (PRODUCERS.contains(role)) {
         produce(role, settings);
+      } else {
+        consume(role.equals("member") ? "dynamic" : role, settings);
       }
     } catch (InterruptedException | RuntimeException error) {
       say("fatal " + role + " " + error);
@@ -80,13 +91,14 @@ public final class Driver {
   }
 
   private static void consume(String group, Map<String, Object> settings) {
-    settings.put("group.id", group);
+    settings.put("group.id", PREFIX + group);
     StringDeserializer text = new StringDeserializer();
     try (var consumer = new KafkaConsumer<>(settings, text, text)) {
-      consumer.subscribe(List.of(TOPIC));
+      consumer.subscribe(group.equals(ARCHIVE) ? List.of(ARCHIVE, TOPIC) : List.of(TOPIC));
       while (true) {
         for (ConsumerRecord<String, String> r : consumer.poll(Duration.ofSeconds(1))) {
-          say("read " + group + " " + r.partition() + " " + r.offset() + " " + r.value());
+          String verb = r.topic().equals(ARCHIVE) ? "archived " : "read ";
+          say(verb + group + " " + r.partition() + " " + r.offset() + " " + r.value());
         }
       }
     }

@@ -1,10 +1,14 @@
 // The matrix's driver for KafkaJS. ../../matrix/main.go describes the roles and the output.
-const { writeSync } = require("node:fs");
+const { readFileSync, writeSync } = require("node:fs");
+const { createInterface } = require("node:readline");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Kafka, logLevel, Partitioners } = require("kafkajs");
 
-const topic = "matrix";
-const groups = { member: "dynamic", static: "static" };
+const prefix = process.env.MATRIX_PREFIX ?? "";
+const token = process.env.MATRIX_TOKEN;
+const useWorkarounds = process.env.MATRIX_WORKAROUNDS !== "off";
+const topic = prefix + "matrix";
+const archive = "archive";
 const producerSettings = { default: {}, idempotent: { idempotent: true }, serial: { maxInFlightRequests: 1 } };
 let inputEnded = false;
 
@@ -18,6 +22,12 @@ function newKafka(role) {
     logLevel: logLevel.ERROR,
     logCreator: () => (entry) => console.error(role, entry.log.message, entry.log.error ?? ""),
     ...(role === "serial" ? { requestTimeout: 3000 } : {}),
+    ...(token
+      ? {
+          ssl: { ca: readFileSync(process.env.MATRIX_CA) },
+          sasl: { mechanism: "plain", username: "matrix", password: token },
+        }
+      : {}),
   });
 }
 
@@ -48,7 +58,7 @@ async function produce(role) {
     } catch (error) {
       say("failed", role, number, error);
       // KafkaJS gives the next record the sequence number of the failed one. If that was stored, the next is dropped.
-      if (role === "idempotent") {
+      if (useWorkarounds && role === "idempotent") {
         await producer.disconnect();
         producer = await connectProducer(role);
       }
@@ -60,15 +70,16 @@ async function produce(role) {
 
 // KafkaJS has no static membership.
 async function consume(role) {
+  const group = role === "member" ? "dynamic" : role;
   const consumer = newKafka(role).consumer({
-    groupId: groups[role],
+    groupId: prefix + group,
     ...(role === "static" ? { sessionTimeout: 10000 } : {}),
   });
   consumer.on(consumer.events.CRASH, ({ payload }) => {
     if (payload.restart) return;
     // KafkaJS does not restart if all brokers reset its connections. tapedeck-sim exec does that during a power loss
     // or a client partition, where real machines would refuse them or stay silent.
-    if (/^Failed to find group coordinator/.test(payload.error.message)) {
+    if (useWorkarounds && /^Failed to find group coordinator/.test(payload.error.message)) {
       sleep(500).then(() => consume(role));
     } else {
       say("fatal", role, payload.error);
@@ -77,7 +88,7 @@ async function consume(role) {
   for (;;) {
     try {
       await consumer.connect();
-      await consumer.subscribe({ topic });
+      await consumer.subscribe({ topics: role === archive ? [archive, topic] : [topic] });
       break;
     } catch (error) {
       console.error(role, "has started during a fault:", String(error));
@@ -85,11 +96,16 @@ async function consume(role) {
     }
   }
   await consumer.run({
-    eachMessage: async ({ partition, message }) => say("read", groups[role], partition, message.offset, message.value),
+    eachMessage: async ({ topic, partition, message }) =>
+      say(topic === archive ? "archived" : "read", group, partition, message.offset, message.value),
   });
 }
 
-process.stdin.on("end", () => (inputEnded = true)).resume();
-for (const role of process.env.MATRIX_ROLES.split(",")) {
-  (role in groups ? consume : produce)(role).catch((error) => say("fatal", role, error));
+function start(role) {
+  (role in producerSettings ? produce : consume)(role).catch((error) => say("fatal", role, error));
 }
+
+process.env.MATRIX_ROLES.split(",").forEach(start);
+createInterface({ input: process.stdin })
+  .on("line", start)
+  .on("close", () => (inputEnded = true));

@@ -6,13 +6,15 @@ import threading
 from collections.abc import Iterator
 
 BROKERS = os.environ["KAFKA_BOOTSTRAP_SERVERS"]
-TOPIC = "matrix"
-GROUPS = {"member": "dynamic", "static": "static"}
+PREFIX = os.environ.get("MATRIX_PREFIX", "")
+TOKEN = os.environ.get("MATRIX_TOKEN")
+USE_WORKAROUNDS = os.environ.get("MATRIX_WORKAROUNDS") != "off"
+TOPIC = PREFIX + "matrix"
+ARCHIVE = "archive"
+PRODUCERS = {"default", "idempotent", "serial"}
 SETTINGS = {
-    "default": {},
     "idempotent": {"enable.idempotence": True},
     "serial": {"enable.idempotence": False, "max.in.flight.requests.per.connection": 1, "request.timeout.ms": 3000},
-    "member": {},
     "static": {"group.instance.id": "static", "session.timeout.ms": 10000},
 }
 input_ended = threading.Event()
@@ -29,6 +31,31 @@ def numbers() -> Iterator[int]:
         number += 1
 
 
+def group_of(role: str) -> str:
+    return "dynamic" if role == "member" else role
+
+
+def topics_of(role: str) -> list[str]:
+    return [ARCHIVE, TOPIC] if role == ARCHIVE else [TOPIC]
+
+
+def say_read(role: str, topic: str, partition: int, offset: int, payload: bytes) -> None:
+    say("archived" if topic == ARCHIVE else "read", group_of(role), partition, offset, payload.decode())
+
+
+def confluent_settings(role: str) -> dict[str, object]:
+    settings = {"bootstrap.servers": BROKERS, **SETTINGS.get(role, {})}
+    if TOKEN:
+        settings |= {
+            "security.protocol": "SASL_SSL",
+            "ssl.ca.location": os.environ["MATRIX_CA"],
+            "sasl.mechanism": "PLAIN",
+            "sasl.username": "matrix",
+            "sasl.password": TOKEN,
+        }
+    return settings
+
+
 def confluent_produce(role: str) -> int:
     from confluent_kafka import Producer
 
@@ -39,13 +66,13 @@ def confluent_produce(role: str) -> int:
             offset = message.offset()
             say("acked", message.value().decode(), -1 if offset is None else offset)
 
-    settings = {"bootstrap.servers": BROKERS, **SETTINGS[role]}
+    settings = confluent_settings(role)
     if role == "serial":
         settings["socket.timeout.ms"] = 3000  # request.timeout.ms only reaches the broker
     producer = Producer(settings)
     for number in numbers():
         producer.produce(TOPIC, f"{role} {number}", partition=number % 3, on_delivery=delivered)
-        if role == "serial":
+        if USE_WORKAROUNDS and role == "serial":
             # The limit applies per connection. When the leader moves, librdkafka sends newer records to the
             # new leader while an older one is still under way at the old leader.
             producer.flush()
@@ -57,27 +84,43 @@ def confluent_produce(role: str) -> int:
 def confluent_consume(role: str) -> None:
     from confluent_kafka import Consumer, KafkaError, KafkaException
 
-    settings = {"bootstrap.servers": BROKERS, "group.id": GROUPS[role], "debug": "cgrp", **SETTINGS[role]}
-    # If its first Metadata request is lost, librdkafka joins only after its next refresh: by default in five minutes.
-    consumer = Consumer({**settings, "topic.metadata.refresh.interval.ms": 30000})
-    consumer.subscribe([TOPIC])
+    settings = {**confluent_settings(role), "group.id": PREFIX + group_of(role), "debug": "cgrp"}
+    if USE_WORKAROUNDS:
+        # If its first Metadata request is lost, librdkafka joins only after its next refresh: by default in 5 minutes.
+        settings["topic.metadata.refresh.interval.ms"] = 30000
+    consumer = Consumer(settings)
+    consumer.subscribe(topics_of(role))
     while True:
         message = consumer.poll()
-        if message.error() and message.error().code() == KafkaError._TRANSPORT:
+        if USE_WORKAROUNDS and message.error() and message.error().code() == KafkaError._TRANSPORT:
             continue  # an OffsetFetch was lost, and the session timed out before its retry
         if message.error():
             raise KafkaException(message.error())
-        say("read", GROUPS[role], message.partition(), message.offset(), message.value().decode())
+        say_read(role, message.topic(), message.partition(), message.offset(), message.value())
 
 
-def underscored(role: str) -> dict[str, object]:
-    return {name.replace(".", "_"): value for name, value in SETTINGS[role].items()}
+def kafka_python_settings(role: str) -> dict[str, object]:
+    from kafka import __version__
+
+    settings = {name.replace(".", "_"): value for name, value in SETTINGS.get(role, {}).items()}
+    if __version__.startswith("2.0."):  # it has neither idempotence nor static members
+        settings.pop("enable_idempotence", None)
+        settings.pop("group_instance_id", None)
+    if TOKEN:
+        settings |= {
+            "security_protocol": "SASL_SSL",
+            "ssl_cafile": os.environ["MATRIX_CA"],
+            "sasl_mechanism": "PLAIN",
+            "sasl_plain_username": "matrix",
+            "sasl_plain_password": TOKEN,
+        }
+    return {"bootstrap_servers": BROKERS.split(","), **settings}
 
 
 def kafka_python_produce(role: str) -> int:
     from kafka import KafkaProducer
 
-    producer = KafkaProducer(bootstrap_servers=BROKERS.split(","), **underscored(role))
+    producer = KafkaProducer(**kafka_python_settings(role))
     for number in numbers():
         payload = f"{role} {number}"
         future = producer.send(TOPIC, payload.encode(), partition=number % 3)
@@ -95,12 +138,14 @@ def kafka_python_consume(role: str) -> None:
     while True:
         try:
             consumer = consumer or KafkaConsumer(
-                TOPIC, bootstrap_servers=BROKERS.split(","), group_id=GROUPS[role], **underscored(role)
+                *topics_of(role), group_id=PREFIX + group_of(role), **kafka_python_settings(role)
             )
             for message in consumer:
-                say("read", GROUPS[role], message.partition, message.offset, message.value.decode())
+                say_read(role, message.topic, message.partition, message.offset, message.value)
         except (KafkaConnectionError, KafkaTimeoutError, RequestTimedOutError) as error:
             # The client raises these if it loses a connection while it looks for brokers or for the coordinator.
+            if not USE_WORKAROUNDS:
+                raise
             print(role, repr(error), file=sys.stderr)
 
 
@@ -110,10 +155,10 @@ def run(role: str) -> None:
         "kafka-python": (kafka_python_produce, kafka_python_consume),
     }[os.environ["MATRIX_CLIENT"]]
     try:
-        if role in GROUPS:
-            consume(role)
-        else:
+        if role in PRODUCERS:
             say("flushed", role, produce(role))
+        else:
+            consume(role)
     except Exception as error:
         say("fatal", role, repr(error))
         raise
@@ -121,6 +166,7 @@ def run(role: str) -> None:
 
 for name in os.environ["MATRIX_ROLES"].split(","):
     threading.Thread(target=run, args=[name]).start()
-sys.stdin.read()
+for line in sys.stdin:
+    threading.Thread(target=run, args=[line.strip()]).start()
 input_ended.set()
 threading.Event().wait()  # some clients stop working once the main thread has ended

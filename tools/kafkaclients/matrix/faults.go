@@ -1,0 +1,169 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/tapedeck/tapedeck/internal/harness"
+)
+
+const (
+	// maxGap is the longest pause between two steps of a fault.
+	maxGap = 3 * time.Second
+	// silenceTimeout is the longest default time that a client waits for a response: librdkafka's socket.timeout.ms.
+	silenceTimeout = time.Minute
+)
+
+// fault is a procedure that injects a long fault into running clients, and heals it.
+type fault struct {
+	inject func(*processRun, context.Context) error
+	// lateRoles are the consumers that it starts, in order.
+	lateRoles  []string
+	upgrades   bool // the cluster starts with the old binary
+	needsStore bool
+}
+
+var faults = map[string]fault{
+	"kill":     {inject: (*processRun).killNode, lateRoles: replays(1)},
+	"stop":     {inject: (*processRun).stopNode, lateRoles: replays(1)},
+	"pause":    {inject: (*processRun).pauseNode, lateRoles: replays(1)},
+	"blackout": {inject: (*processRun).killAllNodes, lateRoles: replays(1)},
+	"store":    {inject: (*processRun).failStore, lateRoles: []string{archiveReader}, needsStore: true},
+	"rollback": {inject: (*processRun).upgradeAndRollBack, lateRoles: replays(2), upgrades: true},
+	"upgrade":  {inject: (*processRun).upgradeTwice, lateRoles: replays(4), upgrades: true},
+}
+
+func replays(count int) (roles []string) {
+	for i := range count {
+		roles = append(roles, fmt.Sprint("replay", i+1))
+	}
+	return roles
+}
+
+// hold requires progress at the start of a fault that leaves a quorum, and again at its end.
+// A new consumer starts in between.
+func (r *processRun) hold(ctx context.Context, state string, limit time.Duration) {
+	r.requireProgress(ctx, state, limit)
+	r.startLateConsumer()
+	r.pause(ctx, r.holdTime/2, r.holdTime)
+	r.requireProgress(ctx, state+", with a new consumer", limit)
+}
+
+func (r *processRun) killNode(ctx context.Context) error {
+	return r.keepDown(ctx, "killed", func(n node) error {
+		n.Kill()
+		return nil
+	})
+}
+
+func (r *processRun) stopNode(ctx context.Context) error {
+	return r.keepDown(ctx, "stopped", node.Stop)
+}
+
+func (r *processRun) keepDown(ctx context.Context, how string, end func(node) error) error {
+	r.pause(ctx, 0, maxGap)
+	n, err := r.chooseLeader(ctx)
+	if err != nil {
+		return err
+	}
+	if err := end(n); err != nil {
+		return err
+	}
+	r.hold(ctx, n.name+" is "+how, r.limit)
+	return n.Start(ctx)
+}
+
+// pauseNode leaves the node's connections open, so only their timeouts tell the clients about it.
+func (r *processRun) pauseNode(ctx context.Context) error {
+	r.pause(ctx, 0, maxGap)
+	n, err := r.chooseLeader(ctx)
+	if err != nil {
+		return err
+	}
+	n.Pause()
+	defer n.Resume()
+	r.hold(ctx, n.name+" is paused", silenceTimeout+r.limit)
+	return nil
+}
+
+// killAllNodes leaves no quorum, so it requires no progress.
+func (r *processRun) killAllNodes(ctx context.Context) error {
+	r.pause(ctx, 0, maxGap)
+	for _, n := range r.nodes {
+		n.Kill()
+	}
+	r.startLateConsumer()
+	r.pause(ctx, r.holdTime/2, r.holdTime)
+	failures := make([]error, len(r.nodes))
+	var starting sync.WaitGroup // a node is not ready without a quorum
+	for i, n := range r.nodes {
+		starting.Go(func() { failures[i] = n.Start(ctx) })
+	}
+	starting.Wait()
+	return errors.Join(failures...)
+}
+
+// failStore starts a consumer of the live topic and the archive while the store is down.
+func (r *processRun) failStore(ctx context.Context) error {
+	r.pause(ctx, 0, maxGap)
+	r.store.isDown.Store(true)
+	defer r.store.isDown.Store(false)
+	r.hold(ctx, "the store is down", r.limit)
+	for _, t := range r.fleet {
+		if len(t.archived) > 0 {
+			return fmt.Errorf("%s has read the archive without the store, so the outage tested nothing", t.client)
+		}
+	}
+	return nil
+}
+
+func (r *processRun) upgradeAndRollBack(ctx context.Context) error {
+	if err := r.restartNodes(ctx, "upgrade", r.bin); err != nil {
+		return err
+	}
+	return r.restartNodes(ctx, "rollback", r.old)
+}
+
+// upgradeTwice finalizes the second upgrade, and then keeps a node down.
+func (r *processRun) upgradeTwice(ctx context.Context) error {
+	if err := r.upgradeAndRollBack(ctx); err != nil {
+		return err
+	}
+	if err := r.restartNodes(ctx, "second upgrade", r.bin); err != nil {
+		return err
+	}
+	if err := harness.NewCLI(r.bin, r.tapedeck.Nodes...).RunAll(ctx, "cluster upgrade"); err != nil {
+		return err
+	}
+	r.requireProgress(ctx, "finalized", r.limit)
+	return r.stopNode(ctx)
+}
+
+// restartNodes gives one node after the other a new binary, as docs/operations/upgrades.md describes.
+// A replay starts while the nodes run different binaries.
+func (r *processRun) restartNodes(ctx context.Context, step, bin string) error {
+	for done, i := range r.rng.Perm(nodeCount) {
+		n := r.tapedeck.Nodes[i]
+		r.pause(ctx, 0, maxGap)
+		if err := n.Stop(); err != nil {
+			return err
+		}
+		r.pause(ctx, 0, maxGap)
+		n.Bin = bin
+		if err := n.Start(ctx); err != nil {
+			return err
+		}
+		if err := r.tapedeck.CLI().RunAll(ctx, "cluster wait"); err != nil {
+			return err
+		}
+		if done == 0 {
+			r.startLateConsumer()
+		}
+		r.requireProgress(ctx, fmt.Sprintf("%s of %s to %s", step, n.ID, filepath.Base(bin)), r.limit)
+	}
+	return nil
+}

@@ -1,0 +1,144 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+)
+
+// seedRole starts the payload at offset 0 of each partition. The partition's number follows it.
+const seedRole = "seed"
+
+// seedTopic writes one record to each partition.
+func seedTopic(ctx context.Context, topic string, count int) error {
+	kafka, err := connectFranz(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if err != nil {
+		return err
+	}
+	defer kafka.Close()
+	var records []*kgo.Record
+	for partition := range count {
+		payload := record{seedRole, partition}.String()
+		records = append(records, &kgo.Record{Topic: topic, Partition: int32(partition), Value: []byte(payload)})
+	}
+	return kafka.ProduceSync(ctx, records...).FirstErr()
+}
+
+// commitStart makes the groups of some roles start after the seed records, and at the start of the archive.
+func commitStart(ctx context.Context, n names, roles []string) error {
+	kafka, err := connectFranz()
+	if err != nil {
+		return err
+	}
+	defer kafka.Close()
+	for _, role := range roles {
+		var offsets kadm.Offsets
+		for partition := range int32(partitions) {
+			offsets.AddOffset(n.topic(), partition, firstOffset, -1)
+		}
+		if role == archiveReader {
+			for partition := range int32(archivePartitions) {
+				offsets.AddOffset(archiveTopic, partition, 0, -1)
+			}
+		}
+		if err := kadm.NewClient(kafka).CommitAllOffsets(ctx, n.groupID(role), offsets); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// createSubscriptions is commitStart for a native client.
+func createSubscriptions(ctx context.Context, n names, roles []string) error {
+	native, err := connectNative()
+	if err != nil {
+		return err
+	}
+	defer native.Close()
+	for _, role := range roles {
+		for _, topic := range n.topicsOf(role) {
+			request := &tapedeckv1.CreateSubscriptionRequest{Topic: topic, Name: n.groupID(role)}
+			if topic != archiveTopic {
+				request.Start = &tapedeckv1.CreateSubscriptionRequest_Latest{Latest: &emptypb.Empty{}}
+			}
+			if _, err := native.CreateSubscription(ctx, request); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// describeGroups returns Tapedeck's view of groups that make no progress.
+func describeGroups(ctx context.Context, n names) string {
+	native, err := connectNative()
+	if err != nil {
+		return err.Error()
+	}
+	defer native.Close()
+	text := ""
+	for _, role := range []string{dynamicMember, staticMember} {
+		text += fmt.Sprintln(native.GetGroup(ctx, n.groupID(role)))
+	}
+	return text
+}
+
+// readLog reads a topic through the native API, which shares no conversion with the Kafka consumers.
+func readLog(ctx context.Context, topic string) (log topicLog, err error) {
+	if !isTapedeck() {
+		return readKafkaLog(ctx, topic)
+	}
+	native, err := connectNative()
+	if err != nil {
+		return log, err
+	}
+	defer native.Close()
+	for partition := range uint32(partitions) {
+		for atEnd := false; !atEnd; {
+			request := client.FetchRequest{Topic: topic, Partition: partition, Offset: uint64(len(log[partition]))}
+			page, err := native.Fetch(ctx, request)
+			if err != nil {
+				return log, err
+			}
+			for _, m := range page.Messages {
+				log[partition] = append(log[partition], string(m.Payload))
+			}
+			atEnd = page.Next >= page.HighWatermark
+		}
+	}
+	return log, nil
+}
+
+func readKafkaLog(ctx context.Context, topic string) (log topicLog, err error) {
+	kafka, err := connectFranz(kgo.ConsumeTopics(topic))
+	if err != nil {
+		return log, err
+	}
+	defer kafka.Close()
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	ends, err := kadm.NewClient(kafka).ListEndOffsets(ctx, topic)
+	if err != nil {
+		return log, err
+	}
+	for partition := range int32(partitions) {
+		end := ends[topic][partition]
+		if end.Err != nil {
+			return log, end.Err
+		}
+		for int64(len(log[partition])) < end.Offset {
+			fetches := kafka.PollFetches(ctx)
+			if err := fetches.Err(); err != nil {
+				return log, err
+			}
+			fetches.EachRecord(func(r *kgo.Record) { log[r.Partition] = append(log[r.Partition], string(r.Value)) })
+		}
+	}
+	return log, nil
+}

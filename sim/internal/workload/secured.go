@@ -113,6 +113,8 @@ func isEmptyList(result call.ClientResult) bool {
 		return len(r.Topics) == 0
 	case *call.ListSubscriptionsResult:
 		return len(r.Subscriptions) == 0
+	case *call.GetRoutingResult:
+		return len(r.Topics) == 0
 	}
 	return false
 }

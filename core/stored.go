@@ -18,6 +18,9 @@ import (
 // StoredPartition describes the messages of a partition in a stopped node's data directory.
 type StoredPartition struct {
 	LogStart, LocalStart model.Offset
+	// ReadStart is the first offset that clients can read. Deleted records before it can still be stored, and
+	// compacted ones can precede LogStart. It follows deletions that are not known to be committed, too.
+	ReadStart model.Offset
 	// The node did not record whether the offsets in [Committed, End) were committed. They
 	// may still have been acknowledged, because the commit index is written later.
 	Committed, End model.Offset
@@ -155,6 +158,7 @@ func (l *Loaded) Partition(id model.GroupID) (*StoredPartition, error) {
 	}
 	// The latest index names the chunks that are most likely still on disk. Its steps are valid even if uncommitted.
 	end := atEnd.(*partition.Machine)
-	return &StoredPartition{LogStart: p.LogStart(), LocalStart: p.LocalStart(), Committed: p.Next(),
-		End: end.Next(), Segments: mark, Journal: host.batches, Chunks: storedChunks(end), outbox: end.Outbox()}, nil
+	return &StoredPartition{LogStart: p.LogStart(), LocalStart: p.LocalStart(), ReadStart: end.ReadStart(),
+		Committed: p.Next(), End: end.Next(), Segments: mark, Journal: host.batches, Chunks: storedChunks(end),
+		outbox: end.Outbox()}, nil
 }

@@ -78,15 +78,22 @@ func (e *exporter) open(dir string) error {
 }
 
 // longestReplica returns the replica of a partition with the highest next offset, or nil if there is none.
+// Its ReadStart is the highest of all replicas, because one with the same messages can have missed a deletion.
 func (e *exporter) longestReplica(id model.GroupID) (longest *storedReplica, _ error) {
+	var readStart model.Offset
 	for _, d := range e.dirs {
 		p, err := d.loaded.Partition(id)
 		if err != nil {
 			return nil, err
 		}
-		if p != nil && (longest == nil || p.End > longest.End) {
+		if p == nil {
+			continue
+		}
+		if longest == nil || p.End > longest.End {
 			longest = &storedReplica{p, d.fs}
 		}
+		readStart = max(readStart, p.ReadStart)
+		longest.ReadStart = readStart
 	}
 	return longest, nil
 }
@@ -164,7 +171,7 @@ func (e *exporter) exportPartition(ctx context.Context, t *model.Topic, number u
 			"add --data with a node that has one", name)
 		return nil
 	}
-	next, exported := p.LogStart, 0
+	next, exported := max(p.LogStart, p.ReadStart), 0
 	write := func(v batch.View, from model.Offset) (bool, error) {
 		messages, err := live.DecodeBatch(v)
 		if err != nil {
@@ -181,11 +188,11 @@ func (e *exporter) exportPartition(ctx context.Context, t *model.Topic, number u
 		}
 		return true, ctx.Err()
 	}
-	if len(p.Chunks) > 0 {
-		if err := e.exportChunks(t, number, p.Chunks, write); err != nil {
+	if chunks := chunksFrom(p.Chunks, p.ReadStart); len(chunks) > 0 {
+		if err := e.exportChunks(t, number, chunks, write); err != nil {
 			return err
 		}
-		next = p.Chunks[len(p.Chunks)-1].End
+		next = chunks[len(chunks)-1].End
 	}
 	start := next
 	skipTo := func(offset model.Offset) {

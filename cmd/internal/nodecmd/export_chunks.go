@@ -14,6 +14,17 @@ import (
 // batchWriter exports a batch's messages from an offset on, and reports whether it could decode them.
 type batchWriter func(v batch.View, from model.Offset) (bool, error)
 
+// chunksFrom leaves out the offsets below start.
+func chunksFrom(chunks []core.StoredChunk, start model.Offset) (rest []core.StoredChunk) {
+	for _, c := range chunks {
+		if c.End > start {
+			c.From = max(c.From, start)
+			rest = append(rest, c)
+		}
+	}
+	return rest
+}
+
 // exportChunks writes a partition's compacted messages, which are in a replica of its chunk topic.
 func (e *exporter) exportChunks(t *model.Topic, number uint32, chunks []core.StoredChunk,
 	write batchWriter) (err error) {

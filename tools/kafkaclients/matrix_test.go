@@ -73,7 +73,7 @@ func TestIntegrationMatrix(t *testing.T) {
 		runs := map[string][]string{}
 		for group := range slices.Chunk(kafkaClients, clientsPerExec) {
 			names := strings.Join(group, ",")
-			runs[names] = []string{"exec", names, "--seeds", fmt.Sprintf("%d..%d", seeds[0], slices.Max(seeds)), "--workers", "2"}
+			runs[names] = []string{"exec", names, "--seeds", *matrixSeeds}
 		}
 		m.runAll(t, runs, len(runs))
 	}

@@ -3,18 +3,24 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tapedeck/tapedeck/tools/kafkaclients/internal/realkafka"
 )
 
-const nodeCount = 3
+const (
+	nodeCount = 3
+	// intervalPerClient keeps the load the same for any number of clients. An overloaded cluster looks like a stall.
+	intervalPerClient = 35 * time.Millisecond
+)
 
 // process runs a node of Tapedeck or of Apache Kafka.
 type process interface {
@@ -49,9 +55,10 @@ func (r *processRun) startCluster(ctx context.Context) error {
 	}
 	variables[brokersVariable] = strings.Join(addresses, ",")
 	variables[cliVariable] = r.old
-	// All are set, so that no value of the user's environment remains.
-	for _, name := range []string{brokersVariable, serversVariable, tokenVariable, caVariable, cliVariable} {
-		if err := os.Setenv(name, variables[name]); err != nil {
+	interval := max(defaultInterval, intervalPerClient*time.Duration(len(r.fleet)))
+	variables[intervalVariable] = fmt.Sprint(interval.Milliseconds())
+	for name, value := range variables {
+		if err := os.Setenv(name, value); err != nil {
 			return err
 		}
 	}
@@ -91,7 +98,7 @@ func (r *processRun) startTapedeck(ctx context.Context) (variables map[string]st
 	if err := c.Start(ctx); err != nil {
 		return nil, err
 	}
-	variables = map[string]string{serversVariable: strings.Join(c.Addresses(), ",")}
+	variables = map[string]string{serversVariable: strings.Join(c.Addresses(), ","), tokenVariable: "", caVariable: ""}
 	if r.secured {
 		variables[caVariable] = c.Security.CAFile()
 		variables[tokenVariable], err = c.Security.LoadConfig().TokenSource(ctx)
@@ -104,7 +111,8 @@ func (r *processRun) startKafka(ctx context.Context) (variables map[string]strin
 	for i, n := range nodes {
 		r.nodes = append(r.nodes, node{process: n, name: nodeName(i), broker: n.Address})
 	}
-	return map[string]string{}, err
+	// The empty values replace any in the user's environment.
+	return map[string]string{serversVariable: "", tokenVariable: ""}, err
 }
 
 func (r *processRun) topics() (topics []string) {

@@ -4,12 +4,14 @@ import (
 	"bufio"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 )
 
 const (
-	sendInterval         = 100 * time.Millisecond
+	intervalVariable     = "MATRIX_INTERVAL_MS"
+	defaultInterval      = 100 * time.Millisecond
 	serialRequestTimeout = 3 * time.Second
 	staticSessionTimeout = 10 * time.Second
 	// retryPause follows an error after which a library's documentation says to try again.
@@ -57,6 +59,15 @@ func groupOf(role string) string {
 	return role
 }
 
+// sendInterval returns the time between two records of a producer.
+func sendInterval() time.Duration {
+	milliseconds, err := strconv.Atoi(os.Getenv(intervalVariable))
+	if err != nil { // only matrix run sets it
+		return defaultInterval
+	}
+	return time.Duration(milliseconds) * time.Millisecond
+}
+
 // drive runs the roles until the process is killed.
 func drive(d driver) {
 	inputEnded := make(chan struct{})
@@ -85,13 +96,14 @@ func runRole(d driver, role string, inputEnded <-chan struct{}) error {
 	}
 	records := make(chan record)
 	count := 0
+	interval := sendInterval()
 	go func() {
 		defer close(records)
 		for {
 			select {
 			case <-inputEnded:
 				return
-			case <-time.After(sendInterval):
+			case <-time.After(interval):
 				records <- record{role, count}
 				count++
 			}

@@ -22,8 +22,8 @@
 //	replayN      a consumer with default settings in the group "replayN"
 //	archive      the same in the group "archive". It also reads the topic "archive", which all drivers share
 //
-// Ten times a second, a producer sends the payload "ROLE N" to partition N modulo 3. N counts from 0. The producers
-// stop at the end of standard input. A driver prints these lines:
+// Every MATRIX_INTERVAL_MS (default: 100), a producer sends the payload "ROLE N" to partition N modulo 3. N counts
+// from 0. The producers stop at the end of standard input. A driver prints these lines:
 //
 //	acked ROLE N OFFSET             OFFSET is -1 if the client does not report it
 //	failed ROLE N ERROR

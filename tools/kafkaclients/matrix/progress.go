@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// recordsUnderWay exceeds the records of one producer that a healthy cluster has stored but not yet acknowledged.
+// recordsUnderWay is how many records of a producer can have been stored before a fault, but not yet reported.
 // An outcome for one of those shows no progress.
-const recordsUnderWay = 10
+const recordsUnderWay = partitions
 
 // progressGoal returns, for each producer, the lowest number of a record that counts as progress from now on.
 func progressGoal(producers map[string]promise, o *observed) map[string]int {

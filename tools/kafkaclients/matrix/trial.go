@@ -146,7 +146,7 @@ func (t *trial) stopProducers(ctx context.Context) error {
 	if err := t.await(ctx, stepTimeout, haveRecovered); err != nil {
 		return fmt.Errorf("the producers do not recover: %w", err)
 	}
-	time.Sleep(recoveryRecords * sendInterval) // the last records are sent after the recovery
+	time.Sleep(recoveryRecords * sendInterval()) // the last records are sent after the recovery
 	if err := t.input.Close(); err != nil {
 		return err
 	}

@@ -18,6 +18,8 @@ import org.apache.kafka.common.serialization.StringSerializer;
 public final class Driver {
   private static final String PREFIX = System.getenv().getOrDefault("MATRIX_PREFIX", "");
   private static final String TOKEN = System.getenv().getOrDefault("MATRIX_TOKEN", "");
+  private static final int INTERVAL_MS =
+      Integer.parseInt(System.getenv().getOrDefault("MATRIX_INTERVAL_MS", "100"));
   private static final String TOPIC = PREFIX + "matrix";
   private static final String ARCHIVE = "archive";
   private static final Set<String> PRODUCERS = Set.of("default", "idempotent", "serial");
@@ -72,7 +74,7 @@ public final class Driver {
     int number = 0;
     StringSerializer text = new StringSerializer();
     try (var producer = new KafkaProducer<>(settings, text, text)) {
-      for (; !INPUT_ENDED.await(100, TimeUnit.MILLISECONDS); number++) {
+      for (; !INPUT_ENDED.await(INTERVAL_MS, TimeUnit.MILLISECONDS); number++) {
         String payload = role + " " + number;
         producer.send(
             new ProducerRecord<>(TOPIC, number % 3, null, payload),

@@ -5,6 +5,7 @@ const { setTimeout: sleep } = require("node:timers/promises");
 const { Kafka, logLevel, Partitioners } = require("kafkajs");
 
 const prefix = process.env.MATRIX_PREFIX ?? "";
+const intervalMs = Number(process.env.MATRIX_INTERVAL_MS ?? 100);
 const token = process.env.MATRIX_TOKEN;
 const useWorkarounds = process.env.MATRIX_WORKAROUNDS !== "off";
 const topic = prefix + "matrix";
@@ -63,7 +64,7 @@ async function produce(role) {
         producer = await connectProducer(role);
       }
     }
-    await sleep(100);
+    await sleep(intervalMs);
   }
   say("flushed", role, number);
 }

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 BROKERS = os.environ["KAFKA_BOOTSTRAP_SERVERS"]
 PREFIX = os.environ.get("MATRIX_PREFIX", "")
+INTERVAL_MS = int(os.environ.get("MATRIX_INTERVAL_MS", "100"))
 TOKEN = os.environ.get("MATRIX_TOKEN")
 USE_WORKAROUNDS = os.environ.get("MATRIX_WORKAROUNDS") != "off"
 TOPIC = PREFIX + "matrix"
@@ -26,7 +27,7 @@ def say(*words: object) -> None:
 
 def numbers() -> Iterator[int]:
     number = 0
-    while not input_ended.wait(0.1):
+    while not input_ended.wait(INTERVAL_MS / 1000):
         yield number
         number += 1
 

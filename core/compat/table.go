@@ -50,7 +50,7 @@ var table = [...]struct {
 	name  string
 	known []numbers
 }{
-	Identity:        {"IDENTITY format", []numbers{{3, 3, V1}, {4, 4, V2}, {5, 5, V3}, {6, 6, V4}}},
+	Identity:        {"IDENTITY format", []numbers{{3, 3, V1}, {4, 4, V2}, {5, 5, V3}, {6, 6, V4}, {7, 7, V5}}},
 	Manifest:        {"MANIFEST format", []numbers{{1, 1, V1}}},
 	Checkpoint:      {"checkpoint format", []numbers{{2, 2, V1}}},
 	JournalFrame:    {"journal frame format", []numbers{{1, 1, V1}}},
@@ -66,7 +66,7 @@ var table = [...]struct {
 	Batch: {"batch format", []numbers{{1, 1, V1}}},
 
 	// Every cluster version has its own packet format; see package core/internal/upgrade.
-	Packet: {"packet format", []numbers{{5, 5, V1}, {6, 6, V2}, {7, 7, V3}, {8, 8, V4}}},
+	Packet: {"packet format", []numbers{{5, 5, V1}, {6, 6, V2}, {7, 7, V3}, {8, 8, V4}, {9, 9, V5}}},
 	// Item 8 follows a hello in every version. Version 1 nodes ignore it.
 	PacketItem: {"packet item", []numbers{{1, 8, V1}}},
 	CallKind: {"call kind", []numbers{
@@ -89,6 +89,7 @@ var table = [...]struct {
 		{170, 171, V3}, // NackCursors with a detail, Deliver with the ends of logs
 		{200, 202, V3}, // subscriptions with push settings
 		{210, 212, V3}, // RegisterBroker, LogStart, Read of deleted messages
+		{213, 213, V5}, // SetKafkaLeaders
 		{225, 237, V3}, // consumer groups
 		{238, 241, V3}, // compaction
 		{245, 245, V4}, // EvictChunks
@@ -96,7 +97,7 @@ var table = [...]struct {
 	}},
 
 	MetaCommand:  {"metadata command format", []numbers{{1, 1, V1}}},
-	MetaSnapshot: {"metadata snapshot format", []numbers{{3, 3, V1}, {4, 4, V2}, {5, 5, V3}, {6, 6, V4}}},
+	MetaSnapshot: {"metadata snapshot format", []numbers{{3, 3, V1}, {4, 4, V2}, {5, 5, V3}, {6, 6, V4}, {7, 7, V5}}},
 
 	PartitionCommand: {"partition command format", []numbers{{1, 1, V1}}},
 	PartitionCommandKind: {"partition command", []numbers{
@@ -106,7 +107,9 @@ var table = [...]struct {
 
 	CoordinatorCommand:     {"coordinator command format", []numbers{{5, 5, V1}}},
 	CoordinatorCommandKind: {"coordinator command", []numbers{{1, 19, V1}, {20, 23, V2}, {24, 25, V3}, {36, 40, V3}}},
-	CoordinatorSnapshot:    {"coordinator snapshot format", []numbers{{7, 8, V1}, {9, 9, V2}, {10, 10, V3}, {11, 11, V4}}},
+	CoordinatorSnapshot: {"coordinator snapshot format", []numbers{
+		{7, 8, V1}, {9, 9, V2}, {10, 10, V3}, {11, 11, V4}, {12, 12, V5},
+	}},
 
 	TieredObject: {"object format", []numbers{{1, 1, V2}}},
 }

@@ -75,7 +75,8 @@ type TopicSettings struct {
 	RetentionTime      time.Duration // 0: DefaultRetention
 	RetentionBytes     uint64        // per partition; 0: unbounded
 	LocalRetentionTime time.Duration
-	MaxMessageBytes    uint32 // 0: MaxMessageBytes
+	MaxMessageBytes    uint32        // 0: MaxMessageBytes
+	TimestampType      TimestampType // 0: CreateTime
 }
 
 // RetentionForever is the retention time of a topic whose messages never expire by age.
@@ -201,6 +202,8 @@ type Group struct {
 	Founders  []ReplicaID // the first voters, for replicas that begin late
 	Change    Change      // of its members, under way
 	Pinned    bool        // an operator moved a replica, so balancing leaves the group alone
+
+	KafkaLeader KafkaLeader // partition groups; only the catalog has it
 }
 
 // Change is a change of a group's members under way. Meta decides it, the

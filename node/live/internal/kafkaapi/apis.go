@@ -1,12 +1,9 @@
 package kafkaapi
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
 // api is one request type. Its versions are [minVersion, maxVersion].
@@ -17,20 +14,20 @@ type api struct {
 	open                   bool // needs no authentication
 }
 
-// apis returns the table of served APIs. ApiVersions advertises exactly these. Clients infer a broker's release
-// from the highest versions, so those are all Kafka 4.4's.
+// apis returns the table of served APIs. Clients infer a broker's release from the highest versions, so those are all
+// Kafka 4.4's. See advertise for older cluster versions.
 func apis() map[kmsg.Key]api {
 	return map[kmsg.Key]api{
-		kmsg.ApiVersions: open(handle(0, 5, (*request).apiVersions)),
-		// librdkafka needs version 0 of SaslHandshake and Produce in the list. Their handlers refuse it.
+		kmsg.ApiVersions:      open(handle(0, 5, (*request).apiVersions)),
 		kmsg.SASLHandshake:    open(handle(0, 1, (*request).saslHandshake)),
 		kmsg.SASLAuthenticate: open(handle(0, 2, (*request).saslAuthenticate)),
-		kmsg.Produce:          handle(0, 13, (*request).produce),
-		kmsg.InitProducerID:   handle(0, 5, (*request).initProducerID),
-		kmsg.Fetch:            handle(4, 18, (*request).fetch),
-		kmsg.ListOffsets:      handle(1, 11, (*request).listOffsets),
-		kmsg.Metadata:         handle(0, 13, (*request).metadata),
-		kmsg.FindCoordinator:  handle(0, 6, (*request).findCoordinator),
+		// librdkafka needs version 0 in the list. As in Kafka, the message formats of versions 0 to 2 are refused.
+		kmsg.Produce:         handle(0, 13, (*request).produce),
+		kmsg.InitProducerID:  handle(0, 5, (*request).initProducerID),
+		kmsg.Fetch:           handle(4, 18, (*request).fetch),
+		kmsg.ListOffsets:     handle(1, 11, (*request).listOffsets),
+		kmsg.Metadata:        handle(0, 13, (*request).metadata),
+		kmsg.FindCoordinator: handle(0, 6, (*request).findCoordinator),
 
 		kmsg.DescribeCluster:            handle(0, 2, (*request).describeCluster),
 		kmsg.DescribeTopicPartitions:    handle(0, 0, (*request).describeTopicPartitions),
@@ -86,34 +83,4 @@ func handle[Q kmsg.Request, R kmsg.Response](minVersion, maxVersion int16, f fun
 func open(a api) api {
 	a.open = true
 	return a
-}
-
-func (r *request) apiVersions(req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
-	if req.Version > r.api.maxVersion { // the client reads this in version 0 and tries again
-		resp.Version, resp.ErrorCode = 0, int16(kafka.UnsupportedVersion)
-	}
-	// The node's ID is not compared, because any node can serve any request.
-	if req.ClusterID != nil && *req.ClusterID != r.server.node.Engine.ClusterID(r.ctx) {
-		resp.ErrorCode = r.code(kafka.RebootstrapRequired)
-		return
-	}
-	resp.ApiKeys = advertise(r.server.apis, r.server.atVersion4(r.ctx))
-}
-
-// firstByID has the versions from which a request gives topics only by their IDs.
-var firstByID = map[kmsg.Key]int16{kmsg.Produce: produceByID, kmsg.Fetch: fetchByID,
-	kmsg.OffsetCommit: offsetsByID, kmsg.OffsetFetch: offsetsByID}
-
-// advertise leaves out the versions by ID while a client may get its metadata from a node that has none. Java's
-// producer would send the ID 0.
-func advertise(apis map[kmsg.Key]api, withTopicIDs bool) (keys []kmsg.ApiVersionsResponseApiKey) {
-	for _, key := range slices.Sorted(maps.Keys(apis)) {
-		versions := kmsg.ApiVersionsResponseApiKey{ApiKey: key.Int16(), MinVersion: apis[key].minVersion,
-			MaxVersion: apis[key].maxVersion}
-		if first, ok := firstByID[key]; ok && !withTopicIDs {
-			versions.MaxVersion = first - 1
-		}
-		keys = append(keys, versions)
-	}
-	return keys
 }

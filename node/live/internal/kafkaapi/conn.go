@@ -25,7 +25,7 @@ const (
 )
 
 // conn is a client's connection. Its reader goroutine owns the fields; the handlers of open
-// APIs may use them too, because the reader waits for those. Only exclusive requests use joined.
+// APIs may use them too, because the reader waits for those. Only exclusive requests use joined and knowsOldVersions.
 type conn struct {
 	server *Server
 	socket net.Conn
@@ -42,6 +42,8 @@ type conn struct {
 	last, lastExclusive chan struct{}
 	appends             map[appendKey]*pendingAppend // the latest of each partition
 	joined              joinedGeneration
+	knowsOldVersions    bool // ApiVersions was answered at cluster version 3
+	slowReads           *slowReads
 
 	refused       sync.Once
 	resetsOnClose atomic.Bool
@@ -54,6 +56,7 @@ func newConn(s *Server, socket net.Conn) *conn {
 	c.reading, c.stopReading = context.WithCancel(s.accepting)
 	c.connected, c.disconnect = context.WithCancel(context.Background())
 	c.lastExclusive = c.last
+	c.slowReads = newSlowReads()
 	close(c.last)
 	c.setResetOnClose(true)
 	return c
@@ -91,7 +94,7 @@ func (c *conn) close() {
 }
 
 // temporaryRefusals are the reasons after which a client should try again, here or at another node.
-var temporaryRefusals = []string{"connection_limit", "not_registered", "unavailable"}
+var temporaryRefusals = []string{"connection_limit", "not_registered", "unavailable", "upgraded"}
 
 // refuse closes the connection, which is the protocol's only response to most invalid requests.
 func (c *conn) refuse(reason string, err error) bool {
@@ -160,7 +163,11 @@ func (c *conn) readRequest(loginDeadline time.Time) bool {
 	if !c.awaitRequest(loginDeadline) {
 		return false
 	}
-	h, err := readFrameHeader(c.reader)
+	readHeader := readFrameHeader
+	if c.expectsRawToken {
+		readHeader = readRawTokenHeader
+	}
+	h, err := readHeader(c.reader)
 	if err != nil {
 		return false
 	}
@@ -264,6 +271,9 @@ func (c *conn) start(r *request) {
 func (c *conn) encodeResponse(r *request) [][]byte {
 	if r.response == nil {
 		return nil
+	}
+	if r.header.isRawToken {
+		return [][]byte{be.AppendUint32(nil, 0)} // both mechanisms end with an empty token
 	}
 	if throttled, ok := r.response.(kmsg.SetThrottleResponse); ok {
 		throttled.SetThrottle(int32(r.throttled.Milliseconds()))

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// faultTime returns how long the short faults go on, and the longest time for which a long fault is held.
+// faultTime returns how long the short faults go on, and how long a long fault lasts after the clients have adapted.
 func faultTime() (time.Duration, error) {
 	d, err := time.ParseDuration(cmp.Or(os.Getenv("MATRIX_FAULT_TIME"), "40s"))
 	if err != nil {

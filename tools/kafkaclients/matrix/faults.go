@@ -44,13 +44,13 @@ func replays(count int) (roles []string) {
 	return roles
 }
 
-// hold requires progress at the start of a fault that leaves a quorum, and again at its end.
-// A new consumer starts in between.
+// hold requires progress throughout a fault that leaves a quorum, also of a consumer that starts during it.
 func (r *processRun) hold(ctx context.Context, state string, limit time.Duration) {
-	r.requireProgress(ctx, state, limit)
+	r.requireProgress(ctx, state, limit, 0)
 	r.startLateConsumer()
-	r.pause(ctx, r.holdTime/2, r.holdTime)
-	r.requireProgress(ctx, state+", with a new consumer", limit)
+	r.requireProgress(ctx, state+", with a new consumer", limit, 0)
+	// The clients have adapted by now, so they get less time.
+	r.requireProgress(ctx, state+", later", limit/2, r.holdTime)
 }
 
 func (r *processRun) killNode(ctx context.Context) error {
@@ -65,7 +65,7 @@ func (r *processRun) stopNode(ctx context.Context) error {
 }
 
 func (r *processRun) keepDown(ctx context.Context, how string, end func(node) error) error {
-	r.pause(ctx, 0, maxGap)
+	r.pause(ctx)
 	n, err := r.chooseLeader(ctx)
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func (r *processRun) keepDown(ctx context.Context, how string, end func(node) er
 
 // pauseNode leaves the node's connections open, so only their timeouts tell the clients about it.
 func (r *processRun) pauseNode(ctx context.Context) error {
-	r.pause(ctx, 0, maxGap)
+	r.pause(ctx)
 	n, err := r.chooseLeader(ctx)
 	if err != nil {
 		return err
@@ -92,12 +92,12 @@ func (r *processRun) pauseNode(ctx context.Context) error {
 
 // killAllNodes leaves no quorum, so it requires no progress.
 func (r *processRun) killAllNodes(ctx context.Context) error {
-	r.pause(ctx, 0, maxGap)
+	r.pause(ctx)
 	for _, n := range r.nodes {
 		n.Kill()
 	}
 	r.startLateConsumer()
-	r.pause(ctx, r.holdTime/2, r.holdTime)
+	harness.Sleep(ctx, r.holdTime)
 	failures := make([]error, len(r.nodes))
 	var starting sync.WaitGroup // a node is not ready without a quorum
 	for i, n := range r.nodes {
@@ -109,7 +109,7 @@ func (r *processRun) killAllNodes(ctx context.Context) error {
 
 // failStore starts a consumer of the live topic and the archive while the store is down.
 func (r *processRun) failStore(ctx context.Context) error {
-	r.pause(ctx, 0, maxGap)
+	r.pause(ctx)
 	r.store.isDown.Store(true)
 	defer r.store.isDown.Store(false)
 	r.hold(ctx, "the store is down", r.limit)
@@ -139,7 +139,7 @@ func (r *processRun) upgradeTwice(ctx context.Context) error {
 	if err := harness.NewCLI(r.bin, r.tapedeck.Nodes...).RunAll(ctx, "cluster upgrade"); err != nil {
 		return err
 	}
-	r.requireProgress(ctx, "finalized", r.limit)
+	r.requireProgress(ctx, "finalized", r.limit, 0)
 	return r.stopNode(ctx)
 }
 
@@ -148,11 +148,11 @@ func (r *processRun) upgradeTwice(ctx context.Context) error {
 func (r *processRun) restartNodes(ctx context.Context, step, bin string) error {
 	for done, i := range r.rng.Perm(nodeCount) {
 		n := r.tapedeck.Nodes[i]
-		r.pause(ctx, 0, maxGap)
+		r.pause(ctx)
 		if err := n.Stop(); err != nil {
 			return err
 		}
-		r.pause(ctx, 0, maxGap)
+		r.pause(ctx)
 		n.Bin = bin
 		if err := n.Start(ctx); err != nil {
 			return err
@@ -163,7 +163,7 @@ func (r *processRun) restartNodes(ctx context.Context, step, bin string) error {
 		if done == 0 {
 			r.startLateConsumer()
 		}
-		r.requireProgress(ctx, fmt.Sprintf("%s of %s to %s", step, n.ID, filepath.Base(bin)), r.limit)
+		r.requireProgress(ctx, fmt.Sprintf("%s of %s to %s", step, n.ID, filepath.Base(bin)), r.limit, 0)
 	}
 	return nil
 }

@@ -133,24 +133,33 @@ func (r *processRun) awaitDrivers() {
 	}
 }
 
-// requireProgress fails the clients that do not progress in time, and prints the slowest of the others.
-// It does not wait for a client that has failed before; the end of the run shows whether that one recovers.
-func (r *processRun) requireProgress(ctx context.Context, when string, limit time.Duration) {
-	began := time.Now()
+// requireProgress fails the clients that do not progress within the limit, and prints the slowest of the others.
+// It repeats the check until the duration has passed. It does not wait for a client that has failed before;
+// the end of the run shows whether that one recovers.
+func (r *processRun) requireProgress(ctx context.Context, when string, limit, duration time.Duration) {
+	end := time.Now().Add(duration)
 	var mu sync.Mutex
+	var longest time.Duration
 	result := "no client progresses"
 	r.fleet.each(when, func(t *trial) error {
-		if len(t.failures) > 0 {
-			return nil
+		for len(t.failures) == 0 {
+			began := time.Now()
+			if err := t.awaitProgress(ctx, limit); err != nil {
+				return err
+			}
+			mu.Lock()
+			if took := time.Since(began); took > longest {
+				longest = took
+				result = fmt.Sprintf("the slowest to progress is %s, in %.1fs", t.client, took.Seconds())
+			}
+			mu.Unlock()
+			if time.Now().After(end) {
+				break
+			}
 		}
-		if err := t.awaitProgress(ctx, limit); err != nil {
-			return err
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		result = fmt.Sprintf("the slowest to progress is %s, after %.1fs", t.client, time.Since(began).Seconds())
 		return nil
 	})
+	harness.Sleep(ctx, time.Until(end))
 	r.stage.Say("%s: %s", when, result)
 }
 
@@ -161,7 +170,7 @@ func (r *processRun) startLateConsumer() {
 	r.fleet.each("start "+role, func(t *trial) error { return t.startConsumer(role) })
 }
 
-// pause sleeps for a time between least and most.
-func (r *processRun) pause(ctx context.Context, least, most time.Duration) {
-	harness.Sleep(ctx, least+time.Duration(r.rng.Float64()*float64(most-least)))
+// pause sleeps between two steps of a fault.
+func (r *processRun) pause(ctx context.Context) {
+	harness.Sleep(ctx, time.Duration(r.rng.Int64N(int64(maxGap))))
 }

@@ -1,5 +1,6 @@
 """The matrix's driver for confluent-kafka and kafka-python. ../../matrix/main.go describes the roles and the output."""
 
+import logging
 import os
 import sys
 import threading
@@ -165,6 +166,7 @@ def run(role: str) -> None:
         raise
 
 
+logging.basicConfig(level=logging.INFO, format="%(asctime)s %(name)s %(message)s")  # for kafka-python
 for name in os.environ["MATRIX_ROLES"].split(","):
     threading.Thread(target=run, args=[name]).start()
 for line in sys.stdin:

@@ -1,5 +1,6 @@
 """The matrix's driver for confluent-kafka and kafka-python. ../../matrix/main.go describes the roles and the output."""
 
+import logging
 import os
 import sys
 import threading
@@ -7,6 +8,7 @@ from collections.abc import Iterator
 
 BROKERS = os.environ["KAFKA_BOOTSTRAP_SERVERS"]
 PREFIX = os.environ.get("MATRIX_PREFIX", "")
+INTERVAL_MS = int(os.environ.get("MATRIX_INTERVAL_MS", "100"))
 TOKEN = os.environ.get("MATRIX_TOKEN")
 USE_WORKAROUNDS = os.environ.get("MATRIX_WORKAROUNDS") != "off"
 TOPIC = PREFIX + "matrix"
@@ -26,7 +28,7 @@ def say(*words: object) -> None:
 
 def numbers() -> Iterator[int]:
     number = 0
-    while not input_ended.wait(0.1):
+    while not input_ended.wait(INTERVAL_MS / 1000):
         yield number
         number += 1
 
@@ -164,6 +166,7 @@ def run(role: str) -> None:
         raise
 
 
+logging.basicConfig(level=logging.INFO, format="%(asctime)s %(name)s %(message)s")  # for kafka-python
 for name in os.environ["MATRIX_ROLES"].split(","):
     threading.Thread(target=run, args=[name]).start()
 for line in sys.stdin:

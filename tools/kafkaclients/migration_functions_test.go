@@ -19,9 +19,10 @@ var stubScripts = map[string]string{
 "new --describe") echo 'billing orders 0 5' ;;
 *) echo "$*" >>resets.txt ;;
 esac`,
-	"kafka-topics.sh":  `printf 'orders\nprices\n'`,
-	"kafka-configs.sh": `case "$2 $6" in "old prices") echo '  retention.ms=9' ;; *) echo '  retention.ms=7' ;; esac`,
-	"kcat":             `echo "a record in $2"`,
+	"kafka-topics.sh":      `printf 'orders\nprices\n'`,
+	"kafka-configs.sh":     `case "$2 $6" in "old prices") echo '  retention.ms=9' ;; *) echo '  retention.ms=7' ;; esac`,
+	"kafka-get-offsets.sh": `case "$2 $6" in "new earliest") printf 'orders:0:0\norders:1:26000\n' ;; esac`,
+	"kcat":                 `echo "a record in $2"`,
 }
 
 // runWithStubs runs commands after the guide's functions, and returns their output and the resets of groups.
@@ -66,4 +67,13 @@ func TestIntegrationMigrationVerifiesEveryTopic(t *testing.T) {
 		t.Error("verify succeeded")
 	}
 	contains(t, output, "orders: the records differ", "prices: the settings differ", "retention.ms=9")
+}
+
+// "The records differ" alone is no warning, because it is normal while the producers run.
+func TestIntegrationMigrationReportsDeletedRecords(t *testing.T) {
+	output, _, err := runWithStubs(t, "verify")
+	if err == nil || strings.Count(output, "has deleted") != 1 {
+		t.Errorf("error %v, output:\n%s", err, output)
+	}
+	contains(t, output, "orders: Tapedeck has deleted the first 26000 records of partition 1")
 }

@@ -336,8 +336,11 @@ func migrate(old, tapedeck side, forOld string) {
 	sh.run(variables + fmt.Sprintf(`OLD=%s NEW=%s TOPICS="$TOPICS|quiet"`, old.bootstrap(), tapedeck.bootstrap()))
 
 	applications := old.fill()
+	old.fillCompressed()
 	applications.during(old, func() {
-		sh.run(copying + verifying)
+		// Only MirrorMaker gets the compressed topic, because verify takes seconds for each.
+		sh.run(fmt.Sprintf("VERIFIED=$TOPICS TOPICS=\"$TOPICS|%s\"\n%sTOPICS=$VERIFIED\n%s",
+			compressedTopic, copying, verifying))
 		tapedeck.killWhileCopying()
 		tapedeck.awaitLiveCopying(old)
 	})
@@ -355,6 +358,7 @@ func migrate(old, tapedeck side, forOld string) {
 	tapedeck.awaitGroup(position, maxRepeated)
 	compareTimeLookups(old, tapedeck, applications.began)
 	tapedeck.checkSettings()
+	tapedeck.checkCompressedCopy(old)
 	if got := len(tapedeck.consume("ledger", applications.next)); got != applications.next {
 		t.Errorf("the copy of ledger has %d records, want %d", got, applications.next)
 	}

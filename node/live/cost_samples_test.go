@@ -180,6 +180,9 @@ func kafkaSamples() map[kmsg.Key]kmsg.Request {
 		kmsg.ListGroups:     &kmsg.ListGroupsRequest{},
 		kmsg.DeleteGroups:   &kmsg.DeleteGroupsRequest{Groups: []string{"x"}},
 
+		kmsg.ConsumerGroupHeartbeat: &kmsg.ConsumerGroupHeartbeatRequest{Group: "g"},
+		kmsg.ShareGroupHeartbeat:    &kmsg.ShareGroupHeartbeatRequest{GroupID: "g"},
+
 		kmsg.CreateTopics: &kmsg.CreateTopicsRequest{ValidateOnly: true,
 			Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "x", NumPartitions: 1, ReplicationFactor: 1}}},
 		kmsg.DeleteTopics: &kmsg.DeleteTopicsRequest{TopicNames: []string{"x"},

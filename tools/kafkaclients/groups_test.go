@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -180,7 +179,7 @@ func TestIntegrationFranzGoUnsupportedFeatures(t *testing.T) {
 	// franz-go falls back from KIP-848 to the classic protocol.
 	c.expect(c.franz(kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.ServerSideBalancer()), 1, "v")
 	err = c.franz(kgo.ShareGroup("s"), kgo.ConsumeTopics("t")).PollFetches(ctx).Err()
-	if !strings.Contains(fmt.Sprint(err), "broker is too old") {
+	if !errors.Is(err, kerr.UnsupportedVersion) {
 		t.Errorf("a member of a share group got %v", err)
 	}
 }

@@ -38,7 +38,8 @@ var franzGoTests = strings.Fields(`
 
 // franzGoFailures are the tests that fail because of a documented difference from Kafka.
 var franzGoFailures = map[string]string{
-	"TestConsumeRegex": "the topic __consumer_offsets does not exist",
+	"TestConsumeRegex":           "the topic __consumer_offsets does not exist",
+	"Test848RegexBrokerResolves": "the topic __consumer_offsets does not exist",
 }
 
 func TestIntegrationFranzGoSuite(t *testing.T) {
@@ -48,7 +49,8 @@ func TestIntegrationFranzGoSuite(t *testing.T) {
 	if !*full {
 		env = append(env, "KGO_TEST_RECORDS=5000") // of TestGroupETL's 500,000
 		skipped := append(slices.Collect(maps.Keys(franzGoFailures)), "TestClient_Produce")
-		args = append(args, "-skip", "^("+strings.Join(skipped, "|")+")$")
+		// TestGroupETL's variants for KIP-848 fall back to the classic protocol, and so repeat the others.
+		args = append(args, "-skip", "^("+strings.Join(skipped, "|")+")$|^TestGroupETL$/./^848$")
 	}
 	runSuite(t, env, franzGoFailures, args)
 }

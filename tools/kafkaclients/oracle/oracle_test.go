@@ -153,7 +153,10 @@ func commonVersions(t *testing.T, p *pair) []kmsg.ApiVersionsResponseApiKey {
 			ours[i].MinVersion = 3 // both advertise the lower ones only for librdkafka
 		}
 	}
-	return ours
+	// Tapedeck only refuses these, as a Kafka does that has their protocols turned off. The test's Kafka has them.
+	return slices.DeleteFunc(ours, func(api kmsg.ApiVersionsResponseApiKey) bool {
+		return api.ApiKey == kmsg.ConsumerGroupHeartbeat.Int16() || api.ApiKey == kmsg.ShareGroupHeartbeat.Int16()
+	})
 }
 
 func must[T any](v T, err error) T {

@@ -2,7 +2,7 @@
 
 import os
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, ShareConsumer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
 
 CONFIG = {"bootstrap.servers": os.environ["BROKERS"], "enable.metrics.push": False}
@@ -51,4 +51,18 @@ try:
     raise AssertionError("a transactional producer started")
 except KafkaException as e:
     assert e.args[0].code() == KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, e
+
+modern = Consumer(group | {"group.protocol": "consumer"})
+modern.subscribe([TOPIC])
+refusal = modern.poll(30)
+assert refusal is not None and refusal.error().code() == KafkaError._FATAL, refusal
+modern.close()
+try:
+    sharing = ShareConsumer(CONFIG | {"group.id": "s"})
+    sharing.subscribe([TOPIC])
+    for _ in range(30):
+        sharing.poll(1)
+    raise AssertionError("a share consumer got no error")
+except KafkaException as e:
+    assert e.args[0].code() == KafkaError.UNSUPPORTED_VERSION, e
 admin.delete_topics([TOPIC])[TOPIC].result()

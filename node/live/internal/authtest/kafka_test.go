@@ -56,6 +56,9 @@ var kafkaRules = map[kmsg.Key]struct {
 	kmsg.ListGroups:     {anyPrincipal, &kmsg.ListGroupsRequest{}, 0},
 	kmsg.DeleteGroups:   {"manage", &kmsg.DeleteGroupsRequest{Groups: []string{"t"}}, kafka.GroupIDNotFound},
 
+	kmsg.ConsumerGroupHeartbeat: {anyPrincipal, &kmsg.ConsumerGroupHeartbeatRequest{}, kafka.UnsupportedVersion},
+	kmsg.ShareGroupHeartbeat:    {anyPrincipal, &kmsg.ShareGroupHeartbeatRequest{Version: 1}, kafka.UnsupportedVersion},
+
 	kmsg.CreateTopics: {"manage", &kmsg.CreateTopicsRequest{Version: 4, ValidateOnly: true,
 		Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "t2", NumPartitions: 1, ReplicationFactor: 1}}}, 0},
 	kmsg.DeleteTopics: {"manage", &kmsg.DeleteTopicsRequest{TopicNames: []string{"tx"}}, kafka.UnknownTopicOrPartition},

@@ -50,6 +50,9 @@ func apis() map[kmsg.Key]api {
 		kmsg.ListGroups:     handle(0, 5, (*request).listGroups),
 		kmsg.DeleteGroups:   handle(0, 3, (*request).deleteGroups),
 
+		kmsg.ConsumerGroupHeartbeat: handle(0, 1, (*request).consumerGroupHeartbeat),
+		kmsg.ShareGroupHeartbeat:    handle(1, 1, (*request).shareGroupHeartbeat),
+
 		kmsg.CreateTopics:            handle(0, 7, (*request).createTopics),
 		kmsg.DeleteTopics:            handle(0, 6, (*request).deleteTopics),
 		kmsg.CreatePartitions:        handle(0, 3, (*request).createPartitions),
@@ -98,6 +101,11 @@ func (r *request) apiVersions(req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersio
 		return
 	}
 	resp.ApiKeys = advertise(r.server.apis, r.server.atVersion4(r.ctx))
+	if !r.server.atVersion5(r.ctx) {
+		resp.ApiKeys = slices.DeleteFunc(resp.ApiKeys, func(api kmsg.ApiVersionsResponseApiKey) bool {
+			return slices.Contains(advertisedFromVersion5, kmsg.Key(api.ApiKey))
+		})
+	}
 }
 
 // firstByID has the versions from which a request gives topics only by their IDs.

@@ -40,6 +40,7 @@ type Server struct {
 	dataDir      string
 	names        topicNames
 	isAtVersion4 atomic.Bool // see atVersion4
+	isAtVersion5 atomic.Bool // see atVersion5
 
 	fetchSessions *fetchsession.Cache
 	workers       *workers

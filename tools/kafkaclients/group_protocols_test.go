@@ -1,0 +1,44 @@
+//go:build integration
+
+package kafkaclients
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tapedeck/tapedeck/internal/kafkatest"
+)
+
+// A client remembers the advertised requests, and no node of a release can refuse these.
+func TestIntegrationGroupProtocolsAreAdvertisedOnceRollbackEnds(t *testing.T) {
+	t.Parallel()
+	c := launchRelease(t, "../../bin/tapedeck-v3", false)
+	heartbeats := func() (count int) {
+		socket := must(new(net.Dialer).DialContext(c.context(), "tcp", c.brokers[0]))
+		defer func() { _ = socket.Close() }()
+		resp := must((&kafkatest.Conn{Conn: socket}).Call(&kmsg.ApiVersionsRequest{})).(*kmsg.ApiVersionsResponse)
+		for _, api := range resp.ApiKeys {
+			if slices.Contains([]kmsg.Key{kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat}, kmsg.Key(api.ApiKey)) {
+				count++
+			}
+		}
+		return count
+	}
+	c.Stop()
+	c.Bin = "../../bin/tapedeck"
+	check(t, c.Start(c.context()))
+	if got := heartbeats(); got != 0 {
+		t.Errorf("%d are advertised while the cluster can roll back", got)
+	}
+	c.eventually(c.context(), func() error { return c.CLI().RunAll(c.context(), "cluster upgrade") })
+	c.eventually(c.context(), func() error {
+		if got := heartbeats(); got != 2 {
+			return fmt.Errorf("%d are advertised after the upgrade", got)
+		}
+		return nil
+	})
+}

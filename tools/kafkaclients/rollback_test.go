@@ -5,6 +5,7 @@ package kafkaclients
 import (
 	"fmt"
 	"net"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -46,7 +47,9 @@ func (c *cluster) remembered() (description string) {
 func rememberedOf(resp kmsg.Response) (string, error) {
 	switch resp := resp.(type) {
 	case *kmsg.ApiVersionsResponse:
-		return fmt.Sprint("versions ", resp.ApiKeys), nil
+		// Clients need an epoch to send this request.
+		isHarmless := func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey == kmsg.OffsetForLeaderEpoch.Int16() }
+		return fmt.Sprint("versions ", slices.DeleteFunc(resp.ApiKeys, isHarmless)), nil
 	case *kmsg.MetadataResponse:
 		if len(resp.Topics[0].Partitions) > 0 && resp.Topics[0].Partitions[0].ErrorCode == 0 {
 			return fmt.Sprint("leader's epoch ", resp.Topics[0].Partitions[0].LeaderEpoch), nil

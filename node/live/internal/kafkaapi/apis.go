@@ -47,6 +47,9 @@ func apis() map[kmsg.Key]api {
 		kmsg.ListGroups:     handle(0, 5, (*request).listGroups),
 		kmsg.DeleteGroups:   handle(0, 3, (*request).deleteGroups),
 
+		kmsg.ConsumerGroupHeartbeat: handle(0, 1, (*request).consumerGroupHeartbeat),
+		kmsg.ShareGroupHeartbeat:    handle(1, 1, (*request).shareGroupHeartbeat),
+
 		kmsg.CreateTopics:            handle(0, 7, (*request).createTopics),
 		kmsg.DeleteTopics:            handle(0, 6, (*request).deleteTopics),
 		kmsg.CreatePartitions:        handle(0, 3, (*request).createPartitions),

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 )
@@ -18,11 +19,17 @@ import (
 // kafka-python is left out: an empty Fetch response makes it forget the leader epoch of its position.
 func TestIntegrationConsumersNoticeARecreatedTopic(t *testing.T) {
 	const partitions = 3
-	for client, command := range map[string]string{
-		"java":      "sh testdata/run.sh java testdata/matrix/Driver.java",
-		"confluent": "sh testdata/run.sh python matrix/driver.py",
+	const java = "sh testdata/run.sh java testdata/matrix/Driver.java"
+	for name, test := range map[string]struct {
+		client, command string
+		// For this long, the running consumer sees no topic. It then commits its old offsets to the new one.
+		absence time.Duration
+	}{
+		"java":         {"java", java, 0},
+		"stale commit": {"java", java, 8 * time.Second},
+		"confluent":    {"confluent", "sh testdata/run.sh python matrix/driver.py", 0},
 	} {
-		t.Run(client, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			c := start(t, false)
 			admin := kadm.NewClient(c.franz())
 			c.createTopic("matrix", partitions)
@@ -30,9 +37,9 @@ func TestIntegrationConsumersNoticeARecreatedTopic(t *testing.T) {
 			check(t, admin.CommitAllOffsets(c.context(), "dynamic", ends.Offsets()))
 
 			log := must(os.Create(filepath.Join(t.TempDir(), "log")))
-			consumer := exec.CommandContext(c.context(), "sh", "-c", "exec "+command)
+			consumer := exec.CommandContext(c.context(), "sh", "-c", "exec "+test.command)
 			consumer.Env = append(os.Environ(), "KAFKA_BOOTSTRAP_SERVERS="+c.bootstrap(), "MATRIX_ROLES=member",
-				"MATRIX_CLIENT="+client)
+				"MATRIX_CLIENT="+test.client)
 			consumer.Stdout, consumer.Stderr = log, log
 			must(consumer.StdinPipe()) // a driver stops at the end of its input
 			check(t, consumer.Start())
@@ -54,8 +61,14 @@ func TestIntegrationConsumersNoticeARecreatedTopic(t *testing.T) {
 			c.fill("matrix", partitions, "old")
 			awaitRead(0, "old")
 
-			check(t, consumer.Process.Signal(syscall.SIGSTOP))
-			must(admin.DeleteTopic(c.context(), "matrix"))
+			if test.absence > 0 {
+				must(admin.DeleteTopic(c.context(), "matrix"))
+				time.Sleep(test.absence)
+				check(t, consumer.Process.Signal(syscall.SIGSTOP))
+			} else {
+				check(t, consumer.Process.Signal(syscall.SIGSTOP))
+				must(admin.DeleteTopic(c.context(), "matrix"))
+			}
 			c.createTopic("matrix", partitions)
 			c.fill("matrix", partitions, "first")
 			c.fill("matrix", partitions, "second")

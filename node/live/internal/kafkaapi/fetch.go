@@ -344,14 +344,15 @@ func (f *fetcher) addSlowResults(ready []*fetchPartition) (others []*fetchPartit
 
 // readInWaves reads the partitions in the given order, until the response is full or they have taken too long.
 func (f *fetcher) readInWaves(ready []*fetchPartition) {
-	for loadTime := time.Duration(0); len(ready) > 0; {
+	patience := max(slowReadAfter, f.waitLeft()/2) // for all waves together
+	for len(ready) > 0 {
 		free := int(f.server.node.Control.ReadLimit(f.ctx, maxFetchBytes))
 		room := min(f.limit-f.size, free)
 		if room <= 0 || f.size > 0 && free < admission.LargeResponseBytes {
 			f.complete = true
 			return
 		}
-		if loadTime >= slowReadAfter {
+		if patience <= 0 {
 			// Any number of slow partitions can follow, and each wave of them would delay the rest again.
 			f.slow = append(f.slow, ready...)
 			return
@@ -373,11 +374,12 @@ func (f *fetcher) readInWaves(ready []*fetchPartition) {
 			longest = max(longest, results[i].loadTime)
 			if results[i].err == errSlowRead {
 				f.postpone(p)
+				patience = 0
 			} else if !f.add(p, &results[i]) {
 				f.complete, ready = true, nil
 			}
 		}
-		loadTime += longest
+		patience -= longest
 	}
 }
 

@@ -101,6 +101,7 @@ func TestClientThatDoesNotReadHoldsOnlyResponseMemory(t *testing.T) {
 	c.produce(kafkatest.Produce("t", 0, kafkatest.Plain(strings.Repeat("x", size))), 0, 0)
 	req := kafkatest.Fetch("t", 0)
 	req.Topics[0].Partitions = slices.Repeat(req.Topics[0].Partitions, copies)
+	req.MaxWaitMillis = 60_000 // a busy machine then has time to read them all
 	must(c.Send(req))
 	must(c.Send(req))
 	gauge := func(name string) (value float64) {

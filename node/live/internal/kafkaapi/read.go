@@ -89,10 +89,16 @@ func (r *partitionReader) readReserved() *model.Error {
 	// With a deadline instead, the gateway would end the call early, with an error like that of a missing leader.
 	ctx, cancel := context.WithCancel(r.ctx)
 	defer cancel()
-	timer := time.AfterFunc(slowReadAfter, cancel)
+	shard := r.server.node.Engine
+	timer := time.AfterFunc(slowReadAfter, func() {
+		// On an overloaded node every read is late, and repeating them would add to the load. This call queues behind
+		// the read, which is therefore complete afterwards unless it waits for its partition.
+		_, _ = shard.Submit(ctx, &call.GetRouting{}, 0)
+		cancel()
+	})
 	read, err := r.load(ctx)
-	wasCanceled := !timer.Stop()
-	if err != nil && wasCanceled {
+	timer.Stop()
+	if err != nil && ctx.Err() != nil {
 		return errSlowRead
 	}
 	if err != nil {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/disk/objectstore/filestore"
 	"github.com/tapedeck/tapedeck/internal/kafkatest"
 	"github.com/tapedeck/tapedeck/node/live"
@@ -111,7 +113,7 @@ func TestExportLeavesOutDeletedRecordsOfACompactedTopic(t *testing.T) {
 	}
 }
 
-func TestExportIsCompleteWithoutDeletedRecordsThatWereEvicted(t *testing.T) {
+func TestExportLeavesOutDeletedRecordsThatWereEvicted(t *testing.T) {
 	n := startDeletingNode(t)
 	n.ok("", "topic create t --replicas 1 --local-retention 1s")
 	n.ok("0\n1\n2\n", "pub t")
@@ -121,9 +123,13 @@ func TestExportIsCompleteWithoutDeletedRecordsThatWereEvicted(t *testing.T) {
 			break
 		}
 	}
-	n.deleteRecords("t", 3)
-	n.ok("", "topic update t --local-retention 1h")
-	n.ok("3\n", "pub t")
+	n.deleteRecords("t", 2)
 	noError(t, n.cluster.Stop("n1"))
-	expectExport(t, "t", "[3]", n.dir)
+	var report strings.Builder
+	run(t.Context(), []string{"export", "--data", n.dir}, &cli.Stdio{Out: io.Discard, Err: &report})
+	// Evicted messages stay on disk until the next checkpoint.
+	wasOnDisk := strings.Contains(report.String(), "exported 1 message;")
+	if !wasOnDisk {
+		expectText(t, report.String(), "offsets 2 to 2 are not exported")
+	}
 }

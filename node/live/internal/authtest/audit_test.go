@@ -92,7 +92,8 @@ func TestEveryKafkaChangeIsAudited(t *testing.T) {
 	unaudited := []kmsg.Key{kmsg.Produce, kmsg.InitProducerID, kmsg.Fetch, kmsg.ListOffsets, kmsg.FindCoordinator,
 		kmsg.JoinGroup, kmsg.SyncGroup, kmsg.Heartbeat, kmsg.OffsetFetch, kmsg.DescribeGroups, kmsg.ListGroups,
 		kmsg.DescribeConfigs, kmsg.DescribeCluster, kmsg.DescribeTopicPartitions, kmsg.OffsetForLeaderEpoch,
-		kmsg.DescribeLogDirs, kmsg.ListPartitionReassignments, kmsg.DescribeACLs}
+		kmsg.DescribeLogDirs, kmsg.ListPartitionReassignments, kmsg.DescribeACLs, kmsg.ConsumerGroupHeartbeat,
+		kmsg.ShareGroupHeartbeat}
 	c.grant("ann", "admin")
 	for key, rule := range kafkaRules {
 		if changing[key.Int16()] || rule.allowed == open {

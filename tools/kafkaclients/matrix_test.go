@@ -86,7 +86,7 @@ func (m matrix) runSample(t *testing.T) {
 		"java":           {"exec", "java", "--seeds", "1"},
 		"confluent":      {"exec", "confluent", "--seeds", "3"},
 		"franz-go":       {"exec", "franz-go", "--seeds", "4"},
-		"librdkafka-2.6": {"run", "-bin", "../../bin/tapedeck", "-fault", "stop", "librdkafka-2.6"},
+		"librdkafka-2.6": {"run", "-bin", "../../bin/tapedeck", "-fault", "stop", "-limit", "40s", "librdkafka-2.6"},
 	}
 	m.runAll(t, runs, len(runs))
 }

@@ -50,7 +50,7 @@ func (r *processRun) hold(ctx context.Context, state string, limit time.Duration
 	r.startLateConsumer()
 	r.requireProgress(ctx, state+", with a new consumer", limit, 0)
 	// The clients have adapted by now, so they get less time.
-	r.requireProgress(ctx, state+", later", limit/2, r.holdTime)
+	r.requireProgress(ctx, state+", later", limit/5, r.holdTime)
 }
 
 func (r *processRun) killNode(ctx context.Context) error {

@@ -18,6 +18,10 @@ import (
 	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
+// defaultLimit has room for KafkaJS and kafka-go. When they lose their coordinator they can join as new members,
+// and the group then waits 30 s for the old ones.
+const defaultLimit = 75 * time.Second
+
 // options are the flags of matrix run.
 type options struct {
 	fault   string
@@ -38,7 +42,7 @@ func parseOptions(args []string) (o options, _ error) {
 	flags.StringVar(&o.old, "old", "", "a released binary: the start of an upgrade, and the client cli")
 	flags.BoolVar(&o.secured, "secured", false, "use TLS and a token")
 	flags.BoolVar(&o.kafka, "kafka", false, "run Apache Kafka instead of Tapedeck")
-	flags.DurationVar(&o.limit, "limit", 30*time.Second, "the time in which a client must progress during a fault")
+	flags.DurationVar(&o.limit, "limit", defaultLimit, "the time in which a client must adapt to a fault")
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/internal/kafkatest"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 )
@@ -217,7 +218,7 @@ func TestLimitsBeforeDecoding(t *testing.T) {
 func TestMixedClustersAdvertiseNames(t *testing.T) {
 	const id = "0123456789abcdef"
 	byID := kafkatest.ByID(uuid([]byte(id)), "g")
-	for _, api := range advertise(servedAPIs, true) {
+	for _, api := range advertise(servedAPIs, compat.V3) {
 		name := kmsg.NameForKey(api.ApiKey)
 		alsoHasNames := name == "Metadata" || name == "DeleteTopics"
 		if req := byID[name]; req != nil && !alsoHasNames {

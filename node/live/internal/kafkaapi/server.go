@@ -40,7 +40,7 @@ type Server struct {
 	dataDir     string
 	names       topicNames
 
-	clusterVersion atomic.Uint32 // see atLeast
+	knownVersion atomic.Uint32 // the last result of clusterVersion
 
 	fetchSessions *fetchsession.Cache
 	workers       *workers

@@ -27,22 +27,35 @@ var maxAtVersion3 = map[kmsg.Key]int16{
 	kmsg.DescribeGroups: 4, kmsg.ListGroups: 5, kmsg.DeleteGroups: 1,
 	kmsg.CreateTopics: 4, kmsg.DeleteTopics: 3, kmsg.CreatePartitions: 1, kmsg.DeleteRecords: 1,
 	kmsg.DescribeConfigs: 2, kmsg.AlterConfigs: 1, kmsg.IncrementalAlterConfigs: 0,
+	// That release lacks this one, but no client sends it without an epoch. Right after the upgrade, franz-go can get
+	// an epoch from one node and need the request at another, whose versions it has not renewed yet.
+	kmsg.OffsetForLeaderEpoch: 4,
 }
+
+// advertisedFromVersion5 are left out while the cluster can roll back. franz-go chooses a group's protocol by the
+// versions that it remembers of any node, and falls back only after a refusal, which an older node cannot send.
+var advertisedFromVersion5 = []kmsg.Key{kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat}
 
 var errVersionsOutdated = errors.New("the cluster was upgraded since the client asked for the API versions")
 
 // atLeast reports whether the cluster has reached a version, as far as this node knows.
 func (s *Server) atLeast(ctx context.Context, version compat.Version) bool {
-	if compat.Version(s.clusterVersion.Load()) >= version {
-		return true
+	return compat.Version(s.knownVersion.Load()) >= version || s.clusterVersion(ctx) >= version
+}
+
+// clusterVersion returns the version in this node's catalog.
+func (s *Server) clusterVersion(ctx context.Context) compat.Version {
+	known := compat.Version(s.knownVersion.Load())
+	if known == compat.Latest() {
+		return known
 	}
 	result, _ := s.node.Engine.Submit(ctx, &call.GetRouting{}, 0)
 	routing, ok := result.(*call.GetRoutingResult)
 	if !ok {
-		return false
+		return known
 	}
-	s.clusterVersion.Store(uint32(routing.ClusterVersion)) // a late store of an older one only costs another call
-	return routing.ClusterVersion >= version
+	s.knownVersion.Store(uint32(routing.ClusterVersion)) // a late store of an older one only costs another call
+	return routing.ClusterVersion
 }
 
 func (r *request) apiVersions(req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
@@ -54,15 +67,19 @@ func (r *request) apiVersions(req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersio
 		resp.ErrorCode = r.code(kafka.RebootstrapRequired)
 		return
 	}
-	r.conn.knowsOldVersions = !r.server.atLeast(r.ctx, compat.V4)
-	resp.ApiKeys = advertise(r.server.apis, r.conn.knowsOldVersions)
+	version := r.server.clusterVersion(r.ctx)
+	r.conn.knowsOldVersions = version < compat.V4
+	resp.ApiKeys = advertise(r.server.apis, version)
 }
 
-func advertise(apis map[kmsg.Key]api, atVersion3 bool) (keys []kmsg.ApiVersionsResponseApiKey) {
+func advertise(apis map[kmsg.Key]api, version compat.Version) (keys []kmsg.ApiVersionsResponseApiKey) {
 	for _, key := range slices.Sorted(maps.Keys(apis)) {
 		highest, exists := apis[key].maxVersion, true
-		if atVersion3 {
+		switch {
+		case version < compat.V4:
 			highest, exists = maxAtVersion3[key]
+		case version < compat.V5:
+			exists = !slices.Contains(advertisedFromVersion5, key)
 		}
 		if exists {
 			keys = append(keys,

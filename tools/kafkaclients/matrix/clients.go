@@ -15,6 +15,8 @@ type promise struct {
 	once bool
 	// succeeds: the client retries for longer than any fault lasts, so no record fails.
 	succeeds bool
+	// acksOne: the client waits only for the leader. Kafka can then lose a record, but Tapedeck must not.
+	acksOne bool
 }
 
 var (
@@ -29,6 +31,22 @@ func (p promise) fewRetries() promise {
 	return p
 }
 
+// leaderOnly is the promise of a client that sends acks=1 and retries for only a few seconds.
+func (p promise) leaderOnly() promise {
+	p.acksOne = true
+	return p.fewRetries()
+}
+
+// promisesOfKafka drops what only Tapedeck guarantees.
+func promisesOfKafka(producers map[string]promise) map[string]promise {
+	weaker := maps.Clone(producers)
+	for role, p := range weaker {
+		p.stored = p.stored && !p.acksOne
+		weaker[role] = p
+	}
+	return weaker
+}
+
 // The clients of Tapedeck's own API: the Go client of this source tree, and the command line of a release.
 const (
 	nativeClient = "native"
@@ -40,8 +58,6 @@ var (
 		defaultProducer: exactlyOnce, idempotentProducer: exactlyOnce, serialProducer: inOrder}
 	librdkafkaPromises = map[string]promise{
 		defaultProducer: atLeastOnce, idempotentProducer: exactlyOnce, serialProducer: inOrder}
-	withFewRetries = map[string]promise{defaultProducer: atLeastOnce.fewRetries(),
-		idempotentProducer: exactlyOnce.fewRetries(), serialProducer: inOrder.fewRetries()}
 )
 
 // promises has the producers of each client. A name without a version stands for the newest one.
@@ -53,11 +69,15 @@ var promises = map[string]map[string]promise{
 	"librdkafka-2.6": librdkafkaPromises,
 	"kafka-python":   idempotentByDefault,
 	// It has no idempotence, and by default never retries.
-	"kafka-python-2.0": {defaultProducer: atLeastOnce.fewRetries(), serialProducer: inOrder.fewRetries()},
+	"kafka-python-2.0": {defaultProducer: atLeastOnce.leaderOnly(), serialProducer: inOrder.leaderOnly()},
 	"franz-go":         idempotentByDefault,
-	"kafkajs":          withFewRetries,
-	"sarama":           withFewRetries,
-	"sarama-1.38":      withFewRetries,
+	"kafkajs": {defaultProducer: atLeastOnce.fewRetries(), idempotentProducer: exactlyOnce.fewRetries(),
+		serialProducer: inOrder.fewRetries()},
+	"sarama": {defaultProducer: atLeastOnce.leaderOnly(), idempotentProducer: exactlyOnce.fewRetries(),
+		serialProducer: inOrder.leaderOnly()},
+	// Its retries change the order even with one request in flight, on Kafka too.
+	"sarama-1.38": {defaultProducer: atLeastOnce.leaderOnly(), idempotentProducer: exactlyOnce.fewRetries(),
+		serialProducer: atLeastOnce.leaderOnly()},
 	// kafka-go has no idempotence, and by default asks for no acknowledgment.
 	"kafka-go":   {defaultProducer: {}, serialProducer: inOrder.fewRetries()},
 	nativeClient: {defaultProducer: exactlyOnce},

@@ -125,7 +125,11 @@ func (t *trial) finish(ctx context.Context) error {
 		return fmt.Errorf("read the log: %w", err)
 	}
 	err = t.awaitGroups(ctx, log)
-	t.violations = judge(t.producers, t.observed, log)
+	promised := t.producers
+	if !isTapedeck() {
+		promised = promisesOfKafka(promised)
+	}
+	t.violations = judge(promised, t.observed, log)
 	return err
 }
 

@@ -29,7 +29,7 @@ func TestLogAppendTime(t *testing.T) {
 	c.setTimestampType("set message.timestamp.type=LogAppendTime")
 	equal(t, "configuration", c.overrides("t"), "message.timestamp.type=LogAppendTime")
 	topic := must(c.native.GetTopic(t.Context(), &tapedeckv1.GetTopicRequest{Topic: "t"}))
-	equal(t, "the native API shows it as applied", topic.GetLogAppendTime() && len(topic.GetUnusedKafkaConfig()) == 0, true)
+	equal(t, "shown as applied", topic.GetLogAppendTime() && len(topic.GetUnusedKafkaConfig()) == 0, true)
 	batches := [][]byte{stamped(future, 5, -1)}
 	for _, codec := range kafkatest.Codecs() {
 		batches = append(batches, codec.Batch(future, kafkatest.Events(3)...))

@@ -21,6 +21,9 @@ const (
 	slowReadBytes = 16 << 10
 	// maxSlowReads bounds a connection's running reads. Those beyond maxParallel also need spare memory.
 	maxSlowReads = 1024
+	// maxStoreRetries bounds a connection's running reads that repeat one which the object store has failed. The gateway
+	// tries each many times, so hundreds would overload the node and the store for as long as an outage lasts.
+	maxStoreRetries = 4
 )
 
 // slowReads runs the reads of a connection's slow partitions in the background. A read outlives the fetch that
@@ -34,6 +37,7 @@ type slowReads struct {
 	mu         sync.Mutex
 	partitions map[slowKey]*slowRead // the latest read of each slow partition
 	running    int
+	retrying   int // of the running reads; see maxStoreRetries
 	keptBytes  int // of the results that no fetch has taken
 }
 
@@ -52,13 +56,14 @@ const (
 
 // slowRead is one read of a slow partition. The mutex of slowReads guards it.
 type slowRead struct {
-	state   slowReadState
-	asked   readRange
-	started time.Time
-	result  readResult
-	wasSlow bool   // false: the partition has recovered
-	release func() // the memory of result
-	cancel  func()
+	state       slowReadState
+	asked       readRange
+	started     time.Time
+	result      readResult
+	wasSlow     bool   // false: the partition has recovered
+	storeFailed bool   // the read has ended with an error of the object store
+	release     func() // the memory of result
+	cancel      func()
 }
 
 func newSlowReads() *slowReads {
@@ -121,8 +126,13 @@ func (s *slowReads) start(r *request, partitions []*fetchPartition, room int) {
 		if !s.canStart(r) {
 			return
 		}
+		previous := s.partitions[p.slowKey()]
+		isRetry := previous != nil && previous.storeFailed && previous.asked.offset == p.next
+		if isRetry && s.retrying >= maxStoreRetries {
+			continue
+		}
 		share := min(p.limit-p.size, room/len(partitions))
-		s.run(r, p, r.rangeOf(p, share), room)
+		s.run(r, p, r.rangeOf(p, share), room, isRetry)
 	}
 }
 
@@ -178,7 +188,7 @@ func (s *slowReads) forget(key slowKey, read *slowRead) {
 }
 
 // run starts a read. Its result is kept if the connection's results then have at most room bytes. The caller holds mu.
-func (s *slowReads) run(r *request, p *fetchPartition, asked readRange, room int) {
+func (s *slowReads) run(r *request, p *fetchPartition, asked readRange, room int, isRetry bool) {
 	key := p.slowKey()
 	read, ctx := s.replace(r, key)
 	read.state, read.asked = slowReadRunning, asked
@@ -187,6 +197,9 @@ func (s *slowReads) run(r *request, p *fetchPartition, asked readRange, room int
 	overhead := r.server.node.Control.Responses.Hold(engine.ClientOf(ctx))
 	overhead.Force(slowReadBytes)
 	s.running++
+	if isRetry {
+		s.retrying++
+	}
 	r.server.workers.start(func() {
 		result := reader.readUnreserved()
 		overhead.Release()
@@ -194,6 +207,9 @@ func (s *slowReads) run(r *request, p *fetchPartition, asked readRange, room int
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.running--
+		if isRetry {
+			s.retrying--
+		}
 		fits := s.keptBytes == 0 || s.keptBytes+len(result.records) <= room
 		lacksRoom := result.isThrottled() || (result.err == nil && !fits)
 		if ctx.Err() != nil || lacksRoom {
@@ -204,6 +220,7 @@ func (s *slowReads) run(r *request, p *fetchPartition, asked readRange, room int
 			read.result = result
 			read.release = background.release
 			read.wasSlow = result.loadTime >= slowReadAfter
+			read.storeFailed = result.err != nil && result.err.Reason == model.ReasonObjectStore
 			s.keptBytes += len(result.records)
 		}
 		select {

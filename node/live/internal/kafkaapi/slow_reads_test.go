@@ -235,3 +235,49 @@ func TestSlowReadIsNotUsedAfterASeek(t *testing.T) {
 	})
 	equal(t, "after the seek", got, "0=a 1=b")
 }
+
+func TestFewReadsAreRepeatedDuringAStoreOutage(t *testing.T) {
+	const partitions = 40
+	var reads gate
+	var waiting atomic.Int32
+	c := start(t, 1, reads.install, func(cfg *live.Config) {
+		hold := cfg.InterceptContext
+		cfg.InterceptContext = func(ctx context.Context, req core.Client, handle handler) (core.ClientResult, *model.Error) {
+			if read, ok := req.(*core.Fetch); !ok || read.Topic != "slow" {
+				return handle()
+			}
+			waiting.Add(1)
+			defer waiting.Add(-1)
+			return hold(ctx, req, func() (core.ClientResult, *model.Error) {
+				return nil, model.Reasoned(model.Unavailable, model.ReasonObjectStore, 0, "503")
+			})
+		}
+	})
+	c.createTopic("slow", partitions, 1)
+	for partition := range int32(partitions) {
+		c.produce(kafkatest.Produce("slow", partition, kafkatest.Plain("a")), 0, 0)
+	}
+	req := kafkatest.Fetch("slow", make([]int64, partitions)...)
+	req.MaxWaitMillis = 150 // reads that outlast it count as slow
+	failures := 0
+	fetch := func() {
+		for _, p := range c.fetch(req) {
+			if p.ErrorCode == int16(kafka.KafkaStorageError) {
+				failures++
+			}
+		}
+	}
+	eventually(t, "every partition is being read", func() bool {
+		fetch()
+		return waiting.Load() == partitions
+	})
+	fetch()
+	reads.open()
+	eventually(t, "every read has failed", func() bool {
+		fetch()
+		return failures == partitions
+	})
+	fetch()
+	eventually(t, "reads are repeated", func() bool { return waiting.Load() >= 4 })
+	equal(t, "repeated reads", waiting.Load(), 4)
+}

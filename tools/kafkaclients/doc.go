@@ -2,8 +2,8 @@
 // on loopback, and franz-go under apptest. It is a module of its own, so that Tapedeck does not depend
 // on those clients. Its tests have the build tag integration; make test-kafka runs them.
 //
-// make kafka-matrix runs seven client libraries under the faults of tapedeck-sim exec; see the command matrix.
-// CI runs one short seed with three of them.
+// make kafka-matrix runs twelve client libraries under the faults of tapedeck-sim exec, and under long faults on real
+// processes; see the command matrix. CI runs one short seed with four of them.
 //
 // make kafka-oracle compares the listener with Apache Kafka; see the package oracle. make kafka-migration follows
 // docs/guides/kafka-migration.md.

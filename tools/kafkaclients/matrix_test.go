@@ -28,8 +28,8 @@ const (
 	shortFaults = "exec"
 	// clientsPerExec share a cluster. With more, the faults would seldom kill each one's static member.
 	clientsPerExec = 3
-	// A run with long faults has all clients, and needs about half a core.
-	parallelLongRuns = 3
+	// A run with a long fault has all clients, and can need most of a core.
+	parallelLongRuns = 2
 )
 
 // Each seed has one long fault, in this order. Every other round is secured.

@@ -30,7 +30,8 @@ func (cliDriver) produce(_ string, records <-chan record) (err error) {
 	var commands [partitions]*exec.Cmd
 	var inputs [partitions]io.WriteCloser
 	for partition := range partitions {
-		commands[partition] = cliCommand("pub", own.topic(), "--partition", strconv.Itoa(partition))
+		commands[partition] = cliCommand("pub", own.topic(), "--partition", strconv.Itoa(partition),
+			"--timeout", stepTimeout.String()) // by default, pub gives up after 10 s
 		inputs[partition], err = commands[partition].StdinPipe()
 		if err != nil {
 			return err

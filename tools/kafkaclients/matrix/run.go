@@ -167,11 +167,19 @@ func (r *processRun) requireProgress(ctx context.Context, when string, limit, du
 	r.stage.Say("%s: %s", when, result)
 }
 
-// startLateConsumer adds the fault's next consumer to each driver.
+// startLateConsumer adds the fault's next consumer to each driver. The seed chooses the readers of the archive.
 func (r *processRun) startLateConsumer() {
 	role := r.lateRoles[0]
 	r.lateRoles = r.lateRoles[1:]
-	r.fleet.each("start "+role, func(t *trial) error { return t.startConsumer(role) })
+	starting := r.fleet
+	if role == archiveReader {
+		starting = nil
+		for _, i := range r.rng.Perm(len(r.fleet))[:min(len(r.fleet), archiveReaders)] {
+			starting = append(starting, r.fleet[i])
+			r.stage.Say("%s starts to read the archive", r.fleet[i].client)
+		}
+	}
+	starting.each("start "+role, func(t *trial) error { return t.startConsumer(role) })
 }
 
 // pause sleeps between two steps of a fault.

@@ -13,8 +13,12 @@ import (
 	"github.com/tapedeck/tapedeck/internal/s3mock"
 )
 
-// archivePartitions is so large that a short wait for each partition adds up to more than a client's request timeout.
-const archivePartitions = 225
+const (
+	// archivePartitions is so large that a short wait for each partition adds up to a stall.
+	archivePartitions = 225
+	// archiveReaders limits the clients that read the archive. During an outage, each costs about a fifth of a core.
+	archiveReaders = 3
+)
 
 // flakyStore is an S3 bucket on loopback that can be made unavailable.
 type flakyStore struct {

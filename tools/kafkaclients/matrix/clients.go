@@ -75,9 +75,9 @@ var promises = map[string]map[string]promise{
 		serialProducer: inOrder.fewRetries()},
 	"sarama": {defaultProducer: atLeastOnce.leaderOnly(), idempotentProducer: exactlyOnce.fewRetries(),
 		serialProducer: inOrder.leaderOnly()},
-	// Its retries change the order even with one request in flight, on Kafka too.
-	"sarama-1.38": {defaultProducer: atLeastOnce.leaderOnly(), idempotentProducer: exactlyOnce.fewRetries(),
-		serialProducer: atLeastOnce.leaderOnly()},
+	// On Kafka too, its retries change the order even with one request in flight, and its idempotent producer
+	// duplicates and loses records.
+	"sarama-1.38": {defaultProducer: atLeastOnce.leaderOnly(), serialProducer: atLeastOnce.leaderOnly()},
 	// kafka-go has no idempotence, and by default asks for no acknowledgment.
 	"kafka-go":   {defaultProducer: {}, serialProducer: inOrder.fewRetries()},
 	nativeClient: {defaultProducer: exactlyOnce},

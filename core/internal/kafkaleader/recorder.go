@@ -13,8 +13,10 @@ import (
 const (
 	// gatherDelay lets the elections after a node's failure share a proposal.
 	gatherDelay = 20 * time.Millisecond
-	// retryDelay follows a proposal, so that a leader with an old catalog does not flood the metadata log.
-	retryDelay = 100 * time.Millisecond
+	// A pause follows each proposal. It grows with the catalog, because every node visits all its groups for each
+	// entry, and the elections of a large cluster need that time.
+	minPause, maxPause = 100 * time.Millisecond, time.Second
+	pausePerGroup      = 250 * time.Microsecond
 	// watchInterval is how often a node without a Kafka listener checks the brokers that it has named.
 	watchInterval = 250 * time.Millisecond
 )
@@ -75,11 +77,12 @@ func (r *Recorder) Tick() {
 		r.watchDelegates(catalog)
 		return
 	}
+	pause := min(minPause+pausePerGroup*time.Duration(len(catalog.Groups())), maxPause)
 	r.proposing = true
 	r.host.Propose(&call.SetKafkaLeaders{Leaders: changes}, func() {
 		// The next comparison finds what a failed proposal has left, and what has changed meanwhile.
 		r.proposing = false
-		r.due = r.host.Now().Add(retryDelay)
+		r.due = r.host.Now().Add(pause)
 	})
 }
 

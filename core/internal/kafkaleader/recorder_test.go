@@ -31,6 +31,8 @@ const visibleGroup, hiddenGroup model.GroupID = 1000, 1001
 func (c *fakeCatalog) ClusterVersion() compat.Version { return c.version }
 func (c *fakeCatalog) Brokers() []model.Broker        { return c.brokers }
 
+func (c *fakeCatalog) Groups() []*model.Group { return make([]*model.Group, 2) }
+
 func (c *fakeCatalog) Group(id model.GroupID) (*model.Group, bool) {
 	return &model.Group{ID: id, Kind: model.GroupPartition, Topic: model.TopicID(id),
 		Replicas: []model.Replica{{Node: "n1"}, {Node: "n3"}}, KafkaLeader: model.KafkaLeader{Node: c.leader}}, true

@@ -21,6 +21,8 @@ const (
 	laterWait = 50 * time.Millisecond
 	// errorLifetime is how long a failure is cached, which limits the rate of retries.
 	errorLifetime = 200 * time.Millisecond
+	// outageRetryAfter spaces the retries of a read while the health check fails too. A consumer can have hundreds.
+	outageRetryAfter = time.Second
 )
 
 // cacheKey identifies a block of an object.

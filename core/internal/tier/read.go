@@ -48,7 +48,9 @@ func (s *Service) Read(q Query, done func([]byte, *model.Error)) {
 			}
 			done(nil, lost)
 		case s.problem != nil:
-			done(nil, Unavailable(s.problem))
+			outage := Unavailable(s.problem)
+			outage.RetryAfter = outageRetryAfter
+			done(nil, outage)
 		default:
 			done(nil, Unavailable(err))
 		}

@@ -207,6 +207,19 @@ func TestDownloadIsSharedAndOutlivesItsReaders(t *testing.T) {
 	}
 }
 
+func TestReadsAreRetriedRarelyDuringAnOutage(t *testing.T) {
+	h := newHarness(t, 1)
+	h.store.Inject = func(f simstore.Fault) bool { return f == simstore.Failure }
+	if _, err := h.read(Query{From: AtOffset(5)}); err == nil || err.RetryAfter != laterWait {
+		t.Errorf("a single failure: %+v", err)
+	}
+	h.Check(h.Cluster, Settings{Marked: true}, false)
+	h.drain()
+	if _, err := h.read(Query{From: AtOffset(5)}); err == nil || err.RetryAfter != outageRetryAfter {
+		t.Errorf("after a failed health check: %+v", err)
+	}
+}
+
 func TestOnlyLastingDamageIsDataLoss(t *testing.T) {
 	always := func(fault simstore.Fault) func(*simstore.Store, string) {
 		return func(s *simstore.Store, _ string) { s.Inject = func(f simstore.Fault) bool { return f == fault } }

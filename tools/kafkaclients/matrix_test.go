@@ -38,6 +38,9 @@ var (
 	longKafkaFaults = []string{"stop", "kill", "pause"}
 )
 
+// needHandshake0 are the clients that cannot log in at the releases 97a0b851 and 1a0b49ac.
+var needHandshake0 = []string{"kafka-python-2.0", "sarama-1.38"}
+
 // matrix is a build of the command matrix and its clients.
 type matrix struct {
 	dir string
@@ -115,11 +118,18 @@ func (m matrix) runLongFaults(t *testing.T, seeds []int, clients []string) {
 			old = "../../bin/tapedeck-v3"
 		}
 		args = append(args, "-bin", "../../bin/tapedeck", "-old", old)
-		if round%2 == 1 {
+		isSecured := round%2 == 1
+		if isSecured {
 			name += "-secured"
 			args = append(args, "-secured")
 		}
-		runs[name] = append(args, clients...)
+		loginFails := func(client string) bool {
+			startsAtRelease := fault == "upgrade" || fault == "rollback"
+			return isSecured && startsAtRelease && slices.Contains(needHandshake0, client)
+		}
+		if able := slices.DeleteFunc(slices.Clone(clients), loginFails); len(able) > 0 {
+			runs[name] = append(args, able...)
+		}
 	}
 	m.runAll(t, runs, parallel)
 }

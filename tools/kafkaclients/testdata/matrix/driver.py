@@ -1,5 +1,6 @@
 """The matrix's driver for confluent-kafka and kafka-python. ../../matrix/main.go describes the roles and the output."""
 
+import gc
 import logging
 import os
 import sys
@@ -167,6 +168,9 @@ def run(role: str) -> None:
 
 
 logging.basicConfig(level=logging.INFO, format="%(asctime)s %(name)s %(message)s")  # for kafka-python
+if os.environ["MATRIX_CLIENT"] == "kafka-python":
+    # Its threads can create a response class twice. Once one copy is collected, no such response can be parsed.
+    gc.disable()
 for name in os.environ["MATRIX_ROLES"].split(","):
     threading.Thread(target=run, args=[name]).start()
 for line in sys.stdin:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -67,6 +68,8 @@ func TestTraceReachesHandler(t *testing.T) {
 	if refused == nil || len(spans) != 7 || spans[6].Status().Code != codes.Error {
 		t.Fatalf("%d spans, want 3 sent, 3 processed and 1 refused by the closed producer (%v)", len(spans), refused)
 	}
+	// A send ends with its response, and responses can arrive in any order.
+	slices.SortStableFunc(spans[:3], func(a, b sdk.ReadOnlySpan) int { return a.StartTime().Compare(b.StartTime()) })
 	for i, process := range spans[3:6] {
 		failed := process.Status().Code == codes.Error
 		if process.Parent().SpanID() != spans[i].SpanContext().SpanID() || failed != (i == 2) {

@@ -176,25 +176,25 @@ type snapshot struct {
 	dropped       uint64
 	subscriptions []*subscription
 	groups        []byte // the snapshot of the consumer groups
-	groupsVersion uint8  // that groups needs: ownersVersion, epochsVersion or 0
+	groupOwners   bool   // see ownersVersion
+	groupEpochs   bool   // see epochsVersion
 }
 
 // Code implements wire.Coder.
 func (v *snapshot) Code(c *wire.Codec) {
 	version := uint8(snapshotVersion)
-	if c.Decoding {
+	if c.Decoding || v.groupEpochs {
 		version = epochsVersion
-	} else if v.groupsVersion != 0 {
-		version = v.groupsVersion
+	} else if v.groupOwners {
+		version = ownersVersion
 	} else if len(v.groups) > 0 || slices.ContainsFunc(v.subscriptions, (*subscription).hasCauses) {
 		version = causesVersion
 	} else if slices.ContainsFunc(v.subscriptions, (*subscription).hasTimers) {
 		version = timersVersion
 	}
 	version = c.VersionFrom(7, version)
-	if version >= ownersVersion {
-		v.groupsVersion = version
-	}
+	v.groupOwners = version >= ownersVersion
+	v.groupEpochs = version >= epochsVersion
 	v.clock.Code(c)
 	if version > 7 {
 		wire.Uint(c, &v.dropped)
@@ -258,13 +258,8 @@ func (s *subscription) code(c *wire.Codec) {
 func (s *state) encode(groups *consumergroup.Machine) []byte {
 	v := snapshot{clock: s.clock, dropped: s.dropped}
 	if groups != nil {
-		v.groups = groups.Snapshot()
-		switch {
-		case groups.HasEpochs():
-			v.groupsVersion = epochsVersion
-		case groups.HasOwners():
-			v.groupsVersion = ownersVersion
-		}
+		v.groups, v.groupOwners = groups.Snapshot(), groups.HasOwners()
+		v.groupEpochs = groups.HasEpochs()
 	}
 	for _, id := range s.ids() {
 		v.subscriptions = append(v.subscriptions, s.subscriptions[id])

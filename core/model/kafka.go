@@ -45,12 +45,15 @@ const (
 	CreateTime TimestampType = 2
 )
 
-// String returns Kafka's name of the type.
+// String returns Kafka's name of the type, or "none" if it is not set.
 func (t TimestampType) String() string {
-	if t == LogAppendTime {
+	switch t {
+	case LogAppendTime:
 		return "LogAppendTime"
+	case CreateTime:
+		return "CreateTime"
 	}
-	return "CreateTime"
+	return "none"
 }
 
 // An anonymous producer has no name in the catalog, and chooses its own epochs. Its ID consists of a

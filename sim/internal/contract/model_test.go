@@ -68,6 +68,9 @@ var notDrawn = map[string]string{
 
 	"CreateSubscriptionCall.Options.KafkaConfig":       "it is for topics",
 	"CreateSubscriptionCall.Options.RemoveKafkaConfig": "it is for topics",
+
+	"UpdateTopic.Settings.TimestampType": "the lookups workload",
+	"CreateTopic.Settings.TimestampType": "the comparison with Kafka",
 }
 
 // visit calls f with the path of each field of a request, and whether the field is set.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"time"
@@ -77,6 +78,9 @@ func (kafkaGoDriver) consume(role string) error {
 		}
 		if err != nil { // the reader stays usable
 			fmt.Fprintln(os.Stderr, role, err)
+		}
+		// One partition's errors share a queue with the records of the others, so a pause would delay those.
+		if err != nil && !errors.Is(err, kafka.KafkaStorageError) {
 			time.Sleep(retryPause)
 		}
 	}

@@ -194,7 +194,10 @@ type PublishRequest struct {
 	Producer *Producer `protobuf:"bytes,4,opt,name=producer,proto3" json:"producer,omitempty"`
 	// If another node is the leader, fail with NOT_LEADER and its address instead of
 	// forwarding the request.
-	NoForward     bool `protobuf:"varint,5,opt,name=no_forward,json=noForward,proto3" json:"no_forward,omitempty"`
+	NoForward bool `protobuf:"varint,5,opt,name=no_forward,json=noForward,proto3" json:"no_forward,omitempty"`
+	// If set, fail with NOT_FOUND unless the topic has this ID. A topic that is deleted and
+	// created again has a new ID.
+	TopicId       uint64 `protobuf:"varint,6,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -262,6 +265,13 @@ func (x *PublishRequest) GetNoForward() bool {
 		return x.NoForward
 	}
 	return false
+}
+
+func (x *PublishRequest) GetTopicId() uint64 {
+	if x != nil {
+		return x.TopicId
+	}
+	return 0
 }
 
 type PublishResponse struct {
@@ -389,7 +399,9 @@ type PublishBatchRequest struct {
 	// Set after SEQUENCE_UNKNOWN to start the sequence at this batch.
 	Start bool `protobuf:"varint,4,opt,name=start,proto3" json:"start,omitempty"`
 	// As in PublishRequest.
-	NoForward     bool `protobuf:"varint,5,opt,name=no_forward,json=noForward,proto3" json:"no_forward,omitempty"`
+	NoForward bool `protobuf:"varint,5,opt,name=no_forward,json=noForward,proto3" json:"no_forward,omitempty"`
+	// As in PublishRequest.
+	TopicId       uint64 `protobuf:"varint,6,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -457,6 +469,13 @@ func (x *PublishBatchRequest) GetNoForward() bool {
 		return x.NoForward
 	}
 	return false
+}
+
+func (x *PublishBatchRequest) GetTopicId() uint64 {
+	if x != nil {
+		return x.TopicId
+	}
+	return 0
 }
 
 type PublishBatchResponse struct {
@@ -935,7 +954,10 @@ type PullRequest struct {
 	Ahead bool `protobuf:"varint,11,opt,name=ahead,proto3" json:"ahead,omitempty"`
 	// With raw_batches, the client also reads batches with compression 3, which hold a Kafka
 	// producer's batch. Otherwise the node converts them.
-	KafkaBatches  bool `protobuf:"varint,12,opt,name=kafka_batches,json=kafkaBatches,proto3" json:"kafka_batches,omitempty"`
+	KafkaBatches bool `protobuf:"varint,12,opt,name=kafka_batches,json=kafkaBatches,proto3" json:"kafka_batches,omitempty"`
+	// In ordered mode, keeps a slow partition from filling the consumer's buffer. It has no
+	// effect before cluster version 5.
+	FlowControl   *FlowControl `protobuf:"bytes,13,opt,name=flow_control,json=flowControl,proto3" json:"flow_control,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1054,6 +1076,70 @@ func (x *PullRequest) GetKafkaBatches() bool {
 	return false
 }
 
+func (x *PullRequest) GetFlowControl() *FlowControl {
+	if x != nil {
+		return x.FlowControl
+	}
+	return nil
+}
+
+// FlowControl divides a consumer's buffer among the partitions that it handles at once. No
+// partition gets more unacknowledged messages than its share, which is at least 1.
+type FlowControl struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of messages that the buffer holds.
+	Buffer uint32 `protobuf:"varint,1,opt,name=buffer,proto3" json:"buffer,omitempty"`
+	// The number of partitions that the consumer can handle at once. If it owns fewer, the
+	// shares are larger.
+	Concurrency   uint32 `protobuf:"varint,2,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowControl) Reset() {
+	*x = FlowControl{}
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowControl) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowControl) ProtoMessage() {}
+
+func (x *FlowControl) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowControl.ProtoReflect.Descriptor instead.
+func (*FlowControl) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *FlowControl) GetBuffer() uint32 {
+	if x != nil {
+		return x.Buffer
+	}
+	return 0
+}
+
+func (x *FlowControl) GetConcurrency() uint32 {
+	if x != nil {
+		return x.Concurrency
+	}
+	return 0
+}
+
 type PullResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Member string                 `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
@@ -1080,7 +1166,7 @@ type PullResponse struct {
 
 func (x *PullResponse) Reset() {
 	*x = PullResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[12]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1092,7 +1178,7 @@ func (x *PullResponse) String() string {
 func (*PullResponse) ProtoMessage() {}
 
 func (x *PullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[12]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1105,7 +1191,7 @@ func (x *PullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullResponse.ProtoReflect.Descriptor instead.
 func (*PullResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{12}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PullResponse) GetMember() string {
@@ -1193,7 +1279,7 @@ type PulledMessage struct {
 
 func (x *PulledMessage) Reset() {
 	*x = PulledMessage{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[13]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1205,7 +1291,7 @@ func (x *PulledMessage) String() string {
 func (*PulledMessage) ProtoMessage() {}
 
 func (x *PulledMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[13]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1218,7 +1304,7 @@ func (x *PulledMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PulledMessage.ProtoReflect.Descriptor instead.
 func (*PulledMessage) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{13}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PulledMessage) GetPartition() uint32 {
@@ -1303,7 +1389,7 @@ type SkippedRange struct {
 
 func (x *SkippedRange) Reset() {
 	*x = SkippedRange{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[14]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1315,7 +1401,7 @@ func (x *SkippedRange) String() string {
 func (*SkippedRange) ProtoMessage() {}
 
 func (x *SkippedRange) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[14]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1328,7 +1414,7 @@ func (x *SkippedRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkippedRange.ProtoReflect.Descriptor instead.
 func (*SkippedRange) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{14}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SkippedRange) GetPartition() uint32 {
@@ -1379,7 +1465,7 @@ type StreamPullRequest struct {
 
 func (x *StreamPullRequest) Reset() {
 	*x = StreamPullRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[15]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1391,7 +1477,7 @@ func (x *StreamPullRequest) String() string {
 func (*StreamPullRequest) ProtoMessage() {}
 
 func (x *StreamPullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[15]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1404,7 +1490,7 @@ func (x *StreamPullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamPullRequest.ProtoReflect.Descriptor instead.
 func (*StreamPullRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{15}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StreamPullRequest) GetSubscription() string {
@@ -1498,7 +1584,7 @@ type AckRequest struct {
 
 func (x *AckRequest) Reset() {
 	*x = AckRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[16]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1510,7 +1596,7 @@ func (x *AckRequest) String() string {
 func (*AckRequest) ProtoMessage() {}
 
 func (x *AckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[16]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1523,7 +1609,7 @@ func (x *AckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRequest.ProtoReflect.Descriptor instead.
 func (*AckRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{16}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AckRequest) GetSubscription() string {
@@ -1572,7 +1658,7 @@ type AckUpTo struct {
 
 func (x *AckUpTo) Reset() {
 	*x = AckUpTo{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[17]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1584,7 +1670,7 @@ func (x *AckUpTo) String() string {
 func (*AckUpTo) ProtoMessage() {}
 
 func (x *AckUpTo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[17]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1597,7 +1683,7 @@ func (x *AckUpTo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckUpTo.ProtoReflect.Descriptor instead.
 func (*AckUpTo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{17}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AckUpTo) GetPartition() uint32 {
@@ -1625,7 +1711,7 @@ type AckOffsets struct {
 
 func (x *AckOffsets) Reset() {
 	*x = AckOffsets{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[18]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1637,7 +1723,7 @@ func (x *AckOffsets) String() string {
 func (*AckOffsets) ProtoMessage() {}
 
 func (x *AckOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[18]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1650,7 +1736,7 @@ func (x *AckOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckOffsets.ProtoReflect.Descriptor instead.
 func (*AckOffsets) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{18}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AckOffsets) GetPartition() uint32 {
@@ -1677,7 +1763,7 @@ type AckResponse struct {
 
 func (x *AckResponse) Reset() {
 	*x = AckResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[19]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1775,7 @@ func (x *AckResponse) String() string {
 func (*AckResponse) ProtoMessage() {}
 
 func (x *AckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[19]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1788,7 @@ func (x *AckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckResponse.ProtoReflect.Descriptor instead.
 func (*AckResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{19}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AckResponse) GetResults() []*AckResult {
@@ -1725,7 +1811,7 @@ type AckResult struct {
 
 func (x *AckResult) Reset() {
 	*x = AckResult{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[20]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1737,7 +1823,7 @@ func (x *AckResult) String() string {
 func (*AckResult) ProtoMessage() {}
 
 func (x *AckResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[20]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1750,7 +1836,7 @@ func (x *AckResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckResult.ProtoReflect.Descriptor instead.
 func (*AckResult) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{20}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AckResult) GetPartition() uint32 {
@@ -1787,7 +1873,7 @@ type DeliveredOffsets struct {
 
 func (x *DeliveredOffsets) Reset() {
 	*x = DeliveredOffsets{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[21]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1799,7 +1885,7 @@ func (x *DeliveredOffsets) String() string {
 func (*DeliveredOffsets) ProtoMessage() {}
 
 func (x *DeliveredOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[21]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1812,7 +1898,7 @@ func (x *DeliveredOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveredOffsets.ProtoReflect.Descriptor instead.
 func (*DeliveredOffsets) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{21}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeliveredOffsets) GetPartition() uint32 {
@@ -1861,7 +1947,7 @@ type NackRequest struct {
 
 func (x *NackRequest) Reset() {
 	*x = NackRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[22]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1873,7 +1959,7 @@ func (x *NackRequest) String() string {
 func (*NackRequest) ProtoMessage() {}
 
 func (x *NackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[22]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1886,7 +1972,7 @@ func (x *NackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackRequest.ProtoReflect.Descriptor instead.
 func (*NackRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{22}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *NackRequest) GetSubscription() string {
@@ -1953,7 +2039,7 @@ type NackResponse struct {
 
 func (x *NackResponse) Reset() {
 	*x = NackResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[23]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1965,7 +2051,7 @@ func (x *NackResponse) String() string {
 func (*NackResponse) ProtoMessage() {}
 
 func (x *NackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[23]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1978,7 +2064,7 @@ func (x *NackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackResponse.ProtoReflect.Descriptor instead.
 func (*NackResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{23}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{24}
 }
 
 type ExtendLeaseRequest struct {
@@ -1988,14 +2074,18 @@ type ExtendLeaseRequest struct {
 	Generation   uint64                 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	Offsets      []*DeliveredOffsets    `protobuf:"bytes,4,rep,name=offsets,proto3" json:"offsets,omitempty"`
 	// The new deadline, relative to now (default: the subscription's ack deadline).
-	Extension     *durationpb.Duration `protobuf:"bytes,5,opt,name=extension,proto3" json:"extension,omitempty"`
+	Extension *durationpb.Duration `protobuf:"bytes,5,opt,name=extension,proto3" json:"extension,omitempty"`
+	// Set by a member that takes part in handovers, in each of its heartbeats. From cluster
+	// version 5 on, the response then has an assignment, and the request fails with FENCED only
+	// if the session has ended.
+	Report        *MemberReport `protobuf:"bytes,6,opt,name=report,proto3" json:"report,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExtendLeaseRequest) Reset() {
 	*x = ExtendLeaseRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[24]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2007,7 +2097,7 @@ func (x *ExtendLeaseRequest) String() string {
 func (*ExtendLeaseRequest) ProtoMessage() {}
 
 func (x *ExtendLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[24]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2020,7 +2110,7 @@ func (x *ExtendLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeaseRequest.ProtoReflect.Descriptor instead.
 func (*ExtendLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{24}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ExtendLeaseRequest) GetSubscription() string {
@@ -2058,15 +2148,88 @@ func (x *ExtendLeaseRequest) GetExtension() *durationpb.Duration {
 	return nil
 }
 
+func (x *ExtendLeaseRequest) GetReport() *MemberReport {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
+// MemberReport tells the coordinator which handlers it need not wait for.
+type MemberReport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The generation of the last assignment that the member has acted on, or 0.
+	Generation uint64 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
+	// The partitions in which a handler still runs for a message from before the fence.
+	StalePartitions []uint32 `protobuf:"varint,2,rep,packed,name=stale_partitions,json=stalePartitions,proto3" json:"stale_partitions,omitempty"`
+	// The handovers for which no handler runs and all acks have been answered.
+	Released      []uint64 `protobuf:"varint,3,rep,packed,name=released,proto3" json:"released,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemberReport) Reset() {
+	*x = MemberReport{}
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemberReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemberReport) ProtoMessage() {}
+
+func (x *MemberReport) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemberReport.ProtoReflect.Descriptor instead.
+func (*MemberReport) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *MemberReport) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *MemberReport) GetStalePartitions() []uint32 {
+	if x != nil {
+		return x.StalePartitions
+	}
+	return nil
+}
+
+func (x *MemberReport) GetReleased() []uint64 {
+	if x != nil {
+		return x.Released
+	}
+	return nil
+}
+
 type ExtendLeaseResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Set if the request had a report, from cluster version 5 on.
+	Assignment    *Assignment `protobuf:"bytes,1,opt,name=assignment,proto3" json:"assignment,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExtendLeaseResponse) Reset() {
 	*x = ExtendLeaseResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[25]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2078,7 +2241,7 @@ func (x *ExtendLeaseResponse) String() string {
 func (*ExtendLeaseResponse) ProtoMessage() {}
 
 func (x *ExtendLeaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[25]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2091,7 +2254,162 @@ func (x *ExtendLeaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeaseResponse.ProtoReflect.Descriptor instead.
 func (*ExtendLeaseResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{25}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *ExtendLeaseResponse) GetAssignment() *Assignment {
+	if x != nil {
+		return x.Assignment
+	}
+	return nil
+}
+
+// Assignment says which messages a member may handle.
+type Assignment struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Generation uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
+	// In ordered mode, all partitions that the member owns. In shared mode, those whose fence is
+	// above the report's generation.
+	Partitions []*AssignedPartition `protobuf:"bytes,2,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	// In shared mode, the request's messages whose leases have ended. Discard them, and with key
+	// ordering the later messages of their keys.
+	Expired []*DeliveredOffsets `protobuf:"bytes,3,rep,name=expired,proto3" json:"expired,omitempty"`
+	// For this long after the request was sent, no other member gets this one's messages, except
+	// through a handover or a seek.
+	ValidFor      *durationpb.Duration `protobuf:"bytes,4,opt,name=valid_for,json=validFor,proto3" json:"valid_for,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Assignment) Reset() {
+	*x = Assignment{}
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Assignment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Assignment) ProtoMessage() {}
+
+func (x *Assignment) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
+func (*Assignment) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *Assignment) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *Assignment) GetPartitions() []*AssignedPartition {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *Assignment) GetExpired() []*DeliveredOffsets {
+	if x != nil {
+		return x.Expired
+	}
+	return nil
+}
+
+func (x *Assignment) GetValidFor() *durationpb.Duration {
+	if x != nil {
+		return x.ValidFor
+	}
+	return nil
+}
+
+// AssignedPartition is one partition of an assignment.
+type AssignedPartition struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Partition uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	// Discard the messages that were delivered in lower generations.
+	Fence uint64 `protobuf:"varint,2,opt,name=fence,proto3" json:"fence,omitempty"`
+	// Not 0 while the partition is moving to another member. Start no more of its messages,
+	// finish and ack the running ones, and then report this number as released.
+	Handover uint64 `protobuf:"varint,3,opt,name=handover,proto3" json:"handover,omitempty"`
+	// With handover, the time until the partition moves without a release.
+	TimeLeft      *durationpb.Duration `protobuf:"bytes,4,opt,name=time_left,json=timeLeft,proto3" json:"time_left,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AssignedPartition) Reset() {
+	*x = AssignedPartition{}
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AssignedPartition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AssignedPartition) ProtoMessage() {}
+
+func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AssignedPartition.ProtoReflect.Descriptor instead.
+func (*AssignedPartition) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *AssignedPartition) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *AssignedPartition) GetFence() uint64 {
+	if x != nil {
+		return x.Fence
+	}
+	return 0
+}
+
+func (x *AssignedPartition) GetHandover() uint64 {
+	if x != nil {
+		return x.Handover
+	}
+	return 0
+}
+
+func (x *AssignedPartition) GetTimeLeft() *durationpb.Duration {
+	if x != nil {
+		return x.TimeLeft
+	}
+	return nil
 }
 
 type SeekRequest struct {
@@ -2114,7 +2432,7 @@ type SeekRequest struct {
 
 func (x *SeekRequest) Reset() {
 	*x = SeekRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[26]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2126,7 +2444,7 @@ func (x *SeekRequest) String() string {
 func (*SeekRequest) ProtoMessage() {}
 
 func (x *SeekRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[26]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2139,7 +2457,7 @@ func (x *SeekRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekRequest.ProtoReflect.Descriptor instead.
 func (*SeekRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{26}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SeekRequest) GetSubscription() string {
@@ -2271,7 +2589,7 @@ type SeekOffsets struct {
 
 func (x *SeekOffsets) Reset() {
 	*x = SeekOffsets{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[27]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2283,7 +2601,7 @@ func (x *SeekOffsets) String() string {
 func (*SeekOffsets) ProtoMessage() {}
 
 func (x *SeekOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[27]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2296,7 +2614,7 @@ func (x *SeekOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekOffsets.ProtoReflect.Descriptor instead.
 func (*SeekOffsets) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{27}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SeekOffsets) GetOffsets() []*SeekOffset {
@@ -2317,7 +2635,7 @@ type SeekOffset struct {
 
 func (x *SeekOffset) Reset() {
 	*x = SeekOffset{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2329,7 +2647,7 @@ func (x *SeekOffset) String() string {
 func (*SeekOffset) ProtoMessage() {}
 
 func (x *SeekOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2342,7 +2660,7 @@ func (x *SeekOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekOffset.ProtoReflect.Descriptor instead.
 func (*SeekOffset) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{28}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SeekOffset) GetPartition() uint32 {
@@ -2369,7 +2687,7 @@ type SeekResponse struct {
 
 func (x *SeekResponse) Reset() {
 	*x = SeekResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2381,7 +2699,7 @@ func (x *SeekResponse) String() string {
 func (*SeekResponse) ProtoMessage() {}
 
 func (x *SeekResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2394,7 +2712,7 @@ func (x *SeekResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekResponse.ProtoReflect.Descriptor instead.
 func (*SeekResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{29}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SeekResponse) GetGeneration() uint64 {
@@ -2421,7 +2739,7 @@ type LeaveSubscriptionRequest struct {
 
 func (x *LeaveSubscriptionRequest) Reset() {
 	*x = LeaveSubscriptionRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2433,7 +2751,7 @@ func (x *LeaveSubscriptionRequest) String() string {
 func (*LeaveSubscriptionRequest) ProtoMessage() {}
 
 func (x *LeaveSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2446,7 +2764,7 @@ func (x *LeaveSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*LeaveSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{30}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LeaveSubscriptionRequest) GetSubscription() string {
@@ -2471,7 +2789,7 @@ type LeaveSubscriptionResponse struct {
 
 func (x *LeaveSubscriptionResponse) Reset() {
 	*x = LeaveSubscriptionResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2483,7 +2801,7 @@ func (x *LeaveSubscriptionResponse) String() string {
 func (*LeaveSubscriptionResponse) ProtoMessage() {}
 
 func (x *LeaveSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2496,7 +2814,7 @@ func (x *LeaveSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*LeaveSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{31}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{35}
 }
 
 type OpenProducerRequest struct {
@@ -2514,7 +2832,7 @@ type OpenProducerRequest struct {
 
 func (x *OpenProducerRequest) Reset() {
 	*x = OpenProducerRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2526,7 +2844,7 @@ func (x *OpenProducerRequest) String() string {
 func (*OpenProducerRequest) ProtoMessage() {}
 
 func (x *OpenProducerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2539,7 +2857,7 @@ func (x *OpenProducerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenProducerRequest.ProtoReflect.Descriptor instead.
 func (*OpenProducerRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{32}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *OpenProducerRequest) GetName() string {
@@ -2580,7 +2898,7 @@ type OpenProducerResponse struct {
 
 func (x *OpenProducerResponse) Reset() {
 	*x = OpenProducerResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2592,7 +2910,7 @@ func (x *OpenProducerResponse) String() string {
 func (*OpenProducerResponse) ProtoMessage() {}
 
 func (x *OpenProducerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2605,7 +2923,7 @@ func (x *OpenProducerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenProducerResponse.ProtoReflect.Descriptor instead.
 func (*OpenProducerResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{33}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *OpenProducerResponse) GetId() uint64 {
@@ -2645,14 +2963,15 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
 	"\bsequence\x18\x03 \x01(\x04R\bsequence\x12\x14\n" +
-	"\x05start\x18\x04 \x01(\bR\x05start\"\xdb\x01\n" +
+	"\x05start\x18\x04 \x01(\bR\x05start\"\xf6\x01\n" +
 	"\x0ePublishRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x120\n" +
 	"\bmessages\x18\x02 \x03(\v2\x14.tapedeck.v1.MessageR\bmessages\x12!\n" +
 	"\tpartition\x18\x03 \x01(\rH\x00R\tpartition\x88\x01\x01\x121\n" +
 	"\bproducer\x18\x04 \x01(\v2\x15.tapedeck.v1.ProducerR\bproducer\x12\x1d\n" +
 	"\n" +
-	"no_forward\x18\x05 \x01(\bR\tnoForwardB\f\n" +
+	"no_forward\x18\x05 \x01(\bR\tnoForward\x12\x19\n" +
+	"\btopic_id\x18\x06 \x01(\x04R\atopicIdB\f\n" +
 	"\n" +
 	"_partition\"G\n" +
 	"\x0fPublishResponse\x124\n" +
@@ -2661,14 +2980,15 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x1c\n" +
 	"\tduplicate\x18\x03 \x01(\bR\tduplicate\x12(\n" +
-	"\x05error\x18\x04 \x01(\v2\x12.google.rpc.StatusR\x05error\"\x94\x01\n" +
+	"\x05error\x18\x04 \x01(\v2\x12.google.rpc.StatusR\x05error\"\xaf\x01\n" +
 	"\x13PublishBatchRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05batch\x18\x03 \x01(\fR\x05batch\x12\x14\n" +
 	"\x05start\x18\x04 \x01(\bR\x05start\x12\x1d\n" +
 	"\n" +
-	"no_forward\x18\x05 \x01(\bR\tnoForward\"\x85\x01\n" +
+	"no_forward\x18\x05 \x01(\bR\tnoForward\x12\x19\n" +
+	"\btopic_id\x18\x06 \x01(\x04R\atopicId\"\x85\x01\n" +
 	"\x14PublishBatchResponse\x12\x12\n" +
 	"\x04base\x18\x01 \x01(\x04R\x04base\x12;\n" +
 	"\vappend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -2718,7 +3038,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\x02to\x18\x03 \x01(\x04R\x02to\x12\x10\n" +
 	"\x03run\x18\x04 \x01(\fR\x03run\x12\x18\n" +
 	"\aattempt\x18\x05 \x01(\rR\aattempt\x12\x1a\n" +
-	"\bdelivery\x18\x06 \x01(\x04R\bdelivery\"\x9b\x03\n" +
+	"\bdelivery\x18\x06 \x01(\x04R\bdelivery\"\xd8\x03\n" +
 	"\vPullRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x16\n" +
@@ -2733,7 +3053,11 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\x04rack\x18\n" +
 	" \x01(\tR\x04rack\x12\x14\n" +
 	"\x05ahead\x18\v \x01(\bR\x05ahead\x12#\n" +
-	"\rkafka_batches\x18\f \x01(\bR\fkafkaBatches\"\x98\x03\n" +
+	"\rkafka_batches\x18\f \x01(\bR\fkafkaBatches\x12;\n" +
+	"\fflow_control\x18\r \x01(\v2\x18.tapedeck.v1.FlowControlR\vflowControl\"G\n" +
+	"\vFlowControl\x12\x16\n" +
+	"\x06buffer\x18\x01 \x01(\rR\x06buffer\x12 \n" +
+	"\vconcurrency\x18\x02 \x01(\rR\vconcurrency\"\x98\x03\n" +
 	"\fPullResponse\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x1e\n" +
 	"\n" +
@@ -2828,7 +3152,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\rnack_sequence\x18\x06 \x01(\x04R\fnackSequence\x12\x14\n" +
 	"\x05error\x18\a \x01(\tR\x05error\x12\x16\n" +
 	"\x06reject\x18\b \x01(\bR\x06reject\"\x0e\n" +
-	"\fNackResponse\"\xe2\x01\n" +
+	"\fNackResponse\"\x95\x02\n" +
 	"\x12ExtendLeaseRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x1e\n" +
@@ -2836,8 +3160,33 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"generation\x18\x03 \x01(\x04R\n" +
 	"generation\x127\n" +
 	"\aoffsets\x18\x04 \x03(\v2\x1d.tapedeck.v1.DeliveredOffsetsR\aoffsets\x127\n" +
-	"\textension\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\textension\"\x15\n" +
-	"\x13ExtendLeaseResponse\"\x86\x03\n" +
+	"\textension\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\textension\x121\n" +
+	"\x06report\x18\x06 \x01(\v2\x19.tapedeck.v1.MemberReportR\x06report\"u\n" +
+	"\fMemberReport\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\x04R\n" +
+	"generation\x12)\n" +
+	"\x10stale_partitions\x18\x02 \x03(\rR\x0fstalePartitions\x12\x1a\n" +
+	"\breleased\x18\x03 \x03(\x04R\breleased\"N\n" +
+	"\x13ExtendLeaseResponse\x127\n" +
+	"\n" +
+	"assignment\x18\x01 \x01(\v2\x17.tapedeck.v1.AssignmentR\n" +
+	"assignment\"\xdd\x01\n" +
+	"\n" +
+	"Assignment\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\x04R\n" +
+	"generation\x12>\n" +
+	"\n" +
+	"partitions\x18\x02 \x03(\v2\x1e.tapedeck.v1.AssignedPartitionR\n" +
+	"partitions\x127\n" +
+	"\aexpired\x18\x03 \x03(\v2\x1d.tapedeck.v1.DeliveredOffsetsR\aexpired\x126\n" +
+	"\tvalid_for\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\bvalidFor\"\x9b\x01\n" +
+	"\x11AssignedPartition\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
+	"\x05fence\x18\x02 \x01(\x04R\x05fence\x12\x1a\n" +
+	"\bhandover\x18\x03 \x01(\x04R\bhandover\x126\n" +
+	"\ttime_left\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\btimeLeft\"\x86\x03\n" +
 	"\vSeekRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x124\n" +
 	"\bearliest\x18\x02 \x01(\v2\x16.google.protobuf.EmptyH\x00R\bearliest\x120\n" +
@@ -2902,7 +3251,7 @@ func file_tapedeck_v1_pubsub_proto_rawDescGZIP() []byte {
 	return file_tapedeck_v1_pubsub_proto_rawDescData
 }
 
-var file_tapedeck_v1_pubsub_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_tapedeck_v1_pubsub_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_tapedeck_v1_pubsub_proto_goTypes = []any{
 	(*Message)(nil),                   // 0: tapedeck.v1.Message
 	(*Producer)(nil),                  // 1: tapedeck.v1.Producer
@@ -2916,102 +3265,113 @@ var file_tapedeck_v1_pubsub_proto_goTypes = []any{
 	(*FetchedMessage)(nil),            // 9: tapedeck.v1.FetchedMessage
 	(*BatchRange)(nil),                // 10: tapedeck.v1.BatchRange
 	(*PullRequest)(nil),               // 11: tapedeck.v1.PullRequest
-	(*PullResponse)(nil),              // 12: tapedeck.v1.PullResponse
-	(*PulledMessage)(nil),             // 13: tapedeck.v1.PulledMessage
-	(*SkippedRange)(nil),              // 14: tapedeck.v1.SkippedRange
-	(*StreamPullRequest)(nil),         // 15: tapedeck.v1.StreamPullRequest
-	(*AckRequest)(nil),                // 16: tapedeck.v1.AckRequest
-	(*AckUpTo)(nil),                   // 17: tapedeck.v1.AckUpTo
-	(*AckOffsets)(nil),                // 18: tapedeck.v1.AckOffsets
-	(*AckResponse)(nil),               // 19: tapedeck.v1.AckResponse
-	(*AckResult)(nil),                 // 20: tapedeck.v1.AckResult
-	(*DeliveredOffsets)(nil),          // 21: tapedeck.v1.DeliveredOffsets
-	(*NackRequest)(nil),               // 22: tapedeck.v1.NackRequest
-	(*NackResponse)(nil),              // 23: tapedeck.v1.NackResponse
-	(*ExtendLeaseRequest)(nil),        // 24: tapedeck.v1.ExtendLeaseRequest
-	(*ExtendLeaseResponse)(nil),       // 25: tapedeck.v1.ExtendLeaseResponse
-	(*SeekRequest)(nil),               // 26: tapedeck.v1.SeekRequest
-	(*SeekOffsets)(nil),               // 27: tapedeck.v1.SeekOffsets
-	(*SeekOffset)(nil),                // 28: tapedeck.v1.SeekOffset
-	(*SeekResponse)(nil),              // 29: tapedeck.v1.SeekResponse
-	(*LeaveSubscriptionRequest)(nil),  // 30: tapedeck.v1.LeaveSubscriptionRequest
-	(*LeaveSubscriptionResponse)(nil), // 31: tapedeck.v1.LeaveSubscriptionResponse
-	(*OpenProducerRequest)(nil),       // 32: tapedeck.v1.OpenProducerRequest
-	(*OpenProducerResponse)(nil),      // 33: tapedeck.v1.OpenProducerResponse
-	nil,                               // 34: tapedeck.v1.Message.AttributesEntry
-	nil,                               // 35: tapedeck.v1.FetchedMessage.AttributesEntry
-	nil,                               // 36: tapedeck.v1.PulledMessage.AttributesEntry
-	(*timestamppb.Timestamp)(nil),     // 37: google.protobuf.Timestamp
-	(*status.Status)(nil),             // 38: google.rpc.Status
-	(*durationpb.Duration)(nil),       // 39: google.protobuf.Duration
-	(*emptypb.Empty)(nil),             // 40: google.protobuf.Empty
-	(*SeekCursor)(nil),                // 41: tapedeck.v1.SeekCursor
+	(*FlowControl)(nil),               // 12: tapedeck.v1.FlowControl
+	(*PullResponse)(nil),              // 13: tapedeck.v1.PullResponse
+	(*PulledMessage)(nil),             // 14: tapedeck.v1.PulledMessage
+	(*SkippedRange)(nil),              // 15: tapedeck.v1.SkippedRange
+	(*StreamPullRequest)(nil),         // 16: tapedeck.v1.StreamPullRequest
+	(*AckRequest)(nil),                // 17: tapedeck.v1.AckRequest
+	(*AckUpTo)(nil),                   // 18: tapedeck.v1.AckUpTo
+	(*AckOffsets)(nil),                // 19: tapedeck.v1.AckOffsets
+	(*AckResponse)(nil),               // 20: tapedeck.v1.AckResponse
+	(*AckResult)(nil),                 // 21: tapedeck.v1.AckResult
+	(*DeliveredOffsets)(nil),          // 22: tapedeck.v1.DeliveredOffsets
+	(*NackRequest)(nil),               // 23: tapedeck.v1.NackRequest
+	(*NackResponse)(nil),              // 24: tapedeck.v1.NackResponse
+	(*ExtendLeaseRequest)(nil),        // 25: tapedeck.v1.ExtendLeaseRequest
+	(*MemberReport)(nil),              // 26: tapedeck.v1.MemberReport
+	(*ExtendLeaseResponse)(nil),       // 27: tapedeck.v1.ExtendLeaseResponse
+	(*Assignment)(nil),                // 28: tapedeck.v1.Assignment
+	(*AssignedPartition)(nil),         // 29: tapedeck.v1.AssignedPartition
+	(*SeekRequest)(nil),               // 30: tapedeck.v1.SeekRequest
+	(*SeekOffsets)(nil),               // 31: tapedeck.v1.SeekOffsets
+	(*SeekOffset)(nil),                // 32: tapedeck.v1.SeekOffset
+	(*SeekResponse)(nil),              // 33: tapedeck.v1.SeekResponse
+	(*LeaveSubscriptionRequest)(nil),  // 34: tapedeck.v1.LeaveSubscriptionRequest
+	(*LeaveSubscriptionResponse)(nil), // 35: tapedeck.v1.LeaveSubscriptionResponse
+	(*OpenProducerRequest)(nil),       // 36: tapedeck.v1.OpenProducerRequest
+	(*OpenProducerResponse)(nil),      // 37: tapedeck.v1.OpenProducerResponse
+	nil,                               // 38: tapedeck.v1.Message.AttributesEntry
+	nil,                               // 39: tapedeck.v1.FetchedMessage.AttributesEntry
+	nil,                               // 40: tapedeck.v1.PulledMessage.AttributesEntry
+	(*timestamppb.Timestamp)(nil),     // 41: google.protobuf.Timestamp
+	(*status.Status)(nil),             // 42: google.rpc.Status
+	(*durationpb.Duration)(nil),       // 43: google.protobuf.Duration
+	(*emptypb.Empty)(nil),             // 44: google.protobuf.Empty
+	(*SeekCursor)(nil),                // 45: tapedeck.v1.SeekCursor
 }
 var file_tapedeck_v1_pubsub_proto_depIdxs = []int32{
-	34, // 0: tapedeck.v1.Message.attributes:type_name -> tapedeck.v1.Message.AttributesEntry
-	37, // 1: tapedeck.v1.Message.event_time:type_name -> google.protobuf.Timestamp
+	38, // 0: tapedeck.v1.Message.attributes:type_name -> tapedeck.v1.Message.AttributesEntry
+	41, // 1: tapedeck.v1.Message.event_time:type_name -> google.protobuf.Timestamp
 	0,  // 2: tapedeck.v1.PublishRequest.messages:type_name -> tapedeck.v1.Message
 	1,  // 3: tapedeck.v1.PublishRequest.producer:type_name -> tapedeck.v1.Producer
 	4,  // 4: tapedeck.v1.PublishResponse.results:type_name -> tapedeck.v1.PublishResult
-	38, // 5: tapedeck.v1.PublishResult.error:type_name -> google.rpc.Status
-	37, // 6: tapedeck.v1.PublishBatchResponse.append_time:type_name -> google.protobuf.Timestamp
-	39, // 7: tapedeck.v1.FetchRequest.wait:type_name -> google.protobuf.Duration
+	42, // 5: tapedeck.v1.PublishResult.error:type_name -> google.rpc.Status
+	41, // 6: tapedeck.v1.PublishBatchResponse.append_time:type_name -> google.protobuf.Timestamp
+	43, // 7: tapedeck.v1.FetchRequest.wait:type_name -> google.protobuf.Duration
 	9,  // 8: tapedeck.v1.FetchResponse.messages:type_name -> tapedeck.v1.FetchedMessage
 	10, // 9: tapedeck.v1.FetchResponse.ranges:type_name -> tapedeck.v1.BatchRange
-	35, // 10: tapedeck.v1.FetchedMessage.attributes:type_name -> tapedeck.v1.FetchedMessage.AttributesEntry
-	37, // 11: tapedeck.v1.FetchedMessage.event_time:type_name -> google.protobuf.Timestamp
-	37, // 12: tapedeck.v1.FetchedMessage.append_time:type_name -> google.protobuf.Timestamp
-	39, // 13: tapedeck.v1.PullRequest.wait:type_name -> google.protobuf.Duration
-	37, // 14: tapedeck.v1.PullRequest.started:type_name -> google.protobuf.Timestamp
-	13, // 15: tapedeck.v1.PullResponse.messages:type_name -> tapedeck.v1.PulledMessage
-	14, // 16: tapedeck.v1.PullResponse.skipped:type_name -> tapedeck.v1.SkippedRange
-	10, // 17: tapedeck.v1.PullResponse.ranges:type_name -> tapedeck.v1.BatchRange
-	36, // 18: tapedeck.v1.PulledMessage.attributes:type_name -> tapedeck.v1.PulledMessage.AttributesEntry
-	37, // 19: tapedeck.v1.PulledMessage.event_time:type_name -> google.protobuf.Timestamp
-	37, // 20: tapedeck.v1.PulledMessage.append_time:type_name -> google.protobuf.Timestamp
-	37, // 21: tapedeck.v1.StreamPullRequest.started:type_name -> google.protobuf.Timestamp
-	17, // 22: tapedeck.v1.AckRequest.up_to:type_name -> tapedeck.v1.AckUpTo
-	18, // 23: tapedeck.v1.AckRequest.offsets:type_name -> tapedeck.v1.AckOffsets
-	20, // 24: tapedeck.v1.AckResponse.results:type_name -> tapedeck.v1.AckResult
-	38, // 25: tapedeck.v1.AckResult.error:type_name -> google.rpc.Status
-	21, // 26: tapedeck.v1.NackRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
-	39, // 27: tapedeck.v1.NackRequest.delay:type_name -> google.protobuf.Duration
-	21, // 28: tapedeck.v1.ExtendLeaseRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
-	39, // 29: tapedeck.v1.ExtendLeaseRequest.extension:type_name -> google.protobuf.Duration
-	40, // 30: tapedeck.v1.SeekRequest.earliest:type_name -> google.protobuf.Empty
-	40, // 31: tapedeck.v1.SeekRequest.latest:type_name -> google.protobuf.Empty
-	37, // 32: tapedeck.v1.SeekRequest.time:type_name -> google.protobuf.Timestamp
-	27, // 33: tapedeck.v1.SeekRequest.offsets:type_name -> tapedeck.v1.SeekOffsets
-	37, // 34: tapedeck.v1.SeekRequest.event_time:type_name -> google.protobuf.Timestamp
-	28, // 35: tapedeck.v1.SeekOffsets.offsets:type_name -> tapedeck.v1.SeekOffset
-	41, // 36: tapedeck.v1.SeekResponse.cursors:type_name -> tapedeck.v1.SeekCursor
-	2,  // 37: tapedeck.v1.PubSubService.Publish:input_type -> tapedeck.v1.PublishRequest
-	5,  // 38: tapedeck.v1.PubSubService.PublishBatch:input_type -> tapedeck.v1.PublishBatchRequest
-	7,  // 39: tapedeck.v1.PubSubService.Fetch:input_type -> tapedeck.v1.FetchRequest
-	11, // 40: tapedeck.v1.PubSubService.Pull:input_type -> tapedeck.v1.PullRequest
-	15, // 41: tapedeck.v1.PubSubService.StreamPull:input_type -> tapedeck.v1.StreamPullRequest
-	16, // 42: tapedeck.v1.PubSubService.Ack:input_type -> tapedeck.v1.AckRequest
-	22, // 43: tapedeck.v1.PubSubService.Nack:input_type -> tapedeck.v1.NackRequest
-	24, // 44: tapedeck.v1.PubSubService.ExtendLease:input_type -> tapedeck.v1.ExtendLeaseRequest
-	26, // 45: tapedeck.v1.PubSubService.Seek:input_type -> tapedeck.v1.SeekRequest
-	30, // 46: tapedeck.v1.PubSubService.LeaveSubscription:input_type -> tapedeck.v1.LeaveSubscriptionRequest
-	32, // 47: tapedeck.v1.PubSubService.OpenProducer:input_type -> tapedeck.v1.OpenProducerRequest
-	3,  // 48: tapedeck.v1.PubSubService.Publish:output_type -> tapedeck.v1.PublishResponse
-	6,  // 49: tapedeck.v1.PubSubService.PublishBatch:output_type -> tapedeck.v1.PublishBatchResponse
-	8,  // 50: tapedeck.v1.PubSubService.Fetch:output_type -> tapedeck.v1.FetchResponse
-	12, // 51: tapedeck.v1.PubSubService.Pull:output_type -> tapedeck.v1.PullResponse
-	12, // 52: tapedeck.v1.PubSubService.StreamPull:output_type -> tapedeck.v1.PullResponse
-	19, // 53: tapedeck.v1.PubSubService.Ack:output_type -> tapedeck.v1.AckResponse
-	23, // 54: tapedeck.v1.PubSubService.Nack:output_type -> tapedeck.v1.NackResponse
-	25, // 55: tapedeck.v1.PubSubService.ExtendLease:output_type -> tapedeck.v1.ExtendLeaseResponse
-	29, // 56: tapedeck.v1.PubSubService.Seek:output_type -> tapedeck.v1.SeekResponse
-	31, // 57: tapedeck.v1.PubSubService.LeaveSubscription:output_type -> tapedeck.v1.LeaveSubscriptionResponse
-	33, // 58: tapedeck.v1.PubSubService.OpenProducer:output_type -> tapedeck.v1.OpenProducerResponse
-	48, // [48:59] is the sub-list for method output_type
-	37, // [37:48] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	39, // 10: tapedeck.v1.FetchedMessage.attributes:type_name -> tapedeck.v1.FetchedMessage.AttributesEntry
+	41, // 11: tapedeck.v1.FetchedMessage.event_time:type_name -> google.protobuf.Timestamp
+	41, // 12: tapedeck.v1.FetchedMessage.append_time:type_name -> google.protobuf.Timestamp
+	43, // 13: tapedeck.v1.PullRequest.wait:type_name -> google.protobuf.Duration
+	41, // 14: tapedeck.v1.PullRequest.started:type_name -> google.protobuf.Timestamp
+	12, // 15: tapedeck.v1.PullRequest.flow_control:type_name -> tapedeck.v1.FlowControl
+	14, // 16: tapedeck.v1.PullResponse.messages:type_name -> tapedeck.v1.PulledMessage
+	15, // 17: tapedeck.v1.PullResponse.skipped:type_name -> tapedeck.v1.SkippedRange
+	10, // 18: tapedeck.v1.PullResponse.ranges:type_name -> tapedeck.v1.BatchRange
+	40, // 19: tapedeck.v1.PulledMessage.attributes:type_name -> tapedeck.v1.PulledMessage.AttributesEntry
+	41, // 20: tapedeck.v1.PulledMessage.event_time:type_name -> google.protobuf.Timestamp
+	41, // 21: tapedeck.v1.PulledMessage.append_time:type_name -> google.protobuf.Timestamp
+	41, // 22: tapedeck.v1.StreamPullRequest.started:type_name -> google.protobuf.Timestamp
+	18, // 23: tapedeck.v1.AckRequest.up_to:type_name -> tapedeck.v1.AckUpTo
+	19, // 24: tapedeck.v1.AckRequest.offsets:type_name -> tapedeck.v1.AckOffsets
+	21, // 25: tapedeck.v1.AckResponse.results:type_name -> tapedeck.v1.AckResult
+	42, // 26: tapedeck.v1.AckResult.error:type_name -> google.rpc.Status
+	22, // 27: tapedeck.v1.NackRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
+	43, // 28: tapedeck.v1.NackRequest.delay:type_name -> google.protobuf.Duration
+	22, // 29: tapedeck.v1.ExtendLeaseRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
+	43, // 30: tapedeck.v1.ExtendLeaseRequest.extension:type_name -> google.protobuf.Duration
+	26, // 31: tapedeck.v1.ExtendLeaseRequest.report:type_name -> tapedeck.v1.MemberReport
+	28, // 32: tapedeck.v1.ExtendLeaseResponse.assignment:type_name -> tapedeck.v1.Assignment
+	29, // 33: tapedeck.v1.Assignment.partitions:type_name -> tapedeck.v1.AssignedPartition
+	22, // 34: tapedeck.v1.Assignment.expired:type_name -> tapedeck.v1.DeliveredOffsets
+	43, // 35: tapedeck.v1.Assignment.valid_for:type_name -> google.protobuf.Duration
+	43, // 36: tapedeck.v1.AssignedPartition.time_left:type_name -> google.protobuf.Duration
+	44, // 37: tapedeck.v1.SeekRequest.earliest:type_name -> google.protobuf.Empty
+	44, // 38: tapedeck.v1.SeekRequest.latest:type_name -> google.protobuf.Empty
+	41, // 39: tapedeck.v1.SeekRequest.time:type_name -> google.protobuf.Timestamp
+	31, // 40: tapedeck.v1.SeekRequest.offsets:type_name -> tapedeck.v1.SeekOffsets
+	41, // 41: tapedeck.v1.SeekRequest.event_time:type_name -> google.protobuf.Timestamp
+	32, // 42: tapedeck.v1.SeekOffsets.offsets:type_name -> tapedeck.v1.SeekOffset
+	45, // 43: tapedeck.v1.SeekResponse.cursors:type_name -> tapedeck.v1.SeekCursor
+	2,  // 44: tapedeck.v1.PubSubService.Publish:input_type -> tapedeck.v1.PublishRequest
+	5,  // 45: tapedeck.v1.PubSubService.PublishBatch:input_type -> tapedeck.v1.PublishBatchRequest
+	7,  // 46: tapedeck.v1.PubSubService.Fetch:input_type -> tapedeck.v1.FetchRequest
+	11, // 47: tapedeck.v1.PubSubService.Pull:input_type -> tapedeck.v1.PullRequest
+	16, // 48: tapedeck.v1.PubSubService.StreamPull:input_type -> tapedeck.v1.StreamPullRequest
+	17, // 49: tapedeck.v1.PubSubService.Ack:input_type -> tapedeck.v1.AckRequest
+	23, // 50: tapedeck.v1.PubSubService.Nack:input_type -> tapedeck.v1.NackRequest
+	25, // 51: tapedeck.v1.PubSubService.ExtendLease:input_type -> tapedeck.v1.ExtendLeaseRequest
+	30, // 52: tapedeck.v1.PubSubService.Seek:input_type -> tapedeck.v1.SeekRequest
+	34, // 53: tapedeck.v1.PubSubService.LeaveSubscription:input_type -> tapedeck.v1.LeaveSubscriptionRequest
+	36, // 54: tapedeck.v1.PubSubService.OpenProducer:input_type -> tapedeck.v1.OpenProducerRequest
+	3,  // 55: tapedeck.v1.PubSubService.Publish:output_type -> tapedeck.v1.PublishResponse
+	6,  // 56: tapedeck.v1.PubSubService.PublishBatch:output_type -> tapedeck.v1.PublishBatchResponse
+	8,  // 57: tapedeck.v1.PubSubService.Fetch:output_type -> tapedeck.v1.FetchResponse
+	13, // 58: tapedeck.v1.PubSubService.Pull:output_type -> tapedeck.v1.PullResponse
+	13, // 59: tapedeck.v1.PubSubService.StreamPull:output_type -> tapedeck.v1.PullResponse
+	20, // 60: tapedeck.v1.PubSubService.Ack:output_type -> tapedeck.v1.AckResponse
+	24, // 61: tapedeck.v1.PubSubService.Nack:output_type -> tapedeck.v1.NackResponse
+	27, // 62: tapedeck.v1.PubSubService.ExtendLease:output_type -> tapedeck.v1.ExtendLeaseResponse
+	33, // 63: tapedeck.v1.PubSubService.Seek:output_type -> tapedeck.v1.SeekResponse
+	35, // 64: tapedeck.v1.PubSubService.LeaveSubscription:output_type -> tapedeck.v1.LeaveSubscriptionResponse
+	37, // 65: tapedeck.v1.PubSubService.OpenProducer:output_type -> tapedeck.v1.OpenProducerResponse
+	55, // [55:66] is the sub-list for method output_type
+	44, // [44:55] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_pubsub_proto_init() }
@@ -3023,9 +3383,9 @@ func file_tapedeck_v1_pubsub_proto_init() {
 	file_tapedeck_v1_pubsub_proto_msgTypes[0].OneofWrappers = []any{}
 	file_tapedeck_v1_pubsub_proto_msgTypes[2].OneofWrappers = []any{}
 	file_tapedeck_v1_pubsub_proto_msgTypes[9].OneofWrappers = []any{}
-	file_tapedeck_v1_pubsub_proto_msgTypes[12].OneofWrappers = []any{}
 	file_tapedeck_v1_pubsub_proto_msgTypes[13].OneofWrappers = []any{}
-	file_tapedeck_v1_pubsub_proto_msgTypes[26].OneofWrappers = []any{
+	file_tapedeck_v1_pubsub_proto_msgTypes[14].OneofWrappers = []any{}
+	file_tapedeck_v1_pubsub_proto_msgTypes[30].OneofWrappers = []any{
 		(*SeekRequest_Earliest)(nil),
 		(*SeekRequest_Latest)(nil),
 		(*SeekRequest_Time)(nil),
@@ -3039,7 +3399,7 @@ func file_tapedeck_v1_pubsub_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_pubsub_proto_rawDesc), len(file_tapedeck_v1_pubsub_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -20,7 +20,7 @@ import type { Message as Message$1 } from "@bufbuild/protobuf";
  * Describes the file tapedeck/v1/pubsub.proto.
  */
 export const file_tapedeck_v1_pubsub: GenFile = /*@__PURE__*/
-  fileDesc("Chh0YXBlZGVjay92MS9wdWJzdWIucHJvdG8SC3RhcGVkZWNrLnYxIuoBCgdNZXNzYWdlEgsKA2tleRgBIAEoDBIPCgdwYXlsb2FkGAIgASgMEjgKCmF0dHJpYnV0ZXMYAyADKAsyJC50YXBlZGVjay52MS5NZXNzYWdlLkF0dHJpYnV0ZXNFbnRyeRIuCgpldmVudF90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIWCgl0b21ic3RvbmUYBSABKAhIAIgBARoxCg9BdHRyaWJ1dGVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIMCgpfdG9tYnN0b25lIkYKCFByb2R1Y2VyEgoKAmlkGAEgASgEEg0KBWVwb2NoGAIgASgEEhAKCHNlcXVlbmNlGAMgASgEEg0KBXN0YXJ0GAQgASgIIqoBCg5QdWJsaXNoUmVxdWVzdBINCgV0b3BpYxgBIAEoCRImCghtZXNzYWdlcxgCIAMoCzIULnRhcGVkZWNrLnYxLk1lc3NhZ2USFgoJcGFydGl0aW9uGAMgASgNSACIAQESJwoIcHJvZHVjZXIYBCABKAsyFS50YXBlZGVjay52MS5Qcm9kdWNlchISCgpub19mb3J3YXJkGAUgASgIQgwKCl9wYXJ0aXRpb24iPgoPUHVibGlzaFJlc3BvbnNlEisKB3Jlc3VsdHMYASADKAsyGi50YXBlZGVjay52MS5QdWJsaXNoUmVzdWx0ImgKDVB1Ymxpc2hSZXN1bHQSEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoBBIRCglkdXBsaWNhdGUYAyABKAgSIQoFZXJyb3IYBCABKAsyEi5nb29nbGUucnBjLlN0YXR1cyJpChNQdWJsaXNoQmF0Y2hSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRINCgViYXRjaBgDIAEoDBINCgVzdGFydBgEIAEoCBISCgpub19mb3J3YXJkGAUgASgIImgKFFB1Ymxpc2hCYXRjaFJlc3BvbnNlEgwKBGJhc2UYASABKAQSLwoLYXBwZW5kX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCWR1cGxpY2F0ZRgDIAEoCCLSAQoMRmV0Y2hSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRIOCgZvZmZzZXQYAyABKAQSFAoMbWF4X21lc3NhZ2VzGAQgASgNEhEKCW1heF9ieXRlcxgFIAEoDRInCgR3YWl0GAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhMKC3Jhd19iYXRjaGVzGAcgASgIEhIKCm5vX2ZvcndhcmQYCCABKAgSFQoNa2Fma2FfYmF0Y2hlcxgJIAEoCCKnAQoNRmV0Y2hSZXNwb25zZRItCghtZXNzYWdlcxgBIAMoCzIbLnRhcGVkZWNrLnYxLkZldGNoZWRNZXNzYWdlEhMKC25leHRfb2Zmc2V0GAIgASgEEhYKDmhpZ2hfd2F0ZXJtYXJrGAMgASgEEhEKCWxvZ19zdGFydBgEIAEoBBInCgZyYW5nZXMYBSADKAsyFy50YXBlZGVjay52MS5CYXRjaFJhbmdlIswCCg5GZXRjaGVkTWVzc2FnZRIRCglwYXJ0aXRpb24YASABKA0SDgoGb2Zmc2V0GAIgASgEEgsKA2tleRgDIAEoDBIPCgdwYXlsb2FkGAQgASgMEj8KCmF0dHJpYnV0ZXMYBSADKAsyKy50YXBlZGVjay52MS5GZXRjaGVkTWVzc2FnZS5BdHRyaWJ1dGVzRW50cnkSLgoKZXZlbnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLYXBwZW5kX3RpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhYKCXRvbWJzdG9uZRgIIAEoCEgAiAEBGjEKD0F0dHJpYnV0ZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgwKCl90b21ic3RvbmUiaQoKQmF0Y2hSYW5nZRIRCglwYXJ0aXRpb24YASABKA0SDAoEZnJvbRgCIAEoBBIKCgJ0bxgDIAEoBBILCgNydW4YBCABKAwSDwoHYXR0ZW1wdBgFIAEoDRIQCghkZWxpdmVyeRgGIAEoBCKiAgoLUHVsbFJlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg4KBm1lbWJlchgCIAEoCRIOCgZzdGF0aWMYAyABKAgSFQoNcHVsbF9zZXF1ZW5jZRgEIAEoBBIUCgxtYXhfbWVzc2FnZXMYBSABKA0SEQoJbWF4X2J5dGVzGAYgASgNEicKBHdhaXQYByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEwoLcmF3X2JhdGNoZXMYCCABKAgSKwoHc3RhcnRlZBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEcmFjaxgKIAEoCRINCgVhaGVhZBgLIAEoCBIVCg1rYWZrYV9iYXRjaGVzGAwgASgIIrwCCgxQdWxsUmVzcG9uc2USDgoGbWVtYmVyGAEgASgJEhIKCmdlbmVyYXRpb24YAiABKAQSLAoIbWVzc2FnZXMYAyADKAsyGi50YXBlZGVjay52MS5QdWxsZWRNZXNzYWdlEioKB3NraXBwZWQYBCADKAsyGS50YXBlZGVjay52MS5Ta2lwcGVkUmFuZ2USJwoGcmFuZ2VzGAUgAygLMhcudGFwZWRlY2sudjEuQmF0Y2hSYW5nZRIVCg1wdWxsX3NlcXVlbmNlGAYgASgEEhsKDm5lYXJlcl9hZGRyZXNzGAcgASgJSACIAQESEQoEbW9yZRgIIAEoCEgBiAEBEhUKCGRlY2xpbmVkGAkgASgISAKIAQFCEQoPX25lYXJlcl9hZGRyZXNzQgcKBV9tb3JlQgsKCV9kZWNsaW5lZCLtAgoNUHVsbGVkTWVzc2FnZRIRCglwYXJ0aXRpb24YASABKA0SDgoGb2Zmc2V0GAIgASgEEhAKCGRlbGl2ZXJ5GAMgASgEEgsKA2tleRgEIAEoDBIPCgdwYXlsb2FkGAUgASgMEj4KCmF0dHJpYnV0ZXMYBiADKAsyKi50YXBlZGVjay52MS5QdWxsZWRNZXNzYWdlLkF0dHJpYnV0ZXNFbnRyeRIuCgpldmVudF90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgthcHBlbmRfdGltZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHYXR0ZW1wdBgJIAEoDRIWCgl0b21ic3RvbmUYCiABKAhIAIgBARoxCg9BdHRyaWJ1dGVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIMCgpfdG9tYnN0b25lIjsKDFNraXBwZWRSYW5nZRIRCglwYXJ0aXRpb24YASABKA0SDAoEZnJvbRgCIAEoBBIKCgJ0bxgDIAEoBCKHAgoRU3RyZWFtUHVsbFJlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg4KBm1lbWJlchgCIAEoCRIOCgZzdGF0aWMYAyABKAgSFAoMbWF4X21lc3NhZ2VzGAQgASgNEhEKCW1heF9ieXRlcxgFIAEoDRITCgtyYXdfYmF0Y2hlcxgGIAEoCBIVCg1tYXhfaW5fZmxpZ2h0GAcgASgNEhUKDXB1bGxfc2VxdWVuY2UYCCABKAQSKwoHc3RhcnRlZBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEcmFjaxgKIAEoCRIVCg1rYWZrYV9iYXRjaGVzGAsgASgIIpUBCgpBY2tSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIOCgZtZW1iZXIYAiABKAkSEgoKZ2VuZXJhdGlvbhgDIAEoBBIjCgV1cF90bxgEIAMoCzIULnRhcGVkZWNrLnYxLkFja1VwVG8SKAoHb2Zmc2V0cxgFIAMoCzIXLnRhcGVkZWNrLnYxLkFja09mZnNldHMiMQoHQWNrVXBUbxIRCglwYXJ0aXRpb24YASABKA0SEwoLbmV4dF9vZmZzZXQYAiABKAQiMAoKQWNrT2Zmc2V0cxIRCglwYXJ0aXRpb24YASABKA0SDwoHb2Zmc2V0cxgCIAMoBCI2CgtBY2tSZXNwb25zZRInCgdyZXN1bHRzGAEgAygLMhYudGFwZWRlY2sudjEuQWNrUmVzdWx0IlEKCUFja1Jlc3VsdBIRCglwYXJ0aXRpb24YASABKA0SDgoGY3Vyc29yGAIgASgEEiEKBWVycm9yGAMgASgLMhIuZ29vZ2xlLnJwYy5TdGF0dXMiSgoQRGVsaXZlcmVkT2Zmc2V0cxIRCglwYXJ0aXRpb24YASABKA0SDwoHb2Zmc2V0cxgCIAMoBBISCgpkZWxpdmVyaWVzGAMgAygEItcBCgtOYWNrUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDgoGbWVtYmVyGAIgASgJEhIKCmdlbmVyYXRpb24YAyABKAQSLgoHb2Zmc2V0cxgEIAMoCzIdLnRhcGVkZWNrLnYxLkRlbGl2ZXJlZE9mZnNldHMSKAoFZGVsYXkYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNbmFja19zZXF1ZW5jZRgGIAEoBBINCgVlcnJvchgHIAEoCRIOCgZyZWplY3QYCCABKAgiDgoMTmFja1Jlc3BvbnNlIqwBChJFeHRlbmRMZWFzZVJlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg4KBm1lbWJlchgCIAEoCRISCgpnZW5lcmF0aW9uGAMgASgEEi4KB29mZnNldHMYBCADKAsyHS50YXBlZGVjay52MS5EZWxpdmVyZWRPZmZzZXRzEiwKCWV4dGVuc2lvbhgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiIVChNFeHRlbmRMZWFzZVJlc3BvbnNlIrYCCgtTZWVrUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSKgoIZWFybGllc3QYAiABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIoCgZsYXRlc3QYAyABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIqCgR0aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAEisKB29mZnNldHMYBSABKAsyGC50YXBlZGVjay52MS5TZWVrT2Zmc2V0c0gAEhIKCHNuYXBzaG90GAYgASgJSAASMAoKZXZlbnRfdGltZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIABISCgpwYXJ0aXRpb25zGAcgAygNQggKBnRhcmdldCI3CgtTZWVrT2Zmc2V0cxIoCgdvZmZzZXRzGAEgAygLMhcudGFwZWRlY2sudjEuU2Vla09mZnNldCIvCgpTZWVrT2Zmc2V0EhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZvZmZzZXQYAiABKAQiTAoMU2Vla1Jlc3BvbnNlEhIKCmdlbmVyYXRpb24YASABKAQSKAoHY3Vyc29ycxgCIAMoCzIXLnRhcGVkZWNrLnYxLlNlZWtDdXJzb3IiQAoYTGVhdmVTdWJzY3JpcHRpb25SZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIOCgZtZW1iZXIYAiABKAkiGwoZTGVhdmVTdWJzY3JpcHRpb25SZXNwb25zZSJVChNPcGVuUHJvZHVjZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSDQoFZmVuY2UYAiABKAgSDQoFdG9waWMYAyABKAkSEgoKcGFydGl0aW9ucxgEIAMoDSIxChRPcGVuUHJvZHVjZXJSZXNwb25zZRIKCgJpZBgBIAEoBBINCgVlcG9jaBgCIAEoBDKxBgoNUHViU3ViU2VydmljZRJECgdQdWJsaXNoEhsudGFwZWRlY2sudjEuUHVibGlzaFJlcXVlc3QaHC50YXBlZGVjay52MS5QdWJsaXNoUmVzcG9uc2USUwoMUHVibGlzaEJhdGNoEiAudGFwZWRlY2sudjEuUHVibGlzaEJhdGNoUmVxdWVzdBohLnRhcGVkZWNrLnYxLlB1Ymxpc2hCYXRjaFJlc3BvbnNlEj4KBUZldGNoEhkudGFwZWRlY2sudjEuRmV0Y2hSZXF1ZXN0GhoudGFwZWRlY2sudjEuRmV0Y2hSZXNwb25zZRI7CgRQdWxsEhgudGFwZWRlY2sudjEuUHVsbFJlcXVlc3QaGS50YXBlZGVjay52MS5QdWxsUmVzcG9uc2USSQoKU3RyZWFtUHVsbBIeLnRhcGVkZWNrLnYxLlN0cmVhbVB1bGxSZXF1ZXN0GhkudGFwZWRlY2sudjEuUHVsbFJlc3BvbnNlMAESOAoDQWNrEhcudGFwZWRlY2sudjEuQWNrUmVxdWVzdBoYLnRhcGVkZWNrLnYxLkFja1Jlc3BvbnNlEjsKBE5hY2sSGC50YXBlZGVjay52MS5OYWNrUmVxdWVzdBoZLnRhcGVkZWNrLnYxLk5hY2tSZXNwb25zZRJQCgtFeHRlbmRMZWFzZRIfLnRhcGVkZWNrLnYxLkV4dGVuZExlYXNlUmVxdWVzdBogLnRhcGVkZWNrLnYxLkV4dGVuZExlYXNlUmVzcG9uc2USOwoEU2VlaxIYLnRhcGVkZWNrLnYxLlNlZWtSZXF1ZXN0GhkudGFwZWRlY2sudjEuU2Vla1Jlc3BvbnNlEmIKEUxlYXZlU3Vic2NyaXB0aW9uEiUudGFwZWRlY2sudjEuTGVhdmVTdWJzY3JpcHRpb25SZXF1ZXN0GiYudGFwZWRlY2sudjEuTGVhdmVTdWJzY3JpcHRpb25SZXNwb25zZRJTCgxPcGVuUHJvZHVjZXISIC50YXBlZGVjay52MS5PcGVuUHJvZHVjZXJSZXF1ZXN0GiEudGFwZWRlY2sudjEuT3BlblByb2R1Y2VyUmVzcG9uc2VCOVo3Z2l0aHViLmNvbS90YXBlZGVjay90YXBlZGVjay9hcGkvdGFwZWRlY2svdjE7dGFwZWRlY2t2MWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_empty, file_google_protobuf_timestamp, file_google_rpc_status, file_tapedeck_v1_types]);
+  fileDesc("Chh0YXBlZGVjay92MS9wdWJzdWIucHJvdG8SC3RhcGVkZWNrLnYxIuoBCgdNZXNzYWdlEgsKA2tleRgBIAEoDBIPCgdwYXlsb2FkGAIgASgMEjgKCmF0dHJpYnV0ZXMYAyADKAsyJC50YXBlZGVjay52MS5NZXNzYWdlLkF0dHJpYnV0ZXNFbnRyeRIuCgpldmVudF90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIWCgl0b21ic3RvbmUYBSABKAhIAIgBARoxCg9BdHRyaWJ1dGVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIMCgpfdG9tYnN0b25lIkYKCFByb2R1Y2VyEgoKAmlkGAEgASgEEg0KBWVwb2NoGAIgASgEEhAKCHNlcXVlbmNlGAMgASgEEg0KBXN0YXJ0GAQgASgIIrwBCg5QdWJsaXNoUmVxdWVzdBINCgV0b3BpYxgBIAEoCRImCghtZXNzYWdlcxgCIAMoCzIULnRhcGVkZWNrLnYxLk1lc3NhZ2USFgoJcGFydGl0aW9uGAMgASgNSACIAQESJwoIcHJvZHVjZXIYBCABKAsyFS50YXBlZGVjay52MS5Qcm9kdWNlchISCgpub19mb3J3YXJkGAUgASgIEhAKCHRvcGljX2lkGAYgASgEQgwKCl9wYXJ0aXRpb24iPgoPUHVibGlzaFJlc3BvbnNlEisKB3Jlc3VsdHMYASADKAsyGi50YXBlZGVjay52MS5QdWJsaXNoUmVzdWx0ImgKDVB1Ymxpc2hSZXN1bHQSEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoBBIRCglkdXBsaWNhdGUYAyABKAgSIQoFZXJyb3IYBCABKAsyEi5nb29nbGUucnBjLlN0YXR1cyJ7ChNQdWJsaXNoQmF0Y2hSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRINCgViYXRjaBgDIAEoDBINCgVzdGFydBgEIAEoCBISCgpub19mb3J3YXJkGAUgASgIEhAKCHRvcGljX2lkGAYgASgEImgKFFB1Ymxpc2hCYXRjaFJlc3BvbnNlEgwKBGJhc2UYASABKAQSLwoLYXBwZW5kX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCWR1cGxpY2F0ZRgDIAEoCCLSAQoMRmV0Y2hSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRIOCgZvZmZzZXQYAyABKAQSFAoMbWF4X21lc3NhZ2VzGAQgASgNEhEKCW1heF9ieXRlcxgFIAEoDRInCgR3YWl0GAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhMKC3Jhd19iYXRjaGVzGAcgASgIEhIKCm5vX2ZvcndhcmQYCCABKAgSFQoNa2Fma2FfYmF0Y2hlcxgJIAEoCCKnAQoNRmV0Y2hSZXNwb25zZRItCghtZXNzYWdlcxgBIAMoCzIbLnRhcGVkZWNrLnYxLkZldGNoZWRNZXNzYWdlEhMKC25leHRfb2Zmc2V0GAIgASgEEhYKDmhpZ2hfd2F0ZXJtYXJrGAMgASgEEhEKCWxvZ19zdGFydBgEIAEoBBInCgZyYW5nZXMYBSADKAsyFy50YXBlZGVjay52MS5CYXRjaFJhbmdlIswCCg5GZXRjaGVkTWVzc2FnZRIRCglwYXJ0aXRpb24YASABKA0SDgoGb2Zmc2V0GAIgASgEEgsKA2tleRgDIAEoDBIPCgdwYXlsb2FkGAQgASgMEj8KCmF0dHJpYnV0ZXMYBSADKAsyKy50YXBlZGVjay52MS5GZXRjaGVkTWVzc2FnZS5BdHRyaWJ1dGVzRW50cnkSLgoKZXZlbnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLYXBwZW5kX3RpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhYKCXRvbWJzdG9uZRgIIAEoCEgAiAEBGjEKD0F0dHJpYnV0ZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgwKCl90b21ic3RvbmUiaQoKQmF0Y2hSYW5nZRIRCglwYXJ0aXRpb24YASABKA0SDAoEZnJvbRgCIAEoBBIKCgJ0bxgDIAEoBBILCgNydW4YBCABKAwSDwoHYXR0ZW1wdBgFIAEoDRIQCghkZWxpdmVyeRgGIAEoBCLSAgoLUHVsbFJlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg4KBm1lbWJlchgCIAEoCRIOCgZzdGF0aWMYAyABKAgSFQoNcHVsbF9zZXF1ZW5jZRgEIAEoBBIUCgxtYXhfbWVzc2FnZXMYBSABKA0SEQoJbWF4X2J5dGVzGAYgASgNEicKBHdhaXQYByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEwoLcmF3X2JhdGNoZXMYCCABKAgSKwoHc3RhcnRlZBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEcmFjaxgKIAEoCRINCgVhaGVhZBgLIAEoCBIVCg1rYWZrYV9iYXRjaGVzGAwgASgIEi4KDGZsb3dfY29udHJvbBgNIAEoCzIYLnRhcGVkZWNrLnYxLkZsb3dDb250cm9sIjIKC0Zsb3dDb250cm9sEg4KBmJ1ZmZlchgBIAEoDRITCgtjb25jdXJyZW5jeRgCIAEoDSK8AgoMUHVsbFJlc3BvbnNlEg4KBm1lbWJlchgBIAEoCRISCgpnZW5lcmF0aW9uGAIgASgEEiwKCG1lc3NhZ2VzGAMgAygLMhoudGFwZWRlY2sudjEuUHVsbGVkTWVzc2FnZRIqCgdza2lwcGVkGAQgAygLMhkudGFwZWRlY2sudjEuU2tpcHBlZFJhbmdlEicKBnJhbmdlcxgFIAMoCzIXLnRhcGVkZWNrLnYxLkJhdGNoUmFuZ2USFQoNcHVsbF9zZXF1ZW5jZRgGIAEoBBIbCg5uZWFyZXJfYWRkcmVzcxgHIAEoCUgAiAEBEhEKBG1vcmUYCCABKAhIAYgBARIVCghkZWNsaW5lZBgJIAEoCEgCiAEBQhEKD19uZWFyZXJfYWRkcmVzc0IHCgVfbW9yZUILCglfZGVjbGluZWQi7QIKDVB1bGxlZE1lc3NhZ2USEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoBBIQCghkZWxpdmVyeRgDIAEoBBILCgNrZXkYBCABKAwSDwoHcGF5bG9hZBgFIAEoDBI+CgphdHRyaWJ1dGVzGAYgAygLMioudGFwZWRlY2sudjEuUHVsbGVkTWVzc2FnZS5BdHRyaWJ1dGVzRW50cnkSLgoKZXZlbnRfdGltZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLYXBwZW5kX3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB2F0dGVtcHQYCSABKA0SFgoJdG9tYnN0b25lGAogASgISACIAQEaMQoPQXR0cmlidXRlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCDAoKX3RvbWJzdG9uZSI7CgxTa2lwcGVkUmFuZ2USEQoJcGFydGl0aW9uGAEgASgNEgwKBGZyb20YAiABKAQSCgoCdG8YAyABKAQihwIKEVN0cmVhbVB1bGxSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIOCgZtZW1iZXIYAiABKAkSDgoGc3RhdGljGAMgASgIEhQKDG1heF9tZXNzYWdlcxgEIAEoDRIRCgltYXhfYnl0ZXMYBSABKA0SEwoLcmF3X2JhdGNoZXMYBiABKAgSFQoNbWF4X2luX2ZsaWdodBgHIAEoDRIVCg1wdWxsX3NlcXVlbmNlGAggASgEEisKB3N0YXJ0ZWQYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBHJhY2sYCiABKAkSFQoNa2Fma2FfYmF0Y2hlcxgLIAEoCCKVAQoKQWNrUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDgoGbWVtYmVyGAIgASgJEhIKCmdlbmVyYXRpb24YAyABKAQSIwoFdXBfdG8YBCADKAsyFC50YXBlZGVjay52MS5BY2tVcFRvEigKB29mZnNldHMYBSADKAsyFy50YXBlZGVjay52MS5BY2tPZmZzZXRzIjEKB0Fja1VwVG8SEQoJcGFydGl0aW9uGAEgASgNEhMKC25leHRfb2Zmc2V0GAIgASgEIjAKCkFja09mZnNldHMSEQoJcGFydGl0aW9uGAEgASgNEg8KB29mZnNldHMYAiADKAQiNgoLQWNrUmVzcG9uc2USJwoHcmVzdWx0cxgBIAMoCzIWLnRhcGVkZWNrLnYxLkFja1Jlc3VsdCJRCglBY2tSZXN1bHQSEQoJcGFydGl0aW9uGAEgASgNEg4KBmN1cnNvchgCIAEoBBIhCgVlcnJvchgDIAEoCzISLmdvb2dsZS5ycGMuU3RhdHVzIkoKEERlbGl2ZXJlZE9mZnNldHMSEQoJcGFydGl0aW9uGAEgASgNEg8KB29mZnNldHMYAiADKAQSEgoKZGVsaXZlcmllcxgDIAMoBCLXAQoLTmFja1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg4KBm1lbWJlchgCIAEoCRISCgpnZW5lcmF0aW9uGAMgASgEEi4KB29mZnNldHMYBCADKAsyHS50YXBlZGVjay52MS5EZWxpdmVyZWRPZmZzZXRzEigKBWRlbGF5GAUgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhUKDW5hY2tfc2VxdWVuY2UYBiABKAQSDQoFZXJyb3IYByABKAkSDgoGcmVqZWN0GAggASgIIg4KDE5hY2tSZXNwb25zZSLXAQoSRXh0ZW5kTGVhc2VSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIOCgZtZW1iZXIYAiABKAkSEgoKZ2VuZXJhdGlvbhgDIAEoBBIuCgdvZmZzZXRzGAQgAygLMh0udGFwZWRlY2sudjEuRGVsaXZlcmVkT2Zmc2V0cxIsCglleHRlbnNpb24YBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKQoGcmVwb3J0GAYgASgLMhkudGFwZWRlY2sudjEuTWVtYmVyUmVwb3J0Ik4KDE1lbWJlclJlcG9ydBISCgpnZW5lcmF0aW9uGAEgASgEEhgKEHN0YWxlX3BhcnRpdGlvbnMYAiADKA0SEAoIcmVsZWFzZWQYAyADKAQiQgoTRXh0ZW5kTGVhc2VSZXNwb25zZRIrCgphc3NpZ25tZW50GAEgASgLMhcudGFwZWRlY2sudjEuQXNzaWdubWVudCKyAQoKQXNzaWdubWVudBISCgpnZW5lcmF0aW9uGAEgASgEEjIKCnBhcnRpdGlvbnMYAiADKAsyHi50YXBlZGVjay52MS5Bc3NpZ25lZFBhcnRpdGlvbhIuCgdleHBpcmVkGAMgAygLMh0udGFwZWRlY2sudjEuRGVsaXZlcmVkT2Zmc2V0cxIsCgl2YWxpZF9mb3IYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24idQoRQXNzaWduZWRQYXJ0aXRpb24SEQoJcGFydGl0aW9uGAEgASgNEg0KBWZlbmNlGAIgASgEEhAKCGhhbmRvdmVyGAMgASgEEiwKCXRpbWVfbGVmdBgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiK2AgoLU2Vla1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEioKCGVhcmxpZXN0GAIgASgLMhYuZ29vZ2xlLnByb3RvYnVmLkVtcHR5SAASKAoGbGF0ZXN0GAMgASgLMhYuZ29vZ2xlLnByb3RvYnVmLkVtcHR5SAASKgoEdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIABIrCgdvZmZzZXRzGAUgASgLMhgudGFwZWRlY2sudjEuU2Vla09mZnNldHNIABISCghzbmFwc2hvdBgGIAEoCUgAEjAKCmV2ZW50X3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wSAASEgoKcGFydGl0aW9ucxgHIAMoDUIICgZ0YXJnZXQiNwoLU2Vla09mZnNldHMSKAoHb2Zmc2V0cxgBIAMoCzIXLnRhcGVkZWNrLnYxLlNlZWtPZmZzZXQiLwoKU2Vla09mZnNldBIRCglwYXJ0aXRpb24YASABKA0SDgoGb2Zmc2V0GAIgASgEIkwKDFNlZWtSZXNwb25zZRISCgpnZW5lcmF0aW9uGAEgASgEEigKB2N1cnNvcnMYAiADKAsyFy50YXBlZGVjay52MS5TZWVrQ3Vyc29yIkAKGExlYXZlU3Vic2NyaXB0aW9uUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDgoGbWVtYmVyGAIgASgJIhsKGUxlYXZlU3Vic2NyaXB0aW9uUmVzcG9uc2UiVQoTT3BlblByb2R1Y2VyUmVxdWVzdBIMCgRuYW1lGAEgASgJEg0KBWZlbmNlGAIgASgIEg0KBXRvcGljGAMgASgJEhIKCnBhcnRpdGlvbnMYBCADKA0iMQoUT3BlblByb2R1Y2VyUmVzcG9uc2USCgoCaWQYASABKAQSDQoFZXBvY2gYAiABKAQysQYKDVB1YlN1YlNlcnZpY2USRAoHUHVibGlzaBIbLnRhcGVkZWNrLnYxLlB1Ymxpc2hSZXF1ZXN0GhwudGFwZWRlY2sudjEuUHVibGlzaFJlc3BvbnNlElMKDFB1Ymxpc2hCYXRjaBIgLnRhcGVkZWNrLnYxLlB1Ymxpc2hCYXRjaFJlcXVlc3QaIS50YXBlZGVjay52MS5QdWJsaXNoQmF0Y2hSZXNwb25zZRI+CgVGZXRjaBIZLnRhcGVkZWNrLnYxLkZldGNoUmVxdWVzdBoaLnRhcGVkZWNrLnYxLkZldGNoUmVzcG9uc2USOwoEUHVsbBIYLnRhcGVkZWNrLnYxLlB1bGxSZXF1ZXN0GhkudGFwZWRlY2sudjEuUHVsbFJlc3BvbnNlEkkKClN0cmVhbVB1bGwSHi50YXBlZGVjay52MS5TdHJlYW1QdWxsUmVxdWVzdBoZLnRhcGVkZWNrLnYxLlB1bGxSZXNwb25zZTABEjgKA0FjaxIXLnRhcGVkZWNrLnYxLkFja1JlcXVlc3QaGC50YXBlZGVjay52MS5BY2tSZXNwb25zZRI7CgROYWNrEhgudGFwZWRlY2sudjEuTmFja1JlcXVlc3QaGS50YXBlZGVjay52MS5OYWNrUmVzcG9uc2USUAoLRXh0ZW5kTGVhc2USHy50YXBlZGVjay52MS5FeHRlbmRMZWFzZVJlcXVlc3QaIC50YXBlZGVjay52MS5FeHRlbmRMZWFzZVJlc3BvbnNlEjsKBFNlZWsSGC50YXBlZGVjay52MS5TZWVrUmVxdWVzdBoZLnRhcGVkZWNrLnYxLlNlZWtSZXNwb25zZRJiChFMZWF2ZVN1YnNjcmlwdGlvbhIlLnRhcGVkZWNrLnYxLkxlYXZlU3Vic2NyaXB0aW9uUmVxdWVzdBomLnRhcGVkZWNrLnYxLkxlYXZlU3Vic2NyaXB0aW9uUmVzcG9uc2USUwoMT3BlblByb2R1Y2VyEiAudGFwZWRlY2sudjEuT3BlblByb2R1Y2VyUmVxdWVzdBohLnRhcGVkZWNrLnYxLk9wZW5Qcm9kdWNlclJlc3BvbnNlQjlaN2dpdGh1Yi5jb20vdGFwZWRlY2svdGFwZWRlY2svYXBpL3RhcGVkZWNrL3YxO3RhcGVkZWNrdjFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_empty, file_google_protobuf_timestamp, file_google_rpc_status, file_tapedeck_v1_types]);
 
 /**
  * Message is a message to publish.
@@ -145,6 +145,14 @@ export type PublishRequest = Message$1<"tapedeck.v1.PublishRequest"> & {
    * @generated from field: bool no_forward = 5;
    */
   noForward: boolean;
+
+  /**
+   * If set, fail with NOT_FOUND unless the topic has this ID. A topic that is deleted and
+   * created again has a new ID.
+   *
+   * @generated from field: uint64 topic_id = 6;
+   */
+  topicId: bigint;
 };
 
 /**
@@ -245,6 +253,13 @@ export type PublishBatchRequest = Message$1<"tapedeck.v1.PublishBatchRequest"> &
    * @generated from field: bool no_forward = 5;
    */
   noForward: boolean;
+
+  /**
+   * As in PublishRequest.
+   *
+   * @generated from field: uint64 topic_id = 6;
+   */
+  topicId: bigint;
 };
 
 /**
@@ -594,6 +609,14 @@ export type PullRequest = Message$1<"tapedeck.v1.PullRequest"> & {
    * @generated from field: bool kafka_batches = 12;
    */
   kafkaBatches: boolean;
+
+  /**
+   * In ordered mode, keeps a slow partition from filling the consumer's buffer. It has no
+   * effect before cluster version 5.
+   *
+   * @generated from field: tapedeck.v1.FlowControl flow_control = 13;
+   */
+  flowControl?: FlowControl;
 };
 
 /**
@@ -602,6 +625,36 @@ export type PullRequest = Message$1<"tapedeck.v1.PullRequest"> & {
  */
 export const PullRequestSchema: GenMessage<PullRequest> = /*@__PURE__*/
   messageDesc(file_tapedeck_v1_pubsub, 11);
+
+/**
+ * FlowControl divides a consumer's buffer among the partitions that it handles at once. No
+ * partition gets more unacknowledged messages than its share, which is at least 1.
+ *
+ * @generated from message tapedeck.v1.FlowControl
+ */
+export type FlowControl = Message$1<"tapedeck.v1.FlowControl"> & {
+  /**
+   * The number of messages that the buffer holds.
+   *
+   * @generated from field: uint32 buffer = 1;
+   */
+  buffer: number;
+
+  /**
+   * The number of partitions that the consumer can handle at once. If it owns fewer, the
+   * shares are larger.
+   *
+   * @generated from field: uint32 concurrency = 2;
+   */
+  concurrency: number;
+};
+
+/**
+ * Describes the message tapedeck.v1.FlowControl.
+ * Use `create(FlowControlSchema)` to create a new message.
+ */
+export const FlowControlSchema: GenMessage<FlowControl> = /*@__PURE__*/
+  messageDesc(file_tapedeck_v1_pubsub, 12);
 
 /**
  * @generated from message tapedeck.v1.PullResponse
@@ -674,7 +727,7 @@ export type PullResponse = Message$1<"tapedeck.v1.PullResponse"> & {
  * Use `create(PullResponseSchema)` to create a new message.
  */
 export const PullResponseSchema: GenMessage<PullResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 12);
+  messageDesc(file_tapedeck_v1_pubsub, 13);
 
 /**
  * PulledMessage is a message delivered to a member.
@@ -744,7 +797,7 @@ export type PulledMessage = Message$1<"tapedeck.v1.PulledMessage"> & {
  * Use `create(PulledMessageSchema)` to create a new message.
  */
 export const PulledMessageSchema: GenMessage<PulledMessage> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 13);
+  messageDesc(file_tapedeck_v1_pubsub, 14);
 
 /**
  * SkippedRange is [from, to) of one partition.
@@ -773,7 +826,7 @@ export type SkippedRange = Message$1<"tapedeck.v1.SkippedRange"> & {
  * Use `create(SkippedRangeSchema)` to create a new message.
  */
 export const SkippedRangeSchema: GenMessage<SkippedRange> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 14);
+  messageDesc(file_tapedeck_v1_pubsub, 15);
 
 /**
  * @generated from message tapedeck.v1.StreamPullRequest
@@ -854,7 +907,7 @@ export type StreamPullRequest = Message$1<"tapedeck.v1.StreamPullRequest"> & {
  * Use `create(StreamPullRequestSchema)` to create a new message.
  */
 export const StreamPullRequestSchema: GenMessage<StreamPullRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 15);
+  messageDesc(file_tapedeck_v1_pubsub, 16);
 
 /**
  * @generated from message tapedeck.v1.AckRequest
@@ -893,7 +946,7 @@ export type AckRequest = Message$1<"tapedeck.v1.AckRequest"> & {
  * Use `create(AckRequestSchema)` to create a new message.
  */
 export const AckRequestSchema: GenMessage<AckRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 16);
+  messageDesc(file_tapedeck_v1_pubsub, 17);
 
 /**
  * AckUpTo acknowledges all of a partition's messages below next_offset (ordered mode).
@@ -917,7 +970,7 @@ export type AckUpTo = Message$1<"tapedeck.v1.AckUpTo"> & {
  * Use `create(AckUpToSchema)` to create a new message.
  */
 export const AckUpToSchema: GenMessage<AckUpTo> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 17);
+  messageDesc(file_tapedeck_v1_pubsub, 18);
 
 /**
  * AckOffsets acknowledges individual messages.
@@ -941,7 +994,7 @@ export type AckOffsets = Message$1<"tapedeck.v1.AckOffsets"> & {
  * Use `create(AckOffsetsSchema)` to create a new message.
  */
 export const AckOffsetsSchema: GenMessage<AckOffsets> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 18);
+  messageDesc(file_tapedeck_v1_pubsub, 19);
 
 /**
  * @generated from message tapedeck.v1.AckResponse
@@ -960,7 +1013,7 @@ export type AckResponse = Message$1<"tapedeck.v1.AckResponse"> & {
  * Use `create(AckResponseSchema)` to create a new message.
  */
 export const AckResponseSchema: GenMessage<AckResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 19);
+  messageDesc(file_tapedeck_v1_pubsub, 20);
 
 /**
  * AckResult is one partition's outcome.
@@ -991,7 +1044,7 @@ export type AckResult = Message$1<"tapedeck.v1.AckResult"> & {
  * Use `create(AckResultSchema)` to create a new message.
  */
 export const AckResultSchema: GenMessage<AckResult> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 20);
+  messageDesc(file_tapedeck_v1_pubsub, 21);
 
 /**
  * DeliveredOffsets identifies delivered messages of one partition.
@@ -1022,7 +1075,7 @@ export type DeliveredOffsets = Message$1<"tapedeck.v1.DeliveredOffsets"> & {
  * Use `create(DeliveredOffsetsSchema)` to create a new message.
  */
 export const DeliveredOffsetsSchema: GenMessage<DeliveredOffsets> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 21);
+  messageDesc(file_tapedeck_v1_pubsub, 22);
 
 /**
  * @generated from message tapedeck.v1.NackRequest
@@ -1087,7 +1140,7 @@ export type NackRequest = Message$1<"tapedeck.v1.NackRequest"> & {
  * Use `create(NackRequestSchema)` to create a new message.
  */
 export const NackRequestSchema: GenMessage<NackRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 22);
+  messageDesc(file_tapedeck_v1_pubsub, 23);
 
 /**
  * @generated from message tapedeck.v1.NackResponse
@@ -1100,7 +1153,7 @@ export type NackResponse = Message$1<"tapedeck.v1.NackResponse"> & {
  * Use `create(NackResponseSchema)` to create a new message.
  */
 export const NackResponseSchema: GenMessage<NackResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 23);
+  messageDesc(file_tapedeck_v1_pubsub, 24);
 
 /**
  * @generated from message tapedeck.v1.ExtendLeaseRequest
@@ -1132,6 +1185,15 @@ export type ExtendLeaseRequest = Message$1<"tapedeck.v1.ExtendLeaseRequest"> & {
    * @generated from field: google.protobuf.Duration extension = 5;
    */
   extension?: Duration;
+
+  /**
+   * Set by a member that takes part in handovers, in each of its heartbeats. From cluster
+   * version 5 on, the response then has an assignment, and the request fails with FENCED only
+   * if the session has ended.
+   *
+   * @generated from field: tapedeck.v1.MemberReport report = 6;
+   */
+  report?: MemberReport;
 };
 
 /**
@@ -1139,12 +1201,53 @@ export type ExtendLeaseRequest = Message$1<"tapedeck.v1.ExtendLeaseRequest"> & {
  * Use `create(ExtendLeaseRequestSchema)` to create a new message.
  */
 export const ExtendLeaseRequestSchema: GenMessage<ExtendLeaseRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 24);
+  messageDesc(file_tapedeck_v1_pubsub, 25);
+
+/**
+ * MemberReport tells the coordinator which handlers it need not wait for.
+ *
+ * @generated from message tapedeck.v1.MemberReport
+ */
+export type MemberReport = Message$1<"tapedeck.v1.MemberReport"> & {
+  /**
+   * The generation of the last assignment that the member has acted on, or 0.
+   *
+   * @generated from field: uint64 generation = 1;
+   */
+  generation: bigint;
+
+  /**
+   * The partitions in which a handler still runs for a message from before the fence.
+   *
+   * @generated from field: repeated uint32 stale_partitions = 2;
+   */
+  stalePartitions: number[];
+
+  /**
+   * The handovers for which no handler runs and all acks have been answered.
+   *
+   * @generated from field: repeated uint64 released = 3;
+   */
+  released: bigint[];
+};
+
+/**
+ * Describes the message tapedeck.v1.MemberReport.
+ * Use `create(MemberReportSchema)` to create a new message.
+ */
+export const MemberReportSchema: GenMessage<MemberReport> = /*@__PURE__*/
+  messageDesc(file_tapedeck_v1_pubsub, 26);
 
 /**
  * @generated from message tapedeck.v1.ExtendLeaseResponse
  */
 export type ExtendLeaseResponse = Message$1<"tapedeck.v1.ExtendLeaseResponse"> & {
+  /**
+   * Set if the request had a report, from cluster version 5 on.
+   *
+   * @generated from field: tapedeck.v1.Assignment assignment = 1;
+   */
+  assignment?: Assignment;
 };
 
 /**
@@ -1152,7 +1255,91 @@ export type ExtendLeaseResponse = Message$1<"tapedeck.v1.ExtendLeaseResponse"> &
  * Use `create(ExtendLeaseResponseSchema)` to create a new message.
  */
 export const ExtendLeaseResponseSchema: GenMessage<ExtendLeaseResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 25);
+  messageDesc(file_tapedeck_v1_pubsub, 27);
+
+/**
+ * Assignment says which messages a member may handle.
+ *
+ * @generated from message tapedeck.v1.Assignment
+ */
+export type Assignment = Message$1<"tapedeck.v1.Assignment"> & {
+  /**
+   * @generated from field: uint64 generation = 1;
+   */
+  generation: bigint;
+
+  /**
+   * In ordered mode, all partitions that the member owns. In shared mode, those whose fence is
+   * above the report's generation.
+   *
+   * @generated from field: repeated tapedeck.v1.AssignedPartition partitions = 2;
+   */
+  partitions: AssignedPartition[];
+
+  /**
+   * In shared mode, the request's messages whose leases have ended. Discard them, and with key
+   * ordering the later messages of their keys.
+   *
+   * @generated from field: repeated tapedeck.v1.DeliveredOffsets expired = 3;
+   */
+  expired: DeliveredOffsets[];
+
+  /**
+   * For this long after the request was sent, no other member gets this one's messages, except
+   * through a handover or a seek.
+   *
+   * @generated from field: google.protobuf.Duration valid_for = 4;
+   */
+  validFor?: Duration;
+};
+
+/**
+ * Describes the message tapedeck.v1.Assignment.
+ * Use `create(AssignmentSchema)` to create a new message.
+ */
+export const AssignmentSchema: GenMessage<Assignment> = /*@__PURE__*/
+  messageDesc(file_tapedeck_v1_pubsub, 28);
+
+/**
+ * AssignedPartition is one partition of an assignment.
+ *
+ * @generated from message tapedeck.v1.AssignedPartition
+ */
+export type AssignedPartition = Message$1<"tapedeck.v1.AssignedPartition"> & {
+  /**
+   * @generated from field: uint32 partition = 1;
+   */
+  partition: number;
+
+  /**
+   * Discard the messages that were delivered in lower generations.
+   *
+   * @generated from field: uint64 fence = 2;
+   */
+  fence: bigint;
+
+  /**
+   * Not 0 while the partition is moving to another member. Start no more of its messages,
+   * finish and ack the running ones, and then report this number as released.
+   *
+   * @generated from field: uint64 handover = 3;
+   */
+  handover: bigint;
+
+  /**
+   * With handover, the time until the partition moves without a release.
+   *
+   * @generated from field: google.protobuf.Duration time_left = 4;
+   */
+  timeLeft?: Duration;
+};
+
+/**
+ * Describes the message tapedeck.v1.AssignedPartition.
+ * Use `create(AssignedPartitionSchema)` to create a new message.
+ */
+export const AssignedPartitionSchema: GenMessage<AssignedPartition> = /*@__PURE__*/
+  messageDesc(file_tapedeck_v1_pubsub, 29);
 
 /**
  * @generated from message tapedeck.v1.SeekRequest
@@ -1224,7 +1411,7 @@ export type SeekRequest = Message$1<"tapedeck.v1.SeekRequest"> & {
  * Use `create(SeekRequestSchema)` to create a new message.
  */
 export const SeekRequestSchema: GenMessage<SeekRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 26);
+  messageDesc(file_tapedeck_v1_pubsub, 30);
 
 /**
  * SeekOffsets lists target offsets by partition.
@@ -1243,7 +1430,7 @@ export type SeekOffsets = Message$1<"tapedeck.v1.SeekOffsets"> & {
  * Use `create(SeekOffsetsSchema)` to create a new message.
  */
 export const SeekOffsetsSchema: GenMessage<SeekOffsets> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 27);
+  messageDesc(file_tapedeck_v1_pubsub, 31);
 
 /**
  * SeekOffset is the target offset for one partition.
@@ -1267,7 +1454,7 @@ export type SeekOffset = Message$1<"tapedeck.v1.SeekOffset"> & {
  * Use `create(SeekOffsetSchema)` to create a new message.
  */
 export const SeekOffsetSchema: GenMessage<SeekOffset> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 28);
+  messageDesc(file_tapedeck_v1_pubsub, 32);
 
 /**
  * @generated from message tapedeck.v1.SeekResponse
@@ -1289,7 +1476,7 @@ export type SeekResponse = Message$1<"tapedeck.v1.SeekResponse"> & {
  * Use `create(SeekResponseSchema)` to create a new message.
  */
 export const SeekResponseSchema: GenMessage<SeekResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 29);
+  messageDesc(file_tapedeck_v1_pubsub, 33);
 
 /**
  * @generated from message tapedeck.v1.LeaveSubscriptionRequest
@@ -1311,7 +1498,7 @@ export type LeaveSubscriptionRequest = Message$1<"tapedeck.v1.LeaveSubscriptionR
  * Use `create(LeaveSubscriptionRequestSchema)` to create a new message.
  */
 export const LeaveSubscriptionRequestSchema: GenMessage<LeaveSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 30);
+  messageDesc(file_tapedeck_v1_pubsub, 34);
 
 /**
  * @generated from message tapedeck.v1.LeaveSubscriptionResponse
@@ -1324,7 +1511,7 @@ export type LeaveSubscriptionResponse = Message$1<"tapedeck.v1.LeaveSubscription
  * Use `create(LeaveSubscriptionResponseSchema)` to create a new message.
  */
 export const LeaveSubscriptionResponseSchema: GenMessage<LeaveSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 31);
+  messageDesc(file_tapedeck_v1_pubsub, 35);
 
 /**
  * @generated from message tapedeck.v1.OpenProducerRequest
@@ -1362,7 +1549,7 @@ export type OpenProducerRequest = Message$1<"tapedeck.v1.OpenProducerRequest"> &
  * Use `create(OpenProducerRequestSchema)` to create a new message.
  */
 export const OpenProducerRequestSchema: GenMessage<OpenProducerRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 32);
+  messageDesc(file_tapedeck_v1_pubsub, 36);
 
 /**
  * @generated from message tapedeck.v1.OpenProducerResponse
@@ -1384,7 +1571,7 @@ export type OpenProducerResponse = Message$1<"tapedeck.v1.OpenProducerResponse">
  * Use `create(OpenProducerResponseSchema)` to create a new message.
  */
 export const OpenProducerResponseSchema: GenMessage<OpenProducerResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 33);
+  messageDesc(file_tapedeck_v1_pubsub, 37);
 
 /**
  * PubSubService publishes, delivers and acknowledges messages. Any node accepts any

@@ -131,6 +131,8 @@ type (
 		Ahead bool
 		// KafkaBatches says that the client reads batch.Kafka, so such a batch can count with its stored size.
 		KafkaBatches bool
+		// FlowControl has no effect in shared mode or before cluster version 5.
+		FlowControl FlowControl
 	}
 	// PullResult holds whole batches per range; only [From, To) is delivered.
 	PullResult struct {

@@ -36,6 +36,8 @@ type Grant struct {
 	Started model.Wall
 
 	Detached *Detached // if set, the request has another kind
+
+	FlowControl FlowControl // as in Pull; it needs cluster version 5
 }
 
 // Granted answers Grant. With a PullSequence seen before, Ranges are those of
@@ -52,6 +54,8 @@ type Granted struct {
 	Ranges     []Range
 	Acked      []Range // within Ranges, by partition, ascending
 	Skipped    []Range // told until confirmed by the next pull
+	// Withheld says that the request's flow control has left out a partition, which the next ack may open.
+	Withheld bool
 }
 
 // Deliver tells the coordinator what a pull is about to hand out; only after its

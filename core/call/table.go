@@ -54,6 +54,9 @@ func clientCalls() []row {
 		{call: is[ExtendLease](), since: v1, result: is[Empty](),
 			effect: writes, wait: noWait, audit: never,
 			access: needs(auth.Consume, func(c *ExtendLease) string { return c.Subscription })},
+		{call: is[MemberHeartbeat](), since: v1, result: is[MemberHeartbeatResult](),
+			effect: writes, wait: noWait, audit: never,
+			access: needs(auth.Consume, func(c *MemberHeartbeat) string { return c.Subscription })},
 		{call: is[LeaveSubscription](), since: v1, result: is[Empty](),
 			effect: writes, wait: noWait, audit: never,
 			access: needs(auth.Consume, func(c *LeaveSubscription) string { return c.Subscription })},
@@ -217,7 +220,7 @@ func partitionRequests() []row {
 // coordinatorRequests lists the requests that nodes send to a coordinator.
 func coordinatorRequests() []row {
 	return []row{
-		{call: is[Grant](), kind: 32, since: v1, response: is[Granted](),
+		{call: is[Grant](), kind: 32, since: v1, response: is[Granted](), fields: grantFields(),
 			effect: updatesSession, repeatable: always,
 			wait: from(func(r *Grant) time.Duration { return r.Wait }),
 			variants: []variant{
@@ -250,6 +253,8 @@ func coordinatorRequests() []row {
 		{call: is[ExtendLeases](), kind: 45, since: v1, response: is[Acked](),
 			effect: updatesSession, repeatable: always, wait: noWait},
 		{call: is[Heartbeat](), kind: 41, since: v1, response: is[Empty](),
+			effect: updatesSession, repeatable: always, wait: noWait},
+		{call: is[ReportMember](), kind: 151, since: compat.V5, response: is[Assignment](),
 			effect: updatesSession, repeatable: always, wait: noWait},
 		{call: is[Leave](), kind: 40, since: v1, response: is[Empty](),
 			effect: updatesSession, repeatable: always, wait: noWait},
@@ -400,7 +405,7 @@ func responses() []row {
 		{call: is[Appended](), kind: 2, since: v1, fields: appendedFields()},
 		{call: is[ReadResult](), kind: 4, since: v1, fields: readResultFields()},
 		{call: is[Located](), kind: 6, since: v1},
-		{call: is[Granted](), kind: 33, since: v1},
+		{call: is[Granted](), kind: 33, since: v1, fields: grantedFields()},
 		{call: is[Delivered](), kind: 35, since: v1},
 		{call: is[Acked](), kind: 37, since: v1},
 		{call: is[Moved](), kind: 39, since: v1},
@@ -412,6 +417,7 @@ func responses() []row {
 		{call: is[RestoreStatus](), kind: 100, since: v2},
 		{call: is[RebalanceStatus](), kind: 120, since: v2},
 		{call: is[GrantWatched](), kind: 147, since: v2},
+		{call: is[Assignment](), kind: 152, since: compat.V5},
 		{call: is[Transferred](), kind: 181, since: v3},
 		{call: is[OpenOffsets](), kind: 183, since: v3},
 		{call: is[GroupJoined](), kind: 226, since: v3},

@@ -168,6 +168,8 @@ func (g *Gateway) handle(rq *request, c call.Client) {
 		g.pull(rq, c)
 	case *call.Ack:
 		g.ack(rq, c)
+	case *call.MemberHeartbeat:
+		g.memberHeartbeat(rq, c)
 	case *call.ExtendLease:
 		g.extendLease(rq, c)
 	case *call.Seek:

@@ -101,31 +101,6 @@ func allFailed(rs []call.AckResult) *model.Error {
 	return rs[0].Err
 }
 
-// extendLease gives more time for messages; without any it is the heartbeat.
-// What of it went to another member meanwhile is that one's: the call fails only
-// if all of it did.
-func (g *Gateway) extendLease(rq *request, c *call.ExtendLease) {
-	if err := model.ValidateName("member", string(c.Member)); err != nil {
-		g.reply(rq, nil, err)
-		return
-	}
-	names := partitionsOf("offsets.partition", c.Offsets)
-	g.subscription(rq, c.Subscription, names, func(s *model.Subscription, _ *model.Topic) {
-		if len(c.Offsets) == 0 {
-			g.pass(rq, s.Coordinator, &call.Heartbeat{Target: g.targetOf(s), Member: c.Member, Generation: c.Generation})
-			return
-		}
-		req := &call.ExtendLeases{Target: g.targetOf(s), Member: c.Member, Generation: c.Generation,
-			Offsets: c.Offsets, Deliveries: c.Deliveries, Extension: c.Extension}
-		g.ask(rq, s.Coordinator, req, 0, func(resp call.Response, err *model.Error) {
-			if err == nil {
-				err = allFailed(resp.(*call.Acked).Results)
-			}
-			g.reply(rq, &call.Empty{}, err)
-		})
-	})
-}
-
 func (g *Gateway) leave(rq *request, c *call.LeaveSubscription) {
 	if err := model.ValidateName("member", string(c.Member)); err != nil {
 		g.reply(rq, nil, err)

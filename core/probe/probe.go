@@ -125,6 +125,8 @@ const (
 	NackProposed        Point = "numbered nack replicated"
 	StateFull           Point = "coordinator without room for acks ahead"
 	MemberTaken         Point = "pull refused, a later process has the member's name"
+	PartitionReleased   Point = "moving partition released by its owner"
+	SeekAwaitsHandlers  Point = "key-ordered delivery waits for handlers after a seek"
 )
 
 // Upgrades.
@@ -166,6 +168,6 @@ func Points() []Point {
 		TriedAgain, OutcomeUnknown, HintFollowed, ReadNear, NotForwarded, RefusedAfterUnknown, NoLeader, SplitAnew,
 		PullReplayed, PullOvertaken, PullAnew, PullSkips, PullNearer, PullOverlapped,
 		SubscriptionExpired, NackProposed, StateFull,
-		MemberTaken,
+		MemberTaken, PartitionReleased, SeekAwaitsHandlers,
 	}
 }

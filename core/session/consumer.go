@@ -52,6 +52,12 @@ type ConsumerConfig struct {
 	// Concurrency is the number of messages that the driver processes at once. LowMark is
 	// raised to it, so that no handler is idle while the buffer has room.
 	Concurrency int
+
+	// Handover makes the consumer take part in handovers and, in ordered mode, in flow control. The driver must then
+	// carry call.MemberHeartbeat, call Start before it handles a message, and stop handlers at their HandlerDeadline.
+	Handover bool
+	// SubscriptionID makes the consumer fail if the name comes to mean another subscription. 0: it goes on.
+	SubscriptionID model.SubscriptionID
 }
 
 func (c ConsumerConfig) withDefaults() ConsumerConfig {
@@ -74,6 +80,9 @@ func (c ConsumerConfig) withDefaults() ConsumerConfig {
 	c.Wait = max(c.Wait, 0)
 	c.AckInterval = max(c.AckInterval, 0)
 	c.LowMark = min(max(c.LowMark, c.Concurrency), c.MaxBuffered)
+	if c.controlsFlow() { // a partition gets more only when its messages are acked
+		c.AckMessages = min(c.AckMessages, c.reservedMessages())
+	}
 	return c
 }
 
@@ -88,12 +97,18 @@ type Delivery struct {
 	Lease      uint64           // mode shared: names this delivery
 	run        uint64
 	pull       uint64 // mode ordered: the number of the pull that delivered it
+	running    bool   // see Start
 }
 
 // Consumer is one member of a subscription.
 type Consumer struct {
 	pullTimeout pullTimeout
 	overlap     overlap
+	heartbeat   heartbeat
+	handlers    handlers
+	watches     []*AckWatch // ordered mode
+	beatNow     bool        // the next heartbeat does not wait for its interval
+	responses   uint64      // to pulls, that were taken in
 
 	cfg     ConsumerConfig
 	backoff backoff
@@ -144,9 +159,14 @@ type Consumer struct {
 	cancels []uint64
 	failure *model.Error // why pulls keep failing
 	fatal   *model.Error
+	// recreated says that a pull has joined a new subscription of the same name.
+	recreated bool
+	gaveUpAck bool // while leaving
 
 	heldBytes   int // of the messages that held counts
 	pulledBytes int // of the messages of the last response
+	// messageBytes is the largest average message size of a range since the buffer was last empty.
+	messageBytes int
 }
 
 // track is what a consumer knows about one partition. A run is a stretch of
@@ -251,26 +271,43 @@ func (c *Consumer) Cancels() []uint64 {
 
 // Processed says that a message taken needs no redelivery. In mode ordered it is
 // acked once all those before it in its partition are processed.
-func (c *Consumer) Processed(now model.Mono, d Delivery) {
+func (c *Consumer) Processed(now model.Mono, d Delivery) { c.processed(now, &d, nil) }
+
+// processed reports whether the message will be acked. watch may be nil.
+func (c *Consumer) processed(now model.Mono, d *Delivery, watch *AckWatch) bool {
+	var counts bool
 	if c.cfg.Shared {
-		c.processedShared(now, &d)
-		return
+		counts = c.processedShared(now, d, watch)
+	} else {
+		counts = c.processedOrdered(now, d, watch)
 	}
+	c.stopRunning(now, d)
+	return counts
+}
+
+func (c *Consumer) processedOrdered(now model.Mono, d *Delivery, watch *AckWatch) bool {
 	t := c.tracks[d.Partition]
 	if t == nil || t.processing == 0 {
-		return
+		return false
 	}
 	t.processing--
-	c.unhold(&d)
-	if i := t.open(&d); i >= 0 {
-		t.handed[i].processed = true
-		c.advance(now, t)
-		// The broker sends nothing more until it has the ack of a message that it delivered in isolation.
-		// The messages after a redelivered one are isolated too, and arrive one at a time.
-		if t.isolated && len(t.handed) == 0 {
-			c.FlushAcks(now)
-		}
+	c.unhold(d)
+	i := t.open(d)
+	if i < 0 {
+		return false
 	}
+	if watch != nil {
+		c.watches = append(c.watches, watch)
+	}
+	t.handed[i].processed = true
+	c.advance(now, t)
+	// The broker sends nothing more until it has the ack of a message that it delivered in isolation.
+	// The messages after a redelivered one are isolated too, and arrive one at a time.
+	isolatedIsDone := t.isolated && len(t.handed) == 0
+	if isolatedIsDone || len(c.watches) > 0 {
+		c.FlushAcks(now)
+	}
+	return true
 }
 
 // advance makes ackable what has nothing unprocessed before it.
@@ -323,7 +360,7 @@ func (c *Consumer) Leave(now model.Mono) {
 	if c.pullsOpen() {
 		c.cancelAt = max(now, max(c.pulledAt, c.overlap.lastSent).Add(arrivalTime))
 	}
-	if c.fatal != nil && c.fatal.Reason != model.ReasonObjectLost || (c.member == "" && c.pull.id == 0) {
+	if c.fatal != nil && c.fatal.Reason != model.ReasonObjectLost && !c.recreated || (c.member == "" && c.pull.id == 0) {
 		c.left = true // there is no session to end
 	}
 	c.stay()
@@ -333,7 +370,7 @@ func (c *Consumer) Leave(now model.Mono) {
 func (c *Consumer) Poll(now model.Mono) []Send {
 	var sends []Send
 	if !c.begun {
-		c.begun = true
+		c.begun, c.lastBeat = true, now
 		if c.cfg.Member != "" && !c.cfg.MemberIsNew {
 			c.strays, c.doubt = now.Add(strayTime), true
 		}
@@ -362,7 +399,8 @@ func (c *Consumer) Poll(now model.Mono) []Send {
 		c.pulls++
 		c.pulling = c.pulls
 		c.claims.back = nil
-		c.pulledAt, c.lastBeat = now, now
+		c.pulledAt = now
+		c.renewed(now)
 		timeout := c.pullTimeout.begin(now, c.cfg.Wait, c.cfg.TryTimeout)
 		sends = append(sends, c.send(c.pull.id, timeout, c.newPull(c.sequence, c.overlap.credit)))
 	}
@@ -370,11 +408,7 @@ func (c *Consumer) Poll(now model.Mono) []Send {
 		sends = append(sends, c.sendAhead(now))
 	}
 	if c.beatReady() <= now {
-		c.beat.id = c.nextID()
-		c.lastBeat = now
-		r := &call.ExtendLease{Subscription: c.cfg.Subscription, Member: c.member, Generation: c.latest()}
-		r.Offsets, r.Deliveries = c.leased()
-		sends = append(sends, c.send(c.beat.id, c.cfg.TryTimeout, r))
+		sends = append(sends, c.sendHeartbeat(now))
 	}
 	if c.cancelAt <= now {
 		c.cancels, c.cancelAt = append(c.cancels, c.openPulls()...), model.Never
@@ -408,7 +442,7 @@ func (c *Consumer) Next() model.Mono {
 }
 
 func (c *Consumer) pullReady() model.Mono {
-	if c.leaving || c.fatal != nil || c.held >= c.cfg.LowMark || c.cfg.KeyOrdered && len(c.nacks) > 0 ||
+	if c.leaving || c.fatal != nil || !c.isBufferLow() || c.cfg.KeyOrdered && len(c.nacks) > 0 ||
 		len(c.overlap.ahead) > 0 ||
 		len(c.nacks) >= c.cfg.MaxBuffered { // each error text takes a request, and their leases run meanwhile
 		return model.Never
@@ -417,15 +451,6 @@ func (c *Consumer) pullReady() model.Mono {
 		return model.Never
 	}
 	return c.pull.next()
-}
-
-// beatReady: a pull in flight renews the session when it arrives and while it
-// waits, but whether it arrived is not known before its answer.
-func (c *Consumer) beatReady() model.Mono {
-	if c.leaving || c.member == "" || c.ousted || c.beat.id != 0 {
-		return model.Never
-	}
-	return max(c.beat.at, c.lastBeat.Add(c.cfg.SessionTimeout/3))
 }
 
 func (c *Consumer) ackReady() model.Mono {
@@ -460,21 +485,6 @@ func (c *Consumer) stay() {
 	}
 }
 
-// leased names the last message held of each partition: with it, the leases of
-// all before it are extended, for as long as this consumer works on them. In
-// mode shared it names all.
-func (c *Consumer) leased() (out []call.PartitionOffset, deliveries []uint64) {
-	if c.cfg.Shared {
-		return c.claimed()
-	}
-	for _, t := range c.order {
-		if n := len(t.handed); n > 0 && !c.plain {
-			out = append(out, call.PartitionOffset{Partition: t.partition, Offset: t.handed[n-1].offset})
-		}
-	}
-	return out, nil
-}
-
 // latest is the newest generation this consumer was told.
 func (c *Consumer) latest() (g model.Generation) {
 	g = c.newest
@@ -497,13 +507,14 @@ func (c *Consumer) Done(now model.Mono, id uint64, result call.ClientResult, err
 	case c.extend.id:
 		c.extended(now, err)
 	case c.beat.id:
-		c.beaten(now, err)
+		c.beaten(now, result, err)
 	case c.leave.id:
 		c.leaveDone(now, err)
 	default:
 		c.overlap.store(id, result, err)
 	}
 	c.advanceOverlap(now)
+	c.pruneWatches()
 	c.stay()
 }
 
@@ -513,23 +524,4 @@ func (c *Consumer) leaveDone(now model.Mono, err *model.Error) {
 		return
 	}
 	c.left = true // at worst the session ends by its timeout
-}
-
-// beaten handles a heartbeat's answer.
-func (c *Consumer) beaten(now model.Mono, err *model.Error) {
-	if err == nil {
-		c.plain = false
-		c.beat.succeeded()
-		return
-	}
-	c.beat.failed(now, &c.backoff, err)
-	if held, _ := c.leased(); err.Reason == model.ReasonFenced && len(held) > 0 {
-		c.plain = true // the leases may have ended, or the session: ask for the session alone
-		return
-	}
-	if judge(err) == final {
-		// The session is over: others own the partitions by now. The next pull joins again.
-		c.Drop()
-		c.restart = true
-	}
 }

@@ -28,8 +28,8 @@ func polled[T call.Client](t *testing.T, c *Consumer, now model.Mono) (id uint64
 	return 0, req
 }
 
-// A heartbeat extends the leases of what is held; when that is refused, the
-// next one asks for the session alone, and nothing is dropped.
+// A heartbeat extends the leases of what is held; when that is refused, they are dropped and the
+// next one asks for the session alone.
 func TestHeartbeatExtendsLeases(t *testing.T) {
 	c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", MaxBuffered: 5})
 	now := model.Mono(time.Hour)
@@ -43,12 +43,8 @@ func TestHeartbeatExtendsLeases(t *testing.T) {
 	fenced := model.Reasoned(model.FailedPrecondition, model.ReasonFenced, 0, "the lease has ended")
 	c.Done(now, id, nil, fenced)
 	now = now.Add(4 * time.Second)
-	if id, beat = polled[*call.ExtendLease](t, c, now); len(beat.Offsets) != 0 || c.Held() != 5 {
+	if _, beat = polled[*call.ExtendLease](t, c, now); len(beat.Offsets) != 0 || c.Held() != 0 {
 		t.Fatalf("%+v, %d held", beat, c.Held())
-	}
-	c.Done(now, id, nil, fenced) // the session is over: all goes
-	if c.Held() != 0 {
-		t.Fatalf("%d held", c.Held())
 	}
 }
 

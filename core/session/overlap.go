@@ -71,7 +71,8 @@ func (c *Consumer) credit() int {
 
 func (c *Consumer) newPull(sequence uint64, messages int) *call.Pull {
 	return &call.Pull{Subscription: c.cfg.Subscription, Member: c.member, Static: c.cfg.Static, PullSequence: sequence,
-		MaxMessages: uint32(messages), MaxBytes: c.cfg.MaxBytes, Wait: c.cfg.Wait, Started: c.cfg.Started}
+		MaxMessages: uint32(messages), MaxBytes: c.cfg.MaxBytes, Wait: c.cfg.Wait, Started: c.cfg.Started,
+		FlowControl: c.flowControl()}
 }
 
 // noteBacklog sizes the next pulls by an accepted response, so that they do not reserve much more

@@ -27,6 +27,9 @@ func (c *Consumer) pulled(now model.Mono, result call.ClientResult, err *model.E
 		c.pull.succeeded()
 		return
 	}
+	if err == nil {
+		err = c.checkSubscription(r)
+	}
 	held := c.held
 	if err == nil {
 		var again bool
@@ -39,6 +42,8 @@ func (c *Consumer) pulled(now model.Mono, result call.ClientResult, err *model.E
 		c.pull.succeeded()
 		c.failure, c.ousted = nil, false
 		c.member = r.Member
+		c.responses++
+		c.noteGeneration(r.Generation)
 		if c.doubt && len(r.Ranges) == 0 && c.sequence > 1 {
 			// Nothing more to come, or given out to a pull that was given up.
 			c.restart, c.doubt = true, now < c.strays
@@ -52,7 +57,7 @@ func (c *Consumer) pulled(now model.Mono, result call.ClientResult, err *model.E
 	c.failure = err
 	switch {
 	case err.Reason == model.ReasonFenced:
-		c.Drop()
+		c.endSession()
 		c.restart, c.ousted = true, true
 	case err.Field == "pull_sequence" && c.sequence > 1:
 		c.restart = true // an earlier pull that was given up arrived late
@@ -62,6 +67,16 @@ func (c *Consumer) pulled(now model.Mono, result call.ClientResult, err *model.E
 	case judge(err) == open:
 		c.expectStray(now)
 	}
+}
+
+// checkSubscription refuses a response of another subscription, whose mode and topic may differ.
+func (c *Consumer) checkSubscription(r *decodedPull) *model.Error {
+	if id := c.cfg.SubscriptionID; id == 0 || r.Generation < model.FirstGeneration(id+1) {
+		return nil
+	}
+	c.recreated, c.member = true, r.Member
+	return model.Errorf(model.NotFound, "subscription %s was deleted and created again; subscribe again",
+		c.cfg.Subscription)
 }
 
 // expectStray notes that a pull with an unknown outcome may still reach a coordinator.

@@ -40,20 +40,22 @@ func (c *Consumer) Recalls() uint64 { return c.recalls }
 
 // Begin says whether a message taken still counts. One that does not, for it comes
 // again or is another member's, is forgotten: nothing more is to be said of it.
-func (c *Consumer) Begin(d Delivery) bool {
+func (c *Consumer) Begin(d Delivery) bool { return c.begin(&d) }
+
+func (c *Consumer) begin(d *Delivery) bool {
 	if c.cfg.Shared {
-		if c.holds(&d) {
+		if c.holds(d) {
 			return true
 		}
-		c.unhold(&d)
+		c.unhold(d)
 		return false
 	}
 	t := c.tracks[d.Partition] // there is one: the message was taken
-	if t.open(&d) >= 0 {
+	if t.open(d) >= 0 {
 		return true
 	}
 	t.processing--
-	c.unhold(&d)
+	c.unhold(d)
 	return false
 }
 

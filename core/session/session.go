@@ -21,6 +21,8 @@
 //     it accepts nothing of their partition until a pull has started at the cursors.
 //   - What comes again with a message given back is not acked as first delivered, and
 //     Begin says so before it is processed.
+//   - With Handover, no message starts while its partition is moving or the session is unconfirmed, and a
+//     partition is released only when none of its messages runs and their acks are answered.
 //   - Messages held stay within the configured bounds.
 //
 // Moments are model.Mono of the driver's clock; sizes are bytes.

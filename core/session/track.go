@@ -68,6 +68,7 @@ func (c *Consumer) receive(now model.Mono, decoded *decodedPull) (again bool, er
 		c.displace(r.Delivery, ranges)
 	}
 	c.pulledBytes = decoded.bytes
+	c.noteMessageSizes(decoded)
 	for i := range ranges {
 		c.arrive(now, r, &r.Ranges[i], ranges[i])
 	}
@@ -150,6 +151,9 @@ func (c *Consumer) arrive(now model.Mono, p *call.PullResult, r *call.PulledRang
 		c.dropRun(t)
 		c.runs++
 		t.run, t.received = c.runs, r.From
+	}
+	if c.cfg.Handover {
+		c.gain(t.partition)
 	}
 	t.generation = generation
 	t.expectsRedelivery = false
@@ -253,7 +257,8 @@ type acking struct {
 func (c *Consumer) sendAck(now model.Mono) Send {
 	if c.cfg.Shared {
 		c.ack.id = c.nextID()
-		c.lastBeat, c.unacked, c.ackDue = now, 0, model.Never
+		c.renewed(now)
+		c.unacked, c.ackDue = 0, model.Never
 		return c.send(c.ack.id, c.cfg.TryTimeout, c.sendSharedAck())
 	}
 	var generation model.Generation
@@ -275,7 +280,7 @@ func (c *Consumer) sendAck(now model.Mono) Send {
 		}
 	}
 	c.ack.id = c.nextID()
-	c.lastBeat = now
+	c.renewed(now)
 	c.unacked, c.ackDue = 0, model.Never
 	return c.send(c.ack.id, c.cfg.TryTimeout, r)
 }
@@ -299,6 +304,8 @@ func (c *Consumer) acked(now model.Mono, result call.ClientResult, err *model.Er
 		}
 		if c.ackedOne(now, a, bad) {
 			again, why = true, bad
+		} else {
+			c.resolveWatches(a, bad)
 		}
 	}
 	if again {
@@ -309,6 +316,11 @@ func (c *Consumer) acked(now model.Mono, result call.ClientResult, err *model.Er
 	if again || c.ackMore {
 		c.ackDue = min(c.ackDue, now)
 	}
+	c.cancelEmptyAck()
+}
+
+// cancelEmptyAck follows a change that may have left nothing to ack in ordered mode.
+func (c *Consumer) cancelEmptyAck() {
 	if !slices.ContainsFunc(c.order, func(t *track) bool { return t.ackable }) {
 		c.ackDue = model.Never
 	}
@@ -326,12 +338,13 @@ func partitionResult(r *call.AckCallResult, n model.Partition) *model.Error {
 func (c *Consumer) ackedOne(now model.Mono, a *acking, err *model.Error) (again bool) {
 	t := a.track
 	switch {
-	case err == nil || (c.leaving && c.ack.failures >= 3):
+	case err == nil || c.givesUpAck():
 	case judge(err) != final:
 		return true
 	case err.Reason == model.ReasonFenced:
 		t.fence = max(t.fence, a.generation+1)
 		c.fenced(now, t, a.generation)
+		c.ackFenced(t.partition, a.generation)
 	default:
 		// Without a fence, the coordinator continues behind what it has delivered.
 		c.fenced(now, t, t.generation)

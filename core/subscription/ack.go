@@ -129,7 +129,7 @@ func (m *Machine) ackApplied(h host.Group, p *proposal, c *ackCommand, out outco
 	// What was all acked may now be given away, and there is room for more.
 	woken := map[model.SubscriptionID]bool{}
 	for _, a := range c.acks {
-		if ls := m.lead.subscriptions[a.id]; ls != nil && ls.delivery != nil && ls.delivery.awaitsAcks() {
+		if ls := m.lead.subscriptions[a.id]; ls != nil && ls.delivery != nil && ls.delivery.awaitsMembers() {
 			m.advance(h, a.id)
 		} else if !woken[a.id] {
 			woken[a.id] = true
@@ -157,18 +157,45 @@ func (m *Machine) serveNack(h host.Group, w *wait, st *subscription, ls *leadSub
 
 // serveExtend renews a session and sets the deadlines of leases.
 func (m *Machine) serveExtend(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.ExtendLeases) {
-	if req.Extension != 0 && (req.Extension < minAckDeadline || req.Extension > maxAckDeadline) {
-		m.finish(h, w, nil, model.Invalid("extension", "is %v; use %v to %v", req.Extension, minAckDeadline, maxAckDeadline))
+	if err := checkExtension(req.Extension); err != nil {
+		m.finish(h, w, nil, err)
 		return
 	}
 	if (st.member(req.Member) == nil || ls.leavingNow(req.Member)) && !st.anyDetached(req.Offsets) {
 		m.confirm(h, w, nil, st.sessionOver(req.Member))
 		return
 	}
+	done, err := m.extendLeases(h, st, ls, req)
+	if err != nil {
+		m.finish(h, w, nil, err)
+		return
+	}
+	m.finishExtend(h, w, st, done.entry, &call.Acked{Results: done.results})
+}
+
+func checkExtension(by time.Duration) *model.Error {
+	if by != 0 && (by < minAckDeadline || by > maxAckDeadline) {
+		return model.Invalid("extension", "is %v; use %v to %v", by, minAckDeadline, maxAckDeadline)
+	}
+	return nil
+}
+
+// extendedLeases is the outcome of an extension in the leader's memory.
+type extendedLeases struct {
+	results []call.AckResult       // by partition
+	expired []call.PartitionOffset // see call.Assignment
+	entry   *extendCommand         // for finishExtend
+	// expiring says that the end of a named lease is proposed, and not applied yet.
+	expiring bool
+}
+
+func (m *Machine) extendLeases(
+	h host.Group, st *subscription, ls *leadSubscription, req *call.ExtendLeases,
+) (extendedLeases, *model.Error) {
 	ls.renew(req.Member, h.Now())
 	t := m.terms(h, st.id)
 	if req.Extension != 0 {
 		t.ack = req.Extension
 	}
-	m.delivery(st).extend(h, w, req, &t)
+	return m.delivery(st).extend(h, req, &t)
 }

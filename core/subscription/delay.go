@@ -153,7 +153,7 @@ func (m *Machine) startDelays(h host.Group, id model.SubscriptionID, nack comman
 
 // finishExtend answers a request that extended the leases in c. It writes an entry only if
 // the extension exceeds the ack deadline or replaces one that did.
-func (m *Machine) finishExtend(h host.Group, w *wait, st *subscription, c *extendCommand, resp *call.Acked) {
+func (m *Machine) finishExtend(h host.Group, w *wait, st *subscription, c *extendCommand, resp call.Response) {
 	if c.by <= m.terms(h, st.id).ack {
 		c.by = 0
 		c.items = slices.DeleteFunc(c.items, func(item returned) bool {

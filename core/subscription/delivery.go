@@ -35,7 +35,11 @@ type delivery interface {
 	checkDelivered(w want, ends map[model.Partition]model.Offset) *model.Error
 	nack(h host.Group, w *wait, req *call.NackCursors)
 	// extend sets the time left for leases to t.ack.
-	extend(h host.Group, w *wait, req *call.ExtendLeases, t *terms)
+	extend(h host.Group, req *call.ExtendLeases, t *terms) (extendedLeases, *model.Error)
+	// report takes a member's report, and returns the partitions of its assignment.
+	report(h host.Group, req *call.ReportMember, t *terms) []call.AssignedPartition
+	// seeked follows an entry that moved cursors.
+	seeked(h host.Group, t *terms)
 
 	// deadline returns when expire or assign next has work.
 	deadline(t *terms) model.Mono
@@ -46,8 +50,8 @@ type delivery interface {
 
 	// assign returns the partitions that get a new owner now.
 	assign(h host.Group) []change
-	// awaitsAcks reports whether an ack may allow an assignment.
-	awaitsAcks() bool
+	// awaitsMembers reports whether an ack or a report may allow an assignment, or end a seek's barrier.
+	awaitsMembers() bool
 	// endSessions returns the attempts to count when sessions end, beyond those that Apply finds.
 	endSessions(leaves []leaving, t *terms) []lapse
 	// forgetSessions drops the memory of sessions that have ended.

@@ -15,6 +15,7 @@
 //	machine.go  requests from Handle to Reply, proposals, leadership
 //	lead.go     the leader's memory; advance.go what the leader proposes by itself
 //	grant.go, ack.go, manage.go   pulls; acks, nacks and extensions; seeks and sessions
+//	handover.go members' reports, and the waits for their handlers
 //	linger.go   pulls that wait for something to get
 //	letters.go  dead letters in the state; bury.go the leader's work on them
 //	cause.go    why attempts failed
@@ -27,6 +28,7 @@
 //
 //	ordered.go         grants and deliveries
 //	ordered_lease.go   limits, deadlines, nacks and extensions; repeat.go  repeated nacks
+//	allowance.go       how many messages a member and each of its partitions may get
 //	ordered_assign.go  who should own which partition, and how often that may change
 //
 // Shared mode implements it in:
@@ -80,8 +82,8 @@
 //     is sent; the entry that ends it acks the message. It waits as long as it must.
 //   - A partition that changed hands twice within a session timeout stays with a
 //     holder that lives, as far as this leader knows.
-//   - A partition is taken from a member that stays only when all that
-//     is out with it is acked, or an ack deadline after it stopped getting more.
+//   - A partition is taken from a member that stays only when all that is out with it is
+//     acked, when it has released the partition, or an ack deadline after it stopped getting more.
 //
 // In mode shared nobody owns a partition, and the generation rises by seeks only:
 //

@@ -69,6 +69,7 @@ type session struct {
 	// started is when the process began that pulls; 0: it did not say.
 	started model.Wall
 	ending  bool // its end is under way
+	reports bool // it takes part in handovers, as far as this leader knows
 	progress
 }
 

@@ -239,6 +239,8 @@ func (m *Machine) serve(h host.Group, w *wait) {
 		m.serveNack(h, w, st, ls, req)
 	case *call.ExtendLeases:
 		m.serveExtend(h, w, st, ls, req)
+	case *call.ReportMember:
+		m.serveReport(h, w, st, ls, req)
 	case *call.MoveCursors:
 		m.serveMove(h, w, st, req)
 	case *call.ImportCursors:
@@ -269,6 +271,8 @@ func targetOf(req call.Request) *call.Target {
 	case *call.NackCursors:
 		return &req.Target
 	case *call.ExtendLeases:
+		return &req.Target
+	case *call.ReportMember:
 		return &req.Target
 	case *call.MoveCursors:
 		return &req.Target

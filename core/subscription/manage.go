@@ -46,6 +46,10 @@ func (m *Machine) serveMove(h host.Group, w *wait, st *subscription, req *call.M
 
 // seekApplied: the memory of the partitions moved is void by their new fences.
 func (m *Machine) seekApplied(h host.Group, p *proposal, id model.SubscriptionID, out outcome) {
+	if st := m.state.subscriptions[id]; st != nil && out.err == nil {
+		t := m.terms(h, id)
+		m.delivery(st).seeked(h, &t)
+	}
 	for _, w := range p.waits {
 		resp := &call.Moved{Generation: out.generation}
 		for _, to := range out.moved {

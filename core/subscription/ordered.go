@@ -29,6 +29,7 @@ type orderedDelivery struct {
 type orderedSession struct {
 	next model.Partition // the next grant begins at or after it
 	run  run
+	flow call.FlowControl // of its latest pull
 }
 
 // run is a member's pulls that name a sequence. At most one pull is open: the
@@ -55,9 +56,13 @@ type partitionMemory struct {
 	leases    []lease      // of what is out, by end
 	lapsing   bool         // the end of one is under way
 	position  model.Offset // where pulls with a sequence go on; below the cursor: at it
-	revoking  bool         // gets no more grants, to be given away
-	revokedAt model.Mono
-	inherited bool // an earlier leader delivered who knows what of it
+	handover  handover     // while there is one, the partition gets no more grants
+	inherited bool         // an earlier leader delivered who knows what of it
+
+	// unaccounted says that the owner may be handling messages that delivered does not cover, because a seek or a
+	// failover came after them. Its next report tells.
+	unaccounted bool
+	seenCursor  model.Offset // the cursor when this memory was last used
 
 	deliveredAt model.Mono // of the latest delivery
 
@@ -74,7 +79,9 @@ func (d *orderedDelivery) session(id model.MemberID) *orderedSession {
 func (d *orderedDelivery) resume(host.Group, *terms) {
 	for i := range d.st.partitions {
 		part := &d.st.partitions[i]
-		d.at(model.Partition(i)).inherited = part.owner != ""
+		mem := d.at(model.Partition(i))
+		mem.inherited = part.owner != ""
+		mem.unaccounted = mem.inherited
 		part.suspectTo, part.isolateTo = 0, 0
 	}
 }
@@ -86,6 +93,7 @@ func (d *orderedDelivery) check(_ host.Group, req call.Request) *model.Error {
 	return nil
 }
 
+func (*orderedDelivery) seeked(host.Group, *terms)          {} // see at
 func (d *orderedDelivery) forgetSessions()                  { d.runs.prune(d.st) }
 func (d *orderedDelivery) processChanged(id model.MemberID) { d.session(id).run = run{} }
 
@@ -100,9 +108,14 @@ func (d *orderedDelivery) at(p model.Partition) *partitionMemory {
 		if mem.owner != part.owner {
 			// A skip not yet confirmed goes to the next owner; a seek is a new beginning.
 			fresh.skipped, fresh.skip = mem.skipped, mem.skip
+		} else {
+			// The owner's handlers and its time for the handover outlast a seek.
+			fresh.unaccounted = mem.unaccounted || mem.delivered > mem.seenCursor
+			fresh.handover = mem.handover
 		}
 		*mem = fresh
 	}
+	mem.seenCursor = part.cursor
 	mem.delivered, mem.leased = max(mem.delivered, part.cursor), max(mem.leased, part.cursor)
 	return mem
 }
@@ -131,6 +144,7 @@ func (d *orderedDelivery) grant(h host.Group, _ *wait, req *call.Grant, t *terms
 	if err != nil {
 		return nil, err
 	}
+	s.flow = req.FlowControl
 	owned := d.ownedBy(req.Member)
 	d.confirmSkips(owned, req.PullSequence)
 	resp := &call.Granted{Member: req.Member, Generation: d.st.generation, Replay: replay,
@@ -142,12 +156,12 @@ func (d *orderedDelivery) grant(h host.Group, _ *wait, req *call.Grant, t *terms
 		}
 		return resp, nil
 	}
-	room := d.room(req.Member, t)
+	allowed := d.allowance(req.Member, t)
 	first, _ := slices.BinarySearch(owned, s.next)
 	for i := range owned {
 		p := owned[(first+i)%len(owned)]
 		mem := d.at(p)
-		if mem.revoking {
+		if mem.isMoving() {
 			continue
 		}
 		from := d.st.partitions[p].cursor
@@ -155,7 +169,9 @@ func (d *orderedDelivery) grant(h host.Group, _ *wait, req *call.Grant, t *terms
 			from = max(from, mem.position)
 		}
 		r := call.Range{Partition: p, From: d.st.partitions[p].acked.free(from), Attempt: 1}
+		room := allowed.of(mem.out(&d.st.partitions[p]))
 		if to := mem.bound(&d.st.partitions[p], r.From, room, now, t); to <= r.From {
+			resp.Withheld = resp.Withheld || (room == 0 && allowed.member > 0)
 			continue
 		} else if uint64(to-r.From) < uint64(cmp.Or(req.MaxMessages, manyMessages)) {
 			r.To = to // else it is far: the delivery sees to it
@@ -256,11 +272,12 @@ func (d *orderedDelivery) confirmSkips(owned []model.Partition, sequence uint64)
 }
 
 func (d *orderedDelivery) hasUngranted(h host.Group, mb *member, granted grantedFrom, t *terms) bool {
-	room := d.room(mb.id, t)
+	allowed := d.allowance(mb.id, t)
 	for _, p := range d.ownedBy(mb.id) {
 		part, mem := &d.st.partitions[p], d.at(p)
 		from := part.acked.free(max(part.cursor, mem.position))
-		if granted.misses(p, from) && !mem.revoking && mem.bound(part, from, room, h.Now(), t) > from {
+		room := allowed.of(mem.out(part))
+		if granted.misses(p, from) && !mem.isMoving() && mem.bound(part, from, room, h.Now(), t) > from {
 			return true
 		}
 	}
@@ -336,7 +353,7 @@ func (d *orderedDelivery) finishDeliver(h host.Group, w *wait, req *call.Deliver
 
 // record takes the ranges that may go out into memory.
 func (d *orderedDelivery) record(s *orderedSession, req *call.Deliver, now model.Mono, t *terms) (out []call.Range) {
-	room := d.room(req.Member, t)
+	allowed := d.allowance(req.Member, t)
 	reach := make(map[model.Partition]model.Offset, len(req.Ranges))
 	for _, r := range req.Ranges {
 		part, mem := &d.st.partitions[r.Partition], d.at(r.Partition)
@@ -346,21 +363,19 @@ func (d *orderedDelivery) record(s *orderedSession, req *call.Deliver, now model
 		if from = max(from, part.cursor); !on && req.PullSequence != 0 {
 			from = max(from, mem.position)
 		}
-		if r.From > part.acked.free(from) || mem.revoking || !d.st.accepts(req.Member, req.Generation, r.Partition) {
+		if r.From > part.acked.free(from) || mem.isMoving() || !d.st.accepts(req.Member, req.Generation, r.Partition) {
 			continue
 		}
 		r.From = part.acked.free(max(r.From, from)) // a deposed leader may have granted an earlier position
-		r.To = min(r.To, mem.bound(part, r.From, room, now, t))
+		wasOut := mem.out(part)
+		r.To = min(r.To, mem.bound(part, r.From, allowed.of(wasOut), now, t))
 		reach[r.Partition] = max(from, r.To)
 		if r.From >= r.To {
 			continue
 		}
-		before := max(mem.leased, part.cursor)
 		mem.delivered, mem.deliveredAt = max(mem.delivered, r.To), now
 		mem.hold(r.To, now, t.ack)
-		if mem.leased > before {
-			room -= min(room, uint64(mem.leased-before)-part.acked.within(before, mem.leased))
-		}
+		allowed.take(wasOut, mem.out(part)-wasOut)
 		for _, open := range part.open(r) {
 			out = part.tries(out, open)
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -131,18 +132,18 @@ func (d *orderedDelivery) assign(h host.Group) []change {
 	for p := range d.st.partitions {
 		mem := d.at(model.Partition(p))
 		if !give[p] {
-			mem.revoking = false
+			mem.handover = handover{}
 			if owners[p] == -1 {
 				free = append(free, p)
 			}
 			d.inheriting = d.inheriting || !certain && mem.inherited
 			continue
 		}
-		if !mem.revoking {
-			mem.revoking, mem.revokedAt = true, now
+		if !mem.isMoving() {
+			mem.handover = handover{id: call.HandoverID(h.Rand() | 1), began: now}
 		}
 		d.revoking = true
-		if mem.out(&d.st.partitions[p]) == 0 || now >= mem.revokedAt.Add(ackDeadline) {
+		if d.isDrained(model.Partition(p)) || now >= mem.handover.began.Add(ackDeadline) {
 			free = append(free, p)
 		}
 	}
@@ -157,7 +158,7 @@ func (d *orderedDelivery) assign(h host.Group) []change {
 	return changes
 }
 
-func (d *orderedDelivery) awaitsAcks() bool { return d.revoking }
+func (d *orderedDelivery) awaitsMembers() bool { return d.revoking }
 
 // rank says how gladly a partition is given up: one already being given up
 // first, then one with nothing outstanding. What an earlier leader delivered is
@@ -166,7 +167,7 @@ func rank(mem *partitionMemory, part *partition, certain bool) int {
 	switch {
 	case mem.inherited && !certain:
 		return mayNotGive
-	case mem.revoking:
+	case mem.isMoving():
 		return alreadyGiving
 	case mem.out(part) == 0:
 		return nothingOut

@@ -235,8 +235,9 @@ func (d *orderedDelivery) nack(h host.Group, w *wait, req *call.NackCursors) {
 }
 
 // extend sets the deadlines of what is out. What an earlier leader gave has none here yet.
-func (d *orderedDelivery) extend(h host.Group, w *wait, req *call.ExtendLeases, t *terms) {
-	resp, c := &call.Acked{}, &extendCommand{id: d.st.id, by: req.Extension}
+func (d *orderedDelivery) extend(h host.Group, req *call.ExtendLeases, t *terms) (extendedLeases, *model.Error) {
+	c := &extendCommand{id: d.st.id, by: req.Extension}
+	done := extendedLeases{entry: c}
 	acks := &call.AckCursors{Member: req.Member, Generation: req.Generation, Offsets: req.Offsets}
 	for _, want := range wantsOf(d.st, acks) {
 		result := call.AckResult{Partition: want.partition, Err: want.err}
@@ -247,9 +248,9 @@ func (d *orderedDelivery) extend(h host.Group, w *wait, req *call.ExtendLeases, 
 		if result.Err == nil {
 			c.items = append(c.items, returned{want.partition, req.Generation, want.end() - 1, 0})
 		}
-		resp.Results = append(resp.Results, result)
+		done.results = append(done.results, result)
 	}
-	d.m.finishExtend(h, w, d.st, c, resp)
+	return done, nil
 }
 
 func (d *orderedDelivery) extendOne(w want, req *call.ExtendLeases, now model.Mono, by time.Duration) *model.Error {
@@ -408,8 +409,8 @@ func (d *orderedDelivery) deadline(t *terms) model.Mono {
 	}
 	for p := range d.partitions {
 		mem := &d.partitions[p]
-		if mem.revoking {
-			at = min(at, mem.revokedAt.Add(t.ack))
+		if mem.isMoving() {
+			at = min(at, mem.handover.began.Add(t.ack))
 		}
 		for i := 0; i < len(mem.leases) && !mem.lapsing; i++ {
 			at = min(at, mem.leases[i].deadline)

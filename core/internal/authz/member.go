@@ -35,6 +35,9 @@ func ScopeMember(caller auth.Caller, c call.Client, random func() uint64) (call.
 	case *call.ExtendLease:
 		v = new(*v)
 		c, member = v, &v.Member
+	case *call.MemberHeartbeat:
+		v = new(*v)
+		c, member = v, &v.Member
 	case *call.LeaveSubscription:
 		v = new(*v)
 		c, member = v, &v.Member

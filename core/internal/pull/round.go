@@ -119,6 +119,9 @@ func (p *pull) startRound() {
 	req := &call.Grant{Target: p.target(), Member: c.Member, Static: c.Static, PullSequence: c.PullSequence,
 		MaxMessages: c.MaxMessages, MaxInFlight: c.MaxInFlight, Wait: wait, Follows: c.Follows || c.Ahead,
 		Started: c.Started, Detached: c.Detached}
+	if compat.Active(p.h.Catalog()) >= compat.V5 {
+		req.FlowControl = c.FlowControl
+	}
 	p.h.Send(Call{Group: p.sub.Coordinator, Request: req, Wait: wait, Done: r.onGrant})
 }
 
@@ -173,9 +176,13 @@ func (r *round) watchGrant(wait time.Duration) {
 	if wait <= partialGrantWait || compat.Active(r.h.Catalog()) < compat.V2 {
 		return
 	}
+	delay := watchAfter
+	if r.granted.Withheld {
+		delay = 0 // a busy partition among idle ones would otherwise pause after every few hundred messages
+	}
 	req := &call.WatchGrant{Target: r.target(), Member: r.granted.Member, Generation: r.granted.Generation,
-		Ranges: r.granted.Ranges, MaxInFlight: r.req.MaxInFlight, Wait: wait - watchAfter}
-	r.watch = r.h.Send(Call{Group: r.sub.Coordinator, Request: req, Wait: req.Wait, Delay: watchAfter,
+		Ranges: r.granted.Ranges, MaxInFlight: r.req.MaxInFlight, Wait: wait - delay}
+	r.watch = r.h.Send(Call{Group: r.sub.Coordinator, Request: req, Wait: req.Wait, Delay: delay,
 		Done: func(_ model.NodeID, resp call.Response, err *model.Error) {
 			if err == nil && resp.(*call.GrantWatched).Outdated {
 				r.endWindow()

@@ -68,7 +68,7 @@ func (n pubsub) Pull(ctx context.Context, req *tapedeckv1.PullRequest) (*tapedec
 		PullSequence: req.GetPullSequence(), MaxMessages: req.GetMaxMessages(),
 		MaxBytes: n.Control.ReadLimit(ctx, req.GetMaxBytes()),
 		Wait:     wait, Started: started, Unpacked: !req.GetRawBatches(), Rack: req.GetRack(), Ahead: req.GetAhead(),
-		KafkaBatches: formOf(req) == admission.RawOrKafka,
+		KafkaBatches: formOf(req) == admission.RawOrKafka, FlowControl: toFlowControl(req.GetFlowControl()),
 	})
 	if err != nil {
 		return nil, err
@@ -84,13 +84,6 @@ func (n pubsub) Ack(ctx context.Context, req *tapedeckv1.AckRequest) (*tapedeckv
 // Nack implements PubSubService.
 func (n pubsub) Nack(ctx context.Context, req *tapedeckv1.NackRequest) (*tapedeckv1.NackResponse, error) {
 	return translate(ctx, n.Dispatcher, req, toNack, empty[tapedeckv1.NackResponse])
-}
-
-// ExtendLease implements PubSubService.
-func (n pubsub) ExtendLease(
-	ctx context.Context, req *tapedeckv1.ExtendLeaseRequest,
-) (*tapedeckv1.ExtendLeaseResponse, error) {
-	return translate(ctx, n.Dispatcher, req, toExtendLease, empty[tapedeckv1.ExtendLeaseResponse])
 }
 
 // Seek implements PubSubService.

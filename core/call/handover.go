@@ -1,0 +1,111 @@
+package call
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tagged"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// MemberHeartbeat is the ExtendLease of a member that takes part in handovers. Before cluster version 5, the gateway
+// ignores the report. Afterwards the call fails with FENCED only if the session has ended.
+type MemberHeartbeat struct {
+	ExtendLease
+	Report MemberReport
+}
+
+// MemberHeartbeatResult has no assignment before cluster version 5.
+type MemberHeartbeatResult struct{ Assignment *Assignment }
+
+func (c *MemberHeartbeat) client() *row { return rowOf(c) }
+
+// ReportMember is a MemberHeartbeat on its way to the coordinator, which responds with an Assignment.
+type ReportMember struct {
+	ExtendLeases
+	Report MemberReport
+}
+
+// MemberReport tells the coordinator which handlers it need not wait for.
+type MemberReport struct {
+	// Generation is that of the last assignment that the member has acted on, or 0.
+	Generation model.Generation
+	// Stale lists the partitions in which a handler still runs for a message from before the fence.
+	Stale []model.Partition
+	// Released lists the handovers for which no handler runs and all acks have been answered.
+	Released []HandoverID
+}
+
+// HandoverID names one attempt to move a partition. The coordinator can give an attempt up, and a late release of that
+// one must not end the next.
+type HandoverID uint64
+
+// Assignment says which messages a member may handle.
+type Assignment struct {
+	Generation model.Generation
+	// Partitions ascend. In ordered mode they are all that the member owns, and in shared mode those whose fence is above
+	// the report's generation.
+	Partitions []AssignedPartition
+	// Expired lists the request's messages whose leases have ended, in shared mode.
+	Expired []PartitionOffset
+	// ValidFor counts from when the request was sent. That long, no other member gets this one's messages, except through
+	// a handover or a seek. It is 0 while leases are ending, and the request is then to be repeated.
+	ValidFor time.Duration
+}
+
+// AssignedPartition is one partition of an Assignment.
+type AssignedPartition struct {
+	Partition model.Partition
+	Fence     model.Generation
+	Handover  HandoverID    // 0: the partition stays
+	TimeLeft  time.Duration // until it moves without a release
+}
+
+// FlowControl reserves a part of an ordered consumer's buffer for each partition that it can handle at once. The zero
+// value sets no limit.
+type FlowControl struct {
+	Buffer      uint32 // messages
+	Concurrency uint32 // partitions
+}
+
+func grantFields() tagged.Fields[any] {
+	flow := from(func(m *Grant) *FlowControl { return &m.FlowControl })
+	code := func(c *wire.Codec, f *FlowControl) {
+		wire.Uint(c, &f.Buffer)
+		wire.Uint(c, &f.Concurrency)
+	}
+	return tagged.Of(tagged.Value(1, "flow control per partition", compat.V5, flow, code))
+}
+
+func grantedFields() tagged.Fields[any] {
+	withheld := from(func(m *Granted) *bool { return &m.Withheld })
+	return tagged.Of(tagged.Value(1, "flow control per partition", compat.V5, withheld, (*wire.Codec).Bool))
+}
+
+// Kind implements Request.
+func (m *ReportMember) Kind() Kind { return kindOf(m) }
+
+// Kind implements Response.
+func (m *Assignment) Kind() Kind { return kindOf(m) }
+
+// Code implements wire.Coder.
+func (m *ReportMember) Code(c *wire.Codec) {
+	m.ExtendLeases.Code(c)
+	wire.Uint(c, &m.Report.Generation)
+	wire.Slice(c, &m.Report.Stale, func(c *wire.Codec, p *model.Partition) { wire.Uint(c, p) })
+	wire.Slice(c, &m.Report.Released, func(c *wire.Codec, id *HandoverID) { wire.Uint(c, id) })
+}
+
+// Code implements wire.Coder.
+func (m *Assignment) Code(c *wire.Codec) {
+	wire.Uint(c, &m.Generation)
+	wire.Slice(c, &m.Partitions, func(c *wire.Codec, p *AssignedPartition) {
+		wire.Uint(c, &p.Partition)
+		wire.Uint(c, &p.Fence)
+		wire.Uint(c, &p.Handover)
+		c.Duration(&p.TimeLeft)
+	})
+	wire.Slice(c, &m.Expired, codePartitionOffset)
+	c.Duration(&m.ValidFor)
+}

@@ -1,0 +1,54 @@
+package subscription
+
+import (
+	"math"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// allowance is how many more messages an ordered member may be given.
+//
+// With flow control, half of the member's buffer is reserved in equal parts for the partitions that it can handle at
+// once, so that stuck ones leave room for the rest. The other half is a pool, which keeps a single busy partition fast.
+type allowance struct {
+	member   uint64 // in all partitions together, by the subscription's limits
+	reserved uint64 // messages that each partition may have out
+	pool     uint64 // what is left for those beyond
+}
+
+func (d *orderedDelivery) allowance(m model.MemberID, t *terms) allowance {
+	a := allowance{member: d.room(m, t), reserved: math.MaxUint64}
+	s, owned := d.session(m), d.ownedBy(m)
+	if s == nil || s.flow.Buffer == 0 {
+		return a
+	}
+	concurrency := min(uint64(s.flow.Concurrency), uint64(len(owned)))
+	if concurrency <= 1 {
+		return a
+	}
+	buffer := min(uint64(s.flow.Buffer), t.member)
+	if t.total != 0 {
+		buffer = min(buffer, t.total)
+	}
+	a.reserved = max(1, buffer/(2*concurrency))
+	a.pool = subtractOrZero(buffer, a.reserved*concurrency)
+	for _, p := range owned {
+		out := d.at(p).out(&d.st.partitions[p])
+		a.pool = subtractOrZero(a.pool, subtractOrZero(out, a.reserved))
+	}
+	return a
+}
+
+// of returns the allowance of a partition that has this many messages out.
+func (a *allowance) of(out uint64) uint64 {
+	return min(a.member, subtractOrZero(a.reserved, out)+a.pool)
+}
+
+// take charges n further messages of such a partition.
+func (a *allowance) take(out, n uint64) {
+	a.member = subtractOrZero(a.member, n)
+	fromPool := subtractOrZero(n, subtractOrZero(a.reserved, out))
+	a.pool = subtractOrZero(a.pool, fromPool)
+}
+
+func subtractOrZero(a, b uint64) uint64 { return a - min(a, b) }

@@ -1,0 +1,69 @@
+package services
+
+import (
+	"context"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// ExtendLease implements PubSubService.
+func (n pubsub) ExtendLease(
+	ctx context.Context, req *tapedeckv1.ExtendLeaseRequest,
+) (*tapedeckv1.ExtendLeaseResponse, error) {
+	if req.GetReport() == nil {
+		return translate(ctx, n.Dispatcher, req, toExtendLease, empty[tapedeckv1.ExtendLeaseResponse])
+	}
+	return translate(ctx, n.Dispatcher, req, toMemberHeartbeat, fromMemberHeartbeat)
+}
+
+func toMemberHeartbeat(req *tapedeckv1.ExtendLeaseRequest) (*call.MemberHeartbeat, *model.Error) {
+	extension, err := toExtendLease(req)
+	if err != nil {
+		return nil, err
+	}
+	report := req.GetReport()
+	if n := max(len(report.GetStalePartitions()), len(report.GetReleased())); n > model.MaxPartitions {
+		return nil, model.Invalid("report", "names %d partitions; a topic has at most %d", n, model.MaxPartitions)
+	}
+	c := &call.MemberHeartbeat{ExtendLease: *extension}
+	c.Report.Generation = model.Generation(report.GetGeneration())
+	for _, p := range report.GetStalePartitions() {
+		c.Report.Stale = append(c.Report.Stale, model.Partition(p))
+	}
+	for _, id := range report.GetReleased() {
+		c.Report.Released = append(c.Report.Released, call.HandoverID(id))
+	}
+	return c, nil
+}
+
+func fromMemberHeartbeat(r *call.MemberHeartbeatResult) *tapedeckv1.ExtendLeaseResponse {
+	a := r.Assignment
+	if a == nil {
+		return &tapedeckv1.ExtendLeaseResponse{}
+	}
+	out := &tapedeckv1.Assignment{Generation: uint64(a.Generation), ValidFor: durationpb.New(a.ValidFor)}
+	for _, p := range a.Partitions {
+		out.Partitions = append(out.Partitions, &tapedeckv1.AssignedPartition{
+			Partition: uint32(p.Partition),
+			Fence:     uint64(p.Fence),
+			Handover:  uint64(p.Handover),
+			TimeLeft:  span(p.TimeLeft),
+		})
+	}
+	for i, o := range a.Expired {
+		if i == 0 || a.Expired[i-1].Partition != o.Partition {
+			out.Expired = append(out.Expired, &tapedeckv1.DeliveredOffsets{Partition: uint32(o.Partition)})
+		}
+		set := out.Expired[len(out.Expired)-1]
+		set.Offsets = append(set.Offsets, uint64(o.Offset))
+	}
+	return &tapedeckv1.ExtendLeaseResponse{Assignment: out}
+}
+
+func toFlowControl(f *tapedeckv1.FlowControl) call.FlowControl {
+	return call.FlowControl{Buffer: f.GetBuffer(), Concurrency: f.GetConcurrency()}
+}

@@ -43,11 +43,10 @@ func (c *Client) invoke(ctx context.Context, n *node, r call.Client, stay bool) 
 	case *call.Ack:
 		return invokeAck(ctx, n, r)
 	case *call.ExtendLease:
-		_, err := n.pubsub.ExtendLease(ctx, &tapedeckv1.ExtendLeaseRequest{
-			Subscription: r.Subscription, Member: string(r.Member), Generation: uint64(r.Generation),
-			Offsets: deliveredOffsets(r.Offsets, r.Deliveries), Extension: duration(r.Extension),
-		})
+		_, err := n.pubsub.ExtendLease(ctx, extendLeaseRequest(r))
 		return &call.Empty{}, err
+	case *call.MemberHeartbeat:
+		return invokeHeartbeat(ctx, n, r)
 	case *call.Nack:
 		_, err := n.pubsub.Nack(ctx, &tapedeckv1.NackRequest{
 			Subscription: r.Subscription, Member: string(r.Member), Generation: uint64(r.Generation),
@@ -105,6 +104,7 @@ func (c *Client) invokePull(ctx context.Context, n *node, r *call.Pull) (call.Cl
 		Subscription: r.Subscription, Member: string(r.Member), Static: r.Static, PullSequence: r.PullSequence,
 		MaxMessages: r.MaxMessages, MaxBytes: r.MaxBytes, Wait: duration(r.Wait), RawBatches: true, KafkaBatches: true,
 		Started: timestamppb.New(time.Unix(0, int64(r.Started))), Rack: c.cfg.Rack, Ahead: r.Ahead,
+		FlowControl: fromFlowControl(r.FlowControl),
 	})
 	if err != nil {
 		return nil, err

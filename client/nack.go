@@ -41,14 +41,3 @@ func WithContinueOnError(report func(error)) SubscriberOption {
 	}
 	return func(c *subscriberConfig) { c.handlerErrors = report }
 }
-
-// handlerFailed returns a handler's error if that ends the run.
-func (s *Subscriber) handlerFailed(err error) error {
-	if s.cfg.handlerErrors == nil {
-		return err
-	}
-	s.telling.Lock()
-	defer s.telling.Unlock()
-	s.cfg.handlerErrors(err)
-	return nil
-}

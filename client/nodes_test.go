@@ -49,6 +49,11 @@ func (p *pointing) Ack(_ context.Context, r *tapedeckv1.AckRequest) (*tapedeckv1
 	return &tapedeckv1.AckResponse{}, nil
 }
 
+func (p *pointing) ExtendLease(context.Context, *tapedeckv1.ExtendLeaseRequest,
+) (*tapedeckv1.ExtendLeaseResponse, error) {
+	return &tapedeckv1.ExtendLeaseResponse{}, nil
+}
+
 func (p *pointing) LeaveSubscription(context.Context, *tapedeckv1.LeaveSubscriptionRequest,
 ) (*tapedeckv1.LeaveSubscriptionResponse, error) {
 	return &tapedeckv1.LeaveSubscriptionResponse{}, nil

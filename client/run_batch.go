@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 
-	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -23,39 +22,13 @@ func (s *Subscriber) RunBatch(ctx context.Context, maxMessages int, f func(conte
 	if maxMessages < 1 {
 		return fromModel(model.Invalid("maxMessages", "is %d; use at least 1", maxMessages), false)
 	}
-	return s.run(ctx, maxMessages, true, func(ctx context.Context, j job) error { return s.handleBatch(ctx, j, f) })
-}
-
-func (s *Subscriber) handleBatch(ctx context.Context, j job, f func(context.Context, []*Message) error) error {
-	if ctx.Err() != nil {
-		return nil
-	}
-	out, messages := make([]handedOut, len(j.ds)), make([]*Message, 0, len(j.ds))
-	for i := range j.ds {
-		if s.recalls.Load() == j.recalls || s.counts(&j.ds[i]) {
-			messages = append(messages, out[len(messages)].fill(s, &j.ds[i]))
-		}
-	}
-	if out = out[:len(messages)]; len(out) == 0 {
-		return nil
-	}
-	if err := f(ctx, messages); err != nil {
-		if ctx.Err() != nil {
-			return err
-		}
-		detail := call.NackDetail{Error: errorText(err)}
+	r := &run{s: s, jobSize: maxMessages, batched: true}
+	r.call = func(ctx context.Context, out []handedOut) error {
+		messages := make([]*Message, len(out))
 		for i := range out {
-			out[i].r.nack(0, detail)
+			messages[i] = &out[i].m
 		}
-		return s.handlerFailed(err)
+		return f(ctx, messages)
 	}
-	now := s.c.now()
-	s.mu.Lock()
-	defer s.settle()
-	for i := range out {
-		if r := &out[i].r; !r.told.Swap(true) {
-			s.s.Processed(now, *r.d)
-		}
-	}
-	return nil
+	return r.start(ctx)
 }

@@ -19,12 +19,10 @@ type orderKey struct {
 	key       string
 }
 
-// job is a run of messages that one goroutine handles in order. They are all valid while
-// the session's recall count equals recalls, which can be checked without a lock.
+// job is a run of messages that one goroutine handles in order.
 type job struct {
-	key     orderKey
-	ds      []session.Delivery
-	recalls uint64
+	key orderKey
+	ds  []session.Delivery
 }
 
 // scheduler distributes jobs among Run's goroutines. Any idle goroutine takes any job
@@ -109,7 +107,7 @@ func (c *subscriberConfig) orderKey(d *session.Delivery, batched bool) orderKey 
 // schedule moves messages from the session to the scheduler until ctx ends.
 func (s *Subscriber) schedule(ctx context.Context, q *scheduler, size int, batched bool) error {
 	for {
-		ds, recalls, err := s.take(ctx, size)
+		ds, err := s.take(ctx, size)
 		if len(ds) == 0 || err != nil {
 			return err
 		}
@@ -118,7 +116,7 @@ func (s *Subscriber) schedule(ctx context.Context, q *scheduler, size int, batch
 			for (key.ordered || batched) && n < len(ds) && s.cfg.orderKey(&ds[n], batched) == key {
 				n++
 			}
-			q.add(job{key, ds[:n:n], recalls})
+			q.add(job{key, ds[:n:n]})
 			ds = ds[n:]
 		}
 	}

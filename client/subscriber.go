@@ -2,11 +2,9 @@ package client
 
 import (
 	"context"
-	"iter"
 	"math/rand/v2"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
@@ -27,6 +25,8 @@ type subscriberConfig struct {
 	skipped       func(partition uint32, from, to uint64)
 	trouble       func(error)
 	handlerErrors func(error) // if set, Run continues after them
+	maxExtension  time.Duration
+	gained, lost  func(partitions []uint32)
 }
 
 // WithMember names this subscriber within its subscription; by default the name
@@ -76,6 +76,7 @@ func WithConcurrency(n int) SubscriberOption {
 
 // WithSkipped is told of ranges [from, to) that retention took before this
 // subscription had read them. What WithSkipped and WithTrouble give is called one at a time.
+// The subscriber waits a second for such a call, and then goes on beside it.
 func WithSkipped(told func(partition uint32, from, to uint64)) SubscriberOption {
 	return func(c *subscriberConfig) { c.skipped = told }
 }
@@ -94,9 +95,10 @@ type Subscriber struct {
 	wake  chan struct{} // the loop looks again
 	ready chan struct{} // there may be something to take
 	wg    sync.WaitGroup
-	// recalls is the session's, to be looked at without mu.
-	recalls atomic.Uint64
-	telling sync.Mutex // held while a function of the configuration is called
+	// reports runs the functions of the configuration that are told of errors and skips.
+	reports callbackQueue
+	endOnce sync.Once
+	ended   chan struct{} // closed when end is done
 
 	mu      sync.Mutex
 	s       *session.Consumer
@@ -107,6 +109,14 @@ type Subscriber struct {
 	ending  bool
 	looked  time.Time          // when the subscription's settings were last asked for because of a lapse
 	stop    context.CancelFunc // of the loop and its requests
+
+	running         []*handler    // those with a call in progress
+	abandoned       int           // calls that are no longer waited for, and have not returned
+	changed         chan struct{} // see nextChange
+	stopping        bool          // see Shutdown
+	hasLeft         bool          // the loop has ended
+	assignment      assignmentCallbacks
+	assignmentEnded bool // see reportAllLost
 }
 
 // Subscribe prepares reading from a subscription, "topic/name", which must exist.
@@ -117,13 +127,17 @@ func (c *Client) Subscribe(ctx context.Context, subscription string, opts ...Sub
 	}
 	cfg := subscriberConfig{session: session.ConsumerConfig{
 		Subscription: subscription, Member: model.MemberID(randomName("go")), MemberIsNew: true,
-		Seed: rand.Uint64(), Unpack: unpack, Started: model.Wall(time.Now().UnixNano()),
+		Seed: rand.Uint64(), Unpack: unpack, Started: model.Wall(time.Now().UnixNano()), Handover: true,
 	}}
 	for _, o := range opts {
 		o(&cfg)
 	}
 	if bytes := cfg.session.MaxBufferedBytes; bytes < 0 {
 		bad = model.Invalid("WithBufferBytes", "is %d; use a positive size, or 0 for the default", bytes)
+		return nil, fromModel(bad, false)
+	}
+	if cfg.maxExtension < 0 {
+		bad = model.Invalid("WithMaxExtension", "is %v; use a positive time, or 0 for no limit", cfg.maxExtension)
 		return nil, fromModel(bad, false)
 	}
 	s, err := c.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: subscription})
@@ -133,12 +147,15 @@ func (c *Client) Subscribe(ctx context.Context, subscription string, opts ...Sub
 	cfg.session.Shared = s.GetMode() == tapedeckv1.Mode_MODE_SHARED
 	cfg.session.KeyOrdered = cfg.session.Shared && s.GetKeyOrdered()
 	cfg.session.SessionTimeout = patienceOf(s)
-	if cfg.session.Shared {
-		cfg.session.Concurrency = cfg.concurrency
+	cfg.session.SubscriptionID = model.SubscriptionID(s.GetSubscriptionId())
+	cfg.session.Concurrency = cfg.concurrency
+	if cfg.session.Shared && cfg.hasPartitionCallbacks() {
+		bad = model.Invalid("WithPartitionCallbacks", "needs ordered mode; members of %s own no partitions", subscription)
+		return nil, fromModel(bad, false)
 	}
 	return &Subscriber{
 		c: c, topic: topic, cfg: cfg, wake: make(chan struct{}, 1), ready: make(chan struct{}, 1),
-		s: session.NewConsumer(cfg.session), cancels: map[uint64]context.CancelFunc{},
+		s: session.NewConsumer(cfg.session), cancels: map[uint64]context.CancelFunc{}, ended: make(chan struct{}),
 	}, nil
 }
 
@@ -149,113 +166,6 @@ func patienceOf(s *tapedeckv1.GetSubscriptionResponse) time.Duration {
 
 // Member is this subscriber's name within its subscription.
 func (s *Subscriber) Member() string { return string(s.cfg.session.Member) }
-
-// Messages are the subscription's, to be ranged over. A message is acked when
-// the loop comes back for the next one, or by its Ack; the one at which the loop
-// is left is not. An error is the last thing yielded; when ctx ends, the loop
-// just ends. Leaving the loop ends the membership.
-func (s *Subscriber) Messages(ctx context.Context) iter.Seq2[*Message, error] {
-	return func(yield func(*Message, error) bool) {
-		if err := s.begin(ctx); err != nil {
-			yield(nil, err)
-			return
-		}
-		defer s.end()
-		for {
-			ds, _, err := s.take(ctx, 1)
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			if len(ds) == 0 {
-				return
-			}
-			m := new(handedOut).fill(s, &ds[0])
-			if !yield(m, nil) {
-				return
-			}
-			m.Ack()
-		}
-	}
-}
-
-// Run calls f with each message and acks it when f returns nil. When f returns
-// an error, Run nacks the message, which counts an attempt, and returns the error, unless
-// WithContinueOnError is set. A dead letter carries the error's text. An
-// error that f returns after its context has ended counts no attempt. Run returns nil
-// when ctx ends. Running calls are waited for.
-// After a Nack f gets nothing of what comes again with that message until it has come;
-// the same goes for what a seek, or another owner of the partition, has taken away, as
-// soon as this subscriber knows.
-func (s *Subscriber) Run(ctx context.Context, f func(context.Context, *Message) error) error {
-	if f == nil {
-		return missing("f", "a message handler")
-	}
-	return s.run(ctx, maxJobMessages, false, func(ctx context.Context, j job) error { return s.play(ctx, j, f) })
-}
-
-// run passes jobs of up to size messages to handle. If batched is false, messages that need no order
-// are jobs of their own.
-func (s *Subscriber) run(ctx context.Context, size int, batched bool, handle func(context.Context, job) error) error {
-	if err := s.begin(ctx); err != nil {
-		return err
-	}
-	work, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	var workers sync.WaitGroup
-	jobs := newScheduler()
-	for range max(s.cfg.concurrency, 1) {
-		workers.Go(func() {
-			for j, ok := jobs.next(orderKey{}); ok; j, ok = jobs.next(j.key) {
-				if err := handle(work, j); err != nil {
-					stop(err)
-				}
-			}
-		})
-	}
-	err := s.schedule(work, jobs, size, batched)
-	jobs.close()
-	workers.Wait()
-	s.end()
-	if cause := context.Cause(work); err == nil && cause != nil && ctx.Err() == nil {
-		err = cause
-	}
-	return err
-}
-
-// play calls f with the messages of a job, one by one. What is left when ctx ends, or
-// after an error, is not acked, so it comes again.
-func (s *Subscriber) play(ctx context.Context, h job, f func(context.Context, *Message) error) error {
-	out := make([]handedOut, len(h.ds))
-	for i := range h.ds {
-		if ctx.Err() != nil {
-			return nil
-		}
-		if s.recalls.Load() != h.recalls && !s.counts(&h.ds[i]) {
-			continue
-		}
-		m := out[i].fill(s, &h.ds[i])
-		if err := f(ctx, m); err != nil {
-			if ctx.Err() != nil {
-				return err
-			}
-			m.NackWithError(0, err)
-			if err = s.handlerFailed(err); err != nil {
-				return err
-			}
-			continue
-		}
-		m.Ack()
-	}
-	return nil
-}
-
-// counts says whether a message that was dealt is still to be processed.
-func (s *Subscriber) counts(d *session.Delivery) bool {
-	s.mu.Lock()
-	defer s.settle()
-	return s.s.Begin(*d)
-}
 
 func (s *Subscriber) begin(ctx context.Context) error {
 	s.mu.Lock()
@@ -272,7 +182,11 @@ func (s *Subscriber) begin(ctx context.Context) error {
 }
 
 // end acks what was processed and leaves, so that others go on at once.
-func (s *Subscriber) end() {
+func (s *Subscriber) end() { s.endOnce.Do(s.leave) }
+
+func (s *Subscriber) leave() {
+	defer close(s.ended)
+	s.reportAllLost()
 	s.mu.Lock()
 	s.ending = true
 	s.s.Leave(s.c.now())
@@ -282,83 +196,68 @@ func (s *Subscriber) end() {
 	defer patience.Stop()
 	s.wg.Wait()
 	s.stop()
+	s.mu.Lock()
+	s.hasLeft = true
+	s.broadcast()
+	s.mu.Unlock()
 	s.c.nodes.leave(s.cfg.session.Subscription, s.Member())
 }
 
-// take waits for the next messages, at most limit; none when ctx ended. It says where
-// the session's recalls stand.
-func (s *Subscriber) take(ctx context.Context, limit int) (ds []session.Delivery, recalls uint64, _ error) {
-	for {
-		if ctx.Err() != nil {
-			return nil, 0, nil
-		}
+// take waits for the next messages, at most limit; none when ctx ended, or after Shutdown.
+func (s *Subscriber) take(ctx context.Context, limit int) ([]session.Delivery, error) {
+	for ctx.Err() == nil {
 		s.mu.Lock()
-		ds, recalls = s.s.Take(limit), s.s.Recalls()
-		err := s.s.Err()
+		ds, err, stopping := s.s.Take(limit), s.s.Err(), s.stopping
 		s.mu.Unlock()
-		if len(ds) > 0 {
-			return ds, recalls, nil
-		}
-		if err != nil {
-			return nil, 0, fromModel(err, false)
+		switch {
+		case stopping:
+			return nil, nil
+		case len(ds) > 0:
+			return ds, nil
+		case err != nil:
+			return nil, fromModel(err, false)
 		}
 		select {
 		case <-s.ready:
 		case <-ctx.Done():
 		}
 	}
+	return nil, nil
 }
 
-// receipt is what a message needs to be acked by.
-type receipt struct {
-	s    *Subscriber
-	d    *session.Delivery // as it was taken, never changed
-	told atomic.Bool       // acked or given back
-}
-
-// handedOut is a message and its receipt: one allocation.
-type handedOut struct {
-	m Message
-	r receipt
-}
-
-func (h *handedOut) fill(s *Subscriber, d *session.Delivery) *Message {
-	h.r.s, h.r.d = s, d
-	h.m.deliver(s.topic, d)
-	h.m.from = &h.r
-	return &h.m
-}
-
-func (r *receipt) ack() {
-	if !r.told.Swap(true) {
-		r.s.mu.Lock()
-		r.s.s.Processed(r.s.now, *r.d)
-		r.s.settle()
+func (s *Subscriber) signalReady() {
+	select {
+	case s.ready <- struct{}{}:
+	default:
 	}
 }
 
-func (r *receipt) nack(delay time.Duration, detail call.NackDetail) {
-	if !r.told.Swap(true) {
-		r.s.mu.Lock()
-		r.s.s.NackWith(r.s.c.now(), *r.d, delay, detail)
-		r.s.settle()
+// nextChange returns a channel that is closed after the next response or callback. mu is held.
+func (s *Subscriber) nextChange() <-chan struct{} {
+	if s.changed == nil {
+		s.changed = make(chan struct{})
+	}
+	return s.changed
+}
+
+func (s *Subscriber) broadcast() {
+	if s.changed != nil {
+		close(s.changed)
+		s.changed = nil
 	}
 }
 
-func (r *receipt) extend(by time.Duration) {
-	r.s.mu.Lock()
-	r.s.s.Extend(*r.d, by)
-	r.s.settle()
-}
-
-// settle gives mu back, tells Run's goroutines of recalls, and wakes the loop if there is
-// something to do before the moment that it waits for: not at each ack.
+// settle gives mu back after a change to the session.
 func (s *Subscriber) settle() {
-	s.recalls.Store(s.s.Recalls())
-	next := s.s.Next()
-	sooner := next < s.next
+	s.noteAssignment(s.s.AssignmentChanges())
+	s.unlockAndWake(s.s.Next())
+}
+
+// unlockAndWake wakes the loop if there is something to do before the moment that it waits for: not at each ack.
+func (s *Subscriber) unlockAndWake(at model.Mono) {
+	sooner := at < s.next
 	if sooner {
-		s.next = next
+		s.next = at
 	}
 	s.mu.Unlock()
 	if sooner {
@@ -380,8 +279,10 @@ func (s *Subscriber) loop(ctx context.Context) {
 	for ctx.Err() == nil {
 		now := s.c.now()
 		s.mu.Lock()
+		nextLimit := s.enforceLimits(now)
 		sends := s.s.Poll(now)
-		next, left := s.s.Next(), s.s.Left()
+		s.noteAssignment(s.s.AssignmentChanges())
+		next, left := min(s.s.Next(), nextLimit), s.s.Left()
 		s.now, s.next = now, next
 		for _, id := range s.s.Cancels() {
 			if stop := s.cancels[id]; stop != nil {
@@ -419,15 +320,14 @@ func (s *Subscriber) dispatch(ctx context.Context, send session.Send) {
 		delete(s.cancels, send.ID)
 		s.now = s.c.now()
 		s.s.Done(s.now, send.ID, decoded, err)
-		s.recalls.Store(s.s.Recalls())
+		s.enforceLimits(s.now) // a later response could confirm a new session, and hide the end of this one
+		s.noteAssignment(s.s.AssignmentChanges())
+		s.broadcast()
 		trouble, skipped := s.trouble(send.Call, err), s.s.Skipped()
 		s.mu.Unlock()
-		s.tell(trouble, skipped)
 		s.nudge()
-		select {
-		case s.ready <- struct{}{}:
-		default:
-		}
+		s.tell(trouble, skipped)
+		s.signalReady()
 		if lapsed(result, err) {
 			s.look(ctx)
 		}
@@ -469,17 +369,12 @@ func (s *Subscriber) look(ctx context.Context) {
 // tell calls the functions that want to know. It is not for the loop, which extends
 // leases while they work.
 func (s *Subscriber) tell(trouble *Error, skipped []call.Range) {
-	if trouble == nil && len(skipped) == 0 {
-		return
-	}
-	s.telling.Lock()
-	defer s.telling.Unlock()
 	if trouble != nil && s.cfg.trouble != nil {
-		s.cfg.trouble(trouble)
+		s.reports.call(func() { s.cfg.trouble(trouble) })
 	}
 	for _, r := range skipped {
 		if s.cfg.skipped != nil {
-			s.cfg.skipped(uint32(r.Partition), uint64(r.From), uint64(r.To))
+			s.reports.call(func() { s.cfg.skipped(uint32(r.Partition), uint64(r.From), uint64(r.To)) })
 		}
 	}
 }

@@ -1,0 +1,307 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/session"
+)
+
+// Causes with which a handler's context ends; see context.Cause.
+var (
+	// ErrLeaseLost means that another member may get the message's key: the time for a handover is up, or the
+	// subscriber has not reached its coordinator in time. An error that the handler then returns uses no attempt.
+	ErrLeaseLost = errors.New("the message may be delivered to another member")
+	// ErrMaxExtension means that the handler has run for longer than WithMaxExtension allows.
+	ErrMaxExtension = errors.New("the handler has exceeded the limit on lease extension")
+)
+
+// WithMaxExtension limits how long a handler may work on a message, or on a batch. By default there is no limit, so a
+// handler that hangs blocks its partition or key for as long as the process lives.
+//
+// At the limit the subscriber cancels the handler's context and nacks the message, which uses an attempt. Run and
+// RunBatch then go on without waiting for that call, so it can overlap with later ones. A Messages loop cannot go on:
+// the subscriber leaves, and the loop ends with ErrMaxExtension.
+func WithMaxExtension(limit time.Duration) SubscriberOption {
+	return func(c *subscriberConfig) { c.maxExtension = limit }
+}
+
+// Context returns the context of the handler that received the message, also in a Messages loop. It ends with
+// ErrLeaseLost or ErrMaxExtension when the work should stop.
+func (m *Message) Context() context.Context {
+	if m.from == nil {
+		return context.Background()
+	}
+	return m.from.ctx
+}
+
+// handler is a goroutine that passes messages to the user's code. Subscriber.mu guards it.
+type handler struct {
+	parent context.Context
+	// ctx serves all calls until it is canceled, because one per message would cost more than most handlers.
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	// onAbandon takes over from a call that nobody waits for any more. It runs with mu held.
+	onAbandon func(cause error)
+	abandoned bool
+
+	// The call in progress.
+	messages    []handedOut
+	started     model.Mono
+	interrupted bool // ctx was canceled with ErrLeaseLost
+	index       int  // in Subscriber.running
+	// heldNacks are those of a key-ordered batch. Sent at once, they would pass the key to another member while the
+	// call is still at its later messages.
+	heldNacks []heldNack
+}
+
+type heldNack struct {
+	d      *session.Delivery
+	delay  time.Duration
+	detail call.NackDetail
+}
+
+// close frees the context.
+func (h *handler) close() {
+	if h.cancel != nil {
+		h.cancel(nil)
+	}
+}
+
+// startCall waits until the deliveries may be handled, and returns the messages of those that still count. They are
+// stored in room, which must be as long. If there are any, the caller must end the call.
+func (s *Subscriber) startCall(h *handler, ds []session.Delivery, room []handedOut) []handedOut {
+	s.mu.Lock()
+	for len(ds) > 0 && h.parent.Err() == nil && !s.stopping && s.s.Err() == nil {
+		var admitted []handedOut
+		admitted, ds = s.admit(h, ds, room)
+		if len(admitted) > 0 {
+			s.releaseAfterStart(h)
+			for i := range admitted {
+				admitted[i].m.deliver(s.topic, admitted[i].r.d)
+			}
+			return admitted
+		}
+		if len(ds) > 0 {
+			changed := s.nextChange()
+			s.settle()
+			select {
+			case <-changed:
+			case <-h.parent.Done():
+			}
+			s.mu.Lock()
+		}
+	}
+	s.settle()
+	return nil
+}
+
+// admit starts a call with all deliveries that count, or returns those that must wait. mu is held.
+func (s *Subscriber) admit(h *handler, ds []session.Delivery, room []handedOut) (
+	admitted []handedOut, waiting []session.Delivery,
+) {
+	if s.assignment.delays(ds) {
+		return nil, ds
+	}
+	if h.ctx == nil || h.interrupted {
+		h.ctx, h.cancel = context.WithCancelCause(h.parent)
+		h.interrupted = false
+	}
+	now, count, hasSkipped := s.c.now(), 0, false
+	for i := range ds {
+		switch s.s.Start(now, &ds[i]) {
+		case session.Postponed: // it depends only on the time, so none was admitted before
+			return nil, ds[i:]
+		case session.Admitted:
+			out := &room[count]
+			out.r.s, out.r.d, out.r.handler, out.r.ctx = s, &ds[i], h, h.ctx
+			out.m.from = &out.r
+			count++
+		case session.Skipped:
+			hasSkipped = true
+		}
+	}
+	if count > 0 && hasSkipped {
+		s.nudge() // the buffer has more room
+	}
+	if count > 0 {
+		h.messages, h.started, h.index = room[:count], now, len(s.running)
+		s.running = append(s.running, h)
+	}
+	return room[:count], nil
+}
+
+// releaseAfterStart unlocks mu, and has the loop wake up for a new call's limits.
+func (s *Subscriber) releaseAfterStart(h *handler) {
+	leaseEnd, limit := s.limitsOf(h)
+	s.unlockAndWake(min(leaseEnd, limit))
+}
+
+// callOutcome is what the end of a call means for its messages that are neither acked nor nacked.
+type callOutcome uint8
+
+const (
+	callSucceeded callOutcome = iota
+	callFailed
+	callStopped // with the subscriber; they come again without using an attempt
+)
+
+// endCall settles a call's messages. If the call has failed after an interruption, it returns them for another call
+// instead. It does nothing after the handler was abandoned.
+func (s *Subscriber) endCall(h *handler, outcome callOutcome, failure string) (again []session.Delivery, counts bool) {
+	s.mu.Lock()
+	defer s.settle()
+	if h.abandoned {
+		s.abandoned--
+		return nil, false
+	}
+	if outcome == callFailed && h.interrupted {
+		return s.interruptCall(h), false
+	}
+	s.settleCall(h, outcome, failure)
+	return nil, true
+}
+
+// settleCall ends a call. mu is held.
+func (s *Subscriber) settleCall(h *handler, outcome callOutcome, failure string) {
+	messages := s.removeCall(h)
+	if outcome == callStopped {
+		return
+	}
+	for i := range messages {
+		r := &messages[i].r
+		switch {
+		case r.told:
+		case outcome == callSucceeded:
+			s.s.Processed(s.now, *r.d)
+		default:
+			s.s.NackWith(s.c.now(), *r.d, 0, call.NackDetail{Error: failure})
+		}
+		r.told = true
+	}
+}
+
+func (s *Subscriber) interruptCall(h *handler) (again []session.Delivery) {
+	messages := s.removeCall(h)
+	for i := range messages {
+		if r := &messages[i].r; !r.told {
+			r.told = true
+			s.s.Interrupt(s.now, r.d)
+			again = append(again, *r.d)
+		}
+	}
+	return again
+}
+
+func (s *Subscriber) removeCall(h *handler) []handedOut {
+	last := len(s.running) - 1
+	s.running[h.index] = s.running[last]
+	s.running[h.index].index = h.index
+	s.running[last] = nil
+	s.running = s.running[:last]
+
+	for _, n := range h.heldNacks {
+		s.s.NackWith(s.c.now(), *n.d, n.delay, n.detail)
+	}
+	messages := h.messages
+	h.messages, h.heldNacks = nil, nil
+	return messages
+}
+
+// limitsOf returns when a call is to be interrupted, and when it is to be abandoned. Neither applies once it has
+// settled all its messages.
+func (s *Subscriber) limitsOf(h *handler) (leaseEnd, limit model.Mono) {
+	leaseEnd, limit = model.Never, model.Never
+	isOpen := len(h.heldNacks) > 0
+	for i := range h.messages {
+		r := &h.messages[i].r
+		if r.told {
+			continue
+		}
+		isOpen = true
+		if !h.interrupted {
+			leaseEnd = min(leaseEnd, s.s.HandlerDeadline(r.d))
+		}
+	}
+	if isOpen && s.cfg.maxExtension > 0 {
+		limit = h.started.Add(s.cfg.maxExtension)
+	}
+	return leaseEnd, limit
+}
+
+// enforceLimits cancels the calls whose time is up, and returns when the next one's is. mu is held.
+func (s *Subscriber) enforceLimits(now model.Mono) model.Mono {
+	next := model.Never
+	for i := len(s.running) - 1; i >= 0; i-- { // backwards, because abandon moves the last call
+		h := s.running[i]
+		leaseEnd, limit := s.limitsOf(h)
+		switch {
+		case now >= limit:
+			s.abandon(h, callFailed, ErrMaxExtension)
+		case now >= leaseEnd:
+			h.interrupted = true
+			h.cancel(ErrLeaseLost)
+			next = min(next, limit)
+		default:
+			next = min(next, leaseEnd, limit)
+		}
+	}
+	return next
+}
+
+// abandon ends a call without waiting for the user's code. mu is held.
+func (s *Subscriber) abandon(h *handler, outcome callOutcome, cause error) {
+	h.abandoned = true
+	s.abandoned++
+	h.cancel(cause)
+	s.settleCall(h, outcome, cause.Error())
+	h.onAbandon(cause)
+}
+
+// receipt is what a message needs to be acked by. Subscriber.mu guards what changes.
+type receipt struct {
+	s       *Subscriber
+	d       *session.Delivery
+	handler *handler
+	ctx     context.Context
+	told    bool              // acked or given back
+	watch   *session.AckWatch // see AckAndWait
+}
+
+// handedOut is a message and its receipt: one allocation.
+type handedOut struct {
+	m Message
+	r receipt
+}
+
+func (r *receipt) ack() {
+	r.s.mu.Lock()
+	defer r.s.settle()
+	if !r.told {
+		r.told = true
+		r.s.s.Processed(r.s.now, *r.d)
+	}
+}
+
+func (r *receipt) nack(delay time.Duration, detail call.NackDetail) {
+	r.s.mu.Lock()
+	defer r.s.settle()
+	if r.told {
+		return
+	}
+	r.told = true
+	if h := r.handler; r.s.cfg.session.KeyOrdered && len(h.messages) > 1 {
+		h.heldNacks = append(h.heldNacks, heldNack{d: r.d, delay: delay, detail: detail})
+		return
+	}
+	r.s.s.NackWith(r.s.c.now(), *r.d, delay, detail)
+}
+
+func (r *receipt) extend(by time.Duration) {
+	r.s.mu.Lock()
+	defer r.s.settle()
+	r.s.s.Extend(*r.d, by)
+}

@@ -1,0 +1,221 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"sync"
+
+	"github.com/tapedeck/tapedeck/core/session"
+)
+
+// maxAbandoned bounds the handler calls that have passed WithMaxExtension and still run. Each keeps a goroutine.
+const maxAbandoned = 1000
+
+var errHandlerExited = errors.New("the handler panicked or ended its goroutine")
+
+// Messages are the subscription's, to be ranged over. A message is acked when
+// the loop comes back for the next one, or by its Ack; the one at which the loop
+// is left is not. That uses an attempt if the loop panics; before you return because
+// of a message's failure, nack it. An error is the last thing yielded; when ctx ends, the loop
+// just ends. Leaving the loop ends the membership.
+func (s *Subscriber) Messages(ctx context.Context) iter.Seq2[*Message, error] {
+	return func(yield func(*Message, error) bool) {
+		if err := s.begin(ctx); err != nil {
+			yield(nil, err)
+			return
+		}
+		defer s.end()
+		// No other goroutine can go on in the loop's place, so the other members must.
+		h := &handler{parent: ctx, onAbandon: func(error) { go s.end() }}
+		defer h.close()
+		for {
+			ds, err := s.take(ctx, 1)
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			if len(ds) == 0 {
+				return
+			}
+			messages := s.startCall(h, ds, make([]handedOut, 1))
+			if len(messages) > 0 && !s.yieldMessage(h, &messages[0].m, yield) {
+				return
+			}
+		}
+	}
+}
+
+// yieldMessage runs the body of a Messages loop, and reports whether the loop goes on.
+func (s *Subscriber) yieldMessage(h *handler, m *Message, yield func(*Message, error) bool) bool {
+	hasReturned := false
+	defer func() {
+		if !hasReturned {
+			s.endCall(h, callFailed, errHandlerExited.Error())
+		}
+	}()
+	goesOn := yield(m, nil)
+	hasReturned = true
+	if !goesOn {
+		s.endCall(h, callStopped, "")
+		return false
+	}
+	_, counts := s.endCall(h, callSucceeded, "")
+	if !counts && errors.Is(context.Cause(h.ctx), ErrMaxExtension) {
+		yield(nil, ErrMaxExtension)
+	}
+	return counts
+}
+
+// Run calls f with each message and acks it when f returns nil. When f returns
+// an error, Run nacks the message, which counts an attempt, and returns the error, unless
+// WithContinueOnError is set. A dead letter carries the error's text. An
+// error that f returns after its context has ended counts no attempt. Run returns nil
+// when ctx ends, which cancels the running calls, or after Shutdown, which does not.
+// Running calls are waited for.
+//
+// The context of f also ends with ErrLeaseLost or ErrMaxExtension, and Run then goes on.
+// After a Nack f gets nothing of what comes again with that message until it has come;
+// the same goes for what a seek, or another owner of the partition, has taken away, as
+// soon as this subscriber knows.
+func (s *Subscriber) Run(ctx context.Context, f func(context.Context, *Message) error) error {
+	if f == nil {
+		return missing("f", "a message handler")
+	}
+	r := &run{s: s, jobSize: maxJobMessages}
+	r.call = func(ctx context.Context, messages []handedOut) error { return f(ctx, &messages[0].m) }
+	return r.start(ctx)
+}
+
+// run is the goroutines of Run or RunBatch.
+type run struct {
+	s       *Subscriber
+	jobSize int
+	// batched passes a whole job to one call. Otherwise, messages that need no order are jobs of their own.
+	batched bool
+	call    func(context.Context, []handedOut) error
+
+	ctx     context.Context
+	stop    context.CancelCauseFunc
+	jobs    *scheduler
+	workers sync.WaitGroup
+}
+
+func (r *run) start(ctx context.Context) error {
+	if err := r.s.begin(ctx); err != nil {
+		return err
+	}
+	r.ctx, r.stop = context.WithCancelCause(ctx)
+	defer r.stop(nil)
+	r.jobs = newScheduler()
+	for range max(r.s.cfg.concurrency, 1) {
+		r.workers.Add(1)
+		go r.work(job{})
+	}
+	err := r.s.schedule(r.ctx, r.jobs, r.jobSize, r.batched)
+	r.jobs.close()
+	r.workers.Wait()
+	r.s.end()
+	if cause := context.Cause(r.ctx); err == nil && cause != nil && ctx.Err() == nil {
+		err = cause
+	}
+	return err
+}
+
+// worker is one goroutine of a run.
+type worker struct {
+	handler
+	rest job // what follows the call in progress
+}
+
+// work handles jobs until the scheduler is closed. An abandoned worker leaves its place in r.workers to its successor.
+func (r *run) work(first job) {
+	w := &worker{rest: first}
+	w.parent = r.ctx
+	w.onAbandon = func(error) {
+		if r.s.abandoned >= maxAbandoned {
+			r.stop(fmt.Errorf("%d calls ignore their canceled contexts: %w", maxAbandoned, ErrMaxExtension))
+		}
+		go r.work(w.rest)
+	}
+	defer w.close()
+	for r.finishJob(w) {
+		next, ok := r.jobs.next(w.rest.key)
+		if !ok {
+			r.workers.Done()
+			return
+		}
+		w.rest = next
+	}
+}
+
+// finishJob handles the rest of a worker's job. It returns false if the worker was abandoned meanwhile.
+func (r *run) finishJob(w *worker) bool {
+	room := make([]handedOut, len(w.rest.ds))
+	for len(w.rest.ds) > 0 {
+		n := 1
+		if r.batched {
+			n = len(w.rest.ds)
+		}
+		ds := w.rest.ds[:n]
+		w.rest.ds = w.rest.ds[n:]
+		ds = r.handle(w, ds, room[:n])
+		for len(ds) > 0 {
+			ds = r.handle(w, ds, make([]handedOut, len(ds)))
+		}
+		room = room[n:]
+		if w.abandoned { // it is set only during a call, whose end has locked mu
+			return false
+		}
+	}
+	return true
+}
+
+// handle makes one call, and returns the deliveries that need another.
+func (r *run) handle(w *worker, ds []session.Delivery, room []handedOut) (again []session.Delivery) {
+	s := r.s
+	messages := s.startCall(&w.handler, ds, room)
+	if len(messages) == 0 {
+		return nil
+	}
+	hasReturned := false
+	defer func() {
+		if !hasReturned {
+			r.workerExited(w)
+		}
+	}()
+	err := r.call(w.ctx, messages)
+	outcome, failure := callSucceeded, ""
+	if err != nil {
+		outcome, failure = callFailed, errorText(err)
+	}
+	hasReturned = true
+	if err != nil && r.ctx.Err() != nil {
+		outcome = callStopped
+	}
+	again, counts := s.endCall(&w.handler, outcome, failure)
+	if counts && outcome == callFailed {
+		r.handlerFailed(err)
+	}
+	return again
+}
+
+// workerExited follows a panic, which ends the process, or runtime.Goexit, which ends the run.
+func (r *run) workerExited(w *worker) {
+	r.s.endCall(&w.handler, callFailed, errHandlerExited.Error())
+	if !w.abandoned {
+		r.stop(errHandlerExited)
+		go r.work(w.rest)
+	}
+}
+
+// handlerFailed ends the run, unless WithContinueOnError is set.
+func (r *run) handlerFailed(err error) {
+	report := r.s.cfg.handlerErrors
+	if report == nil {
+		r.stop(err)
+		return
+	}
+	r.s.reports.call(func() { report(err) })
+}

@@ -1,0 +1,44 @@
+package session
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+func TestFencedHeartbeatOfAnEarlierSessionChangesNothing(t *testing.T) {
+	c := NewConsumer(ConsumerConfig{Subscription: "orders/work", Member: "a", Shared: true, KeyOrdered: true})
+	now := model.Mono(time.Hour)
+	pull, _ := polled[*call.Pull](t, c, now)
+	now = now.Add(4 * time.Second)
+	beat, _ := polled[*call.ExtendLease](t, c, now)
+	rejoined := &call.PullResult{Member: "a", Generation: 1, Delivery: 1, Ranges: []call.PulledRange{handful(0)}}
+	c.Done(now, pull, rejoined, nil)
+	c.Done(now, beat, nil, model.Reasoned(model.FailedPrecondition, model.ReasonFenced, 0, "the session has ended"))
+	if c.Buffered() != 5 {
+		t.Fatalf("%d of the new session's 5 messages are left", c.Buffered())
+	}
+}
+
+func TestNothingStartsWithoutAConfirmedSession(t *testing.T) {
+	c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", Handover: true})
+	now := model.Mono(time.Hour)
+	pull, _ := polled[*call.Pull](t, c, now)
+	c.Done(now, pull, &call.PullResult{Member: "a", Generation: 2, Ranges: []call.PulledRange{handful(0)}}, nil)
+	beat, _ := polled[*call.MemberHeartbeat](t, c, now)
+	ds := c.Take(0)
+	assignment := &call.Assignment{Generation: 2, ValidFor: 10 * time.Second,
+		Partitions: []call.AssignedPartition{{Partition: ds[0].Partition, Fence: 2}}}
+	c.Done(now.Add(time.Second), beat, &call.MemberHeartbeatResult{Assignment: assignment}, nil)
+
+	end := now.Add(assignment.ValidFor) // from when the heartbeat was sent
+	if got := c.Start(end-1, &ds[0]); got != Admitted || c.HandlerDeadline(&ds[0]) != end {
+		t.Fatalf("admission %d, deadline %v; want it to run until %v", got, c.HandlerDeadline(&ds[0]), end)
+	}
+	c.Processed(end, ds[0])
+	if got := c.Start(end, &ds[1]); got != Postponed {
+		t.Fatalf("admission %d after the session timeout", got)
+	}
+}

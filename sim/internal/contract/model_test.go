@@ -62,6 +62,8 @@ var notDrawn = map[string]string{
 	"Fetch.Unconfirmed":                           "the Kafka workload",
 	"Fetch.TopicID":                               "the tests of the Kafka listener",
 	"DeleteTopic.TopicID":                         "the tests of the Kafka listener",
+	"Pull.FlowControl":                            "the consumers of the client library",
+	"MemberHeartbeat":                             "the consumers of the client library",
 	"Pull.Ahead":                                  "the consumers of the client library",
 	"WithOptions.Options.Alias":                   "subscriptions are created by their own call",
 	"CreateSubscriptionCall.Options.RemoveLabels": "the labels contract",

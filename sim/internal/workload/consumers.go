@@ -27,6 +27,8 @@ type consumer struct {
 	terms   int // see World.Terms; at the latest of them
 
 	splitsRanges bool // see splitRanges
+
+	handlers *handlers // nil: it behaves as the released clients do, which take no part in handovers
 }
 
 func (r *Runner) startConsumer(ref string, number, life int) {
@@ -52,10 +54,17 @@ func (r *Runner) startConsumer(ref string, number, life int) {
 		cfg.AckInterval = r.paced(20 * time.Millisecond)
 	}
 	cfg.Static = cfg.Member != "" && number%2 == 0
+	cfg.Handover = cl.rand.IntN(4) > 0
+	if cfg.Handover {
+		cfg.Concurrency = random.Pick(cl.rand, 1, 2, 8)
+	}
 	s := session.NewConsumer(cfg)
 	c := &consumer{driver: driver{Client: cl, machine: s}, session: s, ref: ref, number: number, life: life,
 		work: r.work(ref), desks: map[model.Partition]*desk{}}
 	c.after, c.got, c.heard = c.take, c.brought, c.judgePull
+	if cfg.Handover {
+		c.handlers = &handlers{concurrency: cfg.Concurrency, hasOwnName: string(cfg.Member) != fmt.Sprintf("c%d", number)}
+	}
 	c.direct = r.direct()
 	c.splitsRanges = (number+life)%2 == 1
 	c.says = func(q call.Client) {
@@ -101,6 +110,10 @@ func (c *consumer) take() {
 	c.session.Skipped()
 	if c.session.Err() != nil && !c.session.Left() {
 		c.crash()
+		return
+	}
+	if c.handlers != nil {
+		c.runHandlers()
 		return
 	}
 	if c.working {
@@ -153,8 +166,7 @@ func (r *Runner) drain() {
 			c.dead = true
 			continue
 		}
-		c.session.Leave(c.now())
-		c.pump()
+		c.leave()
 	}
 	r.consumers = nil
 	for _, ref := range r.Refs {
@@ -175,8 +187,7 @@ func (c *consumer) maybeCrash() {
 				c.replace() // only taken for dead: it goes on beside its successor
 			case 1, 2:
 				c.run.probe("consumer leaves during faults")
-				c.session.Leave(c.now())
-				c.pump()
+				c.leave()
 				c.replace()
 			default:
 				c.crash()

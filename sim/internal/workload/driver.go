@@ -50,6 +50,7 @@ func (c *Client) now() model.Mono { return model.Mono(c.run.World.Loop.Now + tim
 func (c *Client) Ask(q call.Client, timeout time.Duration, done world.Answer) {
 	w := c.run.World
 	note := c.run.Recorder.Invoke(c.id, q, c.run.partitions(topicOf(q)))
+	c.noteAck(q)
 	c.run.operations++
 	c.run.Recorder.Open++
 	at := w.Nodes[c.Node]

@@ -82,16 +82,18 @@ type Runner struct {
 	consumers  []*consumer
 	Refs       []string // subscriptions
 	visitors   []*visitor
-	push       *pushLoad        // nil without a push subscription
-	kafka      *kafkaLoad       // nil without Kafka clients
-	group      *groupLoad       // nil without a consumer group
-	scheduling *scheduleLoad    // nil without scheduled messages
-	compaction *compactionLoad  // nil without compaction
-	redriving  *redriveLoad     // nil without redrives
-	security   *security        // nil without a policy for the clients
-	processed  map[message]bool // by some consumer's user
-	owed       []*bool          // creations that must succeed before the cluster can be at rest
-	healed     bool             // the liveness phase has begun
+	push       *pushLoad                    // nil without a push subscription
+	kafka      *kafkaLoad                   // nil without Kafka clients
+	group      *groupLoad                   // nil without a consumer group
+	scheduling *scheduleLoad                // nil without scheduled messages
+	compaction *compactionLoad              // nil without compaction
+	redriving  *redriveLoad                 // nil without redrives
+	security   *security                    // nil without a policy for the clients
+	processed  map[message]bool             // by some consumer's user
+	handling   map[orderKey]*handlerCall    // see checkExclusive
+	ackedBy    map[message]checker.ClientID // see noteAck
+	owed       []*bool                      // creations that must succeed before the cluster can be at rest
+	healed     bool                         // the liveness phase has begun
 	operations int
 	acked      int
 	Counts     map[string]uint32 // partitions by topic

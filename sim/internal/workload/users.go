@@ -86,6 +86,7 @@ func (c *consumer) desk(p model.Partition) *desk {
 
 // brought notes what a pull brought to the process.
 func (c *consumer) brought(result call.ClientResult) {
+	c.noteAssignment(result)
 	r, ok := result.(*call.PullResult)
 	if !ok {
 		return

@@ -20,6 +20,7 @@ var ownProbes = []string{
 	"dead letter redriven", "consumer leaves during faults", "invalid request refused",
 	"object lost while its messages are on disk",
 	"group deleted", "restored group offset clamped", "request of a killed group member arrives late",
+	"handler interrupted",
 	"worker forgets", "message comes again", "nack refused: FENCED", "ack refused: THROTTLED",
 	"ack refused: not delivered", "batch decompressed by a worker",
 	"ack refused: FENCED", "ack refused: UNKNOWN_OUTCOME",

@@ -1,0 +1,206 @@
+package workload
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/checker"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/session"
+)
+
+// handlers runs a consumer's messages as the Go client's Run does. Some calls are slow, and all stop at their deadline.
+type handlers struct {
+	concurrency int
+	queued      []session.Delivery
+	running     []*handlerCall
+	// hasOwnName says that no other process uses the member's name. The manual promises nothing otherwise.
+	hasOwnName bool
+	// hasAssignment says that the coordinator takes part in handovers. It did so in termsAtReport; see World.Terms.
+	hasAssignment bool
+	termsAtReport int
+	leaving       bool
+}
+
+// handlerCall is one running message.
+type handlerCall struct {
+	consumer *consumer
+	d        session.Delivery
+	order    orderKey
+	deadline model.Mono
+	terms    int // see handlers.termsAtReport
+}
+
+// orderKey names messages that must not be handled at the same time. The zero value stands for no order.
+type orderKey struct {
+	ref       string
+	partition model.Partition
+	key       string
+}
+
+func (c *consumer) orderOf(d *session.Delivery) orderKey {
+	switch {
+	case !c.shared():
+		return orderKey{ref: c.ref, partition: d.Partition}
+	case c.work.KeyOrdered && len(d.Message.Key) > 0:
+		return orderKey{ref: c.ref, partition: d.Partition, key: string(d.Message.Key)}
+	}
+	return orderKey{}
+}
+
+func (c *consumer) noteAssignment(result call.ClientResult) {
+	if r, ok := result.(*call.MemberHeartbeatResult); ok && r.Assignment != nil {
+		c.handlers.hasAssignment = true
+		c.handlers.termsAtReport = c.run.World.Terms()
+	}
+}
+
+// runHandlers stops the calls whose time is up, and starts all that can start.
+func (c *consumer) runHandlers() {
+	h := c.handlers
+	c.session.AssignmentChanges()
+	for _, running := range slices.Clone(h.running) {
+		c.watchDeadline(running)
+	}
+	if h.leaving {
+		if len(h.running) == 0 {
+			c.session.Leave(c.now())
+		}
+		return
+	}
+	h.queued = append(h.queued, c.session.Take(0)...)
+	isBusy := map[orderKey]bool{}
+	for _, running := range h.running {
+		isBusy[running.order] = running.order != orderKey{}
+	}
+	waiting := h.queued[:0]
+	for _, d := range h.queued {
+		order := c.orderOf(&d)
+		if len(h.running) == h.concurrency || isBusy[order] {
+			waiting = append(waiting, d)
+			continue
+		}
+		switch c.session.Start(c.now(), &d) {
+		case session.Admitted:
+			isBusy[order] = order != orderKey{}
+			c.startHandler(d, order)
+		case session.Postponed:
+			waiting = append(waiting, d)
+		case session.Skipped:
+		}
+	}
+	h.queued = waiting
+}
+
+func (c *consumer) startHandler(d session.Delivery, order orderKey) {
+	running := &handlerCall{consumer: c, d: d, order: order, terms: c.handlers.termsAtReport}
+	c.handed(&d)
+	c.checkExclusive(running)
+	c.handlers.running = append(c.handlers.running, running)
+	c.watchDeadline(running)
+
+	duration := c.rand.Near(0, c.run.paced(5*time.Millisecond))
+	const callsPerSlowOne = 12
+	if c.rand.IntN(callsPerSlowOne) == 0 {
+		duration = c.rand.Near(0, 2*c.run.World.Opts.Load.Session)
+	}
+	if c.run.healed {
+		duration = 0
+	}
+	c.later(duration, func() {
+		if c.endHandler(running) {
+			c.finish(&running.d)
+			c.pump()
+		}
+	})
+}
+
+// watchDeadline interrupts a call at its deadline, which any response can move.
+func (c *consumer) watchDeadline(running *handlerCall) {
+	deadline := c.session.HandlerDeadline(&running.d)
+	if deadline <= c.now() {
+		c.run.probe("handler interrupted")
+		c.endHandler(running)
+		c.session.Interrupt(c.now(), &running.d)
+		c.handlers.queued = slices.Insert(c.handlers.queued, 0, running.d)
+		return
+	}
+	if deadline != running.deadline && deadline != model.Never {
+		c.later(deadline.Sub(c.now()), c.pump)
+	}
+	running.deadline = deadline
+}
+
+// endHandler reports whether the call was still running.
+func (c *consumer) endHandler(running *handlerCall) bool {
+	i := slices.Index(c.handlers.running, running)
+	if i < 0 {
+		return false
+	}
+	c.handlers.running = slices.Delete(c.handlers.running, i, i+1)
+	if c.run.handling[running.order] == running {
+		delete(c.run.handling, running.order)
+	}
+	return true
+}
+
+// checkExclusive fails if another member is handling a message of the same partition or key.
+func (c *consumer) checkExclusive(started *handlerCall) {
+	if started.order == (orderKey{}) || !c.handlers.hasOwnName || !c.handlers.hasAssignment {
+		return
+	}
+	if c.run.handling == nil {
+		c.run.handling = map[orderKey]*handlerCall{}
+	}
+	other := c.run.handling[started.order]
+	c.run.handling[started.order] = started
+	if other == nil || other.consumer.dead || other.deadline <= c.now() {
+		return
+	}
+	if c.shared() {
+		// docs/reference/delivery.md: "With key ordering, two handlers of a key can still overlap if the coordinator fails
+		// over around a seek, or if an earlier holder's ack of the running message arrives late."
+		seekMetFailover := other.d.Generation < started.d.Generation && other.terms != c.run.World.Terms()
+		ackedBy, wasAcked := c.run.ackedBy[message{c.ref, other.d.Partition, other.d.Offset}]
+		if seekMetFailover || (wasAcked && ackedBy != other.consumer.id) {
+			return
+		}
+	}
+	c.run.World.Violate("two members handle one key",
+		"%s starts offset %d of partition %d (generation %d), while %s is at offset %d (generation %d)",
+		c.name, started.d.Offset, started.d.Partition, started.d.Generation, other.consumer.name, other.d.Offset,
+		other.d.Generation)
+}
+
+// noteAck remembers who has acked single messages of a key-ordered subscription.
+func (c *Client) noteAck(q call.Client) {
+	ack, isAck := q.(*call.Ack)
+	if !isAck {
+		return
+	}
+	if w := c.run.work(ack.Subscription); w == nil || !w.KeyOrdered {
+		return
+	}
+	if c.run.ackedBy == nil {
+		c.run.ackedBy = map[message]checker.ClientID{}
+	}
+	for _, o := range ack.Offsets {
+		m := message{ack.Subscription, o.Partition, o.Offset}
+		if by, known := c.run.ackedBy[m]; known && by != c.id {
+			c.run.ackedBy[m] = 0 // several
+		} else {
+			c.run.ackedBy[m] = c.id
+		}
+	}
+}
+
+// leave ends the session in good order, after the running handlers.
+func (c *consumer) leave() {
+	if c.handlers == nil {
+		c.session.Leave(c.now())
+	} else {
+		c.handlers.leaving = true
+	}
+	c.pump()
+}

@@ -35,6 +35,9 @@ type Config struct {
 	NoDirect bool
 	// CallTimeout bounds a call whose context has no deadline, 10 s.
 	CallTimeout time.Duration
+	// WaitForReady lets a program start during an outage: NewProducer and Subscribe retry transient
+	// errors until their context ends. By default they fail if no node can be reached, or after CallTimeout.
+	WaitForReady bool
 	// ClusterID is the id of the cluster to use. By default the client uses the cluster
 	// of the first address that responds. In both cases it never switches to another.
 	ClusterID string
@@ -48,7 +51,8 @@ type Config struct {
 	TLSFiles TLSFiles
 	// Token is a bearer token. TokenFile names a file that holds one and may be replaced at any time.
 	// TokenSource is called before each request, never concurrently; it should cache its token and
-	// renew it before it expires. Set at most one of the three.
+	// renew it before it expires. While a call of it takes more than a second, other requests use
+	// the previous token. Set at most one of the three.
 	Token       string
 	TokenFile   string
 	TokenSource func(context.Context) (string, error)
@@ -143,7 +147,7 @@ func ask[T any](ctx context.Context, c *Client, r session.Route, f func(context.
 				c.nodes.failed(n) // one whose answer did not come in time, too
 			}
 			switch {
-			case last.Reason != "" || last.hung:
+			case last.Reason != "" || last.hung || last.fromProxy:
 			case errors.Is(ctx.Err(), context.DeadlineExceeded):
 				last.Message = silence(order[:asked], time.Since(began))
 			default:

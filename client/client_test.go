@@ -60,6 +60,11 @@ func serveFake(t *testing.T, with func(*fakeNode) handlers) *fakeNode {
 	tapedeckv1connect.RegisterAdminServiceHandler(server, h)
 	mux := http.NewServeMux()
 	connecthttp.Mount(mux, server, connecthttp.WithCompressors())
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { // as release 937e9f1 does
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusNotFound)
+		_, _ = fmt.Fprintf(w, `{"code":"not_found","message":"no route for %s"}`, r.URL.Path)
+	})
 	s := httptest.NewServer(mux)
 	t.Cleanup(s.Close)
 	f.address = strings.TrimPrefix(s.URL, "http://")

@@ -52,6 +52,7 @@ type Error struct {
 	leaderAddress string
 	hung          bool // the node hangs, and the call was watched for that
 	unverified    bool // the node could not report its cluster yet
+	fromProxy     bool // the response came from something other than a node
 	cause         error
 }
 

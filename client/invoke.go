@@ -21,7 +21,7 @@ func (c *Client) invoke(ctx context.Context, n *node, r call.Client, stay bool) 
 	switch r := r.(type) {
 	case *call.PublishBatch:
 		resp, err := n.pubsub.PublishBatch(ctx, &tapedeckv1.PublishBatchRequest{
-			Topic: r.Topic, Partition: uint32(r.Partition), Batch: r.Batch, Start: r.Start,
+			Topic: r.Topic, TopicId: uint64(r.TopicID), Partition: uint32(r.Partition), Batch: r.Batch, Start: r.Start,
 			NoForward: stay && c.nodes.mayKnowBetter(n, r.Topic, uint32(r.Partition)),
 		})
 		if err != nil {

@@ -27,7 +27,7 @@ func (c *Client) Metrics(ctx context.Context, address string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if _, err := cfg.token.Refresh(ctx); err != nil {
+	if _, err := cfg.token.Refresh(ctx, ""); err != nil {
 		return "", err
 	}
 	res, err := direct.nodes.seeds[0].endpoint.Do(req)

@@ -21,6 +21,7 @@ import (
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
 	"github.com/tapedeck/tapedeck/client/internal/bearer"
 	"github.com/tapedeck/tapedeck/client/internal/identity"
+	"github.com/tapedeck/tapedeck/client/internal/usercall"
 	"github.com/tapedeck/tapedeck/core/session"
 	"github.com/tapedeck/tapedeck/internal/clienthook"
 	"github.com/tapedeck/tapedeck/net/callnet"
@@ -104,7 +105,7 @@ func newNodes(cfg Config, cluster *identity.Cluster, configured []string) (*node
 	if len(cfg.Addresses) == 0 {
 		return nil, fmt.Errorf("no address: specify at least one node, such as http://127.0.0.1:7070")
 	}
-	n := &nodes{http: cfg.HTTP, shut: cfg.NoDirect, quiet: quietFor, token: cfg.token, known: map[string]*node{},
+	n := &nodes{http: usercall.HTTP(cfg.HTTP), shut: cfg.NoDirect, quiet: quietFor, token: cfg.token, known: map[string]*node{},
 		leaders: map[partitionKey]*node{}, nearest: map[memberKey]*node{}, cluster: cluster, configured: configured,
 		wrap: cfg.wrap}
 	if n.ownHTTP = n.http == nil; n.ownHTTP {
@@ -167,10 +168,14 @@ func (cfg Config) dial(ctx context.Context, network, address string) (net.Conn, 
 // defaultHTTP keeps connections alive and one request per connection:
 // HTTP/1.1 beats h2c for unary calls. Batches are packed already.
 func defaultHTTP(cfg Config) *http.Client {
+	dial := cfg.dial
+	if cfg.Dial != nil {
+		dial = usercall.Dial("Config.Dial", dial)
+	}
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	return &http.Client{Transport: &http.Transport{
-		DialContext:         cfg.dial,
+		DialContext:         dial,
 		MaxIdleConnsPerHost: 256,
 		IdleConnTimeout:     90 * time.Second,
 		TLSHandshakeTimeout: 5 * time.Second,
@@ -190,7 +195,7 @@ func (n *nodes) at(base string) *node {
 	endpoint := n.cluster.Endpoint(base, identity.Options{
 		Configured: slices.Contains(n.configured, base), HTTP: n.http, OwnTransport: n.ownHTTP, Authorization: authorization,
 	})
-	plain := connecthttp.NewTransport(endpoint, base,
+	plain := connecthttp.NewTransport(proxyFilter{endpoint}, base,
 		connecthttp.WithCompressors(), connecthttp.WithReadMaxBytes(maxResponseBytes))
 	over := func(t connect.Transport) *connect.Client {
 		if n.wrap != nil {

@@ -129,7 +129,7 @@ func actualDefaults(t *testing.T) map[string]string {
 		"Dial"} {
 		defaults[name] = wordIf(field(c, "cfg."+name).IsZero(), "None")
 	}
-	for _, name := range []string{"AllowPlaintextToken", "NoDirect"} {
+	for _, name := range []string{"AllowPlaintextToken", "NoDirect", "WaitForReady"} {
 		defaults[name] = wordIf(field(c, "cfg."+name).IsZero(), "Off")
 	}
 	return defaults

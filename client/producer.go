@@ -11,6 +11,7 @@ import (
 
 	"connectrpc.com/connect/v2"
 
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/session"
@@ -89,19 +90,19 @@ type Producer struct {
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 	wake   chan struct{}
-	wg     sync.WaitGroup
+	ended  chan struct{}  // closed when the first Close returns
+	wg     sync.WaitGroup // the loop and the requests, but no callback
 
-	mu       sync.Mutex
-	s        *session.Producer
-	waiting  []waiting // by token
-	free     []uint64  // tokens to be used again
-	accepted uint64    // messages ever
-	untold   int       // of them, without a result that was told
-	flushes  []*flushing
-	changed  chan struct{}       // closed at the next outcome or when something became ready
-	done     [][]session.Outcome // to be told
-	telling  bool
-	closed   bool
+	mu        sync.Mutex
+	s         *session.Producer
+	waiting   []waiting // by token
+	free      []uint64  // tokens to be used again
+	untold    int       // accepted messages without a result that was told
+	flushes   []*flushing
+	changed   chan struct{} // closed at the next outcome or when something became ready
+	callbacks []callback    // due, in order
+	telling   bool          // a goroutine runs callbacks
+	closed    bool
 }
 
 // waiting is a message without a result.
@@ -109,15 +110,7 @@ type waiting struct {
 	then   func(Result, error)
 	all    *batchResults // takes the place of then
 	index  int           // in all
-	number uint64        // among the accepted
-}
-
-func (w *waiting) finish(r Result, err error) {
-	if w.all != nil {
-		w.all.set(w.index, r, err)
-	} else if w.then != nil {
-		w.then(r, err)
-	}
+	number uint64        // among the accepted, from 1; 0: the token is free
 }
 
 // flushing is a Flush that waits for the results of all that came before it, however
@@ -128,22 +121,9 @@ type flushing struct {
 	over chan struct{} // closed when none is left
 }
 
-// told takes away those that have their result now, and says whether none is left.
-func (f *flushing) told(list []waiting) bool {
-	for i := range list {
-		if list[i].number <= f.upTo {
-			f.left--
-		}
-	}
-	if f.left > 0 {
-		return false
-	}
-	close(f.over)
-	return true
-}
-
 // NewProducer makes a producer and waits until topic and producer are known to
-// the cluster, as long as ctx allows.
+// the cluster, as long as ctx allows. It fails at once if no node can be reached, unless
+// Config.WaitForReady is set.
 func (c *Client) NewProducer(ctx context.Context, topic string, opts ...ProducerOption) (*Producer, error) {
 	cfg := producerConfig{session: session.ProducerConfig{
 		Topic: topic, Name: randomName("go"), Seed: rand.Uint64(), Buffer: getBatchBuffer,
@@ -160,7 +140,7 @@ func (c *Client) NewProducer(ctx context.Context, topic string, opts ...Producer
 	}
 	p := &Producer{
 		c: c, topic: topic, wake: make(chan struct{}, 1), s: session.NewProducer(cfg.session),
-		changed: make(chan struct{}),
+		changed: make(chan struct{}), ended: make(chan struct{}),
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.wg.Go(p.loop)
@@ -175,7 +155,8 @@ func (c *Client) NewProducer(ctx context.Context, topic string, opts ...Producer
 // awaitReady waits for topic and epoch. It gives up at an error that a moment
 // does not heal, and when no node can be reached.
 func (p *Producer) awaitReady(ctx context.Context) error {
-	if _, ok := ctx.Deadline(); !ok {
+	waits := p.c.cfg.WaitForReady
+	if _, ok := ctx.Deadline(); !ok && !waits {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, p.c.cfg.CallTimeout)
 		defer cancel()
@@ -188,7 +169,8 @@ func (p *Producer) awaitReady(ctx context.Context) error {
 		if ready {
 			return nil
 		}
-		if err != nil && (session.Final(err) || err.Reason == session.ReasonNotSent) {
+		isDown := err != nil && err.Reason == session.ReasonNotSent
+		if (isDown && !waits) || (err != nil && session.Final(err)) {
 			return fromModel(err, false)
 		}
 		select {
@@ -213,22 +195,16 @@ func (p *Producer) MaxMessageBytes() int {
 }
 
 // Publish stores a message and says where. When ctx ends first, the message may
-// still be stored.
+// still be stored. Once Publish has returned, the caller may reuse the message's memory.
 func (p *Producer) Publish(ctx context.Context, m *Message) (Result, error) {
-	type answer struct {
-		r   Result
-		err error
-	}
-	got := make(chan answer, 1)
-	if err := p.PublishAsync(ctx, m, func(r Result, err error) { got <- answer{r, err} }); err != nil {
+	if err := m.check("message"); err != nil {
 		return Result{}, err
 	}
-	select {
-	case a := <-got:
-		return a.r, a.err
-	case <-ctx.Done():
-		return Result{}, abandoned(ctx)
+	one := newBatchResults(1)
+	if err := p.publishAndWait(ctx, []batch.Message{m.encode()}, one); err != nil {
+		return Result{}, err
 	}
+	return one.results[0], one.errors[0]
 }
 
 func abandoned(ctx context.Context) *Error {
@@ -241,8 +217,8 @@ func abandoned(ctx context.Context) *Error {
 // PublishAsync hands a message over and returns; then is told its result later,
 // one at a time, in the order the answers come. It may publish, but must not wait for
 // a result, Flush or Close: the next result is told when it is back. When as many
-// messages wait as may, PublishAsync waits as long as ctx allows. The producer
-// owns key and payload until the result.
+// messages wait as may, PublishAsync waits as long as ctx allows. Unless it returns an
+// error, the producer owns key and payload until the result. A panic in then ends the program.
 func (p *Producer) PublishAsync(ctx context.Context, m *Message, then func(Result, error)) error {
 	return p.publish(ctx, m, then, func(token uint64) *model.Error {
 		return p.s.Add(p.c.now(), m.encode(), token)
@@ -272,9 +248,9 @@ func (p *Producer) accept(ctx context.Context, w waiting, add func(uint64) *mode
 		token := p.token(w)
 		err := add(token)
 		if err == nil {
-			p.accepted++
 			p.untold++
-			if p.waiting[token].number = p.accepted; p.s.Sooner() {
+			p.waiting[token].number = p.s.Accepted()
+			if p.s.Sooner() {
 				p.nudge()
 			}
 			return nil
@@ -325,7 +301,7 @@ func (p *Producer) Flush(ctx context.Context) error {
 		return nil
 	}
 	p.s.Flush()
-	f := &flushing{upTo: p.accepted, left: p.untold, over: make(chan struct{})}
+	f := &flushing{upTo: p.s.Accepted(), left: p.untold, over: make(chan struct{})}
 	p.flushes = append(p.flushes, f)
 	p.mu.Unlock()
 	p.nudge()
@@ -343,14 +319,19 @@ func (p *Producer) Flush(ctx context.Context) error {
 	return wrap(ctx.Err())
 }
 
+// callbackGrace is how long Close waits for callbacks after its context has ended.
+const callbackGrace = 250 * time.Millisecond
+
 // Close flushes as long as ctx allows, and ends the producer. What has no
-// result by then fails with ErrClosed and may be stored all the same.
+// result by then fails with ErrClosed and may be stored all the same. If callbacks
+// are still running 250 ms later, Close returns before them. A second call waits for the first.
 func (p *Producer) Close(ctx context.Context) error {
 	p.mu.Lock()
 	if p.closed {
 		p.mu.Unlock()
-		return nil
+		return p.awaitEnd(ctx)
 	}
+	defer close(p.ended)
 	p.closed = true
 	p.signal() // who waits for room waits in vain
 	p.mu.Unlock()
@@ -358,13 +339,32 @@ func (p *Producer) Close(ctx context.Context) error {
 	p.cancel()
 	p.wg.Wait()
 	p.mu.Lock()
-	left := p.waiting
+	for _, w := range p.waiting {
+		if w.number != 0 {
+			p.finish(w, Result{}, ErrClosed)
+		}
+	}
 	p.waiting = nil
 	p.mu.Unlock()
-	for _, w := range left {
-		w.finish(Result{}, ErrClosed)
-	}
+	go p.runCallbacks()
+	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), callbackGrace)
+	defer cancel()
+	_ = p.Flush(grace) // it can only fail if the first one has
 	return err
+}
+
+// awaitEnd waits for another call of Close.
+func (p *Producer) awaitEnd(ctx context.Context) error {
+	select {
+	case <-p.ended:
+	case <-ctx.Done():
+	}
+	select {
+	case <-p.ended:
+		return nil
+	default:
+		return wrap(ctx.Err())
+	}
 }
 
 // nudge makes the loop look again.
@@ -387,10 +387,15 @@ func (p *Producer) loop() {
 		ended := p.collect()
 		p.mu.Unlock()
 		for _, s := range sends {
-			p.wg.Go(func() { p.carry(s) })
+			p.wg.Add(1)
+			go func() {
+				p.carry(s)
+				p.wg.Done() // Close must not wait for a callback that hangs
+				p.runCallbacks()
+			}()
 		}
 		if ended {
-			p.wg.Go(p.tell) // not here: see carry
+			go p.runCallbacks() // not here: see carry
 		}
 		timer.Reset(until(now, next))
 		select {
@@ -420,60 +425,10 @@ func (p *Producer) carry(s session.Send) {
 	p.signal()
 	p.mu.Unlock()
 	p.nudge() // before anybody is told: who is may wait for room, which the loop makes
-	p.tell()
-}
-
-// collect takes the outcomes over and says whether there were any; mu is held.
-func (p *Producer) collect() bool {
-	out := p.s.Outcomes()
-	if len(out) == 0 {
-		return false
-	}
-	p.done = append(p.done, out)
-	p.signal()
-	return true
 }
 
 // signal wakes whoever waits for a change; mu is held.
 func (p *Producer) signal() {
 	close(p.changed)
 	p.changed = make(chan struct{})
-}
-
-// tell tells results, one goroutine at a time.
-func (p *Producer) tell() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.telling {
-		return
-	}
-	if len(p.done) == 0 {
-		return
-	}
-	p.telling = true
-	for len(p.done) > 0 && p.waiting != nil {
-		done := p.done[0]
-		p.done[0], p.done = nil, p.done[1:]
-		told := make([]waiting, len(done))
-		for i := range done {
-			told[i] = p.release(done[i].Token)
-		}
-		func() {
-			p.mu.Unlock()
-			defer p.mu.Lock() // when one of them panics, too
-			for i := range done {
-				told[i].finish(resultOf(&done[i]))
-			}
-		}()
-		p.untold -= len(told)
-		p.flushes = slices.DeleteFunc(p.flushes, func(f *flushing) bool { return f.told(told) })
-	}
-	p.telling = false
-}
-
-func resultOf(o *session.Outcome) (Result, error) {
-	if o.Err != nil {
-		return Result{Partition: uint32(o.Partition)}, fromModel(o.Err, o.Maybe)
-	}
-	return Result{Partition: uint32(o.Partition), Offset: uint64(o.Offset), Duplicate: o.Duplicate}, nil
 }

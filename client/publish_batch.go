@@ -31,12 +31,18 @@ func (e *BatchError) Unwrap() []error {
 	return slices.DeleteFunc(slices.Clone(e.Errors), func(err error) bool { return err == nil })
 }
 
-// batchResults collects the results of one call of PublishBatch.
+// batchResults collects the results of one call of Publish or PublishBatch.
 type batchResults struct {
 	results []Result
 	errors  []error
 	left    atomic.Int64
 	done    chan struct{}
+}
+
+func newBatchResults(count int) *batchResults {
+	b := &batchResults{results: make([]Result, count), errors: make([]error, count), done: make(chan struct{})}
+	b.left.Store(int64(count))
+	return b
 }
 
 func (b *batchResults) set(i int, r Result, err error) {
@@ -51,7 +57,7 @@ func (b *batchResults) set(i int, r Result, err error) {
 //
 // If a message is invalid, none is published. Otherwise the call is not atomic: a *BatchError says
 // which messages failed, and later messages of their keys may be stored. If ctx ends first, any of
-// them may be stored, and the producer may still read their keys and payloads.
+// them may be stored. Once PublishBatch has returned, the caller may reuse the messages' memory.
 func (p *Producer) PublishBatch(ctx context.Context, messages []*Message) ([]Result, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, wrap(err)
@@ -68,16 +74,9 @@ func (p *Producer) PublishBatch(ctx context.Context, messages []*Message) ([]Res
 			return nil, p.reject(&encoded[i], fmt.Sprintf("messages[%d]", i), limit)
 		}
 	}
-	all := &batchResults{results: make([]Result, len(messages)), errors: make([]error, len(messages)),
-		done: make(chan struct{})}
-	all.left.Store(int64(len(messages)))
-	p.acceptAll(ctx, encoded, all)
-	select {
-	case <-all.done:
-	case <-ctx.Done():
-		if all.left.Load() > 0 {
-			return nil, abandoned(ctx)
-		}
+	all := newBatchResults(len(messages))
+	if err := p.publishAndWait(ctx, encoded, all); err != nil {
+		return nil, err
 	}
 	if slices.ContainsFunc(all.errors, func(err error) bool { return err != nil }) {
 		return all.results, &BatchError{all.errors}
@@ -95,10 +94,30 @@ func (p *Producer) reject(m *batch.Message, field string, limit int) error {
 	return fromModel(m.Check(field, limit), false)
 }
 
-// acceptAll stops at the first message that is not accepted, so that no later one overtakes it.
-func (p *Producer) acceptAll(ctx context.Context, messages []batch.Message, all *batchResults) {
+// publishAndWait fails if ctx ends before all messages have their results. The producer then copies
+// the pending ones, which spares all other calls a copy.
+func (p *Producer) publishAndWait(ctx context.Context, messages []batch.Message, all *batchResults) error {
+	p.mu.Lock()
+	first := p.s.Accepted() + 1
+	p.acceptAll(ctx, messages, all)
+	last := p.s.Accepted()
+	p.mu.Unlock()
+	select {
+	case <-all.done:
+		return nil
+	case <-ctx.Done():
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if all.left.Load() == 0 {
+		return nil
+	}
+	p.s.Copy(first, last)
+	return abandoned(ctx)
+}
+
+// acceptAll stops at the first message that is not accepted, so that no later one overtakes it; mu is held.
+func (p *Producer) acceptAll(ctx context.Context, messages []batch.Message, all *batchResults) {
 	var err error
 	for i := range messages {
 		if err == nil {

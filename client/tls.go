@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect/v2"
 
+	"github.com/tapedeck/tapedeck/client/internal/usercall"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
 )
 
@@ -28,6 +29,9 @@ func (cfg Config) applyTLS(client *http.Client) (err error) {
 	}
 	if transport.DialTLSContext, err = tlsnet.DialClient(transport.DialContext, cfg.TLS, cfg.TLSFiles); err != nil {
 		return &Error{Code: connect.CodeInvalidArgument, Field: "TLSFiles", Message: "TLS: " + err.Error(), cause: err}
+	}
+	if cfg.TLS != nil { // its callbacks run during the handshake
+		transport.DialTLSContext = usercall.Dial("Config.TLS", transport.DialTLSContext)
 	}
 	return nil
 }

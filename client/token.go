@@ -22,7 +22,7 @@ func withToken[T any](ctx context.Context, c *Client, n *node, f func(context.Co
 		return result, &Error{Code: connect.CodeUnavailable, Reason: ReasonNotSent, Message: n.insecure.Error()}
 	}
 	for rejected := ""; ; {
-		token, failure := c.nodes.token.Refresh(ctx)
+		token, failure := c.nodes.token.Refresh(ctx, rejected)
 		if failure != nil {
 			return result, &Error{Code: connect.CodeUnauthenticated, Reason: ReasonNotSent,
 				Message: "cannot get a token: " + failure.Error(), cause: failure}

@@ -11,8 +11,7 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 )
 
-// lacksProcedure recognizes the response of release 40f2275 or 937e9f1, or of a proxy, to a procedure
-// that it does not serve.
+// lacksProcedure recognizes the response of release 40f2275 or 937e9f1 to a procedure that it does not serve.
 func lacksProcedure(e *Error) bool {
 	return e.Code == connect.CodeUnimplemented || e.Code == connect.CodeNotFound &&
 		(strings.HasPrefix(e.Message, "nothing is served at /") || strings.HasPrefix(e.Message, "no route for /"))

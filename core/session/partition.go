@@ -14,17 +14,19 @@ type outgoing struct {
 	messages   []pending
 	bytes      int        // of the whole batch, before compression
 	since      model.Mono // its first message's
+	newest     uint64     // the highest number of its messages
 	due        model.Mono // end of lingering
 	mapVersion uint32     // 0: the partition is named
 
-	sent     bool
-	sequence model.Sequence
-	id       uint64     // of the request under way, 0: none
-	retryAt  model.Mono // after a failed attempt
-	failures int
-	open     bool // some attempt may have been appended, or may be yet
-	start    bool // go on although the partition forgot this producer
-	lastErr  *model.Error
+	sent      bool
+	sequence  model.Sequence
+	id        uint64     // of the request under way, 0: none
+	retryAt   model.Mono // after a failed attempt
+	failures  int
+	open      bool // some attempt may have been appended, or may be yet
+	start     bool // go on although the partition forgot this producer
+	rechecked bool // the topic was read again because of this batch
+	lastErr   *model.Error
 }
 
 func (b *outgoing) maybe() bool { return b.open || b.id != 0 }
@@ -33,8 +35,8 @@ func (b *outgoing) maybe() bool { return b.open || b.id != 0 }
 // starts anew: by a newer partition count, later ones of the key may have gone elsewhere.
 func (b *outgoing) pin(to model.Partition) {
 	for i := range b.messages {
-		if m := &b.messages[i]; len(m.msg.Key) > 0 {
-			m.named, m.to = true, to
+		if m := &b.messages[i]; len(m.msg.Key) > 0 && !m.named {
+			m.named, m.pinned, m.to = true, true, to
 		}
 	}
 }
@@ -63,7 +65,8 @@ type partition struct {
 	smooth     int // batches acknowledged since the last gap or growth
 	recovering bool
 	resetting  bool
-	away       bool // its leader does not answer: messages without a key go elsewhere
+	away       bool   // its leader does not answer: messages without a key go elsewhere
+	pausedAt   uint64 // the last request ID before a pause; 0: not paused
 }
 
 // windowStep is how many batches in order make the window grow.
@@ -72,6 +75,9 @@ const windowStep = 64
 // next is the batch to be sent next and when; Never if that depends on an answer.
 func (q *partition) next(p *Producer) (*outgoing, model.Mono) {
 	if q.resetting || q.inFlight >= q.window || (q.epoch == 0 && !p.cfg.NoProducer) {
+		return nil, model.Never
+	}
+	if q.pausedAt != 0 || p.recreated != nil {
 		return nil, model.Never
 	}
 	for i, b := range q.queue {
@@ -206,7 +212,9 @@ func (p *Producer) send(now model.Mono, q *partition, b *outgoing) Send {
 	left := b.since.Add(p.cfg.DeliveryTimeout).Sub(now)
 	return Send{
 		ID: b.id, Deadline: min(p.cfg.TryTimeout+p.uploadTime(), left),
-		Call:  &call.PublishBatch{Topic: p.cfg.Topic, Partition: q.number, Batch: batch.Encode(messages, o), Start: b.start},
+		Call: &call.PublishBatch{
+			Topic: p.cfg.Topic, TopicID: p.topicID, Partition: q.number, Batch: batch.Encode(messages, o), Start: b.start,
+		},
 		Route: Route{Topic: p.cfg.Topic, Partition: q.number, HasPartition: true},
 	}
 }
@@ -241,9 +249,17 @@ func (p *Producer) refusedOrOpen(now model.Mono, q *partition, b *outgoing, err 
 	b.failures++
 	how := judge(err)
 	b.open = b.open || how == open
+	if err.Reason == model.ReasonSequenceUnknown && at == 0 {
+		p.pause(q) // going on in a recreated topic would put keys in the wrong partition
+	}
 	switch {
 	case err.Reason == model.ReasonFenced:
 		p.fail(err)
+		return
+	case suggestsRecreation(err) && !b.rechecked:
+		b.rechecked = true
+		q.recovering = true
+		p.pause(q)
 		return
 	case how == final, how == open && p.cfg.NoProducer:
 		q.remove(b)

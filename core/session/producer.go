@@ -90,6 +90,7 @@ type pending struct {
 	since   model.Mono
 	number  uint64 // of arrival, to keep the order when split anew
 	named   bool   // the partition is settled: the caller chose it, or an earlier attempt went there
+	pinned  bool   // named because of an earlier attempt
 	to      model.Partition
 	encoded int // bytes
 }
@@ -103,11 +104,14 @@ type Producer struct {
 
 	describe   task // GetTopic
 	known      bool
+	topicID    model.TopicID
 	partitions uint32
 	mapVersion uint32
 	maxMessage int
 	stale      bool // the partition count must be read anew
 	dark       bool // a partition had no leader
+	// recreated is the topic that now has the name, while requests for the old one are in flight.
+	recreated *call.GetTopicResult
 
 	register task // OpenProducer
 	id       model.ProducerID
@@ -154,6 +158,30 @@ func NewProducer(cfg ProducerConfig) *Producer {
 // as many messages or bytes as may wait do wait: add again after an outcome.
 func (p *Producer) Add(now model.Mono, m batch.Message, token uint64) *model.Error {
 	return p.add(now, pending{msg: m, token: token})
+}
+
+// Accepted is the number of messages accepted so far, which is also the number of the last one.
+func (p *Producer) Accepted() uint64 { return p.number }
+
+// Copy gives the pending messages with the numbers first to last their own keys and payloads,
+// so that the caller may reuse its memory before their outcomes.
+func (p *Producer) Copy(first, last uint64) {
+	copyAll := func(messages []pending) {
+		for i := range messages {
+			if m := &messages[i]; first <= m.number && m.number <= last {
+				m.msg.Key = slices.Clone(m.msg.Key)
+				m.msg.Payload = slices.Clone(m.msg.Payload)
+			}
+		}
+	}
+	copyAll(p.waiting)
+	for _, part := range p.order {
+		for _, b := range part.all() {
+			if b.newest >= first {
+				copyAll(b.messages)
+			}
+		}
+	}
 }
 
 // MaxMessageBytes is the topic's limit as last read, or the default until the producer is ready.
@@ -248,6 +276,7 @@ func (p *Producer) assign(m pending) {
 	b := part.filling
 	b.messages = append(b.messages, m)
 	b.bytes += takes
+	b.newest = max(b.newest, m.number)
 	b.mapVersion = max(b.mapVersion, mapVersion)
 	if b.bytes >= p.cfg.MaxBatchBytes || len(b.messages) >= p.cfg.MaxBatchMessages {
 		p.sooner = true
@@ -447,6 +476,7 @@ func (p *Producer) Done(now model.Mono, id uint64, result call.ClientResult, err
 			p.refusedOrOpen(now, f.part, f.batch, answered(err))
 		}
 		p.settle(f.part)
+		p.switchTopic()
 	}
 }
 
@@ -464,9 +494,22 @@ func (p *Producer) described(now model.Mono, result call.ClientResult, err *mode
 		p.setupFailed(now, &p.describe, answered(err))
 		return
 	}
+	request := p.describe.id
 	p.describe.succeeded()
 	p.describe.at = now // of the last reading, until it is stale
 	p.stale = false
+	p.resume(request)
+	if p.known && r.Topic.ID != p.topicID {
+		p.recreated = r
+		p.switchTopic()
+		return
+	}
+	p.useTopic(r)
+}
+
+// useTopic applies the topic's settings and partition count.
+func (p *Producer) useTopic(r *call.GetTopicResult) {
+	p.topicID = r.Topic.ID
 	if n := r.Topic.Settings.MaxMessageBytes; n > 0 {
 		p.maxMessage = int(n)
 	}
@@ -531,6 +574,9 @@ func (p *Producer) setupFailed(now model.Mono, t *task, err *model.Error) {
 	for _, part := range p.order {
 		for _, m := range part.takeUnsent() {
 			p.outcome(m, Outcome{Partition: part.number, Err: err})
+		}
+		if t == &p.describe {
+			p.failPaused(part, err)
 		}
 	}
 }

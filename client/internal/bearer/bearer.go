@@ -12,7 +12,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/tapedeck/tapedeck/client/internal/usercall"
 )
+
+// slowSource is how long a call of the source may delay other requests that have a token.
+const slowSource = time.Second
 
 // Source returns a token.
 type Source func(context.Context) (string, error)
@@ -21,7 +26,8 @@ type Source func(context.Context) (string, error)
 type Token struct {
 	source         Source // nil: the token never changes
 	allowPlaintext bool
-	refreshing     chan struct{} // a semaphore, so that an older token cannot replace a newer one
+	refreshing     chan struct{}             // a semaphore, so that an older token cannot replace a newer one
+	calledAt       atomic.Pointer[time.Time] // when the running call of source began; nil: none runs
 	header         atomic.Pointer[string]
 }
 
@@ -36,7 +42,7 @@ func New(fixed, file string, source Source, allowPlaintext bool) (*Token, error)
 		return t, t.set(fixed)
 	case file != "":
 		t.source = fileSource(file)
-		_, err := t.Refresh(context.Background())
+		_, err := t.Refresh(context.Background(), "")
 		return t, err
 	case source == nil:
 		return nil, nil
@@ -53,20 +59,42 @@ func (t *Token) set(token string) error {
 	return nil
 }
 
-// Refresh gets the token from its source and returns the Authorization header.
-func (t *Token) Refresh(ctx context.Context) (string, error) {
+// Refresh gets the token from its source and returns the Authorization header. While another call
+// of the source is slow, it returns the previous header, unless a node has rejected that one.
+func (t *Token) Refresh(ctx context.Context, rejected string) (string, error) {
 	if t == nil {
 		return "", nil
 	}
 	if t.source == nil {
 		return *t.header.Load(), nil
 	}
-	select {
-	case t.refreshing <- struct{}{}:
-		defer func() { <-t.refreshing }()
-	case <-ctx.Done():
-		return "", ctx.Err()
+	for {
+		previous := *t.header.Load()
+		isUsable := previous != "" && previous != rejected
+		patience := slowSource
+		if at := t.calledAt.Load(); at != nil && isUsable {
+			patience -= time.Since(*at)
+		}
+		if patience <= 0 {
+			return previous, nil
+		}
+		select {
+		case t.refreshing <- struct{}{}:
+			return usercall.Run(ctx, "TokenSource", func() (string, error) { return t.callSource(ctx) }, func(string) {})
+		case <-time.After(patience):
+		case <-ctx.Done():
+			return "", ctx.Err()
+		}
 	}
+}
+
+// callSource releases the semaphore, which its caller has acquired.
+func (t *Token) callSource(ctx context.Context) (string, error) {
+	t.calledAt.Store(new(time.Now()))
+	defer func() {
+		t.calledAt.Store(nil)
+		<-t.refreshing
+	}()
 	token, err := t.source(ctx)
 	if err == nil {
 		err = t.set(token)

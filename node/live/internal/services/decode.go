@@ -90,7 +90,7 @@ func attributes(m map[string]string) []batch.Attribute {
 func toPublishBatch(req *tapedeckv1.PublishBatchRequest) *call.PublishBatch {
 	return &call.PublishBatch{
 		Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()), Batch: req.GetBatch(), Start: req.GetStart(),
-		NoForward: req.GetNoForward(),
+		NoForward: req.GetNoForward(), TopicID: model.TopicID(req.GetTopicId()),
 	}
 }
 

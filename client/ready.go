@@ -1,0 +1,37 @@
+package client
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/session"
+)
+
+// maxReadyPause bounds the pause between two attempts to reach a cluster that is down.
+const maxReadyPause = time.Second
+
+// awaitSubscription reads a subscription's settings for Subscribe, and implements Config.WaitForReady.
+func (c *Client) awaitSubscription(ctx context.Context, name string) (*tapedeckv1.GetSubscriptionResponse, error) {
+	req := &tapedeckv1.GetSubscriptionRequest{Subscription: name}
+	if !c.cfg.WaitForReady {
+		return c.GetSubscription(ctx, req)
+	}
+	var last error
+	for {
+		attempt, cancel := context.WithTimeout(ctx, c.cfg.CallTimeout)
+		settings, err := c.GetSubscription(attempt, req)
+		cancel()
+		if err == nil || session.Final(wrap(err).model()) {
+			return settings, err
+		}
+		// An attempt that ctx has cut short says less about the outage than the one before.
+		if last == nil || ctx.Err() == nil {
+			last = err
+		}
+		if !sleep(ctx, rand.N(maxReadyPause)) {
+			return nil, last
+		}
+	}
+}

@@ -97,8 +97,7 @@ func TestProducersFollowARecreatedTopic(t *testing.T) {
 }
 
 func TestAProxysNotFoundDoesNotEndASubscriber(t *testing.T) {
-	node := livetest.Start(t, 1).Nodes[0]
-	target, err := url.Parse(node.URL())
+	target, err := url.Parse("http://" + livetest.Start(t, 1).Addresses()[0])
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -42,6 +42,10 @@ func (r *recreatedTopic) answer(c call.Client) (call.ClientResult, *model.Error)
 		if int(c.Partition) >= r.b.partitions {
 			return nil, model.Invalid("partition", "does not exist")
 		}
+		if l := r.b.log(c.Partition); c.Start && l.epoch == 0 { // a new partition accepts any first sequence
+			l.epoch = batch.View(c.Batch).Epoch()
+			l.expected = batch.View(c.Batch).Sequence()
+		}
 	}
 	result, err := r.b.serve(c)
 	if topic, ok := result.(*call.GetTopicResult); ok {

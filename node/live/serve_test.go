@@ -466,7 +466,8 @@ func TestOnlyAllowedOriginsMayCall(t *testing.T) {
 		}
 		req.Header.Set("Origin", origin)
 		req.Header.Set("Access-Control-Request-Method", "POST")
-		req.Header.Set("Access-Control-Request-Headers", "connect-protocol-version,content-type")
+		req.Header.Set("Access-Control-Request-Headers",
+			"baggage,connect-protocol-version,content-type,traceparent,tracestate")
 		res, err := http.DefaultClient.Do(req)
 		if err != nil {
 			t.Fatal(err)

@@ -32,4 +32,7 @@ func TestIdleStreamSendsHeaders(t *testing.T) {
 	if err := res.Body.Close(); err != nil || res.StatusCode != http.StatusOK {
 		t.Errorf("got %s, %v", res.Status, err)
 	}
+	if got := res.Header.Get("X-Accel-Buffering"); got != "no" {
+		t.Errorf("X-Accel-Buffering is %q, so nginx would hold back messages", got)
+	}
 }

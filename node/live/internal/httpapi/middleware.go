@@ -59,6 +59,18 @@ func (m streamMux) Handle(pattern string, h http.Handler) {
 	})
 }
 
+// unbufferedStreams asks nginx to pass on the messages of a streaming response as they come. By
+// default it waits for a full buffer, while their leases expire. It never buffers gRPC.
+func unbufferedStreams(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		kind := r.Header.Get("Content-Type")
+		if strings.HasPrefix(kind, "application/connect+") || strings.HasPrefix(kind, "application/grpc-web") {
+			w.Header().Set("X-Accel-Buffering", "no")
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
 // checkCluster adds the cluster id to responses and rejects requests that expect
 // another one. It wraps the whole listener, so it covers every protocol. An upgraded
 // connection is checked once, which is enough because the id never changes.

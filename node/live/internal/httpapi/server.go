@@ -108,7 +108,7 @@ func (s *Server) assemble() *http.Server {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
-	guarded := s.authenticated(mux, s.limitConnections(s.served.named(mux)))
+	guarded := s.authenticated(mux, s.limitConnections(s.served.named(unbufferedStreams(mux))))
 	return &http.Server{
 		Handler: s.requireTLS(s.guardBrowsers(
 			s.cors().Handler(s.checkCluster(guarded)))),

@@ -57,6 +57,18 @@ func TestCommandsExplainMissingAccess(t *testing.T) {
 	s.fails("sub dead/s --create --max 1"+ops, "manage")
 	s.ok("", "subscription create dead/s"+admin)
 	s.ok("", "sub dead/s --create --max 1"+ops, "aGk=")
+
+	// A sub that is going to fail neither seeks nor creates.
+	s.ok("", "acl grant manager manage dead/*"+admin)
+	manager := " --token-file " + save(s.ok("", "token create manager"+admin))
+	s.ok("", "subscription create dead/kept --from earliest"+admin)
+	s.fails("sub dead/kept --seek latest"+manager, "consume")
+	s.fails("sub dead/kept --seek latest --member a/b"+admin, "member")
+	s.ok("", "sub dead/kept --max 1"+admin, "aGk=")
+	s.fails("sub dead/new --create"+manager, "consume")
+	s.fails("sub dead/new --create --seek nonsense"+admin, "invalid seek target")
+	s.fails("subscription get dead/new"+admin, "does not exist")
+
 	s.fails("cluster wait --within 5s"+ops, "tapedeck whoami")
 	s.fails("cluster wait --within 5s --token-file "+save(strings.Repeat("b", 32)), "token")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"sync"
 	"time"
@@ -13,6 +14,7 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 type subCmd struct {
@@ -37,6 +39,11 @@ func (c *subCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	}
 	c.rack = c.Rack
 	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, _ *printer) error {
+		if c.Create || c.Seek != "" {
+			if err := c.checkBeforeChanges(ctx, cl); err != nil {
+				return err
+			}
+		}
 		if c.Create {
 			req, err := createRequest(std, c.Ref, "earliest")
 			if err != nil {
@@ -63,6 +70,28 @@ func (c *subCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		defer stop()
 		return c.each(ctx, cl, std, write)
 	})
+}
+
+// checkBeforeChanges finds the errors that would otherwise end the command after it has created the
+// subscription or moved its cursors.
+func (c *subCmd) checkBeforeChanges(ctx context.Context, cl *client.Client) error {
+	if c.Member != "" {
+		if err := model.ValidateName("--member", c.Member); err != nil {
+			return errors.New(err.Message)
+		}
+	}
+	if c.Seek != "" {
+		to := subscriptionSeekCmd{Ref: c.Ref, Target: c.Seek, EventTime: c.EventTime}
+		if _, err := to.request(&cli.Stdio{Out: io.Discard, Err: io.Discard}, nil); err != nil {
+			return err
+		}
+	}
+	// Nodes check the consume permission first, and then refuse an empty ack as invalid.
+	_, err := cl.Ack(ctx, &tapedeckv1.AckRequest{Subscription: c.Ref})
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == connect.CodeInvalidArgument {
+		return nil
+	}
+	return err
 }
 
 func (c *subCmd) options(std *cli.Stdio, health *readHealth) []client.SubscriberOption {

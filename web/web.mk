@@ -29,6 +29,7 @@ web-lint: $(WEB_MODULES) ## run Prettier, ESLint and tsc on web/
 	cd web && npm run lint && npm run typecheck
 
 web-test: setup build build-releases $(WEB_MODULES) ## run the tests in web/, with Chromium and real nodes
+	sh web/testing/setup-integration.sh
 	cd web && npm test
 
 include web/playground/playground.mk

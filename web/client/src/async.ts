@@ -28,6 +28,28 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   return new Condition().wait(signal, ms);
 }
 
+/** Settles like the promise, unless the signal aborts or the time runs out first. It then throws `giveUp()`. */
+export function within<T>(
+  promise: T | Promise<T>,
+  { signal, timeoutMs }: { signal?: AbortSignal; timeoutMs?: number },
+  giveUp: () => Error,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const cleanUp = () => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", fail);
+    };
+    const fail = () => {
+      cleanUp();
+      reject(giveUp());
+    };
+    const timer = timeoutMs ? setTimeout(fail, timeoutMs) : undefined;
+    signal?.addEventListener("abort", fail);
+    Promise.resolve(promise).finally(cleanUp).then(resolve, reject);
+    if (signal?.aborted) fail();
+  });
+}
+
 /** Returns the delay after consecutive failures: exponential with full jitter, plus the broker's hint. */
 export function backoffMs(failures: number, retryAfterMs = 0): number {
   return Math.random() * Math.min(2000, 10 * 2 ** failures) + Math.min(retryAfterMs, 60_000);

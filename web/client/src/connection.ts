@@ -1,8 +1,9 @@
 import { Code, ConnectError, createClient, type Interceptor, type Transport } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { AdminService, PubSubService, RedriveService, ScheduleService } from "./api.js";
-import { backoffMs, ranOutOfTime, sleep } from "./async.js";
-import { canceled, integer, invalid, TapedeckError } from "./errors.js";
+import { backoffMs, ranOutOfTime, sleep, within } from "./async.js";
+import { canceled, integer, invalid, notSent, TapedeckError } from "./errors.js";
+import { clusterIdHeader, withProxyErrors } from "./proxy.js";
 import { checkRequest } from "./request.js";
 import {
   explainMissingService,
@@ -15,7 +16,10 @@ import {
 export interface ClientOptions {
   /** URLs of one or more nodes of a cluster. The client uses one at a time, and the next after a failure. */
   servers: string | string[];
-  /** A bearer token, or a function that is called for the current token before each request. */
+  /**
+   * A bearer token, or a function that is called for the current token before each request. A request
+   * whose token is rejected is repeated if the function then returns another one.
+   */
   token?: string | (() => string | Promise<string>);
   /** Allows sending the token without TLS to hosts other than loopback. */
   allowPlaintextToken?: boolean;
@@ -27,15 +31,20 @@ export interface ClientOptions {
   timeoutMs?: number;
   /** The time limit of one attempt of a call that is safe to retry. Default: 6,000. */
   attemptTimeoutMs?: number;
+  /** Lets producers and subscribers start during an outage: they retry until their signal aborts. Default: false. */
+  waitForReady?: boolean;
   /** Connect interceptors. They see every attempt. */
   interceptors?: Interceptor[];
   /** Replaces the global `fetch`, for example to present a client certificate. */
   fetch?: typeof fetch;
 }
 
-const clusterIdHeader = "Tapedeck-Cluster-Id";
 // A retry with less time can time out on a healthy leader. That does not replace an earlier attempt's reason.
 const shortAttemptMs = 1000;
+// Attempts that time out get more time, up to this limit.
+const longAttemptMs = 120_000;
+// A replaced token that is rejected within this time was never valid.
+const quickRejectionMs = 1000;
 const idempotentMethod = /^(Get.*|List.*|WhoAmI|Fetch|Ack|ExtendLease|CreateTopic|CreateSubscription)$/;
 const loopbackHost = /^(localhost|127(\.\d+){3}|\[::1\])$/;
 // Error codes of Node.js that occur before a request is sent.
@@ -52,11 +61,30 @@ export interface RetryOptions {
   idempotent?: boolean;
 }
 
+/** The limits of one attempt. */
+interface Attempt {
+  signal: AbortSignal | undefined;
+  timeoutMs: number | undefined;
+}
+
+/** Ends a call at its deadline or cancellation, even if an interceptor or a custom fetch ignores the signal. */
+const enforceSignal: Interceptor = (next) => async (request) => {
+  const { signal } = request;
+  const giveUp = () => ConnectError.from(signal.reason, Code.Canceled);
+  const response = await within(next(request), { signal }, giveUp);
+  if (!response.stream) return response;
+  const messages = response.message[Symbol.asyncIterator]();
+  const guarded = { next: () => within(messages.next(), { signal }, giveUp) };
+  return { ...response, message: { [Symbol.asyncIterator]: () => guarded } };
+};
+
 /** Selects a node, adds credentials, and retries requests. */
 export class Connection {
   readonly rack: string | undefined;
   readonly timeoutMs: number;
   readonly attemptTimeoutMs: number;
+  /** The time limit of the first calls of a producer or subscriber. */
+  readonly startTimeoutMs: number;
   readonly #options: ClientOptions;
   readonly #nodes: { url: string; transport: Transport; wrongCluster: boolean; failedAt: number }[];
   #current = 0;
@@ -64,8 +92,8 @@ export class Connection {
 
   /** Sends each request once. */
   readonly #once: Transport = {
-    unary: (method, signal, timeoutMs, header, input, context) =>
-      this.#attempt(header, signal, async (transport, headers, url) => {
+    unary: (method, signal, limitMs, header, input, context) =>
+      this.#attempt(header, { signal, timeoutMs: limitMs }, true, async (transport, headers, timeoutMs, url) => {
         const toError = (cause: unknown) => transportError(url, cause);
         const feature = ignorableFeature(method, input);
         const byEventTime = usesEventTime(input);
@@ -81,8 +109,8 @@ export class Connection {
           throw explainMissingService(method, toError(cause));
         });
       }),
-    stream: (method, signal, timeoutMs, header, ...rest) =>
-      this.#attempt(header, signal, (transport, headers) =>
+    stream: (method, signal, limitMs, header, ...rest) =>
+      this.#attempt(header, { signal, timeoutMs: limitMs }, false, (transport, headers, timeoutMs) =>
         transport.stream(method, signal, timeoutMs, headers, ...rest),
       ),
   };
@@ -115,6 +143,7 @@ export class Connection {
     this.#clusterId = options.clusterId;
     this.timeoutMs = integer("timeoutMs", options.timeoutMs ?? 30_000);
     this.attemptTimeoutMs = integer("attemptTimeoutMs", options.attemptTimeoutMs ?? 6000);
+    this.startTimeoutMs = options.waitForReady ? Infinity : this.timeoutMs;
     this.#nodes = [options.servers].flat().map((url) => {
       if (!/^https?:\/\/[^@]+$/.test(url) || !URL.canParse(url))
         throw invalid("servers", "use URLs such as http://127.0.0.1:7070, without credentials");
@@ -122,7 +151,8 @@ export class Connection {
       if (options.token && protocol === "http:" && !loopbackHost.test(hostname) && !options.allowPlaintextToken) {
         throw invalid("token", `${url} does not use TLS; use https, or set allowPlaintextToken`);
       }
-      const { interceptors, fetch } = options;
+      const interceptors = [enforceSignal, ...(options.interceptors ?? [])];
+      const fetch = withProxyErrors(url, options.fetch);
       const transport = createConnectTransport({ baseUrl: url, useBinaryFormat: true, interceptors, fetch });
       return { url, transport, wrongCluster: false, failedAt: -Infinity };
     });
@@ -149,7 +179,7 @@ export class Connection {
         if (signal?.aborted) break;
         const timedOut = error.reason === "NO_LEADER" || (!error.reason && error.code === Code.DeadlineExceeded);
         // On a slow link, the next attempt takes just as long.
-        if (ranOutOfTime(began, attemptMs)) attemptMs *= 2;
+        if (ranOutOfTime(began, attemptMs) && attemptMs < longAttemptMs) attemptMs *= 2;
         if (!reported?.reason || remainingMs >= shortAttemptMs || !timedOut) reported = error;
         const delayMs = backoffMs(failures, error.retryAfterMs);
         if (!error.retryable || (outcomeUnknown && !idempotent) || performance.now() + delayMs >= deadline) {
@@ -173,32 +203,54 @@ export class Connection {
     if (index >= 0) this.#current = index;
   }
 
-  async #headers(init: HeadersInit | undefined): Promise<Headers> {
-    const headers = new Headers(init);
+  async #token({ signal, timeoutMs }: Attempt): Promise<string | undefined> {
     let { token } = this.#options;
-    try {
-      if (typeof token === "function") token = await token();
-    } catch (cause) {
-      throw new TapedeckError(Code.Unavailable, "the token function failed", { reason: "NOT_SENT", cause });
+    if (typeof token === "function") {
+      const giveUp = () => notSent(signal, "the token function did not return in time");
+      token = await within(callTokenFunction(token), { signal, timeoutMs }, giveUp);
     }
     token = token?.trim();
     // The error from Headers.set would contain the token.
     if (token && /[^!-~]/.test(token)) throw invalid("token", "must be printable ASCII without spaces");
-    if (token) headers.set("Authorization", `Bearer ${token}`);
-    if (this.#clusterId) headers.set(clusterIdHeader, this.#clusterId);
-    return headers;
+    return token;
   }
 
+  /** Sends a request with the current token, and again with a newer one, so that long polls survive a renewal. */
   async #attempt<T extends { header: Headers }>(
     header: HeadersInit | undefined,
-    signal: AbortSignal | undefined,
-    send: (transport: Transport, headers: Headers, url: string) => Promise<T>,
+    { signal, timeoutMs }: Attempt,
+    canResend: boolean,
+    send: (transport: Transport, headers: Headers, timeoutMs: number | undefined, url: string) => Promise<T>,
   ): Promise<T> {
-    const headers = await this.#headers(header);
+    const deadline = timeoutMs && timeoutMs > 0 ? performance.now() + timeoutMs : undefined;
+    const remainingMs = () => deadline && Math.max(1, Math.ceil(deadline - performance.now()));
+    let token = await this.#token({ signal, timeoutMs: remainingMs() });
+    for (let isReplacement = false; ; isReplacement = true) {
+      const headers = new Headers(header);
+      if (token) headers.set("Authorization", `Bearer ${token}`);
+      if (this.#clusterId) headers.set(clusterIdHeader, this.#clusterId);
+      const began = performance.now();
+      try {
+        return await this.#sendToNode(signal, (transport, url) => send(transport, headers, remainingMs(), url));
+      } catch (error) {
+        const isRejected = TapedeckError.from(error).code === Code.Unauthenticated;
+        const wasNeverValid = isReplacement && performance.now() - began < quickRejectionMs;
+        if (!isRejected || !canResend || wasNeverValid) throw error;
+        const rejected = token;
+        token = await this.#token({ signal, timeoutMs: remainingMs() });
+        if (token === rejected) throw error;
+      }
+    }
+  }
+
+  async #sendToNode<T extends { header: Headers }>(
+    signal: AbortSignal | undefined,
+    send: (transport: Transport, url: string) => Promise<T>,
+  ): Promise<T> {
     const index = this.#current;
     const node = this.#nodes[index]!;
     try {
-      const response = await send(node.transport, headers, node.url);
+      const response = await send(node.transport, node.url);
       this.#clusterId ??= response.header.get(clusterIdHeader) ?? undefined;
       node.wrongCluster = false;
       return response;
@@ -215,6 +267,14 @@ export class Connection {
       if (nodeFailed && this.#current === index) this.#current = (index + 1) % this.#nodes.length;
       throw error;
     }
+  }
+}
+
+async function callTokenFunction(token: () => string | Promise<string>): Promise<string> {
+  try {
+    return await token();
+  } catch (cause) {
+    throw new TapedeckError(Code.Unavailable, "the token function failed", { reason: "NOT_SENT", cause });
   }
 }
 

@@ -95,6 +95,12 @@ export function canceled(signal: AbortSignal | undefined, outcomeUnknown: boolea
   return new TapedeckError(Code.Canceled, "the call was canceled", { outcomeUnknown, cause: signal?.reason });
 }
 
+/** The error of a request that was canceled or timed out while it waited for something else. */
+export function notSent(signal: AbortSignal | undefined, message: string): TapedeckError {
+  if (signal?.aborted) return canceled(signal, false);
+  return new TapedeckError(Code.DeadlineExceeded, message, { reason: "NOT_SENT" });
+}
+
 /** Returns a numeric option after checking its range. The default maximum is that of setTimeout. */
 export function integer(field: string, value: number, min = 1, max = 2 ** 31 - 1): number {
   if (!Number.isInteger(value) || value < min || value > max)

@@ -1,8 +1,8 @@
 import { Code } from "@connectrpc/connect";
 import type { GetTopicResponse, Message as WireMessage, PublishResult } from "./api.js";
-import { Condition, sleep } from "./async.js";
+import { Condition, within } from "./async.js";
 import type { Connection } from "./connection.js";
-import { canceled, integer, TapedeckError } from "./errors.js";
+import { canceled, integer, invalid, notSent, TapedeckError } from "./errors.js";
 import { partitionFor } from "./hash.js";
 import { encodeMessage, type OutgoingMessage } from "./message.js";
 import { randomName } from "./name.js";
@@ -35,6 +35,10 @@ export interface Published {
 }
 
 interface Pending {
+  /** The position among all messages of the producer, from 1. */
+  number: number;
+  /** The partition that the caller chose. */
+  requested: number | undefined;
   wire: WireMessage;
   bytes: number;
   /** On the clock of performance.now. */
@@ -57,12 +61,28 @@ interface Partition {
   needsEpoch: boolean;
   /** Set after a failed attempt, so that messages without a key avoid the partition. */
   failing: boolean;
-  /** Resolves when the newest message has its result. */
-  last?: Promise<unknown>;
+}
+
+/** Waits for the results of the messages up to a number. */
+interface Flush {
+  last: number;
+  remaining: number;
 }
 
 const maxRequests = 16;
 const topicRefreshMs = 10_000;
+
+/**
+ * Reports whether an error may come from another topic with the same name. Released nodes ignore the
+ * request's topic ID. They only notice a missing partition or an unknown producer.
+ */
+function suggestsRecreation({ code, field, reason }: TapedeckError): boolean {
+  return code === Code.NotFound || field === "partition" || reason === "SEQUENCE_UNKNOWN";
+}
+
+function recreatedError(topic: string): TapedeckError {
+  return new TapedeckError(Code.NotFound, `topic "${topic}" has been deleted and created again`);
+}
 
 /** Publishes to one topic. Retries create no duplicates, and each key's messages keep the order of the calls. */
 export class Producer {
@@ -71,7 +91,12 @@ export class Producer {
   readonly #partitions = new Map<number, Partition>();
   readonly #completed = new Condition();
   readonly #requestEnded = new Condition();
+  readonly #lingering = new Condition();
+  readonly #flushes = new Set<Flush>();
   #topic: GetTopicResponse;
+  /** The topic that now has the name, until the requests for the old one have ended. */
+  #recreated: GetTopicResponse | undefined;
+  #accepted = 0;
   #refreshAt = performance.now() + topicRefreshMs;
   #id = 0n;
   #epoch = 0n;
@@ -88,8 +113,9 @@ export class Producer {
 
   static async open(connection: Connection, topic: string, options: ProducerOptions): Promise<Producer> {
     const { signal } = options;
-    const producer = new Producer(connection, await connection.admin.getTopic({ topic }, { signal }), options);
-    await connection.retry(() => producer.#nextEpoch(), { signal });
+    const start = { signal, timeoutMs: connection.startTimeoutMs };
+    const producer = new Producer(connection, await connection.admin.getTopic({ topic }, start), options);
+    await connection.retry(() => producer.#nextEpoch(), start);
     signal?.addEventListener("abort", producer.#abort);
     if (signal?.aborted) producer.#abort();
     return producer;
@@ -123,16 +149,17 @@ export class Producer {
       );
     }
     if (performance.now() >= this.#refreshAt) void this.#refreshTopic();
-    const { wire, bytes } = encodeMessage(message, this.#topic.maxMessageBytes || 1 << 20);
-    const partition = this.#route(wire.key, message.partition);
+    const { wire, bytes } = encodeMessage(message, this.#maxMessageBytes());
+    const requested = message.partition;
+    const partition = this.#route(wire.key, requested);
+    const number = ++this.#accepted;
     const deadline = performance.now() + this.#options.deliveryTimeoutMs;
     const result = new Promise<Published>((resolve, reject) =>
-      partition.queue.push({ wire, bytes, deadline, resolve, reject }),
+      partition.queue.push({ number, requested, wire, bytes, deadline, resolve, reject }),
     );
-    partition.last = result;
     this.#pendingMessages++;
     this.#pendingBytes += bytes;
-    if (!partition.sender) void this.#drain(partition);
+    if (!partition.sender && !this.#recreated) void this.#drain(partition);
     return result;
   }
 
@@ -141,22 +168,43 @@ export class Producer {
     while (this.#full()) await this.#completed.wait();
   }
 
-  /** Waits until every earlier `publish` has its result. Errors are reported by `publish`, not here. */
-  async flush(): Promise<void> {
-    await Promise.allSettled([...this.#partitions.values()].flatMap(({ last }) => last ?? []));
+  /**
+   * Sends lingering messages, and waits until every earlier `publish` has its result. Errors are reported by
+   * `publish`, not here. If the signal aborts first, it rejects and the messages stay pending.
+   */
+  async flush({ signal }: { signal?: AbortSignal } = {}): Promise<void> {
+    const flush = { last: this.#accepted, remaining: this.#pendingMessages };
+    this.#flushes.add(flush);
+    this.#lingering.notify();
+    while (flush.remaining > 0 && !signal?.aborted) await this.#completed.wait(signal);
+    this.#flushes.delete(flush);
+    if (flush.remaining > 0) throw canceled(signal, true);
   }
 
-  /** Refuses new messages and flushes the pending ones. */
-  async close(): Promise<void> {
+  /** Refuses new messages and flushes the pending ones. If the signal aborts first, they and `close` reject. */
+  async close({ signal }: { signal?: AbortSignal } = {}): Promise<void> {
     this.#closed = true;
-    await this.flush();
-    this.#options.signal?.removeEventListener("abort", this.#abort);
+    try {
+      await this.flush({ signal });
+    } catch (error) {
+      this.#stop(signal);
+      await this.flush();
+      throw error;
+    } finally {
+      this.#options.signal?.removeEventListener("abort", this.#abort);
+    }
   }
 
-  readonly #abort = () => {
-    this.#fatal ??= canceled(this.#options.signal, false);
-    for (const { sender } of this.#partitions.values()) sender?.abort(this.#options.signal?.reason);
-  };
+  readonly #abort = () => this.#stop(this.#options.signal);
+
+  #stop(signal: AbortSignal | undefined): void {
+    this.#fatal ??= canceled(signal, false);
+    for (const { sender } of this.#partitions.values()) sender?.abort(signal?.reason);
+  }
+
+  #maxMessageBytes(): number {
+    return this.#topic.maxMessageBytes || 1 << 20;
+  }
 
   #full(): boolean {
     return (
@@ -195,14 +243,59 @@ export class Producer {
     this.#refreshAt = Infinity;
     const call = { signal: this.#options.signal, timeoutMs: this.#connection.attemptTimeoutMs };
     // A lasting failure also fails the publishes, which report it.
-    this.#topic = await this.#connection.admin.getTopic({ topic: this.#topic.name }, call).catch(() => this.#topic);
+    await this.#readTopic(call).catch(() => undefined);
     this.#refreshAt = performance.now() + topicRefreshMs;
+  }
+
+  async #readTopic(call: { signal?: AbortSignal; timeoutMs: number }): Promise<void> {
+    const { name, topicId } = this.#topic;
+    const topic = await this.#connection.admin.getTopic({ topic: name }, call);
+    if (this.#topic.topicId !== topicId) return; // another read was faster
+    if (topic.topicId === topicId) {
+      this.#topic = topic;
+      return;
+    }
+    this.#recreated = topic;
+    this.#lingering.notify();
+    this.#switchTopic();
+  }
+
+  /** Moves the pending messages to the partitions of a recreated topic, once no request is in flight. */
+  #switchTopic(): void {
+    if (!this.#recreated) return;
+    const partitions = [...this.#partitions.values()];
+    if (partitions.some(({ sender }) => sender)) return;
+    this.#topic = this.#recreated;
+    this.#recreated = undefined;
+    // A released node may have stored this epoch's sequences in the new topic.
+    for (const partition of partitions) partition.needsEpoch = true;
+    const messages = partitions.flatMap(({ queue }) => queue.splice(0)).sort((a, b) => a.number - b.number);
+    for (const message of messages) {
+      try {
+        if (message.bytes > this.#maxMessageBytes())
+          throw invalid("message", `has ${message.bytes} bytes; this topic allows at most ${this.#maxMessageBytes()}`);
+        this.#route(message.wire.key, message.requested).queue.push(message);
+      } catch (error) {
+        message.reject(TapedeckError.from(error));
+        this.#release([message]);
+      }
+    }
+    for (const partition of this.#partitions.values()) if (partition.queue.length > 0) void this.#drain(partition);
+  }
+
+  /** Accounts for messages that have their results. */
+  #release(messages: Pending[]): void {
+    this.#pendingMessages -= messages.length;
+    for (const message of messages) this.#pendingBytes -= message.bytes;
+    for (const flush of this.#flushes) flush.remaining -= messages.filter(({ number }) => number <= flush.last).length;
+    this.#completed.notify();
   }
 
   async #drain(partition: Partition): Promise<void> {
     const { signal } = (partition.sender = new AbortController());
-    await (this.#options.lingerMs > 0 ? sleep(this.#options.lingerMs, signal) : Promise.resolve());
-    while (partition.queue.length > 0) {
+    const lingers = this.#options.lingerMs > 0 && this.#flushes.size === 0 && !this.#fatal;
+    await (lingers ? this.#lingering.wait(signal, this.#options.lingerMs) : Promise.resolve());
+    while (partition.queue.length > 0 && !this.#recreated) {
       const batch = this.#takeBatch(partition.queue);
       this.#moveKeylessFrom(partition.number);
       try {
@@ -213,14 +306,15 @@ export class Producer {
         const error = TapedeckError.from(cause);
         partition.needsEpoch = true;
         if (error.reason === "FENCED") this.#fatal ??= this.#fenced();
+        const movesToNewTopic = this.#recreated && error.code === Code.NotFound && !error.outcomeUnknown;
+        if (movesToNewTopic) partition.queue.unshift(...batch.splice(0));
         for (const message of batch) message.reject(error);
       }
       partition.failing = false;
-      this.#pendingMessages -= batch.length;
-      for (const message of batch) this.#pendingBytes -= message.bytes;
-      this.#completed.notify();
+      this.#release(batch);
     }
     partition.sender = undefined;
+    this.#switchTopic();
   }
 
   #takeBatch(queue: Pending[]): Pending[] {
@@ -243,12 +337,15 @@ export class Producer {
         reason: "NOT_SENT",
       });
     }
-    const request = { topic: this.#topic.name, partition: partition.number, messages: batch.map(({ wire }) => wire) };
+    const { name, topicId } = this.#topic;
+    const request = { topic: name, topicId, partition: partition.number, messages: batch.map(({ wire }) => wire) };
     let start = false;
     return this.#connection.retry(
       async (call, mayBeAppended) => {
+        if (this.#recreated) throw recreatedError(name);
         if (partition.needsEpoch) {
-          if (partition.epoch === this.#epoch) await (this.#opening ??= this.#nextEpoch());
+          const giveUp = () => notSent(signal, "the producer could not be opened in time");
+          if (partition.epoch === this.#epoch) await within((this.#opening ??= this.#nextEpoch()), call, giveUp);
           Object.assign(partition, { epoch: this.#epoch, sequence: 0n, needsEpoch: false });
         }
         while (this.#requests >= maxRequests) await this.#requestEnded.wait();
@@ -262,6 +359,7 @@ export class Producer {
           return results;
         } catch (cause) {
           partition.failing = true;
+          if (suggestsRecreation(TapedeckError.from(cause))) await this.#checkTopic(call);
           // The partition has forgotten this producer. Starting here is safe unless an attempt may have been appended.
           if (TapedeckError.from(cause).reason !== "SEQUENCE_UNKNOWN" || mayBeAppended) throw cause;
           start = true;
@@ -276,6 +374,17 @@ export class Producer {
       },
       { signal, timeoutMs },
     );
+  }
+
+  /** Throws unless the name still belongs to the topic that the producer knows. */
+  async #checkTopic(call: { signal?: AbortSignal; timeoutMs: number }): Promise<void> {
+    try {
+      await this.#readTopic(call);
+    } catch (cause) {
+      const error = TapedeckError.from(cause);
+      throw new TapedeckError(error.code, error.message, { ...error, cause, outcomeUnknown: false });
+    }
+    if (this.#recreated) throw recreatedError(this.#topic.name);
   }
 
   /** Makes one attempt to open a newer epoch. */

@@ -14,7 +14,7 @@ const newFields = new Map([
   ["push", "push"],
 ]);
 
-/** Recognizes the response of an older release, or of a proxy, to a procedure that it does not serve. */
+/** Recognizes the response of an older release to a procedure that it does not serve. */
 function lacksProcedure({ code, message }: TapedeckError): boolean {
   return (
     code === Code.Unimplemented || (code === Code.NotFound && /^(nothing is served at|no route for) \//.test(message))

@@ -105,9 +105,9 @@ func newNodes(cfg Config, cluster *identity.Cluster, configured []string) (*node
 	if len(cfg.Addresses) == 0 {
 		return nil, fmt.Errorf("no address: specify at least one node, such as http://127.0.0.1:7070")
 	}
-	n := &nodes{http: usercall.HTTP(cfg.HTTP), shut: cfg.NoDirect, quiet: quietFor, token: cfg.token, known: map[string]*node{},
-		leaders: map[partitionKey]*node{}, nearest: map[memberKey]*node{}, cluster: cluster, configured: configured,
-		wrap: cfg.wrap}
+	n := &nodes{http: usercall.HTTP(cfg.HTTP), shut: cfg.NoDirect, quiet: quietFor, token: cfg.token,
+		known: map[string]*node{}, leaders: map[partitionKey]*node{}, nearest: map[memberKey]*node{},
+		cluster: cluster, configured: configured, wrap: cfg.wrap}
 	if n.ownHTTP = n.http == nil; n.ownHTTP {
 		n.http = defaultHTTP(cfg)
 	} else if cfg.Dial != nil {

@@ -11,11 +11,15 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/tapedeck/tapedeck/internal/release"
 	"github.com/tapedeck/tapedeck/tools/house"
 )
 
-// runDemo runs the demo in an empty directory with an empty environment.
+// runDemo checks the binary's version, and runs the demo in an empty directory with an empty environment.
 func runDemo(t *testing.T, binary string) {
+	if got := (shell{t: t}).run(binary + " version"); !strings.HasPrefix(got, "tapedeck "+release.Number+" ") {
+		t.Errorf("tapedeck version printed %q, want release %s", got, release.Number)
+	}
 	out := shell{t: t, dir: t.TempDir()}.run("env -i " + binary + " demo")
 	if !strings.Contains(strings.ToLower(out), "replay") {
 		t.Errorf("unexpected output:\n%s", out)
@@ -47,7 +51,7 @@ func TestIntegrationInstall(t *testing.T) {
 func testDeb(t *testing.T) {
 	dist, root := t.TempDir(), t.TempDir()
 	shell{t: t, dir: ".."}.run("make dist PLATFORMS=linux/" + runtime.GOARCH + " DIST=" + dist)
-	sh := shell{t, dist, []string{"R=" + root}}
+	sh := shell{t, dist, []string{"R=" + root, "NUMBER=" + release.Number}}
 	// The empty root has neither the dependencies nor a shell for the maintainer scripts.
 	const dpkg = `PATH=$PATH:/usr/sbin:/sbin dpkg --root=$R --log=$R/log --force-depends,script-chrootless,not-root `
 	sh.run(`test "$(sha256sum -c SHA256SUMS | wc -l)" = 2
@@ -55,7 +59,8 @@ func testDeb(t *testing.T) {
 		` + dpkg + `-i *.deb
 		grep ^tapedeck: $R/etc/passwd
 		test -f $R/usr/share/tapedeck/alerts.yml -a -f $R/usr/share/doc/tapedeck/docs/operations/runbook.md
-		tar -xf *.tar.gz
+		test "$(dpkg-deb -f *.deb Version)" = $NUMBER
+		tar -xf tapedeck_${NUMBER}_linux_*.tar.gz
 		cmp tapedeck_*/tapedeck $R/usr/bin/tapedeck
 		$R/usr/bin/tapedeck-sim version`)
 	archive := strings.TrimSpace(sh.run("echo $PWD/tapedeck_*/"))

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Builds an archive for each platform, a .deb for each Linux platform, and SHA256SUMS.
 #   dist.sh DIRECTORY OS/ARCH...
-# $VERSION overrides the version derived from git. $MAINTAINER fills in that field of the .deb.
+# $VERSION overrides the release number in the names of the packages. $MAINTAINER fills in that field of the .deb.
 set -eu
 umask 022
 
@@ -24,13 +24,7 @@ out=$(cd "$out" && pwd)
 cd "$(dirname "$0")/.."
 checkout=$PWD
 
-if [ -z "${VERSION-}" ]; then
-	commit=$(TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --format=%cd.%h 2>/dev/null) ||
-		fail "this is not a git checkout; set VERSION"
-	VERSION=$(git describe --tags --match 'v[0-9]*' --exact-match 2>/dev/null) ||
-		VERSION=$(git describe --tags --match 'v[0-9]*' --abbrev=0 2>/dev/null || echo 0.0.0)+git$commit
-	git diff --quiet HEAD || VERSION=$VERSION+dirty
-fi
+VERSION=${VERSION:-$(sed -n 's/^const Number = "\(.*\)"$/\1/p' internal/release/release.go)}
 version=${VERSION#v}
 case $version in
 '' | [!0-9]* | *[!0-9A-Za-z.+-]*) fail "invalid VERSION $VERSION; use a form such as 1.2.3 or 1.2.3-rc1" ;;

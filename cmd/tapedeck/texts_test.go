@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"path/filepath"
+	"regexp"
 	"runtime/debug"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/cmd/internal/buildinfo"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/internal/release"
 )
 
 // printed is what a command line without a server prints, and its exit code.
@@ -49,15 +51,21 @@ func TestWhatPeopleTryFirst(t *testing.T) {
 func TestVersion(t *testing.T) {
 	info := &debug.BuildInfo{GoVersion: "go1.9", Settings: []debug.BuildSetting{
 		{Key: "vcs.revision", Value: "0123456789abcdef"}, {Key: "vcs.modified", Value: "true"}}}
-	if got := buildinfo.Describe("tapedeck", info); got != "tapedeck (devel) commit 0123456789ab with changes go1.9" {
+	const name = "tapedeck " + release.Number
+	if got := buildinfo.Describe("tapedeck", info); got != name+" commit 0123456789ab with changes go1.9" {
 		t.Errorf("%q", got)
 	}
 	info.Main.Version, info.Settings = "v1.2.3", nil
-	if got := buildinfo.Describe("tapedeck", info); got != "tapedeck v1.2.3 go1.9" {
+	if got := buildinfo.Describe("tapedeck", info); got != name+" go1.9" {
 		t.Errorf("%q", got)
 	}
-	if got := buildinfo.Describe("tapedeck", nil); got == "" {
-		t.Error("nothing is said of a program without a version")
+	if got := buildinfo.Describe("tapedeck", nil); got != name {
+		t.Errorf("without build information: %q", got)
+	}
+	// Programs, such as tools/chaos, read the cluster version from this line.
+	out, _ := printed(t, "version")
+	if !regexp.MustCompile(`^` + name + ` .*go\S+ \(supports cluster version \d+\)\n$`).MatchString(out) {
+		t.Errorf("tapedeck version printed %q", out)
 	}
 }
 

@@ -80,7 +80,7 @@ groups:
           summary: "Rebalancing is still paused"
           runbook: docs/operations/runbook.md#tapedeckrebalancepaused
       - alert: TapedeckMixedVersions
-        expr: count by (job) (count by (job, version) (tapedeck_build_info)) > 1
+        expr: count by (job) (count by (job, version, commit) (tapedeck_build_info)) > 1
         for: 2h
         labels: {severity: warning}
         annotations:

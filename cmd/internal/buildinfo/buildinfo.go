@@ -1,25 +1,24 @@
 // Package buildinfo formats the output of the version commands.
 package buildinfo
 
-import "runtime/debug"
+import (
+	"runtime/debug"
+	"slices"
 
-// Describe returns the program's name, module version, commit and Go version. info can be nil.
+	"github.com/tapedeck/tapedeck/internal/release"
+)
+
+// Describe returns the program's name, release number, commit and Go version. info can be nil.
 func Describe(program string, info *debug.BuildInfo) string {
+	text := program + " " + release.Number
 	if info == nil {
-		return program + ", built without a version"
+		return text
 	}
-	text := program + " " + info.Main.Version
-	if info.Main.Version == "" {
-		text = program + " (devel)"
+	if commit := release.Commit(info); commit != "" {
+		text += " commit " + commit
 	}
-	changed := ""
-	for _, s := range info.Settings {
-		switch {
-		case s.Key == "vcs.revision" && s.Value != "":
-			text += " commit " + s.Value[:min(len(s.Value), 12)]
-		case s.Key == "vcs.modified" && s.Value == "true":
-			changed = " with changes"
-		}
+	if slices.Contains(info.Settings, debug.BuildSetting{Key: "vcs.modified", Value: "true"}) {
+		text += " with changes"
 	}
-	return text + changed + " " + info.GoVersion
+	return text + " " + info.GoVersion
 }

@@ -63,7 +63,7 @@ func (c *clusterVersionCmd) run(ctx context.Context, cl *client.Client, p *print
 		return err
 	}
 	if s.GetClusterVersion() == 0 {
-		return fmt.Errorf("node %s cannot report versions: it runs release 40f2275 "+
+		return fmt.Errorf("node %s cannot report versions: it runs release 0.1.0 "+
 			"or has not joined a cluster yet; set --server to an upgraded node", s.GetSelf())
 	}
 	s.Groups = nil

@@ -562,7 +562,7 @@ test("killed nodes appear, and the console recovers with them", async ({ page })
   await open(page, "/cluster?q=audit");
   const n3 = page.getByRole("region", { name: "Nodes" }).getByRole("row", { name: "n3" });
   const audit = page.getByRole("region", { name: "Placement" }).getByRole("row", { name: "audit/0" });
-  await expect(n3).toContainText(/Up.*zone-3.*iB free of \d/);
+  await expect(n3).toContainText(/Up0\.\d+\.0zone-3.*iB free of \d/);
   await cluster.kill("n3");
   await expect(n3).toContainText("Unreachable");
   await expect(audit).toContainText("Under-replicated");

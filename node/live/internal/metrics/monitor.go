@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/internal/release"
 	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
 )
 
@@ -63,12 +64,9 @@ func (m *Metrics) collectHealth(to monitor.Sink) {
 
 // collectProcess reports the version and free disk space.
 func (m *Metrics) collectProcess(to monitor.Sink) {
-	version := "(devel)"
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
-		version = info.Main.Version
-	}
-	build := to.Gauge("tapedeck_build_info", "Always 1; the labels identify the binary.", "version", "goversion")
-	build(1, version, runtime.Version())
+	info, _ := debug.ReadBuildInfo()
+	build := to.Gauge("tapedeck_build_info", "Always 1; the labels identify the binary.", "version", "commit", "goversion")
+	build(1, release.Number, release.Commit(info), runtime.Version())
 	to.Gauge("tapedeck_process_instance", "A random number that is equal for all nodes in one process.")(processInstance)
 	if usage := m.sources.Engine.DiskUsage(); usage != nil {
 		to.Gauge("tapedeck_disk_free_bytes", "Free space on the data directory's file system.")(float64(usage.FreeBytes))

@@ -179,12 +179,17 @@ function Totals({ nodes, down, partitions, self, clusterId, clusterVersion }: Su
   );
 }
 
+/** The release that supports cluster versions up to N is 0.N.0. An unreachable node may come back with another. */
+function releaseOf({ reachable, supportedVersion }: NodeInfo): string {
+  return reachable && supportedVersion > 0 ? `0.${supportedVersion}.0` : none;
+}
+
 function Nodes({ nodes, partitions }: Summary) {
   return (
     <Card title="Nodes">
       <PagedTable
         param="nodes"
-        columns={["Node", "Status", "Rack", "Address", "Disk", "Partition leaders", "Partition replicas"]}
+        columns={["Node", "Status", "Release", "Rack", "Address", "Disk", "Partition leaders", "Partition replicas"]}
         items={nodes}
       >
         {(node) => {
@@ -197,6 +202,7 @@ function Nodes({ nodes, partitions }: Summary) {
               <td>
                 <Badge tone={tone}>{state}</Badge>
               </td>
+              <td>{releaseOf(node)}</td>
               <td>{node.rack || none}</td>
               <td>
                 <code>{node.address}</code>

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +18,7 @@ const regenerate = "go test -p 1 ./cmd/tapedeck ./cmd/tapedeck-sim -run TestRefe
 
 // Check returns an error if the application's section of the page is out of date. With
 // update it rewrites the section instead. Flags in the list common are described once,
-// not under each command that has all of them.
+// not under each command that has them. So are other groups of flags that commands share.
 func Check(page string, app *kong.Application, common []*kong.Flag, update bool) error {
 	text, err := os.ReadFile(page)
 	if err != nil {
@@ -40,12 +41,10 @@ func Check(page string, app *kong.Application, common []*kong.Flag, update bool)
 
 func render(app *kong.Application, common []*kong.Flag) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "## %s\n\n%s\n\n| Command | Description |\n| --- | --- |\n", app.Name, app.Help)
-	for _, cmd := range app.Leaves(true) {
-		fmt.Fprintf(&b, "| [`%s`](#%s) | %s |\n", cmd.Path(), strings.ReplaceAll(cmd.FullPath(), " ", "-"), escape(cmd.Help))
-	}
+	fmt.Fprintf(&b, "## %s\n\n%s\n\n%s", app.Name, app.Help, index(app))
 	b.WriteString("\nEvery command accepts these flags:\n" + table(flagRows(app.Flags)))
 	shared := flagRows(common)
+	sections := []section{{"client flags", "client-flags", shared}}
 	if len(shared) > 0 {
 		b.WriteString("\n### Client flags\n" + table(shared))
 	}
@@ -57,14 +56,74 @@ func render(app *kong.Application, common []*kong.Flag) string {
 		}
 		rows = append(rows, flagRows(cmd.Flags)...)
 		own := slices.DeleteFunc(slices.Clone(rows), func(r string) bool { return slices.Contains(shared, r) })
-		if len(shared) > 0 && len(own)+len(shared) == len(rows) {
-			b.WriteString(table(own) + "\nAccepts the [client flags](#client-flags).\n")
-		} else {
-			b.WriteString(table(rows))
+		hasClientFlags := len(shared) > 0 && len(own)+len(shared) == len(rows)
+		if hasClientFlags {
+			rows = own
 		}
+		rows, links := linkRepeatedFlags(rows, sections)
+		b.WriteString(table(rows) + links)
+		if hasClientFlags {
+			b.WriteString("\nAccepts the [client flags](#client-flags).\n")
+		}
+		sections = append(sections, section{"flags of `" + cmd.Path() + "`", anchorOf(cmd), rows})
 	}
 	return b.String() + "\n"
 }
+
+// index links to every command: first those without subcommands, and then one line for each of the others.
+func index(app *kong.Application) string {
+	var single []string
+	var nested strings.Builder
+	for _, top := range app.Children {
+		if top.Hidden {
+			continue
+		}
+		if top.Leaf() {
+			single = append(single, fmt.Sprintf("[`%s`](#%s)", top.Name, anchorOf(top)))
+			continue
+		}
+		var links []string
+		for _, cmd := range top.Leaves(true) {
+			links = append(links, fmt.Sprintf("[`%s`](#%s)", strings.TrimPrefix(cmd.Path(), top.Path()+" "), anchorOf(cmd)))
+		}
+		fmt.Fprintf(&nested, "- `%s`: %s\n", top.Name, strings.Join(links, ", "))
+	}
+	return "- " + strings.Join(single, ", ") + "\n" + nested.String()
+}
+
+func anchorOf(cmd *kong.Node) string { return strings.ReplaceAll(cmd.FullPath(), " ", "-") }
+
+// section is a table of options that later commands can link to.
+type section struct {
+	title, anchor string
+	rows          []string
+}
+
+// minLinkedFlags is the smallest group of flags for which a link is easier to read than the repeated rows.
+const minLinkedFlags = 5
+
+// linkRepeatedFlags removes the groups of flags that earlier sections describe, and returns paragraphs that name them.
+func linkRepeatedFlags(rows []string, earlier []section) (own []string, links string) {
+	var b strings.Builder
+	for _, s := range earlier {
+		var names, others []string
+		for _, r := range rows {
+			if name := longFlag.FindStringSubmatch(r); name != nil && slices.Contains(s.rows, r) {
+				names = append(names, "`"+name[1]+"`")
+			} else {
+				others = append(others, r)
+			}
+		}
+		if len(names) >= minLinkedFlags {
+			fmt.Fprintf(&b, "\nAccepts these [%s](#%s): %s.\n", s.title, s.anchor, strings.Join(names, ", "))
+			rows = others
+		}
+	}
+	return rows, b.String()
+}
+
+// longFlag finds the flag's name in a row. The row of a positional argument has none.
+var longFlag = regexp.MustCompile("^\\| `(?:-., )?(--[\\w-]+)")
 
 func table(rows []string) string {
 	if len(rows) == 0 {

@@ -96,7 +96,7 @@ house: ## check imports, purity, line width and documentation (tools/house)
 wasm: ## build the simulated packages for WebAssembly
 	GOOS=js GOARCH=wasm $(GO) build ./core/... ./node ./sim ./checker/... ./web/playground/wasm
 
-lint: ## run the pinned golangci-lint on the Go files added since release 40f2275; PATHS=client limits it
+lint: ## run the pinned golangci-lint on the Go files added since release 0.1.0; PATHS=client limits it
 	@commit=$$(sh tools/release.sh commit) && linter=$$(sh tools/tool.sh golangci-lint) && \
 		$(GO) run ./tools/lint "$$linter" "$$commit" $(PATHS)
 
@@ -182,8 +182,8 @@ sqlstore: ## test client/sqlstore with SQLSTORE_SEEDS=1000 crashes per step (dow
 scenarios: ## replay the scenario files
 	$(GO) test ./scenarios
 
-bugs: build ## check that each planted bug is detected: STARTS=1; WRITE=1 updates docs/internals/bugs.md; REPLAY=1 runs only their scenarios
-	bin/tapedeck-sim bugs --starts $(STARTS) $(if $(WRITE),--write docs/internals/bugs.md) $(if $(REPLAY),--replay)
+bugs: build ## check that each planted bug is detected: STARTS=1; WRITE=1 updates scenarios/bugs/README.md; REPLAY=1 runs only their scenarios
+	bin/tapedeck-sim bugs --starts $(STARTS) $(if $(WRITE),--write scenarios/bugs/README.md) $(if $(REPLAY),--replay)
 
 shrink: build ## reduce a failing run to a short scenario: SEED=1, or BUG=12 for a planted bug
 	bin/tapedeck-sim shrink $(if $(BUG),--bug $(BUG),--seed $(SEED)) --steps

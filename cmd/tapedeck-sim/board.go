@@ -253,7 +253,7 @@ func (p *planting) row(most int) (row string, good bool) {
 
 const boardHead = "| number | bug | caught by | seeds to catch |\n| --- | --- | --- | --- |\n"
 
-// boardPage is the generated part of docs/internals/bugs.md.
+// boardPage is the generated part of scenarios/bugs/README.md.
 func (c *bugsCommand) boardPage(plantings []*planting, rows []string, control string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `## Seeds that detect the bugs

@@ -170,9 +170,25 @@ func TestSomeBugsAreRenewed(t *testing.T) {
 	}
 }
 
-// Full and partial updates of the manual's page keep its prose, which has tables of its own.
+const reportFile = "../../scenarios/bugs/README.md"
+
+func TestManualHasTheReportsSummary(t *testing.T) {
+	const page = "../../docs/internals/bugs.md"
+	report, err := os.ReadFile(reportFile)
+	manual, pageErr := os.ReadFile(page)
+	if err := errors.Join(err, pageErr); err != nil {
+		t.Fatal(err)
+	}
+	_, generated, _ := strings.Cut(string(report), reportMarker)
+	figures := strings.TrimSpace(parts(generated)[0].after)
+	if !strings.HasPrefix(figures, "summary ") || !strings.Contains(string(manual), figures) {
+		t.Errorf("%s must have the report's summary:\n%s", page, figures)
+	}
+}
+
+// Full and partial updates of the report keep the prose above it.
 func TestReportUpdatesKeepTheProse(t *testing.T) {
-	original, err := os.ReadFile("../../docs/internals/bugs.md")
+	original, err := os.ReadFile(reportFile)
 	if err != nil {
 		t.Fatal(err)
 	}

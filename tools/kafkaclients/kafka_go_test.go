@@ -11,7 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/internal/harness"
 )
 
-// The reasons that the suites of kafka-go and kafka-python share. docs/guides/kafka.md lists these differences.
+// The reasons that the suites of kafka-go and kafka-python share. The manual lists these differences.
 const (
 	noTransactions = "transactions are not supported"
 	noAssignments  = "Tapedeck places replicas itself, and refuses manual assignments"

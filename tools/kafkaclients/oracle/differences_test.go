@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// difference is a deliberate difference from Kafka. Its subject is the row of docs/guides/kafka.md that says what
+// difference is a deliberate difference from Kafka. Its subject is the row of the manual that says what
 // Tapedeck does, and its comment here gives the reason.
 type difference struct {
 	subject  string

@@ -11,13 +11,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const manualPath = "../../../docs/guides/kafka.md"
+const (
+	guidePath  = "../../../docs/guides/kafka.md"
+	manualPath = "../../../docs/reference/kafka.md"
+)
 
 func TestIntegrationManualHasEveryDifference(t *testing.T) {
-	manual := string(must(os.ReadFile(manualPath)))
+	manual := string(must(os.ReadFile(guidePath))) + string(must(os.ReadFile(manualPath)))
 	for _, d := range differences {
 		if !strings.Contains(manual, "\n| "+d.subject) {
-			t.Errorf("%s has no row for %q", manualPath, d.subject)
+			t.Errorf("neither %s nor %s has a row for %q", guidePath, manualPath, d.subject)
 		}
 	}
 }

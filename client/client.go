@@ -79,6 +79,9 @@ type Client struct {
 	silence time.Duration // of a stream, after which its node is given up
 
 	scheduleProducers producerPool
+
+	producers   openSet[*Producer]   // see Shutdown
+	subscribers openSet[*Subscriber] // those that are consuming
 }
 
 // New makes a client. It does not connect yet.
@@ -106,8 +109,7 @@ func newClientOf(cfg Config, cluster *identity.Cluster, configured []string) (*C
 	return &Client{cfg: cfg, nodes: n, start: time.Now(), silence: streamSilence}, nil
 }
 
-// Close closes idle connections. It stops no producer or subscriber: call Producer.Close, and end
-// a subscriber's context or loop.
+// Close closes idle connections. It stops no producer or subscriber; Shutdown does.
 func (c *Client) Close() { c.nodes.closeIdle() }
 
 func (c *Client) now() model.Mono { return model.Mono(time.Since(c.start)) }

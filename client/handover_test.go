@@ -327,3 +327,22 @@ func testAckAndWait(t *testing.T, c *client.Client, mode tapedeckv1.Mode) {
 		}
 	}
 }
+
+func TestClientShutdownFlushesWhatHandlersPublish(t *testing.T) {
+	simulate(t, func(t *testing.T, c *client.Client) {
+		backlog(t, c, &tapedeckv1.CreateSubscriptionRequest{}, 1, 1, 1)
+		p, err := c.NewProducer(t.Context(), "dead", client.WithLinger(time.Minute))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var stored atomic.Bool
+		defer runInBackground(t, subscriber(t, c), func(ctx context.Context, _ *client.Message) error {
+			time.Sleep(3 * time.Second)
+			return p.PublishAsync(ctx, &client.Message{}, func(_ client.Result, err error) { stored.Store(err == nil) })
+		})()
+		time.Sleep(time.Second)
+		if err := c.Shutdown(t.Context()); err != nil || !stored.Load() {
+			t.Errorf("error %v; the handler's message is stored: %v", err, stored.Load())
+		}
+	})
+}

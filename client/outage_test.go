@@ -136,7 +136,7 @@ func TestWaitForReadyOutlastsAnOutage(t *testing.T) {
 				return p.Close(ctx)
 			},
 			"Subscribe": func(ctx context.Context, topic string) error {
-				_, err := c.AwaitSubscription(ctx, topic+"/mail")
+				_, err := c.Subscribe(ctx, topic+"/mail")
 				return err
 			},
 		} {

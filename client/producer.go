@@ -149,6 +149,7 @@ func (c *Client) NewProducer(ctx context.Context, topic string, opts ...Producer
 		p.wg.Wait()
 		return nil, err
 	}
+	c.producers.add(p)
 	return p, nil
 }
 
@@ -332,6 +333,7 @@ func (p *Producer) Close(ctx context.Context) error {
 		return p.awaitEnd(ctx)
 	}
 	defer close(p.ended)
+	defer p.c.producers.remove(p)
 	p.closed = true
 	p.signal() // who waits for room waits in vain
 	p.mu.Unlock()

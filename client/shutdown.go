@@ -2,9 +2,53 @@ package client
 
 import (
 	"context"
+	"errors"
+	"slices"
+	"sync"
 
 	"github.com/tapedeck/tapedeck/core/model"
 )
+
+// Shutdown stops the client gracefully: first its running subscribers, as Subscriber.Shutdown does, and then its
+// producers, as Producer.Close does, so that the last handlers can still publish. It ends with Close, and returns all
+// errors joined.
+func (c *Client) Shutdown(ctx context.Context) error {
+	defer c.Close()
+	subscribersErr := c.subscribers.stopAll(ctx, (*Subscriber).Shutdown)
+	producersErr := c.producers.stopAll(ctx, (*Producer).Close)
+	return errors.Join(subscribersErr, producersErr)
+}
+
+// openSet holds the producers or subscribers that have not ended.
+type openSet[T comparable] struct {
+	mu   sync.Mutex
+	open []T
+}
+
+func (s *openSet[T]) add(v T) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.open = append(s.open, v)
+}
+
+func (s *openSet[T]) remove(v T) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.open = slices.DeleteFunc(s.open, func(other T) bool { return other == v })
+}
+
+func (s *openSet[T]) stopAll(ctx context.Context, stop func(T, context.Context) error) error {
+	s.mu.Lock()
+	open := slices.Clone(s.open)
+	s.mu.Unlock()
+	errs := make([]error, len(open))
+	var stopping sync.WaitGroup
+	for i, v := range open {
+		stopping.Go(func() { errs[i] = stop(v, ctx) })
+	}
+	stopping.Wait()
+	return errors.Join(errs...)
+}
 
 // Shutdown stops the subscriber gracefully. It starts no more messages, lets the running handlers finish with their
 // contexts intact, sends their acks and leaves the subscription. Run then returns nil, and a Messages loop ends.

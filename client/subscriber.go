@@ -140,7 +140,7 @@ func (c *Client) Subscribe(ctx context.Context, subscription string, opts ...Sub
 		bad = model.Invalid("WithMaxExtension", "is %v; use a positive time, or 0 for no limit", cfg.maxExtension)
 		return nil, fromModel(bad, false)
 	}
-	s, err := c.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: subscription})
+	s, err := c.awaitSubscription(ctx, subscription)
 	if err != nil {
 		return nil, err
 	}
@@ -177,6 +177,7 @@ func (s *Subscriber) begin(ctx context.Context) error {
 	// Requests outlive ctx: its end begins the leaving.
 	calls, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.stop = stop
+	s.c.subscribers.add(s)
 	s.wg.Go(func() { s.loop(calls) })
 	return nil
 }
@@ -186,6 +187,7 @@ func (s *Subscriber) end() { s.endOnce.Do(s.leave) }
 
 func (s *Subscriber) leave() {
 	defer close(s.ended)
+	defer s.c.subscribers.remove(s)
 	s.reportAllLost()
 	s.mu.Lock()
 	s.ending = true

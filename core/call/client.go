@@ -31,6 +31,8 @@ type (
 		Sequence     model.Sequence
 		Start        bool
 		NoForward    bool // what another node leads is refused with NOT_LEADER
+
+		TopicID model.TopicID // as in PublishBatch
 	}
 	// PublishResult has one outcome per message, in order.
 	PublishResult struct{ Results []MessageResult }

@@ -61,7 +61,7 @@ func (g *Gateway) publish(rq *request, c *call.Publish) {
 	if c.HasPartition {
 		names = named{"partition", c.Partition}
 	}
-	g.opened(rq, c.Topic, 0, names, c.Producer, c.Epoch, func(t *model.Topic) {
+	g.opened(rq, c.Topic, c.TopicID, names, c.Producer, c.Epoch, func(t *model.Topic) {
 		g.publishTo(rq, c, t, 0)
 	})
 }
@@ -185,7 +185,7 @@ func (p *publishing) again() {
 	g, rq, places := p.g, p.rq, slices.Sorted(slices.Values(p.stale))
 	g.refresh(rq, func(err *model.Error) {
 		t, ok := g.h.Catalog().Topic(p.c.Topic)
-		if err != nil || !ok {
+		if err != nil || !ok || t.CheckID(p.c.TopicID) != nil {
 			p.stale = nil
 			p.finish()
 			return

@@ -28,8 +28,6 @@ const (
 	shortFaults = "exec"
 	// clientsPerExec share a cluster. With more, the faults would seldom kill each one's static member.
 	clientsPerExec = 3
-	// A run with a long fault has all clients, and can need most of a core.
-	parallelLongRuns = 2
 )
 
 // Each seed has one long fault, in this order. Every other round is secured.
@@ -95,9 +93,9 @@ func (m matrix) runSample(t *testing.T) {
 }
 
 func (m matrix) runLongFaults(t *testing.T, seeds []int, clients []string) {
-	faults, parallel := longFaults, parallelLongRuns
+	faults := longFaults
 	if *matrixKafka {
-		faults, parallel = longKafkaFaults, 1
+		faults = longKafkaFaults
 	}
 	if *matrixFault != "" {
 		faults = []string{*matrixFault}
@@ -131,7 +129,7 @@ func (m matrix) runLongFaults(t *testing.T, seeds []int, clients []string) {
 			runs[name] = append(args, able...)
 		}
 	}
-	m.runAll(t, runs, parallel)
+	m.runAll(t, runs, 1) // a run has all clients, and two would starve the nodes of a two-core machine
 }
 
 // runAll makes each run a subtest. They mostly wait, so -parallel should not limit them.

@@ -62,6 +62,7 @@ var notDrawn = map[string]string{
 	"Fetch.Unconfirmed":                           "the Kafka workload",
 	"Fetch.TopicID":                               "the tests of the Kafka listener",
 	"DeleteTopic.TopicID":                         "the tests of the Kafka listener",
+	"Publish.TopicID":                             "the tests of the TypeScript client",
 	"Pull.FlowControl":                            "the consumers of the client library",
 	"MemberHeartbeat":                             "the consumers of the client library",
 	"Pull.Ahead":                                  "the consumers of the client library",

@@ -48,6 +48,7 @@ func toPublish(req *tapedeckv1.PublishRequest) (*call.Publish, *model.Error) {
 		HasPartition: req.Partition != nil,
 		Partition:    model.Partition(req.GetPartition()),
 		NoForward:    req.GetNoForward(),
+		TopicID:      model.TopicID(req.GetTopicId()),
 	}
 	if p := req.GetProducer(); p != nil {
 		if p.GetId() == 0 || p.GetEpoch() == 0 {

@@ -107,7 +107,8 @@ func (a *assignmentCallbacks) delays(ds []session.Delivery) bool {
 	if len(a.gained)+len(a.gaining) == 0 {
 		return false
 	}
-	return slices.ContainsFunc(ds, func(d session.Delivery) bool { return a.gained[d.Partition] || a.gaining[d.Partition] })
+	isNew := func(d session.Delivery) bool { return a.gained[d.Partition] || a.gaining[d.Partition] }
+	return slices.ContainsFunc(ds, isNew)
 }
 
 func (a *assignmentCallbacks) note(change session.AssignmentChange) {

@@ -63,7 +63,8 @@ func (r *Runner) startConsumer(ref string, number, life int) {
 		work: r.work(ref), desks: map[model.Partition]*desk{}}
 	c.after, c.got, c.heard = c.take, c.brought, c.judgePull
 	if cfg.Handover {
-		c.handlers = &handlers{concurrency: cfg.Concurrency, hasOwnName: string(cfg.Member) != fmt.Sprintf("c%d", number)}
+		c.handlers = &handlers{concurrency: cfg.Concurrency, isSlow: cl.rand.IntN(3) == 0,
+			hasOwnName: string(cfg.Member) != fmt.Sprintf("c%d", number)}
 	}
 	c.direct = r.direct()
 	c.splitsRanges = (number+life)%2 == 1

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/checker"
@@ -13,6 +14,7 @@ import (
 // handlers runs a consumer's messages as the Go client's Run does. Some calls are slow, and all stop at their deadline.
 type handlers struct {
 	concurrency int
+	isSlow      bool // its buffer outlasts a handover
 	queued      []session.Delivery
 	running     []*handlerCall
 	// hasOwnName says that no other process uses the member's name. The manual promises nothing otherwise.
@@ -96,20 +98,24 @@ func (c *consumer) runHandlers() {
 func (c *consumer) startHandler(d session.Delivery, order orderKey) {
 	running := &handlerCall{consumer: c, d: d, order: order, terms: c.handlers.termsAtReport}
 	c.handed(&d)
+	c.checkOwner(running)
 	c.checkExclusive(running)
 	c.handlers.running = append(c.handlers.running, running)
 	c.watchDeadline(running)
 
 	duration := c.rand.Near(0, c.run.paced(5*time.Millisecond))
 	const callsPerSlowOne = 12
-	if c.rand.IntN(callsPerSlowOne) == 0 {
-		duration = c.rand.Near(0, 2*c.run.World.Opts.Load.Session)
-	}
-	if c.run.healed {
+	switch timeout := c.run.World.Opts.Load.Session; {
+	case c.run.healed:
 		duration = 0
+	case c.handlers.isSlow:
+		duration = c.rand.Between(0, timeout)
+	case c.rand.IntN(callsPerSlowOne) == 0:
+		duration = c.rand.Near(0, 2*timeout)
 	}
 	c.later(duration, func() {
 		if c.endHandler(running) {
+			c.checkOwner(running)
 			c.finish(&running.d)
 			c.pump()
 		}
@@ -143,6 +149,22 @@ func (c *consumer) endHandler(running *handlerCall) bool {
 		delete(c.run.handling, running.order)
 	}
 	return true
+}
+
+// checkOwner fails if a call runs, with time left, although its ordered partition is another member's.
+func (c *consumer) checkOwner(running *handlerCall) {
+	hasTimeLeft := c.now() < c.session.HandlerDeadline(&running.d)
+	if c.shared() || !c.handlers.hasOwnName || !c.handlers.hasAssignment || !hasTimeLeft {
+		return
+	}
+	state, known := c.run.World.Invariants.SubscriptionPartition(c.ref, running.d.Partition)
+	// With access control, the coordinator's names have a suffix.
+	isOwner := strings.HasPrefix(string(state.Owner)+".", string(c.session.Member())+".")
+	if known && running.d.Generation < state.Fence && state.Owner != "" && !isOwner {
+		c.run.World.Violate("two members handle one key",
+			"%s handles offset %d of partition %d (generation %d), which %s has had since generation %d",
+			c.name, running.d.Offset, running.d.Partition, running.d.Generation, state.Owner, state.Fence)
+	}
 }
 
 // checkExclusive fails if another member is handling a message of the same partition or key.

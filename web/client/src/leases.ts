@@ -119,17 +119,26 @@ export class Leases {
     return true;
   }
 
-  /** Returns the next lease of a group that is not busy. Groups take turns. */
-  take(busy: ReadonlySet<string>): Lease | undefined {
+  /** Returns the next lease of a group that may start it. Groups take turns. */
+  take(mayStart: (lease: Lease) => boolean): Lease | undefined {
     for (const [group, queue] of this.#queues) {
-      if (busy.has(group)) continue;
       const [lease] = queue;
+      if (!mayStart(lease!)) continue;
       queue.delete(lease!);
       this.#queues.delete(group);
       if (queue.size > 0) this.#queues.set(group, queue);
       return lease;
     }
     return undefined;
+  }
+
+  /** Makes a taken lease the next of its group again, if it is still held. */
+  requeue(lease: Lease): void {
+    if (this.holds(lease)) this.#queues.set(lease.group, new Set([lease, ...(this.#queues.get(lease.group) ?? [])]));
+  }
+
+  isQueued(lease: Lease): boolean {
+    return this.#queues.get(lease.group)?.has(lease) ?? false;
   }
 
   /** Forgets a lease, and reports whether it was held. */

@@ -4,14 +4,18 @@
 import { durationFromMs, durationMs, timestampNow } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
 import { AckQueue, maxOffsetsPerRequest } from "./acks.js";
-import { Mode, type GetSubscriptionResponse, type PullResponse } from "./api.js";
+import { Mode, type Assignment, type GetSubscriptionResponse, type PullResponse } from "./api.js";
 import { backoffMs, Condition, ranOutOfTime, sleep } from "./async.js";
+import { callSafely, PartitionCallbacks, type PartitionCallbackOptions } from "./callbacks.js";
+import { now } from "./clock.js";
 import type { Connection } from "./connection.js";
-import { integer, invalid, TapedeckError } from "./errors.js";
+import { canceled, integer, invalid, TapedeckError } from "./errors.js";
+import { FlowControl } from "./flow.js";
 import { Leases, positionKey, type Lease } from "./leases.js";
 import { randomName } from "./name.js";
+import { Ownership, type Heartbeat } from "./ownership.js";
 
-export interface MemberOptions {
+export interface MemberOptions extends PartitionCallbackOptions {
   /** This consumer's name within the subscription. Default: a random name. */
   member?: string;
   /** Keeps the member's partitions if it restarts within the session timeout. Requires `member`. */
@@ -21,15 +25,15 @@ export interface MemberOptions {
   /** The limit on their size. One message may exceed it. Default: 16 MiB. */
   maxBytes?: number;
   /**
-   * Receives errors that the subscriber recovers from: failed pulls and acks, and exceptions from a handler.
-   * By default, exceptions from a handler go to `console.error`.
+   * Receives errors that the subscriber recovers from: failed pulls and acks, and exceptions from a handler
+   * or callback. By default, those exceptions go to `console.error`.
    */
   onError?: (error: unknown) => void;
   /** Receives offsets [from, to) that retention deleted before they were delivered. A range can repeat. */
   onSkipped?: (range: { partition: number; from: bigint; to: bigint }) => void;
 }
 
-interface NackOptions {
+export interface NackOptions {
   delayMs: number | undefined;
   error: string;
   reject: boolean;
@@ -47,13 +51,18 @@ const settingsRefreshMs = 30_000;
 const abandonedPullMs = 60_000;
 /** How long a pull gets to reach the coordinator before a leave. If it arrived later, it would join again. */
 const pullArrivalMs = 300;
+/** How long a member that leaves waits for its partition callbacks. */
+const callbackPatienceMs = 5000;
+/** The pause before a heartbeat that follows one which could not confirm the leases. */
+const unconfirmedPauseMs = 20;
 
-/** Runs a member's session: one loop each for pulls, acks, nacks, lease renewal and settings. */
+/** Runs a member's session: one loop each for pulls, acks, nacks, heartbeats and settings. */
 export class Member {
   readonly leases = new Leases();
   /** Notified after every change to the leases, the queues or `fatal`. */
   readonly changed = new Condition();
   readonly identity: { subscription: string; member: string };
+  readonly ownership = new Ownership(this.leases, (partition, isGained) => this.#callbacks.note(partition, isGained));
   fatal: TapedeckError | undefined;
 
   readonly #connection: Connection;
@@ -62,8 +71,13 @@ export class Member {
   readonly #maxBytes: number;
   readonly #stopPulls = new AbortController();
   readonly #stopAll = new AbortController();
-  #started = false;
-  #renewalMs = 0;
+  readonly #callbacks: PartitionCallbacks;
+  #flow: FlowControl | undefined;
+  #subscriptionId = 0n;
+  /** How long a heartbeat keeps the session and the leases alive. */
+  #validForMs = 0;
+  #isHeartbeatInFlight = false;
+  #pullResponses = 0;
   #generation = 0n;
   #pullSentAt: number | undefined;
   /** The next pull has sequence 1, which starts at the cursors. */
@@ -73,6 +87,8 @@ export class Member {
   /** A newer process uses the member name, so this one must neither renew nor end the session. */
   #replaced = false;
   readonly #acks = new AckQueue();
+  /** The errors of the acks that the broker has refused for good. */
+  readonly #refusedAcks = new WeakMap<Lease, TapedeckError>();
   #nacks: Nack[] = [];
   /** The lowest offset of each group that was nacked since the current pull was sent. */
   readonly #nackedDuringPull = new Map<string, bigint>();
@@ -84,29 +100,58 @@ export class Member {
     this.#maxMessages = integer("maxMessages", options.maxMessages ?? 1000, 1, maxOffsetsPerRequest);
     this.#maxBytes = integer("maxBytes", options.maxBytes ?? 16 << 20);
     this.identity = { subscription, member: options.member || randomName() };
+    this.#callbacks = new PartitionCallbacks(options, this.changed, (error) => this.reportException(error));
   }
 
-  start(): void {
-    if (this.#started) return;
-    this.#started = true;
+  /** `concurrency` is the number of messages that the application handles at once. */
+  start(concurrency: number): void {
     this.#spawn(this.#stopPulls, async (signal) => {
       const { mode, keyOrdered, subscriptionId } = await this.#readSettings(signal);
       this.leases.ordering = mode !== Mode.SHARED ? "partition" : keyOrdered ? "key" : "none";
+      this.#subscriptionId = subscriptionId;
+      if (mode === Mode.SHARED && this.#callbacks.isUsed) {
+        const option = this.#options.onPartitionsGained ? "onPartitionsGained" : "onPartitionsLost";
+        throw invalid(option, "requires an ordered subscription; members of a shared one own no partitions");
+      }
+      if (mode !== Mode.SHARED && concurrency > 1) {
+        this.#flow = new FlowControl(this.leases, concurrency, this.#maxMessages, this.#maxBytes);
+      }
       // An earlier process with this name may have left a pull in flight.
       if (this.#options.member) this.#uncertainUntil = performance.now() + abandonedPullMs;
       this.#spawn(this.#stopAll, (signal) => this.#ackLoop(signal));
       this.#spawn(this.#stopAll, (signal) => this.#nackLoop(signal));
-      this.#spawn(this.#stopAll, (signal) => this.#renewalLoop(signal));
-      this.#spawn(this.#stopPulls, (signal) => this.#settingsLoop(subscriptionId, signal));
+      this.#spawn(this.#stopAll, (signal) => this.#heartbeatLoop(signal));
+      this.#spawn(this.#stopPulls, (signal) => this.#settingsLoop(signal));
       await this.#pullLoop(signal);
     });
   }
 
-  ack(lease: Lease): void {
-    if (!this.leases.release(lease)) return;
+  /** Returns the next message that may start now, in a group that is not busy. */
+  take(busy: ReadonlyMap<string, unknown>): Lease | undefined {
+    if (!this.leases.hasQueued) return undefined;
+    if (now() >= this.ownership.validUntil) {
+      // Another member may have these messages by now, so they wait for the coordinator's word.
+      if (!this.#isHeartbeatInFlight && !this.ownership.needsHeartbeat) {
+        this.ownership.needsHeartbeat = true;
+        this.changed.notify();
+      }
+      return undefined;
+    }
+    const lease = this.leases.take(
+      ({ group, message: { partition } }) =>
+        !busy.has(group) && !this.ownership.isMoving(partition) && !this.#callbacks.delays(partition),
+    );
+    if (!this.leases.hasQueued) this.changed.notify();
+    return lease;
+  }
+
+  /** Queues an ack, and reports whether the message was still held. */
+  ack(lease: Lease): boolean {
+    if (!this.leases.release(lease)) return false;
     this.#acks.pending.push(lease);
     this.leases.acking.add(positionKey(lease));
     this.changed.notify();
+    return true;
   }
 
   nack(lease: Lease, options: NackOptions): void {
@@ -119,34 +164,64 @@ export class Member {
   /** Waits for the responses to all acks and nacks that are queued now. */
   async flush(): Promise<void> {
     const queued = new Set([...this.#acks.pending, ...this.#nacks]);
+    await this.#waitForResponses(
+      () => this.#acks.pending.some((ack) => queued.has(ack)) || this.#nacks.some((nack) => queued.has(nack)),
+    );
+  }
+
+  /** Waits for the response to a queued ack, and throws if the broker has refused it. */
+  async waitForAck(lease: Lease, signal: AbortSignal | undefined): Promise<void> {
+    await this.#waitForResponses(() => this.#acks.pending.includes(lease), signal);
+    const error = this.#refusedAcks.get(lease);
+    if (error) throw error;
+  }
+
+  /** Reports an exception from the application. Without a callback, a bug there would stay silent forever. */
+  reportException(error: unknown): void {
+    void callSafely(this.#options.onError ?? console.error, error, console.error);
+  }
+
+  #reportError(error: unknown): void {
+    void callSafely(this.#options.onError, error, console.error);
+  }
+
+  async #waitForResponses(isPending: () => boolean, signal?: AbortSignal): Promise<void> {
     const deadline = performance.now() + this.#connection.timeoutMs;
-    while (this.#acks.pending.some((ack) => queued.has(ack)) || this.#nacks.some((nack) => queued.has(nack))) {
+    while (isPending()) {
+      if (signal?.aborted) throw canceled(signal, true);
       if (this.#stopAll.signal.aborted || performance.now() >= deadline) {
         throw (
           this.fatal ??
           new TapedeckError(Code.DeadlineExceeded, "acks were not confirmed in time; their messages may be redelivered")
         );
       }
-      await this.changed.wait(undefined, deadline - performance.now());
+      await this.changed.wait(signal, deadline - performance.now());
     }
   }
 
-  /** Flushes acks and ends the session, which returns the remaining messages without counting an attempt. */
-  async leave(): Promise<void> {
+  /**
+   * Flushes acks and ends the session, which returns the remaining messages without counting an attempt.
+   * It calls `dropCalls` when further acks no longer count.
+   */
+  async leave(dropCalls: () => void): Promise<void> {
     this.#stopPulls.abort();
     if (this.#pullSentAt !== undefined) await sleep(this.#pullSentAt + pullArrivalMs - performance.now());
+    dropCalls();
     this.leases.clear();
+    const callbacksDone = this.#callbacks.close(callbackPatienceMs);
     try {
       await this.flush();
     } finally {
       this.#stopAll.abort();
+      this.changed.notify();
       if (this.#pullSentAt !== undefined && !this.#options.static && !this.#replaced) {
         const { pubsubOnce, attemptTimeoutMs: timeoutMs } = this.#connection;
         // If this fails, the session ends by its timeout.
         await this.#connection
           .retry((call) => pubsubOnce.leaveSubscription(this.identity, call), { timeoutMs })
-          .catch((error) => this.#options.onError?.(error));
+          .catch((error) => this.#reportError(error));
       }
+      await callbacksDone;
     }
   }
 
@@ -167,27 +242,37 @@ export class Member {
       { signal },
     );
     const { ackDeadline, sessionTimeout } = settings;
-    this.#renewalMs =
-      Math.min(ackDeadline ? durationMs(ackDeadline) : 30_000, sessionTimeout ? durationMs(sessionTimeout) : 10_000) /
-      3;
+    this.#validForMs = Math.min(
+      ackDeadline ? durationMs(ackDeadline) : 30_000,
+      sessionTimeout ? durationMs(sessionTimeout) : 10_000,
+    );
     return settings;
   }
 
-  async #settingsLoop(subscriptionId: bigint, signal: AbortSignal): Promise<void> {
+  async #settingsLoop(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await sleep(settingsRefreshMs, signal);
       const settings = await this.#readSettings(signal).catch(() => undefined); // pulls report outages
-      if (settings && settings.subscriptionId !== subscriptionId) {
-        throw new TapedeckError(Code.NotFound, `subscription ${this.identity.subscription} was deleted and recreated`);
-      }
+      if (settings && settings.subscriptionId !== this.#subscriptionId) throw this.#recreated();
     }
+  }
+
+  /** Refuses a response of a newer subscription, whose mode and topic may differ. */
+  #checkSubscription(generation: bigint): void {
+    // The generations of the next ID start at (id << 32) + 1.
+    if (generation > this.#subscriptionId << 32n) throw this.#recreated();
+  }
+
+  #recreated(): TapedeckError {
+    return new TapedeckError(Code.NotFound, `subscription ${this.identity.subscription} was deleted and recreated`);
   }
 
   #mayPull(): boolean {
     const { count, bytes, hasQueued, ordering } = this.leases;
     const used = Math.max(count / this.#maxMessages, bytes / this.#maxBytes);
     if (this.#nacks.length > 0 && ordering !== "none") return false;
-    return used < (hasQueued ? 0.5 : 1) && this.#acks.pending.length + this.#nacks.length < this.#maxMessages * 2;
+    const hasRoom = this.#flow?.hasRoom ?? used < (hasQueued ? 0.5 : 1);
+    return hasRoom && this.#acks.pending.length + this.#nacks.length < this.#maxMessages * 2;
   }
 
   async #pullLoop(signal: AbortSignal): Promise<void> {
@@ -214,9 +299,10 @@ export class Member {
       const maxMessages = this.#maxMessages - this.leases.count;
       const maxBytes = Math.min(4 << 20, this.#maxBytes - this.leases.bytes);
       const call = { signal, timeoutMs: pullWaitMs + this.#connection.attemptTimeoutMs * 2 ** doublings };
+      const limits = { maxMessages, maxBytes, flowControl: this.#flow?.request };
       let response;
       try {
-        response = await this.#connection.pubsubOnce.pull({ ...request, pullSequence, maxMessages, maxBytes }, call);
+        response = await this.#connection.pubsubOnce.pull({ ...request, ...limits, pullSequence }, call);
       } catch (cause) {
         if (signal.aborted) return;
         const error = TapedeckError.from(cause);
@@ -246,13 +332,16 @@ export class Member {
     } else if (error.outcomeUnknown) {
       this.#uncertainUntil = performance.now() + abandonedPullMs;
     }
-    this.#options.onError?.(error);
+    this.#reportError(error);
   }
 
   /** Queues a response's messages. It returns false if they must be pulled again instead. */
   #receive(response: PullResponse, pullSequence: bigint, sentAt: number): boolean {
+    this.#checkSubscription(response.generation);
     this.#replaced = false;
+    this.#pullResponses++;
     this.#generation = response.generation;
+    this.ownership.noteGeneration(response.generation);
     const leases = this.leases.parse(response);
     const ordered = this.leases.ordering === "partition";
     const mayHaveGap =
@@ -260,13 +349,16 @@ export class Member {
       pullSequence > 1n &&
       (this.#restart || sentAt < this.#uncertainUntil) &&
       (leases.length === 0 || !this.leases.continues(leases));
-    for (const { partition, from, to } of response.skipped) this.#options.onSkipped?.({ partition, from, to });
+    for (const { partition, from, to } of response.skipped) {
+      void callSafely(this.#options.onSkipped, { partition, from, to }, (error) => this.reportException(error));
+    }
     const stepsOver = ordered && this.leases.releaseSteppedOver(leases);
     if (mayHaveGap || stepsOver || this.#predatesNack(leases)) {
       this.#restart ||= ordered;
       return false;
     }
-    for (const lease of leases) this.leases.add(lease);
+    this.#flow?.noteSizes(leases);
+    for (const lease of leases) this.ownership.receive(lease);
     return true;
   }
 
@@ -281,7 +373,7 @@ export class Member {
   }
 
   #sessionEnded(): void {
-    this.leases.clear();
+    this.ownership.endSession();
     this.#restart = true;
     this.changed.notify();
   }
@@ -300,11 +392,15 @@ export class Member {
       if (signal.aborted) return;
       const transient: TapedeckError[] = [];
       for (const [partition, error] of errors) {
-        if (error.reason === "FENCED") this.leases.fence(partition, generation + 1n);
+        if (error.reason === "FENCED") this.ownership.ackFenced(partition, generation);
         else if (error.retryable) transient.push(error);
         else throw error;
       }
-      for (const error of new Set(errors.values())) this.#options.onError?.(error);
+      for (const error of new Set(errors.values())) this.#reportError(error);
+      for (const lease of batch) {
+        const error = errors.get(lease.message.partition);
+        if (error && !error.retryable) this.#refusedAcks.set(lease, error);
+      }
       const stalled = this.#acks.settle(
         batch.filter(({ message }) => !errors.get(message.partition)?.retryable),
         batch.filter(({ message }) => errors.get(message.partition)?.reason === "THROTTLED"),
@@ -377,49 +473,115 @@ export class Member {
         const error = TapedeckError.from(cause);
         if (reject && error.code === Code.FailedPrecondition && !error.reason) {
           for (const nack of batch) nack.reject = false;
-          this.#options.onError?.(error);
+          this.#reportError(error);
           continue;
         }
         if (signal.aborted || (error.reason !== "FENCED" && !error.retryable)) throw error;
         // The messages return when their leases expire, or in ordered mode with a pull from the cursors.
         this.#restart ||= this.leases.ordering === "partition";
-        this.#options.onError?.(error);
+        this.#reportError(error);
       }
       this.#nacks = this.#nacks.filter((nack) => !batch.has(nack));
       this.changed.notify();
     }
   }
 
-  async #renewalLoop(signal: AbortSignal): Promise<void> {
-    for (let failures = 0; !signal.aborted;) {
-      await sleep(failures > 0 ? Math.min(this.#renewalMs, backoffMs(failures)) : this.#renewalMs, signal);
-      if (this.#replaced || signal.aborted) continue;
-      let leases = [...this.leases.all(), ...this.#nacks.flatMap(({ released }) => released)].slice(
-        0,
-        maxOffsetsPerRequest,
-      );
-      // In ordered mode, renewing a partition's last message renews all before it.
-      if (this.leases.ordering === "partition")
-        leases = [...new Map(this.leases.all().map((lease) => [lease.group, lease])).values()];
-      const generation = this.#generation;
-      let error = await this.#renew(leases, signal);
-      // FENCED can refer to the leases or to the session. A request without offsets tells them apart.
-      if (error?.reason === "FENCED" && leases.length > 0) error = await this.#renew([], signal);
-      if (error?.reason === "FENCED" && generation === this.#generation) this.#sessionEnded();
-      failures = error?.retryable ? failures + 1 : 0;
+  async #heartbeatLoop(signal: AbortSignal): Promise<void> {
+    let sentAt = now();
+    let failures = 0;
+    while (!signal.aborted) {
+      const intervalMs = this.#validForMs / 3;
+      const remainingMs = sentAt + intervalMs - now();
+      const isDue = remainingMs <= 0 || this.ownership.needsHeartbeat || this.ownership.hasRelease(this.#isFlushed);
+      if (this.#replaced || !isDue) {
+        await this.changed.wait(signal, this.#replaced ? undefined : remainingMs);
+        continue;
+      }
+      sentAt = now();
+      this.ownership.needsHeartbeat = false;
+      this.#isHeartbeatInFlight = true;
+      const error = await this.#heartbeat(signal);
+      this.#isHeartbeatInFlight = false;
+      this.changed.notify();
+      failures = error ? failures + 1 : 0;
+      if (error) await sleep(Math.min(intervalMs, backoffMs(failures)), signal);
     }
   }
 
-  async #renew(leases: Lease[], signal: AbortSignal): Promise<TapedeckError | undefined> {
-    const request = { ...this.identity, generation: this.#generation, offsets: this.#offsets(leases) };
-    // A short timeout leaves time to try another node before the session expires.
-    const timeoutMs = Math.min(this.#connection.attemptTimeoutMs, Math.max(1000, Math.ceil(this.#renewalMs)));
+  /** Renews the session and the leases, and acts on the response. It returns the error of a failed request. */
+  async #heartbeat(signal: AbortSignal): Promise<TapedeckError | undefined> {
+    const pullResponses = this.#pullResponses;
+    const leases = this.#leasesToRenew();
+    let error = await this.#renew(leases, true, signal);
+    // A pull may have begun a new session meanwhile, whose messages the error is not about.
+    const isOutdated = () => this.#pullResponses !== pullResponses;
+    if (error?.reason === "FENCED" && leases.length > 0 && !isOutdated()) {
+      if (this.leases.ordering === "partition") {
+        // All partitions have moved, or their messages come again.
+        this.leases.clear();
+        this.#restart = true;
+      }
+      // FENCED can refer to the leases or to the session. A request without offsets tells them apart.
+      error = await this.#renew([], false, signal);
+    }
+    if (!error || signal.aborted) return undefined;
+    if (error.retryable || isOutdated()) {
+      this.ownership.needsHeartbeat = true;
+      return error;
+    }
+    // The next pull joins again, or fails for the same reason.
+    this.#sessionEnded();
+    if (error.reason !== "FENCED") this.#reportError(error);
+    return error;
+  }
+
+  #leasesToRenew(): Lease[] {
+    const held = this.leases.all();
+    // In ordered mode, renewing a partition's last message renews all before it.
+    if (this.leases.ordering === "partition") return [...new Map(held.map((lease) => [lease.group, lease])).values()];
+    // If the lease of a handled message ended before its ack, the held ones of its key would come back with it.
+    const acking = this.leases.ordering === "key" ? this.#acks.pending : [];
+    const nacking = this.#nacks.flatMap(({ released }) => released);
+    const byPosition = new Map<string, Lease>();
+    for (const lease of [...held, ...nacking, ...acking]) {
+      if (!byPosition.has(positionKey(lease))) byPosition.set(positionKey(lease), lease);
+    }
+    return [...byPosition.values()].slice(0, maxOffsetsPerRequest);
+  }
+
+  readonly #isFlushed = (partition: number): boolean =>
+    !this.#acks.pending.some(({ message }) => message.partition === partition) &&
+    !this.#nacks.some(({ lease }) => lease.message.partition === partition);
+
+  async #renew(leases: Lease[], namesAll: boolean, signal: AbortSignal): Promise<TapedeckError | undefined> {
+    const heartbeat: Heartbeat = { sentAt: now(), leases, report: this.ownership.report(this.#isFlushed) };
+    const { report } = heartbeat;
+    const request = { ...this.identity, generation: this.#generation, offsets: this.#offsets(leases), report };
+    // A short timeout leaves time to try another node before the handlers must stop.
+    const timeoutMs = Math.min(this.#connection.attemptTimeoutMs, Math.max(1000, Math.ceil(this.#validForMs / 3)));
+    let assignment: Assignment | undefined;
     try {
-      await this.#connection.pubsubOnce.extendLease(request, { signal, timeoutMs });
-      return undefined;
+      ({ assignment } = await this.#connection.pubsubOnce.extendLease(request, { signal, timeoutMs }));
     } catch (cause) {
       return TapedeckError.from(cause);
     }
+    if (this.#replaced) return undefined;
+    // Clusters below version 5 send no assignment.
+    if (assignment) {
+      this.#checkSubscription(assignment.generation);
+      this.ownership.assign(assignment, heartbeat);
+      const validForMs = assignment.validFor ? durationMs(assignment.validFor) : 0;
+      if (!namesAll || validForMs <= 0) {
+        // The response does not say that all leases still hold.
+        this.ownership.needsHeartbeat = true;
+        this.changed.notify();
+        await sleep(unconfirmedPauseMs, signal);
+        return undefined;
+      }
+      this.#validForMs = validForMs;
+    }
+    this.ownership.validUntil = heartbeat.sentAt + this.#validForMs;
+    return undefined;
   }
 
   #offsets(leases: Lease[]) {

@@ -6,7 +6,7 @@ import { ConnectError, type Interceptor } from "@connectrpc/connect";
 import { expect, test } from "@playwright/test";
 import { Cluster, range, root } from "../../testing/cluster.js";
 import { Mode, type ExtendLeaseRequest } from "../src/api.js";
-import { Client, Code, TapedeckError, type Delivery } from "../src/index.js";
+import { Client, Code, type Delivery } from "../src/index.js";
 
 let cluster: Cluster;
 let client: Client;
@@ -301,7 +301,8 @@ test("a FENCED heartbeat response changes nothing after a newer pull response", 
     await Promise.all(range(29).map((i) => producer.publish({ key: "key-0", json: i + 1 })));
     await until(() => seen.length > 1);
     phase = "answered";
-    throw new TapedeckError(Code.FailedPrecondition, "the session has ended", { reason: "FENCED" });
+    // The broker's own refusal, for a member that has no session.
+    return next({ ...request, message: { ...request.message, member: "unknown" } } as typeof request);
   });
   const subscriber = late.subscribe(subscription);
   const attempts = new Set<number>();

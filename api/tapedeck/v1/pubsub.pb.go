@@ -1083,14 +1083,13 @@ func (x *PullRequest) GetFlowControl() *FlowControl {
 	return nil
 }
 
-// FlowControl divides a consumer's buffer among the partitions that it handles at once. No
-// partition gets more unacknowledged messages than its share, which is at least 1.
+// FlowControl reserves half of a consumer's buffer, in equal parts, for the partitions that it
+// can handle at once. A partition's further unacknowledged messages must fit into the other half.
 type FlowControl struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of messages that the buffer holds.
 	Buffer uint32 `protobuf:"varint,1,opt,name=buffer,proto3" json:"buffer,omitempty"`
-	// The number of partitions that the consumer can handle at once. If it owns fewer, the
-	// shares are larger.
+	// The number of partitions that the consumer can handle at once.
 	Concurrency   uint32 `protobuf:"varint,2,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2271,11 +2270,10 @@ type Assignment struct {
 	// In ordered mode, all partitions that the member owns. In shared mode, those whose fence is
 	// above the report's generation.
 	Partitions []*AssignedPartition `protobuf:"bytes,2,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// In shared mode, the request's messages whose leases have ended. Discard them, and with key
-	// ordering the later messages of their keys.
+	// In shared mode, the request's messages whose leases have ended. Discard them.
 	Expired []*DeliveredOffsets `protobuf:"bytes,3,rep,name=expired,proto3" json:"expired,omitempty"`
 	// For this long after the request was sent, no other member gets this one's messages, except
-	// through a handover or a seek.
+	// through a handover or a seek. If it is 0, leases are just ending: repeat the request.
 	ValidFor      *durationpb.Duration `protobuf:"bytes,4,opt,name=valid_for,json=validFor,proto3" json:"valid_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -106,7 +106,7 @@ export class Member {
   /** `concurrency` is the number of messages that the application handles at once. */
   start(concurrency: number): void {
     this.#spawn(this.#stopPulls, async (signal) => {
-      const { mode, keyOrdered, subscriptionId } = await this.#readSettings(signal);
+      const { mode, keyOrdered, subscriptionId } = await this.#readSettings(signal, this.#connection.startTimeoutMs);
       this.leases.ordering = mode !== Mode.SHARED ? "partition" : keyOrdered ? "key" : "none";
       this.#subscriptionId = subscriptionId;
       if (mode === Mode.SHARED && this.#callbacks.isUsed) {
@@ -236,10 +236,10 @@ export class Member {
     });
   }
 
-  async #readSettings(signal: AbortSignal): Promise<GetSubscriptionResponse> {
+  async #readSettings(signal: AbortSignal, timeoutMs?: number): Promise<GetSubscriptionResponse> {
     const settings = await this.#connection.admin.getSubscription(
       { subscription: this.identity.subscription },
-      { signal },
+      { signal, timeoutMs },
     );
     const { ackDeadline, sessionTimeout } = settings;
     this.#validForMs = Math.min(

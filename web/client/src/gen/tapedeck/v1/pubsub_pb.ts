@@ -627,8 +627,8 @@ export const PullRequestSchema: GenMessage<PullRequest> = /*@__PURE__*/
   messageDesc(file_tapedeck_v1_pubsub, 11);
 
 /**
- * FlowControl divides a consumer's buffer among the partitions that it handles at once. No
- * partition gets more unacknowledged messages than its share, which is at least 1.
+ * FlowControl reserves half of a consumer's buffer, in equal parts, for the partitions that it
+ * can handle at once. A partition's further unacknowledged messages must fit into the other half.
  *
  * @generated from message tapedeck.v1.FlowControl
  */
@@ -641,8 +641,7 @@ export type FlowControl = Message$1<"tapedeck.v1.FlowControl"> & {
   buffer: number;
 
   /**
-   * The number of partitions that the consumer can handle at once. If it owns fewer, the
-   * shares are larger.
+   * The number of partitions that the consumer can handle at once.
    *
    * @generated from field: uint32 concurrency = 2;
    */
@@ -1277,8 +1276,7 @@ export type Assignment = Message$1<"tapedeck.v1.Assignment"> & {
   partitions: AssignedPartition[];
 
   /**
-   * In shared mode, the request's messages whose leases have ended. Discard them, and with key
-   * ordering the later messages of their keys.
+   * In shared mode, the request's messages whose leases have ended. Discard them.
    *
    * @generated from field: repeated tapedeck.v1.DeliveredOffsets expired = 3;
    */
@@ -1286,7 +1284,7 @@ export type Assignment = Message$1<"tapedeck.v1.Assignment"> & {
 
   /**
    * For this long after the request was sent, no other member gets this one's messages, except
-   * through a handover or a seek.
+   * through a handover or a seek. If it is 0, leases are just ending: repeat the request.
    *
    * @generated from field: google.protobuf.Duration valid_for = 4;
    */

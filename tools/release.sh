@@ -49,10 +49,11 @@ build)
 	;;
 suite)
 	extract "$version"
-	rm -r "$tmp/source/bench" "$tmp/source/internal/harness"
-	mkdir "$tmp/source/bench"
+	rm -r "$tmp/source/bench"
+	mkdir -p "$tmp/source/bench" "$tmp/source/internal/testkit"
 	cp -R bench/*.go bench/internal bench/suite "$tmp/source/bench"
-	cp -R internal/harness "$tmp/source/internal"
+	rm -rf "$tmp/source/internal/testkit/harness"
+	cp -R internal/testkit/harness "$tmp/source/internal/testkit"
 	go build -C "$tmp/source" -buildvcs=false -trimpath -o "$root/bin/suite-v$version" ./bench/suite
 	;;
 api)

@@ -18,7 +18,7 @@ import (
 	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/overlay"
 	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/testproc"
-	"github.com/tapedeck/tapedeck/internal/appreplay"
+	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/sim"
 )
 

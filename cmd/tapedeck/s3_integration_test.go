@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
-	"github.com/tapedeck/tapedeck/internal/s3mock"
+	"github.com/tapedeck/tapedeck/internal/testkit/s3mock"
 )
 
 // uploadReadAndRestore returns the ID of the source cluster, and the restored cluster, which owns its objects.

@@ -25,8 +25,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/journal"
 	"github.com/tapedeck/tapedeck/disk/osdisk"
-	"github.com/tapedeck/tapedeck/internal/kafkatest"
 	"github.com/tapedeck/tapedeck/internal/pubsub"
+	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 	"github.com/tapedeck/tapedeck/node/live"
 )
 

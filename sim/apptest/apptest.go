@@ -10,7 +10,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/internal/appreplay"
+	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/sim"
 	"github.com/tapedeck/tapedeck/sim/apptest/internal/memnet"
 	"github.com/tapedeck/tapedeck/sim/apptest/internal/memstore"

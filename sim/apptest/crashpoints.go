@@ -6,7 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/appreplay"
+	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 )
 
 var crashPointKinds = []Fault{CrashAfterDelivery, CrashBeforeAck, CrashAfterAck, CrashBeforePublish, CrashAfterPublish}

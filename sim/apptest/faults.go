@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/appreplay"
+	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 )
 
 // Fault is a kind of failure that StartFaults injects.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/internal/kafka"
-	"github.com/tapedeck/tapedeck/internal/kafkatest"
+	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 )
 
 func TestCoordinatorChange(t *testing.T) {

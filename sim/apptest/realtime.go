@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/internal/appexec"
+	"github.com/tapedeck/tapedeck/internal/testkit/appexec"
 	"github.com/tapedeck/tapedeck/sim/internal/testrun"
 )
 

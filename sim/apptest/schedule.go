@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/appreplay"
+	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 )
 
 // StartFaults injects faults of the given kinds, or of all kinds, until Heal or the end of

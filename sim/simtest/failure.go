@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tapedeck/tapedeck/internal/viewer"
+	"github.com/tapedeck/tapedeck/internal/testkit/viewer"
 	"github.com/tapedeck/tapedeck/sim"
 	"github.com/tapedeck/tapedeck/sim/internal/scenario"
 	"github.com/tapedeck/tapedeck/sim/internal/testrun"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
 
 // addressRun joins and moves nodes. No node's flags are updated for another node's change.

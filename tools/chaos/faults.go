@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
 
 // wholePatience is how long a rebuilt node may take to be whole again.

@@ -28,7 +28,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 	"github.com/tapedeck/tapedeck/tools/chaos/internal/compacted"
 	"github.com/tapedeck/tapedeck/tools/chaos/internal/scheduled"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 	"github.com/tapedeck/tapedeck/tools/chaos/internal/neighbor"
 )
 

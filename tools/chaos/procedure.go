@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
 
 // procedureStep is one step of an operator's procedure.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
 
 const (

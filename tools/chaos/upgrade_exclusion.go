@@ -14,7 +14,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
 
 // admissionWindow is how long a rejected node keeps trying to join. It exceeds the 5 s for

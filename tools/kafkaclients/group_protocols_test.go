@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tapedeck/tapedeck/internal/kafkatest"
+	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 )
 
 // A client remembers the advertised requests, and no node of a release can refuse these.

@@ -4,7 +4,7 @@ import { defineConfig } from "vite";
 
 // The frame with the run page inherits this page's policy, which therefore allows its one script and style.
 function runPageHash(name: string): string {
-  const source = readFileSync(new URL(`../../internal/viewer/${name}`, import.meta.url), "utf8");
+  const source = readFileSync(new URL(`../../internal/testkit/viewer/${name}`, import.meta.url), "utf8");
   return `'sha256-${createHash("sha256").update(source.replaceAll("\r\n", "\n")).digest("base64")}'`;
 }
 

@@ -14,6 +14,6 @@
 // disk work toward the quota, which can pause a thread for 15 ms per period for up to a minute after
 // heavy writes.
 //
-// The directories bench and internal/harness are also compiled in the source tree of the latest release,
+// The directories bench and internal/testkit/harness are also compiled in the source tree of the latest release,
 // to measure that release's client. They may use only its API and dependencies.
 package workload

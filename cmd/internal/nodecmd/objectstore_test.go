@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
-	"github.com/tapedeck/tapedeck/internal/s3mock"
+	"github.com/tapedeck/tapedeck/internal/testkit/s3mock"
 )
 
 func storeFlags(t *testing.T, handler http.Handler, options string) *storageFlags {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/disk/objectstore"
 	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
-	"github.com/tapedeck/tapedeck/internal/s3mock"
+	"github.com/tapedeck/tapedeck/internal/testkit/s3mock"
 )
 
 func openMock(t *testing.T, handler http.Handler, options string) *Store {

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tapedeck/tapedeck/internal/appreplay"
+	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 )
 
 const (

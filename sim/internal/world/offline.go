@@ -11,7 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk"
-	"github.com/tapedeck/tapedeck/internal/callhistory"
+	"github.com/tapedeck/tapedeck/internal/testkit/callhistory"
 	"github.com/tapedeck/tapedeck/node"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
 
 // defaultLimit has room for KafkaJS and kafka-go. When they lose their coordinator they can join as new members,

@@ -10,7 +10,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
-	"github.com/tapedeck/tapedeck/internal/s3mock"
+	"github.com/tapedeck/tapedeck/internal/testkit/s3mock"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/overlay"
-	"github.com/tapedeck/tapedeck/internal/appreplay"
+	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/overlay"
-	"github.com/tapedeck/tapedeck/internal/appreplay"
+	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/sim"
 )
 

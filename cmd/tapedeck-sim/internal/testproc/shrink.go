@@ -3,7 +3,7 @@ package testproc
 import (
 	"slices"
 
-	"github.com/tapedeck/tapedeck/internal/appreplay"
+	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 )
 
 // otherSeeds is the number of further seeds with which Shrink tries to do without a fault.

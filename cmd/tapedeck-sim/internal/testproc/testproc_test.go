@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/overlay"
-	"github.com/tapedeck/tapedeck/internal/appreplay"
+	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/sim"
 )
 

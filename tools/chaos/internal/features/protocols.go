@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
 
 // startPubSub publishes, pulls and acknowledges with Google's REST API, each time at a random node.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/internal/appreplay"
+	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 )
 
 // RunCluster calls test with a healthy cluster. It then heals the cluster, stops the supervised functions and

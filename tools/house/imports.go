@@ -1,6 +1,7 @@
 package house
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -135,7 +136,7 @@ func Imports(t *Tree, l *Lattice) []Breach {
 			if err != nil {
 				panic(err) // it was parsed
 			}
-			if why := r.refuses(imported); why != "" {
+			if why := cmp.Or(refusesTestkit(f.Package(), imported), r.refuses(imported)); why != "" {
 				breaches = append(breaches, Breach{t.at(f, spec.Pos()), fmt.Sprintf("imports %s: %s", imported, why)})
 			}
 		}

@@ -309,9 +309,9 @@ func (op *Op) done() bool { return op.Outcome == OutcomeOK }
 func (op *Op) maybe() bool { return op.Outcome != OutcomeRefused || op.maybePartial() }
 
 // maybePartial reports whether a refused ack may have been applied in part, as happens at the limit of
-// acked ranges. An ack of one offset has no parts.
+// acked ranges and if some of its leases have ended. An ack of one offset has no parts.
 func (op *Op) maybePartial() bool {
-	if op.Ack == nil || op.Reason != model.ReasonThrottled {
+	if op.Ack == nil || (op.Reason != model.ReasonThrottled && op.Reason != model.ReasonLeaseEnded) {
 		return false
 	}
 	return len(op.Ack.Offsets) != 1 || op.Ack.Next > 0

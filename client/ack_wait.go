@@ -7,8 +7,9 @@ import (
 )
 
 // AckAndWait is Ack, and waits until the broker has stored the ack. After nil, only a seek brings the message back.
-// An error with ReasonFenced means that it comes again, or that a seek or another member has passed it. After any other
-// error the ack may still take effect, and AckAndWait can be called again.
+// An error with ReasonFenced means that it comes again, or that a seek or another member has passed it. With key
+// ordering, ReasonLeaseEnded means that it may come again. After any other error the ack may still take effect, and
+// AckAndWait can be called again.
 //
 // In ordered mode, an ack also waits for the partition's earlier messages, so settle those of a batch first.
 func (m *Message) AckAndWait(ctx context.Context) error {

@@ -29,6 +29,7 @@ const (
 	ReasonSequenceTooOld  = string(model.ReasonSequenceTooOld)
 	ReasonSequenceUnknown = string(model.ReasonSequenceUnknown)
 	ReasonFenced          = string(model.ReasonFenced)
+	ReasonLeaseEnded      = string(model.ReasonLeaseEnded)
 	ReasonOffsetTooOld    = string(model.ReasonOffsetTooOld)
 	ReasonOffsetTooNew    = string(model.ReasonOffsetTooNew)
 	ReasonUnknownOutcome  = string(model.ReasonUnknownOutcome)

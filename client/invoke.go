@@ -158,8 +158,9 @@ func invokeAck(ctx context.Context, n *node, r *call.Ack) (call.ClientResult, er
 	for _, u := range r.UpTo {
 		req.UpTo = append(req.UpTo, &tapedeckv1.AckUpTo{Partition: uint32(u.Partition), NextOffset: uint64(u.Offset)})
 	}
-	for _, s := range deliveredOffsets(r.Offsets, nil) {
-		req.Offsets = append(req.Offsets, &tapedeckv1.AckOffsets{Partition: s.GetPartition(), Offsets: s.GetOffsets()})
+	for _, s := range deliveredOffsets(r.Offsets, r.Deliveries) {
+		req.Offsets = append(req.Offsets,
+			&tapedeckv1.AckOffsets{Partition: s.GetPartition(), Offsets: s.GetOffsets(), Deliveries: s.GetDeliveries()})
 	}
 	resp, err := n.pubsub.Ack(ctx, req)
 	if err != nil {

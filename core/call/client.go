@@ -166,6 +166,9 @@ type (
 		Generation   model.Generation
 		UpTo         []PartitionOffset
 		Offsets      []PartitionOffset
+		// Deliveries is empty, or has the delivery of each of Offsets. With key ordering and from cluster version 5 on,
+		// a message is then left out if that lease has ended; see model.ReasonLeaseEnded.
+		Deliveries []uint64
 	}
 	// AckCallResult has one result per partition named.
 	AckCallResult struct{ Results []AckResult }

@@ -103,6 +103,7 @@ type AckCursors struct {
 	UpTo       []PartitionOffset
 	Offsets    []PartitionOffset
 	Ends       []PartitionOffset
+	Deliveries []uint64 // as in Ack; it needs cluster version 5
 }
 
 // ReasonCheckEnd is internal to gateway and coordinator: the ack lies above what

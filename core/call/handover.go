@@ -109,3 +109,9 @@ func (m *Assignment) Code(c *wire.Codec) {
 	wire.Slice(c, &m.Expired, codePartitionOffset)
 	c.Duration(&m.ValidFor)
 }
+
+func ackCursorsFields() tagged.Fields[any] {
+	deliveries := from(func(m *AckCursors) *[]uint64 { return &m.Deliveries })
+	code := func(c *wire.Codec, ids *[]uint64) { wire.Slice(c, ids, wire.Uint[uint64]) }
+	return tagged.Of(tagged.List(1, "an ack that names its deliveries", compat.V5, deliveries, code))
+}

@@ -239,7 +239,7 @@ func coordinatorRequests() []row {
 					func() *Deliver { return &Deliver{Detached: &Detached{}} }),
 			}},
 		{call: is[AckCursors](), kind: 36, since: v1, response: is[Acked](),
-			effect: writes, repeatable: always, wait: noWait},
+			effect: writes, repeatable: always, wait: noWait, fields: ackCursorsFields()},
 		// A repeated nack without a sequence number would count two attempts. Its lease ends anyway.
 		{call: is[NackCursors](), kind: 44, since: v1, response: is[Acked](),
 			effect: writes, wait: noWait,

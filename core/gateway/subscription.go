@@ -19,13 +19,20 @@ func (g *Gateway) ack(rq *request, c *call.Ack) {
 		g.reply(rq, nil, err)
 		return
 	}
+	if len(c.Deliveries) != 0 && len(c.Deliveries) != len(c.Offsets) {
+		g.reply(rq, nil, model.Invalid("offsets.deliveries", "must be empty, or have one delivery ID for each offset"))
+		return
+	}
 	names := partitionsOf("up_to.partition", c.UpTo, c.Offsets)
 	g.subscription(rq, c.Subscription, names, func(s *model.Subscription, t *model.Topic) {
 		req := func(parts []model.Partition, ends []call.PartitionOffset) call.Request {
 			upTo, _ := within(parts, c.UpTo, nil)
-			offsets, _ := within(parts, c.Offsets, nil)
+			offsets, deliveries := within(parts, c.Offsets, c.Deliveries)
+			if !s.Settings.KeyOrdered || compat.Active(g.h.Catalog()) < compat.V5 {
+				deliveries = nil
+			}
 			return &call.AckCursors{Target: g.targetOf(s), Member: c.Member, Generation: c.Generation,
-				UpTo: upTo, Offsets: offsets, Ends: ends}
+				UpTo: upTo, Offsets: offsets, Ends: ends, Deliveries: deliveries}
 		}
 		g.askChecked(rq, s, t, req, func(results []call.AckResult) {
 			g.reply(rq, &call.AckCallResult{Results: results}, allFailed(results))

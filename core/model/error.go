@@ -51,6 +51,7 @@ const (
 	ReasonObjectStore     Reason = "OBJECT_STORE_UNAVAILABLE"
 	ReasonObjectLost      Reason = "OBJECT_LOST"
 	ReasonRestoring       Reason = "RESTORING"
+	ReasonLeaseEnded      Reason = "LEASE_ENDED"
 )
 
 // Error is what a client gets instead of an answer. Every field beyond Code and

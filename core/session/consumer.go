@@ -188,6 +188,8 @@ type track struct {
 	processing int
 	isolated   bool // since a redelivery, each range has held one message
 
+	ackedAtPull uint64 // Consumer.pulls at the last response to an ack
+
 	deaf int // nacks queued or under way
 
 	// expectsRedelivery: a nack was answered, and the next new message should be the nacked one.

@@ -147,6 +147,12 @@ func (c *Consumer) arrive(now model.Mono, p *call.PullResult, r *call.PulledRang
 		c.dropRun(t)
 		c.restartAtCursor(t)
 		return
+	case c.cfg.Handover && r.From < t.upTo && (t.ackable || c.pulling <= t.ackedAtPull):
+		// Unless a seek has fenced it, the earlier ack would end this repetition halfway, and leave keys at old values.
+		c.dropRun(t)
+		c.restartAtCursor(t)
+		c.FlushAcks(now)
+		return
 	default:
 		c.dropRun(t)
 		c.runs++
@@ -350,6 +356,7 @@ func (c *Consumer) ackedOne(now model.Mono, a *acking, err *model.Error) (again 
 		c.fenced(now, t, t.generation)
 		c.restartAtCursor(t)
 	}
+	t.ackedAtPull = c.pulls
 	if t.upTo == a.upTo && t.generated == a.generation {
 		t.ackable = false
 	}

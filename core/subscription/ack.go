@@ -112,6 +112,7 @@ func (m *Machine) flushAcks(h host.Group) {
 	c.partial = compat.Active(h.Catalog()) >= compat.V4
 	for _, w := range waits {
 		req := w.req.(*call.AckCursors)
+		c.leases = appendAckedLeases(c.leases, len(c.acks), req)
 		c.acks = append(c.acks, ack{w.id, req.Member, req.Generation, w.items})
 	}
 	l.acking = m.proposeFor(h, c, waits...)

@@ -1,6 +1,7 @@
 package subscription
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -115,17 +116,17 @@ func (v *assignCommand) apply(s *state) outcome {
 
 func (v *ackCommand) apply(s *state) outcome {
 	out := outcome{acks: make([][]call.AckResult, 0, len(v.acks))}
-	for _, a := range v.acks {
+	for i, a := range v.acks {
 		results := make([]call.AckResult, 0, len(a.items))
 		for _, item := range a.items {
-			results = append(results, s.ack(&a, item, int(v.limit), v.partial))
+			results = append(results, s.ack(&a, item, v.leasesOf(i, item.partition), int(v.limit), v.partial))
 		}
 		out.acks = append(out.acks, results)
 	}
 	return out
 }
 
-func (s *state) ack(a *ack, item ackItem, limit int, partial bool) call.AckResult {
+func (s *state) ack(a *ack, item ackItem, leases []ackedLease, limit int, partial bool) call.AckResult {
 	sub := s.use(a.id)
 	if sub == nil {
 		return call.AckResult{Partition: item.partition, Err: gone(a.id)}
@@ -147,13 +148,16 @@ func (s *state) ack(a *ack, item ackItem, limit int, partial bool) call.AckResul
 		}
 		return part.ack(item, limit)
 	}
-	var err *model.Error
+	var err, ended *model.Error
+	if sub.keyed && len(leases) > 0 {
+		item.ahead, ended = part.stillLeased(leases)
+	}
 	if sub.keyed {
 		err = part.ackInKeyOrder(item, apply)
 	} else {
 		err = apply(item)
 	}
-	return call.AckResult{Partition: item.partition, Cursor: part.cursor, Err: err}
+	return call.AckResult{Partition: item.partition, Cursor: part.cursor, Err: cmp.Or(err, ended)}
 }
 
 // ack takes an item in whole, or not at all when it would leave more ranges

@@ -130,6 +130,8 @@ type ackCommand struct {
 	limit uint32 // ranges ahead of a partition's cursor at most
 	// partial applies the part of an item that fits the limit. Otherwise such an item is refused whole.
 	partial bool
+	// leases limits some acks to the messages that are still leased as they say. It is ordered by their index.
+	leases []ackedLease
 }
 
 type ack struct {
@@ -272,6 +274,8 @@ var commandFields = map[kind]tagged.Fields[command]{
 	kindAck: tagged.Of(
 		tagged.Value(1, "a partial ack", compat.V4, func(c command) *bool { return &c.(*ackCommand).partial },
 			(*wire.Codec).Bool),
+		tagged.List(2, "an ack that names its deliveries", compat.V5,
+			func(c command) *[]ackedLease { return &c.(*ackCommand).leases }, codeAckedLeases),
 	),
 }
 

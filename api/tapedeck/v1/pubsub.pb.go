@@ -1701,9 +1701,14 @@ func (x *AckUpTo) GetNextOffset() uint64 {
 
 // AckOffsets acknowledges individual messages.
 type AckOffsets struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Partition     uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
-	Offsets       []uint64               `protobuf:"varint,2,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Partition uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	Offsets   []uint64               `protobuf:"varint,2,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
+	// Optional: the delivery ID of each offset. In a key-ordered subscription, a message is then
+	// acknowledged only while that delivery's lease lasts, so that a late ack cannot cut a key's
+	// redelivery short. If one has ended, the partition's result is LEASE_ENDED, and the other
+	// offsets still count. It has no effect in other modes, or before cluster version 5.
+	Deliveries    []uint64 `protobuf:"varint,3,rep,packed,name=deliveries,proto3" json:"deliveries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1748,6 +1753,13 @@ func (x *AckOffsets) GetPartition() uint32 {
 func (x *AckOffsets) GetOffsets() []uint64 {
 	if x != nil {
 		return x.Offsets
+	}
+	return nil
+}
+
+func (x *AckOffsets) GetDeliveries() []uint64 {
+	if x != nil {
+		return x.Deliveries
 	}
 	return nil
 }
@@ -3122,11 +3134,14 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\aAckUpTo\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x1f\n" +
 	"\vnext_offset\x18\x02 \x01(\x04R\n" +
-	"nextOffset\"D\n" +
+	"nextOffset\"d\n" +
 	"\n" +
 	"AckOffsets\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x18\n" +
-	"\aoffsets\x18\x02 \x03(\x04R\aoffsets\"?\n" +
+	"\aoffsets\x18\x02 \x03(\x04R\aoffsets\x12\x1e\n" +
+	"\n" +
+	"deliveries\x18\x03 \x03(\x04R\n" +
+	"deliveries\"?\n" +
 	"\vAckResponse\x120\n" +
 	"\aresults\x18\x01 \x03(\v2\x16.tapedeck.v1.AckResultR\aresults\"k\n" +
 	"\tAckResult\x12\x1c\n" +

@@ -63,6 +63,7 @@ var notDrawn = map[string]string{
 	"Fetch.TopicID":                               "the tests of the Kafka listener",
 	"DeleteTopic.TopicID":                         "the tests of the Kafka listener",
 	"Publish.TopicID":                             "the tests of the TypeScript client",
+	"Ack.Deliveries":                              "the consumers of the client library",
 	"Pull.FlowControl":                            "the consumers of the client library",
 	"MemberHeartbeat":                             "the consumers of the client library",
 	"Pull.Ahead":                                  "the consumers of the client library",

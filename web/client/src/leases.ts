@@ -93,6 +93,18 @@ export class Leases {
     return found;
   }
 
+  /**
+   * Reports whether an ordered response of a new generation repeats a message whose ack it may predate. The caller then
+   * pulls again: unless a seek has fenced it, that ack would end the repetition halfway, and leave keys at old values.
+   */
+  repeatsAcked(leases: Lease[]): boolean {
+    const isNewGeneration = ({ message, generation }: Lease) =>
+      this.#partition(message.partition).position?.generation !== generation;
+    return (
+      this.acking.size > 0 && leases.some((lease) => isNewGeneration(lease) && this.acking.has(positionKey(lease)))
+    );
+  }
+
   /** Queues a lease unless it is a repeat or is fenced, and reports whether it did. */
   add(lease: Lease): boolean {
     const { message, generation } = lease;

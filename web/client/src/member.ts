@@ -353,7 +353,7 @@ export class Member {
       void callSafely(this.#options.onSkipped, { partition, from, to }, (error) => this.reportException(error));
     }
     const stepsOver = ordered && this.leases.releaseSteppedOver(leases);
-    if (mayHaveGap || stepsOver || this.#predatesNack(leases)) {
+    if (mayHaveGap || stepsOver || (ordered && this.leases.repeatsAcked(leases)) || this.#predatesNack(leases)) {
       this.#restart ||= ordered;
       return false;
     }
@@ -393,6 +393,7 @@ export class Member {
       const transient: TapedeckError[] = [];
       for (const [partition, error] of errors) {
         if (error.reason === "FENCED") this.ownership.ackFenced(partition, generation);
+        else if (error.reason === "LEASE_ENDED") this.ownership.needsHeartbeat = true;
         else if (error.retryable) transient.push(error);
         else throw error;
       }
@@ -422,6 +423,8 @@ export class Member {
   /** Returns the errors by partition. */
   async #sendAcks(batch: Lease[], generation: bigint, signal: AbortSignal): Promise<Map<number, TapedeckError>> {
     const offsets = this.#offsets(batch);
+    // With the deliveries, a late ack cannot cut a key's redelivery short. Other modes have no use for them.
+    if (this.leases.ordering !== "key") for (const entry of offsets) entry.deliveries = [];
     try {
       const { results } = await this.#connection.pubsubOnce.ack(
         { ...this.identity, generation, offsets },

@@ -49,8 +49,8 @@ export class Delivery extends Message {
 
   /**
    * Acks, and waits until the broker has stored the ack. After an error with the reason `FENCED`, the message
-   * comes again, or a seek or another member has passed it. After a timeout or an abort, the ack may still take
-   * effect, and the call can be repeated.
+   * comes again, or a seek or another member has passed it. With key ordering, `LEASE_ENDED` means that it may come
+   * again. After a timeout or an abort, the ack may still take effect, and the call can be repeated.
    */
   ackAndWait({ signal }: { signal?: AbortSignal } = {}): Promise<void> {
     this.ack();

@@ -112,6 +112,7 @@ func toAck(req *tapedeckv1.AckRequest) *call.Ack {
 		for _, o := range s.GetOffsets() {
 			c.Offsets = append(c.Offsets, position(s.GetPartition(), o))
 		}
+		c.Deliveries = append(c.Deliveries, s.GetDeliveries()...)
 	}
 	return c
 }

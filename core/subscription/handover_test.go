@@ -1,0 +1,66 @@
+package subscription
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+func (b *bench) ackDelivery(m model.MemberID, d *call.Delivered, offsets ...model.Offset) call.AckResult {
+	b.Helper()
+	return must[*call.Acked](b, &call.AckCursors{Target: target(), Member: m, Generation: d.Generation,
+		Offsets: at(0, offsets...), Deliveries: slices.Repeat([]uint64{d.Delivery}, len(offsets))}).Results[0]
+}
+
+func TestALateAckDoesNotEndAKeysRedelivery(t *testing.T) {
+	b := sharedBench(t, 1, model.SubscriptionSettings{KeyOrdered: true})
+	first := b.draw("a", 1, 4, 4, "x", "y")
+	b.giveBack("a", first, 0, 1) // the key y comes back: 1 and 3
+
+	r := b.ackDelivery("a", first, 0, 1, 2, 3)
+	if r.Err == nil || r.Err.Reason != model.ReasonLeaseEnded || r.Cursor != 1 {
+		t.Fatalf("the late ack: %+v", r)
+	}
+	if r := b.ackDelivery("a", first, 0, 2); r.Err != nil {
+		t.Fatalf("the repeated ack of the key x: %v", r.Err)
+	}
+	b.failover()
+	second := b.draw("b", 1, 4, 4, "x", "y")
+	b.wantGave(second, got{1, 2}, got{3, 1})
+	if r := b.ackDelivery("a", first, 3); r.Err == nil {
+		t.Fatal("the earlier holder has acked a message of the next one")
+	}
+	if r := b.ackDelivery("b", second, 1, 3); r.Err != nil || r.Cursor != 4 {
+		t.Fatalf("the holder's ack: %+v", r)
+	}
+}
+
+func (b *bench) report(m model.MemberID, report call.MemberReport) *call.Assignment {
+	b.Helper()
+	req := &call.ReportMember{Report: report}
+	req.Target, req.Member, req.Generation = target(), m, report.Generation
+	return must[*call.Assignment](b, req)
+}
+
+func TestAPartitionMovesWhenItsOwnerReleasesIt(t *testing.T) {
+	b := newBench(t, 2)
+	g := b.pull("a", 1, 10).Generation
+	b.report("a", call.MemberReport{Generation: g})
+	b.grant("b", 1)
+
+	assigned := b.report("a", call.MemberReport{Generation: g}).Partitions
+	moving := slices.IndexFunc(assigned, func(p call.AssignedPartition) bool { return p.Handover != 0 })
+	if moving < 0 || assigned[moving].TimeLeft <= 0 || b.counts()["a"] != 2 {
+		t.Fatalf("assignment %+v, owners %v", assigned, b.owners())
+	}
+	b.report("a", call.MemberReport{Generation: g, Released: []call.HandoverID{assigned[moving].Handover + 1}})
+	if b.counts()["a"] != 2 {
+		t.Fatal("the release of another handover has moved the partition")
+	}
+	b.report("a", call.MemberReport{Generation: g, Released: []call.HandoverID{assigned[moving].Handover}})
+	if b.owners()[assigned[moving].Partition] != "b" {
+		t.Fatalf("owners %v after the release", b.owners())
+	}
+}

@@ -36,7 +36,7 @@ export GORACE ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure check check-million vet house wasm lint format \
-	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
+	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration handler-runs test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
 	test-systemd kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-tiering bench-security sqlstore stampede request-costs bench-sim bench-go bench-disk generate generate-check fuzz clean
 
 help: ## list the targets
@@ -123,6 +123,10 @@ bin/tapedeck-v%:
 
 test-integration: setup build build-releases web-test ## run the slower tests and those that need other programs
 	@GO='$(GO)' sh tools/integration.sh
+
+handler-runs: build build-releases ## check what handlers see in the Go and TypeScript clients on real nodes: RUNS=200 SEED=1 (test-integration runs two)
+	$(GO) test -tags integration -count 1 -timeout 0 -parallel 4 -v -run TestIntegrationHandlers ./tools/handlertest -args \
+		-runs $(or $(RUNS),200) -first-seed $(SEED)
 
 test-pubsub: build ## test and lint with Google's Pub/Sub clients in four languages (part of test-integration); RUN=Python limits it
 	cd tools/pubsubtest && sh testdata/setup-integration.sh && $(GO) test -tags integration -count 1 -run '$(RUN)' .

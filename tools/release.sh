@@ -4,6 +4,7 @@
 #   release.sh commit [N]   print the release's commit (default: 1)
 #   release.sh build [N]    write bin/tapedeck-vN
 #   release.sh suite N      write bin/suite-vN, today's benchmark suite with the release's client
+#   release.sh worker N     write bin/handler-worker-vN and its .mjs, the workers of tools/handlertest with the release's clients
 #   release.sh api          fail if the exported Go API changed incompatibly since any release
 #   release.sh schema       the same for the protobuf schema (needs npm)
 set -eu
@@ -56,6 +57,20 @@ suite)
 	cp -R internal/testkit/harness "$tmp/source/internal/testkit"
 	go build -C "$tmp/source" -buildvcs=false -trimpath -o "$root/bin/suite-v$version" ./bench/suite
 	;;
+worker)
+	extract "$version"
+	cp -R tools/handlertest/worker "$tmp/source/handler-worker"
+	for file in "$tmp/source/handler-worker"/since*.go; do
+		since=${file##*since}
+		[ "${since%.go}" -le "$version" ] || rm "$file"
+	done
+	if [ -d "$tmp/source/web/client" ]; then
+		cp web/testing/worker.ts "$tmp/source/web/testing"
+		ln -s "$root/web/node_modules" "$tmp/source/web/node_modules"
+		web/node_modules/.bin/rolldown "$tmp/source/web/testing/worker.ts" -p node -o "bin/handler-worker-v$version.mjs"
+	fi
+	go build -C "$tmp/source" -buildvcs=false -trimpath -o "$root/bin/handler-worker-v$version" ./handler-worker
+	;;
 api)
 	apidiff=$(sh tools/tool.sh apidiff)
 	"$apidiff" -m -w "$tmp/current.api" "$module"
@@ -81,7 +96,7 @@ schema)
 	done
 	;;
 *)
-	echo "usage: release.sh commit [N] | build [N] | suite [N] | api | schema" >&2
+	echo "usage: release.sh commit [N] | build [N] | suite [N] | worker [N] | api | schema" >&2
 	exit 2
 	;;
 esac

@@ -5,7 +5,7 @@ WEB_SCHEMA  := web/client/src/gen
 WEB_ASSETS  := node/live/internal/console/dist
 WEB_BUILD   := npm --prefix web run --silent build --workspace console -- --outDir
 
-.PHONY: web web-current web-lint web-node web-test
+.PHONY: bin/handler-worker web web-current web-lint web-node web-test
 
 web-node: ## fail if Node.js is missing or too old for web/
 	@found=$$(node --version 2>/dev/null); \
@@ -31,5 +31,13 @@ web-lint: $(WEB_MODULES) ## run Prettier, ESLint and tsc on web/
 web-test: setup build build-releases $(WEB_MODULES) ## run the tests in web/, with Chromium and real nodes
 	sh web/testing/setup-integration.sh
 	cd web && npm test
+
+# The workers of tools/handlertest, which builds them itself.
+bin/handler-worker: $(WEB_MODULES)
+	web/node_modules/.bin/rolldown web/testing/worker.ts -p node -o $@.mjs
+	$(GO) build -o $@ ./tools/handlertest/worker
+
+bin/handler-worker-v%: $(wildcard tools/handlertest/worker/*.go) web/testing/worker.ts | $(WEB_MODULES)
+	sh tools/release.sh worker $*
 
 include web/playground/playground.mk

@@ -54,7 +54,7 @@ func (r *Runner) startConsumer(ref string, number, life int) {
 		cfg.AckInterval = r.paced(20 * time.Millisecond)
 	}
 	cfg.Static = cfg.Member != "" && number%2 == 0
-	cfg.Handover = cl.rand.IntN(4) > 0
+	cfg.Handover = cl.rand.IntN(4) > 0 || number == lateJoiner
 	if cfg.Handover {
 		cfg.Concurrency = random.Pick(cl.rand, 1, 2, 8)
 	}
@@ -65,6 +65,7 @@ func (r *Runner) startConsumer(ref string, number, life int) {
 	if cfg.Handover {
 		c.handlers = &handlers{concurrency: cfg.Concurrency, isSlow: cl.rand.IntN(3) == 0,
 			hasOwnName: string(cfg.Member) != fmt.Sprintf("c%d", number)}
+		cl.hasHandovers = c.handlers.hasOwnName
 	}
 	c.direct = r.direct()
 	c.splitsRanges = (number+life)%2 == 1
@@ -80,6 +81,22 @@ func (r *Runner) startConsumer(ref string, number, life int) {
 	r.consumers = append(r.consumers, c)
 	c.pump()
 	c.maybeCrash()
+}
+
+// lateJoiner is the number of the consumer that joinLater starts.
+const lateJoiner = 51
+
+// joinLater adds a consumer when the others have a backlog, which makes them hand over partitions that they work on.
+func (r *Runner) joinLater(ref string) {
+	s := r.World.Stream("late joiner " + ref)
+	if s.IntN(2) == 0 {
+		return
+	}
+	r.World.Loop.After(s.Between(r.World.Opts.Safety/4, r.World.Opts.Safety*3/4), func() {
+		if !r.healed {
+			r.startConsumer(ref, lateJoiner, 0)
+		}
+	})
 }
 
 // maxTurned is how often in a row a consumer may be told that its pull has the wrong
@@ -142,8 +159,7 @@ func (c *consumer) take() {
 }
 
 // finish is done with a message, or gives it back; what is left in the end is drained.
-func (c *consumer) finish(d *session.Delivery) {
-	processed := false
+func (c *consumer) finish(d *session.Delivery) (processed bool) {
 	switch {
 	case !c.run.healed && c.work.Poisons(d.Partition, d.Offset):
 		c.session.Nack(c.now(), *d, 0)
@@ -154,6 +170,7 @@ func (c *consumer) finish(d *session.Delivery) {
 		c.session.Processed(c.now(), *d)
 	}
 	c.finished(d, processed)
+	return processed
 }
 
 // drain ends all consumers, some in good order and some without a word, and

@@ -23,6 +23,8 @@ type Client struct {
 	dead bool           // stopped for good: answers are dropped
 
 	security *security // nil: its calls are unrestricted
+	// hasHandovers says that it is a member with a name of its own that takes part in handovers.
+	hasHandovers bool
 }
 
 func (r *Runner) NewClient(name string) *Client {
@@ -50,7 +52,6 @@ func (c *Client) now() model.Mono { return model.Mono(c.run.World.Loop.Now + tim
 func (c *Client) Ask(q call.Client, timeout time.Duration, done world.Answer) {
 	w := c.run.World
 	note := c.run.Recorder.Invoke(c.id, q, c.run.partitions(topicOf(q)))
-	c.noteAck(q)
 	c.run.operations++
 	c.run.Recorder.Open++
 	at := w.Nodes[c.Node]
@@ -65,6 +66,7 @@ func (c *Client) Ask(q call.Client, timeout time.Duration, done world.Answer) {
 		w.CheckError(q, err)
 		c.security.checkAllowed(at, q, err)
 		note(result, err)
+		c.noteUnguarded(q, result)
 		if err != nil && (err.Code == model.Unavailable || err.Code == model.DeadlineExceeded) && c.Node == at.Index {
 			c.Node = c.other()
 		}

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/session"
@@ -116,7 +115,7 @@ func (c *consumer) startHandler(d session.Delivery, order orderKey) {
 	c.later(duration, func() {
 		if c.endHandler(running) {
 			c.checkOwner(running)
-			c.finish(&running.d)
+			c.noteCall(running, c.finish(&running.d))
 			c.pump()
 		}
 	})
@@ -182,10 +181,9 @@ func (c *consumer) checkExclusive(started *handlerCall) {
 	}
 	if c.shared() {
 		// docs/reference/delivery.md: "With key ordering, two handlers of a key can still overlap if the coordinator fails
-		// over around a seek, or if an earlier holder's ack of the running message arrives late."
+		// over around a seek, or if a late ack without delivery IDs, such as an older client's, covers the running message."
 		seekMetFailover := other.d.Generation < started.d.Generation && other.terms != c.run.World.Terms()
-		ackedBy, wasAcked := c.run.ackedBy[message{c.ref, other.d.Partition, other.d.Offset}]
-		if seekMetFailover || (wasAcked && ackedBy != other.consumer.id) {
+		if seekMetFailover || c.run.unguarded[message{c.ref, other.d.Partition, other.d.Offset}] {
 			return
 		}
 	}
@@ -193,28 +191,6 @@ func (c *consumer) checkExclusive(started *handlerCall) {
 		"%s starts offset %d of partition %d (generation %d), while %s is at offset %d (generation %d)",
 		c.name, started.d.Offset, started.d.Partition, started.d.Generation, other.consumer.name, other.d.Offset,
 		other.d.Generation)
-}
-
-// noteAck remembers who has acked single messages of a key-ordered subscription.
-func (c *Client) noteAck(q call.Client) {
-	ack, isAck := q.(*call.Ack)
-	if !isAck {
-		return
-	}
-	if w := c.run.work(ack.Subscription); w == nil || !w.KeyOrdered {
-		return
-	}
-	if c.run.ackedBy == nil {
-		c.run.ackedBy = map[message]checker.ClientID{}
-	}
-	for _, o := range ack.Offsets {
-		m := message{ack.Subscription, o.Partition, o.Offset}
-		if by, known := c.run.ackedBy[m]; known && by != c.id {
-			c.run.ackedBy[m] = 0 // several
-		} else {
-			c.run.ackedBy[m] = c.id
-		}
-	}
 }
 
 // leave ends the session in good order, after the running handlers.

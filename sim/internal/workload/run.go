@@ -82,18 +82,19 @@ type Runner struct {
 	consumers  []*consumer
 	Refs       []string // subscriptions
 	visitors   []*visitor
-	push       *pushLoad                    // nil without a push subscription
-	kafka      *kafkaLoad                   // nil without Kafka clients
-	group      *groupLoad                   // nil without a consumer group
-	scheduling *scheduleLoad                // nil without scheduled messages
-	compaction *compactionLoad              // nil without compaction
-	redriving  *redriveLoad                 // nil without redrives
-	security   *security                    // nil without a policy for the clients
-	processed  map[message]bool             // by some consumer's user
-	handling   map[orderKey]*handlerCall    // see checkExclusive
-	ackedBy    map[message]checker.ClientID // see noteAck
-	owed       []*bool                      // creations that must succeed before the cluster can be at rest
-	healed     bool                         // the liveness phase has begun
+	push       *pushLoad                 // nil without a push subscription
+	kafka      *kafkaLoad                // nil without Kafka clients
+	group      *groupLoad                // nil without a consumer group
+	scheduling *scheduleLoad             // nil without scheduled messages
+	compaction *compactionLoad           // nil without compaction
+	redriving  *redriveLoad              // nil without redrives
+	security   *security                 // nil without a policy for the clients
+	processed  map[message]bool          // by some consumer's user
+	handling   map[orderKey]*handlerCall // see checkExclusive
+	unguarded  map[message]bool          // see noteUnguarded
+	calls      map[string][]finishedCall // by subscription
+	owed       []*bool                   // creations that must succeed before the cluster can be at rest
+	healed     bool                      // the liveness phase has begun
 	operations int
 	acked      int
 	Counts     map[string]uint32 // partitions by topic
@@ -109,7 +110,8 @@ type Runner struct {
 // NewRunner returns a runner without clients.
 func NewRunner(w *world.World) *Runner {
 	return &Runner{World: w, Recorder: &history.Recorder{World: w}, Counts: map[string]uint32{},
-		processed: map[message]bool{}, keys: map[uint64]string{}}
+		processed: map[message]bool{}, keys: map[uint64]string{}, unguarded: map[message]bool{},
+		calls: map[string][]finishedCall{}}
 }
 
 func (r *Runner) probe(name string) { r.World.Probe(name) }
@@ -155,6 +157,9 @@ func Watch(o config.Options, see world.View) (res Result) {
 		}
 	}()
 	stuck := r.phases()
+	if stuck == "" && w.Broken == nil {
+		r.checkNewestValues()
+	}
 	if stuck != "" && see.Line != nil {
 		w.Describe(see.Line)
 	}
@@ -375,6 +380,9 @@ func (r *Runner) startLoad() {
 			ref := fmt.Sprintf("%s/s%d", t.Name, s+1)
 			for i := range l.Consumers {
 				r.startConsumer(ref, i+1, 0)
+			}
+			if l.Consumers > 0 {
+				r.joinLater(ref)
 			}
 			for i := range l.Raw {
 				r.startRaw(ref, i+1, every)

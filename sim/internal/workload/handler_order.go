@@ -1,0 +1,93 @@
+package workload
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tapedeck/tapedeck/checker"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/testkit/handlerorder"
+)
+
+// finishedCall is a handler's success in a subscription that keeps an order.
+type finishedCall struct {
+	handlerorder.Call
+	generation model.Generation
+}
+
+// noteUnguarded remembers the messages that went to a member without handovers. docs/reference/delivery.md says that
+// "such a member can also go on with its buffered messages", and its late ack can cover another member's.
+func (c *Client) noteUnguarded(q call.Client, result call.ClientResult) {
+	pulled, ok := result.(*call.PullResult)
+	beganAtVersion5 := cmp.Or(c.run.World.Opts.Operator.Upgrade.From, compat.Latest()) >= compat.V5
+	if !ok || pulled == nil || (c.hasHandovers && beganAtVersion5) {
+		return
+	}
+	for _, r := range pulled.Ranges {
+		for offset := r.From; offset < r.To; offset++ {
+			c.run.unguarded[message{q.(*call.Pull).Subscription, r.Partition, offset}] = true
+		}
+	}
+}
+
+func (c *consumer) noteCall(running *handlerCall, succeeded bool) {
+	if !succeeded || running.order == (orderKey{}) {
+		return
+	}
+	now := c.run.World.Loop.Now
+	c.run.calls[c.ref] = append(c.run.calls[c.ref], finishedCall{
+		generation: running.d.Generation,
+		Call: handlerorder.Call{Member: c.name, Partition: uint32(running.d.Partition), Key: running.order.key,
+			Offset: uint64(running.d.Offset), Start: now, End: now, Succeeded: true},
+	})
+}
+
+// checkNewestValues fails if a key went back without repeating all that followed. The subscriptions are drained.
+func (r *Runner) checkNewestValues() {
+	for _, ref := range r.Refs {
+		lastSeek, isKnown := r.lastSeek(ref)
+		// A dead letter or a compaction takes messages that were to come again.
+		losesMessages := (r.work(ref) != nil && r.work(ref).Attempts > 0) || r.compaction != nil
+		if !isKnown || losesMessages {
+			continue
+		}
+		var calls []handlerorder.Call
+		for _, c := range r.calls[ref] {
+			m := message{ref, model.Partition(c.Partition), model.Offset(c.Offset)}
+			if c.generation >= lastSeek && !r.unguarded[m] && r.isRetained(m) {
+				calls = append(calls, c.Call)
+			}
+		}
+		if len(calls) > 0 {
+			r.probe("newest values checked")
+		}
+		if violations := handlerorder.Regressions(calls); len(violations) > 0 {
+			r.World.Violate("a key ends with its newest value", "%s: %v", ref, violations[0])
+			return
+		}
+	}
+}
+
+// lastSeek returns the generation of a subscription's last seek, unless a seek's outcome is unknown.
+func (r *Runner) lastSeek(ref string) (generation model.Generation, isKnown bool) {
+	for i := range r.Recorder.History.Ops {
+		op := &r.Recorder.History.Ops[i]
+		if op.Seek == nil || op.Seek.Subscription != ref {
+			continue
+		}
+		if op.Outcome == checker.OutcomeUnknown {
+			return 0, false
+		}
+		generation = max(generation, op.Seek.Generation)
+	}
+	return generation, true
+}
+
+func (r *Runner) isRetained(m message) bool {
+	topic, _, _ := model.SplitRef("subscription", m.ref)
+	return slices.ContainsFunc(r.Final.Logs, func(l checker.FinalLog) bool {
+		return l.Topic == topic && l.Partition == m.partition && l.LogStart <= m.offset
+	})
+}

@@ -1,0 +1,120 @@
+//go:build integration
+
+package handlertest
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/testkit/handlerorder"
+)
+
+// noticeMs is the time that a handler on a busy machine gets to notice that its context has ended.
+const noticeMs = 1000
+
+// checkLog checks that the stored messages are the ones that the callers gave, each once and in its key's partition.
+func (c *testCase) checkLog(log []*client.Message) {
+	c.t.Helper()
+	isStored, partitionOf := map[string]bool{}, map[string]uint32{}
+	for _, m := range log {
+		key, payload := string(m.Key), string(m.Payload)
+		if !strings.HasPrefix(payload, key+":") || isStored[payload] {
+			c.t.Fatalf("offset %d of partition %d has the key %q with the payload %q, which is another's or a repeat",
+				m.Offset, m.Partition, key, payload)
+		}
+		if p, known := partitionOf[key]; known && p != m.Partition {
+			c.t.Fatalf("the key %q is in the partitions %d and %d", key, p, m.Partition)
+		}
+		isStored[payload] = true
+		partitionOf[key] = m.Partition
+	}
+	for _, w := range c.workers {
+		for _, e := range w.events {
+			if e.Event == "published" && !isStored[e.Payload] && e.At >= c.createdAt {
+				c.t.Fatalf("%s published %q, which is not stored", w.name, e.Payload)
+			}
+		}
+	}
+}
+
+// checkCalls checks the handler calls of a drained subscription. All workers have ended.
+func (c *testCase) checkCalls(log []*client.Message) {
+	c.t.Helper()
+	stored := map[string]*client.Message{}
+	for _, m := range log {
+		stored[string(m.Payload)] = m
+	}
+	isHandled := map[string]bool{}
+	var calls []handlerorder.Call
+	for _, w := range c.workers {
+		for _, call := range w.calls() {
+			m, e := stored[call.start.Payload], call.start
+			if m == nil && e.At < c.createdAt {
+				continue // it is from the earlier topic of this name
+			}
+			if m == nil || m.Partition != e.Partition || m.Offset != e.Offset || string(m.Key) != e.Key {
+				c.t.Fatalf("%s got %+v; the log has %+v", w.name, e, m)
+			}
+			isHandled[e.Payload] = isHandled[e.Payload] || call.end.Result == "succeeded"
+			calls = append(calls, w.counted(call, c.began))
+		}
+	}
+	for _, m := range log {
+		if !isHandled[string(m.Payload)] {
+			c.t.Fatalf("offset %d of partition %d is acked, but no handler has finished it", m.Offset, m.Partition)
+		}
+	}
+	if c.isLenient {
+		return
+	}
+	if violations := handlerorder.Overlaps(calls); len(violations) > 0 {
+		c.t.Errorf("%d keys, such as: %v", len(violations), violations[0])
+	}
+	if violations := handlerorder.Regressions(calls); len(violations) > 0 {
+		c.t.Errorf("%d keys, such as: %v", len(violations), violations[0])
+	}
+}
+
+// handlerCall is the handling of one message. It has no end if the process died.
+type handlerCall struct{ start, end event }
+
+func (w *worker) calls() (calls []handlerCall) {
+	ends := map[int]event{}
+	for _, e := range w.events {
+		if e.Event == "end" {
+			ends[e.Call] = e
+		}
+	}
+	for _, e := range w.events {
+		if e.Event == "start" {
+			calls = append(calls, handlerCall{start: e, end: ends[e.Call]})
+		}
+	}
+	return calls
+}
+
+// counted returns the part of a call in which the manual promises that no other member has its key.
+//
+// docs/reference/delivery.md allows an overlap if "a handler goes on after its context has ended", and "that includes a
+// process that was frozen".
+func (w *worker) counted(call handlerCall, began int64) handlerorder.Call {
+	start, end := call.start.At, call.end.At
+	if call.end.Result == "interrupted" {
+		end -= noticeMs
+	}
+	isFrozen := func(f interval) bool { return start <= f.from+noticeMs && call.end.At >= f.to }
+	if i := slices.IndexFunc(w.freezes, isFrozen); i >= 0 {
+		end = min(end, w.freezes[i].from)
+	}
+	return handlerorder.Call{
+		Member:    w.name,
+		Partition: call.start.Partition,
+		Key:       call.start.Key,
+		Offset:    call.start.Offset,
+		Start:     time.Duration(min(start, max(end, began))-began) * time.Millisecond,
+		End:       time.Duration(max(end, began)-began) * time.Millisecond,
+		Succeeded: call.end.Result == "succeeded",
+	}
+}

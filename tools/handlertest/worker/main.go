@@ -1,0 +1,185 @@
+// Command worker is a member or a publisher of package handlertest. web/testing/worker.ts does the same in TypeScript.
+//
+// It also compiles with the client of each release N, without the files sinceM.go for M > N; see tools/release.sh.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/tapedeck/tapedeck/client"
+)
+
+// settings are explained in package handlertest.
+type settings struct {
+	Name, Form, Poison, Topic, CA, TokenFile   string
+	Servers                                    []string
+	Concurrency, DelayMs, MaxExtensionMs, Keys int
+	ReuseBuffers                               bool
+}
+
+type event struct {
+	Event, Key, Payload, Result string
+	Call                        int
+	At                          int64
+	Partition                   uint32
+	Offset                      uint64
+}
+
+// The files for later releases set these.
+var (
+	secure         = func(*client.Config, *settings) {}
+	options        []func(*settings) client.SubscriberOption
+	runBatch       func(context.Context, *client.Subscriber, *worker) error
+	messageContext = func(ctx context.Context, _ *client.Message) context.Context { return ctx }
+	shutdown       = func(_ *client.Subscriber, cancel func()) { cancel() }
+)
+
+type worker struct {
+	settings
+	mu    sync.Mutex
+	calls int
+}
+
+func main() {
+	if err := run(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+func run() error {
+	w := &worker{}
+	if err := json.Unmarshal([]byte(os.Args[len(os.Args)-1]), &w.settings); err != nil {
+		return err
+	}
+	stopped, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	w.print(event{Event: "ready"})
+	cfg := client.Config{Addresses: w.Servers}
+	secure(&cfg, &w.settings)
+	c, err := client.New(cfg)
+	if err != nil {
+		return err
+	}
+	if w.Form == "publish" {
+		return w.publish(stopped, c)
+	}
+	return w.consume(stopped, c)
+}
+
+func (w *worker) print(e event) {
+	e.At = time.Now().UnixMilli()
+	line, _ := json.Marshal(e)
+	fmt.Println(string(line))
+}
+
+func (w *worker) consume(stopped context.Context, c *client.Client) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	opts := []client.SubscriberOption{client.WithConcurrency(w.Concurrency)}
+	for _, option := range options {
+		opts = append(opts, option(&w.settings))
+	}
+	s, err := c.Subscribe(ctx, w.Topic+"/work", opts...)
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(stopped, func() { shutdown(s, cancel) })
+	switch {
+	case w.Form == "batch" && runBatch != nil:
+		err = runBatch(ctx, s, w)
+	case w.Form == "loop":
+		err = w.loop(ctx, s)
+	default:
+		err = s.Run(ctx, func(ctx context.Context, m *client.Message) error { return w.handle(ctx, m) })
+	}
+	if stopped.Err() != nil && errors.Is(err, client.ErrClosed) {
+		return nil // it was stopped before it began
+	}
+	return err
+}
+
+func (w *worker) loop(ctx context.Context, s *client.Subscriber) error {
+	for m, err := range s.Messages(ctx) {
+		if err != nil {
+			return err
+		}
+		if err := w.handle(messageContext(ctx, m), m); err != nil {
+			m.Nack(0)
+		}
+	}
+	return nil
+}
+
+// handle is the application's handler.
+func (w *worker) handle(ctx context.Context, messages ...*client.Message) error {
+	w.mu.Lock()
+	w.calls++
+	call := w.calls
+	w.mu.Unlock()
+	isPoison := false
+	for _, m := range messages {
+		w.print(event{Event: "start", Call: call, Partition: m.Partition, Offset: m.Offset, Key: string(m.Key),
+			Payload: string(m.Payload)})
+		isPoison = isPoison || m.Offset == 0
+	}
+	if isPoison && w.Poison != "" {
+		return w.fail(call)
+	}
+	select {
+	case <-time.After(time.Duration(w.DelayMs) * time.Millisecond):
+	case <-ctx.Done():
+	}
+	if err := ctx.Err(); err != nil {
+		w.print(event{Event: "end", Call: call, Result: "interrupted"})
+		return err
+	}
+	w.print(event{Event: "end", Call: call, Result: "succeeded"})
+	return nil
+}
+
+func (w *worker) fail(call int) error {
+	w.print(event{Event: "end", Call: call, Result: "failed"})
+	switch w.Poison {
+	case "crash":
+		panic("poison")
+	case "exit":
+		os.Exit(1)
+	case "hang":
+		select {}
+	}
+	return errors.New("poison")
+}
+
+// publish sends messages with a deadline that an outage exceeds.
+func (w *worker) publish(stopped context.Context, c *client.Client) error {
+	p, err := c.NewProducer(context.Background(), w.Topic)
+	if err != nil {
+		return err
+	}
+	var key, payload []byte
+	for i := 0; stopped.Err() == nil; i++ {
+		if !w.ReuseBuffers {
+			key, payload = nil, nil
+		}
+		key = fmt.Appendf(key[:0], "k%03d", i%w.Keys)
+		payload = fmt.Appendf(payload[:0], "%s:%s:%06d", key, w.Name, i)
+		ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
+		_, err := p.Publish(ctx, &client.Message{Key: key, Payload: payload})
+		cancel()
+		if err == nil {
+			w.print(event{Event: "published", Payload: string(payload)})
+		}
+		time.Sleep(time.Duration(w.DelayMs) * time.Millisecond)
+	}
+	_ = p.Close(context.Background()) // the test has the result of each message that counts
+	return nil
+}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/cireport"
 	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/overlay"
 	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/testproc"
 	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
@@ -40,6 +41,7 @@ type testCommand struct {
 	Timeout  time.Duration `default:"1m" help:"Real time after which a run counts as hung."`
 	Workers  int           `help:"Number of parallel runs (default: number of cores)."`
 	Out      string        `type:"path" placeholder:"DIR" help:"${test_out_help}"`
+	Reports  reportFlags   `embed:""`
 	Bug      string        `type:"path" placeholder:"FILE" help:"In Tapedeck's source tree, build with this planted bug."`
 	Arg      []string      `hidden:"" sep:"none" help:"Argument for the test binaries."`
 
@@ -65,6 +67,10 @@ type testPackage struct{ path, dir string }
 
 // Run implements the command.
 func (c *testCommand) Run(out *output) error {
+	return c.Reports.withReports(out, func(report *cireport.Report) error { return c.runUntilSignal(out, report) })
+}
+
+func (c *testCommand) runUntilSignal(out *output, report *cireport.Report) error {
 	if err := c.prepare(); err != nil {
 		return err
 	}
@@ -75,7 +81,7 @@ func (c *testCommand) Run(out *output) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(temp) }()
-	if err = c.run(ctx, out, temp); ctx.Err() != nil {
+	if err = c.run(ctx, out, report, temp); ctx.Err() != nil {
 		out.exit, err = interruptedExit, nil
 	}
 	return err
@@ -107,7 +113,7 @@ func (c *testCommand) prepare() (err error) {
 	return err
 }
 
-func (c *testCommand) run(ctx context.Context, out *output, temp string) error {
+func (c *testCommand) run(ctx context.Context, out *output, report *cireport.Report, temp string) error {
 	planted, err := c.plantedFiles()
 	if err != nil {
 		return err
@@ -120,7 +126,7 @@ func (c *testCommand) run(ctx context.Context, out *output, temp string) error {
 	if err != nil {
 		return err
 	}
-	s := &testSweep{testCommand: c, out: out, histories: map[uint64]bool{}}
+	s := &testSweep{testCommand: c, out: out, report: report, histories: map[uint64]bool{}}
 	for _, s.pkg = range packages {
 		s.binary = &testproc.Binary{Path: filepath.Join(temp, "test"), Dir: s.pkg.dir, Temp: temp, Args: c.Arg,
 			Timeout: c.Timeout}

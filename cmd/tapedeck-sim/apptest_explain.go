@@ -39,7 +39,7 @@ func (s *testSweep) explain(ctx context.Context, r *testRun) error {
 	}
 	var err error
 	request := r.request
-	if r.Exit != sim.Passed && r.difference == nil && !request.Fixed && r.Started {
+	if r.hasFailed() && r.difference == nil && !request.Fixed && r.Started {
 		request, err = s.shrink(ctx, r)
 	}
 	if err == nil {
@@ -93,9 +93,9 @@ func (s *testSweep) save(ctx context.Context, r *testRun, request appreplay.Requ
 		return fmt.Errorf("cannot write %s%s", request.Files, why)
 	}
 	if r.Exit != result.Exit || r.Exit != sim.Passed && !result.FailsLike(&r.Result) {
-		s.out.worsen(result.Exit)
+		s.out.worsenAs(result.Exit, result.Verdict)
 		s.out.printf("%sdiffers   another run, with the files in %s, ended as %s %s\n", r.Output, request.Files,
-			sim.ExitName(result.Exit), result.Why)
+			result.Verdict, result.Why)
 		s.printReplay(r.request)
 		return nil
 	}

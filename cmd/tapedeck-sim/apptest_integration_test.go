@@ -97,7 +97,8 @@ func TestIntegrationReplayApplicationBugs(t *testing.T) {
 			// As a regression test, the file fails until the bug is fixed.
 			mustSucceed(t, os.Mkdir("testdata", 0o700))
 			mustSucceed(t, os.Rename(plan.Path, "testdata/found.faults"))
-			expectTest(t, withBug("--seeds=1..2", "--first", "--workers=1"), sim.SafetyBroken, "TestShop found.faults safety")
+			expectTest(t, withBug("--seeds=1..2", "--first", "--workers=1"), sim.SafetyBroken,
+				"TestShop found.faults test failed")
 			expectTest(t, []string{"--seeds=1..2"}, sim.Passed, "3 seeds or files, 0 failed")
 		})
 	}
@@ -111,6 +112,11 @@ func TestIntegrationReplayVerdicts(t *testing.T) {
 	expectTest(t, mistake(""), usageExit, "has called apptest.Run")
 	expectTest(t, append(mistake("none"), "-unknown"), usageExit, "flag provided but not defined")
 	expectTest(t, mistake("skip"), sim.Undecided, "every run of TestMistake", "2 skipped: undecided")
+	report := filepath.Join(t.TempDir(), "report.json")
+	expectTest(t, mistake("idle", "--json", report), sim.Undecided, "seed 2 undecided", "the faults tested nothing")
+	if text, _ := os.ReadFile(report); strings.Count(string(text), `"verdict": "undecided"`) != 3 {
+		t.Errorf("want two undecided seeds in an undecided sweep, got:\n%s", text)
+	}
 	expectTest(t, mistake("setup"), sim.SafetyBroken, "outside apptest.Run: mistakes_test.go", "cannot set up")
 	expectTest(t, mistake("panic", "--first"), sim.Crashed, "panic: a planted panic", " faults to 0 ", "; 0 seeds")
 	expectTest(t, mistake("stuck", "--first"), sim.LivenessBroken, "did not finish within 1m0s",

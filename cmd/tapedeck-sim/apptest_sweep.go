@@ -11,8 +11,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/cireport"
 	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/testproc"
 	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/sim"
@@ -22,6 +24,7 @@ import (
 type testSweep struct {
 	*testCommand
 	out    *output
+	report *cireport.Report
 	pkg    testPackage
 	binary *testproc.Binary
 
@@ -38,6 +41,7 @@ type testRun struct {
 	request    appreplay.Request
 	index      int      // in the order of the test's runs
 	difference []string // between two repetitions
+	took       time.Duration
 }
 
 func (r *testRun) name() string {
@@ -45,6 +49,33 @@ func (r *testRun) name() string {
 		return plan.Test + " " + filepath.Base(plan.Path)
 	}
 	return fmt.Sprintf("%s seed %d", r.request.Plan.Test, r.request.Plan.Seed)
+}
+
+func (r *testRun) hasFailed() bool { return r.Exit != sim.Passed && r.Exit != sim.Undecided }
+
+// isShownBefore prefers a failure to an undecided run, and then the earlier run.
+func (r *testRun) isShownBefore(other *testRun) bool {
+	if r.hasFailed() != other.hasFailed() {
+		return r.hasFailed()
+	}
+	return r.index < other.index
+}
+
+func (r *testRun) reportCase(pkg string) cireport.Case {
+	c := cireport.Case{Suite: pkg, Name: r.name(), Seed: r.request.Plan.Seed, Verdict: r.Verdict, Exit: r.Exit,
+		Reason: r.Why, Seconds: r.took.Seconds(), Coverage: r.Coverage}
+	switch {
+	case r.Exit != sim.Passed:
+		c.Output = r.Output
+	case r.difference != nil:
+		c.Exit = sim.Undecided
+		c.Verdict = sim.ExitName(sim.Undecided)
+		c.Reason = "it does not replay exactly"
+		c.Output = strings.Join(r.difference, "\n")
+	case r.Skipped():
+		c.Verdict = cireport.Skipped
+	}
+	return c
 }
 
 // runPackage finds the tests that call apptest.Run and runs each of them.
@@ -58,8 +89,10 @@ func (s *testSweep) runPackage(ctx context.Context) error {
 		return fmt.Errorf("%s: %s", s.pkg.path, line)
 	}
 	if listed.Exit != sim.Passed {
-		s.out.worsen(listed.Exit)
-		s.out.printf("verdict   %s outside apptest.Run: %s\n%s", sim.ExitName(listed.Exit), listed.Why, listed.Output)
+		s.out.worsenAs(listed.Exit, listed.Verdict)
+		s.report.Add(cireport.Case{Suite: s.pkg.path, Name: "outside apptest.Run", Verdict: listed.Verdict,
+			Exit: listed.Exit, Reason: listed.Why, Output: listed.Output})
+		s.out.printf("verdict   %s outside apptest.Run: %s\n%s", listed.Verdict, listed.Why, listed.Output)
 	}
 	for _, test := range listed.SkippedEarly() { // it may have nothing to do with apptest
 		s.skipped++
@@ -137,10 +170,10 @@ func (s *testSweep) sweep(ctx context.Context, test string, saved []appreplay.Pl
 		} else if r.Skipped() {
 			skipped++
 		}
-		if (bad || s.single()) && (shown == nil || r.index < shown.index) {
+		if (bad || s.single()) && (shown == nil || r.isShownBefore(shown)) {
 			shown = r
 		}
-		stop = stop || r.Hung || bad && s.First
+		stop = stop || r.Hung || (bad && s.First && r.Exit != sim.Undecided)
 		status = fmt.Sprintf("%s: %d runs done (seeds %s), %d failed", test, done, s.Seeds, failed)
 	}
 	var workers sync.WaitGroup
@@ -156,7 +189,10 @@ func (s *testSweep) sweep(ctx context.Context, test string, saved []appreplay.Pl
 		r := &testRun{request: request, index: index}
 		index++
 		workers.Go(func() {
-			finish(r, s.repeat(ctx, r))
+			start := time.Now()
+			err := s.repeat(ctx, r)
+			r.took = time.Since(start)
+			finish(r, err)
 			<-slots
 		})
 	}
@@ -191,6 +227,7 @@ func (s *testSweep) repeat(ctx context.Context, r *testRun) (err error) {
 // count adds a run to the totals, and reports whether it failed or was not repeatable. It requires s.mu.
 func (s *testSweep) count(r *testRun) (bad bool) {
 	s.runs++
+	s.report.Add(r.reportCase(s.pkg.path))
 	if r.Skipped() {
 		s.skipped++
 	} else if len(r.Trace) > 0 {
@@ -200,10 +237,10 @@ func (s *testSweep) count(r *testRun) (bad bool) {
 	}
 	if r.Exit != sim.Passed {
 		s.failed++
-		s.out.worsen(r.Exit)
-		s.out.printf("verdict   %s %s: %.200s\n", r.name(), sim.ExitName(r.Exit), r.Why)
+		s.out.worsenAs(r.Exit, r.Verdict)
+		s.out.printf("verdict   %s %s: %.200s\n", r.name(), r.Verdict, r.Why)
 	}
-	if plan := r.request.Plan; r.Exit == sim.Passed && len(r.Faults) < len(plan.Faults) {
+	if plan := r.request.Plan; !r.hasFailed() && len(r.Faults) < len(plan.Faults) {
 		s.out.printf("unused    %s ended after %d of its %d faults\n", r.name(), len(r.Faults), len(plan.Faults))
 		if len(r.Faults) == 0 {
 			s.out.worsen(sim.Undecided)
@@ -226,7 +263,7 @@ func (s *testSweep) printSummary() {
 			len(s.histories), s.differs)
 	}
 	s.out.printf("swept     %d seeds or files, %d failed, %d skipped: %s\n", s.runs, s.failed, s.skipped,
-		sim.ExitName(s.out.exit))
+		s.out.verdictName())
 }
 
 func (o *output) printf(format string, args ...any) { _, _ = fmt.Fprintf(o, format, args...) }

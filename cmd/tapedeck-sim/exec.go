@@ -9,14 +9,13 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
-	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/cireport"
 	"github.com/tapedeck/tapedeck/internal/testkit/appexec"
 	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/sim"
@@ -35,15 +34,18 @@ type execCommand struct {
 	Seeds         string        `xor:"runs" placeholder:"FROM..TO" help:"Range of seeds (default: 1..5)."`
 	Replay        string        `xor:"runs" type:"path" placeholder:"FILE" help:"Inject only the faults of this file."`
 	App           []string      `sep:"none" placeholder:"COMMAND" help:"${exec_app_help}"`
-	Topic         []string      `placeholder:"NAME[:PARTITIONS]" help:"Topics to create first."`
-	Subscription  []string      `placeholder:"TOPIC/NAME" help:"Subscriptions to create first."`
+	Topic         []string      `placeholder:"NAME[:PARTITIONS]" help:"Topics to create first, by native or Pub/Sub name."`
+	Subscription  []string      `placeholder:"TOPIC/NAME" help:"${exec_subscription_help}"`
 	Faults        []string      `placeholder:"KIND" help:"${exec_faults_help}"`
 	ManualFaults  bool          `help:"${exec_manual_help}"`
 	FaultInterval time.Duration `default:"2s" help:"Mean pause between two faults."`
 	Timeout       time.Duration `default:"5m" help:"Time after which a seed's command is killed."`
+	FailOnExit    bool          `help:"Fail a seed in which a service ends without a fault."`
+	StreamLogs    bool          `help:"Copy the output of all processes to standard error as it appears."`
 	First         bool          `help:"Stop at the first failure."`
 	Workers       int           `default:"1" help:"Number of seeds that run in parallel."`
 	Out           string        `type:"path" placeholder:"DIR" help:"${test_out_help}"`
+	Reports       reportFlags   `embed:""`
 
 	from, to uint64
 	plan     *appreplay.Plan // of Replay
@@ -54,13 +56,19 @@ type execCommand struct {
 type execSweep struct {
 	*execCommand
 
-	mu                     sync.Mutex // guards the fields below
-	out                    *output
-	runs, failed, injected int
+	mu                                sync.Mutex // guards the fields below
+	out                               *output
+	report                            *cireport.Report
+	runs, failed, undecided, injected int
+	hasQuotedExits                    bool
 }
 
 // Run implements the command.
 func (c *execCommand) Run(out *output) error {
+	return c.Reports.withReports(out, func(report *cireport.Report) error { return c.run(out, report) })
+}
+
+func (c *execCommand) run(out *output, report *cireport.Report) error {
 	if err := c.prepare(); err != nil {
 		return err
 	}
@@ -69,24 +77,26 @@ func (c *execCommand) Run(out *output) error {
 	}
 	interrupted, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
+	context.AfterFunc(interrupted, stop) // a second signal ends the process at once
 	out.printf("note      a seed fixes the faults, but not the timing, so a run does not replay exactly\n")
-	s := &execSweep{execCommand: c, out: out}
+	s := &execSweep{execCommand: c, out: out, report: report}
+	if c.StreamLogs {
+		c.options.Stream = s.streamLine
+	}
 	err := s.sweep(interrupted)
 	if interrupted.Err() != nil {
 		out.exit = interruptedExit
-		out.printf("stopped   by a signal after %d seeds or files, %d failed; unfinished runs are discarded\n",
-			s.runs, s.failed)
+		out.printf("stopped   by a signal after %d seeds or files, %d failed\n", s.runs, s.failed)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if s.injected == 0 && s.failed == 0 {
-		out.worsen(sim.Undecided)
-		out.printf("unused    no fault took effect: let the command run longer, or lower --fault-interval\n")
+	if s.undecided > 0 {
+		out.printf("undecided %d of %d seeds or files\n", s.undecided, s.runs)
 	}
 	out.printf("swept     %d seeds or files, %d faults, %d failed: %s\n", s.runs, s.injected, s.failed,
-		sim.ExitName(out.exit))
+		out.verdictName())
 	return nil
 }
 
@@ -98,23 +108,20 @@ func (c *execCommand) prepare() error {
 		return errors.New("--app needs a command")
 	}
 	c.options = appexec.Options{Command: c.Command, Apps: c.App, Faults: c.Faults, ManualFaults: c.ManualFaults,
-		FaultInterval: c.FaultInterval, Timeout: c.Timeout}
+		FaultInterval: c.FaultInterval, Timeout: c.Timeout, FailOnExit: c.FailOnExit}
 	for _, text := range c.Topic {
-		name, count, hasCount := strings.Cut(text, ":")
-		partitions, err := strconv.ParseUint(count, 10, 32)
-		if hasCount && (err != nil || partitions == 0) {
-			return fmt.Errorf("--topic=%s is not of the form orders or orders:3", text)
+		topic, err := parseExecTopic(text)
+		if err != nil {
+			return err
 		}
-		c.options.Topics = append(c.options.Topics,
-			&tapedeckv1.CreateTopicRequest{Name: name, Partitions: uint32(partitions)})
+		c.options.Topics = append(c.options.Topics, topic)
 	}
 	for _, text := range c.Subscription {
-		topic, name, ok := strings.Cut(text, "/")
-		if !ok {
-			return fmt.Errorf("--subscription=%s is not of the form orders/mail", text)
+		subscription, err := parseExecSubscription(text, c.options.Topics)
+		if err != nil {
+			return err
 		}
-		c.options.Subscriptions = append(c.options.Subscriptions,
-			&tapedeckv1.CreateSubscriptionRequest{Topic: topic, Name: name})
+		c.options.Subscriptions = append(c.options.Subscriptions, subscription)
 	}
 	if c.Replay != "" {
 		return c.readPlan()
@@ -193,11 +200,13 @@ func (s *execSweep) runSeed(ctx context.Context, seed uint64) error {
 	if request.Files, err = newArtifactsDir(s.Out, fileName); err != nil {
 		return err
 	}
+	start := time.Now()
 	result, err := appexec.Run(ctx, s.options, request)
-	hasFailed := result.Exit != sim.Passed
 	isOnlyRun := s.from == s.to
-	if err != nil || (!hasFailed && !isOnlyRun) {
+	keepsFiles := err == nil && (result.Exit != sim.Passed || result.ServiceExits != "" || isOnlyRun)
+	if !keepsFiles {
 		_ = os.RemoveAll(request.Files)
+		request.Files = ""
 	}
 	if err != nil {
 		return err
@@ -205,20 +214,79 @@ func (s *execSweep) runSeed(ctx context.Context, seed uint64) error {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.runs++
-	s.injected += result.Injected
-	if !hasFailed {
-		if isOnlyRun {
-			s.out.printf("%s", result.Output)
-		}
-		if len(result.Faults) < len(request.Plan.Faults) {
-			s.out.printf("unused    %s ended after %d of its %d faults\n", name, len(result.Faults), len(request.Plan.Faults))
-		}
-		return nil
+	s.count(name, request, result, time.Since(start))
+	s.printSeed(name, result)
+	switch {
+	case result.Verdict == appreplay.Interrupted:
+		s.out.printf("%s", result.Output)
+	case result.Exit == sim.Passed || result.Exit == sim.Undecided:
+		s.printWithoutFailure(name, request, result)
+	default:
+		s.printFailure(request, result, fileName)
 	}
-	s.failed++
-	s.out.worsen(result.Exit)
-	s.out.printf("verdict   %s %s: %.200s\n", name, sim.ExitName(result.Exit), result.Why)
+	return nil
+}
+
+// count adds a run to the totals and the reports. It requires s.mu.
+func (s *execSweep) count(name string, request appreplay.Request, result appexec.Result, took time.Duration) {
+	entry := cireport.Case{Suite: execTest, Name: name, Seed: request.Plan.Seed, Verdict: result.Verdict,
+		Exit: result.Exit, Reason: result.Why, Seconds: took.Seconds(), Coverage: result.Coverage, Files: request.Files}
+	if request.Files != "" {
+		entry.Output = result.Output
+	}
+	if result.Verdict == appreplay.Interrupted {
+		entry.Exit = interruptedExit
+		s.report.Add(entry)
+		return
+	}
+	s.report.Add(entry)
+	s.runs++
+	s.out.worsenAs(result.Exit, result.Verdict)
+	if result.Coverage != nil {
+		s.injected += result.Coverage.Faults
+	}
+	if result.Exit == sim.Undecided {
+		s.undecided++
+	} else if result.Exit != sim.Passed {
+		s.failed++
+	}
+}
+
+// printSeed prints the line that ends each run.
+func (s *execSweep) printSeed(name string, result appexec.Result) {
+	var parts []string
+	if result.Why != "" {
+		parts = append(parts, fmt.Sprintf("%.200s", result.Why))
+	}
+	if coverage := result.Coverage; coverage != nil {
+		parts = append(parts, coverage.String())
+		if len(coverage.NotChecked) > 0 {
+			parts = append(parts, fmt.Sprintf("not checked: %.400s", strings.Join(coverage.NotChecked, ", ")))
+		}
+	}
+	s.out.printf("verdict   %s %s: %s\n", name, result.Verdict, strings.Join(parts, "; "))
+}
+
+// printWithoutFailure prints what else is worth knowing about a run that has passed or is undecided.
+func (s *execSweep) printWithoutFailure(name string, request appreplay.Request, result appexec.Result) {
+	isFirstUndecided := result.Exit == sim.Undecided && s.undecided == 1
+	switch {
+	case s.from == s.to || isFirstUndecided:
+		s.out.printf("%s", result.Output)
+	case request.Files != "":
+		if result.ServiceExits != "" && !s.hasQuotedExits {
+			s.hasQuotedExits = true
+			s.out.printf("%s", result.ServiceExits)
+		}
+		s.out.printf("kept      %s\n", request.Files)
+	}
+	if len(result.Faults) < len(request.Plan.Faults) {
+		s.out.printf("unused    %s ended after %d of its %d faults\n", name, len(result.Faults), len(request.Plan.Faults))
+	}
+}
+
+// printFailure saves a failure's faults. Only the first failure gets the full report.
+func (s *execSweep) printFailure(request appreplay.Request, result appexec.Result, fileName string) {
 	if s.failed == 1 {
 		s.out.printf("\n%s", result.Output)
 	}
@@ -228,14 +296,19 @@ func (s *execSweep) runSeed(ctx context.Context, seed uint64) error {
 		plan.Path = filepath.Join(request.Files, fileName+appreplay.Extension)
 		if err := writePlan(plan, result.Why); err != nil {
 			s.out.printf("unsaved   %v\n", err) // the verdict stands
-			return nil
+			return
 		}
 		s.out.printf("written   %s\n", plan.Path)
 	}
 	if s.failed == 1 {
 		s.out.printf("replay    %s\n\n", shellCommand(s.replayArguments(plan.Path)))
 	}
-	return nil
+}
+
+func (s *execSweep) streamLine(seed uint64, host, line string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, _ = fmt.Fprintf(s.out.stderr, "seed %d %s | %s\n", seed, host, line)
 }
 
 func (c *execCommand) replayArguments(path string) []string {
@@ -250,6 +323,9 @@ func (c *execCommand) replayArguments(path string) []string {
 	}
 	if c.ManualFaults {
 		words = append(words, "--manual-faults")
+	}
+	if c.FailOnExit {
+		words = append(words, "--fail-on-exit")
 	}
 	words = append(words, "--")
 	return append(words, c.Command...)

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -13,13 +14,15 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/testkit/appexec"
+	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
 func expectExec(t *testing.T, args []string, exit int, texts ...string) {
 	t.Helper()
 	var printed strings.Builder
-	out := &output{Writer: &printed, stderr: io.Discard}
+	out := &output{Writer: &printed, stderr: &printed}
 	ctx, err := newParser(new(cli)).Parse(append([]string{"exec", "--out", t.TempDir()}, args...))
 	if err == nil {
 		err = ctx.Run(out)
@@ -38,14 +41,17 @@ func expectExec(t *testing.T, args []string, exit int, texts ...string) {
 func TestExecRefusesBadInput(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]string{
-		"--workers 0 -- true":            "must be positive",
-		"--topic a:x -- true":            "not of the form",
-		"--subscription a -- true":       "not of the form",
-		"--subscription a/b -- true":     "--subscription a/b: ",
-		"--faults flood -- true":         `unknown fault "flood"`,
-		"-- ./missing":                   "no such file",
-		"--app ./missing -- sleep 60":    "--app cannot start",
-		"--replay missing.faults -- cat": "no such file",
+		"--workers 0 -- true":                                  "must be positive",
+		"--topic a:x -- true":                                  "not of the form",
+		"--subscription a -- true":                             "not of the form",
+		"--subscription a/b -- true":                           `--subscription "b" of topic "a"`,
+		"--topic projects/p/queues/q -- true":                  "does not have the form",
+		"--subscription projects/p/subscriptions/mail -- true": "names no topic",
+		"--junit /dev/null/report.xml -- true":                 "--junit: ",
+		"--faults flood -- true":                               `unknown fault "flood"`,
+		"-- ./missing":                                         "no such file",
+		"--app ./missing -- sleep 60":                          "--app cannot start",
+		"--replay missing.faults -- cat":                       "no such file",
 	} {
 		expectExec(t, strings.Fields(args), usageExit, want)
 	}
@@ -55,13 +61,41 @@ func TestExecVerdicts(t *testing.T) {
 	t.Parallel()
 	expectExec(t, []string{"--seeds=1", "--", "true"}, sim.Undecided, "no process connected")
 	expectExec(t, []string{"--first", "--", "sh", "-c", "echo wrong total; exit 3"}, sim.SafetyBroken,
-		"exit status 3", "wrong total", "exec-seed-1.faults", "swept     1 seeds")
+		"seed 1 command failed: ", "exit status 3", "wrong total", "exec-seed-1.faults", "1 failed: command failed")
 }
 
 func TestExecNamesTheLogsOfItsProcesses(t *testing.T) {
 	t.Parallel()
-	expectExec(t, []string{"--seeds=1", "--app", "exit 2", "--", "false"}, sim.SafetyBroken,
+	expectExec(t, []string{"--seeds=1", "--app", "echo Traceback; exit 2", "--fail-on-exit", "--stream-logs",
+		"--", "sleep", "1"}, sim.SafetyBroken, "seed 1 service exited: app1 ended by itself: exit status 2",
+		"without a fault, first with exit status 2, after this output:\n    Traceback\n", "seed 1 app1 | Traceback\n",
 		"/app1.log\n", "/test.log\n", "note      a seed fixes the faults")
+}
+
+func TestExecNamesTheMissingDashes(t *testing.T) {
+	for line, wantsHint := range map[string]bool{"exec pytest -q": true, "exec --sedes 1 pytest": false} {
+		args := strings.Fields(line)
+		_, err := newParser(new(cli)).Parse(args)
+		if text := explainParseError(err, args).Error(); strings.Contains(text, "put -- before") != wantsHint {
+			t.Errorf("%s: %s", line, text)
+		}
+	}
+}
+
+func TestExecKeepsTheOutputOfAnInterruptedRun(t *testing.T) {
+	t.Parallel()
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	options := appexec.Options{Command: []string{"sh", "-c", `printf 'stuck\033[2J\n'; sleep 600`},
+		FaultInterval: time.Second, Timeout: time.Minute, Stream: func(uint64, string, string) { interrupt() }}
+	dir := t.TempDir()
+	result, err := appexec.Run(ctx, options, appreplay.Request{Files: dir})
+	if err != nil || result.Verdict != appreplay.Interrupted || !strings.Contains(result.Output, `stuck\x1b[2J`) {
+		t.Errorf("got %q, %v:\n%s", result.Verdict, err, result.Output)
+	}
+	if log, err := os.ReadFile(filepath.Join(dir, "test.log")); !strings.HasPrefix(string(log), "stuck") {
+		t.Errorf("the log has %q: %v", log, err)
+	}
 }
 
 func TestExecEndsAllProcesses(t *testing.T) {
@@ -90,7 +124,9 @@ func TestExecEndsAllProcesses(t *testing.T) {
 func TestExecControl(t *testing.T) {
 	t.Parallel()
 	expectExec(t, []string{"--seeds=1", "--manual-faults", "--fault-interval=1ms", "--topic=t", "--subscription=t/s",
-		"--", os.Args[0], "-test.run=^TestExecCommandOfControl$"}, sim.Passed, "connection reset: n", "heal", "durable ok")
+		"--topic=projects/shop/topics/orders", "--subscription=projects/shop/subscriptions/mail",
+		"--", os.Args[0], "-test.run=^TestExecCommandOfControl$"},
+		sim.Passed, "seed 1 passed: 1 published and 0 delivered under", "connection reset: n", "heal", "durable ok")
 }
 
 // TestExecCommandOfControl is the test command of TestExecControl.
@@ -99,12 +135,14 @@ func TestExecCommandOfControl(t *testing.T) {
 	if base == "" {
 		t.Skip("TestExecControl runs it")
 	}
+	var origin string
 	post := func(path string, status int, text string) {
 		t.Helper()
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, base+path, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
+		request.Header.Set("Origin", origin)
 		response, err := http.DefaultClient.Do(request)
 		if err != nil {
 			t.Fatal(err)
@@ -129,11 +167,22 @@ func TestExecCommandOfControl(t *testing.T) {
 	}
 	post("/wait?subscription=t/s&timeout=1s", http.StatusGatewayTimeout, "not finished")
 	post("/wait?subscription=t/missing", http.StatusBadRequest, "missing")
+	post("/wait?subscription=projects/shop/subscriptions/mail", http.StatusOK, "")
+	post("/wait?subscription=projects/shop/topics/orders/mail", http.StatusOK, "")
+	post("/wait?subscription=projects/shop/subscriptions/missing", http.StatusBadRequest, "no subscription")
+	post("/explain?topic=projects/shop/topics/orders&payload=lamp", http.StatusOK, "")
+	post("/explain?topic=%1b[2J&payload=lamp", http.StatusBadRequest, `no topic "\x1b[2J"`)
+	origin = "http://127.0.0.1.example"
+	post("/faults/start", http.StatusForbidden, "web pages")
+	origin = ""
 	post("/wait?group=g", http.StatusBadRequest, "give either")
 	post("/wait?sub=t/s", http.StatusBadRequest, "unknown parameter")
 	post("/faults/start?kind=crash+after+ack", http.StatusBadRequest, "needs --app")
 	post("/faults/start?kind=connection+reset", http.StatusOK, "")
 	post("/faults/start", http.StatusBadRequest, "already running")
 	post("/wait?subscription=t/s&timeout=500ms", http.StatusGatewayTimeout, "not finished")
+	if _, err := producer.Publish(t.Context(), &client.Message{Payload: []byte("desk")}); err != nil {
+		t.Fatal(err)
+	}
 	post("/faults/heal", http.StatusOK, "")
 }

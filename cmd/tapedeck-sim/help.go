@@ -16,6 +16,8 @@ var helpTexts = kong.Vars{
 		"KAFKA_BOOTSTRAP_SERVERS and PUBSUB_EMULATOR_HOST, and fails the seed with any exit status but 0.",
 	"exec_app_help": "Shell command of a service that runs beside the test, and that faults kill, for example " +
 		"between a delivery and its commit. It restarts after any exit. Repeatable. Needs Linux.",
+	"exec_subscription_help": "Subscriptions to create first. TOPIC can be a Pub/Sub name, as in " +
+		"projects/shop/topics/orders/mail.",
 	"exec_faults_help": "Kinds of faults, such as 'node crash,lost acks' (default: all).",
 	"exec_manual_help": "Inject no faults until the test posts to $TAPEDECK_SIM_CONTROL/faults/start.",
 	"run_tape_help":    "File of recorded decisions to run (docs/internals/simulator.md); - for standard input.",

@@ -7,12 +7,14 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"strings"
 
 	"github.com/alecthomas/kong"
 
@@ -64,14 +66,16 @@ func (versionCommand) Run(out *output) error {
 // output is where a command writes, and its exit code when it is done.
 type output struct {
 	io.Writer
-	stderr io.Writer // for warnings and progress
-	exit   int
+	stderr  io.Writer // for warnings and progress
+	exit    int
+	verdict string // the name of exit, if that is not the simulator's
 }
 
 // worsen keeps the worst exit class.
 func (o *output) worsen(exit int) {
 	if rank(exit) > rank(o.exit) {
 		o.exit = exit
+		o.verdict = ""
 	}
 }
 
@@ -100,7 +104,7 @@ func main() {
 	}
 	ctx, err := parser.Parse(asMeant(os.Args[1:]))
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "tapedeck-sim:", err)
+		fmt.Fprintln(os.Stderr, "tapedeck-sim:", explainParseError(err, os.Args[1:]))
 		os.Exit(usageExit)
 	}
 	out := &output{}
@@ -114,6 +118,23 @@ func main() {
 		os.Exit(usageExit)
 	}
 	os.Exit(out.exit)
+}
+
+// explainParseError names the missing -- if an unknown flag follows a test command or package.
+func explainParseError(err error, args []string) error {
+	parse, ok := errors.AsType[*kong.ParseError](err)
+	unknown, _, _ := strings.Cut(err.Error(), ", did you mean")
+	if !ok || parse.Context == nil || slices.Contains(args, "--") || !strings.HasPrefix(unknown, "unknown flag") {
+		return err
+	}
+	hasArgument := slices.ContainsFunc(parse.Context.Path, func(p *kong.Path) bool { return p.Positional != nil })
+	switch {
+	case hasArgument && args[0] == "exec":
+		return fmt.Errorf("%s: put -- before the test command, as in tapedeck-sim exec --seeds 1 -- pytest -q", unknown)
+	case hasArgument && args[0] == "test":
+		return fmt.Errorf("%w (if it is a flag of your tests, put -- before it)", err)
+	}
+	return err
 }
 
 // asMeant takes help COMMAND for COMMAND --help, and no arguments for --help.

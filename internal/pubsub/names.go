@@ -45,6 +45,9 @@ func nativePart(part string, forbidden *regexp.Regexp, limit int) string {
 	return readable[:min(len(readable), limit-len(hash))] + hash
 }
 
+// NativeTopic returns the native name of projects/PROJECT/topics/ID.
+func NativeTopic(name string) (string, error) { return nativeTopic("topic", name) }
+
 // nativeTopic returns the native name of a topic, which need not exist.
 func nativeTopic(field, name string) (string, error) {
 	if native, ok := strings.CutPrefix(name, nativeTopicPrefix); ok {

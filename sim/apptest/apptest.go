@@ -70,14 +70,19 @@ type Cluster struct {
 	plan    appreplay.Plan     // the seed and, if fixed, the faults that are still to come
 	fixed   bool
 
-	exit      atomic.Int32 // of the first failure, unless that is an assertion of the test
-	explained []message    // guarded by history.mu
-	verdicts  checker.Report
-	film      sim.Film
+	// allowsNoFaults exempts the run from the rule that the faults must meet its traffic.
+	allowsNoFaults bool
+
+	failure    atomic.Pointer[appreplay.Report] // the first, unless that is an assertion of the test
+	notChecked []string
+	explained  []message // guarded by history.mu
+	verdicts   checker.Report
+	film       sim.Film
 
 	producers   map[string]*client.Producer // of Publish, by topic
 	faultRandom *rand.Rand
 	kills       atomic.Int64 // of applications, by faults
+	exits       atomic.Int64 // of applications, by their own errors
 	faultCalls  int          // of StartFaults
 	stopFaults  func()       // nil unless the schedule is running
 	workers     sync.WaitGroup
@@ -93,6 +98,9 @@ type Cluster struct {
 	armed     []*appreplay.Fault // crash points that wait for a request
 	processes []*memnet.Process
 	abandoned []*instance // killed, and not waited for
+
+	hasTraffic   bool     // a client has published or received a message
+	faultPeriods []period // one per fault that has taken effect
 }
 
 func (c *Cluster) run(test func()) {
@@ -102,6 +110,7 @@ func (c *Cluster) run(test func()) {
 		c.store = memstore.New(c.random(streamStore))
 	}
 	c.checkPlan()
+	c.allowsNoFaults = c.fixed && len(c.plan.Faults) == 0
 	c.createCredentials()
 	var cancel context.CancelFunc
 	c.ctx, cancel = context.WithCancel(context.Background())
@@ -155,11 +164,12 @@ func (c *Cluster) run(test func()) {
 
 func (c *Cluster) reportTimeout() {
 	if c.inRealTime() {
-		c.fail(sim.LivenessBroken, "the command did not finish within %v (--timeout)", c.options.Timeout)
+		c.failAs(sim.LivenessBroken, appreplay.TimedOut, "the command did not finish within %v (--timeout)",
+			c.options.Timeout)
 		return
 	}
-	c.fail(sim.LivenessBroken, "the test did not finish within %v of virtual time (Options.Timeout)\n%s",
-		c.options.Timeout, userFrames())
+	c.failAs(sim.LivenessBroken, appreplay.TimedOut,
+		"the test did not finish within %v of virtual time (Options.Timeout)\n%s", c.options.Timeout, userFrames())
 }
 
 func (c *Cluster) shutDown() {

@@ -21,6 +21,8 @@ func TestSeedFixesTheSchedule(t *testing.T) {
 	var schedules []string
 	for _, seeds := range []uint64{1, 2} {
 		Run(t, Options{Seeds: seeds, FaultInterval: time.Second / 4}, func(_ *testing.T, c *Cluster) {
+			c.allowsNoFaults = true
+			c.hasTraffic = true
 			c.log.start = time.Now()
 			c.StartFaults()
 			time.Sleep(4 * time.Second)

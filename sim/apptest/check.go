@@ -22,6 +22,7 @@ import (
 func (c *Cluster) check() {
 	r := c.history
 	r.close()
+	r.fitToRun(r.calls.History.Ops)
 	s := newScope(r.calls.History.Ops, r.changed)
 	r.checked = &checker.History{Ops: s.filter(r.calls.History.Ops)}
 	ctx, cancel := context.WithTimeout(context.Background(), recoveryTimeout)
@@ -53,6 +54,7 @@ func (c *Cluster) check() {
 	for _, reasons := range []map[string]string{s.excluded, s.skipped} {
 		for _, name := range slices.Sorted(maps.Keys(reasons)) {
 			testrun.Printf(c.t, "not checked: %s (%s)", name, reasons[name])
+			c.notChecked = append(c.notChecked, fmt.Sprintf("%s (%s)", name, reasons[name]))
 		}
 	}
 }

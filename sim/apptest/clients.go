@@ -68,6 +68,7 @@ func (c *Cluster) process(host string) *memnet.Process {
 type app struct {
 	host string
 	kill chan Fault // has a receiver while the function runs
+	appProgress
 }
 
 // crash kills the function, unless it is down.
@@ -94,6 +95,7 @@ func (c *Cluster) GoWithConfig(run func(context.Context, client.Config) error) {
 
 func (c *Cluster) supervise(host string, run func(context.Context, client.Config) error) {
 	a := &app{host: c.newClientHost(host), kill: make(chan Fault)}
+	a.since = c.log.now()
 	c.mu.Lock()
 	c.apps = append(c.apps, a)
 	c.mu.Unlock()
@@ -135,11 +137,18 @@ func (c *Cluster) runApp(a *app, run func(context.Context, client.Config) error)
 	case <-i.done:
 		if i.err != nil && ctx.Err() == nil {
 			c.log.event(markAppCrash, a.host, "%s failed: %v", a.host, i.err)
+			c.exits.Add(1)
+		}
+		if i.err == nil {
+			c.noteEnd(a, appFinished)
+		} else {
+			c.noteEnd(a, appStarting)
 		}
 		return i.err != nil
 	case cause := <-a.kill:
 		i.process.Kill() // first, so that the shutdown sends no acks
-		c.log.event(markAppCrash, a.host, "%s: %s is killed", cause, a.host)
+		c.logFault(markAppCrash, a.host, 0, "%s: %s is killed", cause, a.host)
+		c.noteEnd(a, appStarting)
 		c.kills.Add(1)
 		cancel()
 		c.awaitExit(i)
@@ -219,12 +228,17 @@ func (c *Cluster) Publish(topic, key, payload string) client.Result {
 }
 
 // AwaitAcked waits until all messages of a subscription, "topic/name", are acknowledged.
+// It also takes a Pub/Sub name, projects/PROJECT/subscriptions/NAME.
 func (c *Cluster) AwaitAcked(subscription string) {
 	c.t.Helper()
 	c.await("wait for "+subscription, func() error { return c.checkAcked(c.ctx, subscription) })
 }
 
 func (c *Cluster) checkAcked(ctx context.Context, subscription string) error {
+	subscription, err := c.nativeSubscription(ctx, subscription)
+	if err != nil {
+		return err
+	}
 	_, lag, err := c.readCursors(ctx, subscription)
 	if err == nil && lag > 0 {
 		err = fmt.Errorf("unacknowledged messages: %d", lag)

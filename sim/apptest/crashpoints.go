@@ -94,6 +94,7 @@ func (c *Cluster) serve(via route, request call.Client, handle func() (call.Clie
 	result, err := c.history.record(via, request, handle)
 	if err == nil {
 		stored()
+		c.noteRequest(via.client, arrived, request, result)
 	}
 	if after != "" && err == nil && !isEmptyRead(result) {
 		c.trigger(after, via.client)

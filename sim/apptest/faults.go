@@ -52,6 +52,7 @@ const (
 	// Rebalance adds a member to each subscription and consumer group in use. It acks nothing and leaves again.
 	Rebalance Fault = "rebalance"
 	// AppCrash kills a function started with Go. Its last acks are lost, so it gets those messages again.
+	// It spares a function that is still starting.
 	AppCrash Fault = "application crash"
 	// StoreErrors makes many requests to the object store fail. It needs Options.ObjectStore.
 	StoreErrors Fault = "object store errors"
@@ -155,7 +156,7 @@ func (f injection) hold(set func(on bool)) {
 
 // holdAs is hold with another text for the log.
 func (f injection) holdAs(name string, set func(on bool)) {
-	f.log.event(markFault, f.host(), "%s for %v", name, f.For)
+	f.logFault(markFault, f.host(), f.For, "%s for %v", name, f.For)
 	set(true)
 	sleep(f.healed, f.For)
 	set(false)
@@ -193,7 +194,8 @@ func (f injection) clientPartition() {
 			return
 		}
 	}
-	f.log.event(markFault, f.Target, "%s: %s for %v", f.Kind, f.Target, time.Until(end).Round(time.Millisecond))
+	left := time.Until(end).Round(time.Millisecond)
+	f.logFault(markFault, f.Target, left, "%s: %s for %v", f.Kind, f.Target, left)
 	<-ctx.Done()
 }
 
@@ -242,7 +244,7 @@ func (f injection) otherNodes() []string {
 }
 
 func (f injection) connectionReset() {
-	f.log.event(markFault, f.Target, "%s: %s", f.Kind, f.Target)
+	f.logFault(markFault, f.Target, 0, "%s: %s", f.Kind, f.Target)
 	f.network.Reset(f.Target)
 }
 
@@ -251,5 +253,8 @@ func (f injection) appCrash() {
 	stop := f.lose(&f.history.lostAcks, fmt.Sprintf("%s before the %s of %s", LostAcks, f.Kind, f.Target))
 	defer stop()
 	sleep(f.healed, f.For)
-	snapshot(f.Cluster, &f.apps)[slices.Index(f.appHosts(), f.Target)].crash(AppCrash)
+	a := snapshot(f.Cluster, &f.apps)[slices.Index(f.appHosts(), f.Target)]
+	if !f.isStartingUp(a) {
+		a.crash(AppCrash)
+	}
 }

@@ -27,6 +27,10 @@ func (c *Cluster) AwaitCommitted(group, topic string) {
 }
 
 func (c *Cluster) checkCommitted(ctx context.Context, group, topic string) error {
+	topic, err := nativeTopic(topic)
+	if err != nil {
+		return err
+	}
 	lag, err := c.groupLag(ctx, group, topic)
 	if err == nil && lag > 0 {
 		err = fmt.Errorf("uncommitted messages: %d", lag)

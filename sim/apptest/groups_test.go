@@ -67,6 +67,7 @@ func replayFaults(t *testing.T, faults string, options Options, test func(*Clust
 	Run(t, options, func(_ *testing.T, c *Cluster) {
 		if c.fixed {
 			replayed = c
+			c.allowsNoFaults = true // many of these tests have no messages
 			test(c)
 		}
 	})
@@ -173,9 +174,11 @@ func TestRestartAfterACrash(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var running atomic.Int32
 			replayFaults(t, `fault "application crash" for=1s target=client1`, Options{Nodes: 1}, func(c *Cluster) {
+				c.CreateTopic("t", 1)
 				c.GoWithConfig(func(ctx context.Context, cfg client.Config) error {
 					running.Add(1)
 					defer running.Add(-1)
+					publishOnce(ctx, cfg)
 					<-ctx.Done()
 					if c.ctx.Err() == nil {
 						test.shutDown(cfg)

@@ -41,7 +41,8 @@ func (l *loss) strike() bool {
 func (f injection) lose(l *loss, name string) (stop func()) {
 	end := time.Now().Add(f.For)
 	period := &lossPeriod{logOnce: sync.OnceFunc(func() {
-		f.log.event(markFault, f.Target, "%s for %v", name, time.Until(end).Round(time.Millisecond))
+		left := time.Until(end).Round(time.Millisecond)
+		f.logFault(markFault, f.Target, left, "%s for %v", name, left)
 	})}
 	l.mu.Lock()
 	defer l.mu.Unlock()

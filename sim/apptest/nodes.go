@@ -75,7 +75,7 @@ func (c *Cluster) target(action, name string) *node {
 	nodes := c.allNodes()
 	for _, n := range nodes {
 		if n.name == name {
-			c.log.event(markFault, name, "%s %s", action, name)
+			c.logFault(markFault, name, c.options.Timeout, "%s %s", action, name)
 			return n
 		}
 	}
@@ -130,6 +130,7 @@ func (c *Cluster) Heal() {
 		c.stopFaults = nil
 		c.log.event(markNotice, "", "heal")
 	}
+	c.endFaultPeriods()
 	c.network.Heal()
 	for _, n := range c.allNodes() {
 		n.start()

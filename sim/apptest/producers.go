@@ -94,7 +94,7 @@ func (c *Cluster) applyProducerAlias(host string, request call.Client) (stored f
 	if len(p.unused) > 0 && isFirstAttempt && followsStoredBatch {
 		s.aliases = append(s.aliases, producerAlias{from: first, id: p.unused[0]})
 		p.unused = p.unused[1:]
-		c.log.event(markFault, host, "%s: %s/%d forgets a producer of %s", ForgottenProducer,
+		c.logFault(markFault, host, 0, "%s: %s/%d forgets a producer of %s", ForgottenProducer,
 			publish.Topic, publish.Partition, host)
 	}
 	s.submitted = max(s.submitted, end)

@@ -39,5 +39,7 @@ func TestPubsubClientSurvivesACrash(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		c.AwaitAcked("shop.orders/shop.billing")
+		c.AwaitAcked(subscription)
+		c.AwaitAcked(topic + "/billing")
 	})
 }

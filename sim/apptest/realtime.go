@@ -7,7 +7,13 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"time"
 
+	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
+	"connectrpc.com/connect/v2"
+	"google.golang.org/grpc"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/internal/testkit/appexec"
 	"github.com/tapedeck/tapedeck/sim/internal/testrun"
@@ -49,8 +55,6 @@ func (c *realTimeCluster) NewHost(name string) client.Config {
 func (c *realTimeCluster) Supervise(host string, run func(context.Context, client.Config) error) {
 	c.supervise(host, run)
 }
-
-func (c *realTimeCluster) Admin() *client.Client { return c.admin }
 
 func (c *realTimeCluster) CheckFaults(kinds []string) error {
 	for _, kind := range kinds {
@@ -100,18 +104,76 @@ func (c *realTimeCluster) WaitAcked(ctx context.Context, subscription string) er
 }
 
 func (c *realTimeCluster) WaitCommitted(ctx context.Context, group, topic string) error {
-	return poll(ctx, func() error { return c.checkCommitted(ctx, group, topic) })
+	var missingSince time.Time
+	return poll(ctx, func() error {
+		// The group may belong to a service that is still starting, or that has yet to commit for the first time.
+		if _, err := c.admin.GetGroup(ctx, group); !isNotFound(err) || !c.allAppsHaveWorked() {
+			missingSince = time.Time{}
+		} else if missingSince.IsZero() {
+			missingSince = time.Now()
+		} else if time.Since(missingSince) > rejoinLimit {
+			return err
+		}
+		return c.checkCommitted(ctx, group, topic)
+	})
 }
 
-func (c *realTimeCluster) Fail(exit int, why string) { c.fail(exit, "%s", why) }
+func isNotFound(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Code == connect.CodeNotFound
+}
 
-func (c *realTimeCluster) InjectedFaults() (count int) {
-	c.log.mu.Lock()
-	defer c.log.mu.Unlock()
-	for _, e := range c.log.events {
-		if e.mark == markFault {
-			count++
-		}
+func (c *realTimeCluster) Explain(topic, key, payload string) error {
+	native, err := nativeTopic(topic)
+	if err != nil {
+		return err
 	}
-	return count + int(c.kills.Load())
+	c.history.mu.Lock()
+	isKnown := c.history.hasSeenTopic(native)
+	c.history.mu.Unlock()
+	if !isKnown {
+		return fmt.Errorf("there is no topic %.300q", topic)
+	}
+	c.Cluster.Explain(native, key, payload)
+	return nil
+}
+
+func (c *realTimeCluster) Fail(exit int, verdict, why string) { c.failAs(exit, verdict, "%s", why) }
+
+func (c *realTimeCluster) CreateTopic(ctx context.Context, topic appexec.Topic) error {
+	// The Pub/Sub API has no number of partitions, but it serves a native topic with the right name.
+	if isPubsubName(topic.Name) && topic.Partitions == 0 {
+		return c.callPubsub(ctx, func(conn *grpc.ClientConn) error {
+			_, err := pubsubpb.NewPublisherClient(conn).CreateTopic(ctx, &pubsubpb.Topic{Name: topic.Name})
+			return err
+		})
+	}
+	name, err := nativeTopic(topic.Name)
+	if err != nil {
+		return err
+	}
+	_, err = c.admin.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{Name: name, Partitions: topic.Partitions})
+	return err
+}
+
+func (c *realTimeCluster) CreateSubscription(ctx context.Context, s appexec.Subscription) error {
+	if !isPubsubName(s.Topic) {
+		_, err := c.admin.CreateSubscription(ctx, &tapedeckv1.CreateSubscriptionRequest{Topic: s.Topic, Name: s.Name})
+		return err
+	}
+	return c.callPubsub(ctx, func(conn *grpc.ClientConn) error {
+		request := &pubsubpb.Subscription{Topic: s.Topic, Name: s.Name}
+		_, err := pubsubpb.NewSubscriberClient(conn).CreateSubscription(ctx, request)
+		return err
+	})
+}
+
+func (c *realTimeCluster) callPubsub(ctx context.Context, call func(*grpc.ClientConn) error) error {
+	ctx, closeConn := context.WithCancel(ctx)
+	defer closeConn()
+	conn, err := DialPubsub(ctx, c.clientConfig(c.process("admin")))
+	if err != nil {
+		return err
+	}
+	return call(conn)
 }

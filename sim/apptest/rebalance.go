@@ -56,7 +56,7 @@ func (f injection) rebalanceSubscription(cfg client.Config, name string) {
 	if err != nil {
 		return
 	}
-	f.log.event(markFault, "", "%s: %s for %v", f.Kind, name, f.For)
+	f.logFault(markFault, "", f.For, "%s: %s for %v", f.Kind, name, f.For)
 	_ = s.Run(ctx, func(ctx context.Context, _ *client.Message) error {
 		<-ctx.Done()
 		return ctx.Err()
@@ -80,7 +80,7 @@ func (f injection) rebalanceGroup(m *idleMember) {
 	if joined.LeaderID == m.id && len(joined.Members) == 1 {
 		return // the group has no other member, so nobody has noticed
 	}
-	f.log.event(markFault, "", "%s: %s for %v", Rebalance, groupLabel(m.group), f.For)
+	f.logFault(markFault, "", f.For, "%s: %s for %v", Rebalance, groupLabel(m.group), f.For)
 	ctx, cancel := context.WithTimeout(f.healed, f.For)
 	defer cancel()
 	// A leader would have to run the application's assignor. The member leaves instead, and another takes over.

@@ -41,6 +41,8 @@ type recorder struct {
 	changed      map[string]bool             // subscriptions with updated settings or custom leases
 	removedNodes map[string]bool
 	groupMembers map[groupMember]groupSubscription
+
+	shortestExtension map[string]time.Duration // of the leases of a subscription, if a client has chosen any
 }
 
 type member struct {
@@ -59,7 +61,7 @@ func newRecorder(random *rand.Rand) *recorder {
 		labels: map[uint64]string{}, start: time.Now(), random: random,
 		consumers: map[consumer]checker.ClientID{}, served: map[member]checker.ClientID{},
 		changed: map[string]bool{}, removedNodes: map[string]bool{},
-		groupMembers: map[groupMember]groupSubscription{},
+		groupMembers: map[groupMember]groupSubscription{}, shortestExtension: map[string]time.Duration{},
 	}
 	r.calls = history.NewExternal(r.decode)
 	return r
@@ -213,7 +215,8 @@ func (r *recorder) observe(host string, id checker.ClientID, request call.Client
 		}
 	case *call.ExtendLease:
 		if q.Extension != 0 {
-			r.changed[q.Subscription] = true
+			shortest := cmp.Or(r.shortestExtension[q.Subscription], q.Extension)
+			r.shortestExtension[q.Subscription] = min(shortest, q.Extension)
 		}
 	case *call.Admin:
 		switch change := q.Request.(type) {

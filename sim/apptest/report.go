@@ -94,9 +94,16 @@ func (l *eventLog) faults() []event {
 // fail fails the test, and tells tapedeck-sim test which exit code the failure deserves.
 func (c *Cluster) fail(exit int, format string, args ...any) {
 	c.t.Helper()
+	c.failAs(exit, sim.ExitName(exit), format, args...)
+}
+
+// failAs is fail with a verdict that does not blame the broker.
+func (c *Cluster) failAs(exit int, verdict, format string, args ...any) {
+	c.t.Helper()
 	if !c.t.Failed() {
-		c.exit.Store(int32(exit))
-		c.respond(appreplay.Report{Exit: exit})
+		failure := appreplay.Report{Exit: exit, Verdict: verdict}
+		c.failure.Store(&failure)
+		c.respond(failure)
 	}
 	c.t.Errorf(format, args...)
 }
@@ -123,6 +130,7 @@ func (c *Cluster) report() {
 	if left := c.plan.Faults; len(left) > 0 && left[len(left)-1].Call >= c.faultCalls && !c.t.Failed() && !c.t.Skipped() {
 		c.rejectPlan(fmt.Errorf("%v: the test called StartFaults %d times", left[len(left)-1], c.faultCalls))
 	}
+	c.judgeCoverage()
 	if c.t.Failed() {
 		for _, m := range c.explained {
 			testrun.Printf(c.t, "%s", c.tell(m))

@@ -13,10 +13,22 @@ import (
 	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 )
 
+const (
+	// scheduleTick is how often the schedule looks whether the program is ready for faults.
+	scheduleTick = 100 * time.Millisecond
+	// realTimeCrashWait is how long a crash point waits for its request in real time. A run has time for about one
+	// round there, so none may expire during another fault, or between two periodic commits.
+	realTimeCrashWait = 30 * time.Second
+)
+
 // StartFaults injects faults of the given kinds, or of all kinds, until Heal or the end of
 // the test. The seed determines their order, times, durations and targets. Faults of different
 // kinds overlap. They come in rounds that hold each kind once. In the replay of a fault file,
-// StartFaults injects the file's faults instead.
+// StartFaults injects the file's faults instead, at the file's times.
+//
+// The faults begin once a function started with Go has received or published a message, or any client if
+// there is no such function. They pause while a function restarts. If no fault meets that traffic, the
+// test fails as undecided.
 func (c *Cluster) StartFaults(kinds ...Fault) {
 	c.t.Helper()
 	if c.stopFaults != nil {
@@ -67,17 +79,23 @@ type schedule struct {
 	round    []int         // indexes of the kinds that this round still lacks
 	last     time.Duration // start of the last fault
 	roundEnd time.Duration
+
+	start    time.Time
+	nextTick time.Duration // since start
+	paused   time.Duration // in total; drawn faults are that much later
 }
 
 // run performs the same synchronizing operations for drawn and planned faults. A plan with all of
 // a seed's faults therefore also has its goroutine schedule.
 func (s *schedule) run(ctx context.Context, running *sync.WaitGroup) {
-	c, start := s.c, time.Now()
+	c := s.c
+	s.start = time.Now()
 	for {
 		f, draw := s.next()
-		if !sleep(ctx, f.At-time.Since(start)) {
+		if !s.waitUntil(ctx, f.At) {
 			return
 		}
+		f.At += s.paused
 		var targets []string
 		injector := injectors[Fault(f.Kind)]
 		if injector.targets != nil {
@@ -91,6 +109,26 @@ func (s *schedule) run(ctx context.Context, running *sync.WaitGroup) {
 			running.Go(func() { injector.inject(injection{c, ctx, f}) })
 		} else if len(targets) > 0 || f.Target != "" {
 			c.rejectPlan(fmt.Errorf("%v: the possible targets are %q", f, targets))
+		}
+	}
+}
+
+// waitUntil reports whether the schedule's clock reached at before ctx ended. For drawn faults, that clock
+// stands still while the program is not ready. A plan's times already include those pauses.
+func (s *schedule) waitUntil(ctx context.Context, at time.Duration) bool {
+	for {
+		now := time.Since(s.start)
+		for ; s.nextTick <= now; s.nextTick += scheduleTick {
+			if isReady := s.c.isReadyForFaults(); !isReady && !s.c.fixed {
+				s.paused += scheduleTick
+			}
+		}
+		due := at + s.paused
+		if due <= now {
+			return ctx.Err() == nil
+		}
+		if !sleep(ctx, min(due, s.nextTick)-now) {
+			return false
 		}
 	}
 }
@@ -126,6 +164,9 @@ func (s *schedule) draw(random *rand.Rand) (appreplay.Fault, int) {
 		f.After = injector.delays[random.IntN(len(injector.delays))]
 	}
 	s.roundEnd = max(s.roundEnd, f.At+f.For)
+	if s.c.inRealTime() && slices.Contains(crashPointKinds, kind) {
+		f.For = realTimeCrashWait
+	}
 	return f, int(random.Int32())
 }
 

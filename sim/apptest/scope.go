@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/batch"
@@ -72,6 +73,27 @@ func newScope(ops []checker.Op, changed map[string]bool) scope {
 		}
 	}
 	return s
+}
+
+// fitToRun replaces what the operations say about expiry and leases with what held in this run. Without it, no
+// default Pub/Sub subscription could be checked: they all expire, and streaming subscribers set their own deadlines.
+func (r *recorder) fitToRun(ops []checker.Op) {
+	elapsed := checker.Moment(time.Since(r.start))
+	for i := range ops {
+		if create := ops[i].Create; create != nil && create.Unused > elapsed {
+			create.Expires = false
+		}
+		pull := ops[i].Pull
+		if pull == nil || r.shortestExtension[pull.Subscription] == 0 {
+			continue
+		}
+		if !pull.Detached {
+			r.changed[pull.Subscription] = true // the checker takes such a lease from the subscription's settings
+			continue
+		}
+		// An extension can shorten a lease. Half of it leaves room for the slack of the coordinator's clock.
+		pull.Lease = min(pull.Lease, checker.Moment(r.shortestExtension[pull.Subscription]/2))
+	}
 }
 
 // inspectPublishes returns the topics that got messages, and those that may hold equal messages.

@@ -29,7 +29,11 @@ type message struct {
 
 // Explain names a message whose story is printed if the test fails: its publishes, deliveries and
 // acks or commits, and the crashes of its consumers. Only the first three messages are explained.
+// The topic can have its Pub/Sub name, projects/PROJECT/topics/NAME.
 func (c *Cluster) Explain(topic, key, payload string) {
+	if native, err := nativeTopic(topic); err == nil { // the story reports a wrong name
+		topic = native
+	}
 	c.history.mu.Lock()
 	defer c.history.mu.Unlock()
 	c.explain(message{topic, xxhash.Sum64(c.history.label([]byte(key), []byte(payload)))})
@@ -43,7 +47,7 @@ func (c *Cluster) explain(m message) {
 
 // messagesOf returns the messages that an operation has published or read.
 func messagesOf(op *checker.Op) (all []message) {
-	topic, _, _ := strings.Cut(subject(op), "/")
+	topic := topicOf(op)
 	var read []checker.Message
 	switch {
 	case op.Publish != nil:
@@ -64,8 +68,9 @@ func messagesOf(op *checker.Op) (all []message) {
 // story collects what happened to a message.
 type story struct {
 	message
-	lines []event
-	held  []*delivery
+	lines  []event
+	held   []*delivery
+	copies int // that were stored
 }
 
 // delivery is the last delivery of one copy of the message to a subscription or consumer group.
@@ -75,26 +80,46 @@ type delivery struct {
 	offset    model.Offset
 	acked     bool
 	holder    int // index of the delivery's line
+	count     int // of deliveries so far
+	// firstAckAt is the time of the first ack that reached a node, or 0.
+	firstAckAt time.Duration
 }
 
 // tell returns a message's story.
 func (c *Cluster) tell(m message) string {
-	s := story{message: m}
+	if !c.history.hasSeenTopic(m.topic) {
+		return fmt.Sprintf("story of %s: there is no topic %.300q", c.history.labels[m.hash], m.topic)
+	}
+	s := c.storyOf(m)
+	if len(s.lines) == 0 {
+		return c.storyTitle(m) + ": no node has received a message with this key and payload"
+	}
+	text := []string{c.storyTitle(m) + ":", formatEvents(s.withCrashes(c.log.events), maxStoryLines)}
+	return strings.Join(append(text, s.possibleCauses(c.log.events)...), "\n")
+}
+
+func (c *Cluster) storyTitle(m message) string {
+	return fmt.Sprintf("story of %s %s", m.topic, c.history.labels[m.hash])
+}
+
+func (c *Cluster) storyOf(m message) *story {
+	s := &story{message: m}
 	for i := range c.history.exchanges {
 		s.add(&c.history.exchanges[i])
 	}
-	if len(s.lines) == 0 {
-		return fmt.Sprintf("story of %s %s: no node has received it", m.topic, c.history.labels[m.hash])
-	}
+	return s
+}
+
+// withCrashes returns the story's lines, and the crashes of its clients among the events.
+func (s *story) withCrashes(events []event) []event {
 	lines := slices.Clone(s.lines)
-	for _, e := range c.log.events {
+	for _, e := range events {
 		if e.mark == markAppCrash && s.involves(e.host, e.at) {
 			lines = append(lines, e)
 		}
 	}
 	slices.SortStableFunc(lines, func(a, b event) int { return cmp.Compare(a.at, b.at) })
-	lines = collapseRepeats(lines)
-	return fmt.Sprintf("story of %s %s:\n%s", m.topic, c.history.labels[m.hash], formatEvents(lines, maxStoryLines))
+	return collapseRepeats(lines)
 }
 
 // collapseRepeats replaces consecutive lines that have the same text, such as retries, with the first and a count.
@@ -149,7 +174,7 @@ func (x *exchange) reader() string {
 }
 
 func (s *story) add(x *exchange) {
-	if topic, _, _ := strings.Cut(subject(&x.op), "/"); topic != s.topic {
+	if topicOf(&x.op) != s.topic {
 		return
 	}
 	for i, m := range messagesOf(&x.op) {
@@ -189,6 +214,9 @@ func (s *story) acknowledged(x *exchange, d *delivery) {
 		noun, verb = "commit", "committed"
 	}
 	d.acked = x.op.Outcome == checker.OutcomeOK
+	if !x.dropped && x.op.Outcome != checker.OutcomeRefused {
+		d.firstAckAt = cmp.Or(d.firstAckAt, x.end)
+	}
 	if d.acked {
 		s.note(x, "", "%s by %s", verb, x.client)
 	} else {
@@ -205,16 +233,19 @@ func (s *story) published(x *exchange, index int) {
 	verb := "published"
 	if p.Duplicate {
 		verb = "published again, and deduplicated,"
+	} else {
+		s.copies++
 	}
 	s.note(x, "", "%s by %s: partition %d, offset %d", verb, x.client, p.Partition, p.Offset+model.Offset(index))
 }
 
 func (s *story) delivered(x *exchange, partition model.Partition, offset model.Offset) {
-	d := &delivery{reader: x.reader(), partition: partition, offset: offset, holder: len(s.lines)}
+	d := &delivery{reader: x.reader(), partition: partition, offset: offset, holder: len(s.lines), count: 1}
 	previous := slices.IndexFunc(s.held, func(old *delivery) bool {
 		return old.reader == d.reader && old.partition == d.partition && old.offset == d.offset
 	})
 	if previous >= 0 {
+		d.count += s.held[previous].count
 		s.held[previous] = d
 	} else {
 		s.held = append(s.held, d)

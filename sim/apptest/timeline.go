@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/internal/testkit/viewer"
 	"github.com/tapedeck/tapedeck/sim"
 )
@@ -22,6 +23,7 @@ const (
 	maxFilmLines   = 512
 	maxFilmPoints  = 2048
 	maxLabels      = 6 // messages named per request
+	maxClientLanes = 12
 )
 
 // watchLeaders samples the leaders of all groups for the timeline.
@@ -62,14 +64,25 @@ func (c *Cluster) nodeIndex(host string) int { return slices.Index(c.nodeNames()
 // writeTimeline writes the run as a page of the simulator's viewer.
 func (c *Cluster) writeTimeline(w io.Writer) error {
 	f := &c.film
-	for _, name := range c.nodeNames() {
+	clients := c.clientLanes()
+	lanes := slices.Concat(clients, c.nodeNames())
+	for _, name := range lanes {
 		f.Nodes = append(f.Nodes, model.NodeID(name))
+	}
+	for _, lead := range f.Leads.List {
+		lead.Node += len(clients)
+	}
+	for lane, name := range clients {
+		f.Marks.Add(sim.Mark{Node: lane, Kind: markUp, Text: name + " starts", Group: -1}, maxFilmItems)
 	}
 	for _, e := range c.log.events {
 		if e.at >= f.End { // the cluster's shutdown
 			break
 		}
-		node := c.nodeIndex(e.host)
+		node := slices.Index(lanes, e.host)
+		if slices.Contains(clients, e.host) {
+			e.mark = cmp.Or(clientMarks[e.mark], e.mark)
+		}
 		f.Marks.Add(sim.Mark{At: e.at, Node: node, Kind: e.mark, Text: e.text, Group: -1}, maxFilmItems)
 		for _, lead := range f.Leads.List {
 			if e.mark == markDown && lead.Node == node && lead.From < e.at && e.at < cmp.Or(lead.To, f.End) {
@@ -79,8 +92,12 @@ func (c *Cluster) writeTimeline(w io.Writer) error {
 	}
 	for i := range c.history.exchanges {
 		x := &c.history.exchanges[i]
-		f.Calls.Add(&sim.Call{From: x.start, To: x.end, Node: c.nodeIndex(x.node), Client: x.client, Kind: x.op.Kind(),
-			Text: c.describe(&x.op), Outcome: string(x.op.Outcome), Answer: x.outcome()}, maxFilmItems)
+		lane := slices.Index(clients, x.client)
+		if lane < 0 {
+			lane = slices.Index(lanes, x.node)
+		}
+		f.Calls.Add(&sim.Call{From: x.start, To: x.end, Node: lane, Client: x.client, Kind: x.op.Kind(),
+			Text: c.describe(&x.op), Outcome: string(x.op.Outcome), Answer: x.outcome() + " at " + x.node}, maxFilmItems)
 		if p, ack := x.op.Publish, x.op.Ack; x.op.Outcome == checker.OutcomeOK && p != nil {
 			c.plot("high watermark", fmt.Sprintf("%s/%d", p.Topic, p.Partition), x.end, p.Offset+model.Offset(len(p.Messages)))
 		} else if x.op.Outcome == checker.OutcomeOK && ack != nil {
@@ -88,11 +105,41 @@ func (c *Cluster) writeTimeline(w io.Writer) error {
 		}
 	}
 	run := viewer.Run{Title: c.t.Name(), Options: fmt.Sprintf("%+v", c.options), Film: f, Report: c.verdicts,
-		History: c.history.checked}
+		History: c.history.checked, ClientLanes: len(clients)}
 	if c.t.Failed() {
-		run.Exit, run.Why = cmp.Or(int(c.exit.Load()), sim.SafetyBroken), "the test failed; see its output"
+		failure := cmp.Or(c.failure.Load(), &appreplay.Report{Exit: sim.SafetyBroken, Verdict: appreplay.TestFailed})
+		run.Exit = failure.Exit
+		run.Verdict = failure.Verdict
+		run.Why = "see the test's output"
+		run.Stories = c.timelineStories()
 	}
 	return viewer.Write(w, run)
+}
+
+// clientMarks turns an application's crashes and restarts into the marks that end and begin a lane's life.
+var clientMarks = map[string]string{markAppCrash: markDown, markNotice: markUp}
+
+// clientLanes returns the hosts that get a lane above the nodes. Applications come first.
+func (c *Cluster) clientLanes() []string {
+	hosts := c.appHosts()
+	for _, host := range c.clientHosts() {
+		if !slices.Contains(hosts, host) {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts[:min(len(hosts), maxClientLanes)]
+}
+
+func (c *Cluster) timelineStories() (stories []viewer.Story) {
+	for _, m := range c.explained {
+		s := c.storyOf(m)
+		shown := viewer.Story{Title: c.storyTitle(m), Detail: strings.Join(s.possibleCauses(c.log.events), "; ")}
+		for _, line := range s.withCrashes(c.log.events) {
+			shown.Steps = append(shown.Steps, viewer.Step{At: line.at, Text: line.text})
+		}
+		stories = append(stories, shown)
+	}
+	return stories
 }
 
 func (c *Cluster) plot(kind, name string, at time.Duration, value model.Offset) {

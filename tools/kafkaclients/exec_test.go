@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -16,7 +17,8 @@ const (
 	// exitSafetyBroken is the exit code of tapedeck-sim exec if the test command has failed.
 	exitSafetyBroken = 10
 	// exampleClusters is how many clusters run at once. They mostly wait, so it exceeds go test's -parallel.
-	exampleClusters = 6
+	exampleClusters  = 6
+	earlyCommitCause = "app1 acknowledged or committed it before the work was done"
 )
 
 // exampleServices are the commands of the billing service. Their last argument is the planted bug.
@@ -51,7 +53,7 @@ func TestIntegrationExecExamples(t *testing.T) {
 		{"not-idempotent", "crash before ack", exitSafetyBroken,
 			[]string{"was charged 2 times", "commit from app1: lost", "redelivered to app1 (group billing)"}},
 		{"early-commit", "crash after ack", exitSafetyBroken,
-			[]string{"was charged 0 times", "committed by app1", "crash after ack: app1 is killed"}},
+			[]string{"was charged 0 times", "committed by app1", "crash after ack: app1 is killed", earlyCommitCause}},
 	}
 	var running sync.WaitGroup
 	slots := make(chan struct{}, exampleClusters)
@@ -85,7 +87,7 @@ func TestExecExamplesSweep(t *testing.T) {
 		exit       int
 		want       []string
 	}{
-		{"early-commit", "1..5", exitSafetyBroken, []string{"was charged 0 times", "committed by app1"}},
+		{"early-commit", "1..5", exitSafetyBroken, []string{"was charged 0 times", earlyCommitCause}},
 		{"not-idempotent", "1..5", exitSafetyBroken, []string{"was charged", "redelivered to app1 (group billing)"}},
 		{"none", "1..30", 0, []string{"0 failed: passed"}},
 	} {
@@ -94,6 +96,9 @@ func TestExecExamplesSweep(t *testing.T) {
 				flags := []string{"--seeds", c.seeds, "--workers", strconv.Itoa(exampleClusters)}
 				report := execBilling(t, service.command+c.bug, flags, nil, c.exit)
 				t.Log(report)
+				if found := strings.Count(report, " command failed: "); c.bug == "early-commit" && found < 3 {
+					t.Errorf("%d of five seeds found the bug, want at least three", found)
+				}
 				contains(t, report, c.want...)
 			})
 		}

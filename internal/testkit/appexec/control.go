@@ -11,6 +11,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/tapedeck/tapedeck/internal/errtext"
 )
 
 const (
@@ -23,6 +25,7 @@ const (
 type control struct {
 	cluster Cluster
 	faults  []string // the kinds for a start that names none
+	origin  string   // of the server itself
 	server  *http.Server
 	cancel  context.CancelFunc
 
@@ -33,7 +36,7 @@ type control struct {
 
 func startControl(listener net.Listener, cluster Cluster, faults []string) *control {
 	ctx, cancel := context.WithCancel(cluster.Context())
-	c := &control{cluster: cluster, faults: faults, cancel: cancel}
+	c := &control{cluster: cluster, faults: faults, origin: "http://" + listener.Addr().String(), cancel: cancel}
 	mux := http.NewServeMux()
 	mux.Handle("POST /faults/start", c.handler(c.startFaults, "kind"))
 	mux.Handle("POST /faults/heal", c.handler(c.heal))
@@ -58,6 +61,11 @@ var errWaitExpired = errors.New("not finished")
 
 func (c *control) handler(call func(context.Context, url.Values) error, parameters ...string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// A browser sends Origin with every POST, also after DNS rebinding. Other clients send none.
+		if origin := r.Header.Get("Origin"); origin != "" && origin != c.origin {
+			http.Error(w, "requests from web pages are refused", http.StatusForbidden)
+			return
+		}
 		c.closing.RLock()
 		defer c.closing.RUnlock()
 		if c.closed {
@@ -70,9 +78,9 @@ func (c *control) handler(call func(context.Context, url.Values) error, paramete
 		}
 		switch {
 		case errors.Is(err, errWaitExpired):
-			http.Error(w, err.Error(), http.StatusGatewayTimeout)
+			http.Error(w, errtext.Escape(err.Error(), ""), http.StatusGatewayTimeout)
 		case err != nil:
-			http.Error(w, err.Error(), http.StatusBadRequest)
+			http.Error(w, errtext.Escape(err.Error(), ""), http.StatusBadRequest)
 		}
 	})
 }
@@ -121,7 +129,7 @@ func (c *control) wait(ctx context.Context, form url.Values) error {
 	case subscription == "" && group != "" && topic != "":
 		err = c.cluster.WaitCommitted(ctx, group, topic)
 	default:
-		return errors.New("give either subscription=TOPIC/NAME, or group and topic")
+		return errors.New("give either group and topic, or subscription as TOPIC/NAME or projects/P/subscriptions/NAME")
 	}
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("%w: %w", errWaitExpired, err)
@@ -133,6 +141,5 @@ func (c *control) explain(_ context.Context, form url.Values) error {
 	if form.Get("topic") == "" || !form.Has("payload") {
 		return errors.New("give topic and payload, and key if the message has one")
 	}
-	c.cluster.Explain(form.Get("topic"), form.Get("key"), form.Get("payload"))
-	return nil
+	return c.cluster.Explain(form.Get("topic"), form.Get("key"), form.Get("payload"))
 }

@@ -5,16 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/sim"
@@ -24,10 +21,7 @@ const (
 	// testHost is the name of the test command in reports. Services are app1, app2 and so on.
 	testHost = "test"
 	// printedLines of the command's output are part of a result.
-	printedLines     = 30
-	printedLineBytes = 2000
-	// A shell exits with these codes if it cannot execute or find a command.
-	shellCannotExecute, shellNotFound = 126, 127
+	printedLines = 30
 )
 
 // Options are the same for all seeds.
@@ -35,12 +29,16 @@ type Options struct {
 	// Command is the test and its arguments. Each of Apps is a shell command.
 	Command, Apps []string
 	// Topics and Subscriptions are created before any process starts.
-	Topics        []*tapedeckv1.CreateTopicRequest
-	Subscriptions []*tapedeckv1.CreateSubscriptionRequest
+	Topics        []Topic
+	Subscriptions []Subscription
 	// Faults limits the kinds of faults. With ManualFaults, the test starts them.
 	Faults                 []string
 	ManualFaults           bool
 	FaultInterval, Timeout time.Duration
+	// FailOnExit fails a run in which a service ends without a fault.
+	FailOnExit bool
+	// Stream, if set, receives each line of the processes' output. Calls can overlap.
+	Stream func(seed uint64, host, line string)
 }
 
 // Result is the outcome of a run. Its Exit is a verdict of package sim.
@@ -48,10 +46,10 @@ type Result struct {
 	appreplay.Report
 	// Why is the first line of the first failure.
 	Why string
-	// Output has the end of the command's output, the cluster's report, and the paths of the processes' logs.
+	// Output has the end of each process's output, the cluster's report, and the paths of the processes' logs.
 	Output string
-	// Injected counts the faults that took effect.
-	Injected int
+	// ServiceExits quotes the first exit of each service that has ended without a fault.
+	ServiceExits string
 }
 
 // run is the state of one seed.
@@ -59,18 +57,20 @@ type run struct {
 	Options
 	proxy    *proxy
 	env      []string
-	outputs  map[string]*tailBuffer // by host
-	injected int
+	logs     []*processLog // of all hosts
+	testLog  *processLog
+	services []*service
 	// abort ends the run without a verdict, because it cannot work.
 	abort context.CancelCauseFunc
 }
 
 // Run runs the request's seed or plan, and writes the logs and the timeline into the directory request.Files.
-// An error means that the options, the plan or the machine allowed no verdict.
-func Run(ctx context.Context, options Options, request appreplay.Request) (Result, error) {
-	ctx, abort := context.WithCancelCause(ctx)
+// An error means that the options, the plan or the machine allowed no verdict. If interrupted ends first, the
+// verdict is [appreplay.Interrupted], and the files are complete.
+func Run(interrupted context.Context, options Options, request appreplay.Request) (Result, error) {
+	ctx, abort := context.WithCancelCause(interrupted)
 	defer abort(nil)
-	r := &run{Options: options, abort: abort, outputs: map[string]*tailBuffer{testHost: {}}}
+	r := &run{Options: options, abort: abort}
 	var err error
 	if r.proxy, err = newProxy(); err != nil {
 		return Result{}, err
@@ -92,6 +92,9 @@ func Run(ctx context.Context, options Options, request appreplay.Request) (Resul
 		"TAPEDECK_SIM_DIR="+scratch,
 		fmt.Sprint("TAPEDECK_SIM_SEED=", request.Plan.Seed))
 
+	if err := r.openLogs(request); err != nil {
+		return Result{}, errors.Join(err, r.closeLogs())
+	}
 	var result Result
 	var reporting sync.Mutex
 	request.OnReport = func(part appreplay.Report) {
@@ -106,30 +109,82 @@ func Run(ctx context.Context, options Options, request appreplay.Request) (Resul
 		if err := r.test(ctx, c); err != nil {
 			abort(err)
 		}
+		if interrupted.Err() != nil {
+			c.Fail(sim.Undecided, appreplay.Interrupted, "the run was stopped before its end")
+		}
 	})
-	if ctx.Err() != nil {
+	logErr := r.closeLogs()
+	if ctx.Err() != nil && interrupted.Err() == nil {
 		return Result{}, context.Cause(ctx)
 	}
 	if result.Invalid != "" {
 		return Result{}, fmt.Errorf("%s: invalid fault: %s", request.Plan.Path, result.Invalid)
 	}
+	if logErr != nil {
+		_, _ = fmt.Fprintln(&report, "the logs are incomplete:", logErr)
+	}
 	if failure != "" {
 		result.Exit = cmp.Or(result.Exit, sim.Undecided) // such as a file that cannot be written
-		result.Why, _, _ = strings.Cut(failure, "\n")
+		result.Why, _, _ = strings.Cut(printable(failure), "\n")
 	}
-	result.Injected = r.injected
-	result.Output = lastLines(r.outputs[testHost].String(), printedLines) + report.String()
-	for _, host := range slices.Sorted(maps.Keys(r.outputs)) {
-		path := filepath.Join(request.Files, host+".log")
-		err = errors.Join(err, os.WriteFile(path, []byte(r.outputs[host].String()), 0o644))
-		result.Output += "wrote " + path + "\n" // the report shows no service's output, not even why it exits
+	result.Verdict = cmp.Or(result.Verdict, sim.ExitName(result.Exit))
+	r.describe(&result, report.String())
+	return result, nil
+}
+
+func (r *run) openLogs(request appreplay.Request) (err error) {
+	open := func(host string) (*processLog, error) {
+		var stream func(string)
+		if r.Stream != nil {
+			stream = func(line string) { r.Stream(request.Plan.Seed, host, line) }
+		}
+		log, err := newProcessLog(filepath.Join(request.Files, host+".log"), stream)
+		if err == nil {
+			r.logs = append(r.logs, log)
+		}
+		return log, err
 	}
-	return result, err
+	for i, command := range r.Apps {
+		s := &service{host: fmt.Sprint("app", i+1), command: command}
+		if s.log, err = open(s.host); err != nil {
+			return err
+		}
+		r.services = append(r.services, s)
+	}
+	r.testLog, err = open(testHost)
+	return err
+}
+
+func (r *run) closeLogs() (err error) {
+	for _, log := range r.logs {
+		err = errors.Join(err, log.close())
+	}
+	return err
+}
+
+// describe sets the texts of a result.
+func (r *run) describe(result *Result, clusterReport string) {
+	var text strings.Builder
+	quote := func(host string, log *processLog, lines int) {
+		if output := log.tail.String(); output != "" {
+			fmt.Fprintf(&text, "last output of %s:\n%s", host, lastLines(output, lines))
+		}
+	}
+	quote("the command", r.testLog, printedLines)
+	for _, s := range r.services {
+		quote(s.host, s.log, serviceLines)
+		result.ServiceExits += s.describeExits()
+	}
+	text.WriteString(result.ServiceExits + printable(clusterReport))
+	for _, log := range r.logs {
+		fmt.Fprintln(&text, "wrote", log.file.Name())
+	}
+	result.Output = text.String()
 }
 
 // test starts the services and the faults, and runs the command.
 func (r *run) test(ctx context.Context, c Cluster) error {
-	if err := r.createResources(ctx, c.Admin()); err != nil {
+	if err := r.createResources(ctx, c); err != nil {
 		return err
 	}
 	listener, err := listenLoopback()
@@ -138,12 +193,9 @@ func (r *run) test(ctx context.Context, c Cluster) error {
 	}
 	r.env = append(r.env, "TAPEDECK_SIM_CONTROL=http://"+listener.Addr().String())
 	r.proxy.serve(c.Context(), c.NewHost(testHost).Dial)
-	for i, command := range r.Apps {
-		host := fmt.Sprint("app", i+1)
-		output := &tailBuffer{}
-		r.outputs[host] = output
-		c.Supervise(host, func(ctx context.Context, cfg client.Config) error {
-			return r.runApp(ctx, command, cfg.Dial, output)
+	for _, s := range r.services {
+		c.Supervise(s.host, func(ctx context.Context, cfg client.Config) error {
+			return r.runService(ctx, c, s, cfg.Dial)
 		})
 	}
 	control := startControl(listener, c, r.Faults)
@@ -159,15 +211,15 @@ func (r *run) test(ctx context.Context, c Cluster) error {
 	return r.runCommand(ctx, c)
 }
 
-func (r *run) createResources(ctx context.Context, admin *client.Client) error {
+func (r *run) createResources(ctx context.Context, c Cluster) error {
 	for _, topic := range r.Topics {
-		if _, err := admin.CreateTopic(ctx, topic); err != nil {
-			return fmt.Errorf("--topic %s: %w", topic.GetName(), err)
+		if err := c.CreateTopic(ctx, topic); err != nil {
+			return fmt.Errorf("--topic %q: %w", topic.Name, err)
 		}
 	}
 	for _, subscription := range r.Subscriptions {
-		if _, err := admin.CreateSubscription(ctx, subscription); err != nil {
-			return fmt.Errorf("--subscription %s/%s: %w", subscription.GetTopic(), subscription.GetName(), err)
+		if err := c.CreateSubscription(ctx, subscription); err != nil {
+			return fmt.Errorf("--subscription %q of topic %q: %w", subscription.Name, subscription.Topic, err)
 		}
 	}
 	return nil
@@ -185,41 +237,17 @@ func (r *run) runCommand(ctx context.Context, c Cluster) error {
 	stop := context.AfterFunc(c.Context(), cancel)
 	defer stop()
 
-	err = runInGroup(ctx, group, r.Command, r.env, r.outputs[testHost])
-	r.injected = c.InjectedFaults()
+	err = runInGroup(ctx, group, r.Command, r.env, r.testLog)
 	_, hasRun := errors.AsType[*exec.ExitError](err)
 	switch {
 	case ctx.Err() != nil: // the cluster has reported its timeout, or the run is aborted
 	case hasRun:
-		c.Fail(sim.SafetyBroken, "the command failed: "+err.Error())
+		c.Fail(sim.SafetyBroken, appreplay.CommandFailed, "the command ended with "+err.Error())
 	case err != nil:
 		return err
 	case r.proxy.connections.Load() == 0:
-		c.Fail(sim.Undecided, "no process connected to a node; use the addresses in TAPEDECK_SERVER, "+
-			"KAFKA_BOOTSTRAP_SERVERS or PUBSUB_EMULATOR_HOST")
+		c.Fail(sim.Undecided, sim.ExitName(sim.Undecided), "no process connected to a node; use the addresses in "+
+			"TAPEDECK_SERVER, KAFKA_BOOTSTRAP_SERVERS or PUBSUB_EMULATOR_HOST")
 	}
 	return nil
-}
-
-// runApp runs a service once. The end of ctx kills it.
-func (r *run) runApp(ctx context.Context, command string, dial dialFunc, output *tailBuffer) error {
-	group, err := newProcessGroup()
-	if err != nil {
-		r.abort(err)
-		return err
-	}
-	// The group ends first. A connection of an unregistered service would count as the test's, and survive.
-	unregister := r.proxy.register(group.id, dial)
-	defer unregister()
-	defer group.close()
-
-	err = runInGroup(ctx, group, []string{"/bin/sh", "-c", command}, r.env, output)
-	exit, hasRun := errors.AsType[*exec.ExitError](err)
-	if hasRun && slices.Contains([]int{shellCannotExecute, shellNotFound}, exit.ExitCode()) {
-		r.abort(fmt.Errorf("--app cannot start: %s", strings.TrimSpace(lastLines(output.String(), 1))))
-	}
-	if err == nil {
-		return errors.New("exit status 0") // a service must keep running, so the report shows this and it restarts
-	}
-	return err
 }

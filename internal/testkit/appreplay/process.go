@@ -38,6 +38,10 @@ type Report struct {
 	Started, Finished bool `json:",omitempty"`
 	// Exit is the first exit code that classifies a failure, or 0.
 	Exit int `json:",omitempty"`
+	// Verdict names that failure.
+	Verdict string `json:",omitempty"`
+	// Coverage is that of the last cluster. It is nil if that has not ended.
+	Coverage *Coverage `json:",omitempty"`
 	// Invalid explains why the plan does not fit the test.
 	Invalid string `json:",omitempty"`
 	// Trace has the faults, requests and log lines, in the order of virtual time.
@@ -114,5 +118,9 @@ func (r *Report) Add(part Report) {
 	r.Trace, r.Finished = append(r.Trace, part.Trace...), r.Finished || part.Finished
 	if r.Exit == 0 && r.Invalid == "" {
 		r.Exit, r.Invalid = part.Exit, part.Invalid
+		r.Verdict = part.Verdict
+	}
+	if part.Coverage != nil {
+		r.Coverage = part.Coverage
 	}
 }

@@ -9,6 +9,7 @@
 package viewer
 
 import (
+	"cmp"
 	"crypto/sha256"
 	_ "embed"
 	"encoding/base64"
@@ -43,6 +44,25 @@ type Run struct {
 	Broken  *sim.Violation
 	Report  checker.Report
 	History *checker.History // what Report's calls are numbers in; nil: none
+
+	// Verdict replaces the name of Exit, unless it is empty.
+	Verdict string
+	// ClientLanes is the number of the film's first nodes that are clients.
+	ClientLanes int
+	// Stories follow the failed verdicts. The page opens on the first of them all.
+	Stories []Story
+}
+
+// Story is what happened to a message that a failed test has asked about.
+type Story struct {
+	Title, Detail string
+	Steps         []Step
+}
+
+// Step is an event of a story.
+type Step struct {
+	At   time.Duration
+	Text string
 }
 
 // mostCalls is how many calls of one failed verdict are shown.
@@ -60,6 +80,7 @@ type data struct {
 	Failures []failure `json:"failures"`
 	End      int64     `json:"end"`
 	Nodes    []string  `json:"nodes"`
+	Clients  int       `json:"clients"` // how many of the first nodes are clients
 	Groups   []string  `json:"groups"`
 	Texts    []string  `json:"texts"`
 	Packets  [][]int64 `json:"packets"` // sent, got, from, to, lost, kind, text, groups…
@@ -128,6 +149,8 @@ func newData(r Run) *data {
 		BrokenAt: -1, End: int64(f.End), Groups: append([]string{}, f.Groups...), texts: map[string]int64{},
 		Packets: [][]int64{}, Calls: [][]int64{}, Marks: [][]int64{}, Leads: [][]int64{}, Failures: []failure{},
 		Lines: []line{}, Left: []string{}, Nodes: []string{}, Texts: []string{}}
+	d.Exit = cmp.Or(r.Verdict, d.Exit)
+	d.Clients = r.ClientLanes
 	if len(r.Report.Verdicts) > 0 {
 		d.Claims = r.Report.Line()
 	}
@@ -139,6 +162,7 @@ func newData(r Run) *data {
 	}
 	d.film(f)
 	d.failures(r)
+	d.stories(r.Stories)
 	d.left(f)
 	return d
 }
@@ -216,6 +240,17 @@ func (d *data) failures(r Run) {
 				to = -1
 			}
 			f.Calls = append(f.Calls, op{int64(o.Call), to, o.Kind() + " " + string(text)})
+		}
+		d.Failures = append(d.Failures, f)
+	}
+}
+
+// stories shows the last steps of each story as the calls of a failure.
+func (d *data) stories(stories []Story) {
+	for _, story := range stories {
+		f := failure{Name: story.Title, Detail: story.Detail, Calls: []op{}}
+		for _, step := range story.Steps[max(0, len(story.Steps)-mostCalls):] {
+			f.Calls = append(f.Calls, op{From: int64(step.At), To: int64(step.At), Text: step.Text})
 		}
 		d.Failures = append(d.Failures, f)
 	}

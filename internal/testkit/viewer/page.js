@@ -98,10 +98,13 @@ const seconds = t => (t / 1e9).toFixed(6) + ' s'
 
 const layout = width => {
   const rows = filter.group < 0 ? D.groups.length : 1
-  const lane = 38 + rows * 5 + outcomeRows.length * 11
-  return {width, rows, lane, top: 40, height: 40 + D.nodes.length * lane, wire: n => n < 0 ? 22 : 40 + n * lane + 12,
-    leadY: (n, g) => 40 + n * lane + 27 + (filter.group < 0 ? g : 0) * 5,
-    callY: (n, r) => 40 + n * lane + 35 + rows * 5 + r * 11}
+  // The lanes of clients come first, and have no rows for leaders.
+  const clients = D.clients || 0, clientLane = 30 + outcomeRows.length * 11, nodeLane = clientLane + 8 + rows * 5
+  const top = n => 40 + Math.min(n, clients) * clientLane + Math.max(n - clients, 0) * nodeLane
+  return {width, rows, top, height: top(D.nodes.length), wire: n => n < 0 ? 22 : top(n) + 12,
+    isClient: n => n < clients,
+    leadY: (n, g) => top(n) + 27 + (filter.group < 0 ? g : 0) * 5,
+    callY: (n, r) => top(n + 1) - 3 - (outcomeRows.length - r) * 11}
 }
 const signs = {crash: ['✕', '--bad'], start: ['▲', '--good'], pause: ['‖', '--ink'], resume: ['▸', '--good'],
   network: ['◆', ''], clock: ['◷', ''], notice: ['●', ''], election: ['★', ''], phase: ['▮', ''], client: ['◇', '']}
@@ -120,11 +123,11 @@ function drawLanes() {
     g.font = '10px system-ui, sans-serif'
     g.fillStyle = css('--dim')
     g.textAlign = 'right'
-    g.fillText('leader of', label - 8, s.leadY(n, 0) + s.rows * 2.5 + 3)
+    if (!s.isClient(n)) g.fillText('leader of', label - 8, s.leadY(n, 0) + s.rows * 2.5 + 3)
     outcomeRows.forEach((name, row) => g.fillText(name, label - 8, s.callY(n, row) + 6))
     g.textAlign = 'left'
     g.strokeStyle = css('--rule')
-    line(g, 0, 40 + n * s.lane - 2, width, 40 + n * s.lane - 2)
+    line(g, 0, s.top(n) - 2, width, s.top(n) - 2)
     drawLife(g, s, n)
   }
   g.fillStyle = css('--dim')
@@ -158,7 +161,7 @@ function drawLife(g, s, n) {
     if (b <= a) return
     g.fillStyle = stateColor[state]
     if (state === 'up') g.fillRect(a, s.wire(n) - 3, b - a, 6)
-    else g.fillRect(a, s.top + n * s.lane - 2, Math.max(b - a, 1), s.lane)
+    else g.fillRect(a, s.top(n) - 2, Math.max(b - a, 1), s.top(n + 1) - s.top(n))
   }
   let end = 0
   for (const l of lives[n]) {

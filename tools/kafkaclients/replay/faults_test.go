@@ -73,8 +73,10 @@ func TestRebalanceMovesPartitions(t *testing.T) {
 		}
 		defer cl.Close()
 		awaitOwned(4)
+		c.Publish("events", "", "starts the faults")
 		c.StartFaults(apptest.Rebalance)
 		awaitOwned(2)
+		c.Publish("events", "", "meets the fault")
 		c.Heal()
 		awaitOwned(4)
 	})

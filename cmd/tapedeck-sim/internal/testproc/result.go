@@ -66,14 +66,18 @@ func (r *Result) classify(output string, status int, killed bool) {
 	switch {
 	case status == 0 && !failed:
 		r.Exit = sim.Passed
+		r.Verdict = sim.ExitName(sim.Passed)
 	case killed || strings.HasPrefix(panicked, "panic: test timed out"):
 		r.Exit, r.Hung = sim.LivenessBroken, true
+		r.Verdict = appreplay.TimedOut
 		r.explainHang()
 	case panicked != "" && status != 1 && r.Exit == 0 || !failed:
 		r.Exit, r.Why = sim.Crashed, cmp.Or(panicked, fmt.Sprint("the process ended with status ", status))
+		r.Verdict = sim.ExitName(sim.Crashed)
 		r.finding = numbers.ReplaceAllString(r.Why, "")
 	default:
 		r.Exit, r.Why = cmp.Or(r.Exit, sim.SafetyBroken), "the test failed"
+		r.Verdict = cmp.Or(r.Verdict, appreplay.TestFailed)
 		if all := message.FindAllStringSubmatch(beforeFailure, -1); len(all) > 0 {
 			last := all[len(all)-1]
 			r.finding, r.Why = last[1], last[1]+": "+last[2]

@@ -23,9 +23,10 @@ func TestMistake(t *testing.T) {
 	}
 	apptest.Run(t, apptest.Options{Nodes: 1, Timeout: time.Minute}, func(t *testing.T, c *apptest.Cluster) {
 		c.CreateTopic("jobs", 1, "unread")
-		c.StartFaults(apptest.LostAcks)
 		time.Sleep(5 * time.Second)
 		switch *mistake {
+		case "idle":
+			c.StartFaults(apptest.LostAcks)
 		case "skip":
 			t.Skip("skipped inside")
 		case "local-time":
@@ -35,6 +36,9 @@ func TestMistake(t *testing.T) {
 		case "spin":
 			spin()
 		case "panic":
+			c.Publish("jobs", "", "job")
+			c.StartFaults(apptest.LostAcks)
+			time.Sleep(5 * time.Second)
 			go panic("a planted panic")
 			time.Sleep(time.Second)
 		case "stuck":

@@ -1,0 +1,198 @@
+package apptest
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/checker"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
+	"github.com/tapedeck/tapedeck/sim"
+	"github.com/tapedeck/tapedeck/sim/internal/testrun"
+)
+
+const (
+	// faultAftermath is how long a fault still counts after its end. Elections and reconnections take that long.
+	faultAftermath = 5 * time.Second
+	// killLatency is the most time between an ack and the kill that it triggers.
+	killLatency = 100 * time.Millisecond
+)
+
+// period is a closed interval of the event log's time.
+type period struct{ from, to time.Duration }
+
+// logFault logs a fault that has taken effect, and that lasts for the given time or until Heal.
+func (c *Cluster) logFault(mark, host string, lasts time.Duration, format string, args ...any) {
+	c.log.event(mark, host, format, args...)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := c.log.now()
+	c.faultPeriods = append(c.faultPeriods, period{from: now, to: now + lasts + faultAftermath})
+}
+
+// endFaultPeriods keeps traffic that begins after Heal from counting as tested.
+func (c *Cluster) endFaultPeriods() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := c.log.now()
+	for i := range c.faultPeriods {
+		c.faultPeriods[i].to = min(c.faultPeriods[i].to, now)
+	}
+}
+
+// position identifies a stored message.
+type position struct {
+	topic     string
+	partition model.Partition
+	offset    model.Offset
+}
+
+// hostTraffic describes the messages that a host has published or received.
+type hostTraffic struct {
+	first, last time.Duration
+	metFault    bool
+}
+
+// coverage measures how much of the traffic the faults have met.
+type coverage struct {
+	appreplay.Coverage
+	faults      []period
+	hosts       map[string]*hostTraffic
+	publishedAt map[position]time.Duration
+	readers     map[position][]string
+}
+
+func measureCoverage(exchanges []exchange, faults []period) *coverage {
+	v := &coverage{faults: faults, hosts: map[string]*hostTraffic{}, publishedAt: map[position]time.Duration{},
+		readers: map[position][]string{}}
+	v.Faults = len(faults)
+	for i := range exchanges {
+		switch x := &exchanges[i]; {
+		case x.client == rebalanceHost:
+		case x.op.Ack != nil:
+			v.addAck(x)
+		case x.op.Outcome != checker.OutcomeOK:
+		case x.op.Publish != nil:
+			v.addPublish(x)
+		case x.op.Pull != nil:
+			for _, m := range x.op.Pull.Messages {
+				v.addDelivery(x, position{topicOf(&x.op), m.Partition, m.Offset})
+			}
+		case x.op.Fetch != nil:
+			for _, m := range x.op.Fetch.Messages {
+				v.addDelivery(x, position{topicOf(&x.op), x.op.Fetch.Partition, m.Offset})
+			}
+		}
+	}
+	return v
+}
+
+func (v *coverage) overlapsFault(from, to time.Duration) bool {
+	return slices.ContainsFunc(v.faults, func(fault period) bool { return fault.from <= to && from < fault.to })
+}
+
+// noteMessage returns the traffic of the exchange's client.
+func (v *coverage) noteMessage(x *exchange) *hostTraffic {
+	if v.hosts[x.client] == nil {
+		v.hosts[x.client] = &hostTraffic{first: x.end}
+	}
+	v.hosts[x.client].last = x.end
+	return v.hosts[x.client]
+}
+
+func (v *coverage) addPublish(x *exchange) {
+	p := x.op.Publish
+	host := v.noteMessage(x)
+	for i := range p.Messages {
+		v.publishedAt[position{p.Topic, p.Partition, p.Offset + model.Offset(i)}] = x.end
+	}
+	if v.overlapsFault(x.start, x.end) {
+		v.Published += len(p.Messages)
+		host.metFault = true
+	}
+}
+
+// addDelivery also counts a message that a fault has held up until after Heal, unless its reader started that late.
+func (v *coverage) addDelivery(x *exchange, at position) {
+	host := v.noteMessage(x)
+	publishedAt, isKnown := v.publishedAt[at]
+	if !isKnown {
+		publishedAt = x.end // such as a dead letter
+	}
+	if v.overlapsFault(max(publishedAt, host.first), x.end) {
+		v.Delivered++
+		host.metFault = true
+	}
+	if slices.Contains(v.readers[at], x.reader()) {
+		v.Redelivered++
+	} else {
+		v.readers[at] = append(v.readers[at], x.reader())
+	}
+}
+
+// addAck ignores the commits that an idle Kafka consumer repeats.
+func (v *coverage) addAck(x *exchange) {
+	host := v.hosts[x.client]
+	followsMessage := host != nil && x.start-host.last <= afterAck
+	if followsMessage && v.overlapsFault(x.start, x.end+killLatency) {
+		host.metFault = true
+	}
+}
+
+func (v *coverage) hasMetFault(host string) bool {
+	return v.hosts[host] != nil && v.hosts[host].metFault
+}
+
+// whyUntested explains why the faults have tested nothing, or returns "". If there are applications, only their
+// traffic counts. With each, every one of them that handles messages must have met a fault.
+func (v *coverage) whyUntested(apps []string, each bool) string {
+	const advice = "keep messages flowing for longer"
+	if len(v.hosts) == 0 {
+		return "no client has published or received a message"
+	}
+	if len(apps) == 0 {
+		for _, host := range v.hosts {
+			if host.metFault {
+				return ""
+			}
+		}
+		return fmt.Sprintf("no fault met a message (%d took effect); %s", v.Faults, advice)
+	}
+	active := slices.DeleteFunc(slices.Clone(apps), func(host string) bool { return v.hosts[host] == nil })
+	if len(active) == 0 {
+		return "no service has published or received a message"
+	}
+	untested := slices.DeleteFunc(slices.Clone(active), v.hasMetFault)
+	isEnough := len(untested) == 0 || (!each && len(untested) < len(active))
+	if isEnough {
+		return ""
+	}
+	return fmt.Sprintf("no fault met the messages of %s, which handled its first at %.1fs; %s", untested[0],
+		v.hosts[untested[0]].first.Seconds(), advice)
+}
+
+// judgeCoverage reports what the faults have met. A run that asked for faults and passed without them is undecided.
+func (c *Cluster) judgeCoverage() {
+	v := measureCoverage(c.history.exchanges, c.faultPeriods)
+	v.Kills = int(c.kills.Load())
+	v.Exits = int(c.exits.Load())
+	v.NotChecked = c.notChecked
+	// tapedeck-sim exec exists to inject faults, but a Go test or an empty fault file may do without them.
+	wantsFaults := (c.faultCalls > 0 || c.inRealTime()) && !c.allowsNoFaults
+	if wantsFaults {
+		for _, host := range c.appHosts() {
+			if !v.hasMetFault(host) {
+				v.NotChecked = append(v.NotChecked, host+" (no fault met its messages)")
+			}
+		}
+		testrun.Printf(c.t, "traffic: %v", v.Coverage)
+	}
+	c.respond(appreplay.Report{Coverage: &v.Coverage})
+	if !wantsFaults || c.t.Failed() || c.t.Skipped() {
+		return
+	}
+	if why := v.whyUntested(c.appHosts(), c.inRealTime()); why != "" {
+		c.fail(sim.Undecided, "the faults tested nothing: %s", why)
+	}
+}

@@ -71,7 +71,8 @@ type Cluster struct {
 	fixed   bool
 
 	// allowsNoFaults exempts the run from the rule that the faults must meet its traffic.
-	allowsNoFaults bool
+	allowsNoFaults   bool
+	crashPointsFirst bool // in each round of faults
 
 	failure    atomic.Pointer[appreplay.Report] // the first, unless that is an assertion of the test
 	notChecked []string

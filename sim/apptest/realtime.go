@@ -26,7 +26,7 @@ func init() { appexec.RunCluster = runInRealTime }
 func runInRealTime(cfg appexec.ClusterConfig, test func(appexec.Cluster)) (firstFailure string) {
 	t := &testrun.Standalone{Title: cfg.Request.Plan.Test, Log: cfg.Output}
 	c := &Cluster{t: t, request: cfg.Request, plan: cfg.Request.Plan, fixed: cfg.Request.Fixed,
-		advertised: map[string]string{}}
+		advertised: map[string]string{}, crashPointsFirst: cfg.CrashPointsFirst}
 	c.options = Options{Nodes: len(cfg.Native), FaultInterval: cfg.FaultInterval, Timeout: cfg.Timeout,
 		Kafka: true, Pubsub: true}
 	for i := range c.options.Nodes {

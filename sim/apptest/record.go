@@ -43,6 +43,7 @@ type recorder struct {
 	groupMembers map[groupMember]groupSubscription
 
 	shortestExtension map[string]time.Duration // of the leases of a subscription, if a client has chosen any
+	extenders         map[member]bool          // the members that have chosen one
 }
 
 type member struct {
@@ -62,6 +63,7 @@ func newRecorder(random *rand.Rand) *recorder {
 		consumers: map[consumer]checker.ClientID{}, served: map[member]checker.ClientID{},
 		changed: map[string]bool{}, removedNodes: map[string]bool{},
 		groupMembers: map[groupMember]groupSubscription{}, shortestExtension: map[string]time.Duration{},
+		extenders: map[member]bool{},
 	}
 	r.calls = history.NewExternal(r.decode)
 	return r
@@ -217,6 +219,7 @@ func (r *recorder) observe(host string, id checker.ClientID, request call.Client
 		if q.Extension != 0 {
 			shortest := cmp.Or(r.shortestExtension[q.Subscription], q.Extension)
 			r.shortestExtension[q.Subscription] = min(shortest, q.Extension)
+			r.extenders[member{q.Subscription, q.Member}] = true
 		}
 	case *call.Admin:
 		switch change := q.Request.(type) {

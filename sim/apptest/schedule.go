@@ -152,6 +152,9 @@ func (s *schedule) draw(random *rand.Rand) (appreplay.Fault, int) {
 	if len(s.round) == 0 {
 		// A round begins after the previous one has ended, which lets the application make progress.
 		s.round, s.last = random.Perm(len(s.kinds)), s.roundEnd
+		if s.c.crashPointsFirst {
+			s.moveCrashPointsForward()
+		}
 	}
 	kind := s.kinds[s.round[0]]
 	injector := injectors[kind]
@@ -168,6 +171,21 @@ func (s *schedule) draw(random *rand.Rand) (appreplay.Fault, int) {
 		f.For = realTimeCrashWait
 	}
 	return f, int(random.Int32())
+}
+
+// moveCrashPointsForward gives the crash points every other place at the start of the round. They find most bugs
+// of applications, and a run in real time often ends before its first round does.
+func (s *schedule) moveCrashPointsForward() {
+	isCrashPoint := func(index int) bool { return slices.Contains(crashPointKinds, s.kinds[index]) }
+	round := slices.DeleteFunc(slices.Clone(s.round), isCrashPoint)
+	place := 0
+	for _, index := range s.round {
+		if isCrashPoint(index) {
+			round = slices.Insert(round, min(place, len(round)), index)
+			place += 2
+		}
+	}
+	s.round = round
 }
 
 // checkPlan rejects the faults of a file that no run of the test could inject.

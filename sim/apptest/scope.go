@@ -87,7 +87,7 @@ func (r *recorder) fitToRun(ops []checker.Op) {
 		if pull == nil || r.shortestExtension[pull.Subscription] == 0 {
 			continue
 		}
-		if !pull.Detached {
+		if !pull.Detached && r.extenders[member{pull.Subscription, pull.Member}] {
 			r.changed[pull.Subscription] = true // the checker takes such a lease from the subscription's settings
 			continue
 		}

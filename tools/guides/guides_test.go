@@ -142,6 +142,22 @@ func TestIntegrationPubsub(t *testing.T) {
 	r.run(r.example("sh"), "aGVsbG8=", "hello")
 }
 
+// The guide's pytest runs for three seconds here, so a fault file replaces the seeds.
+func TestIntegrationExec(t *testing.T) {
+	t.Parallel()
+	r := &reader{t: t, page: readGuide("exec")}
+	test := strings.Replace(r.example("python"), "SECONDS = 90", "SECONDS = 3", 1)
+	command := strings.NewReplacer("--seeds 1..5", "--replay kill.faults --junit report.xml --out .",
+		"pytest confluent-kafka", "-q --no-compile pytest==9.2.0 confluent-kafka==2.16.0").Replace(r.example("sh"))
+	r.run(`python3 -m venv venv && PATH=$PWD/venv/bin:$PATH
+cp '`+must(filepath.Abs("../kafkaclients/testdata/billing/service.py"))+`' .
+printf 'test exec\nseed 1\nfault "crash after ack" for=1h\n' >kill.faults
+cat >test_billing.py <<'EOF'
+`+test+"EOF\n"+strings.TrimSpace(command)+" || echo exit code $?\ncat report.xml",
+		"exit code 10", "command failed: ", "was charged 0 times", "crash after ack: app1 is killed",
+		"committed it before the work was done", `<failure type="command failed"`)
+}
+
 func TestIntegrationKafka(t *testing.T) {
 	r := follow(t, "kafka")
 	r.run(r.example("sh"), "chair")

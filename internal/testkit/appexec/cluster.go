@@ -19,6 +19,8 @@ type ClusterConfig struct {
 	// Native and Kafka have one address per node. The nodes advertise them, and the Dial of a host accepts them.
 	Native, Kafka          []string
 	FaultInterval, Timeout time.Duration
+	// CrashPointsFirst moves the faults that kill a service at a request to the start of each round.
+	CrashPointsFirst bool
 	// Output receives the report. It must be safe for concurrent use.
 	Output io.Writer
 }

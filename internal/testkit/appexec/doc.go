@@ -4,6 +4,7 @@
 // The nodes run in this process, on apptest's in-memory network and disks. A proxy on loopback forwards each
 // connection into that network as the host of the process that opened it, so every fault of apptest applies.
 // A control API on another port lets the test wait for consumers, and start and heal faults.
+// Each host's output goes to a log file as it appears.
 //
 // A program that calls [Run] must import sim/apptest, which sets [RunCluster].
 //

@@ -105,6 +105,7 @@ func Run(interrupted context.Context, options Options, request appreplay.Request
 	var report tailBuffer
 	failure := RunCluster(ClusterConfig{Request: &request, Native: r.proxy.native, Kafka: r.proxy.kafka,
 		FaultInterval: options.FaultInterval, Timeout: options.Timeout, Output: &report,
+		CrashPointsFirst: !options.ManualFaults, // a test that starts short periods of faults would get little else
 	}, func(c Cluster) {
 		if err := r.test(ctx, c); err != nil {
 			abort(err)

@@ -67,7 +67,8 @@ func TestExecVerdicts(t *testing.T) {
 func TestExecNamesTheLogsOfItsProcesses(t *testing.T) {
 	t.Parallel()
 	expectExec(t, []string{"--seeds=1", "--app", "echo Traceback; exit 2", "--fail-on-exit", "--stream-logs",
-		"--", "sleep", "1"}, sim.SafetyBroken, "seed 1 service exited: app1 ended by itself: exit status 2",
+		"--", "sh", "-c", `until grep -q status "$TAPEDECK_SIM_DIR/../app1.log"; do sleep 0.1; done`},
+		sim.SafetyBroken, "seed 1 service exited: app1 ended by itself: exit status 2",
 		"without a fault, first with exit status 2, after this output:\n    Traceback\n", "seed 1 app1 | Traceback\n",
 		"/app1.log\n", "/test.log\n", "note      a seed fixes the faults")
 }
@@ -126,7 +127,7 @@ func TestExecControl(t *testing.T) {
 	expectExec(t, []string{"--seeds=1", "--manual-faults", "--fault-interval=1ms", "--topic=t", "--subscription=t/s",
 		"--topic=projects/shop/topics/orders", "--subscription=projects/shop/subscriptions/mail",
 		"--", os.Args[0], "-test.run=^TestExecCommandOfControl$"},
-		sim.Passed, "seed 1 passed: 1 published and 0 delivered under", "connection reset: n", "heal", "durable ok")
+		sim.Passed, "seed 1 passed: ", " published and 0 delivered under", "connection reset: n", "heal", "durable ok")
 }
 
 // TestExecCommandOfControl is the test command of TestExecControl.

@@ -115,8 +115,8 @@ func Run(interrupted context.Context, options Options, request appreplay.Request
 		}
 	})
 	logErr := r.closeLogs()
-	if ctx.Err() != nil && interrupted.Err() == nil {
-		return Result{}, context.Cause(ctx)
+	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, context.Cause(interrupted)) {
+		return Result{}, cause
 	}
 	if result.Invalid != "" {
 		return Result{}, fmt.Errorf("%s: invalid fault: %s", request.Plan.Path, result.Invalid)

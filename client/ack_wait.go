@@ -24,7 +24,7 @@ func (r *receipt) ackAndWait(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.settle()
 	if !r.told {
-		r.told = true
+		r.noteSettled(true)
 		r.watch = s.s.ProcessedAndWatch(s.c.now(), *r.d)
 	}
 	if r.watch == nil {

@@ -64,11 +64,13 @@ type Config struct {
 	// It cannot be combined with HTTP, whose transport does its own dialing.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-	wrap clienthook.Wrapper // may be nil
+	wrap    clienthook.Wrapper         // may be nil
+	observe clienthook.HandlerObserver // may be nil
 }
 
 func init() {
 	clienthook.WrapTransports = func(config any, wrap clienthook.Wrapper) { config.(*Config).wrap = wrap }
+	clienthook.ObserveHandlers = func(config any, o clienthook.HandlerObserver) { config.(*Config).observe = o }
 }
 
 // Client speaks to one cluster. It is safe for concurrent use.

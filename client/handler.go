@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/clienthook"
 )
 
 // Causes with which a handler's context ends; see context.Cause.
@@ -56,6 +57,7 @@ type handler struct {
 	// heldNacks are those of a key-ordered batch. Sent at once, they would pass the key to another member while the
 	// call is still at its later messages.
 	heldNacks []heldNack
+	settled   func(index int, isAcked bool) // see clienthook.HandlerObserver; usually nil
 }
 
 type heldNack struct {
@@ -83,6 +85,9 @@ func (s *Subscriber) startCall(h *handler, ds []session.Delivery, room []handedO
 			for i := range admitted {
 				admitted[i].m.deliver(s.topic, admitted[i].r.d)
 			}
+			if s.c.cfg.observe != nil {
+				s.observeCall(h, admitted)
+			}
 			return admitted
 		}
 		if len(ds) > 0 {
@@ -97,6 +102,24 @@ func (s *Subscriber) startCall(h *handler, ds []session.Delivery, room []handedO
 	}
 	s.settle()
 	return nil
+}
+
+func (s *Subscriber) observeCall(h *handler, messages []handedOut) {
+	cfg := &s.cfg.session
+	observed := clienthook.HandlerCall{Subscription: cfg.Subscription, Member: s.Member()}
+	for i := range messages {
+		m := &messages[i].m
+		observed.Messages = append(observed.Messages, clienthook.Message{
+			Partition:  m.Partition,
+			Offset:     m.Offset,
+			Key:        string(m.Key),
+			KeepsOrder: !cfg.Shared || (cfg.KeyOrdered && len(m.Key) > 0),
+		})
+	}
+	settled := s.c.cfg.observe(messages[0].r.ctx, observed)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h.settled = settled
 }
 
 // admit starts a call with all deliveries that count, or returns those that must wait. mu is held.
@@ -118,6 +141,7 @@ func (s *Subscriber) admit(h *handler, ds []session.Delivery, room []handedOut) 
 		case session.Admitted:
 			out := &room[count]
 			out.r.s, out.r.d, out.r.handler, out.r.ctx = s, &ds[i], h, h.ctx
+			out.r.index = int32(count)
 			out.m.from = &out.r
 			count++
 		case session.Skipped:
@@ -168,20 +192,19 @@ func (s *Subscriber) endCall(h *handler, outcome callOutcome, failure string) (a
 // settleCall ends a call. mu is held.
 func (s *Subscriber) settleCall(h *handler, outcome callOutcome, failure string) {
 	messages := s.removeCall(h)
-	if outcome == callStopped {
-		return
-	}
 	for i := range messages {
 		r := &messages[i].r
 		switch {
-		case r.told:
+		case r.told, outcome == callStopped:
 		case outcome == callSucceeded:
+			r.noteSettled(true)
 			s.s.Processed(s.now, *r.d)
 		default:
+			r.noteSettled(false)
 			s.s.NackWith(s.c.now(), *r.d, 0, call.NackDetail{Error: failure})
 		}
-		r.told = true
 	}
+	h.settled = nil
 }
 
 func (s *Subscriber) interruptCall(h *handler) (again []session.Delivery) {
@@ -193,6 +216,7 @@ func (s *Subscriber) interruptCall(h *handler) (again []session.Delivery) {
 			again = append(again, *r.d)
 		}
 	}
+	h.settled = nil
 	return again
 }
 
@@ -267,6 +291,7 @@ type receipt struct {
 	d       *session.Delivery
 	handler *handler
 	ctx     context.Context
+	index   int32             // in the handler's call
 	told    bool              // acked or given back
 	watch   *session.AckWatch // see AckAndWait
 }
@@ -277,11 +302,19 @@ type handedOut struct {
 	r receipt
 }
 
+// noteSettled precedes the message's ack or nack. Subscriber.mu is held.
+func (r *receipt) noteSettled(isAcked bool) {
+	r.told = true
+	if r.handler.settled != nil {
+		r.handler.settled(int(r.index), isAcked)
+	}
+}
+
 func (r *receipt) ack() {
 	r.s.mu.Lock()
 	defer r.s.settle()
 	if !r.told {
-		r.told = true
+		r.noteSettled(true)
 		r.s.s.Processed(r.s.now, *r.d)
 	}
 }
@@ -292,7 +325,7 @@ func (r *receipt) nack(delay time.Duration, detail call.NackDetail) {
 	if r.told {
 		return
 	}
-	r.told = true
+	r.noteSettled(false)
 	if h := r.handler; r.s.cfg.session.KeyOrdered && len(h.messages) > 1 {
 		h.heldNacks = append(h.heldNacks, heldNack{d: r.d, delay: delay, detail: detail})
 		return

@@ -87,6 +87,7 @@ type Cluster struct {
 	faultCalls  int          // of StartFaults
 	stopFaults  func()       // nil unless the schedule is running
 	workers     sync.WaitGroup
+	handlers    handlerLog
 	rebalancing sync.Map    // names of the consumer groups to which Rebalance has added a member
 	joins       chan string // has a receiver while CoordinatorChange waits for a member to join; carries the group
 

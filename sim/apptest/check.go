@@ -44,6 +44,7 @@ func (c *Cluster) check() {
 	default:
 		c.fail(sim.Undecided, "the history cannot be checked: %s", report)
 	}
+	c.checkHandlers(s, r.final)
 	for _, verdict := range report.Failures() {
 		for _, i := range verdict.Ops {
 			for _, m := range messagesOf(&r.checked.Ops[i]) {

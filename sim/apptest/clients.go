@@ -12,6 +12,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/clienthook"
 	"github.com/tapedeck/tapedeck/sim/apptest/internal/memnet"
 )
 
@@ -35,6 +36,7 @@ func (c *Cluster) clientConfig(p *memnet.Process) client.Config {
 		cfg.Addresses = append(cfg.Addresses, peer.Address)
 	}
 	c.security.configure(&cfg)
+	clienthook.ObserveHandlers(&cfg, c.observeHandler)
 	return cfg
 }
 

@@ -51,6 +51,8 @@ const (
 	LostAcks Fault = "lost acks"
 	// Rebalance adds a member to each subscription and consumer group in use. It acks nothing and leaves again.
 	Rebalance Fault = "rebalance"
+	// SlowHandlers makes each handler call of the Go client take 50 ms to 3 s longer, unless its context ends.
+	SlowHandlers Fault = "slow handlers"
 	// AppCrash kills a function started with Go. Its last acks are lost, so it gets those messages again.
 	// It spares a function that is still starting.
 	AppCrash Fault = "application crash"
@@ -95,6 +97,8 @@ var injectors = map[Fault]injector{
 		inject: func(f injection) { f.hold(f.node().disk.Stall) }},
 	SlowLink: {longest: 8 * sec, targets: (*Cluster).nodeNames, inject: injection.slowLink,
 		delays: []time.Duration{50 * ms, 100 * ms, 400 * ms}},
+
+	SlowHandlers: {longest: 8 * sec, inject: injection.slowHandlers, delays: []time.Duration{50 * ms, 500 * ms, 3 * sec}},
 
 	NodePartition:     {longest: 8 * sec, targets: (*Cluster).partitions, inject: injection.nodePartition},
 	NodeFreeze:        {longest: 8 * sec, targets: (*Cluster).nodeNames, inject: injection.freeze},

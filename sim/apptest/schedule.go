@@ -61,6 +61,9 @@ func (c *Cluster) checkKind(kind Fault) error {
 	if kind == StoreErrors && c.store == nil {
 		return fmt.Errorf("the fault %q needs Options.ObjectStore", kind)
 	}
+	if kind == SlowHandlers && c.inRealTime() {
+		return fmt.Errorf("the fault %q needs handlers in a Go test", kind)
+	}
 	if needsKafka := kind == CoordinatorChange || kind == ForgottenProducer; needsKafka && !c.options.Kafka {
 		return fmt.Errorf("the fault %q needs Options.Kafka", kind)
 	}
@@ -195,7 +198,7 @@ func (c *Cluster) checkPlan() {
 		if err == nil && f.After != 0 && injectors[Fault(f.Kind)].delays == nil {
 			err = fmt.Errorf("the fault %q has no field after", f.Kind)
 		}
-		if err == nil && f.After == 0 && Fault(f.Kind) == SlowLink {
+		if err == nil && f.After == 0 && (Fault(f.Kind) == SlowLink || Fault(f.Kind) == SlowHandlers) {
 			err = fmt.Errorf("the fault %q needs a delay, such as after=100ms", f.Kind)
 		}
 		if err != nil {

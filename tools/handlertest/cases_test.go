@@ -122,9 +122,12 @@ func (c *testCase) poison(s settings) {
 		}
 	}
 	letters := c.readLog(sub.GetDeadLetterTopic())
-	if failures != attempts || successes < 2 || len(letters) != 1 {
+	// There are fewer failures if a lease ends on a stalled machine before the handler has started.
+	if failures == 0 || failures > attempts || successes < 2 || len(letters) != 1 {
 		c.t.Errorf("%d failures, %d successes and %d dead letters; want %d, 2 and 1",
 			failures, successes, len(letters), attempts)
+	} else if failures < attempts {
+		c.t.Logf("only %d failures: %v", failures, letters[0].Attributes)
 	}
 }
 

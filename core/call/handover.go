@@ -47,7 +47,7 @@ type Assignment struct {
 	// Partitions ascend. In ordered mode they are all that the member owns, and in shared mode those whose fence is above
 	// the report's generation.
 	Partitions []AssignedPartition
-	// Expired lists the request's messages whose leases have ended, in shared mode.
+	// Expired lists the request's messages whose leases have ended. In ordered mode, earlier ones may have too.
 	Expired []PartitionOffset
 	// ValidFor counts from when the request was sent. That long, no other member gets this one's messages, except through
 	// a handover or a seek. It is 0 while leases are ending, and the request is then to be repeated.

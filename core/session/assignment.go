@@ -69,6 +69,14 @@ func (c *Consumer) assignOrdered(now model.Mono, a *call.Assignment) {
 		o.owned = true
 		c.setHandover(now, t, p)
 	}
+	for _, expired := range a.Expired {
+		// The lease of the redelivery can be extended only if a heartbeat does not name a message beyond it.
+		t := c.track(expired.Partition)
+		if slices.ContainsFunc(t.handed, func(h handed) bool { return h.offset == expired.Offset }) {
+			c.dropRun(t)
+			c.restartAtCursor(t)
+		}
+	}
 	for _, t := range c.order {
 		if isOwned[t.partition] {
 			continue

@@ -31,12 +31,20 @@ func (d *orderedDelivery) allowance(m model.MemberID, t *terms) allowance {
 		buffer = min(buffer, t.total)
 	}
 	a.reserved = max(1, buffer/(2*concurrency))
+	if !d.ls.sessions[m].reports {
+		return a // an earlier leader may have given out the pool, and only a report tells
+	}
 	a.pool = subtractOrZero(buffer, a.reserved*concurrency)
 	for _, p := range owned {
-		out := d.at(p).out(&d.st.partitions[p])
-		a.pool = subtractOrZero(a.pool, subtractOrZero(out, a.reserved))
+		a.pool = subtractOrZero(a.pool, subtractOrZero(d.at(p).buffered(&d.st.partitions[p]), a.reserved))
 	}
 	return a
+}
+
+// buffered counts the owner's messages, including those that it still has from an earlier leader.
+func (mem *partitionMemory) buffered(part *partition) uint64 {
+	end := max(mem.leased, mem.reportedEnd, part.cursor)
+	return uint64(end-part.cursor) - part.acked.within(part.cursor, end)
 }
 
 // of returns the allowance of a partition that has this many messages out.

@@ -71,6 +71,10 @@ func (d *orderedDelivery) report(h host.Group, req *call.ReportMember, t *terms)
 			last, holdsAny := lastHeld[p]
 			isFromEarlierLeader := holdsAny && last >= mem.delivered
 			mem.unaccounted = stale[p] || isFromEarlierLeader
+			mem.reportedEnd = 0
+			if holdsAny {
+				mem.reportedEnd = last + 1
+			}
 		}
 		partitions[i] = call.AssignedPartition{Partition: p, Fence: mem.fence}
 		if !mem.isMoving() {

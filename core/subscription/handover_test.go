@@ -64,3 +64,44 @@ func TestAPartitionMovesWhenItsOwnerReleasesIt(t *testing.T) {
 		t.Fatalf("owners %v after the release", b.owners())
 	}
 }
+
+func TestAReportLearnsOfAnExpiredOrderedLease(t *testing.T) {
+	b := newBench(t, 2)
+	g := b.pull("a", 1, 10).Generation
+	held := append(at(0, 9), at(1, 9)...)
+	must[*call.Acked](b, &call.NackCursors{Target: target(), Member: "a", Generation: g, Offsets: at(1, 4)})
+	req := &call.ReportMember{Report: call.MemberReport{Generation: g},
+		ExtendLeases: call.ExtendLeases{Target: target(), Member: "a", Generation: g, Offsets: held}}
+	if expired := must[*call.Assignment](b, req).Expired; !slices.Equal(expired, at(1, 9)) {
+		t.Fatalf("expired: %v", expired)
+	}
+}
+
+func TestThePoolIsNotGivenOutTwiceAfterAFailover(t *testing.T) {
+	b := newBench(t, 2)
+	const reserved, pool = 25, 50
+	flow := call.FlowControl{Buffer: 2*reserved + pool, Concurrency: 2}
+	var g model.Generation
+	pull := func(p model.Partition) model.Offset {
+		g = must[*call.Granted](b, &call.Grant{Target: target(), Member: "a", PullSequence: 1, FlowControl: flow}).Generation
+		return b.deliver("a", g, 1, span(p, 0, 1000)).Ranges[0].To
+	}
+	report := func(held []call.PartitionOffset) {
+		must[*call.Assignment](b, &call.ReportMember{Report: call.MemberReport{Generation: g},
+			ExtendLeases: call.ExtendLeases{Target: target(), Member: "a", Generation: g, Offsets: held}})
+		b.grant("a", 2) // the next pull 1 is a new one
+	}
+	pull(0)
+	report(nil)
+	if end := pull(0); end != reserved+pool {
+		t.Fatalf("a partition alone gets %d messages", end)
+	}
+	b.failover()
+	if end := pull(1); end != reserved {
+		t.Fatalf("before a report, the other one gets %d", end)
+	}
+	report(at(0, reserved+pool-1))
+	if end := pull(1); end != reserved {
+		t.Fatalf("after the report, the other one gets %d", end)
+	}
+}

@@ -63,6 +63,7 @@ type partitionMemory struct {
 	// failover came after them. Its next report tells.
 	unaccounted bool
 	seenCursor  model.Offset // the cursor when this memory was last used
+	reportedEnd model.Offset // of what the owner held at its last report
 
 	deliveredAt model.Mono // of the latest delivery
 

@@ -247,6 +247,8 @@ func (d *orderedDelivery) extend(h host.Group, req *call.ExtendLeases, t *terms)
 		}
 		if result.Err == nil {
 			c.items = append(c.items, returned{want.partition, req.Generation, want.end() - 1, 0})
+		} else if want.err == nil && !want.void { // a fence has its own place in the assignment
+			done.expired = append(done.expired, call.PartitionOffset{Partition: want.partition, Offset: want.end() - 1})
 		}
 		done.results = append(done.results, result)
 	}

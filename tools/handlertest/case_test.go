@@ -3,13 +3,10 @@
 package handlertest
 
 import (
+	"context"
 	"fmt"
-	"maps"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -27,33 +24,27 @@ const (
 	patience = 90 * time.Second
 )
 
-// testCase has a topic with the subscription "work", and a principal that may use only that topic.
+// testCase has a topic with the subscription "work".
 type testCase struct {
 	*run
 	t         *testing.T
 	topic     string
 	random    *rand.Rand
-	tokenFile string
+	principal string
 	workers   []*worker
 	// began and createdAt are Unix times in milliseconds. What a worker did before createdAt may concern an earlier topic.
 	began, createdAt int64
 }
 
 func newTestCase(t *testing.T, r *run, name string) *testCase {
-	c := &testCase{run: r, t: t, topic: name, random: rand.New(rand.NewPCG(r.seed, xxhash.Sum64String(name)))}
-	c.began = time.Now().UnixMilli()
-	if r.cluster.Security != nil {
-		c.tokenFile = filepath.Join(r.dir, name+".token")
-		c.replaceToken()
-		check(t, r.cluster.CLI().RunAll(t.Context(), fmt.Sprintf("acl grant %s publish,consume %[1]s", name)))
+	return &testCase{
+		run:       r,
+		t:         t,
+		topic:     fmt.Sprintf("%s-%d", name, r.seed),
+		random:    rand.New(rand.NewPCG(r.seed, xxhash.Sum64String(name))),
+		principal: "worker",
+		began:     time.Now().UnixMilli(),
 	}
-	return c
-}
-
-func (c *testCase) replaceToken() {
-	token := must(c.cluster.CLI().Run(c.t.Context(), "token create --timeout 1m "+c.topic, ""))(c.t)
-	check(c.t, os.WriteFile(c.tokenFile+".new", []byte(strings.TrimSpace(token)), 0o600))
-	check(c.t, os.Rename(c.tokenFile+".new", c.tokenFile))
 }
 
 func ordered() *tapedeckv1.CreateSubscriptionRequest { return &tapedeckv1.CreateSubscriptionRequest{} }
@@ -64,8 +55,16 @@ func keyOrdered() *tapedeckv1.CreateSubscriptionRequest {
 
 func (c *testCase) subscription() string { return c.topic + "/work" }
 
+func (c *testCase) createTopic(name string, partitions uint32) {
+	must(c.admin.CreateTopic(c.t.Context(), &tapedeckv1.CreateTopicRequest{Name: name, Partitions: partitions}))(c.t)
+	c.t.Cleanup(func() {
+		// A topic that stays only makes later runs slower.
+		_, _ = c.admin.DeleteTopic(context.Background(), &tapedeckv1.DeleteTopicRequest{Topic: name, Force: true})
+	})
+}
+
 func (c *testCase) create(partitions uint32, s *tapedeckv1.CreateSubscriptionRequest) {
-	must(c.admin.CreateTopic(c.t.Context(), &tapedeckv1.CreateTopicRequest{Name: c.topic, Partitions: partitions}))(c.t)
+	c.createTopic(c.topic, partitions)
 	s.Topic = c.topic
 	s.Name = "work"
 	s.SessionTimeout = durationpb.New(sessionTimeout)
@@ -88,17 +87,16 @@ func (c *testCase) publish(keys, count int) {
 
 // start starts a worker. The workers of a case take turns at the run's languages.
 func (c *testCase) start(s settings) *worker {
-	languages := slices.Sorted(maps.Keys(c.programs))
-	language := languages[(len(c.workers)+len(c.topic)+int(c.seed))%len(languages)]
+	language := c.languages[(len(c.workers)+len(c.topic)+int(c.seed))%len(c.languages)]
 	s.Name = fmt.Sprintf("%s-%s%d", c.topic, language, len(c.workers))
 	s.Topic = c.topic
 	s.Servers = c.cluster.Addresses()
 	s.Concurrency = max(s.Concurrency, 1)
 	if c.cluster.Security != nil {
 		s.CA = c.cluster.Security.CAFile()
-		s.TokenFile = c.tokenFile
+		s.TokenFile = c.tokenFile(c.principal)
 	}
-	w := startWorker(c.t, c.dir, c.programs[language], &s)
+	w := startWorker(c.t, c.pools[language], &s)
 	c.workers = append(c.workers, w)
 	c.await(w.name+" starts", func() bool { return w.count("ready") > 0 })
 	return w
@@ -107,7 +105,7 @@ func (c *testCase) start(s settings) *worker {
 // await waits for a condition, and ends the case if a worker fails meanwhile.
 func (c *testCase) await(what string, holds func() bool) {
 	c.t.Helper()
-	for deadline := time.Now().Add(patience); !holds(); time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); !holds(); time.Sleep(250 * time.Millisecond) {
 		c.checkExits()
 		if time.Now().After(deadline) {
 			state, err := c.state()
@@ -119,8 +117,8 @@ func (c *testCase) await(what string, holds func() bool) {
 func (c *testCase) checkExits() {
 	c.t.Helper()
 	for _, w := range c.workers {
-		if w.hasEnded() && !w.mayFail && !w.cmd.ProcessState.Success() {
-			c.t.Fatalf("%s ended with %v: %s", w.name, w.cmd.ProcessState, w.stderr())
+		if w.hasEnded() && !w.mayFail && w.failure != "" {
+			c.t.Fatalf("%s has ended: %s", w.name, w.failure)
 		}
 	}
 }

@@ -47,18 +47,24 @@ func (c *testCase) concurrency() {
 	c.create(partitions, ordered())
 	c.publish(800, partitions*3000)
 	w := c.start(settings{Form: "run", Concurrency: partitions, DelayMs: int(time.Hour.Milliseconds())})
-	c.await("eight handlers run", func() bool { return w.count("start")-w.count("end") == partitions })
+	allRun := func() bool { return w.count("start")-w.count("end") == partitions }
+	c.await("eight handlers run", allRun)
+	w.freeze(sessionTimeout + time.Duration(c.random.Int64N(int64(time.Second))) - time.Second/2)
+	time.Sleep(time.Second)
+	c.await("eight handlers run again after a freeze", allRun)
 }
 
 // tokenChange replaces the token while a pull waits, and revokes the old one.
 func (c *testCase) tokenChange() {
+	c.principal = c.topic
+	c.createPrincipal(c.t, c.principal, c.topic)
 	c.create(2, ordered())
 	c.publish(4, 4)
 	c.start(settings{Form: "run"})
 	c.await("the member works", c.isDrained)
 	listed := must(c.cluster.CLI().Run(c.t.Context(), "token list "+c.topic, ""))(c.t)
 	oldID := strings.Fields(strings.Split(listed, "\n")[1])[0]
-	c.replaceToken()
+	c.replaceToken(c.t, c.principal)
 	check(c.t, c.cluster.CLI().RunAll(c.t.Context(), "token revoke "+oldID))
 	c.publish(4, 4)
 	c.finish()
@@ -81,8 +87,8 @@ func (c *testCase) recreateTopic() {
 	c.publish(keys, keys)
 	publisher.signal(syscall.SIGCONT)
 	c.await("the member fails, because its subscription is gone", member.hasEnded)
-	if !strings.Contains(member.stderr(), c.topic) {
-		c.t.Errorf("the member's error does not name the topic: %s", member.stderr())
+	if !strings.Contains(member.failure, c.topic) {
+		c.t.Errorf("the member's error does not name the topic: %s", member.failure)
 	}
 	c.createdAt = time.Now().Add(time.Second).UnixMilli() // the publisher first prints its earlier results
 
@@ -99,7 +105,7 @@ func (c *testCase) poison(s settings) {
 	sub := []*tapedeckv1.CreateSubscriptionRequest{ordered(), keyOrdered()}[c.random.IntN(2)]
 	sub.MaxDeliveryAttempts = attempts
 	sub.DeadLetterTopic = c.topic + ".dead"
-	must(c.admin.CreateTopic(c.t.Context(), &tapedeckv1.CreateTopicRequest{Name: sub.GetDeadLetterTopic()}))(c.t)
+	c.createTopic(sub.GetDeadLetterTopic(), 1)
 	c.create(1, sub)
 	c.publish(1, 3)
 	for !c.isDrained() {
@@ -111,8 +117,8 @@ func (c *testCase) poison(s settings) {
 		c.await("the member crashes, or all is acked", func() bool { return w.hasEnded() || c.isDrained() })
 	}
 	failures, successes := 0, 0
+	c.stop(c.workers...)
 	for _, w := range c.workers {
-		w.kill()
 		for _, call := range w.calls() {
 			if call.end.Result == "failed" {
 				failures++

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -22,6 +23,7 @@ import (
 var (
 	firstSeed = flag.Int("first-seed", 1, "the seed of the first run")
 	runs      = flag.Int("runs", 2, "the number of runs")
+	clusters  = flag.Int("clusters", 2, "the number of clusters that share the runs")
 	nodesFlag = flag.Int("nodes", 0, "run the nodes of this release, by its cluster version; 0: the current ones")
 	clients   = flag.Int("clients", 0, "run the clients of this release; 0: the current ones")
 )
@@ -33,15 +35,20 @@ type versions struct {
 	isLenient bool
 }
 
-// run is a cluster that the cases share.
-type run struct {
+// site is a cluster and its workers' processes. It serves one run after another.
+type site struct {
 	versions
-	seed    uint64
 	dir     string
 	cluster *harness.Cluster
 	admin   *client.Client
-	// programs has the command of each language that the run uses.
-	programs map[string][]string
+	pools   map[string]*pool // by language
+}
+
+// run is what the cases of one seed share.
+type run struct {
+	*site
+	seed      uint64
+	languages []string
 }
 
 var root, _ = filepath.Abs("../..")
@@ -61,32 +68,56 @@ func buildWorkers(t *testing.T, release int) {
 	}
 }
 
-func startRun(t *testing.T, v versions, seed int, languages ...string) *run {
+func startSite(t *testing.T, v versions) *site {
 	t.Helper()
-	r := &run{versions: v, seed: uint64(seed), dir: t.TempDir(), programs: map[string][]string{}}
-	worker := binary("handler-worker", v.clients)
-	for _, language := range languages {
-		r.programs[language] = map[string][]string{"go": {worker}, "ts": {"node", worker + ".mjs"}}[language]
-	}
-	stage := harness.New(binary("tapedeck", v.nodes), r.dir, rand.Uint64())
+	s := &site{versions: v, dir: t.TempDir()}
+	stage := harness.New(binary("tapedeck", v.nodes), s.dir, rand.Uint64())
 	stage.Secured = v.clients != 1 // that release has no TLS
 	t.Cleanup(stage.Close)
-	r.cluster = must(stage.NewCluster(3))(t)
-	check(t, r.cluster.Start(t.Context()))
-	cfg := r.cluster.Security.LoadConfig(r.cluster.Addresses()...)
-	r.admin = must(client.New(cfg))(t)
-	t.Cleanup(r.admin.Close)
+	s.cluster = must(stage.NewCluster(3))(t)
+	check(t, s.cluster.Start(t.Context()))
+	s.admin = must(client.New(s.cluster.Security.LoadConfig(s.cluster.Addresses()...)))(t)
+	t.Cleanup(s.admin.Close)
+	if stage.Secured {
+		s.createPrincipal(t, "worker", "*")
+	}
+
+	worker := binary("handler-worker", v.clients)
+	s.pools = map[string]*pool{
+		"go": {program: []string{worker}},
+		// The flags trust SSL_CERT_FILE, and spare each start the optimization of the HTTP parser.
+		"ts": {program: []string{"node", "--use-openssl-ca", "--liftoff-only", worker + ".mjs"}, idle: make(chan *process, 20)},
+	}
+	for language, p := range s.pools {
+		p.log = must(os.Create(filepath.Join(s.dir, language+".log")))(t)
+		t.Cleanup(p.close)
+	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			r.keepLogs(t)
+			s.keepLogs(t)
 		}
 	})
-	return r
+	return s
 }
 
-func (r *run) keepLogs(t *testing.T) {
+// createPrincipal allows only publishing and consuming.
+func (s *site) createPrincipal(t *testing.T, name, topics string) {
+	s.replaceToken(t, name)
+	check(t, s.cluster.CLI().RunAll(t.Context(), fmt.Sprintf("acl grant %s publish,consume %s", name, topics)))
+}
+
+func (s *site) tokenFile(principal string) string { return filepath.Join(s.dir, principal+".token") }
+
+func (s *site) replaceToken(t *testing.T, principal string) {
+	token := must(s.cluster.CLI().Run(t.Context(), "token create --timeout 1m "+principal, ""))(t)
+	file := s.tokenFile(principal)
+	check(t, os.WriteFile(file+".new", []byte(strings.TrimSpace(token)), 0o600))
+	check(t, os.Rename(file+".new", file))
+}
+
+func (s *site) keepLogs(t *testing.T) {
 	kept := must(os.MkdirTemp("", "handlertest-"))(t)
-	for _, log := range must(filepath.Glob(filepath.Join(r.dir, "*.log")))(t) {
+	for _, log := range must(filepath.Glob(filepath.Join(s.dir, "*.log")))(t) {
 		check(t, os.WriteFile(filepath.Join(kept, filepath.Base(log)), must(os.ReadFile(log))(t), 0o600))
 	}
 	t.Logf("the logs are in %s", kept)
@@ -119,7 +150,7 @@ func (r *run) playWithFailovers(t *testing.T, cases map[string]func(*testCase)) 
 	})
 	r.play(t, cases)
 	failing.Wait()
-	check(t, r.cluster.Dead())
+	check(t, r.cluster.AwaitWhole(t.Context(), patience, nil))
 }
 
 func failOver(ctx context.Context, n *harness.Node, kind int) error {
@@ -144,13 +175,17 @@ func failOver(ctx context.Context, n *harness.Node, kind int) error {
 func TestIntegrationHandlers(t *testing.T) {
 	t.Parallel()
 	buildWorkers(t, *clients)
-	for seed := *firstSeed; seed < *firstSeed+*runs; seed++ {
-		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
+	for lane := range min(*clusters, *runs) {
+		t.Run(fmt.Sprint("cluster-", lane), func(t *testing.T) {
 			t.Parallel()
-			languages := [][]string{{"go", "ts"}, {"go"}, {"ts"}}[seed%3]
-			r := startRun(t, versions{nodes: *nodesFlag, clients: *clients}, seed, languages...)
-			r.play(t, healthyCases)
-			r.playWithFailovers(t, churnCases)
+			s := startSite(t, versions{nodes: *nodesFlag, clients: *clients})
+			for seed := *firstSeed + lane; seed < *firstSeed+*runs; seed += *clusters {
+				r := &run{site: s, seed: uint64(seed), languages: [][]string{{"go", "ts"}, {"go"}, {"ts"}}[seed%3]}
+				t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
+					r.play(t, healthyCases)
+					r.playWithFailovers(t, churnCases)
+				})
+			}
 		})
 	}
 }
@@ -168,7 +203,8 @@ func TestIntegrationReleases(t *testing.T) {
 			if v.clients == 1 { // it has no TypeScript client
 				languages = slices.Delete(languages, 1, 2)
 			}
-			startRun(t, v, *firstSeed, languages...).playWithFailovers(t, churnCases)
+			r := &run{site: startSite(t, v), seed: uint64(*firstSeed), languages: languages}
+			r.playWithFailovers(t, churnCases)
 		})
 	}
 }

@@ -5,10 +5,9 @@ package handlertest
 import (
 	"bufio"
 	"encoding/json"
+	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -38,11 +37,11 @@ type settings struct {
 
 // event is a line of a worker's output.
 type event struct {
-	// Event is "ready", "start", "end" or "published".
+	// Event is "ready", "start", "end", "published" or "exit".
 	Event string
 	At    int64 // Unix time in milliseconds
 	Call  int
-	// Result of an end is "succeeded", "failed" or "interrupted".
+	// Result of an end is "succeeded", "failed" or "interrupted". That of an exit is its error.
 	Result       string
 	Partition    uint32
 	Offset       uint64
@@ -51,46 +50,106 @@ type event struct {
 
 type interval struct{ from, to int64 }
 
-// worker is a process.
-type worker struct {
-	name  string
-	cmd   *exec.Cmd
-	log   string
-	ended chan struct{}
-	// mayFail says that an exit status other than 0 is expected.
-	mayFail bool
-
-	mu      sync.Mutex
-	events  []event
-	freezes []interval
+// process runs workers: a single one in Go, and one after another in TypeScript.
+type process struct {
+	cmd    *exec.Cmd
+	input  io.Writer
+	output *bufio.Scanner
 }
 
-func startWorker(t *testing.T, dir string, program []string, s *settings) *worker {
+// pool has the processes of one language that wait for a job.
+type pool struct {
+	program []string
+	idle    chan *process
+	log     *os.File // for the standard error of all
+}
+
+func (p *pool) take(t *testing.T, ca string) *process {
+	select {
+	case idle := <-p.idle:
+		return idle
+	default:
+	}
+	cmd := exec.Command(p.program[0], p.program[1:]...)
+	cmd.Env = append(os.Environ(), "SSL_CERT_FILE="+ca)
+	cmd.Stderr = p.log
+	cmd.SysProcAttr = harness.ChildAttributes()
+	started := &process{cmd: cmd, input: must(cmd.StdinPipe())(t), output: bufio.NewScanner(must(cmd.StdoutPipe())(t))}
+	check(t, cmd.Start())
+	return started
+}
+
+// release keeps a process for the next job if it can take one, and ends it otherwise.
+func (p *pool) release(used *process, isReusable bool) {
+	if isReusable {
+		select {
+		case p.idle <- used:
+			return
+		default:
+		}
+	}
+	_ = used.cmd.Process.Kill()
+	_ = used.cmd.Wait()
+}
+
+func (p *pool) close() {
+	for len(p.idle) > 0 {
+		p.release(<-p.idle, false)
+	}
+	_ = p.log.Close()
+}
+
+// worker is a member or a publisher.
+type worker struct {
+	name  string
+	ended chan struct{}
+	// failure is set when ended is closed. It is empty after a graceful stop.
+	failure string
+	mayFail bool
+
+	mu         sync.Mutex
+	process    *process // nil once it has ended
+	isStopping bool
+	isTainted  bool // its process must not take another job
+	events     []event
+	freezes    []interval
+}
+
+func startWorker(t *testing.T, from *pool, s *settings) *worker {
 	t.Helper()
-	w := &worker{name: s.Name, log: filepath.Join(dir, s.Name+".log"), ended: make(chan struct{})}
-	log := must(os.Create(w.log))(t)
-	defer func() { _ = log.Close() }()
-	w.cmd = exec.Command(program[0], append(slices.Clone(program[1:]), string(must(json.Marshal(s))(t)))...)
-	w.cmd.Env = append(os.Environ(), "NODE_EXTRA_CA_CERTS="+s.CA)
-	w.cmd.Stderr = log
-	w.cmd.SysProcAttr = harness.ChildAttributes()
-	lines := bufio.NewScanner(must(w.cmd.StdoutPipe())(t))
-	check(t, w.cmd.Start())
+	p := from.take(t, s.CA)
+	w := &worker{name: s.Name, process: p, ended: make(chan struct{}), isTainted: cap(from.idle) == 0}
+	check(t, json.NewEncoder(p.input).Encode(s))
 	go func() {
 		defer close(w.ended)
-		for lines.Scan() {
-			var e event
-			if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
-				t.Errorf("%s printed %q: %v", w.name, lines.Text(), err)
-			}
-			w.mu.Lock()
-			w.events = append(w.events, e)
-			w.mu.Unlock()
+		exit, hasExited := w.readEvents(t, p.output)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.process = nil
+		w.failure = exit.Result
+		if !hasExited {
+			w.failure = "the process has died"
 		}
-		_ = w.cmd.Wait()
+		from.release(p, hasExited && !w.isTainted)
 	}()
 	t.Cleanup(w.kill)
 	return w
+}
+
+func (w *worker) readEvents(t *testing.T, lines *bufio.Scanner) (exit event, hasExited bool) {
+	for lines.Scan() {
+		var e event
+		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
+			t.Errorf("%s printed %q: %v", w.name, lines.Text(), err)
+		}
+		if e.Event == "exit" {
+			return e, true
+		}
+		w.mu.Lock()
+		w.events = append(w.events, e)
+		w.mu.Unlock()
+	}
+	return event{}, false
 }
 
 // count returns the number of events of a kind.
@@ -115,7 +174,17 @@ func (w *worker) hasEnded() bool {
 	}
 }
 
-func (w *worker) signal(s syscall.Signal) { _ = w.cmd.Process.Signal(s) }
+func (w *worker) signal(s syscall.Signal) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	// A second SIGTERM could reach the process's next job.
+	if w.process == nil || (s == syscall.SIGTERM && w.isStopping) {
+		return
+	}
+	w.isStopping = w.isStopping || s == syscall.SIGTERM
+	w.isTainted = w.isTainted || s == syscall.SIGKILL
+	_ = w.process.cmd.Process.Signal(s)
+}
 
 func (w *worker) kill() {
 	w.mayFail = true
@@ -128,15 +197,10 @@ func (w *worker) freeze(d time.Duration) {
 	from := time.Now().UnixMilli()
 	w.signal(syscall.SIGSTOP)
 	time.Sleep(d)
-	w.signal(syscall.SIGCONT)
 	w.mu.Lock()
-	defer w.mu.Unlock()
 	w.freezes = append(w.freezes, interval{from: from, to: time.Now().UnixMilli()})
-}
-
-func (w *worker) stderr() string {
-	text, _ := os.ReadFile(w.log)
-	return string(text[max(0, len(text)-2000):])
+	w.mu.Unlock()
+	w.signal(syscall.SIGCONT)
 }
 
 func check(t *testing.T, err error) {

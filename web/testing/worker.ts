@@ -2,6 +2,7 @@
 // It also runs with the client of each release; see tools/release.sh.
 
 import { readFileSync, writeSync } from "node:fs";
+import { createInterface } from "node:readline";
 import { setTimeout as delay } from "node:timers/promises";
 import { Client, type Delivery } from "../client/src/index.js";
 
@@ -21,12 +22,9 @@ interface Settings {
   ReuseBuffers: boolean;
 }
 
-const settings = JSON.parse(process.argv[2] ?? "") as Settings;
-const stopped = new AbortController();
-const client = new Client({
-  servers: settings.Servers.map((address) => `${settings.CA ? "https" : "http"}://${address}`),
-  token: settings.CA ? () => readFileSync(settings.TokenFile, "utf8") : undefined,
-});
+let settings: Settings;
+let stopped: AbortController;
+let client: Client;
 let calls = 0;
 
 function print(event: object): void {
@@ -92,10 +90,18 @@ async function publish(): Promise<void> {
 }
 
 process.on("SIGTERM", () => stopped.abort());
-print({ event: "ready" });
-await (settings.Form === "publish" ? publish() : consume()).catch((error: unknown) => {
-  console.error(error);
+
+// Node.js is slow to start, so a process takes one job after another.
+for await (const line of createInterface({ input: process.stdin })) {
+  settings = JSON.parse(line) as Settings;
+  const { CA, Servers, TokenFile } = settings;
+  stopped = new AbortController();
+  client = new Client({
+    servers: Servers.map((address) => `${CA ? "https" : "http"}://${address}`),
+    token: CA ? () => readFileSync(TokenFile, "utf8") : undefined,
+  });
+  print({ event: "ready" });
+  const error = await (settings.Form === "publish" ? publish() : consume()).catch(String);
   // An outage can leave the last acks unconfirmed. Their messages then come again, which the test allows.
-  process.exit(stopped.signal.aborted ? 0 : 1);
-});
-process.exit(0);
+  print({ event: "exit", result: stopped.signal.aborted ? "" : error });
+}

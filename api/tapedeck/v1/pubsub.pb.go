@@ -2282,7 +2282,8 @@ type Assignment struct {
 	// In ordered mode, all partitions that the member owns. In shared mode, those whose fence is
 	// above the report's generation.
 	Partitions []*AssignedPartition `protobuf:"bytes,2,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// In shared mode, the request's messages whose leases have ended. Discard them.
+	// The request's messages whose leases have ended. Discard them. In ordered mode, discard all
+	// of that partition, and pull again from the cursors.
 	Expired []*DeliveredOffsets `protobuf:"bytes,3,rep,name=expired,proto3" json:"expired,omitempty"`
 	// For this long after the request was sent, no other member gets this one's messages, except
 	// through a handover or a seek. If it is 0, leases are just ending: repeat the request.

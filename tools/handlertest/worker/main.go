@@ -49,15 +49,16 @@ type worker struct {
 }
 
 func main() {
-	if err := run(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
+	w := &worker{}
+	exit := event{Event: "exit"}
+	if err := w.run(); err != nil {
+		exit.Result = err.Error()
 	}
+	w.print(exit)
 }
 
-func run() error {
-	w := &worker{}
-	if err := json.Unmarshal([]byte(os.Args[len(os.Args)-1]), &w.settings); err != nil {
+func (w *worker) run() error {
+	if err := json.NewDecoder(os.Stdin).Decode(&w.settings); err != nil {
 		return err
 	}
 	stopped, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)

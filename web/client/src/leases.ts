@@ -171,6 +171,13 @@ export class Leases {
     return this.#releaseIf(partition, (other) => other.group === group && other.message.offset >= message.offset);
   }
 
+  /** Forgets the leases of an ordered partition, which is then pulled again from its cursor. */
+  releasePartition(number: number): void {
+    const partition = this.#partition(number);
+    this.#releaseIf(partition, () => true);
+    partition.position = undefined;
+  }
+
   /** Invalidates a partition's deliveries below a generation, after a seek or a change of owner. */
   fence(number: number, generation: bigint): void {
     const partition = this.#partition(number);

@@ -573,6 +573,7 @@ export class Member {
     if (assignment) {
       this.#checkSubscription(assignment.generation);
       this.ownership.assign(assignment, heartbeat);
+      if (this.leases.ordering === "partition") this.#dropExpired(assignment, leases);
       const validForMs = assignment.validFor ? durationMs(assignment.validFor) : 0;
       if (!namesAll || validForMs <= 0) {
         // The response does not say that all leases still hold.
@@ -585,6 +586,16 @@ export class Member {
     }
     this.ownership.validUntil = heartbeat.sentAt + this.#validForMs;
     return undefined;
+  }
+
+  /** The lease of an ordered redelivery can be renewed only if a heartbeat does not name a message beyond it. */
+  #dropExpired({ expired }: Assignment, named: Lease[]): void {
+    const partitions = new Set(expired.map(({ partition }) => partition));
+    for (const lease of named) {
+      if (!partitions.has(lease.message.partition) || !this.leases.holds(lease)) continue;
+      this.leases.releasePartition(lease.message.partition);
+      this.#restart = true;
+    }
   }
 
   #offsets(leases: Lease[]) {

@@ -1286,7 +1286,8 @@ export type Assignment = Message$1<"tapedeck.v1.Assignment"> & {
   partitions: AssignedPartition[];
 
   /**
-   * In shared mode, the request's messages whose leases have ended. Discard them.
+   * The request's messages whose leases have ended. Discard them. In ordered mode, discard all
+   * of that partition, and pull again from the cursors.
    *
    * @generated from field: repeated tapedeck.v1.DeliveredOffsets expired = 3;
    */

@@ -124,8 +124,8 @@ bin/tapedeck-v%:
 test-integration: setup build build-releases web-test ## run the slower tests and those that need other programs
 	@GO='$(GO)' sh tools/integration.sh
 
-handler-runs: build build-releases ## check what handlers see in the Go and TypeScript clients on real nodes: RUNS=200 SEED=1 (test-integration runs two)
-	$(GO) test -tags integration -count 1 -timeout 0 -parallel 4 -v -run TestIntegrationHandlers ./tools/handlertest -args \
+handler-runs: build build-releases ## check what handlers see in the Go and TypeScript clients on real nodes: RUNS=200 SEED=1 (test-integration runs one)
+	TAPEDECK_ALL_RELEASES=1 $(GO) test -tags integration -count 1 -timeout 0 -parallel 4 -v ./tools/handlertest -args \
 		-clusters 4 -runs $(or $(RUNS),200) -first-seed $(SEED)
 
 test-pubsub: build ## test and lint with Google's Pub/Sub clients in four languages (part of test-integration); RUN=Python limits it

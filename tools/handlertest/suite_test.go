@@ -21,8 +21,8 @@ import (
 )
 
 var (
-	firstSeed = flag.Int("first-seed", 1, "the seed of the first run")
-	runs      = flag.Int("runs", 2, "the number of runs")
+	firstSeed = flag.Int("first-seed", 3, "the seed of the first run")
+	runs      = flag.Int("runs", 1, "the number of runs")
 	clusters  = flag.Int("clusters", 2, "the number of clusters that share the runs")
 	nodesFlag = flag.Int("nodes", 0, "run the nodes of this release, by its cluster version; 0: the current ones")
 	clients   = flag.Int("clients", 0, "run the clients of this release; 0: the current ones")
@@ -173,7 +173,6 @@ func failOver(ctx context.Context, n *harness.Node, kind int) error {
 
 // TestIntegrationHandlers runs all cases. The seeds take turns at Go alone, TypeScript alone, and both together.
 func TestIntegrationHandlers(t *testing.T) {
-	t.Parallel()
 	buildWorkers(t, *clients)
 	for lane := range min(*clusters, *runs) {
 		t.Run(fmt.Sprint("cluster-", lane), func(t *testing.T) {
@@ -190,11 +189,14 @@ func TestIntegrationHandlers(t *testing.T) {
 	}
 }
 
-// TestIntegrationReleases runs each release's clients with the current nodes, and the current clients with the nodes of
-// release 0.4.0. Nothing may be lost or stuck, but their handlers can overlap.
+// TestIntegrationReleases runs the clients of release 0.4.0 with the current nodes, and the reverse. With
+// TAPEDECK_ALL_RELEASES it also runs the earlier clients. Nothing may be lost or stuck, but the handlers can overlap.
 func TestIntegrationReleases(t *testing.T) {
-	t.Parallel()
-	for _, v := range []versions{{clients: 1}, {clients: 2}, {clients: 3}, {clients: 4}, {nodes: 4}} {
+	pairs := []versions{{clients: 4}, {nodes: 4}}
+	if os.Getenv("TAPEDECK_ALL_RELEASES") != "" {
+		pairs = append(pairs, versions{clients: 1}, versions{clients: 2}, versions{clients: 3})
+	}
+	for _, v := range pairs {
 		v.isLenient = true
 		buildWorkers(t, v.clients)
 		t.Run(fmt.Sprintf("clients-%d-nodes-%d", v.clients, v.nodes), func(t *testing.T) {

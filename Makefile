@@ -77,7 +77,7 @@ race-pure: ## test the single-threaded core and simulate RACE_SEEDS with the rac
 	bin/tapedeck-sim-race sweep --seeds $(RACE_SEEDS)
 
 request-costs: ## check the cost of every request type at its full size (about three minutes; test-integration runs a smaller size)
-	$(GO) test -tags integration -count 1 -timeout 30m -run '^TestIntegrationRequestCosts$$' ./node/live -args -cost.scale 1
+	$(GO) test -tags integration -count 1 -timeout 30m -run '^TestIntegrationRequestCosts' ./node/live -args -cost.scale 1
 
 stampede: ## measure rebalancing when 50 consumers of 200 partitions restart
 	$(GO) test ./core/subscription -run 'TestStampede$$' -count 1 -v

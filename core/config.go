@@ -26,6 +26,9 @@ type Config struct {
 	// Pack appends raw to dst in the format batch.Zstd. It needs Unpack on every node. If it is nil,
 	// compaction stores what remains of a compressed batch uncompressed.
 	Pack func(dst, raw []byte) []byte
+	// TakeTurn, if set, is called by the Compute effects that expand more than 8 MiB. It must call run before it
+	// returns, and may first wait for other such work of the host.
+	TakeTurn func(run func())
 	// Workers is how many Compute effects the host runs at once. With 0, the shard emits
 	// none and does that work in its steps, without a budget.
 	Workers int

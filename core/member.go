@@ -389,6 +389,9 @@ func (m *member) Submit(j *work.Job) {
 // Info implements host.Group.
 func (m *member) Info(text string) { m.s.info("%s", text) }
 
+// PartlyRead implements host.Group.
+func (m *member) PartlyRead() *nodelimit.PartlyRead { return &m.s.partlyRead }
+
 // CachedBytes implements nodelimit.Cached. A partition's batches are the very bytes of
 // its log's entries, and both reach back from the log's end: the longer counts.
 func (m *member) CachedBytes() int {

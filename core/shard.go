@@ -28,6 +28,7 @@ import (
 // Shard is the single-threaded machine; see doc.go for the contract.
 type Shard struct {
 	compactions int // that are running
+	partlyRead  nodelimit.PartlyRead
 	scheduling  nodelimit.Scheduling
 	watermarks  watermark.Table
 
@@ -158,6 +159,8 @@ func New(cfg Config) *Shard {
 	s.placement = newPlacement(s)
 	s.kafkaLeaders = kafkaleader.NewRecorder(kafkaLeaderHost{gateHost{s}})
 	s.work = work.NewQueue(cfg.Workers, cfg.Limits.StepBytes, func(id uint64, run func()) { s.emit(Compute{id, run}) })
+	s.work.TakeTurn = cfg.TakeTurn
+	s.partlyRead.Limit = nodelimit.PartlyReadBytes(cfg.Limits.RecentBytes)
 	for _, n := range cfg.Peers {
 		if n.ID != cfg.Self {
 			s.peers.all = append(s.peers.all, &peer{node: n})

@@ -184,7 +184,10 @@ func decodeMessage(b []byte, m *Message) error {
 	m.Payload = c.take(c.u32())
 	n := c.u16()
 	if n > 0 && c.ok && n <= uint64(len(c.b))/4 {
-		m.Attributes = make([]Attribute, n)
+		if uint64(cap(m.Attributes)) < n { // Scan passes the slice of the previous message
+			m.Attributes = make([]Attribute, n)
+		}
+		m.Attributes = m.Attributes[:n]
 		for i := range m.Attributes {
 			m.Attributes[i] = Attribute{string(c.take(c.u16())), string(c.take(c.u16()))}
 		}

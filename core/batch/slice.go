@@ -36,12 +36,7 @@ func (v View) sliceSize(first, end int) int {
 	if end-first == int(v.Count()) {
 		return v.ExpandedSize()
 	}
-	size := HeaderSize
-	for i := first; i < end; i++ {
-		_, n := v.Entry(i)
-		size += TableEntry + int(n)
-	}
-	return size
+	return HeaderSize + TableEntry*(end-first) + v.rawBytes(first, end)
 }
 
 // MaxWholeBytes is the expanded size up to which a response counts a compressed batch with its stored size.
@@ -164,14 +159,22 @@ func (s *Slicer) Messages(v View, from, to model.Offset) ([]Message, error) {
 func (s *Slicer) appendSlice(dst []byte, v View, first, end int, pack bool) ([]byte, error) {
 	if s.batch == nil || &s.batch[0] != &v[0] {
 		s.batch, s.body, s.index, s.pos = nil, nil, 0, 0
-		body, err := v.rawBody(s.Unpack)
+		decompress := v.rawBody
+		if v.isVerified() { // a reader of one message must not pay for the whole table
+			decompress = v.unpackBody
+		}
+		body, err := decompress(s.Unpack)
 		if err != nil {
 			return nil, err
 		}
 		s.batch, s.body = v, body
 	}
 	from := s.seek(first)
-	body := s.body[from:s.seek(end)]
+	to := s.seek(end)
+	if to > len(s.body) {
+		return nil, errTableExceedsBody
+	}
+	body := s.body[from:to]
 
 	start := len(dst)
 	dst = append(dst, v[:HeaderSize]...)
@@ -203,9 +206,7 @@ func (s *Slicer) seek(index int) int {
 	if index < s.index {
 		s.index, s.pos = 0, 0
 	}
-	for ; s.index < index; s.index++ {
-		_, n := s.batch.Entry(s.index)
-		s.pos += int(n)
-	}
+	s.pos += s.batch.rawBytes(s.index, index)
+	s.index = index
 	return s.pos
 }

@@ -2,6 +2,7 @@ package batch
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 
 	"github.com/tapedeck/tapedeck/core/model"
@@ -15,6 +16,13 @@ func (v View) rawBody(unpack Unpack) ([]byte, error) {
 	if err := v.checkTable(); err != nil {
 		return nil, err
 	}
+	return v.unpackBody(unpack)
+}
+
+var errTableExceedsBody = errors.New("the batch's table declares more bytes than its body has")
+
+// unpackBody is rawBody without the check of the table, which takes time for every message.
+func (v View) unpackBody(unpack Unpack) ([]byte, error) {
 	c := v.Compression()
 	if c == None {
 		return v.Body(), nil
@@ -72,28 +80,7 @@ func (c *cutter) skipToAttributes() uint64 {
 	return c.u16()
 }
 
-// ScanAttributes calls visit for each message from index first on, until it returns
-// false. The attribute slice is reused between calls. If any message cannot be decoded,
-// ScanAttributes returns an error without calling visit.
+// ScanAttributes is Scan for the attributes of the messages from index first on.
 func (v View) ScanAttributes(unpack Unpack, first int, visit func(i int, attributes []Attribute) bool) error {
-	body, _, err := v.verifiedBody(unpack)
-	if err != nil {
-		return err
-	}
-	var attributes []Attribute
-	for i := range int(v.Count()) {
-		_, size := v.Entry(i)
-		c := cutter{body[:size], true}
-		if body = body[size:]; i < first {
-			continue
-		}
-		attributes = attributes[:0]
-		for range c.skipToAttributes() {
-			attributes = append(attributes, Attribute{string(c.take(c.u16())), string(c.take(c.u16()))})
-		}
-		if !visit(i, attributes) {
-			break
-		}
-	}
-	return nil
+	return v.Scan(unpack, max(first, 0), int(v.Count()), func(i int, m *Message) bool { return visit(i, m.Attributes) })
 }

@@ -45,6 +45,9 @@ type Read struct {
 	Stored bool
 	// Unjoined lets the result have Cached instead of Run. It is not sent to other nodes.
 	Unjoined bool
+	// Matches lets a read with a filter end inside a large batch, once it has found that many wanted messages.
+	// 0 means no limit. It is not sent to other nodes.
+	Matches uint32
 	// Unconfirmed lets a leader return an empty result without a quorum round. The result may then be stale, so it
 	// suits a caller that will read again. It needs cluster version 4.
 	Unconfirmed bool

@@ -34,13 +34,19 @@ func (g *Gateway) checkBatchKeys(rq *request, v batch.View, t *model.Topic, then
 		then()
 		return
 	}
-	var messages []batch.Message
+	keyless := -1
 	unpack := g.cfg.Unpack
+	hasKey := func(i int, m *batch.Message) bool {
+		if !m.HasKey() {
+			keyless = i
+		}
+		return keyless < 0
+	}
 	g.node.Submit(&work.Job{Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: v.ExpandedSize(), Canceled: rq.ended,
-		Run: func() { messages, _ = v.Messages(unpack) }, // verify refuses what cannot be decoded
+		Run: func() { _ = v.Scan(unpack, 0, int(v.Count()), hasKey) }, // verify refuses what cannot be decoded
 		Done: func() {
-			if err := checkKeys("messages", messages, t); err != nil {
-				g.reply(rq, nil, err)
+			if keyless >= 0 {
+				g.reply(rq, nil, missingKey("messages", keyless, t))
 				return
 			}
 			then()

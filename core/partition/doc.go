@@ -36,6 +36,7 @@
 //   - Apply reads the entry and the state, nothing else. Retention is checked
 //     again at apply against the replicated settings, so a leader with an old
 //     map cannot delete too much.
+//   - Large batches that are read in parts stay in the node's nodelimit.PartlyRead.
 //   - Memory: recent batches up to Limits.HotBytes (or one batch), and fewer when the
 //     shard has them forgotten (Forget); publishes and readers waiting up to
 //     Limits.Waiting each, batches that wait for their predecessor up to 16 MiB,

@@ -38,6 +38,7 @@ type reader struct {
 	end      model.Offset // no batch that starts here or later is wanted
 	maxBytes int
 	filter   *filter.Filter // nil: everything is wanted
+	matches  int            // see call.Read
 	until    model.Mono     // end of the long-poll; 0: none
 	bounds   bool           // the answer's bounds are the caller's to go by
 	confirm  bool           // only a confirmed leader may serve it
@@ -100,6 +101,7 @@ func (m *Machine) read(h host.Group, ref group.Ref, req *call.Read, follower boo
 	r.end, r.follower, r.unjoined = readEnd(req), follower, req.Unjoined && req.Filter == ""
 	r.deleted, r.confirm = req.Stored, confirm
 	r.mayLag = req.Unconfirmed && !req.Leader
+	r.matches = int(req.Matches)
 	if req.Wait > 0 {
 		r.until = h.Now().Add(req.Wait)
 	}
@@ -210,6 +212,9 @@ func (m *Machine) serve(h host.Group, r *reader) {
 		m.readEvicted(h, r, tier.AtOffset(r.offset))
 		return
 	}
+	if m.servePartlyRead(h, r) {
+		return
+	}
 	h.Probe(probe.ReadStored)
 	m.lastRead++
 	r.stage, r.storeID = stageStored, m.lastRead
@@ -266,6 +271,7 @@ func (m *Machine) readDone(h host.Group, r *reader, data []byte, err *model.Erro
 		m.finish(h, r, nil, unavailable("this offset is not readable yet"))
 		return
 	}
+	run = m.keepPartlyRead(h, r, run, cap(data))
 	m.give(h, r, m.result(run, next))
 }
 

@@ -15,6 +15,9 @@ const (
 	filterExpansion = 4
 	// maxFilteredRanges bounds ReadResult.Filtered. The read ends before the next range.
 	maxFilteredRanges = 4096
+	// maxWholeScanBytes is the expanded size up to which a batch is filtered to its end, however few messages
+	// the reader wants.
+	maxWholeScanBytes = 64 << 10
 )
 
 // postpone reports whether the read has to wait because the step has used its budget or
@@ -47,18 +50,20 @@ func (m *Machine) sift(h host.Group, r *reader, res *call.ReadResult) {
 		views, size, run = append(views, v), size+v.ExpandedSize(), run[len(v):]
 	}
 	f, from, unpack := r.filter, r.offset, m.cfg.Unpack
+	matches := r.matches
 	m.submit(h, r, &work.Job{Bytes: size, Held: len(res.Run),
-		Run:  func() { applyFilter(res, views, from, f, unpack) },
+		Run:  func() { applyFilter(res, views, from, f, matches, unpack) },
 		Done: func() { m.finish(h, r, res, nil) },
 	})
 }
 
 // applyFilter sets Run, Filtered and Next. Batches stay whole; those without a wanted
 // message are dropped. A batch that cannot be decoded is wanted, so that nothing is left
-// out by mistake.
-func applyFilter(res *call.ReadResult, views []batch.View, from model.Offset, f *filter.Filter, unpack batch.Unpack) {
+// out by mistake. matches is call.Read.Matches.
+func applyFilter(res *call.ReadResult, views []batch.View, from model.Offset, f *filter.Filter, matches int,
+	unpack batch.Unpack) {
 	var kept []batch.View
-	keptBytes, scanned := 0, 0
+	keptBytes, scanned, found := 0, 0, 0
 	res.Next, res.Filtered = from, nil
 	for _, v := range views {
 		if v.Base() > res.Next { // a gap of a compacted log
@@ -70,8 +75,14 @@ func applyFilter(res *call.ReadResult, views []batch.View, from model.Offset, f 
 			if scanned >= maxReadBytes || len(res.Filtered) >= maxFilteredRanges {
 				return false
 			}
+			// Otherwise every small pull would filter the whole rest of the batch.
+			hasEnough := matches > 0 && found >= matches
+			if hasEnough && v.ExpandedSize() > maxWholeScanBytes {
+				return false
+			}
 			if f.Match(attributes) {
 				wanted = true
+				found++
 			} else {
 				res.Filtered = leaveOut(res.Filtered, res.Next)
 			}

@@ -72,22 +72,19 @@ type builder struct {
 	compressed []byte // reused
 }
 
-// add appends messages with consecutive offsets to the open batch, or to a new one. Those without an event time get
-// appendTime.
-func (b *builder) add(messages []batch.Message, first model.Offset, appendTime model.Wall) {
+// add appends a message to the open batch, or to a new one. Without an event time it gets appendTime.
+func (b *builder) add(m *batch.Message, offset model.Offset, appendTime model.Wall) {
 	h, r := &b.open, &b.record
-	for i := range messages {
-		r.fromMessage(&messages[i], appendTime)
-		if h.count == 0 {
-			b.start = len(b.buffer)
-			b.buffer = append(b.buffer, make([]byte, headerBytes)...)
-			h.base, h.baseTimestamp, h.maxTimestamp = first, r.timestamp, r.timestamp
-		}
-		h.count++
-		h.lastDelta = int64(first-h.base) + int64(i)
-		h.maxTimestamp = max(h.maxTimestamp, r.timestamp)
-		b.buffer = r.append(b.buffer, h.lastDelta, h.baseTimestamp)
+	r.fromMessage(m, appendTime)
+	if h.count == 0 {
+		b.start = len(b.buffer)
+		b.buffer = append(b.buffer, make([]byte, headerBytes)...)
+		h.base, h.baseTimestamp, h.maxTimestamp = offset, r.timestamp, r.timestamp
 	}
+	h.count++
+	h.lastDelta = int64(offset - h.base)
+	h.maxTimestamp = max(h.maxTimestamp, r.timestamp)
+	b.buffer = r.append(b.buffer, h.lastDelta, h.baseTimestamp)
 }
 
 // finish completes the open batch, if there is one. It compresses the records if that makes them smaller.
@@ -110,7 +107,9 @@ func (b *builder) finish(c Compression, compress Compress) {
 // Encode returns b as a producer sends it. compress may be nil if b is uncompressed.
 func (b *Batch) Encode(compress Compress) []byte {
 	out := builder{open: batchHeader{producer: b.Producer, epoch: b.Epoch, sequence: b.Sequence}}
-	out.add(b.Messages, b.BaseOffset, 0)
+	for i := range b.Messages {
+		out.add(&b.Messages[i], b.BaseOffset+model.Offset(i), 0)
+	}
 	out.finish(b.Compression, compress)
 	return out.buffer
 }

@@ -41,7 +41,6 @@ func (e *Encoder) Copies(v batch.View, from, to model.Offset) bool {
 // Append appends the messages of a read as Kafka batches.
 func (e *Encoder) Append(dst []byte, read *call.FetchResult) ([]byte, error) {
 	out := builder{buffer: dst}
-	slicer := batch.Slicer{Unpack: e.Unpack}
 	for _, v := range read.Batches {
 		copies := e.Copies(v, read.Offset, read.Next)
 		compresses := !copies && (read.Compressed || v.Compression() != batch.None)
@@ -60,12 +59,18 @@ func (e *Encoder) Append(dst []byte, read *call.FetchResult) ([]byte, error) {
 			}
 			continue
 		}
-		messages, err := slicer.Messages(v, read.Offset, read.Next)
+		first, end := v.Span(read.Offset, read.Next)
+		if first == end {
+			continue
+		}
+		out.open.logAppendTime = appendTime
+		err := v.Scan(e.Unpack, first, end, func(i int, m *batch.Message) bool {
+			out.add(m, v.Base()+model.Offset(i), v.AppendTime())
+			return true
+		})
 		if err != nil {
 			return nil, fmt.Errorf("decode the batch at offset %d: %w", v.Base(), err)
 		}
-		out.open.logAppendTime = appendTime
-		out.add(messages, max(read.Offset, v.Base()), v.AppendTime())
 		if !compresses {
 			out.finish(Uncompressed, nil)
 		}

@@ -13,7 +13,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/deadletter"
 	"github.com/tapedeck/tapedeck/internal/messageid"
-	"github.com/tapedeck/tapedeck/node/live"
 )
 
 // receivedMessages converts a pull's result. name is the subscription as the client wrote it.
@@ -23,7 +22,7 @@ func (s *server) receivedMessages(
 	if result.Generation >= model.FirstGeneration(sub.ID+1) {
 		return nil, model.Errorf(model.Unavailable, "%s was created again during the request; retry", name)
 	}
-	c := converter{slicer: live.NewSlicer(), ids: newAckIDCodec(name), result: result,
+	c := converter{slicer: s.backend.NewSlicer(), ids: newAckIDCodec(name), result: result,
 		countsAttempts: sub.Settings.MaxAttempts > 0}
 	if failure := s.backend.Decode(ctx, result.Ranges, c.convert); failure != nil {
 		return nil, failure

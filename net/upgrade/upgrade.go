@@ -32,6 +32,10 @@ func Accept(w http.ResponseWriter, protocol string) (net.Conn, error) {
 		http.Error(w, "the connection cannot be upgraded", http.StatusUpgradeRequired)
 		return nil, err
 	}
+	// A server can wrap its connections for HTTP. The wrapper would hide the socket's vectored writes.
+	if wrapper, ok := conn.(interface{ Upgraded() net.Conn }); ok {
+		conn = wrapper.Upgraded()
+	}
 	err = conn.SetDeadline(time.Time{})
 	if err == nil && early.Reader.Buffered() > 0 { // it would be lost with the server's reader
 		err = errors.New("the client sent data before the upgrade completed")

@@ -14,6 +14,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/decoder"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/httpapi"
 	"github.com/tapedeck/tapedeck/node/live/internal/services"
@@ -125,6 +126,11 @@ func (b Backend) Decode(ctx context.Context, ranges []call.PulledRange, build fu
 	return err
 }
 
+// NewSlicer returns a slicer for use inside Decode. It shares the node's cache of decompressed batches.
+func (b Backend) NewSlicer() *batch.Slicer {
+	return &batch.Slicer{Unpack: b.dispatcher.Control.Decoder.Unpack}
+}
+
 // RPCError converts an error of the core to a *connect.Error with details.
 func (b Backend) RPCError(err *model.Error) error { return b.dispatcher.WireError(err) }
 
@@ -144,7 +150,7 @@ func Page[T any](req PageRequest, list string, items []T, key func(*T) string) (
 }
 
 // DecodeBatch returns the messages of a batch in any compression that a node accepts.
-func DecodeBatch(v batch.View) ([]batch.Message, error) { return v.Messages(engine.Unpack) }
+func DecodeBatch(v batch.View) ([]batch.Message, error) { return v.Messages(decoder.Uncached) }
 
-// NewSlicer returns a batch.Slicer for every compression that a node accepts.
-func NewSlicer() *batch.Slicer { return &batch.Slicer{Unpack: engine.Unpack} }
+// NewSlicer returns a batch.Slicer for every compression that a node accepts. An Adapter uses Backend.NewSlicer.
+func NewSlicer() *batch.Slicer { return &batch.Slicer{Unpack: decoder.Uncached} }

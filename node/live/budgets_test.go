@@ -107,7 +107,7 @@ func TestOpenStreamsHaveABudget(t *testing.T) {
 		t.Errorf("beside a client that has the whole budget: %v", err)
 	}
 	others.Force(n.control.Budgets.Streams * admission.StreamBytes / 4)
-	if err := publish(); err == nil || !strings.Contains(err.Error(), "4096 open HTTP/2 requests") {
+	if err := publish(); err == nil || !strings.Contains(err.Error(), "2048 open HTTP/2 requests") {
 		t.Errorf("without room: %v", err)
 	}
 }

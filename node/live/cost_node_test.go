@@ -77,6 +77,7 @@ func startCostNode(t *testing.T) *costNode {
 		ID: "n1", Peers: []model.Node{{ID: "n1", Address: listener.Addr().String()}}, Listener: listener,
 		FS: files, Journal: journal.New(filepath.Join(dir, "journal")), Log: slog.New(slog.DiscardHandler),
 		Memory: 256 << 20, Auth: &live.AuthConfig{AdminTokenFile: tokenFile},
+		Push:  live.PushConfig{Allow: []string{"loopback"}},
 		Kafka: live.KafkaConfig{Listener: kafka}, Adapter: pubsub.Config{Partitions: 1}.Adapter,
 	}, func(step func()) {
 		before := allocated(sample)
@@ -172,12 +173,13 @@ func (n *costNode) sendKafka(token string, data []byte, complete bool) int {
 	return discardFrame(conn, 0)
 }
 
-func (n *costNode) grpcSender(procedure string) sender {
+// grpcSender sends gRPC or gRPC-Web, which frame a request in the same way.
+func (n *costNode) grpcSender(procedure, contentType string) sender {
 	return func(token string, data []byte, _ bool) int {
 		ctx, cancel := context.WithCancel(n.t.Context())
 		defer cancel()
 		req := must(http.NewRequestWithContext(ctx, http.MethodPost, n.URL()+procedure, bytes.NewReader(data)))
-		req.Header.Set("Content-Type", "application/grpc")
+		req.Header.Set("Content-Type", contentType)
 		if token != "" {
 			req.Header.Set("Authorization", "Bearer "+token)
 		}

@@ -56,8 +56,10 @@ func TestIntegrationRequestCosts(t *testing.T) {
 			if err := protojson.Unmarshal([]byte(strings.ReplaceAll(text, "ACK_ID", n.ackID)), sample); err != nil {
 				t.Fatal(err)
 			}
-			send := n.grpcSender(fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name()))
-			n.checkCosts(t, send, false, rpcCases(sample, *costScale))
+			procedure := fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name())
+			cases := rpcCases(sample, *costScale)
+			n.checkCosts(t, n.grpcSender(procedure, "application/grpc"), false, cases)
+			n.checkOtherEncodings(t, m, procedure, sample, cases)
 		})
 	}
 	conn := n.dial("")

@@ -23,6 +23,9 @@ func (n *Node) Charged() int64 {
 	return c.Requests.Load() + c.Responses.Load() + c.Conversions.Load() + c.Logins.Load()
 }
 
+// Decompressed returns the size of the stored batches that the node has decompressed so far.
+func (n *Node) Decompressed() int64 { return n.control.Decoder.Decompressed() }
+
 type observer func(step func())
 
 func (o observer) wrap(then func()) func() {

@@ -88,9 +88,9 @@ func open(cfg Config) (*Node, engine.Host, error) {
 	h, err := node.Open(node.Config{
 		Core: core.Config{
 			Self: cfg.ID, Peers: cfg.Peers, Bootstrap: cfg.Bootstrap, Seed: randomID(), Placement: cfg.Placement,
-			Timing: cfg.Timing, Limits: budgets.Core, Unpack: engine.Unpack, Pack: engine.Pack,
-			Workers: engine.ComputeWorkers,
-			Join:    len(cfg.Join) > 0, AwaitCluster: cfg.AwaitCluster,
+			Timing: cfg.Timing, Limits: budgets.Core, Unpack: n.control.Decoder.Unpack, Pack: engine.Pack,
+			Workers: engine.ComputeWorkers, TakeTurn: admission.TakeTurn,
+			Join: len(cfg.Join) > 0, AwaitCluster: cfg.AwaitCluster,
 		},
 		FS: pacer.Files(n.metrics.Files(cfg.FS)), Journal: n.metrics.Journal(cfg.Journal),
 		NewDisk: model.DiskID(randomID()), Random: randomID(),
@@ -160,7 +160,7 @@ func (n *Node) start(h engine.Host) {
 		n.metrics.WatchTLS(n.credentials, cfg.TLS.PublicCert != "")
 		e.Go(func() { n.credentials.Watch(e.Context()) })
 	}
-	n.push = pusher.Start(pusher.Config{Engine: e, Ask: n.guard.AskAs, Dialer: n.egress, Log: n.log,
+	n.push = pusher.Start(pusher.Config{Engine: e, Control: n.control, Ask: n.guard.AskAs, Dialer: n.egress, Log: n.log,
 		Connections: cfg.pushConnections(), Bytes: int(n.control.Budgets.PushBytes)})
 	n.metrics.Registerer.MustRegister(monitor.Collector(n.push.Collect))
 	d := &services.Dispatcher{

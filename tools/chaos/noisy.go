@@ -48,7 +48,7 @@ func (s *stage) noisyNeighbor(ctx context.Context) error {
 		return errors.New("this scenario reads /proc and needs Linux")
 	}
 	s.Secured = true // budgets are shared by principal
-	c, err := s.NewCluster(s.nodes, "--memory", fmt.Sprint(s.memoryMiB, "MiB"), "--push-allow", "loopback")
+	c, err := s.NewCluster(s.nodes, "--memory", fmt.Sprint(s.memoryMiB, "MiB"), "--push-allow", "loopback", "--pubsub")
 	if err != nil {
 		return err
 	}
@@ -80,6 +80,7 @@ func (s *stage) noisyNeighbor(ctx context.Context) error {
 		{"setup", neighbors.PrepareTenants},
 		{"tenants", neighbors.RunTenants},
 		{"noisy", neighbors.Run},
+		{"amplifying", neighbors.Amplify},
 		{"bulk", neighbors.Bulk},
 		{"connections", func(ctx context.Context) error { return neighbors.Connections(ctx, noisyOpenFiles*3/2) }},
 		{restartPhase, func(ctx context.Context) error { return errors.Join(r.restartAll(ctx), neighbors.Verify(ctx)) }},

@@ -173,18 +173,24 @@ func (e *exporter) exportPartition(ctx context.Context, t *model.Topic, number u
 	}
 	next, exported := max(p.LogStart, p.ReadStart), 0
 	write := func(v batch.View, from model.Offset) (bool, error) {
-		messages, err := live.DecodeBatch(v)
+		var writeErr error
+		first, end := v.Span(from, v.Next())
+		err := v.Scan(live.NewSlicer().Unpack, first, end, func(i int, stored *batch.Message) bool {
+			m := clientMessage(stored)
+			m.Partition, m.Offset, m.AppendTime = number, uint64(v.Base())+uint64(i), time.Unix(0, int64(v.AppendTime()))
+			writeErr = cli.WriteJSON(e.out, exportLine{t.Name, cli.LineOf(m)})
+			if writeErr != nil {
+				return false
+			}
+			exported++
+			return true
+		})
 		if err != nil {
 			e.reportDamage("%s: cannot decode the batch at offset %d: %v", name, v.Base(), err)
 			return false, nil
 		}
-		for i, end := v.Span(from, v.Next()); i < end; i++ {
-			m := clientMessage(&messages[i])
-			m.Partition, m.Offset, m.AppendTime = number, uint64(v.Base())+uint64(i), time.Unix(0, int64(v.AppendTime()))
-			if err := cli.WriteJSON(e.out, exportLine{t.Name, cli.LineOf(m)}); err != nil {
-				return false, err
-			}
-			exported++
+		if writeErr != nil {
+			return false, writeErr
 		}
 		return true, ctx.Err()
 	}

@@ -215,11 +215,15 @@ func (c *Chunk) Batches(stored *call.ReadResult, from model.Offset, unpack batch
 	if err != nil {
 		return nil, err
 	}
-	messages, err := outer.Messages(unpack)
+	var payload []byte
+	err = outer.Scan(unpack, 0, 1, func(_ int, m *batch.Message) bool {
+		payload = m.Payload
+		return true
+	})
 	if err != nil {
 		return nil, err
 	}
-	views, err := batch.SplitShared(messages[0].Payload)
+	views, err := batch.SplitShared(payload)
 	if err != nil || outer.Base() != c.Position || len(views) == 0 || views[len(views)-1].Next() != c.End {
 		return nil, errors.New("another chunk is in its place")
 	}

@@ -44,23 +44,23 @@ func (r *rewriter) collect(views []batch.View, from model.Offset) {
 		if outbox.Private(v) {
 			continue // other subscriptions never receive it, and would be left without a value
 		}
-		messages, _ := v.Messages(r.unpack) // a batch that cannot be decoded replaces nothing
 		first, end := v.Span(from, r.end)
-		for i := first; i < min(end, len(messages)); i++ {
-			key := messages[i].Key
+		// A batch that cannot be decoded replaces nothing.
+		_ = v.Scan(r.unpack, first, end, func(i int, m *batch.Message) bool {
 			r.collected++
-			if !messages[i].HasKey() {
+			if !m.HasKey() {
 				r.keyless++
-				continue
+				return true
 			}
 			o := v.Base() + model.Offset(i)
-			added := r.keys.put(key, o)
+			added := r.keys.put(m.Key, o)
 			if !added {
 				// If the pass went on without this key, its old values could outlive its tombstone.
 				r.end = o
-				return
+				return false
 			}
-		}
+			return true
+		})
 	}
 }
 
@@ -91,10 +91,8 @@ func (r *rewriter) rewrite(views []batch.View, from model.Offset) {
 	}
 	for _, v := range views {
 		first, end := v.Span(from, r.end)
-		if messages, err := v.Messages(r.unpack); err == nil {
-			r.rewriteBatch(v, messages, first, end)
-		} else if first < end {
-			r.add(v, nil) // its keys are unknown, so the batch survives whole
+		if first < end {
+			r.rewriteBatch(v, first, end)
 		}
 		if v.Next() >= r.end {
 			r.flush()
@@ -102,23 +100,47 @@ func (r *rewriter) rewrite(views []batch.View, from model.Offset) {
 	}
 }
 
-func (r *rewriter) rewriteBatch(v batch.View, messages []batch.Message, first, end int) {
-	keep := make([]bool, len(messages))
-	for i := first; i < end; i++ {
-		keep[i] = r.survives(&messages[i], v.Base()+model.Offset(i))
+// fate is what a pass does with a message.
+type fate uint8
+
+const (
+	removed fate = iota
+	kept
+	keptTombstone // a later pass removes it
+)
+
+func (r *rewriter) fateOf(m *batch.Message, o model.Offset) fate {
+	switch {
+	case !r.survives(m, o):
+		return removed
+	case canExpire(*m):
+		return keptTombstone
 	}
-	if len(v) <= maxWholeBytes && !slices.Contains(keep, false) {
-		r.add(v, messages)
+	return kept
+}
+
+func (r *rewriter) rewriteBatch(v batch.View, first, end int) {
+	fates := make([]fate, v.Count())
+	err := v.Scan(r.unpack, first, end, func(i int, m *batch.Message) bool {
+		fates[i] = r.fateOf(m, v.Base()+model.Offset(i))
+		return true
+	})
+	if err != nil {
+		r.add(v, nil) // its keys are unknown, so the batch survives whole
 		return
 	}
-	runs, size := r.survivingRuns(messages, keep)
+	if len(v) <= maxWholeBytes && !slices.Contains(fates, removed) {
+		r.add(v, fates)
+		return
+	}
+	runs, size := r.survivingRuns(v, fates)
 	// The runs are not compressed, and each has a header. A topic that grew from that could pass its size limit.
 	compress := v.Compression() != batch.None || size > len(v)
 	slicer := batch.Slicer{Unpack: r.unpack}
 	for _, run := range runs {
 		// The batch has been decoded, so this cannot fail.
 		part, _ := slicer.Run([]batch.View{v}, v.Base()+model.Offset(run.from), v.Base()+model.Offset(run.to))
-		r.add(part, messages[run.from:run.to])
+		r.add(part, fates[run.from:run.to])
 		if compress {
 			r.open.Compressed = true
 		}
@@ -130,16 +152,20 @@ type messageRun struct{ from, to int }
 
 // survivingRuns splits the kept messages into runs that fit into a chunk, and returns their size as uncompressed
 // batches. The offsets of a batch are consecutive, so a removed message also ends a run.
-func (r *rewriter) survivingRuns(messages []batch.Message, keep []bool) (runs []messageRun, total int) {
-	for from := 0; from < len(keep); {
-		if !keep[from] {
+func (r *rewriter) survivingRuns(v batch.View, fates []fate) (runs []messageRun, total int) {
+	sizeOf := func(i int) int {
+		_, size := v.Entry(i)
+		return int(size)
+	}
+	for from := 0; from < len(fates); {
+		if fates[from] == removed {
 			from++
 			continue
 		}
-		size := messages[from].Size() // the first message always fits
+		size := sizeOf(from) // the first message always fits
 		to := from + 1
-		for to < len(keep) && keep[to] && size+messages[to].Size() <= r.chunkBytes {
-			size += messages[to].Size()
+		for to < len(fates) && fates[to] != removed && size+sizeOf(to) <= r.chunkBytes {
+			size += sizeOf(to)
 			to++
 		}
 		runs = append(runs, messageRun{from, to})
@@ -149,8 +175,8 @@ func (r *rewriter) survivingRuns(messages []batch.Message, keep []bool) (runs []
 	return runs, total
 }
 
-// add appends a batch to the open chunk. messages are the batch's, if it can be decoded.
-func (r *rewriter) add(v batch.View, messages []batch.Message) {
+// add appends a batch to the open chunk. fates are those of its messages, if it can be decoded.
+func (r *rewriter) add(v batch.View, fates []fate) {
 	if len(r.payload)+len(v) > r.chunkBytes {
 		r.flush()
 	}
@@ -168,7 +194,7 @@ func (r *rewriter) add(v batch.View, messages []batch.Message) {
 		c.Compressed = true
 	}
 	// A tombstone that never expires must not make a pass due.
-	if i := slices.IndexFunc(messages, canExpire); i >= 0 {
+	if i := slices.Index(fates, keptTombstone); i >= 0 {
 		c.Tombstone = cmp.Or(c.Tombstone, v.Base()+model.Offset(i)+1)
 	}
 }

@@ -45,6 +45,8 @@ type Group interface {
 	Compactions() *int
 	// Scheduling returns the node's limits for scheduled messages.
 	Scheduling() *nodelimit.Scheduling
+	// PartlyRead returns the node's cache of batches that are read in parts.
+	PartlyRead() *nodelimit.PartlyRead
 }
 
 // BackupProgress is what a restore would return of a group.
@@ -106,12 +108,14 @@ type basicGroup struct {
 	inline
 	compactions int
 	scheduling  nodelimit.Scheduling
+	partlyRead  nodelimit.PartlyRead
 }
 
 func (*basicGroup) Backup() BackupProgress { return BackupProgress{} }
 func (b *basicGroup) Compactions() *int    { return &b.compactions }
 
 func (b *basicGroup) Scheduling() *nodelimit.Scheduling { return &b.scheduling }
+func (b *basicGroup) PartlyRead() *nodelimit.PartlyRead { return &b.partlyRead }
 
 func (b *basicGroup) Probe(p probe.Point)     { group.Hit(b.Host, p) }
 func (b *basicGroup) Note(text string)        { group.Note(b.Host, text) }

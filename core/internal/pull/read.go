@@ -176,6 +176,8 @@ func (r *round) readWindow(n int, small, large amount, wait time.Duration) {
 		}
 		if req.Filter == "" { // otherwise any number of messages may precede the wanted ones
 			req.MaxMessages = span(s.rest, s.excluded, each.messages)
+		} else {
+			req.Matches = span(s.rest, s.excluded, each.messages)
 		}
 		if s.reads++; s.reads == 1 {
 			r.started++

@@ -86,15 +86,12 @@ func RecordsFrom(run []byte, from model.Offset) (records []Record, err error) {
 }
 
 func appendRecords(records []Record, v batch.View, from model.Offset) ([]Record, error) {
-	messages, err := v.Messages(nil)
-	if err != nil {
-		return nil, fmt.Errorf("scheduled messages at offset %d: %w", v.Base(), err)
-	}
-	for i := range messages {
-		m := &messages[i]
+	var invalid error
+	err := v.Scan(nil, 0, int(v.Count()), func(i int, m *batch.Message) bool {
 		offset := v.Base() + model.Offset(i)
 		if len(m.Key) != 8 {
-			return nil, fmt.Errorf("scheduled message at offset %d has no ID", offset)
+			invalid = fmt.Errorf("scheduled message at offset %d has no ID", offset)
+			return false
 		}
 		id := model.Offset(binary.LittleEndian.Uint64(m.Key))
 		r := Record{Due: m.EventTime, ID: id, Offset: offset, body: m.Payload}
@@ -104,6 +101,13 @@ func appendRecords(records []Record, v batch.View, from model.Offset) ([]Record,
 		if offset >= from { // a read returns whole batches, so it can start earlier
 			records = append(records, r)
 		}
+		return true
+	})
+	if err != nil {
+		return nil, fmt.Errorf("scheduled messages at offset %d: %w", v.Base(), err)
+	}
+	if invalid != nil {
+		return nil, invalid
 	}
 	return records, nil
 }

@@ -75,23 +75,19 @@ func (s *scan) run(views []batch.View) {
 
 // search looks at the messages [first, end) of a batch, and returns their highest timestamp.
 func (s *scan) search(v batch.View, first, end int) int64 {
-	var messages []batch.Message
-	var err error
-	if !v.HasLogAppendTime() {
-		messages, err = v.Messages(s.unpack)
-	}
-	// Release 40f2275 stored batches without decoding them. Such messages too have only an append time.
-	if v.HasLogAppendTime() || err != nil {
-		messages = make([]batch.Message, v.Count())
-	}
 	highest := int64(math.MinInt64)
-	for i := first; i < end; i++ {
-		millis := kafka.Timestamp(&messages[i], v.AppendTime())
+	visit := func(i int, m *batch.Message) bool {
+		millis := kafka.Timestamp(m, v.AppendTime())
 		highest = max(highest, millis)
 		isBetter := s.match == nil || (s.target.highest && millis > s.match.millis)
-		if isBetter && s.target.reachedBy(&messages[i], millis, v.AppendTime()) {
+		if isBetter && s.target.reachedBy(m, millis, v.AppendTime()) {
 			s.match = &match{offset: v.Base() + model.Offset(i), millis: millis, appendTime: v.AppendTime()}
 		}
+		return true
+	}
+	// Release 40f2275 stored batches without decoding them. Such messages too have only an append time.
+	if v.HasLogAppendTime() || v.Scan(s.unpack, first, end, visit) != nil {
+		visit(first, &batch.Message{}) // the others have the same timestamp
 	}
 	return highest
 }

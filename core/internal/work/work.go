@@ -12,6 +12,7 @@
 // Limits:
 //   - A node has one worker per CPU, from 2 to 16. A topic's reads are one flow, and its publishes another.
 //   - A job is large if it expands to more than 2 MiB. Large jobs share 32 MiB.
+//   - A job is oversized if it expands to more than 8 MiB. It also takes a turn with the host's oversized work.
 //   - A step reads or encodes 16 MiB of messages, plus the operation that crosses that limit. It encodes
 //     a publish itself only up to 64 KiB.
 //   - Up to 16 MiB per topic, and 32 MiB per node, wait to be filtered. One filtered read covers 8 MiB
@@ -30,6 +31,7 @@ const (
 	// Jobs above largeBytes count toward maxRunningBytes. Smaller jobs never wait for memory.
 	largeBytes      = 2 << 20
 	maxRunningBytes = 32 << 20
+	oversizedBytes  = 8 << 20
 	// The input held by the jobs of one flow, and of all flows, at which Backlogged is true.
 	maxFlowBytes = 16 << 20
 	maxHeldBytes = 32 << 20
@@ -84,6 +86,9 @@ type flow struct {
 
 // Queue schedules the jobs of one shard.
 type Queue struct {
+	// TakeTurn is core.Config.TakeTurn.
+	TakeTurn func(run func())
+
 	workers int
 	budget  int
 	start   func(id uint64, run func())
@@ -190,9 +195,18 @@ func (q *Queue) dispatch() {
 			q.running[q.lastID] = j
 			q.runningBytes += large
 			f.running++
-			q.start(q.lastID, j.run)
+			q.start(q.lastID, q.runnerOf(j))
 		}
 	}
+}
+
+// runnerOf returns the function that a worker calls for a job.
+func (q *Queue) runnerOf(j *Job) func() {
+	takeTurn := q.TakeTurn
+	if takeTurn == nil || j.Bytes <= oversizedBytes {
+		return j.run
+	}
+	return func() { takeTurn(j.run) }
 }
 
 // pop removes the first job of turns[i] and moves the flow to the end of the turns.

@@ -81,3 +81,15 @@ func TestInlineJobsStopAtTheBudget(t *testing.T) {
 	r.add("d", Job{Bytes: 60, Inline: true})
 	r.want(t, "abcd", 3)
 }
+
+func TestOversizedJobsTakeTheHostsTurn(t *testing.T) {
+	r := newRig(2)
+	r.q.TakeTurn = func(run func()) {
+		r.started += "("
+		run()
+		r.started += ")"
+	}
+	r.add("a", Job{Bytes: oversizedBytes})
+	r.add("b", Job{Bytes: oversizedBytes + 1})
+	r.want(t, "a(b)", 0)
+}

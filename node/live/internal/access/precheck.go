@@ -100,6 +100,15 @@ func (g *Guard) Rules(ctx context.Context) auth.Rules {
 	return g.auth.policy.Load().RulesOf(s.Caller)
 }
 
+// RulesFor is Rules, but first reads the policy again if the rules do not suffice. After an error they may be stale.
+func (g *Guard) RulesFor(ctx context.Context, suffice func(auth.Rules) bool) (auth.Rules, *model.Error) {
+	s := SessionOf(ctx)
+	if s == nil {
+		return g.Rules(ctx), nil
+	}
+	return g.auth.currentRules(ctx, s, suffice)
+}
+
 // currentRules returns a session's rules. If they do not suffice it reads the policy again first, so that a new
 // rule works at once. After an error, the rules may be stale.
 func (a *authenticator) currentRules(ctx context.Context, s *session, suffice func(auth.Rules) bool,

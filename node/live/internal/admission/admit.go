@@ -25,6 +25,9 @@ const (
 	// ListEntryBytes and mapEntryBytes estimate the memory per entry while a request is served.
 	ListEntryBytes = 384
 	mapEntryBytes  = 64
+	// An adapter rewrites JSON of up to maxRewrittenBytes. Each byte can be a token, which takes rewriteFactor bytes.
+	maxRewrittenBytes = 64 << 10
+	rewriteFactor     = 128
 )
 
 // decodedOverhead estimates the memory that a request needs beyond its encoded size.
@@ -37,6 +40,7 @@ func decodedOverhead(data []byte, msg any, isJSON bool) (int, error) {
 	var e entries
 	if isJSON {
 		e.countJSON(data)
+		e.countPaths(data, m.ProtoReflect().Descriptor())
 	} else {
 		e.countProto(data, m.ProtoReflect().Descriptor())
 	}
@@ -59,6 +63,19 @@ func AdmitBody(ctx context.Context, data []byte, msg any, isJSON bool) error {
 		return err
 	}
 	return x.take(min(overhead, x.of.control.MaxOverhead()))
+}
+
+// AdmitRewrite authorizes and charges the rewriting of a JSON body, until release is called.
+func AdmitRewrite(ctx context.Context, data []byte) (release func(), err error) {
+	x := bodyOf(ctx)
+	if x == nil {
+		return func() {}, nil
+	}
+	charge := min(len(data), maxRewrittenBytes) * rewriteFactor
+	if err := x.take(charge); err != nil {
+		return nil, err
+	}
+	return func() { x.hold.Return(charge) }, nil
 }
 
 // admitFrame is AdmitBody for calls on upgraded connections.

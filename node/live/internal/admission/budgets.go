@@ -19,8 +19,10 @@ const (
 	// memoryPerConnection of the memory limit allows one client connection, whose buffers and
 	// goroutines take a fraction of that.
 	memoryPerConnection = 128 << 10
-	// loginBytes is the budget of the Kafka requests that need no authentication.
-	loginBytes = 2 << 20
+	// memoryPerReserved of the memory limit allows one connection that has no client slot.
+	memoryPerReserved = 1 << 20
+	// minRecentBytes remain for the cache of recent messages when every other budget has its share.
+	minRecentBytes = 4 << 20
 	// minDescriptors is the smallest descriptor budget of storage, clients and the reserve.
 	minDescriptors = 8
 	// memoryPerBackgroundRead of the memory limit allows one read of scheduled messages and one redrive step.
@@ -34,6 +36,8 @@ type Budgets struct {
 	Core                                     core.Limits
 	PushBytes                                int64 // of the messages that push workers hold
 	FetchSessionBytes                        int64 // of Kafka's fetch sessions
+	DecoderBytes                             int64 // of the cache of decompressed batches
+	loginBytes                               int64 // see Control.Logins
 
 	StorageFiles int
 	ClientConns  int
@@ -64,42 +68,47 @@ func NewBudgets(cfg Resources) Budgets {
 		}
 		return min(max(cfg.Memory/divisor, least), most)
 	}
-	// The shares add up to 7/16, plus 1/8 with an object store and 1/32 with push. Scheduled messages take up to
-	// 3/32, compaction 1/16, consumer groups 1/8 and fetch sessions 1/64, if they are used. The rest is for copies made
-	// while decoding and encoding, for the state of partitions and subscriptions, and for uncollected garbage.
-	// Control.Conversions, and the quarter by which several clients may exceed a Budget, also come from the rest.
 	b := Budgets{
 		RequestBytes:  share(16, minRequestBytes, MaxRequestBytes),
 		ResponseBytes: share(16, minQueueBytes, MaxResponseBytes),
 		PacketBytes:   share(16, minQueueBytes, engine.MaxInboxPacketBytes),
-		Streams:       int(share(4*StreamBytes, 2048, 1<<20)),
+		Streams:       int(share(8*StreamBytes, 1024, 1<<20)),
 		PushBytes:     share(32, model.MaxRequestBytes, 256<<20),
 		Core:          cfg.Limits,
 	}
 	b.FetchSessionBytes = share(64, 4<<20, 128<<20)
+	b.DecoderBytes = share(16, minQueueBytes, 128<<20)
+	b.loginBytes = share(128, 2<<20, 32<<20)
 	l, most := &b.Core, core.Config{}.WithDefaults().Limits
-	// The cache makes up for the request budget of a small node, which exceeds its share.
-	excess := max(b.RequestBytes-share(16, 0, MaxRequestBytes), 0)
-	l.RecentBytes = cmp.Or(l.RecentBytes, int(max(share(8, 0, int64(most.RecentBytes))-excess, minQueueBytes)))
 	l.JournalQueueBytes = cmp.Or(l.JournalQueueBytes, int(share(16, minQueueBytes, int64(most.JournalQueueBytes))))
 	l.SegmentQueueBytes = cmp.Or(l.SegmentQueueBytes, share(16, minQueueBytes, most.SegmentQueueBytes))
 	// Recovery reads the journal since the last checkpoint into memory.
 	l.CheckpointBytes = cmp.Or(l.CheckpointBytes, share(64, 4<<20, most.CheckpointBytes))
 	l.AppendWindowBytes = cmp.Or(l.AppendWindowBytes, int(share(64, 4<<20, int64(most.AppendWindowBytes))))
 	l.GroupBytes = cmp.Or(l.GroupBytes, int(share(32, 8<<20, int64(cmp.Or(l.StateBytes, most.StateBytes)/2))))
-	l.NodeScheduleBytes = cmp.Or(l.NodeScheduleBytes, int(share(16, minQueueBytes, int64(most.NodeScheduleBytes))))
+	l.NodeScheduleBytes = cmp.Or(l.NodeScheduleBytes, int(share(32, model.MaxRequestBytes, int64(most.NodeScheduleBytes))))
 	l.TransferBytes = cmp.Or(l.TransferBytes, int(share(32, model.MaxRequestBytes, int64(most.TransferBytes))))
 	l.BackgroundReads = cmp.Or(l.BackgroundReads, int(share(memoryPerBackgroundRead, 4, int64(most.BackgroundReads))))
-	l.CompactionKeys = cmp.Or(l.CompactionKeys, compactionKeys(share(32, 8<<20, 64<<20)))
+	l.CompactionKeys = cmp.Or(l.CompactionKeys, compactionKeys(share(64, 4<<20, 64<<20)))
 
 	files := cmp.Or(cfg.OpenFiles, osdisk.DescriptorLimit())
 	// For the journal, locks, the listener, outgoing peer connections, DNS and the Go runtime.
 	fixed := max(files/16, 24+(3+peers.RelayConnsPerPeer)*cfg.Peers) + cfg.PushFiles
 	if cfg.StoreFiles > 0 {
-		l.ObjectCacheBytes = cmp.Or(l.ObjectCacheBytes, int(share(8, minQueueBytes, int64(most.ObjectCacheBytes))))
+		l.ObjectCacheBytes = cmp.Or(l.ObjectCacheBytes, int(share(16, minQueueBytes, int64(most.ObjectCacheBytes))))
 		fixed += cfg.StoreFiles
 	}
-	b.reserveConns = max(min(files/8, 2048), minDescriptors+3*cfg.Peers)
+	if l.RecentBytes == 0 {
+		// This cache makes up for the budgets of a small node that exceed their shares. Partly read batches add
+		// a quarter to it.
+		excess := max(b.RequestBytes-share(16, 0, MaxRequestBytes), 0)
+		recent := max(share(8, 0, int64(most.RecentBytes))-excess, minQueueBytes)
+		if cfg.Memory > 0 {
+			recent = min(recent, (cfg.Memory-b.total(cfg))/5*4)
+		}
+		l.RecentBytes = int(max(recent, minRecentBytes))
+	}
+	b.reserveConns = max(min(files/8, int(share(memoryPerReserved, 256, 2048))), minDescriptors+3*cfg.Peers)
 	rest := files - fixed - b.reserveConns
 	b.TooFewFiles = rest < 2*minDescriptors
 	b.StorageFiles = max(rest/8*3, minDescriptors)
@@ -109,6 +118,30 @@ func NewBudgets(cfg Resources) Budgets {
 	}
 	b.ClientConns = int(share(perConnection, minDescriptors, int64(max(rest-b.StorageFiles, minDescriptors))))
 	return b
+}
+
+func (b *Budgets) conversionBytes() int64 { return b.RequestBytes / 2 }
+
+// total returns the sum of all budgets for memory. They are rarely full together, which leaves room for the state of
+// partitions and subscriptions, for connections and oversized batches, and for uncollected garbage.
+func (b *Budgets) total(cfg Resources) int64 {
+	const coordinators, compactionPasses, slotBytes, backgroundReadBytes = 4, 2, 16, 1 << 20
+	l := &b.Core
+	clients := b.RequestBytes + b.conversionBytes() + b.ResponseBytes + b.loginBytes + b.FetchSessionBytes +
+		int64(b.Streams)*StreamBytes
+	queues := b.PacketBytes + int64(l.JournalQueueBytes) + l.SegmentQueueBytes
+	caches := b.DecoderBytes + int64(l.RecentBytes)/4*5
+	keyTable := l.CompactionKeys / 3 * 4 * slotBytes
+	background := l.NodeScheduleBytes + l.TransferBytes + l.BackgroundReads*backgroundReadBytes +
+		compactionPasses*keyTable + coordinators*l.GroupBytes
+	sum := clients + queues + caches + int64(background)
+	if cfg.StoreFiles > 0 {
+		sum += int64(l.ObjectCacheBytes)
+	}
+	if cfg.PushFiles > 0 {
+		sum += b.PushBytes
+	}
+	return sum
 }
 
 // compactionKeys returns the keys that fit into a pass's memory. Its table has a power of two of 16-byte slots,

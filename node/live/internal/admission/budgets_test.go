@@ -3,6 +3,7 @@ package admission
 import (
 	"context"
 	"net/http"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -99,5 +100,28 @@ func TestBackgroundWorkFollowsTheMemoryLimit(t *testing.T) {
 		if slices.Contains(parts, 0) || int64(sum) > memory/3 || keyTable&(keyTable-1) != 0 {
 			t.Errorf("%d bytes of memory: %v", memory, parts)
 		}
+	}
+}
+
+func TestSharesAddUpToAtMostTheLimit(t *testing.T) {
+	for memory := int64(256 << 20); memory < 1<<40; memory += memory / 16 {
+		cfg := Resources{Memory: memory, StoreFiles: 1, PushFiles: 1}
+		b := NewBudgets(cfg)
+		if total := b.total(cfg); total > memory {
+			t.Errorf("the budgets of %d MiB add up to %d MiB", memory>>20, total>>20)
+		}
+	}
+}
+
+func TestEveryBudgetOfAControlIsInTheTotal(t *testing.T) {
+	c := New(Budgets{RequestBytes: 1 << 10, ResponseBytes: 1 << 12, Streams: 1, loginBytes: 1 << 20})
+	var sum int64
+	for field, value := range reflect.ValueOf(c).Elem().Fields() {
+		if field.Type == reflect.TypeFor[*Budget]() {
+			sum += value.Interface().(*Budget).limit
+		}
+	}
+	if total := c.Budgets.total(Resources{}); total != sum {
+		t.Errorf("the total is %d, but the budgets have %d", total, sum)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/net/callnet"
 	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
+	"github.com/tapedeck/tapedeck/node/live/internal/decoder"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
@@ -24,10 +25,13 @@ type Control struct {
 	// Conversions has the Kafka batches that are being converted or stored. It is separate from Requests,
 	// because requests that fill their budget must be able to complete.
 	Conversions *Budget
-	// Logins has the Kafka requests that need no authentication, so that they take nothing from those that do.
+	// Logins has the Kafka requests that need no authentication, and HTTP headers beyond their allowance. They thus
+	// take nothing from authenticated requests.
 	Logins *Budget
 	// Streams has StreamBytes for each HTTP/2 request. The limit on connections bounds the other protocols.
 	Streams *Budget
+
+	Decoder *decoder.Decoder // of all stored batches
 
 	bodies bodies
 	gate   gate
@@ -42,9 +46,10 @@ func New(b Budgets) *Control {
 		Budgets: b, Conns: connlimit.New(b.ClientConns, b.reserveConns),
 		Requests:    newBudget(b.RequestBytes, b.RequestBytes/8),
 		Responses:   newBudget(b.ResponseBytes, 0),
-		Conversions: newBudget(b.RequestBytes/2, b.RequestBytes/16),
-		Logins:      newBudget(loginBytes, 0),
+		Conversions: newBudget(b.conversionBytes(), b.RequestBytes/16),
+		Logins:      newBudget(b.loginBytes, 0),
 		Streams:     newBudget(int64(b.Streams)*StreamBytes, 0),
+		Decoder:     decoder.New(int(b.DecoderBytes)),
 		turns:       turns{lines: map[lineKey]*line{}},
 	}
 	c.bodies.control = c

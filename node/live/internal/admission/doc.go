@@ -9,10 +9,11 @@
 //
 // The charge is the request's size after gzip decompression, plus 384 bytes per list entry and 64 bytes
 // per attribute. Entries are counted before the request is decoded. Two responses per compute worker are
-// decoded at once, but only one above 4 MiB (two with 16 workers).
+// decoded at once, but only one above 4 MiB (two with 16 workers). The core's oversized jobs and the largest Kafka
+// batches wait for that same turn (TakeTurn). HTTP headers are charged before step 1, as they arrive.
 //
-// TestIntegrationRequestCosts in node/live checks the cost of every request type against its charge;
-// "make request-costs" runs it at full size.
+// TestIntegrationRequestCosts in node/live checks the cost of every request type against its charge, and the
+// tests beside it check the live heap under stored batches and bursts. "make request-costs" runs them at full size.
 //
 // # Memory
 //
@@ -36,7 +37,8 @@
 //   - Push requests, if push is allowed: 1/8, at most 2,048 and one per MiB of memory. Beyond that, each
 //     subscription gets a lower concurrency, and then subscriptions take turns.
 //   - Incoming peer connections, health checks, metrics and connections before their first request: 1/8,
-//     at most 2,048. New connections wait, and the oldest is closed once it is 1 s old, but never a peer's.
+//     at most 2,048 and one per MiB of memory. New connections wait, and the oldest is closed once it is 1 s old,
+//     but never a peer's.
 //   - Segment and checkpoint files: 3/8 of the rest. An idle file is fsynced, closed and reopened on demand.
 //   - Client connections: 5/8 of the rest.
 package admission

@@ -24,6 +24,23 @@ var (
 	largeSlots = make(chan struct{}, max(1, engine.ComputeWorkers/8))
 )
 
+// TakeTurn calls run in a slot for large responses. Oversized work of every kind takes these turns, so that its
+// memory does not add up. run must only compute.
+func TakeTurn(run func()) {
+	largeSlots <- struct{}{}
+	defer func() { <-largeSlots }()
+	run()
+}
+
+// MessageLimit reduces the max_messages of a pull or fetch. A decoded message takes far more memory than an empty
+// one counts toward max_bytes.
+func (c *Control) MessageLimit(form Form, maxMessages uint32) uint32 {
+	if form != Decoded {
+		return maxMessages
+	}
+	return min(maxMessages, uint32(c.Budgets.ResponseBytes/2/decodedMessageBytes))
+}
+
 // Form is how a response holds its messages.
 type Form uint8
 

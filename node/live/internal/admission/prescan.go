@@ -81,6 +81,21 @@ func (e *entries) countJSON(data []byte) {
 	}
 }
 
+// countPaths counts the paths of a request's field mask, which JSON joins with commas in one string. It counts the
+// commas of all strings, because a member's name has many spellings.
+func (e *entries) countPaths(data []byte, d protoreflect.MessageDescriptor) {
+	for i := range d.Fields().Len() {
+		if m := d.Fields().Get(i).Message(); m != nil && m.FullName() == "google.protobuf.FieldMask" {
+			commas := 0
+			for _, comma := range []string{",", `\u002c`, `\u002C`} {
+				commas += bytes.Count(data, []byte(comma))
+			}
+			e.list = max(e.list, commas)
+			return
+		}
+	}
+}
+
 // stringEnd returns the index of the quote that closes the string opened at data[i].
 func stringEnd(data []byte, i int) int {
 	for {

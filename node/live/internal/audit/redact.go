@@ -11,8 +11,10 @@ import (
 
 const redacted = "REDACTED"
 
-// secret matches a token of the cluster, or a JWT, that a user passed by mistake in place of a name or ID.
-var secret = regexp.MustCompile(`tdk_[A-Z2-7]+|eyJ[\w-]+\.[\w-]+\.[\w-]*`)
+// secret matches a token of the cluster, a JWT, a webhook's secret or the start of a URL with a password, which a
+// user passed by mistake in place of a name or ID.
+var secret = regexp.MustCompile(
+	`tdk_[A-Z2-7]+|eyJ[\w-]+\.[\w-]+\.[\w-]*|whsec_[\w+/=-]+|\w+://[^\s/@:]*:[^\s/]*@`)
 
 // Redactor removes tokens from texts. The zero value knows only those that it can recognize by their form.
 type Redactor struct {

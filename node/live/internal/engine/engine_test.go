@@ -3,15 +3,11 @@ package engine
 import (
 	"context"
 	"log/slog"
-	"runtime"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/klauspost/compress/zstd"
-
 	"github.com/tapedeck/tapedeck/core"
-	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/node"
@@ -79,19 +75,4 @@ func startEngine(t *testing.T, h *testHost) (*Engine, func()) {
 	stop := sync.OnceFunc(func() { _ = e.Close(nil) })
 	t.Cleanup(stop)
 	return e, stop
-}
-
-func TestDecompressionStopsAtTheDeclaredSize(t *testing.T) {
-	e, err := zstd.NewWriter(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	body := e.EncodeAll(make([]byte, 32<<20), nil)
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	_, err = Unpack(batch.Zstd, body, 100)
-	runtime.ReadMemStats(&after)
-	if allocated := after.TotalAlloc - before.TotalAlloc; err == nil || allocated > 8<<20 {
-		t.Fatalf("allocated %d bytes, error %v", allocated, err)
-	}
 }

@@ -110,6 +110,24 @@ func (s *Server) rejectRequest(w http.ResponseWriter, r *http.Request, failure *
 	})).ServeHTTP(w, r)
 }
 
+// limitHeaders refuses a request with large headers if the node has no memory to keep them.
+func (s *Server) limitHeaders(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		release, ok := s.control.ChargeHeaders(r)
+		if ok {
+			defer release()
+			next.ServeHTTP(w, r)
+			return
+		}
+		if r.ProtoMajor == 1 { // waiting for the body would keep the headers in memory
+			w.Header().Set("Connection", "close")
+			_ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0))
+		}
+		s.writeError(w, r, s.rpc.WireError(model.Reasoned(model.ResourceExhausted, model.ReasonThrottled,
+			connlimit.Grace, "too many requests with large headers are in progress; send smaller headers, or retry later")))
+	})
+}
+
 // requireTLS refuses plaintext requests.
 func (s *Server) requireTLS(next http.Handler) http.Handler {
 	if s.cfg.Credentials.AllowsPlaintext() {
@@ -150,7 +168,7 @@ func (s *Server) limitConnections(next http.Handler) http.Handler {
 		}
 		if kind == connlimit.Client && r.ProtoMajor == 2 {
 			stream := s.control.Streams.Hold(engine.ClientOf(r.Context()))
-			if !stream.Take(admission.StreamBytes) {
+			if !stream.Take(admission.StreamCharge(r)) {
 				s.writeError(w, r, s.rpc.WireError(model.Reasoned(
 					model.ResourceExhausted, model.ReasonThrottled, connlimit.Grace,
 					"this node has %d open HTTP/2 requests, or this client's share of them; "+
@@ -158,6 +176,15 @@ func (s *Server) limitConnections(next http.Handler) http.Handler {
 				return
 			}
 			defer stream.Release()
+		}
+		if kind == connlimit.Probe && r.ProtoMajor == 2 {
+			release, ok := s.control.ChargeProbe(r)
+			if !ok {
+				s.writeError(w, r, s.rpc.WireError(model.Reasoned(model.ResourceExhausted, model.ReasonThrottled,
+					connlimit.Grace, "too many health checks are in progress; send one at a time")))
+				return
+			}
+			defer release()
 		}
 		next.ServeHTTP(w, r)
 	})

@@ -235,13 +235,20 @@ func (p *path) call(r *http.Request) (proto.Message, error) {
 // decode decodes a JSON body. For an adapter's route, it tries the adapter's rewrite of it second.
 func (p *path) decode(ctx context.Context, body []byte, req protoreflect.Message) error {
 	err := jsonCodec().UnmarshalRead(ctx, bytes.NewBuffer(body), req.Interface())
-	if rewrite := p.server.cfg.Adapter.Rewrite; err != nil && p.route != nil && rewrite != nil &&
-		p.server.control.Refusal(err) == nil {
-		if standard := rewrite(body, req.Descriptor()); !bytes.Equal(standard, body) {
-			return jsonCodec().UnmarshalRead(ctx, bytes.NewBuffer(standard), req.Interface())
-		}
+	rewrite := p.server.cfg.Adapter.Rewrite
+	if err == nil || p.route == nil || rewrite == nil || p.server.control.Refusal(err) != nil {
+		return err
 	}
-	return err
+	release, refusal := admission.AdmitRewrite(ctx, body)
+	if refusal != nil {
+		return refusal
+	}
+	standard := rewrite(body, req.Descriptor())
+	release()
+	if bytes.Equal(standard, body) {
+		return err
+	}
+	return jsonCodec().UnmarshalRead(ctx, bytes.NewBuffer(standard), req.Interface())
 }
 
 // readBody reads the body of a JSON request, which may be compressed with gzip.

@@ -24,7 +24,8 @@ func (s *Server) observe(next connect.ServerFunc) connect.ServerFunc {
 		defer func() {
 			s.metrics.Observe(spec.Procedure, err, time.Since(began))
 			if err != nil {
-				s.rpc.Log.Debug("call failed", "procedure", spec.Procedure, "error", err)
+				// The error's text can quote any part of the request, such as a secret in the wrong field.
+				s.rpc.Log.Debug("call failed", "procedure", spec.Procedure, "code", connect.CodeOf(err).String())
 				if info, ok := connect.CallInfoForServerContext(ctx); ok && info.Protocol == "connect" {
 					setRetryAfter(info.ResponseHeader(), err)
 				}

@@ -31,6 +31,9 @@ import (
 // and streams among them take long.
 const maxStreams = 1000
 
+// maxFrameBytes limits an HTTP/2 frame. The server reads one whole before it knows the caller, and keeps the buffer.
+const maxFrameBytes = 32 << 10
+
 const (
 	readHeaderTimeout = 10 * time.Second
 	idleTimeout       = 2 * time.Minute
@@ -75,14 +78,21 @@ func New(cfg Config, d *services.Dispatcher) *Server {
 
 // Run serves until Shutdown or Close. Any other end fails the node.
 func (s *Server) Run() {
-	listener := s.control.Conns.Listen(s.cfg.Credentials.Listen(s.cfg.Listener))
+	listener := s.control.MeterHeaders(s.control.Conns.Listen(s.cfg.Credentials.Listen(s.cfg.Listener)))
 	if err := s.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		s.engine.Fail(fmt.Errorf("serve at %s: %w", s.cfg.Listener.Addr(), err))
 	}
 }
 
 func (s *Server) connContext(ctx context.Context, conn net.Conn) context.Context {
-	return s.control.Conns.ConnContext(tlsnet.ConnContext(ctx, conn), conn)
+	socket := admission.Unmetered(conn)
+	ctx = s.control.Conns.ConnContext(tlsnet.ConnContext(ctx, socket), socket)
+	return admission.MeteredContext(ctx, conn)
+}
+
+func (s *Server) connState(conn net.Conn, state http.ConnState) {
+	admission.MeteredState(conn, state)
+	s.control.Conns.ConnState(admission.Unmetered(conn), state)
 }
 
 // assemble puts everything served at the listener together.
@@ -105,15 +115,16 @@ func (s *Server) assemble() *http.Server {
 
 	http2 := connectnet.HTTP2()
 	http2.MaxConcurrentStreams = maxStreams
+	http2.MaxReadFrameSize = maxFrameBytes
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
 	guarded := s.authenticated(mux, s.limitConnections(s.served.named(unbufferedStreams(mux))))
 	return &http.Server{
-		Handler: s.requireTLS(s.guardBrowsers(
-			s.cors().Handler(s.checkCluster(guarded)))),
+		Handler: s.limitHeaders(s.requireTLS(s.guardBrowsers(
+			s.cors().Handler(s.checkCluster(guarded))))),
 		Protocols: protocols, HTTP2: http2,
-		ConnContext: s.connContext, ConnState: s.control.Conns.ConnState,
+		ConnContext: s.connContext, ConnState: s.connState, MaxHeaderBytes: admission.MaxHeaderBytes,
 		ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout,
 		ErrorLog: newServerLog(s.rpc.Log),
 	}

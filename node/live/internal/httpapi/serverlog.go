@@ -17,7 +17,8 @@ func (l serverLog) Write(line []byte) (int, error) {
 	if strings.HasPrefix(text, "http: panic serving") || strings.HasPrefix(text, "http2: panic serving") {
 		l.to.Error("a request handler panicked", "error", text)
 	} else {
-		l.to.Debug(text)
+		beforeQuote, _, _ := strings.Cut(text, `"`) // the server quotes the input that it refuses
+		l.to.Debug(beforeQuote)
 	}
 	return len(line), nil
 }

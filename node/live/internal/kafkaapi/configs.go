@@ -11,11 +11,6 @@ import (
 	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
-// maxDescribed bounds the configurations in a response, which is far larger than its request.
-const maxDescribed = 10_000
-
-var errTooManyDescribed = kafka.Errorf(kafka.InvalidRequest, "a request can name at most %d resources", maxDescribed)
-
 // configResource identifies a topic or broker in a request.
 type configResource struct {
 	kind kmsg.ConfigResourceType
@@ -24,9 +19,10 @@ type configResource struct {
 
 func (r *request) describeConfigs(req *kmsg.DescribeConfigsRequest, resp *kmsg.DescribeConfigsResponse) {
 	resp.Resources = make([]kmsg.DescribeConfigsResponseResource, len(req.Resources))
+	room := r.newConfigRoom()
 	describe := func(i int) ([]kafka.ConfigEntry, *kafka.Error) {
-		if i >= maxDescribed {
-			return nil, errTooManyDescribed
+		if err := room.check(i); err != nil {
+			return nil, err
 		}
 		return r.describeResource(configResource{req.Resources[i].ResourceType, req.Resources[i].ResourceName})
 	}
@@ -47,6 +43,7 @@ func (r *request) describeConfigs(req *kmsg.DescribeConfigsRequest, resp *kmsg.D
 		for j, entry := range entries {
 			out.Configs[j] = describedConfig(req, entry)
 			out.Configs[j].ReadOnly = resource.ResourceType != kmsg.ConfigResourceTypeTopic
+			room.use(req, entry)
 		}
 	})
 }

@@ -279,7 +279,7 @@ func (c *conn) encodeResponse(r *request) [][]byte {
 		throttled.SetThrottle(int32(r.throttled.Milliseconds()))
 	}
 	frame := appendResponse(make([]byte, 0, 512), r.header.correlation, r.response)
-	release, _ := c.server.node.Control.ReserveResponse(r.ctx, len(frame))
+	release := r.chargeResponse(len(frame))
 	if frame == nil || release == nil {
 		c.refuse("response_limit", errors.New("the response is too large"))
 		return nil

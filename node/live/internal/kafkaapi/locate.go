@@ -1,8 +1,10 @@
 package kafkaapi
 
 import (
+	"cmp"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
@@ -76,6 +78,11 @@ func (r *request) locateDistinct(c *call.LocatePartitions) []call.LocatedPositio
 	if err == nil {
 		return result.Positions
 	}
+	if err.Code == model.PermissionDenied && c.Poll {
+		if results := r.locateAllowed(c, err); results != nil {
+			return results
+		}
+	}
 	var topics [][]call.Position
 	for rest := c.Positions; len(rest) > 0 && err.Code == model.PermissionDenied; {
 		n := 1
@@ -91,6 +98,34 @@ func (r *request) locateDistinct(c *call.LocatePartitions) []call.LocatedPositio
 	for i := range results {
 		results[i] = call.LocatedPosition{Err: err, Index: i}
 	}
+	return results
+}
+
+// locateAllowed continues a poll that was denied. It fails the denied positions itself, because a short request
+// can continue a fetch session with thousands of them. It returns nil if this node's rules explain no denial.
+func (r *request) locateAllowed(c *call.LocatePartitions, denial *model.Error) []call.LocatedPosition {
+	rules, stale := r.server.node.Guard.RulesFor(r.ctx, func(rules auth.Rules) bool {
+		return !slices.ContainsFunc(c.Positions, func(p call.Position) bool { return !rules.Allow(auth.Consume, p.Topic) })
+	})
+	var results []call.LocatedPosition
+	allowed := &call.LocatePartitions{Poll: true} // like any error, a denial ends the wait
+	var indexes []int
+	for i, p := range c.Positions {
+		if rules.Allow(auth.Consume, p.Topic) {
+			allowed.Positions = append(allowed.Positions, p)
+			indexes = append(indexes, i)
+		} else {
+			results = append(results, call.LocatedPosition{Err: cmp.Or(stale, denial), Index: i})
+		}
+	}
+	if len(results) == 0 || len(indexes) == 0 {
+		return results
+	}
+	for _, found := range r.locateDistinct(allowed) {
+		found.Index = indexes[found.Index]
+		results = append(results, found)
+	}
+	slices.SortFunc(results, func(a, b call.LocatedPosition) int { return a.Index - b.Index })
 	return results
 }
 

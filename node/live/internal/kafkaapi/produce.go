@@ -3,6 +3,7 @@ package kafkaapi
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -139,7 +140,7 @@ func (r *request) produce(req *kmsg.ProduceRequest, resp *kmsg.ProduceResponse) 
 	r.response = nil
 	for _, a := range r.appends {
 		if a.failed { // a disconnect is the only signal that this producer gets
-			r.closeAfter = &refusal{"produce_failed", fmt.Errorf("a batch with acks=0 for topic %q failed", a.topic.name)}
+			r.closeAfter = &refusal{"produce_failed", errors.New("a batch with acks=0 failed")}
 		}
 	}
 }

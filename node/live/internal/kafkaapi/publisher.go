@@ -64,7 +64,12 @@ func (p *publisher) convert(ctx context.Context, memory *admission.Hold) (*call.
 			return nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, 0,
 				"this node had no memory to convert the batch in time")
 		}
-		c := p.encode(mayKeep)
+		var c *call.PublishBatch
+		if isOversized := charge == maxCharge; isOversized {
+			admission.TakeTurn(func() { c = p.encode(mayKeep) })
+		} else {
+			c = p.encode(mayKeep)
+		}
 		if p.invalid != kafkacodec.ErrAboveLimit {
 			return c, nil
 		}

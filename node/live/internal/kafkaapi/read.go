@@ -60,7 +60,7 @@ func (r *request) newPartitionReader(p *fetchPartition, asked readRange) partiti
 		memory: r.server.node.Control.Responses.Hold(engine.ClientOf(r.ctx)),
 		fetch: call.Fetch{Topic: p.topic.name, TopicID: p.topic.id, Partition: p.number,
 			Offset: asked.offset, MaxBytes: uint32(asked.limit), Unpacked: true, KafkaBatches: true, Unconfirmed: true},
-		encoder: kafka.Encoder{Unpack: engine.Unpack, Gzip: kafkacodec.Gzip, Zstd: asked.zstd}}
+		encoder: kafka.Encoder{Unpack: r.server.node.Control.Decoder.Unpack, Gzip: kafkacodec.Gzip, Zstd: asked.zstd}}
 	r.hold(reader.memory.Release)
 	return reader
 }

@@ -35,6 +35,8 @@ type request struct {
 
 	memory *admission.Hold // of the request itself
 
+	hasReserved bool // awaitTurn has waited for the response's memory
+
 	response   kmsg.Response // nil: none is sent
 	fetched    [][][]byte    // the records of a Fetch response, by partition; see spliceRecords
 	closeAfter *refusal      // if set, the connection closes after the response
@@ -66,6 +68,10 @@ func (r *request) withContext(ctx context.Context) *request {
 
 // awaitTurn delays a listing until it may build its response.
 func (r *request) awaitTurn() (end func()) {
+	if count := configCount(r.body); count > maxUnreservedConfigs {
+		r.hasReserved = true
+		return r.reserveConfigs(count)
+	}
 	if !isListing(r.body) {
 		return func() {}
 	}
@@ -74,6 +80,16 @@ func (r *request) awaitTurn() (end func()) {
 		return func() {} // r.ctx has ended, so the handler's calls fail at once
 	}
 	return end
+}
+
+// chargeResponse counts the encoded response until release is called. It returns nil if there is no room.
+func (r *request) chargeResponse(size int) (release func()) {
+	control := r.server.node.Control
+	if r.hasReserved {
+		return control.ChargeResponse(r.ctx, size)
+	}
+	release, _ = control.ReserveResponse(r.ctx, size)
+	return release
 }
 
 // awaitsResponse is false only for a Produce request with acks=0.

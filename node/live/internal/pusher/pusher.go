@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/egress"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/webhook"
@@ -21,7 +22,8 @@ const scanInterval = 200 * time.Millisecond
 
 // Config describes a node's push delivery.
 type Config struct {
-	Engine *engine.Engine
+	Engine  *engine.Engine
+	Control *admission.Control
 	// Ask executes a call with the permissions and quota of a principal, or unrestricted if that is empty.
 	Ask func(ctx context.Context, principal string, c call.Client, wait time.Duration) (call.ClientResult, *model.Error)
 	// Dialer's allowlist is empty if push is off.

@@ -10,7 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/push"
-	"github.com/tapedeck/tapedeck/node/live/internal/engine"
+	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/webhook"
 )
 
@@ -58,7 +58,8 @@ func (r *runner) now() model.Mono { return model.Mono(time.Since(r.began)) }
 
 // run delivers until ctx ends, and then settles the messages that it holds.
 func (r *runner) run(ctx context.Context, cluster string) {
-	r.worker = push.New(r.sub, model.MemberID(fmt.Sprintf("push-%.64s", r.cfg.Engine.ID())), engine.Unpack)
+	member := model.MemberID(fmt.Sprintf("push-%.64s", r.cfg.Engine.ID()))
+	r.worker = push.New(r.sub, member, r.cfg.Control.Decoder.Unpack)
 	r.worker.SetLimits(r.share.connections, r.share.bytes)
 	sender, err := webhook.New(webhook.Config{Subscription: r.sub, ClusterID: cluster, Timeout: r.worker.Timeout(),
 		Connections: r.share.connections, Dial: r.cfg.Dialer.DialContext})
@@ -220,7 +221,7 @@ func (r *runner) execute(calls, requests context.Context, effects push.Effects) 
 			ctx, cancel := context.WithTimeout(calls, c.Wait+callTimeout)
 			defer cancel()
 			result, err := r.cfg.Ask(ctx, r.sub.Settings.Push.Principal, c.Request, c.Wait)
-			r.done <- func() { r.worker.CallDone(r.now(), c, result, err) }
+			r.done <- func() { r.callDone(calls, c, result, err) }
 		}()
 	}
 	for _, m := range effects.Requests {
@@ -229,6 +230,19 @@ func (r *runner) execute(calls, requests context.Context, effects push.Effects) 
 			r.done <- func() { r.worker.RequestDone(r.now(), m, outcome) }
 		}()
 	}
+}
+
+// callDone passes the outcome of a call to the worker, which decodes the messages of a pull.
+func (r *runner) callDone(ctx context.Context, c *push.Call, result call.ClientResult, err *model.Error) {
+	if pulled, ok := result.(*call.PullResult); ok && err == nil {
+		end, aborted := r.cfg.Control.BeginExpansion(ctx, admission.Decoded, pulled.Ranges)
+		if aborted != nil {
+			r.worker.CallDone(r.now(), c, nil, aborted) // the leases of the messages expire
+			return
+		}
+		defer end()
+	}
+	r.worker.CallDone(r.now(), c, result, err)
 }
 
 // publish makes the status visible, and logs when delivery stops or resumes.

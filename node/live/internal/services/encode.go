@@ -17,7 +17,6 @@ import (
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
-	"github.com/tapedeck/tapedeck/node/live/internal/peers"
 )
 
 // wall is a moment on the wire; 0 is none.
@@ -77,8 +76,8 @@ func formOf(req readRequest) admission.Form {
 	return admission.Raw
 }
 
-func newSlicer(form admission.Form) *batch.Slicer {
-	return &batch.Slicer{Unpack: engine.Unpack, KeepKafka: form == admission.RawOrKafka, PackS2: engine.PackS2}
+func (d *Dispatcher) newSlicer(form admission.Form) *batch.Slicer {
+	return &batch.Slicer{Unpack: d.Control.Decoder.Unpack, KeepKafka: form == admission.RawOrKafka, PackS2: engine.PackS2}
 }
 
 // eachMessage calls f for the messages of [from, to) in batches.
@@ -135,11 +134,12 @@ func (d *Dispatcher) fromPublish(r *call.PublishResult) *tapedeckv1.PublishRespo
 	return out
 }
 
-func fromFetch(req *tapedeckv1.FetchRequest, r *call.FetchResult) (*tapedeckv1.FetchResponse, *model.Error) {
+func (d *Dispatcher) fromFetch(req *tapedeckv1.FetchRequest, r *call.FetchResult,
+) (*tapedeckv1.FetchResponse, *model.Error) {
 	out := &tapedeckv1.FetchResponse{
 		NextOffset: uint64(r.Next), HighWatermark: uint64(r.HighWatermark), LogStart: uint64(r.LogStart),
 	}
-	slicer := newSlicer(formOf(req))
+	slicer := d.newSlicer(formOf(req))
 	if req.GetRawBatches() {
 		if len(r.Batches) > 0 {
 			run, err := slicer.Run(r.Batches, r.Offset, r.Next)
@@ -161,21 +161,21 @@ func fromFetch(req *tapedeckv1.FetchRequest, r *call.FetchResult) (*tapedeckv1.F
 	return out, err
 }
 
-func fromPull(book *peers.Directory, form admission.Form, r *call.PullResult) (*tapedeckv1.PullResponse, *model.Error) {
+func (d *Dispatcher) fromPull(form admission.Form, r *call.PullResult) (*tapedeckv1.PullResponse, *model.Error) {
 	raw := form != admission.Decoded
 	out := &tapedeckv1.PullResponse{Member: string(r.Member), Generation: uint64(r.Generation)}
 	if r.More || r.Declined { // otherwise JSON omits them
 		out.More, out.Declined = &r.More, &r.Declined
 	}
 	if (raw || r.RackBytes.Other > 0) && r.Nearer != "" {
-		out.NearerAddress = new(book.Address(r.Nearer))
+		out.NearerAddress = new(d.Directory.Address(r.Nearer))
 	}
 	for _, s := range r.Skipped {
 		out.Skipped = append(out.Skipped, &tapedeckv1.SkippedRange{
 			Partition: uint32(s.Partition), From: uint64(s.From), To: uint64(s.To),
 		})
 	}
-	slicer := newSlicer(form)
+	slicer := d.newSlicer(form)
 	for i := range r.Ranges {
 		p := &r.Ranges[i]
 		if raw {

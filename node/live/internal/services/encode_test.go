@@ -20,7 +20,8 @@ import (
 func TestAttributesThatAreNoTextArriveAllTheSame(t *testing.T) {
 	v := batch.Encode([]batch.Message{{Attributes: []batch.Attribute{{Name: "a\xff", Value: "\xfe!"}}}},
 		batch.Options{})
-	res, failure := fromPull(nil, admission.Decoded, &call.PullResult{Ranges: []call.PulledRange{
+	d := &Dispatcher{Control: admission.New(admission.NewBudgets(admission.Resources{}))}
+	res, failure := d.fromPull(admission.Decoded, &call.PullResult{Ranges: []call.PulledRange{
 		{Range: call.Range{To: 1}, Batches: []batch.View{v}}}})
 	if failure != nil {
 		t.Fatal(failure)

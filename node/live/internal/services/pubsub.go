@@ -3,6 +3,7 @@ package services
 import (
 	"cmp"
 	"context"
+	"math"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/batch"
@@ -41,9 +42,14 @@ func (n pubsub) Fetch(ctx context.Context, req *tapedeckv1.FetchRequest) (*taped
 		return nil, n.WireError(failure)
 	}
 	wait = engine.BoundWait(ctx, wait)
+	maxMessages := req.GetMaxMessages()
+	if !req.GetRawBatches() { // 0 means no limit
+		maxMessages = n.Control.MessageLimit(admission.Decoded, cmp.Or(maxMessages, math.MaxUint32))
+	}
 	r, err := askFor[*call.FetchResult](ctx, n.Dispatcher, &call.Fetch{
 		Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()), Offset: model.Offset(req.GetOffset()),
-		MaxMessages: req.GetMaxMessages(), MaxBytes: n.Control.ReadLimit(ctx, req.GetMaxBytes()), Wait: wait,
+		MaxMessages: maxMessages,
+		MaxBytes:    n.Control.ReadLimit(ctx, req.GetMaxBytes()), Wait: wait,
 		NoForward: req.GetNoForward(), Unpacked: !req.GetRawBatches(), KafkaBatches: formOf(req) == admission.RawOrKafka,
 	})
 	if err != nil {
@@ -51,7 +57,7 @@ func (n pubsub) Fetch(ctx context.Context, req *tapedeckv1.FetchRequest) (*taped
 	}
 	ranges := []call.PulledRange{{Range: call.Range{From: r.Offset, To: r.Next}, Batches: r.Batches}}
 	res, failure := admission.WithSlot(ctx, n.Control, formOf(req), ranges,
-		func() (*tapedeckv1.FetchResponse, *model.Error) { return fromFetch(req, r) })
+		func() (*tapedeckv1.FetchResponse, *model.Error) { return n.fromFetch(req, r) })
 	return res, n.WireError(failure)
 }
 
@@ -65,7 +71,7 @@ func (n pubsub) Pull(ctx context.Context, req *tapedeckv1.PullRequest) (*tapedec
 	wait = engine.BoundWait(ctx, wait)
 	r, err := askFor[*call.PullResult](ctx, n.Dispatcher, &call.Pull{
 		Subscription: req.GetSubscription(), Member: model.MemberID(req.GetMember()), Static: req.GetStatic(),
-		PullSequence: req.GetPullSequence(), MaxMessages: req.GetMaxMessages(),
+		PullSequence: req.GetPullSequence(), MaxMessages: n.Control.MessageLimit(formOf(req), req.GetMaxMessages()),
 		MaxBytes: n.Control.ReadLimit(ctx, req.GetMaxBytes()),
 		Wait:     wait, Started: started, Unpacked: !req.GetRawBatches(), Rack: req.GetRack(), Ahead: req.GetAhead(),
 		KafkaBatches: formOf(req) == admission.RawOrKafka, FlowControl: toFlowControl(req.GetFlowControl()),
@@ -117,7 +123,7 @@ func (d *Dispatcher) pullResponse(ctx context.Context, form admission.Form, r *c
 ) (*tapedeckv1.PullResponse, error) {
 	d.Metrics.ObserveRackBytes(r.RackBytes)
 	res, failure := admission.WithSlot(ctx, d.Control, form, r.Ranges, func() (*tapedeckv1.PullResponse, *model.Error) {
-		return fromPull(d.Directory, form, r)
+		return d.fromPull(form, r)
 	})
 	return res, d.WireError(failure)
 }

@@ -30,7 +30,8 @@ func (n pubsub) StreamPull(
 	}
 	pull := call.Pull{
 		Subscription: req.GetSubscription(), Member: model.MemberID(req.GetMember()), Static: req.GetStatic(),
-		MaxMessages: req.GetMaxMessages(), MaxBytes: req.GetMaxBytes(), MaxInFlight: req.GetMaxInFlight(),
+		MaxMessages: n.Control.MessageLimit(formOf(req), req.GetMaxMessages()),
+		MaxBytes:    req.GetMaxBytes(), MaxInFlight: req.GetMaxInFlight(),
 		PullSequence: max(req.GetPullSequence(), 1), Started: started,
 		Unpacked: !req.GetRawBatches(), KafkaBatches: formOf(req) == admission.RawOrKafka, Rack: req.GetRack(),
 	}

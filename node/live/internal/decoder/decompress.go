@@ -1,4 +1,4 @@
-package engine
+package decoder
 
 import (
 	"fmt"
@@ -18,8 +18,8 @@ const maxRawBytes = 64 << 20
 var zstdDecoder, errZstdDecoder = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxRawBytes),
 	zstd.WithDecoderConcurrency(0), zstd.WithDecodeAllCapLimit(true)) // a body must not expand beyond what its header says
 
-// Unpack implements batch.Unpack.
-func Unpack(c batch.Compression, packed []byte, rawSize int) ([]byte, error) {
+// Uncached implements batch.Unpack for tools that read each batch once, outside a node.
+func Uncached(c batch.Compression, packed []byte, rawSize int) ([]byte, error) {
 	if rawSize > maxRawBytes {
 		return nil, fmt.Errorf("%d bytes exceed the limit of %d", rawSize, maxRawBytes)
 	}

@@ -1,0 +1,39 @@
+package neighbor
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/tapedeck/tapedeck/internal/costload"
+)
+
+// Amplify runs the loads of package costload against the first node: the bursts, and then push delivery
+// and compaction of the batches that expand most.
+func (n *Neighbors) Amplify(ctx context.Context) error {
+	token, err := newPrincipal(ctx, n.cluster, "amplifying", "publish,consume,manage *")
+	if err != nil {
+		return err
+	}
+	target := &costload.Target{Address: n.addresses[0], Kafka: n.broker, Dial: n.cluster.Security.Dial,
+		Token: token, DeniedToken: n.tokens["denied"], Replicas: 3}
+	defer target.Close()
+	// The bursts take turns, because together they would need more connections than a node has.
+	for _, burst := range target.Bursts() {
+		if err := burst.Send(ctx, burst.Name); err != nil {
+			return fmt.Errorf("%s: %w", burst.Name, err)
+		}
+	}
+	type reader = func(ctx context.Context, topic string, count int) error
+	stored := func(shape costload.Shape, read reader) func(context.Context, string) error {
+		return func(ctx context.Context, topic string) error {
+			if err := target.Store(ctx, topic, shape.Encode(), 1); err != nil {
+				return err
+			}
+			return read(ctx, topic, 32)
+		}
+	}
+	return n.runAll(ctx, workloads{
+		"long-batch":   stored(costload.Long, target.Push),
+		"many-records": stored(costload.Many, target.Compact),
+	})
+}

@@ -8,7 +8,9 @@ import (
 )
 
 // nodePackages are the prefixes of the packages that run in a node.
-var nodePackages = []string{"core", "node", "internal/kafka/", "internal/pubsub", "internal/push", "cmd/internal/nodecmd"}
+var nodePackages = []string{
+	"core", "node", "internal/kafka/", "internal/pubsub", "internal/push", "cmd/internal/nodecmd",
+}
 
 // decoderBypasses maps each name that goes around a node's decoder to the files that may use it.
 var decoderBypasses = map[string][]string{

@@ -3,6 +3,7 @@ package kafkaapi
 import (
 	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -20,11 +21,12 @@ type configResource struct {
 func (r *request) describeConfigs(req *kmsg.DescribeConfigsRequest, resp *kmsg.DescribeConfigsResponse) {
 	resp.Resources = make([]kmsg.DescribeConfigsResponseResource, len(req.Resources))
 	room := r.newConfigRoom()
+	describeOnce := r.describerOf(req.Resources)
 	describe := func(i int) ([]kafka.ConfigEntry, *kafka.Error) {
 		if err := room.check(i); err != nil {
 			return nil, err
 		}
-		return r.describeResource(configResource{req.Resources[i].ResourceType, req.Resources[i].ResourceName})
+		return describeOnce(configResource{req.Resources[i].ResourceType, req.Resources[i].ResourceName})
 	}
 	parallel(len(req.Resources), func(i int) {
 		resource, out := req.Resources[i], &resp.Resources[i]
@@ -35,7 +37,7 @@ func (r *request) describeConfigs(req *kmsg.DescribeConfigsRequest, resp *kmsg.D
 			return
 		}
 		if len(resource.ConfigNames) > 0 {
-			entries = slices.DeleteFunc(entries, func(e kafka.ConfigEntry) bool {
+			entries = slices.DeleteFunc(slices.Clone(entries), func(e kafka.ConfigEntry) bool {
 				return !slices.Contains(resource.ConfigNames, e.Name)
 			})
 		}
@@ -46,6 +48,28 @@ func (r *request) describeConfigs(req *kmsg.DescribeConfigsRequest, resp *kmsg.D
 			room.use(req, entry)
 		}
 	})
+}
+
+// describerOf returns describeResource for a request's resources. The mentions of a repeated one share its result.
+func (r *request) describerOf(resources []kmsg.DescribeConfigsRequestResource,
+) func(configResource) ([]kafka.ConfigEntry, *kafka.Error) {
+	mentions := map[configResource]int{}
+	repeated := map[configResource]func() ([]kafka.ConfigEntry, *kafka.Error){}
+	for _, named := range resources {
+		resource := configResource{named.ResourceType, named.ResourceName}
+		mentions[resource]++
+		if mentions[resource] == 2 {
+			repeated[resource] = sync.OnceValues(func() ([]kafka.ConfigEntry, *kafka.Error) {
+				return r.describeResource(resource)
+			})
+		}
+	}
+	return func(resource configResource) ([]kafka.ConfigEntry, *kafka.Error) {
+		if describe := repeated[resource]; describe != nil {
+			return describe()
+		}
+		return r.describeResource(resource)
+	}
 }
 
 func describedConfig(req *kmsg.DescribeConfigsRequest, e kafka.ConfigEntry) kmsg.DescribeConfigsResponseResourceConfig {

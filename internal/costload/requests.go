@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -49,13 +50,15 @@ func (t *Target) stallHeaders(headers string) func(context.Context, string) erro
 	start := []byte("POST /v1/topics/t/publish HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000\r\n" + headers)
 	return func(ctx context.Context, _ string) error {
 		const spacing, stall = time.Millisecond, time.Second
-		return together(384, func(i int) error {
+		var connected atomic.Bool
+		err := together(384, func(i int) error {
 			time.Sleep(time.Duration(i) * spacing)
 			conn, err := t.Dial(ctx, "tcp", t.Address)
 			if err != nil {
 				return err
 			}
 			defer func() { _ = conn.Close() }()
+			connected.Store(true)
 			_, _ = conn.Write(start)
 			if i%2 == 0 {
 				_, _ = io.WriteString(conn, "\r\n")
@@ -63,6 +66,10 @@ func (t *Target) stallHeaders(headers string) func(context.Context, string) erro
 			time.Sleep(stall)
 			return nil
 		})
+		if connected.Load() {
+			return nil // the node can also close a connection during its TLS handshake
+		}
+		return err
 	}
 }
 

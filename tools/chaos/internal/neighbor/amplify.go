@@ -2,7 +2,7 @@ package neighbor
 
 import (
 	"context"
-	"fmt"
+	"errors"
 
 	"github.com/tapedeck/tapedeck/internal/costload"
 )
@@ -14,14 +14,16 @@ func (n *Neighbors) Amplify(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	denied, err := newPrincipal(ctx, n.cluster, "amplifying-denied")
+	if err != nil {
+		return err
+	}
 	target := &costload.Target{Address: n.addresses[0], Kafka: n.broker, Dial: n.cluster.Security.Dial,
-		Token: token, DeniedToken: n.tokens["denied"], Replicas: 3}
+		Token: token, DeniedToken: denied, Replicas: 3}
 	defer target.Close()
 	// The bursts take turns, because together they would need more connections than a node has.
 	for _, burst := range target.Bursts() {
-		if err := burst.Send(ctx, burst.Name); err != nil {
-			return fmt.Errorf("%s: %w", burst.Name, err)
-		}
+		err = errors.Join(err, n.runAll(ctx, workloads{burst.Name: burst.Send}))
 	}
 	type reader = func(ctx context.Context, topic string, count int) error
 	stored := func(shape costload.Shape, read reader) func(context.Context, string) error {
@@ -32,8 +34,8 @@ func (n *Neighbors) Amplify(ctx context.Context) error {
 			return read(ctx, topic, 32)
 		}
 	}
-	return n.runAll(ctx, workloads{
+	return errors.Join(err, n.runAll(ctx, workloads{
 		"long-batch":   stored(costload.Long, target.Push),
 		"many-records": stored(costload.Many, target.Compact),
-	})
+	}))
 }

@@ -113,6 +113,7 @@ func (t *Target) describeConfigs(ctx context.Context, topic string) error {
 			if _, err := conn.Send(req); err != nil {
 				return err
 			}
+			_ = conn.SetReadDeadline(time.Time{}) // the responses are built one at a time; ctx limits the wait
 			// Decoding the response would take more memory than the node does.
 			_, err := io.CopyN(io.Discard, conn, 1<<20)
 			return err

@@ -83,10 +83,11 @@ func startSite(t *testing.T, v versions) *site {
 	}
 
 	worker := binary("handler-worker", v.clients)
+	// The flags trust SSL_CERT_FILE, and spare each start the optimization of the HTTP parser.
+	node := []string{"node", "--use-openssl-ca", "--liftoff-only", worker + ".mjs"}
 	s.pools = map[string]*pool{
 		"go": {program: []string{worker}},
-		// The flags trust SSL_CERT_FILE, and spare each start the optimization of the HTTP parser.
-		"ts": {program: []string{"node", "--use-openssl-ca", "--liftoff-only", worker + ".mjs"}, idle: make(chan *process, 20)},
+		"ts": {program: node, idle: make(chan *process, 20)},
 	}
 	for language, p := range s.pools {
 		p.log = must(os.Create(filepath.Join(s.dir, language+".log")))(t)

@@ -158,7 +158,7 @@ func (f *FS) open(op, name string, flag int) (disk.File, error) {
 	}
 	h, err := f.files.open(p, flag)
 	if err != nil {
-		return nil, err
+		return nil, unreadable(err)
 	}
 	return h, nil
 }

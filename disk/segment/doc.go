@@ -69,17 +69,17 @@
 // # Recovery
 //
 // The caller knows from its manifest that [start, end) was durable. Whatever is
-// at or above end is cut; whatever is missing or broken below makes Open refuse
-// with *Damaged. Rolled files are taken by their footers, without reading their
+// at or above end is cut. Rolled files are taken by their footers, without reading their
 // batches; the active one is read in full. A broken footer or index is rebuilt
 // from the batches. One that is broken itself stays in its place, for a read to find
-// and Repair to mend, if its stamp is intact and the next one is where its head says;
-// otherwise the active file is refused, and an index that a read finds broken is
-// rebuilt once Repair has put the batches right.
+// and Restore to overwrite, if its stamp is intact and the next one is where its head says.
+// Otherwise the rest of the file is a gap, as is a missing file or one of another
+// partition. Open refuses a store with gaps. Recover accepts it, and Restore fills each
+// gap from the front. Gaps are not recorded: the next recovery finds what is left of them.
 //
 // # Concurrency
 //
-// Append, Roll, Drop, Reset, Remove, Sync and Close belong to one writer. Straight and
-// SyncStraight belong to whoever writes the journal, beside that writer. Read, ReadAt,
-// Start, End, Segments and Settled may run beside both and beside each other.
+// Append, Roll, Drop, Reset, Restore, Remove, Sync and Close belong to one writer. Straight and
+// SyncStraight belong to whoever writes the journal, beside that writer. Read, ReadAt, Scrub,
+// Gaps, Start, End, Segments and Settled may run beside both and beside each other.
 package segment

@@ -8,8 +8,8 @@ func TestCorruptExpiredBatchDoesNotHideLaterOnes(t *testing.T) {
 		d, s := filled(t)
 		file := s.path(s.parts[0])
 		must(t, d.FlipBit(file, 8*position))
-		if _, err := s.Read(1, 1); err == nil {
-			t.Fatal("damage that can be repaired was not reported")
+		if _, err := s.Read(1, 1); (err == nil) != (position == size-1) {
+			t.Fatalf("only an intact header shows where the next batch begins; byte %d: %v", position, err)
 		}
 		s.SetLogStart(1)
 		must(t, d.FlipBit(file, 8*(3*size-1)))

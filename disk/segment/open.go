@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -30,7 +31,19 @@ func Open(fsys disk.FS, dir string, start, end model.Offset, named map[string]ui
 	return open(fsys, dir, start, end, spacing, named)
 }
 
+// Recover is like Open, but accepts missing, truncated, foreign and unreadable files. Gaps lists
+// the offsets that they lack. Reads of those fail with *Damaged until Restore has written them.
+func Recover(fsys disk.FS, dir string, start, end model.Offset, named map[string]uint64,
+	firstTimes FirstTimes) (*Store, error) {
+	o := &opening{named: named, tolerant: true, firstTimes: firstTimes, bases: slices.Sorted(maps.Keys(firstTimes))}
+	return o.open(fsys, dir, start, end, spacing)
+}
+
 func open(fsys disk.FS, dir string, start, end model.Offset, spacing int64, named map[string]uint64) (*Store, error) {
+	return (&opening{named: named}).open(fsys, dir, start, end, spacing)
+}
+
+func (o *opening) open(fsys disk.FS, dir string, start, end model.Offset, spacing int64) (*Store, error) {
 	if start > end {
 		return nil, fmt.Errorf("open segments in %s: start %d is above end %d", dir, start, end)
 	}
@@ -45,7 +58,7 @@ func open(fsys disk.FS, dir string, start, end model.Offset, spacing int64, name
 		// The same holds for its entries: a killed process may have removed a file without an fsync.
 		s.newDir, s.entries = true, true
 	}
-	o := &opening{Store: s, named: named}
+	o.Store = s
 	if err := o.sort(infos, start, end); err != nil {
 		return nil, err
 	}
@@ -66,6 +79,10 @@ type opening struct {
 	*Store
 	files []found
 	named map[string]uint64
+
+	tolerant   bool // damaged files become partial parts
+	firstTimes FirstTimes
+	bases      []model.Offset // the keys of firstTimes, in order
 }
 
 // found is a file in the folder, and what has to be done with it.
@@ -180,6 +197,14 @@ func (o *opening) examine(start, end model.Offset) error {
 	for i := range o.files {
 		f := &o.files[i]
 		last = path.Join(o.dir, f.name())
+		if f.base > next && o.tolerant {
+			o.addMissing(next, f.base)
+			next = f.base
+		}
+		hasTwin := i+1 < len(o.files) && o.files[i+1].base == f.base
+		if hasTwin {
+			return &Damaged{File: last, Cause: "another file begins with the same offset; remove the one that was added"}
+		}
 		if f.base != next {
 			return &Damaged{File: last, Cause: fmt.Sprintf(
 				"it begins with offset %d instead of %d, so there are missing or extra files", f.base, next)}
@@ -193,21 +218,30 @@ func (o *opening) examine(start, end model.Offset) error {
 		}
 		next = f.part.end
 	}
-	if next != end {
+	if next != end && !o.tolerant {
 		return &Damaged{File: last, Cause: fmt.Sprintf("batches of [%d, %d) are missing after it", next, end)}
 	}
+	o.addMissing(next, end)
 	return nil
 }
 
 // look examines one file, which has to hold [base, stop).
 func (o *opening) look(f *found, name string, stop model.Offset, last bool) error {
+	p := &part{base: f.base, end: f.base, named: o.named[f.name()], first: o.firstTimes.origin(f.base)}
+	f.part = p
+	o.parts = append(o.parts, p)
+	empty := emptyExtent(f.base)
 	file, err := o.fs.Open(name)
+	if errors.Is(err, disk.ErrUnreadable) {
+		return o.keepPartial(f, empty, stop, &Damaged{File: name, Cause: err.Error()})
+	}
 	if err != nil {
 		return fmt.Errorf("open segment file: %w", err)
 	}
-	p := &part{base: f.base, end: f.base, file: file, named: o.named[f.name()]}
-	f.part = p
-	o.parts = append(o.parts, p)
+	p.file = file
+	if p.first.isForeign(file) {
+		return o.keepPartial(f, empty, stop, &Damaged{File: name, Cause: causeForeign})
+	}
 	size, err := file.Size()
 	if err != nil {
 		return fmt.Errorf("read segment file %s: %w", name, err)
@@ -222,8 +256,8 @@ func (o *opening) look(f *found, name string, stop model.Offset, last bool) erro
 			p.file = nil
 			return file.Close()
 		case err == nil && !last:
-			return &Damaged{File: name, Position: size - footerSize, Cause: fmt.Sprintf(
-				"it ends at offset %d; the next file begins with %d", foot.end, stop)}
+			return o.keepPartial(f, empty, stop, &Damaged{File: name, Position: size - footerSize, Cause: fmt.Sprintf(
+				"it ends at offset %d; the next file begins with %d", foot.end, stop)})
 		case err == nil:
 			size = foot.bytes
 		}
@@ -231,7 +265,7 @@ func (o *opening) look(f *found, name string, stop model.Offset, last bool) erro
 	r := &reader{file: file, name: name, limit: size, ahead: scanAhead}
 	x, err := scan(r, f.base, stop, o.spacing)
 	if err != nil {
-		return err
+		return o.keepPartial(f, x, stop, err)
 	}
 	p.end, p.bytes, p.index, p.maxTime, p.loaded = x.end, x.bytes, x.index, x.index.maxTime, true
 	f.do = shorten

@@ -16,10 +16,12 @@ const maxRead = 16 << 20
 // view is a part as one reader sees it; appends meanwhile do not change it.
 type view struct {
 	*part
-	name  string
-	end   model.Offset
-	bytes int64
-	index index
+	name   string
+	file   disk.File
+	end    model.Offset // of the batches that the file has
+	bytes  int64
+	index  index
+	sealed bool // the file must have its index and footer
 }
 
 // Read returns a run of whole, checked batches, laid end to end, beginning with
@@ -27,31 +29,55 @@ type view struct {
 // one segment. At or behind End the run is empty. Below Start: ErrBelowStart. A
 // batch that is not intact: *Damaged, unless intact ones can be returned first.
 func (s *Store) Read(offset model.Offset, maxBytes int) (run []byte, err error) {
-	v, err := s.take(func(parts []*part) *part {
-		i, found := slices.BinarySearchFunc(parts, offset, func(p *part, o model.Offset) int {
-			switch {
-			case p.end <= o:
-				return -1
-			case p.base > o:
-				return 1
-			}
-			return 0
-		})
-		if !found {
-			return nil
-		}
-		return parts[i]
-	})
-	if err != nil {
+	v, err := s.takeOffset(offset)
+	if v == nil {
 		return nil, err
 	}
-	if v == nil {
-		if start := s.Start(); offset < start {
-			return nil, fmt.Errorf("read %s at offset %d: %w, %d", s.dir, offset, ErrBelowStart, start)
-		}
-		return nil, nil
-	}
 	defer s.give(v)
+	return s.runFrom(v, offset, maxBytes)
+}
+
+// partAt returns the part that holds an offset, or nil.
+func partAt(parts []*part, offset model.Offset) *part {
+	i, found := slices.BinarySearchFunc(parts, offset, func(p *part, o model.Offset) int {
+		switch {
+		case p.end <= o:
+			return -1
+		case p.base > o:
+			return 1
+		}
+		return 0
+	})
+	if !found {
+		return nil
+	}
+	return parts[i]
+}
+
+// takeOffset takes the part whose file has an offset. At or behind End it returns nothing.
+func (s *Store) takeOffset(offset model.Offset) (*view, error) {
+	var gap *Damaged
+	v, err := s.take(func(parts []*part) *part {
+		p := partAt(parts, offset)
+		if p != nil && p.partial && offset >= p.filled {
+			gap = s.gap(p)
+			return nil
+		}
+		return p
+	})
+	if gap != nil {
+		return nil, gap
+	}
+	if v != nil || err != nil {
+		return v, err
+	}
+	if start := s.Start(); offset < start {
+		return nil, fmt.Errorf("read %s at offset %d: %w, %d", s.dir, offset, ErrBelowStart, start)
+	}
+	return nil, nil
+}
+
+func (s *Store) runFrom(v *view, offset model.Offset, maxBytes int) ([]byte, error) {
 	return s.run(v, v.index.byOffset(offset), offset, maxBytes, func(b batch.View) bool { return b.Next() > offset })
 }
 
@@ -66,16 +92,30 @@ func (s *Store) ReadAt(t model.Wall) (run []byte, err error) {
 		}
 		return nil
 	})
-	if err != nil || v == nil {
+	if err != nil {
 		return nil, err
 	}
-	defer s.give(v)
-	return s.run(v, v.index.byTime(t), v.end, 1, func(b batch.View) bool { return b.AppendTime() >= t })
+	found := s.End()
+	if v != nil {
+		defer s.give(v)
+		run, err = s.run(v, v.index.byTime(t), v.end, 1, func(b batch.View) bool { return b.AppendTime() >= t })
+		if err != nil {
+			return nil, err
+		}
+		found = batch.View(run).Base()
+	}
+	if gap := s.gapBefore(found); gap != nil {
+		return nil, gap
+	}
+	return run, nil
 }
 
 // run walks from an index entry to the first batch that matches, and returns it
 // with those that follow it within maxBytes. That batch begins at or below last.
 func (s *Store) run(v *view, from entry, last model.Offset, maxBytes int, match func(batch.View) bool) ([]byte, error) {
+	if v.first.isForeign(v.file) {
+		return nil, &Damaged{File: v.name, Cause: causeForeign, Offset: v.base, End: v.end}
+	}
 	maxBytes = min(max(maxBytes, 1), maxRead)
 	r := &reader{file: v.file, name: v.name, limit: v.bytes, ahead: maxBytes + int(s.spacing)}
 	position, base := from.position, model.Offset(from.key)
@@ -83,18 +123,18 @@ func (s *Store) run(v *view, from entry, last model.Offset, maxBytes int, match 
 	for {
 		b, err := r.next(position, base)
 		if err != nil {
-			var skipped bool
-			if position, base, skipped = s.skipExpired(v, position, base, last); skipped {
-				continue
+			if position, base, err = s.skipDamaged(v, r, position, base, last, match, err); err != nil {
+				return nil, err
 			}
-			return nil, err
+			continue
 		}
 		if end, base = position+int64(len(b)), b.Next(); match(b) {
 			break
 		}
 		position = end
 		if base >= v.end {
-			return nil, &Damaged{File: v.name, Position: position, Cause: "no batch at the indexed position"}
+			return nil, &Damaged{File: v.name, Position: position, Cause: "no batch at the indexed position",
+				Offset: model.Offset(from.key), End: v.end}
 		}
 	}
 	first := position
@@ -144,7 +184,7 @@ func (s *Store) take(find func([]*part) *part) (*view, error) {
 	if p.file == nil {
 		f, err := s.fs.Open(name)
 		if err != nil {
-			return nil, fmt.Errorf("open segment file for reading: %w", err)
+			return nil, s.openFailure(p, err)
 		}
 		p.file = f
 	}
@@ -157,7 +197,11 @@ func (s *Store) take(find func([]*part) *part) (*view, error) {
 	if p.rolled {
 		s.touch(p)
 	}
-	return &view{p, name, p.end, p.bytes, p.index}, nil
+	v := &view{part: p, name: name, file: p.file, end: p.end, bytes: p.bytes, index: p.index, sealed: p.rolled}
+	if p.partial {
+		v.end, v.sealed = p.filled, false
+	}
+	return v, nil
 }
 
 // give ends a read.
@@ -184,7 +228,9 @@ func (s *Store) touch(p *part) {
 			_ = old.file.Close() // opened for reading
 			old.file = nil
 		}
-		old.loaded, old.index = false, index{}
+		if !old.partial { // its index is nowhere else
+			old.loaded, old.index = false, index{}
+		}
 		s.recent = slices.Delete(s.recent, i, i+1)
 	}
 }
@@ -205,7 +251,8 @@ func (s *Store) load(p *part, name string) error {
 		if n < len(buf) && !errors.Is(err, disk.ErrUnreadable) {
 			return fmt.Errorf("read the index of segment file %s: %w", name, err)
 		}
-		if x, err := parseIndex(buf[:n], entries, p.bytes, p.maxTime); err == nil {
+		x, err := parseIndex(buf[:n], entries, p.bytes, p.maxTime)
+		if err == nil && x.offsets[0].key == uint64(p.base) { // else it is another segment's
 			p.index, p.loaded = x, true
 			return nil
 		}

@@ -3,6 +3,7 @@ package segment
 import (
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -18,6 +19,8 @@ type Damaged struct {
 	// Offset is the first of the batch that has to be at Position. Only where a
 	// batch is expected and is not intact; Repair takes such a one.
 	Offset model.Offset
+	// End is the first offset after Offset that may be readable. Only an open store sets it.
+	End model.Offset
 }
 
 func (d *Damaged) Error() string {
@@ -50,6 +53,9 @@ func (r *reader) window(position int64, n int) ([]byte, error) {
 		size := min(max(end, filled+fillBytes), r.limit, r.at+int64(cap(r.buf))) - r.at
 		got, err := r.file.ReadAt(r.buf[len(r.buf):size], filled)
 		if r.buf = r.buf[:len(r.buf)+got]; filled+int64(got) < end {
+			if errors.Is(err, io.EOF) {
+				return nil, fmt.Errorf("the file is truncated: %w", err)
+			}
 			return nil, fmt.Errorf("read segment file %s at byte %d: %w", r.name, position, err)
 		}
 	}
@@ -62,13 +68,13 @@ func (r *reader) window(position int64, n int) ([]byte, error) {
 // damage like any other.
 func (r *reader) next(position int64, base model.Offset) (batch.View, error) {
 	damaged := func(err error) (batch.View, error) {
-		return nil, &Damaged{r.name, position, err.Error(), base}
+		return nil, &Damaged{File: r.name, Position: position, Cause: err.Error(), Offset: base}
 	}
 	if r.limit-position < batch.HeaderSize {
 		return damaged(fmt.Errorf("expected a batch, but only %d bytes remain", r.limit-position))
 	}
 	head, err := r.window(position, batch.HeaderSize)
-	if errors.Is(err, disk.ErrUnreadable) {
+	if isDamage(err) {
 		return damaged(err)
 	}
 	if err != nil {
@@ -82,7 +88,7 @@ func (r *reader) next(position int64, base model.Offset) (batch.View, error) {
 		return damaged(fmt.Errorf("a batch declares %d bytes, but only %d remain", size, r.limit-position))
 	}
 	buf, err := r.window(position, size)
-	if errors.Is(err, disk.ErrUnreadable) {
+	if isDamage(err) {
 		return damaged(err)
 	}
 	if err != nil {
@@ -145,7 +151,13 @@ type extent struct {
 // next one begins. The error says why it stopped short; what was read until then is
 // returned with it.
 func scan(r *reader, base, stop model.Offset, spacing int64) (extent, error) {
-	x := extent{end: base, index: newIndex()}
+	return scanFrom(r, emptyExtent(base), stop, spacing)
+}
+
+func emptyExtent(base model.Offset) extent { return extent{end: base, index: newIndex()} }
+
+// scanFrom continues a scan.
+func scanFrom(r *reader, x extent, stop model.Offset, spacing int64) (extent, error) {
 	for x.end < stop {
 		v, err := r.next(x.bytes, x.end)
 		size := int64(len(v))

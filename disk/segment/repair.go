@@ -1,58 +1,142 @@
 package segment
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk"
 )
 
-// Repair puts an intact copy of a stored batch, from another replica, in its
-// place; durable on return. All replicas store the same bytes, so it fits exactly,
-// or it is refused. The writer's to call; reads may run meanwhile, and may see the
-// damage, or half of it mended, and say so. While more goes straight to the same file it
-// is refused: whole pages may have to be written.
+// ErrBusy is wrapped by a repair of a file to which large batches are being written. A later one succeeds.
+var ErrBusy = errors.New("writes are pending; try again")
+
+// Repair is Restore for exactly one batch.
 func (s *Store) Repair(b []byte) error {
-	if s.broken != nil {
-		return s.broken
-	}
 	v, err := batch.Parse(b)
 	if err != nil || len(v) != len(b) {
 		return fmt.Errorf("repair %s: one intact batch is needed, not %d bytes: %w", s.dir, len(b), err)
 	}
-	p, err := s.take(func(parts []*part) *part {
-		for _, p := range parts {
-			if p.base <= v.Base() && v.Next() <= p.end {
-				return p
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		return err
+	err = s.Restore(v.Base(), b)
+	if gap, ok := errors.AsType[*Damaged](err); ok && gap.Offset >= v.Next() {
+		return nil // reads report what else is missing
 	}
+	return err
+}
+
+// Restore repairs the file that holds an offset with a run of intact batches from another replica, which
+// begins at that offset. All replicas store the same bytes, so a batch fits exactly or is refused. Batches
+// of other files are ignored. With an empty run it only examines the file again, which may have been put back.
+//
+// If the file still has a gap at or before the end of the run, Restore returns that as *Damaged, and the
+// next run must begin at its Offset. The writer's to call; reads may run meanwhile, and may see the damage.
+func (s *Store) Restore(offset model.Offset, run []byte) error {
+	if s.broken != nil {
+		return s.broken
+	}
+	batches, err := splitIntact(run)
+	if err != nil {
+		return fmt.Errorf("repair %s: %w", s.dir, err)
+	}
+	p := partAt(s.parts, offset)
 	if p == nil {
-		return fmt.Errorf("repair %s: no segment holds [%d, %d)", s.dir, v.Base(), v.Next())
+		return fmt.Errorf("repair %s: no segment holds offset %d", s.dir, offset)
 	}
-	defer s.give(p)
 	defer s.free()
-	if s.isGrowing(p.part) {
-		return fmt.Errorf("repair segment file %s: writes are pending; try again", p.name)
+	if s.isGrowing(p) { // whole pages may have to be written
+		s.mu.Lock()
+		p.full = true // or a steady load would put the repair off until the next roll
+		s.mu.Unlock()
+		return fmt.Errorf("repair segment file %s: %w", s.path(p), ErrBusy)
 	}
-	position, err := s.place(p, v.Base())
+	if p, err = s.reopen(p); err != nil {
+		return err
+	}
+	defer s.give(s.hold(p))
+	if p.partial && p.mayExtend() {
+		if err := s.extend(p); err != nil {
+			return err
+		}
+	}
+	if !p.partial || offset < p.filled {
+		return s.overwriteBatches(p, batches)
+	}
+	if rest := s.splitExpired(p); rest != p {
+		p = rest
+		defer s.give(s.hold(p))
+	}
+	if err := s.fill(p, batches); err != nil || !p.partial {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.gap(p)
+}
+
+// splitIntact returns the batches of a run, which must be intact and consecutive.
+func splitIntact(run []byte) (batches []batch.View, _ error) {
+	for len(run) > 0 {
+		v, err := batch.Parse(run)
+		if err != nil {
+			return nil, err
+		}
+		if n := len(batches); n > 0 && batches[n-1].Next() != v.Base() {
+			return nil, fmt.Errorf("a batch at offset %d follows one that ends at %d", v.Base(), batches[n-1].Next())
+		}
+		batches, run = append(batches, v), run[len(v):]
+	}
+	return batches, nil
+}
+
+// hold keeps a part's file, if it has one, open until give.
+func (s *Store) hold(p *part) *view {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p.users++
+	if p.rolled {
+		s.touch(p)
+	}
+	return &view{part: p}
+}
+
+// overwriteBatches writes consecutive batches over their damaged copies.
+func (s *Store) overwriteBatches(p *part, batches []batch.View) error {
+	if len(batches) == 0 {
+		return nil
+	}
+	v, err := s.take(func([]*part) *part { return p })
 	if err != nil {
 		return err
 	}
-	if !fits(p, v, position) {
-		return fmt.Errorf("repair segment file %s: a batch of [%d, %d) with %d bytes does not fit at byte %d of %d",
-			p.name, v.Base(), v.Next(), len(v), position, p.bytes)
+	defer s.give(v)
+	position, err := s.place(v, batches[0].Base())
+	if err != nil {
+		return err
 	}
-	if err := overwrite(p.file, v, position); err != nil {
-		return fmt.Errorf("repair segment file %s: %w", p.name, err)
+	r := &reader{file: v.file, name: v.name, limit: v.bytes, ahead: int(s.spacing)}
+	for _, b := range batches {
+		if b.Base() >= v.end {
+			break
+		}
+		stored, unreadable := r.next(position, b.Base())
+		end := position + int64(len(b))
+		inBounds := end <= v.bytes && (end == v.bytes) == (b.Next() == v.end)
+		if !inBounds || (unreadable == nil && !bytes.Equal(stored, b)) {
+			return fmt.Errorf("repair segment file %s: a batch of [%d, %d) with %d bytes does not fit at byte %d of %d",
+				v.name, b.Base(), b.Next(), len(b), position, v.bytes)
+		}
+		if unreadable != nil {
+			if err := overwrite(v.file, b, position); err != nil {
+				return fmt.Errorf("repair segment file %s: %w", v.name, err)
+			}
+			r.buf = r.buf[:0] // overwrite may have cleared pages of later batches
+		}
+		position = end
 	}
-	return s.sync(p.part, p.name)
+	return s.sync(p, v.name)
 }
 
 // overwrite writes where the disk may be unable to read what is there. Only a whole page
@@ -84,34 +168,8 @@ func overwrite(file disk.File, b []byte, position int64) error {
 	return err
 }
 
-// fits says that nothing around a place contradicts a batch there: the next one's
-// stamp, or else an intact head of another batch. With nothing intact on either
-// side the batch is taken: what was there is the same bytes.
-func fits(p *view, v batch.View, position int64) bool {
-	end := position + int64(len(v))
-	if end > p.bytes || (end == p.bytes) != (v.Next() == p.end) {
-		return false
-	}
-	if end == p.bytes {
-		return true
-	}
-	var head [batch.HeaderSize]byte
-	if n, err := p.file.ReadAt(head[:batch.StampSize], end); err == nil || n == batch.StampSize {
-		if base, ok := batch.StampOf(head[:]); ok {
-			return base == v.Next()
-		}
-	}
-	if n, err := p.file.ReadAt(head[:], position); err != nil && n < len(head) {
-		return true
-	}
-	size, checksum, err := batch.HeadOf(head[:])
-	_, stamped := batch.StampOf(head[:])
-	_, want, _ := batch.HeadOf(v)
-	return err != nil || !stamped || size == len(v) || checksum == want
-}
-
 // place is the byte at which the batch with the given base has to be. Those
-// before it, from the last indexed one on, must be intact.
+// before it, from the last indexed one on, must be intact or show where they end.
 func (s *Store) place(p *view, base model.Offset) (int64, error) {
 	from := p.index.byOffset(base)
 	position, at := from.position, model.Offset(from.key)
@@ -119,11 +177,11 @@ func (s *Store) place(p *view, base model.Offset) (int64, error) {
 	for at < base {
 		v, err := r.next(position, at)
 		if err != nil {
-			var skipped bool
-			if position, at, skipped = s.skipExpired(p, position, at, base); skipped {
-				continue
+			reaches := func(head batch.View) bool { return head.Next() > base }
+			if position, at, err = s.skipDamaged(p, r, position, at, base, reaches, err); err != nil {
+				return 0, err
 			}
-			return 0, err
+			continue
 		}
 		position, at = position+int64(len(v)), v.Next()
 	}
@@ -136,14 +194,19 @@ func (s *Store) place(p *view, base model.Offset) (int64, error) {
 // mend writes anew the indexes that were found broken.
 func (s *Store) mend() error {
 	for {
+		var next *part
 		p, err := s.take(func(parts []*part) *part {
-			for _, p := range parts {
-				if p.reseal {
-					return p
-				}
+			if i := slices.IndexFunc(parts, func(p *part) bool { return p.reseal }); i >= 0 {
+				next = parts[i]
 			}
-			return nil
+			return next
 		})
+		if _, lost := errors.AsType[*Damaged](err); lost { // a read reports that, and it must not fail a sync
+			s.mu.Lock()
+			next.reseal = false
+			s.mu.Unlock()
+			continue
+		}
 		if err != nil || p == nil {
 			return err
 		}

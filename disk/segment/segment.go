@@ -22,7 +22,7 @@ var ErrBelowStart = errors.New("offset is below the first stored one")
 
 var errClosed = errors.New("segment store is closed")
 
-// Store is one partition's segments: [Start, End), all of it readable.
+// Store is one partition's segments: [Start, End), all of it readable unless it is damaged.
 type Store struct {
 	fs      disk.FS
 	dir     string
@@ -76,6 +76,12 @@ type part struct {
 	index     index
 	dirty     bool // not synced; the writer's alone
 	reseal    bool // under mu: the index in the file is broken, the one here is not
+	first     origin
+	renaming  bool // under mu: the file may have either name
+	// A partial part has only the batches of [base, filled), which bytes, maxTime and index describe.
+	partial bool
+	filled  model.Offset
+	cause   string
 	// Of what went straight to the file:
 	named   uint64 // under mu: the last generation of the journal in which it was named
 	full    bool   // under mu: it takes no more, and is completed once all of it was appended
@@ -204,6 +210,9 @@ func (s *Store) Append(b []byte) error {
 
 // count takes up a batch that stands behind the others of a part. Under mu.
 func (s *Store) count(p *part, v batch.View) {
+	if p.bytes == 0 {
+		p.first = origin{known: true, base: v.Base(), time: v.AppendTime()}
+	}
 	p.index.add(v, p.bytes, s.spacing)
 	p.bytes += int64(len(v))
 	s.since += int64(len(v))
@@ -228,19 +237,29 @@ func (s *Store) begin() (*part, error) {
 
 // create makes an empty part with its file, and the store's folder. Under mu.
 func (s *Store) create(base model.Offset) (*part, error) {
-	if !s.madeDir {
+	p := &part{base: base, end: base, index: newIndex(), loaded: true, maxTime: newIndex().maxTime}
+	f, err := s.createNamed(s.path(p))
+	if err != nil {
+		return nil, err
+	}
+	p.file = f
+	return p, nil
+}
+
+// createNamed makes a file, and the store's folder if that is new or was deleted. Under mu.
+func (s *Store) createNamed(name string) (f disk.File, err error) {
+	if s.madeDir {
+		f, err = s.fs.Create(name)
+	}
+	if !s.madeDir || errors.Is(err, fs.ErrNotExist) {
 		if err := s.fs.MkdirAll(s.dir); err != nil {
 			return nil, err
 		}
 		s.madeDir, s.newDir = true, true
+		f, err = s.fs.Create(name)
 	}
-	p := &part{base: base, end: base, index: newIndex(), loaded: true, maxTime: newIndex().maxTime}
-	f, err := s.fs.Create(s.path(p))
-	if err != nil {
-		return nil, err
-	}
-	p.file, s.entries = f, true
-	return p, nil
+	s.entries = s.entries || err == nil
+	return f, err
 }
 
 // Roll completes the active segment, which must end at the given offset, with
@@ -273,13 +292,18 @@ func (s *Store) Roll(at model.Offset) error {
 
 // complete makes a part a rolled one.
 func (s *Store) complete(p *part) error {
-	if err := s.seal(p, s.path(p)); err != nil {
+	s.mu.Lock()
+	p.renaming = true
+	s.mu.Unlock()
+	err := s.seal(p, s.path(p))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p.renaming = false
+	if err != nil {
 		return err
 	}
-	s.mu.Lock()
 	p.rolled, p.frozen = true, false
 	s.touch(p)
-	s.mu.Unlock()
 	return nil
 }
 
@@ -301,7 +325,8 @@ func (s *Store) seal(p *part, from string) error {
 	if from == to {
 		return nil
 	}
-	if err := s.fs.Rename(from, to); err != nil {
+	// A file that was deleted while it was open is damage, which a read or the scrub reports.
+	if err := s.fs.Rename(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("roll segment file %s: %w", from, err)
 	}
 	s.mu.Lock()
@@ -327,7 +352,13 @@ func (s *Store) syncFile(p *part, name string) error {
 	return s.synced("segment file", name, p.file.Sync())
 }
 
-func (s *Store) syncDir(dir string) error { return s.synced("directory", dir, s.fs.SyncDir(dir)) }
+func (s *Store) syncDir(dir string) error {
+	err := s.fs.SyncDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil // it was deleted with its files, which is damage and no failure of the disk
+	}
+	return s.synced("directory", dir, err)
+}
 
 // synced records the result of a sync, and returns the first failure.
 func (s *Store) synced(kind, name string, err error) error {
@@ -417,7 +448,7 @@ func (s *Store) BeginSync() (rest func() error, err error) {
 func (s *Store) Drop(before model.Offset) error {
 	s.mu.Lock()
 	s.dropped = min(before, s.end)
-	for len(s.parts) > 0 && s.parts[0].rolled && s.parts[0].end <= before {
+	for len(s.parts) > 0 && (s.parts[0].rolled || s.parts[0].partial) && s.parts[0].end <= before {
 		s.discard(s.parts[0])
 		s.parts = s.parts[1:]
 	}
@@ -524,6 +555,8 @@ func (s *Store) sweep() error {
 				if err = s.syncDir(s.dir); err != nil {
 					s.broken = err
 				}
+			} else if errors.Is(err, fs.ErrNotExist) {
+				err, left = nil, doomed{}
 			}
 		} else if err = s.fs.Remove(path.Join(s.dir, f.name)); errors.Is(err, fs.ErrNotExist) {
 			err = nil

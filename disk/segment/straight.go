@@ -303,7 +303,7 @@ func (s *Store) thaw() error {
 	s.mu.Lock()
 	var free []*part
 	for _, p := range s.parts {
-		if p.frozen && !s.isNamed(p.named) {
+		if p.frozen && !p.partial && !s.isNamed(p.named) {
 			free = append(free, p)
 		}
 	}

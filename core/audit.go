@@ -34,6 +34,9 @@ func (s *Shard) Audit() *AuditReport {
 	a.Pending("undelivered responses", len(s.answers)+len(s.askDone))
 	a.Pending("calls between groups", len(s.groupAsks))
 	a.Pending("segment reads", len(s.reader.reads))
+	a.Pending("requests for damaged batches", len(s.reader.fetches))
+	a.AtMost("running repairs", s.reader.runningRepairs, maxRunningRepairs)
+	a.Equal("damaged ranges", len(s.reader.ranges), audit.Sum(s.members, func(m *member) int { return m.damage.ranges }))
 	a.Pending("segment fsyncs", len(s.copier.syncs))
 	a.Pending("copy requests", len(s.copier.asks))
 	a.Pending("replica removals", len(s.leaving))
@@ -63,7 +66,7 @@ func (s *Shard) auditGroups(a *audit.Report) {
 		}
 		candidates += audit.Count(m.runs)
 		shares[i] = &m.recent
-		a.Pending("copies and repairs", audit.Count(m.copying != nil, m.repair != nil, m.emptying))
+		a.Pending("copies and repairs", audit.Count(m.copying != nil, m.damage.running != nil, m.emptying))
 	}
 	a.Equal("indexed replicas", len(s.byGroup), len(s.members))
 	s.recent.Audit(a, shares)

@@ -26,7 +26,7 @@ const copyAsk = 1 << 63
 
 const copyBytes = 1 << 20
 
-// copier runs the copies of all replicas. Repairs also fetch their batches through it.
+// copier runs the copies of all replicas.
 type copier struct {
 	*env
 	s                 *Shard
@@ -209,13 +209,9 @@ func (s *Shard) readStored(offset model.Offset, maxBytes uint32) *call.Read {
 }
 
 // copied takes a stretch. Batches are checked before they are kept.
-func (cp *copier) copied(ask uint64, from model.NodeID, resp call.Response, err *model.Error) {
+func (cp *copier) copied(ask uint64, resp call.Response, err *model.Error) {
 	m := cp.asks[ask]
 	delete(cp.asks, ask)
-	if m != nil && m.repair != nil && m.repair.ask == ask {
-		cp.s.reader.repairAnswer(m, from, resp, err)
-		return
-	}
 	if m == nil || m.gone || m.copying == nil || m.copying.ask != ask {
 		return
 	}

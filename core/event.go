@@ -63,6 +63,13 @@ type (
 	RepairDone struct {
 		Group model.GroupID
 		Err   *model.Error
+		// Damage is what the file still lacks, if that is what Err is about. The next repair begins there.
+		Damage *SegmentDamage
+	}
+	// SegmentDamaged follows Start for each range that recovery found missing.
+	SegmentDamaged struct {
+		Group  model.GroupID
+		Damage SegmentDamage
 	}
 	// ComputeDone answers Compute.
 	ComputeDone struct{ ID uint64 }
@@ -91,16 +98,18 @@ func (DiskSpace) event()      {}
 func (SegmentsBehind) event() {}
 func (ReadDone) event()       {}
 func (RepairDone) event()     {}
+func (SegmentDamaged) event() {}
 func (ComputeDone) event()    {}
 func (Request) event()        {}
 func (Cancel) event()         {}
 
-// SegmentDamage is a stored batch that is not intact.
+// SegmentDamage is a range of stored batches that cannot be read.
 type SegmentDamage struct {
-	Offset   model.Offset // the batch's first
+	Offset   model.Offset // the first batch's first
 	File     string
 	Position int64 // byte in File at which the batch begins
 	Cause    string
+	End      model.Offset // the next offset that may be readable
 }
 
 // Recovered is a data folder's content after recovery.
@@ -119,6 +128,8 @@ type Recovered struct {
 	Loaded *Loaded
 	// Version is the last one that the host stored for a JournalAppend.
 	Version compat.Directory
+	// Scrub is the position of a recent SaveScrub; nil: none.
+	Scrub []byte
 }
 
 // RecordType says what a journal record is about.
@@ -192,12 +203,15 @@ type (
 		ID    uint64
 		Group model.GroupID
 	}
-	// SegmentRepair puts a batch from another replica in the place of the damaged
-	// one that it is a copy of: RepairDone.
+	// SegmentRepair puts a run of batches from another copy in the place of the damaged
+	// ones from Offset on: RepairDone. With an empty run it examines the file again.
 	SegmentRepair struct {
-		Group model.GroupID
-		Batch []byte
+		Group  model.GroupID
+		Batch  []byte
+		Offset model.Offset
 	}
+	// SaveScrub asks the host to keep the scrub's position for the next start. It may get lost.
+	SaveScrub struct{ Position []byte }
 	// SegmentReset empties a partition's store; the next append begins at At.
 	// Remove deletes it altogether.
 	SegmentReset struct {
@@ -220,6 +234,8 @@ type (
 		Group    model.GroupID
 		Offset   model.Offset
 		MaxBytes int
+		// Scrub asks for the files as a restart would find them, not as they were opened.
+		Scrub bool
 	}
 	// ReadAt asks for the first stored batch with an append time of at least At.
 	ReadAt struct {
@@ -279,6 +295,7 @@ func (SegmentDrop) effect()   {}
 func (SegmentSync) effect()   {}
 func (SegmentReset) effect()  {}
 func (SegmentRepair) effect() {}
+func (SaveScrub) effect()     {}
 func (Checkpoint) effect()    {}
 func (Read) effect()          {}
 func (ReadAt) effect()        {}

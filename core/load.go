@@ -33,6 +33,12 @@ type loadedGroup struct {
 	definition definition
 	loader     *replica.Loader
 	reset      *model.Offset
+	firstTimes map[model.Offset]model.Wall // set by mark
+}
+
+// FirstTimes returns the append time at the base of each of a partition's segments, as of the checkpoint.
+func (l *Loaded) FirstTimes(id model.GroupID) map[model.Offset]model.Wall {
+	return l.groups[id].firstTimes
 }
 
 // Load puts checkpoint and journal together. It fails when they contradict each
@@ -145,6 +151,12 @@ func (g *loadedGroup) mark(limits Limits) (SegmentMark, error) {
 			return SegmentMark{}, err
 		}
 	}
+	g.firstTimes = map[model.Offset]model.Wall{}
+	for _, segment := range p.Segments() {
+		if segment.Bytes > 0 {
+			g.firstTimes[segment.Base] = segment.FirstTime
+		}
+	}
 	if g.reset != nil && p.LocalStart() >= *g.reset {
 		g.reset = nil // a snapshot that came since accounts for it
 	}
@@ -169,7 +181,7 @@ func (s *Shard) start(rec *Recovered) {
 		version = compat.Directory{Prepared: rec.Version.Prepared, InUse: max(rec.Version.InUse, l.founding.Version)}
 	}
 	s.upgrade = upgrade.New(s.cfg.MaxVersion, version)
-	s.reader.scrub.at = s.now.Mono.Add(s.cfg.Timing.ScrubEvery)
+	s.reader.resumeScrub(rec.Scrub)
 	if s.founding != nil && l.groups[model.MetaGroup] == nil && !s.named(s.founding) {
 		// It was let join, and crashed before its first replica was durable: it has
 		// promised nothing, and asks again.

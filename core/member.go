@@ -39,9 +39,8 @@ type member struct {
 	// notLeader is what NotLeader says: while a group has no leader, again and again.
 	notLeader string
 	copying   *copying
-	repair    *repairing
+	damage    replicaDamage
 	backup    *backup.Writer // while it leads
-	lost      *model.Offset  // damaged, and not repaired when last tried
 	// reportAt: no report of a change of members to meta before it.
 	reportAt model.Mono
 	// change is what was last looked at of changes of members, changeSeen since when.

@@ -6,11 +6,10 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // TestADiskThatKeepsNoRepairIsGivenUp: a repair that the read after it does not see
-// is made again a few times for that read, and no more.
+// is made again a few times, and reported. Readers get another replica's batches.
 func TestADiskThatKeepsNoRepairIsGivenUp(t *testing.T) {
 	r := newRig(t, 3, Limits{HotBytes: 1})
 	r.cfg.Timing.ScrubEvery = time.Hour
@@ -25,14 +24,12 @@ func TestADiskThatKeepsNoRepairIsGivenUp(t *testing.T) {
 		}
 	}
 	lead.rots = true
-	for i := 1; i <= 3; i++ {
-		_, err := r.call(lead.id, &call.Fetch{Topic: "orders", Offset: 0})
-		if err == nil || err.Code != model.DataLoss {
-			t.Fatalf("a fetch from a disk that keeps nothing: %v", err)
-		}
-		if lead.repairs != i*maxRepairs {
-			t.Fatalf("%d repairs for %d reads", lead.repairs, i)
-		}
+	if _, err := r.call(lead.id, &call.Fetch{Topic: "orders", Offset: 0}); err != nil {
+		t.Fatalf("a fetch from a disk that keeps nothing: %v", err)
+	}
+	r.run(firstRepairDelay / 2)
+	if lead.repairs != maxRepairs {
+		t.Fatalf("%d repairs in one attempt", lead.repairs)
 	}
 	if l := lead.s.Load(); l.Reads != 0 || l.Unrepaired == 0 {
 		t.Fatalf("%+v", l)
@@ -41,7 +38,8 @@ func TestADiskThatKeepsNoRepairIsGivenUp(t *testing.T) {
 		t.Fatalf("nobody was told: %q", lead.notes)
 	}
 	lead.rots = false
-	if _, err := r.call(lead.id, &call.Fetch{Topic: "orders", Offset: 0}); err != nil {
-		t.Fatal(err)
+	r.run(time.Second)
+	if l := lead.s.Load(); l.DamagedRanges != 0 || l.Repaired != 1 {
+		t.Fatalf("after the disk has recovered: %+v", l)
 	}
 }

@@ -200,7 +200,10 @@ func (n *rigNode) effect(e Effect) {
 	case Read:
 		n.read(e)
 	case SegmentRepair:
-		if n.repairs++; n.repairs > 100 {
+		if len(e.Batch) > 0 {
+			n.repairs++
+		}
+		if n.repairs > 100 {
 			n.r.t.Fatalf("%s repairs without end", n.id)
 		}
 		n.r.wire = append(n.r.wire, rigPacket{n.id, "repair", []byte{byte(e.Group >> 8), byte(e.Group)}})

@@ -103,6 +103,15 @@ func (ct *callTable) deliver(o origin, g model.GroupID, req call.Request) {
 		ct.transfer(o, m, t.To)
 		return
 	}
+	if read, ok := req.(*call.Read); ok && o.ask&fetchAsk == fetchAsk {
+		ct.s.reader.serveFetch(o, m, read)
+		return
+	}
+	if _, ok := req.(*call.ReportDamage); ok {
+		m.takeDamageReport(o.node)
+		ct.replyOrigin(o, nil, nil)
+		return
+	}
 	if _, ok := req.(*call.DescribeTier); ok {
 		resp, err := ct.s.tiering.describe(m)
 		ct.replyOrigin(o, resp, err)
@@ -190,7 +199,7 @@ func (ct *callTable) replyRef(ref group.Ref, resp call.Response, err *model.Erro
 	}
 	ct.forgetRef(ref, o)
 	if l, ok := resp.(*call.Located); ok && err == nil {
-		l.Missing = ct.s.peers.missing(o.member)
+		l.Missing = o.member.withDamaged(ct.s.peers.missing(o.member))
 	}
 	ct.replyOrigin(o, resp, err)
 }
@@ -304,8 +313,12 @@ func (w *window) take(id uint64) bool {
 
 // answered routes an answer to whoever asked here: the gateway, or a copy under way.
 func (s *Shard) answered(ask uint64, from model.NodeID, resp call.Response, err *model.Error) {
+	if ask&fetchAsk == fetchAsk {
+		s.reader.fetched(ask, resp, err)
+		return
+	}
 	if ask&copyAsk != 0 {
-		s.copier.copied(ask, from, resp, err)
+		s.copier.copied(ask, resp, err)
 		return
 	}
 	s.answers = append(s.answers, answer{ask, from, resp, err})

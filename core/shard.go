@@ -144,7 +144,7 @@ func New(cfg Config) *Shard {
 	s.journal = journalState{env: e, space: &s.space, upgrade: &s.upgrade, overload: &s.overload,
 		markAt: model.Never, disk: stall.Disk{At: model.Never}}
 	s.calls = callTable{env: e, s: s, refs: map[group.Ref]origin{}, asked: map[askKey]group.Ref{}}
-	s.reader = segmentReader{env: e, s: s, reads: map[uint64]storedRead{}}
+	s.reader = segmentReader{env: e, s: s, reads: map[uint64]storedRead{}, dueAt: model.Never}
 	s.copier = copier{env: e, s: s, asks: map[uint64]*member{}, syncs: map[uint64]*member{}}
 	s.gate = gateway.New(gateway.Config{TryTimeout: cfg.Timing.TryTimeout, LeaderWait: cfg.Timing.LeaderWait,
 		MaxRequests: cfg.Limits.Requests, Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack,
@@ -215,6 +215,10 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 		s.reader.readDone(&ev)
 	case RepairDone:
 		s.reader.repairDone(&ev)
+	case SegmentDamaged:
+		if m := s.byGroup[ev.Group]; m != nil {
+			s.reader.noteDamage(m, &ev.Damage)
+		}
 	case ComputeDone:
 		s.work.Finish(ev.ID)
 	case ObjectDone:
@@ -352,9 +356,6 @@ func (s *Shard) tick() {
 			s.cfg.Probe.Hit(probe.CopyTriedAgain)
 			s.copier.copyMore(m)
 		}
-		if m.repair != nil && now >= m.repair.retryAt {
-			s.reader.askRepair(m)
-		}
 		s.plan(m)
 	}
 	if now >= s.helloAt {
@@ -375,9 +376,7 @@ func (s *Shard) tick() {
 	if now >= s.livesAt {
 		s.saveLives()
 	}
-	if now >= s.reader.scrub.at {
-		s.reader.scrubMore()
-	}
+	s.reader.tick()
 	s.tiering.tick()
 	s.fitness.tick(s)
 	s.placement.tick()
@@ -496,9 +495,6 @@ func (s *Shard) plan(m *member) {
 	if m.copying != nil {
 		at = min(at, m.copying.retryAt)
 	}
-	if m.repair != nil {
-		at = min(at, m.repair.retryAt)
-	}
 	if at < m.alarm {
 		m.alarm = at
 		s.alarms = append(s.alarms, alarm{at, m})
@@ -508,7 +504,7 @@ func (s *Shard) plan(m *member) {
 
 // wake asks for a Tick at the next moment that matters.
 func (s *Shard) wake() {
-	at := min(s.beatAt, s.helloAt, s.gate.Next(), s.journal.next(s.founding != nil), s.livesAt, s.reader.scrub.at,
+	at := min(s.beatAt, s.helloAt, s.gate.Next(), s.journal.next(s.founding != nil), s.livesAt, s.reader.next(),
 		s.announceAt, s.peers.tellAt, s.journal.disk.At, s.tiering.next(), s.placement.tickAt, s.silenceAt,
 		s.kafkaLeaders.Next())
 	for len(s.alarms) > 0 && (s.alarms[0].member.gone || s.alarms[0].member.alarm != s.alarms[0].at) {

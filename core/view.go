@@ -3,6 +3,7 @@ package core
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -76,7 +77,7 @@ type Load struct {
 	DeadLetters     int // messages that wait for their dead-letter topic, of groups that lead here
 	Copies          int // snapshots whose messages are being copied here first
 	RecentBytes     int // see Shard.RecentBytes
-	// Stored batches that were found damaged, and of those the ones that were put
+	// Stored ranges that were found damaged, and of those the ones that were put
 	// right and that could not be; bytes read over for damage. Since the start.
 	Damaged, Repaired, Unrepaired, Scrubbed uint64
 	PacketsDamaged                          uint64 // arrived so from other nodes, and were dropped; since the start
@@ -92,6 +93,9 @@ type Load struct {
 	SupportedVersion, PreparedVersion compat.Version
 
 	DeadLettersWritten subscription.DeadLetterCounts // by the coordinators here, since the start
+
+	DamagedRanges int           // that wait for their repair
+	ScrubAge      time.Duration // since the last complete pass ended
 }
 
 // Load describes what waits.
@@ -102,6 +106,7 @@ func (s *Shard) Load() Load {
 		Unrepaired: s.reader.damage.unrepaired, Scrubbed: s.reader.scrub.bytes, PacketsDamaged: s.peers.packetsDamaged,
 		DiskLow: s.diskLow, DiskHangs: s.journal.disk.Hangs, Unfit: s.fitness.unfit, Behind: s.behind}
 	l.RecentBytes, l.ClockUntrusted = s.RecentBytes(), !s.clock.awaitsPeerClocks() && !s.clock.trusted()
+	l.DamagedRanges, l.ScrubAge = len(s.reader.ranges), s.now.Mono.Sub(s.reader.scrub.checkedAt)
 	l.PacketsTooNew = s.peers.packetsTooNew
 	l.SupportedVersion, l.PreparedVersion = s.cfg.MaxVersion, s.upgrade.Advertisement().Prepared
 	if s.meta != nil {

@@ -202,7 +202,8 @@ func readWhole(file disk.File, b []byte) error {
 
 // Open recovers the data folder: identity (the boot counter is raised and
 // fsynced), manifest, journal, segments. A damaged folder is refused with
-// *record.Refused, which says where and what to do.
+// *record.Refused, which says where and what to do. Damaged segments are repaired after
+// the start, unless they hold batches that the journal refers to.
 //
 // A start that finds no space on the disk fails with what to do, and an error
 // that wraps disk.ErrNoSpace.
@@ -240,6 +241,7 @@ func open(cfg Config) (*Host, error) {
 		_ = h.Close() // the first error is the one that counts
 		return nil, err
 	}
+	h.recover.Scrub = readScrubPosition(cfg.FS)
 	h.shard = core.New(cfg.Core)
 	return h, nil
 }
@@ -352,7 +354,7 @@ func KindOf(names []string) (kind FolderKind, foreign string) {
 		switch {
 		case plain == IdentityFile, holdsData(name):
 			return NodeFolder, ""
-		case name == mountDir, name == awsDir, plain == reserveFile, IsAside(name):
+		case name == mountDir, name == awsDir, plain == reserveFile, name == ScrubFile, IsAside(name):
 		case foreign == "":
 			kind, foreign = ForeignFolder, name
 		}
@@ -444,7 +446,7 @@ func (h *Host) openStores() error {
 		return fmt.Errorf("create the segments directory: %w", err)
 	}
 	for _, m := range marks {
-		s, err := segment.Open(h.cfg.FS, segmentDir(m.Group), m.Start, m.End, h.named[m.Group])
+		s, err := segment.Recover(h.cfg.FS, segmentDir(m.Group), m.Start, m.End, h.named[m.Group], loaded.FirstTimes(m.Group))
 		if errors.Is(err, wire.ErrNewer) {
 			return record.Newer(segmentDir(m.Group), 0, err)
 		}

@@ -5,7 +5,7 @@
 //
 // A data folder holds IDENTITY (disk id and boot counter), MANIFEST (which
 // checkpoint and from which journal generation on), checkpoint-N (the shard's
-// state), journal/ and segments/GROUP/.
+// state), SCRUB (the scrub's position), journal/ and segments/GROUP/.
 package node
 
 import (
@@ -120,6 +120,7 @@ type Host struct {
 	cp       *checkpoint
 	manifest manifest
 	reserve  reserve
+	scrub    scrubSaver
 	identity identity // the journal lane's
 	broken   error    // the journal lane's: what ended it
 }
@@ -133,6 +134,11 @@ func (h *Host) Start(env Env) {
 	h.Step(core.Start{Recovered: rec})
 	if err == nil { // before any batch arrives
 		h.Step(core.DiskSpace{Free: free})
+	}
+	for _, st := range h.sortedStores() {
+		for _, gap := range st.Gaps() {
+			h.Step(core.SegmentDamaged{Group: st.group, Damage: *damage(gap)})
+		}
 	}
 }
 
@@ -219,9 +225,11 @@ func (h *Host) effect(e core.Effect) {
 	case core.Checkpoint:
 		h.startCheckpoint(e)
 	case core.Read:
-		h.read(e.ID, e.Group, func(s reader) ([]byte, error) { return s.Read(e.Offset, e.MaxBytes) })
+		h.read(e.ID, e.Group, e.Scrub, func(s reader) ([]byte, error) { return s.Read(e.Offset, e.MaxBytes) })
 	case core.ReadAt:
-		h.read(e.ID, e.Group, func(s reader) ([]byte, error) { return s.ReadAt(e.At) })
+		h.read(e.ID, e.Group, false, func(s reader) ([]byte, error) { return s.ReadAt(e.At) })
+	case core.SaveScrub:
+		h.saveScrub(e.Position)
 	case core.Compute:
 		h.env.Run(Lane{Kind: LaneCompute}, func() func() {
 			e.Run()

@@ -41,6 +41,13 @@ type reader interface {
 	ReadAt(t model.Wall) ([]byte, error)
 }
 
+// scrubReader reads files by their names.
+type scrubReader struct{ *segment.Store }
+
+func (r scrubReader) Read(offset model.Offset, maxBytes int) ([]byte, error) {
+	return r.Scrub(offset, maxBytes)
+}
+
 func segmentDir(g model.GroupID) string { return "segments/" + strconv.FormatUint(uint64(g), 10) }
 
 // segment queues an operation; Step runs what was queued, one work per store.
@@ -72,6 +79,9 @@ func (h *Host) segment(e core.Effect) {
 	}
 	if a, ok := e.(core.SegmentAppend); ok {
 		h.countQueued(a.Batch, 1)
+	}
+	if _, ok := e.(core.SegmentRepair); ok {
+		st.SetLogStart(h.localStart(g))
 	}
 	st.deferral.add(e)
 	st.ops = append(st.ops, e)
@@ -206,7 +216,8 @@ func (st *store) carryOut(ops []core.Effect) (done int, answers []core.Event, er
 		case core.SegmentSync:
 			answers = append(answers, core.SegmentDone{ID: op.ID, Err: diskError(st.Sync())})
 		case core.SegmentRepair:
-			answers = append(answers, core.RepairDone{Group: op.Group, Err: diskError(st.Repair(op.Batch))})
+			failure := st.Restore(op.Offset, op.Batch)
+			answers = append(answers, core.RepairDone{Group: op.Group, Err: diskError(failure), Damage: damage(failure)})
 		default:
 			err = st.do(op)
 		}
@@ -338,15 +349,24 @@ func (h *Host) sortedStores() []*store {
 	return out
 }
 
-func (h *Host) read(id uint64, g model.GroupID, read func(reader) ([]byte, error)) {
+// localStart is the first offset that a partition needs on disk, or 0 if its replica is gone.
+func (h *Host) localStart(g model.GroupID) model.Offset {
+	if r := h.Shard().Replica(g); r != nil {
+		return r.Machine().(*partition.Machine).LocalStart()
+	}
+	return 0
+}
+
+func (h *Host) read(id uint64, g model.GroupID, scrub bool, read func(reader) ([]byte, error)) {
 	st := h.stores[g]
 	var source reader
-	if st != nil {
-		source = queueReader{st.Store, st.writing, st.ops}
-	}
 	var start model.Offset
-	if r := h.Shard().Replica(g); st != nil && r != nil {
-		start = r.Machine().(*partition.Machine).LocalStart()
+	if st != nil {
+		var files reader = st.Store
+		if scrub {
+			files = scrubReader{st.Store}
+		}
+		source, start = queueReader{files, st.writing, st.ops}, h.localStart(g)
 	}
 	h.env.Run(Lane{Kind: LaneRead}, func() func() {
 		ev := core.ReadDone{ID: id}
@@ -364,13 +384,13 @@ func (h *Host) read(id uint64, g model.GroupID, read func(reader) ([]byte, error
 	})
 }
 
-// damage says which batch an error is about, if it is about one.
+// damage says which batches an error is about, if it is about any.
 func damage(err error) *core.SegmentDamage {
 	var d *segment.Damaged
 	if !errors.As(err, &d) {
 		return nil
 	}
-	return &core.SegmentDamage{Offset: d.Offset, File: d.File, Position: d.Position, Cause: d.Cause}
+	return &core.SegmentDamage{Offset: d.Offset, End: d.End, File: d.File, Position: d.Position, Cause: d.Cause}
 }
 
 // noticeRebuilt tells of indexes that were found broken. They were made anew

@@ -132,6 +132,7 @@ func (h *Host) verifySegments(r *Report) error {
 		if err != nil {
 			return err
 		}
+		found = append(found, segment.VerifyOrigin(h.cfg.FS, segmentDir(m.Group), loaded.FirstTimes(m.Group))...)
 		r.Groups++
 		r.Batches += n
 		for _, d := range found {

@@ -43,8 +43,8 @@ func TestVerifySeesEveryKindOfDamage(t *testing.T) {
 		if strings.HasPrefix(f.Name, "checkpoint-") && strings.HasPrefix(before[i+1].Name, "checkpoint-") {
 			continue // not the last: a crash kept it from going
 		}
-		if f.Name == "RESERVE" {
-			continue // its content has no meaning
+		if f.Name == "RESERVE" || f.Name == node.ScrubFile {
+			continue // the node needs nothing of their content
 		}
 		for bit := int64(5); bit < f.Size*8; bit += 211 {
 			damaged := d.Clone()

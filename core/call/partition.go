@@ -109,7 +109,7 @@ type Located struct {
 	Bytes         uint64
 	// OldestTime is the append time of the batch at Offset; 0 when there is none.
 	OldestTime model.Wall
-	// Missing are nodes whose replicas lack something, or are not heard.
+	// Missing are nodes whose replicas lack something, are damaged, or are not heard.
 	Missing []model.NodeID
 }
 

@@ -196,6 +196,8 @@ func partitionRequests() []row {
 			effect: writes, repeatable: always, wait: noWait},
 		{call: is[DescribeTier](), kind: 97, since: v2, response: is[TierStatus](),
 			effect: reads, repeatable: always, wait: noWait},
+		{call: is[ReportDamage](), kind: 220, since: compat.V5, response: is[Empty](),
+			effect: reads, repeatable: always, wait: noWait},
 		{call: is[ImportLog](), kind: 104, since: v2, response: is[ImportLog](),
 			effect: writes, repeatable: always, wait: noWait},
 		{call: is[Transfer](), kind: 180, since: v3, response: is[Transferred](),

@@ -91,6 +91,7 @@ var table = [...]struct {
 		{200, 202, V3}, // subscriptions with push settings
 		{210, 212, V3}, // RegisterBroker, LogStart, Read of deleted messages
 		{213, 213, V5}, // SetKafkaLeaders
+		{220, 220, V5}, // ReportDamage
 		{225, 237, V3}, // consumer groups
 		{238, 241, V3}, // compaction
 		{245, 245, V4}, // EvictChunks

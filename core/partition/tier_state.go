@@ -21,6 +21,9 @@ import (
 // LocalStart returns the first offset that replicas keep on disk.
 func (m *Machine) LocalStart() model.Offset { return m.st.localStart() }
 
+// Uploaded lists the partition's objects. The caller must not change it.
+func (m *Machine) Uploaded() *tier.Log { return &m.st.remote }
+
 // TieredEnd returns the first offset that is not in the object store, which is at least LogStart.
 func (m *Machine) TieredEnd() model.Offset { return m.st.tieredEnd() }
 

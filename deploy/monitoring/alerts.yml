@@ -109,6 +109,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.node }} has stalled"
           runbook: docs/operations/runbook.md#tapedeckdiskstalled
+      - alert: TapedeckFsyncSlow
+        expr: rate(tapedeck_journal_sync_seconds_sum[5m]) / rate(tapedeck_journal_sync_seconds_count[5m]) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Journal fsyncs on {{ $labels.node }} take more than 100 ms on average"
+          runbook: docs/operations/runbook.md#tapedeckfsyncslow
       - alert: TapedeckClockUntrusted
         expr: tapedeck_clock_untrusted == 1
         for: 1m
@@ -128,6 +135,13 @@ groups:
         annotations:
           summary: "{{ $labels.node }} could not repair corrupt data"
           runbook: docs/operations/runbook.md#tapedeckcorruptionunrepaired
+      - alert: TapedeckScrubOverdue
+        expr: tapedeck_scrub_age_seconds > 7 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} has not completed a scrub for a week"
+          runbook: docs/operations/runbook.md#tapedeckscruboverdue
       - alert: TapedeckObjectStoreDown
         expr: tapedeck_object_store_up == 0
         for: 5m

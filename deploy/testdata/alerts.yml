@@ -35,12 +35,17 @@ TapedeckDiskLow:
   - ['tapedeck_disk_low', 0+0x200, 1+0x200]
 TapedeckDiskStalled:
   - ['tapedeck_disk_hangs', 0+0x200, 1+0x200]
+TapedeckFsyncSlow:
+  - ['tapedeck_journal_sync_seconds_sum', 0+1x200, 0+30x200]
+  - ['tapedeck_journal_sync_seconds_count', 0+100x200, 0+100x200]
 TapedeckClockUntrusted:
   - ['tapedeck_clock_untrusted', 0+0x200, 1+0x200]
 TapedeckCorruptionFound:
   - ['tapedeck_segment_damaged_total', 5+0x200, 5+1x200]
 TapedeckCorruptionUnrepaired:
   - ['tapedeck_segment_unrepaired_total', 5+0x200, 5+1x200]
+TapedeckScrubOverdue:
+  - ['tapedeck_scrub_age_seconds', 0+60x200, 700000+60x200]
 TapedeckObjectStoreDown:
   - ['tapedeck_object_store_up', 1+0x200, 0+0x200]
 TapedeckBackupBehind:

@@ -158,7 +158,7 @@ func (d *Disk) clone() (*Disk, map[*node]*node) {
 		if c := copies[n]; c != nil {
 			return c
 		}
-		c := &node{dir: n.dir, broken: n.broken, removed: n.removed}
+		c := &node{dir: n.dir, broken: n.broken, removed: n.removed, badPages: slices.Clone(n.badPages)}
 		copies[n] = c
 		if !n.dir {
 			c.data, c.undo = slices.Clone(n.data), slices.Clone(n.undo)

@@ -9,7 +9,7 @@ func (d *Disk) Heal() { d.faults, d.limited, d.stop = nil, false, nil }
 // Limited says that the free space is bounded.
 func (d *Disk) Limited() bool { return d.limited }
 
-// Corrupted reports whether FlipBit or Overwrite has ever changed the disk.
+// Corrupted reports whether damage, such as FlipBit, has ever changed the disk.
 func (d *Disk) Corrupted() bool { return d.corrupted }
 
 // Bytes is a file's content as it is now, for whoever chooses what to damage;

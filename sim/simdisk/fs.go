@@ -225,6 +225,9 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 		return 0, io.EOF
 	}
 	n := copy(p, f.n.data[off:])
+	if readable := f.n.readable(off, n); readable < n {
+		return readable, badSector("read", f.name)
+	}
 	if n < len(p) {
 		return n, io.EOF
 	}
@@ -243,6 +246,9 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	}
 	if len(p) == 0 {
 		return 0, nil
+	}
+	if !f.n.overwriteBadPages(off, len(p)) {
+		return 0, badSector("write", f.name)
 	}
 	n, size, end := f.n, int64(len(f.n.data)), off+int64(len(p))
 	u := undo{size: size, off: off}

@@ -57,6 +57,8 @@ type node struct {
 	undo    []undo
 	broken  bool // a sync failed: nothing from then on ever becomes durable
 	removed bool
+
+	badPages []int64 // positions; see MakeUnreadable
 }
 
 // change sets an entry of a folder; to == nil removes it.
@@ -255,6 +257,7 @@ func (d *Disk) resize(n *node, size int64) int64 {
 			d.used -= uint64(have - size)
 		}
 		n.data = n.data[:size]
+		n.badPages = slices.DeleteFunc(n.badPages, func(page int64) bool { return page >= size })
 	}
 	return size
 }

@@ -53,6 +53,7 @@ var faults = []fault{
 	{"kill all", 5, (*nemesis).killAll},
 	{"wipe", 8, (*nemesis).wipeOne},
 	{"flip", 10, (*nemesis).flipOne},
+	{"segment", 15, (*nemesis).damageSegment},
 	{"full", 8, (*nemesis).fillOne},
 }
 

@@ -36,7 +36,7 @@ func (s *stage) random(ctx context.Context) error {
 			small = ""
 		}
 	}
-	c, err := s.NewCluster(s.nodes, smallFlags()...)
+	c, err := s.NewCluster(s.nodes, append(smallFlags(), scrubFlags()...)...)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ var helpTexts = map[string]string{
 	"cleanup_help": "What removes messages: delete (retention; the default for a new topic), compact (a later " +
 		"message with the same key) or compact,delete (both).",
 	"dev_data_help":       "Data directory (default: a temporary directory that is deleted on exit).",
+	"scrub_rate_help":     "Bytes per second that the background scrub reads to find damaged segments.",
 	"disk_high_help":      "Free disk space at which publishing resumes (default: 1.5 times --disk-low).",
 	"push_allow_help":     "Where push subscriptions may post: CIDR ranges, host names, loopback or public.",
 	"disk_low_help":       "Free disk space below which publishes are rejected (default: 256MiB).",

@@ -105,10 +105,10 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 	}
 	switch {
 	case d.LossesToleratedNow != nil && d.GetLossesToleratedNow() < d.GetLossesSurvived():
-		durability = fmt.Sprintf("AT RISK: replicas are down, behind or low on disk space; can lose %s now, "+
-			"instead of %d", cli.Count(d.GetLossesToleratedNow(), "more node"), d.GetLossesSurvived())
+		durability = fmt.Sprintf("AT RISK: replicas are down, behind, damaged or low on disk space; can lose %s "+
+			"now, instead of %d", cli.Count(d.GetLossesToleratedNow(), "more node"), d.GetLossesSurvived())
 	case d.GetAtRisk():
-		durability += "; AT RISK: replicas are down, behind or low on disk space, so this does not hold now"
+		durability += "; AT RISK: replicas are down, behind, damaged or low on disk space, so this does not hold now"
 	}
 	facts := []any{"topic", t.GetName(), "owner", t.GetOwner(), "created", moment(t.GetCreateTime()), "retention", kept}
 	if cleanup.Compacts() {

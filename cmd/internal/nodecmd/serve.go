@@ -63,6 +63,9 @@ type ServeCmd struct {
 	DiskLow  cli.ByteSize `help:"${disk_low_help}" default:"256MiB" placeholder:"SIZE"`
 	DiskHigh cli.ByteSize `help:"${disk_high_help}" placeholder:"SIZE"`
 	Recent   cli.ByteSize `name:"recent-memory" help:"${recent_help}" default:"256MiB" placeholder:"SIZE"`
+
+	ScrubRate     cli.ByteSize  `help:"${scrub_rate_help}" default:"4MiB" placeholder:"SIZE"`
+	ScrubInterval time.Duration `help:"Pause between two passes of the background scrub." default:"1h"`
 	joinFlags
 	serverTLSFlags
 	serverAuthFlags
@@ -81,6 +84,12 @@ func (c *ServeCmd) Validate() error {
 	}
 	if c.CopyRate < 64<<10 {
 		return errors.New("--copy-rate must be at least 64KiB")
+	}
+	if c.ScrubRate < 64<<10 || c.ScrubRate > 1<<30 {
+		return errors.New("--scrub-rate must be between 64KiB and 1GiB")
+	}
+	if c.ScrubInterval < time.Second || c.ScrubInterval > 365*24*time.Hour {
+		return errors.New("--scrub-interval must be between 1s and 8760h")
 	}
 	if err := connectnet.ValidateAdvertise(c.Advertise); c.Advertise != "" && err != nil {
 		return fmt.Errorf("--advertise: %w", err)
@@ -151,8 +160,9 @@ func (c *ServeCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		Push: live.PushConfig{Allow: c.PushAllow}, Kafka: kafka,
 		Limits: core.Limits{
 			FreeLow: uint64(c.DiskLow), FreeHigh: uint64(c.DiskHigh),
-			RecentBytes: recentBytes(c.Recent, memory, log),
+			RecentBytes: recentBytes(c.Recent, memory, log), ScrubBytes: int(c.ScrubRate),
 		},
+		Timing: core.Timing{ScrubEvery: c.ScrubInterval},
 	}, c.Data, c.Journal)
 	if err != nil {
 		closeAll([]net.Listener{l, kafka.Listener})

@@ -286,6 +286,9 @@ func (f *focused) lostData() {
 	f.some(1000, 3000, &h.Damage, &h.Damage, &h.Wipe, &h.SetBack, &h.Astray)
 	h.DamageFor, h.WipeFor = f.between(50, 1000), f.between(50, 1000)
 	h.SetBackFor, h.AstrayFor = f.between(500, 2000), f.between(300, 2000)
+	if h.Damage > 0 { // only checkpointed segment files are damaged, and only one node's until they are repaired
+		f.Timing.CheckpointAfter, f.Timing.ScrubEvery = 500*time.Millisecond, 2*time.Second
+	}
 }
 
 func (f *focused) clocks() {

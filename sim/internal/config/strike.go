@@ -60,6 +60,8 @@ const (
 	StrikeDiskCrash = "disk-crash"
 	// StrikeClockStep moves the wall clocks of Node and all later nodes, and back unless Stays is set.
 	StrikeClockStep = "clock-step"
+	// StrikeSegmentDamage truncates, deletes or replaces segment files, or gives them bad sectors.
+	StrikeSegmentDamage = "segment-damage"
 	// StrikeRestart stops a node gracefully.
 	StrikeRestart = "restart"
 	// StrikeDowngrade restarts a node on an older release.
@@ -75,7 +77,7 @@ func StrikeKinds() []string {
 	return []string{StrikeCrash, StrikePowerCut, StrikePause, StrikeCut, StrikeOneWay, StrikeIsolate, StrikeHold,
 		StrikeReset, StrikeSlow, StrikeHang, StrikeJump, StrikeFreeze, StrikeBridge, StrikeSlowLink, StrikeRolling,
 		StrikeFull, StrikeFail, StrikeDamage, StrikeWipe, StrikeSetBack, StrikeAstray, StrikeDiskCrash, StrikeClockStep,
-		StrikeRestart, StrikeDowngrade, StrikeError, StrikeDelay}
+		StrikeRestart, StrikeDowngrade, StrikeError, StrikeDelay, StrikeSegmentDamage}
 }
 
 // UnsyncedAt is what a strike says of the i-th node's unsynced data.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/disk/record"
 	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
@@ -27,6 +28,7 @@ func (m *Nemesis) harms() []habit {
 		{"full disk", h.Full, h.FullFor, m.drawFull},
 		{"failing disk", h.Fail, h.FailFor, m.drawFail},
 		{"damage", h.Damage, h.DamageFor, m.drawDamage},
+		{"segment damage", h.Damage / 2, 0, m.drawSegmentDamage},
 		{"wipe", h.Wipe, h.WipeFor, m.drawWipe},
 		{"set back", h.SetBack, h.SetBackFor, m.drawOn(config.StrikeSetBack)},
 		{"astray", h.Astray, h.AstrayFor, m.drawOn(config.StrikeAstray)},
@@ -167,7 +169,7 @@ func watchMending(n *world.Node, folder *simdisk.Disk) {
 		switch {
 		case !n.Harm.Damaged || n.Harm.Retired || n.Disk != folder:
 			return // rebuilt, or gone
-		case n.Up && unsound(n, nil) == "":
+		case n.Up && n.Host.Shard().Load().DamagedRanges == 0 && unsound(n, nil) == "":
 			n.Harm.Damaged = false
 			n.World.Fault(n.ID, world.KindNotice, "corruption repaired")
 			if n.Host.Shard().Load().Repaired > 0 {
@@ -184,11 +186,14 @@ func watchMending(n *world.Node, folder *simdisk.Disk) {
 // unsound says what is wrong in a copy of the folder as it is now; "" is nothing.
 // Files of which but, if not nil, says so are let pass.
 func unsound(n *world.Node, but func(node.Finding) bool) string {
-	copied := n.Disk.Clone()
+	return unsoundDisk(n.World, n.Disk.Clone(), but)
+}
+
+func unsoundDisk(w *world.World, copied *simdisk.Disk, but func(node.Finding) bool) string {
 	copied.Heal()
 	copied.Crash(simdisk.CrashMode{Keep: simdisk.KeepAll}, nil)
 	fs := copied.FS()
-	r, err := node.Verify(fs, n.World.NewEngine(fs))
+	r, err := node.Verify(fs, w.NewEngine(fs))
 	if err != nil {
 		return err.Error()
 	}
@@ -205,7 +210,31 @@ func Unmended(n *world.Node) string {
 	if !n.Up || !n.Harm.Damaged {
 		return ""
 	}
-	return unsound(n, func(f node.Finding) bool { return outlived(n, f.File, f.Position) })
+	if n.Host.Shard().Load().DamagedRanges > 0 {
+		return "a repair does not end"
+	}
+	return unsound(n, func(f node.Finding) bool { return outlived(n, f.File, f.Position) || expiredGap(n, f) })
+}
+
+// expiredGap reports whether a finding is about missing files whose offsets retention has removed.
+func expiredGap(n *world.Node, f node.Finding) bool {
+	var group model.GroupID
+	var end model.Offset
+	if _, err := fmt.Sscanf(f.File, "segments/%d", &group); err != nil || n.Host.Shard().Replica(group) == nil {
+		return false
+	}
+	m, ok := n.Host.Shard().Replica(group).Machine().(*partition.Machine)
+	if !ok {
+		return false
+	}
+	_, err := fmt.Sscanf(f.Cause, "it begins with offset %d", &end)
+	if err != nil {
+		_, err = fmt.Sscanf(f.Cause, "batches of [%d, %d)", new(model.Offset), &end)
+	}
+	if err != nil {
+		end = m.HighWatermark() // the last file may be short
+	}
+	return end <= m.LocalStart()
 }
 
 // outlived says that retention let go of what a segment file holds at a position. Nobody reads
@@ -291,7 +320,7 @@ func victim(n *world.Node, s *random.Stream, where string) (name string, off, si
 	files, kinds := map[string][]string{}, []string(nil)
 	for _, f := range n.Disk.Files() {
 		if f.Size > 0 && strings.HasPrefix(f.Name, where) && !strings.HasSuffix(f.Name, ".tmp") &&
-			!strings.HasPrefix(f.Name, "journal/spare/") {
+			!strings.HasPrefix(f.Name, "journal/spare/") && f.Name != node.ScrubFile {
 			kind := kindOfFile(f.Name)
 			if files[kind] == nil {
 				kinds = append(kinds, kind)

@@ -60,6 +60,8 @@ func (m *Nemesis) CarryOut(k *config.Strike) (mend func()) {
 		return m.failDisk(n, k)
 	case config.StrikeDamage:
 		return m.damage(n, k)
+	case config.StrikeSegmentDamage:
+		m.damageSegments(n, k)
 	case config.StrikeWipe:
 		return m.wipe(n, k)
 	case config.StrikeSetBack:

@@ -31,6 +31,7 @@ var ownProbes = []string{
 	"lost at rest: behind",
 	"disk full", "disk fails", "stopped by its disk", "start failed by the disk",
 	"flipped bit", "lost write", "misdirected write", "damaged folder refused", "wiped", "set back", "own folder back",
+	"segment truncated", "segment emptied", "segment deleted", "segment unreadable", "segment misplaced",
 	"damage mended by another replica", "damage gone with its file", "damage to what retention let go of",
 	"operator moves", "operator transfers", "operator drains", "operator adds a node", "operator removes a node",
 	"a removed node joined again",

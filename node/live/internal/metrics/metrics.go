@@ -190,10 +190,12 @@ func loads(to monitor.Sink, s *core.Shard) {
 	for name, n := range limits.All {
 		limited(float64(n), name)
 	}
-	to.Counter("tapedeck_segment_damaged_total", "Corrupt batches found in segments.")(float64(l.Damaged))
-	to.Counter("tapedeck_segment_repaired_total", "Corrupt batches repaired from another replica.")(float64(l.Repaired))
+	to.Counter("tapedeck_segment_damaged_total", "Unreadable ranges found in segments.")(float64(l.Damaged))
+	to.Counter("tapedeck_segment_repaired_total", "Unreadable ranges that were repaired.")(float64(l.Repaired))
 	to.Counter("tapedeck_segment_unrepaired_total",
-		"Corrupt batches that could not be repaired.")(float64(l.Unrepaired))
+		"Unreadable ranges that could not be repaired.")(float64(l.Unrepaired))
+	to.Gauge("tapedeck_segment_damaged_ranges", "Unreadable ranges that wait for their repair.")(float64(l.DamagedRanges))
+	to.Gauge("tapedeck_scrub_age_seconds", "Time since the background scrub last completed a pass.")(l.ScrubAge.Seconds())
 	to.Counter("tapedeck_scrubbed_bytes_total", "Bytes verified by the background scrub.")(float64(l.Scrubbed))
 	to.Counter("tapedeck_packets_damaged_total",
 		"Peer packets dropped because they were corrupt.")(float64(l.PacketsDamaged))

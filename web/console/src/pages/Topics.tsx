@@ -110,7 +110,7 @@ export function Health({ partitions }: Pick<GetTopicResponse, "partitions">) {
       </Badge>
     );
   return partitions.some((p) => p.atRisk) ? (
-    <Badge tone="warn" title="Replicas are down, behind or low on disk space">
+    <Badge tone="warn" title="Replicas are down, behind, damaged or low on disk space">
       At risk
     </Badge>
   ) : (

@@ -1,0 +1,71 @@
+package core
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// A partition's status comes from its leader, so a damaged follower keeps reporting to that.
+// The risk ends when the reports do.
+
+const (
+	damageReportInterval = 500 * time.Millisecond
+	damageReportLifetime = 3 * damageReportInterval
+)
+
+// replicaDamage is a replica's knowledge of its own damage, and a leader's of its followers'.
+type replicaDamage struct {
+	ranges   int           // of segmentReader.ranges
+	running  *damagedRange // nil: none is being repaired
+	reportAt model.Mono
+	reported map[model.NodeID]model.Mono // the last report of each follower
+}
+
+// reportDamage sends the reports that are due.
+func (sr *segmentReader) reportDamage() {
+	if len(sr.ranges) == 0 {
+		return
+	}
+	sr.wakeAt(sr.now.Mono.Add(damageReportInterval))
+	if catalog := sr.s.Catalog(); catalog == nil || compat.Active(catalog) < compat.V5 {
+		return
+	}
+	for _, r := range sr.ranges {
+		m := r.member
+		leader, known := m.r.LeaderNode()
+		if !known || leader == sr.cfg.Self || sr.now.Mono < m.damage.reportAt {
+			continue
+		}
+		m.damage.reportAt = sr.now.Mono.Add(damageReportInterval)
+		sr.s.ask(leader, sr.newAsk(), m.id, &call.ReportDamage{})
+	}
+}
+
+// takeDamageReport notes that a node's replica is damaged.
+func (m *member) takeDamageReport(from model.NodeID) {
+	if !slices.Contains(m.others(), from) {
+		return
+	}
+	if m.damage.reported == nil {
+		m.damage.reported = map[model.NodeID]model.Mono{}
+	}
+	m.damage.reported[from] = m.s.now.Mono
+}
+
+// withDamaged adds the nodes whose replicas are known to be damaged to a list.
+func (m *member) withDamaged(nodes []model.NodeID) []model.NodeID {
+	if m.damage.ranges > 0 {
+		nodes = append(nodes, m.s.cfg.Self)
+	}
+	for _, r := range m.r.Group().Replicas {
+		at, reported := m.damage.reported[r.Node]
+		if reported && m.s.now.Mono.Sub(at) < damageReportLifetime && !slices.Contains(nodes, r.Node) {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
+}

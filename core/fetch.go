@@ -1,0 +1,178 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// A fetch gets batches that are unreadable here. It asks the other replicas in turn, and then the
+// object store. All of them store the same bytes.
+
+// fetchAsk marks the asks of fetches. A replica answers them from its own files alone, so that two
+// damaged replicas do not wait for each other. Releases up to cluster version 4 treat them as copies.
+const fetchAsk = copyAsk | 1<<60
+
+type fetch struct {
+	member   *member
+	offset   model.Offset
+	maxBytes int
+	// done gets checked batches, of which the first holds offset. It gets DATA_LOSS only if every
+	// source has answered that it has no intact copy.
+	done func(run []byte, source string, err *model.Error)
+
+	tried     int  // other replicas so far
+	uncertain bool // a source that may have the batch did not supply it
+	from      model.NodeID
+	ask       uint64
+	mark      uint64 // of ask; see inTransit
+	timeoutAt model.Mono
+}
+
+func (sr *segmentReader) newAsk() uint64 {
+	sr.lastAsk++
+	return sr.lastAsk | fetchAsk
+}
+
+func (sr *segmentReader) fetch(m *member, offset model.Offset, maxBytes int, done func([]byte, string, *model.Error)) {
+	sr.askNext(&fetch{member: m, offset: offset, maxBytes: maxBytes, done: done})
+}
+
+// others are the nodes with the other replicas of a group.
+func (m *member) others() (out []model.NodeID) {
+	for _, r := range m.r.Group().Replicas {
+		if r.ID != m.r.Self() && r.Node != m.s.cfg.Self {
+			out = append(out, r.Node)
+		}
+	}
+	return out
+}
+
+// askNext asks the next source, or gives up.
+func (sr *segmentReader) askNext(f *fetch) {
+	if f.member.gone {
+		f.done(nil, "", model.Errorf(model.Unavailable, "the replica was removed"))
+		return
+	}
+	for others := f.member.others(); f.tried < len(others); {
+		f.from = others[f.tried]
+		f.tried++
+		if p := sr.s.peers.get(f.from); p == nil || p.down || !sr.s.peers.reachable(p) {
+			f.uncertain = true
+			continue
+		}
+		f.ask, f.mark = sr.newAsk(), 0
+		f.timeoutAt = sr.now.Mono.Add(sr.cfg.Timing.TryTimeout)
+		sr.fetches = append(sr.fetches, f)
+		sr.wakeAt(f.timeoutAt)
+		sr.s.ask(f.from, f.ask, f.member.id, sr.s.readStored(f.offset, uint32(f.maxBytes)))
+		return
+	}
+	sr.askObjectStore(f)
+}
+
+// fetched takes a replica's response.
+func (sr *segmentReader) fetched(ask uint64, resp call.Response, err *model.Error) {
+	i := slices.IndexFunc(sr.fetches, func(f *fetch) bool { return f.ask == ask })
+	if i < 0 {
+		return // it is late, or answers a report
+	}
+	f := sr.fetches[i]
+	sr.fetches = slices.Delete(sr.fetches, i, i+1)
+	if result, ok := resp.(*call.ReadResult); ok && err == nil {
+		if run := intactRun(result.Run, f.offset); len(run) > 0 {
+			f.done(run, "node "+string(f.from), nil)
+			return
+		}
+	}
+	f.uncertain = f.uncertain || err == nil || err.Code != model.DataLoss
+	sr.askNext(f)
+}
+
+// intactRun returns the intact, consecutive batches at the start of a run, if the first holds the offset.
+func intactRun(run []byte, offset model.Offset) []byte {
+	size := 0
+	for size < len(run) {
+		v, err := batch.Parse(run[size:])
+		if err != nil || v.Base() > offset || v.Next() <= offset || (size > 0 && v.Base() != offset) {
+			break
+		}
+		size, offset = size+len(v), v.Next()
+	}
+	return run[:size:size]
+}
+
+// expireFetches moves on from replicas that have not answered in time.
+func (sr *segmentReader) expireFetches() {
+	var expired []*fetch
+	sr.fetches = slices.DeleteFunc(sr.fetches, func(f *fetch) bool {
+		if sr.now.Mono >= f.timeoutAt && sr.s.peers.inTransit(f.from, &f.mark) {
+			f.timeoutAt = sr.now.Mono.Add(helloInterval)
+		}
+		if sr.now.Mono < f.timeoutAt {
+			sr.wakeAt(f.timeoutAt)
+			return false
+		}
+		expired = append(expired, f)
+		return true
+	})
+	for _, f := range expired {
+		f.uncertain = true
+		sr.askNext(f)
+	}
+}
+
+func (sr *segmentReader) askObjectStore(f *fetch) {
+	p, _ := f.member.partition()
+	log, store := p.Uploaded(), f.member.Tier()
+	if log.Empty() || f.offset < log.Start || f.offset >= log.End() {
+		f.giveUp()
+		return
+	}
+	if store == nil {
+		f.uncertain = true
+		f.giveUp()
+		return
+	}
+	query := tier.Query{Group: f.member.id, Log: log, From: tier.AtOffset(f.offset), MaxBytes: f.maxBytes}
+	store.Read(query, func(data []byte, err *model.Error) {
+		if run := intactRun(data, f.offset); len(run) > 0 {
+			f.done(run, "the object store", nil)
+			return
+		}
+		f.uncertain = f.uncertain || err == nil || err.Code != model.DataLoss
+		f.giveUp()
+	})
+}
+
+func (f *fetch) giveUp() {
+	if f.uncertain {
+		f.done(nil, "", model.Errorf(model.Unavailable, "no other copy is available now"))
+		return
+	}
+	f.done(nil, "", model.Errorf(model.DataLoss, "no other copy is intact"))
+}
+
+// serveFetch answers another replica's fetch.
+func (sr *segmentReader) serveFetch(o origin, m *member, req *call.Read) {
+	p := sr.s.peers.get(o.node)
+	if _, ok := m.partition(); !ok || p == nil || len(sr.reads) >= sr.cfg.Limits.Requests {
+		sr.s.calls.replyOrigin(o, nil, model.Errorf(model.Unavailable, "node %s cannot read these batches now", sr.cfg.Self))
+		return
+	}
+	sr.read(storedRead{member: m, purpose: readForPeer, offset: req.Offset, maxBytes: min(int(req.MaxBytes), copyBytes),
+		peer: o, peerLife: p.inc})
+}
+
+// answerFetch sends the result of a read for a peer.
+func (sr *segmentReader) answerFetch(r *storedRead, ev *ReadDone) {
+	// A restarted node counts its asks anew, and would take this for the batches of another partition.
+	if p := sr.s.peers.get(r.peer.node); p == nil || p.inc != r.peerLife {
+		return
+	}
+	sr.s.work.Charge(len(ev.Data))
+	sr.s.calls.replyOrigin(r.peer, &call.ReadResult{Run: ev.Data, Next: runEnd(ev.Data)}, ev.Err)
+}

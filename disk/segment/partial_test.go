@@ -1,0 +1,104 @@
+package segment
+
+import (
+	"bytes"
+	"errors"
+	"maps"
+	"testing"
+
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/simdisk"
+)
+
+func filledTimes() FirstTimes { return FirstTimes{0: at(0), 10: at(10), 20: at(20), 30: at(30)} }
+
+// scrubAndRestore reads the offsets from one on as the scrub does, and restores three batches at a time.
+func scrubAndRestore(t *testing.T, s *Store, from model.Offset) {
+	t.Helper()
+	for o, writes := from, 0; o < 35; {
+		run, err := s.Scrub(o, 1)
+		if err == nil && bytes.Equal(run, make1(o, at(o), 1, 20)) {
+			o++
+			continue
+		}
+		for ; err != nil; writes++ {
+			damage, ok := errors.AsType[*Damaged](err)
+			if !ok || writes > 50 || damage.End <= damage.Offset {
+				t.Fatalf("offset %d after %d writes: %+v", o, writes, err)
+			}
+			first := max(damage.Offset, from)
+			run = nil
+			for b := first; b < min(first+3, 35); b++ {
+				run = append(run, make1(b, at(b), 1, 20)...)
+			}
+			err = s.Restore(first, run)
+		}
+		if run, err := s.Read(o, 1); err == nil && !bytes.Equal(run, make1(o, at(o), 1, 20)) {
+			t.Fatalf("offset %d is served wrongly", o)
+		}
+	}
+}
+
+// TestLostFilesAreRestored damages each file of an open store, and of one that is opened afterwards.
+func TestLostFilesAreRestored(t *testing.T) {
+	intact, _ := filled(t)
+	for _, f := range intact.Files() {
+		faults := []func(*simdisk.Disk) error{func(d *simdisk.Disk) error { return d.Delete(f.Name) }}
+		for size := int64(0); size < f.Size; size += 37 {
+			faults = append(faults, func(d *simdisk.Disk) error { return d.Replace(f.Name, d.Bytes(f.Name)[:size]) })
+		}
+		for _, other := range intact.Files() {
+			faults = append(faults, func(d *simdisk.Disk) error { return d.Replace(f.Name, d.Bytes(other.Name)) })
+		}
+		for i := range 2 * len(faults) {
+			d := intact.Clone()
+			s, err := Recover(d.FS(), dir, 0, 35, nil, filledTimes())
+			must(t, err)
+			must(t, faults[i/2](d))
+			if i%2 == 1 {
+				must(t, s.Close())
+				s, err = Recover(d.FS(), dir, 0, 35, nil, filledTimes())
+				must(t, err)
+			}
+			scrubAndRestore(t, s, 0)
+			must(t, s.Append(make1(35, at(35), 1, 20)))
+			must(t, s.Sync())
+			d.Crash(simdisk.CrashMode{}, nil)
+			if n, found, err := Verify(d.FS(), dir, 0, 36); n != 36 || found != nil || err != nil {
+				t.Fatalf("%s, fault %d: %d batches, %v, %v", f.Name, i, n, found, err)
+			}
+		}
+	}
+}
+
+func TestAGapIsRestoredFromTheLogStart(t *testing.T) {
+	d, _ := filled(t)
+	must(t, d.Delete(dir+"/00000000000000000000.segment"))
+	s, err := Recover(d.FS(), dir, 0, 35, nil, filledTimes())
+	must(t, err)
+	s.SetLogStart(4)
+	scrubAndRestore(t, s, 4)
+	must(t, s.Drop(4))
+	if n, found, err := Verify(d.FS(), dir, 4, 35); n != 31 || found != nil || err != nil || s.Gaps() != nil {
+		t.Fatalf("%d batches, %v, %v; gaps %v", n, found, err, s.Gaps())
+	}
+}
+
+func TestASearchByTimeDoesNotSkipAGap(t *testing.T) {
+	d, _ := filled(t)
+	must(t, d.Delete(dir+"/00000000000000000010.segment"))
+	before := contents(t, d)
+	s, err := Recover(d.FS(), dir, 0, 35, nil, filledTimes())
+	must(t, err)
+	for o := range model.Offset(35) {
+		run, err := s.ReadAt(at(o))
+		gap, damaged := errors.AsType[*Damaged](err)
+		mayBeInGap := o >= 10 && o <= 20 // the gap may end with the time of offset 20
+		if damaged != mayBeInGap || (damaged && gap.Offset != 10) || (!damaged && !bytes.Equal(run, make1(o, at(o), 1, 20))) {
+			t.Errorf("the time of offset %d: %d bytes, %v", o, len(run), err)
+		}
+	}
+	if !maps.EqualFunc(before, contents(t, d), bytes.Equal) {
+		t.Error("recovery has changed a file")
+	}
+}

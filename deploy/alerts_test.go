@@ -51,7 +51,8 @@ func TestEveryAlertHasRunbookEntry(t *testing.T) {
 			t.Errorf("%s does not link to its own runbook entry", r.Alert)
 		}
 		for _, name := range metricName.FindAllString(r.Expr, -1) {
-			if !strings.Contains(metrics, "| `"+name+"` |") {
+			histogram := strings.TrimSuffix(strings.TrimSuffix(name, "_sum"), "_count")
+			if !strings.Contains(metrics, "| `"+name+"` |") && !strings.Contains(metrics, "| `"+histogram+"` | | Histogram") {
 				t.Errorf("%s uses the undocumented metric %s", r.Alert, name)
 			}
 		}

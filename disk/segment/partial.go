@@ -37,7 +37,7 @@ func missingPart(base, end model.Offset, first origin) *part {
 }
 
 // reopen replaces a part with one that has opened the file by its name, and that is partial if it must be.
-// Reads that are under way keep the old part.
+// Reads that are under way keep the old part. The caller holds the new one.
 func (s *Store) reopen(old *part) (*part, error) {
 	if old.dirty {
 		if err := s.sync(old, s.path(old)); err != nil {
@@ -56,6 +56,7 @@ func (s *Store) reopen(old *part) (*part, error) {
 		return nil, errors.Join(err, s.release(p))
 	}
 	s.replace(old, p)
+	s.hold(p)
 	return p, nil
 }
 
@@ -107,7 +108,7 @@ func (s *Store) replace(old *part, with ...*part) {
 }
 
 // splitExpired returns the part that begins at the log start, if a partial part lacks batches
-// before it. No replica has those any more, so the rest needs a file of its own.
+// before it. No replica has those any more, so the rest needs a file of its own, which the caller holds.
 func (s *Store) splitExpired(p *part) *part {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,6 +119,7 @@ func (s *Store) splitExpired(p *part) *part {
 	rest.cause = p.cause
 	p.end = s.logStart
 	s.replace(p, p, rest)
+	s.hold(rest)
 	return rest
 }
 

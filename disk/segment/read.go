@@ -193,10 +193,7 @@ func (s *Store) take(find func([]*part) *part) (*view, error) {
 			return nil, err
 		}
 	}
-	p.users++
-	if p.rolled {
-		s.touch(p)
-	}
+	s.hold(p)
 	v := &view{part: p, name: name, file: p.file, end: p.end, bytes: p.bytes, index: p.index, sealed: p.rolled}
 	if p.partial {
 		v.end, v.sealed = p.filled, false

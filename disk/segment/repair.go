@@ -55,7 +55,7 @@ func (s *Store) Restore(offset model.Offset, run []byte) error {
 	if p, err = s.reopen(p); err != nil {
 		return err
 	}
-	defer s.give(s.hold(p))
+	defer s.give(&view{part: p})
 	if p.partial && p.mayExtend() {
 		if err := s.extend(p); err != nil {
 			return err
@@ -66,7 +66,7 @@ func (s *Store) Restore(offset model.Offset, run []byte) error {
 	}
 	if rest := s.splitExpired(p); rest != p {
 		p = rest
-		defer s.give(s.hold(p))
+		defer s.give(&view{part: p})
 	}
 	if err := s.fill(p, batches); err != nil || !p.partial {
 		return err
@@ -91,15 +91,12 @@ func splitIntact(run []byte) (batches []batch.View, _ error) {
 	return batches, nil
 }
 
-// hold keeps a part's file, if it has one, open until give.
-func (s *Store) hold(p *part) *view {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+// hold keeps a part's file, if it has one, open until give. Under mu.
+func (s *Store) hold(p *part) {
 	p.users++
 	if p.rolled {
 		s.touch(p)
 	}
-	return &view{part: p}
 }
 
 // overwriteBatches writes consecutive batches over their damaged copies.

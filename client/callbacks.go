@@ -84,10 +84,11 @@ func (q *callbackQueue) next() func() {
 }
 
 // WithPartitionCallbacks reports the partitions of an ordered subscription that this subscriber gains and loses.
-// Either function may be nil. They are called one at a time, with ascending partitions.
+// Either function may be nil. They get ascending partitions, and are called one at a time unless one takes more than
+// five seconds.
 //
-// No message of a partition is handled before gained has returned. lost follows the partition's last handler, also when
-// the subscriber stops. The new owner does not wait for it. Subscribe refuses the option in shared mode.
+// No message of a partition is handled before gained has returned. lost follows the last ack or nack of the partition,
+// also when the subscriber stops. The new owner does not wait for it. Subscribe refuses the option in shared mode.
 func WithPartitionCallbacks(gained, lost func(partitions []uint32)) SubscriberOption {
 	return func(c *subscriberConfig) { c.gained, c.lost = gained, lost }
 }
@@ -98,7 +99,7 @@ type assignmentCallbacks struct {
 	isQueued bool
 	// The changes that wait for their callback. A partition that is in both was lost first.
 	gained, lost map[model.Partition]bool
-	gaining      map[model.Partition]bool // those of the callback that runs
+	gaining      map[model.Partition]int  // the number of gained callbacks that run
 	reported     map[model.Partition]bool // the partitions that the user knows as gained
 }
 
@@ -107,7 +108,7 @@ func (a *assignmentCallbacks) delays(ds []session.Delivery) bool {
 	if len(a.gained)+len(a.gaining) == 0 {
 		return false
 	}
-	isNew := func(d session.Delivery) bool { return a.gained[d.Partition] || a.gaining[d.Partition] }
+	isNew := func(d session.Delivery) bool { return a.gained[d.Partition] || a.gaining[d.Partition] > 0 }
 	return slices.ContainsFunc(ds, isNew)
 }
 
@@ -147,19 +148,44 @@ func (s *Subscriber) reportAssignment() {
 	a := &s.assignment
 	s.mu.Lock()
 	lost, gained := a.lost, a.gained
-	a.lost, a.gained, a.gaining = map[model.Partition]bool{}, map[model.Partition]bool{}, gained
+	a.lost, a.gained = map[model.Partition]bool{}, map[model.Partition]bool{}
+	if a.gaining == nil {
+		a.gaining = map[model.Partition]int{}
+	}
+	for p := range gained {
+		a.gaining[p]++
+	}
 	a.isQueued = false
 	maps.DeleteFunc(a.reported, func(p model.Partition, _ bool) bool { return lost[p] })
 	maps.Copy(a.reported, gained)
 	s.mu.Unlock()
 
-	callWithPartitions(s.cfg.lost, lost)
-	callWithPartitions(s.cfg.gained, gained)
+	callPatiently(func() { callWithPartitions(s.cfg.lost, lost) })
+	callPatiently(func() {
+		callWithPartitions(s.cfg.gained, gained)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for p := range gained {
+			a.gaining[p]--
+		}
+		maps.DeleteFunc(a.gaining, func(_ model.Partition, count int) bool { return count == 0 })
+		s.broadcast()
+	})
+}
 
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	a.gaining = nil
-	s.broadcast()
+// callPatiently stops waiting for a partition callback that hangs, so that it does not block other partitions.
+func callPatiently(f func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f()
+	}()
+	patience := time.NewTimer(leavePatience)
+	defer patience.Stop()
+	select {
+	case <-done:
+	case <-patience.C:
+	}
 }
 
 func callWithPartitions(f func([]uint32), set map[model.Partition]bool) {

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -24,18 +25,20 @@ var (
 // handler that hangs blocks its partition or key for as long as the process lives.
 //
 // At the limit the subscriber cancels the handler's context and nacks the message, which uses an attempt. Run and
-// RunBatch then go on without waiting for that call, so it can overlap with later ones. A Messages loop cannot go on:
-// the subscriber leaves, and the loop ends with ErrMaxExtension.
+// RunBatch then go on without waiting for that call, so it can overlap with later ones, and tell WithContinueOnError
+// or else WithTrouble. A Messages loop cannot go on: the subscriber leaves, and the loop ends with ErrMaxExtension.
 func WithMaxExtension(limit time.Duration) SubscriberOption {
 	return func(c *subscriberConfig) { c.maxExtension = limit }
 }
 
 // Context returns the context of the handler that received the message, also in a Messages loop. It ends with
-// ErrLeaseLost or ErrMaxExtension when the work should stop.
+// ErrLeaseLost or ErrMaxExtension when the work should stop. If a loop's body has called Context and that has ended,
+// the loop does not ack the message, which comes again without using an attempt.
 func (m *Message) Context() context.Context {
 	if m.from == nil {
 		return context.Background()
 	}
+	m.from.watchesContext.Store(true)
 	return m.from.ctx
 }
 
@@ -235,22 +238,15 @@ func (s *Subscriber) removeCall(h *handler) []handedOut {
 	return messages
 }
 
-// limitsOf returns when a call is to be interrupted, and when it is to be abandoned. Neither applies once it has
-// settled all its messages.
+// limitsOf returns when a call is to be interrupted, and when it is to be abandoned.
 func (s *Subscriber) limitsOf(h *handler) (leaseEnd, limit model.Mono) {
 	leaseEnd, limit = model.Never, model.Never
-	isOpen := len(h.heldNacks) > 0
 	for i := range h.messages {
-		r := &h.messages[i].r
-		if r.told {
-			continue
-		}
-		isOpen = true
-		if !h.interrupted {
+		if r := &h.messages[i].r; !r.told && !h.interrupted {
 			leaseEnd = min(leaseEnd, s.s.HandlerDeadline(r.d))
 		}
 	}
-	if isOpen && s.cfg.maxExtension > 0 {
+	if s.cfg.maxExtension > 0 {
 		limit = h.started.Add(s.cfg.maxExtension)
 	}
 	return leaseEnd, limit
@@ -294,6 +290,8 @@ type receipt struct {
 	index   int32             // in the handler's call
 	told    bool              // acked or given back
 	watch   *session.AckWatch // see AckAndWait
+
+	watchesContext atomic.Bool // see Message.Context
 }
 
 // handedOut is a message and its receipt: one allocation.

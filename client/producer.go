@@ -144,12 +144,15 @@ func (c *Client) NewProducer(ctx context.Context, topic string, opts ...Producer
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.wg.Go(p.loop)
-	if err := p.awaitReady(ctx); err != nil {
+	startErr := p.awaitReady(ctx)
+	if startErr == nil && !c.producers.add(p) {
+		startErr = ErrClosed
+	}
+	if startErr != nil {
 		p.cancel()
 		p.wg.Wait()
-		return nil, err
+		return nil, startErr
 	}
-	c.producers.add(p)
 	return p, nil
 }
 

@@ -12,14 +12,17 @@ import (
 // maxReadyPause bounds the pause between two attempts to reach a cluster that is down.
 const maxReadyPause = time.Second
 
-// awaitSubscription reads a subscription's settings for Subscribe, and implements Config.WaitForReady.
-func (c *Client) awaitSubscription(ctx context.Context, name string) (*tapedeckv1.GetSubscriptionResponse, error) {
+// awaitSubscription reads a subscription's settings for Subscribe, and implements Config.WaitForReady. trouble may be
+// nil.
+func (c *Client) awaitSubscription(ctx context.Context, name string, trouble func(error),
+) (*tapedeckv1.GetSubscriptionResponse, error) {
 	req := &tapedeckv1.GetSubscriptionRequest{Subscription: name}
 	if !c.cfg.WaitForReady {
 		return c.GetSubscription(ctx, req)
 	}
 	var last error
-	for {
+	var reports callbackQueue
+	for !c.subscribers.closed() {
 		attempt, cancel := context.WithTimeout(ctx, c.cfg.CallTimeout)
 		settings, err := c.GetSubscription(attempt, req)
 		cancel()
@@ -30,8 +33,12 @@ func (c *Client) awaitSubscription(ctx context.Context, name string) (*tapedeckv
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
+		if trouble != nil && ctx.Err() == nil {
+			reports.call(func() { trouble(err) })
+		}
 		if !sleep(ctx, rand.N(maxReadyPause)) {
 			return nil, last
 		}
 	}
+	return nil, ErrClosed
 }

@@ -39,33 +39,47 @@ func (s *Subscriber) Messages(ctx context.Context) iter.Seq2[*Message, error] {
 			if len(ds) == 0 {
 				return
 			}
-			messages := s.startCall(h, ds, make([]handedOut, 1))
-			if len(messages) > 0 && !s.yieldMessage(h, &messages[0].m, yield) {
-				return
+			for len(ds) > 0 {
+				var goesOn bool
+				if ds, goesOn = s.yieldMessage(h, ds, yield); !goesOn {
+					return
+				}
 			}
 		}
 	}
 }
 
-// yieldMessage runs the body of a Messages loop, and reports whether the loop goes on.
-func (s *Subscriber) yieldMessage(h *handler, m *Message, yield func(*Message, error) bool) bool {
+// yieldMessage runs the body of a Messages loop. It returns the delivery if that needs another call.
+func (s *Subscriber) yieldMessage(h *handler, ds []session.Delivery, yield func(*Message, error) bool) (
+	again []session.Delivery, goesOn bool,
+) {
+	messages := s.startCall(h, ds, make([]handedOut, 1))
+	if len(messages) == 0 {
+		return nil, true
+	}
+	r := &messages[0].r
 	hasReturned := false
 	defer func() {
 		if !hasReturned {
 			s.endCall(h, callFailed, errHandlerExited.Error())
 		}
 	}()
-	goesOn := yield(m, nil)
+	goesOn = yield(&messages[0].m, nil)
 	hasReturned = true
-	if !goesOn {
-		s.endCall(h, callStopped, "")
-		return false
+	// A body that does not look at its context has finished its work, even if it has canceled the loop.
+	mayHaveGivenUp := r.watchesContext.Load() && r.ctx.Err() != nil
+	outcome := callSucceeded
+	switch {
+	case !goesOn, mayHaveGivenUp && h.parent.Err() != nil:
+		outcome = callStopped
+	case mayHaveGivenUp:
+		outcome = callFailed // after an interruption, which uses no attempt
 	}
-	_, counts := s.endCall(h, callSucceeded, "")
-	if !counts && errors.Is(context.Cause(h.ctx), ErrMaxExtension) {
+	again, _ = s.endCall(h, outcome, "")
+	if goesOn && h.abandoned && errors.Is(context.Cause(r.ctx), ErrMaxExtension) {
 		yield(nil, ErrMaxExtension)
 	}
-	return counts
+	return again, goesOn && !h.abandoned
 }
 
 // Run calls f with each message and acks it when f returns nil. When f returns
@@ -133,7 +147,10 @@ type worker struct {
 func (r *run) work(first job) {
 	w := &worker{rest: first}
 	w.parent = r.ctx
-	w.onAbandon = func(error) {
+	w.onAbandon = func(cause error) {
+		if errors.Is(cause, ErrMaxExtension) {
+			r.reportMaxExtension()
+		}
 		if r.s.abandoned >= maxAbandoned {
 			r.stop(fmt.Errorf("%d calls ignore their canceled contexts: %w", maxAbandoned, ErrMaxExtension))
 		}
@@ -218,4 +235,15 @@ func (r *run) handlerFailed(err error) {
 		return
 	}
 	r.s.reports.call(func() { report(err) })
+}
+
+// reportMaxExtension does not wait for the callback, because Subscriber.mu is held.
+func (r *run) reportMaxExtension() {
+	report := r.s.cfg.handlerErrors
+	if report == nil {
+		report = r.s.cfg.trouble
+	}
+	if report != nil {
+		r.s.reports.add(func() { report(ErrMaxExtension) })
+	}
 }

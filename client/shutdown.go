@@ -11,7 +11,7 @@ import (
 
 // Shutdown stops the client gracefully: first its running subscribers, as Subscriber.Shutdown does, and then its
 // producers, as Producer.Close does, so that the last handlers can still publish. It ends with Close, and returns all
-// errors joined.
+// errors joined. A subscriber or producer that starts later fails with ErrClosed.
 func (c *Client) Shutdown(ctx context.Context) error {
 	defer c.Close()
 	subscribersErr := c.subscribers.stopAll(ctx, (*Subscriber).Shutdown)
@@ -21,14 +21,25 @@ func (c *Client) Shutdown(ctx context.Context) error {
 
 // openSet holds the producers or subscribers that have not ended.
 type openSet[T comparable] struct {
-	mu   sync.Mutex
-	open []T
+	mu       sync.Mutex
+	open     []T
+	isClosed bool
 }
 
-func (s *openSet[T]) add(v T) {
+// add returns false once stopAll has begun.
+func (s *openSet[T]) add(v T) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.open = append(s.open, v)
+	if !s.isClosed {
+		s.open = append(s.open, v)
+	}
+	return !s.isClosed
+}
+
+func (s *openSet[T]) closed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.isClosed
 }
 
 func (s *openSet[T]) remove(v T) {
@@ -40,6 +51,7 @@ func (s *openSet[T]) remove(v T) {
 func (s *openSet[T]) stopAll(ctx context.Context, stop func(T, context.Context) error) error {
 	s.mu.Lock()
 	open := slices.Clone(s.open)
+	s.isClosed = true
 	s.mu.Unlock()
 	errs := make([]error, len(open))
 	var stopping sync.WaitGroup

@@ -140,7 +140,7 @@ func (c *Client) Subscribe(ctx context.Context, subscription string, opts ...Sub
 		bad = model.Invalid("WithMaxExtension", "is %v; use a positive time, or 0 for no limit", cfg.maxExtension)
 		return nil, fromModel(bad, false)
 	}
-	s, err := c.awaitSubscription(ctx, subscription)
+	s, err := c.awaitSubscription(ctx, subscription, cfg.trouble)
 	if err != nil {
 		return nil, err
 	}
@@ -170,14 +170,13 @@ func (s *Subscriber) Member() string { return string(s.cfg.session.Member) }
 func (s *Subscriber) begin(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.used {
+	if s.used || !s.c.subscribers.add(s) {
 		return ErrClosed
 	}
 	s.used = true
 	// Requests outlive ctx: its end begins the leaving.
 	calls, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.stop = stop
-	s.c.subscribers.add(s)
 	s.wg.Go(func() { s.loop(calls) })
 	return nil
 }

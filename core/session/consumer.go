@@ -161,7 +161,8 @@ type Consumer struct {
 	fatal   *model.Error
 	// recreated says that a pull has joined a new subscription of the same name.
 	recreated bool
-	gaveUpAck bool // while leaving
+	gaveUpAck bool   // while leaving
+	lastTrack *track // spares most messages two lookups in tracks
 
 	heldBytes   int // of the messages that held counts
 	pulledBytes int // of the messages of the last response
@@ -288,7 +289,7 @@ func (c *Consumer) processed(now model.Mono, d *Delivery, watch *AckWatch) bool 
 }
 
 func (c *Consumer) processedOrdered(now model.Mono, d *Delivery, watch *AckWatch) bool {
-	t := c.tracks[d.Partition]
+	t := c.findTrack(d.Partition)
 	if t == nil || t.processing == 0 {
 		return false
 	}

@@ -50,7 +50,7 @@ func (c *Consumer) begin(d *Delivery) bool {
 		c.unhold(d)
 		return false
 	}
-	t := c.tracks[d.Partition] // there is one: the message was taken
+	t := c.findTrack(d.Partition) // there is one: the message was taken
 	if t.open(d) >= 0 {
 		return true
 	}

@@ -189,6 +189,14 @@ func skippedTo(skipped []call.Range, r *call.PulledRange) bool {
 	return slices.ContainsFunc(skipped, func(s call.Range) bool { return s.Partition == r.Partition && s.To == r.From })
 }
 
+// findTrack returns nil for a partition that has delivered nothing.
+func (c *Consumer) findTrack(n model.Partition) *track {
+	if c.lastTrack == nil || c.lastTrack.partition != n {
+		c.lastTrack = c.tracks[n]
+	}
+	return c.lastTrack
+}
+
 func (c *Consumer) track(n model.Partition) *track {
 	t := c.tracks[n]
 	if t == nil {

@@ -39,6 +39,8 @@ export class Calls {
   readonly #maxExtensionMs: number;
   readonly #onOverdue: (call: Call, error: TapedeckError) => void;
   readonly #open = new Set<Call>();
+  /** The calls that go on after their ack or nack. Only `maxExtensionMs` and `abortAll` abort them. */
+  readonly #settledEarly = new Set<Call>();
   /** When `watch` wakes up by itself. */
   #nextCheck = Infinity;
 
@@ -85,8 +87,21 @@ export class Calls {
   dropAll(): void {
     for (const call of this.#open) {
       this.#end(call, "dropped");
-      call.abort(new TapedeckError(Code.Canceled, "the subscriber was closed", { outcomeUnknown: false }));
+      call.abort(closed());
     }
+  }
+
+  /** Is `dropAll` for a member that no longer waits for its handlers. */
+  abortAll(): void {
+    this.dropAll();
+    for (const call of this.#settledEarly) call.abort(closed());
+    this.#settledEarly.clear();
+  }
+
+  /** Follows the end of a handler or loop body. */
+  finish(call: Call): void {
+    call.isActive = false;
+    this.#settledEarly.delete(call);
   }
 
   /** Resolves when the broker has stored the call's ack. */
@@ -104,6 +119,10 @@ export class Calls {
       const time = now();
       for (const call of this.#open) this.#enforceLimits(call, time);
       this.#nextCheck = Infinity;
+      for (const call of this.#settledEarly) {
+        if (time >= call.limit) this.#abortOverdue(call);
+        else this.#nextCheck = Math.min(this.#nextCheck, call.limit);
+      }
       for (const call of this.#open) this.#nextCheck = Math.min(this.#nextCheck, this.#dueAt(call));
       await this.#member.changed.wait(signal, this.#nextCheck === Infinity ? undefined : this.#nextCheck - time);
     }
@@ -115,14 +134,7 @@ export class Calls {
 
   #enforceLimits(call: Call, time: number): void {
     const { ownership, leases, changed } = this.#member;
-    if (time >= call.limit) {
-      const text = `the handler has exceeded maxExtensionMs (${this.#maxExtensionMs})`;
-      const error = new TapedeckError(Code.DeadlineExceeded, text, { outcomeUnknown: false });
-      this.nack(call, { delayMs: undefined, error: text, reject: false });
-      call.abort(error);
-      this.#onOverdue(call, error);
-      return;
-    }
+    if (time >= call.limit) return this.#abortOverdue(call);
     if (time >= ownership.deadline(call.lease) && !call.abortReason) call.abort(leaseLost());
     if (call.isActive) return;
     // A loop has kept this message. It may never settle it, so nothing waits for it once it is of no use.
@@ -135,9 +147,19 @@ export class Calls {
     }
   }
 
+  #abortOverdue(call: Call): void {
+    const text = `the handler has exceeded maxExtensionMs (${this.#maxExtensionMs})`;
+    const error = new TapedeckError(Code.DeadlineExceeded, text, { outcomeUnknown: false });
+    this.nack(call, { delayMs: undefined, error: text, reject: false });
+    this.#settledEarly.delete(call);
+    call.abort(error);
+    this.#onOverdue(call, error);
+  }
+
   #end(call: Call, state: Call["state"]): void {
     call.state = state;
     this.#open.delete(call);
+    if (call.isActive) this.#settledEarly.add(call);
     this.#member.ownership.stop(call.lease);
     this.#member.changed.notify();
   }
@@ -145,6 +167,10 @@ export class Calls {
 
 function fenced(message: string): TapedeckError {
   return new TapedeckError(Code.FailedPrecondition, message, { reason: "FENCED" });
+}
+
+function closed(): TapedeckError {
+  return new TapedeckError(Code.Canceled, "the subscriber was closed", { outcomeUnknown: false });
 }
 
 function leaseLost(): TapedeckError {

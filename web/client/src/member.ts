@@ -53,6 +53,8 @@ const abandonedPullMs = 60_000;
 const pullArrivalMs = 300;
 /** How long a member that leaves waits for its partition callbacks. */
 const callbackPatienceMs = 5000;
+/** How long a member still tries to flush and leave after the timeout of `close`. */
+const lastLeaveMs = 2000;
 /** The pause before a heartbeat that follows one which could not confirm the leases. */
 const unconfirmedPauseMs = 20;
 
@@ -88,6 +90,8 @@ export class Member {
   #replaced = false;
   readonly #acks = new AckQueue();
   /** The errors of the acks that the broker has refused for good. */
+  readonly #leaveLimit = new AbortController();
+  readonly #hasLeft = new AbortController();
   readonly #refusedAcks = new WeakMap<Lease, TapedeckError>();
   #nacks: Nack[] = [];
   /** The lowest offset of each group that was nacked since the current pull was sent. */
@@ -162,10 +166,11 @@ export class Member {
   }
 
   /** Waits for the responses to all acks and nacks that are queued now. */
-  async flush(): Promise<void> {
+  async flush(signal?: AbortSignal): Promise<void> {
     const queued = new Set([...this.#acks.pending, ...this.#nacks]);
     await this.#waitForResponses(
       () => this.#acks.pending.some((ack) => queued.has(ack)) || this.#nacks.some((nack) => queued.has(nack)),
+      signal,
     );
   }
 
@@ -209,8 +214,11 @@ export class Member {
     dropCalls();
     this.leases.clear();
     const callbacksDone = this.#callbacks.close(callbackPatienceMs);
+    const { signal } = this.#leaveLimit;
     try {
-      await this.flush();
+      await this.flush(signal);
+    } catch (error) {
+      if (!signal.aborted) throw error; // otherwise `close` has already rejected
     } finally {
       this.#stopAll.abort();
       this.changed.notify();
@@ -218,11 +226,18 @@ export class Member {
         const { pubsubOnce, attemptTimeoutMs: timeoutMs } = this.#connection;
         // If this fails, the session ends by its timeout.
         await this.#connection
-          .retry((call) => pubsubOnce.leaveSubscription(this.identity, call), { timeoutMs })
+          .retry((call) => pubsubOnce.leaveSubscription(this.identity, call), { timeoutMs, signal })
           .catch((error) => this.#reportError(error));
       }
+      this.#hasLeft.abort();
       await callbacksDone;
     }
+  }
+
+  /** Gives `leave` only a moment more, so that an outage does not keep the process alive. */
+  limitLeave(): void {
+    void sleep(lastLeaveMs, this.#hasLeft.signal).then(() => this.#leaveLimit.abort());
+    this.changed.notify();
   }
 
   /** Runs a loop. If it fails, the subscriber fails, and the loops that share its controller stop. */

@@ -131,7 +131,7 @@ export class Subscriber implements AsyncIterable<Delivery> {
           continue;
         }
         yield new Delivery(call, this.#calls);
-        call.isActive = false;
+        this.#calls.finish(call);
         if (this.#closing || call.abortReason) this.#member.changed.notify();
       }
       if (this.#overdue) throw this.#overdue;
@@ -195,8 +195,8 @@ export class Subscriber implements AsyncIterable<Delivery> {
     await Promise.race([closed, sleep(timeoutMs, ended.signal)]);
     if (ended.signal.aborted) return closed;
     this.#busy.clear();
-    this.#calls.dropAll();
-    this.#member.changed.notify();
+    this.#calls.abortAll();
+    this.#member.limitLeave();
     throw new TapedeckError(
       Code.DeadlineExceeded,
       `the subscriber did not close within ${timeoutMs} ms; unconfirmed messages will be redelivered`,
@@ -238,7 +238,7 @@ export class Subscriber implements AsyncIterable<Delivery> {
 
   /** A generator cannot tell an exception from a `break`, and a crash must not repeat forever. */
   #loopLeftAt(call: Call): void {
-    call.isActive = false;
+    this.#calls.finish(call);
     this.#member.changed.notify();
     if (this.#isStopping || call.abortReason) return;
     this.#calls.nack(call, { delayMs: 0, error: "the loop was left without an ack or a nack", reject: false });
@@ -258,6 +258,7 @@ export class Subscriber implements AsyncIterable<Delivery> {
         this.#member.reportException(error);
       }
     } finally {
+      this.#calls.finish(call);
       this.#abandoned.delete(call);
       if (this.#busy.get(call.lease.group) === call) this.#busy.delete(call.lease.group);
       this.#member.changed.notify();

@@ -350,3 +350,31 @@ test("a cluster that sends no assignments is consumed in every mode", async () =
     await released.stop();
   }
 });
+
+test("the limits apply to a handler that has already acked", async () => {
+  const { subscription } = await setUp({ count: 2 });
+  const subscriber = client.subscribe(subscription, { maxExtensionMs: 1500, onError: () => {} });
+  const reasons: unknown[] = [];
+  let calls = 0;
+  const running = subscriber.run(async (message) => {
+    calls++;
+    message.ack();
+    await aborted(message.signal);
+    reasons.push(message.signal.reason);
+  });
+  await until(() => calls === 2);
+  await expect(subscriber.close({ timeoutMs: 0 })).rejects.toMatchObject({ code: Code.DeadlineExceeded });
+  await running;
+  expect(reasons).toMatchObject([{ code: Code.DeadlineExceeded }, { code: Code.Canceled }]);
+});
+
+test("run ends after the timeout of close, although its acks get no response", async () => {
+  const { subscription } = await setUp({});
+  const hanging = intercept((next) => (request) => (/Ack|Leave/.test(request.method.name) ? forever : next(request)));
+  const subscriber = hanging.subscribe(subscription, { onError: () => {} });
+  let isHandled = false;
+  const running = subscriber.run(() => (isHandled = true));
+  await until(() => isHandled);
+  await expect(subscriber.close({ timeoutMs: 100 })).rejects.toMatchObject({ code: Code.DeadlineExceeded });
+  await running; // without the limit, it rejects after 30 s
+});

@@ -34,10 +34,13 @@ type testCase struct {
 	workers   []*worker
 	// began and createdAt are Unix times in milliseconds. What a worker did before createdAt may concern an earlier topic.
 	began, createdAt int64
+
+	isKeyOrdered, hasSeeked bool
+	termsAtStart            int // see coordinatorTerms
 }
 
 func newTestCase(t *testing.T, r *run, name string) *testCase {
-	return &testCase{
+	c := &testCase{
 		run:       r,
 		t:         t,
 		topic:     fmt.Sprintf("%s-%d", name, r.seed),
@@ -45,6 +48,12 @@ func newTestCase(t *testing.T, r *run, name string) *testCase {
 		principal: "worker",
 		began:     time.Now().UnixMilli(),
 	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			c.saveEvents()
+		}
+	})
+	return c
 }
 
 func ordered() *tapedeckv1.CreateSubscriptionRequest { return &tapedeckv1.CreateSubscriptionRequest{} }
@@ -71,6 +80,8 @@ func (c *testCase) create(partitions uint32, s *tapedeckv1.CreateSubscriptionReq
 	s.AckDeadline = durationpb.New(sessionTimeout)
 	s.MinBackoff = durationpb.New(100 * time.Millisecond)
 	must(c.admin.CreateSubscription(c.t.Context(), s))(c.t)
+	c.isKeyOrdered = s.GetKeyOrdered()
+	c.termsAtStart = c.coordinatorTerms()
 }
 
 // publish stores messages that cycle through some keys. Their payloads have the form of a worker's.

@@ -31,13 +31,16 @@ var churnCases = map[string]func(*testCase){
 	"churn-key-ordered": func(c *testCase) { c.churn(keyOrdered()) },
 }
 
-// join adds a fast member to a slow one that has buffered all messages.
+// join adds a fast member to a slow one that has buffered all messages. A seek may follow.
 func (c *testCase) join(s *tapedeckv1.CreateSubscriptionRequest, form string) {
 	c.create(2, s)
 	c.publish(20, 120)
 	slow := c.start(settings{Form: form, DelayMs: 100, Concurrency: 2})
 	c.await("the first member works", func() bool { return slow.count("end") > 0 })
 	c.start(settings{Form: form, DelayMs: 1})
+	if c.random.IntN(2) == 0 {
+		c.seekToStart()
+	}
 	c.finish()
 }
 
@@ -108,7 +111,6 @@ func (c *testCase) poison(s settings) {
 	c.createTopic(sub.GetDeadLetterTopic(), 1)
 	c.create(1, sub)
 	c.publish(1, 3)
-	terms := c.coordinatorTerms()
 	for !c.isDrained() {
 		if len(c.workers) == maxStarts {
 			c.t.Fatalf("the message has crashed %d members, and still blocks its partition", maxStarts)
@@ -133,7 +135,7 @@ func (c *testCase) poison(s settings) {
 	// docs/guides/dead-letters.md: "In ordered mode, a crash uses no attempt if the coordinator moves before the member's
 	// session ends."
 	if s.Poison == "exit" && !sub.GetKeyOrdered() {
-		allowed += c.coordinatorTerms() - terms
+		allowed += c.coordinatorTerms() - c.termsAtStart
 	}
 	// There are fewer failures if a lease ends on a stalled machine before the handler has started.
 	if failures == 0 || failures > allowed || successes < 2 || len(letters) != 1 {
@@ -166,11 +168,12 @@ func (c *testCase) churn(s *tapedeckv1.CreateSubscriptionRequest) {
 	for end := time.Now().Add(churnTime); time.Now().Before(end); {
 		time.Sleep(time.Duration(200+c.random.IntN(1000)) * time.Millisecond)
 		action := c.random.IntN(6)
-		if action == 0 {
+		// A seek ends the order checks of a key-ordered subscription whose coordinator moves, so most seeds have none.
+		if action == 0 && (!c.isKeyOrdered || c.seed%4 == 0) {
 			c.seekToStart()
 			continue
 		}
-		if action == 1 || len(members) < 2 {
+		if action <= 1 || len(members) < 2 {
 			members = append(members, c.startRandomMember())
 			continue
 		}
@@ -205,6 +208,7 @@ func (c *testCase) startRandomMember() *worker {
 }
 
 func (c *testCase) seekToStart() {
+	c.hasSeeked = true
 	request := &tapedeckv1.SeekRequest{Subscription: c.subscription(), Target: &tapedeckv1.SeekRequest_Earliest{}}
 	if _, err := c.admin.Seek(c.t.Context(), request); err != nil {
 		c.t.Logf("the seek met a failover: %v", err) // the checks hold with or without it

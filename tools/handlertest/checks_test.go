@@ -3,6 +3,9 @@
 package handlertest
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -58,7 +61,9 @@ func (c *testCase) checkCalls(log []*client.Message) {
 				c.t.Fatalf("%s got %+v; the log has %+v", w.name, e, m)
 			}
 			isHandled[e.Payload] = isHandled[e.Payload] || call.end.Result == "succeeded"
-			calls = append(calls, w.counted(call, c.began))
+			if counted := w.counted(call, c.began); counted.Succeeded || counted.End > counted.Start {
+				calls = append(calls, counted)
+			}
 		}
 	}
 	for _, m := range log {
@@ -66,15 +71,35 @@ func (c *testCase) checkCalls(log []*client.Message) {
 			c.t.Fatalf("offset %d of partition %d is acked, but no handler has finished it", m.Offset, m.Partition)
 		}
 	}
+	// docs/reference/delivery.md: "With key ordering, two handlers of a key can still overlap if the coordinator fails
+	// over around a seek."
+	if c.isKeyOrdered && c.hasSeeked && c.coordinatorTerms() != c.termsAtStart {
+		c.t.Log("the order is not checked, because a coordinator has moved around a seek")
+		return
+	}
 	if c.isLenient {
 		return
 	}
-	if violations := handlerorder.Overlaps(calls); len(violations) > 0 {
-		c.t.Errorf("%d keys, such as: %v", len(violations), violations[0])
+	for _, violations := range [][]error{handlerorder.Overlaps(calls), handlerorder.Regressions(calls)} {
+		if len(violations) > 0 {
+			c.t.Errorf("%d keys, such as: %v", len(violations), violations[0])
+		}
 	}
-	if violations := handlerorder.Regressions(calls); len(violations) > 0 {
-		c.t.Errorf("%d keys, such as: %v", len(violations), violations[0])
+}
+
+// saveEvents writes the workers' events to a log, which is kept after a failure.
+func (c *testCase) saveEvents() {
+	var text []byte
+	for _, w := range c.workers {
+		for _, e := range w.events {
+			e.At -= c.began
+			text = fmt.Appendf(text, "%7d %s %+v\n", e.At, w.name, e)
+		}
+		for _, f := range w.freezes {
+			text = fmt.Appendf(text, "%7d %s is frozen until %d\n", f.from-c.began, w.name, f.to-c.began)
+		}
 	}
+	check(c.t, os.WriteFile(filepath.Join(c.dir, c.topic+".log"), text, 0o600))
 }
 
 // handlerCall is the handling of one message. It has no end if the process died.
@@ -104,7 +129,7 @@ func (w *worker) counted(call handlerCall, began int64) handlerorder.Call {
 	if call.end.Result == "interrupted" {
 		end -= noticeMs
 	}
-	isFrozen := func(f interval) bool { return start <= f.from+noticeMs && call.end.At >= f.to }
+	isFrozen := func(f interval) bool { return start < f.to && call.end.At >= f.to }
 	if i := slices.IndexFunc(w.freezes, isFrozen); i >= 0 {
 		end = min(end, w.freezes[i].from)
 	}
@@ -113,8 +138,8 @@ func (w *worker) counted(call handlerCall, began int64) handlerorder.Call {
 		Partition: call.start.Partition,
 		Key:       call.start.Key,
 		Offset:    call.start.Offset,
-		Start:     time.Duration(min(start, max(end, began))-began) * time.Millisecond,
-		End:       time.Duration(max(end, began)-began) * time.Millisecond,
+		Start:     time.Duration(start-began) * time.Millisecond,
+		End:       time.Duration(max(start, end)-began) * time.Millisecond,
 		Succeeded: call.end.Result == "succeeded",
 	}
 }

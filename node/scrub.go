@@ -28,7 +28,7 @@ func readScrubPosition(f disk.FS) []byte {
 	if err != nil {
 		return nil
 	}
-	defer file.Close()
+	defer func() { _ = file.Close() }()
 	b := make([]byte, scrubFileBytes)
 	if readWhole(file, b) != nil || crc32.Checksum(b[4:], crcTable) != binary.LittleEndian.Uint32(b) {
 		return nil

@@ -105,3 +105,16 @@ func TestThePoolIsNotGivenOutTwiceAfterAFailover(t *testing.T) {
 		t.Fatalf("after the report, the other one gets %d", end)
 	}
 }
+
+func TestASeekAfterAFailoverMovesNoPartitionFromARunningHandler(t *testing.T) {
+	b := newBench(t, 2)
+	g := b.pull("a", 1, 10).Generation
+	b.report("a", call.MemberReport{Generation: g})
+	b.failover()
+	b.seek(0, 0)
+	b.seek(1, 0)
+	b.grant("b", 1)
+	if b.counts()["a"] != 2 {
+		t.Fatalf("owners %v before the first one has reported to the new leader", b.owners())
+	}
+}

@@ -113,6 +113,8 @@ func (d *orderedDelivery) at(p model.Partition) *partitionMemory {
 			// The owner's handlers and its time for the handover outlast a seek.
 			fresh.unaccounted = mem.unaccounted || mem.delivered > mem.seenCursor
 			fresh.handover = mem.handover
+			// A new leader may not know yet that the owner takes part in handovers.
+			fresh.inherited = mem.inherited
 		}
 		*mem = fresh
 	}

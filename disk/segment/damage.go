@@ -174,7 +174,7 @@ func (s *Store) Scrub(offset model.Offset, maxBytes int) (run []byte, err error)
 		return nil, err
 	}
 	if file != nil {
-		defer file.Close()
+		defer func() { _ = file.Close() }()
 		v.file = file
 	}
 	if run, err = s.runFrom(v, offset, maxBytes); err != nil {

@@ -60,6 +60,7 @@ var nativeErrors = []struct {
 	{model.FailedPrecondition, model.ReasonSequenceTooOld, "", RequestTimedOut, NotLeaderOrFollower, PolicyViolation},
 	{model.FailedPrecondition, model.ReasonSequenceUnknown, "", NotEnoughReplicas, NotLeaderOrFollower, PolicyViolation},
 	{model.FailedPrecondition, model.ReasonFenced, "", InvalidProducerEpoch, NotLeaderOrFollower, PolicyViolation},
+	{model.FailedPrecondition, model.ReasonLeaseEnded, "", PolicyViolation, NotLeaderOrFollower, PolicyViolation},
 }
 
 // groupErrors has the errors that only requests about consumer groups get.

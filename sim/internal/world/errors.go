@@ -16,6 +16,7 @@ var reasonCodes = map[model.Reason][]model.Code{
 	"STALE_MAP":                {model.Unavailable},
 	"UNKNOWN_OUTCOME":          {model.DeadlineExceeded, model.Unavailable},
 	"FENCED":                   {model.FailedPrecondition},
+	"LEASE_ENDED":              {model.FailedPrecondition},
 	"SEQUENCE_GAP":             {model.FailedPrecondition},
 	"SEQUENCE_TOO_OLD":         {model.FailedPrecondition},
 	"SEQUENCE_UNKNOWN":         {model.FailedPrecondition},

@@ -60,7 +60,8 @@ var nativeErrors = []struct {
 	{model.FailedPrecondition, model.ReasonSequenceTooOld, "", RequestTimedOut, NotLeaderOrFollower, PolicyViolation},
 	{model.FailedPrecondition, model.ReasonSequenceUnknown, "", NotEnoughReplicas, NotLeaderOrFollower, PolicyViolation},
 	{model.FailedPrecondition, model.ReasonFenced, "", InvalidProducerEpoch, NotLeaderOrFollower, PolicyViolation},
-	{model.FailedPrecondition, model.ReasonLeaseEnded, "", PolicyViolation, NotLeaderOrFollower, PolicyViolation},
+	{model.FailedPrecondition, model.ReasonLeaseEnded, "",
+		UnknownTopicOrPartition, NotLeaderOrFollower, PolicyViolation},
 }
 
 // groupErrors has the errors that only requests about consumer groups get.

@@ -21,6 +21,7 @@ var ownProbes = []string{
 	"object lost while its messages are on disk",
 	"group deleted", "restored group offset clamped", "request of a killed group member arrives late",
 	"handler interrupted",
+	"newest values checked",
 	"worker forgets", "message comes again", "nack refused: FENCED", "ack refused: THROTTLED",
 	"ack refused: not delivered", "batch decompressed by a worker",
 	"ack refused: FENCED", "ack refused: UNKNOWN_OUTCOME",

@@ -139,8 +139,12 @@ func (s *Subscriber) admit(h *handler, ds []session.Delivery, room []handedOut) 
 	now, count, hasSkipped := s.c.now(), 0, false
 	for i := range ds {
 		switch s.s.Start(now, &ds[i]) {
-		case session.Postponed: // it depends only on the time, so none was admitted before
-			return nil, ds[i:]
+		case session.Postponed: // a batch waits as a whole
+			for j := range count {
+				s.s.Interrupt(now, room[j].r.d)
+				waiting = append(waiting, *room[j].r.d)
+			}
+			return nil, append(waiting, ds[i:]...)
 		case session.Admitted:
 			out := &room[count]
 			out.r.s, out.r.d, out.r.handler, out.r.ctx = s, &ds[i], h, h.ctx

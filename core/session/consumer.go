@@ -161,8 +161,10 @@ type Consumer struct {
 	fatal   *model.Error
 	// recreated says that a pull has joined a new subscription of the same name.
 	recreated bool
-	gaveUpAck bool   // while leaving
-	lastTrack *track // spares most messages two lookups in tracks
+	gaveUpAck bool // while leaving
+	// firstPulledAt is pulledAt of the first attempt, whose messages a later one can bring.
+	firstPulledAt model.Mono
+	lastTrack     *track // spares most messages two lookups in tracks
 
 	heldBytes   int // of the messages that held counts
 	pulledBytes int // of the messages of the last response
@@ -403,6 +405,9 @@ func (c *Consumer) Poll(now model.Mono) []Send {
 		c.pulling = c.pulls
 		c.claims.back = nil
 		c.pulledAt = now
+		if c.pull.failures == 0 {
+			c.firstPulledAt = now
+		}
 		c.renewed(now)
 		timeout := c.pullTimeout.begin(now, c.cfg.Wait, c.cfg.TryTimeout)
 		sends = append(sends, c.send(c.pull.id, timeout, c.newPull(c.sequence, c.overlap.credit)))

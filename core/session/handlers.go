@@ -27,6 +27,7 @@ const (
 // handlers is what a consumer knows about its right to handle messages.
 type handlers struct {
 	validUntil model.Mono       // see call.Assignment.ValidFor
+	confirmed  uint64           // Consumer.responses when the heartbeat that set validUntil was sent
 	generation model.Generation // of the last assignment
 	prompted   model.Generation // the highest one for which an assignment was requested or received
 	changes    []AssignmentChange
@@ -114,6 +115,20 @@ func (o *ownership) addRunning(g model.Generation, n int) {
 // confirm follows a successful heartbeat.
 func (c *Consumer) confirm(validFor time.Duration) {
 	c.handlers.validUntil = c.heartbeat.sent.Add(validFor)
+	c.handlers.confirmed = c.heartbeat.responses
+}
+
+// unconfirmedLeaseEnd returns the earliest end of a key-ordered lease that no heartbeat has named yet, and Never for any
+// other. Its response may have been delayed, so that a later heartbeat says nothing about it.
+func (c *Consumer) unconfirmedLeaseEnd(d *Delivery) model.Mono {
+	if !c.cfg.Shared || !c.keepsOrder(d) {
+		return model.Never
+	}
+	h := c.claims.held.get(place{d.Partition, d.Offset})
+	if h == nil || h.response <= c.handlers.confirmed {
+		return model.Never
+	}
+	return h.pulledAt.Add(c.cfg.SessionTimeout)
 }
 
 // raiseFence notes that a partition's deliveries below a generation no longer count.
@@ -151,6 +166,11 @@ func (c *Consumer) Start(now model.Mono, d *Delivery) Admission {
 		c.beatNow = c.beatNow || c.beat.id == 0
 		return Postponed
 	}
+	// The next regular heartbeat is due within a third of the timeout.
+	if now.Add(c.cfg.SessionTimeout/2) >= c.unconfirmedLeaseEnd(d) {
+		c.beatNow = true
+		return Postponed
+	}
 	if c.keepsOrder(d) {
 		d.running = true
 		c.handlers.of(d.Partition).addRunning(d.Generation, 1)
@@ -167,6 +187,7 @@ func (c *Consumer) HandlerDeadline(d *Delivery) model.Mono {
 	o := c.handlers.of(d.Partition)
 	switch {
 	case c.cfg.Shared && c.holds(d):
+		return min(c.handlers.validUntil, c.unconfirmedLeaseEnd(d))
 	case c.cfg.Shared && d.Generation < o.fence:
 		return min(c.handlers.validUntil, o.staleUntil)
 	case c.cfg.Shared, d.Generation < o.lostBelow:

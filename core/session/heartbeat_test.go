@@ -85,3 +85,44 @@ func TestARepetitionWaitsForTheOutcomeOfItsAck(t *testing.T) {
 		t.Fatalf("%d messages after a seek; want %d", c.Buffered(), len(ds))
 	}
 }
+
+func TestADelayedKeyOrderedResponseWaitsForAHeartbeat(t *testing.T) {
+	c := NewConsumer(ConsumerConfig{Subscription: "orders/work", Member: "a", Shared: true, KeyOrdered: true,
+		Handover: true})
+	now := model.Mono(time.Hour)
+	pull, _ := polled[*call.Pull](t, c, now)
+	confirm := func() {
+		beat, _ := polled[*call.MemberHeartbeat](t, c, now)
+		assignment := &call.Assignment{Generation: 1, ValidFor: 10 * time.Second}
+		c.Done(now, beat, &call.MemberHeartbeatResult{Assignment: assignment}, nil)
+	}
+	now = now.Add(11 * time.Second) // the process was frozen, with the response in its socket
+	confirm()
+	delayed := &call.PullResult{Member: "a", Generation: 1, Delivery: 1, Ranges: []call.PulledRange{handful(0)}}
+	c.Done(now, pull, delayed, nil)
+	d := c.Take(1)[0]
+	d.Message.Key = []byte("k")
+	if got := c.Start(now, &d); got != Postponed {
+		t.Fatalf("admission %d of a lease that may have ended", got)
+	}
+	confirm()
+	if got := c.Start(now, &d); got != Admitted {
+		t.Fatalf("admission %d after a heartbeat has named it", got)
+	}
+}
+
+func TestARefusedAckLeavesNoGapInAPartition(t *testing.T) {
+	c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", MemberIsNew: true, Handover: true})
+	now := model.Mono(time.Hour)
+	for i, g := range []model.Generation{2, 3} {
+		pull, _ := polled[*call.Pull](t, c, now)
+		ranges := []call.PulledRange{handful(model.Offset(5 * i))}
+		c.Done(now, pull, &call.PullResult{Member: "a", Generation: g, Ranges: ranges}, nil)
+	}
+	c.Processed(now, c.Take(1)[0])
+	ack, _ := polled[*call.Ack](t, c, now.Add(time.Second))
+	c.Done(now, ack, nil, model.Reasoned(model.FailedPrecondition, model.ReasonFenced, 0, "a seek in generation 4"))
+	if c.Buffered() != 0 {
+		t.Fatalf("%d messages are left behind the dropped ones", c.Buffered())
+	}
+}

@@ -122,6 +122,7 @@ func (c *Consumer) advanceOverlap(now model.Mono) {
 			continue
 		}
 		c.pull.id, c.pulling, o.credit = a.id, a.number, a.credit
+		c.firstPulledAt = a.sent
 		if c.pulledAt, c.pullTimeout.began = a.sent, a.sent; a.done {
 			c.pulled(now, a.result, a.err)
 		}

@@ -357,7 +357,13 @@ func (c *Consumer) ackedOne(now model.Mono, a *acking, err *model.Error) (again 
 		return true
 	case err.Reason == model.ReasonFenced:
 		t.fence = max(t.fence, a.generation+1)
+		dropsEarlier := len(t.handed) > 0 && t.handed[0].generation <= a.generation
 		c.fenced(now, t, a.generation)
+		if c.cfg.Handover && dropsEarlier && len(t.handed) > 0 {
+			// The real fence may be higher, and the rest would then follow a gap.
+			c.dropRun(t)
+			c.restartAtCursor(t)
+		}
 		c.ackFenced(t.partition, a.generation)
 	default:
 		// Without a fence, the coordinator continues behind what it has delivered.

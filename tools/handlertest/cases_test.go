@@ -132,9 +132,8 @@ func (c *testCase) poison(s settings) {
 	}
 	letters := c.readLog(sub.GetDeadLetterTopic())
 	allowed := attempts
-	// docs/guides/dead-letters.md: "In ordered mode, a crash uses no attempt if the coordinator moves before the member's
-	// session ends."
-	if s.Poison == "exit" && !sub.GetKeyOrdered() {
+	// docs/guides/dead-letters.md: "In ordered mode, a failure can use no attempt if the coordinator moves meanwhile."
+	if !sub.GetKeyOrdered() {
 		allowed += c.coordinatorTerms() - c.termsAtStart
 	}
 	// There are fewer failures if a lease ends on a stalled machine before the handler has started.

@@ -87,6 +87,7 @@ func (c *consumer) runHandlers() {
 			isBusy[order] = order != orderKey{}
 			c.startHandler(d, order)
 		case session.Postponed:
+			isBusy[order] = order != orderKey{}
 			waiting = append(waiting, d)
 		case session.Skipped:
 		}

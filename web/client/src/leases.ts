@@ -10,6 +10,16 @@ export interface Lease {
   /** Messages of one group are processed in order, and a nack also redelivers the group's later messages. */
   readonly group: string;
   readonly bytes: number;
+  /** Absent unless the message keeps the order of its key. */
+  readonly pull?: Pulled | undefined;
+}
+
+/** The pull that delivered a lease. */
+export interface Pulled {
+  /** Counts the member's responses from 1. */
+  readonly number: number;
+  /** When its first attempt was sent, by `now` in clock.ts. The lease began after that. */
+  readonly sentAt: number;
 }
 
 interface Partition {
@@ -47,11 +57,12 @@ export class Leases {
     return this.#partition(lease.message.partition).held.get(lease.message.offset) === lease;
   }
 
-  parse({ messages, generation }: PullResponse): Lease[] {
+  parse({ messages, generation }: PullResponse, pulled?: Pulled): Lease[] {
     return messages.map((message) => {
       let bytes = message.key.length + message.payload.length;
       for (const [name, value] of Object.entries(message.attributes)) bytes += name.length + value.length;
-      return { message, generation, group: this.#group(message), bytes };
+      const pull = this.ordering === "key" && message.key.length > 0 ? pulled : undefined;
+      return { message, generation, group: this.#group(message), bytes, pull };
     });
   }
 

@@ -76,8 +76,6 @@ export class Member {
   readonly #callbacks: PartitionCallbacks;
   #flow: FlowControl | undefined;
   #subscriptionId = 0n;
-  /** How long a heartbeat keeps the session and the leases alive. */
-  #validForMs = 0;
   #isHeartbeatInFlight = false;
   #pullResponses = 0;
   #generation = 0n;
@@ -141,12 +139,24 @@ export class Member {
       }
       return undefined;
     }
-    const lease = this.leases.take(
-      ({ group, message: { partition } }) =>
-        !busy.has(group) && !this.ownership.isMoving(partition) && !this.#callbacks.delays(partition),
-    );
+    const lease = this.leases.take((next) => {
+      const { partition } = next.message;
+      const isFree = !busy.has(next.group) && !this.ownership.isMoving(partition);
+      return isFree && !this.#callbacks.delays(partition) && !this.#awaitsHeartbeat(next);
+    });
     if (!this.leases.hasQueued) this.changed.notify();
     return lease;
+  }
+
+  /** Reports whether a lease could end before the next regular heartbeat, and then asks for one at once. */
+  #awaitsHeartbeat(lease: Lease): boolean {
+    const { ownership } = this;
+    if (!lease.pull || now() + ownership.validForMs / 2 < ownership.unconfirmedEnd(lease)) return false;
+    if (!this.#isHeartbeatInFlight && !ownership.needsHeartbeat) {
+      ownership.needsHeartbeat = true;
+      this.changed.notify();
+    }
+    return true;
   }
 
   /** Queues an ack, and reports whether the message was still held. */
@@ -257,7 +267,7 @@ export class Member {
       { signal, timeoutMs },
     );
     const { ackDeadline, sessionTimeout } = settings;
-    this.#validForMs = Math.min(
+    this.ownership.validForMs = Math.min(
       ackDeadline ? durationMs(ackDeadline) : 30_000,
       sessionTimeout ? durationMs(sessionTimeout) : 10_000,
     );
@@ -301,6 +311,7 @@ export class Member {
     let doublings = 0; // of the timeout, so that a large response gets through a slow link
     let pullSequence = 1n;
     let unproductive = 0;
+    let firstSentAt: number | undefined; // of this sequence, whose messages a later attempt can bring
     while (!signal.aborted) {
       if (!this.#mayPull()) {
         await this.changed.wait(signal);
@@ -311,6 +322,7 @@ export class Member {
       this.#nackedDuringPull.clear();
       this.leases.acking = new Set(this.#acks.pending.map(positionKey));
       const sentAt = (this.#pullSentAt = performance.now());
+      firstSentAt ??= now();
       const maxMessages = this.#maxMessages - this.leases.count;
       const maxBytes = Math.min(4 << 20, this.#maxBytes - this.leases.bytes);
       const call = { signal, timeoutMs: pullWaitMs + this.#connection.attemptTimeoutMs * 2 ** doublings };
@@ -329,7 +341,10 @@ export class Member {
       if (performance.now() - sentAt < call.timeoutMs / 4) doublings = Math.max(doublings - 1, 0);
       if (response.nearerAddress) this.#connection.prefer(response.nearerAddress);
       const before = this.leases.count;
-      if (this.#receive(response, pullSequence, sentAt)) pullSequence++;
+      if (this.#receive(response, pullSequence, sentAt, firstSentAt)) {
+        pullSequence++;
+        firstSentAt = undefined;
+      }
       this.changed.notify();
       if (this.leases.count !== before || performance.now() - sentAt > pullWaitMs / 2) unproductive = 0;
       else await sleep(Math.min(250, backoffMs(++unproductive)), signal);
@@ -351,13 +366,13 @@ export class Member {
   }
 
   /** Queues a response's messages. It returns false if they must be pulled again instead. */
-  #receive(response: PullResponse, pullSequence: bigint, sentAt: number): boolean {
+  #receive(response: PullResponse, pullSequence: bigint, sentAt: number, firstSentAt: number): boolean {
     this.#checkSubscription(response.generation);
     this.#replaced = false;
     this.#pullResponses++;
     this.#generation = response.generation;
     this.ownership.noteGeneration(response.generation);
-    const leases = this.leases.parse(response);
+    const leases = this.leases.parse(response, { number: this.#pullResponses, sentAt: firstSentAt });
     const ordered = this.leases.ordering === "partition";
     const mayHaveGap =
       ordered &&
@@ -407,7 +422,7 @@ export class Member {
       if (signal.aborted) return;
       const transient: TapedeckError[] = [];
       for (const [partition, error] of errors) {
-        if (error.reason === "FENCED") this.ownership.ackFenced(partition, generation);
+        if (error.reason === "FENCED") this.#ackFenced(partition, generation);
         else if (error.reason === "LEASE_ENDED") this.ownership.needsHeartbeat = true;
         else if (error.retryable) transient.push(error);
         else throw error;
@@ -432,6 +447,17 @@ export class Member {
       while (!signal.aborted && performance.now() < retryAt && !hasNewAck()) {
         await this.changed.wait(signal, retryAt - performance.now());
       }
+    }
+  }
+
+  #ackFenced(partition: number, generation: bigint): void {
+    const before = this.leases.count;
+    this.ownership.ackFenced(partition, generation);
+    const keepsLater = () => this.leases.all().some(({ message }) => message.partition === partition);
+    if (this.leases.ordering === "partition" && this.leases.count < before && keepsLater()) {
+      // The real fence may be higher, and the rest would then follow a gap.
+      this.leases.releasePartition(partition);
+      this.#restart = true;
     }
   }
 
@@ -508,7 +534,7 @@ export class Member {
     let sentAt = now();
     let failures = 0;
     while (!signal.aborted) {
-      const intervalMs = this.#validForMs / 3;
+      const intervalMs = this.ownership.validForMs / 3;
       const remainingMs = sentAt + intervalMs - now();
       const isDue = remainingMs <= 0 || this.ownership.needsHeartbeat || this.ownership.hasRelease(this.#isFlushed);
       if (this.#replaced || !isDue) {
@@ -574,9 +600,13 @@ export class Member {
   async #renew(leases: Lease[], namesAll: boolean, signal: AbortSignal): Promise<TapedeckError | undefined> {
     const heartbeat: Heartbeat = { sentAt: now(), leases, report: this.ownership.report(this.#isFlushed) };
     const { report } = heartbeat;
+    const namedPulls = this.#pullResponses;
     const request = { ...this.identity, generation: this.#generation, offsets: this.#offsets(leases), report };
     // A short timeout leaves time to try another node before the handlers must stop.
-    const timeoutMs = Math.min(this.#connection.attemptTimeoutMs, Math.max(1000, Math.ceil(this.#validForMs / 3)));
+    const timeoutMs = Math.min(
+      this.#connection.attemptTimeoutMs,
+      Math.max(1000, Math.ceil(this.ownership.validForMs / 3)),
+    );
     let assignment: Assignment | undefined;
     try {
       ({ assignment } = await this.#connection.pubsubOnce.extendLease(request, { signal, timeoutMs }));
@@ -597,9 +627,10 @@ export class Member {
         await sleep(unconfirmedPauseMs, signal);
         return undefined;
       }
-      this.#validForMs = validForMs;
+      this.ownership.validForMs = validForMs;
     }
-    this.ownership.validUntil = heartbeat.sentAt + this.#validForMs;
+    this.ownership.confirmedPulls = namedPulls;
+    this.ownership.validUntil = heartbeat.sentAt + this.ownership.validForMs;
     return undefined;
   }
 

@@ -44,6 +44,10 @@ interface Handover {
 export class Ownership {
   /** No message starts from then on, until a heartbeat confirms the session. */
   validUntil = -Infinity;
+  /** The last heartbeat that confirmed the session named the leases of this many pull responses. */
+  confirmedPulls = 0;
+  /** How long a lease lasts at least. */
+  validForMs = 0;
   /** The next heartbeat does not wait for its interval. */
   needsHeartbeat = false;
 
@@ -114,8 +118,16 @@ export class Ownership {
     if (this.#leases.ordering === "partition") {
       return Math.min(this.validUntil, this.#handovers.get(partition.number)?.movesAt ?? Infinity);
     }
-    if (this.#leases.holds(lease)) return this.validUntil;
+    if (this.#leases.holds(lease)) return Math.min(this.validUntil, this.unconfirmedEnd(lease));
     return lease.generation < partition.fence ? Math.min(this.validUntil, partition.staleUntil) : -Infinity;
+  }
+
+  /**
+   * Returns the earliest end of a key-ordered lease that no heartbeat has named yet, and Infinity for any other. Its
+   * response may have been delayed, so that a later heartbeat says nothing about it.
+   */
+  unconfirmedEnd({ pull }: Lease): number {
+    return pull && pull.number > this.confirmedPulls ? pull.sentAt + this.validForMs : Infinity;
   }
 
   /** Invalidates a partition's deliveries below a generation. */

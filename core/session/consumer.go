@@ -193,7 +193,9 @@ type track struct {
 
 	ackedAtPull uint64 // Consumer.pulls at the last response to an ack
 
-	deaf int // nacks queued or under way
+	deaf          int    // nacks queued or under way
+	nackedAttempt uint32 // of the last one's message
+	nackedAtPull  uint64 // Consumer.pulls at its response
 
 	// expectsRedelivery: a nack was answered, and the next new message should be the nacked one.
 	expectsRedelivery bool

@@ -126,3 +126,22 @@ func TestARefusedAckLeavesNoGapInAPartition(t *testing.T) {
 		t.Fatalf("%d messages are left behind the dropped ones", c.Buffered())
 	}
 }
+
+func TestAResponseFromBeforeANackIsNoRedelivery(t *testing.T) {
+	for attempt, want := range map[uint32]int{1: 0, 2: 5} {
+		c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", MemberIsNew: true, Handover: true})
+		now := model.Mono(time.Hour)
+		response := &call.PullResult{Member: "a", Generation: 2, Ranges: []call.PulledRange{handful(0)}}
+		pull, _ := polled[*call.Pull](t, c, now)
+		c.Done(now, pull, response, nil)
+		pull, _ = polled[*call.Pull](t, c, now)
+		c.Nack(now, c.Take(1)[0], 0)
+		nack, _ := polled[*call.Nack](t, c, now)
+		c.Done(now, nack, &call.Empty{}, nil)
+		response.Ranges[0].Attempt = attempt
+		c.Done(now, pull, response, nil)
+		if c.Buffered() != want {
+			t.Errorf("attempt %d: %d messages are taken in; want %d", attempt, c.Buffered(), want)
+		}
+	}
+}

@@ -123,7 +123,7 @@ func (c *Consumer) arrive(now model.Mono, p *call.PullResult, r *call.PulledRang
 		return
 	}
 	t, generation := c.track(r.Partition), p.Generation
-	if !c.hears(t, r.From) {
+	if !c.hears(t, r) {
 		return
 	}
 	surprise := t.run == 0 || r.From > t.received && !skippedTo(p.Skipped, r) ||

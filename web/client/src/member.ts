@@ -92,8 +92,8 @@ export class Member {
   readonly #hasLeft = new AbortController();
   readonly #refusedAcks = new WeakMap<Lease, TapedeckError>();
   #nacks: Nack[] = [];
-  /** The lowest offset of each group that was nacked since the current pull was sent. */
-  readonly #nackedDuringPull = new Map<string, bigint>();
+  /** The first message of each group that was nacked since the current pull was sent. */
+  readonly #nackedDuringPull = new Map<string, Lease>();
 
   constructor(connection: Connection, subscription: string, options: MemberOptions) {
     if (options.static && !options.member) throw invalid("static", "requires a member name");
@@ -171,7 +171,7 @@ export class Member {
   nack(lease: Lease, options: NackOptions): void {
     if (!this.leases.holds(lease)) return;
     this.#nacks.push({ ...options, lease, released: this.leases.releaseFrom(lease) });
-    if (this.leases.ordering !== "none") this.#nackedDuringPull.set(lease.group, lease.message.offset);
+    if (this.leases.ordering !== "none") this.#nackedDuringPull.set(lease.group, lease);
     this.changed.notify();
   }
 
@@ -396,8 +396,10 @@ export class Member {
   #predatesNack(leases: Lease[]): boolean {
     const redelivered = new Set<string>();
     return leases.some(({ group, message }) => {
-      const nacked = this.#nackedDuringPull.get(group);
-      if (nacked === message.offset && this.#nacks.length === 0) redelivered.add(group);
+      const nacked = this.#nackedDuringPull.get(group)?.message;
+      // A response from before the nack can repeat its message too. A second nack of that would use no attempt.
+      const isRedelivery = nacked?.offset === message.offset && message.attempt > nacked.attempt;
+      if (isRedelivery && this.#nacks.length === 0) redelivered.add(group);
       return nacked !== undefined && !redelivered.has(group);
     });
   }

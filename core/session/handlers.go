@@ -118,8 +118,8 @@ func (c *Consumer) confirm(validFor time.Duration) {
 	c.handlers.confirmed = c.heartbeat.responses
 }
 
-// unconfirmedLeaseEnd returns the earliest end of a key-ordered lease that no heartbeat has named yet, and Never for any
-// other. Its response may have been delayed, so that a later heartbeat says nothing about it.
+// unconfirmedLeaseEnd returns the earliest end of a key-ordered lease that no heartbeat has named yet, and Never for
+// any other. Its response may have been delayed, so that a later heartbeat says nothing about it.
 func (c *Consumer) unconfirmedLeaseEnd(d *Delivery) model.Mono {
 	if !c.cfg.Shared || !c.keepsOrder(d) {
 		return model.Never

@@ -39,7 +39,7 @@ type delivery interface {
 	// report takes a member's report, and returns the partitions of its assignment.
 	report(h host.Group, req *call.ReportMember, t *terms) []call.AssignedPartition
 	// seeked follows an entry that moved cursors.
-	seeked(h host.Group, t *terms)
+	seeked(t *terms)
 
 	// deadline returns when expire or assign next has work.
 	deadline(t *terms) model.Mono

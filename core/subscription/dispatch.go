@@ -182,6 +182,13 @@ func (d *sharedDelivery) audit(a *audit.Report) {
 func (d *sharedDelivery) nextChance(h host.Group) model.Mono {
 	t := d.m.terms(h, d.st.id)
 	at := d.backlog(h, &t).expires
+	if d.barrier.generation != 0 {
+		for _, end := range []model.Mono{d.barrier.until, d.earlierReportsEnd(&t)} {
+			if end > h.Now() {
+				at = min(at, end)
+			}
+		}
+	}
 	for _, r := range d.reservations {
 		if r.expires > h.Now() {
 			at = min(at, r.expires)

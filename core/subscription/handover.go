@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -11,7 +13,7 @@ import (
 
 // A fence makes the coordinator refuse a member's acks, but it does not stop the member's handlers. A member that sends
 // reports therefore gets time to finish them before its messages go to another: in ordered mode when a partition moves,
-// and with key ordering after a seek. Either wait ends after an ack deadline. All of this is the leader's memory.
+// and with key ordering after a seek. Either wait ends after an ack deadline. None of this is replicated.
 
 // serveReport extends a member's leases, and responds with its assignment.
 func (m *Machine) serveReport(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.ReportMember) {
@@ -116,10 +118,49 @@ type seekBarrier struct {
 	until      model.Mono
 }
 
-func (d *sharedDelivery) seeked(h host.Group, t *terms) {
-	if d.st.keyed {
-		d.barrier = seekBarrier{generation: d.st.generation, until: h.Now().Add(t.ack)}
+// lastSeek bounds the time of a coordinator's latest seek, of any subscription. Every replica keeps it in memory, so
+// that a new leader can put up the barriers of the previous one.
+type lastSeek struct {
+	state  seekKnowledge
+	before model.Mono // with seekSeen
+}
+
+type seekKnowledge uint8
+
+const (
+	noSeek seekKnowledge = iota
+	seekSeen
+	seekInSnapshot // a snapshot may cover a seek, at the latest when this replica next reads its clock
+)
+
+// observe precedes an entry or a leadership. c may be nil.
+func (s *lastSeek) observe(h group.Host, c command) {
+	movesCursors := false
+	switch c.(type) {
+	case *seekCommand, *importCommand, *restoreCommand:
+		movesCursors = true
 	}
+	if movesCursors || s.state == seekInSnapshot {
+		*s = lastSeek{state: seekSeen, before: h.Now()}
+	}
+}
+
+// seeked puts up a barrier for the latest seek, if the subscription has had one.
+func (d *sharedDelivery) seeked(t *terms) {
+	if !d.st.keyed || d.m.lastSeek.state == noSeek {
+		return
+	}
+	first := model.FirstGeneration(d.st.id)
+	for p := range d.st.partitions {
+		if fence := d.st.partitions[p].fence; fence > max(first, d.barrier.generation) {
+			d.barrier = seekBarrier{generation: fence, until: d.m.lastSeek.before.Add(t.ack)}
+		}
+	}
+}
+
+// earlierReportsEnd returns when the handlers of a member that has reported only to an earlier leader have stopped.
+func (d *sharedDelivery) earlierReportsEnd(t *terms) model.Mono {
+	return d.m.lead.since.Add(min(t.session, t.ack))
 }
 
 // isBehindBarrier reports whether deliveries must wait, and removes a barrier that has ended.
@@ -127,9 +168,12 @@ func (d *sharedDelivery) isBehindBarrier(h host.Group) bool {
 	if d.barrier.generation == 0 {
 		return false
 	}
+	t := d.m.terms(h, d.st.id)
+	earlierReportsCount := h.Now() < d.earlierReportsEnd(&t) && compat.Active(h.Catalog()) >= compat.V5
 	mayRunStaleHandler := func(mb member) bool {
 		s := d.ls.sessions[mb.id]
-		return s != nil && s.reports && d.worker(mb.id).settled < d.barrier.generation
+		mayReport := s != nil && (s.reports || (s.inherited && earlierReportsCount))
+		return mayReport && d.worker(mb.id).settled < d.barrier.generation
 	}
 	if h.Now() < d.barrier.until && slices.ContainsFunc(d.st.members, mayRunStaleHandler) {
 		h.Probe(probe.SeekAwaitsHandlers)

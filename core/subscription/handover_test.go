@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -117,4 +118,54 @@ func TestASeekAfterAFailoverMovesNoPartitionFromARunningHandler(t *testing.T) {
 	if b.counts()["a"] != 2 {
 		t.Fatalf("owners %v before the first one has reported to the new leader", b.owners())
 	}
+}
+
+func keyOrderedBench(t *testing.T) *bench {
+	b := sharedBench(t, 1, model.SubscriptionSettings{KeyOrdered: true})
+	b.Cat.Cluster = compat.V5
+	return b
+}
+
+func TestAKeyOrderedSeekAwaitsHandlersAcrossAFailover(t *testing.T) {
+	for name, events := range map[string]func(b *bench){
+		"seek, failover": func(b *bench) { b.seek(0, 0); b.failover() },
+		"seek, snapshot": func(b *bench) { b.seek(0, 0); b.restartFromSnapshot() },
+		"failover, seek": func(b *bench) { b.failover(); b.seek(0, 0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := keyOrderedBench(t)
+			before := b.draw("a", 1, 4, 4, "x").Generation
+			b.report("a", call.MemberReport{Generation: before})
+			events(b)
+
+			after := b.report("a", call.MemberReport{Generation: before, Stale: []model.Partition{0}}).Generation
+			if g := b.grant("b", 1); len(g.Ranges) > 0 {
+				t.Fatalf("the second member may read %v beside a running handler", g.Ranges)
+			}
+			b.report("a", call.MemberReport{Generation: after})
+			b.wantGave(b.draw("b", 2, 1, 4, "x"), got{0, 1})
+		})
+		t.Run(name+", silent member", func(t *testing.T) {
+			b := keyOrderedBench(t)
+			b.draw("a", 1, 4, 4, "x")
+			events(b)
+
+			if g := b.grant("b", 1); len(g.Ranges) > 0 {
+				t.Fatalf("the second member may read %v before the first could report", g.Ranges)
+			}
+			b.keepAlive(model.DefaultSessionTimeout, "a", "b")
+			b.wantGave(b.draw("b", 2, 1, 4, "x"), got{0, 1})
+		})
+	}
+}
+
+func TestAnOldSeekDelaysNothingAfterAFailover(t *testing.T) {
+	b := keyOrderedBench(t)
+	b.draw("a", 1, 4, 4, "x")
+	b.seek(0, 0)
+	b.follower.Mono = b.Mono
+	b.follower.CatchUp()
+	b.keepAlive(model.DefaultAckDeadline, "a")
+	b.failover()
+	b.wantGave(b.draw("b", 1, 1, 4, "x"), got{0, 1})
 }

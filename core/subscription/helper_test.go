@@ -65,8 +65,8 @@ func (b *bench) failover() {
 // takeOver makes the follower the leader; what was not committed is lost.
 func (b *bench) takeOver() {
 	b.Host.Lose()
-	b.follower.CatchUp()
 	b.follower.Mono, b.follower.WakeAt = b.Mono, model.Never
+	b.follower.CatchUp()
 	b.Host, b.follower = b.follower, b.Host
 	b.Host.Lead()
 }

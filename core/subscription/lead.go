@@ -70,6 +70,8 @@ type session struct {
 	started model.Wall
 	ending  bool // its end is under way
 	reports bool // it takes part in handovers, as far as this leader knows
+	// inherited: it began under an earlier leader, to which it may have reported.
+	inherited bool
 	progress
 }
 

@@ -40,7 +40,8 @@ type Machine struct {
 	weight weight
 	lead   *lead // nil: not leading
 	// lastAsk numbers asks of other groups over all leaderships of this replica.
-	lastAsk uint64
+	lastAsk  uint64
+	lastSeek lastSeek
 
 	deadLetters DeadLetterCounts // completed by this replica as the leader
 
@@ -115,6 +116,7 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 		panic(fmt.Sprintf("coordinator group %d: entry %d of term %d: %v", m.config.Group, e.Index, e.Term, err))
 	}
 	m.weight.since += len(e.Data)
+	m.lastSeek.observe(h, cmd.command)
 	m.state.clock.Move(cmd.at, cmd.untrusted)
 	out := cmd.command.apply(&m.state)
 	if m.lead == nil {
@@ -138,6 +140,7 @@ func (m *Machine) Restore(snapshot []byte) error {
 		panic("a leading coordinator cannot be restored")
 	}
 	m.weight = weight{bytes: len(snapshot)}
+	m.lastSeek.state = seekInSnapshot
 	return m.state.decode(snapshot, func(groups []byte) error {
 		m.weight.bytes -= len(groups)
 		return m.groups.Restore(groups)
@@ -148,9 +151,13 @@ func (m *Machine) Restore(snapshot []byte) error {
 func (m *Machine) LeaderStart(given group.Host) {
 	h := m.host.Of(given)
 	m.lead = newLead(h, m.state.clock)
+	m.lastSeek.observe(given, nil)
 	for _, id := range m.state.ids() {
-		st := m.state.subscriptions[id]
-		m.lead.subscription(id).syncSessions(st, h.Now())
+		st, ls := m.state.subscriptions[id], m.lead.subscription(id)
+		ls.syncSessions(st, h.Now())
+		for _, mb := range st.members {
+			ls.sessions[mb.id].inherited = true
+		}
 		t := m.terms(h, id)
 		m.delivery(st).resume(h, &t)
 		m.resumeDelays(h, st)
@@ -342,6 +349,10 @@ func (m *Machine) finish(h host.Group, w *wait, resp call.Response, err *model.E
 	}
 	w.gone = true
 	delete(m.lead.waits, w.ref)
+	// Only the request still knows the name of a subscription that was deleted while it waited.
+	if wasDeleted := err != nil && err.Code == model.NotFound && *err == *gone(w.id); wasDeleted {
+		err = model.Errorf(model.NotFound, "subscription %s was deleted", targetOf(w.req).Subscription)
+	}
 	h.Reply(w.ref, resp, err)
 }
 

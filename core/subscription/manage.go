@@ -48,7 +48,7 @@ func (m *Machine) serveMove(h host.Group, w *wait, st *subscription, req *call.M
 func (m *Machine) seekApplied(h host.Group, p *proposal, id model.SubscriptionID, out outcome) {
 	if st := m.state.subscriptions[id]; st != nil && out.err == nil {
 		t := m.terms(h, id)
-		m.delivery(st).seeked(h, &t)
+		m.delivery(st).seeked(&t)
 	}
 	for _, w := range p.waits {
 		resp := &call.Moved{Generation: out.generation}

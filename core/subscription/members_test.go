@@ -3,6 +3,7 @@ package subscription
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -335,6 +336,21 @@ func TestDeletedAndCreatedAgain(t *testing.T) {
 	b.fails(&call.Grant{Target: target(), Member: "a"}, model.NotFound, "")
 	b.Settle()
 	b.machine().Each(func(id model.SubscriptionID, _ View) { t.Fatalf("subscription %d is left", id) })
+}
+
+func TestARequestThatWaitsLearnsTheNameOfItsDeletedSubscription(t *testing.T) {
+	b := newBench(t, 1)
+	b.pull("a", 0, 10)
+	definition, _ := b.Cat.Subscription(ref)
+	b.Cat.DeleteSubscription(ref)
+	b.Host.Machine.CatalogChanged(b.Host) // proposes the drop
+	b.Cat.PutSubscription(definition)     // the request is resolved as by an older catalog
+	seek := b.Call(&call.MoveCursors{Target: target(), To: at(0, 0)})
+	b.Cat.DeleteSubscription(ref)
+	b.Settle()
+	if err := b.Answers[seek].Err; err == nil || !strings.Contains(err.Message, "subscription "+ref+" was deleted") {
+		t.Fatalf("the error does not name %s: %v", ref, err)
+	}
 }
 
 // A leader whose catalog is older than a drop must not make anew what was dropped.

@@ -94,7 +94,7 @@ func (d *orderedDelivery) check(_ host.Group, req call.Request) *model.Error {
 	return nil
 }
 
-func (*orderedDelivery) seeked(host.Group, *terms)          {} // see at
+func (*orderedDelivery) seeked(*terms)                      {} // see at
 func (d *orderedDelivery) forgetSessions()                  { d.runs.prune(d.st) }
 func (d *orderedDelivery) processChanged(id model.MemberID) { d.session(id).run = run{} }
 

@@ -133,22 +133,16 @@ type subscriptionUse struct {
 }
 
 func (l *handlerLog) inspectUse(subscription string, ops []checker.Op) (use subscriptionUse) {
-	isShared, hasSeek := false, false
 	for i := range ops {
 		switch op := &ops[i]; {
 		case subject(op) != subscription || op.Outcome == checker.OutcomeRefused:
 		case op.Create != nil:
-			isShared = op.Create.Shared
 			use.skipsMessages = use.skipsMessages || op.Create.DeadLetters != ""
 		case op.Seek != nil:
-			hasSeek = true
 			use.skipsMessages = true
 		case op.Ack != nil && !l.members[newMember(subscription, string(op.Ack.Member))]:
 			use.noPromise = "another kind of client acks its messages"
 		}
-	}
-	if isShared && hasSeek {
-		use.noPromise = "with key ordering, handlers can overlap around a seek"
 	}
 	return use
 }

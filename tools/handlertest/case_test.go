@@ -35,8 +35,7 @@ type testCase struct {
 	// began and createdAt are Unix times in milliseconds. What a worker did before createdAt may concern an earlier topic.
 	began, createdAt int64
 
-	isKeyOrdered, hasSeeked bool
-	termsAtStart            int // see coordinatorTerms
+	termsAtStart int // see coordinatorTerms
 }
 
 func newTestCase(t *testing.T, r *run, name string) *testCase {
@@ -80,7 +79,6 @@ func (c *testCase) create(partitions uint32, s *tapedeckv1.CreateSubscriptionReq
 	s.AckDeadline = durationpb.New(sessionTimeout)
 	s.MinBackoff = durationpb.New(100 * time.Millisecond)
 	must(c.admin.CreateSubscription(c.t.Context(), s))(c.t)
-	c.isKeyOrdered = s.GetKeyOrdered()
 	c.termsAtStart = c.coordinatorTerms()
 }
 

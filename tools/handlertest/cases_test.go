@@ -167,8 +167,7 @@ func (c *testCase) churn(s *tapedeckv1.CreateSubscriptionRequest) {
 	for end := time.Now().Add(churnTime); time.Now().Before(end); {
 		time.Sleep(time.Duration(200+c.random.IntN(1000)) * time.Millisecond)
 		action := c.random.IntN(6)
-		// A seek ends the order checks of a key-ordered subscription whose coordinator moves, so most seeds have none.
-		if action == 0 && (!c.isKeyOrdered || c.seed%4 == 0) {
+		if action == 0 {
 			c.seekToStart()
 			continue
 		}
@@ -207,7 +206,6 @@ func (c *testCase) startRandomMember() *worker {
 }
 
 func (c *testCase) seekToStart() {
-	c.hasSeeked = true
 	request := &tapedeckv1.SeekRequest{Subscription: c.subscription(), Target: &tapedeckv1.SeekRequest_Earliest{}}
 	if _, err := c.admin.Seek(c.t.Context(), request); err != nil {
 		c.t.Logf("the seek met a failover: %v", err) // the checks hold with or without it

@@ -71,12 +71,6 @@ func (c *testCase) checkCalls(log []*client.Message) {
 			c.t.Fatalf("offset %d of partition %d is acked, but no handler has finished it", m.Offset, m.Partition)
 		}
 	}
-	// docs/reference/delivery.md: "With key ordering, two handlers of a key can still overlap if the coordinator fails
-	// over around a seek."
-	if c.isKeyOrdered && c.hasSeeked && c.coordinatorTerms() != c.termsAtStart {
-		c.t.Log("the order is not checked, because a coordinator has moved around a seek")
-		return
-	}
 	if c.isLenient {
 		return
 	}

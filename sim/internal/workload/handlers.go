@@ -18,9 +18,8 @@ type handlers struct {
 	running     []*handlerCall
 	// hasOwnName says that no other process uses the member's name. The manual promises nothing otherwise.
 	hasOwnName bool
-	// hasAssignment says that the coordinator takes part in handovers. It did so in termsAtReport; see World.Terms.
+	// hasAssignment says that the coordinator takes part in handovers.
 	hasAssignment bool
-	termsAtReport int
 	leaving       bool
 }
 
@@ -30,7 +29,6 @@ type handlerCall struct {
 	d        session.Delivery
 	order    orderKey
 	deadline model.Mono
-	terms    int // see handlers.termsAtReport
 }
 
 // orderKey names messages that must not be handled at the same time. The zero value stands for no order.
@@ -53,7 +51,6 @@ func (c *consumer) orderOf(d *session.Delivery) orderKey {
 func (c *consumer) noteAssignment(result call.ClientResult) {
 	if r, ok := result.(*call.MemberHeartbeatResult); ok && r.Assignment != nil {
 		c.handlers.hasAssignment = true
-		c.handlers.termsAtReport = c.run.World.Terms()
 	}
 }
 
@@ -96,7 +93,7 @@ func (c *consumer) runHandlers() {
 }
 
 func (c *consumer) startHandler(d session.Delivery, order orderKey) {
-	running := &handlerCall{consumer: c, d: d, order: order, terms: c.handlers.termsAtReport}
+	running := &handlerCall{consumer: c, d: d, order: order}
 	c.handed(&d)
 	c.checkOwner(running)
 	c.checkExclusive(running)
@@ -180,13 +177,10 @@ func (c *consumer) checkExclusive(started *handlerCall) {
 	if other == nil || other.consumer.dead || other.deadline <= c.now() {
 		return
 	}
-	if c.shared() {
-		// docs/reference/delivery.md: "With key ordering, two handlers of a key can still overlap if the coordinator fails
-		// over around a seek, or if a late ack without delivery IDs, such as an older client's, covers the running message."
-		seekMetFailover := other.d.Generation < started.d.Generation && other.terms != c.run.World.Terms()
-		if seekMetFailover || c.run.unguarded[message{c.ref, other.d.Partition, other.d.Offset}] {
-			return
-		}
+	// docs/reference/delivery.md: "With key ordering, two handlers of a key can still overlap if a late ack without
+	// delivery IDs, such as an older client's, covers the running message."
+	if c.shared() && c.run.unguarded[message{c.ref, other.d.Partition, other.d.Offset}] {
+		return
 	}
 	c.run.World.Violate("two members handle one key",
 		"%s starts offset %d of partition %d (generation %d), while %s is at offset %d (generation %d)",

@@ -77,9 +77,9 @@ func (h *handler) close() {
 }
 
 // startCall waits until the deliveries may be handled, and returns the messages of those that still count. They are
-// stored in room, which must be as long. If there are any, the caller must end the call.
+// stored in room, which must be as long. mu is held. If there are any messages, startCall has unlocked it, and the
+// caller must end the call.
 func (s *Subscriber) startCall(h *handler, ds []session.Delivery, room []handedOut) []handedOut {
-	s.mu.Lock()
 	for len(ds) > 0 && h.parent.Err() == nil && !s.stopping && s.s.Err() == nil {
 		var admitted []handedOut
 		admitted, ds = s.admit(h, ds, room)
@@ -103,7 +103,6 @@ func (s *Subscriber) startCall(h *handler, ds []session.Delivery, room []handedO
 			s.mu.Lock()
 		}
 	}
-	s.settle()
 	return nil
 }
 
@@ -165,10 +164,10 @@ func (s *Subscriber) admit(h *handler, ds []session.Delivery, room []handedOut) 
 	return room[:count], nil
 }
 
-// releaseAfterStart unlocks mu, and has the loop wake up for a new call's limits.
+// releaseAfterStart unlocks mu, and has the loop wake up for a new call's limits and for the previous call's ack.
 func (s *Subscriber) releaseAfterStart(h *handler) {
 	leaseEnd, limit := s.limitsOf(h)
-	s.unlockAndWake(min(leaseEnd, limit))
+	s.unlockAndWake(min(leaseEnd, limit, s.s.Next()))
 }
 
 // callOutcome is what the end of a call means for its messages that are neither acked nor nacked.
@@ -181,19 +180,21 @@ const (
 )
 
 // endCall settles a call's messages. If the call has failed after an interruption, it returns them for another call
-// instead. It does nothing after the handler was abandoned.
+// instead. It does nothing after the handler was abandoned. It locks mu, so that the next call can start without
+// another lock; the caller goes on with startCall or settle.
 func (s *Subscriber) endCall(h *handler, outcome callOutcome, failure string) (again []session.Delivery, counts bool) {
 	s.mu.Lock()
-	defer s.settle()
-	if h.abandoned {
+	switch {
+	case h.abandoned:
 		s.abandoned--
-		return nil, false
+	case outcome == callFailed && h.interrupted:
+		again = s.interruptCall(h)
+	default:
+		s.settleCall(h, outcome, failure)
+		counts = true
 	}
-	if outcome == callFailed && h.interrupted {
-		return s.interruptCall(h), false
-	}
-	s.settleCall(h, outcome, failure)
-	return nil, true
+	s.noteAssignment(s.s.AssignmentChanges())
+	return again, counts
 }
 
 // settleCall ends a call. mu is held.

@@ -53,8 +53,11 @@ func (s *Subscriber) Messages(ctx context.Context) iter.Seq2[*Message, error] {
 func (s *Subscriber) yieldMessage(h *handler, ds []session.Delivery, yield func(*Message, error) bool) (
 	again []session.Delivery, goesOn bool,
 ) {
-	messages := s.startCall(h, ds, make([]handedOut, 1))
+	room := make([]handedOut, 1)
+	s.mu.Lock()
+	messages := s.startCall(h, ds, room)
 	if len(messages) == 0 {
+		s.settle()
 		return nil, true
 	}
 	r := &messages[0].r
@@ -62,6 +65,7 @@ func (s *Subscriber) yieldMessage(h *handler, ds []session.Delivery, yield func(
 	defer func() {
 		if !hasReturned {
 			s.endCall(h, callFailed, errHandlerExited.Error())
+			s.settle()
 		}
 	}()
 	goesOn = yield(&messages[0].m, nil)
@@ -76,6 +80,7 @@ func (s *Subscriber) yieldMessage(h *handler, ds []session.Delivery, yield func(
 		outcome = callFailed // after an interruption, which uses no attempt
 	}
 	again, _ = s.endCall(h, outcome, "")
+	s.settle()
 	if goesOn && h.abandoned && errors.Is(context.Cause(r.ctx), ErrMaxExtension) {
 		yield(nil, ErrMaxExtension)
 	}
@@ -170,7 +175,8 @@ func (r *run) work(first job) {
 // finishJob handles the rest of a worker's job. It returns false if the worker was abandoned meanwhile.
 func (r *run) finishJob(w *worker) bool {
 	room := make([]handedOut, len(w.rest.ds))
-	for len(w.rest.ds) > 0 {
+	r.s.mu.Lock()
+	for len(w.rest.ds) > 0 && !w.abandoned {
 		n := 1
 		if r.batched {
 			n = len(w.rest.ds)
@@ -182,14 +188,12 @@ func (r *run) finishJob(w *worker) bool {
 			ds = r.handle(w, ds, make([]handedOut, len(ds)))
 		}
 		room = room[n:]
-		if w.abandoned { // it is set only during a call, whose end has locked mu
-			return false
-		}
 	}
-	return true
+	r.s.settle()
+	return !w.abandoned // it is set only during a call
 }
 
-// handle makes one call, and returns the deliveries that need another.
+// handle makes one call, and returns the deliveries that need another. Subscriber.mu is held, except during the call.
 func (r *run) handle(w *worker, ds []session.Delivery, room []handedOut) (again []session.Delivery) {
 	s := r.s
 	messages := s.startCall(&w.handler, ds, room)
@@ -213,7 +217,9 @@ func (r *run) handle(w *worker, ds []session.Delivery, room []handedOut) (again 
 	}
 	again, counts := s.endCall(&w.handler, outcome, failure)
 	if counts && outcome == callFailed {
+		s.settle()
 		r.handlerFailed(err)
+		s.mu.Lock()
 	}
 	return again
 }
@@ -221,6 +227,7 @@ func (r *run) handle(w *worker, ds []session.Delivery, room []handedOut) (again 
 // workerExited follows a panic, which ends the process, or runtime.Goexit, which ends the run.
 func (r *run) workerExited(w *worker) {
 	r.s.endCall(&w.handler, callFailed, errHandlerExited.Error())
+	r.s.settle()
 	if !w.abandoned {
 		r.stop(errHandlerExited)
 		go r.work(w.rest)

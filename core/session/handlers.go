@@ -105,7 +105,9 @@ func (o *ownership) addRunning(g model.Generation, n int) {
 		}
 		o.running[i].count += n
 		if o.running[i].count == 0 {
-			o.running = slices.Delete(o.running, i, i+1)
+			last := len(o.running) - 1
+			o.running[i] = o.running[last]
+			o.running = o.running[:last]
 		}
 		return
 	}

@@ -46,6 +46,8 @@ type Result struct {
 	FaultPoints map[string]uint64
 	// Features are those of [Features] that the run used while faults struck.
 	Features []string
+	// Excuses says which checks were off, and why.
+	Excuses []string
 }
 
 // Features returns the names of the product features that a seed can draw.

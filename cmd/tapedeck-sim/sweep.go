@@ -37,10 +37,12 @@ type tally struct {
 	failed                      map[uint64]sim.Result
 	probes                      map[string]int
 	features                    featureTally
+	excuses                     map[string]int // seeds by excuse
 }
 
 func newTally() tally {
-	return tally{failed: map[uint64]sim.Result{}, probes: map[string]int{}, features: newFeatureTally()}
+	return tally{failed: map[uint64]sim.Result{}, probes: map[string]int{}, features: newFeatureTally(),
+		excuses: map[string]int{}}
 }
 
 // parseSeeds reads FROM..TO, or one seed.
@@ -84,6 +86,9 @@ func (c *sweepCommand) Run(out *output) error {
 		out.worsen(sim.Undecided)
 	}
 	fmt.Fprint(out, t.features.report(t.events, c.Features))
+	for _, excuse := range slices.Sorted(maps.Keys(t.excuses)) {
+		fmt.Fprintf(out, "unchecked %d of %d seeds: %s\n", t.excuses[excuse], t.seeds, excuse)
+	}
 	fmt.Fprintf(out, "swept     %d seeds, %d failed: %s\n", t.seeds, len(t.failed), sim.ExitName(out.exit))
 	fmt.Fprintf(out, "cost      %d events, %d calls, %d messages; %.0f events per core-second, %.2f core-seconds a seed\n",
 		t.events, t.calls, t.acked, float64(t.events)/core.Seconds(), core.Seconds()/float64(max(t.seeds, 1)))
@@ -179,6 +184,9 @@ func (t *tally) add(seed uint64, r sim.Result) {
 	t.acked += uint64(r.Acked)
 	t.virtual += r.Virtual
 	t.features.add(r.Features, r.Events)
+	for _, excuse := range r.Excuses {
+		t.excuses[excuse]++
+	}
 	for name, n := range r.Probes {
 		t.probes[name] += n
 	}

@@ -63,5 +63,6 @@ func (o *Options) featureTable() []feature {
 		{"racks", op.Placement.Racks > 0},
 		{"upgrade", op.Upgrade.From != 0},
 		{"finite-disks", o.Harm.Capacity > 0},
+		{"unsupported-clocks", !o.SupportsClocks()},
 	}
 }

@@ -115,7 +115,7 @@ func (o *Options) LoadKnobs() []Knob {
 		numberKnob("rivals", &l.Rivals), numberKnob("payload", &l.Payload), durationKnob("session", &l.Session),
 		numberKnob("restart", &l.Restart), numberKnob("filtered", &l.Filtered), numberKnob("wanted", &l.Wanted),
 		numberKnob("filter", &l.Filter), numberKnob("scattered", &l.Scattered), numberKnob("compressed", &l.Compressed),
-		numberKnob("invalid", &l.Invalid), durationKnob("min_lag", &l.MinLag),
+		numberKnob("invalid", &l.Invalid), durationKnob("min_lag", &l.MinLag), numberKnob("minority", &l.Minority),
 		numberKnob("pace", &l.Pace), numberKnob("brief", &l.Brief), durationKnob("setup_faults", &l.SetupFaults)}
 }
 

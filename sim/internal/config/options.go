@@ -166,6 +166,9 @@ type LoadFields[R ~int] struct {
 	// of actions of its own; 0: the usual intervals and mix.
 	Pace  int
 	Brief int // 1: the liveness phase loses no node and waits less
+	// Minority is the fault that one node has in the liveness phase: 1 down, 2 a slow disk, 3 a full disk, 4 damaged
+	// segments, 5 a wrong clock; 0: none.
+	Minority int
 	// SetupFaults is the mean time between faults while the cluster and its topics are created; 0: none.
 	SetupFaults time.Duration
 }
@@ -210,9 +213,7 @@ func FromSeed(seed uint64) Options { return draw(seed, nil) }
 // MixedFromSeed draws a long run with many features and faults, also for a seed that is usually focused.
 func MixedFromSeed(seed uint64) Options {
 	var noTape *random.Reader
-	o := drawMixed(seed, noTape)
-	drawTopicFeatures(noTape.Stream(seed, "options topic features"), &o)
-	return o
+	return finish(drawMixed(seed, noTape), noTape)
 }
 
 // mixedEvery is the number of seeds of which one is mixed. Seed 7 is the manual's example.
@@ -223,7 +224,14 @@ func draw(seed uint64, tape *random.Reader) Options {
 	if seed%mixedEvery != 7 {
 		o = focus(tape.Stream(seed, "options focus"), o)
 	}
-	drawTopicFeatures(tape.Stream(seed, "options topic features"), &o)
+	return finish(o, tape)
+}
+
+// finish draws what focused and mixed seeds have in common.
+func finish(o Options, tape *random.Reader) Options {
+	drawTopicFeatures(tape.Stream(o.Seed, "options topic features"), &o)
+	limitClocks(tape.Stream(o.Seed, "options supported clocks"), &o)
+	drawMinority(tape.Stream(o.Seed, "options minority"), &o)
 	return o
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -148,13 +149,33 @@ func (c *cluster) subscription() *call.GetSubscriptionResult {
 	return c.must(&call.GetSubscription{Subscription: sub}).(*call.GetSubscriptionResult)
 }
 
+// anyMode returns a delivery mode of the seed's subscriptions, or any if it has none.
 func (c *cluster) anyMode() model.Mode {
-	return random.Pick(c.rand, model.ModeOrdered, model.ModeShared)
+	seed := &c.parent.Opts
+	isShared := func(w config.WorkOptions) bool { return w.Shared }
+	isOrdered := func(w config.WorkOptions) bool { return !w.Shared }
+	hasShared := slices.ContainsFunc(seed.Work, isShared)
+	hasOrdered := seed.Load.Subscriptions > 0 || slices.ContainsFunc(seed.Work, isOrdered)
+	either := random.Pick(c.rand, model.ModeOrdered, model.ModeShared)
+	switch {
+	case hasShared == hasOrdered:
+		return either
+	case hasShared:
+		return model.ModeShared
+	}
+	return model.ModeOrdered
+}
+
+// inheritKeyOrder gives a shared subscription key ordering if one of the seed's has it.
+func (c *cluster) inheritKeyOrder(s *settings) {
+	hasKeyOrder := slices.ContainsFunc(c.parent.Opts.Work, func(w config.WorkOptions) bool { return w.KeyOrdered })
+	s.KeyOrdered = s.KeyOrdered || (s.Mode == model.ModeShared && hasKeyOrder)
 }
 
 // subscribe creates a subscription of "t". By default, its sessions and leases outlast a contract.
 func (c *cluster) subscribe(name string, s settings) {
 	s.AckDeadline, s.SessionTimeout = cmp.Or(s.AckDeadline, 10*time.Minute), cmp.Or(s.SessionTimeout, 10*time.Minute)
+	c.inheritKeyOrder(&s)
 	c.must(&call.CreateSubscriptionCall{Topic: "t", Name: name, Settings: s})
 }
 
@@ -170,8 +191,12 @@ type member struct {
 }
 
 func (c *cluster) member(subscription string) *member {
-	return &member{c: c, request: call.Pull{Subscription: subscription, Member: "m", Wait: time.Second / 2,
+	m := &member{c: c, request: call.Pull{Subscription: subscription, Member: "m", Wait: time.Second / 2,
 		Unpacked: c.coin()}}
+	if c.Opts.Operator.Placement.Racks > 0 {
+		m.request.Rack = "r1"
+	}
+	return m
 }
 
 // pull returns the positions that one pull delivers.

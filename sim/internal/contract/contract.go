@@ -151,6 +151,7 @@ func inherit(seed *config.Options) config.Options {
 	l.ObjectPageEntries = from.ObjectPageEntries
 	o.Disk.TornTail = seed.Disk.TornTail
 	o.Harm.MixedSettings = seed.Harm.MixedSettings
+	o.Operator.Placement.Racks = seed.Operator.Placement.Racks
 	return o
 }
 

@@ -25,7 +25,7 @@ func generatedUnderFaults(c *cluster) {
 	c.options.Limits, c.options.Choices = seed.Limits, seed.Choices
 	c.create()
 	c.startNodes()
-	g := generator.New(c.rand, world.Compress)
+	g := generator.New(c.rand, c.anyMode(), world.Compress)
 	for created := false; !created; { // an older version refuses some settings
 		for _, q := range g.Setup(c.Nodes[0].Now().Wall) {
 			if r := c.try(q); r.err == nil {

@@ -90,7 +90,7 @@ func record(c *cluster) *recorder {
 }
 
 func newRecorder(c *cluster) *recorder {
-	r := &recorder{cluster: c, generator: generator.New(c.rand, world.Compress)}
+	r := &recorder{cluster: c, generator: generator.New(c.rand, c.anyMode(), world.Compress)}
 	r.history = refmodel.History{Epoch: c.Nodes[0].Now().Wall - model.Wall(c.Loop.Now), Filters: r.generator.Filters,
 		Decompress: world.Decompress}
 	r.watchCluster()

@@ -30,3 +30,13 @@ func (m *Nemesis) stepClocks(first *world.Node, k *config.Strike) (correct func(
 	}
 	return func() { step(-k.By) }
 }
+
+// CorrectClocks undoes the jumps of all wall clocks.
+func CorrectClocks(w *world.World) {
+	for _, n := range w.Nodes {
+		if by := n.Clock.Jumped(); by != 0 {
+			n.JumpClock(-by)
+			w.Fault(n.ID, world.KindClock, "wall clock corrected")
+		}
+	}
+}

@@ -85,12 +85,12 @@ var kinds = []kind{
 	{(*Generator).redrive, 3, false, false},
 }
 
-// New returns a generator whose compressed batches use the given function.
-func New(rand *random.Stream, compress func(dst, raw []byte) []byte) *Generator {
+// New returns a generator whose subscriptions mostly have the mode, and whose compressed batches use the function.
+func New(rand *random.Stream, mode model.Mode, compress func(dst, raw []byte) []byte) *Generator {
 	g := &Generator{Filters: map[string]refmodel.Predicate{}, rand: rand, compress: compress,
 		rates: map[string]random.Rate{}, partitions: map[string]uint32{}, sequences: map[string]uint64{},
 		subscriptions: random.Pick(rand, []string{"t/s"}, []string{"t/s"}, []string{"t/s", "t/s", "t/x", "u/s"}),
-		mode:          random.Pick(rand, model.ModeOrdered, model.ModeShared), callers: []*auth.Caller{nil}}
+		mode:          mode, callers: []*auth.Caller{nil}}
 	for _, k := range kinds {
 		factor := random.Pick(rand, 0, 1, 1, 2)
 		if k.essential {

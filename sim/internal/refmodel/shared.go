@@ -101,6 +101,9 @@ func (s *step) readyShared(d *sub, m *member, q *call.Pull, certainly bool) time
 	if own, _ := d.leases(m.session); certainly && suspects && own > 0 {
 		return never
 	}
+	if hasSeeked := d.generation > model.FirstGeneration(d.id); certainly && hasSeeked && d.settings.KeyOrdered {
+		first = max(first, d.unreported)
+	}
 	return max(first, skips)
 }
 

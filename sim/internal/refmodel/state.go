@@ -85,6 +85,8 @@ type sub struct {
 	reassigned time.Duration // the members or coordinator last changed by then
 
 	formerAckDeadline time.Duration // before the latest update
+	// unreported is until when a new coordinator may wait for the handlers of the members that it has inherited.
+	unreported time.Duration
 }
 
 // partition is a subscription's view of one partition.

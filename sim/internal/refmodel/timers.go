@@ -168,6 +168,9 @@ func (s *step) failover() {
 			restarted.To = max(restarted.To, s.now.To+d.formerAckDeadline)
 		}
 		d.reassigned = s.now.To
+		if len(d.members) > 0 {
+			d.unreported = restarted.To
+		}
 		d.each(func(_, _ int, m *message) {
 			if !d.shared() {
 				m.lease = lease{}

@@ -50,8 +50,8 @@ func (r *Runner) startCompaction() {
 	if r.retains() {
 		k.cleanup.Policy = model.CleanupCompactDelete
 	}
-	// With wrong clocks the run cannot wait for compaction, and a tombstone could expire while the final log is read.
-	if r.World.ClocksAgree() {
+	// Without good clocks the run cannot wait for compaction, and a tombstone could expire while the final log is read.
+	if !r.World.UnsupportedClocks {
 		k.cleanup.TombstoneRetention = random.Pick(k.rand, 0, 2*time.Second, 2*time.Second)
 	}
 	r.expiresTombstones = k.cleanup.TombstoneRetention > 0
@@ -101,7 +101,7 @@ func (r *Runner) awaitCompacted() string {
 		return ""
 	}
 	stuck := r.awaitCompaction(k.backlog)
-	if !r.World.ClocksAgree() { // a leader whose clock is not trusted closes no segment by age
+	if r.World.LacksGoodClocks() {
 		return ""
 	}
 	return stuck
@@ -111,7 +111,7 @@ func (r *Runner) awaitCompacted() string {
 // which are too young for it.
 func (r *Runner) compactUnderWrites() string {
 	k := r.compaction
-	if k == nil || r.World.Opts.Load.MinLag == 0 || !r.hasVersion3() || !r.World.ClocksAgree() {
+	if k == nil || r.World.Opts.Load.MinLag == 0 || !r.hasVersion3() || r.World.LacksGoodClocks() {
 		return ""
 	}
 	writer := r.NewClient("steady writer")

@@ -17,8 +17,8 @@ type finishedCall struct {
 	generation model.Generation
 }
 
-// noteUnguarded remembers the messages that went to a member without handovers. docs/reference/delivery.md says that
-// "such a member can also go on with its buffered messages", and its late ack can cover another member's.
+// noteUnguarded remembers the messages that went to a member without handovers. Its late ack can cover another
+// member's; see world.MemberWithoutHandover.
 func (c *Client) noteUnguarded(q call.Client, result call.ClientResult) {
 	pulled, ok := result.(*call.PullResult)
 	beganAtVersion5 := cmp.Or(c.run.World.Opts.Operator.Upgrade.From, compat.Latest()) >= compat.V5

@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 // handlers runs a consumer's messages as the Go client's Run does. Some calls are slow, and all stop at their deadline.
@@ -177,9 +178,8 @@ func (c *consumer) checkExclusive(started *handlerCall) {
 	if other == nil || other.consumer.dead || other.deadline <= c.now() {
 		return
 	}
-	// docs/reference/delivery.md: "With key ordering, two handlers of a key can still overlap if a late ack without
-	// delivery IDs, such as an older client's, covers the running message."
-	if c.shared() && c.run.unguarded[message{c.ref, other.d.Partition, other.d.Offset}] {
+	wasUnguarded := c.shared() && c.run.unguarded[message{c.ref, other.d.Partition, other.d.Offset}]
+	if c.run.World.Excused(world.MemberWithoutHandover, wasUnguarded) {
 		return
 	}
 	c.run.World.Violate("two members handle one key",

@@ -67,8 +67,7 @@ func (c *kafkaRouter) refresh(at *world.Node) {
 
 func (c *kafkaRouter) update(routing *call.GetRoutingResult) {
 	brokers := kafka.BrokersOf(routing)
-	// The Kafka guide: "While a node cannot reach a metadata quorum, it can name another leader without a new epoch."
-	if brokers == nil || len(routing.Topics) == 0 || routing.Isolated {
+	if brokers == nil || len(routing.Topics) == 0 || c.run.World.Excused(world.LeaderNamedInIsolation, routing.Isolated) {
 		return
 	}
 	t := &routing.Topics[0]

@@ -20,8 +20,8 @@ const lostObjectsReturn = "a lost object is uploaded again from disk"
 func (r *Runner) loseObjectsOnDisk() string {
 	w := r.World
 	catalog, why := w.Catalog()
-	// With wrong clocks, an eviction that has checked its objects can still be in progress.
-	if w.Opts.Objects.Lose == 0 || w.Objects.Store == nil || why != "" || !w.ClocksAgree() {
+	// Without good clocks, an eviction that has checked its objects can still be in progress.
+	if w.Opts.Objects.Lose == 0 || w.Objects.Store == nil || why != "" || w.LacksGoodClocks() {
 		return ""
 	}
 	s := w.Stream("lost objects on disk")

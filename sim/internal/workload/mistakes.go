@@ -267,7 +267,7 @@ func (d *drill) rebuilt(r call.RestoredPartition) bool {
 // checkWarnings checks that the restore of an idle cluster's intact backup raises no false alarm.
 func (d *drill) checkWarnings() string {
 	corrupt := func(o objectstore.Info) bool { return !d.backup.Store.Intact(o.Key) }
-	if !d.exact || !d.source.World.ClocksAgree() || slices.ContainsFunc(d.backup.Store.Objects(""), corrupt) {
+	if !d.exact || slices.ContainsFunc(d.backup.Store.Objects(""), corrupt) {
 		return ""
 	}
 	warnings, _ := d.report.Notes()
@@ -279,7 +279,8 @@ func (d *drill) checkWarnings() string {
 	for _, s := range d.report.Subscriptions {
 		warnings = append(warnings, s.Warning)
 	}
-	if warning := cmp.Or(warnings...); warning != "" {
+	warning, source := cmp.Or(warnings...), d.source.World
+	if warning != "" && !source.Excused(world.RestoreWarnsOfClocks, source.HadWrongClock()) {
 		d.World.Violate(lossReported, "the backup is intact, but the report says: %s", warning)
 	}
 	return ""

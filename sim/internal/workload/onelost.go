@@ -20,14 +20,16 @@ import (
 // owes in the end is owed soon here: a stall that ends by itself is seen by nothing else.
 type oneLost struct {
 	r     *Runner
-	acked map[string]time.Duration  // by topic: when a message last was
-	owed  map[message]time.Duration // when each was acknowledged that no consumer has processed
+	acked map[string][]time.Duration // by topic and partition: when a message last was
+	owed  map[message]time.Duration  // when each was acknowledged that no consumer has processed
 	over  bool
 }
 
 const (
 	flowsIn = 500 * time.Millisecond // from ack to consumer, while nothing is wrong
 	flowing = time.Second            // for so long, then the node is lost
+
+	publishEvery = 50 * time.Millisecond
 
 	overloadEndsIn = 20 * time.Second
 )
@@ -58,13 +60,9 @@ func (r *Runner) losesOne() (stuck string) {
 	if why != "" || !survivesOne(cat) {
 		return ""
 	}
-	l := &oneLost{r: r, acked: map[string]time.Duration{}, owed: map[message]time.Duration{}}
-	defer func() { l.over = true }()
-	for _, t := range r.World.Opts.Topics {
-		l.acked[t.Name] = r.World.Loop.Now
-		l.publish(t.Name, 1)
-	}
-	if stuck := l.flows(); stuck != "" || r.World.Broken != nil {
+	l := r.startTraffic()
+	defer l.stop()
+	if stuck := l.flows(flowsIn); stuck != "" || r.World.Broken != nil {
 		return stuck
 	}
 	// Overload during the faults or the catch-up after them delays failover, but only for a while.
@@ -74,7 +72,7 @@ func (r *Runner) losesOne() (stuck string) {
 		})
 	})
 	s := r.World.Stream("one lost")
-	n, way := l.victim(cat, s), losses[random.Pick(s, 0, 0, 1, 2, 3)]
+	n, way := leaderToFail(r.World, cat, s), losses[random.Pick(s, 0, 0, 1, 2, 3)]
 	if n == nil {
 		return ""
 	}
@@ -102,6 +100,18 @@ func (r *Runner) losesOne() (stuck string) {
 	mend()
 	return stuck
 }
+
+// startTraffic publishes to all partitions until stop.
+func (r *Runner) startTraffic() *oneLost {
+	l := &oneLost{r: r, acked: map[string][]time.Duration{}, owed: map[message]time.Duration{}}
+	for _, t := range r.World.Opts.Topics {
+		l.acked[t.Name] = slices.Repeat([]time.Duration{r.World.Loop.Now}, int(r.partitions(t.Name)))
+		l.publish(t.Name, 1)
+	}
+	return l
+}
+
+func (l *oneLost) stop() { l.over = true }
 
 // fallsBehind keeps new messages from a node that stays reachable. The status must show that.
 func (l *oneLost) fallsBehind(n *world.Node, s *random.Stream) {
@@ -132,14 +142,14 @@ func (l *oneLost) checkReports(lost *world.Node, s *random.Stream, absent ...*wo
 
 // flows waits until messages reach their consumers at once: partitions of members that left
 // without a word are free only after their sessions.
-func (l *oneLost) flows() (stuck string) {
+func (l *oneLost) flows(within time.Duration) (stuck string) {
 	w := l.r.World
 	since := w.Loop.Now
 	return l.r.Eventually(w.Opts.Liveness, func() string {
-		late := l.late(flowsIn)
+		late := l.late(within)
 		if late != "" {
 			since = w.Loop.Now
-		} else if w.Loop.Now < since+flowing {
+		} else if w.Loop.Now < since+within+flowing/2 {
 			late = "messages flow for too short a time"
 		}
 		return late
@@ -150,21 +160,24 @@ func survivesOne(cat model.Catalog) bool {
 	return !slices.ContainsFunc(cat.Groups(), func(g *model.Group) bool { return world.Voters(g) < 3 })
 }
 
-// victim leads a coordinator in every other run, else any group.
-func (l *oneLost) victim(cat model.Catalog, s *random.Stream) *world.Node {
+// leaderToFail leads a coordinator in every other run, else any group.
+func leaderToFail(w *world.World, cat model.Catalog, s *random.Stream) *world.Node {
 	groups := slices.Clone(cat.Groups())
 	if s.IntN(2) == 0 {
 		groups = slices.DeleteFunc(groups, func(g *model.Group) bool { return g.Kind != model.GroupCoordinator })
 	}
-	return l.r.World.LeaderOf(groups[s.IntN(len(groups))].ID)
+	return w.LeaderOf(groups[s.IntN(len(groups))].ID)
 }
 
 // late says what has been waited for longer than a while.
 func (l *oneLost) late(most time.Duration) string {
 	now := l.r.World.Loop.Now
 	for _, t := range l.r.World.Opts.Topics {
-		if d := now - l.acked[t.Name]; d > most {
-			return fmt.Sprintf("stands still: nothing published to %s was acknowledged for %v", t.Name, d)
+		round := publishEvery * time.Duration(len(l.acked[t.Name])-1)
+		for p, at := range l.acked[t.Name] {
+			if now-at > most+round {
+				return fmt.Sprintf("stands still: nothing published to %s/%d was acknowledged for %v", t.Name, p, now-at)
+			}
 		}
 	}
 	late := ""
@@ -194,7 +207,7 @@ func (l *oneLost) publish(topic string, number int) {
 		if l.over {
 			return
 		}
-		m, partition := l.r.value(c, number), model.Partition(number)%model.Partition(l.r.partitions(topic))
+		m, partition := l.r.value(c, number), model.Partition(number)%model.Partition(len(l.acked[topic]))
 		m.Key = l.r.keyIn(topic, partition, "lost")
 		q := &call.Publish{Topic: topic, Messages: []batch.Message{m}, HasPartition: true, Partition: partition}
 		number++
@@ -203,13 +216,13 @@ func (l *oneLost) publish(topic string, number int) {
 				return
 			}
 			if m := result.(*call.PublishResult).Results[0]; m.Err == nil {
-				l.acked[topic] = l.r.World.Loop.Now
+				l.acked[topic][partition] = l.r.World.Loop.Now
 				for _, ref := range refs {
 					l.owed[message{ref, m.Partition, m.Offset}] = l.r.World.Loop.Now
 				}
 			}
 		})
-		c.later(50*time.Millisecond, next)
+		c.later(publishEvery, next)
 	}
 	next()
 }

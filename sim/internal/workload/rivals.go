@@ -120,13 +120,9 @@ func (r *Runner) startLate(topic string) {
 const keepsFor = 45 * time.Second
 
 // keeps says which partition still holds messages that are older than its topic
-// keeps them, although nothing is published any more. Where clocks differ nothing
-// need expire: a leader whose clock is not trusted deletes nothing.
+// keeps them, although nothing is published any more.
 func (r *Runner) keeps() string {
 	o := &r.World.Opts
-	if !r.World.ClocksAgree() {
-		return ""
-	}
 	cat, why := r.World.Catalog()
 	if why != "" {
 		return why
@@ -141,7 +137,8 @@ func (r *Runner) keeps() string {
 			if lead == nil {
 				return fmt.Sprintf("retention: %s/%d has no leader", t.Name, p)
 			}
-			if m, ok := lead.Host.Shard().Replica(g).Machine().(world.Holder); ok && m.ReadStart() < m.HighWatermark() {
+			m, ok := lead.Host.Shard().Replica(g).Machine().(world.Holder)
+			if ok && m.ReadStart() < m.HighWatermark() && !r.World.MayPauseDeletion(g) {
 				return fmt.Sprintf("retention: %s/%d still holds [%d, %d), published before everything was healed", t.Name, p,
 					m.ReadStart(), m.HighWatermark())
 			}

@@ -10,7 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
-	"github.com/tapedeck/tapedeck/sim/internal/contract"
 	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/history"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
@@ -48,6 +47,7 @@ type Result struct {
 	FaultPoints map[string]uint64
 	// Features are those that the run used while faults struck.
 	Features []string
+	Excuses  []string // the names of those that switched a check off; see world.Excuse
 }
 
 // ExitOf returns the exit class of a violated invariant.
@@ -101,6 +101,7 @@ type Runner struct {
 	Final      checker.Final
 	operator   *operator       // nil before faults begin, and in scenarios
 	nemesis    *faults.Nemesis // likewise
+	minority   minority
 
 	features          []string          // as drawn; the operator changes the options
 	keys              map[uint64]string // of the messages in final logs, by their ID in the history
@@ -149,7 +150,7 @@ func Watch(o config.Options, see world.View) (res Result) {
 		if r.nemesis != nil {
 			res.Strikes, res.FaultPoints = r.nemesis.Struck, r.nemesis.Points.Counts()
 		}
-		res.Features = r.featuresUnderFaults()
+		res.Features, res.Excuses = r.featuresUnderFaults(), w.UsedExcuses
 		res.Final, res.Broken, res.Faults = r.Final, w.Broken, w.Faults
 		res.Final.Faults = w.Faults
 		if see.Film != nil {
@@ -230,6 +231,9 @@ func (r *Runner) phases() (stuck string) {
 		return ""
 	}
 	r.nemesis.Stop()
+	if !w.UnsupportedClocks {
+		faults.CorrectClocks(w)
+	}
 	operator.stop()
 	r.liftQuotas()
 	w.Choices = nil
@@ -398,170 +402,6 @@ func (r *Runner) startLoad() {
 			}
 		}
 	}
-}
-
-const (
-	// openCalls is longer than any client's call is pursued after its client gave up.
-	openCalls = 8 * time.Second
-	// underway is longer than a healed cluster takes to carry and commit what was sent.
-	underway = 1500 * time.Millisecond
-)
-
-// liveness requires that everything succeeds on a healed cluster.
-func (r *Runner) liveness() string {
-	within := r.World.Opts.Liveness
-	if stuck := r.checkFlagMistake(); stuck != "" {
-		return stuck
-	}
-	if stuck := r.Eventually(within, r.restless); stuck != "" {
-		return stuck
-	}
-	if stuck := r.Eventually(within, r.unpublished); stuck != "" {
-		return stuck
-	}
-	if stuck := r.compactUnderWrites(); stuck != "" {
-		return stuck
-	}
-	c := r.newAdmin("final")
-	if stuck := r.drainScheduled(c); stuck != "" {
-		return stuck
-	}
-	// A publish whose client gave up may still be on its way through a gateway:
-	// only when those are over does lag 0 stay what it was.
-	r.awaitPublishes()
-	if stuck := r.drainRedrives(c); stuck != "" {
-		return stuck
-	}
-	if stuck := r.Eventually(within, r.undrained(c)); stuck != "" {
-		return stuck
-	}
-	if stuck := r.drainGroup(); stuck != "" {
-		return stuck
-	}
-	r.checkKafkaLeaders(nil)
-	if r.World.Opts.Load.Brief == 0 {
-		if stuck := r.losesOne(); stuck != "" {
-			return stuck
-		}
-		r.awaitPublishes() // a node that was paused handles its queued publishes only now
-		if stuck := r.Eventually(within, r.undrained(c)); stuck != "" {
-			return stuck
-		}
-	}
-	if stuck := r.drainPush(); stuck != "" {
-		return stuck
-	}
-	r.Final.Drained = r.World.Broken == nil
-	for _, k := range r.consumers {
-		if !k.dead {
-			k.session.Leave(k.now())
-			k.pump()
-		}
-	}
-	if stuck := r.awaitCompacted(); stuck != "" {
-		return stuck
-	}
-	// The checker takes a later read that compaction has changed for a gap, so this precedes the final logs.
-	if stuck := r.checkLookups(int(r.World.Opts.Topics[0].Partitions)); stuck != "" {
-		return stuck
-	}
-	if stuck := r.ReadBack(c); stuck != "" {
-		return stuck
-	}
-	r.checkPushed()
-	r.checkKafka()
-	r.checkScheduled()
-	r.checkCompacted()
-	r.checkInvalidChangedNothing()
-	if stuck := r.checkRedriven(c); stuck != "" {
-		return stuck
-	}
-	if stuck := r.Eventually(keepsFor, r.keeps); stuck != "" {
-		return stuck
-	}
-	if stuck := r.Eventually(keepsFor, r.unused); stuck != "" {
-		return stuck
-	}
-	if stuck := r.Eventually(within, r.World.Objects.Unfinished); stuck != "" {
-		return stuck
-	}
-	if stuck := r.Eventually(within, r.World.Diverging); stuck != "" {
-		return stuck
-	}
-	if stuck := r.checkIdle(); stuck != "" {
-		return stuck
-	}
-	contract.Run(r.World)
-	return r.inOrder(r.restoreDrill, r.loseObjectsOnDisk)
-}
-
-// awaitPublishes runs until no publish can still be committed.
-func (r *Runner) awaitPublishes() {
-	wait := underway
-	if o := &r.World.Opts; o.Load.Brief > 0 && o.Network.Bandwidth == 0 {
-		wait /= 3
-	}
-	r.World.Run(wait, nil)
-	r.World.Run(openCalls, func() bool { return !r.World.Publishing() })
-	r.World.Run(wait, nil)
-}
-
-// unpublished says which producer still waits, or failed without need.
-func (r *Runner) unpublished() string {
-	for _, p := range r.producers {
-		if len(p.failed) > 0 {
-			return "unpublished: " + p.name + ": " + p.failed[0]
-		}
-		if !p.session.Idle() {
-			n, _ := p.session.Pending()
-			_, err := p.session.Ready()
-			return fmt.Sprintf("unpublished: %s: %d messages are not published (%v)", p.name, n, err)
-		}
-	}
-	return ""
-}
-
-// undrained asks for every subscription's lag until all are 0.
-func (r *Runner) undrained(c *Client) func() string {
-	state := map[string]string{}
-	asking := map[string]bool{}
-	for _, ref := range r.Refs {
-		state[ref] = "not asked"
-	}
-	return func() string {
-		for _, ref := range r.Refs {
-			if state[ref] == "" || asking[ref] {
-				continue
-			}
-			asking[ref] = true
-			c.Ask(&call.GetSubscription{Subscription: ref}, 3*time.Second,
-				func(result call.ClientResult, err *model.Error) {
-					asking[ref] = false
-					state[ref] = lagOf(result, err)
-				})
-		}
-		for _, ref := range r.Refs {
-			if state[ref] != "" {
-				return "undrained: subscription " + ref + " does not drain: " + state[ref]
-			}
-		}
-		return ""
-	}
-}
-
-func lagOf(result call.ClientResult, err *model.Error) string {
-	if err != nil {
-		return err.Error()
-	}
-	var b strings.Builder
-	for _, p := range result.(*call.GetSubscriptionResult).Partitions {
-		if p.Err != nil {
-			fmt.Fprintf(&b, "partition %d: %v ", p.Partition, p.Err)
-		} else if p.Lag > 0 {
-			fmt.Fprintf(&b, "partition %d: cursor %d of %d, owner %q ", p.Partition, p.Cursor, p.HighWatermark, p.Owner)
-		}
-	}
-	return b.String()
 }
 
 // Finding is what a run came to without what differs from run to run of the same

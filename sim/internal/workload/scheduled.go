@@ -216,7 +216,7 @@ func (r *Runner) drainScheduled(c *Client) string {
 	// Wrong clocks may have been set back by more than the run can wait, or leave no node able to tell the time.
 	const patienceWithWrongClocks = 5 * time.Second
 	giveUpAt := r.World.Loop.Now + patienceWithWrongClocks
-	givesUp := func() bool { return !r.World.ClocksAgree() && r.World.Loop.Now > giveUpAt }
+	givesUp := func() bool { return r.World.Loop.Now > giveUpAt && r.World.LacksGoodClocks() }
 	stuck := r.Eventually(r.World.Opts.Liveness, func() string {
 		if slices.ContainsFunc(l.schedulers, func(s *scheduler) bool { return s.busy }) && !givesUp() {
 			return "scheduling: a request does not succeed"
@@ -287,7 +287,7 @@ func (r *Runner) checkScheduled() {
 			m := byPayload[stored.Payload]
 			released[stored.Payload] = true // a redriven copy may have replaced the original
 			if m != nil && !r.redriving.isCopy(stored.Producer) {
-				l.checkRelease(m, previous, stored)
+				l.checkRelease(m, previous, stored.Offset, r.releaseTime(log, stored))
 				previous = m
 			}
 		}
@@ -300,24 +300,34 @@ func (r *Runner) checkScheduled() {
 	}
 }
 
+// releaseTime returns when a message of a final log was appended.
+func (r *Runner) releaseTime(log checker.FinalLog, stored checker.LogMessage) model.Wall {
+	catalog, why := r.World.Catalog()
+	if why != "" || !r.World.HadWrongClock() {
+		return stored.AppendTime
+	}
+	t, _ := catalog.Topic(log.Topic)
+	return r.World.FirstApplied(t.Partitions[log.Partition], stored.Offset) // the append time may be a wrong clock's
+}
+
 // checkRelease checks a message of the final log. The previous one of its partition may be nil.
-func (l *scheduleLoad) checkRelease(m, previous *scheduledMessage, stored checker.LogMessage) {
+func (l *scheduleLoad) checkRelease(m, previous *scheduledMessage, offset model.Offset, at model.Wall) {
 	w := l.run.World
 	l.run.probe(probeScheduledReleased)
 	switch {
 	case m.canceled:
-		w.Violate(scheduledCanceled, "%s was canceled, but is at offset %d", m.id, stored.Offset)
+		w.Violate(scheduledCanceled, "%s was canceled, but is at offset %d", m.id, offset)
 	case m.distant:
-		w.Violate(scheduledOnTime, "%s is due in weeks, but is at offset %d", m.id, stored.Offset)
-	case m.due == 0 || !w.ClocksAgree():
-	case stored.AppendTime+clockError(w) < m.due:
-		w.Violate(scheduledOnTime, "%s was appended %v early", m.id, time.Duration(m.due-stored.AppendTime))
+		w.Violate(scheduledOnTime, "%s is due in weeks, but is at offset %d", m.id, offset)
+	case m.due == 0 || w.LacksGoodClocks():
+	case at+clockError(w) < m.due:
+		w.Violate(scheduledOnTime, "%s was appended %v early", m.id, time.Duration(m.due-at))
 	case previous != nil && m.due < previous.due && m.acknowledged+clockError(w) < previous.due:
 		w.Violate(scheduledOnTime, "%s was released after %s, which was due later", m.id, previous.id)
 	}
 }
 
-// clockError bounds the difference of two clocks, if the clocks agree.
+// clockError bounds the difference of two good clocks.
 func clockError(w *world.World) model.Wall {
 	const readingAge = 5 * time.Millisecond
 	drift := w.Loop.Now / 1_000_000 * time.Duration(w.Opts.Clock.MaxDrift)
@@ -358,7 +368,7 @@ func (d *drill) checkScheduledRestored() string {
 func (d *drill) scheduleAfterRestore() string {
 	o := &d.World.Opts
 	topic := o.Topics[0].Name
-	if d.recovered(model.StagingName(topic), 0).End == 0 || !d.World.ClocksAgree() || d.retains() {
+	if d.recovered(model.StagingName(topic), 0).End == 0 || d.retains() || d.source.World.LacksGoodClocks() {
 		return ""
 	}
 	if _, _, stuck := d.listScheduled(d.c, topic); stuck != "" {

@@ -106,12 +106,16 @@ func (v *visitor) leave() {
 // unused says which subscription that nobody uses any more is still there.
 func (r *Runner) unused() string {
 	cat, why := r.World.Catalog()
-	if why != "" || !r.World.ClocksAgree() {
+	if why != "" {
 		return why
 	}
 	for _, v := range r.visitors {
 		for ; v.made%1000 > 0; v.made-- { // the earlier ones, too
-			if _, there := cat.Subscription(v.ref()); there {
+			s, there := cat.Subscription(v.ref())
+			if there && r.World.MayPauseDeletion(s.Coordinator) {
+				break
+			}
+			if there {
 				return "unused: subscription " + v.ref() + " does not expire"
 			}
 		}

@@ -19,12 +19,22 @@ const (
 func (n *Node) SetCapacity(bytes uint64) {
 	n.Harm.Capacity = bytes
 	n.Disk.SetCapacity(bytes)
-	// Real nodes always measure their disks. Here they do once it matters to them or their followers.
-	for _, other := range append([]*Node{n}, n.World.Nodes...) {
-		watched := other.watchesDisk()
-		if other.Harm.Watching = true; other.Up && !watched {
-			other.WatchDisk()
-		}
+	n.watchFromNowOn() // it may not be in World.Nodes yet
+	n.World.WatchDisks()
+}
+
+// WatchDisks makes the nodes measure their free space. Real nodes always do; here they start once it matters.
+func (w *World) WatchDisks() {
+	for _, n := range w.Nodes {
+		n.watchFromNowOn()
+	}
+}
+
+func (n *Node) watchFromNowOn() {
+	watched := n.watchesDisk()
+	n.Harm.Watching = true
+	if n.Up && !watched {
+		n.WatchDisk()
 	}
 }
 

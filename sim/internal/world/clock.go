@@ -22,6 +22,7 @@ type Clock struct {
 	// frozen: the wall clock stands, and missed is by how much it was behind at ref.
 	frozen bool
 	missed model.Wall
+	jumped time.Duration // in all
 }
 
 func newClock(offset time.Duration, drift int64) Clock {
@@ -60,7 +61,11 @@ func (c *Clock) boot(now time.Duration, from model.Mono) {
 func (c *Clock) Jump(now, by time.Duration) {
 	c.rebase(now)
 	c.wall += model.Wall(by)
+	c.jumped += by
 }
+
+// Jumped returns how far jumps have moved the wall clock.
+func (c *Clock) Jumped() time.Duration { return c.jumped }
 
 // Freeze makes the wall clock stand still.
 func (c *Clock) Freeze(now time.Duration) {

@@ -34,5 +34,6 @@ func (f *clockFaults) started(n *Node) {
 // and one such node is outvoted only if the log has other replicas.
 func (w *World) StepLookedLikeDowntime(replicas uint32) bool {
 	unaware := len(w.clockFaults.unaware)
-	return !w.clocksHold(replicas) && (unaware > 1 || unaware == 1 && (w.Founded <= 2 || replicas == 1))
+	isOutvoted := unaware == 0 || (unaware == 1 && w.Founded > 2 && replicas != 1)
+	return w.Excused(StartedWithWrongClocks, !w.clocksHold(replicas) && !isOutvoted)
 }

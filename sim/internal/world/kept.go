@@ -2,13 +2,11 @@ package world
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/sim/internal/config"
 )
 
 // Kept is how long the messages of a topic stay at least; 0: nobody can tell. A
@@ -26,51 +24,43 @@ func (w *World) Kept(s *model.TopicSettings) checker.Moment {
 // StepLookedLikeDowntime says otherwise at the end of the run.
 func (w *World) AtLeast(d time.Duration, replicas uint32) checker.Moment {
 	skew := cmp.Or(w.Opts.Timing.MaxSkew, model.DefaultMaxSkew)
-	if w.ClocksAgree() {
+	if w.Opts.Clock.MaxOffset <= 100*time.Millisecond && w.Opts.WrongClocks() == 0 {
 		skew = min(skew, time.Second)
 	}
 	if !w.clocksHold(replicas) { // steps of up to one skew go unnoticed
 		skew *= 2
 	}
-	if w.wrongClocks() > 0 { // which of the others is the median depends on the one that is moved
+	if w.Opts.WrongClocks() > 0 { // which of the others is the median depends on the one that is moved
 		skew += w.Opts.Clock.MaxOffset
 	}
 	return checker.Moment(max(0, d-d/100-2*skew))
 }
 
-// ClocksAgree says that all wall clocks show about the same.
-func (w *World) ClocksAgree() bool {
-	return w.Opts.Clock.MaxOffset <= 100*time.Millisecond && !w.Opts.Faults.Clocks() &&
-		!slices.ContainsFunc(w.Opts.Strikes, config.Strike.Clock)
+// LacksGoodClocks reports whether the run is beyond what the manual supports. Then nothing that waits for a time has a
+// deadline.
+func (w *World) LacksGoodClocks() bool { return w.Excused(UnsupportedClocks, w.UnsupportedClocks) }
+
+// HadWrongClock reports whether any clock may have been off by more than the nodes tolerate.
+func (w *World) HadWrongClock() bool { return w.UnsupportedClocks || w.Opts.WrongClocks() > 0 }
+
+// MayPauseDeletion reports whether a group need not delete anything by its age now.
+func (w *World) MayPauseDeletion(g model.GroupID) bool {
+	leader := w.LeaderOf(g)
+	return w.LacksGoodClocks() || w.Excused(DeletionByAgePauses, leader != nil && leader.Clock.Jumped() != 0)
 }
 
 // clocksHold says that one clock is wrong at most, and that whoever leads such a topic
 // hears of two others: alone, nobody can tell.
 func (w *World) clocksHold(replicas uint32) bool {
-	most := w.wrongClocks()
+	most := w.Opts.WrongClocks()
 	return most == 0 || most == 1 && w.Founded > 2 && replicas != 1
-}
-
-// wrongClocks is how many nodes' clocks may be moved or stopped.
-func (w *World) wrongClocks() int {
-	jumping, together := map[model.NodeID]bool{}, w.Opts.Faults.ClockStep > 0
-	for i := range w.Opts.Strikes {
-		if k := &w.Opts.Strikes[i]; k.Clock() {
-			jumping[k.Node] = true
-			together = together || k.Kind == config.StrikeClockStep
-		}
-	}
-	most := max(len(jumping), w.Opts.Faults.Jumpers)
-	if together || w.Opts.Faults.Clocks() && w.Opts.Faults.Jumpers == 0 {
-		most = w.Founded
-	}
-	return most
 }
 
 // GuaranteedDelay returns the part of a nack's delay that must hold under any fault of this
 // run. A new leader resumes a delay by its wall clock, and only from cluster version 2 on.
 func (w *World) GuaranteedDelay(delay time.Duration) checker.Moment {
-	if !w.ClocksAgree() || cmp.Or(w.Opts.Operator.Upgrade.From, compat.Latest()) < compat.V2 {
+	mayBeVersion1 := cmp.Or(w.Opts.Operator.Upgrade.From, compat.Latest()) < compat.V2
+	if delay <= 0 || mayBeVersion1 || w.Excused(DelayShifts, w.Opts.WrongClocks() > 0) {
 		return 0
 	}
 	drift := (w.Loop.Now + delay) / million * time.Duration(w.Opts.Clock.MaxDrift)

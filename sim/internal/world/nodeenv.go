@@ -51,7 +51,7 @@ type Node struct {
 	Up       bool
 	Paused   bool
 	deferred []func() // what came in while paused
-	Slow     bool     // a slow disk: work takes ten times as long
+	Slow     bool     // a slow disk; see DiskSlowdown
 	Stalled  bool     // the journal completes nothing
 	waiting  func()   // the write that the stall holds back
 	Harm     Harm
@@ -401,9 +401,12 @@ func (n *Node) continueLater(k Kind, then func()) {
 	n.schedule(func(n *Node, t taskArgs) { n.enter(t.kind, 0, t.then) }, taskArgs{at: t, kind: k, then: then})
 }
 
+// DiskSlowdown is how many times as long the work of a slow disk takes.
+const DiskSlowdown = 10
+
 func (n *Node) slowed(d time.Duration) time.Duration {
 	if n.Slow {
-		return 10 * d
+		return DiskSlowdown * d
 	}
 	return d
 }

@@ -47,7 +47,6 @@ type Objects struct {
 	requester *Node          // whose work is running
 	forced    simstore.Fault // of the current request
 	variant   uint64         // see FailWith
-	failed    bool           // some fault was forced
 
 	// What was committed, as far as any replica has applied it.
 	partitions map[model.GroupID]*TieredPartition
@@ -205,7 +204,7 @@ func (b *Objects) report(op, key string) {
 	if b.forced = ""; b.requester == nil || b.w.Tap == nil || b.requester.reportStore(op, key) == simdisk.Proceed {
 		return
 	}
-	b.forced, b.failed = simstore.Failure, true
+	b.forced = simstore.Failure
 	switch op {
 	case "put":
 		b.forced = [...]simstore.Fault{simstore.Failure, simstore.LostResponse, simstore.LatePut}[b.variant]

@@ -223,23 +223,25 @@ func (b *Objects) Unfinished() string {
 		if !ok {
 			continue
 		}
-		// A restored log can be ahead of all clocks, because those of its source may have jumped.
 		t, _ := cat.TopicByID(g.Topic)
 		owner := model.OwnerOf(cat, t)
 		local := owner.Settings.LocalRetentionTime
 		staysOnDisk := t.IsStaging() && (local >= owner.Retention() || compat.Active(cat) < compat.V4)
 		evicts := local > 0 && !staysOnDisk
-		if evicts && b.w.ClocksAgree() && !b.Restored && m.LocalStart() < m.Next() {
+		if evicts && m.LocalStart() < m.Next() && !b.w.MayPauseDeletion(g.ID) {
 			return fmt.Sprintf("tiering: group %d has not evicted [%d, %d)", g.ID, m.LocalStart(), m.Next())
 		}
 	}
-	return b.garbage()
+	return ""
 }
 
-// garbage names an object that should have been deleted. After a stale listing or a delayed
-// write that can take longer than a run lasts.
-func (b *Objects) garbage() string {
-	if o := &b.w.Opts.Objects; o.Stale > 0 || o.Fail > 0 || o.Slow > 0 || b.failed {
+// SweepIntervals is how many backup intervals pass until an idle group looks for obsolete objects again. A stale
+// listing or a delayed write can leave one until then.
+const SweepIntervals = 360
+
+// Garbage names an object that should have been deleted.
+func (b *Objects) Garbage() string {
+	if b.Store == nil {
 		return ""
 	}
 	for _, o := range b.Store.Objects(b.cluster) {

@@ -30,6 +30,8 @@ var ownProbes = []string{
 	"every node restarted in turn", "handed over before a stop",
 	"lost at rest: crash", "lost at rest: hanging-disk", "lost at rest: pause", "lost at rest: isolate",
 	"lost at rest: behind",
+	"minority stays down", "minority stays slow", "minority stays full", "minority is damaged",
+	"minority keeps a wrong clock",
 	"disk full", "disk fails", "stopped by its disk", "start failed by the disk",
 	"flipped bit", "lost write", "misdirected write", "damaged folder refused", "wiped", "set back", "own folder back",
 	"segment truncated", "segment emptied", "segment deleted", "segment unreadable", "segment misplaced",

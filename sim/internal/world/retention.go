@@ -3,6 +3,7 @@ package world
 import (
 	"cmp"
 	"math"
+	"sort"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -27,6 +28,7 @@ type retainedLog struct {
 	applied uint64
 	next    model.Offset
 	appends []appended // of the messages that are kept, oldest first
+	seen    []appended // of all messages, with the true time at which a replica first applied them
 }
 
 // appended is the append time of the message before an offset.
@@ -88,7 +90,17 @@ func (r retention) check(n *Node, g model.GroupID, applied uint64, m *partition.
 	if l.appends = l.appends[deleted:]; m.Next() > max(l.next, m.LogStart()) {
 		l.appends = append(l.appends, appended{m.Next(), m.LastAppendTime()})
 	}
+	if m.Next() > l.next {
+		l.seen = append(l.seen, appended{m.Next(), Epoch + model.Wall(n.World.Loop.Now)})
+	}
 	l.applied, l.next = applied, m.Next()
+}
+
+// FirstApplied returns the true time at which a committed message was first applied.
+func (w *World) FirstApplied(g model.GroupID, offset model.Offset) model.Wall {
+	seen := w.Invariants.retention[g].seen
+	i := sort.Search(len(seen), func(i int) bool { return seen[i].next > offset })
+	return seen[i].at
 }
 
 // checkLag checks that a subscription's lag counts the kept messages from its cursor on.

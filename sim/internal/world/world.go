@@ -57,6 +57,9 @@ type World struct {
 	Placement      Placement
 	FlagMistake    FlagMistake
 	clockFaults    clockFaults
+	// UnsupportedClocks says that this cluster, or the one that it was restored from, may lack a majority of good clocks.
+	UnsupportedClocks bool
+	UsedExcuses       []string // by name
 	// Tap, if not nil, sees each operation of a node and decides its fate.
 	Tap       func(Operation) simdisk.Fate
 	callNames [256]string // by kind
@@ -93,6 +96,8 @@ func New(o config.Options, see View) *World {
 		Choices: o.Choices,
 		chooser: play.Stream(o.Seed, "choices"),
 		Founded: o.Nodes,
+
+		UnsupportedClocks: !o.SupportsClocks(),
 	}
 	w.Invariants = newInvariants(w)
 	w.Versions = newVersions(w)

@@ -1,0 +1,67 @@
+package reports
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
+)
+
+// NoFalseAlarm names the check of FalseAlarm.
+const NoFalseAlarm = "a healthy cluster reports no risk"
+
+// FalseAlarm returns the first risk or problem that a cluster without faults reports, or "".
+func FalseAlarm(w *world.World, observer *world.Node) string {
+	t := truth{w: w}
+	t.serving = slices.DeleteFunc(slices.Clone(w.Nodes), func(n *world.Node) bool { return !n.Up })
+	firing := Firing(t.serving...)
+	for _, alert := range slices.Sorted(maps.Keys(firing)) {
+		if firing[alert] {
+			return fmt.Sprintf("the condition of %s holds", alert)
+		}
+	}
+	result, err := t.ask(observer, &call.GetCluster{})
+	if err != nil {
+		return fmt.Sprintf("%s gives no status: %v", observer.ID, err)
+	}
+	for _, n := range result.(*call.GetClusterResult).Nodes {
+		if !n.Reachable || n.DiskLow {
+			return fmt.Sprintf("%s reports %s with reachable=%t and disk_low=%t", observer.ID, n.ID, n.Reachable, n.DiskLow)
+		}
+	}
+	for _, topic := range observer.Host.Shard().Catalog().Topics() {
+		if topic.IsHidden() {
+			continue // it is described with its topic
+		}
+		result, err := t.ask(observer, &call.GetTopic{Name: topic.Name})
+		if err != nil {
+			return fmt.Sprintf("%s does not describe %s: %v", observer.ID, topic.Name, err)
+		}
+		if problem := topicProblem(result.(*call.GetTopicResult)); problem != "" {
+			return fmt.Sprintf("the status of %s says: %s", topic.Name, problem)
+		}
+	}
+	return ""
+}
+
+func topicProblem(r *call.GetTopicResult) string {
+	partitions := r.Partitions
+	if r.Scheduled != nil {
+		partitions = append(slices.Clone(partitions), *r.Scheduled)
+	}
+	for _, p := range partitions {
+		switch {
+		case p.Err != nil:
+			return p.Err.Error()
+		case p.AtRisk:
+			return fmt.Sprintf("partition %d is at risk", p.Partition)
+		case p.Tier != nil && p.Tier.Problem != "":
+			return p.Tier.Problem
+		case p.Compaction != nil && p.Compaction.Problem != "":
+			return p.Compaction.Problem
+		}
+	}
+	return ""
+}

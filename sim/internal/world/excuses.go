@@ -1,0 +1,41 @@
+package world
+
+import "slices"
+
+// Excuse is a reason to switch a check off for a run. Each quotes the sentence of the manual that allows the behavior,
+// and a test requires that the page has it. Prefer to limit a fault where it is drawn.
+type Excuse struct {
+	Name     string
+	Page     string // below docs
+	Sentence string
+}
+
+// The excuses. Their names say which checks are off, and why.
+var (
+	UnsupportedClocks = Excuse{"deadlines of timed work: no majority of good clocks", "operations/cluster.md",
+		"Keep the nodes' clocks within 5 seconds of each other."}
+	StartedWithWrongClocks = Excuse{"lower bounds on ages: nodes started with wrong clocks", "operations/cluster.md",
+		"the difference looks like downtime, and **retention deletes messages early**"}
+	DeletionByAgePauses = Excuse{"deletion by age, while a node with a wrong clock leads", "operations/cluster.md",
+		"Retention by time and subscription expiry then pause where it leads"}
+	DelayShifts = Excuse{"lower bound on a nack's delay: a wrong clock", "guides/subscriptions.md",
+		"A failover can shift a delay by the difference between two nodes' clocks."}
+	RestoreWarnsOfClocks = Excuse{"no warning from an intact backup: a wrong clock", "reference/storage.md",
+		"or its clocks differed by more than 5 seconds"}
+	MemberWithoutHandover = Excuse{"order of handlers, for messages that a released client held", "reference/delivery.md",
+		"Such a member can also go on with its buffered messages of a partition that has moved"}
+	LeaderNamedInIsolation = Excuse{"one Kafka leader per epoch, in an isolated node's responses", "reference/kafka.md",
+		"While a node cannot reach a metadata quorum, it can name another leader without a new epoch"}
+
+	// Excuses lists them all.
+	Excuses = []Excuse{UnsupportedClocks, StartedWithWrongClocks, DeletionByAgePauses, DelayShifts, RestoreWarnsOfClocks,
+		MemberWithoutHandover, LeaderNamedInIsolation}
+)
+
+// Excused returns applies, and records the excuse if that is true.
+func (w *World) Excused(e Excuse, applies bool) bool {
+	if applies && !slices.Contains(w.UsedExcuses, e.Name) {
+		w.UsedExcuses = append(w.UsedExcuses, e.Name)
+	}
+	return applies
+}

@@ -3,6 +3,7 @@ package kafkaapi
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -89,13 +90,7 @@ func (r *partitionReader) readReserved() *model.Error {
 	// With a deadline instead, the gateway would end the call early, with an error like that of a missing leader.
 	ctx, cancel := context.WithCancel(r.ctx)
 	defer cancel()
-	shard := r.server.node.Engine
-	timer := time.AfterFunc(slowReadAfter, func() {
-		// On an overloaded node every read is late, and repeating them would add to the load. This call queues behind
-		// the read, which is therefore complete afterwards unless it waits for its partition.
-		_, _ = shard.Submit(ctx, &call.GetRouting{}, 0)
-		cancel()
-	})
+	timer := r.server.whenSlow(ctx, cancel)
 	read, err := r.load(ctx)
 	timer.Stop()
 	if err != nil && ctx.Err() != nil {
@@ -107,8 +102,30 @@ func (r *partitionReader) readReserved() *model.Error {
 	return r.convert(read)
 }
 
+// whenSlow calls f if a read that begins now has waited for its partition for slowReadAfter.
+func (s *Server) whenSlow(ctx context.Context, f func()) *time.Timer {
+	return time.AfterFunc(slowReadAfter, func() {
+		// On an overloaded node every read is late, and further ones would add to the load. This call queues behind
+		// the read, which is therefore complete afterwards unless it waits for its partition.
+		_, _ = s.node.Engine.Submit(ctx, &call.GetRouting{}, 0)
+		f()
+	})
+}
+
 // readUnreserved waits for the partition as long as the gateway does, but not for memory or a quota.
 func (r *partitionReader) readUnreserved() readResult {
+	// A local disk can load batches much faster than a busy node discards them, so reads start in turns.
+	turns := r.server.unreservedReads
+	select {
+	case turns <- struct{}{}:
+	case <-r.ctx.Done():
+		return readResult{err: errNoRoom}
+	}
+	endTurn := sync.OnceFunc(func() { <-turns })
+	defer endTurn()
+	timer := r.server.whenSlow(r.ctx, endTurn)
+	defer timer.Stop()
+
 	read, err := r.load(r.ctx)
 	if err == nil {
 		err = r.convert(read)

@@ -44,6 +44,8 @@ type Server struct {
 
 	fetchSessions *fetchsession.Cache
 	workers       *workers
+	// unreservedReads limits the slow reads that may be loading a batch from a local disk.
+	unreservedReads chan struct{}
 
 	accepting  context.Context // ends with Drain
 	drain      context.CancelFunc
@@ -63,6 +65,7 @@ func Start(cfg Config, node *services.Dispatcher, credentials *tlsnet.Credential
 		dataDir: "memory", transcoders: make(chan struct{}, min(runtime.GOMAXPROCS(0), maxTranscoders))}
 	s.fetchSessions = fetchsession.NewCache(fetchsession.Usage{Sessions: maxFetchSessions,
 		Bytes: int(node.Control.Budgets.FetchSessionBytes)})
+	s.unreservedReads = make(chan struct{}, max(1, node.Control.Budgets.ResponseBytes/2/usualBatchBytes))
 	if onDisk, ok := files.(interface{ Dir() string }); ok {
 		s.dataDir, _ = filepath.Abs(onDisk.Dir()) // it fails only without a working directory
 	}

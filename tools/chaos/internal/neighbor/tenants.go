@@ -18,7 +18,7 @@ const (
 	// tenantTime is how long the tenants that repeat their requests run.
 	tenantTime        = 15 * time.Second
 	similarTopics     = 500
-	pushSubscriptions = 1000
+	pushSubscriptions = 960 // Amplify needs the rest of a cluster's 1,000
 )
 
 // tenant is a workload with a principal of its own. Its topic and consumer groups begin with its name.

@@ -22,7 +22,7 @@ const maxRelaxedBytes = 64 << 10
 
 type jsonToken struct {
 	text         string
-	line, column int
+	line, column int32
 	spaced       bool // follows a space or a comment
 }
 
@@ -35,14 +35,14 @@ func standardJSON(body []byte, d protoreflect.MessageDescriptor) []byte {
 		return body
 	}
 	rewriteMessage(tokens, d)
-	var out []byte
+	out := make([]byte, 0, len(body))
 	line, lineStart := 1, 0
 	for _, t := range tokens {
-		for ; line < t.line; line++ {
+		for ; line < int(t.line); line++ {
 			out = append(out, '\n')
 			lineStart = len(out)
 		}
-		out = append(out, strings.Repeat(" ", max(0, lineStart+t.column-1-len(out)))...)
+		out = append(out, strings.Repeat(" ", max(0, lineStart+int(t.column)-1-len(out)))...)
 		if t.spaced && len(out) > lineStart && !bytes.HasSuffix(out, []byte(" ")) {
 			out = append(out, ' ') // two numbers must not merge
 		}
@@ -58,6 +58,8 @@ func scanJSON(body []byte) (tokens []jsonToken) {
 	if len(body) > maxRelaxedBytes {
 		return nil
 	}
+	// Each byte can be a token. Growing the list would make several times as much garbage.
+	tokens = make([]jsonToken, 0, len(body))
 	var s scanner.Scanner
 	s.Init(bytes.NewReader(body))
 	s.Error = func(*scanner.Scanner, string) {} // it applies Go's rules to literals
@@ -73,7 +75,7 @@ func scanJSON(body []byte) (tokens []jsonToken) {
 			!slices.Contains([]string{"{", "["}, tokens[last-1].text):
 			tokens = tokens[:last]
 		}
-		tokens = append(tokens, jsonToken{text, s.Line, s.Column, s.Offset > end})
+		tokens = append(tokens, jsonToken{text, int32(s.Line), int32(s.Column), s.Offset > end})
 		end = s.Pos().Offset
 	}
 	return tokens

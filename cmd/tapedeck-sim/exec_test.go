@@ -66,11 +66,20 @@ func TestExecVerdicts(t *testing.T) {
 
 func TestExecNamesTheLogsOfItsProcesses(t *testing.T) {
 	t.Parallel()
-	expectExec(t, []string{"--seeds=1", "--app", "echo Traceback; exit 2", "--fail-on-exit", "--stream-logs",
-		"--", "sh", "-c", `until grep -q status "$TAPEDECK_SIM_DIR/../app1.log"; do sleep 0.1; done`},
+	expectExec(t, []string{"--seeds=1", "--app", "echo Traceback; seq 40; exit 2", "--fail-on-exit",
+		"--stream-logs", "--", "sh", "-c", `until grep -q status "$TAPEDECK_SIM_DIR/../app1.log"; do sleep 0.1; done`},
 		sim.SafetyBroken, "seed 1 service exited: app1 ended by itself: exit status 2",
 		"without a fault, first with exit status 2, after this output:\n    Traceback\n", "seed 1 app1 | Traceback\n",
 		"/app1.log\n", "/test.log\n", "note      a seed fixes the faults")
+}
+
+func TestExecKeepsItsAddressesFromProxies(t *testing.T) {
+	t.Setenv("no_proxy", "")
+	for given, want := range map[string]string{"": "127.0.0.1", "shop.test": "shop.test,127.0.0.1", "*": "*"} {
+		t.Setenv("NO_PROXY", given)
+		expectExec(t, []string{"--seeds=1", "--", "sh", "-c", `echo "<$no_proxy> <$NO_PROXY>"`},
+			sim.Undecided, "<"+want+"> <"+want+">")
+	}
 }
 
 func TestExecNamesTheMissingDashes(t *testing.T) {
@@ -136,10 +145,10 @@ func TestExecCommandOfControl(t *testing.T) {
 	if base == "" {
 		t.Skip("TestExecControl runs it")
 	}
-	var origin string
+	var origin, content string
 	post := func(path string, status int, text string) {
 		t.Helper()
-		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, base+path, nil)
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, base+path, strings.NewReader(content))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -176,6 +185,11 @@ func TestExecCommandOfControl(t *testing.T) {
 	origin = "http://127.0.0.1.example"
 	post("/faults/start", http.StatusForbidden, "web pages")
 	origin = ""
+	content = `{"kind": "node crash"}`
+	post("/faults/start", http.StatusBadRequest, "not a form")
+	content = "{}"
+	post("/wait?subscription=projects/shop/subscriptions/mail", http.StatusOK, "")
+	content = ""
 	post("/wait?group=g", http.StatusBadRequest, "give either")
 	post("/wait?sub=t/s", http.StatusBadRequest, "unknown parameter")
 	post("/faults/start?kind=crash+after+ack", http.StatusBadRequest, "needs --app")

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -88,6 +90,14 @@ func (c *control) handler(call func(context.Context, url.Values) error, paramete
 func parseForm(r *http.Request, parameters []string) error {
 	if err := r.ParseForm(); err != nil {
 		return err
+	}
+	// ParseForm has read the body if it is a form. Some clients send an empty JSON object for no parameters.
+	ignored, err := io.ReadAll(r.Body)
+	if err != nil {
+		return err
+	}
+	if text := strings.TrimSpace(string(ignored)); text != "" && text != "{}" {
+		return errors.New("the body is not a form: send parameters in the query, or as application/x-www-form-urlencoded")
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Form)) {
 		if !slices.Contains(parameters, name) {

@@ -85,7 +85,7 @@ func Run(interrupted context.Context, options Options, request appreplay.Request
 	if err := os.Mkdir(scratch, 0o755); err != nil {
 		return Result{}, err
 	}
-	r.env = append(os.Environ(),
+	r.env = append(environmentWithoutProxy(),
 		"TAPEDECK_SERVER="+strings.Join(r.proxy.native, ","),
 		"KAFKA_BOOTSTRAP_SERVERS="+strings.Join(r.proxy.kafka, ","),
 		"PUBSUB_EMULATOR_HOST="+r.proxy.native[0],
@@ -133,6 +133,21 @@ func Run(interrupted context.Context, options Options, request appreplay.Request
 	return result, nil
 }
 
+// environmentWithoutProxy exempts the nodes and the control API from http_proxy. gRPC's C library, Python and curl
+// would send even loopback requests there.
+func environmentWithoutProxy() []string {
+	env := os.Environ()
+	for _, name := range []string{"no_proxy", "NO_PROXY"} {
+		// Programs read one spelling or the other, so a new variable must not hide the user's.
+		hosts := cmp.Or(os.Getenv(name), os.Getenv("no_proxy"), os.Getenv("NO_PROXY"))
+		if hosts != "*" { // it is a wildcard only on its own
+			hosts = strings.TrimPrefix(hosts+",127.0.0.1", ",")
+		}
+		env = append(env, name+"="+hosts)
+	}
+	return env
+}
+
 func (r *run) openLogs(request appreplay.Request) (err error) {
 	open := func(host string) (*processLog, error) {
 		var stream func(string)
@@ -178,7 +193,9 @@ func (r *run) describe(result *Result, clusterReport string) {
 	}
 	text.WriteString(result.ServiceExits + printable(clusterReport))
 	for _, log := range r.logs {
-		fmt.Fprintln(&text, "wrote", log.file.Name())
+		if log.err == nil { // or else the report has the error
+			fmt.Fprintln(&text, "wrote", log.file.Name())
+		}
 	}
 	result.Output = text.String()
 }
@@ -210,20 +227,6 @@ func (r *run) test(ctx context.Context, c Cluster) error {
 		return fmt.Errorf("--faults: %w", err)
 	}
 	return r.runCommand(ctx, c)
-}
-
-func (r *run) createResources(ctx context.Context, c Cluster) error {
-	for _, topic := range r.Topics {
-		if err := c.CreateTopic(ctx, topic); err != nil {
-			return fmt.Errorf("--topic %q: %w", topic.Name, err)
-		}
-	}
-	for _, subscription := range r.Subscriptions {
-		if err := c.CreateSubscription(ctx, subscription); err != nil {
-			return fmt.Errorf("--subscription %q of topic %q: %w", subscription.Name, subscription.Topic, err)
-		}
-	}
-	return nil
 }
 
 // runCommand runs the test command and judges its end.

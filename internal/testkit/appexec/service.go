@@ -13,8 +13,10 @@ import (
 )
 
 const (
-	// serviceLines of a service's output are quoted, at its first exit and at the end of a failed run.
+	// serviceLines of a service's output are quoted at the end of a failed run.
 	serviceLines = 15
+	// exitLines are quoted at its first exit. Java and Node.js print the error above a long stack trace.
+	exitLines = 60
 	// A shell exits with these codes if it cannot execute or find a command.
 	shellCannotExecute, shellNotFound = 126, 127
 )
@@ -55,7 +57,7 @@ func (r *run) runService(ctx context.Context, c Cluster, s *service, dial dialFu
 	}
 	s.exits++
 	if s.exits == 1 {
-		s.firstExit = fmt.Sprintf("%v, after this output:\n%s", err, lastLines(s.log.tail.String(), serviceLines))
+		s.firstExit = fmt.Sprintf("%v, after this output:\n%s", err, lastLines(s.log.tail.String(), exitLines))
 		if r.FailOnExit {
 			c.Fail(sim.SafetyBroken, appreplay.ServiceExited, fmt.Sprintf("%s ended by itself: %v", s.host, err))
 		}

@@ -154,3 +154,7 @@ func DecodeBatch(v batch.View) ([]batch.Message, error) { return v.Messages(deco
 
 // NewSlicer returns a batch.Slicer for every compression that a node accepts. An Adapter uses Backend.NewSlicer.
 func NewSlicer() *batch.Slicer { return &batch.Slicer{Unpack: decoder.Uncached} }
+
+// RouteClient returns the client's address if ctx, as passed to Config.InterceptContext, belongs to a request to a
+// plain HTTP route, such as an adapter's, and otherwise "". The CallInfo of such a request has no address.
+func RouteClient(ctx context.Context) string { return httpapi.RouteClient(ctx) }

@@ -183,7 +183,9 @@ func (n *node) start() {
 func (n *node) intercept(ctx context.Context, request call.Client, handle func() (call.ClientResult, *model.Error),
 ) (call.ClientResult, *model.Error) {
 	via := route{node: n.name}
-	if info, ok := connect.CallInfoForServerContext(ctx); ok {
+	if address := live.RouteClient(ctx); address != "" {
+		via.client, _, _ = net.SplitHostPort(address)
+	} else if info, ok := connect.CallInfoForServerContext(ctx); ok {
 		via.client, _, _ = net.SplitHostPort(info.PeerAddr)
 	} else if address := live.KafkaClient(ctx); address != nil {
 		via.client, _, _ = net.SplitHostPort(address.String())

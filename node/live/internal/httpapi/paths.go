@@ -229,7 +229,16 @@ func (p *path) call(r *http.Request) (proto.Message, error) {
 		return nil, p.server.rpc.WireError(failure)
 	}
 	res := p.output.New().Interface()
+	ctx = context.WithValue(ctx, routeClientKey{}, r.RemoteAddr)
 	return res, p.client.CallUnary(ctx, p.spec, req.Interface(), res)
+}
+
+type routeClientKey struct{}
+
+// RouteClient returns the client's address if ctx belongs to a request to a plain route, and otherwise "".
+func RouteClient(ctx context.Context) string {
+	address, _ := ctx.Value(routeClientKey{}).(string)
+	return address
 }
 
 // decode decodes a JSON body. For an adapter's route, it tries the adapter's rewrite of it second.

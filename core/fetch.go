@@ -60,7 +60,7 @@ func (sr *segmentReader) askNext(f *fetch) {
 	for others := f.member.others(); f.tried < len(others); {
 		f.from = others[f.tried]
 		f.tried++
-		if p := sr.s.peers.get(f.from); p == nil || p.down || !sr.s.peers.reachable(p) {
+		if !sr.s.peers.isUp(sr.s.peers.get(f.from)) {
 			f.uncertain = true
 			continue
 		}

@@ -1,7 +1,6 @@
 package core
 
 import (
-	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/internal/tier"
@@ -44,35 +43,6 @@ func (f *fitness) tick(s *Shard) {
 		s.info("this node can use the cluster's object store, and takes leadership and replicas again")
 	}
 	f.unfit, s.helloAt = unfit, s.now.Mono
-}
-
-// unfit reports whether a node is unfit, as far as this node knows.
-func (s *Shard) unfit(n model.NodeID) bool {
-	if n == s.cfg.Self {
-		return s.fitness.unfit
-	}
-	p := s.peers.get(n)
-	return p != nil && p.versions.NoStore && tier.SettingsOf(s.Catalog()).Enabled()
-}
-
-// avoids reports whether to keep leadership and replicas away from a node. If this node is unfit
-// too, the store may be down for all, and repairs must go on.
-func (s *Shard) avoids(n model.NodeID) bool { return !s.fitness.unfit && s.unfit(n) }
-
-// fitSuccessor returns the replica that should take over from an unfit leader.
-func (s *Shard) fitSuccessor(m *member) (model.ReplicaID, bool) {
-	if !s.fitness.unfit {
-		return 0, false
-	}
-	replicas := m.r.Group().Replicas
-	i := slices.IndexFunc(replicas, func(r model.Replica) bool {
-		// A node that is low on disk space would hand the group back.
-		return !r.Learner && s.peers.heir(&r) && m.r.InSync(r.ID) && !s.unfit(r.Node) && !s.lowDisk(r.Node)
-	})
-	if i < 0 {
-		return 0, false
-	}
-	return replicas[i].ID, true
 }
 
 // refuseUnfit is the response to an operator who names a node that is avoided.

@@ -77,8 +77,7 @@ func (h gateHost) Reply(id uint64, result call.ClientResult, err *model.Error) {
 
 // Up implements gateway.Host.
 func (h gateHost) Up(n model.NodeID) bool {
-	p := h.s.peers.get(n)
-	return n == h.s.cfg.Self || p != nil && p.inc.Boot != 0 && !p.down && !p.stopping
+	return n == h.s.cfg.Self || h.s.peers.get(n).acceptsCalls()
 }
 
 // Peers implements gateway.Host.

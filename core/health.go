@@ -57,7 +57,7 @@ func (s *Shard) Health() (h Health) {
 	catalog := s.Catalog()
 	if catalog == nil {
 		for _, p := range s.peers.all {
-			h.Peers = append(h.Peers, PeerHealth{ID: p.node.ID, Up: !p.down && s.peers.reachable(p)})
+			h.Peers = append(h.Peers, PeerHealth{ID: p.node.ID, Up: s.peers.isUp(p)})
 		}
 		return h
 	}
@@ -65,7 +65,7 @@ func (s *Shard) Health() (h Health) {
 	scan := healthScan{s: s, firstUp: s.cfg.Self, lag: map[model.NodeID]uint64{},
 		disks: map[model.NodeID]model.DiskID{s.cfg.Self: s.self.Disk}}
 	for _, n := range catalog.Nodes() {
-		if p := s.peers.get(n.ID); p != nil && !p.down && s.peers.reachable(p) {
+		if p := s.peers.get(n.ID); s.peers.isUp(p) {
 			scan.disks[n.ID], scan.firstUp = p.inc.Disk, min(scan.firstUp, n.ID)
 		}
 	}

@@ -35,11 +35,6 @@ func (s *Shard) beatsNow(m *member) bool {
 	return true
 }
 
-// silent reports whether a peer has sent nothing for an election timeout.
-func (ps *peerSet) silent(p *peer, now model.Mono) bool {
-	return now.Sub(p.heard) >= ps.cfg.Timing.Election
-}
-
 // electionDeadline returns when a replica needs a tick. While its leader's node is heard, the node's timer
 // stands in for the replica's own.
 func (s *Shard) electionDeadline(m *member) model.Mono {

@@ -92,7 +92,7 @@ func (ps *peerSet) flushLink(p *peer) {
 	ps.sendPacket(p, dataLane)
 	l.backlog.Advance(&l.Link, ps.cfg.Limits.InflightBytes/4)
 	p.reads.sent.Advance(&l.Link, ps.cfg.Limits.InflightBytes/4)
-	if p.down || !ps.reachable(p) {
+	if !ps.isUp(p) {
 		l.Reset()
 	}
 	if number, due := l.NextProbe(ps.now.Mono); due {
@@ -100,23 +100,6 @@ func (ps *peerSet) flushLink(p *peer) {
 		ps.sendPacket(p, dataLane)
 	}
 	ps.sendPacket(p, controlLane)
-}
-
-// responsive reports whether a peer answers on the control lane within the election timeout. It
-// sends the hellos that find this out, so a silent peer is noticed by repeated calls.
-func (ps *peerSet) responsive(p *peer) bool {
-	if p == nil || p.down || !ps.reachable(p) {
-		return false
-	}
-	l, now := &p.link, ps.now.Mono
-	if now >= l.pingAgain {
-		l.pingAgain = now.Add(ps.cfg.Timing.Election / 2)
-		if l.pingedAt == 0 {
-			l.pingedAt = now
-		}
-		ps.local.sendHello(p, true)
-	}
-	return l.pingedAt == 0 || now.Sub(l.pingedAt) < ps.cfg.Timing.Election+ps.grace(p.node.ID)
 }
 
 // inTransit reports whether data to or from a responsive node may still arrive. The first call for
@@ -148,7 +131,7 @@ func (ps *peerSet) linkRoom(m *member, size int) *model.Error {
 	for _, r := range g.Replicas {
 		if ps.congested(ps.get(r.Node), size) && !g.GoesOnWithout(0, func(r model.Replica) bool {
 			p := ps.get(r.Node)
-			return p == nil || !p.down && ps.reachable(p) && !ps.congested(p, size)
+			return p == nil || (ps.isUp(p) && !ps.congested(p, size))
 		}) {
 			return ps.linkThrottled(r.Node)
 		}
@@ -164,7 +147,7 @@ func (ps *peerSet) linkThrottled(to model.NodeID) *model.Error {
 // observePacket is called before a packet counts as contact with its sender.
 func (s *Shard) observePacket(p *peer, bytes int) {
 	s.overload.CountTraffic(s.now.Mono, bytes)
-	if expected := s.beatAt != model.Never && p.beaten == s.beats; expected && !p.down && s.peers.reachable(p) {
+	if expected := s.beatAt != model.Never && p.beaten == s.beats; expected && s.peers.isUp(p) {
 		s.overload.ObserveDelay(s.now.Mono, s.now.Mono.Sub(p.heard)-s.cfg.Timing.Heartbeat)
 	}
 }

@@ -152,7 +152,8 @@ func (s *Shard) addMember(d definition, l *replica.Loader) error {
 		WindowEntries: lim.WindowEntries, WindowBytes: lim.WindowBytes,
 		InflightMessages: lim.InflightMessages, InflightBytes: lim.InflightBytes,
 		UncommittedBytes: lim.UncommittedBytes, SplitBytes: lim.StraightBytes, Choice: s.cfg.Choice,
-		Probe: s.cfg.Probe, InTransit: s.peers.inTransit, Grace: s.peers.grace, BacksOff: m.backsOff},
+		Probe: s.cfg.Probe, InTransit: s.peers.inTransit, Grace: s.peers.grace, BacksOff: m.backsOff,
+		TransferLeadership: m.transferLeadership},
 		l, m.machine, raftServices{m}, m)
 	if err != nil {
 		return err

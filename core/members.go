@@ -96,10 +96,9 @@ func (s *Shard) carry(m *member) {
 	}
 	if c.Remove == m.r.Self() {
 		// A leader does not lead its own removal while another can.
-		for _, r := range append(slices.Clone(m.r.Group().Replicas), c.Add) {
-			if r.ID != c.Remove && r.ID != 0 && m.r.TransferTo(r.ID) {
-				return
-			}
+		replicas := append(slices.Clone(m.r.Group().Replicas), c.Add)
+		if tryInTurn(rankSuccessors(s.candidates(replicas), anyReplica), m.r.TransferTo) {
+			return
 		}
 	}
 	s.reportProgress(m, c, m.r.Carry(c, c.Canceled || gone))
@@ -149,14 +148,6 @@ func (s *Shard) expel(m *member) {
 			m.r.Expel(id)
 			return
 		}
-	}
-}
-
-// there says of replicas whether their nodes were heard since a moment, with their folders.
-func (ps *peerSet) there(since model.Mono) func(model.Replica) bool {
-	return func(r model.Replica) bool {
-		p := ps.get(r.Node)
-		return r.Node == ps.cfg.Self || p != nil && p.known && p.inc.Disk == r.Disk && p.heard > since
 	}
 }
 

@@ -451,7 +451,7 @@ func (s *Shard) incarnation(p *peer, inc model.Incarnation) bool {
 		return true
 	case p.inc.Disk == inc.Disk && inc.Boot < p.inc.Boot:
 		return false
-	case p.inc.Boot != 0 && p.inc.Disk != inc.Disk && inc.Disk != p.registered && !p.down && s.peers.reachable(p):
+	case p.inc.Boot != 0 && p.inc.Disk != inc.Disk && inc.Disk != p.registered && s.peers.isUp(p):
 		// Two folders under one name at the same time: the one that was here
 		// first stays, or each would have the other's replicas replaced for ever.
 		s.cfg.Probe.Hit(probe.TwoFolders)
@@ -533,10 +533,6 @@ func (s *Shard) peerDown(n model.NodeID) {
 	s.gate.PeerDown(n)
 }
 
-func (ps *peerSet) reachable(p *peer) bool {
-	return p.known && ps.now.Mono.Sub(p.heard) < reachableFor
-}
-
 func (s *Shard) ask(to model.NodeID, ask uint64, g model.GroupID, req call.Request) {
 	if to == s.cfg.Self {
 		s.calls.deliver(origin{node: to, ask: ask}, g, req)
@@ -577,14 +573,4 @@ func (ps *peerSet) add(id model.NodeID) *peer {
 	at, _ := ps.find(id)
 	ps.all = slices.Insert(ps.all, at, p)
 	return p
-}
-
-// mostAreThere says that a group's campaign may be decided. One that cannot be ends with
-// a question, and takes no turn from those that can.
-func (ps *peerSet) mostAreThere(m *member) bool {
-	g := m.r.Group()
-	return g.GoesOnWithout(0, func(r model.Replica) bool {
-		p := ps.get(r.Node)
-		return p == nil || !p.down
-	})
 }

@@ -91,22 +91,6 @@ func (p *placement) report() *call.NodeReport {
 	return r
 }
 
-// probe implements reconcile.Probe. The metadata leader exchanges heartbeats with every node.
-func (p *placement) probe(n *model.Node) (up, full bool) {
-	s := p.s
-	peer := s.peers.get(n.ID)
-	if peer == nil {
-		return n.ID == s.cfg.Self, s.diskLow
-	}
-	heard, limit := peer.heard, max(silenceLimit, 4*s.cfg.Timing.Election)
-	if n.Health == model.NodeUp {
-		heard = max(heard, s.Replica(model.MetaGroup).LeadsSince()) // a new leader has to listen first
-	} else if !peer.known {
-		return false, false
-	}
-	return !peer.down && !peer.stopping && s.heard.Sub(heard) < limit, peer.diskLow || s.avoids(n.ID)
-}
-
 // propose needs no response: if the command is lost, the next plan repeats it.
 func (p *placement) propose(m *member, cmd *call.Reconcile) {
 	if cmd == nil {

@@ -122,7 +122,7 @@ func (ct *callTable) deliver(o origin, g model.GroupID, req call.Request) {
 		ct.replyOrigin(o, resp, err)
 		return
 	}
-	if m.r.Transferring() || (ct.s.stopping || ct.s.journal.disk.Hangs) && m.r.Leading() && ct.s.peers.hasHeir(m) {
+	if m.r.Transferring() || (ct.s.stopping || ct.s.journal.disk.Hangs) && m.r.Leading() && ct.s.peers.hasSuccessor(m) {
 		ct.replyOrigin(o, nil, m.NotLeader()) // a moment later another leads
 		return
 	}
@@ -214,7 +214,7 @@ func (ps *peerSet) missing(m *member) (out []model.NodeID) {
 		if r.ID == m.r.Self() {
 			continue
 		}
-		if p := ps.get(r.Node); p == nil || p.down || p.stopping || p.inc.Disk != r.Disk || !m.r.InSync(r.ID) {
+		if p := ps.get(r.Node); !p.acceptsCalls() || p.inc.Disk != r.Disk || !m.r.InSync(r.ID) {
 			out = append(out, r.Node)
 		}
 	}

@@ -457,35 +457,6 @@ func (s *Shard) balance(m *member) {
 	}
 }
 
-// preferred is who should lead a group, and how long this replica leads before it hands
-// over. On a full disk it would take no messages while others could: they go first, and soon.
-func (s *Shard) preferred(m *member) (model.ReplicaID, time.Duration) {
-	if id, ok := s.fitSuccessor(m); ok {
-		return id, 0
-	}
-	g := m.r.Group()
-	if g.Kind != model.GroupPartition {
-		if p := s.peers.get(g.Replicas[0].Node); p != nil && p.stopping || s.unfit(g.Replicas[0].Node) {
-			return m.r.Self(), balanceAfter
-		}
-		return g.Replicas[0].ID, balanceAfter
-	}
-	after := balanceAfter
-	if s.diskLow {
-		after = roomAfter
-	}
-	for _, r := range g.Replicas {
-		p := s.peers.get(r.Node)
-		if s.lowDisk(r.Node) || p != nil && p.stopping || s.unfit(r.Node) && !s.diskLow {
-			continue
-		}
-		if !s.diskLow || p != nil && s.peers.reachable(p) && m.r.InSync(r.ID) {
-			return r.ID, after
-		}
-	}
-	return m.r.Self(), after
-}
-
 // plan sets a member's alarm to the earliest of what it waits for.
 func (s *Shard) plan(m *member) {
 	if m.gone {

@@ -174,10 +174,7 @@ func (s *Shard) stepDownIfBlocked(m *member) {
 		return
 	}
 	g := m.r.Group()
-	electsOther := g.GoesOnWithout(0, func(r model.Replica) bool {
-		p := s.peers.get(r.Node)
-		return p != nil && !p.down && s.now.Mono.Sub(p.heard) < blockedAfter/2 && p.inc.Disk == r.Disk
-	})
+	electsOther := g.GoesOnWithout(0, s.peers.answersQuickly)
 	lowFollower := func(r model.Replica) bool { return !r.Learner && r.Node != s.cfg.Self && s.lowDisk(r.Node) }
 	if electsOther && slices.ContainsFunc(g.Replicas, lowFollower) {
 		// With five replicas, the successor can be blocked too, and must not hand the group back.
@@ -229,15 +226,6 @@ func (s *Shard) checkpointSoon() {
 	s.journal.checkpointAt = min(s.journal.checkpointAt, s.now.Mono.Add(roomAfter))
 }
 
-// lowDisk says that a node's disk is nearly full, as far as is known here.
-func (s *Shard) lowDisk(n model.NodeID) bool {
-	if n == s.cfg.Self {
-		return s.diskLow
-	}
-	p := s.peers.get(n)
-	return p != nil && p.diskLow && s.peers.reachable(p)
-}
-
 // nodesOf returns the sorted names of the group's nodes that match.
 func nodesOf(m *member, match func(model.NodeID) bool) (names []string) {
 	for _, r := range m.r.Group().Replicas {
@@ -257,8 +245,8 @@ func (s *Shard) quorumNeeds(m *member, lacksSpace func(model.NodeID) bool) []str
 	}
 	usable := []model.ReplicaID{m.r.Self()}
 	m.r.Followers(func(r model.Replica, lag uint64, current bool) {
-		if p := s.peers.get(r.Node); p != nil && !p.down && s.peers.reachable(p) && p.inc.Disk == r.Disk &&
-			(current || lag == 0) {
+		inSync := current || lag == 0
+		if inSync && s.peers.replicaIsUp(r) {
 			usable = append(usable, r.ID)
 		}
 	})

@@ -40,6 +40,9 @@ type Config struct {
 	Grace func(node model.NodeID) time.Duration
 	// BacksOff reports whether all replicas allow long pauses between an idle group's heartbeats. It may be nil.
 	BacksOff func() bool
+	// TransferLeadership chooses the successor of a leader that is to lose its vote, and reports whether
+	// TransferTo has succeeded. If it is nil, any voter will do.
+	TransferLeadership func() bool
 }
 
 // Services is what a replica asks of its shard.

@@ -25,7 +25,8 @@ func (r *Replica) CarryVote(c model.Change, mayDemote bool) Progress {
 			r.change(pb.ConfChangeAddNode, id)
 		}
 	case c.Add.ID == r.cfg.Self:
-		if !slices.ContainsFunc(voters, func(v uint64) bool { return r.TransferTo(model.ReplicaID(v)) }) && mayDemote {
+		transferring := r.transferLeadership()
+		if !transferring && mayDemote {
 			r.PauseProposals()
 		}
 	case mayDemote:
@@ -33,6 +34,14 @@ func (r *Replica) CarryVote(c model.Change, mayDemote bool) Progress {
 		r.parting = len(voters) <= 2
 	}
 	return ChangePending
+}
+
+// transferLeadership reports whether a transfer to another voter has begun.
+func (r *Replica) transferLeadership() bool {
+	if r.cfg.TransferLeadership != nil {
+		return r.cfg.TransferLeadership()
+	}
+	return slices.ContainsFunc(r.conf.GetVoters(), func(v uint64) bool { return r.TransferTo(model.ReplicaID(v)) })
 }
 
 // PauseProposals rejects proposals for two heartbeats if any are in flight, so that TransferTo can succeed.

@@ -16,12 +16,18 @@ import (
 // recordClockEvery is the interval at which leaders check whether their logs know the clock's state.
 const recordClockEvery = 5 * time.Second
 
+// skewMargin keeps a leader whose clock is near the limit from trading leadership with a peer that finds it right.
+const skewMargin = time.Second
+
 // wallClock is the state of this node's wall clock.
 type wallClock struct {
 	*env
 	peers *peerSet
 	clockstep.Watch
 	recordAt model.Mono
+	// wrongFor is how long all comparisons have found this node's clock wrong, up to comparedAt.
+	wrongFor   time.Duration
+	comparedAt model.Mono
 }
 
 // clockRecorder is a state machine whose log carries time.
@@ -83,10 +89,35 @@ func (ps *peerSet) skews() []time.Duration {
 	skews := make([]time.Duration, 0, 8)
 	for _, p := range ps.all {
 		if ps.reachable(p) {
-			skews = append(skews, time.Duration(p.wall-ps.now.Wall)+ps.now.Mono.Sub(p.heard))
+			skews = append(skews, ps.skew(p))
 		}
 	}
 	return skews
+}
+
+func (ps *peerSet) skew(p *peer) time.Duration {
+	return time.Duration(p.wall-ps.now.Wall) + ps.now.Mono.Sub(p.heard)
+}
+
+// compare finds the clocks that differ from the median, for the choice of leaders. It ignores pending steps,
+// which peers cannot see: they would hand the leadership back.
+func (c *wallClock) compare() {
+	own := time.Duration(c.Steady(c.now) - c.now.Wall)
+	skews := append(c.peers.skews(), own)
+	slices.Sort(skews)
+	distance := func(skew time.Duration) time.Duration {
+		return max((skews[(len(skews)-1)/2] - skew).Abs(), (skews[len(skews)/2] - skew).Abs())
+	}
+	for _, p := range c.peers.all {
+		p.wrongClock = c.peers.reachable(p) && distance(c.peers.skew(p)) > c.cfg.Timing.MaxSkew
+	}
+	elapsed := c.now.Mono.Sub(c.comparedAt)
+	c.comparedAt = c.now.Mono
+	if distance(own) <= c.cfg.Timing.MaxSkew+skewMargin || elapsed > recordClockEvery {
+		c.wrongFor = 0
+		return
+	}
+	c.wrongFor += elapsed
 }
 
 // tolerable reports whether the median is within the allowed skew. Of an even number, both middle values count.

@@ -96,8 +96,12 @@ func (s *Shard) carry(m *member) {
 	}
 	if c.Remove == m.r.Self() {
 		// A leader does not lead its own removal while another can.
-		replicas := append(slices.Clone(m.r.Group().Replicas), c.Add)
-		if tryInTurn(rankSuccessors(s.candidates(replicas), anyReplica), m.r.TransferTo) {
+		if m.transferLeadership() {
+			return
+		}
+		if s.electionCouldChooseWorse(m) {
+			// A busy group always has proposals in flight. Let them finish, and retry at the next beat.
+			m.r.PauseProposals()
 			return
 		}
 	}

@@ -123,6 +123,16 @@ func (s *Shard) lowDisk(n model.NodeID) bool {
 	return p != nil && p.diskLow && s.peers.reachable(p)
 }
 
+// hasWrongClock reports whether a node's clock differs from the median. This node's counts only after its logs have
+// recorded the loss of trust. Otherwise a successor could take a step of most clocks for downtime.
+func (s *Shard) hasWrongClock(n model.NodeID) bool {
+	if n == s.cfg.Self {
+		return s.clock.wrongFor >= 2*recordClockEvery
+	}
+	p := s.peers.get(n)
+	return p != nil && p.wrongClock
+}
+
 // unfit reports whether a node is unfit, as far as this node knows.
 func (s *Shard) unfit(n model.NodeID) bool {
 	if n == s.cfg.Self {

@@ -50,6 +50,7 @@ type peer struct {
 	room       diskspace.Room    // the same
 	toldStop   bool              // it answered since this node is stopping
 	wall       model.Wall        // its wall clock when last heard
+	wrongClock bool              // see wallClock.compare
 	tells      [lanes]link.Notices
 	beaten     uint64 // the last of this node's beats that it hears of
 	watched    bool   // followers here have no timer for its silence; see electionDeadline

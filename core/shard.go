@@ -396,6 +396,7 @@ func (s *Shard) beat() {
 	s.beatAt = model.Never
 	s.beats += s.late
 	s.handOvers = 0
+	s.clock.compare()
 	for _, m := range s.members {
 		if !m.r.IsLeader() {
 			continue

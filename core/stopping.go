@@ -1,7 +1,6 @@
 package core
 
 import (
-	"slices"
 	"time"
 )
 
@@ -30,7 +29,7 @@ func (s *Shard) stop() {
 // bequeath hands a group over, if it is led here and another replica is ready.
 func (s *Shard) bequeath(m *member) {
 	if m.r.Leading() {
-		tryInTurn(rankSuccessors(s.candidates(m.r.Group().Replicas), fitFirst), m.r.TransferTo)
+		m.transferLeadership()
 	}
 }
 
@@ -50,13 +49,4 @@ func (s *Shard) HandedOver() bool {
 		}
 	}
 	return true
-}
-
-// yield hands a group over whatever is under way in it: nothing of that can end here. Its
-// callers are told that the outcome is not known, and the next leader brings it about.
-func (s *Shard) yield(m *member) {
-	replicas := m.r.Group().Replicas
-	first := s.random() % uint64(len(replicas))
-	rotated := slices.Concat(replicas[first:], replicas[:first])
-	tryInTurn(rankSuccessors(s.candidates(rotated), fitFirst), m.r.YieldTo)
 }

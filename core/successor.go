@@ -8,99 +8,131 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// This file chooses the next leader of a group.
+// This file chooses the next leader when a leader stops, stalls, loses its replica or its vote, or is not the
+// best one. Elections after a failure do not use it; the winner then transfers leadership if it should.
 
-// candidate is what a leader knows of a replica.
+// handicaps are the reasons to keep leadership away from a node. A higher value is worse.
+type handicaps uint8
+
+const (
+	wrongClock handicaps = 1 << iota // deletion by age would pause
+	lacksStore                       // backups and reads of evicted messages would stop
+	lowOnSpace                       // publishes would fail
+)
+
+// candidate is what a leader knows of another replica.
 type candidate struct {
-	model.Replica
-	canLead, stopping, lowDisk, unfit bool
+	id        model.ReplicaID
+	handicaps handicaps
+	inSync    bool // it is a voter, and at most about a second behind
 }
 
-// successorRule returns a candidate's rank, of which the lowest is best, and whether it may lead at all.
-type successorRule func(candidate) (rank int, eligible bool)
-
-// rankSuccessors returns the eligible candidates, best first. Equal ones keep their order.
-func rankSuccessors(candidates []candidate, rule successorRule) []candidate {
-	candidates = slices.DeleteFunc(candidates, func(c candidate) bool {
-		_, eligible := rule(c)
-		return !eligible
-	})
-	slices.SortStableFunc(candidates, func(a, b candidate) int {
-		first, _ := rule(a)
-		second, _ := rule(b)
-		return cmp.Compare(first, second)
-	})
-	return candidates
-}
-
-func anyReplica(c candidate) (int, bool) { return 0, c.ID != 0 }
-
-func fitFirst(c candidate) (int, bool) {
-	if c.unfit {
-		return 1, c.canLead
+// rankSuccessors sorts the candidates, best first, and returns the best of those that are in sync. A transfer
+// waits for one of these, because a worse one would often win by being a moment faster. Equals keep their order.
+func rankSuccessors(candidates []candidate) (best []candidate) {
+	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.handicaps, b.handicaps) })
+	for _, c := range candidates {
+		if len(best) > 0 && c.handicaps > best[0].handicaps {
+			break
+		}
+		if c.inSync {
+			best = append(best, c)
+		}
 	}
-	return 0, c.canLead
+	return best
 }
 
-func (s *Shard) candidates(replicas []model.Replica) []candidate {
-	candidates := make([]candidate, len(replicas))
-	for i, r := range replicas {
-		candidates[i] = candidate{Replica: r, canLead: s.peers.canLead(r), stopping: s.peers.isStopping(r.Node),
-			lowDisk: s.lowDisk(r.Node), unfit: s.unfit(r.Node)}
+// handicapsOf returns a node's handicaps, as far as this node knows.
+func (s *Shard) handicapsOf(n model.NodeID) (found handicaps) {
+	if s.hasWrongClock(n) {
+		found |= wrongClock
 	}
-	return candidates
+	if s.unfit(n) {
+		found |= lacksStore
+	}
+	if s.lowDisk(n) {
+		found |= lowOnSpace
+	}
+	return found
 }
 
-// tryInTurn reports whether a transfer to one of the candidates has begun.
-func tryInTurn(ranked []candidate, transfer func(model.ReplicaID) bool) bool {
-	return slices.ContainsFunc(ranked, func(c candidate) bool { return transfer(c.ID) })
+// candidates returns the other replicas that could lead, in the order of placement.
+func (s *Shard) candidates(m *member) (found []candidate) {
+	g, voters := m.r.Group(), m.r.Voters()
+	for _, r := range append(slices.Clone(g.Replicas), g.Change.Add) {
+		isListed := slices.ContainsFunc(found, func(c candidate) bool { return c.id == r.ID })
+		if isListed || !s.peers.canLead(r) {
+			continue
+		}
+		inSync := slices.Contains(voters, uint64(r.ID)) && m.r.InSync(r.ID)
+		found = append(found, candidate{id: r.ID, handicaps: s.handicapsOf(r.Node), inSync: inSync})
+	}
+	return found
 }
 
-// transferLeadership implements replica.Config.TransferLeadership.
+// transferLeadership reports whether a transfer to one of the best successors has begun. That needs a moment
+// without proposals in flight.
 func (m *member) transferLeadership() bool {
-	var voters []candidate
-	for _, id := range m.r.Voters() {
-		voters = append(voters, candidate{Replica: model.Replica{ID: model.ReplicaID(id)}})
-	}
-	return tryInTurn(rankSuccessors(voters, anyReplica), m.r.TransferTo)
+	best := rankSuccessors(m.s.candidates(m))
+	return slices.ContainsFunc(best, func(c candidate) bool { return m.r.TransferTo(c.id) })
 }
 
-// fitSuccessor returns the replica that should take over from an unfit leader.
-func (s *Shard) fitSuccessor(m *member) (model.ReplicaID, bool) {
-	if !s.fitness.unfit {
-		return 0, false
-	}
-	ranked := rankSuccessors(s.candidates(m.r.Group().Replicas), func(c candidate) (int, bool) {
-		// A node that is low on disk space would hand the group back.
-		return 0, !c.Learner && c.canLead && m.r.InSync(c.ID) && !c.unfit && !c.lowDisk
+// electionCouldChooseWorse reports whether a voter has more handicaps than the best successor.
+func (s *Shard) electionCouldChooseWorse(m *member) bool {
+	candidates := s.candidates(m)
+	best := rankSuccessors(candidates)
+	return len(best) > 0 && slices.ContainsFunc(candidates, func(c candidate) bool {
+		return c.inSync && c.handicaps > best[0].handicaps
 	})
-	if len(ranked) == 0 {
-		return 0, false
+}
+
+// yield transfers leadership away from a stalled disk, to any replica if the best ones do not respond. Callers of
+// the proposals in flight are told that the outcome is unknown.
+func (s *Shard) yield(m *member) {
+	candidates := s.candidates(m)
+	if len(candidates) == 0 {
+		return
 	}
-	return ranked[0].ID, true
+	first := s.random() % uint64(len(candidates)) // the same replica may fail again
+	candidates = slices.Concat(candidates[first:], candidates[:first])
+	rankSuccessors(candidates)
+	for _, c := range candidates {
+		if m.r.YieldTo(c.id) {
+			return
+		}
+	}
 }
 
 // preferred returns the replica that should lead a group, and how long this one leads before it hands over.
 func (s *Shard) preferred(m *member) (model.ReplicaID, time.Duration) {
-	if id, ok := s.fitSuccessor(m); ok {
-		return id, 0
-	}
 	g := m.r.Group()
-	replicas, after := g.Replicas, balanceAfter
-	rule := func(c candidate) (int, bool) { return 0, !c.stopping && !c.lowDisk && !c.unfit }
-	switch {
-	case g.Kind != model.GroupPartition:
-		replicas = replicas[:1]
-		rule = func(c candidate) (int, bool) { return 0, !c.stopping && !c.unfit }
-	case s.diskLow:
-		after = roomAfter
-		rule = func(c candidate) (int, bool) {
-			p := s.peers.get(c.Node)
-			return 0, !c.stopping && !c.lowDisk && p != nil && s.peers.reachable(p) && m.r.InSync(c.ID)
+	replicas, ignored := g.Replicas, handicaps(0)
+	if g.Kind != model.GroupPartition {
+		replicas, ignored = replicas[:1], lowOnSpace // a low disk refuses only batches
+	}
+	own := s.handicapsOf(s.cfg.Self) &^ ignored
+	if own != 0 {
+		if best := rankSuccessors(s.candidates(m)); len(best) > 0 && best[0].handicaps < own {
+			return best[0].id, own.tolerated()
 		}
 	}
-	if ranked := rankSuccessors(s.candidates(replicas), rule); len(ranked) > 0 {
-		return ranked[0].ID, after
+	for _, r := range replicas {
+		// If no clock is right, placement still spreads the leaders.
+		other := s.handicapsOf(r.Node) &^ ignored
+		if other <= min(own, wrongClock) && !s.peers.isStopping(r.Node) {
+			return r.ID, balanceAfter
+		}
 	}
-	return m.r.Self(), after
+	return m.r.Self(), balanceAfter
+}
+
+// tolerated returns how long a node with these handicaps leads before a better one takes over.
+func (h handicaps) tolerated() time.Duration {
+	switch {
+	case h&lacksStore != 0:
+		return 0
+	case h&lowOnSpace != 0:
+		return roomAfter
+	}
+	return balanceAfter
 }

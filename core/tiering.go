@@ -120,7 +120,7 @@ func (t *tiering) maintain(m *member) {
 		p.MaintainTier(m)
 	}
 	if m.backup == nil {
-		m.backup = &backup.Writer{Service: t.service, Slots: &t.writers, ID: m.id, Group: m}
+		m.backup = &backup.Writer{Service: t.service, Slots: &t.writers, ID: m.id, Group: backupGroup{m}}
 		if m.id == model.MetaGroup {
 			t.restorer = &backup.Restorer{Writer: m.backup, Ask: t.ask}
 		}
@@ -196,6 +196,17 @@ func (m *member) Backup() host.BackupProgress {
 
 // Compactions implements host.Group.
 func (m *member) Compactions() *int { return &m.s.compactions }
+
+// backupGroup implements backup.Group.
+type backupGroup struct{ *member }
+
+// Wall dates a manifest. A restore compares the dates of several nodes, so a wrong clock gives way to the median.
+func (g backupGroup) Wall() model.Wall {
+	if median, known := g.ClusterTime(); known && !g.WallTrusted() {
+		return median
+	}
+	return g.member.Wall()
+}
 
 // Applied implements backup.Group.
 func (m *member) Applied() uint64 { return m.r.Applied() }

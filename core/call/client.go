@@ -273,6 +273,7 @@ type (
 		Compaction    *CompactionStatus // nil unless the topic was ever compacted
 		// LossesTolerated is how many more nodes can fail now without stopping the partition.
 		LossesTolerated uint32
+		Warnings        []string // see Located
 	}
 	// ListTopics lists definitions by name.
 	ListTopics struct{}

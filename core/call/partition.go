@@ -114,6 +114,14 @@ type Located struct {
 	OldestTime model.Wall
 	// Missing are nodes whose replicas lack something, are damaged, or are not heard.
 	Missing []model.NodeID
+	// Warnings describe background work that has paused or failed. They need cluster version 5.
+	Warnings []string
+}
+
+func locatedFields() tagged.Fields[any] {
+	warnings := from(func(m *Located) *[]string { return &m.Warnings })
+	code := func(c *wire.Codec, list *[]string) { wire.Slice(c, list, wire.String[string]) }
+	return tagged.Of(tagged.List(1, "the warnings of a partition", compat.V5, warnings, code))
 }
 
 // Fence bars epochs of a producer older than Epoch from this partition.

@@ -406,7 +406,7 @@ func responses() []row {
 		{call: is[Empty](), kind: 0, since: v1},
 		{call: is[Appended](), kind: 2, since: v1, fields: appendedFields()},
 		{call: is[ReadResult](), kind: 4, since: v1, fields: readResultFields()},
-		{call: is[Located](), kind: 6, since: v1},
+		{call: is[Located](), kind: 6, since: v1, fields: locatedFields()},
 		{call: is[Granted](), kind: 33, since: v1, fields: grantedFields()},
 		{call: is[Delivered](), kind: 35, since: v1},
 		{call: is[Acked](), kind: 37, since: v1},

@@ -79,6 +79,7 @@ func (g *Gateway) describePart(rq *request, id model.GroupID, locate *model.Star
 		l := resp.(*call.Located)
 		st.LogStart, st.HighWatermark, st.Bytes = l.LogStart, l.HighWatermark, l.Bytes
 		st.AtRisk = st.AtRisk || len(l.Missing) > 0
+		st.Warnings = l.Warnings
 		st.LossesTolerated = g.lossesTolerated(id, l.Missing)
 		if locate != nil {
 			st.Located = new(l.Offset)

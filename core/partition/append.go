@@ -147,7 +147,7 @@ func (m *Machine) proposeBatch(h host.Group, ref group.Ref, v batch.View, start 
 		h.Reply(ref, nil, throttled(retrySoon, "replication is behind"))
 		return false
 	}
-	l.clock.Move(at, untrusted)
+	l.moveClock(h, at, untrusted)
 	p := l.push(proposal{data: v, producer: v.Producer(), batch: true}, ref)
 	if v.Producer() != 0 {
 		l.note(&m.st, p, to)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/internal/compaction"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
-	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -48,16 +47,17 @@ func (s *state) evictedAged(o model.Offset) model.Wall {
 type backlogScan struct {
 	compaction.Backlog
 	log    compactedLog
-	now    logtime.Clock
+	now    ages
 	minAge time.Duration
 	limit  model.Offset
 }
 
 func (l compactedLog) Backlog(minAge time.Duration, limit model.Offset) compaction.Backlog {
 	s := &l.m.st
-	scan := backlogScan{log: l, now: l.now(), minAge: minAge, limit: limit}
+	scan := backlogScan{log: l, now: l.m.lead.ages(l.h), minAge: minAge, limit: limit}
 	if s.evictedBytes > 0 {
-		addedAll := scan.add(s.localStart(), s.evictedBytes, s.remote.StartTime, s.evictedAged(s.localStart()-1))
+		age := scan.now.of(s.evictedAged(s.localStart()-1), s.evictedTime)
+		addedAll := scan.add(s.localStart(), s.evictedBytes, s.remote.StartTime, age)
 		if !addedAll {
 			// With steady writes, the last evicted message never gets much older than the local retention.
 			scan.addObjects(s.remote.Refs)
@@ -65,7 +65,7 @@ func (l compactedLog) Backlog(minAge time.Duration, limit model.Offset) compacti
 		}
 	}
 	for i, g := range s.segments[:len(s.segments)-1] {
-		added := scan.add(s.segments[i+1].Base, g.Bytes, g.FirstTime, g.LastAged)
+		added := scan.add(s.segments[i+1].Base, g.Bytes, g.FirstTime, scan.now.of(g.LastAged, g.LastTime))
 		if !added {
 			break
 		}
@@ -73,12 +73,12 @@ func (l compactedLog) Backlog(minAge time.Duration, limit model.Offset) compacti
 	return scan.Backlog
 }
 
-// add reports whether the scan goes on after the messages below end.
-func (b *backlogScan) add(end model.Offset, bytes uint64, firstTime, lastAged model.Wall) bool {
+// add reports whether the scan goes on after the messages below end. age is that of the last one.
+func (b *backlogScan) add(end model.Offset, bytes uint64, firstTime model.Wall, age time.Duration) bool {
 	if end <= b.log.m.st.obsoleteBelow() {
 		return true
 	}
-	if end > b.limit || b.tooYoung(lastAged) {
+	if end > b.limit || age < b.minAge {
 		return false
 	}
 	b.End = end
@@ -87,18 +87,15 @@ func (b *backlogScan) add(end model.Offset, bytes uint64, firstTime, lastAged mo
 	return true
 }
 
-func (b *backlogScan) tooYoung(aged model.Wall) bool {
-	return time.Duration(b.now.Aged-aged) < b.minAge
-}
-
 func (b *backlogScan) addObjects(refs []tier.Ref) {
 	for _, r := range refs {
-		added := b.add(r.End, r.Bytes, r.FirstTime, r.LastAged)
+		age := b.now.of(r.LastAged, r.LastTime)
+		added := b.add(r.End, r.Bytes, r.FirstTime, age)
 		if added {
 			continue
 		}
 		startsOld := time.Duration(b.now.Time-r.FirstTime) >= b.minAge
-		if r.Level > 0 && startsOld && b.tooYoung(r.LastAged) {
+		if r.Level > 0 && startsOld && age < b.minAge {
 			b.addPage(r)
 		}
 		return

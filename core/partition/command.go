@@ -50,6 +50,9 @@ const (
 	// Cluster version 4.
 	cmdIndexTimes  commandKind = 30 // set spans of the time index
 	cmdImportTimes commandKind = 31 // cmdImportOutbox of a backup with a time index
+
+	// Cluster version 5.
+	cmdForget commandKind = 35 // forget producers, whatever the age clock shows
 )
 
 // command is every entry but a batch. at is its log time.
@@ -72,6 +75,8 @@ type command struct {
 	transfer call.Transfer
 	step     compaction.Step
 	times    []call.TimeSpan
+
+	producers []model.ProducerID
 }
 
 // commandFields lists the fields that were added to released kinds of commands.
@@ -110,6 +115,8 @@ func (m *command) Code(c *wire.Codec) {
 		wire.Uint(c, &m.parts)
 	case cmdIndexTimes:
 		timeindex.CodeSpans(c, &m.times)
+	case cmdForget:
+		wire.Slice(c, &m.producers, wire.Uint[model.ProducerID])
 	case cmdExpire:
 	default:
 		c.Fail(fmt.Errorf("command kind %d is unknown to this build", m.kind))

@@ -9,7 +9,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/work"
-	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -167,14 +166,9 @@ type compactedLog struct {
 
 func (l compactedLog) Index() *compaction.Index { return &l.m.st.compacted }
 func (l compactedLog) Start() model.Offset      { return l.m.st.readStart() }
-func (l compactedLog) Aged() model.Wall         { return l.now().Aged }
+func (l compactedLog) Aged() model.Wall         { return l.m.lead.ages(l.h).Aged }
+func (l compactedLog) Time() model.Wall         { return l.m.lead.ages(l.h).Time }
 func (l compactedLog) Wake()                    { l.m.wakeCompactor(l.h) }
-
-func (l compactedLog) now() logtime.Clock {
-	now := l.m.lead.clock
-	now.Move(l.m.lead.source.Stamp(l.h, &l.m.lead.clock))
-	return now
-}
 
 func (l compactedLog) Propose(s *compaction.Step) bool {
 	return l.m.propose(l.h, nobody, command{kind: cmdCompacted, step: *s}) != nil

@@ -27,12 +27,17 @@ type leader struct {
 	clock  logtime.Clock
 	source logtime.Source
 
+	stoppedAt model.Mono // since when this leader has seen the age clock stand, if it does
+	fencedAt  model.Wall // the log's time at this leader's last fence
+
 	activeBytes uint64     // of the segment that will be active
 	activeFirst model.Wall // its first batch's append time, if it has one
 
 	ahead   map[model.ProducerID]*ahead // producers with something under way
 	fresh   int                         // of those, the ones the applied table lacks
 	expired model.Wall                  // producers not active since are forgotten by a proposed expiry
+
+	forgetting []model.ProducerID // those of a cmdForget that is under way, sorted
 
 	queue   []*proposal // proposed and not applied, in order; live ones are queue[head:]
 	head    int
@@ -100,6 +105,7 @@ func (l *leader) rebuild(s *state) {
 	l.trimming, l.expiring, l.broken = false, false, false
 	l.settings = s.settings
 	l.expired = math.MinInt64
+	l.forgetting = nil
 	l.tier.proposed = false
 }
 
@@ -118,6 +124,9 @@ func (l *leader) standing(s *state, id model.ProducerID) standing {
 
 // applied is the producer in the applied table, unless a proposed expiry will take it.
 func (l *leader) applied(s *state, id model.ProducerID) *producer {
+	if _, forgotten := slices.BinarySearch(l.forgetting, id); forgotten {
+		return nil
+	}
 	if p := s.producers.get(id); p != nil && p.last > l.expired {
 		return p
 	}
@@ -229,7 +238,10 @@ func (m *Machine) propose(h host.Group, ref group.Ref, c command) *proposal {
 	if m.lead.broken || !h.Propose(data) {
 		return nil
 	}
-	m.lead.clock.Move(c.at, c.untrusted)
+	m.lead.moveClock(h, c.at, c.untrusted)
+	if c.kind == cmdFence {
+		m.lead.fencedAt = c.at
+	}
 	return m.lead.push(proposal{data: data, producer: c.producer, fence: c.kind == cmdFence, kind: c.kind}, ref)
 }
 
@@ -265,8 +277,9 @@ func (m *Machine) settle(h host.Group, data []byte, accepted bool) {
 	switch p.kind {
 	case cmdTrim, cmdDelete:
 		l.trimming = false
-	case cmdExpire, cmdCrowded:
+	case cmdExpire, cmdCrowded, cmdForget:
 		l.expiring = false
+		l.forgetting = nil
 	}
 	l.broken = l.broken || !accepted
 	m.answer(h, p, accepted)

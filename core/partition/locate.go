@@ -168,6 +168,6 @@ func (m *Machine) located(h host.Group, r *reader, o model.Offset, at model.Wall
 	}
 	m.finish(h, r, &call.Located{
 		Offset: o, HighWatermark: m.st.next, LogStart: m.st.readStart(), Bytes: m.Bytes(),
-		OldestTime: at,
+		OldestTime: at, Warnings: m.warnings(h),
 	}, nil)
 }

@@ -186,6 +186,8 @@ func (m *Machine) Apply(given group.Host, e group.Entry) {
 		m.st.producers.expire(minus(m.st.clock.Aged, model.ProducerExpiry))
 	case cmdCrowded:
 		m.st.producers.expire(min(c.since, minus(m.st.clock.Aged, model.CrowdedExpiry)))
+	case cmdForget:
+		m.st.producers.forget(c.producers)
 	case cmdTransfer:
 		m.applyTransfer(&c.transfer)
 	case cmdSent:
@@ -283,6 +285,7 @@ func (m *Machine) LeaderStart(given group.Host) {
 		from = max(from, min(t.Created, h.Wall())) // the catalog's time stays ahead after a corrected step
 	}
 	m.lead.source = logtime.NewSource(h, from)
+	m.lead.stoppedAt = h.Now()
 	m.lead.rebuild(&m.st)
 	m.lead.began = m.lead.next
 	if h.WallTrusted() { // a step that the log has missed must not give the first batch an old time

@@ -13,11 +13,10 @@ import (
 
 // How often a leader looks after retention: never more often than tendMin, at
 // least each tendMax while there is anything that can grow old, since the wall
-// clock may have moved, and each tendUntrusted while that cannot be trusted.
+// clock may have moved.
 const (
-	tendMin       = time.Second
-	tendMax       = time.Minute
-	tendUntrusted = 10 * time.Second
+	tendMin = time.Second
+	tendMax = time.Minute
 	// expireSlack lets producers that fall silent one after the other share an entry.
 	expireSlack = time.Minute
 	// minRollBytes keeps a small retention by bytes from making tiny segments.
@@ -54,17 +53,14 @@ func (m *Machine) RecordClock(given group.Host) {
 }
 
 // tend proposes what time and size ask for: settings, a roll, a trim, an
-// expiry. While the wall clock cannot be trusted nothing grows old.
+// expiry. While the wall clock cannot be trusted, no message grows old; see age.go.
 func (m *Machine) tend(h host.Group) {
 	l := m.lead
 	if !m.configure(h) || l.broken {
 		l.tendAt = h.Now().Add(tendMin)
 		return
 	}
-	if !h.WallTrusted() {
-		if l.clock.Untrusted { // a trim's own time adds no age
-			m.proposeTrim(h, l.clock.Aged)
-		}
+	if !l.knowsAges(h) {
 		l.tendAt = m.due(h)
 		return
 	}
@@ -81,6 +77,7 @@ func (m *Machine) tend(h host.Group) {
 			l.expiring, l.expired = true, minus(l.clock.Aged, model.ProducerExpiry)
 		}
 	}
+	m.forgetSilent(h, model.ProducerExpiry)
 	l.tendAt = m.due(h)
 }
 
@@ -89,7 +86,7 @@ func (m *Machine) tend(h host.Group) {
 // that send a message each and end would otherwise shut out all that come after them.
 func (m *Machine) forgetSome(h host.Group) bool {
 	l := m.lead
-	if l.expiring || !h.WallTrusted() {
+	if l.expiring || !l.knowsAges(h) {
 		return l.expiring
 	}
 	now := l.clock
@@ -99,7 +96,10 @@ func (m *Machine) forgetSome(h host.Group) bool {
 	for n := m.st.producers.len()/10 + 1; n > 0 && p != nil && p.last <= silent; n-- {
 		since, p = p.last, p.newer
 	}
-	if since == math.MinInt64 || m.propose(h, nobody, command{kind: cmdCrowded, since: since}) == nil {
+	if since == math.MinInt64 {
+		return m.forgetSilent(h, model.CrowdedExpiry)
+	}
+	if m.propose(h, nobody, command{kind: cmdCrowded, since: since}) == nil {
 		return false
 	}
 	l.expiring, l.expired = true, max(l.expired, since)
@@ -174,9 +174,6 @@ func (m *Machine) due(h host.Group) model.Mono {
 	}
 	if wait < 0 {
 		return model.Never
-	}
-	if !h.WallTrusted() {
-		wait = max(wait, tendUntrusted)
 	}
 	return h.Now().Add(wait)
 }

@@ -133,7 +133,7 @@ func TestNothingIsDeletedByAnUntrustedClock(t *testing.T) {
 	h.WallNow += model.Wall(365 * day)
 	pass(h, time.Hour, time.Minute)
 	fill(t, h, 1, time.Second)
-	if m.LogStart() != 0 || len(m.Segments()) != 2 {
+	if m.LogStart() != 0 {
 		t.Fatalf("log starts at %d, segments %+v", m.LogStart(), m.Segments())
 	}
 	if m.LogTime() > h.WallNow-model.Wall(300*day) {

@@ -93,15 +93,15 @@ func (m *Machine) tierSettled(h host.Group, kind commandKind) {
 // nextTierCommand returns the most urgent command, or one of kind 0.
 func (m *Machine) nextTierCommand(h host.Group, s *tier.Service) command {
 	l := m.lead
-	now := l.clock
+	now := ages{Clock: l.clock}
 	if !m.st.remote.Empty() {
-		now.Move(l.source.Stamp(h, &l.clock))
+		now = l.ages(h)
 	}
 	if l.tier.page.verified {
 		return command{kind: cmdPage, ref: l.tier.page.ref}
 	}
 	// Eviction deletes nothing, so it goes on while the clock is not trusted.
-	bound := m.evictionBound(now.Aged + l.source.UncountedAge(h, &l.clock))
+	bound := m.evictionBound(now)
 	stored := min(bound, l.tier.storedEnd)
 	l.tier.storedEnd = 0 // a check counts only right after it
 	switch {
@@ -112,7 +112,7 @@ func (m *Machine) nextTierCommand(h host.Group, s *tier.Service) command {
 	default:
 		m.checkStored(h, s, bound)
 	}
-	if h.WallTrusted() && m.cutDue(s, now.Aged) {
+	if l.knowsAges(h) && m.cutDue(s, now.Aged) {
 		return command{kind: cmdTrimEvicted, cut: l.tier.cut}
 	}
 	if u := l.tier.uploadAt(m.st.tieredEnd()); u != nil && u.verified {
@@ -122,11 +122,10 @@ func (m *Machine) nextTierCommand(h host.Group, s *tier.Service) command {
 }
 
 // evictionBound returns the end of the segments that are uploaded and older than the local retention.
-func (m *Machine) evictionBound(aged model.Wall) model.Offset {
+func (m *Machine) evictionBound(now ages) model.Offset {
 	segments, keep := m.st.segments, m.lead.tier.localRetention
-	upto := minus(aged, keep)
 	for keep > 0 && len(segments) > 1 && segments[1].Base <= m.st.tieredEnd() {
-		old := segments[0].LastAged <= upto || segments[1].Base <= m.lead.tier.evictBelow
+		old := now.of(segments[0].LastAged, segments[0].LastTime) >= keep || segments[1].Base <= m.lead.tier.evictBelow
 		if !old {
 			break
 		}

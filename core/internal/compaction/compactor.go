@@ -51,6 +51,8 @@ type Log interface {
 	Start() model.Offset
 	// Aged returns what the age clock would show at an entry proposed now.
 	Aged() model.Wall
+	// Time returns the time of such an entry.
+	Time() model.Wall
 	// Backlog returns the segments that are at least minAge old and end at or below limit.
 	Backlog(minAge time.Duration, limit model.Offset) Backlog
 	// AgedAt returns the age clock at the end of the segment with an offset that is not compacted.
@@ -280,8 +282,9 @@ func (c *Compactor) evictChunks(topic *model.Topic, chunks model.GroupID) model.
 	}
 	// Eviction takes a prefix of the positions. Young chunks in it are from an earlier pass, and about to be replaced.
 	var below model.Offset
+	now := c.log.Time()
 	for _, k := range c.log.Index().Chunks {
-		if time.Duration(c.h.Wall()-k.LastTime) >= keep {
+		if time.Duration(now-k.LastTime) >= keep {
 			below = max(below, k.Position+1)
 		}
 	}

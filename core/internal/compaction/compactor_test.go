@@ -85,6 +85,7 @@ type fakeLog struct {
 func (l *fakeLog) Index() *Index                             { return &l.index }
 func (*fakeLog) Start() model.Offset                         { return 0 }
 func (*fakeLog) Aged() model.Wall                            { return 1 }
+func (*fakeLog) Time() model.Wall                            { return 1 }
 func (*fakeLog) AgedAt(model.Offset) model.Wall              { return 1 }
 func (*fakeLog) Backlog(time.Duration, model.Offset) Backlog { return Backlog{End: 1, Bytes: 1} }
 func (*fakeLog) Wake()                                       {}

@@ -69,6 +69,9 @@ func (s *scenario) status(c *command) {
 			state = "at risk"
 		}
 		s.print("%v on %v: %s, can lose %d", name, slices.Sorted(slices.Values(p.Replicas)), state, p.LossesTolerated)
+		for _, warning := range p.Warnings {
+			s.print("%v: %s", name, warning)
+		}
 	}
 	for i := range topic.Partitions {
 		show(i, &topic.Partitions[i])

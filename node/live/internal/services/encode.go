@@ -269,7 +269,8 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 		RetentionBytes: t.RetentionBytes, LocalRetentionTime: t.LocalRetentionTime,
 		MaxMessageBytes: t.MaxMessageBytes, Owner: t.Owner, CreateTime: t.CreateTime,
 		MapVersion: r.Topic.MapVersion, Labels: t.Labels, ExtendedRetentionTime: t.ExtendedRetentionTime,
-		DeadLetterSources: r.DeadLetterSources, Cleanup: t.Cleanup, Warnings: cleanupWarnings(r),
+		DeadLetterSources: r.DeadLetterSources, Cleanup: t.Cleanup,
+		Warnings:          append(cleanupWarnings(r), partitionWarnings(r.Partitions)...),
 		UnusedKafkaConfig: kafka.UnusedConfig(&r.Topic).Map(),
 		LogAppendTime:     r.Topic.Settings.TimestampType == model.LogAppendTime,
 		Durability: &tapedeckv1.Durability{

@@ -81,6 +81,9 @@ type Deliver struct {
 	// Ends has offsets that the logs have reached, in shared mode. If set, the request has another kind,
 	// which needs cluster version 3.
 	Ends []PartitionOffset
+
+	// ReadTime is how long the reads took, if that exceeds the session timeout. It needs cluster version 5.
+	ReadTime time.Duration
 }
 
 // Delivered answers Deliver: the ranges that may go out, each a part of one of

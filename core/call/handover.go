@@ -78,6 +78,11 @@ func grantFields() tagged.Fields[any] {
 	return tagged.Of(tagged.Value(1, "flow control per partition", compat.V5, flow, code))
 }
 
+func deliverFields() tagged.Fields[any] {
+	readTime := from(func(m *Deliver) *time.Duration { return &m.ReadTime })
+	return tagged.Of(tagged.Value(1, "the duration of a pull's reads", compat.V5, readTime, (*wire.Codec).Duration))
+}
+
 func grantedFields() tagged.Fields[any] {
 	withheld := from(func(m *Granted) *bool { return &m.Withheld })
 	return tagged.Of(tagged.Value(1, "flow control per partition", compat.V5, withheld, (*wire.Codec).Bool))

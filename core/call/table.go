@@ -232,7 +232,7 @@ func coordinatorRequests() []row {
 		{call: is[WatchGrant](), kind: 146, since: v2, response: is[GrantWatched](),
 			effect: reads, repeatable: always,
 			wait: from(func(r *WatchGrant) time.Duration { return r.Wait })},
-		{call: is[Deliver](), kind: 34, since: v1, response: is[Delivered](),
+		{call: is[Deliver](), kind: 34, since: v1, response: is[Delivered](), fields: deliverFields(),
 			effect: updatesSession, repeatable: always, wait: noWait,
 			variants: []variant{
 				variantOf(171, v3, func(r *Deliver) bool { return len(r.Ends) > 0 },

@@ -113,6 +113,10 @@ func (m *Machine) proposeTrim(h host.Group, aged model.Wall) {
 	}
 	if end := m.st.expiredChunks(aged); end > 0 && !m.lead.trimming {
 		m.lead.trimming = m.propose(h, nobody, command{kind: cmdDelete, offset: end}) != nil
+		bySize := m.st.expiredChunks(math.MinInt64) == end
+		if m.lead.trimming && bySize && m.lead.compactor != nil {
+			m.lead.compactor.DeletedBySize(end)
+		}
 	}
 }
 

@@ -15,5 +15,8 @@ func (m *Machine) warnings(h host.Group) (found []string) {
 		found = append(found, "deletion by age is paused, because the leader's clock has stepped or differs from "+
 			"the other nodes'; check the time service")
 	}
+	if l.compactor != nil {
+		found = append(found, l.compactor.Warnings()...)
+	}
 	return found
 }

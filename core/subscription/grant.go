@@ -163,6 +163,7 @@ func (m *Machine) serveDeliver(h host.Group, w *wait, st *subscription, ls *lead
 			}
 		}
 	}
+	ls.observeReads(h, st, req)
 	d.deliver(h, w, req)
 }
 

@@ -65,7 +65,8 @@ func (m *Machine) finishDescribe(h host.Group, w *wait, st *subscription, ls *le
 		p, part := model.Partition(i), &st.partitions[i]
 		resp.Cursors = append(resp.Cursors, call.CursorState{Partition: p, Cursor: part.cursor,
 			Owner: part.owner, Fence: part.fence, Leased: status.leased, Returned: part.returned,
-			Waits: cmp.Or(m.waits(h, st, ls.burials[p]), m.explain(status.limit, part, &t), describeDelay(h, part))})
+			Waits: cmp.Or(m.waits(h, st, ls.burials[p]), ls.describeSlowRead(h, st, p),
+				m.explain(status.limit, part, &t), describeDelay(h, part))})
 	}
 	m.finish(h, w, resp, nil)
 }

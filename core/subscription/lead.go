@@ -60,6 +60,8 @@ type leadSubscription struct {
 	ending       uint64     // the ask for its end that is under way; 0: none
 	endAt        model.Mono // no other before
 	emptyAt      model.Mono // when a pull was last granted nothing
+
+	slowReads map[model.Partition]slowRead
 }
 
 // session is a member's.

@@ -85,6 +85,8 @@ type Compactor struct {
 
 	chunkTopicSaved bool // the backup of the catalog is known to have the chunk topic
 
+	growth growth
+
 	// Deletion of unused chunks:
 	deleted  model.Offset // the position below which it is done
 	deleting struct {
@@ -92,13 +94,15 @@ type Compactor struct {
 		applied uint64 // the backup must have reached this index
 		asked   bool
 		at      model.Mono
+		failure failure
 	}
 
 	// Eviction of the chunks with old messages:
 	evicting struct {
-		below model.Offset // the position that their leader was told last
-		asked bool
-		at    model.Mono
+		below   model.Offset // the position that their leader was told last
+		asked   bool
+		at      model.Mono
+		failure failure
 	}
 }
 
@@ -231,6 +235,7 @@ func (c *Compactor) startPass(topic *model.Topic, chunks model.GroupID) model.Mo
 	}
 	c.resume()
 	c.pass = newPass(c, topic, chunks, max(backlog.End, x.End()))
+	c.pass.sourceBytes = x.Bytes() + backlog.Bytes
 	return now
 }
 
@@ -261,6 +266,7 @@ func (c *Compactor) deleteChunks(chunks model.GroupID) model.Mono {
 	d.asked = true
 	c.h.Call(chunks, &call.LogStart{Offset: d.below}, func(_ call.Response, err *model.Error) {
 		d.asked = false
+		d.failure.observe(c.h.Now(), err)
 		d.at = c.h.Now().Add(retryAfter)
 		if err == nil {
 			c.deleted = d.below
@@ -277,7 +283,11 @@ func (c *Compactor) deleteChunks(chunks model.GroupID) model.Mono {
 func (c *Compactor) evictChunks(topic *model.Topic, chunks model.GroupID) model.Mono {
 	e, catalog := &c.evicting, c.h.Catalog()
 	keep := tier.LocalRetention(catalog, topic)
-	if keep == 0 || e.asked || compat.Active(catalog) < compat.V4 {
+	if keep == 0 || compat.Active(catalog) < compat.V4 {
+		e.failure = failure{}
+		return model.Never
+	}
+	if e.asked {
 		return model.Never
 	}
 	// Eviction takes a prefix of the positions. Young chunks in it are from an earlier pass, and about to be replaced.
@@ -290,6 +300,7 @@ func (c *Compactor) evictChunks(topic *model.Topic, chunks model.GroupID) model.
 	}
 	switch {
 	case below <= e.below:
+		e.failure = failure{}
 		return model.Never
 	case c.h.Now() < e.at:
 		return e.at
@@ -297,6 +308,7 @@ func (c *Compactor) evictChunks(topic *model.Topic, chunks model.GroupID) model.
 	e.asked = true
 	c.h.Call(chunks, &call.EvictChunks{Before: below}, func(_ call.Response, err *model.Error) {
 		e.asked = false
+		e.failure.observe(c.h.Now(), err)
 		if err == nil {
 			e.below = below
 		} else {
@@ -314,6 +326,9 @@ func (c *Compactor) Applied(fits bool) {
 	p := c.pass
 	if p == nil || p.state != proposed {
 		return
+	}
+	if fits {
+		c.countStep(p)
 	}
 	p.state = rewriting
 	p.step = Step{From: p.step.lastChunk().End}

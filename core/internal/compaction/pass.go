@@ -55,6 +55,9 @@ type pass struct {
 	wrote      bool        // a chunk is stored, or may be
 	epoch      model.Epoch // of the chunk that is being stored; 0: none is
 
+	sourceBytes uint64 // the stored size of what it replaces, at most
+	committed   bool   // a step was applied
+
 	busy    bool       // a call or job is in progress
 	at      model.Mono // of the next operation
 	failing model.Mono // since when calls fail; 0: they do not

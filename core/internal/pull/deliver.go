@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -27,6 +28,9 @@ func (r *round) deliver() {
 		Detached: r.req.Detached, Ends: r.logEnds}
 	if r.competes() {
 		req.Messages = r.wanted
+	}
+	if took := r.h.Now().Sub(r.began); took >= r.sessionTimeout() && compat.Active(r.h.Catalog()) >= compat.V5 {
+		req.ReadTime = took
 	}
 	if r.shared() {
 		req.Token = r.h.Rand()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -93,5 +94,22 @@ func TestMessagesAreReadAgainAfterAChangeOfTheFilter(t *testing.T) {
 	r.pull(call.Pull{Wait: time.Second}).expect("0:[0,1)")
 	if reads := sent[*call.Read](r); len(reads) != 2 || reads[1].Filter != "new" {
 		t.Errorf("the last of %d reads has the filter %q", len(reads), reads[len(reads)-1].Filter)
+	}
+}
+
+func TestTheCoordinatorLearnsOfAReadThatOutlastsTheSession(t *testing.T) {
+	for _, c := range []struct {
+		version   compat.Version
+		readDelay time.Duration
+		reported  bool
+	}{{compat.V5, 2 * time.Second, true}, {compat.V5, time.Second / 2, false}, {compat.V4, 2 * time.Second, false}} {
+		r := newRig(t, 1)
+		r.version = c.version
+		r.readDelay = c.readDelay
+		r.sub.Settings.SessionTimeout = time.Second
+		r.pull(call.Pull{})
+		if got := sent[*call.Deliver](r)[0].ReadTime; (got >= c.readDelay) != c.reported {
+			t.Errorf("%+v: the delivery reports %v", c, got)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package pull
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -90,12 +91,10 @@ func (p *pull) target() call.Target {
 func (p *pull) expired() bool { return p.h.Now() >= p.until }
 
 // renewalInterval is the longest wait of a round. Each round's grant renews the member's session.
-func (p *pull) renewalInterval() time.Duration {
-	timeout := p.sub.Settings.SessionTimeout
-	if timeout == 0 {
-		timeout = model.DefaultSessionTimeout
-	}
-	return min(maxRoundWait, timeout/3)
+func (p *pull) renewalInterval() time.Duration { return min(maxRoundWait, p.sessionTimeout()/3) }
+
+func (p *pull) sessionTimeout() time.Duration {
+	return cmp.Or(p.sub.Settings.SessionTimeout, model.DefaultSessionTimeout)
 }
 
 // roundWait returns how long a round that starts now may wait.

@@ -7,6 +7,8 @@ import (
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/disk/segment"
+	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // Small batches wait in memory before they are written to their segment. The journal has them, and readers get
@@ -32,7 +34,7 @@ type deferral struct {
 func (d *deferral) add(op core.Effect) {
 	a, isAppend := op.(core.SegmentAppend)
 	d.bytes += len(a.Batch)
-	d.urgent = d.urgent || !isAppend
+	d.urgent = d.urgent || !isAppend || placeholder.Is(a.Batch) // its repair waits for the write
 }
 
 // reset follows the start of a work on the store's lane.
@@ -76,6 +78,7 @@ func (h *Host) writeOverdue() {
 // queueReader reads a store, followed by the batches that were queued for it when the read began.
 type queueReader struct {
 	stored          reader
+	group           model.GroupID
 	writing, queued []core.Effect
 }
 
@@ -88,8 +91,14 @@ func (r queueReader) Read(offset model.Offset, maxBytes int) ([]byte, error) {
 		if v.Base() > offset || (len(run) > 0 && len(run)+len(v) > maxBytes) {
 			break
 		}
-		if v.Next() > offset {
+		switch {
+		case v.Next() <= offset:
+		case !placeholder.Is(v):
 			run, offset = append(run, v...), v.Next()
+		case len(run) == 0:
+			return nil, r.damaged(v)
+		default:
+			return run, nil
 		}
 	}
 	return run, nil
@@ -101,11 +110,20 @@ func (r queueReader) ReadAt(t model.Wall) ([]byte, error) {
 		return run, err
 	}
 	for v := range r.batches {
-		if v.AppendTime() >= t {
-			return slices.Clone(v), nil
+		if v.AppendTime() < t {
+			continue
 		}
+		if placeholder.Is(v) {
+			return nil, r.damaged(v)
+		}
+		return slices.Clone(v), nil
 	}
 	return nil, nil
+}
+
+// damaged is the result of reading a placeholder that has no file yet.
+func (r queueReader) damaged(v batch.View) error {
+	return &segment.Damaged{File: segmentDir(r.group), Cause: placeholderCause, Offset: v.Base(), End: v.Next()}
 }
 
 // batches yields the appends up to the first other operation, which may end a segment or void what follows.

@@ -203,7 +203,7 @@ func readWhole(file disk.File, b []byte) error {
 // Open recovers the data folder: identity (the boot counter is raised and
 // fsynced), manifest, journal, segments. A damaged folder is refused with
 // *record.Refused, which says where and what to do. Damaged segments are repaired after
-// the start, unless they hold batches that the journal refers to.
+// the start.
 //
 // A start that finds no space on the disk fails with what to do, and an error
 // that wraps disk.ErrNoSpace.
@@ -215,7 +215,7 @@ func Open(cfg Config) (*Host, error) {
 
 func open(cfg Config) (*Host, error) {
 	cfg.Core = cfg.Core.WithDefaults()
-	h := &Host{cfg: cfg, stores: map[model.GroupID]*store{}}
+	h := &Host{cfg: cfg, stores: map[model.GroupID]*store{}, repairsBatches: true}
 	if err := h.identify(); err != nil {
 		return nil, err
 	}

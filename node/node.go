@@ -123,6 +123,9 @@ type Host struct {
 	scrub    scrubSaver
 	identity identity // the journal lane's
 	broken   error    // the journal lane's: what ended it
+
+	repairsBatches bool        // the journal's damaged batches become placeholders; offline tools report them instead
+	lostBatches    []lostBatch // until Start
 }
 
 // Start hands the shard its Start event. Env is called from now on.
@@ -135,6 +138,11 @@ func (h *Host) Start(env Env) {
 	if err == nil { // before any batch arrives
 		h.Step(core.DiskSpace{Free: free})
 	}
+	for _, lost := range h.lostBatches {
+		h.notice("group %d: the journal refers to damaged batches, which need a copy from another replica: %v",
+			lost.group, lost.damage)
+	}
+	h.lostBatches = nil
 	for _, st := range h.sortedStores() {
 		for _, gap := range st.Gaps() {
 			h.Step(core.SegmentDamaged{Group: st.group, Damage: *damage(gap)})

@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/disk/record"
 	"github.com/tapedeck/tapedeck/disk/segment"
+	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // LoadOffline reads the state of a stopped node and changes nothing. Unlike Open, it accepts
@@ -59,7 +60,12 @@ func ScanPartition(f disk.FS, p *core.StoredPartition, visit func(batch.View) er
 	start := min(max(p.Segments.Start, p.LogStart), p.Segments.End)
 	damage, err := segment.Scan(f, segmentDir(p.Segments.Group), start, p.Segments.End, retained)
 	for i := 0; i < len(p.Journal) && err == nil; i++ {
-		err = retained(p.Journal[i])
+		v := p.Journal[i]
+		if placeholder.Is(v) {
+			damage = append(damage, &segment.Damaged{File: journalDir, Cause: placeholderCause, Offset: v.Base(), End: v.Next()})
+			continue
+		}
+		err = retained(v)
 	}
 	return damage, err
 }

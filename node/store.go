@@ -13,6 +13,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/disk/segment"
+	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // store is a partition's segments with the operations that wait for them.
@@ -218,6 +219,11 @@ func (st *store) carryOut(ops []core.Effect) (done int, answers []core.Event, er
 		case core.SegmentRepair:
 			failure := st.Restore(op.Offset, op.Batch)
 			answers = append(answers, core.RepairDone{Group: op.Group, Err: diskError(failure), Damage: damage(failure)})
+		case core.SegmentAppend:
+			err = st.do(op)
+			if err == nil && placeholder.Is(op.Batch) {
+				answers = st.reportPlaceholder(answers, op.Batch)
+			}
 		default:
 			err = st.do(op)
 		}
@@ -229,6 +235,27 @@ func (st *store) carryOut(ops []core.Effect) (done int, answers []core.Event, er
 		}
 	}
 	return done, answers, err
+}
+
+const placeholderCause = "the journal referred to a damaged batch"
+
+// reportPlaceholder adds the event that starts the repair of a placeholder. Adjacent ones share an event.
+func (st *store) reportPlaceholder(events []core.Event, v batch.View) []core.Event {
+	_, err := st.Read(v.Base(), 1)
+	found := damage(err)
+	if found == nil {
+		return events // a copy has stored the batch already
+	}
+	found.Cause = placeholderCause
+	if n := len(events); n > 0 {
+		last, ok := events[n-1].(core.SegmentDamaged)
+		if ok && last.Damage.File == found.File && last.Damage.End == found.Offset {
+			last.Damage.End = found.End
+			events[n-1] = last
+			return events
+		}
+	}
+	return append(events, core.SegmentDamaged{Group: st.group, Damage: *found})
 }
 
 func (st *store) do(op core.Effect) error {
@@ -366,7 +393,8 @@ func (h *Host) read(id uint64, g model.GroupID, scrub bool, read func(reader) ([
 		if scrub {
 			files = scrubReader{st.Store}
 		}
-		source, start = queueReader{files, st.writing, st.ops}, h.localStart(g)
+		source = queueReader{stored: files, group: g, writing: st.writing, queued: st.ops}
+		start = h.localStart(g)
 	}
 	h.env.Run(Lane{Kind: LaneRead}, func() func() {
 		ev := core.ReadDone{ID: id}

@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk/record"
 	"github.com/tapedeck/tapedeck/disk/segment"
+	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // A large batch is written once: straight to its segment, before it is committed. The
@@ -206,6 +207,10 @@ func (h *Host) fetch(r *record.Record, n *name, removed bool) ([]byte, error) {
 	case errors.As(err, &damaged) && removed:
 		size, _ := batch.SizeOf(n.place.Head[:]) // it was checked
 		return make([]byte, size), nil
+	case damaged != nil && h.repairsBatches:
+		h.noteLostBatch(group, damaged)
+		size, _ := batch.SizeOf(n.place.Head[:]) // it was checked
+		return placeholder.New(n.place.Head, size), nil
 	case damaged != nil:
 		return nil, &record.Refused{File: damaged.File, Position: damaged.Position, Cause: damaged.Cause,
 			Advice: wipeAdvice}
@@ -217,4 +222,17 @@ func (h *Host) fetch(r *record.Record, n *name, removed bool) ([]byte, error) {
 	}
 	h.named[group][file] = max(h.named[group][file], r.Generation)
 	return v, nil
+}
+
+// noteLostBatch keeps the first damage of each file for the log.
+func (h *Host) noteLostBatch(group model.GroupID, d *segment.Damaged) {
+	if !slices.ContainsFunc(h.lostBatches, func(l lostBatch) bool { return l.damage.File == d.File }) {
+		h.lostBatches = append(h.lostBatches, lostBatch{group, d})
+	}
+}
+
+// lostBatch is a batch that the journal refers to, and that the start found damaged.
+type lostBatch struct {
+	group  model.GroupID
+	damage *segment.Damaged
 }

@@ -3,7 +3,6 @@ package node_test
 import (
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -58,17 +57,5 @@ func TestACrashBetweenConcurrentSyncs(t *testing.T) {
 	}
 	if recovered[simdisk.KeepAll] <= recovered[simdisk.KeepNone] {
 		t.Errorf("no crash left a record without its batch: %v", recovered)
-	}
-}
-
-func TestALostBatchOfAWitnessedRecordIsRefused(t *testing.T) {
-	c := newCluster(t, 1, core.Limits{StraightBytes: 1})
-	c.createTopic("orders", 1, 1)
-	c.publish("n1", "orders", "k", "first")
-	c.publish("n1", "orders", "k", "second")
-	c.crash("n1")
-	c.flip("n1", c.segmentsOf("n1", ".active")[0], 8*90)
-	if err := c.tryStart("n1"); err == nil || !strings.Contains(err.Error(), ".active") {
-		t.Errorf("got %v, want an error that names the segment", err)
 	}
 }

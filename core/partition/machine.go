@@ -16,6 +16,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
+	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // Limits bound memory, and say when a leader rolls segments. Apply reads none of
@@ -221,6 +222,9 @@ func (m *Machine) applyBatch(h host.Group, e group.Entry) {
 	ok := m.st.acceptBatch(v)
 	if ok {
 		m.hot.push(v)
+		if placeholder.Is(v) {
+			m.hot.clear() // a read from the segments finds a good copy
+		}
 		m.closeOwn(v)
 		h.SegmentAppend(v)
 	}

@@ -89,7 +89,7 @@ func (r *Replica) Campaign() bool {
 		return false
 	}
 	r.clock.rearm(r)
-	if r.promising() || r.s.Now() < r.abstainUntil {
+	if r.promising() || r.s.Now() < r.abstainUntil || r.waitsForOtherLeader() {
 		return false
 	}
 	// It does nothing while unpromotable or with membership changes unapplied, and says

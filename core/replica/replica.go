@@ -15,6 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/wire"
+	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // Config is one replica's.
@@ -128,6 +129,8 @@ type Replica struct {
 	abstainUntil model.Mono // no campaigns until then; see StepDown
 
 	electionsWon, leaderCommit uint64 // for monitoring only
+
+	startedAt model.Mono
 }
 
 // New makes a replica from its durable state. host is what the machine sees.
@@ -161,6 +164,7 @@ func New(cfg Config, l *Loader, m group.Machine, s Services, host group.Host) (*
 	st := rn.BasicStatus()
 	r.role, r.term, r.lead = st.RaftState, st.GetTerm(), st.Lead
 	r.activity.since = s.Now()
+	r.startedAt = s.Now()
 	r.clock.rearm(r)
 	if len(cfg.Group.Replicas) > 0 && cfg.Group.Replicas[0].ID == cfg.Self {
 		// The preferred leader of a young group tries early, so that a new topic
@@ -189,6 +193,10 @@ func (r *Replica) Step(m *pb.Message) {
 	case pb.MsgForgetLeader:
 		r.leaderSteppedDown(m)
 		return
+	case pb.MsgTimeoutNow:
+		if r.waitsForOtherLeader() {
+			return
+		}
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
 		if m.GetTerm() >= r.term {
 			r.clock.rearm(r)
@@ -408,6 +416,7 @@ func (r *Replica) send(m *pb.Message) {
 }
 
 func (r *Replica) apply(es []*pb.Entry) {
+	var lost uint64 // the index of the last placeholder
 	for _, e := range es {
 		if e.GetIndex() != r.applied+1 {
 			panic(fmt.Sprintf("group %d applies entry %d after %d", r.cfg.Group.ID, e.GetIndex(), r.applied))
@@ -422,10 +431,14 @@ func (r *Replica) apply(es []*pb.Entry) {
 				}
 				r.machine.Apply(r.host, group.Entry{Index: e.GetIndex(), Term: e.GetTerm(), Data: e.GetData()})
 			}
+			if placeholder.Is(e.GetData()) {
+				lost = e.GetIndex()
+			}
 		case pb.EntryConfChange, pb.EntryConfChangeV2:
 			r.applyConf(e)
 		}
 	}
+	r.Forget(lost) // a follower that lacks it gets a snapshot, and copies the repaired batch
 	if r.cfg.Choice.Rare(choice.WindowEmptied) {
 		r.log.evict(r.applied, 0, 0)
 		return

@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk"
+	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // openFiles is how many rolled files, with their indexes, a store keeps open.
@@ -183,7 +184,8 @@ func (s *Store) Append(b []byte) error {
 	if there, err := s.takeStraight(v); there || err != nil {
 		return err
 	}
-	if v, err = batch.Parse(b); err != nil {
+	// A placeholder keeps the room of a lost batch for Restore. Reads find it corrupt.
+	if _, err := batch.Parse(b); err != nil && !placeholder.Is(b) {
 		return fmt.Errorf("append to %s: %w", s.dir, err)
 	}
 	p := s.active()

@@ -14,7 +14,6 @@ import (
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/disk/record"
 	"github.com/tapedeck/tapedeck/disk/segment"
-	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
@@ -60,7 +59,7 @@ func (n *Node) notStarted(err error) {
 		n.Wipe()
 		n.StartIn(w.Harms.Between(0, time.Second))
 	case errors.As(err, &refused) && n.Harm.Damaged:
-		if strings.HasPrefix(refused.File, "segments/") && !n.journalRefersTo(refused.File) {
+		if strings.HasPrefix(refused.File, "segments/") {
 			w.Violate("recovery", "%s refuses to start because of a damaged segment: %v", n.ID, err)
 		}
 		w.Fault(n.ID, KindNotice, "refused: %v", err)
@@ -81,14 +80,6 @@ func (n *Node) notStarted(err error) {
 	default:
 		w.Violate("recovery", "%s refuses to start although its disk lost no synced data: %v", n.ID, err)
 	}
-}
-
-// journalRefersTo reports whether the journal cannot be read because it refers to a batch in a damaged file.
-func (n *Node) journalRefersTo(file string) bool {
-	copied := n.Disk.Clone()
-	copied.Heal()
-	report, err := node.Verify(copied.FS(), n.World.NewEngine(copied.FS()))
-	return err == nil && !report.Readable && len(report.Findings) > 0 && report.Findings[0].File == file
 }
 
 // injected says that an error is one that the simulated disk was made to give.

@@ -15,6 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/core/replica"
 	"github.com/tapedeck/tapedeck/core/subscription"
+	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // stateEvery is the distance of applied indexes at which the replicas' states
@@ -249,7 +250,9 @@ func (v *Invariants) log(n *Node, r *replica.Replica, view *replica.View, look *
 		if look.last > 0 { // otherwise the entry was recovered
 			n.reportEntry(view, data)
 		}
-		v.judge(n, v.watch.Entry(view.Group, view.Replica, i, term, xxhash.Sum64(data)))
+		if !placeholder.Is(data) { // reads and the final logs show whether it is repaired
+			v.judge(n, v.watch.Entry(view.Group, view.Replica, i, term, xxhash.Sum64(data)))
+		}
 	}
 	for i := view.Last + 1; i <= look.last; i++ {
 		delete(look.terms, i)

@@ -251,11 +251,23 @@ func (s *Shard) quorumNeeds(m *member, lacksSpace func(model.NodeID) bool) []str
 		}
 	})
 	g := m.r.Group()
-	if !lacksSpace(s.cfg.Self) &&
-		g.GoesOnWithout(0, func(r model.Replica) bool { return slices.Contains(usable, r.ID) && !lacksSpace(r.Node) }) {
+	hasSpace := func(r model.Replica) bool { return slices.Contains(usable, r.ID) && !lacksSpace(r.Node) }
+	if !lacksSpace(s.cfg.Self) && (g.GoesOnWithout(0, hasSpace) || m.hasQuorumAfterMove(hasSpace)) {
 		return nil
 	}
 	return lacking
+}
+
+// hasQuorumAfterMove reports whether a move is complete in raft, and a majority of the new voters pass a test.
+// The catalog lists the old ones for a moment longer.
+func (m *member) hasQuorumAfterMove(test func(model.Replica) bool) bool {
+	g := m.r.Group()
+	c := g.Change
+	if c.Add.ID == 0 || c.Remove == 0 || m.r.Has(c.Remove) || !slices.Contains(m.r.Voters(), uint64(c.Add.ID)) {
+		return false
+	}
+	g.Replicas = append(slices.Clone(g.Replicas), c.Add)
+	return g.GoesOnWithout(c.Remove, test)
 }
 
 // disksAre begins a sentence about the disks of one or more nodes.

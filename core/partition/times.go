@@ -27,6 +27,9 @@ func stampTimes(h host.Group, topic model.TopicID, v batch.View) batch.StampFlag
 		return batch.StampLogAppendTime
 	}
 	times := v.StampFlags() & batch.StampTimes
+	if v.HasLogAppendTime() {
+		times = 0 // an earlier attempt, under the topic's former setting, has overwritten the gateway's bound
+	}
 	// Dead letters, scheduled and redriven messages pass no gateway that adds the bound.
 	if times == 0 && v.StampFlags()&batch.StampVerified != 0 && v.Compression() == batch.None {
 		times, _ = v.VerifyTimes(nil)

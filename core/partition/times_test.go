@@ -59,3 +59,27 @@ func TestTimeIndexSurvivesSnapshotAndBackup(t *testing.T) {
 		t.Errorf("the restored index is %+v, want %+v", restored.st.times.Spans, want[:2])
 	}
 }
+
+// A leader stamps in place, so the first attempt leaves the bound of LogAppendTime in the batch.
+func TestARetryAfterLogAppendTimeEndedKeepsItsEventTimes(t *testing.T) {
+	h, _ := lead(t, Limits{})
+	h.Cat.Cluster = compat.V5
+	future := []batch.Message{{EventTime: h.WallNow + model.Wall(day)}}
+	v := batch.Encode(future, batch.Options{})
+	v.StampWith(0, 0, batch.StampVerified|batch.TimesOf(future))
+	want, _ := v.TimestampBound()
+
+	putTopic(h, 1, model.TopicSettings{TimestampType: model.LogAppendTime})
+	h.DropProposals = true
+	_, err := h.Do(appendOf(v))
+	wantErr(t, err, model.ResourceExhausted, model.ReasonThrottled)
+	if !v.HasLogAppendTime() {
+		t.Fatal("the first attempt did not stamp the batch")
+	}
+	h.DropProposals = false
+	putTopic(h, 1, model.TopicSettings{})
+	put(t, h, v)
+	if got, _ := h.Store.Batches[0].TimestampBound(); got != want {
+		t.Errorf("the stored bound is %d, want %d", got, want)
+	}
+}

@@ -126,5 +126,14 @@ func (c *wallClock) tolerable(skews []time.Duration) bool {
 	return max(skews[(len(skews)-1)/2].Abs(), skews[len(skews)/2].Abs()) <= c.cfg.Timing.MaxSkew
 }
 
+// MedianWall returns the median of the nodes' clocks, or 0 if fewer than three are known.
+func (m *member) MedianWall() model.Wall {
+	if len(m.s.peers.skews()) < 2 {
+		return 0
+	}
+	median, _ := m.ClusterTime()
+	return median
+}
+
 // LastForwardStep implements group.StepWatcher.
 func (m *member) LastForwardStep() model.Wall { return m.s.clock.LastForward() }

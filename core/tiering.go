@@ -202,10 +202,10 @@ type backupGroup struct{ *member }
 
 // Wall dates a manifest. A restore compares the dates of several nodes, so a wrong clock gives way to the median.
 func (g backupGroup) Wall() model.Wall {
-	if median, known := g.ClusterTime(); known && !g.WallTrusted() {
-		return median
+	if g.WallTrusted() {
+		return g.member.Wall()
 	}
-	return g.member.Wall()
+	return cmp.Or(g.MedianWall(), g.member.Wall())
 }
 
 // Applied implements backup.Group.

@@ -18,6 +18,7 @@ type host struct {
 	full    bool // Propose refuses
 	wall    model.Wall
 	trusted bool
+	median  model.Wall
 	entries [][]byte
 	index   uint64
 	reads   []group.Ref
@@ -40,6 +41,7 @@ func (h *host) WallTrusted() bool { return h.trusted }
 func (h *host) NotLeader() *model.Error {
 	return model.Reasoned(model.FailedPrecondition, model.ReasonNotLeader, 0, "n2 leads")
 }
+func (h *host) MedianWall() model.Wall  { return h.median }
 func (h *host) ReadIndex(ref group.Ref) { h.reads = append(h.reads, ref) }
 
 func (h *host) Propose(data []byte) bool {

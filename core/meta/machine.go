@@ -59,7 +59,7 @@ func (m *Machine) Cluster() uint64 { return m.state.cluster }
 // command is what a meta entry carries: a request, and what its leader added.
 type command struct {
 	sequence uint64     // the leader's own count, by which it knows the entry again
-	wall     model.Wall // the leader's wall clock; 0: not to be trusted just now
+	wall     model.Wall // the leader's wall clock, or else the median; 0: neither can be trusted
 	request  []byte     // by call.Encode
 }
 
@@ -114,6 +114,9 @@ func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
 	cmd := command{sequence: m.sequence + 1, request: call.Encode(nil, req)}
 	if h.WallTrusted() {
 		cmd.wall = h.Wall()
+	} else if clocks, ok := h.(medianClock); ok {
+		// A partition whose leader has a wrong clock counts its append times from the topic's creation.
+		cmd.wall = clocks.MedianWall()
 	}
 	if !h.Propose(wire.Encode(&cmd)) {
 		h.Reply(ref, nil, throttled("the metadata log is not accepting changes right now"))
@@ -121,6 +124,12 @@ func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
 	}
 	m.sequence++
 	m.pending = append(m.pending, waiting{sequence: m.sequence, ref: ref})
+}
+
+// medianClock is a host that knows the other nodes' clocks.
+type medianClock interface {
+	// MedianWall returns 0 unless a wrong clock can be outvoted.
+	MedianWall() model.Wall
 }
 
 func throttled(format string, args ...any) *model.Error {

@@ -302,6 +302,10 @@ func TestClockOfTheLogNeverGoesBack(t *testing.T) {
 	if got := created("c"); got != 50 {
 		t.Fatalf("a clock that is not trusted moved the log's to %d", got)
 	}
+	h.median = 60
+	if got := created("d"); got != 60 {
+		t.Fatalf("created at %d, not at the median of the clocks", got)
+	}
 }
 
 func TestWithoutLeadership(t *testing.T) {

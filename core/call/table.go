@@ -232,7 +232,7 @@ func coordinatorRequests() []row {
 		{call: is[WatchGrant](), kind: 146, since: v2, response: is[GrantWatched](),
 			effect: reads, repeatable: always,
 			wait: from(func(r *WatchGrant) time.Duration { return r.Wait })},
-		{call: is[Deliver](), kind: 34, since: v1, response: is[Delivered](),
+		{call: is[Deliver](), kind: 34, since: v1, response: is[Delivered](), fields: deliverFields(),
 			effect: updatesSession, repeatable: always, wait: noWait,
 			variants: []variant{
 				variantOf(171, v3, func(r *Deliver) bool { return len(r.Ends) > 0 },
@@ -406,7 +406,7 @@ func responses() []row {
 		{call: is[Empty](), kind: 0, since: v1},
 		{call: is[Appended](), kind: 2, since: v1, fields: appendedFields()},
 		{call: is[ReadResult](), kind: 4, since: v1, fields: readResultFields()},
-		{call: is[Located](), kind: 6, since: v1},
+		{call: is[Located](), kind: 6, since: v1, fields: locatedFields()},
 		{call: is[Granted](), kind: 33, since: v1, fields: grantedFields()},
 		{call: is[Delivered](), kind: 35, since: v1},
 		{call: is[Acked](), kind: 37, since: v1},

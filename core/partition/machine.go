@@ -16,6 +16,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
+	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // Limits bound memory, and say when a leader rolls segments. Apply reads none of
@@ -186,6 +187,8 @@ func (m *Machine) Apply(given group.Host, e group.Entry) {
 		m.st.producers.expire(minus(m.st.clock.Aged, model.ProducerExpiry))
 	case cmdCrowded:
 		m.st.producers.expire(min(c.since, minus(m.st.clock.Aged, model.CrowdedExpiry)))
+	case cmdForget:
+		m.st.producers.forget(c.producers)
 	case cmdTransfer:
 		m.applyTransfer(&c.transfer)
 	case cmdSent:
@@ -219,6 +222,9 @@ func (m *Machine) applyBatch(h host.Group, e group.Entry) {
 	ok := m.st.acceptBatch(v)
 	if ok {
 		m.hot.push(v)
+		if placeholder.Is(v) {
+			m.hot.clear() // a read from the segments finds a good copy
+		}
 		m.closeOwn(v)
 		h.SegmentAppend(v)
 	}
@@ -283,6 +289,7 @@ func (m *Machine) LeaderStart(given group.Host) {
 		from = max(from, min(t.Created, h.Wall())) // the catalog's time stays ahead after a corrected step
 	}
 	m.lead.source = logtime.NewSource(h, from)
+	m.lead.stoppedAt = h.Now()
 	m.lead.rebuild(&m.st)
 	m.lead.began = m.lead.next
 	if h.WallTrusted() { // a step that the log has missed must not give the first batch an old time

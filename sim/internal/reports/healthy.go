@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
@@ -39,20 +40,27 @@ func FalseAlarm(w *world.World, observer *world.Node) string {
 		if err != nil {
 			return fmt.Sprintf("%s does not describe %s: %v", observer.ID, topic.Name, err)
 		}
-		if problem := topicProblem(result.(*call.GetTopicResult)); problem != "" {
+		if problem := topicProblem(w, result.(*call.GetTopicResult)); problem != "" {
 			return fmt.Sprintf("the status of %s says: %s", topic.Name, problem)
 		}
 	}
 	return ""
 }
 
-func topicProblem(r *call.GetTopicResult) string {
+func topicProblem(w *world.World, r *call.GetTopicResult) string {
 	partitions := r.Partitions
 	if r.Scheduled != nil {
 		partitions = append(slices.Clone(partitions), *r.Scheduled)
 	}
 	for _, p := range partitions {
+		warnings := slices.DeleteFunc(slices.Clone(p.Warnings), func(warning string) bool {
+			// The first reports a deletion that has happened. The second is true if no clock was corrected.
+			return strings.HasPrefix(warning, "compaction has enlarged") ||
+				(strings.Contains(warning, "clock") && w.LacksGoodClocks())
+		})
 		switch {
+		case len(warnings) > 0:
+			return warnings[0]
 		case p.Err != nil:
 			return p.Err.Error()
 		case p.AtRisk:

@@ -17,7 +17,7 @@ var (
 	StartedWithWrongClocks = Excuse{"lower bounds on ages: nodes started with wrong clocks", "operations/cluster.md",
 		"the difference looks like downtime, and **retention deletes messages early**"}
 	DeletionByAgePauses = Excuse{"deletion by age, while a node with a wrong clock leads", "operations/cluster.md",
-		"Retention by time and subscription expiry then pause where it leads"}
+		"Where it leads, only deletion by age pauses"}
 	DelayShifts = Excuse{"lower bound on a nack's delay: a wrong clock", "guides/subscriptions.md",
 		"A failover can shift a delay by the difference between two nodes' clocks."}
 	RestoreWarnsOfClocks = Excuse{"no warning from an intact backup: a wrong clock", "reference/storage.md",

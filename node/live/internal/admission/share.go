@@ -36,6 +36,7 @@ type Budget struct {
 	waiters        []*waiter             // in order of arrival
 	queued         map[engine.Client]int // waiters that keep their order; without zeros
 	grantScheduled bool
+	isYielding     bool // a hold has yielded, and endContention is scheduled
 }
 
 func newBudget(limit, reserve int64) *Budget {
@@ -87,6 +88,10 @@ func (h *Hold) fits(bytes int64, yields bool) bool {
 	hasHalf := b.held[h.client]-h.bytes >= limit/2
 	if bytes <= b.room(h.client, limit) {
 		mustYield := yields && hasHalf && !small && time.Now().Before(b.contendedUntil)
+		if mustYield && !b.isYielding {
+			b.isYielding = true
+			time.AfterFunc(time.Until(b.contendedUntil), b.endContention)
+		}
 		return !mustYield
 	}
 	if othersHoldHalf := b.used-b.held[h.client] >= limit/2; othersHoldHalf && !hasHalf {
@@ -241,6 +246,17 @@ func (b *Budget) scheduleGrant() {
 		b.grantScheduled = true
 		time.AfterFunc(grantDelay, b.grant)
 	}
+}
+
+// endContention serves the waiters that have yielded. No release may follow to do that.
+func (b *Budget) endContention() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.isYielding = false
+	for _, w := range b.waiters {
+		w.hold.fits(w.need, false) // one that is still refused renews the contention before others can overtake it
+	}
+	b.scheduleGrant()
 }
 
 // grant serves the waiters that fit.

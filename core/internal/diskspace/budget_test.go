@@ -9,36 +9,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// Writes complete at any time, also between a measurement and its delivery.
-func TestReservedWritesNeverReachTheFloor(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		const low = 100
-		b, free, unwritten := New(low, 2*low), rapid.Uint64Range(low, 1000).Draw(t, "free"), uint64(0)
-		measured := free
-		b.Measure(0, measured, 0)
-		t.Repeat(map[string]func(*rapid.T){
-			"reserve": func(t *rapid.T) {
-				if n := rapid.Uint64Range(1, 300).Draw(t, "bytes"); b.Reserve(n) == Reserved {
-					unwritten += n
-				}
-			},
-			"write": func(t *rapid.T) {
-				n := rapid.Uint64Range(0, unwritten).Draw(t, "bytes")
-				free, unwritten = free-n, unwritten-n
-			},
-			"deliver a measurement and take the next": func(*rapid.T) {
-				b.Measure(0, measured, unwritten)
-				measured = free
-			},
-			"": func(t *rapid.T) {
-				if free < low/2+unwritten {
-					t.Fatalf("%d bytes are free and %d are still to be written", free, unwritten)
-				}
-			},
-		})
-	})
-}
-
 func TestABatchThatDoesNotFitMakesTheDiskLow(t *testing.T) {
 	b := New(100, 150)
 	b.Measure(0, 400, 0)

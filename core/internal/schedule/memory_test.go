@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
@@ -24,7 +26,7 @@ const (
 // node leads the staging logs of several topics. A read or transfer takes one step of 10 ms.
 type node struct {
 	host.Group
-	t      *testing.T
+	t      rapid.TB
 	now    model.Mono
 	limits nodelimit.Scheduling
 	topics []*topic
@@ -60,7 +62,7 @@ type topic struct {
 	storeFailures    int
 }
 
-func newNode(t *testing.T, topics int, l Limits) *node {
+func newNode(t rapid.TB, topics int, l Limits) *node {
 	n := &node{t: t, now: 1}
 	n.limits.Windows.Limit, n.limits.Transfers.Limit, n.limits.Reads.Limit = testWindows, testTransfers, testReads
 	for i := range topics {

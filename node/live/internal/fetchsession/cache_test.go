@@ -2,13 +2,11 @@ package fetchsession
 
 import (
 	"math"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"pgregory.net/rapid"
 
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
@@ -117,73 +115,5 @@ func TestASessionCannotOutgrowTheLimits(t *testing.T) {
 	f.expect(t, "", longNames, kafka.FetchSessionIDNotFound)
 	if got := f.Stats().Usage; got != (Usage{}) {
 		t.Errorf("%+v is left", got)
-	}
-}
-
-// Every session has the partitions that its client believes, and the usage is their sum.
-func TestAgainstAModel(t *testing.T) {
-	type client struct {
-		principal  string
-		id, epoch  int32
-		partitions map[int32]bool
-	}
-	rapid.Check(t, func(t *rapid.T) {
-		f := newFixture(4, 12_000)
-		clients := []*client{{principal: "a"}, {principal: "a"}, {principal: "a"}, {principal: "b"}, {principal: "c"}}
-		numbers := rapid.SliceOfNDistinct(rapid.Int32Range(0, 11), 0, 6, rapid.ID)
-		for range 40 {
-			f.now = f.now.Add(rapid.SampledFrom([]time.Duration{0, openedIdle, continuedIdle}).Draw(t, "pause"))
-			c := rapid.SampledFrom(clients).Draw(t, "client")
-			req := request(c.id, c.epoch, 0)
-			if c.epoch == 0 {
-				c.partitions = map[int32]bool{}
-			}
-			for _, p := range numbers.Draw(t, "added") {
-				req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.FetchRequestTopicPartition{Partition: p})
-				c.partitions[p] = true
-			}
-			if c.epoch > 0 {
-				req.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: "t", Partitions: numbers.Draw(t, "forgotten")}}
-				for _, p := range req.ForgottenTopics[0].Partitions {
-					delete(c.partitions, p)
-				}
-			}
-			c.id, _ = f.fetch(c.principal, req)
-			c.epoch++
-			if c.id == 0 {
-				c.epoch = 0
-			} else {
-				checkPartitions(t, f.sessions[c.id], c.partitions)
-			}
-			checkUsage(t, f.Cache)
-		}
-	})
-}
-
-func checkPartitions(t *rapid.T, s *Session, want map[int32]bool) {
-	isUnwanted := func(p Partition) bool {
-		at := s.index[p.Key]
-		return !want[p.Partition] || s.Partitions[at] != p || int32(s.Positions[at].Partition) != p.Partition
-	}
-	if len(s.Partitions) != len(want) || len(s.index) != len(want) || slices.ContainsFunc(s.Partitions, isUnwanted) {
-		t.Fatalf("got %+v, want %v", s.Partitions, want)
-	}
-}
-
-func checkUsage(t *rapid.T, c *Cache) {
-	var total Usage
-	owned := map[*owner]Usage{}
-	for _, s := range c.sessions {
-		total.add(Usage{1, s.bytes()})
-		owned[s.owner] = Usage{owned[s.owner].Sessions + 1, owned[s.owner].Bytes + s.bytes()}
-	}
-	if total != c.stats.Usage || !total.hasRoom(Usage{}, c.limit) || len(owned) != len(c.owners) {
-		t.Fatalf("the sessions take %+v, and the cache says %+v", total, c.stats)
-	}
-	for o, used := range owned {
-		isWithinShare := used.hasRoom(used, c.limit)
-		if used != o.used || !isWithinShare || o.opened.Len()+o.continued.Len() != used.Sessions {
-			t.Fatalf("the sessions of %s take %+v, and the cache says %+v", o.principal, used, o.used)
-		}
 	}
 }

@@ -27,7 +27,15 @@ type compactor struct {
 	proposeAt model.Mono
 }
 
-func (r *Releaser) closedChunks() []chunk { return r.chunks[:r.chunkAt(r.log.ClosedEnd())] }
+// closedChunks returns the chunks of closed segments that cannot grow any more.
+func (r *Releaser) closedChunks() []chunk {
+	closed := r.chunks[:r.chunkAt(r.log.ClosedEnd())]
+	// Indexing can extend the last chunk. A trim to its present end would then fall inside it, and passes would skip it.
+	if r.indexed < r.log.ClosedEnd() && len(closed) > 0 {
+		return closed[:len(closed)-1]
+	}
+	return closed
+}
 
 // surveyDue reports whether to start a survey. It checks at most once per pollEvery, and a call uses up that check.
 func (r *Releaser) surveyDue(h host.Group) bool {

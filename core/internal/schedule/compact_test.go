@@ -107,3 +107,22 @@ func TestOriginalsStayUntilTheirCopiesAreUploaded(t *testing.T) {
 		t.Errorf("after the upload, the log starts at %d", log.start)
 	}
 }
+
+// An evicted log can be trimmed at any batch. A pass skips a chunk that begins before the log does.
+func TestCompactionDoesNotEndInAChunkThatIsStillBeingIndexed(t *testing.T) {
+	n, log := storedLog(t)
+	n.run(2 * pollEvery)
+	for range 200 { // it takes two seconds to index them
+		_ = log.schedule(distant, 10)
+	}
+	log.outbox.Open.CloseBelow(log.Next() - 1)
+	log.closedEnd, log.evictedEnd = log.Next(), log.Next()
+	log.refusals = 1 << 30 // of copies, which would hide the fault
+	n.run(distant - time.Minute)
+	if chunk := log.r.chunks[0]; chunk.from != log.start {
+		t.Errorf("the log starts at %d, within the chunk [%d, %d)", log.start, chunk.from, chunk.to)
+	}
+	log.refusals = 0
+	n.run(time.Minute + time.Second)
+	log.expect(1)
+}

@@ -280,6 +280,9 @@ func (l *modelLog) advance() {
 	l.wakeAt = model.Never
 	next := l.r.Advance(l.w)
 	l.wakeAt = min(l.wakeAt, next)
+	if len(l.r.chunks) > 0 && l.r.chunks[0].from != l.start && !l.w.timeUnknown {
+		l.w.t.Fatalf("the log starts at %d, but its chunks at %d", l.start, l.r.chunks[0].from)
+	}
 	if got := l.r.Pending(); got != uint64(len(l.pending)) {
 		l.w.t.Fatalf("%d messages are pending, want %d", got, len(l.pending))
 	}

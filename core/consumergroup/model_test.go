@@ -24,15 +24,17 @@ import (
 func TestGroupAgainstAModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
+		w.run(w.consumers, rapid.IntRange(0, 5).Draw(t, "first rounds"), initialDelay)
 		onConsumer := func(action func(*consumer)) func(*rapid.T) {
 			return func(t *rapid.T) { action(w.consumers[rapid.IntRange(0, len(w.consumers)-1).Draw(t, "consumer")]) }
 		}
-		pauses := []time.Duration{initialDelay, call.MaxGroupWait, rebalanceTimeout, session - time.Second}
+		pauses := []time.Duration{initialDelay, call.MaxGroupWait, rebalanceTimeout, session - time.Second, session}
 		t.Repeat(map[string]func(*rapid.T){
 			"request": onConsumer((*consumer).request),
 			"commit":  onConsumer((*consumer).commit),
 			"restart": onConsumer((*consumer).restart),
 			"give up": onConsumer((*consumer).giveUp),
+			"repeat":  onConsumer((*consumer).repeatJoin),
 			"apply":   func(*rapid.T) { w.applyNext() },
 			"read":    func(*rapid.T) { w.FinishIndexes() },
 			"wait":    func(t *rapid.T) { w.Advance(rapid.SampledFrom(pauses).Draw(t, "pause")) },
@@ -200,6 +202,20 @@ func (w *world) elect(t *rapid.T) {
 	for _, m := range w.describe().Members {
 		w.sessions[m.ID] = w.Mono.Add(session)
 	}
+	if rapid.Bool().Draw(t, "heartbeats") {
+		w.checkHeartbeats()
+	}
+}
+
+// checkHeartbeats requires that a change of the leader alone makes no member join again.
+func (w *world) checkHeartbeats() {
+	d := w.describe()
+	for _, m := range d.Members {
+		sender := call.GroupMemberRef{GroupRef: call.GroupRef{Group: "g"}, Member: m.ID, Generation: d.Generation}
+		if _, err := w.Do(&call.GroupHeartbeat{GroupMemberRef: sender}); err != nil && d.State != call.GroupPreparing {
+			w.t.Fatalf("the heartbeat of %s at a new leader: %v", m.ID, err)
+		}
+	}
 }
 
 func (w *world) settle() {
@@ -266,6 +282,7 @@ type consumer struct {
 	needs       need
 	assignments []call.NamedBytes // if it leads
 	current     *openRequest
+	lastJoin    *call.JoinGroup // with a member ID
 }
 
 func (c *consumer) GoString() string { return c.name }
@@ -289,8 +306,12 @@ func (c *consumer) request() {
 	var req call.Request
 	switch c.needs {
 	case needsJoin:
-		req = &call.JoinGroup{GroupMemberRef: c.GroupMemberRef, ClientID: c.name, SessionTimeout: session,
+		join := &call.JoinGroup{GroupMemberRef: c.GroupMemberRef, ClientID: c.name, SessionTimeout: session,
 			RebalanceTimeout: rebalanceTimeout, ProtocolType: consumerProtocol, Protocols: c.protocols}
+		if c.Member != "" {
+			c.lastJoin = join
+		}
+		req = join
 	case needsSync:
 		req = &call.SyncGroup{GroupMemberRef: c.GroupMemberRef, Assignments: c.assignments}
 	case needsHeartbeat:
@@ -375,6 +396,13 @@ func (c *consumer) restart() {
 	}
 	c.Member, c.needs, c.current = "", needsJoin, nil
 	c.drawProtocols()
+}
+
+// repeatJoin delivers a join again, as a retry over another connection can.
+func (c *consumer) repeatJoin() {
+	if c.lastJoin != nil {
+		c.w.send(c.lastJoin, func(grouptest.Answer) {})
+	}
 }
 
 // giveUp cancels the open request, as a broken connection does.

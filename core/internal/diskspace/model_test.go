@@ -21,6 +21,7 @@ func TestBudgetAgainstAModel(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"publish":          d.publish,
 			"replicate":        d.replicate,
+			"fill":             d.fill,
 			"write":            d.write,
 			"measure":          d.measure,
 			"start checkpoint": d.startCheckpoint, // if one is in progress, that has failed
@@ -61,6 +62,15 @@ func (d *modelDisk) publish(t *rapid.T) {
 	}
 	if verdict == Reserved {
 		d.reserved(t, bytes)
+	}
+}
+
+// fill reserves all that the Budget gives.
+func (d *modelDisk) fill(t *rapid.T) {
+	for bytes := uint64(4 * modelLow); bytes > 0; bytes /= 2 {
+		if d.Reserve(bytes) == Reserved {
+			d.reserved(t, bytes)
+		}
 	}
 }
 

@@ -33,6 +33,10 @@ func TestBudgetAgainstAModel(t *testing.T) {
 			onHolder := func(action func(*holder)) func(*rapid.T) {
 				return func(t *rapid.T) { action(m.holders[rapid.IntRange(0, len(m.holders)-1).Draw(t, "holder")]) }
 			}
+			for _, h := range m.holders { // so that the budget is nearly full from the start
+				h.take()
+				h.await()
+			}
 			t.Repeat(map[string]func(*rapid.T){
 				"take":    onHolder((*holder).take),
 				"await":   onHolder((*holder).await),
@@ -148,6 +152,9 @@ func (h *holder) giveUp() {
 	if h.awaited > 0 {
 		h.cancel()
 		h.m.pass(0)
+		if rapid.Bool().Draw(h.m.t, "settle") {
+			h.m.settle()
+		}
 	}
 }
 
@@ -236,6 +243,7 @@ func TestRequestThatFailsAnywhereReturnsItsCharge(t *testing.T) {
 				}
 			}
 			if rapid.Bool().Draw(t, "panics") {
+				_, _ = io.CopyN(io.Discard, r.Body, 100) // in the middle of a message
 				panic(http.ErrAbortHandler)
 			}
 		}))

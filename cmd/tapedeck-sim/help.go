@@ -1,6 +1,23 @@
 package main
 
-import "github.com/alecthomas/kong"
+import (
+	"github.com/alecthomas/kong"
+
+	"github.com/tapedeck/tapedeck/cmd/internal/overview"
+)
+
+const helpExample = `Examples:
+
+	tapedeck-sim exec --seeds 1..20 -- pytest -q
+	tapedeck-sim run --seed 7`
+
+var commandGroups = []overview.Group{
+	{Title: "Test your application", Commands: []string{"test", "exec"}},
+	{Title: "Simulate a cluster", Commands: []string{"run", "sweep", "scenario", "shrink"}},
+	{Title: "Check another system", Commands: []string{"check", "draw"}},
+	{Title: "Develop Tapedeck", Commands: []string{"points", "bugs", "blind", "bench"}},
+	{Title: "Other", Commands: []string{"completion", "version"}},
+}
 
 // helpTexts holds the help that is too long for a struct tag. A tag refers to an entry as ${name}.
 var helpTexts = kong.Vars{

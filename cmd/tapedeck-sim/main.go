@@ -21,6 +21,7 @@ import (
 	"github.com/tapedeck/tapedeck/cmd/internal/buildinfo"
 	"github.com/tapedeck/tapedeck/cmd/internal/completion"
 	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/cmd/internal/overview"
 	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/sim"
 )
@@ -51,6 +52,7 @@ type cli struct {
 
 func newParser(c *cli) *kong.Kong {
 	return kong.Must(c, append(input.Mappers(), kong.Name("tapedeck-sim"), kong.UsageOnError(), helpTexts,
+		overview.Help(helpExample, commandGroups),
 		kong.Description("Runs a Tapedeck cluster in virtual time, injects seeded faults and checks the result."))...)
 }
 

@@ -46,6 +46,23 @@ func TestFlagValues(t *testing.T) {
 	}
 }
 
+func TestHelpHasGroupsAndExamples(t *testing.T) {
+	var help strings.Builder
+	parser := newParser(new(cli))
+	parser.Stdout, parser.Exit = &help, func(int) {}
+	_, _ = parser.Parse([]string{"--help"}) // without the exit, it misses a command
+	forUsers, forDevelopers, _ := strings.Cut(help.String(), "Develop Tapedeck:")
+	hasUngrouped := strings.Contains(forUsers, "Commands:")
+	if hasUngrouped || !strings.Contains(forUsers, "\n  exec ") || !strings.Contains(forDevelopers, "\n  blind ") {
+		t.Errorf("got:\n%s", &help)
+	}
+	for _, example := range strings.Split(helpExample, "\ttapedeck-sim ")[1:] {
+		if _, err := newParser(new(cli)).Parse(strings.Fields(example)); err != nil {
+			t.Errorf("%s: %v", example, err)
+		}
+	}
+}
+
 func TestNoArgumentsShowHelp(t *testing.T) {
 	if got := asMeant(nil); len(got) != 1 || got[0] != "--help" {
 		t.Errorf("asMeant(nil) = %q, want --help", got)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -52,6 +53,21 @@ func TestDevServesKafka(t *testing.T) {
 	s.ok("", "group reset billing new 0:2", "new/0      0    2    4")
 	s.fails("group reset billing new 5", "out of range")
 	s.ok("", "group list --json", `"topics":["new"]`, `"lag":"2"`)
+	s.ok("", "group describe billing", "lag 2")
+	s.fails("group reset biling new earliest", `did you mean "billing"?`, "add --create")
+	s.ok("", "group reset biling new earliest --dry-run", `did you mean "billing"?`, "add --create")
+	s.fails("group get biling", `does not exist; did you mean "billing"?`)
+	s.fails("group delete biling", `does not exist; did you mean "billing"?`)
+	s.ok("", "group reset audit new 2200/01/01 --create", "new/0      -    3    4")
+	s.ok("", "group get audit", "lag 1")
+
+	var wrongPort sync.WaitGroup // each command retries until its timeout
+	for server, command := range map[string]string{address: "topic list", "http://" + address: "cluster wait"} {
+		wrongPort.Go(func() { shell{t, server}.fails(command+" --timeout 2s", "is a port for Kafka clients", "--listen") })
+	}
+	wrongPort.Wait()
+	s.ok("", "topic list --server "+address, "new") // one right address is enough
+
 	s.ok("", "group delete billing", "group billing deleted")
 	s.fails("group get billing", "does not exist")
 

@@ -25,6 +25,7 @@ import (
 	"github.com/tapedeck/tapedeck/cmd/internal/datadir"
 	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/cmd/internal/nodecmd"
+	"github.com/tapedeck/tapedeck/cmd/internal/overview"
 	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/internal/errtext"
 	"github.com/tapedeck/tapedeck/node/live/timers"
@@ -82,6 +83,7 @@ func parserOptions() []kong.Option {
 		kong.DefaultEnvars("TAPEDECK"),
 		kong.Configuration(yamlResolver),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
+		overview.Help(helpExample, commandGroups),
 		kong.PostBuild(cli.ExpandHelp),
 	)
 }

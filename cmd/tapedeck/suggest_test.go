@@ -1,6 +1,7 @@
 package main
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -12,12 +13,57 @@ func TestUsageErrorsSuggestTheEquivalent(t *testing.T) {
 		"pub t app.log":                         "or from --file FILE",
 		"topic create t --replication-factor 3": `did you mean "--replicas"?`,
 		"sub t/s --from-beginning":              `did you mean "--seek earliest"?`,
+		"topic create t -p 3":                   `did you mean "--partitions"?`,
+		"topic create t -p3":                    `did you mean "--partitions"?`,
+		"topic create t -replicas=1":            `did you mean "--replicas"?`,
+		"topic create t -r 1":                   `did you mean "--replicas" or "--retention" or "--retention-bytes"?`,
+		"dlq describe":                          "the commands of dlq are: list, show, redrive",
+
+		"topic create t --config retention.ms=1000":      "use --retention 1000ms",
+		"topic update t --config retention.ms=-1":        "use --retention forever",
+		"topic create t --config cleanup.policy=compact": "use --cleanup compact",
+		"topic create t --config segment.ms=1":           "no flag sets segment.ms; use a Kafka admin client",
+		"topic create t --config missing.yaml":           "no such file or directory",
+		"topic create t --retention -1":                  "for no limit, use --retention forever",
+		"topic update t --local-retention=-1":            "for no limit, use --local-retention forever",
+		"topic create t --retention-bytes -1":            "for no limit, use --retention-bytes 0",
 		// These have no equivalent in the selected command.
 		"topic list --from-beginning": "unknown flag --from-beginning",
 		"topic list publish":          "unexpected argument publish",
 	} {
 		if out, code := printed(t, strings.Fields(args)...); code != 2 || !strings.HasSuffix(out, want+"\n") {
 			t.Errorf("%s: exit code %d, output %q; want 2 and the suffix %q", args, code, out, want)
+		}
+	}
+}
+
+func TestHelpHasGroupsAndAnExample(t *testing.T) {
+	out, _ := printed(t, "--help")
+	hasUngrouped, hasSubcommands := strings.Contains(out, "Commands:"), strings.Contains(out, "topic delete")
+	if hasUngrouped || hasSubcommands || !strings.Contains(out, "echo lamp | tapedeck pub orders\n") {
+		t.Errorf("got:\n%s", out)
+	}
+	for _, group := range commandGroups {
+		for _, command := range group.Commands {
+			if !strings.Contains(out, "\n  "+command+" ") {
+				t.Errorf("%s is not listed", command)
+			}
+		}
+	}
+	if out, _ := printed(t, "topic", "--help"); !strings.Contains(out, "Commands:\n  topic create") {
+		t.Errorf("got:\n%s", out)
+	}
+	for _, example := range regexp.MustCompile(`tapedeck ([^&\n]*)`).FindAllStringSubmatch(helpExample, -1) {
+		if _, err := parsed(t, strings.Fields(example[1])...); err != nil {
+			t.Errorf("%s: %v", example[0], err)
+		}
+	}
+}
+
+func TestEachTopicKeyNamesAFlag(t *testing.T) {
+	for key, flag := range equivalentTopicKeys {
+		if out, _ := printed(t, "topic", "create", "t", "--config", key+"=1"); !strings.Contains(out, "use --"+flag+" 1") {
+			t.Errorf("%s: %s", key, out)
 		}
 	}
 }

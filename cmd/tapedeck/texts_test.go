@@ -25,7 +25,7 @@ func printed(t *testing.T, args ...string) (string, int) {
 func TestWhatPeopleTryFirst(t *testing.T) {
 	for args, want := range map[string]string{
 		"":               "tapedeck topic create orders",
-		"help":           "Commands:",
+		"help":           "Publish and read:",
 		"help pub":       "Usage: tapedeck pub <topic>",
 		"help topic get": "Usage: tapedeck topic get <name>",
 		"version":        "tapedeck ",

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"reflect"
 	"regexp"
@@ -112,6 +111,9 @@ func misread(err error) error {
 	if name := equivalent(err); name != "" {
 		return fmt.Errorf("%w, did you mean %q?", err, name)
 	}
+	if explained := rightForm(err); explained != nil {
+		return explained
+	}
 	if strings.HasPrefix(err.Error(), "unexpected argument ") && selectedCommand(err) == "pub" {
 		return fmt.Errorf("%w; pub reads messages from standard input or from --file FILE", err)
 	}
@@ -133,16 +135,15 @@ func misread(err error) error {
 
 // flagsAt are the flags of the command whose line was not understood.
 func flagsAt(err error) []*kong.Flag {
-	var e *kong.ParseError
-	if errors.As(err, &e) && e.Context != nil {
-		return e.Context.Flags()
+	if ctx := parsedSoFar(err); ctx != nil {
+		return ctx.Flags()
 	}
 	return nil
 }
 
 // hasFlag says whether the command that was not understood has a flag.
 func hasFlag(err error, name string) bool {
-	return slices.ContainsFunc(flagsAt(err), func(f *kong.Flag) bool { return f.Name == name })
+	return flagNamed(err, name) != nil
 }
 
 // leastOf is the least value that a flag takes.

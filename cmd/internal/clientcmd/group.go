@@ -7,15 +7,19 @@ import (
 	"fmt"
 	"strconv"
 
+	"connectrpc.com/connect/v2"
+
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 type groupCommands struct {
-	List   groupListCmd   `cmd:"" help:"List the groups with their state and lag."`
-	Get    groupGetCmd    `cmd:"" help:"Show a group's members, offsets and lag."`
-	Reset  groupResetCmd  `cmd:"" help:"Move the offsets of a group that has no members."`
-	Delete groupDeleteCmd `cmd:"" help:"Delete a group that has no members, with its offsets."`
+	List     groupListCmd   `cmd:"" help:"List the groups with their state and lag."`
+	Get      groupGetCmd    `cmd:"" help:"Show a group's members, offsets and lag."`
+	Describe groupGetCmd    `cmd:"" help:"Alias for get."`
+	Reset    groupResetCmd  `cmd:"" help:"Move the offsets of a group that has no members."`
+	Delete   groupDeleteCmd `cmd:"" help:"Delete a group that has no members, with its offsets."`
 }
 
 // orDash formats a number that may be unknown.
@@ -31,16 +35,45 @@ func cell(s string) string { return cmp.Or(readable([]byte(s)), "-") }
 
 type groupListCmd struct{ Flags }
 
-func (c *groupListCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+func listGroups(ctx context.Context, cl *client.Client) (*tapedeckv1.ListGroupsResponse, error) {
 	out := &tapedeckv1.ListGroupsResponse{}
 	for more := true; more; more = out.GetNextPageToken() != "" {
 		page, err := cl.ListGroups(ctx, &tapedeckv1.ListGroupsRequest{PageToken: out.GetNextPageToken()})
 		if err != nil {
-			return err
+			return nil, err
 		}
 		out.Groups, out.NextPageToken = append(out.Groups, page.GetGroups()...), page.GetNextPageToken()
 	}
-	err := p.proto(out, func() error {
+	return out, nil
+}
+
+func isNotFound(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Code == connect.CodeNotFound
+}
+
+// suggestGroup adds the nearest name to the error for a group that does not exist.
+func suggestGroup(ctx context.Context, cl *client.Client, name string, err error) error {
+	if !isNotFound(err) {
+		return err
+	}
+	all, _ := listGroups(ctx, cl) // without the list, the error has no suggestion
+	var names []string
+	for _, g := range all.GetGroups() {
+		names = append(names, g.GetName())
+	}
+	if near := model.Closest(name, names); near != "" {
+		return fmt.Errorf("%w; did you mean %q?", err, near)
+	}
+	return err
+}
+
+func (c *groupListCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	out, err := listGroups(ctx, cl)
+	if err != nil {
+		return err
+	}
+	err = p.proto(out, func() error {
 		var rows [][]any
 		for _, g := range out.GetGroups() {
 			rows = append(rows, []any{cell(g.GetName()), g.GetState(), g.GetMemberCount(), orDash(g.Lag)})
@@ -61,7 +94,7 @@ type groupGetCmd struct {
 func (c *groupGetCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
 	out, err := cl.GetGroup(ctx, c.Group)
 	if err != nil {
-		return err
+		return suggestGroup(ctx, cl, c.Group, err)
 	}
 	err = p.proto(out, func() error {
 		var partitions, members [][]any
@@ -95,7 +128,7 @@ type groupDeleteCmd struct {
 
 func (c *groupDeleteCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
 	if err := cl.DeleteGroup(ctx, c.Group); err != nil {
-		return err
+		return suggestGroup(ctx, cl, c.Group, err)
 	}
 	return p.value(struct{}{}, "group %s deleted", cell(c.Group))
 }

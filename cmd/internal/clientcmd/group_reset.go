@@ -2,16 +2,11 @@ package clientcmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"time"
-
-	"connectrpc.com/connect/v2"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
 )
 
 type groupResetCmd struct {
@@ -20,6 +15,7 @@ type groupResetCmd struct {
 	Topic      string   `arg:"" help:"Topic name."`
 	Target     string   `arg:"" help:"earliest, latest, 2026-01-31T12:00:00Z, 6h (ago), offset 17, or 0:17,1:5."`
 	Partitions []uint32 `help:"Reset only these partitions." placeholder:"N" env:"-"`
+	Create     bool     `help:"Create the group if it does not exist." env:"-"`
 	DryRun     bool     `help:"Show the new offsets, and change nothing." env:"-"`
 }
 
@@ -33,9 +29,10 @@ func (c *groupResetCmd) run(ctx context.Context, cl *client.Client, p *printer) 
 		return err
 	}
 	group, err := cl.GetGroup(ctx, c.Group)
-	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == connect.CodeNotFound {
-		p.std.Notef("group %s does not exist; a reset creates it", cell(c.Group))
-	} else if err != nil {
+	if isNotFound(err) {
+		err = c.allowNewGroup(ctx, cl, p.std, err)
+	}
+	if err != nil {
 		return err
 	}
 
@@ -54,6 +51,20 @@ func (c *groupResetCmd) run(ctx context.Context, cl *client.Client, p *printer) 
 	return err
 }
 
+// allowNewGroup requires --create. With a mistyped name, a reset would succeed without moving the real group.
+func (c *groupResetCmd) allowNewGroup(ctx context.Context, cl *client.Client, std *cli.Stdio, notFound error) error {
+	if c.Create {
+		std.Notef("group %s does not exist; a reset creates it", cell(c.Group))
+		return nil
+	}
+	refusal := fmt.Errorf("%w\n  to create the group, add --create", suggestGroup(ctx, cl, c.Group, notFound))
+	if c.DryRun { // it changes nothing, and earlier releases let it succeed
+		std.Notef("warning: %v", refusal)
+		return nil
+	}
+	return refusal
+}
+
 // request resolves the target as a subscription's seek would. As in Kafka, a time refers to the records' timestamps.
 func (c *groupResetCmd) request(ctx context.Context, cl *client.Client, std *cli.Stdio,
 	topic *tapedeckv1.GetTopicResponse) (*tapedeckv1.SetGroupOffsetsRequest, error) {
@@ -61,8 +72,8 @@ func (c *groupResetCmd) request(ctx context.Context, cl *client.Client, std *cli
 	for _, x := range topic.GetPartitions() {
 		partitions = append(partitions, x.GetPartition())
 	}
-	_, isTime := input.ParseTime(c.Target, time.Now())
-	target := subscriptionSeekCmd{Ref: c.Topic, Target: c.Target, Partitions: c.Partitions, EventTime: isTime}
+	target := subscriptionSeekCmd{Ref: c.Topic, Target: c.Target, Partitions: c.Partitions}
+	target.EventTime = target.targetIsTime()
 	seek, err := target.request(std, partitions)
 	if err != nil {
 		return nil, err

@@ -26,6 +26,9 @@ func (f *Flags) explain(err error) error {
 	if hint := tlsHint(e.Message); hint != "" {
 		return fmt.Errorf("%w\n  %s", err, hint)
 	}
+	if wrongPort := f.explainKafkaPort(e); wrongPort != nil {
+		return wrongPort
+	}
 	if e.Reason == client.ReasonNotSent {
 		return fmt.Errorf("cannot reach a node at %s (%w)\n  start a local cluster with: tapedeck dev\n"+
 			"  or set --server or TAPEDECK_SERVER to the address of a running node", strings.Join(f.Server, ", "), err)

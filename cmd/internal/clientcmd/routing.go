@@ -104,6 +104,9 @@ func hasReason(err error, reason string) bool {
 
 // endsWait reports whether an error is in the command's own address or credentials, so that polling cannot help.
 func endsWait(err error) bool {
+	if errors.Is(err, errKafkaPort) {
+		return true
+	}
 	e, ok := errors.AsType[*client.Error](err)
 	return ok && (e.Reason == client.ReasonWrongCluster || e.Code == connect.CodeUnauthenticated ||
 		e.Code == connect.CodePermissionDenied)

@@ -24,6 +24,19 @@ import (
 // timeOfDay matches a PARTITION:OFFSET target that may have been meant as a time.
 var timeOfDay = regexp.MustCompile(`^([01]\d|2[0-3]|[1-9]):[0-5]\d$`)
 
+// slashedDate matches a TOPIC/PARTITION/OFFSET target that may have been meant as a date.
+var slashedDate = regexp.MustCompile(`^\d{1,4}/\d\d?/\d{1,4}$`)
+
+// targetIsTime reports whether the target is a time. In a topic named 2026, 2026/12/30 is a position.
+func (c *subscriptionSeekCmd) targetIsTime() bool {
+	topic, _, _ := strings.Cut(c.Ref, "/")
+	if at, err := parsePosition(c.Target); err == nil && at.topic == topic {
+		return false
+	}
+	_, isTime := input.ParseTime(c.Target, time.Now())
+	return isTime
+}
+
 // parseTime parses a time and prints how it was interpreted.
 func parseTime(std *cli.Stdio, text string) (*timestamppb.Timestamp, bool) {
 	now := time.Now()
@@ -96,7 +109,12 @@ func noteSeek(std *cli.Stdio, summary string, before []*tapedeckv1.SubscriptionP
 // request builds the seek request for a subscription that has the given partitions.
 func (c *subscriptionSeekCmd) request(std *cli.Stdio, partitions []uint32) (*tapedeckv1.SeekRequest, error) {
 	req := &tapedeckv1.SeekRequest{Subscription: c.Ref, Partitions: c.Partitions}
-	switch at, isTime := parseTime(std, c.Target); {
+	var at *timestamppb.Timestamp
+	isTime := c.targetIsTime()
+	if isTime {
+		at, _ = parseTime(std, c.Target)
+	}
+	switch {
 	case c.EventTime && !isTime:
 		return nil, errors.New("--event-time needs a time as the seek target")
 	case c.EventTime:
@@ -139,7 +157,8 @@ func (c *subscriptionSeekCmd) offsets(partitions []uint32) ([]*tapedeckv1.SeekOf
 	topic, _, _ := strings.Cut(c.Ref, "/")
 	for text := range strings.SplitSeq(c.Target, ",") {
 		at, err := parsePosition(text)
-		if err != nil {
+		isMistypedDate := slashedDate.MatchString(text) && at.topic != topic
+		if err != nil || isMistypedDate {
 			return nil, fmt.Errorf("invalid seek target %q; use earliest, latest, a time (%s), a duration before now "+
 				"(10m), an offset (0) or offsets by partition (0:17,1:5)", c.Target, time.Now().Format(time.RFC3339))
 		}

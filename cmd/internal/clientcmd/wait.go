@@ -30,7 +30,8 @@ func (c *clusterWaitCmd) run(ctx context.Context, cl *client.Client, p *printer)
 	var withoutStore []string
 	lacks := "the nodes did not respond in time"
 	wait := waitFlags{Within: c.Within}
-	if err := wait.until(ctx, p.std, cl, "waiting for all replicas", func(s *tapedeckv1.GetClusterResponse) bool {
+	viewer := portChecked{cl, &c.Flags}
+	if err := wait.until(ctx, p.std, viewer, "waiting for all replicas", func(s *tapedeckv1.GetClusterResponse) bool {
 		newest, unfit, lack := clusterLacks(ctx, cl, s)
 		// Near the deadline, a missing response says nothing about the node.
 		deadline, _ := ctx.Deadline()

@@ -19,6 +19,7 @@ const decimal = `(\d+\.?\d*|\.\d+)`
 
 var (
 	durationTerm = regexp.MustCompile(`^` + decimal + `\s*(\pL+)\s*`)
+	yearFirst    = regexp.MustCompile(`^(\d{4})[/.](\d\d?)[/.](\d)`)
 	sizeForm     = regexp.MustCompile(`^` + decimal + `\s*(?:([kmgtp])(i?))?b?$`)
 )
 
@@ -124,7 +125,8 @@ func ParseSize(text string) (uint64, error) {
 
 // ParseTime parses "now", a duration before now (1h, -1h, now-1h, "1h ago"), or an ISO 8601
 // date with an optional time and zone. Without a zone it uses the location of now. Zone
-// abbreviations other than UTC and GMT are ambiguous and are rejected.
+// abbreviations other than UTC and GMT are ambiguous and are rejected. A date can also have
+// slashes or dots, but it must begin with the year, because 01/02/2026 is ambiguous too.
 func ParseTime(text string, now time.Time) (time.Time, bool) {
 	text = strings.TrimSpace(text)
 	if strings.EqualFold(text, "now") {
@@ -134,13 +136,14 @@ func ParseTime(text string, now time.Time) (time.Time, bool) {
 	if d, err := ParseDuration(relative); err == nil {
 		return now.Add(-d.Abs()), d != 0 && !strings.HasPrefix(relative, "+")
 	}
+	text = yearFirst.ReplaceAllString(text, "$1-$2-$3")
 	text = strings.NewReplacer("UTC", "Z", "GMT", "Z", "T", " ").Replace(strings.ToUpper(text))
 	for _, clock := range []string{" 15:04:05", " 15:04", ""} {
 		for _, zone := range []string{"", "Z07:00", "Z0700", "Z07", " Z07:00", " Z0700", " Z07"} {
 			if clock == "" && zone != "" && !strings.HasSuffix(text, "Z") {
 				continue // 2026-12-24-10:00 is more likely a time than an offset
 			}
-			if t, err := time.ParseInLocation(time.DateOnly+clock+zone, text, now.Location()); err == nil {
+			if t, err := time.ParseInLocation("2006-1-2"+clock+zone, text, now.Location()); err == nil {
 				return t, true
 			}
 		}

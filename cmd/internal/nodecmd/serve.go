@@ -168,6 +168,15 @@ func (c *ServeCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		closeAll([]net.Listener{l, kafka.Listener})
 		return err
 	}
+	checking, stopChecking := context.WithCancel(ctx)
+	defer stopChecking()
+	for _, advertised := range c.advertisements(l, kafka.Listener) {
+		go func() {
+			if n.WaitReady(checking) == nil { // a load balancer forwards only to a ready node
+				advertised.check(checking, new(net.Dialer).DialContext, log)
+			}
+		}()
+	}
 	return c.serve(ctx, n, std, log)
 }
 

@@ -122,7 +122,7 @@ func (s *Server) assemble() *http.Server {
 	guarded := s.authenticated(mux, s.limitConnections(s.served.named(unbufferedStreams(mux))))
 	return &http.Server{
 		Handler: s.limitHeaders(s.requireTLS(s.guardBrowsers(
-			s.cors().Handler(s.checkCluster(guarded))))),
+			s.cors().Handler(s.checkCluster(s.redirectBrowsers(guarded)))))),
 		Protocols: protocols, HTTP2: http2,
 		ConnContext: s.connContext, ConnState: s.connState, MaxHeaderBytes: admission.MaxHeaderBytes,
 		ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout,

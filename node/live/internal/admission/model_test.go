@@ -34,7 +34,6 @@ func TestBudgetAgainstAModel(t *testing.T) {
 				return func(t *rapid.T) { action(m.holders[rapid.IntRange(0, len(m.holders)-1).Draw(t, "holder")]) }
 			}
 			for _, h := range m.holders { // so that the budget is nearly full from the start
-				h.take()
 				h.await()
 			}
 			t.Repeat(map[string]func(*rapid.T){
@@ -187,14 +186,14 @@ func (m *budgetModel) pass(d time.Duration) {
 	}
 }
 
-// settle lets past refusals expire. A waiter that fits may then yield only to one of another client.
+// settle lets past refusals expire. A waiter that fits may then yield only to one that does not.
 func (m *budgetModel) settle() {
 	m.pass(grantDelay)
 	for range 3 {
 		m.pass(contentionPeriod)
 	}
 	for i, h := range m.waiting {
-		isContended := slices.ContainsFunc(m.waiting, func(other *holder) bool { return other.client != h.client })
+		isContended := slices.ContainsFunc(m.waiting, func(other *holder) bool { return !other.fits(other.awaited) })
 		yields := isContended && h.keepsOrder() && h.mayYield(h.awaited)
 		if h.fits(h.awaited) && !yields && !h.isQueuedBehind(m.waiting[:i]) {
 			m.t.Fatalf("%s waits for %d bytes that fit", h.client, h.awaited)

@@ -3,13 +3,10 @@ package authtest
 import (
 	"net/http"
 	"testing"
-
-	"github.com/tapedeck/tapedeck/node/live"
 )
 
 func TestBrowserAtTheRootGetsTheConsole(t *testing.T) {
-	t.Parallel()
-	c := start(t, 1, func(*live.Config) {})
+	c := start(t, 1)
 	anonymous, admin := c.caller(0, "", ""), c.caller(0, adminToken, "")
 	const page = "text/html,application/xhtml+xml,*/*;q=0.8"
 	for _, x := range []struct {

@@ -53,6 +53,16 @@ function RedriveState({ topic, letter }: { topic: string; letter: Message }) {
   );
 }
 
+/** A line that is cut to its column's width. The message's details have the whole text. */
+function ShortText({ text }: { text: string }) {
+  const shown = escapeControls(text);
+  return (
+    <div className="short-text" title={shown}>
+      {shown || none}
+    </div>
+  );
+}
+
 export function DeadLettersPage() {
   const query = useSubscriptions();
   return (
@@ -138,6 +148,8 @@ export function DeadLetterTopicPage({ name }: { name: string }) {
     Subscription: (letter: Message) => escapeControls(letterAttribute(letter, "subscription")) || none,
     Attempts: (letter: Message) => escapeControls(letterAttribute(letter, "attempts")) || none,
     Redrive: (letter: Message) => <RedriveState topic={name} letter={letter} />,
+    Reason: (letter: Message) => <ShortText text={letterAttribute(letter, "reason")} />,
+    Error: (letter: Message) => <ShortText text={letterAttribute(letter, "error")} />,
   };
   return (
     <Page

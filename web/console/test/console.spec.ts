@@ -310,7 +310,7 @@ test("redrive dead letters, sharing progress with the CLI", async ({ page }) => 
   await screenshot(page, "dead-letters");
   await page.getByRole("link", { name: "jobs.dead" }).click();
   await expect(page.getByRole("columnheader", { name: "Error" })).toBeVisible();
-  await expect(rows(page).filter({ hasText: '"id":3' })).toContainText("rejected on attempt 1 of 1<b>no stock</b>");
+  await expect(rows(page).filter({ hasText: '"id":3' })).toContainText("<b>no stock</b>");
   await button(page, "Redrive all").click();
   await screenshot(page, "redrive");
   await button(page, "Redrive").click();

@@ -53,9 +53,9 @@ function RedriveState({ topic, letter }: { topic: string; letter: Message }) {
   );
 }
 
-/** A line that is cut to its column's width. The message's details have the whole text. */
-function ShortText({ text }: { text: string }) {
-  const shown = escapeControls(text);
+/** The consumer's error, or else the broker's reason, cut to the column's width. The details show both in full. */
+function Cause({ letter }: { letter: Message }) {
+  const shown = escapeControls(letterAttribute(letter, "error") || letterAttribute(letter, "reason"));
   return (
     <div className="short-text" title={shown}>
       {shown || none}
@@ -148,8 +148,7 @@ export function DeadLetterTopicPage({ name }: { name: string }) {
     Subscription: (letter: Message) => escapeControls(letterAttribute(letter, "subscription")) || none,
     Attempts: (letter: Message) => escapeControls(letterAttribute(letter, "attempts")) || none,
     Redrive: (letter: Message) => <RedriveState topic={name} letter={letter} />,
-    Reason: (letter: Message) => <ShortText text={letterAttribute(letter, "reason")} />,
-    Error: (letter: Message) => <ShortText text={letterAttribute(letter, "error")} />,
+    Error: (letter: Message) => <Cause letter={letter} />,
   };
   return (
     <Page

@@ -58,6 +58,7 @@ func testDeb(t *testing.T) {
 		mkdir -p $R/var/lib/dpkg
 		` + dpkg + `-i *.deb
 		grep ^tapedeck: $R/etc/passwd
+		test -x $R/usr/share/doc/tapedeck/deploy/kafka-migrate.sh
 		test -f $R/usr/share/tapedeck/alerts.yml -a -f $R/usr/share/doc/tapedeck/docs/operations/runbook.md
 		test "$(dpkg-deb -f *.deb Version)" = $NUMBER
 		tar -xf tapedeck_${NUMBER}_linux_*.tar.gz

@@ -48,6 +48,7 @@ for platform; do
 	cp -R README.md CHANGELOG.md DESIGN.md docs "$tree"
 	# Files are named one by one, because users keep keys and tokens next to them.
 	(cd deploy/monitoring && cp alerts.yml dashboard.json prometheus.yml "$tree/deploy/monitoring")
+	cp deploy/kafka-migrate.sh "$tree/deploy"
 	"${GO:-go}" run ./tools/unlink "$tree"
 	chmod -R go+rX "$tree"
 	# shellcheck disable=SC2086 # several options

@@ -21,10 +21,12 @@ contents:
   - {src: deb/tapedeck.service, dst: /usr/lib/systemd/system/tapedeck.service, file_info: {mode: 0644}}
   - {src: deb/sysusers.conf, dst: /usr/lib/sysusers.d/tapedeck.conf, file_info: {mode: 0644}}
   - {src: deploy/monitoring/*, dst: /usr/share/tapedeck/}
+  - {src: deploy/kafka-migrate.sh, dst: /usr/share/tapedeck/kafka-migrate.sh, file_info: {mode: 0755}}
   - {src: ./*.md, dst: /usr/share/doc/tapedeck/}
   - {src: docs, dst: /usr/share/doc/tapedeck/docs, type: tree}
-  # The manual links to the monitoring files at their place in the archive.
+  # The manual links to these files at their place in the archive.
   - {src: ../../../tapedeck, dst: /usr/share/doc/tapedeck/deploy/monitoring, type: symlink}
+  - {src: ../../../tapedeck/kafka-migrate.sh, dst: /usr/share/doc/tapedeck/deploy/kafka-migrate.sh, type: symlink}
 scripts:
   postinstall: deb/postinst
   preremove: deb/prerm

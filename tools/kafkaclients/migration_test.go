@@ -329,7 +329,8 @@ func migrate(old, tapedeck side, forOld string) {
 	if len(blocks) != 7 {
 		t.Fatalf("the guide has %d blocks of commands; update this test", len(blocks))
 	}
-	variables, copying, verifying, setInherited := blocks[0], blocks[1], blocks[2], blocks[3]
+	variables, copying, setInherited := blocks[0], blocks[1], blocks[3]
+	verify := strings.TrimSpace(blocks[2])
 	stopCopy, goBack := blocks[5], blocks[6]
 	awaitCopy, _, _ := strings.Cut(blocks[4], "sleep 30") // awaitGroup takes its place
 	sh := startMirrorShell(tapedeck)
@@ -339,14 +340,13 @@ func migrate(old, tapedeck side, forOld string) {
 	old.fillCompressed()
 	applications.during(old, func() {
 		// Only MirrorMaker gets the compressed topic, because verify takes seconds for each.
-		sh.run(fmt.Sprintf("VERIFIED=$TOPICS TOPICS=\"$TOPICS|%s\"\n%sTOPICS=$VERIFIED\n%s",
-			compressedTopic, copying, verifying))
+		sh.run(fmt.Sprintf("VERIFIED=$TOPICS TOPICS=\"$TOPICS|%s\"\n%sTOPICS=$VERIFIED", compressedTopic, copying))
 		tapedeck.killWhileCopying()
 		tapedeck.awaitLiveCopying(old)
 	})
 	position := old.commit(10)
 	if isKafka := forOld != ""; isKafka {
-		contains(t, sh.run("(TOPICS=prices; ! verify)"), "the settings differ", "retention.ms=7776000000")
+		contains(t, sh.run("! TOPICS=prices "+verify), "the settings differ", "retention.ms=7776000000")
 		sh.run(setInherited)
 	}
 	contains(t, sh.run(awaitCopy), "ledger: equal", "orders: equal", "prices: equal")
@@ -364,16 +364,19 @@ func migrate(old, tapedeck side, forOld string) {
 	}
 
 	check(t, applications.produce(tapedeck.context(), tapedeck.franz(), 500))
-	contains(t, sh.run("! verify"), "the records differ")
+	contains(t, sh.run("! "+verify), "the records differ")
 	applications.during(tapedeck, func() {
-		sh.run(fmt.Sprintf("export MIRROR_EXTRA='%s'\n%s", forOld, goBack))
+		check(t, os.WriteFile(filepath.Join(sh.dir, "extra.properties"), []byte(forOld), 0o600))
+		sh.run(goBack)
 		old.awaitLiveCopying(tapedeck)
 	})
 	position = tapedeck.commit(10)
 	sh.run(awaitCopy)
 	old.awaitGroup(position, maxRepeated)
 	if *full {
-		contains(t, sh.run("(TOPICS=misspelled; ! verify)"), "no topic matches")
+		sh.run(strings.Replace(stopCopy, "cut-over", "cut-back", 1))
+		old.awaitGroup(position, maxRepeated)
+		contains(t, sh.run("! TOPICS=misspelled "+verify), "no topic matches")
 	}
 }
 

@@ -37,19 +37,19 @@ func startShell(c *cluster) *shell {
 	s := &shell{t: c.t, dir: c.t.TempDir()}
 	tools, mirror := c.jars(), c.jars("testdata/mirror/pom.xml")
 	for name, class := range kafkaScripts {
-		jars, prepare := tools, ""
+		jars := tools
 		if name == "connect-mirror-maker.sh" {
-			jars, prepare = mirror, `printf '%s\n' "$MIRROR_EXTRA" >>"$1"`
+			jars = mirror
 		}
-		script := fmt.Sprintf("#!/bin/sh\n%s\nexec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx512m "+
-			"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn -cp '%s/*' %s \"$@\"\n", prepare, jars, class)
+		script := fmt.Sprintf("#!/bin/sh\nexec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx512m "+
+			"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn -cp '%s/*' %s \"$@\"\n", jars, class)
 		check(c.t, os.WriteFile(filepath.Join(s.dir, name), []byte(script), 0o700))
 	}
 	output, writer, err := os.Pipe()
 	check(c.t, err)
 	cmd := exec.Command("sh", "-e")
 	cmd.Dir, cmd.Stdout, cmd.Stderr = s.dir, writer, writer
-	cmd.Env = append(os.Environ(), "PATH="+s.dir+":"+os.Getenv("PATH"), "KCAT_CONFIG="+os.DevNull)
+	cmd.Env = append(os.Environ(), migrationPath(s.dir), "KCAT_CONFIG="+os.DevNull)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	s.input, s.output, s.lines = must(cmd.StdinPipe()), output, bufio.NewReader(output)
 	check(c.t, cmd.Start())
@@ -60,6 +60,11 @@ func startShell(c *cluster) *shell {
 		_ = output.Close()
 	})
 	return s
+}
+
+// migrationPath returns the variable PATH with a directory of Kafka's scripts, and with kafka-migrate.sh.
+func migrationPath(scripts string) string {
+	return "PATH=" + scripts + ":" + must(filepath.Abs("../../deploy")) + ":" + os.Getenv("PATH")
 }
 
 // run returns the output of commands, and fails the test if one of them fails.

@@ -53,6 +53,16 @@ function RedriveState({ topic, letter }: { topic: string; letter: Message }) {
   );
 }
 
+/** The consumer's error, or else the broker's reason, cut to the column's width. The details show both in full. */
+function Cause({ letter }: { letter: Message }) {
+  const shown = escapeControls(letterAttribute(letter, "error") || letterAttribute(letter, "reason"));
+  return (
+    <div className="short-text" title={shown}>
+      {shown || none}
+    </div>
+  );
+}
+
 export function DeadLettersPage() {
   const query = useSubscriptions();
   return (
@@ -138,6 +148,7 @@ export function DeadLetterTopicPage({ name }: { name: string }) {
     Subscription: (letter: Message) => escapeControls(letterAttribute(letter, "subscription")) || none,
     Attempts: (letter: Message) => escapeControls(letterAttribute(letter, "attempts")) || none,
     Redrive: (letter: Message) => <RedriveState topic={name} letter={letter} />,
+    Error: (letter: Message) => <Cause letter={letter} />,
   };
   return (
     <Page

@@ -518,7 +518,7 @@ type GetTopicResponse struct {
 	MapVersion uint32 `protobuf:"varint,12,opt,name=map_version,json=mapVersion,proto3" json:"map_version,omitempty"`
 	// Absent if the cluster does not use an object store.
 	Tiering *TopicTiering `protobuf:"bytes,13,opt,name=tiering,proto3" json:"tiering,omitempty"`
-	// Settings that were stored but have no effect at present, and why.
+	// Settings that have no effect at present, and background work that has paused or failed.
 	Warnings []string `protobuf:"bytes,14,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Labels, which are set through the Google Pub/Sub API.
 	Labels map[string]string `protobuf:"bytes,15,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`

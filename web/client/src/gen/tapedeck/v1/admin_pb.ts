@@ -272,7 +272,7 @@ export type GetTopicResponse = Message<"tapedeck.v1.GetTopicResponse"> & {
   tiering?: TopicTiering;
 
   /**
-   * Settings that were stored but have no effect at present, and why.
+   * Settings that have no effect at present, and background work that has paused or failed.
    *
    * @generated from field: repeated string warnings = 14;
    */

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"runtime"
 	"sync"
 	"syscall"
 	"time"
@@ -22,12 +23,13 @@ func (c *Credentials) Listen(inner net.Listener) net.Listener {
 	if c == nil {
 		return inner
 	}
-	return listener{inner, c}
+	return listener{inner, c, make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
 }
 
 type listener struct {
 	net.Listener
 	credentials *Credentials
+	handshakes  chan struct{} // see turn
 }
 
 // Accept implements net.Listener. The handshake happens at the first use of the connection, so a
@@ -37,13 +39,14 @@ func (l listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &serverConn{Conn: raw, credentials: l.credentials}, nil
+	return &serverConn{Conn: raw, credentials: l.credentials, handshakes: l.handshakes}, nil
 }
 
 // serverConn is an accepted connection.
 type serverConn struct {
 	net.Conn
 	credentials *Credentials
+	handshakes  chan struct{}
 
 	once     sync.Once // sets the next three fields
 	stream   net.Conn  // a *Conn or a *plainConn; also guarded by mu
@@ -115,7 +118,11 @@ func (s *serverConn) handshake(first []byte) (net.Conn, error) {
 		},
 	})
 	conn.socket.unread = first
-	if err := conn.tls.Handshake(); err != nil {
+	conn.socket.turn = &turn{slots: s.handshakes}
+	err := conn.tls.Handshake()
+	conn.socket.turn.end()
+	conn.socket.turn = nil
+	if err != nil {
 		return nil, err
 	}
 	conn.socket.established = true

@@ -30,7 +30,8 @@ func release(b []byte) {
 // socket buffers the ciphertext between crypto/tls and the network.
 type socket struct {
 	net.Conn
-	established bool // the handshake, which is not buffered, is complete
+	established bool  // the handshake, which is not buffered, is complete
+	turn        *turn // during a server's handshake; otherwise nil
 
 	// crypto/tls serializes reads.
 	in     []byte // borrowed, or nil
@@ -56,7 +57,9 @@ func (s *socket) Read(p []byte) (int, error) {
 	if n > 0 {
 		return n, nil
 	}
+	s.turn.end()
 	n, err := s.Conn.Read(p)
+	s.turn.begin()
 	s.bulk = s.established && n == len(p) && n >= recordBytes/2
 	return n, err
 }
@@ -64,6 +67,8 @@ func (s *socket) Read(p []byte) (int, error) {
 // Write implements net.Conn. After the handshake, it holds the data until the next flush.
 func (s *socket) Write(p []byte) (int, error) {
 	if !s.established {
+		s.turn.end()
+		defer s.turn.begin()
 		return s.Conn.Write(p)
 	}
 	s.mu.Lock()

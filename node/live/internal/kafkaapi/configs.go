@@ -21,14 +21,14 @@ type configResource struct {
 func (r *request) describeConfigs(req *kmsg.DescribeConfigsRequest, resp *kmsg.DescribeConfigsResponse) {
 	resp.Resources = make([]kmsg.DescribeConfigsResponseResource, len(req.Resources))
 	room := r.newConfigRoom()
-	describeOnce := r.describerOf(req.Resources)
+	describeOnce, first, repeats := r.describerOf(req.Resources)
 	describe := func(i int) ([]kafka.ConfigEntry, *kafka.Error) {
 		if err := room.check(i); err != nil {
 			return nil, err
 		}
 		return describeOnce(configResource{req.Resources[i].ResourceType, req.Resources[i].ResourceName})
 	}
-	parallel(len(req.Resources), func(i int) {
+	fill := func(i int) {
 		resource, out := req.Resources[i], &resp.Resources[i]
 		out.ResourceType, out.ResourceName, out.ErrorMessage = resource.ResourceType, resource.ResourceName, new("")
 		entries, err := describe(i)
@@ -47,17 +47,28 @@ func (r *request) describeConfigs(req *kmsg.DescribeConfigsRequest, resp *kmsg.D
 			out.Configs[j].ReadOnly = resource.ResourceType != kmsg.ConfigResourceTypeTopic
 			room.use(req, entry)
 		}
-	})
+	}
+	parallel(len(first), func(i int) { fill(first[i]) })
+	// Repeats wait for nothing. In parallel, they would only crowd out the node's other goroutines.
+	for _, i := range repeats {
+		fill(i)
+	}
 }
 
 // describerOf returns describeResource for a request's resources. The mentions of a repeated one share its result.
+// first and repeats are the indexes of the first mentions and of the others.
 func (r *request) describerOf(resources []kmsg.DescribeConfigsRequestResource,
-) func(configResource) ([]kafka.ConfigEntry, *kafka.Error) {
+) (describe func(configResource) ([]kafka.ConfigEntry, *kafka.Error), first, repeats []int) {
 	mentions := map[configResource]int{}
 	repeated := map[configResource]func() ([]kafka.ConfigEntry, *kafka.Error){}
-	for _, named := range resources {
+	for i, named := range resources {
 		resource := configResource{named.ResourceType, named.ResourceName}
 		mentions[resource]++
+		if mentions[resource] == 1 {
+			first = append(first, i)
+		} else {
+			repeats = append(repeats, i)
+		}
 		if mentions[resource] == 2 {
 			repeated[resource] = sync.OnceValues(func() ([]kafka.ConfigEntry, *kafka.Error) {
 				return r.describeResource(resource)
@@ -65,11 +76,11 @@ func (r *request) describerOf(resources []kmsg.DescribeConfigsRequestResource,
 		}
 	}
 	return func(resource configResource) ([]kafka.ConfigEntry, *kafka.Error) {
-		if describe := repeated[resource]; describe != nil {
-			return describe()
+		if shared := repeated[resource]; shared != nil {
+			return shared()
 		}
 		return r.describeResource(resource)
-	}
+	}, first, repeats
 }
 
 func describedConfig(req *kmsg.DescribeConfigsRequest, e kafka.ConfigEntry) kmsg.DescribeConfigsResponseResourceConfig {

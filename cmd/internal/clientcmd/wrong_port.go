@@ -69,7 +69,7 @@ func (v portChecked) GetCluster(ctx context.Context) (*tapedeckv1.GetClusterResp
 }
 
 func speaksKafka(ctx context.Context, cfg client.Config, address string) bool {
-	var dial tlsnet.DialFunc = new(net.Dialer).DialContext
+	dial := new(net.Dialer).DialContext
 	if u, err := url.Parse(address); err == nil && u.Host != "" {
 		address = u.Host
 		if u.Scheme == "https" && cfg.TLS == nil {

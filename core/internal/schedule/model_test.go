@@ -89,7 +89,7 @@ type world struct {
 func newWorld(t *rapid.T) *world {
 	w := &world{t: t, config: Limits{WindowBytes: rapid.SampledFrom([]int{2 << 10, 16 << 10}).Draw(t, "window")}}
 	w.node = newNode(t, 2, w.config)
-	w.node.limits.Reads.Limit = rapid.IntRange(1, 2).Draw(t, "reads")
+	w.limits.Reads.Limit = rapid.IntRange(1, 2).Draw(t, "reads")
 	if rapid.Bool().Draw(t, "object store") {
 		w.catalog.tiering.FirstTopic = 1
 	}
@@ -238,12 +238,12 @@ func (w *world) checkIdle() {
 	// A Releaser can keep polling until a canceled message would have been due.
 	w.pass(max(0, time.Duration(w.lastDue-w.wall())) + 2*pollEvery)
 	var report audit.Report
-	w.node.limits.Audit(&report)
+	w.limits.Audit(&report)
 	for _, l := range w.logs {
 		l.r.Audit(&report)
 		report.Pending("a timer", audit.Count(l.wakeAt != model.Never))
 	}
-	if share := w.node.limits.Windows.Share(); len(report.InProgress) > 0 || share != testWindows {
+	if share := w.limits.Windows.Share(); len(report.InProgress) > 0 || share != testWindows {
 		w.t.Fatalf("without messages, a window's share is %d, and this is in progress: %q", share, report.InProgress)
 	}
 }
@@ -266,7 +266,7 @@ type modelLog struct {
 }
 
 func (l *modelLog) lead() {
-	l.r = NewReleaser(l, &model.Topic{Partitions: []model.GroupID{l.group}}, l.w.config, &l.w.node.limits)
+	l.r = NewReleaser(l, &model.Topic{Partitions: []model.GroupID{l.group}}, l.w.config, &l.w.limits)
 	l.r.SetDiskPressure(l.pressure)
 	l.Wake()
 }

@@ -120,6 +120,16 @@ func TestASeekAfterAFailoverMovesNoPartitionFromARunningHandler(t *testing.T) {
 	}
 }
 
+func TestAnAckAfterAFailoverAndASeekCoversOnlyDeliveredMessages(t *testing.T) {
+	b := newBench(t, 1)
+	b.pull("a", 1, 10)
+	b.failover()
+	g := b.seek(0, 0)
+	if r := b.ack("a", g, 0, 5); r.Err == nil || r.Err.Code != model.InvalidArgument {
+		t.Fatalf("the ack of undelivered messages: %+v", r)
+	}
+}
+
 func keyOrderedBench(t *testing.T) *bench {
 	b := sharedBench(t, 1, model.SubscriptionSettings{KeyOrdered: true})
 	b.Cat.Cluster = compat.V5

@@ -58,6 +58,8 @@ type partitionMemory struct {
 	position  model.Offset // where pulls with a sequence go on; below the cursor: at it
 	handover  handover     // while there is one, the partition gets no more grants
 	inherited bool         // an earlier leader delivered who knows what of it
+	// inheritedOwner: an earlier leader gave it to its owner. Unlike inherited, that outlasts a seek.
+	inheritedOwner bool
 
 	// unaccounted says that the owner may be handling messages that delivered does not cover, because a seek or a
 	// failover came after them. Its next report tells.
@@ -82,6 +84,7 @@ func (d *orderedDelivery) resume(host.Group, *terms) {
 		part := &d.st.partitions[i]
 		mem := d.at(model.Partition(i))
 		mem.inherited = part.owner != ""
+		mem.inheritedOwner = mem.inherited
 		mem.unaccounted = mem.inherited
 		part.suspectTo, part.isolateTo = 0, 0
 	}
@@ -114,7 +117,7 @@ func (d *orderedDelivery) at(p model.Partition) *partitionMemory {
 			fresh.unaccounted = mem.unaccounted || mem.delivered > mem.seenCursor
 			fresh.handover = mem.handover
 			// A new leader may not know yet that the owner takes part in handovers.
-			fresh.inherited = mem.inherited
+			fresh.inheritedOwner = mem.inheritedOwner
 		}
 		*mem = fresh
 	}

@@ -136,7 +136,7 @@ func (d *orderedDelivery) assign(h host.Group) []change {
 			if owners[p] == -1 {
 				free = append(free, p)
 			}
-			d.inheriting = d.inheriting || !certain && mem.inherited
+			d.inheriting = d.inheriting || !certain && mem.inheritedOwner
 			continue
 		}
 		if !mem.isMoving() {
@@ -165,7 +165,7 @@ func (d *orderedDelivery) awaitsMembers() bool { return d.revoking }
 // not known, so an inherited one stays until its ack deadline has passed.
 func rank(mem *partitionMemory, part *partition, certain bool) int {
 	switch {
-	case mem.inherited && !certain:
+	case mem.inheritedOwner && !certain:
 		return mayNotGive
 	case mem.isMoving():
 		return alreadyGiving

@@ -174,8 +174,13 @@ func (c *cluster) inheritKeyOrder(s *settings) {
 
 // subscribe creates a subscription of "t". By default, its sessions and leases outlast a contract.
 func (c *cluster) subscribe(name string, s settings) {
-	s.AckDeadline, s.SessionTimeout = cmp.Or(s.AckDeadline, 10*time.Minute), cmp.Or(s.SessionTimeout, 10*time.Minute)
 	c.inheritKeyOrder(&s)
+	c.subscribeExactly(name, s)
+}
+
+// subscribeExactly is subscribe without the seed's key ordering.
+func (c *cluster) subscribeExactly(name string, s settings) {
+	s.AckDeadline, s.SessionTimeout = cmp.Or(s.AckDeadline, 10*time.Minute), cmp.Or(s.SessionTimeout, 10*time.Minute)
 	c.must(&call.CreateSubscriptionCall{Topic: "t", Name: name, Settings: s})
 }
 

@@ -18,7 +18,8 @@ func (c *cluster) deadLettersBetweenGaps() {
 	c.options.Harm.MixedSettings = 0 // every leader must close the segment
 	c.start(1)
 	c.admin(&call.CreateTopic{Name: "dead"})
-	c.subscribe("s", settings{Mode: model.ModeShared, MaxAttempts: 1, DeadLetterTopic: "dead"})
+	// With key ordering, one nack would end the leases that the others name.
+	c.subscribeExactly("s", settings{Mode: model.ModeShared, MaxAttempts: 1, DeadLetterTopic: "dead"})
 	messages := c.messages(count + 1)
 	var want []string
 	for i := range messages {

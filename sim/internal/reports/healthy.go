@@ -54,8 +54,7 @@ func topicProblem(w *world.World, r *call.GetTopicResult) string {
 	}
 	for _, p := range partitions {
 		warnings := slices.DeleteFunc(slices.Clone(p.Warnings), func(warning string) bool {
-			// The first reports a deletion that has happened. The second is true if no clock was corrected.
-			return strings.HasPrefix(warning, "compaction has enlarged") ||
+			return w.Excused(world.DeletionWarningLasts, strings.HasPrefix(warning, "compaction has enlarged")) ||
 				(strings.Contains(warning, "clock") && w.LacksGoodClocks())
 		})
 		switch {

@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/testkit/handlerorder"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 // finishedCall is a handler's success in a subscription that keeps an order.
@@ -48,15 +49,16 @@ func (c *consumer) noteCall(running *handlerCall, succeeded bool) {
 func (r *Runner) checkNewestValues() {
 	for _, ref := range r.Refs {
 		lastSeek, isKnown := r.lastSeek(ref)
-		// A dead letter or a compaction takes messages that were to come again.
-		losesMessages := (r.work(ref) != nil && r.work(ref).Attempts > 0) || r.compaction != nil
-		if !isKnown || losesMessages {
+		if len(r.calls[ref]) == 0 || r.World.Excused(world.SeekOutcomeUnknown, !isKnown) {
 			continue
 		}
+		letters := r.deadLetters(ref)
 		var calls []handlerorder.Call
 		for _, c := range r.calls[ref] {
 			m := message{ref, model.Partition(c.Partition), model.Offset(c.Offset)}
-			if c.generation >= lastSeek && !r.unguarded[m] && r.isRetained(m) {
+			// Retention, compaction and dead-lettering take messages that were to come again.
+			stored, isRetained := r.finalMessage(m)
+			if c.generation >= lastSeek && !r.unguarded[m] && isRetained && !letters[stored.Payload] {
 				calls = append(calls, c.Call)
 			}
 		}
@@ -85,9 +87,35 @@ func (r *Runner) lastSeek(ref string) (generation model.Generation, isKnown bool
 	return generation, true
 }
 
-func (r *Runner) isRetained(m message) bool {
+// finalMessage returns a message of the final logs, unless it was removed.
+func (r *Runner) finalMessage(m message) (checker.LogMessage, bool) {
 	topic, _, _ := model.SplitRef("subscription", m.ref)
-	return slices.ContainsFunc(r.Final.Logs, func(l checker.FinalLog) bool {
-		return l.Topic == topic && l.Partition == m.partition && l.LogStart <= m.offset
-	})
+	for _, l := range r.Final.Logs {
+		if l.Topic != topic || l.Partition != m.partition {
+			continue
+		}
+		i, found := slices.BinarySearchFunc(l.Messages, m.offset, func(kept checker.LogMessage, o model.Offset) int {
+			return cmp.Compare(kept.Offset, o)
+		})
+		if found {
+			return l.Messages[i], true
+		}
+	}
+	return checker.LogMessage{}, false
+}
+
+// deadLetters returns the payloads in a subscription's dead-letter topic.
+func (r *Runner) deadLetters(ref string) map[uint64]bool {
+	payloads := map[uint64]bool{}
+	for i := range r.World.Opts.Work {
+		for _, l := range r.Final.Logs {
+			if r.workRef(i) != ref || l.Topic != graveyard(i) {
+				continue
+			}
+			for _, m := range l.Messages {
+				payloads[m.Payload] = true
+			}
+		}
+	}
+	return payloads
 }

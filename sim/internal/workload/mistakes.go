@@ -279,8 +279,12 @@ func (d *drill) checkWarnings() string {
 	for _, s := range d.report.Subscriptions {
 		warnings = append(warnings, s.Warning)
 	}
-	warning, source := cmp.Or(warnings...), d.source.World
-	if warning != "" && !source.Excused(world.RestoreWarnsOfClocks, source.HadWrongClock()) {
+	source := d.source.World
+	warnings = slices.DeleteFunc(warnings, func(w string) bool {
+		comparesTimes := strings.Contains(w, "manifests conflict") || strings.Contains(w, " is older than the ")
+		return source.Excused(world.RestoreWarnsOfClocks, comparesTimes && source.HadWrongClock())
+	})
+	if warning := cmp.Or(warnings...); warning != "" {
 		d.World.Violate(lossReported, "the backup is intact, but the report says: %s", warning)
 	}
 	return ""

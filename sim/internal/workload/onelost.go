@@ -2,6 +2,7 @@ package workload
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -67,9 +68,9 @@ func (r *Runner) losesOne() (stuck string) {
 	}
 	// Overload during the faults or the catch-up after them delays failover, but only for a while.
 	r.World.Run(overloadEndsIn, func() bool {
-		return !slices.ContainsFunc(r.World.Nodes, func(n *world.Node) bool {
+		return !r.World.Excused(world.OverloadDelaysFailover, slices.ContainsFunc(r.World.Nodes, func(n *world.Node) bool {
 			return n.Up && n.Host.Shard().MayDelayFailover()
-		})
+		}))
 	})
 	s := r.World.Stream("one lost")
 	n, way := leaderToFail(r.World, cat, s), losses[random.Pick(s, 0, 0, 1, 2, 3)]
@@ -180,13 +181,10 @@ func (l *oneLost) late(most time.Duration) string {
 			}
 		}
 	}
+	l.forgetProcessed()
 	late := ""
 	var oldest time.Duration
 	for m, at := range l.owed { // order: the oldest is named, of several the first by name
-		if l.r.processed[m] {
-			delete(l.owed, m)
-			continue
-		}
 		if now-at > most && (late == "" || at <= oldest) {
 			text := fmt.Sprintf("stands still: %s received nothing from partition %d at offset %d for %v", m.ref, m.partition,
 				m.offset, now-at)
@@ -196,6 +194,27 @@ func (l *oneLost) late(most time.Duration) string {
 		}
 	}
 	return late
+}
+
+// forgetProcessed drops what is no longer owed. Where a message can disappear before it is processed, a later one of
+// its partition shows that the subscription goes on.
+func (l *oneLost) forgetProcessed() {
+	newest := map[message]model.Offset{} // by subscription and partition
+	for m := range l.owed {              // order: a maximum
+		if partition := (message{ref: m.ref, partition: m.partition}); l.r.processed[m] && l.mayLoseMessages(m.ref) {
+			newest[partition] = max(newest[partition], m.offset)
+		}
+	}
+	maps.DeleteFunc(l.owed, func(m message, _ time.Duration) bool {
+		return l.r.processed[m] || m.offset < newest[message{ref: m.ref, partition: m.partition}]
+	})
+}
+
+// mayLoseMessages reports whether retention, compaction or dead-lettering can take a subscription's messages.
+func (l *oneLost) mayLoseMessages(ref string) bool {
+	topic, _, _ := model.SplitRef("subscription", ref)
+	w := l.r.work(ref)
+	return l.r.retains() || l.r.World.Opts.Compacts(topic) || (w != nil && w.Attempts > 0 && w.Attempts < 5)
 }
 
 // publish sends to one partition after the other. Whoever consumes gets each soon.
@@ -229,13 +248,7 @@ func (l *oneLost) publish(topic string, number int) {
 
 // readers are the subscriptions that get all that is published to the topic.
 func (l *oneLost) readers(topic string) []string {
-	if l.r.retains() || l.r.World.Opts.Compacts(topic) {
-		return nil // what nobody read in time may be gone
-	}
 	return slices.DeleteFunc(slices.Clone(l.r.Refs), func(ref string) bool {
-		if w := l.r.work(ref); w != nil && w.Attempts > 0 && w.Attempts < 5 {
-			return true // what the lost node had in hand may be a dead letter by then
-		}
 		name, here := strings.CutPrefix(ref, topic+"/")
 		for i := range l.r.World.Opts.Load.Filtered {
 			here = here && name != fmt.Sprintf("s%d", i+1)

@@ -20,16 +20,22 @@ var (
 		"Where it leads, only deletion by age pauses"}
 	DelayShifts = Excuse{"lower bound on a nack's delay: a wrong clock", "guides/subscriptions.md",
 		"A failover can shift a delay by the difference between two nodes' clocks."}
-	RestoreWarnsOfClocks = Excuse{"no warning from an intact backup: a wrong clock", "reference/storage.md",
+	RestoreWarnsOfClocks = Excuse{"no warning about a backup's manifest times: a wrong clock", "reference/storage.md",
 		"or its clocks differed by more than 5 seconds"}
 	MemberWithoutHandover = Excuse{"order of handlers, for messages that a released client held", "reference/delivery.md",
 		"can still overlap if a late ack without delivery IDs, such as an older client's, covers the running message"}
 	LeaderNamedInIsolation = Excuse{"one Kafka leader per epoch, in an isolated node's responses", "reference/kafka.md",
 		"While a node cannot reach a metadata quorum, it can name another leader without a new epoch"}
+	SeekOutcomeUnknown = Excuse{"a key ends with its newest value: a seek's outcome is unknown", "reference/errors.md",
+		"The request may have taken effect."}
+	DeletionWarningLasts = Excuse{"no warning of an earlier deletion from a compacted topic", "reference/storage.md",
+		"`tapedeck topic get` warns for a day or until the leader changes"}
+	OverloadDelaysFailover = Excuse{"failover time, right after an overload", "operations/networking.md",
+		"a failover can take up to 10 s longer"}
 
 	// Excuses lists them all.
 	Excuses = []Excuse{UnsupportedClocks, StartedWithWrongClocks, DeletionByAgePauses, DelayShifts, RestoreWarnsOfClocks,
-		MemberWithoutHandover, LeaderNamedInIsolation}
+		MemberWithoutHandover, LeaderNamedInIsolation, SeekOutcomeUnknown, DeletionWarningLasts, OverloadDelaysFailover}
 )
 
 // Excused returns applies, and records the excuse if that is true.

@@ -77,12 +77,13 @@ func (s *Shard) auditGroups(a *audit.Report) {
 }
 
 func (s *Shard) auditWatermarks(a *audit.Report) {
-	led := 0
+	replicas := 0
 	for _, m := range s.members {
-		if g, bounds := &m.g.group, m.bounds(); bounds.Led {
-			a.Require("polls see a leader's bounds", s.watermarks.Topic(g.Topic).Bounds(g.Partition) == bounds)
-			led++
+		if _, isPartition := m.partition(); isPartition {
+			a.Require("the watcher sees a replica's bounds", s.watermarks.Replica(m.id) == m.bounds())
+			replicas++
 		}
 	}
-	s.watermarks.Audit(a, led)
+	s.watermarks.Audit(a, replicas)
+	s.watchServer.Audit(a)
 }

@@ -3,7 +3,7 @@ package core
 import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
-	"github.com/tapedeck/tapedeck/core/internal/watermark"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
@@ -125,17 +125,12 @@ func (h gateHost) Responsive(n model.NodeID) bool {
 func (h gateHost) Submit(j *work.Job) { h.s.work.Submit(j) }
 
 // Watermarks implements host.Node.
-func (h gateHost) Watermarks() *watermark.Table { return &h.s.watermarks }
+func (h gateHost) Watermarks() *watch.Table { return &h.s.watermarks }
 
 // HasReplica implements host.Node.
 func (h gateHost) HasReplica(g model.GroupID) bool { return h.s.byGroup[g] != nil }
 
-// ReplicaEnd implements host.Node.
-func (h gateHost) ReplicaEnd(g model.GroupID) (model.Offset, bool) {
-	if m := h.s.byGroup[g]; m != nil {
-		if p, ok := m.partition(); ok {
-			return p.Next(), true
-		}
-	}
-	return 0, false
+// Respond implements watch.ServerHost.
+func (h gateHost) Respond(to model.NodeID, ask uint64, resp call.Response, err *model.Error) {
+	h.s.peers.respond(to, ask, resp, err)
 }

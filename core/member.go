@@ -15,7 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
-	"github.com/tapedeck/tapedeck/core/internal/watermark"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -257,23 +257,23 @@ func (s *Shard) endMember(m *member) {
 	}
 }
 
-// bounds returns the offsets of a partition that this replica leads, or else zeros.
-func (m *member) bounds() watermark.Bounds {
-	p, isPartition := m.partition()
-	if !isPartition || m.gone || !m.r.Leading() {
-		return watermark.Bounds{}
-	}
-	return watermark.Bounds{Start: p.ReadStart(), End: p.Next(), Led: true}
+// bounds returns the offsets of a partition's replica.
+func (m *member) bounds() watch.Bounds {
+	p, _ := m.partition()
+	return watch.Bounds{Start: p.ReadStart(), End: p.Next(), Led: m.r.Leading()}
 }
 
-// publishBounds passes a partition's bounds to the polls, and a new leadership to the record of Kafka leaders.
+// publishBounds passes a partition's bounds to the watcher, and a new leadership to the record of Kafka leaders.
 func (m *member) publishBounds() {
-	g := &m.g.group
-	if g.Kind != model.GroupPartition {
+	if _, isPartition := m.partition(); !isPartition {
+		return
+	}
+	if m.gone {
+		m.s.watermarks.RemoveReplica(m.id)
 		return
 	}
 	bounds := m.bounds()
-	previous := m.s.watermarks.Set(g.Topic, g.Partition, bounds)
+	previous := m.s.watermarks.SetReplica(m.id, bounds)
 	if bounds.Led && !previous.Led {
 		m.s.kafkaLeaders.Changed()
 	}

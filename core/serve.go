@@ -63,6 +63,10 @@ func (s *Shard) remoteRequest(p *peer, c *wire.Codec, delayed bool) {
 			"the request was delayed on its way to node %s", s.cfg.Self))
 		return
 	}
+	// A node outside the cluster uses no cluster version, so it could not send a response of the watch server.
+	if s.founding != nil && s.watchServer.Serve(p.node.ID, ask, req) {
+		return
+	}
 	s.calls.deliver(origin{node: p.node.ID, ask: ask}, g, req)
 }
 
@@ -269,6 +273,7 @@ func (ps *peerSet) respond(to model.NodeID, ask uint64, resp call.Response, err 
 // forgetAsks drops what a node's former life asked: its next life counts its
 // asks anew, and must not get answers to questions it did not ask.
 func (ct *callTable) forgetAsks(n model.NodeID) {
+	ct.s.watchServer.Forget(n)
 	var asks []uint64
 	for k := range ct.asked { // order: sorted below
 		if k.node == n {

@@ -17,7 +17,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/stall"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
-	"github.com/tapedeck/tapedeck/core/internal/watermark"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -30,7 +30,8 @@ type Shard struct {
 	compactions int // that are running
 	partlyRead  nodelimit.PartlyRead
 	scheduling  nodelimit.Scheduling
-	watermarks  watermark.Table
+	watermarks  watch.Table
+	watchServer *watch.Server
 
 	kafkaLeaders *kafkaleader.Recorder
 
@@ -147,6 +148,7 @@ func New(cfg Config) *Shard {
 	s.calls = callTable{env: e, s: s, refs: map[group.Ref]origin{}, asked: map[askKey]group.Ref{}}
 	s.reader = segmentReader{env: e, s: s, reads: map[uint64]storedRead{}, dueAt: model.Never}
 	s.copier = copier{env: e, s: s, asks: map[uint64]*member{}, syncs: map[uint64]*member{}}
+	s.watchServer = watch.NewServer(gateHost{s}, &s.watermarks)
 	s.gate = gateway.New(gateway.Config{TryTimeout: cfg.Timing.TryTimeout, LeaderWait: cfg.Timing.LeaderWait,
 		MaxRequests: cfg.Limits.Requests, Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack,
 		ReadBytes: (cfg.Limits.StepBytes + 1) / 2, AppendWindowBytes: cfg.Limits.AppendWindowBytes,
@@ -384,6 +386,7 @@ func (s *Shard) tick() {
 	s.fitness.tick(s)
 	s.placement.tick()
 	s.kafkaLeaders.Tick()
+	s.watchServer.Tick()
 	s.gate.Tick()
 }
 
@@ -481,7 +484,7 @@ func (s *Shard) plan(m *member) {
 func (s *Shard) wake() {
 	at := min(s.beatAt, s.helloAt, s.gate.Next(), s.journal.next(s.founding != nil), s.livesAt, s.reader.next(),
 		s.announceAt, s.peers.tellAt, s.journal.disk.At, s.tiering.next(), s.placement.tickAt, s.silenceAt,
-		s.kafkaLeaders.Next())
+		s.kafkaLeaders.Next(), s.watchServer.Next())
 	for len(s.alarms) > 0 && (s.alarms[0].member.gone || s.alarms[0].member.alarm != s.alarms[0].at) {
 		heap.Pop(&s.alarms) // overtaken by a later plan
 	}

@@ -135,6 +135,8 @@ type (
 		KafkaBatches bool
 		// FlowControl has no effect in shared mode or before cluster version 5.
 		FlowControl FlowControl
+		// Peek makes the pull only wait. It returns no messages, and HasMessages instead.
+		Peek bool
 	}
 	// PullResult holds whole batches per range; only [From, To) is delivered.
 	PullResult struct {
@@ -143,8 +145,8 @@ type (
 		Delivery   uint64 // shared: of all of it
 		Ranges     []PulledRange
 		Skipped    []Range
-		// Nearer leads all partitions that the member reads, and had what this brings: a pull
-		// made there goes between nodes once less. Empty: the node asked is as good as any.
+		// Nearer is a node at which the member's pulls need fewer calls between nodes.
+		// Empty: the node asked is as good as any.
 		// For a pull with a rack it can also be any node there that has a replica.
 		Nearer    model.NodeID
 		RackBytes RackBytes
@@ -152,6 +154,8 @@ type (
 		More bool
 		// Declined is the whole response to a pull with Ahead that was not served. Its sequence is unused.
 		Declined bool
+		// HasMessages tells a pull with Peek that one without would probably get messages.
+		HasMessages bool
 	}
 	// PulledRange is what one partition gave.
 	PulledRange struct {

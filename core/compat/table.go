@@ -85,6 +85,7 @@ var table = [...]struct {
 		{148, 148, V3}, // NackCursors of unsent messages
 		{149, 150, V3}, // Read and FollowerRead with a message count
 		{151, 152, V5}, // ReportMember
+		{153, 155, V5}, // watch sessions
 		{160, 160, V3}, // OwnAncestor
 		{180, 184, V3}, // transfers between partitions, CreateStaging
 		{170, 171, V3}, // NackCursors with a detail, Deliver with the ends of logs

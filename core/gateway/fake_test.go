@@ -194,9 +194,9 @@ func (f *fake) refused(id uint64, reason model.Reason) *model.Error {
 // idle checks that nothing of ended requests is left.
 func (f *fake) idle() {
 	f.t.Helper()
-	if g := f.g; len(g.requests)+len(g.asks)+len(g.dues)+len(g.waiters)+len(g.polls) != 0 {
-		f.t.Fatalf("left behind: %d requests, %d asks, %d dues, %d waiters", len(g.requests), len(g.asks),
-			len(g.dues), len(g.waiters))
+	if g := f.g; len(g.requests)+len(g.asks)+len(g.timers.heap)+len(g.waiters) != 0 {
+		f.t.Fatalf("left behind: %d requests, %d asks, %d timers, %d waiters", len(g.requests), len(g.asks),
+			len(g.timers.heap), len(g.waiters))
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/pull"
 	"github.com/tapedeck/tapedeck/core/internal/timeindex"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -29,14 +30,15 @@ type request struct {
 	guard *guard           // nil: unrestricted
 	claim *nodelimit.Claim // released when the request ends; may be nil
 
-	locator *locator // nil unless it is a LocatePartitions
+	timers []*timer      // except those of its asks
+	waiter *watch.Waiter // nil unless it has waited for messages
 }
 
 // waiter is a request that waits for the catalog.
 type waiter struct {
 	rq      *request
 	version uint64 // 0: any catalog at all
-	until   model.Mono
+	timeout *timer
 	then    func(*model.Error)
 }
 
@@ -49,12 +51,14 @@ type Gateway struct {
 	asks     map[uint64]*ask
 	lastAsk  uint64
 	newest   uint64 // the highest catalog version that an ask may be based on
-	dues     dues
-	polls    pollTimers
+	timers   timerQueue
 	waiters  []waiter
 	leaders  map[model.GroupID]model.NodeID
 	mute     map[model.NodeID]model.Mono // when a node last owed an answer for too long; see muted
 	sticky   uint64                      // turns keyless messages around the partitions
+
+	watcher    *watch.Watcher
+	watchCalls *request // owns the watcher's asks, and never ends
 
 	pulls    pull.Service
 	lookups  timeindex.Service
@@ -66,11 +70,14 @@ type Gateway struct {
 
 // New makes a gateway.
 func New(cfg Config, h Host) *Gateway {
-	return &Gateway{cfg: cfg, h: h, node: host.NodeOf(h), requests: map[uint64]*request{}, asks: map[uint64]*ask{},
+	g := &Gateway{cfg: cfg, h: h, node: host.NodeOf(h), requests: map[uint64]*request{}, asks: map[uint64]*ask{},
 		leaders: map[model.GroupID]model.NodeID{}, mute: map[model.NodeID]model.Mono{},
 		redrives: nodelimit.Budget{Limit: cfg.MaxRedrives},
 		lookups:  timeindex.Service{Unpack: cfg.Unpack},
 		pulls:    pull.Service{Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack, ReadBytes: cfg.ReadBytes}}
+	g.watcher = watch.New(watchHost{h, g}, g.node.Watermarks(), cfg.Probe)
+	g.watchCalls = &request{deadline: model.Never, asks: map[uint64]*ask{}}
+	return g
 }
 
 // Request takes a client's request up.
@@ -265,8 +272,11 @@ func (g *Gateway) end(rq *request) {
 			g.withdraw(rq.asks[id])
 		}
 	}
-	if rq.locator != nil {
-		rq.locator.stop()
+	for _, t := range rq.timers {
+		g.timers.stop(t)
+	}
+	if rq.waiter != nil {
+		rq.waiter.Stop()
 	}
 	g.waiters = slices.DeleteFunc(g.waiters, func(w waiter) bool { return w.rq == rq })
 	if rq.claim != nil {
@@ -283,36 +293,23 @@ func (g *Gateway) sortedAsks() []*ask {
 
 // Next is when Tick has something to do.
 func (g *Gateway) Next() model.Mono {
-	next := min(g.lookups.Next(), g.polls.next())
-	if len(g.dues) > 0 {
-		next = min(next, g.dues[0].due)
-	}
-	for _, w := range g.waiters {
-		next = min(next, w.until)
-	}
-	return next
+	return min(g.timers.next(), g.lookups.Next(), g.watcher.Next())
 }
 
 // Tick carries out what is due.
 func (g *Gateway) Tick() {
-	now := g.h.Now()
-	for len(g.dues) > 0 && g.dues[0].due <= now {
-		a := g.dues[0]
-		a.due = model.Never // expire plans anew or ends it
-		g.schedule(a)
-		g.expire(a)
-	}
-	g.polls.fire(now)
-	g.lookups.Tick(now)
+	g.fireTimers()
+	g.lookups.Tick(g.h.Now())
 	g.wakeWaiters()
+	g.watcher.Tick()
 }
 
 // CatalogChanged says that meta applied something.
 func (g *Gateway) CatalogChanged() {
 	g.followPolicy()
-	for _, a := range slices.Clone(g.dues) {
+	for _, t := range slices.Clone(g.timers.heap) {
 		// A write in flight waits for its response, which may tell its outcome.
-		if (!a.inFlight || !a.properties().Durable()) && g.deleted(a.group) {
+		if a := t.ask; a != nil && (!a.inFlight || !a.properties().Durable()) && g.deleted(a.group) {
 			a.due = g.h.Now()
 			g.schedule(a)
 		}
@@ -333,7 +330,8 @@ func (g *Gateway) wakeWaiters() {
 	now, cat := g.h.Now(), g.h.Catalog()
 	var ready []waiter
 	g.waiters = slices.DeleteFunc(g.waiters, func(w waiter) bool {
-		if cat != nil && cat.Version() >= w.version || now >= w.until || g.h.DiskHangs() {
+		if cat != nil && cat.Version() >= w.version || now >= w.timeout.due || g.h.DiskHangs() {
+			g.timers.stop(w.timeout)
 			ready = append(ready, w)
 			return true
 		}
@@ -372,7 +370,11 @@ func (g *Gateway) waitCatalog(rq *request, version uint64, then func(*model.Erro
 		then(g.behind())
 		return
 	}
-	g.waiters = append(g.waiters, waiter{rq, version, min(rq.deadline, g.h.Now().Add(g.cfg.LeaderWait)), then})
+	g.addWaiter(rq, version, min(rq.deadline, g.h.Now().Add(g.cfg.LeaderWait)), then)
+}
+
+func (g *Gateway) addWaiter(rq *request, version uint64, until model.Mono, then func(*model.Error)) {
+	g.waiters = append(g.waiters, waiter{rq, version, g.timers.start(rq, until, g.wakeWaiters), then})
 }
 
 func (g *Gateway) targetOf(s *model.Subscription) call.Target {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/timeindex"
-	"github.com/tapedeck/tapedeck/core/internal/watermark"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -20,8 +20,8 @@ const (
 	maxStragglerWait = time.Second
 )
 
-// locator runs one LocatePartitions. A poll takes the bounds of the partitions that this node leads from its
-// watermarks, and has one waiter and one timer for all of them. Every other position is a call of its leader.
+// locator runs one LocatePartitions. A poll takes the bounds from the watcher, and has one waiter and one timer
+// for all its partitions. Every other position, and one whose bounds the watcher lacks, is a call of its leader.
 type locator struct {
 	g       *Gateway
 	rq      *request
@@ -34,27 +34,32 @@ type locator struct {
 	// topic is that of the position before. Neighbors usually share it, and so share its lookup.
 	topic locatedTopic
 
-	until   model.Mono        // end of the poll
-	waiter  *watermark.Waiter // nil until a partition is watched
-	ready   bool              // the poll has something to report, or its time is up
-	readyAt model.Mono        // since when it waits for stragglers, or model.Never
-	due     model.Mono        // of its timer
-	pos     int               // in pollTimers, or -1
+	until   model.Mono // end of the poll
+	ready   bool       // the poll has something to report, or its time is up
+	readyAt model.Mono // since when it waits for stragglers, or model.Never
+	timer   *timer     // nil until it is set
+	sources []*source
+}
+
+// source is another node whose reports a poll uses. A Kafka client takes a high watermark for the end of the log when
+// it asked, so the poll first waits for the reports to catch up.
+type source struct {
+	node     model.NodeID
+	isSynced bool
+	waiting  []int // positions
 }
 
 // locatedTopic is the outcome of a lookup. It is valid only within one pass over positions.
 type locatedTopic struct {
-	name       string
-	id         model.TopicID // as the position gives it
-	found      *model.Topic  // nil: none
-	watermarks *watermark.Topic
+	name  string
+	id    model.TopicID // as the position gives it
+	found *model.Topic  // nil: none
 }
 
 func (g *Gateway) locatePartitions(rq *request, c *call.LocatePartitions) {
-	l := &locator{g: g, rq: rq, c: c, until: g.h.Now().Add(g.readWait(rq, c.Wait)), readyAt: model.Never, pos: -1}
-	rq.locator = l
+	l := &locator{g: g, rq: rq, c: c, until: g.h.Now().Add(g.readWait(rq, c.Wait)), readyAt: model.Never}
 	if len(c.Positions) == 0 {
-		g.polls.set(l, l.until)
+		l.setTimer(l.until)
 		return
 	}
 	if reportsAll := c.Positions[0].Known.Topic == 0; reportsAll {
@@ -128,21 +133,56 @@ func (l *locator) start(i int) bool {
 		if err != nil {
 			return false
 		}
-		*t = locatedTopic{p.Topic, p.TopicID, found, l.g.node.Watermarks().Topic(found.ID)}
+		*t = locatedTopic{p.Topic, p.TopicID, found}
 	}
-	// An offset outside the local bounds goes to the leader, which confirms them with a quorum. A deposed leader
-	// would otherwise make a consumer reset an offset that its successor has served.
-	bounds := t.watermarks.Bounds(p.Partition)
-	isWithin := bounds.Led && bounds.Start <= p.Offset && p.Offset <= bounds.End
-	if l.c.Poll && p.Where.Kind == model.StartLatest && !p.Tier && isWithin {
-		l.pollLocal(i, bounds)
-	} else {
+	group := t.found.Partitions[p.Partition]
+	bounds, isWatched := l.watchedBounds(p, group)
+	if !isWatched {
 		l.askLeader(i)
+		return true
 	}
+	if bounds.State == watch.Remote {
+		if from := l.source(group); !from.isSynced {
+			from.waiting = append(from.waiting, i)
+			return true
+		}
+	}
+	l.poll(i, group, bounds)
 	return true
 }
 
-func (l *locator) pollLocal(i int, bounds watermark.Bounds) {
+// source returns the node that reports a partition, and starts its sync if it is new to the poll.
+func (l *locator) source(group model.GroupID) *source {
+	node := l.g.watcher.Source(group)
+	if i := slices.IndexFunc(l.sources, func(s *source) bool { return s.node == node }); i >= 0 {
+		return l.sources[i]
+	}
+	s := &source{node: node}
+	l.sources = append(l.sources, s)
+	l.pending++
+	l.g.watcher.Sync(node, func() {
+		l.pending--
+		s.isSynced = true
+		if !l.rq.done {
+			l.restart(s.waiting)
+		}
+	})
+	return s
+}
+
+// watchedBounds returns the watcher's bounds of a partition if a position can do without a call of the leader.
+func (l *locator) watchedBounds(p *call.Position, group model.GroupID) (watch.View, bool) {
+	if !l.c.Poll || p.Where.Kind != model.StartLatest || p.Tier {
+		return watch.View{}, false
+	}
+	bounds := l.g.watcher.Look(group)
+	isCurrent := bounds.State == watch.Local || bounds.State == watch.Remote
+	// An offset outside the bounds goes to the leader, which confirms them with a quorum. A deposed leader
+	// would otherwise make a consumer reset an offset that its successor has served.
+	return bounds, isCurrent && bounds.Start <= p.Offset && p.Offset <= bounds.End
+}
+
+func (l *locator) poll(i int, group model.GroupID, bounds watch.View) {
 	p := &l.c.Positions[i]
 	atEnd := p.Offset == bounds.End
 	isKnown := p.Known == call.KnownLog{Topic: l.topic.found.ID, Start: bounds.Start, End: bounds.End}
@@ -153,14 +193,29 @@ func (l *locator) pollLocal(i int, bounds watermark.Bounds) {
 		*result.Located = call.Located{Offset: bounds.End, LogStart: bounds.Start, HighWatermark: bounds.End}
 	}
 	l.ready = l.ready || !atEnd
-	if l.ready || l.c.Wait <= 0 {
+	l.watch(i, group)
+}
+
+// watch looks at a position again when its partition changes, unless the poll is about to end.
+func (l *locator) watch(i int, group model.GroupID) {
+	if l.ready || l.g.h.Now() >= l.until {
 		return
 	}
-	if l.waiter == nil {
-		l.waiter = watermark.NewWaiter(l.restart)
-		l.g.polls.set(l, l.until)
+	if l.rq.waiter == nil {
+		l.rq.waiter = watch.NewWaiter(l.restart)
+		l.setTimer(l.until)
 	}
-	l.topic.watermarks.Watch(p.Partition, l.waiter, i)
+	at := watch.Position{Group: group, Offset: l.c.Positions[i].Offset}
+	if !l.g.watcher.Watch(at, l.rq.waiter, i) {
+		l.restart([]int{i}) // a message has overtaken the leader's response
+	}
+}
+
+func (l *locator) setTimer(at model.Mono) {
+	if l.timer != nil {
+		l.g.timers.stop(l.timer)
+	}
+	l.timer = l.g.timers.start(l.rq, at, l.timerFired)
 }
 
 func (l *locator) leaderEpoch(p model.Partition) model.LeaderEpoch {
@@ -239,26 +294,7 @@ func (l *locator) located(i int, group model.GroupID, resp call.Response, err *m
 		return
 	}
 	l.ready = l.ready || found.HighWatermark != l.c.Positions[i].Offset
-	if wait := l.until.Sub(l.g.h.Now()); wait > 0 && !l.ready {
-		l.parkRead(i, group, wait)
-	}
-}
-
-// parkRead waits for a partition's next message at its leader.
-func (l *locator) parkRead(i int, group model.GroupID, wait time.Duration) {
-	offset := l.c.Positions[i].Offset
-	read := &call.Read{Offset: offset, MaxBytes: 1, Wait: wait}
-	l.g.ask(l.rq, group, read, wait, func(resp call.Response, err *model.Error) {
-		defer l.advance()
-		if err != nil {
-			l.fail(i, err)
-			return
-		}
-		r, result := resp.(*call.ReadResult), l.result(i)
-		result.Located = &call.Located{Offset: offset, LogStart: result.LogStart,
-			HighWatermark: max(r.HighWatermark, r.Next)}
-		l.ready = true
-	})
+	l.watch(i, group)
 }
 
 func (l *locator) fail(i int, err *model.Error) {
@@ -276,7 +312,7 @@ func (l *locator) advance() {
 		l.reply()
 	case l.ready && l.readyAt == model.Never:
 		l.readyAt = now
-		l.g.polls.set(l, now.Add(stragglerWait))
+		l.setTimer(now.Add(stragglerWait))
 	}
 }
 
@@ -291,7 +327,7 @@ func (l *locator) timerFired() {
 	next := now.Add(stragglerWait)
 	hasTime := now.Sub(l.readyAt) < maxStragglerWait && next < l.rq.deadline
 	if hasTime && l.expectsBounds() {
-		l.g.polls.set(l, next)
+		l.setTimer(next)
 	} else {
 		l.reply()
 	}
@@ -300,23 +336,22 @@ func (l *locator) timerFired() {
 // expectsBounds reports whether a first attempt to find a partition or its bounds is under way at a node that responds.
 func (l *locator) expectsBounds() bool {
 	for _, a := range l.rq.asks { // order: any match gives the same result
-		_, waitsForMessages := a.req.(*call.Read)
-		if !waitsForMessages && a.inFlight && a.last == nil && l.g.responds(a.node) {
+		if a.inFlight && a.last == nil && l.g.responds(a.node) {
 			return true
 		}
 	}
-	return false
+	return slices.ContainsFunc(l.sources, func(s *source) bool { return !s.isSynced && l.g.responds(s.node) })
 }
 
 func (l *locator) reply() {
+	for _, s := range l.sources {
+		if s.isSynced {
+			continue
+		}
+		for _, i := range s.waiting {
+			l.result(i) // an empty one, because a position that is left out counts as unchanged
+		}
+	}
 	slices.SortFunc(l.results, func(a, b call.LocatedPosition) int { return a.Index - b.Index })
 	l.g.reply(l.rq, &call.LocatePartitionsResult{Positions: l.results}, nil)
-}
-
-// stop runs when the request ends.
-func (l *locator) stop() {
-	l.g.polls.stop(l)
-	if l.waiter != nil {
-		l.waiter.Stop()
-	}
 }

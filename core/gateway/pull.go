@@ -2,13 +2,13 @@ package gateway
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/pull"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -30,16 +30,16 @@ func (g *Gateway) pull(rq *request, c *call.Pull) {
 		g.reply(rq, nil, err)
 		return
 	}
-	h := &pullHost{g.h, g, rq, c}
+	h := &pullHost{watchHost: watchHost{g.h, g}, rq: rq, c: c}
 	find(g, rq, h.look, func(f subscribed) { g.pulls.Start(h, c, f.s, f.t) })
 }
 
 // pullHost implements pull.Host for one request.
 type pullHost struct {
-	Host
-	g  *Gateway
-	rq *request
-	c  *call.Pull
+	watchHost
+	rq      *request
+	c       *call.Pull
+	timeout *timer // of Watch
 }
 
 // look finds the subscription in a catalog whose cluster version allows the pull.
@@ -51,16 +51,34 @@ func (h *pullHost) look(catalog model.Catalog) (subscribed, *model.Error) {
 	return found, err
 }
 
-func (h *pullHost) Leader(g model.GroupID) (model.NodeID, bool) { return h.g.leader(g) }
 func (h *pullHost) MayLead(g model.GroupID) bool                { return h.g.mayLead(g) }
-func (h *pullHost) Usable(n model.NodeID) bool                  { return h.Up(n) && !h.g.muted(n) }
 func (h *pullHost) Withdraw(p pull.Pending)                     { h.g.withdraw(p.(*ask)) }
 func (h *pullHost) Deadline() model.Mono                        { return h.rq.deadline }
 func (h *pullHost) Ended() bool                                 { return h.rq.done }
 func (h *pullHost) LimitWait(d time.Duration) time.Duration     { return h.g.readWait(h.rq, d) }
 func (h *pullHost) Reply(r call.ClientResult, err *model.Error) { h.g.reply(h.rq, r, err) }
 
-func (h *pullHost) ReplicaEnd(g model.GroupID) (model.Offset, bool) { return h.g.node.ReplicaEnd(g) }
+func (h *pullHost) Look(g model.GroupID) watch.View         { return h.g.watcher.Look(g) }
+func (h *pullHost) ReplicaEnd(g model.GroupID) model.Offset { return h.g.watcher.ReplicaEnd(g) }
+
+func (h *pullHost) Watch(positions []watch.Position, wait time.Duration, done func(ready []int)) {
+	end := func(ready []int) {
+		h.EndWatch()
+		done(ready)
+	}
+	waiter, ready := h.g.watcher.Wait(positions, end)
+	if waiter == nil {
+		done(ready)
+		return
+	}
+	h.rq.waiter = waiter
+	h.timeout = h.g.timers.start(h.rq, h.Now().Add(wait), func() { end(nil) })
+}
+
+func (h *pullHost) EndWatch() {
+	h.rq.waiter.Stop()
+	h.g.timers.stop(h.timeout)
+}
 
 func (h *pullHost) Replicates(n model.NodeID, id model.GroupID) bool {
 	g, ok := h.Catalog().Group(id)
@@ -80,10 +98,7 @@ func (h *pullHost) Send(c pull.Call) pull.Pending {
 	return a
 }
 
-func (h *pullHost) After(d time.Duration, f func()) {
-	// No catalog has this version, so the waiter is a timer.
-	h.g.waiters = append(h.g.waiters, waiter{h.rq, math.MaxUint64, h.Now().Add(d), func(*model.Error) { f() }})
-}
+func (h *pullHost) After(d time.Duration, f func()) { h.g.timers.start(h.rq, h.Now().Add(d), f) }
 
 func (h *pullHost) Submit(j *work.Job) {
 	j.Canceled = h.rq.ended

@@ -58,7 +58,12 @@ func TestWaitForTheGrantCountsTowardTheRound(t *testing.T) {
 	f.request(1, pullOf(1, 5*time.Second))
 	f.pass(100 * time.Millisecond)
 	f.grant(false, call.Range{Partition: 0})
-	if wait := f.reads(1)[0].req.(*call.Read).Wait; wait != 900*time.Millisecond {
-		t.Fatalf("the read waits for %v", wait)
+	f.answer(f.reads(1)[0], run(0, 0))
+	f.reads(1) // the watcher's
+	f.pass(899 * time.Millisecond)
+	if len(f.asks) > 0 {
+		t.Fatalf("%T is sent during the round", f.asks[0].req)
 	}
+	f.pass(time.Millisecond)
+	f.grant(false)
 }

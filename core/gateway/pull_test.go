@@ -115,10 +115,8 @@ func TestPullEndsWithTheFirst(t *testing.T) {
 	if rs[0].req.(*call.Read).Wait == 0 {
 		t.Fatal("the second look does not wait")
 	}
-	f.answer(rs[1], run(0, 2))
-	if len(f.withdrawn) != 1 || f.withdrawn[0] != rs[0].id {
-		t.Fatalf("withdrawn: %v", f.withdrawn)
-	}
+	f.answer(rs[1], &call.ReadResult{Next: 1, HighWatermark: 2})
+	f.answer(f.reads(1)[1], run(0, 2))
 	f.delivery()
 	if r := f.result(1).(*call.PullResult); len(r.Ranges) != 1 || r.Ranges[0].Partition != 1 {
 		t.Fatalf("%+v", r)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -123,14 +122,13 @@ func (g *Gateway) withRedriveSlot(rq *request, then func()) {
 		then()
 		return
 	}
-	// No catalog has this version, so the waiter is a timer.
 	until := min(rq.deadline, g.h.Now().Add(g.cfg.LeaderWait))
-	g.waiters = append(g.waiters, waiter{rq, math.MaxUint64, until, func(*model.Error) {
+	g.timers.start(rq, until, func() {
 		if !granted {
 			g.reply(rq, nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, noLeaderPause,
 				"this node is running %d other redrives; retry later or use another node", g.cfg.MaxRedrives))
 		}
-	}})
+	})
 }
 
 // redriving is a Redrive in progress.

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"container/heap"
 	"fmt"
 	"strings"
 	"time"
@@ -16,14 +15,13 @@ import (
 // ask is one call of a group, over as many tries as it takes.
 type ask struct {
 	id       uint64 // of the try under way, or of the last one; each try has its own
-	owner    *request
+	timer           // its due is the end of the try under way, or the moment of the next
 	group    model.GroupID
 	req      call.Request
 	wait     time.Duration // how long the callee may take on purpose
 	started  model.Mono
 	deadline model.Mono
 	asked    model.Mono // when the try under way began
-	due      model.Mono // end of the try under way, or moment of the next
 	mark     uint64     // of the try under way; see onlySlow
 	inFlight bool
 	queued   bool // see waitForWindow
@@ -36,7 +34,6 @@ type ask struct {
 	pause    time.Duration // before the last try
 	last     *model.Error
 	then     func(call.Response, *model.Error)
-	pos      int // in the heap of dues
 }
 
 const (
@@ -62,8 +59,8 @@ func (g *Gateway) newAsk(rq *request, group model.GroupID, req call.Request, wai
 		g.newest = max(g.newest, cat.Version())
 	}
 	g.lastAsk++
-	a := &ask{id: g.lastAsk, owner: rq, group: group, req: req, wait: wait, started: g.h.Now(),
-		deadline: rq.deadline, pos: -1}
+	a := &ask{id: g.lastAsk, group: group, req: req, wait: wait, started: g.h.Now(), deadline: rq.deadline}
+	a.timer = timer{owner: rq, ask: a}
 	g.asks[a.id] = a
 	rq.asks[a.id] = a
 	return a
@@ -485,9 +482,7 @@ func (g *Gateway) finish(a *ask, resp call.Response, err *model.Error) {
 
 func (g *Gateway) drop(a *ask) {
 	g.leaveWindow(a)
-	if a.pos >= 0 {
-		heap.Remove(&g.dues, a.pos)
-	}
+	g.timers.stop(&a.timer)
 	delete(g.asks, a.id)
 	delete(a.owner.asks, a.id)
 }
@@ -504,10 +499,4 @@ func (g *Gateway) withdraw(a *ask) {
 	g.drop(a)
 }
 
-func (g *Gateway) schedule(a *ask) {
-	if a.pos >= 0 {
-		heap.Fix(&g.dues, a.pos)
-		return
-	}
-	heap.Push(&g.dues, a)
-}
+func (g *Gateway) schedule(a *ask) { g.timers.set(&a.timer, a.due) }

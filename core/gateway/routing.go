@@ -29,14 +29,13 @@ func (g *Gateway) replyAfterFailover(rq *request, c *call.GetRouting, isCurrent 
 		g.reply(rq, routing, nil)
 		return
 	}
-	g.waiters = append(g.waiters, waiter{rq: rq, version: g.h.Catalog().Version() + 1, until: until,
-		then: func(err *model.Error) {
-			if err != nil { // the catalog has not changed
-				g.reply(rq, routing, nil)
-				return
-			}
-			g.replyAfterFailover(rq, c, isCurrent, until)
-		}})
+	g.addWaiter(rq, g.h.Catalog().Version()+1, until, func(err *model.Error) {
+		if err != nil { // the catalog has not changed
+			g.reply(rq, routing, nil)
+			return
+		}
+		g.replyAfterFailover(rq, c, isCurrent, until)
+	})
 }
 
 // awaitsFailover reports whether a partition's Kafka leader is unreachable and can be replaced.

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -58,9 +57,7 @@ func (g *Gateway) pingNodes(rq *request, since model.Mono, then func(alive []mod
 		then(alive)
 		return
 	}
-	// No catalog has this version, so the waiter is a timer.
-	g.waiters = append(g.waiters, waiter{rq: rq, version: math.MaxUint64, until: g.h.Now().Add(pingInterval),
-		then: func(*model.Error) { g.pingNodes(rq, since, then) }})
+	g.timers.start(rq, g.h.Now().Add(pingInterval), func() { g.pingNodes(rq, since, then) })
 }
 
 // planUpgrade chooses the target version, or returns an error that names each blocking node.

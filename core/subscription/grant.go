@@ -110,11 +110,14 @@ func (p *partition) tell(to []call.Range, r call.Range, n int) ([]call.Range, mo
 	return to, r.To
 }
 
+// maxWatch bounds the wait of a WatchGrant.
+const maxWatch = time.Minute
+
 // serveWatch holds a request with the waiting pulls until its grant is outdated. The response
 // is only a hint, so it needs no ReadIndex, and watches leave half of the queue to pulls.
 func (m *Machine) serveWatch(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.WatchGrant) {
 	if w.until == 0 && m.lead.lingering < m.config.Waiting/4 {
-		w.until = h.Now().Add(min(req.Wait, maxLinger))
+		w.until = h.Now().Add(min(req.Wait, maxWatch))
 	}
 	// After a member has left, another grant would make it join again.
 	mb := st.member(req.Member)

@@ -1,6 +1,11 @@
 package push
 
-import "github.com/tapedeck/tapedeck/core/model"
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
 
 // This file lets the workers of a node take turns at its connections and memory. A caller that uses
 // none of it has a worker that always runs.
@@ -27,6 +32,13 @@ func (w *Worker) Quiet() bool { return w.held == 0 && !w.puller.busy }
 
 // Drained reports whether the last pull succeeded and found nothing.
 func (w *Worker) Drained() bool { return w.puller.drained && w.puller.retry.delay == 0 }
+
+// Peek returns the call in which a drained worker waits for messages without a turn. The caller resumes the worker
+// when it ends, whatever its outcome.
+func (w *Worker) Peek() *call.Pull {
+	return &call.Pull{Subscription: w.sub.Ref(), Member: w.member, Peek: true, Wait: time.Minute, MaxMessages: 1,
+		MaxBytes: 1, Detached: &call.Detached{Lease: w.lease()}}
+}
 
 // NextPull returns the time before which a failure keeps a quiet worker from pulling.
 func (w *Worker) NextPull() model.Mono { return max(w.puller.retry.at, w.breaker.probeAt) }

@@ -11,7 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
-	"github.com/tapedeck/tapedeck/core/internal/watermark"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -72,12 +72,10 @@ type Node interface {
 	PrepareUpgrade(v compat.Version)
 	// DelayStart returns the time from which the delay of a scheduled message counts, and whether it is known.
 	DelayStart() (model.Wall, bool)
-	// Watermarks returns the bounds of the partitions that the node leads.
-	Watermarks() *watermark.Table
+	// Watermarks returns the bounds of the node's partitions, or nil if the host keeps none.
+	Watermarks() *watch.Table
 	// HasReplica reports whether the node runs a replica of a group.
 	HasReplica(g model.GroupID) bool
-	// ReplicaEnd returns the end of a partition's local replica, and whether the node has one.
-	ReplicaEnd(g model.GroupID) (model.Offset, bool)
 }
 
 // Adapter completes the host of one state machine without allocating. Its zero value is ready.
@@ -149,12 +147,11 @@ func NodeOf(h any) Node {
 
 type basicNode struct{ inline }
 
-func (basicNode) InTransit(model.NodeID, *uint64) bool          { return false }
-func (basicNode) Responsive(model.NodeID) bool                  { return true }
-func (basicNode) Versions(*model.Node) (_, _ compat.Version)    { return 0, 0 }
-func (basicNode) Ping(model.NodeID, model.Mono) bool            { return false }
-func (basicNode) DelayStart() (model.Wall, bool)                { return 0, false }
-func (basicNode) Watermarks() *watermark.Table                  { return &watermark.Table{} }
-func (basicNode) HasReplica(model.GroupID) bool                 { return false }
-func (basicNode) ReplicaEnd(model.GroupID) (model.Offset, bool) { return 0, false }
-func (basicNode) PrepareUpgrade(compat.Version)                 {}
+func (basicNode) InTransit(model.NodeID, *uint64) bool       { return false }
+func (basicNode) Responsive(model.NodeID) bool               { return true }
+func (basicNode) Versions(*model.Node) (_, _ compat.Version) { return 0, 0 }
+func (basicNode) Ping(model.NodeID, model.Mono) bool         { return false }
+func (basicNode) DelayStart() (model.Wall, bool)             { return 0, false }
+func (basicNode) Watermarks() *watch.Table                   { return nil }
+func (basicNode) HasReplica(model.GroupID) bool              { return false }
+func (basicNode) PrepareUpgrade(compat.Version)              {}

@@ -92,7 +92,7 @@ func TestMessagesAreReadAgainAfterAChangeOfTheFilter(t *testing.T) {
 		r.publish(0, 1)
 	})
 	r.pull(call.Pull{Wait: time.Second}).expect("0:[0,1)")
-	if reads := sent[*call.Read](r); len(reads) != 2 || reads[1].Filter != "new" {
+	if reads := sent[*call.Read](r); reads[len(reads)-1].Filter != "new" {
 		t.Errorf("the last of %d reads has the filter %q", len(reads), reads[len(reads)-1].Filter)
 	}
 }

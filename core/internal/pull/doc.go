@@ -3,6 +3,7 @@
 //	round.go    the grant, and when a round starts, waits or ends the pull
 //	overlap.go  pulls that a member sends before it has the previous response
 //	read.go     the reads of one round, and which of their messages are taken
+//	wait.go     the wait for new messages, and for a better grant
 //	plan.go     how many partitions to read at once and how much of each; pure arithmetic
 //	shared.go   what a round does because other members compete for its messages
 //	budget.go   the size of the response
@@ -17,8 +18,8 @@
 //   - A repeated pull returns all recorded messages that are still unacknowledged, or an error.
 //   - Nothing here is replicated. A pull ends with its node.
 //
-// A response can name a nearer node, to which a Go subscriber moves: the one that leads its partitions,
-// or with a backlog its coordinator's leader if that has the replicas.
+// A response can name a nearer node, to which a Go subscriber moves: its coordinator's leader if that has the
+// replicas, or else the one that leads its partitions.
 //
 // A pull with a rack reads from the leader if the rack's replica is more than about a second behind; that
 // switch takes about four seconds at most. So does a pull without a wait that finds nothing at the follower.
@@ -33,6 +34,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -48,8 +50,15 @@ type Host interface {
 	Replicates(n model.NodeID, g model.GroupID) bool
 	// Holds reports whether a local replica can answer a read as fully as the leader.
 	Holds(g model.GroupID, req *call.Read) bool
-	// ReplicaEnd returns the end of a partition's local replica, and whether the node has one.
-	ReplicaEnd(g model.GroupID) (model.Offset, bool)
+	// ReplicaEnd returns the end of a partition's local replica, or 0.
+	ReplicaEnd(g model.GroupID) model.Offset
+	// Look returns what the watcher knows of a partition.
+	Look(g model.GroupID) watch.View
+	// Watch calls done with the indexes of the positions that have messages, or with none after the wait.
+	// It may do so before it returns.
+	Watch(positions []watch.Position, wait time.Duration, done func(ready []int))
+	// EndWatch cancels the Watch in progress.
+	EndWatch()
 	// Leader returns a group's leader if it is known and connected.
 	Leader(g model.GroupID) (model.NodeID, bool)
 	// MayLead reports whether a group has a leader or enough reachable replicas to elect one.

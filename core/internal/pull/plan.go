@@ -13,9 +13,8 @@ import (
 // as the round's own results call for. Partitions known to hold little are read alongside.
 
 const (
-	// maxWindow bounds the reads of a window, and maxPolls the long polls, which cost less.
+	// maxWindow bounds the reads of a window.
 	maxWindow = 64
-	maxPolls  = 256
 	// windowGrowth bounds a window to this many times the partitions read so far.
 	windowGrowth = 8
 

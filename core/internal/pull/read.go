@@ -5,12 +5,12 @@ import (
 	"math"
 	"slices"
 	"sort"
-	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -29,8 +29,8 @@ type scan struct {
 	advanced  bool // rest no longer starts where the grant does
 	lastRange int  // 1 + the index of its latest range in found.ranges
 
-	pending Pending
-	result  *call.ReadResult // of the current window
+	failed bool
+	result *call.ReadResult // of the current window
 }
 
 // reader is the state of a round's reads.
@@ -38,7 +38,6 @@ type reader struct {
 	queue   []*scan // still to be read, in the order of the grant
 	window  []*scan
 	waiting int  // reads of the window that have not ended
-	polling bool // the window waits for new messages
 	started int  // partitions read so far
 	more    bool // a read found more than the round took
 
@@ -64,45 +63,68 @@ func (r *round) startReading(wanted uint32) {
 	}
 	scans := make([]scan, len(r.granted.Ranges))
 	r.open = make([]*scan, 0, len(scans))
+	excluded := byPartition(r.granted.Acked)
 	for i, granted := range r.granted.Ranges {
 		if int(granted.Partition) >= len(r.topic.Partitions) {
 			continue
 		}
 		s := &scans[i]
 		s.rest, s.group = granted, r.topic.Partitions[granted.Partition]
-		s.excluded = ofPartition(r.granted.Acked, granted.Partition)
+		s.excluded = excluded[granted.Partition]
 		if r.granted.Replay || r.h.MayLead(s.group) || r.holds(s, amount{1, 1}) {
 			r.open = append(r.open, s)
 		}
 	}
-	switch r.queue = r.open; {
-	case len(r.open) == 0:
+	if len(r.open) == 0 {
 		r.retry(emptyGrantPause)
-	case !r.granted.Replay && (len(r.open) == 1 || r.isCaughtUp()):
-		r.poll()
-	default:
+		return
+	}
+	if !r.req.Peek {
+		r.queue = slices.Clone(r.open)
+	}
+	r.advance()
+}
+
+// advance starts the next window, or else ends the round's reads.
+func (r *round) advance() {
+	enough := r.plan.satisfied() || r.budget.closed || (r.overdue() && !r.empty())
+	if r.granted.Replay || !enough {
+		r.skipIdle()
+	} else {
+		r.queue = nil
+	}
+	switch {
+	case len(r.queue) > 0:
 		r.nextWindow()
+	case !r.empty():
+		r.verifyAndDeliver()
+	case r.waited || r.granted.Replay || r.storeErr != nil || r.expired():
+		r.retry(emptyRoundPause)
+	default:
+		r.wait()
 	}
 }
 
-// isCaughtUp reports whether the partitions are unlikely to have messages, so that the round can poll without
-// reading them first. A poll still returns any that they have, but only those of the first partition to respond.
-func (r *round) isCaughtUp() bool {
-	if len(r.open) > maxPolls {
-		return false
+// skipIdle removes the partitions without messages from the queue, as far as the next window can reach.
+func (r *round) skipIdle() {
+	if !r.trustsWatcher() {
+		return
 	}
-	if r.idle {
-		return true
+	kept, looked := 0, 0
+	for ; looked < len(r.queue) && kept < maxWindow; looked++ {
+		s := r.queue[looked]
+		view := r.h.Look(s.group)
+		if s.reads > 0 || view.State == watch.Unknown || view.End > s.rest.From {
+			r.queue[kept] = s
+			kept++
+		}
 	}
-	if r.pollWait() == 0 {
-		return false
-	}
-	// A replica that ends before the cursor is behind, and says nothing about the leader's log.
-	return !slices.ContainsFunc(r.open, func(s *scan) bool {
-		end, isLocal := r.h.ReplicaEnd(s.group)
-		return !isLocal || end != s.rest.From
-	})
+	copy(r.queue[looked-kept:], r.queue[:kept])
+	r.queue = r.queue[looked-kept:]
 }
+
+// trustsWatcher reports whether the round may leave a partition unread because the watcher knows of no messages.
+func (r *round) trustsWatcher() bool { return r.req.Wait >= minTrustedWait && !r.granted.Replay }
 
 // needsTrueEnd reports whether an empty read must prove that the partition has no more messages. A pull that waits
 // reads again, or is followed by another.
@@ -110,6 +132,22 @@ func (r *round) needsTrueEnd() bool { return r.req.Wait <= 0 || r.granted.Replay
 
 // backlog reports whether the round was limited by the size of the response.
 func (r *round) backlog() bool { return r.more || r.plan.satisfied() }
+
+// byPartition indexes ranges that are adjacent by partition.
+func byPartition(ranges []call.Range) map[model.Partition][]call.Range {
+	if len(ranges) == 0 {
+		return nil
+	}
+	index := map[model.Partition][]call.Range{}
+	for len(ranges) > 0 {
+		own := ofPartition(ranges, ranges[0].Partition)
+		if index[own[0].Partition] == nil {
+			index[own[0].Partition] = own
+		}
+		ranges = ranges[len(own):]
+	}
+	return index
+}
 
 // ofPartition returns the adjacent ranges of one partition.
 func ofPartition(ranges []call.Range, p model.Partition) []call.Range {
@@ -136,7 +174,7 @@ func (r *round) nextWindow() {
 	missing, width := r.plan.missing(), r.plan.width(r.started)
 	share := missing.per(n)
 	if r.granted.Replay { // the recorded ranges fit into one response
-		r.readWindow(n, amount{math.MaxUint32, share.bytes}, amount{}, 0)
+		r.readWindow(n, amount{math.MaxUint32, share.bytes}, amount{})
 		return
 	}
 	backlogs := 0
@@ -148,20 +186,11 @@ func (r *round) nextWindow() {
 			}
 		}
 	}
-	r.readWindow(n, share, missing.per(max(backlogs, 1)), 0)
-}
-
-// poll waits for new messages in many partitions. The next round finds those of the others.
-func (r *round) poll() {
-	r.polling, r.queue = true, r.open[:min(len(r.open), maxPolls)]
-	wait, each := r.pollWait(), r.plan.missing()
-	each.bytes = each.per(min(len(r.queue), maxWindow)).bytes // one publish can end all polls at once
-	r.watchGrant(wait)
-	r.readWindow(len(r.queue), each, each, wait)
+	r.readWindow(n, share, missing.per(max(backlogs, 1)))
 }
 
 // readWindow reads the first n partitions of the queue. Those with a backlog get the larger amount.
-func (r *round) readWindow(n int, small, large amount, wait time.Duration) {
+func (r *round) readWindow(n int, small, large amount) {
 	r.window, r.queue, r.waiting = r.queue[:n:n], r.queue[n:], n
 	unconfirmed := !r.needsTrueEnd() && compat.Active(r.h.Catalog()) >= compat.V4
 	for _, s := range r.window {
@@ -169,8 +198,7 @@ func (r *round) readWindow(n int, small, large amount, wait time.Duration) {
 		if s.backlog {
 			each = large
 		}
-		req := &call.Read{Offset: s.rest.From, MaxBytes: uint32(each.bytes), Wait: wait, Unjoined: true,
-			Unconfirmed: unconfirmed}
+		req := &call.Read{Offset: s.rest.From, MaxBytes: uint32(each.bytes), Unjoined: true, Unconfirmed: unconfirmed}
 		if !r.granted.Replay { // recorded messages are repeated even if the filter has changed
 			req.Filter = r.sub.Settings.Filter
 		}
@@ -188,18 +216,16 @@ func (r *round) readWindow(n int, small, large amount, wait time.Duration) {
 
 // onRead takes the outcome of one read.
 func (r *round) onRead(s *scan, resp call.Response, err *model.Error) {
-	if r.waiting == 0 {
+	if r.h.Ended() { // an earlier read of the window has failed the pull
 		return
 	}
-	found := false
+	s.failed = err != nil
 	switch {
 	case err == nil:
 		s.result = resp.(*call.ReadResult)
-		found = s.result.Size()+len(s.result.Filtered) > 0
 	case err.Reason == model.ReasonOffsetTooOld && err.Start > s.rest.From && !s.advanced:
 		r.Probe.Hit(probe.PullSkips)
 		r.skips = append(r.skips, call.Range{Partition: s.rest.Partition, From: s.rest.From, To: err.Start})
-		found = true
 	case err.Reason == model.ReasonObjectLost:
 		r.reply(nil, err)
 		return
@@ -207,7 +233,8 @@ func (r *round) onRead(s *scan, resp call.Response, err *model.Error) {
 		r.storeFailed(err)
 	default: // the other partitions go on, and the next round tries this one again
 	}
-	if r.waiting--; r.waiting == 0 || r.polling && found {
+	r.waiting--
+	if r.waiting == 0 {
 		r.endWindow()
 	}
 }
@@ -215,14 +242,8 @@ func (r *round) onRead(s *scan, resp call.Response, err *model.Error) {
 // endWindow takes the results of a window and decides how the round goes on. Results are taken
 // in the order of the grant, which rotates, so every partition sometimes has the whole budget.
 func (r *round) endWindow() {
-	if r.watch != nil {
-		r.h.Withdraw(r.watch)
-	}
 	var unfinished []*scan
 	for _, s := range r.window {
-		if r.waiting > 0 && s.pending != nil {
-			r.h.Withdraw(s.pending)
-		}
 		if res := s.result; res != nil && r.take(s, res) {
 			unfinished = append(unfinished, s)
 		}
@@ -234,20 +255,7 @@ func (r *round) endWindow() {
 	if len(unfinished) > 0 {
 		r.queue = append(unfinished, r.queue...)
 	}
-	polled := r.polling
-	r.idle = polled && r.waiting == 0 && r.empty()
-	r.waiting, r.polling = 0, false
-	enough := r.plan.satisfied() || r.budget.closed || (r.overdue() && !r.empty())
-	switch {
-	case len(r.queue) > 0 && (r.granted.Replay || !enough):
-		r.nextWindow()
-	case !r.empty():
-		r.verifyAndDeliver()
-	case polled || r.granted.Replay || r.storeErr != nil || r.expired():
-		r.retry(emptyRoundPause)
-	default:
-		r.poll()
-	}
+	r.advance()
 }
 
 // take adds the wanted messages of a read to the response, and reports whether the scan goes on.

@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -35,6 +36,10 @@ type rig struct {
 	rand    uint64
 	// replicaEnds has the ends of n1's own replicas, if it has any.
 	replicaEnds []model.Offset
+	// state is the watcher's for all partitions. If it is not Unknown, the watcher knows their ends.
+	state watch.State
+	// waits has a function for each Watch, which ends it if there are messages.
+	waits []func()
 	// leaderless is a group that cannot elect a leader.
 	leaderless model.GroupID
 	// readDelay is added to the latency of each read.
@@ -81,13 +86,11 @@ func (r *rig) end(p int) model.Offset {
 	return 0
 }
 
-// publish appends a batch, and ends the partition's long polls.
+// publish appends a batch, and wakes the pulls that wait for it.
 func (r *rig) publish(p, count int) {
 	r.logs[p] = append(r.logs[p], stored(r.end(p), count, 10, batch.Options{}))
-	for _, e := range r.events {
-		if e.Group == r.topic.Partitions[p] {
-			e.at = min(e.at, r.now.Add(latency))
-		}
+	for _, wake := range r.waits {
+		wake()
 	}
 }
 
@@ -129,6 +132,8 @@ func (r *rig) respond(c Call) (call.Response, *model.Error) {
 		return granted, nil
 	case *call.Read:
 		return r.read(int(c.Group-firstPartition), req), nil
+	case *call.FollowerRead:
+		return r.read(int(c.Group-firstPartition), &req.Read), nil
 	case *call.Deliver:
 		for _, part := range slices.Concat(req.Skips, req.Ranges) {
 			r.cursors[part.Partition] = part.To
@@ -205,6 +210,8 @@ type request struct {
 	err    *model.Error
 	ended  bool
 	at     time.Duration // of the reply
+
+	timeout *event // of the Watch
 }
 
 func (r *rig) start(req call.Pull) *request {
@@ -265,12 +272,40 @@ func (q *request) Deadline() model.Mono                            { return mode
 func (q *request) LimitWait(d time.Duration) time.Duration         { return d }
 func (q *request) Ended() bool                                     { return q.ended }
 
-func (q *request) ReplicaEnd(g model.GroupID) (model.Offset, bool) {
+func (q *request) ReplicaEnd(g model.GroupID) model.Offset {
 	if q.r.replicaEnds == nil {
-		return 0, false
+		return 0
 	}
-	return q.r.replicaEnds[g-firstPartition], true
+	return q.r.replicaEnds[g-firstPartition]
 }
+
+func (q *request) Look(g model.GroupID) watch.View {
+	if q.r.state == watch.Unknown {
+		return watch.View{}
+	}
+	return watch.View{End: q.r.end(int(g - firstPartition)), State: q.r.state}
+}
+
+func (q *request) Watch(positions []watch.Position, wait time.Duration, done func([]int)) {
+	timeout := q.after(wait, func() { done(nil) })
+	q.timeout = timeout
+	wake := func() {
+		var ready []int
+		for i, at := range positions {
+			if q.r.end(int(at.Group-firstPartition)) > at.Offset {
+				ready = append(ready, i)
+			}
+		}
+		if len(ready) > 0 && timeout.run != nil {
+			timeout.run = nil
+			done(ready)
+		}
+	}
+	q.r.waits = append(q.r.waits, wake)
+	wake()
+}
+
+func (q *request) EndWatch() { q.timeout.run = nil }
 
 func (q *request) Resolve(then func(*model.Subscription, *model.Topic)) { then(q.r.sub, q.r.topic) }
 
@@ -287,9 +322,6 @@ func (q *request) Send(c Call) Pending {
 	switch req := c.Request.(type) {
 	case *call.Read:
 		delay += r.readDelay
-		if req.Offset >= r.end(int(c.Group-firstPartition)) {
-			delay += req.Wait
-		}
 	case *call.WatchGrant:
 		if r.intercept == nil {
 			delay += req.Wait

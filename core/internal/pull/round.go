@@ -15,16 +15,10 @@ const (
 	// maxRoundWait bounds the wait of one round. Each grant renews the member's session and
 	// includes new partitions.
 	maxRoundWait = time.Second
-	// partialGrantWait bounds a shared long poll whose grant leaves out partitions, which may be
-	// able to deliver again at any time.
-	partialGrantWait = 100 * time.Millisecond
 	// emptyGrantPause follows an empty grant that the coordinator did not hold.
 	emptyGrantPause = 100 * time.Millisecond
 	// emptyRoundPause follows a round that found nothing at once.
 	emptyRoundPause = 20 * time.Millisecond
-	// watchAfter is how long a poll must be idle before its grant is watched. Busy consumers
-	// therefore send no extra request.
-	watchAfter = 50 * time.Millisecond
 	// storeWait is how long a pull waits for the object store, even if the client asked not to wait.
 	storeWait = 2 * time.Second
 )
@@ -43,7 +37,6 @@ type pull struct {
 	overtaken      int // see maxOvertaken
 	waitedForStore bool
 	timed          bool // see watchQueue
-	idle           bool // the last long poll has ended without messages
 }
 
 // round is one grant, its reads and their delivery.
@@ -53,7 +46,7 @@ type round struct {
 	ends    model.Mono // end of this round's wait
 	granted *call.Granted
 	open    []*scan // the granted ranges that can be read
-	watch   Pending // see watchGrant
+	waited  bool    // for new messages, which a round does at most once
 	reader
 	found
 	skipped  []call.Range // to report to the consumer
@@ -91,7 +84,12 @@ func (p *pull) target() call.Target {
 func (p *pull) expired() bool { return p.h.Now() >= p.until }
 
 // renewalInterval is the longest wait of a round. Each round's grant renews the member's session.
-func (p *pull) renewalInterval() time.Duration { return min(maxRoundWait, p.sessionTimeout()/3) }
+func (p *pull) renewalInterval() time.Duration {
+	if p.req.Peek { // a node can have a thousand of these, all idle
+		return p.sessionTimeout() / 3
+	}
+	return min(maxRoundWait, p.sessionTimeout()/3)
+}
 
 func (p *pull) sessionTimeout() time.Duration {
 	return cmp.Or(p.sub.Settings.SessionTimeout, model.DefaultSessionTimeout)
@@ -157,37 +155,6 @@ func (r *round) onGrant(_ model.NodeID, resp call.Response, err *model.Error) {
 
 // competes reports whether other members may take the messages that this round reads.
 func (r *round) competes() bool { return r.shared() && !r.granted.Replay }
-
-// pollWait returns how long this round waits for new messages. Time in the coordinator's
-// queue counts, so that the session is renewed in time, and so that idle workers wait there and do not
-// all read each new message.
-func (r *round) pollWait() time.Duration {
-	wait := max(0, r.ends.Sub(r.h.Now()))
-	if r.competes() && len(r.granted.Ranges) < len(r.topic.Partitions) {
-		return min(wait, partialGrantWait)
-	}
-	return wait
-}
-
-// watchGrant ends a long poll early if the coordinator gets other messages for the member.
-// Partitions report only new messages, not redeliveries.
-func (r *round) watchGrant(wait time.Duration) {
-	if wait <= partialGrantWait || compat.Active(r.h.Catalog()) < compat.V2 {
-		return
-	}
-	delay := watchAfter
-	if r.granted.Withheld {
-		delay = 0 // a busy partition among idle ones would otherwise pause after every few hundred messages
-	}
-	req := &call.WatchGrant{Target: r.target(), Member: r.granted.Member, Generation: r.granted.Generation,
-		Ranges: r.granted.Ranges, MaxInFlight: r.req.MaxInFlight, Wait: wait - delay}
-	r.watch = r.h.Send(Call{Group: r.sub.Coordinator, Request: req, Wait: req.Wait, Delay: delay,
-		Done: func(_ model.NodeID, resp call.Response, err *model.Error) {
-			if err == nil && resp.(*call.GrantWatched).Outdated {
-				r.endWindow()
-			}
-		}})
-}
 
 // storeFailed notes that a partition could not be read from the object store.
 func (r *round) storeFailed(err *model.Error) {

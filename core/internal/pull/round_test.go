@@ -7,6 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -94,32 +95,71 @@ func TestLongPollEndsWithTheFirstMessage(t *testing.T) {
 	}
 }
 
-func TestIdlePullReadsEachPartitionOncePerRound(t *testing.T) {
-	r := newRig(t, 0, 0)
-	r.pull(call.Pull{Wait: 3 * time.Second}).expect("")
-	const firstWindow = 2
-	if reads, rounds := len(sent[*call.Read](r)), len(sent[*call.Grant](r)); reads != firstWindow+2*rounds {
-		t.Errorf("%d reads in %d rounds", reads, rounds)
+func TestWaitingPullReadsOnlyThePartitionWithAMessage(t *testing.T) {
+	const partitions = 10_000
+	r := newRig(t, make([]int, partitions)...)
+	r.state = watch.Remote
+	r.after(2500*time.Millisecond, func() { r.publish(partitions-1, 1) })
+	q := r.pull(call.Pull{Wait: time.Minute})
+	q.expect("9999:[0,1)")
+	if reads := len(sent[*call.Read](r)); reads != 1 || q.at > 2500*time.Millisecond+2*latency {
+		t.Errorf("the response came after %v and %d reads", q.at, reads)
 	}
 }
 
-func TestPullThatHasCaughtUpPollsAtOnce(t *testing.T) {
+func TestPullReadsWhatTheWatcherCannotRuleOut(t *testing.T) {
 	for name, c := range map[string]struct {
-		replicaEnds []model.Offset
-		wait        time.Duration
-		want        string
+		state watch.State
+		wait  time.Duration
+		reads int
 	}{
-		"replicas at the cursors":     {[]model.Offset{1, 1}, time.Second, "0:[1,2)"},
-		"a replica with messages":     {[]model.Offset{1, 2}, time.Second, "0:[1,2) 1:[1,2)"},
-		"a replica behind the cursor": {[]model.Offset{1, 0}, time.Second, "0:[1,2) 1:[1,2)"},
-		"no replicas":                 {nil, time.Second, "0:[1,2) 1:[1,2)"},
-		"no wait":                     {[]model.Offset{1, 1}, 0, "0:[1,2) 1:[1,2)"},
+		"known ends":   {watch.Remote, time.Second, 1},
+		"an election":  {watch.Watched, time.Second, 1},
+		"unknown ends": {watch.Unknown, time.Second, 3},
+		"a short wait": {watch.Remote, minTrustedWait - 1, 3},
+		"no wait":      {watch.Remote, 0, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, 2, 2)
-			r.cursors, r.replicaEnds = []model.Offset{1, 1}, c.replicaEnds
-			r.pull(call.Pull{Wait: c.wait}).expect(c.want)
+			r := newRig(t, 0, 0, 1)
+			r.state = c.state
+			r.pull(call.Pull{Wait: c.wait}).expect("2:[0,1)")
+			if reads := len(sent[*call.Read](r)); reads != c.reads {
+				t.Errorf("%d reads, want %d", reads, c.reads)
+			}
 		})
+	}
+}
+
+func TestLocalFollowerServesOnlyIfItIsCurrent(t *testing.T) {
+	r := newRig(t, 2, 2)
+	r.state, r.replicaEnds = watch.Remote, []model.Offset{2, 1}
+	r.pull(call.Pull{Wait: time.Second}).expect("0:[0,2) 1:[0,2)")
+	if local, remote := len(sent[*call.FollowerRead](r)), len(sent[*call.Read](r)); local != 1 || remote != 1 {
+		t.Errorf("%d reads from the follower and %d from the leader", local, remote)
+	}
+}
+
+func TestFailedReadIsRepeatedSoonBesideIdlePartitions(t *testing.T) {
+	r := newRig(t, 1, 0)
+	r.state = watch.Remote
+	answer[*call.Read](r, 1, nil, model.Errorf(model.Unavailable, "throttled"))
+	q := r.pull(call.Pull{Wait: time.Minute})
+	q.expect("0:[0,1)")
+	if q.at > 2*partialWait {
+		t.Errorf("the response came after %v", q.at)
+	}
+}
+
+func TestPeekWaitsForMessagesAndTakesNone(t *testing.T) {
+	r := newRig(t, 0, 0)
+	if q := r.pull(call.Pull{Peek: true, Wait: time.Second}); q.result.HasMessages || q.at < time.Second {
+		t.Errorf("an empty topic gave %+v after %v", q.result, q.at)
+	}
+	r.after(5*time.Second, func() { r.publish(1, 1) })
+	q := r.pull(call.Pull{Peek: true, Wait: time.Minute})
+	q.expect("")
+	if calls := len(sent[*call.Read](r)) + len(sent[*call.Deliver](r)); !q.result.HasMessages || calls > 0 {
+		t.Errorf("the peek returned %+v after %d reads and deliveries", q.result, calls)
 	}
 }
 

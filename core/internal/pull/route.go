@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -19,6 +21,9 @@ const (
 	// response until followerLifetime.
 	refreshFollowerAfter = time.Second
 	followerLifetime     = 2 * refreshFollowerAfter
+	// followerWait is how long a read waits for a follower to apply messages that the leader has reported. The other
+	// reads of the window wait with it.
+	followerWait = 50 * time.Millisecond
 )
 
 // rackFollower is the replica in this node's rack that serves a partition's reads.
@@ -96,10 +101,14 @@ func (t *router) record(node model.NodeID, resp call.Response) {
 	}
 }
 
-// route sends a read to the rack's follower if it is in sync. Otherwise the host picks the local
-// replica or the leader.
+// route sends a read to the local follower if it has all that the watcher knows of, or to the rack's follower if it is
+// in sync. Otherwise the host picks the local replica or the leader.
 func (r *round) route(s *scan, req *call.Read) {
 	group, now := s.group, r.h.Now()
+	if r.isReplicaCurrent(s) {
+		r.readFromNode(s, req, r.h.Self())
+		return
+	}
 	if !r.router.wantsFollower(group, req) {
 		r.readFromNode(s, req, "")
 		return
@@ -113,7 +122,7 @@ func (r *round) route(s *scan, req *call.Read) {
 		f.refreshAt = f.expires
 		r.racks.followers[group] = f
 	}
-	r.sendRead(s, Call{Group: group, Request: &call.Locate{Where: model.Start{Kind: model.StartLatest}},
+	r.h.Send(Call{Group: group, Request: &call.Locate{Where: model.Start{Kind: model.StartLatest}},
 		Done: func(_ model.NodeID, resp call.Response, err *model.Error) {
 			if err != nil {
 				r.onRead(s, nil, err)
@@ -124,48 +133,56 @@ func (r *round) route(s *scan, req *call.Read) {
 				r.racks.followers = map[model.GroupID]rackFollower{}
 			}
 			r.racks.followers[group] = rackFollower{node, at.Add(refreshFollowerAfter), at.Add(followerLifetime)}
-			req.Wait = max(0, req.Wait-at.Sub(now))
 			r.readFromNode(s, req, node)
 		}})
 }
 
+// isReplicaCurrent reports whether a follower on this node has a scan's next message, and all later ones that the
+// watcher knows of.
+func (r *round) isReplicaCurrent(s *scan) bool {
+	if !r.trustsWatcher() {
+		return false
+	}
+	view := r.h.Look(s.group)
+	isWatched := view.State == watch.Remote || view.State == watch.Watched
+	return isWatched && view.End > s.rest.From && r.h.ReplicaEnd(s.group) == view.End
+}
+
 // readFromNode makes one attempt at a follower, if one is given, and then takes the usual route.
 func (r *round) readFromNode(s *scan, req *call.Read, follower model.NodeID) {
-	c, started := Call{Group: s.group, Request: req, Wait: req.Wait}, r.h.Now()
+	c := Call{Group: s.group, Request: req}
 	direct := follower != "" && r.h.Usable(follower)
 	if direct {
 		c.Node = follower
 		if !r.needsTrueEnd() { // a follower refuses a plain read at its own end
-			c.Request = &call.FollowerRead{Read: *req}
+			read := &call.FollowerRead{Read: *req}
+			if r.h.Look(s.group).End > req.Offset {
+				read.Wait = r.h.LimitWait(followerWait)
+			}
+			c.Request = read
+			c.Wait = read.Wait
 		}
 	}
 	c.Done = func(from model.NodeID, resp call.Response, err *model.Error) {
 		if err != nil && direct {
-			req.Wait = max(0, req.Wait-r.h.Now().Sub(started))
 			r.readFromNode(s, req, "")
 			return
 		}
 		r.router.record(from, resp)
 		r.onRead(s, resp, err)
 	}
-	r.sendRead(s, c)
-}
-
-// sendRead starts a scan's next call. If the call fails at once, its callback may have started another.
-func (r *round) sendRead(s *scan, c Call) {
-	s.pending = nil
-	if pending := r.h.Send(c); s.pending == nil {
-		s.pending = pending
-	}
+	r.h.Send(c)
 }
 
 // nextNode returns a better node for the member's next pull, or "". A consumer is sent into its
 // rack, and never out of it.
 func (r *round) nextNode() model.NodeID {
 	t, leader := &r.router, r.soleLeader()
-	if node, ok := r.h.Leader(r.sub.Coordinator); ok && r.backlog() && r.replicatesAll(node) &&
-		(t.rack == "" || t.inRack(node)) {
-		// Any replica can serve a backlog, and this one needs no round trips to the coordinator.
+	// Any replica can serve a backlog, and with watch sessions new messages too.
+	suitsFollower := r.backlog() || (r.trustsWatcher() && compat.Active(r.h.Catalog()) >= compat.V5)
+	node, isKnown := r.h.Leader(r.sub.Coordinator)
+	if isKnown && suitsFollower && r.replicatesAll(node) && (t.rack == "" || t.inRack(node)) {
+		// The grants, deliveries and acks need no round trips there.
 		if node == r.h.Self() {
 			return ""
 		}

@@ -56,6 +56,7 @@ var notDrawn = map[string]string{
 	"PublishBatch.Needs":                          "the tests of the Kafka listener",
 	"Fetch.KafkaBatches":                          "the Kafka workload",
 	"Pull.KafkaBatches":                           "the consumers of the client library",
+	"Pull.Peek":                                   "the push workload",
 	"PublishBatch.Times":                          "the Kafka workload",
 	"PublishBatch.TopicID":                        "the tests of the Kafka listener",
 	"GetCluster.Group":                            "only the node sets it, for its health checks",

@@ -31,6 +31,7 @@ type kafkaPoll struct {
 	acked   []model.Offset   // when it was sent
 	sent    []world.LocalLog // at the polled node, when it was sent
 	halfway []world.LocalLog // the same, after half of its wait; nil before that
+	deposed []bool           // some node then led without all that was acknowledged
 }
 
 func (k *kafkaLoad) startConsumer() {
@@ -58,6 +59,12 @@ func (c *kafkaConsumer) poll() {
 	}
 	node := c.run.World.Nodes[c.Node]
 	poll := &kafkaPoll{acked: slices.Clone(c.load.acked), sent: c.localLogs(node)}
+	poll.deposed = make([]bool, len(c.next))
+	for _, n := range c.run.World.Nodes {
+		for p, log := range c.localLogs(n) {
+			poll.deposed[p] = poll.deposed[p] || (log.LedTerm != 0 && log.End < poll.acked[p])
+		}
+	}
 	c.later(kafkaPollWait/2, func() { poll.halfway = c.localLogs(node) })
 	c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
 		if err != nil {
@@ -93,7 +100,7 @@ func (c *kafkaConsumer) polled(poll *kafkaPoll, results []call.LocatedPosition) 
 	}
 	for p, log := range c.known {
 		// A deposed leader may report its own end until it steps down, but only to a consumer that is not beyond it.
-		wasDeposed := !poll.sent[p].Follows && poll.sent[p].End < poll.acked[p]
+		wasDeposed := poll.deposed[p] || (!poll.sent[p].Follows && poll.sent[p].End < poll.acked[p])
 		switch {
 		case log.Topic == 0: // it has failed or was slow
 			waitedInVain = false

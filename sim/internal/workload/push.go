@@ -92,6 +92,8 @@ type pushWorker struct {
 	boot uint64
 	wake model.Mono // of the earliest timer
 	seen senderState
+
+	isPeeking bool
 }
 
 func (k *pushWorker) alive() bool { return k.node.Up && k.node.Boot == k.boot }
@@ -102,11 +104,28 @@ func (k *pushWorker) now() model.Mono { return model.Mono(k.load.run.World.Loop.
 func (k *pushWorker) takeTurns() {
 	turns := k.load.turns
 	k.SetContended(turns.IntN(4) == 0)
-	if k.TurnOver(k.now()) {
+	switch isOver := k.TurnOver(k.now()); {
+	case k.isPeeking:
+	case isOver && k.Drained():
+		k.peek()
+	case isOver:
 		k.Resume()
-	} else if turns.IntN(10) == 0 {
+	case turns.IntN(10) == 0:
 		k.Suspend()
 	}
+}
+
+// peek waits for messages between two turns.
+func (k *pushWorker) peek() {
+	w, q := k.load.run.World, k.Peek()
+	q.Wait = 3 * time.Second // the simulated network can lose the response, whereas a node calls itself
+	k.isPeeking = true
+	w.Call(k.node, "push", q, q.Wait+time.Second, func(_ call.ClientResult, err *model.Error) {
+		w.CheckError(q, err)
+		k.isPeeking = false
+		k.Resume()
+		k.poll()
+	})
 }
 
 func (k *pushWorker) poll() {

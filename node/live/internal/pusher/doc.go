@@ -8,12 +8,12 @@
 //	   ^                                                                |
 //	   +------------ new messages, or the time to try again ------------+
 //
-// A resting worker makes no calls. It keeps its turn, and so its idle connections, until another waits.
+// A drained worker rests in a pull that only peeks. It keeps its turn, and so its idle connections, until
+// another waits.
 //
 //	pusher.go  which workers run, and their shares
 //	runner.go  one worker's turns and effects
 //	pool.go    the connections and memory
-//	idle.go    what wakes a drained worker
 //
 // Invariants:
 //   - The shares of the workers with a turn add up to at most the node's limits.

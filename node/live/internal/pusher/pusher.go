@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core"
@@ -38,7 +39,7 @@ type Pusher struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	pool    *pool
-	idle    *idleSet
+	idle    atomic.Int64 // workers that wait for messages
 
 	mu      sync.Mutex
 	runners map[model.SubscriptionID]*runner
@@ -56,7 +57,6 @@ func Start(cfg Config) *Pusher {
 	ctx, stop := context.WithCancel(cfg.Engine.Context())
 	p := &Pusher{cfg: cfg, stop: stop, runners: map[model.SubscriptionID]*runner{}}
 	p.pool = newPool(cfg.Connections, cfg.Bytes)
-	p.idle = &idleSet{ctx: ctx, cfg: &p.cfg, spawn: p.running.Go, watches: map[watchKey]*watch{}}
 	if p.enabled() {
 		p.running.Go(func() { p.run(ctx) })
 		cfg.Engine.Go(p.running.Wait)
@@ -142,9 +142,6 @@ func (p *Pusher) run(ctx context.Context) {
 		if led, ok := p.assigned(ctx); ok {
 			p.reconcile(ctx, led, p.cfg.Engine.ClusterID(ctx))
 		}
-		if p.idle.count() > 0 {
-			p.cfg.Engine.Inspect(ctx, p.idle.review)
-		}
 	}
 }
 
@@ -176,7 +173,7 @@ func (p *Pusher) reconcile(ctx context.Context, led []*model.Subscription, clust
 			continue
 		}
 		ctx, stop := context.WithCancel(ctx)
-		r := &runner{cfg: &p.cfg, sub: s, share: shareOf(s), pool: p.pool, idle: p.idle, stop: stop}
+		r := &runner{cfg: &p.cfg, sub: s, share: shareOf(s), pool: p.pool, idle: &p.idle, stop: stop}
 		p.runners[id] = r
 		p.running.Go(func() {
 			defer stop()

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/push"
@@ -25,8 +25,6 @@ const (
 	turnLength = time.Second
 	// emptyPullInterval is the least time from the start of an empty pull to the next pull.
 	emptyPullInterval = time.Second
-	// maxIdle is the longest time without a pull.
-	maxIdle = 10 * time.Minute
 )
 
 // runner executes the effects of one worker.
@@ -35,7 +33,7 @@ type runner struct {
 	sub   *model.Subscription
 	share share
 	pool  *pool
-	idle  *idleSet
+	idle  *atomic.Int64
 	stop  context.CancelFunc
 
 	mu     sync.Mutex
@@ -170,17 +168,19 @@ func (r *runner) rest(ctx context.Context) {
 	// A backlog wakes the worker at once, even if its messages are delayed or leased to others.
 	r.sleep(ctx, r.pulledAt.Add(emptyPullInterval).Sub(r.now()), nil)
 
-	var cursors []model.Offset
-	if !r.cfg.Engine.Inspect(ctx, func(shard *core.Shard) { cursors = cursorsOf(nil, shard, r.sub) }) {
-		return
-	}
-	k := r.idle.add(r.sub, cursors)
-	defer r.idle.wake(k)
-	limit := maxIdle
-	if expiry := r.sub.Settings.ExpireWhenUnusedIn; expiry > 0 {
-		limit = min(limit, expiry/3) // only a pull counts as use
-	}
-	r.sleep(ctx, limit, k.woken)
+	r.idle.Add(1)
+	defer r.idle.Add(-1)
+	peek := r.worker.Peek()
+	ctx, cancel := context.WithTimeout(ctx, peek.Wait+callTimeout)
+	defer cancel()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		// Whatever the outcome, a pull follows. It reports an error that lasts, such as a missing permission.
+		_, _ = r.cfg.Ask(ctx, r.sub.Settings.Push.Principal, peek, peek.Wait)
+	}()
+	r.sleep(ctx, peek.Wait+callTimeout, ended)
+	<-ended
 }
 
 // sleep waits for a time, or until woken is closed. It ends the turn as soon as another worker wants one.

@@ -73,7 +73,7 @@ func (p *Pusher) Collect(to monitor.Sink) {
 		float64(crc32.ChecksumIEEE([]byte(strings.Join(p.Allowlist(), ",")))))
 	to.Gauge("tapedeck_push_waiting", "Push subscriptions that wait for a connection or for memory.")(
 		float64(p.pool.queued.Load()))
-	to.Gauge("tapedeck_push_idle", "Push subscriptions that wait for new messages.")(float64(p.idle.count()))
+	to.Gauge("tapedeck_push_idle", "Push subscriptions that wait for new messages.")(float64(p.idle.Load()))
 	requests := to.Counter("tapedeck_push_requests_total", "Completed push requests.", "subscription", "result")
 	inFlight := to.Gauge("tapedeck_push_in_flight", "Push requests that await a response.", "subscription")
 	stopped := to.Gauge("tapedeck_push_stopped", "1 if push delivery is paused or blocked.", "subscription")

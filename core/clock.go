@@ -28,6 +28,9 @@ type wallClock struct {
 	// wrongFor is how long all comparisons have found this node's clock wrong, up to comparedAt.
 	wrongFor   time.Duration
 	comparedAt model.Mono
+	// aheadAt is when this clock was last seen ahead of most others, or 0. If they come to agree with it, the cluster's
+	// time has stepped forward, although this node saw no step or has forgotten it in a restart.
+	aheadAt model.Wall
 }
 
 // clockRecorder is a state machine whose log carries time.
@@ -45,6 +48,7 @@ func (c *wallClock) watch() {
 		c.info("the system clock was corrected")
 	case clockstep.Accepted:
 		c.info("accepted the step of the system clock")
+		c.aheadAt = 0 // it was a time before the step
 	}
 	c.recordAt = c.now.Mono
 }
@@ -60,6 +64,9 @@ func (s *Shard) clockTick() {
 		return
 	}
 	s.clock.recordAt = s.now.Mono.Add(recordClockEvery)
+	if s.clock.isAheadOfMost() {
+		s.clock.aheadAt = s.now.Wall
+	}
 	for _, m := range s.members {
 		if r, ok := m.machine.(clockRecorder); ok && m.r.Leading() {
 			r.RecordClock(m)
@@ -75,6 +82,13 @@ func (c *wallClock) trusted() bool {
 		c.cfg.Probe.Hit(probe.ClockNotTrusted)
 	}
 	return trusted
+}
+
+// isAheadOfMost reports whether a majority of the known clocks is behind this one, which has no pending step.
+func (c *wallClock) isAheadOfMost() bool {
+	skews := append(c.peers.skews(), 0)
+	slices.Sort(skews)
+	return c.Pending() == 0 && skews[len(skews)/2] < -c.cfg.Timing.MaxSkew
 }
 
 // awaitsPeerClocks reports whether the node has just started and no peer could contradict it yet.
@@ -136,4 +150,4 @@ func (m *member) MedianWall() model.Wall {
 }
 
 // LastForwardStep implements group.StepWatcher.
-func (m *member) LastForwardStep() model.Wall { return m.s.clock.LastForward() }
+func (m *member) LastForwardStep() model.Wall { return max(m.s.clock.LastForward(), m.s.clock.aheadAt) }

@@ -26,6 +26,7 @@ func Note(h *hdrhistogram.Histogram, d time.Duration) {
 // Latency is a distribution, in milliseconds.
 type Latency struct {
 	P50  float64 `json:"p50"`
+	P75  float64 `json:"p75,omitempty"`
 	P90  float64 `json:"p90"`
 	P99  float64 `json:"p99"`
 	P999 float64 `json:"p999"`
@@ -40,7 +41,7 @@ func LatencyOf(h *hdrhistogram.Histogram) *Latency {
 	ms := func(ns int64) float64 { return float64(ns) / 1e6 }
 	return &Latency{
 		P50: ms(h.ValueAtQuantile(50)), P90: ms(h.ValueAtQuantile(90)), P99: ms(h.ValueAtQuantile(99)),
-		P999: ms(h.ValueAtQuantile(99.9)), Max: ms(h.Max()),
+		P75: ms(h.ValueAtQuantile(75)), P999: ms(h.ValueAtQuantile(99.9)), Max: ms(h.Max()),
 	}
 }
 
@@ -170,6 +171,7 @@ func medianLatency(rounds []Figures, pick func(*Figures) *Latency) *Latency {
 	}
 	return &Latency{
 		P50:  of(func(l *Latency) float64 { return l.P50 }),
+		P75:  of(func(l *Latency) float64 { return l.P75 }),
 		P90:  of(func(l *Latency) float64 { return l.P90 }),
 		P99:  of(func(l *Latency) float64 { return l.P99 }),
 		P999: of(func(l *Latency) float64 { return l.P999 }),

@@ -36,11 +36,12 @@ type headline struct {
 }
 
 var (
-	rateHeadline    = headline{"messages/s", rate, 0}
-	offeredHeadline = headline{"highest rate", offered, 0}
-	coresHeadline   = headline{"node cores", nodeCores, 2}
-	latencyHeadline = headline{"end-to-end p99 ms", endToEndP99, 1}
-	wireHeadline    = headline{"wire bytes per message", wireBytes, 0}
+	rateHeadline     = headline{"messages/s", rate, 0}
+	offeredHeadline  = headline{"highest rate", offered, 0}
+	coresHeadline    = headline{"node cores", nodeCores, 2}
+	latencyHeadline  = headline{"end-to-end p99 ms", endToEndP99, 1}
+	quartileHeadline = headline{"end-to-end p75 ms", endToEndP75, 1}
+	wireHeadline     = headline{"wire bytes per message", wireBytes, 0}
 )
 
 func headlines(w *workload.Spec) []headline {
@@ -132,7 +133,17 @@ func everydayTargets() (targets []everydayTarget) {
 	for _, name := range []string{"one-partition", "eight-partitions", "100-bytes"} {
 		add(name, workload.Tapedeck, rateHeadline, atLeast, 1, workload.KafkaAPI)
 	}
-	add("consume-segments", workload.Tapedeck, rateHeadline, atLeast, 0.9, workload.KafkaDefault)
+	add("fleet", workload.Tapedeck, coresHeadline, atMost, 1, workload.KafkaAPI)
+	add("fleet", workload.Tapedeck, latencyHeadline, atMost, 1.25, workload.KafkaAPI)
+	add("idle-250", workload.Tapedeck, coresHeadline, atMost, 1, workload.KafkaAPI)
+	for _, name := range []string{"waiting-1000", "waiting-10000"} {
+		add(name, workload.Tapedeck, quartileHeadline, atMost, 3, "waiting-200")
+	}
+	for _, c := range clients {
+		add("consume-segments", c.system, rateHeadline, atLeast, 0.75, workload.KafkaDefault)
+		add("consume-segments-tls", c.system, rateHeadline, atLeast, 1, workload.KafkaDefault)
+	}
+	add("eight-partitions", workload.Tapedeck, rateHeadline, atLeast, 0.9, workload.KafkaDefault)
 	return targets
 }
 

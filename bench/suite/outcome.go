@@ -115,6 +115,7 @@ func pause(f *bench.Figures) float64       { return f.Gap }
 func ackP50(f *bench.Figures) float64      { return cmp.Or(f.Ack, &bench.Latency{}).P50 }
 func ackP99(f *bench.Figures) float64      { return cmp.Or(f.Ack, &bench.Latency{}).P99 }
 func endToEndP50(f *bench.Figures) float64 { return cmp.Or(f.EndToEnd, &bench.Latency{}).P50 }
+func endToEndP75(f *bench.Figures) float64 { return cmp.Or(f.EndToEnd, &bench.Latency{}).P75 }
 func endToEndP99(f *bench.Figures) float64 { return cmp.Or(f.EndToEnd, &bench.Latency{}).P99 }
 
 func nodeCores(f *bench.Figures) float64 {

@@ -14,7 +14,7 @@ import (
 
 func sampleOutcome() *outcome {
 	o := &outcome{Report: bench.NewReport(), BaselineBinary: "tapedeck-v3", Failures: []string{"filter: timeout"},
-		Commit: "abc1234", Shard: map[string][]shardCPU{"shard-8/tapedeck": {{1, 10}, {9, 30}}}}
+		Commit: "abc1234", Shard: map[string][]shardCPU{"shard-8/tapedeck": {{1, 10, 0}, {9, 30, 0}}}}
 	add := func(name, system string, p99 float64, rates ...float64) {
 		for _, rate := range rates {
 			latency := &bench.Latency{P99: p99}

@@ -14,10 +14,14 @@ import (
 // holdsShard matches the functions that run only while a goroutine holds the shard.
 var holdsShard = regexp.MustCompile(`(?m)(engine\.\(\*loop\)\.(turn|takeUp|flush)|core\.\(\*Shard\)\.Step)( |$)`)
 
+// inStep matches the core's step with the execution of its effects.
+var inStep = regexp.MustCompile(`(?m)node\.\(\*Host\)\.Step( |$)`)
+
 // shardCPU is the sampled CPU time of one node, in seconds.
 type shardCPU struct {
 	Holding float64 `json:"holding"`
 	Total   float64 `json:"total"`
+	Step    float64 `json:"step,omitempty"` // part of Holding
 }
 
 func readShardCPU(ctx context.Context, prefix string) ([]shardCPU, error) {
@@ -47,6 +51,9 @@ func parseTraces(text string) (cpu shardCPU) {
 		cpu.Total += value.Seconds()
 		if holdsShard.MatchString(stack) {
 			cpu.Holding += value.Seconds()
+		}
+		if inStep.MatchString(stack) {
+			cpu.Step += value.Seconds()
 		}
 	}
 	return cpu

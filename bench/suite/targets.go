@@ -80,12 +80,21 @@ func (o *outcome) shardShare(name, system string) (percent float64, text string)
 	return percent, fmt.Sprintf("%.1f%% (%.0f–%.0f)", percent, slices.Min(shares), slices.Max(shares))
 }
 
+// stepMicros returns the time that all nodes spent in Host.Step per message.
+func (o *outcome) stepMicros(name, system string) float64 {
+	var seconds float64
+	for _, node := range o.Shard[name+"/"+system] {
+		seconds += node.Step
+	}
+	return bench.Median(o.values(name, system, func(f *bench.Figures) float64 { return microsPerMessage(seconds, f) }))
+}
+
 func (o *outcome) shardTable() table {
-	t := table{{"workload", "system", "node CPU time in the event loop"}}
+	t := table{{"workload", "system", "node CPU time in the event loop", "µs in Host.Step per message"}}
 	for _, w := range workload.All() {
 		for _, system := range w.Systems {
 			if share, text := o.shardShare(w.Name, system); share > 0 {
-				t.add(w.Name, label(system), text)
+				t.add(w.Name, label(system), text, figure(o.stepMicros(w.Name, system), 1))
 			}
 		}
 	}

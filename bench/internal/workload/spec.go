@@ -153,6 +153,7 @@ func fleets() []Spec {
 		{Name: "fleet-x10", Topics: 200, Rate: 500, Everyday: []string{Tapedeck, KafkaAPI}, BackToBack: true, Scale: 2},
 		{Name: "fleet-highest-rate", Topics: 20, Rate: 2000, Search: true, Everyday: bothClients, Scale: 0.5,
 			BackToBack: true},
+		{Name: "shard-fleet", Topics: 20, Rate: 500, Systems: releases, Scale: 4, Profile: true},
 	}
 	for i := range fleets {
 		s := &fleets[i]
@@ -161,6 +162,22 @@ func fleets() []Spec {
 		s.Buffer = 2000 // the Go client's default
 	}
 	return fleets
+}
+
+// wideTopics returns the workloads whose consumers wait for many partitions of one topic.
+func wideTopics() []Spec {
+	wide := []Spec{{Name: "idle-250", Partitions: 250, Subscriptions: 20, Systems: []string{Tapedeck, KafkaAPI, Baseline}}}
+	for _, partitions := range []int{200, 1000, 10_000} {
+		wide = append(wide, Spec{Name: fmt.Sprint("waiting-", partitions), Partitions: partitions, Rate: 20,
+			Systems: []string{Tapedeck}})
+	}
+	for i := range wide {
+		s := &wide[i]
+		s.Kind, s.JSON, s.BackToBack = Fleet, true, true
+		s.Linger = time.Millisecond
+		s.Buffer = 2000
+	}
+	return wide
 }
 
 // events returns the workloads that publish and consume compressed JSON.
@@ -200,7 +217,7 @@ func All() []Spec {
 		}
 		all = append(all, s)
 	}
-	all = slices.Concat(all, fleets(), events("lz4"), events("zstd"), []Spec{
+	all = slices.Concat(all, fleets(), wideTopics(), events("lz4"), events("zstd"), []Spec{
 		{Name: "256-in-flight", Window: 256, Systems: perMessage, Quick: true},
 		{Name: "one-partition", Window: 8192, Systems: perMessage, Everyday: goClient, Quick: true},
 		{Name: "eight-partitions", Partitions: 8, Systems: append([]string{BatchAPI}, perMessage...), Everyday: goClient,

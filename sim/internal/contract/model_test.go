@@ -145,6 +145,8 @@ func TestEveryFieldIsDrawn(t *testing.T) {
 					set = append(set, path)
 				}
 			})
+			slices.Sort(set)
+			set = slices.Compact(set) // a list repeats its paths for each element
 			for _, a := range set {
 				for _, b := range set {
 					combined[[2]string{a, b}] = true

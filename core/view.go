@@ -96,6 +96,8 @@ type Load struct {
 
 	DamagedRanges int           // that wait for their repair
 	ScrubAge      time.Duration // since the last complete pass ended
+
+	WatchedPartitions int // that other nodes lead, and that requests here have lately waited for
 }
 
 // Load describes what waits.
@@ -107,6 +109,7 @@ func (s *Shard) Load() Load {
 		DiskLow: s.diskLow, DiskHangs: s.journal.disk.Hangs, Unfit: s.fitness.unfit, Behind: s.behind}
 	l.RecentBytes, l.ClockUntrusted = s.RecentBytes(), !s.clock.awaitsPeerClocks() && !s.clock.trusted()
 	l.DamagedRanges, l.ScrubAge = len(s.reader.ranges), s.now.Mono.Sub(s.reader.scrub.checkedAt)
+	l.WatchedPartitions = s.watermarks.Watched()
 	l.PacketsTooNew = s.peers.packetsTooNew
 	l.SupportedVersion, l.PreparedVersion = s.cfg.MaxVersion, s.upgrade.Advertisement().Prepared
 	if s.meta != nil {

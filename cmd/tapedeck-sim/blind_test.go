@@ -35,7 +35,7 @@ func TestBlindSampleApplies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, sample := range []string{"4", "5"} {
+	for _, sample := range []string{"4", "5", "6"} {
 		bugs, err := readSample(filepath.Join(root, "scenarios", "blind", sample))
 		if err != nil {
 			t.Fatal(err)

@@ -24,14 +24,14 @@ func (t *Table) Audit(a *audit.Report, replicas int) {
 
 // Audit checks the sessions and queues.
 func (w *Watcher) Audit(a *audit.Report) {
-	queued := audit.Sum(w.remotes, func(p *partition) int { return audit.Count(p.remote.isQueued) })
+	queued := audit.Sum(w.table.remotes, func(p *partition) int { return audit.Count(p.remote.isQueued) })
 	a.Equal("partitions that wait for a search", len(w.fresh)+len(w.paused), queued)
 	for _, s := range w.sessions {
-		members := audit.Sum(w.remotes, func(p *partition) int { return audit.Count(p.remote.session == s) })
+		members := audit.Sum(w.table.remotes, func(p *partition) int { return audit.Count(p.remote.session == s) })
 		a.Equal("partitions of a watch session", s.partitions, members)
 		a.Require("a watch session has a call in flight", s.isUpdating || s.isPolling)
 	}
-	a.Pending("watched partitions", len(w.remotes))
+	a.Pending("watched partitions", len(w.table.remotes))
 }
 
 // Audit checks the sessions of other nodes.

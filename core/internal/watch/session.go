@@ -190,7 +190,7 @@ func (w *Watcher) takeReport(p *partition, report call.WatchedPartition) {
 // abandon ends a session after a failed call. A lost response may have held changes, so the call cannot be repeated.
 func (w *Watcher) abandon(s *session) {
 	w.probe.Hit(probe.WatchReplaced)
-	for _, p := range w.remotes {
+	for _, p := range w.table.remotes {
 		if p.remote.session == s {
 			s.remove(p)
 			w.pause(p)

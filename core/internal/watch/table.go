@@ -36,6 +36,7 @@ type View struct {
 type Table struct {
 	partitions map[model.GroupID]*partition
 	woken      []*Waiter
+	remotes    []*partition // those with a remote
 }
 
 type partition struct {
@@ -104,6 +105,9 @@ func (t *Table) add(group model.GroupID) *partition {
 	}
 	return p
 }
+
+// Watched returns the number of partitions that are watched at other nodes.
+func (t *Table) Watched() int { return len(t.remotes) }
 
 // Replica returns the bounds of a partition's replica on this node, or zeros.
 func (t *Table) Replica(group model.GroupID) Bounds {

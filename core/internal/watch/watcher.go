@@ -40,7 +40,6 @@ type Watcher struct {
 	probe       probe.Func
 	hasSessions bool // the host can carry them
 
-	remotes  []*partition // those with a remote
 	sessions []*session
 	synced   []func() // see endSyncs
 	// A search looks for the leaders of the fresh partitions at once, and for those of the paused ones at pauseEnd.
@@ -141,7 +140,7 @@ func (w *Watcher) follow(group model.GroupID) *partition {
 		}
 		p = w.table.add(group)
 		p.remote = &remote{}
-		w.remotes = append(w.remotes, p)
+		w.table.remotes = append(w.table.remotes, p)
 		w.sweepAt = min(w.sweepAt, w.h.Now().Add(sweepInterval))
 	}
 	p.remote.wasUsed = true
@@ -245,7 +244,7 @@ func (w *Watcher) canAsk(node model.NodeID) bool { return node != w.h.Self() && 
 
 // sweep forgets the partitions that no request has asked for lately.
 func (w *Watcher) sweep() {
-	w.remotes = slices.DeleteFunc(w.remotes, func(p *partition) bool {
+	w.table.remotes = slices.DeleteFunc(w.table.remotes, func(p *partition) bool {
 		r := p.remote
 		isWanted := !p.replica.Led && (r.wasUsed || p.hasWaiters())
 		r.wasUsed = false
@@ -260,7 +259,7 @@ func (w *Watcher) sweep() {
 		return true
 	})
 	w.sweepAt = model.Never
-	if len(w.remotes) > 0 {
+	if len(w.table.remotes) > 0 {
 		w.sweepAt = w.h.Now().Add(sweepInterval)
 	}
 }

@@ -147,6 +147,32 @@ func (c *cluster) manyPartitions() {
 		c.must(publishTo(model.Partition(p), c.messages(1)...))
 		c.equal("deliveries", m.pull(), positions{{Partition: model.Partition(p)}})
 	}
+	c.waitsForAllPartitions(partitions)
+}
+
+// waitsForAllPartitions checks that a waiting consumer gets a message of any partition promptly, and that its
+// node keeps no call open for each of them.
+func (c *cluster) waitsForAllPartitions(partitions int) {
+	const roundTrip = 50 * time.Millisecond // as in slowConsumers
+	c.wait(20 * time.Second)                // leaders return to their preferred nodes
+	c.subscribe("waiting", settings{Mode: c.anyMode()})
+	m := c.member("t/waiting")
+	m.drain()
+	for range 3 {
+		p, openCalls := model.Partition(c.rand.IntN(partitions)), 0
+		start := c.Loop.Now + c.rand.Between(100*time.Millisecond, 300*time.Millisecond)
+		c.Loop.At(start, func() {
+			for _, n := range c.Nodes {
+				openCalls += n.Host.Shard().Load().Calls
+			}
+			c.send(c.anyNode(), publishTo(p, c.messages(1)...))
+		})
+		got := m.pull()
+		c.require(len(got) == 1 && got[0].Partition == p, "a message in partition %d was delivered as %v", p, got)
+		c.require(c.Loop.Now-start < roundTrip, "a message took %v to reach a waiting consumer", c.Loop.Now-start)
+		c.require(openCalls < partitions/4, "a waiting consumer keeps %d calls open", openCalls)
+		m.ack(got)
+	}
 }
 
 // stallElections delays all packets until every group wants to campaign. Only 64 per node may.

@@ -9,7 +9,7 @@ SCENARIO ?= random
 STARTS   ?= 1
 SAMPLE   ?= 1
 
-# Seeds that `make test` and `make race-pure` sweep.
+# Seeds that `make test` and `make race-seeds` sweep.
 TEST_SEEDS ?= 1..40
 RACE_SEEDS ?= 1..4
 
@@ -35,7 +35,7 @@ UNIT_PACKAGES = ./...
 export GORACE ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build dist run demo test unit race race-concurrent race-pure check check-million vet house wasm lint format \
+.PHONY: help setup build dist run demo test unit race race-concurrent race-pure race-seeds check check-million vet house wasm lint format \
 	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration handler-runs test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
 	test-systemd kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-tiering bench-security sqlstore stampede request-costs bench-sim bench-go bench-disk generate generate-check fuzz clean
 
@@ -71,8 +71,10 @@ race-concurrent: ## test node, client and segments with the race detector
 	$(GO) test -race -vet=off ./node/... ./client/...
 	$(GO) test -race -vet=off -run Straight ./disk/segment
 
-race-pure: ## test the single-threaded core and simulate RACE_SEEDS with the race detector
+race-pure: race-seeds ## test the single-threaded core and simulate RACE_SEEDS with the race detector
 	$(GO) test -race -vet=off ./core/...
+
+race-seeds: ## simulate RACE_SEEDS with the race detector
 	$(GO) build -race -o bin/tapedeck-sim-race ./cmd/tapedeck-sim
 	bin/tapedeck-sim-race sweep --seeds $(RACE_SEEDS)
 

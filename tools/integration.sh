@@ -18,15 +18,21 @@ computing_packages=$(grep -rlE --include='*_test.go' "^func $computing\(" . | se
 # shellcheck disable=SC2086 # one argument per package
 nice -n 19 "${GO:-go}" test -tags integration -run "^$computing\$" -count 1 -timeout 50m $computing_packages &
 background=$!
-trap 'kill "$background" 2>/dev/null; exit 130' INT TERM
+
+# This test waits for three minutes, and needs nothing installed.
+idle=TestIntegrationIdleStream
+"${GO:-go}" test -C tools/pubsubtest -tags integration -run "^$idle\$" -count 1 -timeout 30m . &
+waiting=$!
+trap 'kill "$background" "$waiting" 2>/dev/null; exit 130' INT TERM
 
 status=0
 for package in $packages; do
 	(
 		cd "$package" &&
 			{ [ ! -f testdata/setup-integration.sh ] || sh testdata/setup-integration.sh; } &&
-			"${GO:-go}" test -tags integration -run '^TestIntegration' -skip "^$computing\$" -count 1 -timeout 30m .
+			"${GO:-go}" test -tags integration -run '^TestIntegration' -skip "^($computing|$idle)\$" -count 1 -timeout 30m .
 	) || status=1
 done
 wait "$background" || status=1
+wait "$waiting" || status=1
 exit $status

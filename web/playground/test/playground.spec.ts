@@ -43,9 +43,10 @@ test.beforeEach(async ({ context }) => {
 });
 test.afterEach(() => expect(problems).toEqual([]));
 
-test("five seeds have the same trace hash in the browser and natively", async ({ page }, info) => {
+test("seeds have the same trace hash in the browser and natively", async ({ page }, info) => {
   test.slow();
-  for (const seed of ["1", "2", "3", "18446744073709551615", "7"]) {
+  const more = process.env.ALL_SEEDS ? ["1", "2", "3"] : [];
+  for (const seed of [...more, "18446744073709551615", "7"]) {
     await page.goto(`${url}#seed=${seed}`);
     const { stdout } = await promisify(execFile)(path("../../../bin/tapedeck-sim"), ["run", "--seed", seed]);
     await expect(page.frameLocator("iframe").locator("#title")).toHaveText(`Seed ${seed}`, { timeout: 120_000 });

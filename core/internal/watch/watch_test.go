@@ -24,14 +24,15 @@ var leaderNames = []model.NodeID{"a", "b", "c"}
 // cluster is a watching node without replicas, and three nodes that replicate everything, in virtual time.
 type cluster struct {
 	model.Catalog
-	t       rapid.TB
-	version compat.Version
-	now     model.Mono
-	events  []event
-	watcher *Watcher
-	table   Table
-	leaders map[model.NodeID]*leader
-	logs    []log // by group
+	t         rapid.TB
+	version   compat.Version
+	now       model.Mono
+	events    []event
+	watcher   *Watcher
+	table     Table
+	leaders   map[model.NodeID]*leader
+	logs      []log // by group
+	isDeleted bool  // all partitions are
 	// delay returns how long a packet takes. It is lost if that is negative.
 	delay func() time.Duration
 
@@ -87,7 +88,10 @@ func (c *cluster) after(d time.Duration, run func()) {
 }
 
 func (c *cluster) run(d time.Duration) {
-	for end := c.now.Add(d); ; {
+	for end, steps := c.now.Add(d), 0; ; steps++ {
+		if steps == 100_000 {
+			c.t.Fatalf("time stands still")
+		}
 		next := c.watcher.Next()
 		for _, l := range c.leaders {
 			next = min(next, l.server.Next())
@@ -152,7 +156,7 @@ func (c *cluster) end(ask uint64, resp call.Response, err *model.Error) {
 func (c *cluster) ClusterVersion() compat.Version { return c.version }
 
 func (c *cluster) Group(id model.GroupID) (*model.Group, bool) {
-	return &model.Group{ID: id, Replicas: []model.Replica{{Node: "a"}, {Node: "b"}, {Node: "c"}}}, int(id) < len(c.logs)
+	return &model.Group{ID: id, Replicas: []model.Replica{{Node: "a"}, {Node: "b"}, {Node: "c"}}}, !c.isDeleted
 }
 
 func (l *leader) Now() model.Mono { return l.c.now }
@@ -230,6 +234,20 @@ func TestFollowerWakesRequestsWhileTheLeaderIsSilent(t *testing.T) {
 	c.table.Wake()
 	if len(*ready) != 1 {
 		t.Error("the request still waits")
+	}
+}
+
+func TestWaitForADeletedPartitionCostsNothing(t *testing.T) {
+	for _, version := range []compat.Version{compat.V4, compat.V5} {
+		c := newCluster(t, version, 1)
+		c.wait()
+		c.run(time.Second)
+		c.isDeleted = true
+		c.set(0, log{})
+		c.run(time.Minute)
+		if left := c.audit().InProgress; len(left) > 0 {
+			t.Errorf("version %d: left behind: %v", version, left)
+		}
 	}
 }
 

@@ -134,10 +134,14 @@ func (w *Watcher) follow(group model.GroupID) *partition {
 	if p != nil && p.replica.Led {
 		return p
 	}
-	if p == nil || p.remote == nil {
+	isNew := p == nil || p.remote == nil
+	if isNew || p.remote.isUnattended() {
+		// A search for a deleted partition would wake its waiters, which would start the next one at once.
 		if _, exists := w.h.Catalog().Group(group); !exists {
 			return nil
 		}
+	}
+	if isNew {
 		p = w.table.add(group)
 		p.remote = &remote{}
 		w.table.remotes = append(w.table.remotes, p)

@@ -232,7 +232,7 @@ func (o *opening) look(f *found, name string, stop model.Offset, last bool) erro
 	o.parts = append(o.parts, p)
 	empty := emptyExtent(f.base)
 	file, err := o.fs.Open(name)
-	if errors.Is(err, disk.ErrUnreadable) {
+	if isDamage(err) {
 		return o.keepPartial(f, empty, stop, &Damaged{File: name, Cause: err.Error()})
 	}
 	if err != nil {

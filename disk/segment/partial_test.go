@@ -3,10 +3,12 @@ package segment
 import (
 	"bytes"
 	"errors"
+	"io/fs"
 	"maps"
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
 
@@ -100,5 +102,53 @@ func TestASearchByTimeDoesNotSkipAGap(t *testing.T) {
 	}
 	if !maps.EqualFunc(before, contents(t, d), bytes.Equal) {
 		t.Error("recovery has changed a file")
+	}
+}
+
+// deniedFS refuses to open one file until it is removed, as if another user owned it.
+type deniedFS struct {
+	disk.FS
+	name string
+}
+
+func (d *deniedFS) Open(name string) (disk.File, error) {
+	if name == d.name {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrPermission}
+	}
+	return d.FS.Open(name)
+}
+
+func (d *deniedFS) Remove(name string) error {
+	if name == d.name {
+		d.name = ""
+	}
+	return d.FS.Remove(name)
+}
+
+func TestAFileOfAnotherUserIsAGap(t *testing.T) {
+	intact, _ := filled(t)
+	for _, f := range intact.Files() {
+		for _, hasCopy := range []bool{true, false} {
+			d := intact.Clone()
+			files := &deniedFS{FS: d.FS(), name: f.Name}
+			s, err := Recover(files, dir, 0, 35, nil, filledTimes())
+			must(t, err)
+			gaps := s.Gaps()
+			if len(gaps) != 1 || gaps[0].File != f.Name {
+				t.Fatalf("%s: gaps %v", f.Name, gaps)
+			}
+			must(t, s.Append(make1(35, at(35), 1, 20)))
+			must(t, s.Sync())
+			if hasCopy {
+				scrubAndRestore(t, s, 0)
+			} else {
+				files.name = "" // the operator corrects the owner
+				must(t, s.Restore(gaps[0].Offset, nil))
+			}
+			must(t, s.Sync())
+			if n, found, err := Verify(d.FS(), dir, 0, 36); n != 36 || found != nil || err != nil || s.Gaps() != nil {
+				t.Fatalf("%s, copy %v: %d batches, %v, %v", f.Name, hasCopy, n, found, err)
+			}
+		}
 	}
 }

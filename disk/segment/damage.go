@@ -75,6 +75,12 @@ func (o origin) isForeign(file disk.File) bool {
 	return stamp != nil && stamp.Base() == o.base && stamp.AppendTime() != o.time
 }
 
+// matches reports whether the batch at a position is known to be this one.
+func (o origin) matches(r *reader, position int64) bool {
+	v, err := r.next(position, o.base)
+	return o.known && err == nil && v.AppendTime() == o.time
+}
+
 // VerifyOrigin returns the files of a closed store that belong to another partition.
 func VerifyOrigin(fsys disk.FS, dir string, firstTimes FirstTimes) (found []*Damaged) {
 	for _, base := range slices.Sorted(maps.Keys(firstTimes)) {

@@ -180,6 +180,51 @@ func (s *Store) createFile(p *part, name string) error {
 	return err
 }
 
+// reclaim joins a partial part with the missing parts after it whose batches are in its file. Recovery splits
+// a gap at nextBase, but a file that is put back or becomes readable can span several of those parts.
+func (s *Store) reclaim(p *part) {
+	if p.file == nil || p.first.isForeign(p.file) {
+		return
+	}
+	size, err := p.file.Size()
+	if err != nil {
+		return // the repair goes on with a copy
+	}
+	foot, err := readFooter(p.file, p.base, size)
+	hasFooter := err == nil
+	r := &reader{file: p.file, name: s.path(p), limit: size, ahead: scanAhead}
+	x := extent{end: p.filled, bytes: p.bytes, index: newIndex()}
+	for next := s.missingAfter(p); next != nil; next = s.missingAfter(p) {
+		isInFile := foot.end > next.base
+		if !hasFooter {
+			x, err = scanFrom(r, x, next.base, s.spacing)
+			// An active file can end with a batch that was never committed. That one has another append time.
+			isInFile = err == nil && next.first.matches(r, x.bytes)
+		}
+		if !isInFile {
+			return
+		}
+		s.mu.Lock()
+		p.end = next.end
+		s.replace(next)
+		s.mu.Unlock()
+	}
+}
+
+// missingAfter returns the next part if it has no file, or nil.
+func (s *Store) missingAfter(p *part) *part {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next := partAt(s.parts, p.end)
+	if next == nil || next.file != nil {
+		return nil
+	}
+	if isMissing := next.partial && next.filled == next.base && next.cause == causeMissing; !isMissing {
+		return nil
+	}
+	return next
+}
+
 // mayExtend reports whether the file of a partial part can have more of its batches.
 func (p *part) mayExtend() bool {
 	if p.file == nil || p.first.isForeign(p.file) {

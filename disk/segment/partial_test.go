@@ -131,10 +131,15 @@ func TestAFileOfAnotherUserIsAGap(t *testing.T) {
 		for _, hasCopy := range []bool{true, false} {
 			d := intact.Clone()
 			files := &deniedFS{FS: d.FS(), name: f.Name}
-			s, err := Recover(files, dir, 0, 35, nil, filledTimes())
+			// A file can span several of the partition's segments, and the gap is split at those.
+			times := filledTimes()
+			for _, base := range []model.Offset{3, 7, 15, 32} {
+				times[base] = at(base)
+			}
+			s, err := Recover(files, dir, 0, 35, nil, times)
 			must(t, err)
 			gaps := s.Gaps()
-			if len(gaps) != 1 || gaps[0].File != f.Name {
+			if len(gaps) == 0 || gaps[0].File != f.Name {
 				t.Fatalf("%s: gaps %v", f.Name, gaps)
 			}
 			must(t, s.Append(make1(35, at(35), 1, 20)))
@@ -150,5 +155,22 @@ func TestAFileOfAnotherUserIsAGap(t *testing.T) {
 				t.Fatalf("%s, copy %v: %d batches, %v, %v", f.Name, hasCopy, n, found, err)
 			}
 		}
+	}
+}
+
+func TestAFileThatIsPutBackFillsAllItsGaps(t *testing.T) {
+	d, _ := filled(t)
+	const name = dir + "/00000000000000000010.segment"
+	content := bytes.Clone(d.Bytes(name))
+	must(t, d.Delete(name))
+	s, err := Recover(d.FS(), dir, 0, 35, nil, FirstTimes{10: at(10), 13: at(13), 17: at(17)})
+	must(t, err)
+	file, err := d.FS().Create(name)
+	must(t, err)
+	must(t, file.Close())
+	must(t, d.Replace(name, content))
+	must(t, s.Restore(10, nil))
+	if n, found, err := Verify(d.FS(), dir, 0, 35); n != 35 || found != nil || err != nil || s.Gaps() != nil {
+		t.Fatalf("%d batches, %v, %v; gaps %v", n, found, err, s.Gaps())
 	}
 }

@@ -56,6 +56,9 @@ func (s *Store) Restore(offset model.Offset, run []byte) error {
 		return err
 	}
 	defer s.give(&view{part: p})
+	if p.partial {
+		s.reclaim(p)
+	}
 	if p.partial && p.mayExtend() {
 		if err := s.extend(p); err != nil {
 			return err

@@ -77,7 +77,7 @@ func (o *Options) limitKnobs() []Knob {
 		numberKnob("straight_bytes", &l.StraightBytes), numberKnob("step_bytes", &l.StepBytes),
 		numberKnob("compaction_keys", &l.CompactionKeys), numberKnob("compaction_rate", &l.CompactionRate),
 		numberKnob("schedule_bytes", &l.ScheduleBytes), numberKnob("transfer_bytes", &l.TransferBytes),
-		numberKnob("background_reads", &l.BackgroundReads)}
+		numberKnob("background_reads", &l.BackgroundReads), numberKnob("scrub_bytes", &l.ScrubBytes)}
 }
 
 func (o *Options) networkKnobs() []Knob {

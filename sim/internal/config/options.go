@@ -232,6 +232,7 @@ func finish(o Options, tape *random.Reader) Options {
 	drawTopicFeatures(tape.Stream(o.Seed, "options topic features"), &o)
 	limitClocks(tape.Stream(o.Seed, "options supported clocks"), &o)
 	drawMinority(tape.Stream(o.Seed, "options minority"), &o)
+	drawScrubRate(tape.Stream(o.Seed, "options scrub rate"), &o)
 	return o
 }
 

@@ -94,3 +94,19 @@ func drawMinority(s *random.Stream, o *Options) {
 		l.FreeHigh = 2 * l.FreeLow
 	}
 }
+
+// drawScrubRate makes the scrub of some runs slower than the publishes of their liveness phase.
+// Such a run costs about three times as much, so there are few.
+func drawScrubRate(s *random.Stream, o *Options) {
+	// Damage must be found in time, and the publishes need disk space for as long as a pass takes.
+	hasDamage := o.Harm.Damage > 0 || o.Load.Minority == MinorityDamaged
+	lacksSpace := o.Harm.Full > 0 || o.Harm.Capacity > 0
+	// The time of a pass grows with the length of the run, and exponentially with the busy partitions.
+	isSmall := o.Load.Brief > 0 && len(o.Topics) == 1 && o.Topics[0].Partitions == 1 && o.Operator.Partitions == 0
+	if hasDamage || lacksSpace || !isSmall || o.Load.Minority == 0 || s.IntN(6) != 0 {
+		return
+	}
+	const batchesPerSecond = 14 // clients publish 20
+	meanBatchBytes := 100 + o.Load.Payload/2
+	o.Limits.ScrubBytes = batchesPerSecond * meanBatchBytes
+}

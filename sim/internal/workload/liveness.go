@@ -51,6 +51,11 @@ func (r *Runner) liveness() string {
 			return stuck
 		}
 	}
+	if r.World.Opts.Limits.ScrubBytes > 0 { // at the default rate, a pass ends before any load can delay it
+		if stuck := r.underTraffic(c, r.scrubsUnderTraffic); stuck != "" {
+			return stuck
+		}
+	}
 	stuck := r.inOrder(r.drainPush, func() string { return r.checkFinalLogs(c) }, r.awaitBackgroundJobs, r.mendMinority,
 		r.awaiting(r.World.Diverging), r.checkIdle, r.checkNoAlarm)
 	if stuck != "" {

@@ -3,10 +3,12 @@ package segment
 import (
 	"bytes"
 	"errors"
+	"io/fs"
 	"maps"
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
 
@@ -100,5 +102,75 @@ func TestASearchByTimeDoesNotSkipAGap(t *testing.T) {
 	}
 	if !maps.EqualFunc(before, contents(t, d), bytes.Equal) {
 		t.Error("recovery has changed a file")
+	}
+}
+
+// deniedFS refuses to open one file until it is removed, as if another user owned it.
+type deniedFS struct {
+	disk.FS
+	name string
+}
+
+func (d *deniedFS) Open(name string) (disk.File, error) {
+	if name == d.name {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrPermission}
+	}
+	return d.FS.Open(name)
+}
+
+func (d *deniedFS) Remove(name string) error {
+	if name == d.name {
+		d.name = ""
+	}
+	return d.FS.Remove(name)
+}
+
+func TestAFileOfAnotherUserIsAGap(t *testing.T) {
+	intact, _ := filled(t)
+	for _, f := range intact.Files() {
+		for _, hasCopy := range []bool{true, false} {
+			d := intact.Clone()
+			files := &deniedFS{FS: d.FS(), name: f.Name}
+			// A file can span several of the partition's segments, and the gap is split at those.
+			times := filledTimes()
+			for _, base := range []model.Offset{3, 7, 15, 32} {
+				times[base] = at(base)
+			}
+			s, err := Recover(files, dir, 0, 35, nil, times)
+			must(t, err)
+			gaps := s.Gaps()
+			if len(gaps) == 0 || gaps[0].File != f.Name {
+				t.Fatalf("%s: gaps %v", f.Name, gaps)
+			}
+			must(t, s.Append(make1(35, at(35), 1, 20)))
+			must(t, s.Sync())
+			if hasCopy {
+				scrubAndRestore(t, s, 0)
+			} else {
+				files.name = "" // the operator corrects the owner
+				must(t, s.Restore(gaps[0].Offset, nil))
+			}
+			must(t, s.Sync())
+			if n, found, err := Verify(d.FS(), dir, 0, 36); n != 36 || found != nil || err != nil || s.Gaps() != nil {
+				t.Fatalf("%s, copy %v: %d batches, %v, %v", f.Name, hasCopy, n, found, err)
+			}
+		}
+	}
+}
+
+func TestAFileThatIsPutBackFillsAllItsGaps(t *testing.T) {
+	d, _ := filled(t)
+	const name = dir + "/00000000000000000010.segment"
+	content := bytes.Clone(d.Bytes(name))
+	must(t, d.Delete(name))
+	s, err := Recover(d.FS(), dir, 0, 35, nil, FirstTimes{10: at(10), 13: at(13), 17: at(17)})
+	must(t, err)
+	file, err := d.FS().Create(name)
+	must(t, err)
+	must(t, file.Close())
+	must(t, d.Replace(name, content))
+	must(t, s.Restore(10, nil))
+	if n, found, err := Verify(d.FS(), dir, 0, 35); n != 35 || found != nil || err != nil || s.Gaps() != nil {
+		t.Fatalf("%d batches, %v, %v; gaps %v", n, found, err, s.Gaps())
 	}
 }

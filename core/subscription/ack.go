@@ -103,12 +103,11 @@ func endsOf(list []call.PartitionOffset) map[model.Partition]model.Offset {
 // flushAcks proposes all acks that wait, as one entry, unless one is under way.
 func (m *Machine) flushAcks(h host.Group) {
 	l := m.lead
-	if l.acking || len(l.acks) == 0 {
+	if l == nil || l.acking || len(l.acks) == 0 {
 		return
 	}
-	waits := l.acks
-	l.acks = nil
-	c := &ackCommand{acks: make([]ack, 0, len(waits)), limit: m.aheadLimit(h)}
+	waits, limit := m.takeAcks(h)
+	c := &ackCommand{acks: make([]ack, 0, len(waits)), limit: limit}
 	c.partial = compat.Active(h.Catalog()) >= compat.V4
 	for _, w := range waits {
 		req := w.req.(*call.AckCursors)
@@ -116,6 +115,7 @@ func (m *Machine) flushAcks(h host.Group) {
 		c.acks = append(c.acks, ack{w.id, req.Member, req.Generation, w.items})
 	}
 	l.acking = m.proposeFor(h, c, waits...)
+	m.flushAcks(h) // if that failed, no entry will flush the acks that it left out
 }
 
 func (m *Machine) ackApplied(h host.Group, p *proposal, c *ackCommand, out outcome) {

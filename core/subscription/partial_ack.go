@@ -2,7 +2,10 @@ package subscription
 
 import (
 	"math"
+	"slices"
 
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -100,4 +103,43 @@ func (p *partition) addKeys(x interval, keys map[uint32]bool) {
 			keys[key] = true
 		}
 	}
+}
+
+// takeAcks removes the acks for the next entry from the queue, and returns them with the entry's limit of ranges.
+// Acks that must exceed the limit get an entry of their own. Each range that they add replaces a lease.
+func (m *Machine) takeAcks(h host.Group) (waits []*wait, limit uint32) {
+	l, limit := m.lead, m.aheadLimit(h)
+	l.acks = slices.DeleteFunc(l.acks, func(w *wait) bool {
+		isExempt := m.blocksCursor(h, w, int(limit))
+		if isExempt {
+			waits = append(waits, w)
+		}
+		return isExempt
+	})
+	if len(waits) > 0 {
+		return waits, math.MaxInt32
+	}
+	waits, l.acks = l.acks, nil
+	return waits, limit
+}
+
+// blocksCursor reports whether refusing an ack could stop a partition for good. While a suspect waits for a member
+// without leases, the others get no message, not even the one at the cursor, whose ack would make room for theirs.
+func (m *Machine) blocksCursor(h host.Group, w *wait, limit int) bool {
+	st := m.state.subscriptions[w.id]
+	if st == nil || !st.shared() {
+		return false
+	}
+	return slices.ContainsFunc(w.items, func(item ackItem) bool {
+		if st.inRange(item.partition) != nil {
+			return false
+		}
+		part := &st.partitions[item.partition]
+		if len(part.acked) < limit || part.isLeased(part.cursor) {
+			return false
+		}
+		t := m.terms(h, st.id)
+		mb := st.member(w.req.(*call.AckCursors).Member)
+		return mb != nil && !part.withheld(part.cursor, h.Now(), &t) && m.delivery(st).memberStatus(h, mb).isolated
+	})
 }

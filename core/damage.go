@@ -87,7 +87,7 @@ func (sr *segmentReader) noteDamage(m *member, d *SegmentDamage) *damagedRange {
 	sr.cfg.Probe.Hit(probe.DamageFound)
 	sr.note("group %d: segment file %s is corrupt at byte %d, offsets %d to %d: %s",
 		m.id, d.File, d.Position, from, end-1, d.Cause)
-	// The journal may refer to large batches in the file, and the node cannot start without those.
+	// The journal may refer to large batches in the file. After a checkpoint, a restart no longer reads them.
 	sr.s.checkpointSoon()
 	sr.wakeAt(sr.now.Mono)
 	return r

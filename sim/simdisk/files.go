@@ -19,6 +19,7 @@ func (d *Disk) Replace(name string, content []byte) error {
 	}
 	d.used += uint64(len(content)) - uint64(len(n.data))
 	n.data, n.undo = slices.Clone(content), nil
+	n.badPages = slices.DeleteFunc(n.badPages, func(page int64) bool { return page >= int64(len(content)) })
 	d.corrupted = true
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk"
+	"github.com/tapedeck/tapedeck/disk/objectstore"
 	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
@@ -31,6 +32,9 @@ type cluster struct {
 	lane  time.Duration // that work on a lane takes
 
 	received func(to model.NodeID, packet []byte) // optional
+	store    objectstore.Store                    // optional
+
+	objectDelay time.Duration // that a request to the store takes more than other work
 }
 
 type testNode struct {
@@ -86,7 +90,11 @@ func newCluster(t *testing.T, n int, limits core.Limits) *cluster {
 }
 
 func newClusterWith(t *testing.T, n int, cfg core.Config) *cluster {
-	c := &cluster{t: t, nodes: map[model.NodeID]*testNode{}, cfg: cfg, lane: 100 * time.Microsecond}
+	return newClusterOn(t, n, cfg, nil)
+}
+
+func newClusterOn(t *testing.T, n int, cfg core.Config, store objectstore.Store) *cluster {
+	c := &cluster{t: t, nodes: map[model.NodeID]*testNode{}, cfg: cfg, lane: 100 * time.Microsecond, store: store}
 	for i := range n {
 		id := model.NodeID(fmt.Sprintf("n%d", i+1))
 		c.names = append(c.names, id)
@@ -124,7 +132,7 @@ func (c *cluster) tryStart(id model.NodeID) error {
 		n.book[p.ID] = true
 	}
 	h, err := node.Open(node.Config{Core: cfg, FS: scarce{files, n}, ReserveBytes: 32 << 10,
-		Journal: simdisk.NewEngine(files, "journal"),
+		Journal: simdisk.NewEngine(files, "journal"), ObjectStore: c.store,
 		NewDisk: model.DiskID(id[1])*1000 + n.folders, Random: uint64(n.life),
 		Peer: func(p model.Node) { n.book[p.ID] = p.Address != "" }, Notice: func(s string) {
 			c.notes = append(c.notes, string(id)+": "+s)
@@ -189,6 +197,9 @@ func (n *testNode) Run(lane node.Lane, work node.Work) {
 	if lane.Kind == node.LaneSegment {
 		d += n.slow
 	}
+	if lane.Kind == node.LaneObject {
+		d += n.c.objectDelay
+	}
 	n.later(d, func() {
 		if then := work(); then != nil {
 			then()
@@ -236,6 +247,9 @@ func (n *testNode) Send(to model.NodeID, packet [][]byte) {
 		return // nobody told it where that one is
 	}
 	data := slices.Concat(packet...)
+	if len(data) > 64<<20 {
+		return // as the real network does
+	}
 	n.c.at(200*time.Microsecond, func() {
 		if q := n.c.nodes[to]; q.host != nil {
 			q.gotEntries(data)

@@ -6,6 +6,8 @@
 // leader cannot hide a newer manifest. Every group has a manifest, even if it is empty, so a restore
 // can tell that one is missing.
 //
+// The catalog's leader also deletes the objects of deleted partitions, apart from its manifests (collector.go).
+//
 // Manifests use the encoding of package wire and start with a format number. From cluster version 3 on, a
 // coordinator's manifest can have the offsets of consumer groups after its cursors.
 //

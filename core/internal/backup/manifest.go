@@ -1,6 +1,8 @@
 package backup
 
 import (
+	"fmt"
+
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/internal/tier"
@@ -31,6 +33,11 @@ func manifestPrefix(cluster uint64, g model.GroupID) string {
 func (m *manifest) write(s *tier.Service, g model.GroupID, index uint64, logStart model.Offset,
 	done func(objectstore.Info, error)) {
 	data := wire.Encode(m)
+	if len(data) > maxManifestBytes {
+		done(objectstore.Info{}, fmt.Errorf("the manifest has %d MiB, and a restore reads at most %d MiB; "+
+			"delete subscriptions", len(data)>>20, maxManifestBytes>>20))
+		return
+	}
 	key := manifestPrefix(s.Cluster, g) + tier.Name(index, uint64(logStart), xxhash.Sum64(data))
 	s.Put(key, data, func(err error) { done(objectstore.Info{Key: key, Size: int64(len(data))}, err) })
 }

@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -69,6 +66,7 @@ type Writer struct {
 	NextGroup model.GroupID // of the catalog
 
 	task            tier.Task
+	collector       collector // of the catalog
 	indexes, closed lag
 	lost            error // one of the partition's objects is missing
 
@@ -91,7 +89,7 @@ type Writer struct {
 }
 
 // Problem returns why the group's backup is incomplete or cannot be maintained, or nil.
-func (w *Writer) Problem() error { return cmp.Or(w.lost, w.task.Err) }
+func (w *Writer) Problem() error { return cmp.Or(w.lost, w.task.Err, w.collector.task.Err) }
 
 // Age returns how long the oldest change that is not in the backup has waited for this writer.
 func (w *Writer) Age() time.Duration {
@@ -121,6 +119,7 @@ func (w *Writer) Maintain() {
 	if owned := len(settings.Owned); owned != w.owned && !w.task.Running {
 		w.owned, w.sweepAt = owned, 0
 	}
+	w.collect()
 	if !settings.Marked || !w.task.Due(s) || !w.writeDue() && (w.index == 0 || s.Now() < w.sweepAt) {
 		return
 	}
@@ -185,14 +184,15 @@ func (w *Writer) plan() (steps []step) {
 func (w *Writer) planSweep(state *State, owned []uint64) (steps []step) {
 	own := w.Service.Cluster
 	if w.ID == model.MetaGroup {
-		steps = append(steps, func(done func(error)) { w.deleteGroups(own, model.FirstPartitionGroup, done) })
+		return []step{func(done func(error)) {
+			w.collector.release(w.Service, w.saved, owned)
+			w.collect()
+			done(nil)
+		}}
 	}
 	for _, cluster := range owned {
-		switch {
-		case w.ID >= model.FirstPartitionGroup:
+		if w.ID >= model.FirstPartitionGroup {
 			steps = append(steps, w.deleteListed(manifestPrefix(cluster, w.ID), func(_, _ uint64) bool { return true }))
-		case state.NextGroup > model.FirstPartitionGroup: // the saved catalog has the restored partitions
-			steps = append(steps, func(done func(error)) { w.deleteGroups(cluster, model.MetaGroup, done) })
 		}
 	}
 	for _, cluster := range append([]uint64{own}, owned...) {
@@ -325,47 +325,4 @@ func (w *Writer) deleteListed(prefix string, obsolete func(first, second uint64)
 			})
 		})
 	}
-}
-
-// deleteGroups deletes a cluster's objects of the groups that are obsolete, from a group id on.
-func (w *Writer) deleteGroups(cluster uint64, from model.GroupID, done func(error)) {
-	own := cluster == w.Service.Cluster
-	for from < w.saved.NextGroup && !w.saved.obsolete(from, own) {
-		from++
-	}
-	if own && from >= w.saved.NextGroup {
-		done(nil)
-		return
-	}
-	prefix := tier.ClusterPrefix(cluster)
-	w.Service.List(prefix, tier.GroupPrefix(cluster, from), 1, func(listed []objectstore.Info, err error) {
-		if err != nil || len(listed) == 0 {
-			done(err)
-			return
-		}
-		digits, _, _ := strings.Cut(strings.TrimPrefix(listed[0].Key, prefix), "/")
-		id, err := strconv.ParseUint(digits, 10, 63)
-		if err != nil || model.GroupID(id) < from {
-			done(nil) // the marker sorts after all groups
-			return
-		}
-		var steps []step
-		g := model.GroupID(id)
-		if w.saved.obsolete(g, own) {
-			steps = append(steps, w.deleteListed(tier.GroupPrefix(cluster, g), func(_, _ uint64) bool { return true }))
-		}
-		sequence(append(steps, func(done func(error)) { w.deleteGroups(cluster, g+1, done) }), done)
-	})
-}
-
-// obsolete reports whether a group's objects are garbage. The catalog needs no tombstones for that: an
-// id below NextGroup that it lacks belongs to a deleted partition. Of a cluster that this one owns,
-// only the partitions in the catalog are needed.
-func (s *State) obsolete(id model.GroupID, own bool) bool {
-	_, exists := slices.BinarySearchFunc(s.Groups, id,
-		func(g *model.Group, id model.GroupID) int { return cmp.Compare(g.ID, id) })
-	if own {
-		return !exists && id < s.NextGroup
-	}
-	return !exists || id < model.FirstPartitionGroup
 }

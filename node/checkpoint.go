@@ -53,8 +53,12 @@ func (h *Host) reached(cp *checkpoint, err error) {
 	next := manifest{self: h.manifest.self, checkpoint: h.manifest.checkpoint + 1,
 		generation: cp.Generation, durable: cp.durable}
 	old := h.manifest
+	stores := h.storesToIndex()
 	h.env.Run(Lane{Kind: LaneCheckpoint}, func() func() {
 		err := writeCheckpoint(h.cfg.FS, next, old, cp.State)
+		if err == nil {
+			err = h.saveOpenSegments(stores)
+		}
 		return func() { h.finishCheckpoint(cp, next, err) }
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/disk/record"
@@ -20,7 +21,7 @@ import (
 )
 
 // Files at the top of a data folder. Each is framed: magic u32, crc32c u32 over
-// the rest, length u32, then the content; written whole to a temporary name,
+// the rest, length u32 (its low bits), then the content; written whole to a temporary name,
 // synced, renamed, and the folder synced.
 // IdentityFile is in each node's data folder, and in no other.
 const IdentityFile = "IDENTITY"
@@ -179,7 +180,7 @@ func readFile(f disk.FS, name string) ([]byte, error) {
 	switch {
 	case len(head) < frameHeader || binary.LittleEndian.Uint32(head) != frameMagic:
 		return nil, refuse("is not a Tapedeck file")
-	case int64(binary.LittleEndian.Uint32(head[8:])) != size-frameHeader:
+	case binary.LittleEndian.Uint32(head[8:]) != uint32(size-frameHeader): // a checkpoint can exceed 4 GiB
 		return nil, refuse("does not match the length in its header")
 	}
 	frame := make([]byte, size)
@@ -354,7 +355,8 @@ func KindOf(names []string) (kind FolderKind, foreign string) {
 		switch {
 		case plain == IdentityFile, holdsData(name):
 			return NodeFolder, ""
-		case name == mountDir, name == awsDir, plain == reserveFile, name == ScrubFile, IsAside(name):
+		case name == mountDir, name == awsDir, plain == reserveFile, name == ScrubFile, plain == OpenSegmentsFile,
+			IsAside(name):
 		case foreign == "":
 			kind, foreign = ForeignFolder, name
 		}
@@ -445,8 +447,10 @@ func (h *Host) openStores() error {
 	if err := h.cfg.FS.MkdirAll(segmentsDir); err != nil {
 		return fmt.Errorf("create the segments directory: %w", err)
 	}
+	indexes := readOpenSegments(h.cfg.FS)
 	for _, m := range marks {
-		s, err := segment.Recover(h.cfg.FS, segmentDir(m.Group), m.Start, m.End, h.named[m.Group], loaded.FirstTimes(m.Group))
+		s, err := segment.RecoverIndexed(h.cfg.FS, segmentDir(m.Group), m.Start, m.End, h.named[m.Group],
+			loaded.FirstTimes(m.Group), indexes[m.Group])
 		if errors.Is(err, wire.ErrNewer) {
 			return record.Newer(segmentDir(m.Group), 0, err)
 		}
@@ -456,6 +460,9 @@ func (h *Host) openStores() error {
 		}
 		if err != nil {
 			return fmt.Errorf("open the segments of group %d: %w", m.Group, err)
+		}
+		if s.SkippedBytes() > 0 {
+			h.cfg.Core.Probe.Hit(probe.OpenSegmentSkipped)
 		}
 		h.stores[m.Group] = &store{Store: s, group: m.Group}
 	}

@@ -5,7 +5,7 @@
 //
 // A data folder holds IDENTITY (disk id and boot counter), MANIFEST (which
 // checkpoint and from which journal generation on), checkpoint-N (the shard's
-// state), SCRUB (the scrub's position), journal/ and segments/GROUP/.
+// state), SCRUB (the scrub's position), OPEN_SEGMENTS (their indexes), journal/ and segments/GROUP/.
 package node
 
 import (
@@ -124,6 +124,8 @@ type Host struct {
 	identity identity // the journal lane's
 	broken   error    // the journal lane's: what ended it
 
+	openSegmentsSum uint32 // the checkpoint lane's: of the last OpenSegmentsFile written
+
 	repairsBatches bool        // the journal's damaged batches become placeholders; offline tools report them instead
 	lostBatches    []lostBatch // until Start
 }
@@ -173,6 +175,7 @@ func (h *Host) Step(ev core.Event) {
 		h.effect(e)
 	}
 	for _, st := range h.touched {
+		st.touched = false
 		h.runStore(st)
 	}
 	h.touched = h.touched[:0]

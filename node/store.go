@@ -26,6 +26,7 @@ type store struct {
 	running bool          // a work of this store is on its lane
 	syncing bool          // the disk is waited for beside it: only appends may run
 	removed bool          // its files are gone; set on the lane, read after it
+	touched bool          // it is in Host.touched
 	dirty   bool          // written since the last sync
 	rebuilt uint64        // indexes made anew that were told of
 	syncs   []func(error) // wait for everything queued before them
@@ -86,7 +87,8 @@ func (h *Host) segment(e core.Effect) {
 	}
 	st.deferral.add(e)
 	st.ops = append(st.ops, e)
-	if !slices.Contains(h.touched, st) {
+	if !st.touched {
+		st.touched = true
 		h.touched = append(h.touched, st)
 	}
 }

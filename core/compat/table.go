@@ -36,6 +36,7 @@ const (
 	CoordinatorCommandKind
 	CoordinatorSnapshot
 	TieredObject
+	OpenSegments
 )
 
 // numbers is the closed interval [first, last] and the cluster version that introduced it.
@@ -54,7 +55,7 @@ var table = [...]struct {
 	Manifest:        {"MANIFEST format", []numbers{{1, 1, V1}}},
 	Checkpoint:      {"checkpoint format", []numbers{{2, 2, V1}}},
 	JournalFrame:    {"journal frame format", []numbers{{1, 1, V1}}},
-	RecordType:      {"journal record type", []numbers{{0, 8, V1}}},
+	RecordType:      {"journal record type", []numbers{{0, 8, V1}, {9, 9, V5}}},
 	RecordFlags:     {"journal record flag set", []numbers{{0, 1, V1}, {3, 3, V3}}},
 	RaftRecord:      {"raft record format", []numbers{{1, 1, V1}}},
 	GroupDefinition: {"group definition format", []numbers{{1, 1, V1}}},
@@ -68,7 +69,7 @@ var table = [...]struct {
 	// Every cluster version has its own packet format; see package core/internal/upgrade.
 	Packet: {"packet format", []numbers{{5, 5, V1}, {6, 6, V2}, {7, 7, V3}, {8, 8, V4}, {9, 9, V5}}},
 	// Item 8 follows a hello in every version. Version 1 nodes ignore it.
-	PacketItem: {"packet item", []numbers{{1, 8, V1}}},
+	PacketItem: {"packet item", []numbers{{1, 8, V1}, {9, 10, V5}}},
 	CallKind: {"call kind", []numbers{
 		{0, 7, V1},     // partitions
 		{31, 31, V4},   // TaggedPrefix
@@ -114,6 +115,7 @@ var table = [...]struct {
 	}},
 
 	TieredObject: {"object format", []numbers{{1, 1, V2}}},
+	OpenSegments: {"OPEN_SEGMENTS format", []numbers{{1, 1, V5}}},
 }
 
 // String returns the format's name for error messages.

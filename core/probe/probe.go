@@ -32,6 +32,9 @@ const (
 	SnapshotSent           Point = "snapshot made for a replica that is behind"
 	SnapshotInstalled      Point = "snapshot installed"
 	SnapshotLost           Point = "snapshot on its way taken for lost"
+	PiecesJoined           Point = "raft message joined from pieces"
+	PieceRepeated          Point = "piece of a raft message sent again"
+	OpenSegmentSkipped     Point = "open segment recovered without reading all of it"
 	CheckpointDuringWrites Point = "checkpoint with log writes under way"
 	MembersChanged         Point = "membership change applied"
 	ReplicaNeeded          Point = "replica stays, others of its group are away"
@@ -155,6 +158,7 @@ func Points() []Point {
 		LeaderLostUncommitted, LeaderLostReads, ReadsWithoutQuorum, ReadAheadOfApply,
 		TooMuchUncommitted, VoteWaits, LeaderForgotten, TailReplaced, SnapshotSent, SnapshotInstalled,
 		SnapshotLost, CheckpointDuringWrites, MembersChanged, ReplicaNeeded, ReplicaOut, JointLeftLate, LeadershipHandedOver,
+		PiecesJoined, PieceRepeated, OpenSegmentSkipped,
 		RecentForgotten, UpgradePreparing, UpgradeFinalizing, OlderNodeRejected,
 		CopyBegun, CopyRedirected, CopyTriedAgain, StoreEmptied, StoreCaughtUp, CheckpointWaits, DamageFound, DamageRepaired,
 		DamageNotRepaired, ScrubPassed, AppendsHeldBack,

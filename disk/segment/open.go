@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -35,8 +34,7 @@ func Open(fsys disk.FS, dir string, start, end model.Offset, named map[string]ui
 // the offsets that they lack. Reads of those fail with *Damaged until Restore has written them.
 func Recover(fsys disk.FS, dir string, start, end model.Offset, named map[string]uint64,
 	firstTimes FirstTimes) (*Store, error) {
-	o := &opening{named: named, tolerant: true, firstTimes: firstTimes, bases: slices.Sorted(maps.Keys(firstTimes))}
-	return o.open(fsys, dir, start, end, spacing)
+	return RecoverIndexed(fsys, dir, start, end, named, firstTimes, SavedIndexes{})
 }
 
 func open(fsys disk.FS, dir string, start, end model.Offset, spacing int64, named map[string]uint64) (*Store, error) {
@@ -81,6 +79,7 @@ type opening struct {
 	named map[string]uint64
 
 	tolerant   bool // damaged files become partial parts
+	saved      SavedIndexes
 	firstTimes FirstTimes
 	bases      []model.Offset // the keys of firstTimes, in order
 }
@@ -246,6 +245,7 @@ func (o *opening) look(f *found, name string, stop model.Offset, last bool) erro
 	if err != nil {
 		return fmt.Errorf("read segment file %s: %w", name, err)
 	}
+	known := o.saved.byBase[f.base]
 	if f.rolled {
 		foot, err := readFooter(file, f.base, size)
 		switch {
@@ -260,10 +260,11 @@ func (o *opening) look(f *found, name string, stop model.Offset, last bool) erro
 				"it ends at offset %d; the next file begins with %d", foot.end, stop)})
 		case err == nil:
 			size = foot.bytes
+			known = readIndex(file, foot)
 		}
 	}
 	r := &reader{file: file, name: name, limit: size, ahead: scanAhead}
-	x, err := scan(r, f.base, stop, o.spacing)
+	x, err := o.scanTail(r, known, f.base, stop)
 	if err != nil {
 		return o.keepPartial(f, x, stop, err)
 	}

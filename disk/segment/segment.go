@@ -28,6 +28,7 @@ type Store struct {
 	fs      disk.FS
 	dir     string
 	spacing int64
+	skipped int64 // see SkippedBytes
 
 	// The writer's alone.
 	tail   []byte // scratch

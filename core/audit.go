@@ -46,6 +46,7 @@ func (s *Shard) Audit() *AuditReport {
 	a.Pending("disk backpressure", audit.Count(s.behind, s.journal.disk.Hangs))
 	for _, p := range s.peers.all {
 		a.Require("a peer confirms only bytes that were sent", p.reads.sent.Bytes() >= 0 && p.link.backlog.Bytes() >= 0)
+		a.Pending("messages in pieces", p.link.sender.Len())
 		a.Pending("forwarded reads", len(p.reads.waiting)+len(p.reads.repeating))
 		a.HeldCalls += len(p.reads.waiting)
 	}

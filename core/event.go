@@ -145,6 +145,7 @@ const (
 	RecordMark      RecordType = 6 // sync mark: nothing but a witness of durability
 	RecordReset     RecordType = 7 // the partition's store is being emptied; it begins anew at offset Index
 	RecordLives     RecordType = 8 // what is known of the other nodes' data folders
+	RecordPart      RecordType = 9 // a part of a large record, from cluster version 5
 )
 
 // JournalRecord is one atomic write of one group.

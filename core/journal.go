@@ -67,6 +67,9 @@ type journalState struct {
 
 // append queues a record. member's replica hears of its durability, then runs too.
 func (j *journalState) append(rec JournalRecord, sync bool, m *member, then func()) uint64 {
+	if bytes := j.partBytes(&rec); bytes > 0 {
+		return j.appendParts(rec, bytes, sync, m, then)
+	}
 	j.sequence++
 	if m != nil || then != nil {
 		q := queued{j.sequence, rec.Payload.Len() + recordBytes, m, then}
@@ -252,6 +255,7 @@ func (s *Shard) maybeCheckpoint() {
 	var marks []SegmentMark
 	for _, m := range s.members {
 		applied, payload := m.r.CheckpointPieces()
+		m.noteStateSize(len(applied.Machine))
 		st.members = append(st.members, memberState{m.g, applied})
 		bases = append(bases, JournalRecord{Type: RecordBase, Group: m.id,
 			Index: applied.Index, Term: applied.Term, Payload: payload})

@@ -24,6 +24,12 @@ func (h kafkaLeaderHost) LedGroups() iter.Seq[model.GroupID] {
 	}
 }
 
+// Leads implements kafkaleader.Host.
+func (h kafkaLeaderHost) Leads(id model.GroupID) bool {
+	m := h.s.byGroup[id]
+	return m != nil && m.Leading()
+}
+
 // Responds implements kafkaleader.Host.
 func (h kafkaLeaderHost) Responds(n model.NodeID) bool { return h.Up(n) && h.Responsive(n) }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/link"
+	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -43,6 +44,9 @@ type peerLink struct {
 	out     [lanes]wire.Codec // the packets being assembled
 	backlog link.Window       // all data
 	delay   link.Delay
+
+	sender   pieces.Sender
+	receiver pieces.Receiver
 
 	pingedAt  model.Mono // of the oldest unanswered hello sent by responsive; 0: none
 	pingAgain model.Mono
@@ -83,6 +87,7 @@ func (ps *peerSet) outdatedStatus(p *peer, h *header) bool {
 
 // flushLink sends a peer's packets, and a probe after the data if one is due.
 func (ps *peerSet) flushLink(p *peer) {
+	ps.advancePieces(p)
 	l := &p.link
 	for on := range lanes {
 		if l.out[on].Len() > 0 {

@@ -24,6 +24,7 @@ type Loaded struct {
 	generation uint64
 	seen       uint64 // newest catalog version acted on
 	lives      boots.Lives
+	partial    partialRecord
 }
 
 // Founded says that the folder is part of a cluster.
@@ -110,6 +111,12 @@ func (l *Loaded) record(rec *JournalRecord) error {
 		l.seen = max(l.seen, rec.Index)
 		delete(l.groups, rec.Group)
 		return nil
+	case RecordPart:
+		whole, err := l.partial.add(rec)
+		if whole == nil {
+			return err
+		}
+		return l.record(whole)
 	case RecordMark:
 		return nil
 	case RecordLives:

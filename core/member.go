@@ -1,9 +1,7 @@
 package core
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -15,6 +13,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
+	"github.com/tapedeck/tapedeck/core/internal/sorted"
 	"github.com/tapedeck/tapedeck/core/internal/watermark"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/meta"
@@ -59,6 +58,9 @@ type member struct {
 	dirty    bool
 	runs     bool // for leader, but its turn to campaign has not come
 	gone     bool
+
+	stateBytes                 int        // at the last checkpoint
+	sizeWarningAt, sizeErrorAt model.Mono // the earliest next ones
 }
 
 // appendAck is a follower's confirmation of its log up to an index.
@@ -81,6 +83,7 @@ type coordinator interface {
 	machine
 	group.Asker
 	clockRecorder
+	SubscriptionsChanged(h group.Host, ids []model.SubscriptionID)
 	BackupState() []byte
 	DeadLettersWaiting(h group.Host) int
 	CountDeadLetters(counts *subscription.DeadLetterCounts)
@@ -152,7 +155,7 @@ func (s *Shard) addMember(d definition, l *replica.Loader) error {
 		WindowEntries: lim.WindowEntries, WindowBytes: lim.WindowBytes,
 		InflightMessages: lim.InflightMessages, InflightBytes: lim.InflightBytes,
 		UncommittedBytes: lim.UncommittedBytes, SplitBytes: lim.StraightBytes, Choice: s.cfg.Choice,
-		Probe: s.cfg.Probe, InTransit: s.peers.inTransit, Grace: s.peers.grace, BacksOff: m.backsOff,
+		Probe: s.cfg.Probe, InTransit: m.inTransit, Grace: s.peers.grace, BacksOff: m.backsOff,
 		TransferLeadership: m.transferLeadership},
 		l, m.machine, raftServices{m}, m)
 	if err != nil {
@@ -160,48 +163,11 @@ func (s *Shard) addMember(d definition, l *replica.Loader) error {
 	}
 	m.r = r
 	s.byGroup[m.id] = m
-	at, _ := slices.BinarySearchFunc(s.members, m.id, func(m *member, g model.GroupID) int { return cmp.Compare(m.id, g) })
+	at, _ := slices.BinarySearchFunc(s.members, m.id, compareMember)
 	s.members = slices.Insert(s.members, at, m)
 	s.touch(m)
 	s.plan(m)
 	return nil
-}
-
-// followCatalog creates the replicas that meta places here and drops those that
-// are no more. After a restart the catalog may at first be older than what was
-// acted on: then nothing is done, or a replica that was dropped would come back
-// as an empty voter.
-func (s *Shard) followCatalog() {
-	cat := s.meta.Catalog()
-	for _, n := range cat.Nodes() {
-		s.meetNode(*n)
-	}
-	if cat.Version() < s.seen {
-		return
-	}
-	for _, m := range append([]*member(nil), s.members...) {
-		g, there := cat.Group(m.id)
-		id, here := model.ReplicaID(0), false
-		if there {
-			id, here = s.replicaHere(g)
-			m.r.SetGroup(*g)
-		}
-		switch {
-		case here && id == m.r.Self():
-		case m.id == model.MetaGroup && !here:
-			s.note("this node was removed from the cluster; stop it")
-		case m.id == model.MetaGroup:
-			s.cfg.Probe.Hit(probe.MetaBeginsAgain)
-			s.endMember(m) // below it begins again, in one record
-		default:
-			s.dropMember(m, cat.Version())
-		}
-	}
-	for _, g := range cat.Groups() {
-		if _, here := s.replicaHere(g); here && s.byGroup[g.ID] == nil && !s.leaving[g.ID] {
-			s.createMember(*g, cat.Version())
-		}
-	}
 }
 
 func (s *Shard) createMember(g model.Group, version uint64) {
@@ -214,10 +180,17 @@ func (s *Shard) createMember(g model.Group, version uint64) {
 	}
 }
 
-func (s *Shard) dropMember(m *member, version uint64) {
+// dropMembers removes replicas for good. They are sorted by group.
+func (s *Shard) dropMembers(list []*member, version uint64) {
+	s.endMembers(list)
+	for _, m := range list {
+		s.recordDrop(m, version)
+	}
+}
+
+func (s *Shard) recordDrop(m *member, version uint64) {
 	s.seen = max(s.seen, version)
 	s.cfg.Probe.Hit(probe.ReplicaDropped)
-	s.endMember(m)
 	rec := JournalRecord{Type: RecordDrop, Group: m.id, Index: version}
 	if m.g.group.Kind != model.GroupPartition {
 		s.journal.write(rec, false)
@@ -230,29 +203,42 @@ func (s *Shard) dropMember(m *member, version uint64) {
 		delete(s.leaving, m.id)
 		s.emit(SegmentReset{Group: m.id, Remove: true})
 		s.makeRoom()
-		s.followCatalog()
+		s.followGroups([]model.GroupID{m.id})
 	})
 }
 
 // endMember forgets a replica and answers who waits for it.
-func (s *Shard) endMember(m *member) {
-	m.r.Stop()
-	m.gone = true
-	m.publishBounds()
-	s.recent.Remove(&m.recent)
-	s.reader.dropRepair(m)
-	s.copier.endCopy(m)
-	delete(s.byGroup, m.id)
-	for i := range s.members {
-		if s.members[i] == m {
-			s.members = append(s.members[:i:i], s.members[i+1:]...)
-			break
+func (s *Shard) endMember(m *member) { s.endMembers([]*member{m}) }
+
+// endMembers is endMember for replicas that are sorted by group. It passes over each of the node's lists once.
+func (s *Shard) endMembers(list []*member) {
+	if len(list) == 0 {
+		return
+	}
+	ids := make([]model.GroupID, len(list))
+	for i, m := range list {
+		ids[i] = m.id
+		m.r.Stop()
+		m.gone = true
+		m.publishBounds()
+		s.recent.Remove(&m.recent)
+		s.reader.dropRepair(m)
+		s.copier.endCopy(m)
+		delete(s.byGroup, m.id)
+	}
+	s.members = sorted.Delete(s.members, ids, compareMember)
+
+	var orphans []group.Ref
+	for ref, o := range s.calls.refs { // order: sorted below
+		if o.member.gone {
+			orphans = append(orphans, ref)
 		}
 	}
-	for _, ref := range slices.Sorted(maps.Keys(s.calls.refs)) {
-		if s.calls.refs[ref].member == m {
+	slices.Sort(orphans)
+	for _, ref := range orphans {
+		if o, open := s.calls.refs[ref]; open {
 			s.calls.replyRef(ref, nil, model.Reasoned(model.FailedPrecondition, model.ReasonNotLeader, retryHint,
-				"node %s no longer has a replica of group %d", s.cfg.Self, m.id))
+				"node %s no longer has a replica of group %d", s.cfg.Self, o.member.id))
 		}
 	}
 }
@@ -275,7 +261,7 @@ func (m *member) publishBounds() {
 	bounds := m.bounds()
 	previous := m.s.watermarks.Set(g.Topic, g.Partition, bounds)
 	if bounds.Led && !previous.Led {
-		m.s.kafkaLeaders.Changed()
+		m.s.kafkaLeaders.GroupChanged(m.id)
 	}
 }
 
@@ -430,6 +416,9 @@ func (v raftServices) Journal(g model.GroupID, index, term uint64, payload wire.
 
 // SendRaft implements replica.Services.
 func (v raftServices) SendRaft(g model.GroupID, to model.Replica, msg *pb.Message) {
+	if v.m.sendLarge(to, msg) {
+		return
+	}
 	isRepeatedAck := false
 	if msg.GetType() == pb.MsgAppResp && !msg.GetReject() {
 		ack := appendAck{msg.GetTerm(), msg.GetIndex()}

@@ -15,6 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/link"
+	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/internal/stall"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/meta"
@@ -80,6 +81,8 @@ type peerSet struct {
 	callBuf callBuffer
 
 	packetsDamaged, packetsTooNew uint64 // dropped since the start
+
+	lastLargeMessage, piecesSent uint64 // since the start
 }
 
 const (
@@ -98,6 +101,8 @@ const (
 	itemSetBack  uint8 = 6
 	itemRemoved  uint8 = 7
 	itemVersions uint8 = 8 // only directly after a hello
+	itemPiece    uint8 = 9 // from cluster version 5, like the next
+	itemPieceAck uint8 = 10
 )
 
 // header precedes a packet's items; a checksum follows them.
@@ -470,6 +475,8 @@ func (s *Shard) incarnation(p *peer, inc model.Incarnation) bool {
 	p.tells = [lanes]link.Notices{}
 	p.link.statusAt, p.link.pingedAt, p.room = 0, 0, 0
 	p.link.delay = link.Delay{}
+	p.link.sender = pieces.Sender{}
+	p.link.receiver = pieces.Receiver{}
 	p.versions, p.tooNew, p.tooOld = upgrade.Advertisement{}, false, false
 	return true
 }
@@ -486,14 +493,17 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec, delayed bool) {
 		var m replica.Message
 		wire.Uint(c, &g)
 		if m.Code(c); c.Err == nil {
-			if _, err := m.ClusterVersion(g); s.peers.rejectNewer(p, err) {
-				return
-			}
-			mb := s.byGroup[g]
-			if mb != nil && uint64(mb.r.Self()) == m.GetTo() && mb.r.From(m.GetFrom(), p.node.ID, p.inc.Disk) &&
-				!s.overfull(mb, m.Message) {
-				mb.r.Step(m.Message)
-			}
+			s.takeRaft(p, g, m)
+		}
+	case itemPiece:
+		var piece pieces.Piece
+		if piece.Code(c); c.Err == nil {
+			s.takePiece(p, &piece)
+		}
+	case itemPieceAck:
+		var ack pieces.Ack
+		if ack.Code(c); c.Err == nil {
+			p.link.sender.Ack(s.now.Mono, ack)
 		}
 	case itemRequest:
 		s.remoteRequest(p, c, delayed)
@@ -515,6 +525,17 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec, delayed bool) {
 		}
 	default:
 		c.Fail(fmt.Errorf("packet item %d %w", kind, wire.ErrNewer))
+	}
+}
+
+func (s *Shard) takeRaft(p *peer, g model.GroupID, m replica.Message) {
+	if _, err := m.ClusterVersion(g); s.peers.rejectNewer(p, err) {
+		return
+	}
+	mb := s.byGroup[g]
+	if mb != nil && uint64(mb.r.Self()) == m.GetTo() && mb.r.From(m.GetFrom(), p.node.ID, p.inc.Disk) &&
+		!s.overfull(mb, m.Message) {
+		mb.r.Step(m.Message)
 	}
 }
 

@@ -60,7 +60,7 @@ func (p *placement) tick() {
 		return
 	}
 	// Planning takes time in proportion to the catalog.
-	p.tickAt = p.tickAt.Add(min(reconcileInterval*time.Duration(len(s.Catalog().Groups())/10_000), time.Second))
+	p.tickAt = p.tickAt.Add(min(reconcileInterval*time.Duration(model.GroupCount(s.Catalog())/10_000), time.Second))
 	p.reconciler.Observe(now, s.Catalog())
 	if now >= p.reportAt && !p.reporting {
 		p.reporting, p.reportAt = true, now.Add(reconcile.ReportInterval)

@@ -46,6 +46,8 @@ type Shard struct {
 	seen     uint64 // newest catalog version that replicas were created or dropped by
 	inner    uint64 // requests this shard has made of its own gateway
 
+	catalogWasBehind bool // followGroups skipped a change, so the next one follows all groups
+
 	groupAsks map[uint64]groupAsk // those made for groups here, by request
 	askDone   []groupAsk          // answered ones, on their way back
 
@@ -318,14 +320,7 @@ func (s *Shard) catalogMoved() bool {
 		return false
 	}
 	s.version = s.meta.Catalog().Version()
-	s.followCatalog()
-	for _, m := range s.members {
-		if m.r.Leading() {
-			m.machine.CatalogChanged(m)
-			s.touch(m)
-		}
-	}
-	s.kafkaLeaders.Changed()
+	s.followDiff(s.meta.TakeDiff())
 	s.gate.CatalogChanged()
 	return true
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/boots"
+	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
 	"github.com/tapedeck/tapedeck/core/subscription"
@@ -96,6 +97,11 @@ type Load struct {
 
 	DamagedRanges int           // that wait for their repair
 	ScrubAge      time.Duration // since the last complete pass ended
+
+	PiecesSent uint64 // of large snapshots and entries, since the start
+	// The used shares of two limits: the size of a snapshot, for the largest one here at the last checkpoint,
+	// and the size of all subscriptions' filters and start offsets.
+	SnapshotRoomUsed, SubscriptionRoomUsed float64
 }
 
 // Load describes what waits.
@@ -108,9 +114,11 @@ func (s *Shard) Load() Load {
 	l.RecentBytes, l.ClockUntrusted = s.RecentBytes(), !s.clock.awaitsPeerClocks() && !s.clock.trusted()
 	l.DamagedRanges, l.ScrubAge = len(s.reader.ranges), s.now.Mono.Sub(s.reader.scrub.checkedAt)
 	l.PacketsTooNew = s.peers.packetsTooNew
+	l.PiecesSent = s.peers.piecesSent
 	l.SupportedVersion, l.PreparedVersion = s.cfg.MaxVersion, s.upgrade.Advertisement().Prepared
 	if s.meta != nil {
 		l.ClusterVersion = compat.Active(s.Catalog())
+		l.SubscriptionRoomUsed = s.meta.SubscriptionRoomUsed()
 	}
 	for _, m := range s.members {
 		if m.r.Leading() {
@@ -125,6 +133,7 @@ func (s *Shard) Load() Load {
 		if m.copying != nil {
 			l.Copies++
 		}
+		l.SnapshotRoomUsed = max(l.SnapshotRoomUsed, m.snapshotRoomUsed())
 	}
 	return l
 }
@@ -149,7 +158,7 @@ type PacketView struct {
 	Answers  int
 
 	Version     compat.Version // that the header declares
-	CallVersion compat.Version // that the requests and responses need
+	CallVersion compat.Version // that the requests, responses and pieces need
 	Prepared    compat.Version // that a hello advertises; 0: none
 }
 
@@ -249,6 +258,12 @@ func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID), called
 			called(body)
 		case itemCancel, itemRemoved:
 			wire.Uint(c, &n)
+		case itemPiece:
+			(&pieces.Piece{}).Code(c)
+			v.CallVersion = max(v.CallVersion, compat.V5)
+		case itemPieceAck:
+			(&pieces.Ack{}).Code(c)
+			v.CallVersion = max(v.CallVersion, compat.V5)
 		case itemSetBack:
 			(&boots.Life{}).Code(c)
 		default:

@@ -13,7 +13,7 @@ packages=$(grep -rlE --include='*_test.go' '^//go:build (.*[ (])?integration' . 
 
 # These tests only compute and have no deadline in real time. They run at the lowest priority
 # beside the others, which mostly wait.
-computing='TestIntegration(ExampleModule|FiveNodes|MacOS|TenIdleMinutes|Wasm)'
+computing='TestIntegration(ChangeCosts|ExampleModule|FiveNodes|LargeCatalog|MacOS|TenIdleMinutes|Wasm)'
 computing_packages=$(grep -rlE --include='*_test.go' "^func $computing\(" . | sed 's|/[^/]*$||' | sort -u)
 # shellcheck disable=SC2086 # one argument per package
 nice -n 19 "${GO:-go}" test -tags integration -run "^$computing\$" -count 1 -timeout 50m $computing_packages &

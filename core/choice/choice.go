@@ -28,6 +28,11 @@ const (
 	HandOver        Site = "hand-over"         // a leader hands over without a reason
 	HandOverInMove  Site = "hand-over-in-move" // … while its group changes members
 
+	// Large writes, from cluster version 5.
+	AppendInPieces   Site = "write-append-pieces"   // a small append of the metadata group is sent in pieces
+	SnapshotInPieces Site = "write-snapshot-pieces" // a small snapshot is sent in pieces
+	RecordInParts    Site = "write-record-parts"    // a small journal record is written in parts
+
 	// A replica.
 	WindowEmptied  Site = "window-emptied"  // the log window keeps nothing that is applied
 	ProposalDenied Site = "proposal-denied" // a proposal is denied
@@ -54,6 +59,7 @@ func Sites() map[Site]uint64 {
 	return map[Site]uint64{
 		CheckpointNow: 1024, MarkNow: 4, PacketEnds: 4, TellNow: 4, AnswersReversed: 4, GroupsReversed: 4,
 		CopyEndsEarly: 4, HandOver: 64, HandOverInMove: 4,
+		AppendInPieces: 16, SnapshotInPieces: 2, RecordInParts: 8,
 		WindowEmptied: 64, ProposalDenied: 16, CommitWaits: 4,
 		PublishThrottled: 16, EarlyRefused: 4, RollNow: 16, ReadStored: 4, ReadOneBatch: 4,
 		AnswerLost: 64, AskedAgain: 8, LeaderUnknown: 16, CatalogFetched: 4, PullOne: 4,

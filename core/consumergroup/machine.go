@@ -41,6 +41,7 @@ type lead struct {
 	allocated        []allocatedID    // member IDs that have not joined yet, oldest first
 	wakeAt           model.Mono
 	pruneAt          model.Mono // when to look for deleted topics
+	pruned           uint64     // the version of the definitions at which the last look found none
 }
 
 // New returns a machine without groups.

@@ -137,7 +137,7 @@ func (m *Machine) Tick(h group.Host) {
 
 // CatalogChanged implements group.Machine. Topics may have been deleted.
 func (m *Machine) CatalogChanged(h group.Host) {
-	if l := m.lead; l != nil && len(m.state.groups) > 0 {
+	if l := m.lead; l != nil && len(m.state.groups) > 0 && model.DefinitionsVersion(h.Catalog()) != l.pruned {
 		l.pruneAt = min(l.pruneAt, h.Now().Add(repeatAfter))
 		m.wakeAt(h, l.pruneAt)
 	}
@@ -164,5 +164,7 @@ func (m *Machine) prune(h group.Host) {
 	if len(deleted) > 0 {
 		m.propose(h, &command{kind: kindPrune, topics: slices.Sorted(maps.Keys(deleted))})
 		m.lead.pruneAt = h.Now().Add(repeatAfter)
+		return
 	}
+	m.lead.pruned = model.DefinitionsVersion(catalog)
 }

@@ -144,10 +144,14 @@ func (g *Gateway) listSubscriptions(rq *request, c *call.ListSubscriptions) {
 			return
 		}
 		out := &call.ListSubscriptionsResult{}
-		for _, s := range g.h.Catalog().Subscriptions() {
-			if c.Topic == "" || s.Topic == t.ID {
-				out.Subscriptions = append(out.Subscriptions, *s)
-			}
+		var listed []*model.Subscription
+		if c.Topic == "" {
+			listed = g.h.Catalog().Subscriptions()
+		} else {
+			listed = model.SubscriptionsOf(g.h.Catalog(), t)
+		}
+		for _, s := range listed {
+			out.Subscriptions = append(out.Subscriptions, *s)
 		}
 		g.reply(rq, out, nil)
 	})

@@ -317,7 +317,7 @@ func (g *Gateway) CatalogChanged() {
 			g.schedule(a)
 		}
 	}
-	if cat := g.h.Catalog(); cat != nil && len(g.leaders) > 2*len(cat.Groups())+64 {
+	if cat := g.h.Catalog(); cat != nil && len(g.leaders) > 2*model.GroupCount(cat)+64 {
 		maps.DeleteFunc(g.leaders, func(id model.GroupID, _ model.NodeID) bool {
 			_, there := cat.Group(id)
 			return !there

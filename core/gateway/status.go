@@ -37,6 +37,9 @@ func (g *Gateway) lossesTolerated(id model.GroupID, behind []model.NodeID) uint3
 }
 
 func deadLetterSources(cat model.Catalog, topic string) (sources []string) {
+	if !model.IsDeadLetterTopic(cat, topic) {
+		return nil
+	}
 	for _, s := range cat.Subscriptions() {
 		if s.Settings.DeadLetterTopic == topic && s.DetachedTopic == "" {
 			sources = append(sources, s.TopicName)

@@ -13,6 +13,7 @@ func (m *Machine) Audit(a *audit.Report) {
 	var partitions, aliases, partitionGroups int
 	for _, t := range s.topics {
 		a.Require("topics are indexed", s.index.topic[t.Name] == t && s.index.topicByID[t.ID] == t && t.ID < s.nextTopic)
+		a.Require("a hidden topic has an owner with as many partitions", !t.IsHidden() || hasOwner(s, t))
 		partitions += len(t.Partitions)
 		for p, id := range t.Partitions {
 			g := s.index.group[id]
@@ -40,6 +41,12 @@ func (m *Machine) Audit(a *audit.Report) {
 	a.Equal("aliases", len(s.index.alias), aliases)
 	a.Equal("indexed groups", len(s.index.group), len(s.groups))
 	a.Equal("partitions", partitions, partitionGroups)
+	a.Require("the totals match the lists", s.totals.equal(s.recount()))
 	a.HeldCalls += len(m.pending) + len(m.barriers)
 	a.Pending("metadata requests", len(m.pending)+len(m.barriers))
+}
+
+func hasOwner(s *state, hidden *model.Topic) bool {
+	_, ok := model.OwnerGroup(s, hidden.ID, model.Partition(len(hidden.Partitions)-1))
+	return ok
 }

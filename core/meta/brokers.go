@@ -16,6 +16,7 @@ func (s *state) registerBroker(r *call.RegisterBroker) *model.Error {
 		return nodeNotFound(r.Node)
 	}
 	s.brokers = slices.Clone(s.brokers)
+	s.diff.Brokers = true
 	if i := slices.IndexFunc(s.brokers, func(b model.Broker) bool { return b.Node == r.Node }); i >= 0 {
 		s.brokers[i].Address = r.Address
 	} else if r.Address != "" {
@@ -27,10 +28,12 @@ func (s *state) registerBroker(r *call.RegisterBroker) *model.Error {
 
 // dropBrokers forgets the brokers of removed nodes.
 func (s *state) dropBrokers() {
+	before := len(s.brokers)
 	s.brokers = slices.DeleteFunc(slices.Clone(s.brokers), func(b model.Broker) bool {
 		_, ok := s.node(b.Node)
 		return !ok
 	})
+	s.diff.Brokers = s.diff.Brokers || len(s.brokers) != before
 }
 
 func (s *state) codeBrokers(c *wire.Codec) {

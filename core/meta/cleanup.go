@@ -69,8 +69,7 @@ func (s *state) renameChunks(from, to string) {
 	if old, ok := s.Topic(model.ChunkTopicName(from)); ok {
 		t := *old
 		t.Name = model.ChunkTopicName(to)
-		s.topics = drop(s.topics, func(o *model.Topic) bool { return o == old })
-		delete(s.index.topic, old.Name)
+		s.freeTopicName(old)
 		s.putTopic(&t)
 	}
 }

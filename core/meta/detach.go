@@ -2,7 +2,6 @@ package meta
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -22,17 +21,13 @@ func (s *state) detachTopic(r *call.DetachTopic) *model.Error {
 	t := *old
 	t.Name, t.Detached = s.detachedName(old), true
 	s.deleted = s.version
-	s.topics = drop(s.topics, func(o *model.Topic) bool { return o == old })
-	delete(s.index.topic, old.Name)
+	s.freeTopicName(old)
 	s.putTopic(&t)
 	s.renameChunks(old.Name, t.Name)
-	s.subscriptions = slices.Clone(s.subscriptions)
-	for i, d := range s.subscriptions {
-		if d.Topic == t.ID {
-			d = new(*d)
-			d.DetachedTopic, s.subscriptions[i] = t.Name, d
-			s.indexSubscription(d)
-		}
+	for _, attached := range s.subscriptionsOf(old) {
+		d := *attached
+		d.DetachedTopic = t.Name
+		s.putSubscription(&d)
 	}
 	s.followSubscriptions(t.ID)
 	return nil

@@ -13,6 +13,8 @@
 //     Handle refuses by itself only what no state could make right.
 //   - What the Catalog returns is never changed in place: a change makes new
 //     values, so what was read stays what it was.
+//   - A change updates the indexes and totals, and records itself for TakeDiff. It scans
+//     the lists only if it concerns a node, which can have a replica of every group.
 //   - Nothing in it refers to what is not there: each topic's partitions are
 //     groups of that topic, each subscription's topic exists.
 //

@@ -79,7 +79,7 @@ func TestPlacementIsEven(t *testing.T) {
 	}{{3, 10, 3}, {3, 10, 1}, {4, 7, 3}, {5, 100, 3}, {6, 100, 5}, {30, 100, 3}} {
 		s := found(founding(c.nodes))
 		groups := s.place(1, 0, c.partitions, c.replicas)
-		s.addGroups(groups)
+		s.addGroups(&model.Topic{}, groups)
 		replicas, leaders := map[model.NodeID]int{}, map[model.NodeID]int{}
 		for _, g := range groups {
 			nodes := map[model.NodeID]bool{}

@@ -10,7 +10,6 @@ import (
 // setKafkaLeaders gives the partitions whose leader changes one new epoch. It ignores deleted partitions, and
 // nodes that have lost their listener since the proposal.
 func (s *state) setKafkaLeaders(r *call.SetKafkaLeaders) {
-	defer s.batchGroups()()
 	epoch := model.LeaderEpoch(s.nextTopic)
 	changed := false
 	for _, leader := range r.Leaders {

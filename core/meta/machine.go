@@ -7,6 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/catalogdiff"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -112,6 +113,12 @@ func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
 		return
 	}
 	cmd := command{sequence: m.sequence + 1, request: call.Encode(nil, req)}
+	if len(cmd.request) > maxWholeRequestBytes {
+		if err := largeRequests.Check(m.state); err != nil {
+			h.Reply(ref, nil, err)
+			return
+		}
+	}
 	if h.WallTrusted() {
 		cmd.wall = h.Wall()
 	} else if clocks, ok := h.(medianClock); ok {
@@ -148,6 +155,7 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 	m.state.clock = max(m.state.clock, cmd.wall)
 	before := m.state.ClusterVersion()
 	resp, refusal := m.state.apply(req)
+	m.state.noteApplied(req)
 	if after := m.state.ClusterVersion(); after > before {
 		group.Info(h, fmt.Sprintf("cluster version %d is active", after))
 	}
@@ -158,6 +166,20 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 		h.Reply(ref, resp, refusal)
 	}
 }
+
+// noteApplied records the changes that no put or drop method sees.
+func (s *state) noteApplied(req call.Request) {
+	switch req.(type) {
+	case *call.OpenProducer, *call.OpenOwnedProducer:
+		return
+	case *call.SetClusterVersion, *call.EnableTiering:
+		s.diff.AddAll()
+	}
+	s.definitionsVersion = s.version
+}
+
+// TakeDiff returns what has changed in the catalog since the last call.
+func (m *Machine) TakeDiff() catalogdiff.Diff { return m.state.diff.Take() }
 
 // takePending finds who waits for the entry. Between LeaderStart and LeaderStop
 // every entry is of this machine's own proposing, in order; one that was passed
@@ -182,7 +204,7 @@ func unknownOutcome() *model.Error {
 }
 
 // Snapshot implements group.Machine.
-func (m *Machine) Snapshot() []byte { return wire.Encode(m.state) }
+func (m *Machine) Snapshot() []byte { return m.state.encode() }
 
 // Restore implements group.Machine.
 func (m *Machine) Restore(snapshot []byte) error {

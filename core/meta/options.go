@@ -143,7 +143,9 @@ func (s *state) defineSubscription(ref string, r *call.WithOptions) *model.Error
 	update(&d.Alias, r.Alias)
 	update(&d.Retention, r.Retention)
 	s.putSubscription(&d)
-	s.followSubscriptions(d.Topic)
+	if r.Retention != 0 {
+		s.followSubscriptions(d.Topic)
+	}
 	return nil
 }
 
@@ -154,7 +156,7 @@ func (s *state) applyInner(r *call.WithOptions, old model.Labels, otherBytes int
 	if err := labels.Validate("labels"); err != nil {
 		return nil, err
 	}
-	if more := labelBytes(labels) - labelBytes(old) + otherBytes; more > 0 && s.labelBytes()+more > maxAllLabelBytes {
+	if more := labelBytes(labels) - labelBytes(old) + otherBytes; more > 0 && s.totals.labelBytes+more > maxAllLabelBytes {
 		return nil, model.Errorf(model.ResourceExhausted,
 			"the cluster has reached its limit of %d bytes of labels, aliases and Kafka configuration; remove some",
 			maxAllLabelBytes)
@@ -167,16 +169,6 @@ func labelBytes(labels model.Labels) (n int) {
 	const overheadBytes = 32 // two string headers
 	for _, l := range labels {
 		n += len(l.Key) + len(l.Value) + overheadBytes
-	}
-	return n
-}
-
-func (s *state) labelBytes() (n int) {
-	for _, t := range s.topics {
-		n += labelBytes(t.Labels) + labelBytes(t.KafkaConfig)
-	}
-	for _, d := range s.subscriptions {
-		n += labelBytes(d.Labels) + len(d.Alias)
 	}
 	return n
 }

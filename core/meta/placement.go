@@ -49,30 +49,18 @@ func (s *state) load() *load {
 	n := len(s.nodes)
 	l := &load{closed: make([]bool, n), replicas: make([]int, n), leaders: make([]int, n), taken: make([]bool, n)}
 	l.nodes = s.nodes
-	place := make(map[model.NodeID]int, n)
-	for i, node := range s.nodes {
-		place[node.ID] = i
-		l.closed[i] = node.Draining || node.Leaving
+	classes := []groupClass{classVisible}
+	if !s.reconciler.Active() { // the reconciler balances each kind separately
+		classes = append(classes, classSystem)
 	}
-	for _, g := range s.groups {
-		if g.Kind != model.GroupPartition && s.reconciler.Active() {
-			continue // the reconciler balances each kind separately
-		}
-		if _, hidden := model.OwnerGroup(s, g.Topic, g.Partition); hidden && reconcile.Colocates(s) {
-			continue // it follows its owner
-		}
-		for r, replica := range g.Replicas {
-			i, ok := place[replica.Node]
-			if !ok {
-				continue
-			}
-			l.replicas[i]++
-			if r == 0 {
-				l.leaders[i]++
-			}
-		}
-		if i, ok := place[g.Change.Add.Node]; ok && g.Change.Add.ID != 0 {
-			l.replicas[i]++
+	if !reconcile.Colocates(s) { // else a hidden group follows its owner
+		classes = append(classes, classHidden)
+	}
+	for i, node := range s.nodes {
+		l.closed[i] = node.Draining || node.Leaving
+		for _, class := range classes {
+			l.replicas[i] += s.totals.replicas[placeKey{node.ID, class}]
+			l.leaders[i] += s.totals.leaders[placeKey{node.ID, class}]
 		}
 	}
 	return l

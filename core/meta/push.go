@@ -16,13 +16,7 @@ func (s *state) checkPushLimit(before, after model.Push) *model.Error {
 	if before.URL != "" || after.URL == "" {
 		return nil
 	}
-	count := 0
-	for _, d := range s.subscriptions {
-		if d.Settings.Push.URL != "" {
-			count++
-		}
-	}
-	if count >= maxPushSubscriptions {
+	if s.totals.pushSubscriptions >= maxPushSubscriptions {
 		return full("push subscriptions", maxPushSubscriptions, "delete some")
 	}
 	return nil

@@ -26,14 +26,7 @@ func (s *state) codeReconciler(c *wire.Codec) {
 	}
 }
 
-// batchGroups makes putGroup share one copy of the group list until end is called.
-func (s *state) batchGroups() (end func()) {
-	s.groups, s.batching = slices.Clone(s.groups), true
-	return func() { s.batching = false }
-}
-
 func (s *state) reconcile(r *call.Reconcile) {
-	defer s.batchGroups()()
 	current := r.Round == s.reconciler.Round
 	s.reconciler.Round++
 	for _, u := range r.Nodes {
@@ -139,7 +132,6 @@ func (s *state) updateRebalance(r *call.UpdateRebalance) *model.Error {
 		if !ok {
 			return model.TopicNotFound(s, r.UnpinTopic)
 		}
-		defer s.batchGroups()()
 		for _, id := range t.Partitions {
 			g := *s.index.group[id]
 			g.Pinned = false
@@ -186,7 +178,7 @@ func (s *state) neededForResize(n *model.Node, others int) *model.Error {
 	if !s.reconciler.Active() || n.Draining || n.Leaving {
 		return nil
 	}
-	for _, t := range s.Topics() {
+	for _, t := range s.topics {
 		if int(t.Settings.Replicas) > others {
 			return model.Errorf(model.FailedPrecondition,
 				"topic %q needs node %q for its %d replicas; add a node or lower the replication factor first",

@@ -44,6 +44,13 @@ func (s *state) Code(c *wire.Codec) {
 	})
 }
 
+// encode reserves room for the parts that can be large. Growing to them would copy the snapshot several times.
+func (s *state) encode() []byte {
+	const recordBytes = 96
+	records := len(s.groups) + len(s.topics) + len(s.subscriptions)
+	return wire.Append(make([]byte, 0, recordBytes*records+s.totals.subscriptionBytes+s.totals.labelBytes), s)
+}
+
 // pointed makes a slice's element function of a value's.
 func pointed[T any](each func(*wire.Codec, *T)) func(*wire.Codec, **T) {
 	return func(c *wire.Codec, v **T) {

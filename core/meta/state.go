@@ -10,13 +10,15 @@ import (
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
+	"github.com/tapedeck/tapedeck/core/internal/catalogdiff"
 	"github.com/tapedeck/tapedeck/core/internal/reconcile"
+	"github.com/tapedeck/tapedeck/core/internal/sorted"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// state is what meta's group replicates, and the Catalog read from it. Slices
-// and what they point to are replaced, never changed in place.
+// state is what meta's group replicates, and the Catalog read from it. What the lists
+// point to is replaced, never changed in place, and so is a list that was handed out.
 type state struct {
 	cluster      uint64
 	version      uint64     // applied index
@@ -45,8 +47,13 @@ type state struct {
 	brokers       []model.Broker        // by id
 	lastBroker    int32
 
-	index    indexes
-	batching bool // see batchGroups
+	// The rest is not replicated.
+	index              indexes
+	totals             totals
+	diff               catalogdiff.Diff
+	definitionsVersion uint64
+	// shared marks the lists that a reader may hold. Their next change copies them.
+	shared struct{ topics, subscriptions, groups bool }
 }
 
 // indexes find by key what the sorted lists hold; rebuilt at restore.
@@ -57,7 +64,8 @@ type indexes struct {
 	subscriptionByID map[model.SubscriptionID]*model.Subscription
 	alias            map[string]*model.Subscription
 	group            map[model.GroupID]*model.Group
-	producer         map[string]int // place in producers
+	producer         map[string]int           // place in producers
+	formerName       map[model.TopicID]string // of a detached topic, which its subscriptions keep
 }
 
 func found(f Founding) *state {
@@ -90,6 +98,7 @@ func (s *state) reindex() {
 		subscriptionByID: map[model.SubscriptionID]*model.Subscription{},
 		alias:            map[string]*model.Subscription{},
 		group:            map[model.GroupID]*model.Group{},
+		formerName:       map[model.TopicID]string{},
 	}
 	for _, t := range s.topics {
 		s.index.topic[t.Name], s.index.topicByID[t.ID] = t, t
@@ -101,6 +110,9 @@ func (s *state) reindex() {
 		s.index.group[g.ID] = g
 	}
 	s.indexProducers()
+	s.totals = s.recount()
+	s.diff.AddAll()
+	s.definitionsVersion = s.version
 }
 
 // Version implements model.Catalog.
@@ -111,11 +123,27 @@ func (s *state) Version() uint64 { return s.version }
 var _ interface {
 	Brokers() []model.Broker
 	ClusterVersion() compat.Version
+	DefinitionsVersion() uint64
+	GroupCount() int
+	IsDeadLetterTopic(name string) bool
 	Policy() auth.Policy
 	ProducerName(id model.ProducerID) (name, owner string, issued bool)
 	Reconciler() reconcile.Settings
+	SubscriptionsOf(t *model.Topic) []*model.Subscription
 	Tiering() tier.Settings
 } = (*state)(nil)
+
+// DefinitionsVersion is read by model.DefinitionsVersion.
+func (s *state) DefinitionsVersion() uint64 { return s.definitionsVersion }
+
+// GroupCount is read by model.GroupCount.
+func (s *state) GroupCount() int { return len(s.groups) }
+
+// IsDeadLetterTopic is read by model.IsDeadLetterTopic.
+func (s *state) IsDeadLetterTopic(name string) bool { return s.totals.deadLetterSources[name] > 0 }
+
+// SubscriptionsOf is read by model.SubscriptionsOf.
+func (s *state) SubscriptionsOf(t *model.Topic) []*model.Subscription { return s.subscriptionsOf(t) }
 
 // ClusterVersion is read by compat.Active.
 func (s *state) ClusterVersion() compat.Version { return max(s.clusterVersion, compat.V1) }
@@ -151,13 +179,15 @@ func (s *state) Group(id model.GroupID) (*model.Group, bool) {
 }
 
 // Topics implements model.Catalog.
-func (s *state) Topics() []*model.Topic { return s.topics }
+func (s *state) Topics() []*model.Topic { return share(s.topics, &s.shared.topics) }
 
 // Subscriptions implements model.Catalog.
-func (s *state) Subscriptions() []*model.Subscription { return s.subscriptions }
+func (s *state) Subscriptions() []*model.Subscription {
+	return share(s.subscriptions, &s.shared.subscriptions)
+}
 
 // Groups implements model.Catalog.
-func (s *state) Groups() []*model.Group { return s.groups }
+func (s *state) Groups() []*model.Group { return share(s.groups, &s.shared.groups) }
 
 // Nodes implements model.Catalog.
 func (s *state) Nodes() []*model.Node { return s.nodes }
@@ -166,10 +196,45 @@ func byTopicName(t *model.Topic, name string) int { return strings.Compare(t.Nam
 
 func bySubscriptionRef(d *model.Subscription, ref string) int { return strings.Compare(d.Ref(), ref) }
 
+func byGroupID(g *model.Group, id model.GroupID) int { return cmp.Compare(g.ID, id) }
+
+// share hands a list out. Without spare capacity, a reader's append cannot write to it.
+func share[T any](list []*T, shared *bool) []*T {
+	*shared = true
+	return slices.Clip(list)
+}
+
+// unshare returns a list that may be changed in place.
+func unshare[T any](list []*T, shared *bool) []*T {
+	if !*shared {
+		return list
+	}
+	*shared = false
+	return slices.Clone(list)
+}
+
 // putTopic adds a topic or replaces the one of its name.
 func (s *state) putTopic(t *model.Topic) {
-	s.topics = put(s.topics, t, t.Name, byTopicName)
+	old := s.index.topic[t.Name]
+	if old != nil {
+		s.totals.countTopic(old, -1)
+	}
+	s.totals.countTopic(t, 1)
+	s.topics = sorted.Put(unshare(s.topics, &s.shared.topics), t, t.Name, byTopicName)
 	s.index.topic[t.Name], s.index.topicByID[t.ID] = t, t
+	s.diff.AddTopic(t.ID)
+	if old != nil && len(old.Partitions) != len(t.Partitions) {
+		for _, d := range s.subscriptionsOf(t) {
+			s.diff.AddSubscription(d.ID)
+		}
+	}
+}
+
+// freeTopicName begins to drop or rename a topic.
+func (s *state) freeTopicName(t *model.Topic) {
+	s.totals.countTopic(t, -1)
+	s.topics = sorted.Delete(unshare(s.topics, &s.shared.topics), []string{t.Name}, byTopicName)
+	delete(s.index.topic, t.Name)
 }
 
 func (s *state) dropTopic(t *model.Topic) {
@@ -178,18 +243,27 @@ func (s *state) dropTopic(t *model.Topic) {
 		s.dropTopic(chunks)
 	}
 	s.deleted = s.version
-	s.topics = drop(s.topics, func(o *model.Topic) bool { return o.ID == t.ID })
-	s.groups = drop(s.groups, func(g *model.Group) bool { return g.Kind == model.GroupPartition && g.Topic == t.ID })
-	delete(s.index.topic, t.Name)
+	s.freeTopicName(t)
 	delete(s.index.topicByID, t.ID)
+	delete(s.index.formerName, t.ID)
+	s.diff.AddTopic(t.ID)
+	s.groups = sorted.Delete(unshare(s.groups, &s.shared.groups), slices.Sorted(slices.Values(t.Partitions)), byGroupID)
 	for _, id := range t.Partitions {
+		s.totals.countGroup(s.index.group[id], classOf(t), -1)
 		delete(s.index.group, id)
+		s.diff.AddGroup(id)
 	}
 }
 
 func (s *state) putSubscription(d *model.Subscription) {
-	s.subscriptions = put(s.subscriptions, d, d.Ref(), bySubscriptionRef)
+	ref := d.Ref()
+	if old := s.index.subscription[ref]; old != nil {
+		s.totals.countSubscription(old, -1)
+	}
+	s.totals.countSubscription(d, 1)
+	s.subscriptions = sorted.Put(unshare(s.subscriptions, &s.shared.subscriptions), d, ref, bySubscriptionRef)
 	s.indexSubscription(d)
+	s.diff.AddSubscription(d.ID)
 }
 
 func (s *state) indexSubscription(d *model.Subscription) {
@@ -197,37 +271,49 @@ func (s *state) indexSubscription(d *model.Subscription) {
 	if d.Alias != "" {
 		s.index.alias[d.Alias] = d
 	}
-}
-
-func (s *state) dropSubscription(d *model.Subscription) {
-	s.deleted = s.version
-	s.subscriptions = drop(s.subscriptions, func(o *model.Subscription) bool { return o.ID == d.ID })
-	delete(s.index.subscription, d.Ref())
-	delete(s.index.subscriptionByID, d.ID)
-	delete(s.index.alias, d.Alias)
-	if d.DetachedTopic != "" || d.Retention != 0 {
-		s.followSubscriptions(d.Topic)
+	if d.DetachedTopic != "" {
+		s.index.formerName[d.Topic] = d.TopicName
 	}
 }
 
-// addGroups appends groups whose ids are above all others.
-func (s *state) addGroups(groups []*model.Group) {
-	s.groups = append(slices.Clone(s.groups), groups...)
+// dropSubscriptions drops subscriptions of one topic, which are sorted by reference.
+func (s *state) dropSubscriptions(list ...*model.Subscription) {
+	var refs []string
+	affectsTopic := false
+	for _, d := range list {
+		s.deleted = s.version
+		refs = append(refs, d.Ref())
+		s.totals.countSubscription(d, -1)
+		delete(s.index.subscription, d.Ref())
+		delete(s.index.subscriptionByID, d.ID)
+		delete(s.index.alias, d.Alias)
+		s.diff.AddSubscription(d.ID)
+		affectsTopic = affectsTopic || d.DetachedTopic != "" || d.Retention != 0
+	}
+	s.subscriptions = sorted.Delete(unshare(s.subscriptions, &s.shared.subscriptions), refs, bySubscriptionRef)
+	if affectsTopic {
+		s.followSubscriptions(list[0].Topic)
+	}
+}
+
+// addGroups appends a topic's groups, whose ids are above all others.
+func (s *state) addGroups(t *model.Topic, groups []*model.Group) {
+	s.groups = append(unshare(s.groups, &s.shared.groups), groups...)
 	for _, g := range groups {
+		s.totals.countGroup(g, classOf(t), 1)
 		s.index.group[g.ID] = g
+		s.diff.AddGroup(g.ID)
 	}
 }
 
 // putGroup replaces a group that is there.
 func (s *state) putGroup(g *model.Group) {
-	i, _ := slices.BinarySearchFunc(s.groups, g.ID, func(o *model.Group, id model.GroupID) int {
-		return cmp.Compare(o.ID, id)
-	})
-	if !s.batching {
-		s.groups = slices.Clone(s.groups)
-	}
-	s.groups[i] = g
+	class := classOf(s.index.topicByID[g.Topic])
+	s.totals.countGroup(s.index.group[g.ID], class, -1)
+	s.totals.countGroup(g, class, 1)
+	s.groups = sorted.Put(unshare(s.groups, &s.shared.groups), g, g.ID, byGroupID)
 	s.index.group[g.ID] = g
+	s.diff.AddGroup(g.ID)
 }
 
 // node finds a node by name.
@@ -243,13 +329,23 @@ func byNodeID(n *model.Node, id model.NodeID) int { return cmp.Compare(n.ID, id)
 
 // putNode adds a node or replaces the one of its name.
 func (s *state) putNode(n *model.Node) {
-	s.nodes = put(s.nodes, n, string(n.ID), func(n *model.Node, id string) int { return cmp.Compare(string(n.ID), id) })
+	s.nodes = sorted.Put(slices.Clone(s.nodes), n, n.ID, byNodeID)
+}
+
+// subscriptionsNamed returns the subscriptions whose TopicName is name. The result is valid until the next change.
+func (s *state) subscriptionsNamed(name string) []*model.Subscription {
+	first, _ := slices.BinarySearchFunc(s.subscriptions, name+"/", bySubscriptionRef)
+	end := first
+	for end < len(s.subscriptions) && s.subscriptions[end].TopicName == name {
+		end++
+	}
+	return s.subscriptions[first:end]
 }
 
 // subscriptionsOf lists a topic's subscriptions by reference.
 func (s *state) subscriptionsOf(t *model.Topic) []*model.Subscription {
 	var of []*model.Subscription
-	for _, d := range s.subscriptions {
+	for _, d := range s.subscriptionsNamed(cmp.Or(s.index.formerName[t.ID], t.Name)) {
 		if d.Topic == t.ID {
 			of = append(of, d)
 		}
@@ -263,22 +359,8 @@ func (s *state) coordinatorOf(ref string) model.GroupID {
 }
 
 func (s *state) partitionCount() int {
-	n := 0
-	for _, t := range s.topics {
-		n += len(t.Partitions)
-	}
-	return n
-}
-
-// put returns a copy of the sorted list with v in place of what has its key.
-func put[T any](list []*T, v *T, key string, compare func(*T, string) int) []*T {
-	i, there := slices.BinarySearchFunc(list, key, compare)
-	if there {
-		list = slices.Clone(list)
-		list[i] = v
-		return list
-	}
-	return slices.Concat(list[:i], []*T{v}, list[i:])
+	first, _ := slices.BinarySearchFunc(s.groups, model.FirstPartitionGroup, byGroupID)
+	return len(s.groups) - first
 }
 
 // drop returns a copy of the list without what matches.

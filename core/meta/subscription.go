@@ -44,6 +44,9 @@ func (s *state) createSubscription(r *call.CreateSubscription) *model.Error {
 	if err := s.checkPushLimit(model.Push{}, settings.Push); err != nil {
 		return err
 	}
+	if err := s.checkSubscriptionRoom(subscriptionBytes(settings.Filter, r.StartsAt)); err != nil {
+		return err
+	}
 	s.putSubscription(&model.Subscription{
 		ID: s.nextSubscription, Topic: t.ID, TopicName: t.Name, Name: r.Name,
 		Start: r.Start, StartsAt: slices.Clone(r.StartsAt), Settings: settings,
@@ -122,6 +125,9 @@ func (s *state) updateSubscription(r *call.UpdateSubscription) *model.Error {
 	if err := s.validateDeadLetters(d.TopicName, *set); err != nil {
 		return err
 	}
+	if err := s.checkSubscriptionRoom(len(set.Filter) - len(old.Settings.Filter)); err != nil {
+		return err
+	}
 	s.change(d)
 	return nil
 }
@@ -131,14 +137,14 @@ func (s *state) deleteSubscription(r *call.DeleteSubscription) *model.Error {
 	if !ok {
 		return model.SubscriptionNotFound(s, r.Subscription)
 	}
-	s.dropSubscription(d)
+	s.dropSubscriptions(d)
 	return nil
 }
 
 // expireSubscription deletes what is still as its coordinator knew it.
 func (s *state) expireSubscription(r *call.ExpireSubscription) {
 	if d, ok := s.SubscriptionByID(r.ID); ok && d.Changed == r.Changed {
-		s.dropSubscription(d)
+		s.dropSubscriptions(d)
 	}
 }
 
@@ -151,13 +157,6 @@ func (s *state) validateDeadLetters(topic string, settings model.SubscriptionSet
 	}
 	if t, ok := s.Topic(to); !ok || t.Detached {
 		return model.TopicNotFound(s, to)
-	}
-	// edges are the dead-letter topics of each topic's subscriptions, in order.
-	edges := map[string][]string{}
-	for _, d := range s.subscriptions {
-		if next := d.Settings.DeadLetterTopic; next != "" {
-			edges[d.TopicName] = append(edges[d.TopicName], next)
-		}
 	}
 	seen := map[string]bool{}
 	paths := [][]string{{topic, to}}
@@ -173,8 +172,10 @@ func (s *state) validateDeadLetters(topic string, settings model.SubscriptionSet
 			continue
 		}
 		seen[at] = true
-		for _, next := range edges[at] {
-			paths = append(paths, append(slices.Clone(path), next))
+		for _, d := range s.subscriptionsNamed(at) {
+			if next := d.Settings.DeadLetterTopic; next != "" {
+				paths = append(paths, append(slices.Clone(path), next))
+			}
 		}
 	}
 	return nil

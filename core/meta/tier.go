@@ -7,7 +7,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // Tiering is read by tier.SettingsOf.
@@ -39,5 +38,5 @@ func (m *Machine) BackupState() []byte {
 	if last := s.lastProducer(); last > 0 {
 		s.producers = []producer{{epoch: model.Epoch(last)}}
 	}
-	return wire.Encode(&s)
+	return s.encode()
 }

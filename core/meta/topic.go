@@ -150,7 +150,7 @@ func (s *state) addPartitions(t *model.Topic, to uint32) {
 	groups := s.place(t.ID, uint32(len(t.Partitions)), to, t.Settings.Replicas)
 	s.placeWithOwner(t, groups)
 	s.presetKafkaLeaders(t, groups)
-	s.addGroups(groups)
+	s.addGroups(t, groups)
 	all := make([]model.GroupID, 0, to)
 	all = append(all, t.Partitions...)
 	for _, g := range groups {
@@ -279,17 +279,18 @@ func (s *state) deleteTopic(r *call.DeleteTopic) *model.Error {
 		return err
 	}
 	subscriptions := s.subscriptionsOf(t)
-	if why := s.heldBy(t, subscriptions); why != "" && !r.Force {
-		return model.Errorf(model.FailedPrecondition, "topic %q %s", r.Name, why)
+	isHeld := len(subscriptions) > 0 || s.IsDeadLetterTopic(t.Name)
+	if isHeld && !r.Force {
+		return model.Errorf(model.FailedPrecondition, "topic %q %s", r.Name, s.heldBy(t, subscriptions))
 	}
-	for _, d := range subscriptions {
-		s.dropSubscription(d)
+	s.dropSubscriptions(subscriptions...)
+	if current, ok := s.TopicByID(t.ID); ok { // a detached topic ends with its last subscription
+		s.dropTopic(current)
 	}
-	s.dropTopic(t)
 	return nil
 }
 
-// heldBy says why a topic is deleted by force only; empty: there is no reason.
+// heldBy says why a topic is deleted by force only.
 func (s *state) heldBy(t *model.Topic, own []*model.Subscription) string {
 	var why []string
 	if len(own) > 0 {

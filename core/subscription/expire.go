@@ -139,12 +139,16 @@ func (m *Machine) returned(after time.Duration) model.Mono {
 // watch takes subscriptions that may expire over from their definitions: one that
 // nobody ever used has no request to bring it here.
 func (m *Machine) watch(h host.Group) {
+	m.lead.catalogWasBehind = h.Catalog().Version() < m.state.dropped
 	for _, def := range h.Catalog().Subscriptions() {
-		if def.Coordinator == m.config.Group && def.Settings.ExpireWhenUnusedIn > 0 &&
-			m.state.subscriptions[def.ID] == nil {
-			m.lead.subscription(def.ID)
-			m.advance(h, def.ID)
-		}
+		m.watchOne(h, def)
+	}
+}
+
+func (m *Machine) watchOne(h host.Group, def *model.Subscription) {
+	if def.Coordinator == m.config.Group && def.Settings.ExpireWhenUnusedIn > 0 && m.state.subscriptions[def.ID] == nil {
+		m.lead.subscription(def.ID)
+		m.advance(h, def.ID)
 	}
 }
 

@@ -34,6 +34,7 @@ type lead struct {
 	clock            logtime.Clock // as all that is proposed will leave it
 	source           logtime.Source
 	wakeAt           model.Mono
+	catalogWasBehind bool // watch could take nothing over, so the next change repeats it
 }
 
 // proposal is a command under way and who waits for it.

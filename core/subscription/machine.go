@@ -432,6 +432,26 @@ func (m *Machine) CatalogChanged(given group.Host) {
 	m.groups.CatalogChanged(m.forGroups(h))
 }
 
+// SubscriptionsChanged is CatalogChanged for a change that concerns only the given subscriptions, of any coordinator.
+func (m *Machine) SubscriptionsChanged(given group.Host, ids []model.SubscriptionID) {
+	h := m.host.Of(given)
+	if m.lead == nil {
+		return
+	}
+	if m.lead.catalogWasBehind {
+		m.CatalogChanged(given)
+		return
+	}
+	for _, id := range ids {
+		if m.state.subscriptions[id] != nil {
+			m.advance(h, id)
+		} else if def, ok := h.Catalog().SubscriptionByID(id); ok {
+			m.watchOne(h, def)
+		}
+	}
+	m.groups.CatalogChanged(m.forGroups(h))
+}
+
 // Tick implements group.Machine.
 func (m *Machine) Tick(given group.Host) {
 	h := m.host.Of(given)

@@ -142,6 +142,13 @@ groups:
         annotations:
           summary: "{{ $labels.node }} has not completed a scrub for a week"
           runbook: docs/operations/runbook.md#tapedeckscruboverdue
+      - alert: TapedeckMetadataNearLimit
+        expr: tapedeck_snapshot_limit_used_ratio > 0.75 or tapedeck_subscriptions_limit_used_ratio > 0.75
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} uses {{ $value | humanizePercentage }} of a limit on the size of metadata"
+          runbook: docs/operations/runbook.md#tapedeckmetadatanearlimit
       - alert: TapedeckObjectStoreDown
         expr: tapedeck_object_store_up == 0
         for: 5m

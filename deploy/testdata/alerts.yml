@@ -46,6 +46,8 @@ TapedeckCorruptionUnrepaired:
   - ['tapedeck_segment_unrepaired_total', 5+0x200, 5+1x200]
 TapedeckScrubOverdue:
   - ['tapedeck_scrub_age_seconds', 0+60x200, 700000+60x200]
+TapedeckMetadataNearLimit:
+  - ['tapedeck_snapshot_limit_used_ratio', 0.5+0x200, 0.8+0x200]
 TapedeckObjectStoreDown:
   - ['tapedeck_object_store_up', 1+0x200, 0+0x200]
 TapedeckBackupBehind:

@@ -9,6 +9,7 @@
 // The record only directs clients. Any node serves any partition, so no guarantee about data depends on it.
 //
 // The caller's duties:
-//   - Call Recorder.Changed when the catalog changes or the node begins to lead a partition.
+//   - Call Recorder.GroupChanged when a partition changes in the catalog, or the node begins to lead it.
+//   - Call Recorder.Changed when the brokers change, or anything may have.
 //   - Call Recorder.Tick at Recorder.Next.
 package kafkaleader

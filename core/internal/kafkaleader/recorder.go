@@ -2,6 +2,7 @@ package kafkaleader
 
 import (
 	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,8 +14,8 @@ import (
 const (
 	// gatherDelay lets the elections after a node's failure share a proposal.
 	gatherDelay = 20 * time.Millisecond
-	// A pause follows each proposal. It grows with the catalog, because every node visits all its groups for each
-	// entry, and the elections of a large cluster need that time.
+	// A pause follows each proposal. It grows with the catalog, because every node applies each entry, and the
+	// elections of a large cluster need that time.
 	minPause, maxPause = 100 * time.Millisecond, time.Second
 	pausePerGroup      = 250 * time.Microsecond
 	// watchInterval is how often a node without a Kafka listener checks the brokers that it has named.
@@ -29,6 +30,8 @@ type Host interface {
 	Catalog() model.Catalog
 	// LedGroups yields the groups that the node leads, by ID.
 	LedGroups() iter.Seq[model.GroupID]
+	// Leads reports whether the node leads a group.
+	Leads(model.GroupID) bool
 	// Responds reports whether packets get to a node and back.
 	Responds(model.NodeID) bool
 	// Propose sends a command to the metadata group. It calls done once, in a later step or at the end of this one.
@@ -40,21 +43,54 @@ type Recorder struct {
 	host      Host
 	due       model.Mono // of the next comparison
 	proposing bool
+	// The next comparison covers all led groups, or else the changed ones.
+	all     bool
+	changed map[model.GroupID]bool
 }
 
 // NewRecorder returns a recorder that waits for a change.
-func NewRecorder(host Host) *Recorder { return &Recorder{host: host, due: model.Never} }
+func NewRecorder(host Host) *Recorder {
+	return &Recorder{host: host, due: model.Never, changed: map[model.GroupID]bool{}}
+}
 
 // Next returns when the recorder needs a Tick.
 func (r *Recorder) Next() model.Mono { return r.due }
 
-// Changed schedules a comparison. A cluster without Kafka listeners makes none.
+// Changed schedules a comparison of all groups.
 func (r *Recorder) Changed() {
+	if r.schedule() {
+		r.all = true
+	}
+}
+
+// GroupChanged schedules a comparison of one group.
+func (r *Recorder) GroupChanged(id model.GroupID) {
+	if r.host.Leads(id) && r.schedule() {
+		r.changed[id] = true
+	}
+}
+
+// schedule reports whether a comparison follows. A cluster without Kafka listeners makes none.
+func (r *Recorder) schedule() bool {
 	catalog := r.host.Catalog()
 	isNeeded := compat.Active(catalog) >= compat.V5 && len(model.BrokersOf(catalog)) > 0
 	if isNeeded && !r.proposing {
 		r.due = min(r.due, r.host.Now().Add(gatherDelay))
 	}
+	return isNeeded
+}
+
+// takeGroups returns the led groups that the next comparison covers, by ID.
+func (r *Recorder) takeGroups() []model.GroupID {
+	var ids []model.GroupID
+	if r.all {
+		ids = slices.Collect(r.host.LedGroups())
+	} else {
+		ids = slices.Sorted(maps.Keys(r.changed))
+	}
+	r.all = false
+	r.changed = map[model.GroupID]bool{}
+	return slices.DeleteFunc(ids, func(id model.GroupID) bool { return !r.host.Leads(id) })
 }
 
 // Tick proposes the records that are out of date.
@@ -67,17 +103,21 @@ func (r *Recorder) Tick() {
 	if catalog == nil { // the node's metadata replica is being rebuilt
 		return
 	}
+	groups := r.takeGroups()
 	var changes []call.PartitionLeader
 	if model.IsBroker(catalog, r.host.Self()) {
-		changes = r.outdated(catalog, func(*model.Group) model.NodeID { return r.host.Self() })
+		changes = outdated(catalog, groups, func(*model.Group) model.NodeID { return r.host.Self() })
 	} else if brokers := r.responsiveBrokers(catalog); len(brokers) > 0 {
-		changes = r.outdated(catalog, func(g *model.Group) model.NodeID { return delegate(g, brokers) })
+		changes = outdated(catalog, groups, func(g *model.Group) model.NodeID { return delegate(g, brokers) })
 	}
 	if len(changes) == 0 {
 		r.watchDelegates(catalog)
 		return
 	}
-	pause := min(minPause+pausePerGroup*time.Duration(len(catalog.Groups())), maxPause)
+	pause := min(minPause+pausePerGroup*time.Duration(model.GroupCount(catalog)), maxPause)
+	for _, change := range changes {
+		r.changed[change.Group] = true
+	}
 	r.proposing = true
 	r.host.Propose(&call.SetKafkaLeaders{Leaders: changes}, func() {
 		// The next comparison finds what a failed proposal has left, and what has changed meanwhile.
@@ -86,10 +126,10 @@ func (r *Recorder) Tick() {
 	})
 }
 
-// outdated returns the led partitions whose record is not the chosen node.
-func (r *Recorder) outdated(catalog model.Catalog, choose func(*model.Group) model.NodeID) []call.PartitionLeader {
-	var changes []call.PartitionLeader
-	for id := range r.host.LedGroups() {
+// outdated returns the partitions whose record is not the chosen node.
+func outdated(catalog model.Catalog, groups []model.GroupID,
+	choose func(*model.Group) model.NodeID) (changes []call.PartitionLeader) {
+	for _, id := range groups {
 		g, exists := catalog.Group(id)
 		if !exists || !isVisible(catalog, g) {
 			continue
@@ -107,6 +147,7 @@ func (r *Recorder) watchDelegates(catalog model.Catalog) {
 	hasListener := func(b model.Broker) bool { return b.Address != "" }
 	if !model.IsBroker(catalog, r.host.Self()) && slices.ContainsFunc(model.BrokersOf(catalog), hasListener) {
 		r.due = r.host.Now().Add(watchInterval)
+		r.all = true
 	}
 }
 

@@ -48,6 +48,7 @@ func (c *fakeCatalog) TopicByID(id model.TopicID) (*model.Topic, bool) {
 func (n *node) Now() model.Mono               { return n.now }
 func (n *node) Self() model.NodeID            { return "n1" }
 func (n *node) Catalog() model.Catalog        { return &n.fakeCatalog }
+func (n *node) Leads(model.GroupID) bool      { return true }
 func (n *node) Responds(id model.NodeID) bool { return id != n.down }
 
 func (n *node) LedGroups() iter.Seq[model.GroupID] {
@@ -103,7 +104,9 @@ func TestALeaderProposesItselfUntilTheCatalogAgrees(t *testing.T) {
 		t.Error("the recorder does not rest")
 	}
 	n.leader = "n2" // a deposed leader's proposal was late
-	r.Changed()
+	r.GroupChanged(hiddenGroup)
+	n.expect(t, r, "")
+	r.GroupChanged(visibleGroup)
 	n.expect(t, r, "n1")
 }
 

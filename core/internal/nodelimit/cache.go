@@ -1,7 +1,7 @@
 package nodelimit
 
 import (
-	"slices"
+	"container/list"
 
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -23,7 +23,7 @@ import (
 // group's own limits did, so a step's work is constant on average.
 type Cache struct {
 	bytes int
-	turns []*Share
+	turns list.List // of *Share
 }
 
 // Cached is a group that keeps what it has applied.
@@ -36,9 +36,9 @@ type Cached interface {
 
 // Share is one group's part in a Cache.
 type Share struct {
-	Group   Cached
-	bytes   int // as counted in the sum
-	waiting bool
+	Group Cached
+	bytes int           // as counted in the sum
+	turn  *list.Element // nil: it does not wait
 	// The end of the group's log when it began to wait, as index and as offset.
 	index  uint64
 	offset model.Offset
@@ -48,9 +48,9 @@ type Share struct {
 func (c *Cache) Recount(s *Share) {
 	bytes := s.Group.CachedBytes()
 	c.bytes += bytes - s.bytes
-	if s.bytes = bytes; bytes > 0 && !s.waiting {
+	if s.bytes = bytes; bytes > 0 && s.turn == nil {
 		s.index, s.offset = s.Group.LogEnd()
-		s.waiting, c.turns = true, append(c.turns, s)
+		s.turn = c.turns.PushBack(s)
 	}
 }
 
@@ -58,8 +58,8 @@ func (c *Cache) Recount(s *Share) {
 func (c *Cache) Evict(limit int, probes probe.Func) {
 	for c.bytes > limit {
 		probes.Hit(probe.RecentForgotten)
-		s := pop(&c.turns)
-		s.waiting = false
+		s := c.turns.Remove(c.turns.Front()).(*Share)
+		s.turn = nil
 		s.Group.Forget(s.index, s.offset)
 		c.Recount(s)
 	}
@@ -68,12 +68,15 @@ func (c *Cache) Evict(limit int, probes probe.Func) {
 // Remove takes out a group whose replica here ends.
 func (c *Cache) Remove(s *Share) {
 	c.bytes -= s.bytes
-	c.turns = slices.DeleteFunc(c.turns, func(x *Share) bool { return x == s })
+	if s.turn != nil {
+		c.turns.Remove(s.turn)
+		s.turn = nil
+	}
 }
 
 // Audit checks the cache against the shares of all groups.
 func (c *Cache) Audit(a *audit.Report, all []*Share) {
 	a.Equal("cached bytes", c.bytes, audit.Sum(all, func(s *Share) int { return s.bytes }))
-	a.Equal("replicas in the eviction queue", len(c.turns),
-		audit.Sum(all, func(s *Share) int { return audit.Count(s.waiting) }))
+	a.Equal("replicas in the eviction queue", c.turns.Len(),
+		audit.Sum(all, func(s *Share) int { return audit.Count(s.turn != nil) }))
 }

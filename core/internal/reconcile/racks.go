@@ -30,16 +30,7 @@ func RackRisk(cat model.Catalog, t *model.Topic) (survives bool, risk string) {
 	for _, n := range cat.Nodes() {
 		nodes[n.ID] = n.NodeState
 	}
-	parts := []model.TopicID{t.ID}
-	for _, name := range []string{model.StagingName(t.Name), model.ChunkTopicName(t.Name)} {
-		if hidden, ok := cat.Topic(name); ok {
-			parts = append(parts, hidden.ID)
-		}
-	}
-	for _, g := range slices.Backward(cat.Groups()) {
-		if g.Kind == model.GroupPartition && !slices.Contains(parts, g.Topic) {
-			continue
-		}
+	for _, g := range slices.Backward(groupsNeededBy(cat, t)) {
 		for _, r := range g.Replicas {
 			rack := nodes[r.Node].Rack
 			remains := func(o model.Replica) bool { return nodes[o.Node].Rack != rack && nodes[o.Node].Health == model.NodeUp }
@@ -53,4 +44,28 @@ func RackRisk(cat model.Catalog, t *model.Topic) (survives bool, risk string) {
 		}
 	}
 	return true, ""
+}
+
+// groupsNeededBy returns the groups of the metadata, the coordinators, a topic and its hidden topics, by ID.
+func groupsNeededBy(cat model.Catalog, t *model.Topic) (groups []*model.Group) {
+	ids := slices.Clone(t.Partitions)
+	for _, name := range []string{model.StagingName(t.Name), model.ChunkTopicName(t.Name)} {
+		if hidden, ok := cat.Topic(name); ok {
+			ids = append(ids, hidden.Partitions...)
+		}
+	}
+	ids = append(ids, model.MetaGroup)
+	for id := model.FirstCoordinatorGroup; id < model.FirstPartitionGroup; id++ {
+		if _, ok := cat.Group(id); !ok {
+			break
+		}
+		ids = append(ids, id)
+	}
+	slices.Sort(ids)
+	for _, id := range ids {
+		if g, ok := cat.Group(id); ok {
+			groups = append(groups, g)
+		}
+	}
+	return groups
 }

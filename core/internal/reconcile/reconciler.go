@@ -89,9 +89,9 @@ func (r *Reconciler) Next(probe Probe) *call.Reconcile {
 		cmd.Finished = append(cmd.Finished, call.ReportChange{Group: g, Change: r.finished[g]})
 	}
 	clear(r.finished)
-	if r.cat.Version() != r.version || r.now >= r.planAt {
+	if version := model.DefinitionsVersion(r.cat); version != r.version || r.now >= r.planAt {
 		p := r.plan()
-		r.version, r.planAt = r.cat.Version(), r.now.Add(ReportInterval*time.Duration(1+len(p.groups)/1000))
+		r.version, r.planAt = version, r.now.Add(ReportInterval*time.Duration(1+len(p.groups)/1000))
 		cmd.Moves, cmd.Cancels = p.starts, p.cancels
 		r.status = p.status()
 		r.logProgress(len(p.starts) > 0)

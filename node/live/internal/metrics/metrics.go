@@ -201,6 +201,12 @@ func loads(to monitor.Sink, s *core.Shard) {
 		"Peer packets dropped because they were corrupt.")(float64(l.PacketsDamaged))
 	to.Counter("tapedeck_packets_too_new_total",
 		"Received packets dropped because they need a newer release.")(float64(l.PacketsTooNew))
+	to.Counter("tapedeck_snapshot_pieces_sent_total",
+		"Pieces of large snapshots and raft entries sent to peers.")(float64(l.PiecesSent))
+	to.Gauge("tapedeck_snapshot_limit_used_ratio",
+		"Size of the node's largest replicated state, as a share of what it can send to a peer.")(l.SnapshotRoomUsed)
+	to.Gauge("tapedeck_subscriptions_limit_used_ratio",
+		"Size of all subscriptions' filters and start offsets, as a share of their limit.")(l.SubscriptionRoomUsed)
 	to.Gauge("tapedeck_cluster_version", "The cluster version; 0 until the node has joined.")(float64(l.ClusterVersion))
 	to.Gauge("tapedeck_cluster_version_supported",
 		"The highest cluster version that this node's release supports.")(float64(l.SupportedVersion))

@@ -41,10 +41,10 @@ type topicState struct {
 
 // CopyCatalog copies c, or returns previous if that is still current. Both can be nil.
 func CopyCatalog(c model.Catalog, previous *Catalog) *Catalog {
-	if c == nil || previous != nil && previous.version >= c.Version() {
+	if c == nil || previous != nil && previous.version >= model.DefinitionsVersion(c) {
 		return previous
 	}
-	out := &Catalog{c.Version(), map[objectKey]nodeState{}, map[objectKey]topicState{},
+	out := &Catalog{model.DefinitionsVersion(c), map[objectKey]nodeState{}, map[objectKey]topicState{},
 		map[objectKey]model.SubscriptionSettings{}}
 	meta, known := c.Group(model.MetaGroup)
 	for _, n := range c.Nodes() {

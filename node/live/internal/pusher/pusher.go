@@ -111,8 +111,8 @@ func (p *Pusher) CheckURL(endpoint model.PushURL) *model.Error {
 func (p *Pusher) assigned(ctx context.Context) ([]*model.Subscription, bool) {
 	var led []*model.Subscription
 	if !p.cfg.Engine.Inspect(ctx, func(shard *core.Shard) {
-		if catalog := shard.Catalog(); catalog != nil && catalog.Version() > p.version {
-			p.version, p.all = catalog.Version(), nil
+		if catalog := shard.Catalog(); catalog != nil && model.DefinitionsVersion(catalog) > p.version {
+			p.version, p.all = model.DefinitionsVersion(catalog), nil
 			for _, s := range catalog.Subscriptions() {
 				if s.Settings.Push.URL != "" {
 					p.all = append(p.all, new(*s))

@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/boots"
+	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
 	"github.com/tapedeck/tapedeck/core/subscription"
@@ -98,6 +99,11 @@ type Load struct {
 	ScrubAge      time.Duration // since the last complete pass ended
 
 	WatchedPartitions int // that other nodes lead, and that requests here have lately waited for
+
+	PiecesSent uint64 // of large snapshots and entries, since the start
+	// The used shares of two limits: the size of a snapshot, for the largest one here at the last checkpoint,
+	// and the size of all subscriptions' filters and start offsets.
+	SnapshotRoomUsed, SubscriptionRoomUsed float64
 }
 
 // Load describes what waits.
@@ -111,9 +117,11 @@ func (s *Shard) Load() Load {
 	l.DamagedRanges, l.ScrubAge = len(s.reader.ranges), s.now.Mono.Sub(s.reader.scrub.checkedAt)
 	l.WatchedPartitions = s.watermarks.Watched()
 	l.PacketsTooNew = s.peers.packetsTooNew
+	l.PiecesSent = s.peers.piecesSent
 	l.SupportedVersion, l.PreparedVersion = s.cfg.MaxVersion, s.upgrade.Advertisement().Prepared
 	if s.meta != nil {
 		l.ClusterVersion = compat.Active(s.Catalog())
+		l.SubscriptionRoomUsed = s.meta.SubscriptionRoomUsed()
 	}
 	for _, m := range s.members {
 		if m.r.Leading() {
@@ -128,6 +136,7 @@ func (s *Shard) Load() Load {
 		if m.copying != nil {
 			l.Copies++
 		}
+		l.SnapshotRoomUsed = max(l.SnapshotRoomUsed, m.snapshotRoomUsed())
 	}
 	return l
 }
@@ -152,7 +161,7 @@ type PacketView struct {
 	Answers  int
 
 	Version     compat.Version // that the header declares
-	CallVersion compat.Version // that the requests and responses need
+	CallVersion compat.Version // that the requests, responses and pieces need
 	Prepared    compat.Version // that a hello advertises; 0: none
 }
 
@@ -252,6 +261,12 @@ func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID), called
 			called(body)
 		case itemCancel, itemRemoved:
 			wire.Uint(c, &n)
+		case itemPiece:
+			(&pieces.Piece{}).Code(c)
+			v.CallVersion = max(v.CallVersion, compat.V5)
+		case itemPieceAck:
+			(&pieces.Ack{}).Code(c)
+			v.CallVersion = max(v.CallVersion, compat.V5)
 		case itemSetBack:
 			(&boots.Life{}).Code(c)
 		default:

@@ -1,0 +1,22 @@
+package simdisk
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/tapedeck/tapedeck/disk"
+)
+
+func TestBadSectorEndsWithItsContent(t *testing.T) {
+	d := New()
+	h, err := d.FS().Create("f")
+	must(t, err)
+	put(t, h, "text", 0)
+	must(t, d.MakeUnreadable("f", 0))
+	must(t, d.Replace("f", []byte("te")))
+	if _, err := h.WriteAt([]byte("x"), 2); !errors.Is(err, disk.ErrUnreadable) {
+		t.Errorf("a write into the bad sector returned %v", err)
+	}
+	must(t, d.Replace("f", nil))
+	put(t, h, "text", 0)
+}

@@ -86,6 +86,8 @@ type (
 		// Unconfirmed lets any replica serve the messages that it has, without a quorum round. The bounds in the result
 		// can then be too low. An offset beyond the end is still refused only by a confirmed leader.
 		Unconfirmed bool
+		// Filter is as in Read. The limits also count the messages that it excludes.
+		Filter string
 	}
 	// FetchResult holds whole batches; only [Offset, Next) of them was asked for. In a compacted
 	// topic, offsets can be missing before each of them.
@@ -95,6 +97,8 @@ type (
 		HighWatermark model.Offset
 		LogStart      model.Offset
 		Compressed    bool // as in ReadResult
+		// Filtered is as in ReadResult, if the call has a filter. It can reach beyond Next.
+		Filtered []Range
 	}
 
 	// OpenProducerCall opens a producer by name; with Fence it also fences older

@@ -271,7 +271,7 @@ func (g *Gateway) fetch(rq *request, c *call.Fetch) {
 	g.topicWithID(rq, c.Topic, c.TopicID, named{"partition", c.Partition}, func(t *model.Topic) {
 		wait := g.readWait(rq, c.Wait)
 		req := &call.Read{Offset: c.Offset, MaxBytes: bytesOr(c.MaxBytes), MaxMessages: c.MaxMessages, Wait: wait,
-			Leader: !c.Unconfirmed, Unjoined: true}
+			Leader: !c.Unconfirmed, Unjoined: true, Filter: c.Filter, Matches: c.MaxMessages}
 		g.ask(rq, t.Partitions[c.Partition], req, wait, func(resp call.Response, err *model.Error) {
 			if err != nil {
 				g.reply(rq, nil, err)
@@ -288,6 +288,13 @@ func (g *Gateway) fetch(rq *request, c *call.Fetch) {
 			budget := pull.NewBudget(req.MaxBytes, c.Unpacked, false)
 			budget.KeepsKafka = c.KafkaBatches
 			out.Next = budget.TakeMessages(views, c.Offset, model.Offset(cmp.Or(c.MaxMessages, math.MaxUint32)))
+			if c.Filter != "" {
+				// The filter has dropped the batches without a match, and may have stopped inside the last one.
+				if tookAll := len(views) == 0 || out.Next >= min(r.Next, views[len(views)-1].Next()); tookAll {
+					out.Next = r.Next
+				}
+				out.Filtered = r.Filtered
+			}
 			out.Batches = pull.Overlapping(views, c.Offset, out.Next)
 			// A replica that does not lead (any more) tells no bounds; but what it
 			// served is committed, so the end is there at least.

@@ -206,6 +206,9 @@ func Delivered(decode Decoder, vs []batch.View, p model.Partition, from, to mode
 }
 
 func (r *Recorder) fetch(client checker.ClientID, c *call.Fetch) Respond {
+	if c.Filter != "" { // the checkers would take the excluded messages for lost ones
+		return func(call.ClientResult, *model.Error) {}
+	}
 	i := r.begin(client, checker.Op{Fetch: &checker.Fetch{Topic: c.Topic, Partition: c.Partition, Offset: c.Offset}})
 	return func(result call.ClientResult, err *model.Error) {
 		if op, ok := r.end(i, err); ok {

@@ -1,0 +1,166 @@
+package tail
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	maxReads = 4
+	// maxRetriedReads of them are in partitions whose last read failed. Such a read is likely to hang again.
+	maxRetriedReads = 2
+	readTimeout     = 30 * time.Second
+)
+
+// readState reads the partitions that have messages, in turns.
+type readState struct {
+	queue      []model.Partition
+	inProgress int
+	retried    int // of inProgress; see maxRetriedReads
+	postponed  int // partitions
+	notBefore  model.Mono
+}
+
+func (s *readState) hasRoom() bool {
+	// Concurrent reads compete for a quota or a slow consumer, and the same partition could lose every time.
+	isSerial := s.postponed > 0
+	if isSerial && s.inProgress > s.retried {
+		return false
+	}
+	return s.inProgress < maxReads
+}
+
+func (r *Reader) read(now model.Mono, e *Effects) {
+	s := &r.reading
+	if len(s.queue) == 0 || !e.isDue(now, s.notBefore) {
+		return
+	}
+	mayStart := func(number model.Partition) bool {
+		return !r.partitions[number].readFailed || s.retried < maxRetriedReads
+	}
+	for s.hasRoom() {
+		i := slices.IndexFunc(s.queue, mayStart)
+		if i < 0 {
+			return
+		}
+		p := &r.partitions[s.queue[i]]
+		s.queue = slices.Delete(s.queue, i, i+1)
+		p.state = reading
+		s.inProgress++
+		if p.readFailed {
+			s.retried++
+		}
+		e.start(&call.Fetch{Topic: r.cfg.Topic, TopicID: r.cfg.TopicID, Partition: p.Partition, Offset: p.Offset,
+			MaxMessages: r.cfg.MaxMessages, MaxBytes: r.cfg.MaxBytes, Filter: r.cfg.Filter,
+			Unpacked: true, Unconfirmed: true}, readTimeout)
+	}
+}
+
+func (r *Reader) endRead(p *partition) {
+	s := &r.reading
+	s.inProgress--
+	if p.readFailed {
+		s.retried--
+	}
+	if p.postponed {
+		p.postponed = false
+		s.postponed--
+	}
+}
+
+// Postpone ends a read without its outcome. No read starts during the delay, and this one keeps its turn.
+func (r *Reader) Postpone(now model.Mono, c *Call, delay time.Duration) {
+	r.postpone(now, &r.partitions[c.Request.(*call.Fetch).Partition], delay)
+}
+
+func (r *Reader) postpone(now model.Mono, p *partition, delay time.Duration) {
+	r.endRead(p)
+	s := &r.reading
+	p.state = queued
+	p.postponed = true
+	s.postponed++
+	s.queue = slices.Insert(s.queue, 0, p.Partition)
+	s.notBefore = max(s.notBefore, now.Add(delay))
+}
+
+func (r *Reader) readDone(now model.Mono, p *partition, result call.ClientResult, err *model.Error) {
+	exceedsQuota := err != nil && err.Reason == model.ReasonThrottled && err.Field != ""
+	if exceedsQuota {
+		r.postpone(now, p, err.RetryAfter)
+		return
+	}
+	r.endRead(p)
+	switch {
+	case err == nil:
+		r.deliver(now, p, result.(*call.FetchResult))
+	case err.Reason == model.ReasonOffsetTooOld && err.Start > p.Offset:
+		r.update.Skipped = append(r.update.Skipped, call.Range{Partition: p.Partition, From: p.Offset, To: err.Start})
+		p.learnBounds(err.Start, err.End)
+		r.advance(p, err.Start)
+	default:
+		r.failRead(now, p, err)
+	}
+}
+
+func (r *Reader) failRead(now model.Mono, p *partition, err *model.Error) {
+	if p.err == nil {
+		// The queue may hold many partitions of the same failed node. A poll finds them all at once, whereas each of
+		// their reads would have to time out.
+		r.pollQueued()
+	}
+	r.markFailed(p, err)
+	p.readFailed = true
+	r.pause(now, p)
+}
+
+func (r *Reader) pollQueued() {
+	s := &r.reading
+	for _, number := range s.queue {
+		p := &r.partitions[number]
+		if p.postponed {
+			p.postponed = false
+			s.postponed--
+		}
+		r.setIdle(p)
+	}
+	s.queue = nil
+}
+
+func (r *Reader) deliver(now model.Mono, p *partition, read *call.FetchResult) {
+	if read.Next <= p.Offset { // a deposed leader lacks the messages that its successor has announced
+		r.pause(now, p)
+		return
+	}
+	r.update.Ranges = append(r.update.Ranges, wantedRanges(p.Partition, read)...)
+	p.learnBounds(read.LogStart, read.HighWatermark)
+	r.advance(p, read.Next)
+}
+
+// wantedRanges returns the parts of a read that the filter passes, each with the batches that overlap it.
+func wantedRanges(number model.Partition, read *call.FetchResult) (ranges []call.PulledRange) {
+	batches := read.Batches
+	add := func(from, to model.Offset) {
+		for len(batches) > 0 && batches[0].Next() <= from {
+			batches = batches[1:]
+		}
+		count := slices.IndexFunc(batches, func(v batch.View) bool { return v.Base() >= to })
+		if count < 0 {
+			count = len(batches)
+		}
+		if from < to && count > 0 {
+			ranges = append(ranges, call.PulledRange{
+				Range: call.Range{Partition: number, From: from, To: to}, Batches: batches[:count]})
+		}
+	}
+	from := read.Offset
+	for _, excluded := range read.Filtered {
+		add(from, min(excluded.From, read.Next))
+		from = excluded.To
+	}
+	add(from, read.Next)
+	return ranges
+}

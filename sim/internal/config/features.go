@@ -35,6 +35,7 @@ func (o *Options) featureTable() []feature {
 		{"producer-fencing", load.Rivals > 0},
 		{"compression", load.Compressed > 0},
 		{"fetch", load.Readers > 0},
+		{"tail", load.Tail > 0},
 		{"ordered-mode", load.Subscriptions > 0 || work(func(w WorkOptions) bool { return !w.Shared })},
 		{"shared-mode", work(func(w WorkOptions) bool { return w.Shared })},
 		{"key-order", work(func(w WorkOptions) bool { return w.KeyOrdered })},

@@ -13,6 +13,7 @@ var featureProbes = map[string]string{
 	"compaction": probeCompactedGap,
 	"redrive":    probeRedriven,
 	"kafka":      probeKafkaAcknowledged,
+	"tail":       probeTailMessage,
 	"lookups":    world.ProbeLookupChecked,
 }
 

@@ -101,6 +101,7 @@ func (r *Runner) readLogFrom(c *Client, topic string, p model.Partition, from mo
 				f := result.(*call.FetchResult)
 				for _, v := range f.Batches {
 					r.noteKeys(v)
+					r.noteTags(v)
 					for _, m := range history.Delivered([]batch.View{v}, 0, at, f.Next, 0) {
 						log.Messages = append(log.Messages, checker.LogMessage{Offset: m.Offset, Payload: m.Payload,
 							AppendTime: m.AppendTime, Producer: v.Producer(), Epoch: v.Epoch(),

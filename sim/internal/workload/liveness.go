@@ -51,7 +51,8 @@ func (r *Runner) liveness() string {
 			return stuck
 		}
 	}
-	stuck := r.inOrder(r.drainPush, func() string { return r.checkFinalLogs(c) }, r.awaitBackgroundJobs, r.mendMinority,
+	stuck := r.inOrder(r.drainPush, func() string { return r.drainTails(c) },
+		func() string { return r.checkFinalLogs(c) }, r.awaitBackgroundJobs, r.mendMinority,
 		r.awaiting(r.World.Diverging), r.checkIdle, r.checkNoAlarm)
 	if stuck != "" {
 		return stuck
@@ -119,6 +120,7 @@ func (r *Runner) checkFinalLogs(c *Client) string {
 		return stuck
 	}
 	r.checkPushed()
+	r.checkTails()
 	r.checkKafka()
 	r.checkScheduled()
 	r.checkCompacted()

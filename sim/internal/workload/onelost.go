@@ -246,9 +246,13 @@ func (l *oneLost) publish(topic string, number int) {
 	next()
 }
 
-// readers are the subscriptions that get all that is published to the topic.
+// readers are the subscriptions that get all that is published to the topic, and the tails, which pass it.
 func (l *oneLost) readers(topic string) []string {
-	return slices.DeleteFunc(slices.Clone(l.r.Refs), func(ref string) bool {
+	refs := slices.Clone(l.r.Refs)
+	for _, c := range l.r.tails {
+		refs = append(refs, c.ref)
+	}
+	return slices.DeleteFunc(refs, func(ref string) bool {
 		name, here := strings.CutPrefix(ref, topic+"/")
 		for i := range l.r.World.Opts.Load.Filtered {
 			here = here && name != fmt.Sprintf("s%d", i+1)

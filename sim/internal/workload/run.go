@@ -83,6 +83,7 @@ type Runner struct {
 	Refs       []string // subscriptions
 	visitors   []*visitor
 	push       *pushLoad                 // nil without a push subscription
+	tails      []*tailClient             // readers without a subscription
 	kafka      *kafkaLoad                // nil without Kafka clients
 	group      *groupLoad                // nil without a consumer group
 	scheduling *scheduleLoad             // nil without scheduled messages
@@ -105,6 +106,7 @@ type Runner struct {
 
 	features          []string          // as drawn; the operator changes the options
 	keys              map[uint64]string // of the messages in final logs, by their ID in the history
+	passesFilter      map[uint64]bool   // likewise; see noteTags
 	expiresTombstones bool
 }
 
@@ -112,7 +114,7 @@ type Runner struct {
 func NewRunner(w *world.World) *Runner {
 	return &Runner{World: w, Recorder: &history.Recorder{World: w}, Counts: map[string]uint32{},
 		processed: map[message]bool{}, keys: map[uint64]string{}, unguarded: map[message]bool{},
-		calls: map[string][]finishedCall{}}
+		calls: map[string][]finishedCall{}, passesFilter: map[uint64]bool{}}
 }
 
 func (r *Runner) probe(name string) { r.World.Probe(name) }
@@ -402,6 +404,7 @@ func (r *Runner) startLoad() {
 			}
 		}
 	}
+	r.startTails()
 }
 
 // Finding is what a run came to without what differs from run to run of the same

@@ -60,6 +60,7 @@ type node struct {
 	redrive        tapedeckv1connect.RedriveServiceClient
 	groups         tapedeckv1connect.GroupServiceClient
 	groupOffsets   tapedeckv1connect.GroupOffsetServiceClient
+	tail           tapedeckv1connect.TailServiceClient
 
 	endpoint *identity.Endpoint
 	insecure error // why the token must not be sent here
@@ -211,6 +212,7 @@ func (n *nodes) at(base string) *node {
 	made.redrive = tapedeckv1connect.NewRedriveServiceClient(over(plain))
 	made.groups = tapedeckv1connect.NewGroupServiceClient(over(plain))
 	made.groupOffsets = tapedeckv1connect.NewGroupOffsetServiceClient(over(plain))
+	made.tail = tapedeckv1connect.NewTailServiceClient(over(plain))
 	framed := n.ownHTTP && !n.shut // a proxy may not let an upgrade through
 	if u, err := url.Parse(base); err == nil && framed && endpoint.Dials() && u.Path == "" {
 		port := u.Port()

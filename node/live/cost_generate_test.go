@@ -52,6 +52,7 @@ var listLimits = map[protoreflect.FullName]int{
 	"tapedeck.v1.PublishRequest.messages":      maxPublishMessages,
 	"tapedeck.v1.ScheduleRequest.messages":     10_000,
 	"tapedeck.v1.CancelScheduledRequest.ids":   10_000,
+	"tapedeck.v1.TailCursor.positions":         model.MaxPartitions,
 	"google.pubsub.v1.PublishRequest.messages": 1000,
 }
 

@@ -183,7 +183,8 @@ func (n *costNode) grpcSender(procedure, contentType string) sender {
 		if token != "" {
 			req.Header.Set("Authorization", "Bearer "+token)
 		}
-		if strings.Contains(procedure, "Stream") { // it may have nothing to send
+		isTail := strings.HasSuffix(procedure, "/Tail")
+		if strings.Contains(procedure, "Stream") || isTail { // it may have nothing to send
 			req.Header.Set("Grpc-Timeout", "200m")
 		}
 		res, err := n.client.Do(req)
@@ -191,6 +192,10 @@ func (n *costNode) grpcSender(procedure, contentType string) sender {
 			panic(err)
 		}
 		defer func() { _ = res.Body.Close() }()
+		if isTail { // its first response has no messages, and the node reads ahead of the others
+			size, _ := io.Copy(io.Discard, res.Body)
+			return int(size) + len(res.Header.Get("Grpc-Message"))
+		}
 		return discardFrame(res.Body, 1) + len(res.Header.Get("Grpc-Message"))
 	}
 }

@@ -61,6 +61,8 @@ var helpTexts = map[string]string{
 	"redrive_to_help": "Republish to this topic, whichever one a message names as its origin.",
 	"pub_at_help":     "Schedule the messages for this time, such as \"2026-12-24 10:00\", at most 366 days ahead.",
 	"retention_help":  "How long to retain messages, such as 12h, 30d or forever (default: 7d).",
+	"tail_from_help": "Where to start: latest, earliest, a time (\"2026-12-24 10:00\"), a duration before now (10m), " +
+		"or offsets by partition (0/17,1/5), with other partitions at offset 0.",
 	"seek_help": "earliest, latest, now, a time (\"2026-12-24 10:00\"), a duration before now (10m, " +
 		"-1h, 7d), an offset (0), or offsets by partition (0:17,1:5).",
 	"segment_age_help": "Age at which a partition starts a new segment file. Only closed segments are uploaded, " +

@@ -20,6 +20,7 @@ type Commands struct {
 	Pub          pubCmd               `cmd:"" help:"Publish messages from standard input or a file."`
 	Sub          subCmd               `cmd:"" help:"Print and acknowledge the messages of a subscription."`
 	Fetch        fetchCmd             `cmd:"" help:"Read a partition from an offset, without a subscription."`
+	Tail         tailCmd              `cmd:"" help:"Follow all partitions of a topic, without a subscription."`
 	Search       searchCmd            `cmd:"" help:"Find messages by key, attribute or text in a range of time."`
 	Subscription subscriptionCommands `cmd:"" help:"Create, describe, update, seek and delete subscriptions."`
 	Scheduled    scheduledCommands    `cmd:"" help:"List and cancel scheduled messages."`

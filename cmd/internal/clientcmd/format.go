@@ -11,7 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 )
 
-// formatFlag selects how sub and fetch print messages.
+// formatFlag selects how commands print messages.
 type formatFlag struct {
 	Format string `help:"${output_format_help}" enum:"text,payload,raw,binary,jsonl" default:"text" env:"-"`
 }

@@ -27,13 +27,17 @@ var timeOfDay = regexp.MustCompile(`^([01]\d|2[0-3]|[1-9]):[0-5]\d$`)
 // slashedDate matches a TOPIC/PARTITION/OFFSET target that may have been meant as a date.
 var slashedDate = regexp.MustCompile(`^\d{1,4}/\d\d?/\d{1,4}$`)
 
-// targetIsTime reports whether the target is a time. In a topic named 2026, 2026/12/30 is a position.
 func (c *subscriptionSeekCmd) targetIsTime() bool {
 	topic, _, _ := strings.Cut(c.Ref, "/")
-	if at, err := parsePosition(c.Target); err == nil && at.topic == topic {
+	return namesTime(topic, c.Target)
+}
+
+// namesTime reports whether a target is a time. In a topic named 2026, 2026/12/30 is a position.
+func namesTime(topic, target string) bool {
+	if at, err := parsePosition(target); err == nil && at.topic == topic {
 		return false
 	}
-	_, isTime := input.ParseTime(c.Target, time.Now())
+	_, isTime := input.ParseTime(target, time.Now())
 	return isTime
 }
 

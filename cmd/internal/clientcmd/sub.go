@@ -94,12 +94,14 @@ func (c *subCmd) checkBeforeChanges(ctx context.Context, cl *client.Client) erro
 	return err
 }
 
+func noteSkipped(std *cli.Stdio, partition uint32, from, to uint64) {
+	fmt.Fprintf(std.Err, "partition %d: offsets %d to %d were deleted by retention before they were read\n",
+		partition, from, to-1)
+}
+
 func (c *subCmd) options(std *cli.Stdio, health *readHealth) []client.SubscriberOption {
 	options := []client.SubscriberOption{
-		client.WithSkipped(func(partition uint32, from, to uint64) {
-			fmt.Fprintf(std.Err, "partition %d: offsets %d to %d were deleted by retention before they were read\n",
-				partition, from, to-1)
-		}),
+		client.WithSkipped(func(partition uint32, from, to uint64) { noteSkipped(std, partition, from, to) }),
 		client.WithTrouble(func(err error) {
 			fmt.Fprintln(std.Err, "retrying:", err)
 			health.pullFailed(err)

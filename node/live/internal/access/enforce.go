@@ -59,6 +59,7 @@ func (g *Guard) CheckProcedure(ctx context.Context, procedure string, adapted bo
 	case service == tapedeckv1connect.PubSubServiceName, service == tapedeckv1connect.AdminServiceName,
 		service == tapedeckv1connect.ScheduleServiceName, service == tapedeckv1connect.RedriveServiceName,
 		service == tapedeckv1connect.GroupServiceName, service == tapedeckv1connect.GroupOffsetServiceName,
+		service == tapedeckv1connect.TailServiceName,
 		procedure == tapedeckv1connect.ClusterServiceGetRebalanceProcedure,
 		procedure == tapedeckv1connect.AuthServiceWhoAmIProcedure, adapted:
 		return nil // the gateway checks the call

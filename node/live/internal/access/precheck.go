@@ -19,7 +19,7 @@ func largeRequestPermission(method string) auth.Permission {
 	switch method {
 	case "Publish", "PublishBatch", "Schedule", "CancelScheduled", "OpenProducer":
 		return auth.Publish
-	case "Ack", "Nack", "ExtendLease", "Acknowledge", "ModifyAckDeadline", "StreamingPull":
+	case "Ack", "Nack", "ExtendLease", "Acknowledge", "ModifyAckDeadline", "StreamingPull", "Tail":
 		return auth.Consume
 	}
 	return anyPrincipal

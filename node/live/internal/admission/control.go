@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"connectrpc.com/grpchealth"
 
@@ -29,6 +30,7 @@ type Control struct {
 	// take nothing from authenticated requests.
 	Logins *Budget
 	// Streams has StreamBytes for each HTTP/2 request. The limit on connections bounds the other protocols.
+	// It also has each TailCharge.
 	Streams *Budget
 
 	Decoder *decoder.Decoder // of all stored batches
@@ -36,6 +38,7 @@ type Control struct {
 	bodies bodies
 	gate   gate
 	turns  turns
+	tails  atomic.Int64 // open Tail streams
 
 	unsized sync.Map // from a kind of response to its slots; see BeginUnsized
 }

@@ -35,6 +35,7 @@ var methodRules = map[string]struct {
 	"PublishBatch":      {"publish", `{"topic":"t","batch":"` + encodedBatch(batch.Options{}) + `"}`, success},
 	"OpenProducer":      {"publish", `{"name":"p","fence":true,"topic":"tx"}`, notFound},
 	"Fetch":             {"consume", `{"topic":"t"}`, success},
+	"Tail":              {"consume", `{"topic":"tx"}`, notFound},
 	"Pull":              {"consume", `{"subscription":"t/s"}`, success},
 	"StreamPull":        {"consume", `{"subscription":"t/x"}`, notFound},
 	"Ack":               {"consume", `{"subscription":"t/x","member":"m","upTo":[{}]}`, notFound},

@@ -132,7 +132,7 @@ func (t *taken) Send(msg any) error {
 // reserveResponse charges a response until it is written. It refuses only those of reads, which can be repeated.
 func (s *Server) reserveResponse(ctx context.Context, procedure string, size int) (written func(), err *model.Error) {
 	method := methodOf(procedure)
-	reads := method == "Fetch" || strings.HasSuffix(method, "Pull") ||
+	reads := method == "Fetch" || method == "Tail" || strings.HasSuffix(method, "Pull") ||
 		strings.HasPrefix(method, "Get") || strings.HasPrefix(method, "List")
 	if reads {
 		return s.control.ReserveResponse(ctx, size)

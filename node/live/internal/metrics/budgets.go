@@ -24,6 +24,7 @@ func (m *Metrics) collectBudgets(to monitor.Sink) {
 		memory(float64(bytes), name)
 	}
 
+	to.Gauge("tapedeck_tail_streams", "Open streams that read a topic without a subscription.")(float64(c.OpenTails()))
 	to.Gauge("tapedeck_connections", "Open incoming connections of clients, peers and probes.")(float64(conns.Open))
 	to.Gauge("tapedeck_client_connections", "Open client connections.")(float64(conns.Clients))
 	to.Gauge("tapedeck_client_connections_limit", "Maximum number of client connections.")(float64(b.ClientConns))

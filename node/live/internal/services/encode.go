@@ -153,12 +153,16 @@ func (d *Dispatcher) fromFetch(req *tapedeckv1.FetchRequest, r *call.FetchResult
 		return out, nil
 	}
 	err := eachMessage(slicer, r.Batches, r.Offset, r.Next, func(m received) {
-		out.Messages = append(out.Messages, &tapedeckv1.FetchedMessage{
-			Partition: req.GetPartition(), Offset: uint64(m.offset), Key: m.Key, Payload: m.Payload,
-			Attributes: m.attributes, EventTime: m.eventTime, AppendTime: m.appendTime, Tombstone: tombstone(m.Message),
-		})
+		out.Messages = append(out.Messages, fetchedMessage(req.GetPartition(), m))
 	})
 	return out, err
+}
+
+func fetchedMessage(partition uint32, m received) *tapedeckv1.FetchedMessage {
+	return &tapedeckv1.FetchedMessage{
+		Partition: partition, Offset: uint64(m.offset), Key: m.Key, Payload: m.Payload,
+		Attributes: m.attributes, EventTime: m.eventTime, AppendTime: m.appendTime, Tombstone: tombstone(m.Message),
+	}
 }
 
 func (d *Dispatcher) fromPull(form admission.Form, r *call.PullResult) (*tapedeckv1.PullResponse, *model.Error) {

@@ -1,0 +1,203 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/proto"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/session"
+)
+
+// tailSilence is several times the interval at which a node responds on an idle stream.
+const tailSilence = 20 * time.Second
+
+// Tail reads all partitions of a topic without a subscription. The cluster stores nothing about it, and it needs no
+// closing. It is not safe for concurrent use.
+type Tail struct {
+	// OnSkipped, if set, gets the offsets [from, to) that were deleted before they were read.
+	OnSkipped func(partition uint32, from, to uint64)
+	// OnTrouble, if set, gets the errors that are retried: a broken stream, or an unavailable partition.
+	OnTrouble func(error)
+
+	client    *Client
+	request   *tapedeckv1.TailRequest // without its start
+	topicID   uint64
+	positions []*tapedeckv1.TailPosition // by partition; they are replaced, never changed
+	hasWarned bool                       // the last response had a warning
+}
+
+// Tail finds the start of a reader, which by default is the end of the topic. Tail.Messages then yields every message
+// from there on, including all that are published after this call has returned.
+func (c *Client) Tail(ctx context.Context, r *tapedeckv1.TailRequest) (*Tail, error) {
+	if r == nil {
+		return nil, missing("request", "a request that names the topic")
+	}
+	first, err := query(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.TailResponse, error) {
+		var first *tapedeckv1.TailResponse
+		err := receiveTail(ctx, n, r, func(res *tapedeckv1.TailResponse) bool {
+			first = res
+			return false
+		})
+		return first, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	t := &Tail{client: c, request: proto.CloneOf(r), topicID: first.GetTopicId()}
+	t.move(first.GetPositions()...)
+	return t, nil
+}
+
+// Cursor returns the place after the last message that Messages has yielded. As the start of another Tail, it
+// continues without a gap or repeat.
+func (t *Tail) Cursor() *tapedeckv1.TailCursor {
+	return proto.CloneOf(&tapedeckv1.TailCursor{TopicId: t.topicID, Positions: t.positions})
+}
+
+func (t *Tail) move(positions ...*tapedeckv1.TailPosition) {
+	for _, p := range positions {
+		for next := uint32(len(t.positions)); next <= p.GetPartition(); next++ {
+			t.positions = append(t.positions, &tapedeckv1.TailPosition{Partition: next})
+		}
+		t.positions[p.GetPartition()] = p
+	}
+}
+
+// Messages yields each message once, in its partition's order, until ctx ends. It retries through any outage. An
+// error, such as NotFound for a topic that was deleted, is the last thing yielded. Another loop goes on where the
+// previous one has ended.
+func (t *Tail) Messages(ctx context.Context) iter.Seq2[*Message, error] {
+	return func(yield func(*Message, error) bool) {
+		for failures := 0; ; failures++ {
+			_, err := ask(ctx, t.client, session.Route{}, func(ctx context.Context, n *node) (struct{}, error) {
+				return watched(ctx, t.client.nodes, n, func(ctx context.Context) (struct{}, error) {
+					t.request.Start = &tapedeckv1.TailRequest_Cursor{Cursor: t.Cursor()}
+					return struct{}{}, receiveTail(ctx, n, t.request, func(res *tapedeckv1.TailResponse) bool {
+						failures = 0
+						return t.deliver(res, yield)
+					})
+				})
+			})
+			if hasLeftLoop := err == nil; hasLeftLoop || ctx.Err() != nil {
+				return
+			}
+			err.Maybe = false
+			if !tailRetries(err) {
+				yield(nil, err)
+				return
+			}
+			t.trouble(err)
+			ceiling := min(time.Second, 20*time.Millisecond<<min(failures, 6))
+			if !sleep(ctx, err.RetryAfter+rand.N(ceiling)) {
+				return
+			}
+		}
+	}
+}
+
+func tailRetries(err *Error) bool {
+	// During an upgrade, only older nodes may be up for a while.
+	isOlderNode := err.Code == connect.CodeUnimplemented
+	// A node can notice the deadline of the context just before the client does.
+	isDeadline := err.Code == connect.CodeDeadlineExceeded
+	return err.Retryable() || unreachable(err) || isOlderNode || isDeadline
+}
+
+func (t *Tail) trouble(err error) {
+	if t.OnTrouble != nil {
+		t.OnTrouble(err)
+	}
+}
+
+// deliver passes a response on, and reports whether the caller wants more.
+func (t *Tail) deliver(res *tapedeckv1.TailResponse, yield func(*Message, error) bool) bool {
+	warning := fromStatus(res.GetWarning())
+	if warning != nil && !t.hasWarned {
+		t.trouble(warning)
+	}
+	t.hasWarned = warning != nil
+	for _, s := range res.GetSkipped() {
+		t.move(&tapedeckv1.TailPosition{Partition: s.GetPartition(), Offset: s.GetTo()})
+		if t.OnSkipped != nil {
+			t.OnSkipped(s.GetPartition(), s.GetFrom(), s.GetTo())
+		}
+	}
+	for _, m := range res.GetMessages() {
+		t.move(&tapedeckv1.TailPosition{Partition: m.GetPartition(), Offset: m.GetOffset() + 1})
+		if !yield(fetchedMessage(t.request.GetTopic(), m), nil) {
+			return false
+		}
+	}
+	t.move(res.GetPositions()...)
+	return true
+}
+
+func fetchedMessage(topic string, m *tapedeckv1.FetchedMessage) *Message {
+	out := &Message{Topic: topic, Partition: m.GetPartition(), Offset: m.GetOffset(), Key: m.GetKey(),
+		Payload: m.GetPayload(), Attributes: m.GetAttributes(), Tombstone: m.GetTombstone(),
+		AppendTime: time.Unix(0, int64(wall(m.GetAppendTime())))}
+	if at := wall(m.GetEventTime()); at != 0 {
+		out.EventTime = time.Unix(0, int64(at))
+	}
+	return out
+}
+
+// receiveTail opens a stream at a node. It returns nil only if take has returned false.
+func receiveTail(ctx context.Context, n *node, req *tapedeckv1.TailRequest, take func(*tapedeckv1.TailResponse) bool,
+) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var isSilent atomic.Bool
+	watchdog := time.AfterFunc(tailSilence, func() {
+		isSilent.Store(true)
+		cancel()
+	})
+	defer watchdog.Stop()
+	stream, err := n.tail.Tail(ctx, req)
+	if err == nil {
+		defer func() { _ = stream.Close() }()
+		defer cancel() // before Close, which would otherwise read on
+	}
+	hasResponded := false
+	for err == nil {
+		var res *tapedeckv1.TailResponse
+		res, err = stream.Receive()
+		if err != nil {
+			break
+		}
+		hasResponded = true
+		watchdog.Stop() // the caller sets the pace
+		if !take(res) {
+			return nil
+		}
+		watchdog.Reset(tailSilence)
+	}
+	if isSilent.Load() {
+		return &Error{Code: connect.CodeUnavailable,
+			Message: fmt.Sprintf("%s has sent nothing for %v", n.address, tailSilence)}
+	}
+	return explainTailError(n, err, hasResponded)
+}
+
+func explainTailError(n *node, err error, hasResponded bool) error {
+	remote, ok := errors.AsType[*connect.Error](err)
+	isFromNode := ok && remote.IsRemote()
+	switch e := wrap(err); {
+	case hasResponded && !isFromNode:
+		// Connect reports a response that is cut off as an invalid argument, which would not be retried.
+		return &Error{Code: connect.CodeUnavailable, Message: e.Message}
+	case lacksProcedure(e):
+		// The reason makes the call try the other nodes.
+		return &Error{Code: connect.CodeUnimplemented, Reason: ReasonNotSent,
+			Message: "the node at " + n.address + " runs an older release, which cannot tail a topic; upgrade it"}
+	}
+	return err
+}

@@ -1,0 +1,134 @@
+package client_test
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/sim/apptest"
+)
+
+func openTail(t *testing.T, c *client.Client, r *tapedeckv1.TailRequest) *client.Tail {
+	t.Helper()
+	r.Topic = "orders"
+	tail, err := c.Tail(within(t, time.Minute), r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return tail
+}
+
+func resumed(tail *client.Tail) *tapedeckv1.TailRequest {
+	return &tapedeckv1.TailRequest{Start: &tapedeckv1.TailRequest_Cursor{Cursor: tail.Cursor()}}
+}
+
+// readFor returns the attribute n of the messages that arrive within a time, sorted.
+func readFor(t *testing.T, tail *client.Tail, d time.Duration) (numbers []string) {
+	t.Helper()
+	for m, err := range tail.Messages(within(t, d)) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		numbers = append(numbers, m.Attributes["n"])
+	}
+	slices.Sort(numbers)
+	return numbers
+}
+
+func TestTailSeesEachMessageOnceThroughFaults(t *testing.T) {
+	apptest.Run(t, apptest.Options{Seeds: 3}, func(t *testing.T, cluster *apptest.Cluster) {
+		c := clientWith(t, cluster.ClientConfig())
+		createTopic(t, c, "orders", 2)
+		tail := openTail(t, c, &tapedeckv1.TailRequest{MaxMessages: 7})
+		publishMany(t, c, "orders", 50) // before the first message has arrived
+		fault := []func(string){cluster.Crash, cluster.Isolate, cluster.Stop}[cluster.Seed()%3]
+		next, count := map[uint32]uint64{}, 0
+		for m, err := range tail.Messages(within(t, 5*time.Minute)) {
+			if err != nil || m.Offset != next[m.Partition] {
+				t.Fatalf("got %+v, %v after %v", m, err, next)
+			}
+			next[m.Partition]++
+			count++
+			switch count {
+			case 20:
+				fault("n1") // the stream's node
+				publishMany(t, c, "orders", 50)
+			case 70:
+				cluster.Heal()
+				grow := &tapedeckv1.UpdateTopicRequest{Topic: "orders", Partitions: new(uint32(5))}
+				if _, err := c.UpdateTopic(within(t, time.Minute), grow); err != nil {
+					t.Fatal(err)
+				}
+				publishMany(t, c, "orders", 50)
+			}
+			if count == 150 {
+				break
+			}
+		}
+		if extra := readFor(t, tail, 3*time.Second); count != 150 || len(next) <= 2 || extra != nil {
+			t.Errorf("read %d messages up to %v, and then %v", count, next, extra)
+		}
+	})
+}
+
+func TestTailStartsFiltersAndEnds(t *testing.T) {
+	apptest.Run(t, apptest.Options{Seeds: 1}, func(t *testing.T, cluster *apptest.Cluster) {
+		c := clientWith(t, cluster.ClientConfig())
+		createTopic(t, c, "orders", 2)
+		expect := func(tail *client.Tail, want ...string) {
+			t.Helper()
+			if got := readFor(t, tail, 2*time.Second); !slices.Equal(got, want) {
+				t.Errorf("got %v, want %v", got, want)
+			}
+		}
+		earliest := &tapedeckv1.TailRequest_Earliest{}
+		publishMany(t, c, "orders", 30)
+		expect(openTail(t, c, &tapedeckv1.TailRequest{Start: earliest, Filter: `attributes.n.endsWith("7")`, MaxBytes: 300}),
+			"17", "27", "7")
+		nothing := openTail(t, c, &tapedeckv1.TailRequest{Start: earliest, Filter: "false"})
+		expect(nothing)
+		between := timestamppb.Now()
+		expect(openTail(t, c, resumed(nothing))) // its cursor has passed what the filter excluded
+
+		publishMany(t, c, "orders", 2)
+		expect(openTail(t, c, &tapedeckv1.TailRequest{Start: &tapedeckv1.TailRequest_Time{Time: between}}), "0", "1")
+		tail := openTail(t, c, resumed(nothing))
+		expect(tail, "0", "1")
+
+		if _, err := c.DeleteTopic(t.Context(), &tapedeckv1.DeleteTopicRequest{Topic: "orders"}); err != nil {
+			t.Fatal(err)
+		}
+		createTopic(t, c, "orders", 2)
+		publishMany(t, c, "orders", 100)
+		var last error
+		for _, err := range tail.Messages(within(t, time.Minute)) {
+			last = err
+		}
+		if e, ok := errors.AsType[*client.Error](last); !ok || e.Code != connect.CodeNotFound {
+			t.Errorf("after the topic was created again: %v", last)
+		}
+	})
+}
+
+func TestTailExplainsAnOlderNode(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusNotFound)
+		_, _ = fmt.Fprintf(w, `{"code":"not_found","message":"no route for %s"}`, r.URL.Path)
+	}))
+	t.Cleanup(node.Close)
+	_, err := newClient(t, node.URL).Tail(t.Context(), &tapedeckv1.TailRequest{Topic: "orders"})
+	if err == nil || !strings.Contains(err.Error(), "runs an older release, which cannot tail") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -1,0 +1,87 @@
+package clientcmd
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+)
+
+type tailCmd struct {
+	Flags
+	formatFlag
+	Topic  string `arg:"" help:"Topic to read."`
+	From   string `help:"${tail_from_help}" default:"latest" placeholder:"START" env:"-"`
+	Filter string `help:"Print only the messages whose attributes match this expression." placeholder:"EXPR" env:"-"`
+	Max    int    `help:"Stop after this many messages (default: run until interrupted)." env:"-"`
+}
+
+// Run prints messages until it is interrupted, or has enough.
+func (c *tailCmd) Run(ctx context.Context, std *cli.Stdio) error {
+	req, err := c.request(std)
+	if err != nil {
+		return err
+	}
+	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, _ *printer) error {
+		tail, err := cl.Tail(ctx, req)
+		if err != nil {
+			return err
+		}
+		tail.OnSkipped = func(partition uint32, from, to uint64) { noteSkipped(std, partition, from, to) }
+		tail.OnTrouble = func(err error) { fmt.Fprintln(std.Err, "retrying:", err) }
+		write, stop := c.messageWriter(std)
+		defer stop()
+		printed := 0
+		for m, err := range tail.Messages(ctx) {
+			if err == nil {
+				err = write(m)
+			}
+			printed++
+			if err != nil || printed == c.Max {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (c *tailCmd) request(std *cli.Stdio) (*tapedeckv1.TailRequest, error) {
+	req := &tapedeckv1.TailRequest{Topic: c.Topic, Filter: c.Filter}
+	switch {
+	case c.From == "latest":
+		req.Start = &tapedeckv1.TailRequest_Latest{Latest: &emptypb.Empty{}}
+	case c.From == "earliest":
+		req.Start = &tapedeckv1.TailRequest_Earliest{Earliest: &emptypb.Empty{}}
+	case namesTime(c.Topic, c.From):
+		at, _ := parseTime(std, c.From)
+		req.Start = &tapedeckv1.TailRequest_Time{Time: at}
+	default:
+		cursor, err := c.cursor()
+		if err != nil {
+			return nil, err
+		}
+		req.Start = &tapedeckv1.TailRequest_Cursor{Cursor: cursor}
+	}
+	return req, nil
+}
+
+func (c *tailCmd) cursor() (*tapedeckv1.TailCursor, error) {
+	cursor := &tapedeckv1.TailCursor{}
+	for text := range strings.SplitSeq(c.From, ",") {
+		at, err := parsePosition(text)
+		if err != nil {
+			return nil, fmt.Errorf("invalid --from %q; use earliest, latest, a time (\"2026-12-24 10:00\"), "+
+				"a duration before now (10m) or offsets by partition (0/17,1/5)", c.From)
+		}
+		if err := at.checkTopic(c.Topic); err != nil {
+			return nil, err
+		}
+		cursor.Positions = append(cursor.Positions, &tapedeckv1.TailPosition{Partition: at.partition, Offset: at.offset})
+	}
+	return cursor, nil
+}

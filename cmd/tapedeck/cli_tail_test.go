@@ -1,0 +1,25 @@
+package main
+
+import "testing"
+
+func TestTailPrintsFromEachKindOfStart(t *testing.T) {
+	t.Parallel()
+	s := singleNode(t)
+	s.ok("a\nb\n", "pub t")
+	s.ok("c\n", "pub t --attribute region=eu")
+	for args, want := range map[string]string{
+		"--from earliest --max 2": "a\nb\n",
+		"--from 0/1 --max 2":      "b\nc\n",
+		"--from earliest --filter has(attributes.region) --max 1": "c\n",
+	} {
+		if got := s.ok("", "tail t --format payload "+args); got != want {
+			t.Errorf("%s: got %q, want %q", args, got, want)
+		}
+	}
+	s.ok("", "tail t --from 1h --max 1", "0/0")
+	s.fails("tail t --from yesteryear", "invalid --from")
+	s.fails("tail t --from 0/9", "offset 9 is beyond the end")
+	s.fails("tail t --from 3/0", "partition 3")
+	s.fails("tail t --filter attributes.", "filter")
+	s.fails("tail missing", "does not exist")
+}

@@ -7,4 +7,5 @@ export * from "./gen/tapedeck/v1/pubsub_pb.js";
 export * from "./gen/tapedeck/v1/push_pb.js";
 export * from "./gen/tapedeck/v1/redrive_pb.js";
 export * from "./gen/tapedeck/v1/schedule_pb.js";
+export * from "./gen/tapedeck/v1/tail_pb.js";
 export * from "./gen/tapedeck/v1/types_pb.js";

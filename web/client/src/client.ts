@@ -19,6 +19,7 @@ import { redrive, type RedriveOptions, type RedriveResult } from "./redrive.js";
 import { Scheduler, type ScheduledMessage } from "./schedule.js";
 import { seek, type SeekOptions, type SeekTarget } from "./seek.js";
 import { Subscriber, type SubscriberOptions } from "./subscriber.js";
+import { Tail, type TailOptions } from "./tail.js";
 
 export interface FetchOptions {
   partition: number;
@@ -111,6 +112,14 @@ export class Client {
       { signal },
     );
     return { messages: messages.map((wire) => new Message(wire)), nextOffset, logStart, highWatermark };
+  }
+
+  /**
+   * Finds the start of a reader of all partitions, which needs no subscription. By default that is the end of the
+   * topic: iterating over the result then yields every message that is published after this call has resolved.
+   */
+  tail(topic: string, options: TailOptions = {}): Promise<Tail> {
+    return Tail.open(this.#connection, topic, options);
   }
 
   /** Returns, by partition number, the offset that a seek to the given time would select. */

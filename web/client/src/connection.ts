@@ -1,6 +1,6 @@
 import { Code, ConnectError, createClient, type Interceptor, type Transport } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-web";
-import { AdminService, PubSubService, RedriveService, ScheduleService } from "./api.js";
+import { AdminService, PubSubService, RedriveService, ScheduleService, TailService } from "./api.js";
 import { backoffMs, ranOutOfTime, sleep, within } from "./async.js";
 import { canceled, integer, invalid, notSent, TapedeckError } from "./errors.js";
 import { clusterIdHeader, withProxyErrors } from "./proxy.js";
@@ -136,6 +136,7 @@ export class Connection {
   readonly pubsubOnce = createClient(PubSubService, this.#once);
   readonly scheduleOnce = createClient(ScheduleService, this.#once);
   readonly redriveOnce = createClient(RedriveService, this.#once);
+  readonly tailOnce = createClient(TailService, this.#once);
 
   constructor(options: ClientOptions) {
     this.#options = options;
@@ -203,6 +204,21 @@ export class Connection {
     if (index >= 0) this.#current = index;
   }
 
+  get serverCount(): number {
+    return this.#nodes.length;
+  }
+
+  /** The index of the server that gets the next request. */
+  get currentServer(): number {
+    return this.#current;
+  }
+
+  /** Notes that a server has failed. Concurrent failures on one server advance the index only once. */
+  leave(index: number): void {
+    this.#nodes[index]!.failedAt = performance.now();
+    if (this.#current === index) this.#current = (index + 1) % this.#nodes.length;
+  }
+
   async #token({ signal, timeoutMs }: Attempt): Promise<string | undefined> {
     let { token } = this.#options;
     if (typeof token === "function") {
@@ -262,9 +278,7 @@ export class Connection {
       }
       const nodeFailed =
         node.wrongCluster || (error.retryable && error.code !== Code.ResourceExhausted && !signal?.aborted);
-      if (nodeFailed) node.failedAt = performance.now();
-      // Concurrent failures on one node advance the index only once.
-      if (nodeFailed && this.#current === index) this.#current = (index + 1) % this.#nodes.length;
+      if (nodeFailed) this.leave(index);
       throw error;
     }
   }

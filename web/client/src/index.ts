@@ -9,3 +9,4 @@ export type { RedriveOptions, RedriveResult } from "./redrive.js";
 export type { Due, ScheduledMessage } from "./schedule.js";
 export type { SeekOptions, SeekTarget } from "./seek.js";
 export type { Delivery, Subscriber, SubscriberOptions } from "./subscriber.js";
+export type { Tail, TailCursor, TailOptions, TailPosition } from "./tail.js";

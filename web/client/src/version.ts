@@ -15,7 +15,7 @@ const newFields = new Map([
 ]);
 
 /** Recognizes the response of an older release to a procedure that it does not serve. */
-function lacksProcedure({ code, message }: TapedeckError): boolean {
+export function lacksProcedure({ code, message }: TapedeckError): boolean {
   return (
     code === Code.Unimplemented || (code === Code.NotFound && /^(nothing is served at|no route for) \//.test(message))
   );

@@ -1,7 +1,6 @@
-import { join } from "node:path";
 import { expect, test } from "@playwright/test";
-import { build, type Rolldown } from "vite";
-import { Cluster, root } from "../../testing/cluster.js";
+import { bundleClient } from "../../testing/bundle.js";
+import { Cluster } from "../../testing/cluster.js";
 import { Nginx } from "../../testing/nginx.js";
 import { Client, Code, type TapedeckError } from "../src/index.js";
 
@@ -18,12 +17,7 @@ let topics = 0;
 test.beforeAll(async () => {
   await (cluster = new Cluster()).start(1, () => ["--allowed-origin=localhost"]);
   await (nginx = new Nginx()).start(cluster.urls[0]);
-  const entry = join(root, "web/client/src/index.ts");
-  const [bundle] = (await build({
-    logLevel: "error",
-    build: { write: false, lib: { entry, name: "tapedeck", formats: ["iife"] } },
-  })) as Rolldown.RolldownOutput[];
-  script = bundle.output[0].code;
+  script = await bundleClient();
 });
 test.afterAll(() => Promise.all([nginx.stop(), cluster.stop()]));
 

@@ -1,0 +1,207 @@
+import type { MessageInitShape } from "@bufbuild/protobuf";
+import { timestampDate } from "@bufbuild/protobuf/wkt";
+import { Code } from "@connectrpc/connect";
+import type { TailPosition as WirePosition, TailRequestSchema, TailResponse } from "./api.js";
+import { backoffMs, sleep } from "./async.js";
+import type { Connection } from "./connection.js";
+import { integer, invalid, TapedeckError } from "./errors.js";
+import { Message, toTimestamp } from "./message.js";
+import { lacksProcedure } from "./version.js";
+
+/** The next offset of a partition, or a time if the partition has been unavailable since the start. */
+export type TailPosition = { partition: number; offset: bigint } | { partition: number; time: Date };
+
+/** A reader's place in a topic. Partitions without a position are read from offset 0. */
+export interface TailCursor {
+  /** If set, reading fails with NotFound once the topic has been deleted and created again. */
+  topicId?: bigint;
+  positions: TailPosition[];
+}
+
+export interface TailOptions {
+  /** A Date selects the first message appended at or after that time. Default: "latest". */
+  from?: "earliest" | "latest" | Date | TailCursor;
+  /** Selects messages by their attributes, like the filter of a subscription. */
+  filter?: string;
+  /** The limits of one response. Default: 1,000 messages and 1 MiB. */
+  maxMessages?: number;
+  maxBytes?: number;
+  /** Cancels the opening, or ends the iteration. */
+  signal?: AbortSignal;
+  /** Gets the offsets [from, to) that were deleted before they were read. */
+  onSkipped?: (range: { partition: number; from: bigint; to: bigint }) => void;
+  /** Gets the errors that are retried: a broken stream, or an unavailable partition. */
+  onError?: (error: TapedeckError) => void;
+}
+
+type Request = MessageInitShape<typeof TailRequestSchema>;
+
+// A node responds every 5 seconds on an idle stream.
+const silenceMs = 15_000;
+
+/** Reads all partitions of a topic without a subscription. It holds a connection only while you iterate over it. */
+export class Tail implements AsyncIterable<Message> {
+  readonly #connection: Connection;
+  readonly #topic: string;
+  readonly #options: TailOptions;
+  readonly #positions = new Map<number, TailPosition>();
+  #topicId = 0n;
+  #trouble: TapedeckError | undefined;
+  #isIterating = false;
+
+  private constructor(connection: Connection, topic: string, options: TailOptions) {
+    this.#connection = connection;
+    this.#topic = topic;
+    this.#options = options;
+  }
+
+  static async open(connection: Connection, topic: string, options: TailOptions): Promise<Tail> {
+    const { from = "latest", signal, maxMessages, maxBytes } = options;
+    if (maxMessages !== undefined) integer("maxMessages", maxMessages);
+    if (maxBytes !== undefined) integer("maxBytes", maxBytes);
+    const tail = new Tail(connection, topic, options);
+    const start = encodeStart(from);
+    const begin = async ({ timeoutMs }: { timeoutMs: number }): Promise<void> => {
+      for (let serversLeft = connection.serverCount; ; serversLeft--) {
+        try {
+          for await (const first of tail.#responses(start, timeoutMs)) {
+            tail.#topicId = first.topicId;
+            return tail.#move(first.positions);
+          }
+        } catch (error) {
+          // During an upgrade, another server may have the newer release.
+          if (TapedeckError.from(error).code !== Code.Unimplemented || serversLeft <= 1) throw error;
+        }
+      }
+    };
+    await connection.retry(begin, { signal, timeoutMs: connection.startTimeoutMs });
+    return tail;
+  }
+
+  /** The place after the last message that the iteration has yielded. As `from`, it leaves no gap and no repeat. */
+  get cursor(): TailCursor {
+    return { topicId: this.#topicId, positions: [...this.#positions.values()] };
+  }
+
+  /** The error that is being retried, or undefined while all partitions can be read. */
+  get trouble(): TapedeckError | undefined {
+    return this.#trouble;
+  }
+
+  /**
+   * Yields each message once, in its partition's order, and retries through any outage. It throws if the topic is
+   * deleted or access is denied. Another loop goes on where the previous one has ended.
+   */
+  async *[Symbol.asyncIterator](): AsyncGenerator<Message, void> {
+    if (this.#isIterating) throw new TapedeckError(Code.FailedPrecondition, "the tail is already being iterated");
+    this.#isIterating = true;
+    try {
+      for await (const response of this.#resumingResponses()) yield* this.#deliver(response);
+    } finally {
+      this.#isIterating = false;
+    }
+  }
+
+  *#deliver({ warning, skipped, messages, positions }: TailResponse): Generator<Message, void> {
+    const { signal, onSkipped, onError } = this.#options;
+    const hadTrouble = this.#trouble !== undefined;
+    this.#trouble = warning && TapedeckError.fromStatus(warning);
+    if (this.#trouble && !hadTrouble) onError?.(this.#trouble);
+    for (const { partition, from, to } of skipped) {
+      this.#positions.set(partition, { partition, offset: to });
+      onSkipped?.({ partition, from, to });
+    }
+    for (const wire of messages) {
+      if (signal?.aborted) return;
+      this.#positions.set(wire.partition, { partition: wire.partition, offset: wire.offset + 1n });
+      yield new Message(wire);
+    }
+    this.#move(positions);
+  }
+
+  #move(positions: WirePosition[]): void {
+    for (const { partition, offset, time } of positions) {
+      // Rounded down, so that no message is missed.
+      const date = time && timestampDate({ ...time, nanos: time.nanos - (time.nanos % 1e6) });
+      this.#positions.set(partition, date ? { partition, time: date } : { partition, offset });
+    }
+  }
+
+  /** Joins the responses of one stream after another. Each begins at the cursor. */
+  async *#resumingResponses(): AsyncGenerator<TailResponse, void> {
+    const { signal, onError } = this.#options;
+    let failures = 0;
+    while (!signal?.aborted) {
+      try {
+        for await (const response of this.#responses(encodeStart(this.cursor), silenceMs)) {
+          failures = 0;
+          yield response;
+          if (signal?.aborted) return;
+        }
+      } catch (cause) {
+        if (signal?.aborted) return;
+        const error = TapedeckError.from(cause);
+        // A token that has worked may just have expired, and the token function then has a new one.
+        const mayRenewToken = error.code === Code.Unauthenticated && failures === 0;
+        // During an upgrade, only older nodes may be up for a while.
+        if (!error.retryable && !mayRenewToken && error.code !== Code.Unimplemented) throw error;
+        failures++;
+        this.#trouble = error;
+        onError?.(error);
+        await sleep(backoffMs(failures, error.retryAfterMs), signal);
+      }
+    }
+  }
+
+  /** Yields the responses of one stream. It never ends without an error. */
+  async *#responses(start: Request["start"], patienceMs: number): AsyncGenerator<TailResponse, never> {
+    const { filter, maxMessages, maxBytes, signal } = this.#options;
+    const request = { topic: this.#topic, start, filter, maxMessages, maxBytes };
+    const server = this.#connection.currentServer;
+    const stream = new AbortController();
+    const close = () => stream.abort();
+    signal?.addEventListener("abort", close);
+    let watchdog = setTimeout(close, patienceMs);
+    try {
+      for await (const response of this.#connection.tailOnce.tail(request, { signal: stream.signal })) {
+        clearTimeout(watchdog); // the caller sets the pace
+        yield response;
+        watchdog = setTimeout(close, patienceMs);
+      }
+      throw new TapedeckError(Code.Unavailable, "the stream has ended");
+    } catch (cause) {
+      const isSilent = stream.signal.aborted && !signal?.aborted;
+      const error = isSilent
+        ? new TapedeckError(Code.Unavailable, `the node has sent nothing for ${patienceMs} ms`)
+        : explain(TapedeckError.from(cause));
+      const blamesServer = error.retryable || error.code === Code.Unimplemented;
+      if (blamesServer && !signal?.aborted) this.#connection.leave(server);
+      throw new TapedeckError(error.code, error.message, { ...error, cause, outcomeUnknown: false });
+    } finally {
+      clearTimeout(watchdog);
+      signal?.removeEventListener("abort", close);
+      close();
+    }
+  }
+}
+
+function explain(error: TapedeckError): TapedeckError {
+  if (lacksProcedure(error))
+    return new TapedeckError(
+      Code.Unimplemented,
+      "the node runs an older release, which cannot tail a topic; upgrade it",
+    );
+  // Connect reports a response that is cut off as an invalid argument, which would not be retried.
+  const isCutOff = error.code === Code.InvalidArgument && error.message.startsWith("protocol error: ");
+  return isCutOff ? new TapedeckError(Code.Unavailable, error.message) : error;
+}
+
+function encodeStart(from: NonNullable<TailOptions["from"]>): Request["start"] {
+  if (from === "earliest" || from === "latest") return { case: from, value: {} };
+  if (from instanceof Date) return { case: "time", value: toTimestamp("from", from) };
+  if (!Array.isArray(from?.positions)) throw invalid("from", 'use "earliest", "latest", a Date or { positions }');
+  const positions = from.positions.map((p) =>
+    "time" in p ? { partition: p.partition, time: toTimestamp("from", p.time) } : p,
+  );
+  return { case: "cursor", value: { topicId: from.topicId, positions } };
+}

@@ -70,3 +70,5 @@ export function labels(all: Record<string, string>): string {
   const pairs = Object.entries(all).map(([key, value]) => escapeControls(`${key}=${value}`));
   return pairs.sort().join(", ") || none;
 }
+
+export const nameHint = "Letters, digits, periods, underscores and hyphens.";

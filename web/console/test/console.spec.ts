@@ -272,6 +272,22 @@ test("create a compacted topic, edit its cleanup settings, and confirm what a ne
   await client.admin.deleteTopic({ topic: "rates" });
 });
 
+test("the live tail pauses, and leaves out what it cannot show", async ({ page }) => {
+  await client.admin.createTopic({ name: "ticks", partitions: 2 });
+  await publish("ticks", range(3));
+  await open(page, "/topics/ticks/messages?from=live");
+  await expect(rows(page)).toHaveCount(3);
+  await button(page, "Pause").click();
+  await publish("ticks", range(5000));
+  await expect(rows(page)).toHaveCount(3);
+  await button(page, "Resume").click();
+  await expect(page.getByText(/Left out [\d,]+ messages/)).toBeVisible();
+  await publish("ticks", [123456]);
+  await expect(rows(page).filter({ hasText: "123456" })).toHaveCount(1);
+  await expect(rows(page)).toHaveCount(200);
+  await client.admin.deleteTopic({ topic: "ticks" });
+});
+
 test("a subscription shows why it is stalled", async ({ page }) => {
   await client.admin.createTopic({ name: "payments", partitions: 2 });
   await client.admin.createSubscription({ topic: "payments", name: "ledger", ackDeadline: { seconds: 2n } });

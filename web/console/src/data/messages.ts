@@ -1,6 +1,5 @@
 import { TapedeckError, type Message, type OutgoingMessage } from "@tapedeck/client";
 import type { GetTopicResponse } from "@tapedeck/client/api";
-import { sum } from "../format";
 import { mapLimited } from "./concurrency";
 import { client } from "./session";
 
@@ -15,8 +14,7 @@ export interface Range {
 export const hasGaps = (topic: GetTopicResponse) => topic.partitions.some((p) => p.compaction?.compactedEnd);
 
 export const pageSize = 50;
-export const tailSize = 200;
-const maxMergedPartitions = 256;
+export const maxMergedPartitions = 256;
 
 export const min = (a: bigint, b: bigint) => (a < b ? a : b);
 export const max = (a: bigint, b: bigint) => (a > b ? a : b);
@@ -108,35 +106,6 @@ export async function readPage(
     if (messages.push(message) < pageSize || gaps) await fill(next);
   }
   return { messages, rest: readers.map(({ range }) => range).filter(({ from, to }) => from < to) };
-}
-
-export interface Tail {
-  /** Newest first. */
-  messages: Message[];
-  ends: Map<number, bigint>;
-  /** The number of messages that were left out because more than a page arrived between two polls. */
-  skipped: bigint;
-}
-
-export async function readTail(
-  topic: string,
-  partition: number | undefined,
-  previous: Tail | undefined,
-  signal: AbortSignal,
-): Promise<Tail> {
-  const ends = new Map(previous?.ends);
-  const ranges = retainedRanges(await client.admin.getTopic({ topic }, { signal }), partition);
-  for (const range of ranges) {
-    range.from = max(range.from, ends.get(range.partition) ?? 0n);
-    ends.set(range.partition, range.to);
-  }
-  const { messages, rest } = await readPage(topic, ranges, { newestFirst: true }, signal);
-  if (!previous) return { messages, ends, skipped: 0n };
-  return {
-    messages: [...messages, ...previous.messages].slice(0, tailSize),
-    ends,
-    skipped: previous.skipped + sum(rest, ({ from, to }) => to - from),
-  };
 }
 
 export async function publishOne(topic: string, message: OutgoingMessage) {

@@ -4,18 +4,9 @@ import type { GetTopicResponse } from "@tapedeck/client/api";
 import { ChevronLeft, ChevronRight, Pause, Play, RefreshCw } from "lucide-react";
 import { memo, useState, type ReactNode } from "react";
 import { kafkaHeaders } from "../data/headers";
-import {
-  hasGaps,
-  max,
-  pageSize,
-  readPage,
-  readTail,
-  retainedRanges,
-  tailSize,
-  type Range,
-  type Tail,
-} from "../data/messages";
-import { client, queryClient } from "../data/session";
+import { tailSize, useLiveMessages } from "../data/live";
+import { hasGaps, max, pageSize, readPage, retainedRanges, type Range } from "../data/messages";
+import { client } from "../data/session";
 import { bytes, count, escapeControls, none, plural, preview, sum, time } from "../format";
 import { Dialog, Field } from "../ui/dialog";
 import { Card, Facts } from "../ui/layout";
@@ -215,13 +206,7 @@ function PagedList({ id, topic, columns, partition, from, at }: ListProps & { id
 
 function LiveList({ topic, columns, partition }: ListProps) {
   const [paused, setPaused] = useState(false);
-  const query = useQuery({
-    queryKey: ["tail", String(topic.topicId), partition],
-    queryFn: ({ signal, queryKey }) =>
-      readTail(topic.name, partition, queryClient.getQueryData<Tail>(queryKey), signal),
-    refetchInterval: ({ state }) => !paused && state.data !== undefined && 1000,
-    gcTime: 0,
-  });
+  const query = useLiveMessages(topic.name, topic.topicId, partition, paused);
   return (
     <Loaded query={query}>
       {({ messages, skipped }) => (

@@ -5,12 +5,11 @@ import { Link, useLocation } from "wouter";
 import { diagnose } from "../data/diagnosis";
 import { isUnavailable, listPollMs, useSubscription, useSubscriptions, useTopics } from "../data/queries";
 import { client } from "../data/session";
-import { count, duration, none } from "../format";
+import { count, duration, nameHint, none } from "../format";
 import { Action, Field, FormDialog } from "../ui/dialog";
 import { Card, Name, Page } from "../ui/layout";
 import { Badge, EmptyList, Loaded, Unknown } from "../ui/status";
 import { PagedTable } from "../ui/table";
-import { nameHint } from "./Topics";
 
 export const fullName = ({ topic, name }: { topic: string; name: string }) => `${topic}/${name}`;
 

@@ -5,15 +5,13 @@ import { Link, useLocation } from "wouter";
 import { hasGaps } from "../data/messages";
 import { listPollMs, recentRate, usePoll, useTopic, useTopics } from "../data/queries";
 import { client } from "../data/session";
-import { bytes, count, duration, none, sum } from "../format";
+import { bytes, count, duration, nameHint, none, sum } from "../format";
 import { Action, Field, FormDialog } from "../ui/dialog";
 import { Card, Name, Page } from "../ui/layout";
 import { Badge, EmptyList, Loaded, Unknown } from "../ui/status";
 import { PagedTable } from "../ui/table";
 import { policies, policyHint, policyNames, type PolicyName } from "./Compaction";
 import { compactionSettings } from "./EditSettings";
-
-export const nameHint = "Letters, digits, periods, underscores and hyphens.";
 
 export const retainedMessages = ({ partitions }: GetTopicResponse) =>
   sum(partitions, (p) => p.highWatermark - p.logStart);

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
@@ -116,6 +117,32 @@ func TestTailStartsFiltersAndEnds(t *testing.T) {
 		}
 		if e, ok := errors.AsType[*client.Error](last); !ok || e.Code != connect.CodeNotFound {
 			t.Errorf("after the topic was created again: %v", last)
+		}
+	})
+}
+
+func TestTailReportsWhatRetentionRemoved(t *testing.T) {
+	apptest.Run(t, apptest.Options{Seeds: 1}, func(t *testing.T, cluster *apptest.Cluster) {
+		c, ctx := clientWith(t, cluster.ClientConfig()), within(t, time.Hour)
+		create := &tapedeckv1.CreateTopicRequest{Name: "orders", Partitions: 1, RetentionTime: durationpb.New(time.Second)}
+		if _, err := c.CreateTopic(ctx, create); err != nil {
+			t.Fatal(err)
+		}
+		tail := openTail(t, c, &tapedeckv1.TailRequest{})
+		publishMany(t, c, "orders", 5)
+		for ticks, start := time.Tick(5*time.Second), uint64(0); start < 5; <-ticks {
+			topic, err := c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: "orders"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			start = topic.GetPartitions()[0].GetLogStart()
+		}
+		var skipped []uint64
+		tail.OnSkipped = func(_ uint32, from, to uint64) { skipped = append(skipped, from, to) }
+		for range 2 { // the second loop must not report it again
+			if got := readFor(t, tail, 2*time.Second); got != nil || !slices.Equal(skipped, []uint64{0, 5}) {
+				t.Errorf("got the messages %v and the skips %v", got, skipped)
+			}
 		}
 	})
 }

@@ -258,6 +258,15 @@ func TestAnIdleReaderOnlyWaits(t *testing.T) {
 	c.expect(2*tick, "1/0")
 }
 
+func TestAPartitionThatHasCaughtUpJoinsThePoll(t *testing.T) {
+	c := newCluster(t, log{end: 20}, log{})
+	c.open(tail.Config{MaxMessages: 1})
+	c.run(30 * tick) // meanwhile a poll has begun to wait for partition 1 alone
+	c.events = nil
+	c.logs[0].end++
+	c.expect(2*tick, "0/20")
+}
+
 func TestANewPartitionIsReadFromItsStart(t *testing.T) {
 	c := newCluster(t, log{end: 5})
 	c.open(tail.Config{Start: latest})

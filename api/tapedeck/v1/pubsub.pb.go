@@ -1152,7 +1152,7 @@ type PullResponse struct {
 	// In a stream, this response's sequence number; otherwise 0.
 	PullSequence uint64 `protobuf:"varint,6,opt,name=pull_sequence,json=pullSequence,proto3" json:"pull_sequence,omitempty"`
 	// With raw_batches or rack, the address of a better node for the next pull: one in the
-	// consumer's rack, or the leader of all of the member's partitions. Using it is optional.
+	// consumer's rack, or one that needs fewer calls to other nodes. Using it is optional.
 	NearerAddress *string `protobuf:"bytes,7,opt,name=nearer_address,json=nearerAddress,proto3,oneof" json:"nearer_address,omitempty"`
 	// There is a backlog, and this node accepts up to 8 pulls with ahead. Only set with
 	// raw_batches, in ordered mode.

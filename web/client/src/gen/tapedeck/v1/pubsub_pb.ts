@@ -699,7 +699,7 @@ export type PullResponse = Message$1<"tapedeck.v1.PullResponse"> & {
 
   /**
    * With raw_batches or rack, the address of a better node for the next pull: one in the
-   * consumer's rack, or the leader of all of the member's partitions. Using it is optional.
+   * consumer's rack, or one that needs fewer calls to other nodes. Using it is optional.
    *
    * @generated from field: optional string nearer_address = 7;
    */

@@ -55,6 +55,9 @@ func (d *Disk) MakeUnreadable(name string, off int64) error {
 	if err != nil {
 		return err
 	}
+	if off >= int64(len(n.data)) {
+		return &fs.PathError{Op: "spoil", Path: name, Err: fs.ErrInvalid}
+	}
 	n.badPages = append(n.badPages, off/disk.PageSize*disk.PageSize)
 	d.corrupted = true
 	return nil

@@ -18,5 +18,8 @@ func TestBadSectorEndsWithItsContent(t *testing.T) {
 		t.Errorf("a write into the bad sector returned %v", err)
 	}
 	must(t, d.Replace("f", nil))
+	if d.MakeUnreadable("f", 0) == nil {
+		t.Error("an empty file has a bad sector")
+	}
 	put(t, h, "text", 0)
 }

@@ -4,7 +4,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -106,7 +105,7 @@ func (p *partition) addKeys(x interval, keys map[uint32]bool) {
 }
 
 // takeAcks removes the acks for the next entry from the queue, and returns them with the entry's limit of ranges.
-// Acks that must exceed the limit get an entry of their own. Each range that they add replaces a lease.
+// Acks that must exceed the limit get an entry of their own. Its limit has room for all leases of a partition.
 func (m *Machine) takeAcks(h host.Group) (waits []*wait, limit uint32) {
 	l, limit := m.lead, m.aheadLimit(h)
 	l.acks = slices.DeleteFunc(l.acks, func(w *wait) bool {
@@ -117,14 +116,15 @@ func (m *Machine) takeAcks(h host.Group) (waits []*wait, limit uint32) {
 		return isExempt
 	})
 	if len(waits) > 0 {
-		return waits, math.MaxInt32
+		return waits, uint32(m.config.MaxAhead + maxFailed)
 	}
 	waits, l.acks = l.acks, nil
 	return waits, limit
 }
 
-// blocksCursor reports whether refusing an ack could stop a partition for good. While a suspect waits for a member
-// without leases, the others get no message, not even the one at the cursor, whose ack would make room for theirs.
+// blocksCursor reports whether refusing an ack could stop a partition for good. Only the ack of the message at the
+// cursor would make room, and members that keep their leases may never get that message: they can be at an in-flight
+// limit, or a suspect can need a member without leases.
 func (m *Machine) blocksCursor(h host.Group, w *wait, limit int) bool {
 	st := m.state.subscriptions[w.id]
 	if st == nil || !st.shared() {
@@ -139,7 +139,6 @@ func (m *Machine) blocksCursor(h host.Group, w *wait, limit int) bool {
 			return false
 		}
 		t := m.terms(h, st.id)
-		mb := st.member(w.req.(*call.AckCursors).Member)
-		return mb != nil && !part.withheld(part.cursor, h.Now(), &t) && m.delivery(st).memberStatus(h, mb).isolated
+		return !part.withheld(part.cursor, h.Now(), &t)
 	})
 }

@@ -49,24 +49,32 @@ func TestHeldAcksDoNotBlockTheCursor(t *testing.T) {
 	b.wantCursorAfterAck(5, 1, 3)
 }
 
-// The suspect at the cursor needs a member without leases, and only its ack would make room for that member's acks.
-func TestRangeLimitDoesNotBlockASuspect(t *testing.T) {
-	b := configured(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, MaxAttempts: 2, DeadLetterTopic: "dead"})
-	b.Cat.Cluster = compat.V4
-	b.machine().config.MaxAhead = 1
-	b.draw("a", 0, 1, 1)
-	b.Advance(model.DefaultSessionTimeout / 2)
-	d := b.draw("b", 0, 4, 5)
-	if r := b.single("b", d.Generation, 0, 1); r.Err != nil {
-		t.Fatal(r.Err)
-	}
-	if r := b.single("b", d.Generation, 0, 3, 4); r.Err == nil {
-		t.Fatal("the limit has no effect while the message at the cursor is leased")
-	}
-	b.Advance(model.DefaultSessionTimeout / 2) // offset 0 becomes a suspect
-	b.Settle()
-	if r := b.single("b", d.Generation, 0, 3, 4); r.Err != nil {
-		t.Fatal(r.Err)
+// The message at the cursor needs a member with room, and only its ack would make room for that member's acks.
+func TestRangeLimitDoesNotBlockARedelivery(t *testing.T) {
+	for name, settings := range map[string]model.SubscriptionSettings{
+		"a suspect":          {Mode: model.ModeShared, MaxAttempts: 2, DeadLetterTopic: "dead"},
+		"an in-flight limit": {Mode: model.ModeShared, MaxInFlightMember: 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := configured(t, 1, settings)
+			b.Cat.Cluster = compat.V4
+			b.machine().config.MaxAhead = 1
+			b.draw("a", 0, 1, 1)
+			b.Advance(model.DefaultSessionTimeout / 2)
+			d := b.draw("b", 0, 2, 3)
+			if r := b.single("b", d.Generation, 0, 1); r.Err != nil {
+				t.Fatal(r.Err)
+			}
+			b.draw("b", 0, 3, 6)
+			if r := b.single("b", d.Generation, 0, 3, 4); r.Err == nil {
+				t.Fatal("the limit has no effect while the message at the cursor is leased")
+			}
+			b.Advance(model.DefaultSessionTimeout / 2) // the first member's session ends
+			b.Settle()
+			if r := b.single("b", d.Generation, 0, 3, 4); r.Err != nil {
+				t.Fatal(r.Err)
+			}
+		})
 	}
 }
 

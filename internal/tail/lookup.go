@@ -12,6 +12,8 @@ const (
 	lookupInterval = time.Second
 	// lookupTimeout is how soon the client leaves a node that is cut off, once a partition has failed.
 	lookupTimeout = 2 * time.Second
+	// maxSilence is how long no poll or read may succeed before the reader tests its node. Their own timeouts are longer.
+	maxSilence = pollWait + 250*time.Millisecond
 )
 
 // lookupState follows the topic's definition.
@@ -19,7 +21,10 @@ type lookupState struct {
 	call       *Call // in progress, or nil
 	at         model.Mono
 	needsFresh bool
+	doubtAt    model.Mono // from when lookups are fresh; 0 before the first success
 }
+
+func (l *lookupState) noteSuccess(now model.Mono) { l.doubtAt = now.Add(maxSilence) }
 
 func (r *Reader) lookUp(now model.Mono, e *Effects) {
 	l := &r.lookup
@@ -27,7 +32,8 @@ func (r *Reader) lookUp(now model.Mono, e *Effects) {
 		return
 	}
 	// Partitions also fail when this node is cut off. A fresh lookup then fails too, and the client moves on.
-	fresh := l.needsFresh || r.failures.count > 0
+	isSilent := l.doubtAt != 0 && now >= l.doubtAt
+	fresh := l.needsFresh || r.failures.count > 0 || isSilent
 	l.call = e.start(&call.Lookup{Topic: r.cfg.Topic, Fresh: fresh}, lookupTimeout)
 }
 
@@ -37,7 +43,9 @@ func (r *Reader) lookupDone(now model.Mono, result call.ClientResult, err *model
 	l.call = nil
 	if err != nil {
 		l.at = now.Add(max(minRetry, err.RetryAfter))
-		if err.Reason != model.ReasonThrottled {
+		// Reads need no metadata quorum, so a silence that has ended meanwhile is no reason to leave the node.
+		worksAgain := wasFresh && !l.needsFresh && r.failures.count == 0 && now < l.doubtAt
+		if err.Reason != model.ReasonThrottled && (isFinal(err) || !worksAgain) {
 			r.stop(err)
 		}
 		return

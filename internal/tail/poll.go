@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	pollWait = 2 * time.Second
+	pollWait = time.Second
 	// pollTimeout is when a partition whose leader does not respond counts as failed.
 	pollTimeout = pollWait + 2*time.Second
 	// readGrace is how long the next poll waits for the reads that the last one caused. Most end sooner, and their
@@ -82,8 +82,13 @@ func (r *Reader) pollDone(now model.Mono, result call.ClientResult, err *model.E
 		return
 	}
 	idleBefore := w.idle
+	isComplete := true
 	for _, found := range r.inTurn(result) {
+		isComplete = isComplete && found.Located != nil
 		r.polled(now, &r.partitions[asked[found.Index].Partition], found)
+	}
+	if isComplete {
+		r.lookup.noteSuccess(now)
 	}
 	if hadNoNews := w.idle == idleBefore; hadNoNews {
 		w.notBefore = w.began.Add(minRetry) // a gateway that does not wait must not cause a busy loop

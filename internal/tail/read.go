@@ -96,6 +96,7 @@ func (r *Reader) readDone(now model.Mono, p *partition, result call.ClientResult
 	r.endRead(p)
 	switch {
 	case err == nil:
+		r.lookup.noteSuccess(now)
 		r.deliver(now, p, result.(*call.FetchResult))
 	case err.Reason == model.ReasonOffsetTooOld && err.Start > p.Offset:
 		r.update.Skipped = append(r.update.Skipped, call.Range{Partition: p.Partition, From: p.Offset, To: err.Start})

@@ -251,7 +251,7 @@ func TestAnIdleReaderOnlyWaits(t *testing.T) {
 	c := newCluster(t, log{}, log{})
 	c.open(tail.Config{Start: latest})
 	c.expect(time.Minute, "")
-	if c.polls > 31 {
+	if c.polls > 61 {
 		t.Errorf("%d polls in a minute", c.polls)
 	}
 	c.logs[1].end++
@@ -320,6 +320,13 @@ func TestOnePollFindsAllPartitionsOfAFailedNode(t *testing.T) {
 	c.expect(31*time.Second, "39/0")
 }
 
+func refuseFreshLookups(q call.Client) *model.Error {
+	if lookup, ok := q.(*call.Lookup); ok && lookup.Fresh {
+		return model.Errorf(model.DeadlineExceeded, "no response")
+	}
+	return nil
+}
+
 func TestErrorsThatEndAReader(t *testing.T) {
 	for name, test := range map[string]struct {
 		change func(*cluster)
@@ -337,19 +344,18 @@ func TestErrorsThatEndAReader(t *testing.T) {
 		}, model.PermissionDenied},
 		"node is cut off": {func(c *cluster) {
 			c.logs[0].isDown = true
-			c.refuse = func(q call.Client) *model.Error {
-				if lookup, ok := q.(*call.Lookup); ok && lookup.Fresh {
-					return model.Errorf(model.DeadlineExceeded, "no response")
-				}
-				return nil
-			}
+			c.refuse = refuseFreshLookups
+		}, model.Unavailable},
+		"node is cut off during a read": {func(c *cluster) {
+			c.logs[0] = log{end: 2, readsHang: true}
+			c.refuse = refuseFreshLookups
 		}, model.Unavailable},
 	} {
 		c := newCluster(t, log{end: 1})
 		c.open(tail.Config{})
 		c.expect(time.Second, "0/0")
 		test.change(c)
-		c.run(2 * time.Second)
+		c.run(3 * time.Second)
 		if c.err == nil || c.err.Code != test.want {
 			t.Errorf("%s: got %v, want code %d", name, c.err, test.want)
 		}

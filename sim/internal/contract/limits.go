@@ -157,7 +157,7 @@ func (c *cluster) waitsForAllPartitions(partitions int) {
 	c.wait(20 * time.Second)                // leaders return to their preferred nodes
 	c.subscribe("waiting", settings{Mode: c.anyMode()})
 	m := c.member("t/waiting")
-	m.drain()
+	m.ack(m.pullAll())
 	for range 3 {
 		p, openCalls := model.Partition(c.rand.IntN(partitions)), 0
 		start := c.Loop.Now + c.rand.Between(100*time.Millisecond, 300*time.Millisecond)

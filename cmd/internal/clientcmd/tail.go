@@ -33,7 +33,7 @@ func (c *tailCmd) Run(ctx context.Context, std *cli.Stdio) error {
 			return err
 		}
 		tail.OnSkipped = func(partition uint32, from, to uint64) { noteSkipped(std, partition, from, to) }
-		tail.OnTrouble = func(err error) { fmt.Fprintln(std.Err, "retrying:", err) }
+		tail.OnTrouble = func(err error) { _, _ = fmt.Fprintln(std.Err, "retrying:", err) }
 		write, stop := c.messageWriter(std)
 		defer stop()
 		printed := 0

@@ -68,9 +68,7 @@ func (j *job) run(linter string) ([]string, error) {
 	}
 	cmd := exec.Command(linter, args...)
 	cmd.Dir, cmd.Stderr = j.module, os.Stderr
-	// The linter is faster with fewer garbage collections. The caller's own settings come later, and so prevail.
-	cmd.Env = slices.Concat([]string{"GOGC=400", "GOMEMLIMIT=4GiB"}, cmd.Environ())
-	cmd.Env = append(cmd.Env, "GOOS="+j.goos, "GOARCH="+j.goarch)
+	cmd.Env = append(cmd.Environ(), "GOOS="+j.goos, "GOARCH="+j.goarch)
 	report, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("golangci-lint in %s for %s: %w", j.module, j.goos, err)

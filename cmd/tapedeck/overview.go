@@ -12,7 +12,7 @@ const helpExample = `Example:
 
 var commandGroups = []overview.Group{
 	{Title: "Run a cluster", Commands: []string{"demo", "dev", "serve"}},
-	{Title: "Publish and read", Commands: []string{"pub", "sub", "fetch", "search"}},
+	{Title: "Publish and read", Commands: []string{"pub", "sub", "fetch", "tail", "search"}},
 	{Title: "Topics and consumers", Commands: []string{"topic", "subscription", "group", "dlq", "scheduled"}},
 	{Title: "Operations", Commands: []string{"cluster", "node", "partition", "bench"}},
 	{Title: "Security", Commands: []string{"certs", "token", "acl", "quota", "whoami"}},

@@ -49,8 +49,9 @@ func (g *Generator) redrive() call.Client {
 	const topic = refmodel.DeadLetterTopic
 	p, offset := g.partition(topic), model.Offset(g.rand.IntN(4))
 	if g.rand.IntN(4) == 0 {
+		second := call.PartitionOffset{Partition: model.Partition(offset % 2)} // the topic has no partition 1
 		return g.asAnyone(&call.GetRedrive{Topic: topic,
-			Positions: []call.PartitionOffset{{Partition: p, Offset: offset}, {}}[:g.rand.IntN(3)]})
+			Positions: []call.PartitionOffset{{Partition: p, Offset: offset}, second}[:g.rand.IntN(3)]})
 	}
 	q := &call.Redrive{Topic: topic, Partition: p, End: optional[model.Offset](g, "redrive end", 1, 3, 100),
 		MaxMessages: optional[uint32](g, "max messages", 1, 2, 3), OnlyFailed: g.option("only failed")}

@@ -8,17 +8,17 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // TestMain puts bin/tapedeck and the tools on the PATH, and removes the caller's Tapedeck flags.
@@ -104,17 +104,10 @@ func (s *server) stop(signal syscall.Signal) {
 	}
 }
 
-var usedAddresses sync.Map
-
 func freeAddress(t *testing.T) string {
-	for {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		check(t, err)
-		check(t, l.Close())
-		if _, used := usedAddresses.LoadOrStore(l.Addr().String(), true); !used {
-			return l.Addr().String()
-		}
-	}
+	addresses, err := ports.Reserve(1)
+	check(t, err)
+	return addresses[0]
 }
 
 // adminShell runs client commands with the credentials in dir/secrets.

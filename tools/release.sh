@@ -39,23 +39,37 @@ extract() {
 	tar -xf "$tmp/source.tar" -C "$tmp"
 }
 
+# extract_once sets $source to a copy of release $1 that nothing changes. Go caches compiled packages by their
+# directory, so the build and the API check share them.
+extract_once() {
+	resolve "$1"
+	source=${TAPEDECK_TOOLS:-${XDG_CACHE_HOME:-$HOME/.cache}/tapedeck/tools}/release-$commit/source
+	[ ! -d "$source" ] || return 0
+	mkdir -p "${source%/*}"
+	staging=$(mktemp -d "$source.XXXXXX")
+	extract "$1"
+	mv "$tmp/source" "$staging"
+	mv "$staging/source" "${source%/*}" || [ -d "$source" ] # a parallel run can be first
+	rm -rf "$staging"
+}
+
 case ${1-} in
 commit)
 	resolve "$version"
 	echo "$commit"
 	;;
 build)
-	extract "$version"
-	go build -C "$tmp/source" -buildvcs=false -o "$root/bin/tapedeck-v$version" ./cmd/tapedeck
+	extract_once "$version"
+	go build -C "$source" -buildvcs=false -o "$root/bin/tapedeck-v$version" ./cmd/tapedeck
 	;;
 suite)
 	extract "$version"
 	rm -r "$tmp/source/bench"
 	mkdir -p "$tmp/source/bench" "$tmp/source/internal/testkit"
 	cp -R bench/*.go bench/internal bench/suite "$tmp/source/bench"
-	rm -rf "$tmp/source/internal/testkit/harness"
-	cp -R internal/testkit/harness "$tmp/source/internal/testkit"
-	go build -C "$tmp/source" -buildvcs=false -trimpath -o "$root/bin/suite-v$version" ./bench/suite
+	rm -rf "$tmp/source/internal/testkit/harness" "$tmp/source/internal/testkit/ports"
+	cp -R internal/testkit/harness internal/testkit/ports "$tmp/source/internal/testkit"
+	go build -C "$tmp/source" -buildvcs=false -o "$root/bin/suite-v$version" ./bench/suite
 	;;
 worker)
 	extract "$version"
@@ -69,14 +83,14 @@ worker)
 		ln -s "$root/web/node_modules" "$tmp/source/web/node_modules"
 		web/node_modules/.bin/rolldown "$tmp/source/web/testing/worker.ts" -p node -o "bin/handler-worker-v$version.mjs"
 	fi
-	go build -C "$tmp/source" -buildvcs=false -trimpath -o "$root/bin/handler-worker-v$version" ./handler-worker
+	go build -C "$tmp/source" -buildvcs=false -o "$root/bin/handler-worker-v$version" ./handler-worker
 	;;
 api)
 	apidiff=$(sh tools/tool.sh apidiff)
 	"$apidiff" -m -w "$tmp/current.api" "$module"
 	for version in $versions; do
-		extract "$version"
-		(cd "$tmp/source" && "$apidiff" -m -w "$tmp/released.api" "$module")
+		extract_once "$version"
+		(cd "$source" && "$apidiff" -m -w "$tmp/released.api" "$module")
 		# apidiff exits with 0 even if it reports changes.
 		"$apidiff" -m -incompatible "$tmp/released.api" "$tmp/current.api" >"$tmp/all"
 		# It also counts commands, which no program can import. The benchmark is now part of bench/suite.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/bench"
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 //go:embed kafka.properties
@@ -93,7 +94,7 @@ func (k *kafka) java(flags []string, args ...string) *exec.Cmd {
 }
 
 func (k *kafka) start() error {
-	addresses, err := workload.FreeAddresses(2 * workload.Replicas)
+	addresses, err := ports.Reserve(2 * workload.Replicas)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // serve is one node of the cluster; it runs until it is killed.
@@ -47,12 +48,12 @@ cluster { name: bench, listen: %s, routes: [%s] }
 `
 
 func (c *cluster) start() error {
-	ports, err := workload.FreeAddresses(6)
+	addresses, err := ports.Reserve(6)
 	if err != nil {
 		return err
 	}
 	var routes []string
-	for _, p := range ports[3:] {
+	for _, p := range addresses[3:] {
 		routes = append(routes, "nats://"+p)
 	}
 	extra := ""
@@ -65,7 +66,7 @@ func (c *cluster) start() error {
 			return err
 		}
 		file := filepath.Join(c.dir, fmt.Sprintf("n%d.conf", i))
-		text := fmt.Sprintf(configuration, i, ports[i], dir, extra, ports[3+i], strings.Join(routes, ", "))
+		text := fmt.Sprintf(configuration, i, addresses[i], dir, extra, addresses[3+i], strings.Join(routes, ", "))
 		if err := os.WriteFile(file, []byte(text), 0o666); err != nil {
 			return err
 		}
@@ -74,7 +75,7 @@ func (c *cluster) start() error {
 		if err := c.Start(cmd); err != nil {
 			return err
 		}
-		c.urls = append(c.urls, "nats://"+ports[i])
+		c.urls = append(c.urls, "nats://"+addresses[i])
 	}
 	return nil
 }

@@ -10,13 +10,13 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
-func unusedAddresses(t *testing.T, count int) (addresses []string) {
-	for range count {
-		listener := listenOnFreePort(t)
-		defer func() { _ = listener.Close() }()
-		addresses = append(addresses, listener.Addr().String())
+func unusedAddresses(t *testing.T, count int) []string {
+	addresses, err := ports.Reserve(count)
+	if err != nil {
+		t.Fatal(err)
 	}
 	return addresses
 }

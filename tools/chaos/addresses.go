@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // addressRun joins and moves nodes. No node's flags are updated for another node's change.
@@ -45,7 +46,7 @@ func (s *stage) changeAddresses(ctx context.Context) error {
 
 // move starts a node at a new address and waits until the cluster reports that address.
 func (r addressRun) move(ctx context.Context, n *harness.Node) error {
-	free, err := r.FreeAddresses(1)
+	free, err := ports.Reserve(1)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 	"github.com/tapedeck/tapedeck/tools/chaos/internal/neighbor"
 )
 
@@ -52,7 +53,7 @@ func (s *stage) noisyNeighbor(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	brokers, err := s.FreeAddresses(len(c.Nodes))
+	brokers, err := ports.Reserve(len(c.Nodes))
 	if err != nil {
 		return err
 	}

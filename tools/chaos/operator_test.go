@@ -21,8 +21,13 @@ type operated struct {
 
 func newOperated(t *testing.T, flags ...string) operated {
 	t.Helper()
+	return newOperatedWith(t, 3, flags...)
+}
+
+func newOperatedWith(t *testing.T, nodes int, flags ...string) operated {
+	t.Helper()
 	t.Parallel()
-	c, err := harness.New("../../bin/tapedeck", t.TempDir(), rand.Uint64()).NewCluster(3, flags...)
+	c, err := harness.New("../../bin/tapedeck", t.TempDir(), rand.Uint64()).NewCluster(nodes, flags...)
 	if err != nil {
 		t.Fatal(err)
 	}

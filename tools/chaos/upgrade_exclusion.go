@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // admissionWindow is how long a rejected node keeps trying to join. It exceeds the 5 s for
@@ -80,7 +81,7 @@ func (u *rollingUpgrade) checkNotAdmitted(ctx context.Context, n *harness.Node) 
 	if err != nil {
 		return err
 	}
-	free, err := u.FreeAddresses(1)
+	free, err := ports.Reserve(1)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 const testkit = "internal/testkit"
 
 // testkitUsers are the trees outside the product. The package bench itself is part of the tapedeck command.
-var testkitUsers = []string{testkit, "sim", "cmd/tapedeck-sim", "web/playground", "tools",
+var testkitUsers = []string{testkit, "sim", "cmd/tapedeck-sim", "web/playground", "tools", "disk/objectstore/s3test",
 	"bench/internal/nodes", "bench/internal/workload", "bench/suite", "bench/physical", "bench/peers"}
 
 // refusesTestkit keeps the test harnesses out of the product, even where the lattice allows all of internal.

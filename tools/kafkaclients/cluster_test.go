@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // stepTimeout bounds a step that normally takes seconds, or a download.
@@ -43,7 +44,7 @@ func launchRelease(t *testing.T, bin string, secured bool, flags ...string) *clu
 	stage := harness.New(bin, t.TempDir(), rand.Uint64())
 	stage.Secured = secured
 	t.Cleanup(stage.Close)
-	c := &cluster{Cluster: must(stage.NewCluster(3, flags...)), t: t, brokers: must(stage.FreeAddresses(3))}
+	c := &cluster{Cluster: must(stage.NewCluster(3, flags...)), t: t, brokers: must(ports.Reserve(3))}
 	for i, n := range c.Nodes {
 		n.Flags = []string{"--kafka-listen", c.brokers[i]}
 	}

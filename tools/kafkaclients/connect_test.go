@@ -5,7 +5,6 @@ package kafkaclients
 import (
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -14,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // The shutdown commits the offsets, so it gets more time than the default on a busy machine.
@@ -53,7 +52,7 @@ func (j *jvm) rest(method, url, body, want string) {
 func TestIntegrationConnectResumesAfterRestart(t *testing.T) {
 	c := start(t, false)
 	c.createTopic("lines", 1)
-	dir, address := t.TempDir(), must(harness.New("", "", rand.Uint64()).FreeAddresses(1))[0]
+	dir, address := t.TempDir(), must(ports.Reserve(1))[0]
 	in, out, properties := filepath.Join(dir, "in"), filepath.Join(dir, "out"), filepath.Join(dir, "worker.properties")
 	check(t, os.WriteFile(properties, fmt.Appendf(nil, workerProperties, c.bootstrap(), address), 0o600))
 	check(t, os.WriteFile(in, nil, 0o600))

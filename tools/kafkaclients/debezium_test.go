@@ -5,7 +5,6 @@ package kafkaclients
 import (
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 const (
@@ -155,7 +154,7 @@ func (c *cluster) expectTopic(topic string, partitions int, settings ...string) 
 func TestEcosystemDebezium(t *testing.T) {
 	skipSlowEcosystemTest(t)
 	c := start(t, false)
-	address := must(harness.New("", "", rand.Uint64()).FreeAddresses(1))[0]
+	address := must(ports.Reserve(1))[0]
 	properties := filepath.Join(t.TempDir(), "worker.properties")
 	plugins := filepath.Dir(c.jars("testdata/debezium/pom.xml"))
 	check(t, os.WriteFile(properties,

@@ -3,7 +3,6 @@
 package kafkaclients
 
 import (
-	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
@@ -12,7 +11,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // postgres is a PostgreSQL server on loopback with logical decoding. Its user and database are named postgres.
@@ -23,7 +22,7 @@ type postgres struct {
 
 func (c *cluster) startPostgres() *postgres {
 	p := &postgres{c: c, bin: c.postgresBin()}
-	_, p.port, _ = net.SplitHostPort(must(harness.New("", "", rand.Uint64()).FreeAddresses(1))[0])
+	_, p.port, _ = net.SplitHostPort(must(ports.Reserve(1))[0])
 	dir := must(os.MkdirTemp("", "postgres")) // another user cannot enter the test's own directory
 	c.t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	attributes := &syscall.SysProcAttr{}

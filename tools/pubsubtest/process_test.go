@@ -8,19 +8,17 @@ import (
 	"flag"
 	"fmt"
 	"log"
-	"math/rand/v2"
-	"net"
 	"net/netip"
 	"os"
 	"os/exec"
 	"regexp"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 const (
@@ -144,7 +142,9 @@ func startCluster(t testing.TB, size int, flags ...string) []*node {
 	t.Helper()
 	var nodes []*node
 	var peers []string
-	for i, address := range freeAddresses(t, size) {
+	addresses, err := ports.Reserve(size)
+	check(t, err)
+	for i, address := range addresses {
 		id := fmt.Sprint("n", i+1)
 		args := []string{"serve", "--id", id, "--listen", address, "--data", t.TempDir()}
 		nodes = append(nodes, &node{id: id, args: args})
@@ -158,28 +158,6 @@ func startCluster(t testing.TB, size int, flags ...string) []*node {
 		n.awaitReady(t)
 	}
 	return nodes
-}
-
-// portCursor keeps parallel tests from choosing the same port.
-var portCursor = func() *atomic.Int32 {
-	port := new(atomic.Int32)
-	port.Store(12000 + rand.Int32N(6000))
-	return port
-}()
-
-// freeAddresses avoids the ephemeral ports, which a connection could take while a node is down.
-func freeAddresses(t testing.TB, count int) (addresses []string) {
-	t.Helper()
-	for range 100 {
-		if listener, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", portCursor.Add(1))); err == nil {
-			check(t, listener.Close())
-			if addresses = append(addresses, listener.Addr().String()); len(addresses) == count {
-				return addresses
-			}
-		}
-	}
-	t.Fatal("no free port")
-	return nil
 }
 
 func endpoints(t testing.TB, nodes []*node) (addresses []string) {

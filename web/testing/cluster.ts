@@ -1,7 +1,9 @@
 import { execFile, spawn, type ChildProcess } from "node:child_process";
+import { randomInt } from "node:crypto";
+import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
-import { createServer, type AddressInfo } from "node:net";
+import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
@@ -10,18 +12,29 @@ export const root = resolve(import.meta.dirname, "../..");
 export const exec = promisify(execFile);
 const binary = join(root, "bin/tapedeck");
 
-const handedOut = new Set<string>();
+/** Reserves a port with a UDP socket until this process exits, as internal/testkit/ports does. */
+async function reserve(port: number): Promise<boolean> {
+  const reservation = createSocket("udp4");
+  try {
+    await once(reservation.bind({ port, address: "127.0.0.1", exclusive: true }), "listening");
+    const listener = createServer().listen(port, "127.0.0.1");
+    await once(listener, "listening");
+    await once(listener.close(), "close");
+  } catch {
+    reservation.close();
+    return false;
+  }
+  reservation.unref();
+  return true;
+}
 
-/** Returns loopback addresses that are free now, and that no earlier call has returned. */
+/** Returns loopback addresses that are free, and that no other test or outgoing connection gets. */
 export async function freeAddresses(count: number): Promise<string[]> {
   const addresses: string[] = [];
-  while (addresses.length < count) {
-    const listener = createServer().listen(0, "127.0.0.1");
-    await once(listener, "listening");
-    const address = `127.0.0.1:${(listener.address() as AddressInfo).port}`;
-    await once(listener.close(), "close");
-    if (!handedOut.has(address)) addresses.push(address);
-    handedOut.add(address);
+  for (let attempt = 0; addresses.length < count; attempt++) {
+    if (attempt === 1000) throw new Error("no free ports between 20000 and 30000");
+    const port = randomInt(20_000, 30_000);
+    if (await reserve(port)) addresses.push(`127.0.0.1:${port}`);
   }
   return addresses;
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // Config describes a cluster.
@@ -47,7 +48,7 @@ func (n *Nodes) start(ctx context.Context, kafka bool) error {
 	if err := os.MkdirAll(n.Dir, 0o777); err != nil {
 		return err
 	}
-	addresses, err := workload.FreeAddresses(2 * workload.Replicas)
+	addresses, err := ports.Reserve(2 * workload.Replicas)
 	if err != nil {
 		return err
 	}

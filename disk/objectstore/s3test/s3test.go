@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // The server's credentials and its only bucket.
@@ -73,12 +75,11 @@ func (s *Server) Start() error {
 		return err
 	}
 	if s.Address == "" {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		addresses, err := ports.Reserve(1)
 		if err != nil {
 			return err
 		}
-		s.Address = l.Addr().String()
-		_ = l.Close()
+		s.Address = addresses[0]
 	}
 	cmd := exec.Command(s.Binary, "--port", s.Address, "--access", AccessKey, "--secret", SecretKey, "--quiet",
 		"--keep-alive", "posix", s.Dir)

@@ -18,6 +18,7 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 const (
@@ -50,7 +51,7 @@ func (s *Stage) NewArchive(nodes int, partitions uint32, bytes int64) (_ *Archiv
 	if a.S3.Binary, err = s3test.Install("."); err != nil {
 		return nil, err
 	}
-	free, err := s.FreeAddresses(1)
+	free, err := ports.Reserve(1)
 	if err != nil {
 		return nil, err
 	}

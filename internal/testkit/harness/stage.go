@@ -10,10 +10,11 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
-	"net"
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // Stage is the directory, the binary and the processes of one run.
@@ -52,7 +53,7 @@ func (s *Stage) Close() {
 // NewCluster chooses addresses; nothing runs yet.
 func (s *Stage) NewCluster(count int, flags ...string) (*Cluster, error) {
 	c := &Cluster{Bin: s.Bin, Dir: s.Dir, Flags: flags, profiles: s.Profiles}
-	addresses, err := s.FreeAddresses(count)
+	addresses, err := ports.Reserve(count)
 	for i, address := range addresses {
 		id := fmt.Sprint("n", i+1)
 		c.Nodes = append(c.Nodes, &Node{Cluster: c, ID: id, Address: address, Data: filepath.Join(s.Dir, id)})
@@ -62,25 +63,6 @@ func (s *Stage) NewCluster(count int, flags ...string) (*Cluster, error) {
 		err = c.secure()
 	}
 	return c, errors.Join(err, c.Connect())
-}
-
-// FreeAddresses chooses ports below the range that the system gives to outgoing
-// connections: one of those could take a port while its node is down.
-func (s *Stage) FreeAddresses(count int) (addresses []string, _ error) {
-	for range 1000 {
-		address := fmt.Sprint("127.0.0.1:", 20000+s.RNG.IntN(10000))
-		l, err := net.Listen("tcp", address)
-		if err != nil {
-			continue
-		}
-		if _ = l.Close(); !slices.Contains(addresses, address) {
-			addresses = append(addresses, address)
-		}
-		if len(addresses) == count {
-			return addresses, nil
-		}
-	}
-	return nil, errors.New("no free ports between 20000 and 30000")
 }
 
 // Sleep waits; false: ctx ended first.

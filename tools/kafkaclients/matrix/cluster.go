@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 	"github.com/tapedeck/tapedeck/tools/kafkaclients/internal/realkafka"
 )
 
@@ -87,7 +88,7 @@ func (r *processRun) startTapedeck(ctx context.Context) (variables map[string]st
 	}
 	c.Env = os.Environ() // without the drivers' variables
 	r.tapedeck = c
-	addresses, err := r.stage.FreeAddresses(nodeCount)
+	addresses, err := ports.Reserve(nodeCount)
 	if err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 	"github.com/tapedeck/tapedeck/tools/kafkaclients/internal/realkafka"
 )
 
@@ -53,7 +54,7 @@ type pair struct {
 func startPair(t *testing.T) *pair {
 	stage := harness.New("../../../bin/tapedeck", t.TempDir(), rand.Uint64())
 	t.Cleanup(stage.Close)
-	p := &pair{kafka: *kafkaAt, tapedeck: must(stage.FreeAddresses(1))[0],
+	p := &pair{kafka: *kafkaAt, tapedeck: must(ports.Reserve(1))[0],
 		requests: map[string]int{}, listed: map[string]int{}, unlisted: map[string]string{}}
 	cluster := must(stage.NewCluster(1, "--kafka-listen", p.tapedeck))
 	if err := errors.Join(cluster.Start(t.Context()), cluster.Dead()); err != nil {

@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 const root = "../../../.."
@@ -56,9 +56,7 @@ func shell(t *testing.T, path string) func(script string) {
 // withFreePorts replaces the guide's ports and returns the first address.
 func withFreePorts(guide string) (text, address string) {
 	for _, port := range []string{":7072", ":7071", ":7070"} {
-		l := must(net.Listen("tcp", "127.0.0.1:0"))
-		defer func() { _ = l.Close() }()
-		address = l.Addr().String()
+		address = must(ports.Reserve(1))[0]
 		guide = strings.ReplaceAll(guide, port, strings.TrimPrefix(address, "127.0.0.1"))
 	}
 	return guide, address

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 const (
@@ -116,7 +117,7 @@ func Configure(s *harness.Stage, c *harness.Cluster) (*Loads, error) {
 	if _, err := exec.LookPath("kcat"); err != nil {
 		return nil, fmt.Errorf("the Kafka load needs kcat: %w", err)
 	}
-	brokers, err := s.FreeAddresses(len(c.Nodes))
+	brokers, err := ports.Reserve(len(c.Nodes))
 	if err != nil {
 		return nil, err
 	}

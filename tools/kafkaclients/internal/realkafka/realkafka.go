@@ -20,6 +20,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 const startTimeout = 5 * time.Minute
@@ -66,7 +67,7 @@ func StartCluster(ctx context.Context, stage *harness.Stage, count int, settings
 	if err != nil {
 		return nil, err
 	}
-	addresses, err := stage.FreeAddresses(2 * count)
+	addresses, err := ports.Reserve(2 * count)
 	if err != nil {
 		return nil, err
 	}

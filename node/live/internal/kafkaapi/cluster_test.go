@@ -50,10 +50,12 @@ func startWith(t *testing.T, nodes int, encrypted bool, adjust ...func(*live.Con
 	}
 	c.native = must(client.New(cfg))
 	t.Cleanup(c.native.Close)
-	must(c.native.CreateTopic(t.Context(),
-		&tapedeckv1.CreateTopicRequest{Name: "t", Partitions: 3, Replicas: uint32(nodes)}))
 	c.t = t
 	c.conn = c.dial("n1")
+	// A topic that is older than its leader's registration gets a second epoch, at some point during the test.
+	eventually(t, "all brokers are listed", func() bool { return len(c.metadata().Brokers) == nodes })
+	must(c.native.CreateTopic(t.Context(),
+		&tapedeckv1.CreateTopicRequest{Name: "t", Partitions: 3, Replicas: uint32(nodes)}))
 	eventually(t, "all partitions have leaders", func() bool {
 		failed := false
 		for _, p := range c.fetch(kafkatest.Fetch("t", 0, 0, 0)) {

@@ -162,7 +162,6 @@ func TestBrokersThatShareAnAddress(t *testing.T) {
 	for i := range 12 {
 		c.commitZero(fmt.Sprint(i), "t", 1)
 	}
-	eventually(t, "all brokers are listed", func() bool { return len(c.metadata().Brokers) == 3 })
 	equal(t, "groups at the address", len(call[*kmsg.ListGroupsResponse](c.conn, &kmsg.ListGroupsRequest{}).Groups), 12)
 	if !t.Failed() {
 		eventually(t, "a node warns", func() bool { return log.contains("another node advertises the same Kafka address") })

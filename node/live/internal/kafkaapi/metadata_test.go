@@ -40,7 +40,6 @@ func TestBrokersFollowTheirListeners(t *testing.T) {
 			cfg.Kafka.Listener = nil
 		}
 	})
-	eventually(t, "all brokers are listed", func() bool { return len(c.metadata().Brokers) == 3 })
 	id := c.brokerAt(c.addresses["n3"])
 	equal(t, "restart", c.Restart("n3"), nil)
 	eventually(t, "the broker has its new port and its old ID", func() bool { return c.brokerAt(c.addresses["n3"]) == id })
@@ -81,7 +80,6 @@ func TestAnIsolatedNodeSendsMetadataAndDisconnects(t *testing.T) {
 
 func TestAnIsolatedNodeNamesTheOthersAsCoordinators(t *testing.T) {
 	c := start(t, 3)
-	eventually(t, "all brokers are listed", func() bool { return len(c.metadata().Brokers) == 3 })
 	others := []int32{c.brokerAt(c.addresses["n2"]), c.brokerAt(c.addresses["n3"])}
 	slices.Sort(others)
 	equal(t, "kill", errors.Join(c.Kill("n2"), c.Kill("n3")), nil)

@@ -21,9 +21,6 @@ func TestMonitoringRequestsFollowTheCluster(t *testing.T) {
 	c.produce(kafkatest.Produce("single", 0, kafkatest.Plain(strings.Repeat("x", 5000))), kafka.None, 0)
 	ids := map[model.NodeID]int32{}
 	var holders, others []model.NodeID
-	eventually(t, "all brokers have registered", func() bool {
-		return len(call[*kmsg.MetadataResponse](c.conn, kafkatest.Metadata("single")).Brokers) == 3
-	})
 	for node, address := range c.addresses {
 		for _, b := range call[*kmsg.DescribeClusterResponse](c.conn, &kmsg.DescribeClusterRequest{}).Brokers {
 			if fmt.Sprint(b.Host, ":", b.Port) == address {

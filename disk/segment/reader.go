@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/bytedance/gopkg/lang/dirtmake"
+
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -45,7 +47,7 @@ func (r *reader) window(position int64, n int) ([]byte, error) {
 	end := position + int64(n)
 	if position < r.at || position > r.at+int64(len(r.buf)) || end > r.at+int64(cap(r.buf)) {
 		if size := min(int64(max(n, r.ahead)), r.limit-position); int64(cap(r.buf)) < size {
-			r.buf = make([]byte, size)
+			r.buf = dirtmake.Bytes(0, int(size)) // not cleared, and only what was read is within its length
 		}
 		r.at, r.buf = position, r.buf[:0]
 	}

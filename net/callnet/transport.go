@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect/v2"
+	"github.com/bytedance/gopkg/lang/dirtmake"
 	"google.golang.org/genproto/googleapis/rpc/status"
 
 	"github.com/tapedeck/tapedeck/net/upgrade"
@@ -256,7 +257,8 @@ func (s *asking) answer() (how byte, b []byte, err error) {
 		return 0, nil, connect.Errorf(connect.CodeResourceExhausted,
 			"the response has %d bytes; at most %d are allowed", size, s.of.MaxBytes)
 	}
-	b = make([]byte, size) // not pooled: the delivered messages refer to it
+	// The buffer is not pooled, because the delivered messages refer to it. The read fills it, so it is not cleared.
+	b = dirtmake.Bytes(int(size), int(size))
 	if _, err := io.ReadFull(s.conn.in, b); err != nil {
 		return 0, nil, broken(s.ctx, err)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect/v2"
+	"github.com/bytedance/gopkg/lang/dirtmake"
 
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
@@ -239,7 +240,7 @@ func (r receiver) readFrames(conn net.Conn, from model.NodeID) error {
 		if size > ReadMaxBytes {
 			return fmt.Errorf("a frame has %d bytes; at most %d are allowed", size, ReadMaxBytes)
 		}
-		packet := make([]byte, size)
+		packet := dirtmake.Bytes(int(size), int(size)) // not cleared, because the read fills it
 		if err := in.read(packet); err != nil {
 			return err
 		}

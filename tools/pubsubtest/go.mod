@@ -16,6 +16,7 @@ require (
 )
 
 require (
+	github.com/bytedance/gopkg v0.1.4 // indirect
 	github.com/pierrec/lz4/v4 v4.1.34 // indirect
 	github.com/twmb/franz-go/pkg/kmsg v1.15.2 // indirect
 )

@@ -57,5 +57,10 @@ func (n *Net) setAdvertised(id model.NodeID, address string) {
 	if len(n.advertised) >= len(n.peers)+maxAdvertised {
 		maps.DeleteFunc(n.advertised, func(id model.NodeID, _ string) bool { return n.peers[id] == nil })
 	}
+	isNew := n.advertised[id] != address
+	if isNew && address == n.cfg.Advertise {
+		n.cfg.Log.Warn("another node advertises the same address; give each node its own --advertise",
+			"other", id, "advertise", address)
+	}
 	n.advertised[id] = address
 }

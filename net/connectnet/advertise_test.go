@@ -3,6 +3,7 @@ package connectnet
 import (
 	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/model"
@@ -40,5 +41,17 @@ func TestAnnouncementsAreValidatedAndBounded(t *testing.T) {
 	}
 	if len(n.advertised) > maxAdvertised {
 		t.Errorf("%d announcements are kept", len(n.advertised))
+	}
+}
+
+func TestASharedAdvertisedAddressIsLoggedOnce(t *testing.T) {
+	var log strings.Builder
+	n := New(Config{Self: "n1", Advertise: "h:1", Log: slog.New(slog.NewTextHandler(&log, nil))})
+	defer n.Close()
+	n.setAdvertised("n2", "h:2")
+	n.setAdvertised("n3", "h:1")
+	n.setAdvertised("n3", "h:1")
+	if got := log.String(); strings.Count(got, "WARN") != 1 || !strings.Contains(got, "other=n3") {
+		t.Errorf("got %q, want one warning about n3", got)
 	}
 }

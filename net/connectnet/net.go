@@ -19,6 +19,7 @@ package connectnet
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -344,7 +345,7 @@ func (p *peer) clear() {
 func (p *peer) run() {
 	defer p.client.CloseIdleConnections()
 	backoff, there, told := backoffMin, false, ""
-	var warnedTLS time.Time
+	var warnedTLS, warnedLookup time.Time
 	for p.ctx.Err() == nil {
 		began, up, stopControl := time.Now(), false, func() {}
 		opened := func() {
@@ -368,6 +369,7 @@ func (p *peer) run() {
 			// A stream that is refused looks up for a moment, too: it resets nothing.
 			backoff = backoffMin
 		}
+		_, lookupFailed := errors.AsType[*net.DNSError](err)
 		switch {
 		case refused(err) && err.Error() != told: // nothing else tells it from one that is down
 			told = err.Error()
@@ -378,6 +380,9 @@ func (p *peer) run() {
 		case there && !up: // the connection broke, and there is no new one
 			there = false
 			p.net.cfg.Log.Info("a peer cannot be reached", "peer", p.id, "cause", err)
+		case lookupFailed && time.Since(warnedLookup) > time.Minute:
+			warnedLookup = time.Now()
+			p.net.cfg.Log.Warn("a peer's name does not resolve", "peer", p.id, "cause", err)
 		default:
 			p.net.cfg.Log.Debug("stream to peer is down", "peer", p.id, "cause", err)
 		}

@@ -11,6 +11,15 @@ func invalidToken(err error) *Error {
 	return &Error{Code: connect.CodeInvalidArgument, Field: "Token", Message: err.Error(), cause: err}
 }
 
+// missingToken is the error of a call that got no token from its source.
+func missingToken(ctx context.Context, cause error) *Error {
+	code := connect.CodeUnauthenticated
+	if ctx.Err() != nil { // callers would give up on credentials that may be good
+		code = wrap(ctx.Err()).Code
+	}
+	return &Error{Code: code, Reason: ReasonNotSent, Message: "cannot get a token: " + cause.Error(), cause: cause}
+}
+
 // withToken calls f with the current token. If the node rejects the token and a newer one exists, it
 // calls f again, so long polls and streams survive the renewal of a token.
 func withToken[T any](ctx context.Context, c *Client, n *node, f func(context.Context, *node) (T, error),
@@ -24,8 +33,7 @@ func withToken[T any](ctx context.Context, c *Client, n *node, f func(context.Co
 	for rejected := ""; ; {
 		token, failure := c.nodes.token.Refresh(ctx, rejected)
 		if failure != nil {
-			return result, &Error{Code: connect.CodeUnauthenticated, Reason: ReasonNotSent,
-				Message: "cannot get a token: " + failure.Error(), cause: failure}
+			return result, missingToken(ctx, failure)
 		}
 		if token == rejected {
 			return result, err

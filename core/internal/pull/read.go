@@ -49,7 +49,7 @@ type reader struct {
 }
 
 // startReading reads the granted ranges. It leaves out partitions that the local catalog does not
-// know yet, and those that cannot have a leader, for which the others would wait for seconds.
+// know yet.
 func (r *round) startReading(wanted uint32) {
 	// The coordinator may split ranges around messages leased to others, and at each redelivered
 	// message. An ordered grant announces redeliveries by setting Room.
@@ -71,9 +71,7 @@ func (r *round) startReading(wanted uint32) {
 		s := &scans[i]
 		s.rest, s.group = granted, r.topic.Partitions[granted.Partition]
 		s.excluded = excluded[granted.Partition]
-		if r.granted.Replay || r.h.MayLead(s.group) || r.holds(s, amount{1, 1}) {
-			r.open = append(r.open, s)
-		}
+		r.open = append(r.open, s)
 	}
 	if len(r.open) == 0 {
 		r.retry(emptyGrantPause)
@@ -105,22 +103,35 @@ func (r *round) advance() {
 	}
 }
 
-// skipIdle removes the partitions without messages from the queue, as far as the next window can reach.
+// skipIdle removes the partitions that are not worth a read from the queue, as far as the next window can reach.
 func (r *round) skipIdle() {
-	if !r.trustsWatcher() {
+	if r.granted.Replay {
 		return
 	}
 	kept, looked := 0, 0
 	for ; looked < len(r.queue) && kept < maxWindow; looked++ {
 		s := r.queue[looked]
-		view := r.h.Look(s.group)
-		if s.reads > 0 || view.State == watch.Unknown || view.End > s.rest.From {
+		if s.reads == 0 && r.isIdle(s) {
+			continue
+		}
+		// The other partitions would wait for seconds for one that cannot have a leader.
+		s.failed = !r.h.MayLead(s.group) && !r.holds(s, amount{1, 1})
+		if !s.failed {
 			r.queue[kept] = s
 			kept++
 		}
 	}
 	copy(r.queue[looked-kept:], r.queue[:kept])
 	r.queue = r.queue[looked-kept:]
+}
+
+// isIdle reports whether the watcher can tell that a partition has no messages for a scan.
+func (r *round) isIdle(s *scan) bool {
+	if !r.trustsWatcher() {
+		return false
+	}
+	view := r.h.Look(s.group)
+	return view.State != watch.Unknown && view.End <= s.rest.From
 }
 
 // trustsWatcher reports whether the round may leave a partition unread because the watcher knows of no messages.

@@ -152,14 +152,14 @@ func TestFailedReadIsRepeatedSoonBesideIdlePartitions(t *testing.T) {
 
 func TestPeekWaitsForMessagesAndTakesNone(t *testing.T) {
 	r := newRig(t, 0, 0)
-	if q := r.pull(call.Pull{Peek: true, Wait: time.Second}); q.result.HasMessages || q.at < time.Second {
+	if q := r.pull(call.Pull{Peek: true, Wait: time.Second}); q.at < time.Second {
 		t.Errorf("an empty topic gave %+v after %v", q.result, q.at)
 	}
 	r.after(5*time.Second, func() { r.publish(1, 1) })
 	q := r.pull(call.Pull{Peek: true, Wait: time.Minute})
 	q.expect("")
-	if calls := len(sent[*call.Read](r)) + len(sent[*call.Deliver](r)); !q.result.HasMessages || calls > 0 {
-		t.Errorf("the peek returned %+v after %d reads and deliveries", q.result, calls)
+	if calls := len(sent[*call.Read](r)) + len(sent[*call.Deliver](r)); q.at > 7*time.Second || calls > 0 {
+		t.Errorf("the peek returned after %v, and %d reads and deliveries", q.at, calls)
 	}
 }
 

@@ -181,6 +181,9 @@ func (r *round) nextNode() model.NodeID {
 	// Any replica can serve a backlog, and with watch sessions new messages too.
 	suitsFollower := r.backlog() || (r.trustsWatcher() && compat.Active(r.h.Catalog()) >= compat.V5)
 	node, isKnown := r.h.Leader(r.sub.Coordinator)
+	if isKnown && node == r.h.Self() && leader == "" && t.rack == "" {
+		return "" // whatever replicatesAll would find, which takes long with thousands of partitions
+	}
 	if isKnown && suitsFollower && r.replicatesAll(node) && (t.rack == "" || t.inRack(node)) {
 		// The grants, deliveries and acks need no round trips there.
 		if node == r.h.Self() {

@@ -50,7 +50,7 @@ func (r *round) wait() {
 			r.h.Withdraw(grantWatch)
 		}
 		if r.req.Peek && len(ready) > 0 {
-			r.reply(&call.PullResult{Member: r.granted.Member, Generation: r.granted.Generation, HasMessages: true}, nil)
+			r.reply(&call.PullResult{Member: r.granted.Member, Generation: r.granted.Generation}, nil)
 			return
 		}
 		for _, i := range ready {

@@ -39,6 +39,9 @@ func roundTrip(t rapid.TB, data []byte, b *Batch) {
 	}
 	got, err := kafkatest.Records(fetched)
 	clear(data[:8]) // the base offset
+	// The topic decides the timestamp type, whatever the producer has set.
+	data[atAttributes+1] &^= appendTimeBit
+	data = kafkatest.Seal(data)
 	if want, invalid := kafkatest.Records(data); err != nil || invalid == nil && !reflect.DeepEqual(got, want) {
 		t.Fatalf("got %+v (%v), want %+v", got, err, want)
 	}

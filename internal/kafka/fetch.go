@@ -40,6 +40,9 @@ func (e *Encoder) Copies(v batch.View, from, to model.Offset) bool {
 
 // Append appends the messages of a read as Kafka batches.
 func (e *Encoder) Append(dst []byte, read *call.FetchResult) ([]byte, error) {
+	if len(read.Batches) == 0 && read.Next > read.Offset {
+		return appendEmptyBatch(dst, read.Next-1), nil
+	}
 	out := builder{buffer: dst}
 	for _, v := range read.Batches {
 		copies := e.Copies(v, read.Offset, read.Next)
@@ -79,6 +82,16 @@ func (e *Encoder) Append(dst []byte, read *call.FetchResult) ([]byte, error) {
 	return out.buffer, nil
 }
 
+// appendEmptyBatch appends a batch without records, as Kafka's compaction leaves them. It moves a consumer past an
+// offset. Without it, a consumer in a gap at the end of the log would repeat its fetch at once, and show a lag.
+func appendEmptyBatch(dst []byte, offset model.Offset) []byte {
+	start := len(dst)
+	dst = append(dst, make([]byte, headerBytes)...)
+	header := batchHeader{base: offset, baseTimestamp: -1, maxTimestamp: -1}
+	header.write(dst[start:])
+	return dst
+}
+
 // Consume decodes the output of Append as a consumer does, for the simulator. logAppendTime is 0 if a record's own
 // timestamp counts.
 func Consume(batches []byte, decompress Decompress,
@@ -88,6 +101,9 @@ func Consume(batches []byte, decompress Decompress,
 		batches = batches[len(encoded):]
 		b, err := decodeHeader(encoded)
 		codec, count, records := Outline(encoded)
+		if count == 0 && len(records) == 0 {
+			continue
+		}
 		if err == nil && codec != Uncompressed {
 			records, err = decompress(codec, records)
 		}

@@ -368,6 +368,9 @@ func (v *Invariants) Trim(g model.GroupID, index uint64) {
 	l.trimmed = max(l.trimmed, index)
 }
 
+// ForgetCursors takes in that a coordinator was recovered from a replica whose cursors may be behind.
+func (v *Invariants) ForgetCursors() { clear(v.cursors) }
+
 // Forget lets go of a group that was deleted.
 func (v *Invariants) Forget(g model.GroupID) {
 	delete(v.logs, g)

@@ -65,6 +65,8 @@ type copying struct {
 
 	backlogEnd model.Offset // the first snapshot's end; see limitsCopy
 	movedBytes uint64       // copied below it
+
+	local [][]byte // the batches of a survivor's own snapshot; see recovery.go
 }
 
 // mayInstall says whether a snapshot's message may be stepped now; otherwise it
@@ -176,6 +178,7 @@ func (cp *copier) copyMore(m *member) {
 		cp.endCopy(m) // another leader still had the entries
 		return
 	}
+	cp.storeLocal(m)
 	if c.ask != 0 && c.at < c.end && cp.s.peers.inTransit(c.from, &c.mark) {
 		cp.retryAt(m, cp.now.Mono.Add(helloInterval))
 		return

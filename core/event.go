@@ -130,6 +130,8 @@ type Recovered struct {
 	Version compat.Directory
 	// Scrub is the position of a recent SaveScrub; nil: none.
 	Scrub []byte
+	// LostNodes is set at one start only, if an operator has told the node to recover the metadata without them.
+	LostNodes []model.NodeID
 }
 
 // RecordType says what a journal record is about.

@@ -5,8 +5,12 @@ import (
 	"slices"
 	"testing"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // wipedRig has a node that needs a snapshot of every group, and splits all snapshots and records that it may.
@@ -41,6 +45,43 @@ func TestPiecesAndPartsNeedVersion5(t *testing.T) {
 		if want := version >= compat.V5; (pieces > 0) != want || hasParts != want {
 			t.Errorf("version %d: %d pieces were sent, and the journal has parts: %v", version, pieces, hasParts)
 		}
+	}
+}
+
+func TestANodeThatHasNotJoinedRespondsInTheVersionOfTheRequest(t *testing.T) {
+	r, n := wipedRig(t, compat.V5)
+	n.hold = true // it cannot join
+	sender := r.nodes["n1"]
+	p := sender.s.peers.get(n.id)
+	r.until("the first hello", func() bool { return p.inc.Disk == n.disk })
+	responses := 0
+	r.stop = func(at *rigNode, e Effect) bool {
+		send, isSend := e.(Send)
+		if at != n || !isSend || n.s.founding != nil {
+			return false
+		}
+		view, err := DecodePacket(slices.Concat(send.Data...))
+		if err != nil || view.CallVersion > view.Version {
+			t.Errorf("a packet of version %d has data of version %d (%v)", view.Version, view.CallVersion, err)
+		}
+		if view.CallVersion == compat.V5 {
+			responses++
+		}
+		return false
+	}
+	snapshot := &pb.Message{Type: pb.MsgSnap.Enum(), Snapshot: &pb.Snapshot{Data: make([]byte, 100)}}
+	sender.s.peers.queuePieces(firstPartition, model.Replica{Node: n.id, Disk: n.disk}, snapshot, 64)
+	sender.step(Tick{})
+	r.deliver()
+	sender.s.peers.request(p, 1<<40, model.MetaGroup, &call.UpdateWatch{Session: 1, Open: true, Sync: 1})
+	sender.s.peers.request(p, 1<<40+1, model.MetaGroup, &call.PollWatch{Session: 1})
+	sender.s.peers.flush()
+	for _, e := range sender.s.effects {
+		sender.effect(e)
+	}
+	r.deliver()
+	if responses < 2 {
+		t.Errorf("%d responses needed version 5, want those to the piece and the poll", responses)
 	}
 }
 

@@ -206,6 +206,9 @@ func (s *Shard) start(rec *Recovered) {
 	} else {
 		s.maybeFound()
 	}
+	if len(rec.LostNodes) > 0 {
+		s.recovery.TakeOverMetadata(rec.LostNodes)
+	}
 	s.hello()
 }
 
@@ -217,6 +220,7 @@ func (s *Shard) begin() {
 	if s.meta != nil {
 		s.version = s.meta.Catalog().Version()
 		s.followCatalog()
+		recoveryHost{gateHost{s}}.followCatalog()
 	}
 }
 

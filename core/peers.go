@@ -65,6 +65,9 @@ type peer struct {
 
 	versions       upgrade.Advertisement // of the incarnation above
 	tooNew, tooOld bool                  // the version mismatch was logged
+	// packetVersion is the highest that the incarnation above has used while this node was in no cluster. Such a node
+	// uses no version itself, but a response can need that of its request.
+	packetVersion compat.Version
 }
 
 // peerSet holds the other nodes and assembles the packets for them.
@@ -101,8 +104,9 @@ const (
 	itemSetBack  uint8 = 6
 	itemRemoved  uint8 = 7
 	itemVersions uint8 = 8 // only directly after a hello
-	itemPiece    uint8 = 9 // from cluster version 5, like the next
+	itemPiece    uint8 = 9 // from cluster version 5, like the later ones
 	itemPieceAck uint8 = 10
+	itemLost     uint8 = 11 // the receiver's data directory was declared lost
 )
 
 // header precedes a packet's items; a checksum follows them.
@@ -210,6 +214,7 @@ func (ps *peerSet) to(p *peer, on lane) *wire.Codec {
 	if out.Len() == 0 {
 		*out = wire.NewSplit()
 		h := ps.local.header(p.inc)
+		h.version = max(h.version, p.packetVersion)
 		h.Code(out)
 	}
 	return out
@@ -399,6 +404,10 @@ func (s *Shard) verifiedPacket(from model.NodeID, body []byte) {
 			return
 		}
 	}
+	if s.recovery.IsLost(h.from.Disk) {
+		recoveryHost{gateHost{s}}.tellLost(p, h.from, c)
+		return
+	}
 	if s.lives.Find(h.from.Disk).Beats(h.from, h.base) {
 		s.tellSetBack(p, h.from)
 		return
@@ -420,6 +429,10 @@ func (s *Shard) verifiedPacket(from model.NodeID, body []byte) {
 		s.cfg.Probe.Hit(probe.FormerLife)
 		s.sendHello(p, false) // it speaks to a former life of this node
 		return
+	}
+	if s.founding == nil && h.version > p.packetVersion {
+		s.peers.flushLink(p) // an unfinished packet has the older header
+		p.packetVersion = h.version
 	}
 	if s.founding != nil && !s.useVersion(h.version) {
 		s.sendHello(p, true) // the response shows whether this node's own cluster was upgraded
@@ -478,6 +491,7 @@ func (s *Shard) incarnation(p *peer, inc model.Incarnation) bool {
 	p.link.sender = pieces.Sender{}
 	p.link.receiver = pieces.Receiver{}
 	p.versions, p.tooNew, p.tooOld = upgrade.Advertisement{}, false, false
+	p.packetVersion = 0
 	return true
 }
 
@@ -523,6 +537,8 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec, delayed bool) {
 		if wire.Uint(c, &version); c.Err == nil {
 			s.toldRemoved(p, version)
 		}
+	case itemLost:
+		s.refused = fmt.Sprintf("%s, as node %s says", lostCause, p.node.ID)
 	default:
 		c.Fail(fmt.Errorf("packet item %d %w", kind, wire.ErrNewer))
 	}

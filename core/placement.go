@@ -5,6 +5,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/reconcile"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -33,6 +34,7 @@ type placement struct {
 	tickAt, reportAt model.Mono
 	reporting        bool       // a report is in flight
 	copyAt           model.Mono // when the copy rate allows the next read
+	capacity         diskspace.Capacity
 
 	movesStarted, copiedBytes uint64
 }
@@ -73,10 +75,31 @@ func (p *placement) tick() {
 	}
 }
 
+func (p *placement) spareBytes() uint64 {
+	free := p.s.space.Free()
+	return free - min(free, p.s.cfg.Limits.FreeHigh)
+}
+
+// measureCapacity follows each measurement of the free space, so that both terms of the sum are of one moment.
+func (p *placement) measureCapacity() {
+	var stored uint64
+	for _, m := range p.s.members {
+		if part, ok := m.partition(); ok {
+			stored += part.Usage().LocalBytes
+		}
+		if m.copying != nil {
+			stored += m.copying.movedBytes
+		}
+	}
+	p.capacity.Measure(p.s.now.Mono, stored, p.spareBytes())
+}
+
 func (p *placement) report() *call.NodeReport {
 	s := p.s
-	r := &call.NodeReport{Node: s.cfg.Self, Disk: s.self.Disk, Rack: s.cfg.Placement.Rack,
-		SpareBytes: s.space.Free() - min(s.space.Free(), s.cfg.Limits.FreeHigh)}
+	r := &call.NodeReport{Node: s.cfg.Self, Disk: s.self.Disk, Rack: s.cfg.Placement.Rack, SpareBytes: p.spareBytes()}
+	if compat.Active(s.Catalog()) >= compat.V5 {
+		r.CapacityBytes = p.capacity.Bytes()
+	}
 	for _, m := range s.members {
 		if m.Leading() {
 			g := call.GroupReport{Group: m.id, Lagging: s.peers.missing(m)}

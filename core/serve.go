@@ -63,8 +63,7 @@ func (s *Shard) remoteRequest(p *peer, c *wire.Codec, delayed bool) {
 			"the request was delayed on its way to node %s", s.cfg.Self))
 		return
 	}
-	// A node outside the cluster uses no cluster version, so it could not send a response of the watch server.
-	if s.founding != nil && s.watchServer.Serve(p.node.ID, ask, req) {
+	if s.watchServer.Serve(p.node.ID, ask, req) {
 		return
 	}
 	s.calls.deliver(origin{node: p.node.ID, ask: ask}, g, req)
@@ -101,6 +100,9 @@ func (ct *callTable) deliver(o origin, g model.GroupID, req call.Request) {
 	if m == nil {
 		ct.replyOrigin(o, nil, model.Reasoned(model.FailedPrecondition, model.ReasonNotLeader, retryHint,
 			"node %s has no replica of group %d", ct.cfg.Self, g))
+		return
+	}
+	if g == model.MetaGroup && (recoveryHost{gateHost{ct.s}}).serve(o, m, req) {
 		return
 	}
 	if t, ok := req.(*call.TransferLeader); ok {
@@ -320,6 +322,10 @@ func (w *window) take(id uint64) bool {
 func (s *Shard) answered(ask uint64, from model.NodeID, resp call.Response, err *model.Error) {
 	if ask&fetchAsk == fetchAsk {
 		s.reader.fetched(ask, resp, err)
+		return
+	}
+	if ask&recoveryAsk == recoveryAsk {
+		s.recovery.Answer(ask&^recoveryAsk, resp, err)
 		return
 	}
 	if ask&copyAsk != 0 {

@@ -15,6 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/kafkaleader"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
+	"github.com/tapedeck/tapedeck/core/internal/recovery"
 	"github.com/tapedeck/tapedeck/core/internal/stall"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
@@ -34,6 +35,7 @@ type Shard struct {
 	watchServer *watch.Server
 
 	kafkaLeaders *kafkaleader.Recorder
+	recovery     *recovery.Service
 
 	env
 	self model.Incarnation
@@ -162,6 +164,7 @@ func New(cfg Config) *Shard {
 	s.tiering = newTiering(s)
 	s.placement = newPlacement(s)
 	s.kafkaLeaders = kafkaleader.NewRecorder(kafkaLeaderHost{gateHost{s}})
+	s.recovery = recovery.New(recoveryHost{gateHost{s}})
 	s.work = work.NewQueue(cfg.Workers, cfg.Limits.StepBytes, func(id uint64, run func()) { s.emit(Compute{id, run}) })
 	s.work.TakeTurn = cfg.TakeTurn
 	s.partlyRead.Limit = nodelimit.PartlyReadBytes(cfg.Limits.RecentBytes)
@@ -237,12 +240,14 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 	default:
 		panic("an event is unknown to the core") // naming it would put every event on the heap
 	}
+	if s.refused == "" {
+		s.tick()
+		s.settle()
+	}
 	if s.refused != "" {
 		// Nothing that this folder would say or promise counts any more.
 		return append(s.effects[:0], Note{s.refused, NoteError}, Refuse{s.refused})
 	}
-	s.tick()
-	s.settle()
 	s.recent.Evict(s.cfg.Limits.RecentBytes, s.cfg.Probe)
 	s.maybeCheckpoint()
 	s.peers.flush()
@@ -323,6 +328,7 @@ func (s *Shard) catalogMoved() bool {
 	}
 	s.version = s.meta.Catalog().Version()
 	s.followDiff(s.meta.TakeDiff())
+	recoveryHost{gateHost{s}}.followCatalog()
 	s.gate.CatalogChanged()
 	return true
 }
@@ -381,6 +387,7 @@ func (s *Shard) tick() {
 	s.fitness.tick(s)
 	s.placement.tick()
 	s.kafkaLeaders.Tick()
+	s.recovery.Tick()
 	s.watchServer.Tick()
 	s.gate.Tick()
 }
@@ -479,7 +486,7 @@ func (s *Shard) plan(m *member) {
 func (s *Shard) wake() {
 	at := min(s.beatAt, s.helloAt, s.gate.Next(), s.journal.next(s.founding != nil), s.livesAt, s.reader.next(),
 		s.announceAt, s.peers.tellAt, s.journal.disk.At, s.tiering.next(), s.placement.tickAt, s.silenceAt,
-		s.kafkaLeaders.Next(), s.watchServer.Next())
+		s.kafkaLeaders.Next(), s.watchServer.Next(), s.recovery.Next())
 	for len(s.alarms) > 0 && (s.alarms[0].member.gone || s.alarms[0].member.alarm != s.alarms[0].at) {
 		heap.Pop(&s.alarms) // overtaken by a later plan
 	}

@@ -43,6 +43,7 @@ func (s *Shard) diskSpace(ev DiskSpace) {
 		}
 	}
 	s.space.Measure(s.now.Mono, ev.Free, unwritten)
+	s.placement.measureCapacity()
 	s.updateDiskLow()
 	s.reclaimSpace()
 }

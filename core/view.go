@@ -267,6 +267,8 @@ func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID), called
 		case itemPieceAck:
 			(&pieces.Ack{}).Code(c)
 			v.CallVersion = max(v.CallVersion, compat.V5)
+		case itemLost:
+			v.CallVersion = max(v.CallVersion, compat.V5)
 		case itemSetBack:
 			(&boots.Life{}).Code(c)
 		default:

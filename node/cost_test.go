@@ -164,8 +164,38 @@ func (c *costCluster) measureRestart(scale uint64) {
 		c.start("n2")
 		c.pass(time.Second)
 	})
+	c.divide(name, scale)
+}
+
+func (c *costCluster) divide(name string, scale uint64) {
 	all := c.costs[name]
 	c.costs[name] = cost{visits: all.visits / scale, bytes: all.bytes / scale, requests: all.requests / scale}
+}
+
+// measureMembership uses a third node that holds only the metadata. It must load all of that when it joins.
+func (c *costCluster) measureMembership(scale uint64) {
+	const join, rebuild = "join, per 100 partitions", "rebuild, per 100 partitions"
+	admin := func(name string, req call.Request) { c.measure(name, func() { c.admin(req) }) }
+	isMember := func() bool {
+		meta, _ := c.nodes["n1"].host.Shard().Catalog().Group(model.MetaGroup)
+		return len(meta.Replicas) == 3 && meta.Change.ID == 0
+	}
+	c.measure(join, func() {
+		c.add("n3")
+		c.until("n3 to join", isMember)
+	})
+	c.divide(join, scale)
+	for range 3 {
+		c.pass(100 * time.Millisecond)
+		admin("drain an empty node", &call.DrainNode{Node: "n3"})
+		admin("undo a drain", &call.DrainNode{Node: "n3", Undo: true})
+		admin(rebuild, &call.RebuildNode{Node: "n3"})
+		c.until("n3 to be rebuilt", isMember)
+	}
+	c.divide(rebuild, scale) // the gateway checks the quorum of every group first
+	for range 3 {            // the pause keeps its vote, and so the node
+		admin("start a removal", &call.RemoveNode{Node: "n3"})
+	}
 }
 
 // A change costs what it changes. Run the test with -v for the table.
@@ -177,6 +207,7 @@ func TestIntegrationChangeCosts(t *testing.T) {
 		}
 		c.measureBackup()
 		c.measureRestart(uint64(scale))
+		c.measureMembership(uint64(scale))
 		return c
 	}
 	small, large := run(1), run(10)

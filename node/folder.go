@@ -238,6 +238,9 @@ func open(cfg Config) (*Host, error) {
 	if err == nil && h.manifest.checkpoint == 0 {
 		err = h.sweepCheckpoints()
 	}
+	if err == nil {
+		h.recover.LostNodes, err = takeRecoveryRequest(cfg.FS)
+	}
 	if err != nil {
 		_ = h.Close() // the first error is the one that counts
 		return nil, err

@@ -98,6 +98,9 @@ type Config struct {
 	Together func(works []func() error) error
 	// ObjectStore holds tiered segments and backups; nil: none. Open sets Core.ObjectStore.
 	ObjectStore objectstore.Store
+	// Touched, if set, receives core.Shard.Touched after each step of the shard. One event or continuation can take
+	// several steps.
+	Touched func(groups []model.GroupID)
 }
 
 // Host hosts one shard.
@@ -171,7 +174,11 @@ func (h *Host) Step(ev core.Event) {
 			return
 		}
 	}
-	for _, e := range h.shard.Step(h.env.Now(), ev) {
+	effects := h.shard.Step(h.env.Now(), ev)
+	if h.cfg.Touched != nil {
+		h.cfg.Touched(h.shard.Touched())
+	}
+	for _, e := range effects {
 		h.effect(e)
 	}
 	for _, st := range h.touched {

@@ -12,7 +12,7 @@
 //	16 appendTime i64  nanoseconds since the Unix epoch
 //	24 stampFlags u64  bit 0 stamped by a leader, bit 1 start, bit 2 untrusted time, bit 3 verified,
 //	                   bit 4 has a timestamp bound, bit 5 the append time counts toward it,
-//	                   bit 6 the append time replaces all timestamps, bits 16-63 the bound in ms
+//	                   bit 6 the append time replaces all timestamps, bit 7 a gap, bits 16-63 the bound in ms
 //	32 crc        u32  crc32c of [36,size)
 //	36 size       u32  bytes of the whole batch, stamp included
 //	40 version    u16  1
@@ -157,8 +157,13 @@ func ParseHeader(buf []byte) (View, error) {
 // Base is the first message's offset; meaningful once stamped.
 func (v View) Base() model.Offset { return model.Offset(le.Uint64(v[8:])) }
 
-// Next is the offset after the last message.
-func (v View) Next() model.Offset { return v.Base() + model.Offset(v.Count()) }
+// Next is the offset after the last message, or after a gap.
+func (v View) Next() model.Offset {
+	if v.IsGap() {
+		return v.Base() + model.Offset(v.Epoch())
+	}
+	return v.Base() + model.Offset(v.Count())
+}
 
 // AppendTime is the leader's stamp.
 func (v View) AppendTime() model.Wall { return model.Wall(le.Uint64(v[16:])) }

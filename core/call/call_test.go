@@ -50,7 +50,7 @@ func fill(v reflect.Value, n *int) {
 		v.SetBool(true)
 	case reflect.Int, reflect.Int32, reflect.Int64:
 		v.SetInt(int64(-*n))
-	case reflect.Uint8:
+	case reflect.Uint8, reflect.Uint16:
 		v.SetUint(uint64(*n % 200))
 	case reflect.Uint32, reflect.Uint64:
 		v.SetUint(uint64(*n) << 20)

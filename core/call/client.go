@@ -139,7 +139,7 @@ type (
 		KafkaBatches bool
 		// FlowControl has no effect in shared mode or before cluster version 5.
 		FlowControl FlowControl
-		// Peek makes the pull only wait. It returns no messages, and HasMessages instead.
+		// Peek makes the pull only wait. It returns without messages as soon as there are some.
 		Peek bool
 	}
 	// PullResult holds whole batches per range; only [From, To) is delivered.
@@ -158,8 +158,6 @@ type (
 		More bool
 		// Declined is the whole response to a pull with Ahead that was not served. Its sequence is unused.
 		Declined bool
-		// HasMessages tells a pull with Peek that one without would probably get messages.
-		HasMessages bool
 	}
 	// PulledRange is what one partition gave.
 	PulledRange struct {

@@ -83,6 +83,9 @@ func readResultFields() tagged.Fields[any] {
 // Size returns the bytes of the batches.
 func (m *ReadResult) Size() int { return len(m.Run) + m.Cached.Len() }
 
+// IsGap reports whether a read without a filter began among the offsets that a recovery has skipped. They end at Next.
+func (m *ReadResult) IsGap() bool { return m.Size() == 0 && len(m.Filtered) > 0 }
+
 // Batches returns the batches, as batch.SplitShared does.
 func (m *ReadResult) Batches() ([]batch.View, error) {
 	if m.Cached == nil {

@@ -1,6 +1,8 @@
 package call
 
 import (
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -13,6 +15,16 @@ type NodeReport struct {
 	SpareBytes uint64        // free disk space above the level at which publishing resumes
 	Leads      []GroupReport // Bytes is the size on disk
 	Copies     []GroupReport // Bytes is the amount copied so far
+
+	CapacityBytes uint64 // how much its replicas can fill; 0 before cluster version 5
+}
+
+// balancingByBytes names the tagged fields of this file.
+const balancingByBytes = "balancing by bytes"
+
+func nodeReportFields() tagged.Fields[any] {
+	capacity := from(func(m *NodeReport) *uint64 { return &m.CapacityBytes })
+	return tagged.Of(tagged.Value(1, balancingByBytes, compat.V5, capacity, wire.Uint[uint64]))
 }
 
 // GroupReport describes one replica in a NodeReport.
@@ -31,6 +43,15 @@ type Reconcile struct {
 	Round   uint64
 	Cancels []ReportChange
 	Moves   []Move
+}
+
+func reconcileFields() tagged.Fields[any] {
+	nodes := from(func(m *Reconcile) []NodeUpdate { return m.Nodes })
+	weight := func(u *NodeUpdate) *uint16 { return &u.State.Weight }
+	crowded := func(u *NodeUpdate) *bool { return &u.State.Crowded }
+	return tagged.Of(
+		tagged.Each(1, balancingByBytes, compat.V5, nodes, weight, wire.Uint[uint16]),
+		tagged.Each(2, balancingByBytes, compat.V5, nodes, crowded, (*wire.Codec).Bool))
 }
 
 // NodeUpdate replaces a node's state.
@@ -66,6 +87,28 @@ type RebalanceStatus struct {
 	Running, Queued, Blocked uint32
 	Pinned                   uint32
 	Moves                    []MoveStatus // running, blocked, then queued; long lists are truncated
+	Disks                    []DiskStatus // of the nodes that report; none before cluster version 5
+}
+
+// DiskStatus is how much of a node's capacity its replicas fill.
+type DiskStatus struct {
+	Node          model.NodeID
+	CapacityBytes uint64
+	UsedBytes     uint64
+	PlannedBytes  uint64 // after the running and planned moves
+}
+
+func rebalanceStatusFields() tagged.Fields[any] {
+	disks := from(func(m *RebalanceStatus) *[]DiskStatus { return &m.Disks })
+	code := func(c *wire.Codec, list *[]DiskStatus) { wire.Slice(c, list, codeDiskStatus) }
+	return tagged.Of(tagged.List(1, balancingByBytes, compat.V5, disks, code))
+}
+
+func codeDiskStatus(c *wire.Codec, d *DiskStatus) {
+	wire.String(c, &d.Node)
+	wire.Uint(c, &d.CapacityBytes)
+	wire.Uint(c, &d.UsedBytes)
+	wire.Uint(c, &d.PlannedBytes)
 }
 
 // MoveState is how far a move is.
@@ -138,7 +181,7 @@ func (m *Reconcile) Code(c *wire.Codec) {
 	wire.Slice(c, &m.Moves, codeMove)
 }
 
-// CodeNodeState codes every field of a node's state.
+// CodeNodeState codes the fields of a node's state that cluster version 2 has.
 func CodeNodeState(c *wire.Codec, s *model.NodeState) {
 	wire.String(c, &s.Rack)
 	wire.Uint(c, &s.Health)

@@ -161,6 +161,11 @@ func forwardedCalls() []row {
 		{call: is[GetRebalance](), kind: 119, since: v2, feature: "rebalancing",
 			response: is[RebalanceStatus](), result: is[RebalanceStatus](),
 			effect: reads, repeatable: always, wait: noWait, access: monitor, audit: never},
+		{call: is[RecoverCluster](), kind: 161, since: compat.V5, feature: recovery,
+			response: is[RecoveryStatus](), result: is[RecoveryStatus](),
+			repeatable: always, wait: noWait, access: admin,
+			effect: readsIf(func(c *RecoverCluster) bool { return !c.Confirm }),
+			audit:  from(func(c *RecoverCluster) bool { return c.Confirm })},
 	}
 }
 
@@ -288,7 +293,10 @@ func metadataRequests() []row {
 	return []row{
 		{call: is[Barrier](), kind: 72, since: v1, response: is[Done](),
 			effect: reads, repeatable: always, wait: noWait},
-		{call: is[NodeReport](), kind: 116, since: v2, response: is[Done](),
+		{call: is[NodeReport](), kind: 116, since: v2, response: is[Done](), fields: nodeReportFields(),
+			effect: reads, repeatable: always, wait: noWait},
+		// Every node answers this one for itself.
+		{call: is[InspectReplicas](), kind: 164, since: compat.V5, response: is[ReplicaReport](),
 			effect: reads, repeatable: always, wait: noWait},
 	}
 }
@@ -382,7 +390,7 @@ func metadataCommands() []row {
 			effect: writes, repeatable: always, wait: noWait, access: admin},
 		{call: is[SetClusterVersion](), kind: 88, since: v2, feature: ungated, response: is[Done](),
 			effect: writes, repeatable: always, wait: noWait, access: admin},
-		{call: is[Reconcile](), kind: 117, since: v2, feature: ungated, response: is[Done](),
+		{call: is[Reconcile](), kind: 117, since: v2, feature: ungated, response: is[Done](), fields: reconcileFields(),
 			effect: writes, repeatable: always, wait: noWait, access: nodesOnly},
 		{call: is[UpdateRebalance](), kind: 118, since: v2, feature: "rebalancing", response: is[Done](),
 			effect: writes, repeatable: never, wait: noWait, access: admin},
@@ -390,6 +398,16 @@ func metadataCommands() []row {
 			effect: writes, repeatable: always, wait: noWait, access: admin},
 		// A repeat that is late can name a deposed leader, which its successor then corrects.
 		{call: is[SetKafkaLeaders](), kind: 213, since: compat.V5, feature: ungated, response: is[Done](),
+			effect: writes, repeatable: always, wait: noWait, access: nodesOnly},
+
+		// Recovery of a lost quorum. A repeated ClearLosses could hide a later loss.
+		{call: is[ClearLosses](), kind: 163, since: compat.V5, feature: recovery, response: is[Done](),
+			effect: writes, repeatable: never, wait: noWait, access: admin},
+		{call: is[DeclareLost](), kind: 166, since: compat.V5, feature: recovery, response: is[Done](),
+			effect: writes, repeatable: always, wait: noWait, access: nodesOnly},
+		{call: is[ChooseSurvivors](), kind: 167, since: compat.V5, feature: recovery, response: is[Done](),
+			effect: writes, repeatable: always, wait: noWait, access: nodesOnly},
+		{call: is[ReportSurvivors](), kind: 168, since: compat.V5, feature: recovery, response: is[Done](),
 			effect: writes, repeatable: always, wait: noWait, access: nodesOnly},
 
 		// Tiered storage and restore.
@@ -423,10 +441,12 @@ func responses() []row {
 		{call: is[Done](), kind: 73, since: v1},
 		{call: is[TierStatus](), kind: 98, since: v2},
 		{call: is[RestoreStatus](), kind: 100, since: v2},
-		{call: is[RebalanceStatus](), kind: 120, since: v2},
+		{call: is[RebalanceStatus](), kind: 120, since: v2, fields: rebalanceStatusFields()},
 		{call: is[GrantWatched](), kind: 147, since: v2},
 		{call: is[Assignment](), kind: 152, since: compat.V5},
 		{call: is[WatchChanges](), kind: 155, since: compat.V5},
+		{call: is[RecoveryStatus](), kind: 162, since: compat.V5},
+		{call: is[ReplicaReport](), kind: 165, since: compat.V5},
 		{call: is[Transferred](), kind: 181, since: v3},
 		{call: is[OpenOffsets](), kind: 183, since: v3},
 		{call: is[GroupJoined](), kind: 226, since: v3},
@@ -442,4 +462,5 @@ func responses() []row {
 const (
 	scheduling     = "scheduling messages"
 	consumerGroups = "using consumer groups"
+	recovery       = "recovering a lost quorum"
 )

@@ -69,7 +69,7 @@ var table = [...]struct {
 	// Every cluster version has its own packet format; see package core/internal/upgrade.
 	Packet: {"packet format", []numbers{{5, 5, V1}, {6, 6, V2}, {7, 7, V3}, {8, 8, V4}, {9, 9, V5}}},
 	// Item 8 follows a hello in every version. Version 1 nodes ignore it.
-	PacketItem: {"packet item", []numbers{{1, 8, V1}, {9, 10, V5}}},
+	PacketItem: {"packet item", []numbers{{1, 8, V1}, {9, 11, V5}}},
 	CallKind: {"call kind", []numbers{
 		{0, 7, V1},     // partitions
 		{31, 31, V4},   // TaggedPrefix
@@ -88,6 +88,7 @@ var table = [...]struct {
 		{151, 152, V5}, // ReportMember
 		{153, 155, V5}, // watch sessions
 		{160, 160, V3}, // OwnAncestor
+		{161, 168, V5}, // recovery of a lost quorum
 		{180, 184, V3}, // transfers between partitions, CreateStaging
 		{170, 171, V3}, // NackCursors with a detail, Deliver with the ends of logs
 		{200, 202, V3}, // subscriptions with push settings
@@ -107,7 +108,9 @@ var table = [...]struct {
 	PartitionCommandKind: {"partition command", []numbers{
 		{1, 6, V1}, {7, 12, V2}, {13, 16, V3}, {25, 26, V3}, {30, 31, V4}, {35, 35, V5},
 	}},
-	PartitionSnapshot: {"partition snapshot format", []numbers{{1, 1, V1}, {2, 2, V2}, {3, 3, V3}, {4, 4, V4}}},
+	PartitionSnapshot: {"partition snapshot format", []numbers{
+		{1, 1, V1}, {2, 2, V2}, {3, 3, V3}, {4, 4, V4}, {5, 5, V5},
+	}},
 
 	CoordinatorCommand:     {"coordinator command format", []numbers{{5, 5, V1}}},
 	CoordinatorCommandKind: {"coordinator command", []numbers{{1, 19, V1}, {20, 23, V2}, {24, 25, V3}, {36, 40, V3}}},

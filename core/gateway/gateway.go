@@ -215,6 +215,8 @@ func (g *Gateway) handle(rq *request, c call.Client) {
 		g.forward(rq, model.MetaGroup, c)
 	case *call.GetRebalance:
 		g.forward(rq, model.MetaGroup, c)
+	case *call.RecoverCluster:
+		g.forward(rq, model.MetaGroup, c)
 	case *call.UpgradeCluster:
 		g.upgradeCluster(rq, c)
 	case *call.GetPolicy:

@@ -266,7 +266,10 @@ func bytesOr(n uint32) uint32 {
 }
 
 // fetch reads without a subscription, at the leader.
-func (g *Gateway) fetch(rq *request, c *call.Fetch) {
+func (g *Gateway) fetch(rq *request, c *call.Fetch) { g.fetchFrom(rq, c, c.Offset) }
+
+// fetchFrom is fetch for a client that asked for an offset at or before the call's, with no message in between.
+func (g *Gateway) fetchFrom(rq *request, c *call.Fetch, asked model.Offset) {
 	rq.stay = c.NoForward
 	g.topicWithID(rq, c.Topic, c.TopicID, named{"partition", c.Partition}, func(t *model.Topic) {
 		wait := g.readWait(rq, c.Wait)
@@ -278,12 +281,19 @@ func (g *Gateway) fetch(rq *request, c *call.Fetch) {
 				return
 			}
 			r := resp.(*call.ReadResult)
+			if r.IsGap() && c.Filter == "" {
+				// Clients take a response without messages for the end of the log.
+				after := *c
+				after.Offset, after.TopicID = r.Next, t.ID
+				g.fetchFrom(rq, &after, asked)
+				return
+			}
 			views, perr := r.Batches()
 			if perr != nil {
 				g.reply(rq, nil, model.Errorf(model.DataLoss, "read partition %d at offset %d: %v", c.Partition, c.Offset, perr))
 				return
 			}
-			out := &call.FetchResult{Offset: c.Offset, Next: c.Offset, HighWatermark: r.HighWatermark, LogStart: r.LogStart,
+			out := &call.FetchResult{Offset: asked, Next: c.Offset, HighWatermark: r.HighWatermark, LogStart: r.LogStart,
 				Compressed: r.Compressed}
 			budget := pull.NewBudget(req.MaxBytes, c.Unpacked, false)
 			budget.KeepsKafka = c.KafkaBatches

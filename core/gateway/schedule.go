@@ -256,6 +256,10 @@ func (l *listing) fail(err error) { l.g.reply(l.rq, nil, model.Errorf(model.Data
 
 // filter adds the pending messages of a read to the page.
 func (l *listing) filter(from model.Offset, res *call.ReadResult) {
+	if res.IsGap() {
+		l.read(res.Next)
+		return
+	}
 	records, err := schedule.RecordsFrom(res.Run, from)
 	if err != nil {
 		l.fail(err)

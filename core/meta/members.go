@@ -22,6 +22,9 @@ func nodeNotFound(id model.NodeID) *model.Error {
 // what the old folder held is gone, so each of its replicas is replaced. One that
 // serves at another address than before is followed, too.
 func (s *state) joinNode(r *call.JoinNode) *model.Error {
+	if slices.Contains(s.recovery.LostDisks, r.Disk) {
+		return model.Errorf(model.FailedPrecondition, "the data directory of node %q was declared lost", r.Node)
+	}
 	old, ok := s.node(r.Node)
 	meta, _ := s.Group(model.MetaGroup)
 	if ok && old.Disk == r.Disk {

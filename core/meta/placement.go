@@ -11,6 +11,7 @@ import (
 // replicas go to the nodes that hold the fewest, counted over all groups and
 // those placed before it; of these the one that leads the fewest comes first.
 // Before the count come a node's health and its rack, which are zero at cluster version 1.
+// From version 5 on, crowded nodes come last within a rack, and the count is relative to the node's weight.
 // Ties go by name, so equal states place alike. There must be nodes enough.
 func (s *state) place(topic model.TopicID, from, to, replicas uint32) []*model.Group {
 	return s.placeWith(s.load(), topic, from, to, replicas)
@@ -71,7 +72,7 @@ func (l *load) choose(n int) []int {
 	copy(l.taken, l.closed)
 	chosen := make([]int, 0, n)
 	for range n {
-		best, lowest := -1, [3]int{}
+		best, lowest := -1, [4]int{}
 		for i := range l.replicas {
 			if r := l.rank(i, chosen); !l.taken[i] && (best < 0 || slices.Compare(r[:], lowest[:]) < 0) {
 				best, lowest = i, r
@@ -94,7 +95,7 @@ func (l *load) choose(n int) []int {
 }
 
 // rank orders the candidates for a partition's next replica, the lowest first.
-func (l *load) rank(i int, chosen []int) [3]int {
+func (l *load) rank(i int, chosen []int) [4]int {
 	n := l.nodes[i]
 	unfit, inRack := 2*int(n.Health), 0
 	if n.Full {
@@ -105,5 +106,9 @@ func (l *load) rank(i int, chosen []int) [3]int {
 			inRack++
 		}
 	}
-	return [3]int{unfit, inRack, l.replicas[i]}
+	crowded := 0
+	if n.Crowded {
+		crowded = 1
+	}
+	return [4]int{unfit, inRack, crowded, reconcile.ReplicaCost(n, l.replicas[i])}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/reconcile"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -20,6 +21,10 @@ func (s *state) codeReconciler(c *wire.Codec) {
 	}
 	for _, n := range s.nodes {
 		call.CodeNodeState(c, &n.NodeState)
+		if s.clusterVersion >= compat.V5 {
+			wire.Uint(c, &n.Weight)
+			c.Bool(&n.Crowded)
+		}
 	}
 	for _, g := range s.groups {
 		c.Bool(&g.Pinned)

@@ -36,6 +36,7 @@ func (s *state) Code(c *wire.Codec) {
 	}
 	if s.clusterVersion >= compat.V5 {
 		s.codeKafkaLeaders(c)
+		s.recovery.Code(c)
 	}
 	s.codeRecords(c)
 	wire.Slice(c, &s.producers, func(c *wire.Codec, p *producer) {

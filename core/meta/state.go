@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/internal/catalogdiff"
@@ -30,6 +31,7 @@ type state struct {
 	origin         backup.Origin
 	reconciler     reconcile.Settings
 	policy         auth.Policy
+	recovery       call.RecoveryState
 
 	// The next id of each kind; ids below are taken or were.
 	nextGroup        model.GroupID
@@ -129,6 +131,7 @@ var _ interface {
 	Policy() auth.Policy
 	ProducerName(id model.ProducerID) (name, owner string, issued bool)
 	Reconciler() reconcile.Settings
+	Recovery() call.RecoveryState
 	SubscriptionsOf(t *model.Topic) []*model.Subscription
 	Tiering() tier.Settings
 } = (*state)(nil)

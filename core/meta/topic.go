@@ -95,6 +95,14 @@ func (s *state) apply(req call.Request) (call.Response, *model.Error) {
 		err = s.updateRebalance(r)
 	case *call.ResizeTopic:
 		err = s.resizeTopic(r)
+	case *call.DeclareLost:
+		s.declareLost(r.Disks)
+	case *call.ChooseSurvivors:
+		err = s.chooseSurvivors(r)
+	case *call.ReportSurvivors:
+		s.reportSurvivors(r)
+	case *call.ClearLosses:
+		s.clearLosses()
 	default:
 		panic(fmt.Sprintf("meta: %T passed as a change", req))
 	}

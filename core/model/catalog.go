@@ -327,7 +327,7 @@ func LostText(c Catalog, g *Group) string {
 	}
 	return fmt.Sprintf("%s is lost: too few replicas remain because nodes %s no longer have their data directories; "+
 		"start the node with its old directory (node rebuild keeps it as refused-N; move that out of the new one first), "+
-		"or delete the topic", GroupText(c, g), strings.Join(nodes, ", "))
+		"or delete the topic, or accept the loss with tapedeck cluster recover", GroupText(c, g), strings.Join(nodes, ", "))
 }
 
 // GroupText names a group by what people know of it.

@@ -22,6 +22,21 @@ type NodeState struct {
 	Full     bool   // it takes no new replicas: the disk is nearly full, or it cannot use the object store
 	Failures uint8  // recent transitions to NodeFailed
 	Outages  uint32 // transitions to NodeUnreachable; a node whose catalog lags can miss the states between two
+
+	// The rest is zero before cluster version 5.
+	Weight  uint16 // its disk's capacity in percent of the median; 0: StandardWeight
+	Crowded bool   // balancing cannot bring its disk's used share near the mean, so new partitions avoid it
+}
+
+// StandardWeight is the weight of a node whose disk is about as large as the median.
+const StandardWeight = 100
+
+// WeightPercent returns the weight, to which the node's number of partition replicas is proportional.
+func (s NodeState) WeightPercent() int {
+	if s.Weight == 0 {
+		return StandardWeight
+	}
+	return int(s.Weight)
 }
 
 // ChangesVote reports whether the change in progress only promotes or demotes an existing replica.

@@ -61,7 +61,7 @@ func (m *Machine) admitOne(h host.Group, ref group.Ref, req *call.Append, how ma
 		if !m.dedupe(h, ref, v, req.Start) {
 			return nil
 		}
-		to = standing{true, v.Epoch(), v.Sequence() + model.Sequence(v.Count())}
+		to = standing{known: true, epoch: v.Epoch(), next: v.Sequence() + model.Sequence(v.Count())}
 	}
 	if err := m.checkMap(h, v); err != nil {
 		h.Reply(ref, nil, err)
@@ -313,7 +313,7 @@ func (m *Machine) fence(h host.Group, ref group.Ref, req *call.Fence) {
 		return
 	}
 	if !s.known || s.epoch < req.Epoch {
-		s = standing{true, req.Epoch, 0}
+		s = standing{known: true, epoch: req.Epoch}
 	}
 	l.note(&m.st, p, s)
 }

@@ -67,7 +67,7 @@ func (m *Machine) auditTimers(a *audit.Report) {
 	a.Deadline("a transfer", l.transfers.at, 0)
 	a.Deadline("compaction", l.compactAt, 0)
 	a.Deadline("retention", l.tendAt, 0)
-	canExpire := m.st.bytes > 0 || len(m.st.compacted.Chunks) > 0
+	canExpire := len(m.st.segments) > 1 || m.st.activeBytes() > 0 || len(m.st.compacted.Chunks) > 0
 	// A roll that is proposed clears the time, and its apply sets it again.
 	if canExpire && m.st.settings.version != 0 && len(l.live()) == 0 {
 		a.Require("a leader with messages applies retention within tendMax", l.tendAt <= a.Now().Add(tendMax))

@@ -12,7 +12,8 @@
 //   - the decisions to upload, evict and read from the object store (tier_*.go);
 //   - transfers to other partitions, for scheduled messages and redrive (transfer.go);
 //   - the index of the compacted messages, and reads of them (compact.go);
-//   - the index of the messages' timestamps (times.go).
+//   - the index of the messages' timestamps (times.go);
+//   - the gap that follows the loss of a quorum (recover.go).
 //
 // Duties. The leader dedupes, stamps offset and time, and proposes; apply
 // verifies and gives an offset only to a batch whose base is the next offset

@@ -99,7 +99,7 @@ func newLeader() *leader {
 func (l *leader) rebuild(s *state) {
 	l.next = s.next
 	l.clock = s.clock
-	l.activeBytes, l.activeFirst = s.active().Bytes, s.active().FirstTime
+	l.activeBytes, l.activeFirst = s.activeBytes(), s.active().FirstTime
 	clear(l.ahead)
 	l.fresh = 0
 	l.trimming, l.expiring, l.broken = false, false, false
@@ -117,7 +117,7 @@ func (l *leader) standing(s *state, id model.ProducerID) standing {
 		return a.standing
 	}
 	if p := l.applied(s, id); p != nil {
-		return standing{true, p.epoch, p.next}
+		return s.standingOf(p)
 	}
 	return standing{}
 }

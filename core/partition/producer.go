@@ -143,6 +143,8 @@ type standing struct {
 	known bool
 	epoch model.Epoch
 	next  model.Sequence
+	// beforeGap means that the producer has stored nothing since a recovery, which may have lost its later batches.
+	beforeGap bool
 }
 
 // fitOf judges a batch of a producer; start is the producer's consent to begin
@@ -156,6 +158,11 @@ func fitOf(s standing, v batch.View, start bool) fit {
 		return fitFenced
 	case !s.known || v.Epoch() > s.epoch:
 		if seq == 0 || start {
+			return fits
+		}
+		return fitUnknown
+	case seq > s.next && s.beforeGap:
+		if start {
 			return fits
 		}
 		return fitUnknown

@@ -277,6 +277,9 @@ func (m *Machine) readDone(h host.Group, r *reader, data []byte, err *model.Erro
 
 // give answers with what was read. If that is all there is, it tells where the log ends.
 func (m *Machine) give(h host.Group, r *reader, res *call.ReadResult) {
+	if m.st.next >= gapUnit && !r.deleted {
+		hideGap(res, r.offset)
+	}
 	if r.bounds && !r.fresh && res.Next == m.st.next && m.lead != nil {
 		m.index(h, r)
 		return
@@ -284,7 +287,7 @@ func (m *Machine) give(h host.Group, r *reader, res *call.ReadResult) {
 	if r.follower {
 		res.HighWatermark = m.st.next
 	}
-	if r.filter != nil {
+	if r.filter != nil && !res.IsGap() {
 		m.sift(h, r, res)
 		return
 	}

@@ -23,6 +23,9 @@ func (s *state) Code(c *wire.Codec) {
 	if len(s.times.Spans) > 0 {
 		version = compat.V4
 	}
+	if s.gapEnd > 0 {
+		version = compat.V5
+	}
 	version = compat.PartitionSnapshot.Code(c, version)
 	wire.Uint(c, &s.next)
 	wire.Int(c, &s.lastAppend)
@@ -60,6 +63,9 @@ func (s *state) Code(c *wire.Codec) {
 		if n := len(s.times.Spans); n > 0 && s.times.Spans[n-1].To > s.next {
 			c.Fail(fmt.Errorf("the time index ends at offset %d, and the log at %d", s.times.Spans[n-1].To, s.next))
 		}
+	}
+	if version >= compat.V5 {
+		wire.Uint(c, &s.gapEnd)
 	}
 }
 

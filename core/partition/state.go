@@ -47,6 +47,8 @@ type state struct {
 	evictedTime  model.Wall // append time of the last evicted batch; 0 if there is none
 
 	outbox outbox.State // see transfer.go
+
+	gapEnd model.Offset // of the last gap, or 0; see recover.go
 }
 
 func newState() state { return state{segments: []Segment{{}}} }
@@ -64,7 +66,7 @@ func (s *state) active() *Segment { return &s.segments[len(s.segments)-1] }
 // standing is what is known of a producer.
 func (s *state) standing(id model.ProducerID) standing {
 	if p := s.producers.get(id); p != nil {
-		return standing{true, p.epoch, p.next}
+		return s.standingOf(p)
 	}
 	return standing{}
 }
@@ -99,7 +101,7 @@ func (s *state) acceptBatch(v batch.View) bool {
 
 func (s *state) remember(v batch.View) {
 	p := s.producers.touch(v.Producer(), s.clock.Aged)
-	if p.epoch != v.Epoch() {
+	if p.epoch != v.Epoch() || p.next != v.Sequence() {
 		p.begin(v.Epoch(), v.Sequence())
 	}
 	p.remember(remembered{v.Sequence(), v.Count(), v.Base(), v.AppendTime()})

@@ -22,6 +22,27 @@ func TestFencedHeartbeatOfAnEarlierSessionChangesNothing(t *testing.T) {
 	}
 }
 
+func TestAPullEndsTheBackoffOfHeartbeats(t *testing.T) {
+	for _, err := range []*model.Error{
+		model.Reasoned(model.FailedPrecondition, model.ReasonFenced, 0, "the session has ended"),
+		model.Reasoned(model.Unavailable, model.ReasonNoLeader, 0, "the coordinator has no leader"),
+	} {
+		c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", Handover: true,
+			SessionTimeout: time.Second})
+		now := model.Mono(time.Hour)
+		pull, _ := polled[*call.Pull](t, c, now)
+		for range 10 {
+			now = now.Add(3 * time.Second)
+			beat, _ := polled[*call.MemberHeartbeat](t, c, now)
+			c.Done(now, beat, nil, err)
+		}
+		c.Done(now, pull, &call.PullResult{Member: "a", Generation: 2, Ranges: []call.PulledRange{handful(0)}}, nil)
+		if at := c.beatReady(); at > now {
+			t.Errorf("after %s, the messages wait %v for a heartbeat", err.Reason, at.Sub(now))
+		}
+	}
+}
+
 func TestNothingStartsWithoutAConfirmedSession(t *testing.T) {
 	c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", Handover: true})
 	now := model.Mono(time.Hour)

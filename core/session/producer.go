@@ -588,7 +588,7 @@ func (p *Producer) registered(now model.Mono, result call.ClientResult, err *mod
 		return
 	}
 	p.register.succeeded()
-	if p.epoch > 0 && (r.ID != p.id || r.Epoch <= p.epoch || uint64(r.Epoch-p.first) >= p.opens) {
+	if p.epoch > 0 && (r.ID != p.id || r.Epoch <= p.epoch || uint64(r.Epoch-p.first)%model.RecoveryEpochs >= p.opens) {
 		// More epochs went by than this producer asked for: somebody else opened
 		// the name, and this one was replaced.
 		p.fail(&model.Error{Code: model.FailedPrecondition, Reason: model.ReasonFenced, Expected: uint64(r.Epoch),

@@ -43,6 +43,8 @@ func (c *Consumer) pulled(now model.Mono, result call.ClientResult, err *model.E
 		c.failure, c.ousted = nil, false
 		c.member = r.Member
 		c.responses++
+		// The coordinator has a session again. Handlers wait for a heartbeat while their leases run out.
+		c.beat.endBackoff(now)
 		c.noteGeneration(r.Generation)
 		if c.doubt && len(r.Ranges) == 0 && c.sequence > 1 {
 			// Nothing more to come, or given out to a pull that was given up.

@@ -138,6 +138,14 @@ func (t *task) failed(now model.Mono, b *backoff, err *model.Error) {
 
 func (t *task) succeeded() { *t = task{at: t.at} }
 
+// endBackoff lets the task start at once and forgets its failures, unless the broker has asked for the pause.
+func (t *task) endBackoff(now model.Mono) {
+	if t.err != nil && t.err.Reason != model.ReasonThrottled {
+		t.failures = 0
+		t.at = min(t.at, now)
+	}
+}
+
 // next is when the task can be started; Never while it is under way.
 func (t *task) next() model.Mono {
 	if t.id != 0 {

@@ -42,6 +42,10 @@ func (v *importCommand) apply(s *state) outcome {
 	if sub.generation != model.FirstGeneration(v.ID) {
 		return outcome{generation: sub.generation}
 	}
+	return v.load(s, sub)
+}
+
+func (v *importCommand) load(s *state, sub *subscription) outcome {
 	seek := &seekCommand{id: v.ID}
 	for p, o := range v.Cursors {
 		seek.to = append(seek.to, place{model.Partition(p), o})

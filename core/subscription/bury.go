@@ -208,8 +208,7 @@ func (m *Machine) AskDone(given group.Host, ask uint64, resp call.Response, err 
 	b := ls.burials[a.source]
 	if res, ok := resp.(*call.ReadResult); ok && startsWithGapAt(res, b.offset) { // compaction has removed the message
 		b.ask, b.trouble, b.retryAt = 0, nil, h.Now().Add(buryRetry)
-		gap := pass{a.source, st.partitions[a.source].fence, interval{b.offset, res.Filtered[0].To}}
-		m.propose(h, &passCommand{skip: skipCommand{id: st.id}, passes: []pass{gap}, limit: m.aheadLimit(h)})
+		m.passDeletedLetter(h, st, a.source, interval{b.offset, res.Filtered[0].To})
 		m.advance(h, a.id)
 		return
 	} else if ok {
@@ -234,7 +233,11 @@ func (m *Machine) AskDone(given group.Host, ask uint64, resp call.Response, err 
 	case b.trouble.Reason == model.ReasonOffsetTooOld:
 		// Retention took the message before its move began: like any other.
 		b.retryAt = h.Now().Add(buryRetry)
-		m.propose(h, &skipCommand{id: st.id, to: []place{{a.source, b.trouble.Start}}})
+		if st.keyed {
+			m.passDeletedLetter(h, st, a.source, interval{b.offset, b.trouble.Start})
+		} else {
+			m.propose(h, &skipCommand{id: st.id, to: []place{{a.source, b.trouble.Start}}})
+		}
 	default:
 		b.retryAt = h.Now().Add(buryRetry)
 	}

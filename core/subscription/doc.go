@@ -37,7 +37,7 @@
 //	dispatch.go   which pulls may read; backlog.go  the summary that decides it
 //	offer.go      the order of a grant; reserve.go  ranges for one pull; lookahead.go  passing busy keys
 //	runs.go       leases of many messages
-//	leaseplan.go  which messages a lease entry may name
+//	leaseplan.go  which messages a lease entry may name; deleted_leases.go  which it may skip
 //	shared.go     leases in the state; share.go  their entries; detached.go  leases without a session
 //
 // The replicated state has one released layout for both modes, so Apply still tells them apart.

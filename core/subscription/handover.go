@@ -72,7 +72,8 @@ func (d *orderedDelivery) report(h host.Group, req *call.ReportMember, t *terms)
 		if knowsFence := req.Report.Generation >= mem.fence; knowsFence {
 			last, holdsAny := lastHeld[p]
 			isFromEarlierLeader := holdsAny && last >= mem.delivered
-			mem.unaccounted = stale[p] || isFromEarlierLeader
+			wasSkippedEarlier := holdsAny && mem.inherited && last < d.st.partitions[p].cursor
+			mem.unaccounted = stale[p] || isFromEarlierLeader || wasSkippedEarlier
 			mem.reportedEnd = 0
 			if holdsAny {
 				mem.reportedEnd = last + 1
@@ -108,7 +109,7 @@ func (d *orderedDelivery) isDrained(p model.Partition) bool {
 	}
 	// A message that came back is no longer out, but the handler of its batch may still run.
 	allAcked := mem.delivered <= part.cursor
-	return mem.handover.released || (allAcked && !mem.unaccounted)
+	return mem.handover.released || (allAcked && !mem.unaccounted && !mem.skippedOut)
 }
 
 // seekBarrier holds back the deliveries of a key-ordered subscription after a seek, which has ended all leases. A key

@@ -66,6 +66,37 @@ func TestAPartitionMovesWhenItsOwnerReleasesIt(t *testing.T) {
 	}
 }
 
+func TestRetentionMovesNoPartitionFromARunningHandler(t *testing.T) {
+	for _, failsOver := range []bool{false, true} {
+		b := newBench(t, 2)
+		g := b.pull("a", 1, 10).Generation
+		reportHeld := func() []call.AssignedPartition {
+			return must[*call.Assignment](b, &call.ReportMember{Report: call.MemberReport{Generation: g},
+				ExtendLeases: call.ExtendLeases{Target: target(), Member: "a", Generation: g,
+					Offsets: append(at(0, 9), at(1, 9)...)}}).Partitions
+		}
+		b.grant("a", 2)
+		must[*call.Delivered](b, &call.Deliver{Target: target(), Member: "a", Generation: g, PullSequence: 2,
+			Skips: []call.Range{span(0, 10, 20), span(1, 10, 20)}})
+		if failsOver {
+			b.failover()
+			b.keepAlive(model.DefaultAckDeadline, "a") // no inherited partition moves before
+		}
+		reportHeld()
+		b.grant("b", 1)
+
+		assigned := reportHeld()
+		if b.counts()["a"] != 2 {
+			t.Fatalf("failover %t: the owners are %v during the handlers", failsOver, b.owners())
+		}
+		b.report("a", call.MemberReport{Generation: g,
+			Released: []call.HandoverID{max(assigned[0].Handover, assigned[1].Handover)}})
+		if b.counts()["b"] != 1 {
+			t.Errorf("failover %t: the owners are %v after the release", failsOver, b.owners())
+		}
+	}
+}
+
 func TestAReportLearnsOfAnExpiredOrderedLease(t *testing.T) {
 	b := newBench(t, 2)
 	g := b.pull("a", 1, 10).Generation

@@ -13,6 +13,7 @@ type leasePlan struct {
 	now     model.Mono
 
 	wanted   uint64          // by the pulls so far
+	spans    []leaseSpan     // of the pulls so far
 	sessions map[uint64]bool // of the pulls so far; true if the pull takes a suspect
 	assigned map[place]bool  // suspects that those pulls take
 
@@ -48,6 +49,7 @@ func (l *leasePlan) add(p *leasePull, c *competing) {
 		p.spans, l.sessions[p.session] = spans, false
 		l.wanted += p.messages
 	}
+	l.spans = append(l.spans, p.spans...)
 }
 
 // assignSuspect reduces a pull to the first unassigned suspect that it has read, if any.

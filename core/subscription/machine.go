@@ -96,6 +96,7 @@ type wait struct {
 	results []call.AckResult
 	items   []ackItem
 	places  []int
+	skipped []call.Range // by a shared delivery, beyond the cursor; see keepLeases
 }
 
 // said is an answer out of a leader's memory.

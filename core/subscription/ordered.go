@@ -22,6 +22,7 @@ type orderedDelivery struct {
 
 	revoking   bool       // some partition is being taken from its owner
 	inheriting bool       // some partition may not be reassigned yet
+	hasSkipped bool       // some partition has had a skip to tell under this leader
 	shifts     []shift    // by partition
 	settleAt   model.Mono // when a partition that was reassigned too often may move again
 }
@@ -64,6 +65,9 @@ type partitionMemory struct {
 	// unaccounted says that the owner may be handling messages that delivered does not cover, because a seek or a
 	// failover came after them. Its next report tells.
 	unaccounted bool
+	// skippedOut says that retention has moved the cursor past messages that the owner held. No ack shows when their
+	// handlers end, so only a release does.
+	skippedOut  bool
 	seenCursor  model.Offset // the cursor when this memory was last used
 	reportedEnd model.Offset // of what the owner held at its last report
 
@@ -116,6 +120,7 @@ func (d *orderedDelivery) at(p model.Partition) *partitionMemory {
 			// The owner's handlers and its time for the handover outlast a seek.
 			fresh.unaccounted = mem.unaccounted || mem.delivered > mem.seenCursor
 			fresh.handover = mem.handover
+			fresh.skippedOut = mem.skippedOut
 			// A new leader may not know yet that the owner takes part in handovers.
 			fresh.inheritedOwner = mem.inheritedOwner
 		}
@@ -151,10 +156,10 @@ func (d *orderedDelivery) grant(h host.Group, _ *wait, req *call.Grant, t *terms
 		return nil, err
 	}
 	s.flow = req.FlowControl
-	owned := d.ownedBy(req.Member)
-	d.confirmSkips(owned, req.PullSequence)
+	owned, skipping := d.ownedBy(req.Member), d.mayHaveSkips(req.Member)
+	d.confirmSkips(skipping, req.PullSequence)
 	resp := &call.Granted{Member: req.Member, Generation: d.st.generation, Replay: replay,
-		Skipped: d.skips(owned)}
+		Skipped: d.skips(skipping)}
 	if replay {
 		resp.Ranges, _ = between(s.run.replay(d.st, req.Member))
 		for _, r := range resp.Ranges {
@@ -164,6 +169,9 @@ func (d *orderedDelivery) grant(h host.Group, _ *wait, req *call.Grant, t *terms
 	}
 	allowed := d.allowance(req.Member, t)
 	first, _ := slices.BinarySearch(owned, s.next)
+	if allowed.member > 0 {
+		resp.Ranges = slices.Grow(resp.Ranges, len(owned))
+	}
 	for i := range owned {
 		p := owned[(first+i)%len(owned)]
 		mem := d.at(p)
@@ -257,6 +265,14 @@ func (p *partition) open(r call.Range) (out []call.Range) {
 	return out
 }
 
+// mayHaveSkips returns a member's partitions, or none if no pull needs to search them for skips.
+func (d *orderedDelivery) mayHaveSkips(m model.MemberID) []model.Partition {
+	if !d.hasSkipped {
+		return nil
+	}
+	return d.ownedBy(m)
+}
+
 // skips lists what the owner of these partitions is still to be told.
 func (d *orderedDelivery) skips(owned []model.Partition) (out []call.Range) {
 	for _, p := range owned {
@@ -314,11 +330,15 @@ func (d *orderedDelivery) deliver(h host.Group, w *wait, req *call.Deliver) {
 
 func (d *orderedDelivery) skipped(ranges []call.Range) {
 	for _, r := range ranges {
+		// Afterwards, at raises delivered to the new cursor.
+		wasOut := int(r.Partition) < len(d.partitions) && d.partitions[r.Partition].delivered > r.From
 		mem := d.at(r.Partition)
+		mem.skippedOut = mem.skippedOut || wasOut
 		if mem.skipped {
 			r.From = min(r.From, mem.skip.From)
 		}
 		mem.skipped, mem.told, mem.skip = true, false, r
+		d.hasSkipped = true
 	}
 }
 
@@ -347,9 +367,9 @@ func (d *orderedDelivery) finishDeliver(h host.Group, w *wait, req *call.Deliver
 		d.m.finish(h, w, nil, err)
 		return
 	}
-	owned := d.ownedBy(req.Member)
-	resp.Skipped = d.skips(owned)
-	for _, p := range owned {
+	skipping := d.mayHaveSkips(req.Member)
+	resp.Skipped = d.skips(skipping)
+	for _, p := range skipping {
 		if mem := d.at(p); mem.skipped {
 			mem.told, mem.toldIn = true, req.PullSequence
 		}

@@ -57,8 +57,12 @@ func (d *sharedDelivery) compactedLeases(req *call.Deliver, repeated []call.Rang
 		return nil
 	}
 	for _, r := range req.Filtered {
-		if fence := d.st.partitions[r.Partition].fence; req.Generation >= fence {
-			out = append(out, pass{r.Partition, fence, interval{r.From, r.To}})
+		fence := d.st.partitions[r.Partition].fence
+		for _, own := range repeated { // other members may hold the messages between them
+			x := interval{max(r.From, own.From), min(r.To, own.To)}
+			if own.Partition == r.Partition && x.from < x.to && req.Generation >= fence {
+				out = append(out, pass{r.Partition, fence, x})
+			}
 		}
 	}
 	return out

@@ -123,6 +123,12 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.node }} has stepped or differs from the other nodes'"
           runbook: docs/operations/runbook.md#tapedeckclockuntrusted
+      - alert: TapedeckDataMayBeLost
+        expr: tapedeck_recovery_losses > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} lists {{ $value }} groups that were recovered from one replica"
+          runbook: docs/operations/runbook.md#tapedeckdatamaybelost
       - alert: TapedeckCorruptionFound
         expr: increase(tapedeck_segment_damaged_total[1h]) > 0
         labels: {severity: warning}

@@ -40,6 +40,8 @@ TapedeckFsyncSlow:
   - ['tapedeck_journal_sync_seconds_count', 0+100x200, 0+100x200]
 TapedeckClockUntrusted:
   - ['tapedeck_clock_untrusted', 0+0x200, 1+0x200]
+TapedeckDataMayBeLost:
+  - ['tapedeck_recovery_losses', 0+0x200, 3+0x200]
 TapedeckCorruptionFound:
   - ['tapedeck_segment_damaged_total', 5+0x200, 5+1x200]
 TapedeckCorruptionUnrepaired:

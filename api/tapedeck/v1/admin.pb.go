@@ -3747,9 +3747,11 @@ type GetClusterResponse struct {
 	// True if the responding node cannot use the cluster's object store.
 	ObjectStoreUnusable bool `protobuf:"varint,8,opt,name=object_store_unusable,json=objectStoreUnusable,proto3" json:"object_store_unusable,omitempty"`
 	// Unset with identity_only, and from releases up to cluster version 2.
-	Push          *NodePush `protobuf:"bytes,9,opt,name=push,proto3" json:"push,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Push *NodePush `protobuf:"bytes,9,opt,name=push,proto3" json:"push,omitempty"`
+	// The length of RecoveryService.ListLosses, as far as the responding node knows it.
+	RecoveryLosses uint32 `protobuf:"varint,10,opt,name=recovery_losses,json=recoveryLosses,proto3" json:"recovery_losses,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *GetClusterResponse) Reset() {
@@ -3843,6 +3845,13 @@ func (x *GetClusterResponse) GetPush() *NodePush {
 		return x.Push
 	}
 	return nil
+}
+
+func (x *GetClusterResponse) GetRecoveryLosses() uint32 {
+	if x != nil {
+		return x.RecoveryLosses
+	}
+	return 0
 }
 
 // DiskUsage describes the file system of a node's data directory.
@@ -5055,7 +5064,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x11GetClusterRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\ridentity_only\x18\x02 \x01(\bR\fidentityOnly\x120\n" +
-	"\x14push_subscription_id\x18\x03 \x01(\x04R\x12pushSubscriptionId\"\x84\x03\n" +
+	"\x14push_subscription_id\x18\x03 \x01(\x04R\x12pushSubscriptionId\"\xad\x03\n" +
 	"\x12GetClusterResponse\x12\x12\n" +
 	"\x04self\x18\x01 \x01(\tR\x04self\x12\x1f\n" +
 	"\vmap_version\x18\x02 \x01(\x04R\n" +
@@ -5068,7 +5077,9 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"disk_usage\x18\a \x01(\v2\x16.tapedeck.v1.DiskUsageR\tdiskUsage\x122\n" +
 	"\x15object_store_unusable\x18\b \x01(\bR\x13objectStoreUnusable\x12)\n" +
-	"\x04push\x18\t \x01(\v2\x15.tapedeck.v1.NodePushR\x04push\"I\n" +
+	"\x04push\x18\t \x01(\v2\x15.tapedeck.v1.NodePushR\x04push\x12'\n" +
+	"\x0frecovery_losses\x18\n" +
+	" \x01(\rR\x0erecoveryLosses\"I\n" +
 	"\tDiskUsage\x12\x1d\n" +
 	"\n" +
 	"free_bytes\x18\x01 \x01(\x04R\tfreeBytes\x12\x1d\n" +

@@ -567,7 +567,9 @@ type GetRebalanceResponse struct {
 	// The number of partitions that balancing skips because they were moved manually.
 	PinnedPartitions uint32 `protobuf:"varint,6,opt,name=pinned_partitions,json=pinnedPartitions,proto3" json:"pinned_partitions,omitempty"`
 	// Running, blocked, then queued moves; at most 1,000.
-	Moves         []*Move `protobuf:"bytes,7,rep,name=moves,proto3" json:"moves,omitempty"`
+	Moves []*Move `protobuf:"bytes,7,rep,name=moves,proto3" json:"moves,omitempty"`
+	// The reachable nodes, by name. Empty before cluster version 5.
+	Disks         []*DiskShare `protobuf:"bytes,8,rep,name=disks,proto3" json:"disks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -651,6 +653,84 @@ func (x *GetRebalanceResponse) GetMoves() []*Move {
 	return nil
 }
 
+func (x *GetRebalanceResponse) GetDisks() []*DiskShare {
+	if x != nil {
+		return x.Disks
+	}
+	return nil
+}
+
+// DiskShare is how much of a node's disk its replicas fill. Balancing evens out used_bytes / capacity_bytes.
+type DiskShare struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// The size of the node's replicas, plus its free space above --disk-high.
+	CapacityBytes uint64 `protobuf:"varint,2,opt,name=capacity_bytes,json=capacityBytes,proto3" json:"capacity_bytes,omitempty"`
+	// The size of the node's replicas, now and after the running and planned moves.
+	UsedBytes     uint64 `protobuf:"varint,3,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
+	PlannedBytes  uint64 `protobuf:"varint,4,opt,name=planned_bytes,json=plannedBytes,proto3" json:"planned_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskShare) Reset() {
+	*x = DiskShare{}
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskShare) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskShare) ProtoMessage() {}
+
+func (x *DiskShare) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskShare.ProtoReflect.Descriptor instead.
+func (*DiskShare) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_cluster_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *DiskShare) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *DiskShare) GetCapacityBytes() uint64 {
+	if x != nil {
+		return x.CapacityBytes
+	}
+	return 0
+}
+
+func (x *DiskShare) GetUsedBytes() uint64 {
+	if x != nil {
+		return x.UsedBytes
+	}
+	return 0
+}
+
+func (x *DiskShare) GetPlannedBytes() uint64 {
+	if x != nil {
+		return x.PlannedBytes
+	}
+	return 0
+}
+
 // Move relocates, adds or removes a replica, a metadata vote or a preferred leadership.
 type Move struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -675,7 +755,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_tapedeck_v1_cluster_proto_msgTypes[8]
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +767,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_cluster_proto_msgTypes[8]
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +780,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_tapedeck_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Move) GetGroupId() uint64 {
@@ -780,7 +860,7 @@ type UpdateRebalanceRequest struct {
 
 func (x *UpdateRebalanceRequest) Reset() {
 	*x = UpdateRebalanceRequest{}
-	mi := &file_tapedeck_v1_cluster_proto_msgTypes[9]
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -792,7 +872,7 @@ func (x *UpdateRebalanceRequest) String() string {
 func (*UpdateRebalanceRequest) ProtoMessage() {}
 
 func (x *UpdateRebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_cluster_proto_msgTypes[9]
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -805,7 +885,7 @@ func (x *UpdateRebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRebalanceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateRebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_tapedeck_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UpdateRebalanceRequest) GetPaused() bool {
@@ -838,7 +918,7 @@ type UpdateRebalanceResponse struct {
 
 func (x *UpdateRebalanceResponse) Reset() {
 	*x = UpdateRebalanceResponse{}
-	mi := &file_tapedeck_v1_cluster_proto_msgTypes[10]
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -850,7 +930,7 @@ func (x *UpdateRebalanceResponse) String() string {
 func (*UpdateRebalanceResponse) ProtoMessage() {}
 
 func (x *UpdateRebalanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_cluster_proto_msgTypes[10]
+	mi := &file_tapedeck_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -863,7 +943,7 @@ func (x *UpdateRebalanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRebalanceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateRebalanceResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_tapedeck_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UpdateRebalanceResponse) GetMapVersion() uint64 {
@@ -912,7 +992,7 @@ const file_tapedeck_v1_cluster_proto_rawDesc = "" +
 	"cursorTime\x12'\n" +
 	"\x0fclamped_cursors\x18\x03 \x01(\rR\x0eclampedCursors\x12\x18\n" +
 	"\awarning\x18\x04 \x01(\tR\awarning\"\x15\n" +
-	"\x13GetRebalanceRequest\"\xfb\x01\n" +
+	"\x13GetRebalanceRequest\"\xa9\x02\n" +
 	"\x14GetRebalanceResponse\x12\x16\n" +
 	"\x06paused\x18\x01 \x01(\bR\x06paused\x12)\n" +
 	"\x10repair_suspended\x18\x02 \x01(\tR\x0frepairSuspended\x12\x18\n" +
@@ -920,7 +1000,14 @@ const file_tapedeck_v1_cluster_proto_rawDesc = "" +
 	"\x06queued\x18\x04 \x01(\rR\x06queued\x12\x18\n" +
 	"\ablocked\x18\x05 \x01(\rR\ablocked\x12+\n" +
 	"\x11pinned_partitions\x18\x06 \x01(\rR\x10pinnedPartitions\x12'\n" +
-	"\x05moves\x18\a \x03(\v2\x11.tapedeck.v1.MoveR\x05moves\"\x86\x02\n" +
+	"\x05moves\x18\a \x03(\v2\x11.tapedeck.v1.MoveR\x05moves\x12,\n" +
+	"\x05disks\x18\b \x03(\v2\x16.tapedeck.v1.DiskShareR\x05disks\"\x8a\x01\n" +
+	"\tDiskShare\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12%\n" +
+	"\x0ecapacity_bytes\x18\x02 \x01(\x04R\rcapacityBytes\x12\x1d\n" +
+	"\n" +
+	"used_bytes\x18\x03 \x01(\x04R\tusedBytes\x12#\n" +
+	"\rplanned_bytes\x18\x04 \x01(\x04R\fplannedBytes\"\x86\x02\n" +
 	"\x04Move\x12\x19\n" +
 	"\bgroup_id\x18\x01 \x01(\x04R\agroupId\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1b\n" +
@@ -965,7 +1052,7 @@ func file_tapedeck_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_tapedeck_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tapedeck_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_tapedeck_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_tapedeck_v1_cluster_proto_goTypes = []any{
 	(MoveState)(0),                  // 0: tapedeck.v1.MoveState
 	(*UpgradeClusterRequest)(nil),   // 1: tapedeck.v1.UpgradeClusterRequest
@@ -976,32 +1063,34 @@ var file_tapedeck_v1_cluster_proto_goTypes = []any{
 	(*RestoredSubscription)(nil),    // 6: tapedeck.v1.RestoredSubscription
 	(*GetRebalanceRequest)(nil),     // 7: tapedeck.v1.GetRebalanceRequest
 	(*GetRebalanceResponse)(nil),    // 8: tapedeck.v1.GetRebalanceResponse
-	(*Move)(nil),                    // 9: tapedeck.v1.Move
-	(*UpdateRebalanceRequest)(nil),  // 10: tapedeck.v1.UpdateRebalanceRequest
-	(*UpdateRebalanceResponse)(nil), // 11: tapedeck.v1.UpdateRebalanceResponse
-	(*timestamppb.Timestamp)(nil),   // 12: google.protobuf.Timestamp
+	(*DiskShare)(nil),               // 9: tapedeck.v1.DiskShare
+	(*Move)(nil),                    // 10: tapedeck.v1.Move
+	(*UpdateRebalanceRequest)(nil),  // 11: tapedeck.v1.UpdateRebalanceRequest
+	(*UpdateRebalanceResponse)(nil), // 12: tapedeck.v1.UpdateRebalanceResponse
+	(*timestamppb.Timestamp)(nil),   // 13: google.protobuf.Timestamp
 }
 var file_tapedeck_v1_cluster_proto_depIdxs = []int32{
-	12, // 0: tapedeck.v1.RestoreClusterResponse.catalog_time:type_name -> google.protobuf.Timestamp
+	13, // 0: tapedeck.v1.RestoreClusterResponse.catalog_time:type_name -> google.protobuf.Timestamp
 	5,  // 1: tapedeck.v1.RestoreClusterResponse.partitions:type_name -> tapedeck.v1.RestoredPartition
 	6,  // 2: tapedeck.v1.RestoreClusterResponse.subscriptions:type_name -> tapedeck.v1.RestoredSubscription
-	12, // 3: tapedeck.v1.RestoredPartition.last_append_time:type_name -> google.protobuf.Timestamp
-	12, // 4: tapedeck.v1.RestoredSubscription.cursor_time:type_name -> google.protobuf.Timestamp
-	9,  // 5: tapedeck.v1.GetRebalanceResponse.moves:type_name -> tapedeck.v1.Move
-	0,  // 6: tapedeck.v1.Move.state:type_name -> tapedeck.v1.MoveState
-	1,  // 7: tapedeck.v1.ClusterService.UpgradeCluster:input_type -> tapedeck.v1.UpgradeClusterRequest
-	3,  // 8: tapedeck.v1.ClusterService.RestoreCluster:input_type -> tapedeck.v1.RestoreClusterRequest
-	7,  // 9: tapedeck.v1.ClusterService.GetRebalance:input_type -> tapedeck.v1.GetRebalanceRequest
-	10, // 10: tapedeck.v1.ClusterService.UpdateRebalance:input_type -> tapedeck.v1.UpdateRebalanceRequest
-	2,  // 11: tapedeck.v1.ClusterService.UpgradeCluster:output_type -> tapedeck.v1.UpgradeClusterResponse
-	4,  // 12: tapedeck.v1.ClusterService.RestoreCluster:output_type -> tapedeck.v1.RestoreClusterResponse
-	8,  // 13: tapedeck.v1.ClusterService.GetRebalance:output_type -> tapedeck.v1.GetRebalanceResponse
-	11, // 14: tapedeck.v1.ClusterService.UpdateRebalance:output_type -> tapedeck.v1.UpdateRebalanceResponse
-	11, // [11:15] is the sub-list for method output_type
-	7,  // [7:11] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	13, // 3: tapedeck.v1.RestoredPartition.last_append_time:type_name -> google.protobuf.Timestamp
+	13, // 4: tapedeck.v1.RestoredSubscription.cursor_time:type_name -> google.protobuf.Timestamp
+	10, // 5: tapedeck.v1.GetRebalanceResponse.moves:type_name -> tapedeck.v1.Move
+	9,  // 6: tapedeck.v1.GetRebalanceResponse.disks:type_name -> tapedeck.v1.DiskShare
+	0,  // 7: tapedeck.v1.Move.state:type_name -> tapedeck.v1.MoveState
+	1,  // 8: tapedeck.v1.ClusterService.UpgradeCluster:input_type -> tapedeck.v1.UpgradeClusterRequest
+	3,  // 9: tapedeck.v1.ClusterService.RestoreCluster:input_type -> tapedeck.v1.RestoreClusterRequest
+	7,  // 10: tapedeck.v1.ClusterService.GetRebalance:input_type -> tapedeck.v1.GetRebalanceRequest
+	11, // 11: tapedeck.v1.ClusterService.UpdateRebalance:input_type -> tapedeck.v1.UpdateRebalanceRequest
+	2,  // 12: tapedeck.v1.ClusterService.UpgradeCluster:output_type -> tapedeck.v1.UpgradeClusterResponse
+	4,  // 13: tapedeck.v1.ClusterService.RestoreCluster:output_type -> tapedeck.v1.RestoreClusterResponse
+	8,  // 14: tapedeck.v1.ClusterService.GetRebalance:output_type -> tapedeck.v1.GetRebalanceResponse
+	12, // 15: tapedeck.v1.ClusterService.UpdateRebalance:output_type -> tapedeck.v1.UpdateRebalanceResponse
+	12, // [12:16] is the sub-list for method output_type
+	8,  // [8:12] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_cluster_proto_init() }
@@ -1009,14 +1098,14 @@ func file_tapedeck_v1_cluster_proto_init() {
 	if File_tapedeck_v1_cluster_proto != nil {
 		return
 	}
-	file_tapedeck_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
+	file_tapedeck_v1_cluster_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_cluster_proto_rawDesc), len(file_tapedeck_v1_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -206,6 +206,10 @@ func (p *pass) read() {
 	c, from, out := p.c, p.cursor, p.out
 	p.call(c.cfg.Group, &call.Read{Offset: from, MaxBytes: readBytes, Leader: true}, func(resp call.Response) {
 		res := resp.(*call.ReadResult)
+		if res.IsGap() {
+			p.skipGap(res.Next)
+			return
+		}
 		views, err := res.Batches()
 		if err != nil || len(views) == 0 {
 			p.at = c.stall("the log cannot be read")
@@ -235,6 +239,31 @@ func (p *pass) read() {
 				c.log.Wake()
 			}})
 	})
+}
+
+// skipGap moves the cursor over the offsets that a recovery has skipped.
+func (p *pass) skipGap(end model.Offset) {
+	out := p.out
+	switch {
+	case p.state == rewriting: // the pass may end with the gap
+		p.busy = true
+		p.c.h.Submit(&work.Job{Flow: work.Flow{Topic: p.c.cfg.Topic}, Bytes: len(out.payload), Run: out.flush,
+			Canceled: func() bool { return p.c.pass != p },
+			Done: func() {
+				p.busy = false
+				p.cursor = end
+				p.c.log.Wake()
+			}})
+		return
+	case out.keys.keys == 0:
+		out.keys.base = end
+	default:
+		// The key map cannot span the gap, so the next pass takes the messages after it.
+		out.end = p.cursor
+		p.end = p.cursor
+		return
+	}
+	p.cursor = end
 }
 
 // limitToJob returns the first batches that fit into jobBytes, but at least one, and their decompressed size.

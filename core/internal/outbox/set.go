@@ -118,6 +118,16 @@ func (s *Set) CloseBelow(end model.Offset) {
 	s.recount()
 }
 
+// closeEnd closes the offsets [from, to). No offset from the first on is closed, and to starts a later word.
+func (s *Set) closeEnd(from, to model.Offset) {
+	w := (uint64(from) + wordBits - 1) / wordBits
+	s.Close(slices.Collect(s.Between(from, model.Offset(w*wordBits))))
+	i := s.isolate(w)
+	s.runs = s.runs[:i]
+	s.tail = uint64(to) / wordBits
+	s.recount()
+}
+
 // ReopenFrom opens all offsets from start on.
 func (s *Set) ReopenFrom(start model.Offset) {
 	w := uint64(start) / wordBits

@@ -11,6 +11,18 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
+func TestSkipGapClosesOnlyTheGap(t *testing.T) {
+	const end = 200_000_000_000
+	for _, from := range []model.Offset{0, 3, 64, 130} {
+		var s outbox.State
+		s.SkipGap(from, end)
+		open := s.Open.Count(0, end+5)
+		if open != uint64(from)+5 || s.Open.Contains(from) || s.Open.Contains(end-1) || !s.Open.Contains(end) {
+			t.Errorf("after a gap from %d, %d offsets are open: %+v", from, open, s.Open)
+		}
+	}
+}
+
 func TestSetMatchesABitmap(t *testing.T) {
 	const size = 400
 	offset := rapid.Custom(func(t *rapid.T) model.Offset { return model.Offset(rapid.IntRange(0, size-1).Draw(t, "")) })

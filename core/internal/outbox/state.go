@@ -71,6 +71,13 @@ func (s *State) Restored(end model.Offset) {
 	s.Catalog = 0
 }
 
+// SkipGap adapts the state to a recovery, after which the log has no messages in [from, to). to is a multiple of 64.
+func (s *State) SkipGap(from, to model.Offset) {
+	s.Open.closeEnd(from, to)
+	// Lost transfers have used later epochs, and their targets would take new batches for repetitions.
+	s.Epoch = max(s.Epoch, model.Epoch(to))
+}
+
 // Code implements wire.Coder.
 func (s *State) Code(c *wire.Codec) {
 	s.Open.Code(c)

@@ -57,7 +57,9 @@ func (p *plan) auditMove(a *audit.Report, g *group, m call.Move) {
 	if required {
 		return
 	}
-	a.Require("optional moves leave pinned and degraded groups alone", !g.Pinned && !g.degraded())
+	othersHealthy := !slices.ContainsFunc(g.members, func(n *node) bool { return n != from && !g.healthy(n) })
+	relievesFullDisk := from.Full && othersHealthy && !m.Leader
+	a.Require("optional moves leave pinned and degraded groups alone", !g.Pinned && (!g.degraded() || relievesFullDisk))
 	if !m.Leader && g.owner == nil {
 		a.Require("optional moves concentrate no group in fewer racks", g.inRack(to, from) <= g.inRack(from, from))
 	}

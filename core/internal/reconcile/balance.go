@@ -8,7 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// balance plans the optional moves: across racks, to even replica counts, and to even leader counts.
+// balance plans the optional moves: across racks, to even replica counts and shares, and to even leader counts.
 func (p *plan) balance() {
 	if slices.ContainsFunc(p.all, (*node).mayReturn) {
 		return // the desired placement depends on whether it does
@@ -57,13 +57,20 @@ func (p *plan) refillDelay(n *node) delay {
 }
 
 func (p *plan) balanceAmong(nodes []*node, d delay) {
+	listed := len(p.moves)
 	for _, g := range p.groups {
+		if len(p.moves)-listed >= maxMoves {
+			return // the other moves depend on those that this plan has no room for
+		}
 		if g.owner == nil {
 			p.spread(g, nodes, d)
 		}
 	}
 	for _, kind := range []model.GroupKind{model.GroupPartition, model.GroupCoordinator} {
-		for i := 0; i < maxMoves && p.moveReplica(kind, nodes, d); i++ {
+		if kind == model.GroupPartition {
+			p.balancePartitions(nodes, d)
+		} else {
+			p.balanceCounts(kind, nodes, d)
 		}
 		// Replica moves change the leader counts, so leaders go last.
 		leaders := d
@@ -74,10 +81,37 @@ func (p *plan) balanceAmong(nodes []*node, d delay) {
 	}
 }
 
+// balancePartitions starts with the counts, whose moves take a sample of every topic and so even out most of the bytes.
+func (p *plan) balancePartitions(nodes []*node, d delay) {
+	// A full node is no target, so it is not among the nodes. Its relief is the most urgent.
+	full := slices.DeleteFunc(slices.Clone(p.all), func(n *node) bool { return !n.Full || evacuating(n.Node) })
+	p.balanceBytes(full, nodes, d)
+	listed := len(p.moves)
+	if complete := p.balanceCounts(model.GroupPartition, nodes, d); !complete {
+		return
+	}
+	if len(p.moves) > listed {
+		// The moves for bytes correct these moves, but the next plan can choose others. A correction that
+		// started first would then be copied in vain.
+		d = cmp.Or(d, delay{state: call.MoveQueued})
+	}
+	if p.balanceBytes(nodes, nodes, d) {
+		p.balanceCounts(model.GroupPartition, nodes, d) // small replicas take the places of the large ones
+	}
+}
+
 func (g *group) movable() bool { return !g.Pinned && !g.degraded() }
 
+// movableFrom also accepts a replica that is behind on a full disk, because it may never catch up there.
+func (g *group) movableFrom(from *node) bool {
+	if from.Full && from.capacity > 0 && g.present(from) {
+		return !g.Pinned && !slices.ContainsFunc(g.members, func(n *node) bool { return n != from && !g.healthy(n) })
+	}
+	return g.movable()
+}
+
 // fits reports whether an optional move leaves a fifth of the node's usable space free.
-func (n *node) fits(g *group) bool { return n.spareBytes >= g.bytes+(n.usedBytes+g.bytes)/4 }
+func (n *node) fits(g *group) bool { return n.spareBytes >= g.load+(n.usedBytes+g.load)/4 }
 
 // spread moves a group's replicas out of racks that hold more than their share.
 func (p *plan) spread(g *group, nodes []*node, d delay) {
@@ -88,60 +122,14 @@ func (p *plan) spread(g *group, nodes []*node, d delay) {
 		}
 		crowding := g.inRack(from, from)
 		to := best(nodes, func(n *node) bool { return g.inRack(n, from) < crowding && !g.has(n) && n.fits(g) },
-			func(n *node) rank { return rank{g.inRack(n, from), len(n.groups[g.Kind]), n.incoming} })
+			func(n *node) rank {
+				return rank{g.inRack(n, from), p.overfillBy(g, n), n.nextCost(g.Kind), n.incoming}
+			})
 		if to == nil {
 			return
 		}
 		p.schedule(g, from, to, "rack", d)
 	}
-}
-
-// moveReplica plans one move between two nodes whose counts differ by at least two, if there is one.
-func (p *plan) moveReplica(kind model.GroupKind, nodes []*node, d delay) bool {
-	slices.SortStableFunc(nodes, func(a, b *node) int { return len(a.groups[kind]) - len(b.groups[kind]) })
-	for _, from := range slices.Backward(nodes) {
-		var excluded []string // racks that can take none of this node's replicas
-		for _, to := range nodes {
-			if len(from.groups[kind])-len(to.groups[kind]) < 2 {
-				break
-			}
-			if slices.Contains(excluded, to.Rack) {
-				continue
-			}
-			g, rackAllowed := chooseReplica(kind, from, to)
-			if g != nil {
-				p.schedule(g, from, to, "balance", d)
-				return true
-			}
-			if !rackAllowed && to.Rack != "" {
-				excluded = append(excluded, to.Rack)
-			}
-		}
-	}
-	return false
-}
-
-// chooseReplica prefers a group that can start now, and then the topic that is most uneven
-// between the two nodes. It compares a limited number of candidates.
-func chooseReplica(kind model.GroupKind, from, to *node) (chosen *group, rackAllowed bool) {
-	candidates := 256
-	var lowest rank
-	for _, g := range from.groups[kind] {
-		if g.inRack(to, from) > g.inRack(from, from) {
-			continue
-		}
-		if rackAllowed = true; g.has(to) || !to.fits(g) || !g.movable() {
-			continue
-		}
-		r := rank{last(g.busy), to.topics[g.Topic] - from.topics[g.Topic], g.newLinks(to, from)}
-		if chosen == nil || slices.Compare(r[:], lowest[:]) < 0 {
-			chosen, lowest = g, r
-		}
-		if candidates--; candidates == 0 {
-			break
-		}
-	}
-	return chosen, rackAllowed
 }
 
 // balanceLeaders evens out the preferred leaders. Two nodes may share no group, so a
@@ -155,13 +143,14 @@ func (p *plan) balanceLeaders(kind model.GroupKind, nodes []*node, d delay) {
 		}
 	}
 	sources := slices.Clone(nodes)
+	graph := leaderGraph{kind: kind, leads: leads, edges: map[*node][]*leaderEdge{}}
 	byLeads := func(a, b *node) int { return leads[a] - leads[b] }
 	for len(sources) > 0 && len(before) < maxMoves {
 		from := slices.MaxFunc(sources, byLeads)
 		if leads[from]-leads[slices.MinFunc(nodes, byLeads)] < 2 {
 			break
 		}
-		to, via := leaderChain(kind, from, leads)
+		to, via := graph.chain(from)
 		if to == nil {
 			sources = slices.DeleteFunc(sources, func(n *node) bool { return n == from || via[n] != nil })
 			continue
@@ -173,6 +162,7 @@ func (p *plan) balanceLeaders(kind model.GroupKind, nodes []*node, d delay) {
 			previous, i := g.members[0], g.position(to)
 			before[g] = cmp.Or(before[g], previous)
 			g.members[0], g.members[i], to = to, previous, previous
+			graph.addGroup(g)
 		}
 	}
 	for _, g := range p.groups {
@@ -180,28 +170,4 @@ func (p *plan) balanceLeaders(kind model.GroupKind, nodes []*node, d delay) {
 			p.submit(g, call.Move{Group: g.ID, From: from.ID, To: g.members[0].ID, Leader: true}, "leader", d)
 		}
 	}
-}
-
-// leaderChain finds the nearest node that leads at least two groups fewer than from. The map
-// gives the group through which the search reached each node.
-func leaderChain(kind model.GroupKind, from *node, leads map[*node]int) (*node, map[*node]*group) {
-	via := map[*node]*group{}
-	for queue := []*node{from}; len(queue) > 0; queue = queue[1:] {
-		for _, g := range queue[0].groups[kind] {
-			if g.members[0] != queue[0] || !g.movable() {
-				continue
-			}
-			for _, n := range g.members[1:] {
-				count, eligible := leads[n]
-				if !eligible || n == from || via[n] != nil {
-					continue
-				}
-				if via[n] = g; count <= leads[from]-2 {
-					return n, via
-				}
-				queue = append(queue, n)
-			}
-		}
-	}
-	return nil, via
 }

@@ -38,6 +38,8 @@ type cluster struct {
 	capacity map[model.NodeID]int // bytes; absent: unlimited
 	stalled  bool                 // moves do not finish
 	copies   int                  // partition replicas that the reconciler started to copy
+
+	disks *disks // nil: every partition has partitionBytes, and no node reports its capacity
 }
 
 func (c *cluster) Leading() bool                                        { return true }
@@ -50,15 +52,20 @@ func testNode(i int) model.Node {
 }
 
 func newCluster(t rapid.TB, nodes, partitions int, racks ...string) *cluster {
-	f := meta.Founding{Cluster: 1, Coordinators: 2, Version: compat.V2}
+	c := newEmptyCluster(t, compat.V2, nodes, racks)
+	c.run(time.Second)
+	c.must(&call.CreateTopic{Name: "orders", Partitions: uint32(partitions)})
+	c.run(30 * time.Second)
+	return c
+}
+
+func newEmptyCluster(t rapid.TB, version compat.Version, nodes int, racks []string) *cluster {
+	f := meta.Founding{Cluster: 1, Coordinators: 2, Version: version}
 	for i := range nodes {
 		f.Nodes = append(f.Nodes, testNode(i))
 	}
 	c := &cluster{t: t, machine: meta.New(f), racks: racks, reconciler: reconcile.New(repairAfter, t.Logf, t.Logf)}
 	c.cat = c.machine.Catalog()
-	c.run(time.Second)
-	c.must(&call.CreateTopic{Name: "orders", Partitions: uint32(partitions)})
-	c.run(30 * time.Second)
 	return c
 }
 
@@ -94,9 +101,12 @@ func (c *cluster) run(d time.Duration) {
 		c.finishMoves()
 		c.reconciler.Observe(c.now, c.cat)
 		c.report()
-		cmd := c.reconciler.Next(func(n *model.Node) (up, full bool) { return !slices.Contains(c.down, n.ID), false })
+		cmd := c.reconciler.Next(c.probe)
 		if cmd == nil {
 			continue
+		}
+		if c.disks != nil {
+			c.checkMoves(cmd.Moves)
 		}
 		c.must(cmd)
 		for _, m := range cmd.Moves {
@@ -110,6 +120,10 @@ func (c *cluster) run(d time.Duration) {
 	}
 }
 
+func (c *cluster) probe(n *model.Node) (up, full bool) {
+	return !slices.Contains(c.down, n.ID), c.disks != nil && c.disks.of(n.ID).full
+}
+
 func (c *cluster) finishMoves() {
 	incoming := map[model.NodeID]int{}
 	for _, g := range c.cat.Groups() {
@@ -117,6 +131,9 @@ func (c *cluster) finishMoves() {
 			if incoming[to]++; incoming[to] > reconcile.MaxIncoming {
 				c.t.Fatalf("%d moves to %s at once", incoming[to], to)
 			}
+		}
+		if c.disks != nil && !c.disks.advanceCopy(c.now, g) {
+			continue
 		}
 		if ch := g.Change; ch.ID != 0 && !c.stalled && (ch.Canceled || ch.Add.Learner || c.up(ch.Add)) {
 			c.must(&call.ReportChange{Group: g.ID, Change: ch.ID, GivenUp: ch.Canceled})
@@ -129,14 +146,22 @@ func (c *cluster) report() {
 	for _, g := range c.cat.Groups() {
 		if g.GoesOnWithout(0, c.up) {
 			leader := g.Replicas[slices.IndexFunc(g.Replicas, c.up)].Node
-			leads[leader] = append(leads[leader], call.GroupReport{Group: g.ID, Lagging: c.lagging,
-				Bytes: uint64(min(g.Topic, 1)) * partitionBytes})
+			r := call.GroupReport{Group: g.ID, Lagging: c.lagging, Bytes: uint64(min(g.Topic, 1)) * partitionBytes}
+			if c.disks != nil {
+				r.Bytes = c.disks.sizes[g.ID]
+			}
+			if c.disks == nil || !c.disks.electing[g.ID] {
+				leads[leader] = append(leads[leader], r)
+			}
 		}
 	}
 	for i, n := range c.cat.Nodes() {
 		r := &call.NodeReport{Node: n.ID, Disk: n.Disk, SpareBytes: 1 << 40, Leads: leads[n.ID]}
 		if bytes, ok := c.capacity[n.ID]; ok {
 			r.SpareBytes = uint64(max(0, bytes-partitionBytes*c.voters(model.GroupPartition)[i]))
+		}
+		if c.disks != nil {
+			c.measureDisk(r)
 		}
 		if len(c.racks) > 0 {
 			r.Rack = c.racks[i%len(c.racks)]

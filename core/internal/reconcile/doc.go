@@ -14,6 +14,9 @@
 // fifth of a target's usable space free. A group that shrinks drops its unhealthy replicas first.
 // Balancing also waits for up to 15 seconds after a node starts.
 //
+// From cluster version 5 on, balancing also evens out the used shares of the disks, and the counts are
+// proportional to the disks' sizes. Where the two conflict, the shares win; see disks.go.
+//
 // The caller's duties:
 //  1. Call Observe on every node, so that a new leader knows how long a node has been down.
 //  2. On the leader, pass every NodeReport to Report, and call Next periodically.
@@ -24,6 +27,7 @@
 //     and all its other replicas are healthy.
 //   - A move starts only to a node that is up and has space, and at most MaxIncoming at a time.
 //   - Optional moves never touch a pinned or degraded group and never concentrate a group in fewer racks,
-//     except that the partition of a hidden topic follows its owner wherever that is.
+//     except that the partition of a hidden topic follows its owner wherever that is, and that a
+//     lagging replica may leave a full disk.
 //   - A plan depends on no earlier plan, so nothing is lost when the leader changes.
 package reconcile

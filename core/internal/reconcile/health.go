@@ -98,8 +98,9 @@ func evacuating(n *model.Node) bool { return n.Draining || n.Leaving || n.Health
 // UpdateNodes returns the command that brings the catalog's node states up to date, or nil.
 func (r *Reconciler) UpdateNodes(probe Probe) *call.Reconcile {
 	var updates []call.NodeUpdate
+	medianCapacity := r.medianCapacity()
 	for _, n := range r.cat.Nodes() {
-		if s := r.nextState(n, probe); s != n.NodeState {
+		if s := r.nextState(n, probe, medianCapacity); s != n.NodeState {
 			updates = append(updates, call.NodeUpdate{Node: n.ID, State: s})
 		}
 	}
@@ -109,10 +110,14 @@ func (r *Reconciler) UpdateNodes(probe Probe) *call.Reconcile {
 	return &call.Reconcile{Nodes: updates}
 }
 
-func (r *Reconciler) nextState(n *model.Node, probe Probe) model.NodeState {
+func (r *Reconciler) nextState(n *model.Node, probe Probe, medianCapacity uint64) model.NodeState {
 	s, o := n.NodeState, r.nodes[n.ID]
 	if o.report != nil {
 		s.Rack = o.report.Rack
+	}
+	s.Weight = r.nextWeight(n, medianCapacity)
+	if crowded, planned := r.crowded[n.ID]; planned {
+		s.Crowded = crowded
 	}
 	switch up, full := probe(n); {
 	case up:

@@ -9,7 +9,7 @@ import (
 )
 
 // The partition of a hidden topic belongs on the nodes of its owner (model.OwnerGroup), so that a topic
-// depends on no other nodes than those it shows. It does not count in balancing.
+// depends on no other nodes than those it shows. Balancing counts its bytes as the owner's.
 
 // Colocates reports whether hidden topics follow their owners. Older releases would move them apart again.
 func Colocates(cat model.Catalog) bool { return compat.Active(cat) >= compat.V4 }
@@ -17,14 +17,17 @@ func Colocates(cat model.Catalog) bool { return compat.Active(cat) >= compat.V4 
 // follow plans the next move that brings a hidden group to its owner's nodes, and then to its leader.
 func (p *plan) follow(g *group, nodes []*node, d delay) {
 	owner := g.owner
-	if g.busy || owner.busy || !g.movable() || owner.degraded() || len(g.members) != len(owner.members) {
+	if g.busy || owner.busy || owner.degraded() || len(g.members) != len(owner.members) {
 		return
 	}
 	var from, to *node
 	var lowest int
 	for _, source := range g.members {
 		for _, target := range owner.members {
-			if owner.has(source) || g.has(target) || !slices.Contains(nodes, target) || !target.fits(g) {
+			if owner.has(source) || !g.movableFrom(source) {
+				break
+			}
+			if g.has(target) || !slices.Contains(nodes, target) || !target.fits(g) {
 				continue
 			}
 			crowding := g.inRack(target, source) - g.inRack(source, source)
@@ -38,7 +41,7 @@ func (p *plan) follow(g *group, nodes []*node, d delay) {
 		return
 	}
 	leader := p.byID[owner.Replicas[0].Node]
-	if g.has(leader) && g.members[0] != leader && slices.Contains(nodes, leader) {
+	if g.movable() && g.has(leader) && g.members[0] != leader && slices.Contains(nodes, leader) {
 		p.submit(g, call.Move{Group: g.ID, From: g.members[0].ID, To: leader.ID, Leader: true}, "leader", d)
 	}
 }

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"math"
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -16,8 +17,14 @@ type plan struct {
 	usable      int                           // nodes that are not evacuating
 	unreachable int                           // usable nodes that are down
 	replicas    [model.GroupPartition + 1]int // by kind
+	weights     [model.GroupPartition + 1]int // of the usable nodes, by kind
 	votes       *group                        // the metadata group; its members are the voters
 	groups      []*group                      // all others
+
+	// See disks.go.
+	knowsDisks          bool
+	meanShare           float64
+	meanLoad, smallLoad float64 // of a replica
 
 	moves   []call.MoveStatus
 	starts  []call.Move
@@ -35,6 +42,11 @@ type node struct {
 	expectedBytes         uint64 // of the repairs that have not started yet
 	incoming, outgoing    int
 	delayed               bool // it failed recently; see refillAt
+
+	capacity     float64 // in bytes; 0: unknown
+	load         uint64  // of its groups
+	smallestLoad uint64  // at most that of any partition that it could give away
+	currentBytes uint64  // before the running and planned moves
 }
 
 type group struct {
@@ -44,7 +56,8 @@ type group struct {
 	owner              *group  // nil unless this group follows another; see hidden.go
 	lagging            []model.NodeID
 	bytes, copiedBytes uint64
-	busy               bool // a move is running or planned, so further ones have to wait
+	load               uint64 // bytes, with those of the groups that follow it
+	busy               bool   // a move is running or planned, so further ones have to wait
 }
 
 // delay keeps a move from starting. The zero value does not.
@@ -85,10 +98,15 @@ func (p *plan) load() {
 	for _, n := range p.cat.Nodes() {
 		v := &node{Node: n, observation: p.nodes[n.ID], topics: map[model.TopicID]int{}, delayed: p.now < p.refillAt(n)}
 		v.index, v.neighbors = len(p.all), make([]bool, len(p.cat.Nodes()))
+		v.capacity = float64(p.capacityOf(n))
+		v.smallestLoad = math.MaxInt64
 		p.all, p.byID[n.ID] = append(p.all, v), v
 		if !evacuating(n) {
 			p.usable++
 			p.unreachable += last(!v.up)
+			for kind := range p.weights {
+				p.weights[kind] += v.weight(model.GroupKind(kind))
+			}
 		}
 	}
 	groups := make([]*group, len(p.cat.Groups()))
@@ -114,19 +132,33 @@ func (p *plan) load() {
 		}
 	}
 	for _, g := range groups {
+		if g.leader == nil {
+			g.bytes = p.sizes[g.ID] // during an election, its nodes must not look emptier
+		}
 		if id, hidden := model.OwnerGroup(p.cat, g.Topic, g.Partition); hidden && Colocates(p.cat) {
 			g.owner = byID[id]
 		}
+		g.load += g.bytes
+		if g.follows() {
+			g.owner.load += g.bytes
+		}
+	}
+	for _, g := range groups {
 		for _, r := range g.Replicas {
 			if n := p.byID[r.Node]; n != nil && !r.Learner {
 				g.members = append(g.members, n)
 				n.add(g)
+				n.currentBytes += g.bytes
 				p.replicas[g.Kind] += last(g.owner == nil)
 			}
 		}
 	}
 	p.votes, p.groups = groups[0], groups[1:]
+	p.measureDisks()
 }
+
+// follows reports whether the group's bytes move with its owner.
+func (g *group) follows() bool { return g.owner != nil && !g.Pinned }
 
 func (n *node) add(g *group) {
 	if g.owner == nil {
@@ -134,7 +166,13 @@ func (n *node) add(g *group) {
 	}
 	n.topics[g.Topic]++
 	n.usedBytes += g.bytes
+	if !g.follows() {
+		n.load += g.load
+	}
 	if g.Kind == model.GroupPartition {
+		if g.owner == nil && !g.Pinned {
+			n.smallestLoad = min(n.smallestLoad, g.load)
+		}
 		for _, m := range g.members {
 			n.neighbors[m.index], m.neighbors[n.index] = true, true
 		}
@@ -189,10 +227,19 @@ func (g *group) project(from, to *node) {
 		i := g.position(from)
 		g.members = slices.Delete(g.members, i, i+1)
 		if j := slices.Index(from.groups[g.Kind], g); j >= 0 {
-			from.groups[g.Kind] = slices.Delete(from.groups[g.Kind], j, j+1)
+			from.groups[g.Kind] = without(from.groups[g.Kind], j)
 		}
 		from.topics[g.Topic]--
+		if !g.follows() {
+			from.load -= g.load
+		}
 	}
+}
+
+// without removes an element by shifting those before it, because most moves take one of a node's first groups.
+func without(groups []*group, i int) []*group {
+	copy(groups[1:i+1], groups[:i])
+	return groups[1:]
 }
 
 // position returns a member's index, or the end for any other node.
@@ -274,7 +321,7 @@ func best(nodes []*node, accept func(*node) bool, rankOf func(*node) rank) (foun
 }
 
 // rank holds criteria, the most important first.
-type rank [5]int
+type rank [6]int
 
 // last is a criterion that sorts the nodes for which it holds after the others.
 func last(b bool) int {

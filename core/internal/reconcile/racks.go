@@ -20,6 +20,9 @@ func (g *group) inRack(n, except *node) (count int) {
 	return count
 }
 
+// keepsSpread reports whether a move concentrates the group in no fewer racks.
+func (g *group) keepsSpread(from, to *node) bool { return g.inRack(to, from) <= g.inRack(from, from) }
+
 // RackRisk reports whether the partitions of a topic and its hidden topics, the coordinators and the metadata all
 // keep a quorum of reachable voters when any one rack is lost. If not, risk says why, unless no node has a rack.
 func RackRisk(cat model.Catalog, t *model.Topic) (survives bool, risk string) {

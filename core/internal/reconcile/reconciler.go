@@ -51,9 +51,11 @@ type Reconciler struct {
 	now       model.Mono
 	nodes     map[model.NodeID]*observation
 	suspended string
+	sizes     map[model.GroupID]uint64 // the last reported bytes of the groups that have any
 
 	finished map[model.GroupID]uint64 // completed changes for the next command
 	status   call.RebalanceStatus     // of the last plan
+	crowded  map[model.NodeID]bool    // likewise
 	planAt   model.Mono               // when to plan although the catalog is unchanged
 	version  uint64                   // of the catalog at the last plan
 	warnAt   model.Mono               // the earliest next warning about blocked moves
@@ -63,7 +65,7 @@ type Reconciler struct {
 // New returns a reconciler that replaces nodes after they have been down for repairAfter.
 func New(repairAfter time.Duration, info, warn func(format string, args ...any)) *Reconciler {
 	return &Reconciler{repairAfter: repairAfter, info: info, warn: warn,
-		nodes: map[model.NodeID]*observation{}, finished: map[model.GroupID]uint64{}}
+		nodes: map[model.NodeID]*observation{}, finished: map[model.GroupID]uint64{}, sizes: map[model.GroupID]uint64{}}
 }
 
 // Report records a node's report.
@@ -71,6 +73,24 @@ func (r *Reconciler) Report(now model.Mono, report *call.NodeReport) {
 	if o := r.nodes[report.Node]; o != nil {
 		o.report, o.reportedAt = report, now
 	}
+	for _, l := range report.Leads {
+		if l.Bytes > 0 {
+			r.sizes[l.Group] = l.Bytes
+		} else {
+			delete(r.sizes, l.Group)
+		}
+	}
+}
+
+// forgetDeletedGroups visits the sizes only when at least half of them are obsolete.
+func (r *Reconciler) forgetDeletedGroups() {
+	if len(r.sizes) < 2*model.GroupCount(r.cat) {
+		return
+	}
+	maps.DeleteFunc(r.sizes, func(id model.GroupID, _ uint64) bool {
+		_, exists := r.cat.Group(id)
+		return !exists
+	})
 }
 
 // Finish queues a completed change for the next command. Every node processes every metadata
@@ -94,6 +114,8 @@ func (r *Reconciler) Next(probe Probe) *call.Reconcile {
 		r.version, r.planAt = version, r.now.Add(ReportInterval*time.Duration(1+len(p.groups)/1000))
 		cmd.Moves, cmd.Cancels = p.starts, p.cancels
 		r.status = p.status()
+		r.crowded = p.crowdedNodes()
+		r.forgetDeletedGroups()
 		r.logProgress(len(p.starts) > 0)
 	}
 	if len(cmd.Finished)+len(cmd.Moves)+len(cmd.Cancels) == 0 {
@@ -103,7 +125,12 @@ func (r *Reconciler) Next(probe Probe) *call.Reconcile {
 }
 
 // DiscardPlan forgets the last plan, which would be outdated when this node leads again.
-func (r *Reconciler) DiscardPlan() { r.status, r.planAt = call.RebalanceStatus{}, 0 }
+func (r *Reconciler) DiscardPlan() {
+	r.status = call.RebalanceStatus{}
+	r.crowded = nil
+	r.planAt = 0
+	clear(r.sizes)
+}
 
 func (r *Reconciler) logProgress(starting bool) {
 	s := &r.status
@@ -132,7 +159,7 @@ func (r *Reconciler) Status() call.RebalanceStatus { return r.plan().status() }
 func (r *Reconciler) LastStatus() call.RebalanceStatus { return r.status }
 
 func (p *plan) status() call.RebalanceStatus {
-	s := call.RebalanceStatus{Paused: p.paused, Suspended: p.suspended}
+	s := call.RebalanceStatus{Paused: p.paused, Suspended: p.suspended, Disks: p.diskStatus()}
 	for _, m := range p.moves {
 		switch m.State {
 		case call.MoveRunning:

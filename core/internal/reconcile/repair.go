@@ -139,7 +139,7 @@ func reasonFor(from *node) string {
 func (g *group) leastUseful(accept func(*node) bool) *node {
 	return best(g.members, accept, func(n *node) rank {
 		return rank{last(g.present(n)) + last(g.healthy(n)), last(!evacuating(n.Node)), -g.inRack(n, n),
-			-2*len(n.groups[g.Kind]) + last(n == g.leader)}
+			-n.nextCost(g.Kind) + last(n == g.leader)}
 	})
 }
 
@@ -152,11 +152,11 @@ func (p *plan) target(g *group, from *node, accept func(*node) bool) *node {
 			return near
 		}
 	}
-	share := p.replicas[g.Kind] / max(p.usable, 1)
 	return best(p.all, func(n *node) bool { return accept(n) && !g.has(n) }, func(n *node) rank {
-		// Among the nodes below their share, fewer links matter more than the count.
-		count := len(n.groups[g.Kind])
-		return rank{last(n.delayed), g.inRack(n, from), max(count+1, share), g.newLinks(n, from), count}
+		// Among the nodes below their fair count, fewer links matter more than the count.
+		cost := n.nextCost(g.Kind)
+		excess := cost * last(float64(len(n.groups[g.Kind])+1) > p.fairCount(n, g.Kind))
+		return rank{last(n.delayed), g.inRack(n, from), p.overfillBy(g, n), excess, g.newLinks(n, from), cost}
 	})
 }
 
@@ -236,6 +236,9 @@ func (p *plan) reviewChange(g *group) {
 		g.occupy(to)
 	}
 	p.list(g, g.move(from, to), g.runningReason(from, to), d)
+	if to != nil {
+		to.spareBytes += min(g.copiedBytes, g.bytes) // the report and the projection both subtract this part
+	}
 	g.project(from, to)
 }
 

@@ -123,8 +123,12 @@ func (r *Releaser) fetch(h host.Group, from, to model.Offset, then func(records 
 		r.readSlot.Release()
 		var records []Record
 		err := error(failure)
-		if failure == nil {
-			records, err = RecordsFrom(resp.(*call.ReadResult).Run, from)
+		read, _ := resp.(*call.ReadResult)
+		wasSkipped := failure == nil && read.IsGap() // by a recovery
+		if wasSkipped {
+			err = nil
+		} else if failure == nil {
+			records, err = RecordsFrom(read.Run, from)
 		}
 		isGap := failure != nil && failure.Reason == model.ReasonObjectLost && failure.End > from
 		if err != nil && !isGap {
@@ -138,6 +142,10 @@ func (r *Releaser) fetch(h host.Group, from, to model.Offset, then func(records 
 		r.readProblem = ""
 		if from < r.log.LogStart() {
 			return // the records were trimmed during the read, and their chunk may be gone
+		}
+		if wasSkipped {
+			then(nil, min(read.Next, to))
+			return
 		}
 		if isGap {
 			r.addGap(from, failure)

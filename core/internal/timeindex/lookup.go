@@ -180,8 +180,15 @@ func (l *lookup) read() {
 	count := uint32(min(l.span.To-l.cursor, math.MaxUint32))
 	req := &call.Read{Offset: l.cursor, MaxBytes: readBytes, MaxMessages: count, Unjoined: true}
 	l.Host.Ask(req, func(resp call.Response, err *model.Error) {
+		read, _ := resp.(*call.ReadResult)
+		if err == nil && read.IsGap() {
+			l.cursor = min(read.Next, l.span.To)
+			l.service.release(l)
+			l.advance()
+			return
+		}
 		if err == nil {
-			err = l.submit(resp.(*call.ReadResult))
+			err = l.submit(read)
 		}
 		if err == nil {
 			return

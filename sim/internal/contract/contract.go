@@ -38,6 +38,7 @@ var (
 	generatedCheck  = contract{"generated requests survive faults", generatedUnderFaults}
 	compactionCheck = contract{"compaction keeps the latest message of each key", compaction}
 	reclaimCheck    = contract{"compaction frees a full disk", (*cluster).compactedDisks}
+	recoveryCheck   = contract{"a recovery loses only what it reports", lostQuorum}
 )
 
 // compactionEvery is the share of the contract numbers that also run compactionCheck.
@@ -45,6 +46,9 @@ const compactionEvery = 5
 
 // reclaimEvery is the share of the contract numbers that also run reclaimCheck.
 const reclaimEvery = 11
+
+// recoveryEvery is the share of the contract numbers that also run recoveryCheck.
+const recoveryEvery = 7
 
 // contracts are numbered from 1 in scenario files, so new ones go at the end, and generatedCheck takes
 // the place of any that the model or the fault run covers.
@@ -108,6 +112,9 @@ func Run(parent *world.World) {
 		}
 		if number%reclaimEvery == 0 {
 			runOne(parent, reclaimCheck)
+		}
+		if number%recoveryEvery == 0 {
+			runOne(parent, recoveryCheck)
 		}
 	}
 }

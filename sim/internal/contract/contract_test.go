@@ -21,7 +21,7 @@ func run(c contract, seed uint64) *world.World {
 }
 
 func TestContracts(t *testing.T) {
-	all := append(contracts[:], modelCheck, compactionCheck, reclaimCheck)
+	all := append(contracts[:], modelCheck, compactionCheck, reclaimCheck, recoveryCheck)
 	for i, c := range all {
 		if slices.ContainsFunc(all[:i], func(earlier contract) bool { return earlier.name == c.name }) {
 			continue

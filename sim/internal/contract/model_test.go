@@ -41,6 +41,7 @@ var notDrawn = map[string]string{
 	"UpdateSubscription.Settings.Push.Restored":      "only a backup sets it",
 	"TransferPartition":                              "the operator workload", "GetRebalance": "the operator workload",
 	"UpgradeCluster": "the upgrade workload", "Restore": "the restore workload",
+	"RecoverCluster": "the recovery contract", "ClearLosses": "the recovery contract",
 	"GetRouting": "the tests of the Kafka listener", "LocatePartitions": "the tests of the Kafka listener",
 	"WithOptions.Options.Cleanup":            "the compaction contract",
 	"CreateSubscriptionCall.Options.Cleanup": "it is for topics",

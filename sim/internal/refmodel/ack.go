@@ -70,6 +70,36 @@ func (s *step) progressed(d *sub, name model.MemberID) *member {
 	return m
 }
 
+// ackPart is a set of an ack's partitions that are decided at one moment. As the API says, "Each partition succeeds or
+// fails separately": an undelivered offset can be refused before a leave or a seek that fences the other partitions.
+type ackPart uint8
+
+const (
+	validPartitions ackPart = iota
+	invalidPartitions
+)
+
+func ackPartOf(err *model.Error) ackPart {
+	if err != nil && err.Code == model.InvalidArgument {
+		return invalidPartitions
+	}
+	return validPartitions
+}
+
+// ackParts returns the parts that an ack's response has.
+func ackParts(c *Call) (parts []ackPart) {
+	got, _ := c.Result.(*call.AckCallResult)
+	if c.Err != nil || got == nil || len(got.Results) == 0 {
+		return []ackPart{ackPartOf(c.Err)}
+	}
+	for _, result := range got.Results {
+		if part := ackPartOf(result.Err); !slices.Contains(parts, part) {
+			parts = append(parts, part)
+		}
+	}
+	return parts
+}
+
 func (s *step) ack(q *call.Ack) {
 	named, partitions := group(q.UpTo, q.Offsets, nil)
 	d := s.needSub(q.Subscription, partitions...)
@@ -85,6 +115,9 @@ func (s *step) ack(q *call.Ack) {
 		err := s.Err
 		if err == nil {
 			err = got.Results[i].Err
+		}
+		if ackPartOf(err) != s.ackPart {
+			continue
 		}
 		if expectError(err, s.checkDelivered(d, q.Member, q.Generation, p)...); err != nil {
 			continue

@@ -110,6 +110,13 @@ func (h *History) operations() (ops []*operation) {
 		}
 		first.To, last.From = min(first.To, c.To), max(last.From, c.From)
 		switch _, q := unwrap(c.Request); q.(type) {
+		case *call.Ack:
+			for _, part := range ackParts(c) {
+				add(c.Window, c, func(s *step) {
+					s.ackPart = part
+					s.request()
+				})
+			}
 		case *call.Pull:
 			add(first, c, (*step).beginPull)
 			add(last, c, (*step).endPull)
@@ -199,6 +206,7 @@ type step struct {
 	history  *History
 	now      Window // contains the moment at which it takes effect
 	refusals []any  // the codes or reasons with which the call may fail
+	ackPart  ackPart
 }
 
 // try returns why the specification does not allow a step, or "". A response that is too malformed

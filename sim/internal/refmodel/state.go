@@ -87,6 +87,7 @@ type sub struct {
 	formerAckDeadline time.Duration // before the latest update
 	// unreported is until when a new coordinator may wait for the handlers of the members that it has inherited.
 	unreported time.Duration
+	inherited  time.Duration // when it did so at the latest; 0: never
 }
 
 // partition is a subscription's view of one partition.

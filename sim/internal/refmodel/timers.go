@@ -170,6 +170,7 @@ func (s *step) failover() {
 		d.reassigned = s.now.To
 		if len(d.members) > 0 {
 			d.unreported = restarted.To
+			d.inherited = s.now.To
 		}
 		d.each(func(_, _ int, m *message) {
 			if !d.shared() {

@@ -8,8 +8,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// add starts one more node and prints its name.
-func (s *scenario) add(*command) { s.print("%s", s.World.AddNode().ID) }
+// add [capacity=BYTES] starts one more node and prints its name.
+func (s *scenario) add(c *command) { s.print("%s", s.World.AddNodeWithDisk(c.num("capacity", 0)).ID) }
 
 // remove NODE [stop=true] takes a drained node out of the cluster and stops it, or waits until
 // it has heard of that by itself.

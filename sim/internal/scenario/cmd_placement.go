@@ -55,6 +55,20 @@ func (s *scenario) replicas(*command) {
 	s.print("moves=%d", s.World.Placement.Moves)
 }
 
+// shares prints how much of each running node's finite disk its replicas fill.
+func (s *scenario) shares(*command) {
+	for _, n := range s.World.Nodes {
+		if !n.Up || n.Harm.Capacity == 0 {
+			continue
+		}
+		var bytes uint64
+		for _, g := range n.Host.Shard().Replicas() {
+			bytes += n.ReplicaBytes(g)
+		}
+		s.print("%s: %d%%", n.ID, 100*bytes/n.Harm.Capacity)
+	}
+}
+
 // status TOPIC prints the replicas and the durability of each partition, and of the scheduled messages.
 func (s *scenario) status(c *command) {
 	topic, ok := resultOf[call.GetTopicResult](s, c, &call.GetTopic{Name: c.arg("topic")})

@@ -109,7 +109,12 @@ var handlers = map[string]handler{
 	"rebuild":   {inCluster, (*scenario).rebuild},
 	"rebalance": {inCluster, (*scenario).rebalance},
 	"replicas":  {inCluster, (*scenario).replicas},
+	"shares":    {inCluster, (*scenario).shares},
 	"status":    {inCluster, (*scenario).status},
+
+	// cmd_recovery.go
+	"takeover": {inCluster, (*scenario).takeOver},
+	"recover":  {inCluster, (*scenario).recoverCluster},
 
 	// cmd_store.go
 	"store":    {inCluster, (*scenario).store},

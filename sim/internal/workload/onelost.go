@@ -174,7 +174,7 @@ func leaderToFail(w *world.World, cat model.Catalog, s *random.Stream) *world.No
 func (l *oneLost) late(most time.Duration) string {
 	now := l.r.World.Loop.Now
 	for _, t := range l.r.World.Opts.Topics {
-		round := publishEvery * time.Duration(len(l.acked[t.Name])-1)
+		round := l.interval(t.Name)*time.Duration(len(l.acked[t.Name])) - publishEvery
 		for p, at := range l.acked[t.Name] {
 			if now-at > most+round {
 				return fmt.Sprintf("stands still: nothing published to %s/%d was acknowledged for %v", t.Name, p, now-at)
@@ -217,6 +217,17 @@ func (l *oneLost) mayLoseMessages(ref string) bool {
 	return l.r.retains() || l.r.World.Opts.Compacts(topic) || (w != nil && w.Attempts > 0 && w.Attempts < 5)
 }
 
+// interval returns the time between a topic's messages. With a small StepBytes, a read at another node takes two round
+// trips for one message. A consumer that has fallen behind could never catch up with faster traffic.
+func (l *oneLost) interval(topic string) time.Duration {
+	o := &l.r.World.Opts
+	mayReadSingly := o.Limits.StepBytes != 0 || o.Harm.MixedSettings > 0
+	if !mayReadSingly {
+		return publishEvery
+	}
+	return max(publishEvery, 4*o.Network.MaxDelay/time.Duration(len(l.acked[topic])))
+}
+
 // publish sends to one partition after the other. Whoever consumes gets each soon.
 func (l *oneLost) publish(topic string, number int) {
 	c := l.r.NewClient("one lost " + topic)
@@ -241,7 +252,7 @@ func (l *oneLost) publish(topic string, number int) {
 				}
 			}
 		})
-		c.later(publishEvery, next)
+		c.later(l.interval(topic), next)
 	}
 	next()
 }

@@ -151,7 +151,7 @@ func (n *Node) removed() {
 		}
 	}
 	if newest != nil && slices.ContainsFunc(newest.Nodes(), func(m *model.Node) bool {
-		return m.ID == n.ID && m.Disk == n.Host.Disk()
+		return m.ID == n.ID && m.Disk == n.Host.Disk() && !isDeclaredLost(newest, m.Disk)
 	}) {
 		w.Violate("recovery", "%s stopped as removed but is still part of the cluster", n.ID)
 		return

@@ -50,6 +50,7 @@ type Invariants struct {
 	powerLoss  powerLossChecks
 	compaction compactionChecks
 	transfers  map[model.GroupID]transferProgress
+	histories  map[model.GroupID]uint64 // see forgetLostHistory
 	// AuditEvery is the number of steps between audits; 0: defaultAuditEvery.
 	AuditEvery int
 	steps      int // since the last audit
@@ -113,6 +114,7 @@ func newInvariants(w *World) *Invariants {
 		ends: map[logOf]logEnd{}, Limits: map[string]OutLimits{}, retention: retention{},
 		powerLoss: newPowerLossChecks(w.Opts.Seed), compaction: newCompactionChecks(),
 		transfers: map[model.GroupID]transferProgress{},
+		histories: map[model.GroupID]uint64{},
 		seen:      make([]map[model.GroupID]*lastLook, w.Opts.Nodes)}
 }
 
@@ -137,11 +139,13 @@ func (v *Invariants) judge(n *Node, broken *checker.Violation) {
 
 // after judges a node after a step.
 func (v *Invariants) after(n *Node) {
+	touched := n.touched
+	n.touched = touched[:0]
 	if n.Harm.Unchecked {
 		return
 	}
 	shard := n.Host.Shard()
-	for _, id := range shard.Touched() {
+	for _, id := range touched {
 		if r := shard.Replica(id); r != nil {
 			v.replica(n, r)
 		}
@@ -171,6 +175,7 @@ func (v *Invariants) replica(n *Node, r *replica.Replica) {
 		look.durableTerm, look.durableFor = view.DurableTerm, view.DurableVote
 	}
 	look.view = view
+	v.forgetLostHistory(&view)
 	v.progress(n, &view, look)
 	v.bounds(n, &view)
 	v.log(n, r, &view, look)

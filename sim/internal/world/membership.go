@@ -8,12 +8,18 @@ import (
 )
 
 // AddNode makes a node that knows the founders, and starts it.
-func (w *World) AddNode() *Node {
+func (w *World) AddNode() *Node { return w.AddNodeWithDisk(0) }
+
+// AddNodeWithDisk is AddNode with a disk of so many bytes. With 0, the run's options decide.
+func (w *World) AddNodeWithDisk(capacity uint64) *Node {
 	id := model.NodeID(fmt.Sprintf("n%d", len(w.Nodes)+1))
 	w.IDs = append(w.IDs, id)
 	n := newNode(w, len(w.Nodes), newClock(0, 0))
 	w.Nodes = append(w.Nodes, n)
 	w.Invariants.seen = append(w.Invariants.seen, nil)
+	if capacity > 0 {
+		n.SetCapacity(capacity)
+	}
 	n.Start()
 	return n
 }

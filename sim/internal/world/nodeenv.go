@@ -38,6 +38,8 @@ type Node struct {
 	Host   *node.Host
 	rand   *random.Stream // of this node's boots
 
+	touched []model.GroupID // since the invariants were last checked
+
 	Release        compat.Version   // the highest cluster version that the next start supports
 	newestRelease  compat.Version   // the highest Release before the cluster existed
 	durableVersion compat.Directory // as last read from the disk in this boot
@@ -170,7 +172,8 @@ func (n *Node) config() node.Config {
 	cfg.Peers, cfg.Join, cfg.AwaitCluster = n.configurePeers(), n.usesJoin(), true
 	return node.Config{Core: cfg, FS: n.fs, Journal: n.Engine, ObjectStore: n.World.Objects.forNode(),
 		NewDisk: model.DiskID(n.rand.Uint64() | 1), Random: n.Boot, Notice: n.notice, ReserveBytes: n.reserveBytes(),
-		Peer: func(p model.Node) { n.book.learned[p.ID] = p.Address }}
+		Peer:    func(p model.Node) { n.book.learned[p.ID] = p.Address },
+		Touched: func(groups []model.GroupID) { n.touched = append(n.touched, groups...) }}
 }
 
 // passes counts a point that the core passes.

@@ -101,10 +101,19 @@ func (b *Objects) observeCatalog(m *meta.Machine) {
 	for _, s := range m.Catalog().Subscriptions() {
 		b.Coordinators[s.ID] = s.Coordinator
 	}
-	for g := model.FirstPartitionGroup; g < m.NextGroup(); g++ {
-		if _, ok := m.Catalog().Group(g); !ok {
+	noteIfDeleted := func(g model.GroupID) {
+		if _, ok := m.Catalog().Group(g); !ok && g < m.NextGroup() {
 			b.deleted[g] = true
 		}
+	}
+	if m.Catalog().Version()>>historyBits > 0 { // a recovery has skipped too many IDs to visit
+		for g := range b.partitions { // order: each has an entry of its own
+			noteIfDeleted(g)
+		}
+		return
+	}
+	for g := model.FirstPartitionGroup; g < m.NextGroup(); g++ {
+		noteIfDeleted(g)
 	}
 }
 

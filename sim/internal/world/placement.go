@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/partition"
 )
 
 const (
@@ -99,9 +100,17 @@ func (w *World) checkPlacement(cluster uint64, cat model.Catalog) {
 		}
 	}
 	for _, n := range cat.Nodes() {
-		w.checkHealth(p.nodes[n.ID], n)
+		w.checkHealth(cat, p.nodes[n.ID], n)
 		p.nodes[n.ID] = n
 		causes = fmt.Append(causes, n.Disk, n.Draining, n.Leaving, n.Full, n.Health == model.NodeFailed)
+		causes = fmt.Append(causes, n.Weight, n.Crowded)
+	}
+	if slices.ContainsFunc(w.Nodes, func(n *Node) bool { return n.Harm.Capacity > 0 || n.Harm.Filled }) {
+		for _, g := range cat.Groups() { // on small disks, a few messages change the shares
+			if leader := w.LeaderOf(g.ID); leader != nil {
+				causes = fmt.Append(causes, " ", leader.ReplicaBytes(g.ID))
+			}
+		}
 	}
 	for _, t := range cat.Topics() {
 		causes = fmt.Append(causes, t.ID, len(t.Partitions), t.Settings.Replicas)
@@ -112,8 +121,9 @@ func (w *World) checkPlacement(cluster uint64, cat model.Catalog) {
 	}
 }
 
-func (w *World) checkHealth(old, n *model.Node) {
+func (w *World) checkHealth(cat model.Catalog, old, n *model.Node) {
 	switch {
+	case isDeclaredLost(cat, n.Disk):
 	case old == nil || old.Health == model.NodeUp:
 		w.Placement.downSince[n.ID] = w.Loop.Now
 	case old.Health != model.NodeFailed && n.Health == model.NodeFailed:
@@ -189,12 +199,15 @@ func (w *World) Unbalanced() string {
 		return why
 	}
 	racks, replicas := map[model.NodeID]string{}, map[model.NodeID]int{}
+	finiteDisks := false // their sizes and shares come before the counts
 	for _, n := range cat.Nodes() {
 		if at := w.Node(n.ID); at.Up && !n.Draining && !n.Leaving {
 			racks[n.ID], replicas[n.ID] = at.placement().Rack, 0
+			finiteDisks = finiteDisks || at.Harm.Capacity > 0 || at.Disk.Limited()
 		}
 	}
-	rackCount, even := len(slices.Compact(slices.Sorted(maps.Values(racks)))), w.Opts.Operator.Placement.Racks == 0
+	rackCount := len(slices.Compact(slices.Sorted(maps.Values(racks))))
+	even := w.Opts.Operator.Placement.Racks == 0 && !finiteDisks
 	for _, g := range cat.Groups() {
 		if id, hidden := model.OwnerGroup(cat, g.Topic, g.Partition); hidden && compat.Active(cat) >= compat.V4 {
 			if owner, _ := cat.Group(id); !slices.Equal(nodesOf(g), nodesOf(owner)) {
@@ -228,6 +241,16 @@ func (w *World) Unbalanced() string {
 		return fmt.Sprintf("unbalanced: %d moves are left, such as %+v", len(moves), moves[0])
 	}
 	return ""
+}
+
+// ReplicaBytes returns the size of a running node's replica of a partition, or 0.
+func (n *Node) ReplicaBytes(g model.GroupID) uint64 {
+	if r := n.Host.Shard().Replica(g); r != nil {
+		if m, ok := r.Machine().(*partition.Machine); ok {
+			return m.Usage().LocalBytes
+		}
+	}
+	return 0
 }
 
 func nodesOf(g *model.Group) (nodes []model.NodeID) {

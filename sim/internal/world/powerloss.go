@@ -211,7 +211,7 @@ func (c *powerLossChecks) checkMessages(fs disk.FS, loaded *core.Loaded, g model
 	damage, err := node.ScanPartition(fs, stored, func(v batch.View) error {
 		// A batch of a deposed leader has a valid checksum, too.
 		hashes := c.committed[batchPosition{g, v.Base()}]
-		if len(hashes) > 0 && !slices.Contains(hashes, xxhash.Sum64(v)) {
+		if len(hashes) > 0 && !v.IsGap() && !slices.Contains(hashes, xxhash.Sum64(v)) {
 			return fmt.Errorf("the batch at offset %d is not the committed one", v.Base())
 		}
 		next = v.Next()

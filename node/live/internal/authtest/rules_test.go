@@ -81,6 +81,9 @@ var methodRules = map[string]struct {
 
 	"GetRebalance":    {"monitor", `{}`, success},
 	"UpdateRebalance": {"admin", `{}`, success},
+	"RecoverCluster":  {"admin", `{"lostNodes":["x"]}`, notFound},
+	"ListLosses":      {"admin", `{}`, success},
+	"ClearLosses":     {"admin", `{}`, success},
 
 	"WhoAmI":           {anyPrincipal, `{}`, success},
 	"CreateToken":      {"admin", `{"principal":"x"}`, success},

@@ -25,6 +25,7 @@
 //     single message needs four packets instead of eight.
 //   - Journal records that need no sync, and small batches for a segment, are written later in groups
 //     (package node), which saves a thread wakeup for each.
+//   - Buffers for segment reads, packets and the Go client's responses are not cleared before the read.
 //   - Batches are encoded and decoded in place, and cached ones of 64 KiB or more go to the socket in one
 //     writev; see go test -bench Call ./net/callnet. A producer's batch limit includes the headers, so
 //     whole batches fit evenly into a 4 MiB pull.

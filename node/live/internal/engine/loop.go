@@ -102,6 +102,7 @@ type loop struct {
 	dropped     atomic.Int64 // packets refused by a full inbox
 	pending     atomic.Int64 // requests under way
 	steps       atomic.Int64
+	recovery    atomic.Pointer[Recovery]
 }
 
 func newLoop(h Host, send func(outgoing, bool), fail func(error)) *loop {
@@ -113,6 +114,7 @@ func newLoop(h Host, send func(outgoing, bool), fail func(error)) *loop {
 		calls: map[uint64]*request{},
 		ended: make(chan struct{}),
 	}
+	l.recovery.Store(newRecovery(0))
 	l.journal = &journalLane{wake: make(chan struct{}, 1)}
 	l.segment = newKeyed(segmentWorkers, l.post)
 	l.read = newPool(readWorkers, l.post)
@@ -205,6 +207,7 @@ func (l *loop) flush() {
 	}
 	clear(l.out)
 	l.out = l.out[:0]
+	l.publishRecovery()
 }
 
 // turn takes up what had arrived and, if it is due, the timer.

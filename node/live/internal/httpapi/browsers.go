@@ -68,14 +68,14 @@ func (s *Server) hostAllowed(host string) bool {
 
 // cors lets pages of the allowed origins call.
 func (s *Server) cors() *cors.Cors {
-	ownHeaders := []string{"Authorization", model.ClusterIDHeader}
+	ownHeaders := []string{"Authorization", model.ClusterIDHeader, model.RecoveryHeader}
 	// A page with tracing adds the W3C headers to every request.
 	tracingHeaders := []string{"Traceparent", "Tracestate", "Baggage"}
 	return cors.New(cors.Options{
 		AllowOriginFunc: s.originAllowed,
 		AllowedMethods:  append(connectcors.AllowedMethods(), http.MethodPut, http.MethodPatch, http.MethodDelete),
 		AllowedHeaders:  slices.Concat(connectcors.AllowedHeaders(), ownHeaders, tracingHeaders),
-		ExposedHeaders:  append(connectcors.ExposedHeaders(), model.ClusterIDHeader, "Retry-After"),
+		ExposedHeaders:  append(connectcors.ExposedHeaders(), model.ClusterIDHeader, model.RecoveryHeader, "Retry-After"),
 		MaxAge:          int(2 * time.Hour / time.Second),
 	})
 }

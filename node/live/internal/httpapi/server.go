@@ -122,7 +122,7 @@ func (s *Server) assemble() *http.Server {
 	guarded := s.authenticated(mux, s.limitConnections(s.served.named(unbufferedStreams(mux))))
 	return &http.Server{
 		Handler: s.limitHeaders(s.requireTLS(s.guardBrowsers(
-			s.cors().Handler(s.checkCluster(s.redirectBrowsers(guarded)))))),
+			s.cors().Handler(s.checkCluster(s.checkRecovery(s.redirectBrowsers(guarded))))))),
 		Protocols: protocols, HTTP2: http2,
 		ConnContext: s.connContext, ConnState: s.connState, MaxHeaderBytes: admission.MaxHeaderBytes,
 		ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout,
@@ -135,6 +135,10 @@ func (s *Server) frames() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, release := s.guard.SessionContext(r.Context())
 		defer release()
+		// A client learns of a recovery only from the headers of a new connection.
+		ctx, disconnect := context.WithCancel(ctx)
+		defer disconnect()
+		defer context.AfterFunc(s.engine.Recovery().Superseded, disconnect)()
 		h := callnet.Handler{Server: s.client, MaxBytes: model.MaxLargeRequestBytes, Idle: idleTimeout, Context: ctx}
 		s.control.AccountFrames(r.Context(), &h,
 			func(procedure string) *model.Error { return s.guard.CheckLargeRequest(ctx, procedure) })

@@ -209,6 +209,8 @@ func loads(to monitor.Sink, s *core.Shard) {
 		"Size of the node's largest replicated state, as a share of what it can send to a peer.")(l.SnapshotRoomUsed)
 	to.Gauge("tapedeck_subscriptions_limit_used_ratio",
 		"Size of all subscriptions' filters and start offsets, as a share of their limit.")(l.SubscriptionRoomUsed)
+	to.Gauge("tapedeck_recovery_losses",
+		"Groups that were recovered from one replica, until the record is cleared.")(float64(len(s.Recovery().Losses)))
 	to.Gauge("tapedeck_cluster_version", "The cluster version; 0 until the node has joined.")(float64(l.ClusterVersion))
 	to.Gauge("tapedeck_cluster_version_supported",
 		"The highest cluster version that this node's release supports.")(float64(l.SupportedVersion))

@@ -213,14 +213,17 @@ func (n admin) GetCluster(
 	names := make(chan map[model.TopicID]string, 1)
 	var topics map[model.TopicID]string
 	var unfit atomic.Bool
+	var losses atomic.Uint32
 	if n.Engine.Inspect(ctx, func(shard *core.Shard) {
 		unfit.Store(shard.Load().Unfit)
+		losses.Store(uint32(len(shard.Recovery().Losses)))
 		names <- topicNames(shard.Catalog())
 	}) {
 		topics = <-names
 	}
 	view := fromCluster(r, topics)
 	view.ObjectStoreUnusable = unfit.Load()
+	view.RecoveryLosses = losses.Load()
 	view.Push = &tapedeckv1.NodePush{Allowlist: n.Push.Allowlist()}
 	if usage := n.Engine.DiskUsage(); usage != nil {
 		view.DiskUsage = &tapedeckv1.DiskUsage{FreeBytes: usage.FreeBytes, SizeBytes: usage.SizeBytes}

@@ -44,6 +44,10 @@ func (s clusterService) GetRebalance(
 			FromNode: string(m.From), ToNode: string(m.To), Reason: m.Reason, State: tapedeckv1.MoveState(m.State),
 			Blocker: m.Blocker, Bytes: m.Bytes, CopiedBytes: m.CopiedBytes})
 	}
+	for _, d := range r.Disks {
+		out.Disks = append(out.Disks, &tapedeckv1.DiskShare{Node: string(d.Node), CapacityBytes: d.CapacityBytes,
+			UsedBytes: d.UsedBytes, PlannedBytes: d.PlannedBytes})
+	}
 	return out, nil
 }
 

@@ -45,7 +45,8 @@ type (
 var Names = []string{tapedeckv1connect.AdminServiceName, tapedeckv1connect.PubSubServiceName,
 	tapedeckv1connect.ClusterServiceName, tapedeckv1connect.AuthServiceName,
 	tapedeckv1connect.ScheduleServiceName, tapedeckv1connect.RedriveServiceName, tapedeckv1connect.GroupServiceName,
-	tapedeckv1connect.GroupOffsetServiceName, tapedeckv1connect.TailServiceName}
+	tapedeckv1connect.GroupOffsetServiceName, tapedeckv1connect.TailServiceName,
+	tapedeckv1connect.RecoveryServiceName}
 
 // Register adds Tapedeck's services to a server.
 func (d *Dispatcher) Register(server *connect.Server) {
@@ -58,6 +59,7 @@ func (d *Dispatcher) Register(server *connect.Server) {
 	tapedeckv1connect.RegisterGroupServiceHandler(server, groupService{d})
 	tapedeckv1connect.RegisterGroupOffsetServiceHandler(server, groupService{d})
 	tapedeckv1connect.RegisterTailServiceHandler(server, tailService{d})
+	tapedeckv1connect.RegisterRecoveryServiceHandler(server, recoveryService{d})
 }
 
 // Call is Guard.Ask through Intercept.

@@ -1,0 +1,212 @@
+package call
+
+import (
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// RecoverCluster plans the recovery of the groups that have no quorum without the lost nodes, and with Confirm
+// starts it. Without nodes it only asks for the recorded losses. It is both a client call and a request to the
+// metadata leader, and is safe to repeat.
+type RecoverCluster struct {
+	Lost    []model.NodeID
+	Confirm bool
+}
+
+func (m *RecoverCluster) client() *row { return rowOf(m) }
+
+// RecoveryStatus answers RecoverCluster.
+type RecoveryStatus struct {
+	Planned  []Loss // that Confirm would start
+	Recorded []Loss // since the last ClearLosses
+}
+
+// Loss describes a group that continues, or would continue, from one replica.
+type Loss struct {
+	Group    model.GroupID
+	Kind     model.GroupKind
+	Name     string // "metadata", "coordinator N" or "TOPIC/PARTITION"
+	Survivor model.NodeID
+	// Replica is the surviving one. In a plan, 0 means that none has survived and that the node gets an empty one.
+	Replica model.ReplicaID
+	Empty   bool // no replica has survived
+
+	// A partition keeps the offsets below End, and gives new messages those from ResumeAt on. Messages from
+	// Committed on may be lost. A deposed leader can hold others in their place, up to End.
+	Committed, End, ResumeAt model.Offset
+	// LastTime is the time of the last message or change that is kept, or 0.
+	LastTime model.Wall
+
+	Started model.Wall // 0 in a plan
+	Pending bool       // the group has no leader yet; only in a RecoveryStatus
+
+	Term     uint64       // the first raft term of the new history
+	Change   uint64       // the ID of the group's model.Change, which ends with the recovery
+	Issued   model.Offset // an Empty partition may have given out the offsets up to here, and some more
+	Reported bool         // the survivor has set End, ResumeAt and LastTime
+}
+
+// RecoveryState is the catalog's record of recoveries.
+type RecoveryState struct {
+	Round     uint64         // rises with each lost disk and each choice of survivors
+	Version   uint64         // of the catalog at the last DeclareLost; unlike Round, it cannot fall in a recovery
+	LostDisks []model.DiskID // are refused for ever
+	ResumedAt model.Offset   // the highest Loss.ResumeAt so far
+	Losses    []Loss         // by group, and then by age
+}
+
+// ClearLosses is the metadata command that forgets the losses of finished recoveries.
+type ClearLosses struct{}
+
+// InspectReplicas asks a node for a ReplicaReport.
+type InspectReplicas struct {
+	Lost       []model.NodeID
+	MapVersion uint64 // that the node must have applied
+	Metadata   bool   // report only the replica of the metadata
+}
+
+// ReplicaReport describes a node's replicas of the groups that may lack a quorum.
+type ReplicaReport struct {
+	Disk     model.DiskID
+	Heard    []model.DiskID // the data directories with which lost nodes were heard lately
+	Recovers bool           // the node was told to recover the metadata, and has not finished
+	Replicas []ReplicaState
+}
+
+// ReplicaState is one replica in a ReplicaReport.
+type ReplicaState struct {
+	Group   model.GroupID
+	Replica model.ReplicaID
+	Leads   bool
+
+	Term, LastTerm, LastIndex uint64
+	// Voters is the membership in force. During a change, OutgoingVoters must have a quorum too.
+	Voters, OutgoingVoters []uint64
+
+	Committed, End model.Offset // as in Loss
+	LastTime       model.Wall
+	Copying        bool // the segment files have messages beyond the log, until the node restarts
+	Emptied        bool // the segment files were deleted in order to copy others
+}
+
+// DeclareLost is the metadata command that makes all nodes refuse data directories.
+type DeclareLost struct{ Disks []model.DiskID }
+
+// ChooseSurvivors is the metadata command that reduces groups to one replica. It has no effect in another round.
+type ChooseSurvivors struct {
+	Round  uint64
+	Losses []Loss
+}
+
+// ReportSurvivors is the metadata command that completes pending losses.
+type ReportSurvivors struct{ Losses []Loss }
+
+// Kind implements Request.
+func (m *RecoverCluster) Kind() Kind { return kindOf(m) }
+
+// Kind implements Response.
+func (m *RecoveryStatus) Kind() Kind { return kindOf(m) }
+
+// Kind implements Request.
+func (m *ClearLosses) Kind() Kind { return kindOf(m) }
+
+// Kind implements Request.
+func (m *InspectReplicas) Kind() Kind { return kindOf(m) }
+
+// Kind implements Response.
+func (m *ReplicaReport) Kind() Kind { return kindOf(m) }
+
+// Kind implements Request.
+func (m *DeclareLost) Kind() Kind { return kindOf(m) }
+
+// Kind implements Request.
+func (m *ChooseSurvivors) Kind() Kind { return kindOf(m) }
+
+// Kind implements Request.
+func (m *ReportSurvivors) Kind() Kind { return kindOf(m) }
+
+// Code implements wire.Coder.
+func (m *RecoverCluster) Code(c *wire.Codec) {
+	wire.Slice(c, &m.Lost, wire.String[model.NodeID])
+	c.Bool(&m.Confirm)
+}
+
+// Code implements wire.Coder.
+func (m *RecoveryStatus) Code(c *wire.Codec) {
+	wire.Slice(c, &m.Planned, codeLoss)
+	wire.Slice(c, &m.Recorded, codeLoss)
+}
+
+func codeLoss(c *wire.Codec, l *Loss) {
+	wire.Uint(c, &l.Group)
+	wire.Uint(c, &l.Kind)
+	wire.String(c, &l.Name)
+	wire.String(c, &l.Survivor)
+	wire.Uint(c, &l.Replica)
+	c.Bool(&l.Empty)
+	wire.Uint(c, &l.Committed)
+	wire.Uint(c, &l.End)
+	wire.Uint(c, &l.ResumeAt)
+	wire.Int(c, &l.LastTime)
+	wire.Int(c, &l.Started)
+	c.Bool(&l.Pending)
+	wire.Uint(c, &l.Term)
+	wire.Uint(c, &l.Change)
+	wire.Uint(c, &l.Issued)
+	c.Bool(&l.Reported)
+}
+
+// Code implements wire.Coder.
+func (m *RecoveryState) Code(c *wire.Codec) {
+	wire.Uint(c, &m.Round)
+	wire.Uint(c, &m.Version)
+	wire.Slice(c, &m.LostDisks, wire.Uint[model.DiskID])
+	wire.Uint(c, &m.ResumedAt)
+	wire.Slice(c, &m.Losses, codeLoss)
+}
+
+// Code implements wire.Coder.
+func (*ClearLosses) Code(*wire.Codec) {}
+
+// Code implements wire.Coder.
+func (m *InspectReplicas) Code(c *wire.Codec) {
+	wire.Slice(c, &m.Lost, wire.String[model.NodeID])
+	wire.Uint(c, &m.MapVersion)
+	c.Bool(&m.Metadata)
+}
+
+// Code implements wire.Coder.
+func (m *ReplicaReport) Code(c *wire.Codec) {
+	wire.Uint(c, &m.Disk)
+	wire.Slice(c, &m.Heard, wire.Uint[model.DiskID])
+	c.Bool(&m.Recovers)
+	wire.Slice(c, &m.Replicas, codeReplicaState)
+}
+
+func codeReplicaState(c *wire.Codec, r *ReplicaState) {
+	wire.Uint(c, &r.Group)
+	wire.Uint(c, &r.Replica)
+	c.Bool(&r.Leads)
+	wire.Uint(c, &r.Term)
+	wire.Uint(c, &r.LastTerm)
+	wire.Uint(c, &r.LastIndex)
+	wire.Slice(c, &r.Voters, wire.Uint[uint64])
+	wire.Slice(c, &r.OutgoingVoters, wire.Uint[uint64])
+	wire.Uint(c, &r.Committed)
+	wire.Uint(c, &r.End)
+	wire.Int(c, &r.LastTime)
+	c.Bool(&r.Copying)
+	c.Bool(&r.Emptied)
+}
+
+// Code implements wire.Coder.
+func (m *DeclareLost) Code(c *wire.Codec) { wire.Slice(c, &m.Disks, wire.Uint[model.DiskID]) }
+
+// Code implements wire.Coder.
+func (m *ChooseSurvivors) Code(c *wire.Codec) {
+	wire.Uint(c, &m.Round)
+	wire.Slice(c, &m.Losses, codeLoss)
+}
+
+// Code implements wire.Coder.
+func (m *ReportSurvivors) Code(c *wire.Codec) { wire.Slice(c, &m.Losses, codeLoss) }

@@ -1,0 +1,223 @@
+package core
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/recovery"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/meta"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/partition"
+	"github.com/tapedeck/tapedeck/core/replica"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// This file connects core/internal/recovery to the shard.
+
+// recoveryAsk marks the requests of a recovery among this node's asks.
+const recoveryAsk = copyAsk | 1<<59
+
+// lostCause is the cause of a Refuse after a recovery.
+const lostCause = RemovedCause + ": a recovery has declared its data directory lost"
+
+// recoveryHost implements recovery.Host.
+type recoveryHost struct{ gateHost }
+
+func (h recoveryHost) Uptime() time.Duration   { return h.s.now.Mono.Sub(h.s.started) }
+func (h recoveryHost) Disk() model.DiskID      { return h.s.self.Disk }
+func (h recoveryHost) Groups() []model.GroupID { return h.s.Replicas() }
+func (h recoveryHost) Store() *tier.Service    { return h.s.tiering.service }
+func (h recoveryHost) Warn(text string)        { h.s.note("%s", text) }
+
+func (h recoveryHost) Heard(n model.NodeID) (model.DiskID, bool) {
+	if n == h.s.cfg.Self {
+		return h.s.self.Disk, true
+	}
+	p := h.s.peers.get(n)
+	if p == nil || !p.known || h.s.now.Mono.Sub(p.heard) >= recovery.Silence {
+		return 0, false
+	}
+	return p.inc.Disk, true
+}
+
+func (h recoveryHost) Inspect(n model.NodeID, id uint64, req *call.InspectReplicas) {
+	h.s.ask(n, id|recoveryAsk, model.MetaGroup, req)
+}
+
+func (h recoveryHost) Propose(command call.Request, done func(call.Response, *model.Error)) {
+	h.s.startAsk(groupAsk{then: done}, model.MetaGroup, command)
+}
+
+func (h recoveryHost) Replica(g model.GroupID) recovery.Replica {
+	if m := h.s.byGroup[g]; m != nil {
+		return survivor{m}
+	}
+	return nil
+}
+
+// serve responds to the calls of a recovery, and reports whether the request is one.
+func (h recoveryHost) serve(o origin, m *member, req call.Request) bool {
+	s := h.s
+	switch req := req.(type) {
+	case *call.InspectReplicas:
+		resp, err := s.recovery.Inspect(req)
+		s.calls.replyOrigin(o, resp, err)
+	case *call.RecoverCluster:
+		if !m.Leading() {
+			s.calls.replyOrigin(o, nil, m.NotLeader())
+			break
+		}
+		caller := h.incarnationOf(o.node)
+		s.recovery.Handle(req, func(resp call.Response, err *model.Error) {
+			// A node that has restarted uses the same numbers for other requests.
+			if h.incarnationOf(o.node) == caller {
+				s.calls.replyOrigin(o, resp, err)
+			}
+		})
+	default:
+		return false
+	}
+	return true
+}
+
+func (h recoveryHost) incarnationOf(n model.NodeID) model.Incarnation {
+	if p := h.s.peers.get(n); p != nil {
+		return p.inc
+	}
+	return model.Incarnation{}
+}
+
+// followCatalog also stops a node that has replicated the entry which declares it lost.
+func (h recoveryHost) followCatalog() {
+	h.s.recovery.CatalogChanged()
+	if h.s.recovery.IsLost(h.s.self.Disk) {
+		h.s.refused = lostCause
+	}
+}
+
+// tellLost answers a packet from a lost data directory. items is the rest of the packet.
+func (h recoveryHost) tellLost(p *peer, to model.Incarnation, items *wire.Codec) {
+	s := h.s
+	if s.now.Mono < p.toldAt {
+		return
+	}
+	p.toldAt = s.now.Mono.Add(helloInterval)
+	// A node that has been removed since has no address here. One that has taken over the name keeps its own.
+	if len(items.Buf) > 0 && items.Buf[0] == itemHello && !s.peers.isUp(p) {
+		var greeting hello
+		items.Buf = items.Buf[1:]
+		greeting.Code(items)
+		if items.Err == nil {
+			s.setAddress(p, greeting.address)
+		}
+	}
+	var c wire.Codec
+	head := s.header(to)
+	head.Code(&c)
+	item(&c, itemLost)
+	s.emit(Send{To: p.node.ID, Data: c.Sealed(), Control: true})
+}
+
+// survivor implements recovery.Replica.
+type survivor struct{ m *member }
+
+func (v survivor) Raft() *replica.Replica    { return v.m.r }
+func (v survivor) Host() group.Host          { return v.m }
+func (v survivor) NewMachine() group.Machine { return v.m.s.blank(v.m.g.group) }
+
+func (v survivor) Files() (emptiedAt model.Offset, copying bool) {
+	m := v.m
+	p, ok := m.partition()
+	if !ok {
+		return 0, false
+	}
+	if m.resetAt != nil && *m.resetAt > p.Next() {
+		return *m.resetAt, false
+	}
+	return 0, m.storedTo > p.Next()
+}
+
+func (v survivor) Busy() bool {
+	m := v.m
+	installing := m.copying != nil && (m.copying.waiting || m.copying.from == m.s.cfg.Self)
+	return installing || m.emptying || m.r.Writing()
+}
+
+// Install is a copy whose batches are at hand.
+func (v survivor) Install(snapshot *pb.Message, state group.Machine, batches [][]byte) {
+	m, cp := v.m, &v.m.s.copier
+	own, isPartition := m.partition()
+	if !isPartition {
+		m.r.Install(snapshot)
+		return
+	}
+	next := state.(*partition.Machine)
+	cp.endCopy(m)
+	c := &copying{msg: snapshot, from: m.s.cfg.Self, at: own.Next(), end: next.Next(), retryAt: model.Never,
+		local: batches}
+	for _, segment := range next.Segments() {
+		c.rolls = append(c.rolls, segment.Base)
+	}
+	m.copying = c
+	if next.LocalStart() > c.at {
+		cp.resetStore(m, next.LocalStart())
+		return
+	}
+	cp.copyMore(m)
+}
+
+// storeLocal stores the batches that a copy has in memory.
+func (cp *copier) storeLocal(m *member) {
+	c := m.copying
+	for _, b := range c.local {
+		v := batch.View(b)
+		if v.Base() != c.at {
+			continue // the object store has it
+		}
+		if slices.Contains(c.rolls, v.Base()) {
+			cp.emit(SegmentRoll{m.id, v.Base()})
+		}
+		cp.emit(SegmentAppend{m.id, v})
+		c.at = v.Next()
+		m.storedTo = c.at
+	}
+	c.local = nil
+}
+
+// Recovery returns the record of recovered quorums, as far as this node knows it. The caller must not change it.
+func (s *Shard) Recovery() call.RecoveryState { return recovery.StateOf(s.Catalog()) }
+
+// StoredMetadata describes the end of the metadata log in a stopped node's data directory.
+type StoredMetadata struct {
+	// Of two nodes, the one with the higher Term has the newer log, and then the one with the higher Index.
+	Term, Index uint64
+	LastChange  model.Wall
+	Catalog     model.Catalog
+}
+
+// Metadata returns an error if the node cannot recover the metadata.
+func (l *Loaded) Metadata() (StoredMetadata, error) {
+	g := l.groups[model.MetaGroup]
+	if g == nil {
+		return StoredMetadata{}, errors.New("the directory has no cluster metadata")
+	}
+	_, last := g.loader.Indexes()
+	replayed, _, _ := l.Replay(model.MetaGroup, last, Limits{}, &offlineHost{})
+	m, ok := replayed.(*meta.Machine)
+	if !ok || last == 0 {
+		return StoredMetadata{}, errors.New("the directory has no complete copy of the cluster metadata")
+	}
+	if recovery.Feature.Check(m.Catalog()) != nil {
+		return StoredMetadata{}, fmt.Errorf("%s needs cluster version %d; restore a backup instead",
+			recovery.Feature.Name, recovery.Feature.Since)
+	}
+	return StoredMetadata{Term: g.loader.LastTerm(), Index: last, LastChange: meta.LogTime(m), Catalog: m.Catalog()}, nil
+}

@@ -1,0 +1,48 @@
+package world
+
+import (
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/replica"
+	"github.com/tapedeck/tapedeck/node"
+)
+
+// historyBits: each recovery of a lost quorum adds at least 1<<historyBits to its group's raft indexes.
+const historyBits = 36
+
+// RequestRecovery is tapedeck node recover --yes. The node must be down.
+func (n *Node) RequestRecovery(lost []model.NodeID) error {
+	n.World.Fault(n.ID, KindNotice, "told to recover the metadata without %v", lost)
+	n.Disk.Observe(nil)
+	n.Disk.OnDiscard(nil)
+	return node.RequestRecovery(n.Disk.FS(), lost)
+}
+
+// forgetLostHistory lets a recovered group lack what only its lost replicas had. All invariants hold from there on.
+func (v *Invariants) forgetLostHistory(view *replica.View) {
+	history := view.Last >> historyBits
+	if history <= v.histories[view.Group] {
+		return
+	}
+	v.histories[view.Group] = history
+	v.watch.Trim(view.Group, view.First-1)
+	if view.Kind == model.GroupCoordinator {
+		v.watch.ForgetCursors()
+	}
+	delete(v.transfers, view.Group)
+	delete(v.w.Objects.partitions, view.Group)
+	if l := v.compaction.byOwner[view.Group]; l != nil {
+		l.positions, l.unused, l.uploads = nil, 0, false
+	}
+	if l := v.retention[view.Group]; l != nil {
+		l.appends = nil
+	}
+}
+
+// isDeclaredLost reports whether a recovery has given up a data directory.
+func isDeclaredLost(c model.Catalog, disk model.DiskID) bool {
+	state, ok := c.(interface{ Recovery() call.RecoveryState })
+	return ok && slices.Contains(state.Recovery().LostDisks, disk)
+}

@@ -59,6 +59,7 @@ type node struct {
 	schedule       tapedeckv1connect.ScheduleServiceClient
 	redrive        tapedeckv1connect.RedriveServiceClient
 	groups         tapedeckv1connect.GroupServiceClient
+	recovery       tapedeckv1connect.RecoveryServiceClient
 	groupOffsets   tapedeckv1connect.GroupOffsetServiceClient
 	tail           tapedeckv1connect.TailServiceClient
 
@@ -196,7 +197,7 @@ func (n *nodes) at(base string) *node {
 	endpoint := n.cluster.Endpoint(base, identity.Options{
 		Configured: slices.Contains(n.configured, base), HTTP: n.http, OwnTransport: n.ownHTTP, Authorization: authorization,
 	})
-	plain := connecthttp.NewTransport(proxyFilter{endpoint}, base,
+	plain := connecthttp.NewTransport(progressReporter{proxyFilter{endpoint}}, base,
 		connecthttp.WithCompressors(), connecthttp.WithReadMaxBytes(maxResponseBytes))
 	over := func(t connect.Transport) *connect.Client {
 		if n.wrap != nil {
@@ -210,6 +211,7 @@ func (n *nodes) at(base string) *node {
 	made.auth = tapedeckv1connect.NewAuthServiceClient(over(plain))
 	made.schedule = tapedeckv1connect.NewScheduleServiceClient(over(plain))
 	made.redrive = tapedeckv1connect.NewRedriveServiceClient(over(plain))
+	made.recovery = tapedeckv1connect.NewRecoveryServiceClient(over(plain))
 	made.groups = tapedeckv1connect.NewGroupServiceClient(over(plain))
 	made.groupOffsets = tapedeckv1connect.NewGroupOffsetServiceClient(over(plain))
 	made.tail = tapedeckv1connect.NewTailServiceClient(over(plain))

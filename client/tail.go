@@ -42,7 +42,7 @@ func (c *Client) Tail(ctx context.Context, r *tapedeckv1.TailRequest) (*Tail, er
 	}
 	first, err := query(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.TailResponse, error) {
 		var first *tapedeckv1.TailResponse
-		err := receiveTail(ctx, n, r, func(res *tapedeckv1.TailResponse) bool {
+		err := c.receiveTail(ctx, n, r, func(res *tapedeckv1.TailResponse) bool {
 			first = res
 			return false
 		})
@@ -80,7 +80,7 @@ func (t *Tail) Messages(ctx context.Context) iter.Seq2[*Message, error] {
 			_, err := ask(ctx, t.client, session.Route{}, func(ctx context.Context, n *node) (struct{}, error) {
 				return watched(ctx, t.client.nodes, n, func(ctx context.Context) (struct{}, error) {
 					t.request.Start = &tapedeckv1.TailRequest_Cursor{Cursor: t.Cursor()}
-					return struct{}{}, receiveTail(ctx, n, t.request, func(res *tapedeckv1.TailResponse) bool {
+					return struct{}{}, t.client.receiveTail(ctx, n, t.request, func(res *tapedeckv1.TailResponse) bool {
 						failures = 0
 						return t.deliver(res, yield)
 					})
@@ -151,7 +151,8 @@ func fetchedMessage(topic string, m *tapedeckv1.FetchedMessage) *Message {
 }
 
 // receiveTail opens a stream at a node. It returns nil only if take has returned false.
-func receiveTail(ctx context.Context, n *node, req *tapedeckv1.TailRequest, take func(*tapedeckv1.TailResponse) bool,
+func (c *Client) receiveTail(
+	ctx context.Context, n *node, req *tapedeckv1.TailRequest, take func(*tapedeckv1.TailResponse) bool,
 ) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -161,6 +162,11 @@ func receiveTail(ctx context.Context, n *node, req *tapedeckv1.TailRequest, take
 		cancel()
 	})
 	defer watchdog.Stop()
+	// On a slow link, one response can outlast the watchdog and delay health checks. So would its retry.
+	ctx = withProgress(ctx, func() {
+		watchdog.Reset(tailSilence)
+		c.nodes.succeeded(n)
+	})
 	stream, err := n.tail.Tail(ctx, req)
 	if err == nil {
 		defer func() { _ = stream.Close() }()

@@ -1,8 +1,10 @@
 package client_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -143,6 +145,47 @@ func TestTailReportsWhatRetentionRemoved(t *testing.T) {
 			if got := readFor(t, tail, 2*time.Second); got != nil || !slices.Equal(skipped, []uint64{0, 5}) {
 				t.Errorf("got the messages %v and the skips %v", got, skipped)
 			}
+		}
+	})
+}
+
+// slowConn receives 4 KiB per second.
+type slowConn struct{ net.Conn }
+
+func (c slowConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p[:min(len(p), 4<<10)])
+	time.Sleep(time.Duration(n) * time.Second / (4 << 10)) // in simulated time
+	return n, err
+}
+
+func TestTailWaitsForAResponseOnASlowLink(t *testing.T) {
+	apptest.Run(t, apptest.Options{Seeds: 1}, func(t *testing.T, cluster *apptest.Cluster) {
+		fast, ctx := clientWith(t, cluster.ClientConfig()), within(t, 2*time.Minute)
+		createTopic(t, fast, "orders", 1)
+		cfg := cluster.ClientConfig()
+		dial := cfg.Dial
+		cfg.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := dial(ctx, network, address)
+			if err != nil {
+				return nil, err
+			}
+			return slowConn{conn}, nil
+		}
+		tail := openTail(t, clientWith(t, cfg), &tapedeckv1.TailRequest{})
+		tail.OnTrouble = func(err error) { t.Errorf("retried: %v", err) }
+		producer, err := fast.NewProducer(ctx, "orders")
+		if err != nil {
+			t.Fatal(err)
+		}
+		large := &client.Message{Payload: make([]byte, 600<<10), Attributes: map[string]string{"n": "0"}} // takes 150 s
+		if _, err := producer.Publish(ctx, large); err != nil {
+			t.Fatal(err)
+		}
+		if err := producer.Close(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if got := readFor(t, tail, 160*time.Second); !slices.Equal(got, []string{"0"}) {
+			t.Errorf("got %v", got)
 		}
 	})
 }

@@ -3,6 +3,7 @@ package identity
 import (
 	"cmp"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 	"sync"
@@ -35,6 +36,8 @@ type Cluster struct {
 	mu    sync.RWMutex
 	id    string // empty while unknown
 	disks map[uint64]bool
+
+	recovery uint64 // the highest model.RecoveryHeader
 }
 
 // NewCluster returns the cluster with the given id. If id is empty, the first
@@ -64,6 +67,7 @@ type report struct {
 	// opaque means that the server does not offer GetCluster. It may be a proxy
 	// that allows only some calls, or a test double.
 	opaque bool
+	header http.Header
 }
 
 func (r report) empty() bool { return r.id == "" && len(r.nodes) == 0 }

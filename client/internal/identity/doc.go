@@ -9,6 +9,8 @@
 //  2. Every request carries the cluster id, and the node rejects a mismatch. This
 //     also covers proxies that route one connection to several nodes.
 //
+// Requests also carry the last recovery that the client has seen; see [model.RecoveryHeader].
+//
 // Invariants:
 //   - Only the configuration or a configured address decides which cluster is
 //     meant, never an address that a response named.

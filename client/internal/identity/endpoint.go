@@ -83,6 +83,7 @@ func (e *Endpoint) Header() http.Header {
 	if id := e.cluster.ID(); id != "" {
 		header.Set(model.ClusterIDHeader, id)
 	}
+	e.cluster.requireRecovery(header)
 	e.authorize(header)
 	return header
 }
@@ -130,6 +131,7 @@ func (e *Endpoint) Do(req *http.Request) (*http.Response, error) {
 	if want != "" {
 		req.Header.Set(model.ClusterIDHeader, want)
 	}
+	e.cluster.requireRecovery(req.Header)
 	e.authorize(req.Header)
 	res, err := e.http.Do(req)
 	e.mu.Lock()
@@ -148,6 +150,7 @@ func (e *Endpoint) Do(req *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 	}
+	e.cluster.noteRecovery(res.Header)
 	return res, nil
 }
 

@@ -40,7 +40,9 @@ func (e *Endpoint) probe(ctx context.Context, via *http.Client) error {
 		case r.id == "" && (status == http.StatusTooManyRequests || status >= http.StatusBadGateway):
 			return e.record(r, &Error{Message: fmt.Sprintf("%s is unavailable (HTTP %d)", e.host, status)})
 		}
-		return e.record(r, e.cluster.admit(e.host, e.configured, r))
+		refusal := e.cluster.admit(e.host, e.configured, r)
+		e.cluster.noteRecovery(r.header)
+		return e.record(r, refusal)
 	}
 }
 
@@ -67,6 +69,7 @@ func (e *Endpoint) requestReport(ctx context.Context, via *http.Client, timeout 
 	if body, err = io.ReadAll(http.MaxBytesReader(nil, res.Body, maxReportBytes)); err != nil {
 		return 0, r, err
 	}
+	r.header = res.Header
 	r.id = res.Header.Get(model.ClusterIDHeader)
 	var view tapedeckv1.GetClusterResponse
 	if r.opaque = res.StatusCode != http.StatusOK || proto.Unmarshal(body, &view) != nil; !r.opaque {

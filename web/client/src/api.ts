@@ -5,6 +5,7 @@ export * from "./gen/tapedeck/v1/cluster_pb.js";
 export * from "./gen/tapedeck/v1/group_pb.js";
 export * from "./gen/tapedeck/v1/pubsub_pb.js";
 export * from "./gen/tapedeck/v1/push_pb.js";
+export * from "./gen/tapedeck/v1/recovery_pb.js";
 export * from "./gen/tapedeck/v1/redrive_pb.js";
 export * from "./gen/tapedeck/v1/schedule_pb.js";
 export * from "./gen/tapedeck/v1/tail_pb.js";

@@ -3,8 +3,9 @@ import { createConnectTransport } from "@connectrpc/connect-web";
 import { AdminService, PubSubService, RedriveService, ScheduleService, TailService } from "./api.js";
 import { backoffMs, ranOutOfTime, sleep, within } from "./async.js";
 import { canceled, integer, invalid, notSent, TapedeckError } from "./errors.js";
-import { clusterIdHeader, withProxyErrors } from "./proxy.js";
+import { clusterIdHeader, recoveryHeader, withProxyErrors } from "./proxy.js";
 import { checkRequest } from "./request.js";
+import { forStream, onDataKey } from "./stream.js";
 import {
   explainMissingService,
   ignorableFeature,
@@ -89,6 +90,8 @@ export class Connection {
   readonly #nodes: { url: string; transport: Transport; wrongCluster: boolean; failedAt: number }[];
   #current = 0;
   #clusterId: string | undefined;
+  /** The last recovery of a lost quorum that a node has reported. The lost nodes refuse requests that name it. */
+  #recovery = 0n;
 
   /** Sends each request once. */
   readonly #once: Transport = {
@@ -109,10 +112,11 @@ export class Connection {
           throw explainMissingService(method, toError(cause));
         });
       }),
-    stream: (method, signal, limitMs, header, ...rest) =>
-      this.#attempt(header, { signal, timeoutMs: limitMs }, false, (transport, headers, timeoutMs) =>
-        transport.stream(method, signal, timeoutMs, headers, ...rest),
-      ),
+    stream: (method, signal, limitMs, header, input, context) =>
+      this.#attempt(header, { signal, timeoutMs: limitMs }, false, (_, headers, timeoutMs, url) => {
+        const fetch = forStream(withProxyErrors(url, this.#options.fetch), context?.get(onDataKey));
+        return this.#createTransport(url, fetch).stream(method, signal, timeoutMs, headers, input, context);
+      }),
   };
 
   /** Retries unary requests when that is safe. */
@@ -152,12 +156,15 @@ export class Connection {
       if (options.token && protocol === "http:" && !loopbackHost.test(hostname) && !options.allowPlaintextToken) {
         throw invalid("token", `${url} does not use TLS; use https, or set allowPlaintextToken`);
       }
-      const interceptors = [enforceSignal, ...(options.interceptors ?? [])];
-      const fetch = withProxyErrors(url, options.fetch);
-      const transport = createConnectTransport({ baseUrl: url, useBinaryFormat: true, interceptors, fetch });
+      const transport = this.#createTransport(url, withProxyErrors(url, options.fetch));
       return { url, transport, wrongCluster: false, failedAt: -Infinity };
     });
     if (this.#nodes.length === 0) throw invalid("servers", "needs at least one URL");
+  }
+
+  #createTransport(url: string, fetch: typeof globalThis.fetch): Transport {
+    const interceptors = [enforceSignal, ...(this.#options.interceptors ?? [])];
+    return createConnectTransport({ baseUrl: url, useBinaryFormat: true, interceptors, fetch });
   }
 
   /** Calls `attempt` until it succeeds. The final error has `outcomeUnknown` if any attempt had. */
@@ -245,6 +252,7 @@ export class Connection {
       const headers = new Headers(header);
       if (token) headers.set("Authorization", `Bearer ${token}`);
       if (this.#clusterId) headers.set(clusterIdHeader, this.#clusterId);
+      if (this.#recovery > 0n) headers.set(recoveryHeader, this.#recovery.toString());
       const began = performance.now();
       try {
         return await this.#sendToNode(signal, (transport, url) => send(transport, headers, remainingMs(), url));
@@ -268,6 +276,7 @@ export class Connection {
     try {
       const response = await send(node.transport, node.url);
       this.#clusterId ??= response.header.get(clusterIdHeader) ?? undefined;
+      this.#noteRecovery(response.header);
       node.wrongCluster = false;
       return response;
     } catch (cause) {
@@ -281,6 +290,12 @@ export class Connection {
       if (nodeFailed) this.leave(index);
       throw error;
     }
+  }
+
+  #noteRecovery(header: Headers): void {
+    const text = header.get(recoveryHeader) ?? "";
+    if (!/^\d{1,19}$/.test(text) || header.get(clusterIdHeader) !== this.#clusterId) return;
+    if (BigInt(text) > this.#recovery) this.#recovery = BigInt(text);
   }
 }
 

@@ -2,6 +2,7 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import { codeFromString } from "@connectrpc/connect/protocol-connect";
 
 export const clusterIdHeader = "Tapedeck-Cluster-Id";
+export const recoveryHeader = "Tapedeck-Recovery";
 
 /**
  * Returns a fetch that throws the error responses of a proxy. Connect would derive a code from their

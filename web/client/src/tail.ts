@@ -1,11 +1,12 @@
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
-import { Code } from "@connectrpc/connect";
+import { Code, createContextValues } from "@connectrpc/connect";
 import type { TailPosition as WirePosition, TailRequestSchema, TailResponse } from "./api.js";
 import { backoffMs, sleep } from "./async.js";
 import type { Connection } from "./connection.js";
 import { integer, invalid, TapedeckError } from "./errors.js";
 import { Message, toTimestamp } from "./message.js";
+import { onDataKey } from "./stream.js";
 import { lacksProcedure } from "./version.js";
 
 /** The next offset of a partition, or a time if the partition has been unavailable since the start. */
@@ -162,11 +163,20 @@ export class Tail implements AsyncIterable<Message> {
     const close = () => stream.abort();
     signal?.addEventListener("abort", close);
     let watchdog = setTimeout(close, patienceMs);
+    let isWaiting = true;
+    const restartWatchdog = () => {
+      clearTimeout(watchdog);
+      if (isWaiting) watchdog = setTimeout(close, patienceMs);
+    };
+    // On a slow link, one response can outlast the watchdog. So would its retry.
+    const contextValues = createContextValues().set(onDataKey, restartWatchdog);
     try {
-      for await (const response of this.#connection.tailOnce.tail(request, { signal: stream.signal })) {
-        clearTimeout(watchdog); // the caller sets the pace
+      for await (const response of this.#connection.tailOnce.tail(request, { signal: stream.signal, contextValues })) {
+        isWaiting = false; // the caller sets the pace
+        clearTimeout(watchdog);
         yield response;
-        watchdog = setTimeout(close, patienceMs);
+        isWaiting = true;
+        restartWatchdog();
       }
       throw new TapedeckError(Code.Unavailable, "the stream has ended");
     } catch (cause) {
@@ -178,6 +188,7 @@ export class Tail implements AsyncIterable<Message> {
       if (blamesServer && !signal?.aborted) this.#connection.leave(server);
       throw new TapedeckError(error.code, error.message, { ...error, cause, outcomeUnknown: false });
     } finally {
+      isWaiting = false;
       clearTimeout(watchdog);
       signal?.removeEventListener("abort", close);
       close();

@@ -88,6 +88,24 @@ test.describe("calls", () => {
     });
   });
 
+  test("requests name the last recovery that a node has reported", async () => {
+    const reported = ["7", "3", "x", ""];
+    const sent: (string | null)[] = [];
+    const recovered = connect({
+      fetch: async (input, init) => {
+        const headers = new Headers(init?.headers);
+        sent.push(headers.get("Tapedeck-Recovery"));
+        headers.delete("Tapedeck-Recovery");
+        const response = await fetch(input, { ...init, headers });
+        const changed = new Headers(response.headers);
+        changed.set("Tapedeck-Recovery", reported[sent.length - 1]!);
+        return new Response(await response.arrayBuffer(), { status: response.status, headers: changed });
+      },
+    });
+    while (sent.length < reported.length) await recovered.admin.listTopics({});
+    expect(sent).toEqual([null, "7", "7", "7"]);
+  });
+
   test("tokens stay out of plaintext requests and errors", async () => {
     expect(() => new Client({ servers: "http://broker.invalid", token: "secret" })).toThrow(/does not use TLS/);
     await expect(connect({ token: async () => "sec\nret" }).admin.listTopics({})).rejects.toThrow(

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tapedeck/v1/cluster.proto.
  */
 export const file_tapedeck_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("Chl0YXBlZGVjay92MS9jbHVzdGVyLnByb3RvEgt0YXBlZGVjay52MSIoChVVcGdyYWRlQ2x1c3RlclJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCJDChZVcGdyYWRlQ2x1c3RlclJlc3BvbnNlEhgKEHByZXZpb3VzX3ZlcnNpb24YASABKA0SDwoHdmVyc2lvbhgCIAEoDSJgChVSZXN0b3JlQ2x1c3RlclJlcXVlc3QSFAoMb2JqZWN0X3N0b3JlGAEgASgJEhkKEXNvdXJjZV9jbHVzdGVyX2lkGAIgASgJEhYKDnRha2Vfb3duZXJzaGlwGAMgASgIIq4CChZSZXN0b3JlQ2x1c3RlclJlc3BvbnNlEgwKBGRvbmUYASABKAgSDQoFZXJyb3IYAiABKAkSGQoRc291cmNlX2NsdXN0ZXJfaWQYAyABKAkSDQoFb3duZWQYBCABKAgSMAoMY2F0YWxvZ190aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIyCgpwYXJ0aXRpb25zGAYgAygLMh4udGFwZWRlY2sudjEuUmVzdG9yZWRQYXJ0aXRpb24SOAoNc3Vic2NyaXB0aW9ucxgHIAMoCzIhLnRhcGVkZWNrLnYxLlJlc3RvcmVkU3Vic2NyaXB0aW9uEhAKCHdhcm5pbmdzGAggAygJEhsKE3Vub3duZWRfY2x1c3Rlcl9pZHMYCSADKAkipwEKEVJlc3RvcmVkUGFydGl0aW9uEg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRIRCglsb2dfc3RhcnQYAyABKAQSFgoOaGlnaF93YXRlcm1hcmsYBCABKAQSNAoQbGFzdF9hcHBlbmRfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHd2FybmluZxgGIAEoCSKHAQoUUmVzdG9yZWRTdWJzY3JpcHRpb24SFAoMc3Vic2NyaXB0aW9uGAEgASgJEi8KC2N1cnNvcl90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIXCg9jbGFtcGVkX2N1cnNvcnMYAyABKA0SDwoHd2FybmluZxgEIAEoCSIVChNHZXRSZWJhbGFuY2VSZXF1ZXN0Iq8BChRHZXRSZWJhbGFuY2VSZXNwb25zZRIOCgZwYXVzZWQYASABKAgSGAoQcmVwYWlyX3N1c3BlbmRlZBgCIAEoCRIPCgdydW5uaW5nGAMgASgNEg4KBnF1ZXVlZBgEIAEoDRIPCgdibG9ja2VkGAUgASgNEhkKEXBpbm5lZF9wYXJ0aXRpb25zGAYgASgNEiAKBW1vdmVzGAcgAygLMhEudGFwZWRlY2sudjEuTW92ZSK4AQoETW92ZRIQCghncm91cF9pZBgBIAEoBBINCgVncm91cBgCIAEoCRIRCglmcm9tX25vZGUYAyABKAkSDwoHdG9fbm9kZRgEIAEoCRIOCgZyZWFzb24YBSABKAkSJQoFc3RhdGUYBiABKA4yFi50YXBlZGVjay52MS5Nb3ZlU3RhdGUSDwoHYmxvY2tlchgHIAEoCRINCgVieXRlcxgIIAEoBBIUCgxjb3BpZWRfYnl0ZXMYCSABKAQiYQoWVXBkYXRlUmViYWxhbmNlUmVxdWVzdBITCgZwYXVzZWQYASABKAhIAIgBARISCgpyZWZpbGxfbm93GAIgASgIEhMKC3VucGluX3RvcGljGAMgASgJQgkKB19wYXVzZWQiLgoXVXBkYXRlUmViYWxhbmNlUmVzcG9uc2USEwoLbWFwX3ZlcnNpb24YASABKAQqbgoJTW92ZVN0YXRlEhoKFk1PVkVfU1RBVEVfVU5TUEVDSUZJRUQQABIWChJNT1ZFX1NUQVRFX1JVTk5JTkcQARIWChJNT1ZFX1NUQVRFX0JMT0NLRUQQAhIVChFNT1ZFX1NUQVRFX1FVRVVFRBADMv4CCg5DbHVzdGVyU2VydmljZRJZCg5VcGdyYWRlQ2x1c3RlchIiLnRhcGVkZWNrLnYxLlVwZ3JhZGVDbHVzdGVyUmVxdWVzdBojLnRhcGVkZWNrLnYxLlVwZ3JhZGVDbHVzdGVyUmVzcG9uc2USWQoOUmVzdG9yZUNsdXN0ZXISIi50YXBlZGVjay52MS5SZXN0b3JlQ2x1c3RlclJlcXVlc3QaIy50YXBlZGVjay52MS5SZXN0b3JlQ2x1c3RlclJlc3BvbnNlElgKDEdldFJlYmFsYW5jZRIgLnRhcGVkZWNrLnYxLkdldFJlYmFsYW5jZVJlcXVlc3QaIS50YXBlZGVjay52MS5HZXRSZWJhbGFuY2VSZXNwb25zZSIDkAIBElwKD1VwZGF0ZVJlYmFsYW5jZRIjLnRhcGVkZWNrLnYxLlVwZGF0ZVJlYmFsYW5jZVJlcXVlc3QaJC50YXBlZGVjay52MS5VcGRhdGVSZWJhbGFuY2VSZXNwb25zZUI5WjdnaXRodWIuY29tL3RhcGVkZWNrL3RhcGVkZWNrL2FwaS90YXBlZGVjay92MTt0YXBlZGVja3YxYgZwcm90bzM", [file_google_protobuf_timestamp]);
+  fileDesc("Chl0YXBlZGVjay92MS9jbHVzdGVyLnByb3RvEgt0YXBlZGVjay52MSIoChVVcGdyYWRlQ2x1c3RlclJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCJDChZVcGdyYWRlQ2x1c3RlclJlc3BvbnNlEhgKEHByZXZpb3VzX3ZlcnNpb24YASABKA0SDwoHdmVyc2lvbhgCIAEoDSJgChVSZXN0b3JlQ2x1c3RlclJlcXVlc3QSFAoMb2JqZWN0X3N0b3JlGAEgASgJEhkKEXNvdXJjZV9jbHVzdGVyX2lkGAIgASgJEhYKDnRha2Vfb3duZXJzaGlwGAMgASgIIq4CChZSZXN0b3JlQ2x1c3RlclJlc3BvbnNlEgwKBGRvbmUYASABKAgSDQoFZXJyb3IYAiABKAkSGQoRc291cmNlX2NsdXN0ZXJfaWQYAyABKAkSDQoFb3duZWQYBCABKAgSMAoMY2F0YWxvZ190aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIyCgpwYXJ0aXRpb25zGAYgAygLMh4udGFwZWRlY2sudjEuUmVzdG9yZWRQYXJ0aXRpb24SOAoNc3Vic2NyaXB0aW9ucxgHIAMoCzIhLnRhcGVkZWNrLnYxLlJlc3RvcmVkU3Vic2NyaXB0aW9uEhAKCHdhcm5pbmdzGAggAygJEhsKE3Vub3duZWRfY2x1c3Rlcl9pZHMYCSADKAkipwEKEVJlc3RvcmVkUGFydGl0aW9uEg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRIRCglsb2dfc3RhcnQYAyABKAQSFgoOaGlnaF93YXRlcm1hcmsYBCABKAQSNAoQbGFzdF9hcHBlbmRfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHd2FybmluZxgGIAEoCSKHAQoUUmVzdG9yZWRTdWJzY3JpcHRpb24SFAoMc3Vic2NyaXB0aW9uGAEgASgJEi8KC2N1cnNvcl90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIXCg9jbGFtcGVkX2N1cnNvcnMYAyABKA0SDwoHd2FybmluZxgEIAEoCSIVChNHZXRSZWJhbGFuY2VSZXF1ZXN0ItYBChRHZXRSZWJhbGFuY2VSZXNwb25zZRIOCgZwYXVzZWQYASABKAgSGAoQcmVwYWlyX3N1c3BlbmRlZBgCIAEoCRIPCgdydW5uaW5nGAMgASgNEg4KBnF1ZXVlZBgEIAEoDRIPCgdibG9ja2VkGAUgASgNEhkKEXBpbm5lZF9wYXJ0aXRpb25zGAYgASgNEiAKBW1vdmVzGAcgAygLMhEudGFwZWRlY2sudjEuTW92ZRIlCgVkaXNrcxgIIAMoCzIWLnRhcGVkZWNrLnYxLkRpc2tTaGFyZSJcCglEaXNrU2hhcmUSDAoEbm9kZRgBIAEoCRIWCg5jYXBhY2l0eV9ieXRlcxgCIAEoBBISCgp1c2VkX2J5dGVzGAMgASgEEhUKDXBsYW5uZWRfYnl0ZXMYBCABKAQiuAEKBE1vdmUSEAoIZ3JvdXBfaWQYASABKAQSDQoFZ3JvdXAYAiABKAkSEQoJZnJvbV9ub2RlGAMgASgJEg8KB3RvX25vZGUYBCABKAkSDgoGcmVhc29uGAUgASgJEiUKBXN0YXRlGAYgASgOMhYudGFwZWRlY2sudjEuTW92ZVN0YXRlEg8KB2Jsb2NrZXIYByABKAkSDQoFYnl0ZXMYCCABKAQSFAoMY29waWVkX2J5dGVzGAkgASgEImEKFlVwZGF0ZVJlYmFsYW5jZVJlcXVlc3QSEwoGcGF1c2VkGAEgASgISACIAQESEgoKcmVmaWxsX25vdxgCIAEoCBITCgt1bnBpbl90b3BpYxgDIAEoCUIJCgdfcGF1c2VkIi4KF1VwZGF0ZVJlYmFsYW5jZVJlc3BvbnNlEhMKC21hcF92ZXJzaW9uGAEgASgEKm4KCU1vdmVTdGF0ZRIaChZNT1ZFX1NUQVRFX1VOU1BFQ0lGSUVEEAASFgoSTU9WRV9TVEFURV9SVU5OSU5HEAESFgoSTU9WRV9TVEFURV9CTE9DS0VEEAISFQoRTU9WRV9TVEFURV9RVUVVRUQQAzL+AgoOQ2x1c3RlclNlcnZpY2USWQoOVXBncmFkZUNsdXN0ZXISIi50YXBlZGVjay52MS5VcGdyYWRlQ2x1c3RlclJlcXVlc3QaIy50YXBlZGVjay52MS5VcGdyYWRlQ2x1c3RlclJlc3BvbnNlElkKDlJlc3RvcmVDbHVzdGVyEiIudGFwZWRlY2sudjEuUmVzdG9yZUNsdXN0ZXJSZXF1ZXN0GiMudGFwZWRlY2sudjEuUmVzdG9yZUNsdXN0ZXJSZXNwb25zZRJYCgxHZXRSZWJhbGFuY2USIC50YXBlZGVjay52MS5HZXRSZWJhbGFuY2VSZXF1ZXN0GiEudGFwZWRlY2sudjEuR2V0UmViYWxhbmNlUmVzcG9uc2UiA5ACARJcCg9VcGRhdGVSZWJhbGFuY2USIy50YXBlZGVjay52MS5VcGRhdGVSZWJhbGFuY2VSZXF1ZXN0GiQudGFwZWRlY2sudjEuVXBkYXRlUmViYWxhbmNlUmVzcG9uc2VCOVo3Z2l0aHViLmNvbS90YXBlZGVjay90YXBlZGVjay9hcGkvdGFwZWRlY2svdjE7dGFwZWRlY2t2MWIGcHJvdG8z", [file_google_protobuf_timestamp]);
 
 /**
  * @generated from message tapedeck.v1.UpgradeClusterRequest
@@ -315,6 +315,13 @@ export type GetRebalanceResponse = Message<"tapedeck.v1.GetRebalanceResponse"> &
    * @generated from field: repeated tapedeck.v1.Move moves = 7;
    */
   moves: Move[];
+
+  /**
+   * The reachable nodes, by name. Empty before cluster version 5.
+   *
+   * @generated from field: repeated tapedeck.v1.DiskShare disks = 8;
+   */
+  disks: DiskShare[];
 };
 
 /**
@@ -323,6 +330,44 @@ export type GetRebalanceResponse = Message<"tapedeck.v1.GetRebalanceResponse"> &
  */
 export const GetRebalanceResponseSchema: GenMessage<GetRebalanceResponse> = /*@__PURE__*/
   messageDesc(file_tapedeck_v1_cluster, 7);
+
+/**
+ * DiskShare is how much of a node's disk its replicas fill. Balancing evens out used_bytes / capacity_bytes.
+ *
+ * @generated from message tapedeck.v1.DiskShare
+ */
+export type DiskShare = Message<"tapedeck.v1.DiskShare"> & {
+  /**
+   * @generated from field: string node = 1;
+   */
+  node: string;
+
+  /**
+   * The size of the node's replicas, plus its free space above --disk-high.
+   *
+   * @generated from field: uint64 capacity_bytes = 2;
+   */
+  capacityBytes: bigint;
+
+  /**
+   * The size of the node's replicas, now and after the running and planned moves.
+   *
+   * @generated from field: uint64 used_bytes = 3;
+   */
+  usedBytes: bigint;
+
+  /**
+   * @generated from field: uint64 planned_bytes = 4;
+   */
+  plannedBytes: bigint;
+};
+
+/**
+ * Describes the message tapedeck.v1.DiskShare.
+ * Use `create(DiskShareSchema)` to create a new message.
+ */
+export const DiskShareSchema: GenMessage<DiskShare> = /*@__PURE__*/
+  messageDesc(file_tapedeck_v1_cluster, 8);
 
 /**
  * Move relocates, adds or removes a replica, a metadata vote or a preferred leadership.
@@ -393,7 +438,7 @@ export type Move = Message<"tapedeck.v1.Move"> & {
  * Use `create(MoveSchema)` to create a new message.
  */
 export const MoveSchema: GenMessage<Move> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_cluster, 8);
+  messageDesc(file_tapedeck_v1_cluster, 9);
 
 /**
  * @generated from message tapedeck.v1.UpdateRebalanceRequest
@@ -426,7 +471,7 @@ export type UpdateRebalanceRequest = Message<"tapedeck.v1.UpdateRebalanceRequest
  * Use `create(UpdateRebalanceRequestSchema)` to create a new message.
  */
 export const UpdateRebalanceRequestSchema: GenMessage<UpdateRebalanceRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_cluster, 9);
+  messageDesc(file_tapedeck_v1_cluster, 10);
 
 /**
  * @generated from message tapedeck.v1.UpdateRebalanceResponse
@@ -443,7 +488,7 @@ export type UpdateRebalanceResponse = Message<"tapedeck.v1.UpdateRebalanceRespon
  * Use `create(UpdateRebalanceResponseSchema)` to create a new message.
  */
 export const UpdateRebalanceResponseSchema: GenMessage<UpdateRebalanceResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_cluster, 10);
+  messageDesc(file_tapedeck_v1_cluster, 11);
 
 /**
  * @generated from enum tapedeck.v1.MoveState

@@ -24,6 +24,9 @@ func TestRebalanceCommands(t *testing.T) {
 	s.ok("", "cluster wait")
 	s.ok("", "topic get orders", "n1", "n2", "n3")
 	s.ok("", "fetch orders", "one")
+	s.ok("", "cluster rebalance --dry-run", "CAPACITY", "PLANNED", "(0%)")
+	s.ok("", "node list", "USED", "(0%)")
+	s.ok("", "node list --json", `"capacityBytes":`)
 
 	// A default that is meant for topic create must never remove replicas.
 	config := filepath.Join(t.TempDir(), "config.yaml")

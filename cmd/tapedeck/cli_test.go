@@ -5,13 +5,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // shell runs commands the way main does.
@@ -167,12 +167,11 @@ func TestFollowPrintsWhatComes(t *testing.T) {
 }
 
 func TestErrorsSayWhatToDo(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	unused, err := ports.Reserve(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	nobody := shell{t, l.Addr().String()}
-	_ = l.Close()
+	nobody := shell{t, unused[0]}
 	nobody.fails("topic list", "cannot reach a node at "+nobody.server, "tapedeck dev", "TAPEDECK_SERVER")
 	nobody.fails("pub orders --timeout 1s", "tapedeck dev")
 	(shell{t, "ftp://x"}).fails("topic list", "--server", "http://host:port")

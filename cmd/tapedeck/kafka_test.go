@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 func TestDevServesKafka(t *testing.T) {
@@ -21,10 +22,9 @@ func TestDevServesKafka(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	free, err := ports.Reserve(1)
 	check(err)
-	address := free.Addr().String()
-	check(free.Close())
+	address := free[0]
 	cmd, out, errs := program(t, nil, "dev", "--nodes", "1", "--listen", "127.0.0.1:0",
 		"--kafka-listen", address, "--kafka-auto-create-topics")
 	if !out.Scan() {
@@ -62,7 +62,9 @@ func TestDevServesKafka(t *testing.T) {
 	s.ok("", "group get audit", "lag 1")
 
 	var wrongPort sync.WaitGroup // each command retries until its timeout
-	for server, command := range map[string]string{address: "topic list", "http://" + address: "cluster wait"} {
+	for server, command := range map[string]string{
+		address: "topic list", "http://" + address: "cluster wait", "https://" + address: "topic list",
+	} {
 		wrongPort.Go(func() { shell{t, server}.fails(command+" --timeout 2s", "is a port for Kafka clients", "--listen") })
 	}
 	wrongPort.Wait()

@@ -159,11 +159,12 @@ func topicKey(err error, _ *kong.Context) error {
 	return cli.RewordedError{Text: "--config names a YAML file of flags, not a Kafka setting; " + advice, Cause: err}
 }
 
-var minusOne = regexp.MustCompile(`^--([a-z-]+): invalid (duration|size) "-1"`)
+var meansNoLimit = regexp.MustCompile(
+	`^--([a-z-]+): invalid (?:duration|size) "((?i)-1|inf|infinite|infinity|unlimited|none|never|forever)"`)
 
-// noLimit explains -1, which is Kafka's value for no limit.
+// noLimit explains other tools' values for no limit, such as Kafka's -1.
 func noLimit(err error, _ *kong.Context) error {
-	x := minusOne.FindStringSubmatch(err.Error())
+	x := meansNoLimit.FindStringSubmatch(err.Error())
 	if x == nil {
 		return nil
 	}
@@ -171,7 +172,7 @@ func noLimit(err error, _ *kong.Context) error {
 	if flag == nil || unlimited(flag) == "" {
 		return nil
 	}
-	text := fmt.Sprintf("--%s: -1 is not valid; for no limit, use --%[1]s %s", flag.Name, unlimited(flag))
+	text := fmt.Sprintf("--%s: %s is not valid; for no limit, use --%s %s", flag.Name, x[2], flag.Name, unlimited(flag))
 	return cli.RewordedError{Text: text, Cause: err}
 }
 

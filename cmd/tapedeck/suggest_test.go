@@ -27,6 +27,8 @@ func TestUsageErrorsSuggestTheEquivalent(t *testing.T) {
 		"topic create t --retention -1":                  "for no limit, use --retention forever",
 		"topic update t --local-retention=-1":            "for no limit, use --local-retention forever",
 		"topic create t --retention-bytes -1":            "for no limit, use --retention-bytes 0",
+		"topic create t --retention infinite":            "for no limit, use --retention forever",
+		"topic create t --retention-bytes unlimited":     "for no limit, use --retention-bytes 0",
 		// These have no equivalent in the selected command.
 		"topic list --from-beginning": "unknown flag --from-beginning",
 		"topic list publish":          "unexpected argument publish",

@@ -128,7 +128,7 @@ func misread(err error) error {
 		if strings.HasPrefix(name, "--") { // a slip; names with two are rare
 			return nearFlag(err, name)
 		}
-		return fmt.Errorf("%w; put a name that starts with - last, after --: -- %s", err, name)
+		return fmt.Errorf("%w; see --help, or put a name that starts with - last, after --: -- %s", err, name)
 	}
 	return err
 }

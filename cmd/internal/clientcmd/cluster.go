@@ -19,6 +19,7 @@ type clusterCommands struct {
 	Upgrade clusterUpgradeCmd `cmd:"" help:"Finalize an upgrade: enable the new features and end rollback."`
 
 	Rebalance clusterRebalanceCmd `cmd:"" help:"Wait for, list, pause or resume automatic repair and balancing."`
+	Recover   clusterRecoverCmd   `cmd:"" help:"Continue from the surviving replicas after a quorum is lost for good."`
 }
 
 type clusterStatusCmd struct {
@@ -69,6 +70,9 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 	}
 	if len(s.GetGroups()) == 0 {
 		p.facts("NOT READY", s.GetSelf()+" has no cluster metadata; its log says what it is waiting for")
+	}
+	if losses := s.GetRecoveryLosses(); losses > 0 {
+		p.facts("recovered groups that MAY HAVE LOST DATA (see tapedeck cluster recover)", losses)
 	}
 	if without > 0 {
 		p.facts("groups without a known leader", without)

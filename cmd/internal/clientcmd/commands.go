@@ -24,7 +24,7 @@ type Commands struct {
 	Search       searchCmd            `cmd:"" help:"Find messages by key, attribute or text in a range of time."`
 	Subscription subscriptionCommands `cmd:"" help:"Create, describe, update, seek and delete subscriptions."`
 	Scheduled    scheduledCommands    `cmd:"" help:"List and cancel scheduled messages."`
-	Group        groupCommands        `cmd:"" help:"Show and delete Kafka consumer groups."`
+	Group        groupCommands        `cmd:"" help:"Show, reset and delete Kafka consumer groups."`
 	Dlq          dlqCommands          `cmd:"" name:"dlq" help:"Inspect and republish dead letters."`
 	Cluster      clusterCommands      `cmd:"" help:"Inspect and manage the cluster."`
 	Partition    partitionCommands    `cmd:"" help:"Move partition replicas and transfer leadership."`

@@ -27,6 +27,8 @@ type nodeCommands struct {
 	Drain   nodeDrainCmd   `cmd:"" help:"Move all replicas off a node so that it can be removed."`
 	Remove  nodeRemoveCmd  `cmd:"" help:"Remove a drained node from the cluster."`
 	Rebuild nodeRebuildCmd `cmd:"" help:"Rebuild a node's replicas from its peers. Use --data if it cannot start."`
+
+	Recover datadir.RecoverCmd `cmd:"" help:"Make a stopped node take over the metadata after its quorum is lost."`
 }
 
 // waitFlags are those of commands that begin what takes its time.
@@ -188,6 +190,9 @@ type nodeLine struct {
 	Changing  int    `json:"changing"`
 	DataIDHex string `json:"dataId"`
 	Rack      string `json:"rack,omitempty"`
+
+	UsedBytes     uint64 `json:"usedBytes,omitempty"`
+	CapacityBytes uint64 `json:"capacityBytes,omitempty"`
 }
 
 // run lists the nodes.
@@ -197,6 +202,11 @@ func (c *nodeListCmd) run(ctx context.Context, cl *client.Client, p *printer) er
 		return err
 	}
 	lines := nodeLines(s)
+	shares := diskShares(ctx, cl)
+	for i, l := range lines {
+		lines[i].UsedBytes = shares[l.Node].GetUsedBytes()
+		lines[i].CapacityBytes = shares[l.Node].GetCapacityBytes()
+	}
 	if p.json {
 		return p.value(lines, "")
 	}
@@ -209,6 +219,12 @@ func (c *nodeListCmd) run(ctx context.Context, cl *client.Client, p *printer) er
 		header += " RACK"
 		for i, l := range lines {
 			rows[i] = append(rows[i], l.Rack)
+		}
+	}
+	if len(shares) > 0 {
+		header += " USED"
+		for i, l := range lines {
+			rows[i] = append(rows[i], shareText(l.UsedBytes, l.CapacityBytes))
 		}
 	}
 	return p.table(header, rows)
@@ -324,7 +340,7 @@ func (c *nodeRebuildCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		return c.SetAside(ctx, std, func(n model.NodeID) []string { return c.losses(ctx, string(n)) })
 	}
 	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
-		others := c.besides(ctx, cl, c.Node, std, relayedView)
+		others := c.besides(ctx, cl, c.Node, std, relayedView(c.Timeout))
 		if err := cl.RebuildNode(ctx, c.Node); err != nil {
 			return err
 		}

@@ -134,6 +134,9 @@ func showPlan(p *printer, plan *tapedeckv1.GetRebalanceResponse) error {
 			return err
 		}
 	}
+	if err := showDisks(p, plan.GetDisks()); err != nil {
+		return err
+	}
 	text := planSummary(plan)
 	if n := plan.GetPinnedPartitions(); n > 0 {
 		text += fmt.Sprintf("\n%s pinned by manual moves; release with --unpin TOPIC", cli.Count(n, "partition"))
@@ -142,6 +145,39 @@ func showPlan(p *printer, plan *tapedeckv1.GetRebalanceResponse) error {
 		text += "\nrebalancing is paused; resume it with: tapedeck cluster rebalance --resume"
 	}
 	return p.value(nil, "%s", text)
+}
+
+// showDisks prints the used shares that balancing evens out.
+func showDisks(p *printer, disks []*tapedeckv1.DiskShare) error {
+	if len(disks) == 0 {
+		return nil
+	}
+	var rows [][]any
+	for _, d := range disks {
+		capacity := d.GetCapacityBytes()
+		rows = append(rows, []any{d.GetNode(), cli.Size(capacity),
+			shareText(d.GetUsedBytes(), capacity), shareText(d.GetPlannedBytes(), capacity)})
+	}
+	return p.table("NODE CAPACITY USED PLANNED", rows)
+}
+
+func shareText(bytes, capacity uint64) string {
+	if capacity == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%s (%.0f%%)", cli.Size(bytes), 100*float64(bytes)/float64(capacity))
+}
+
+// diskShares returns the shares by node. It returns none without a quorum, and before cluster version 5.
+func diskShares(ctx context.Context, cl *client.Client) map[string]*tapedeckv1.DiskShare {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	plan, _ := cl.GetRebalance(ctx)
+	shares := map[string]*tapedeckv1.DiskShare{}
+	for _, d := range plan.GetDisks() {
+		shares[d.GetNode()] = d
+	}
+	return shares
 }
 
 // firstBlocker describes the first blocked move, or returns "". A node limits it to the moves from that node.

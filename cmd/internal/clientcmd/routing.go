@@ -38,7 +38,7 @@ func (c *clusterIDCmd) run(ctx context.Context, cl *client.Client, p *printer) e
 	return fmt.Errorf("node %s runs a release that does not report the cluster ID; upgrade it first", view.GetSelf())
 }
 
-// viewTimeout limits one request for a particular node's view of the cluster.
+// viewTimeout limits a request to a node's own address, which may lead nowhere from here.
 const viewTimeout = 2 * time.Second
 
 // clusterViewer is a *client.Client or a nodeViews.
@@ -66,18 +66,21 @@ func (v nodeViews) GetCluster(ctx context.Context) (*tapedeckv1.GetClusterRespon
 	return nil, errors.New("no node responded")
 }
 
-// relayedView asks through --server. If that node cannot relay, it connects directly.
-func relayedView(ctx context.Context, cl *client.Client, node *tapedeckv1.NodeInfo,
-) (*tapedeckv1.GetClusterResponse, error) {
-	relayCtx, cancel := context.WithTimeout(ctx, viewTimeout)
-	defer cancel()
-	view, err := cl.GetClusterFrom(relayCtx, node.GetId())
-	if hasReason(err, client.ReasonNotSent) {
-		if view, err := directView(ctx, cl, node); err == nil {
-			return view, nil
+// relayedView returns a function that asks through --server. If that node cannot relay, it connects directly.
+// A relay includes a TLS handshake between the nodes, which can take seconds on a slow machine.
+func relayedView(timeout time.Duration) viewFunc {
+	return func(ctx context.Context, cl *client.Client, node *tapedeckv1.NodeInfo,
+	) (*tapedeckv1.GetClusterResponse, error) {
+		relayCtx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		view, err := cl.GetClusterFrom(relayCtx, node.GetId())
+		if hasReason(err, client.ReasonNotSent) {
+			if view, err := directView(ctx, cl, node); err == nil {
+				return view, nil
+			}
 		}
+		return view, err
 	}
-	return view, err
 }
 
 // directView connects to the node's own address.

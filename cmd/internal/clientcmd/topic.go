@@ -32,21 +32,25 @@ type topicCommands struct {
 
 type topicCreateCmd struct {
 	Flags
-	Name            string        `arg:"" help:"${topic_name_help}"`
-	Partitions      uint32        `help:"Number of partitions." default:"1" least:"1"`
-	Replicas        uint32        `help:"Replication factor: 1, 3 or 5." default:"3" least:"1"`
-	Retention       time.Duration `help:"${retention_help}" forever:""`
-	LocalRetention  time.Duration `help:"${local_retention_help}" forever:""`
-	RetentionBytes  cli.ByteSize  `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
-	MaxMessageBytes messageSize   `help:"${largest_help}" placeholder:"SIZE"`
-	Owner           string        `help:"Contact for this topic (free text)."`
+	Name            string         `arg:"" help:"${topic_name_help}"`
+	Partitions      uint32         `help:"Number of partitions." default:"1" least:"1"`
+	Replicas        uint32         `help:"Replication factor: 1, 3 or 5." default:"3" least:"1"`
+	Retention       *time.Duration `help:"${retention_help}" forever:""`
+	LocalRetention  time.Duration  `help:"${local_retention_help}" forever:""`
+	RetentionBytes  cli.ByteSize   `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
+	MaxMessageBytes messageSize    `help:"${largest_help}" placeholder:"SIZE"`
+	Owner           string         `help:"Contact for this topic (free text)."`
 	cleanupFlags
 }
 
 // run creates the topic.
 func (c *topicCreateCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	var retention time.Duration
+	if c.Retention != nil {
+		retention = *c.Retention
+	}
 	resp, err := cl.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{
-		Name: c.Name, Partitions: c.Partitions, Replicas: c.Replicas, RetentionTime: optional(c.Retention),
+		Name: c.Name, Partitions: c.Partitions, Replicas: c.Replicas, RetentionTime: optional(retention),
 		RetentionBytes: uint64(c.RetentionBytes), MaxMessageBytes: uint32(c.MaxMessageBytes), Owner: c.Owner,
 		LocalRetentionTime: optional(c.LocalRetention), Cleanup: c.request(),
 	})
@@ -54,6 +58,9 @@ func (c *topicCreateCmd) run(ctx context.Context, cl *client.Client, p *printer)
 		return err
 	}
 	warn(p.std, resp.GetWarnings())
+	if c.Retention != nil && retention == 0 {
+		p.std.Notef("--retention 0 selects the default; use --retention forever to remove the time limit")
+	}
 	return p.value(resp, "topic %s: %s, %s each", c.Name,
 		cli.Count(c.Partitions, "partition"), cli.Count(c.Replicas, "replica"))
 }

@@ -31,8 +31,10 @@ func (c *clusterWaitCmd) run(ctx context.Context, cl *client.Client, p *printer)
 	lacks := "the nodes did not respond in time"
 	wait := waitFlags{Within: c.Within}
 	viewer := portChecked{cl, &c.Flags}
+	// A silent node must not use up a short wait, or the others would be reported as silent too.
+	nodeView := relayedView(min(c.Timeout, max(viewTimeout, c.Within/10)))
 	if err := wait.until(ctx, p.std, viewer, "waiting for all replicas", func(s *tapedeckv1.GetClusterResponse) bool {
-		newest, unfit, lack := clusterLacks(ctx, cl, s)
+		newest, unfit, lack := clusterLacks(ctx, cl, nodeView, s)
 		// Near the deadline, a missing response says nothing about the node.
 		deadline, _ := ctx.Deadline()
 		if lack == "" || ctx.Err() == nil && (last == nil || time.Until(deadline) > watchEvery) {
@@ -73,7 +75,7 @@ func warnOfLowDisks(std *cli.Stdio, s *tapedeckv1.GetClusterResponse) []string {
 // knows most. One that came back empty knows of no group, and a majority of such have lost
 // what there was: they answer, and yet nothing is complete.
 // Every node is asked, because only a group's leader knows whether its replicas are complete.
-func clusterLacks(ctx context.Context, cl *client.Client, s *tapedeckv1.GetClusterResponse,
+func clusterLacks(ctx context.Context, cl *client.Client, view viewFunc, s *tapedeckv1.GetClusterResponse,
 ) (newest *tapedeckv1.GetClusterResponse, withoutStore []string, lack string) {
 	withoutStore = []string{}
 	var away, blank, incomplete []string
@@ -81,7 +83,7 @@ func clusterLacks(ctx context.Context, cl *client.Client, s *tapedeckv1.GetClust
 	var noRelay string
 	complete := map[uint64]bool{}
 	for _, n := range s.GetNodes() {
-		seen, err := relayedView(ctx, cl, n)
+		seen, err := view(ctx, cl, n)
 		if failure, ok := errors.AsType[*client.Error](err); ok && failure.Code == connect.CodeUnimplemented {
 			noRelay = " (" + failure.Message + ")"
 		}

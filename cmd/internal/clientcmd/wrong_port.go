@@ -48,12 +48,18 @@ func (f *Flags) explainKafkaPort(failure error) error {
 	defer cancel()
 	cfg := f.withTLS(client.Config{Addresses: f.Server})
 	for _, address := range cfg.Addresses {
-		if !speaksKafka(ctx, cfg, address) {
+		// A plaintext listener cuts off a TLS handshake too.
+		plaintext := strings.Replace(address, "https://", "http://", 1)
+		if !speaksKafka(ctx, cfg, address) && !speaksKafka(ctx, client.Config{}, plaintext) {
 			return nil
 		}
 	}
+	subject := strings.Join(f.Server, ", ")
+	if len(f.Server) > 1 {
+		subject = "each of " + subject
+	}
 	return fmt.Errorf("--server: %s %w\n  use the node's --listen address, whose default port is 7070",
-		strings.Join(f.Server, ", "), errKafkaPort)
+		subject, errKafkaPort)
 }
 
 // portChecked is a viewer for a command that would otherwise poll a Kafka port until its time is over.

@@ -98,6 +98,17 @@ func (e *exporter) longestReplica(id model.GroupID) (longest *storedReplica, _ e
 	return longest, nil
 }
 
+// reportLostReplica warns if a directory has messages where a recovery has put a gap.
+func (e *exporter) reportLostReplica(name string, id model.GroupID, gap batch.View) {
+	for _, d := range e.dirs {
+		p, _ := d.loaded.Partition(id) // longestReplica has returned any error
+		if p != nil && gap.Base() < p.End && p.End < gap.Next() {
+			e.reportIncomplete("%s: offsets %d to %d are only in a directory that a recovery has declared lost; "+
+				"export that one alone", name, gap.Base(), p.End-1)
+		}
+	}
+}
+
 // Run exports every readable message, and then fails if it found damage or left messages out.
 func (c *ExportCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	e := &exporter{std: std, out: bufio.NewWriterSize(std.Out, 64<<10)}
@@ -213,6 +224,12 @@ func (e *exporter) exportPartition(ctx context.Context, t *model.Topic, number u
 	}
 	damage, err := node.ScanPartition(p.fs, p.StoredPartition, func(v batch.View) error {
 		if v.Next() <= start {
+			return nil
+		}
+		if v.IsGap() {
+			skipTo(v.Base())
+			next = v.Next()
+			e.reportLostReplica(name, t.Partitions[number], v)
 			return nil
 		}
 		decoded, err := write(v, start)

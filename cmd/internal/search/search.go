@@ -136,7 +136,7 @@ func (s *Scanner) fill(ctx context.Context, r *Range) error {
 	} else if err != nil {
 		return err
 	}
-	if len(result.Messages) == 0 {
+	if len(result.Messages) == 0 && result.Next < r.To {
 		return fmt.Errorf("partition %d has no message at offset %d; was the topic recreated?", r.Partition, r.From)
 	}
 	s.buffer = slices.DeleteFunc(result.Messages, func(m *client.Message) bool { return m.Offset >= r.To })

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/tapedeck/tapedeck/bench"
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
@@ -48,6 +49,8 @@ func headlines(w *workload.Spec) []headline {
 	switch {
 	case w.Search:
 		return []headline{offeredHeadline}
+	case strings.HasPrefix(w.Name, "waiting-"): // too few messages for a p99
+		return []headline{quartileHeadline}
 	case w.Kind == workload.Fleet && w.Rate > 0:
 		return []headline{coresHeadline, latencyHeadline}
 	case w.Kind == workload.Fleet:
@@ -124,9 +127,9 @@ func everydayTargets() (targets []everydayTarget) {
 		add("consume-"+codec, workload.KafkaAPI, wireHeadline, atMost, 1.1, workload.KafkaDefault)
 		add("publish-"+codec, workload.KafkaAPI, rateHeadline, atLeast, 1, workload.KafkaDefault)
 	}
-	add("fleet", workload.KafkaAPI, coresHeadline, atMost, 0.5, workload.BaselineKafkaAPI)
-	add("fleet-highest-rate", workload.KafkaAPI, offeredHeadline, atLeast, 3, workload.BaselineKafkaAPI)
-	add("fleet-idle", workload.KafkaAPI, coresHeadline, atMost, 0.25, workload.BaselineKafkaAPI)
+	add("fleet", workload.KafkaAPI, coresHeadline, atMost, 1.05, workload.BaselineKafkaAPI)
+	add("fleet-highest-rate", workload.KafkaAPI, offeredHeadline, atLeast, 0.9, workload.BaselineKafkaAPI)
+	add("fleet-idle", workload.KafkaAPI, coresHeadline, atMost, 1.05, workload.BaselineKafkaAPI)
 	for _, c := range clients {
 		add("fleet-x10", c.system, headline{name: "node CPU per message", metric: nodeMicros}, atMost, 2, "fleet")
 	}

@@ -33,10 +33,13 @@ var pageWorkloads = []string{
 	"consume-memory", "consume-segments", "consume-segments-x10", "shared-50", "shared-50-x10",
 }
 
+// profiledFleet is the workload that measures the time in the event loop.
+const profiledFleet = "shard-fleet"
+
 // onPage reports whether the manual's page shows a workload.
 func onPage(w *workload.Spec) bool {
 	inTable := slices.Contains(pageWorkloads, w.Name) || len(w.Everyday) > 0
-	return inTable || w.Kind == workload.EndToEnd || w.Kind == workload.Idle
+	return inTable || w.Kind == workload.EndToEnd || w.Kind == workload.Idle || w.Name == profiledFleet
 }
 
 // writeManualPage writes the manual's performance page to file, and its plot beside it.
@@ -55,9 +58,29 @@ func (o *outcome) writeManualPage(file string) error {
 	err := render(file, pageTemplate+"\n"+notes, map[string]any{
 		"Run": o, "Plot": filepath.Base(plot), "IdlePercent": 100 * o.IdleCPU / max(o.IdleSeconds, 1),
 		"SmallSync": disk("disk-4KiB-sync"), "LargeSync": disk("disk-1MiB-sync"), "Peers": o.peersTable(), "Idle": idle,
-		"Everyday": o.everydayTable(),
+		"Everyday": o.everydayTable(), "EventLoop": o.fleetEventLoop(),
 	})
 	return errors.Join(err, os.WriteFile(plot, []byte(o.plot()), 0o666))
+}
+
+// eventLoop describes the part of a node's work that runs on one core.
+type eventLoop struct {
+	Percent            float64 // of the nodes' CPU time
+	StepMicros         float64 // per message, in all nodes
+	BaselineStepMicros float64
+}
+
+// fleetEventLoop returns nil if the fleet was not profiled.
+func (o *outcome) fleetEventLoop() *eventLoop {
+	percent, _ := o.shardShare(profiledFleet, workload.Tapedeck)
+	if percent == 0 {
+		return nil
+	}
+	return &eventLoop{
+		Percent:            percent,
+		StepMicros:         o.stepMicros(profiledFleet, workload.Tapedeck),
+		BaselineStepMicros: o.stepMicros(profiledFleet, workload.Baseline),
+	}
 }
 
 // writeReport writes all results to file.

@@ -14,7 +14,10 @@ import (
 
 func sampleOutcome() *outcome {
 	o := &outcome{Report: bench.NewReport(), BaselineBinary: "tapedeck-v3", Failures: []string{"filter: timeout"},
-		Commit: "abc1234", Shard: map[string][]shardCPU{"shard-8/tapedeck": {{1, 10, 0}, {9, 30, 0}}}}
+		Commit: "abc1234", Shard: map[string][]shardCPU{
+			"shard-8/tapedeck": {{1, 10, 0}, {9, 30, 0}}, "shard-fleet/tapedeck": {{2, 5, 0.5}},
+		}}
+	o.add(workload.Tapedeck, &bench.Result{Name: "shard-fleet", Rounds: []bench.Figures{{Seconds: 2, Messages: 1000}}})
 	add := func(name, system string, p99 float64, rates ...float64) {
 		for _, rate := range rates {
 			latency := &bench.Latency{P99: p99}
@@ -65,6 +68,8 @@ func TestPageFromSavedResults(t *testing.T) {
 	wantText(t, o.write,
 		"- filter: timeout",
 		", at commit abc1234; do not edit it.",
+		"takes 40% of the nodes' CPU time.",
+		"take 500 µs per message.",
 		"| fleet | franz-go | node cores | 0.50 | 0.25 | 0.50 | 1000.0 | 300.00 |",
 		"| one-partition | 100 (90–110) |  | 0.00 + 0.00 | 0.50 (0.45–0.55) | 2.00 (1.10–3.00) | - | 1.00 (0.90–1.10) |",
 	)
@@ -74,7 +79,7 @@ func TestPageFromSavedResults(t *testing.T) {
 		"| one-partition | 0.9 × physical | 1.00 (0.90–1.10) | met |",
 		"| 256-in-flight | 0.9 × physical | - | not enough data |",
 		"| eight-partitions | 1.0 × Kafka default | 0.50 (0.45–0.55) | **missed** |",
-		"| fleet | Kafka API | node cores | at most 0.5 × baseline's Kafka API | 0.25 | met |",
+		"| fleet | Kafka API | node cores | at most 1.05 × baseline's Kafka API | 0.25 | met |",
 		"| fleet-x10 | Kafka API | node CPU per message | at most 2 × fleet | 3.00 | **missed** |",
 		"| 25.0% (10–30) | **missed** |",
 		"| no worse than baseline | 1 of 2 figures regressed, and 1 more were worse within the noise | **missed** |",

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -112,19 +111,6 @@ func AwaitNoSegments(ctx context.Context, dir string) error {
 		_ = errors.Join(os.Truncate(file, 0), os.Remove(file)) // the node may have it open, or have deleted it
 	}
 	return err
-}
-
-// FreeAddresses returns n distinct, unused loopback addresses.
-func FreeAddresses(n int) (addresses []string, err error) {
-	for range n {
-		l, listenErr := net.Listen("tcp", "127.0.0.1:0")
-		if listenErr != nil {
-			return nil, listenErr
-		}
-		defer func() { err = errors.Join(err, l.Close()) }()
-		addresses = append(addresses, l.Addr().String())
-	}
-	return addresses, nil
 }
 
 // Processes are the nodes of a cluster.

@@ -166,10 +166,11 @@ func fleets() []Spec {
 
 // wideTopics returns the workloads whose consumers wait for many partitions of one topic.
 func wideTopics() []Spec {
-	wide := []Spec{{Name: "idle-250", Partitions: 250, Subscriptions: 20, Systems: []string{Tapedeck, KafkaAPI, Baseline}}}
+	wide := []Spec{{Name: "idle-250", Partitions: 250, Subscriptions: 20,
+		Everyday: []string{Tapedeck, KafkaAPI, Baseline}}}
 	for _, partitions := range []int{200, 1000, 10_000} {
 		wide = append(wide, Spec{Name: fmt.Sprint("waiting-", partitions), Partitions: partitions, Rate: 20,
-			Systems: []string{Tapedeck}})
+			Everyday: []string{Tapedeck}})
 	}
 	for i := range wide {
 		s := &wide[i]

@@ -21,8 +21,8 @@ x-node: &node
     TAPEDECK_MONITOR_TOKEN_FILE: /run/secrets/monitor.token
   healthcheck:
     test: [CMD, curl, -fsS, --cacert, /run/secrets/ca.crt, "https://localhost:7070/readyz"]
-    interval: 5s
-    timeout: 3s
+    interval: 10s
+    timeout: 30s # includes the start of curl, which is slow on a busy machine
     start_period: 5m
 
 # Do not add depends_on between nodes: a new cluster is not ready until all of them run.

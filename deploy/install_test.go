@@ -42,7 +42,7 @@ func TestIntegrationInstall(t *testing.T) {
 		shell{t: t}.run("R=" + dir + "/repo; git init -q --bare -b main $R; git -C $R fetch -q \"$PWD/..\" HEAD:main")
 		// A separate module cache keeps this commit out of the user's cache.
 		shell{t, dir, []string{"URL=file://" + dir + "/repo", "GIT_ALLOW_PROTOCOL=file", "GOBIN=" + dir,
-			"GOMODCACHE=" + dir + "/modules", "GOFLAGS=-modcacherw -trimpath", "CGO_ENABLED=0"},
+			"GOMODCACHE=" + dir + "/modules", "GOFLAGS=-modcacherw -trimpath " + os.Getenv("GOFLAGS"), "CGO_ENABLED=0"},
 		}.run(documented(t, "Install with Go"))
 		runDemo(t, dir+"/tapedeck")
 	})

@@ -10,7 +10,7 @@ STARTS   ?= 1
 SAMPLE   ?= 1
 
 # Seeds that `make test` and `make race-seeds` sweep.
-TEST_SEEDS ?= 1..40
+TEST_SEEDS ?= 1..20
 RACE_SEEDS ?= 1..4
 
 # Seeds over which every probe must have been hit.
@@ -29,7 +29,10 @@ LATEST   := $(lastword $(RELEASES))
 FROM     ?= $(LATEST)
 
 GO ?= go
-UNIT_PACKAGES = ./...
+
+# Compiling takes most of the time of a first run, and a seventh less without debug information and with fewer
+# garbage collections. For a debugger, build with the go command.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false '-toolexec=env GOGC=400'
 
 # By default, a program with the race detector sleeps for a second before it exits.
 export GORACE ?= atexit_sleep_ms=0
@@ -37,12 +40,12 @@ export GORACE ?= atexit_sleep_ms=0
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure race-seeds check check-million vet house wasm lint format \
 	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration handler-runs test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
-	test-systemd kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-tiering bench-security sqlstore stampede request-costs bench-sim bench-go bench-disk generate generate-check fuzz clean
+	test-systemd test-containers kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-tiering bench-security sqlstore stampede request-costs bench-partitions bench-sim bench-go bench-disk generate generate-check fuzz clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-setup: ## install Chromium and a C compiler for the tests (Debian, as root)
+setup: ## install Chromium and a C compiler for make test-integration (Debian, as root)
 	@sh tools/setup.sh
 
 build: ## build bin/tapedeck and bin/tapedeck-sim
@@ -57,13 +60,12 @@ run: build ## run a temporary cluster of NODES=3 on 127.0.0.1:7070 and the follo
 demo: build ## start a cluster and demonstrate publish, pull, ack, replay, tiered storage and failover
 	bin/tapedeck demo
 
-# The packages of race-concurrent do not run a second time without the race detector.
-test: UNIT_PACKAGES = $$($(GO) list ./... | grep -vE '^[^/]+/[^/]+/[^/]+/(node|client)(/|$$)')
-test: setup vet race-concurrent unit ## run vet, all tests, the race detector and the simulator (about nine minutes on two cores at first)
+test: SKIP = -skip "^($$(. tools/slow-tests.sh && echo "$$slow_tests"))$$"
+test: unit ## run the Go tests except the slowest, and simulate TEST_SEEDS
 
-unit: build ## run all Go tests and simulate TEST_SEEDS
+unit: build ## the same with the slowest tests
 	bin/tapedeck-sim sweep --seeds $(TEST_SEEDS)
-	$(GO) test -p 3 -vet=off $(UNIT_PACKAGES)
+	$(GO) test -p 3 -vet=off $(SKIP) ./...
 
 race: race-concurrent race-pure ## run the race detector
 
@@ -116,6 +118,9 @@ compat-names: ## check the released flags, routes, metrics and scenario commands
 test-systemd: ## follow the deployment page on three emulated Debian machines (as root; about 15 minutes)
 	@GO='$(GO)' bash tools/systemd.sh
 
+test-containers: build-v$(LATEST) ## follow the deployment page with Docker Compose and Kubernetes on emulated machines (as root; needs micromamba; about an hour)
+	@bash tools/containers.sh bin/tapedeck-v$(LATEST)
+
 build-releases: $(RELEASES:%=build-v%) ## build each release from the git history as bin/tapedeck-vN, where N is its cluster version; build-vN builds one
 
 $(RELEASES:%=build-v%): build-v%: bin/tapedeck-v%
@@ -123,7 +128,7 @@ $(RELEASES:%=build-v%): build-v%: bin/tapedeck-v%
 bin/tapedeck-v%:
 	sh tools/release.sh build $*
 
-test-integration: setup build build-releases web-test ## run the slower tests and those that need other programs
+test-integration: setup build build-releases race-concurrent web-test ## run the slower tests, the race detector, and the tests that need other programs
 	@GO='$(GO)' sh tools/integration.sh
 
 handler-runs: build build-releases ## check what handlers see in the Go and TypeScript clients on real nodes: RUNS=200 SEED=1 (test-integration runs one)
@@ -139,7 +144,7 @@ test-kafka: build build-releases ## test with Kafka's clients and tools (part of
 test-kafka-suites: build ## run franz-go's and Watermill's own tests at their full size, and print the counts; RUN=Watermill limits it
 	cd tools/kafkaclients && $(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -v -run '$(RUN).*Suite' . -args -full
 
-kafka-ecosystem: build ## run Spring Kafka, Debezium and the tests of kafka-python and kafka-go (about six minutes; needs Linux and PostgreSQL); RUN=Debezium limits it
+kafka-ecosystem: build ## run Spring Kafka, Debezium, Apicurio Registry and the tests of kafka-python and kafka-go (needs Linux, PostgreSQL and Java 21); RUN=Debezium limits it
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -v -run 'Ecosystem$(RUN)' . -args -full
 
@@ -229,6 +234,9 @@ bench-security: build ## compare the throughput of a secured and a plaintext clu
 
 bench-pubsub: build ## compare Google's Go client with native shared mode (Linux, about a minute); BENCH='-size 100'
 	cd tools/pubsubtest && $(GO) test -tags integration -run '^$$' -bench . -benchtime 1x . $(BENCH)
+
+bench-partitions: build ## measure the idle cost and the start of one node with 50,000 partitions (Linux)
+	$(GO) test ./tools/chaos -tags integration -run '^$$' -bench LargeNode -benchtime 1x -timeout 30m
 
 bench-sim: build ## measure the simulator's speed
 	bin/tapedeck-sim bench

@@ -1,0 +1,26 @@
+# shellcheck shell=sh
+# The tests that make test skips and make test-integration runs, as alternatives of a regular expression.
+# They have no build tag, so a plain go test runs them too.
+
+alternatives() { echo "$*" | tr ' ' '|'; }
+
+# These only compute, and have no deadline in real time.
+slow_computing=$(alternatives \
+	TestASeedIsTheSameRunAsInTheLibrary TestAScenarioReplaysOnARealEngine TestSeedsOnEnginesThatWriteFiles \
+	TestATapeIsARun TestDeterminism TestShrinkingKeepsTheFinding TestStrikesSpellARunOut \
+	TestContracts TestEveryFieldIsDrawn TestEveryFlip TestMillion)
+
+# These start a browser, or wait for processes and timeouts.
+slow_processes=$(alternatives \
+	TestAFailureIsShownInABrowser TestALongRunsPageStillOpens TestAPageInABrowser TestAPageInABrowserPublishesAndPulls \
+	TestAnIncompleteAnswerIsPrintedAndFails TestAnUpdateThatChangesNothingSaysSo TestANodeIsNotAskedAboutItself \
+	TestCommandsAboutMembers TestCommandsAnswerAnOperator TestCommandsExplainTheTimesThatTheyRead \
+	TestCommandsOfAPersonsFirstHour TestGoClientExample TestManualExamples TestReadingACompactedTopic \
+	TestThrottledProducersLeaveMemoryForOtherPrincipals)
+
+slow_tests="$slow_computing|$slow_processes"
+
+# The tests with the build tag integration that only compute.
+integration_computing="TestIntegration($(alternatives \
+	BalancingSettles ChangeCosts ExampleModule FiveNodes LargeCatalog MacOS NewNodesEvenOutTheSharesWithFewBytes \
+	TenIdleMinutes Wasm))"

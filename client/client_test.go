@@ -55,7 +55,14 @@ func startFake(t *testing.T) *fakeNode {
 func serveFake(t *testing.T, with func(*fakeNode) handlers) *fakeNode {
 	t.Helper()
 	f := &fakeNode{}
-	server, h := connect.NewServer(), with(f)
+	s := httptest.NewServer(fakeRoutes(with(f)))
+	t.Cleanup(s.Close)
+	f.address = strings.TrimPrefix(s.URL, "http://")
+	return f
+}
+
+func fakeRoutes(h handlers) http.Handler {
+	server := connect.NewServer()
 	tapedeckv1connect.RegisterPubSubServiceHandler(server, h)
 	tapedeckv1connect.RegisterAdminServiceHandler(server, h)
 	mux := http.NewServeMux()
@@ -65,10 +72,7 @@ func serveFake(t *testing.T, with func(*fakeNode) handlers) *fakeNode {
 		w.WriteHeader(http.StatusNotFound)
 		_, _ = fmt.Fprintf(w, `{"code":"not_found","message":"no route for %s"}`, r.URL.Path)
 	})
-	s := httptest.NewServer(mux)
-	t.Cleanup(s.Close)
-	f.address = strings.TrimPrefix(s.URL, "http://")
-	return f
+	return mux
 }
 
 func (f *fakeNode) OpenProducer(context.Context, *tapedeckv1.OpenProducerRequest,
@@ -127,57 +131,50 @@ func brokerError(code connect.Code, message string, details ...proto.Message) er
 	return err
 }
 
-// hungNode is the address of one whose machine connects, and where nobody reads.
-func hungNode(t *testing.T) string {
-	t.Helper()
-	hung, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = hung.Close() })
-	return hung.Addr().String()
-}
-
 // A node that hangs takes connections and requests, and never answers.
 func TestANodeThatHangsIsPassedOver(t *testing.T) {
-	good := startFake(t)
-	address := hungNode(t)
-	good.topic = func() (*tapedeckv1.GetTopicResponse, error) { return topicOf(address), nil }
-	c := newClient(t, address, good.address)
-	ctx, cancel := context.WithTimeout(t.Context(), c.cfg.CallTimeout)
-	defer cancel()
-	if _, err := c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: "orders"}); err != nil {
-		t.Fatal("the second address was not asked: ", err)
-	}
-	// The hung one is said to lead: it is asked for a sign of life, not for the publish.
-	if r, err := publishOne(t, c); err != nil || r.Offset != 0 {
-		t.Fatal(r, err)
-	}
-	// One that answered a moment ago and then hangs costs one attempt, not each.
-	late := newClient(t, address, good.address)
-	late.nodes.succeeded(late.nodes.seeds[0])
-	short, done := context.WithTimeout(t.Context(), 200*time.Millisecond)
-	defer done()
-	if _, err := late.GetTopic(short, &tapedeckv1.GetTopicRequest{Topic: "orders"}); err == nil {
-		t.Fatal("the hung node answered")
-	}
-	if order := late.nodes.order(sessionRoute("orders", 0)); order[0].address != "http://"+good.address {
-		t.Error("who did not answer in time is asked first again")
-	}
+	inVirtualTime(t, func(t *testing.T, network *virtualNetwork) {
+		good := network.startFake()
+		address := network.hungNode()
+		good.topic = func() (*tapedeckv1.GetTopicResponse, error) { return topicOf(address), nil }
+		c := network.newClient(address, good.address)
+		ctx, cancel := context.WithTimeout(t.Context(), c.cfg.CallTimeout)
+		defer cancel()
+		if _, err := c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: "orders"}); err != nil {
+			t.Fatal("the second address was not asked: ", err)
+		}
+		// The hung one is said to lead: it is asked for a sign of life, not for the publish.
+		if r, err := publishOne(t, c); err != nil || r.Offset != 0 {
+			t.Fatal(r, err)
+		}
+		// One that answered a moment ago and then hangs costs one attempt, not each.
+		late := network.newClient(address, good.address)
+		late.nodes.succeeded(late.nodes.seeds[0])
+		short, done := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer done()
+		if _, err := late.GetTopic(short, &tapedeckv1.GetTopicRequest{Topic: "orders"}); err == nil {
+			t.Fatal("the hung node answered")
+		}
+		if order := late.nodes.order(sessionRoute("orders", 0)); order[0].address != "http://"+good.address {
+			t.Error("who did not answer in time is asked first again")
+		}
+	})
 }
 
 // Who waited in vain learns for whom, and how long.
 func TestSilentNodesAreNamed(t *testing.T) {
-	hung := hungNode(t)
-	c := newClient(t, hung)
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-	defer cancel()
-	_, err := c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: "orders"})
-	var e *Error
-	if !errors.As(err, &e) || e.Code != connect.CodeDeadlineExceeded ||
-		!strings.Contains(e.Message, "no response from http://"+hung+" within ") {
-		t.Fatal(err)
-	}
+	inVirtualTime(t, func(t *testing.T, network *virtualNetwork) {
+		hung := network.hungNode()
+		c := network.newClient(hung)
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		_, err := c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: "orders"})
+		var e *Error
+		if !errors.As(err, &e) || e.Code != connect.CodeDeadlineExceeded ||
+			!strings.Contains(e.Message, "no response from http://"+hung+" within ") {
+			t.Fatal(err)
+		}
+	})
 }
 
 // What a program forgot to give is an error, not a panic.

@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"net"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,19 +23,21 @@ import (
 // Calls that begin together ask a node that hangs for a sign of life once, not each after
 // the other.
 func TestManyCallsPassOverANodeThatHangs(t *testing.T) {
-	good := startFake(t)
-	c := newClient(t, hungNode(t), good.address)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*askedFor)
-	defer cancel()
-	var calls sync.WaitGroup
-	for range 20 {
-		calls.Go(func() {
-			if _, err := c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: "orders"}); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	calls.Wait()
+	inVirtualTime(t, func(t *testing.T, network *virtualNetwork) {
+		good := network.startFake()
+		c := network.newClient(network.hungNode(), good.address)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*askedFor)
+		defer cancel()
+		var calls sync.WaitGroup
+		for range 20 {
+			calls.Go(func() {
+				if _, err := c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: "orders"}); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		calls.Wait()
+	})
 }
 
 // streaming is a fake node that sends one answer and then nothing.
@@ -58,29 +58,31 @@ func (s streaming) StreamPull(ctx context.Context, r *tapedeckv1.StreamPullReque
 
 // A node that hangs keeps its connections: a stream to it would stand still for good.
 func TestAStreamLeavesANodeThatHangs(t *testing.T) {
-	opened := make(chan uint64, 10)
-	with := func(f *fakeNode) handlers { return streaming{f, opened} }
-	c := newClient(t, serveFake(t, with).address, serveFake(t, with).address)
-	c.silence = 100 * time.Millisecond
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	answers := 0
-	for _, err := range c.StreamPull(ctx, &tapedeckv1.StreamPullRequest{Subscription: "orders/mail"}) {
-		if err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T, network *virtualNetwork) {
+		opened := make(chan uint64, 10)
+		with := func(f *fakeNode) handlers { return streaming{f, opened} }
+		c := network.newClient(network.serveFake(with).address, network.serveFake(with).address)
+		c.silence = 100 * time.Millisecond
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		answers := 0
+		for _, err := range c.StreamPull(ctx, &tapedeckv1.StreamPullRequest{Subscription: "orders/mail"}) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if answers++; answers == 3 {
+				break
+			}
 		}
-		if answers++; answers == 3 {
-			break
+		if answers != 3 {
+			t.Fatalf("%d answers came", answers)
 		}
-	}
-	if answers != 3 {
-		t.Fatalf("%d answers came", answers)
-	}
-	for _, want := range []uint64{0, 2, 3} {
-		if got := <-opened; got != want {
-			t.Errorf("a stream was opened at %d, not %d", got, want)
+		for _, want := range []uint64{0, 2, 3} {
+			if got := <-opened; got != want {
+				t.Errorf("a stream was opened at %d, not %d", got, want)
+			}
 		}
-	}
+	})
 }
 
 // skipping is a fake node that has lost messages to retention, and then has nothing.
@@ -178,23 +180,25 @@ func (s *impatient) LeaveSubscription(context.Context, *tapedeckv1.LeaveSubscrip
 // Who learns that a lease has ended sees whether leases last less long than they did, and
 // extends them in time from then on.
 func TestHeartbeatsFollowTheSettings(t *testing.T) {
-	f := &impatient{}
-	address := serveFake(t, func(n *fakeNode) handlers { f.fakeNode = n; return f }).address
-	ctx, stop := context.WithTimeout(t.Context(), patience)
-	defer stop()
-	s, err := newClient(t, address).Subscribe(ctx, "orders/mail")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Run(ctx, func(ctx context.Context, _ *Message) error {
-		for f.beats.Load() < 3 && ctx.Err() == nil {
-			runtime.Gosched()
+	inVirtualTime(t, func(t *testing.T, network *virtualNetwork) {
+		f := &impatient{}
+		address := network.serveFake(func(n *fakeNode) handlers { f.fakeNode = n; return f }).address
+		ctx, stop := context.WithTimeout(t.Context(), patience)
+		defer stop()
+		s, err := network.newClient(address).Subscribe(ctx, "orders/mail")
+		if err != nil {
+			t.Fatal(err)
 		}
-		stop()
-		return nil
-	}); err != nil || f.beats.Load() < 3 {
-		t.Errorf("%v, %d heartbeats", err, f.beats.Load())
-	}
+		if err := s.Run(ctx, func(ctx context.Context, _ *Message) error {
+			for f.beats.Load() < 3 && ctx.Err() == nil {
+				time.Sleep(time.Millisecond)
+			}
+			stop()
+			return nil
+		}); err != nil || f.beats.Load() < 3 {
+			t.Errorf("%v, %d heartbeats", err, f.beats.Load())
+		}
+	})
 }
 
 // cutOff is a fake node that reaches none of the others.
@@ -247,99 +251,55 @@ func (w empty) Pull(ctx context.Context, _ *tapedeckv1.PullRequest) (*tapedeckv1
 	return nil, ctx.Err()
 }
 
-// freezable is an address in front of another. Once frozen it takes all that it is sent, and hands
-// nothing on; written counts what it handed on before.
-func freezable(t *testing.T, address string) (front string, written *atomic.Int64, freeze func()) {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = l.Close() })
-	written = &atomic.Int64{}
-	var frozen atomic.Bool
-	hand := func(to, from net.Conn) {
-		defer to.Close()
-		buf := make([]byte, 4<<10)
-		for {
-			n, err := from.Read(buf)
-			if err != nil {
-				return
-			}
-			if !frozen.Load() {
-				_, _ = to.Write(buf[:n])
-				written.Add(1)
-			}
-		}
-	}
-	go func() {
-		for {
-			in, err := l.Accept()
-			if err != nil {
-				return
-			}
-			out, err := net.Dial("tcp", address)
-			if err != nil {
-				_ = in.Close()
-				continue
-			}
-			go hand(in, out)
-			go hand(out, in)
-		}
-	}()
-	return l.Addr().String(), written, func() { frozen.Store(true) }
-}
-
 // A consumer that waits for messages at a node waits as long as that node is there, and leaves
 // it when it hangs, long before the pull's time is over.
 func TestAPullLeavesANodeThatHangs(t *testing.T) {
-	asked := make(chan struct{}, 10)
-	node := serveFake(t, func(f *fakeNode) handlers { return empty{f, asked} })
-	front, written, freeze := freezable(t, node.address)
-	c := newClient(t, front)
-	c.nodes.quiet = 100 * time.Millisecond
-	ended := make(chan *model.Error, 1)
-	go func() {
-		_, err := c.carry(t.Context(), session.Send{Deadline: patience, Call: &call.Pull{Subscription: "orders/mail"}})
-		ended <- err
-	}()
-	<-asked
-	for before := written.Load(); written.Load() < before+6; { // it is asked whether it is there, and says so
+	inVirtualTime(t, func(t *testing.T, network *virtualNetwork) {
+		asked := make(chan struct{}, 10)
+		node := network.serveFake(func(f *fakeNode) handlers { return empty{f, asked} })
+		front, freeze := network.freezable(node.address)
+		c := network.newClient(front)
+		ended := make(chan *model.Error, 1)
+		go func() {
+			_, err := c.carry(t.Context(), session.Send{Deadline: patience, Call: &call.Pull{Subscription: "orders/mail"}})
+			ended <- err
+		}()
+		<-asked
 		select {
 		case err := <-ended:
 			t.Fatal("a pull left a node that was there: ", err)
-		default:
-			runtime.Gosched()
+		case <-time.After(4 * quietFor): // it is asked whether it is there, and says so
 		}
-	}
-	freeze()
-	if err := <-ended; err == nil || err.Code != model.Unavailable || !strings.Contains(err.Message, front) {
-		t.Fatal(err)
-	}
+		freeze()
+		if err := <-ended; err == nil || err.Code != model.Unavailable || !strings.Contains(err.Message, front) {
+			t.Fatal(err)
+		}
+	})
 }
 
 // A stream need not wait for its silence to grow long: the node says nothing to anybody.
 func TestAStreamLeavesANodeThatIsStopped(t *testing.T) {
-	opened := make(chan uint64, 10)
-	with := func(f *fakeNode) handlers { return streaming{f, opened} }
-	front, _, freeze := freezable(t, serveFake(t, with).address)
-	c := newClient(t, front, serveFake(t, with).address)
-	c.nodes.quiet = 100 * time.Millisecond
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	answers := 0
-	for _, err := range c.StreamPull(ctx, &tapedeckv1.StreamPullRequest{Subscription: "orders/mail"}) {
-		if err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T, network *virtualNetwork) {
+		opened := make(chan uint64, 10)
+		with := func(f *fakeNode) handlers { return streaming{f, opened} }
+		front, freeze := network.freezable(network.serveFake(with).address)
+		c := network.newClient(front, network.serveFake(with).address)
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		answers := 0
+		for _, err := range c.StreamPull(ctx, &tapedeckv1.StreamPullRequest{Subscription: "orders/mail"}) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if answers++; answers == 2 {
+				break
+			}
+			freeze()
 		}
-		if answers++; answers == 2 {
-			break
+		if answers != 2 {
+			t.Fatalf("%d answers came", answers)
 		}
-		freeze()
-	}
-	if answers != 2 {
-		t.Fatalf("%d answers came", answers)
-	}
+	})
 }
 
 // acking is a fake node that takes acks.
@@ -352,19 +312,20 @@ func (acking) Ack(context.Context, *tapedeckv1.AckRequest) (*tapedeckv1.AckRespo
 // Acks can be made again: one at a node that hangs goes elsewhere. Of the nodes that were not
 // configured those count that answers told of.
 func TestAnAckLeavesANodeThatHangs(t *testing.T) {
-	good := serveFake(t, func(f *fakeNode) handlers { return acking{f} })
-	first := startFake(t)
-	first.topic = func() (*tapedeckv1.GetTopicResponse, error) { return topicOf(good.address), nil }
-	front, _, freeze := freezable(t, first.address)
-	c := newClient(t, front)
-	c.nodes.quiet = 100 * time.Millisecond
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	if _, err := c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: "orders"}); err != nil {
-		t.Fatal(err)
-	}
-	freeze()
-	if _, err := c.Ack(ctx, &tapedeckv1.AckRequest{Subscription: "orders/mail"}); err != nil {
-		t.Fatal(err)
-	}
+	inVirtualTime(t, func(t *testing.T, network *virtualNetwork) {
+		good := network.serveFake(func(f *fakeNode) handlers { return acking{f} })
+		first := network.startFake()
+		first.topic = func() (*tapedeckv1.GetTopicResponse, error) { return topicOf(good.address), nil }
+		front, freeze := network.freezable(first.address)
+		c := network.newClient(front)
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		if _, err := c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: "orders"}); err != nil {
+			t.Fatal(err)
+		}
+		freeze()
+		if _, err := c.Ack(ctx, &tapedeckv1.AckRequest{Subscription: "orders/mail"}); err != nil {
+			t.Fatal(err)
+		}
+	})
 }

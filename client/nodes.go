@@ -79,7 +79,6 @@ type nodes struct {
 	http   *http.Client
 	scheme string
 	shut   bool // only seeds are asked, never leaders directly
-	quiet  time.Duration
 
 	token      *bearer.Token
 	cluster    *identity.Cluster
@@ -107,7 +106,7 @@ func newNodes(cfg Config, cluster *identity.Cluster, configured []string) (*node
 	if len(cfg.Addresses) == 0 {
 		return nil, fmt.Errorf("no address: specify at least one node, such as http://127.0.0.1:7070")
 	}
-	n := &nodes{http: usercall.HTTP(cfg.HTTP), shut: cfg.NoDirect, quiet: quietFor, token: cfg.token,
+	n := &nodes{http: usercall.HTTP(cfg.HTTP), shut: cfg.NoDirect, token: cfg.token,
 		known: map[string]*node{}, leaders: map[partitionKey]*node{}, nearest: map[memberKey]*node{},
 		cluster: cluster, configured: configured, wrap: cfg.wrap}
 	if n.ownHTTP = n.http == nil; n.ownHTTP {
@@ -386,9 +385,9 @@ func (n *nodes) answers(ctx context.Context, x *node, within, patience time.Dura
 func watched[T any](ctx context.Context, n *nodes, x *node, f func(context.Context) (T, error)) (T, error) {
 	ctx, give := context.WithCancelCause(ctx)
 	defer give(nil)
-	watch := time.AfterFunc(n.quiet, func() {
-		for n.answers(ctx, x, n.quiet, n.quiet) {
-			if !sleep(ctx, n.quiet) {
+	watch := time.AfterFunc(quietFor, func() {
+		for n.answers(ctx, x, quietFor, quietFor) {
+			if !sleep(ctx, quietFor) {
 				return
 			}
 		}

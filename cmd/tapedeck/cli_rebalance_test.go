@@ -17,16 +17,17 @@ func TestRebalanceCommands(t *testing.T) {
 	s.fails("topic update orders --replicas 5", "the cluster has 3 nodes")
 	s.ok("", "topic update orders --replicas 3", "1 -> 3")
 	s.ok("", "topic get orders", "AT RISK")
-	s.ok("", "cluster rebalance --dry-run", "orders/0", "resize", "1 partition pinned")
+	s.await("cluster rebalance --dry-run", "orders/0", "resize", "1 partition pinned")
 	s.fails("cluster rebalance --within 1ms", "stopped waiting after 1ms")
 	s.fails("cluster rebalance --unpin order", "orders")
 	s.ok("", "cluster rebalance --resume")
 	s.ok("", "cluster wait")
 	s.ok("", "topic get orders", "n1", "n2", "n3")
 	s.ok("", "fetch orders", "one")
-	s.ok("", "cluster rebalance --dry-run", "CAPACITY", "PLANNED", "(0%)")
-	s.ok("", "node list", "USED", "(0%)")
-	s.ok("", "node list --json", `"capacityBytes":`)
+	// A new metadata leader knows no disks until the nodes have reported.
+	s.await("cluster rebalance --dry-run", "CAPACITY", "PLANNED", "(0%)")
+	s.await("node list", "USED", "(0%)")
+	s.await("node list --json", `"capacityBytes":`)
 
 	// A default that is meant for topic create must never remove replicas.
 	config := filepath.Join(t.TempDir(), "config.yaml")

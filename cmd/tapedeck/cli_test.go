@@ -46,6 +46,22 @@ func (s shell) ok(in, args string, wants ...string) string {
 	return out
 }
 
+// await repeats a command until it prints all the texts. Every run must succeed.
+func (s shell) await(args string, wants ...string) string {
+	s.t.Helper()
+	deadline := time.Now().Add(time.Minute)
+	for tick := time.Tick(50 * time.Millisecond); ; <-tick {
+		out := s.ok("", args)
+		isMissing := func(want string) bool { return !strings.Contains(out, want) }
+		if !slices.ContainsFunc(wants, isMissing) {
+			return out
+		}
+		if time.Now().After(deadline) {
+			s.t.Fatalf("%s: not all of %q in:\n%s", args, wants, out)
+		}
+	}
+}
+
 // fails expects exit code 1 and these texts in the output.
 func (s shell) fails(args string, wants ...string) {
 	s.t.Helper()

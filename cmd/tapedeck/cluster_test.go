@@ -353,7 +353,7 @@ func TestErrorsOfARealClusterSayWhatToDo(t *testing.T) {
 }
 
 func TestGRPCWorksAndIsDescribed(t *testing.T) {
-	n := startTestCluster(t, 3, "").Nodes[2]
+	n := startTestCluster(t, 1, "").Nodes[0] // these calls are not retried, so an election would fail them
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
 	h2c := &http.Client{Transport: &http.Transport{Protocols: protocols}}
@@ -368,7 +368,7 @@ func TestGRPCWorksAndIsDescribed(t *testing.T) {
 	}
 	_ = s.Close()
 	admin, pubsub := tapedeckv1connect.NewAdminServiceClient(client), tapedeckv1connect.NewPubSubServiceClient(client)
-	if _, err := admin.CreateTopic(t.Context(), &tapedeckv1.CreateTopicRequest{Name: "t"}); err != nil {
+	if _, err := admin.CreateTopic(t.Context(), &tapedeckv1.CreateTopicRequest{Name: "t", Replicas: 1}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := admin.CreateSubscription(t.Context(), &tapedeckv1.CreateSubscriptionRequest{

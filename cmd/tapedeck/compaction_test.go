@@ -48,14 +48,7 @@ func (s shell) compact() {
 func (s shell) awaitCompacted(end string) string {
 	s.t.Helper()
 	s.ok("", "topic update c --cleanup compact --max-compaction-lag 1s")
-	deadline := time.Now().Add(time.Minute)
-	for tick := time.Tick(50 * time.Millisecond); ; <-tick {
-		if out := s.ok("", "topic get c --json"); strings.Contains(out, `"compactedEnd":"`+end+`"`) {
-			return out
-		} else if time.Now().After(deadline) {
-			s.t.Fatalf("not compacted:\n%s", out)
-		}
-	}
+	return s.await("topic get c --json", `"compactedEnd":"`+end+`"`)
 }
 
 func TestReadingACompactedTopic(t *testing.T) {

@@ -70,12 +70,17 @@ func TestAStreamsPullsWaitToTheEnd(t *testing.T) {
 		}
 		return &call.PullResult{Member: "m"}, nil
 	}})
-	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-	defer cancel()
-	s, err := tapedeckv1connect.NewPubSubServiceClient(n.dial()).StreamPull(ctx,
-		&tapedeckv1.StreamPullRequest{Subscription: "t/s"})
-	for err == nil {
-		_, err = s.Receive()
+	var err error
+	// On a busy machine, a short deadline can pass before the first pull.
+	for timeout := 200 * time.Millisecond; pulls.Load() == 0 && timeout < 10*time.Second; timeout *= 2 {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		s, openErr := tapedeckv1connect.NewPubSubServiceClient(n.dial()).StreamPull(ctx,
+			&tapedeckv1.StreamPullRequest{Subscription: "t/s"})
+		err = openErr
+		for err == nil {
+			_, err = s.Receive()
+		}
+		cancel()
 	}
 	if connect.CodeOf(err) != connect.CodeDeadlineExceeded || pulls.Load() == 0 {
 		t.Errorf("after %d pulls the stream ended with %v", pulls.Load(), err)

@@ -39,6 +39,7 @@ func (c *clusterIDCmd) run(ctx context.Context, cl *client.Client, p *printer) e
 }
 
 // viewTimeout limits a request to a node's own address, which may lead nowhere from here.
+// It is also the least time that cluster wait gives each node, unless --timeout is shorter.
 const viewTimeout = 2 * time.Second
 
 // clusterViewer is a *client.Client or a nodeViews.

@@ -39,7 +39,7 @@ export GORACE ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure race-seeds check check-million vet house wasm lint format \
-	compat compat-api compat-schema compat-names build-releases $(RELEASES:%=build-v%) test-integration handler-runs test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
+	compat compat-api compat-schema compat-names build-tools build-releases $(RELEASES:%=build-v%) test-integration handler-runs test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
 	test-systemd test-containers kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-tiering bench-security sqlstore stampede request-costs bench-partitions bench-sim bench-go bench-disk generate generate-check fuzz clean
 
 help: ## list the targets
@@ -69,12 +69,12 @@ unit: build ## the same with the slowest tests
 
 race: race-concurrent race-pure ## run the race detector
 
-race-concurrent: ## test node, client and segments with the race detector
-	$(GO) test -race -vet=off ./node/... ./client/...
+race-concurrent: ## test node/live, client and segments with the race detector
+	$(GO) test -race -vet=off ./node/live/... ./node/livetest ./client/...
 	$(GO) test -race -vet=off -run Straight ./disk/segment
 
-race-pure: race-seeds ## test the single-threaded core and simulate RACE_SEEDS with the race detector
-	$(GO) test -race -vet=off ./core/...
+race-pure: race-seeds ## test the single-threaded core and node, and simulate RACE_SEEDS with the race detector
+	$(GO) test -race -vet=off ./core/... ./node
 
 race-seeds: ## simulate RACE_SEEDS with the race detector
 	$(GO) build -race -o bin/tapedeck-sim-race ./cmd/tapedeck-sim
@@ -120,6 +120,10 @@ test-systemd: ## follow the deployment page on three emulated Debian machines (a
 
 test-containers: build-v$(LATEST) ## follow the deployment page with Docker Compose and Kubernetes on emulated machines (as root; needs micromamba; about an hour)
 	@bash tools/containers.sh bin/tapedeck-v$(LATEST)
+
+build-tools: ## build the S3 servers of test-integration, which otherwise builds them on first use
+	sh tools/tool.sh rclone
+	sh tools/tool.sh versitygw
 
 build-releases: $(RELEASES:%=build-v%) ## build each release from the git history as bin/tapedeck-vN, where N is its cluster version; build-vN builds one
 

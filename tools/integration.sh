@@ -8,7 +8,9 @@ cd "$(dirname "$0")/.."
 . tools/slow-tests.sh
 
 # packages_with prints the directories of the test files that match a regular expression.
-packages_with() { grep -rlE --include='*_test.go' --exclude-dir=node_modules "$1" . | sed 's|/[^/]*$||' | sort -u; }
+packages_with() {
+	grep -rlE --include='*_test.go' --exclude-dir=node_modules --exclude-dir=testdata "$1" . | sed 's|/[^/]*$||' | sort -u
+}
 
 packages=$(packages_with "^//go:build (.*[ (])?integration|^func ($slow_processes)\(")
 [ -n "$packages" ] || {

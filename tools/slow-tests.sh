@@ -8,7 +8,7 @@ alternatives() { echo "$*" | tr ' ' '|'; }
 slow_computing=$(alternatives \
 	TestASeedIsTheSameRunAsInTheLibrary TestAScenarioReplaysOnARealEngine TestSeedsOnEnginesThatWriteFiles \
 	TestATapeIsARun TestDeterminism TestShrinkingKeepsTheFinding TestStrikesSpellARunOut \
-	TestContracts TestEveryFieldIsDrawn TestEveryFlip TestMillion)
+	TestContracts TestEveryFieldIsDrawn TestEveryFlip TestMillion TestScenarios TestDirectoriesUpgrade)
 
 # These start a browser, or wait for processes and timeouts.
 slow_processes=$(alternatives \
@@ -16,7 +16,7 @@ slow_processes=$(alternatives \
 	TestAnIncompleteAnswerIsPrintedAndFails TestAnUpdateThatChangesNothingSaysSo TestANodeIsNotAskedAboutItself \
 	TestCommandsAboutMembers TestCommandsAnswerAnOperator TestCommandsExplainTheTimesThatTheyRead \
 	TestCommandsOfAPersonsFirstHour TestGoClientExample TestManualExamples TestReadingACompactedTopic \
-	TestThrottledProducersLeaveMemoryForOtherPrincipals)
+	TestDevServesKafka TestRebalanceCommands TestThrottledProducersLeaveMemoryForOtherPrincipals)
 
 slow_tests="$slow_computing|$slow_processes"
 

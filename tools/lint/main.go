@@ -68,7 +68,9 @@ func (j *job) run(linter string) ([]string, error) {
 	}
 	cmd := exec.Command(linter, args...)
 	cmd.Dir, cmd.Stderr = j.module, os.Stderr
-	cmd.Env = append(cmd.Environ(), "GOOS="+j.goos, "GOARCH="+j.goarch)
+	// The linter analyzes every dependency, and collects garbage for much of that time. The user's settings win.
+	collector := []string{"GOGC=400", "GOMEMLIMIT=4GiB"}
+	cmd.Env = slices.Concat(collector, cmd.Environ(), []string{"GOOS=" + j.goos, "GOARCH=" + j.goarch})
 	report, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("golangci-lint in %s for %s: %w", j.module, j.goos, err)

@@ -21,7 +21,13 @@ func (c *cluster) fill(t *rapid.T, percent float64, largest uint64, replicas ...
 	for len(c.cat.Topics()) < 24 && slices.Max(c.shares()) < percent {
 		divisor := rapid.SampledFrom([]uint64{1, 1, 2, 3, 10, 100}).Draw(t, "divisor")
 		count := rapid.IntRange(1, 6).Draw(t, "partitions")
-		c.addTopic(count, rapid.SampledFrom(replicas).Draw(t, "replicas"), largest/divisor)
+		groups := c.addTopic(count, rapid.SampledFrom(replicas).Draw(t, "replicas"), largest/divisor)
+		// A disk that held more than its size would report that as its capacity, and lose it again after the moves.
+		for slices.Max(c.shares()) > 100 {
+			for _, id := range groups {
+				c.disks.sizes[id] /= 2
+			}
+		}
 	}
 }
 

@@ -244,6 +244,14 @@ func (s *Shard) quorumNeeds(m *member, lacksSpace func(model.NodeID) bool) []str
 	if len(lacking) == 0 {
 		return nil
 	}
+	if !lacksSpace(s.cfg.Self) && s.quorumHasSpace(m, lacksSpace) {
+		return nil
+	}
+	return lacking
+}
+
+// quorumHasSpace reports whether a majority of the replicas are in sync and have space.
+func (s *Shard) quorumHasSpace(m *member, lacksSpace func(model.NodeID) bool) bool {
 	usable := []model.ReplicaID{m.r.Self()}
 	m.r.Followers(func(r model.Replica, lag uint64, current bool) {
 		inSync := current || lag == 0
@@ -253,10 +261,7 @@ func (s *Shard) quorumNeeds(m *member, lacksSpace func(model.NodeID) bool) []str
 	})
 	g := m.r.Group()
 	hasSpace := func(r model.Replica) bool { return slices.Contains(usable, r.ID) && !lacksSpace(r.Node) }
-	if !lacksSpace(s.cfg.Self) && (g.GoesOnWithout(0, hasSpace) || m.hasQuorumAfterMove(hasSpace)) {
-		return nil
-	}
-	return lacking
+	return g.GoesOnWithout(0, hasSpace) || m.hasQuorumAfterMove(hasSpace)
 }
 
 // hasQuorumAfterMove reports whether a move is complete in raft, and a majority of the new voters pass a test.
@@ -312,9 +317,21 @@ func (s *Shard) room(m *member, b []byte) *model.Error {
 	}
 	if verdict := s.space.Reserve(cost); verdict != diskspace.Reserved {
 		s.checkpointSoon()
+		// A large batch or checkpoint uses up the room before the free space falls below the threshold.
+		if !s.diskLow && s.othersHaveRoom(m, cost) {
+			s.space.RefusedAlone(s.now.Mono, cost)
+			s.updateDiskLow()
+		}
 		return noRoom(verdict, []string{string(s.cfg.Self)}, batchBytes)
 	}
 	return nil
+}
+
+// othersHaveRoom reports whether a group could commit a write under another leader, without this node.
+func (s *Shard) othersHaveRoom(m *member, bytes uint64) bool {
+	return s.quorumHasSpace(m, func(n model.NodeID) bool {
+		return n == s.cfg.Self || s.lowDisk(n) || s.space.Fits(bytes, s.peers.get(n).room) != diskspace.Reserved
+	})
 }
 
 func noRoom(verdict diskspace.Verdict, nodes []string, batchBytes int) *model.Error {

@@ -2,9 +2,11 @@ package node_test
 
 import (
 	"bytes"
+	"cmp"
 	"compress/flate"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -356,5 +358,66 @@ func TestATopicThatFillsTheDiskCanBeDeleted(t *testing.T) {
 	c.until("its files to go", func() bool { return len(filesIn(n.disk, "segments/")) == 0 })
 	if q := n.host.Queued(); q != 0 {
 		t.Fatalf("%d bytes count as waiting", q)
+	}
+}
+
+// publishBytes publishes one incompressible message of the given size.
+func (c *cluster) publishBytes(via model.NodeID, size int) *model.Error {
+	c.t.Helper()
+	payload := make([]byte, size)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(payload)
+	_, err := c.call(via, &call.Publish{Topic: "orders", Messages: []batch.Message{{Payload: payload}}})
+	return err
+}
+
+// freeAndWait sets the free space of nodes, and gives their peers a second to learn of it.
+func (c *cluster) freeAndWait(bytes uint64, nodes ...model.NodeID) {
+	for _, n := range nodes {
+		c.free(n, bytes)
+	}
+	end := c.now.Add(time.Second)
+	c.at(time.Second, func() {})
+	c.until("a second", func() bool { return c.now >= end })
+}
+
+func TestALeaderWithoutRoomAboveTheThresholdTransfersLeadership(t *testing.T) {
+	for name, free := range map[string]uint64{"no batch fits": low, "one batch fits at a time": 2 * low} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 3, spaced())
+			c.createTopic("orders", 1, 3)
+			c.writer().send("n1", 5)
+			leader := c.leader()
+			var err *model.Error
+			for range 10 {
+				c.freeAndWait(free, leader)
+				err = cmp.Or(c.publishBytes(leader, low/4), c.publishBytes(leader, low/4))
+				if err == nil {
+					break
+				}
+			}
+			if err != nil {
+				t.Fatalf("two of three disks have space: %v", err)
+			}
+			if !c.load(leader).DiskLow {
+				t.Error("the status does not show the disk")
+			}
+		})
+	}
+}
+
+func TestABatchThatNoQuorumHasRoomForStopsNoSmallerOne(t *testing.T) {
+	c := newCluster(t, 3, spaced())
+	c.createTopic("orders", 1, 3)
+	c.writer().send("n1", 5)
+	leader := c.leader()
+	others := slices.DeleteFunc(slices.Clone(c.names), func(n model.NodeID) bool { return n == leader })
+	for range 10 {
+		c.freeAndWait(low, leader, others[0])
+		if err := c.publishBytes(leader, low/4); err == nil || err.Reason != model.ReasonDiskFull {
+			t.Fatalf("a large batch: %v", err)
+		}
+		if err := c.try(leader); err != nil {
+			t.Fatalf("a small batch: %v", err)
+		}
 	}
 }

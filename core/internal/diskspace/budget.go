@@ -39,8 +39,11 @@ type Budget struct {
 	carried uint64 // the part of replay that the last checkpoint wrote itself
 
 	belowLow  bool   // free fell below low and has not reached high since
-	refused   uint64 // the size of the replicated write that last did not fit; 0: none is waiting
+	refused   uint64 // the room that a batch last lacked here, although a quorum had it; 0: none is waiting
 	refusedAt model.Mono
+
+	// Publishes have been throttled since throttledSince. That ends at throttledUntil, unless another one is.
+	throttledSince, throttledUntil model.Mono
 }
 
 // New returns a budget that is unlimited until the first measurement.
@@ -75,12 +78,15 @@ func (b *Budget) Exhausted(now model.Mono) bool {
 
 func (b *Budget) usable() uint64 { return b.free - min(b.free, b.low/2+b.checkpoint+b.carried) }
 
+// transient returns the part of the usable space that is taken until the next measurement or checkpoint.
+func (b *Budget) transient() uint64 { return b.unmeasured + b.replay - b.carried }
+
 // Reserve takes space for a write if there is enough.
 func (b *Budget) Reserve(bytes uint64) Verdict {
 	switch usable := b.usable(); {
 	case bytes > usable:
 		return Full
-	case bytes+b.unmeasured+b.replay-b.carried > usable:
+	case bytes+b.transient() > usable:
 		return Later
 	}
 	b.unmeasured += bytes
@@ -96,6 +102,20 @@ func (b *Budget) ReserveReplicated(now model.Mono, bytes uint64) bool {
 		b.refused, b.refusedAt = bytes, now
 	}
 	return verdict == Reserved
+}
+
+// RefusedAlone records that Reserve refused a publish for which a quorum of other nodes has room. The disk then
+// counts as low, so that one of them takes over: at once if the batch cannot fit, and otherwise if the refusals last.
+func (b *Budget) RefusedAlone(now model.Mono, bytes uint64) {
+	if now >= b.throttledUntil {
+		b.throttledSince = now
+	}
+	b.throttledUntil = now.Add(retryAfter)
+	isLasting := now.Sub(b.throttledSince) >= retryAfter
+	if bytes > b.usable() || isLasting {
+		b.refused = bytes + b.transient()
+		b.refusedAt = now
+	}
 }
 
 // Journaled records bytes that were added to the journal.

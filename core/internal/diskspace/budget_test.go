@@ -27,6 +27,32 @@ func TestABatchThatDoesNotFitMakesTheDiskLow(t *testing.T) {
 	}
 }
 
+func TestOnlyLastingThrottlingMakesTheDiskLow(t *testing.T) {
+	b := New(100, 150)
+	var now model.Mono
+	throttleAfter := func(pause time.Duration) {
+		now = now.Add(pause)
+		b.RefusedAlone(now, 100)
+		b.Measure(now, 400, 300)
+	}
+	b.Measure(now, 400, 300)
+	for range 3 {
+		throttleAfter(retryAfter)
+		throttleAfter(time.Second)
+		if b.Low() {
+			t.Fatal("short bursts make the disk low")
+		}
+	}
+	throttleAfter(retryAfter - time.Second)
+	if !b.Low() {
+		t.Fatal("lasting throttling is not reported")
+	}
+	b.Measure(now.Add(forgetAfter), 400, 0)
+	if b.Low() {
+		t.Fatal("the disk stays low after the throttling")
+	}
+}
+
 func TestMessagesLeaveRoomToReplayTheJournal(t *testing.T) {
 	b := New(200, 300)
 	b.Measure(0, 1000, 0)

@@ -132,7 +132,7 @@ $(RELEASES:%=build-v%): build-v%: bin/tapedeck-v%
 bin/tapedeck-v%:
 	sh tools/release.sh build $*
 
-test-integration: setup build build-releases race-concurrent web-test ## run the slower tests, the race detector, and the tests that need other programs
+test-integration: setup build build-releases race-concurrent web-test ## run the slower tests, the race detector, and the tests that need other programs; QUICK=1 runs a sample of the long suites
 	@GO='$(GO)' sh tools/integration.sh
 
 handler-runs: build build-releases ## check what handlers see in the Go and TypeScript clients on real nodes: RUNS=200 SEED=1 (test-integration runs one)

@@ -2,10 +2,17 @@
 # Runs the integration tests of every package that has some, in any module, and the tests in slow-tests.sh.
 # If a package has a script testdata/setup-integration.sh, it runs first, in the
 # package's directory, to install what the tests need. make lint vets these tests.
+# With QUICK=1, it runs only a sample of the long suites.
 set -eu
 cd "$(dirname "$0")/.."
 
 . tools/slow-tests.sh
+
+skipped='^$'
+if [ "${QUICK-}" = 1 ]; then
+	skipped=$outside_sample
+	echo "integration: QUICK=1 skips $skipped"
+fi
 
 # packages_with prints the directories of the test files that match a regular expression.
 packages_with() {
@@ -23,7 +30,8 @@ packages=$(packages_with "^//go:build (.*[ (])?integration|^func ($slow_processe
 computing="$integration_computing|$slow_computing"
 computing_packages=$(packages_with "^func ($computing)\(")
 # shellcheck disable=SC2086 # one argument per package
-nice -n 19 "${GO:-go}" test -tags integration -vet=off -run "^($computing)\$" -count 1 -timeout 50m $computing_packages &
+nice -n 19 "${GO:-go}" test -tags integration -vet=off -run "^($computing)\$" -skip "$skipped" \
+	-count 1 -timeout 50m $computing_packages &
 background=$!
 
 # This test waits for three minutes, and needs nothing installed.
@@ -37,8 +45,8 @@ for package in $packages; do
 	(
 		cd "$package" &&
 			{ [ ! -f testdata/setup-integration.sh ] || sh testdata/setup-integration.sh; } &&
-			"${GO:-go}" test -tags integration -vet=off -run "^(TestIntegration.*|$slow_processes)\$" -skip "^($computing|$idle)\$" \
-				-count 1 -timeout 30m .
+			"${GO:-go}" test -tags integration -vet=off -run "^(TestIntegration.*|$slow_processes)\$" \
+				-skip "^($computing|$idle)\$|$skipped" -count 1 -timeout 30m .
 	) || status=1
 done
 wait "$background" || status=1

@@ -24,3 +24,11 @@ slow_tests="$slow_computing|$slow_processes"
 integration_computing="TestIntegration($(alternatives \
 	BalancingSettles ChangeCosts ExampleModule FiveNodes LargeCatalog MacOS NewNodesEvenOutTheSharesWithFewBytes \
 	TenIdleMinutes Wasm))"
+
+# make test-integration QUICK=1, which CI runs, skips these.
+outside_sample="^TestIntegration($(alternatives \
+	AddressChangesWithSecurity Compacted Scheduled \
+	ConnectResumesAfterRestart FranzGoSuite MigrationFromKafka RecoverTwoOfFive RecoverTwoOfThreeFromACurrentSurvivor \
+	ReplayApplicationBugs ReplayKafkaServiceBugs \
+	Install MacOS Prometheus))\$|$(alternatives \
+	'^TestIntegrationHealing$/^(grow|lose-rack)$' '^TestIntegrationRollingUpgrade$/^v1$')"

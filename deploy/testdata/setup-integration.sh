@@ -9,7 +9,6 @@ dir=$dir/deploy-$kubernetes_validate-$check_jsonschema-$dockerfile_utils
 
 if [ ! -f "$dir/complete" ]; then
 	sh cmd/tapedeck/testdata/setup-integration.sh # Python
-	sh tools/tool.sh nfpm >/dev/null
 	mkdir -p "$dir"
 	cd "$dir"
 	[ "$(id -u)" != 0 ] || apt-get update -qq

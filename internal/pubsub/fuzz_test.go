@@ -20,7 +20,7 @@ func FuzzName(f *testing.F) {
 		routes.add(connect.Spec{}, d)
 	}
 	for _, name := range []string{"projects/shop/topics/orders", "projects/_/topics/a.b", "bABh", // the token after "a"
-		"projects/example.com:Shop/topics/A~+%" + strings.Repeat("x", maxNativeID)} {
+		"projects/_/topics/U", "projects/example.com:Shop/topics/A~+%" + strings.Repeat("x", maxNativeID)} {
 		f.Add(name)
 	}
 	f.Fuzz(func(t *testing.T, name string) {
@@ -37,7 +37,11 @@ func FuzzName(f *testing.F) {
 			return
 		}
 		again, _ := nativeTopic("topic", topicName(native, ""))
-		if err := model.ValidateName("topic", native); err != nil || again != native || route.Value != name {
+		validate := model.ValidateName // a mapped name must be valid at every cluster version
+		if strings.HasPrefix(name, nativeTopicPrefix) {
+			validate = model.ValidateTopicName
+		}
+		if err := validate("topic", native); err != nil || again != native || route.Value != name {
 			t.Errorf("%q maps to %q, then to %q, and is routed as %q: %v", name, native, again, route.Value, err)
 		}
 		_, token, _ := list("", name, name+"a")

@@ -2,6 +2,7 @@
 # Moves topics and consumer groups from Kafka to Tapedeck with MirrorMaker 2. docs/guides/kafka-migration.md has the steps.
 # It keeps its files in the working directory, so run every command in the same one.
 set -u
+umask 077 # mm2.properties contains the credentials
 
 usage() {
 	cat >&2 <<END
@@ -12,6 +13,7 @@ usage: OLD=HOST:PORT NEW=HOST:PORT TOPICS=REGEX kafka-migrate.sh COMMAND
   copy-back  run MirrorMaker from NEW to OLD, for the records since cut-over
   cut-back   after copy-back: complete the groups in OLD
 MirrorMaker also gets the settings in extra.properties, if that file exists.
+A secured cluster needs the settings of Kafka's tools in old.properties or new.properties, and those of kcat in old.kcat or new.kcat.
 END
 	exit 2
 }
@@ -21,9 +23,42 @@ fail() {
 	exit 1
 }
 
+# A CLUSTER, FROM or TO below is the word old or new.
+servers() { if [ "$1" = old ]; then echo "$OLD"; else echo "$NEW"; fi; }
+
+# run_tool TOOL CLUSTER ARGUMENT... runs one of Kafka's tools.
+run_tool() (
+	tool=$1
+	cluster=$2
+	shift 2
+	[ ! -f "$cluster.properties" ] || set -- "$@" --command-config "$cluster.properties"
+	exec "$tool" --bootstrap-server "$(servers "$cluster")" "$@"
+)
+
+# run_kcat CLUSTER ARGUMENT...
+run_kcat() (
+	cluster=$1
+	shift
+	[ ! -f "$cluster.kcat" ] || export KCAT_CONFIG="$cluster.kcat"
+	exec kcat -b "$(servers "$cluster")" "$@"
+)
+
+# mirror_settings CLUSTER prints the cluster's client settings with MirrorMaker's prefix.
+mirror_settings() {
+	[ -f "$1.properties" ] || return 0
+	awk -v prefix="$1." '
+		{ sub(/\r$/, ""); sub(/^[ \t]+/, "") }
+		!continued && /^([#!]|$)/ { next }
+		{ print (continued ? "" : prefix) $0 }
+		{ continued = match($0, /\\+$/) && RLENGTH % 2 }
+		END { print "" }' "$1.properties"
+}
+
 # mirror FROM TO becomes MirrorMaker, so that a signal to this script reaches it.
 mirror() {
-	cat >mm2.properties <<END
+	# These come first, so that OLD and NEW override a bootstrap.servers in them, as they do for the tools.
+	{ mirror_settings old && mirror_settings new; } >mm2.properties || exit 1
+	cat >>mm2.properties <<END
 clusters = old, new
 old.bootstrap.servers = $OLD
 new.bootstrap.servers = $NEW
@@ -54,14 +89,14 @@ END
 
 # Kafka's default max.message.bytes is 12 bytes above Tapedeck's, and counts as equal.
 settings() {
-	kafka-configs.sh --bootstrap-server "$1" --describe --all --topic "$2" >settings.txt &&
+	run_tool kafka-configs.sh "$1" --describe --all --topic "$2" >settings.txt &&
 		grep -oE '^  (cleanup.policy|max.message.bytes|(delete.)?retention.[a-z]*|(min|max).compaction.lag.ms)=[^ ]*' settings.txt |
 		sed 's/=1048588$/=1048576/' | sort
 }
 
 # A compacted topic keeps only the last value of each key. Compare others in full, and in order.
 records() {
-	{ kcat -b "$1" -t "$2" -C -e -q -f '%p\t%k\t%T\t%h\t%s\n' || echo "$1 failed"; } | if echo "$3" | grep -q policy=.*compact; then
+	{ run_kcat "$1" -t "$2" -C -e -q -f '%p\t%k\t%T\t%h\t%s\n' || echo "$1 failed"; } | if echo "$3" | grep -q policy=.*compact; then
 		awk -F '\t' '{ last[$1 FS $2] = $0 } END { for (key in last) if (last[key] !~ /\t$/) print last[key] }' | sort
 	else
 		sort -s -n -k 1,1
@@ -69,25 +104,25 @@ records() {
 }
 
 verify_topic() {
-	wanted=$(settings "$OLD" "$1") && found=$(settings "$NEW" "$1") || return 1
+	wanted=$(settings old "$1") && found=$(settings new "$1") || return 1
 	[ "$found" = "$wanted" ] || { echo "$1: the settings differ; Kafka has"; echo "$wanted" | grep -vxF "$found"; return 1; }
-	[ "$(records "$OLD" "$1" "$wanted")" = "$(records "$NEW" "$1" "$wanted")" ] || { echo "$1: the records differ"; return 1; }
+	[ "$(records old "$1" "$wanted")" = "$(records new "$1" "$wanted")" ] || { echo "$1: the records differ"; return 1; }
 	echo "$1: equal"
 }
 
 verify() {
-	topics=$(kafka-topics.sh --bootstrap-server "$OLD" --list --topic "$TOPICS" | grep .) || { echo "no topic matches"; return 1; }
+	topics=$(run_tool kafka-topics.sh old --list --topic "$TOPICS" | grep .) || { echo "no topic matches"; return 1; }
 	failed=0
 	for topic in $topics; do verify_topic "$topic" || failed=1; done
 	# A copy starts at offset 0, so a later start shows that retention has deleted records.
-	[ $failed = 0 ] || kafka-get-offsets.sh --bootstrap-server "$NEW" --topic "$TOPICS" --time earliest |
+	[ $failed = 0 ] || run_tool kafka-get-offsets.sh new --topic "$TOPICS" --time earliest |
 		awk -F : '$3 > 0 { print $1 ": Tapedeck has deleted the first " $3 " records of partition " $2 }'
 	return $failed
 }
 
 # Kafka's tool exits with 0 after most errors.
 group_tool() {
-	kafka-consumer-groups.sh --bootstrap-server "$@" >groups.txt || echo "Error: exit status $?" >>groups.txt
+	run_tool kafka-consumer-groups.sh "$@" >groups.txt || echo "Error: exit status $?" >>groups.txt
 	! grep '^Error' groups.txt >&2
 }
 
@@ -109,7 +144,7 @@ complete_groups() {
 # A repetition keeps the first ends. With later ones, copy-back would leave records out.
 note_ends() {
 	[ ! -f cutover.txt ] || return 0
-	kafka-get-offsets.sh --bootstrap-server "$NEW" --topic "$TOPICS" >ends.txt && [ -s ends.txt ] ||
+	run_tool kafka-get-offsets.sh new --topic "$TOPICS" >ends.txt && [ -s ends.txt ] ||
 		fail "cannot read where the topics end in $NEW"
 	mv ends.txt cutover.txt
 }
@@ -118,11 +153,11 @@ note_ends() {
 skip_copied_records() {
 	[ -f cutover.txt ] || fail "cutover.txt is missing; run this in the directory where you ran cut-over"
 	[ ! -f resumed.txt ] || return 0
-	kafka-topics.sh --bootstrap-server "$OLD" --create --if-not-exists --topic mm2-offsets.new.internal --partitions 1 \
+	run_tool kafka-topics.sh old --create --if-not-exists --topic mm2-offsets.new.internal --partitions 1 \
 		--config cleanup.policy=compact || return 1
 	awk -F : '$3 > 0 {
 		printf "[\"MirrorSourceConnector\",{\"cluster\":\"new\",\"partition\":%d,\"topic\":\"%s\"}]|{\"offset\":%.0f}\n", $2, $1, $3 - 1
-	}' cutover.txt | kcat -b "$OLD" -t mm2-offsets.new.internal -P -K '|' && cp cutover.txt resumed.txt
+	}' cutover.txt | run_kcat old -t mm2-offsets.new.internal -P -K '|' && cp cutover.txt resumed.txt
 }
 
 [ $# = 1 ] && [ -n "${OLD-}" ] && [ -n "${NEW-}" ] && [ -n "${TOPICS-}" ] || usage
@@ -132,8 +167,8 @@ done
 case $1 in
 copy) rm -f cutover.txt resumed.txt && mirror old new ;;
 verify) verify ;;
-cut-over) note_ends && complete_groups "$OLD" "$NEW" ;;
+cut-over) note_ends && complete_groups old new ;;
 copy-back) skip_copied_records && mirror new old ;;
-cut-back) complete_groups "$NEW" "$OLD" ;;
+cut-back) complete_groups new old ;;
 *) usage ;;
 esac

@@ -28,7 +28,8 @@ integration_computing="TestIntegration($(alternatives \
 # make test-integration QUICK=1, which CI runs, skips these.
 outside_sample="^TestIntegration($(alternatives \
 	AddressChangesWithSecurity Compacted Scheduled \
-	ConnectResumesAfterRestart FranzGoSuite MigrationFromKafka RecoverTwoOfFive RecoverTwoOfThreeFromACurrentSurvivor \
+	ConnectResumesAfterRestart FranzGoSuite MigrationFromKafka MigrationWithSecurity \
+	RecoverTwoOfFive RecoverTwoOfThreeFromACurrentSurvivor \
 	ReplayApplicationBugs ReplayKafkaServiceBugs \
 	Install MacOS Prometheus))\$|$(alternatives \
 	'^TestIntegrationHealing$/^(grow|lose-rack)$' '^TestIntegrationRollingUpgrade$/^v1$')"

@@ -85,10 +85,12 @@ func (s *shell) run(commands string) (output string) {
 	}
 }
 
-// shellBlocks returns the sh code blocks of a page of the manual.
-func shellBlocks(page string) (blocks []string) {
+func shellBlocks(page string) []string { return codeBlocks(page, "sh") }
+
+// codeBlocks returns the code blocks in one language of a page of the manual.
+func codeBlocks(page, language string) (blocks []string) {
 	text := string(must(os.ReadFile(filepath.Join("../../docs", page))))
-	for _, match := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(text, -1) {
+	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(text, -1) {
 		blocks = append(blocks, match[1])
 	}
 	return blocks

@@ -1,81 +1,43 @@
 package client
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"github.com/tapedeck/tapedeck/internal/testkit/memnet"
 )
-
-// pipeListener accepts the ends of a net.Pipe. gRPC's bufconn does not suit an HTTP/1 server: a deadline that was
-// cleared can still expire, which cancels the next request.
-type pipeListener struct {
-	conns  chan net.Conn
-	closed <-chan struct{}
-	cancel func()
-}
-
-func (l *pipeListener) Accept() (net.Conn, error) {
-	select {
-	case conn := <-l.conns:
-		return conn, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (l *pipeListener) Close() error {
-	l.cancel()
-	return nil
-}
-
-func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // virtualNetwork connects clients and fake nodes in memory.
 type virtualNetwork struct {
-	t         *testing.T
-	mu        sync.Mutex
-	listeners map[string]*pipeListener
+	t       *testing.T
+	process *memnet.Process
+	ports   atomic.Int32
 }
 
 // inVirtualTime runs a test of timeouts. Its clock advances only when all goroutines wait, so a busy machine cannot
 // make a healthy node look hung.
 func inVirtualTime(t *testing.T, test func(*testing.T, *virtualNetwork)) {
 	synctest.Test(t, func(t *testing.T) {
-		test(t, &virtualNetwork{t: t, listeners: map[string]*pipeListener{}})
+		process := memnet.New(func() time.Duration { return 0 }).Process("127.0.0.1")
+		t.Cleanup(process.Kill)
+		test(t, &virtualNetwork{t: t, process: process})
 	})
 }
 
 func (n *virtualNetwork) listen() (net.Listener, string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	ctx, cancel := context.WithCancel(n.t.Context())
-	listener := &pipeListener{conns: make(chan net.Conn), closed: ctx.Done(), cancel: cancel}
-	address := fmt.Sprintf("127.0.0.1:%d", len(n.listeners)+1)
-	n.listeners[address] = listener
-	return listener, address
-}
-
-func (n *virtualNetwork) dial(_ context.Context, _, address string) (net.Conn, error) {
-	n.mu.Lock()
-	listener := n.listeners[address]
-	n.mu.Unlock()
-	local, remote := net.Pipe()
-	select {
-	case listener.conns <- remote:
-		return local, nil
-	case <-listener.closed:
-		return nil, net.ErrClosed
-	}
+	listener := n.process.Listen(fmt.Sprint(n.ports.Add(1)))
+	n.t.Cleanup(func() { _ = listener.Close() })
+	return listener, listener.Addr().String()
 }
 
 func (n *virtualNetwork) newClient(addresses ...string) *Client {
-	c, err := New(Config{Addresses: addresses, Dial: n.dial})
+	c, err := New(Config{Addresses: addresses, Dial: n.process.Dial})
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -105,7 +67,6 @@ func (n *virtualNetwork) serve(handle func(net.Conn)) string {
 			if err != nil {
 				return
 			}
-			context.AfterFunc(n.t.Context(), func() { _ = conn.Close() })
 			go handle(conn)
 		}
 	}()
@@ -134,7 +95,7 @@ func (n *virtualNetwork) freezable(target string) (address string, freeze func()
 		}
 	}
 	address = n.serve(func(in net.Conn) {
-		out, err := n.dial(n.t.Context(), "tcp", target)
+		out, err := n.process.Dial(n.t.Context(), "tcp", target)
 		if err != nil {
 			return
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
+	"github.com/tapedeck/tapedeck/internal/testkit/memnet"
 	"github.com/tapedeck/tapedeck/sim"
-	"github.com/tapedeck/tapedeck/sim/apptest/internal/memnet"
 	"github.com/tapedeck/tapedeck/sim/apptest/internal/memstore"
 	"github.com/tapedeck/tapedeck/sim/internal/testrun"
 )

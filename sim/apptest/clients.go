@@ -13,7 +13,7 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/internal/clienthook"
-	"github.com/tapedeck/tapedeck/sim/apptest/internal/memnet"
+	"github.com/tapedeck/tapedeck/internal/testkit/memnet"
 )
 
 const (

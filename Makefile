@@ -118,7 +118,7 @@ compat-names: ## check the released flags, routes, metrics and scenario commands
 test-systemd: ## follow the deployment page on three emulated Debian machines (as root; about 15 minutes)
 	@GO='$(GO)' bash tools/systemd.sh
 
-test-containers: build-v$(LATEST) ## follow the deployment page with Docker Compose and Kubernetes on emulated machines (as root; needs micromamba; about an hour)
+test-containers: build-v$(LATEST) ## follow the deployment page with Docker Compose and Kubernetes on emulated machines (as root; needs micromamba; 30 to 60 minutes)
 	@bash tools/containers.sh bin/tapedeck-v$(LATEST)
 
 build-tools: ## build the S3 servers of test-integration, which otherwise builds them on first use

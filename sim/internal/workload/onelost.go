@@ -217,15 +217,29 @@ func (l *oneLost) mayLoseMessages(ref string) bool {
 	return l.r.retains() || l.r.World.Opts.Compacts(topic) || (w != nil && w.Attempts > 0 && w.Attempts < 5)
 }
 
-// interval returns the time between a topic's messages. With a small StepBytes, a read at another node takes two round
-// trips for one message. A consumer that has fallen behind could never catch up with faster traffic.
+// interval returns the time between a topic's messages. With faster traffic, a consumer that has fallen behind could
+// never catch up.
 func (l *oneLost) interval(topic string) time.Duration {
 	o := &l.r.World.Opts
-	mayReadSingly := o.Limits.StepBytes != 0 || o.Harm.MixedSettings > 0
-	if !mayReadSingly {
-		return publishEvery
+	roundTrip := 2 * o.Network.MaxDelay
+	interval := publishEvery
+	// With a small StepBytes, a read at another node takes two round trips for one message.
+	if mayReadSingly := o.Limits.StepBytes != 0 || o.Harm.MixedSettings > 0; mayReadSingly {
+		interval = max(interval, 2*roundTrip/time.Duration(len(l.acked[topic])))
 	}
-	return max(publishEvery, 4*o.Network.MaxDelay/time.Duration(len(l.acked[topic])))
+	if topic != o.Topics[0].Name { // only the first has subscriptions with in-flight limits
+		return interval
+	}
+	// The grant, the read, the delivery and the ack each take a round trip, and the ack another to commit.
+	inFlightFor := 5*roundTrip + 2*o.Network.ClientMaxDelay
+	for _, work := range o.Work {
+		for _, limit := range []uint32{work.MemberLimit, work.Limit} {
+			if limit > 0 {
+				interval = max(interval, inFlightFor/time.Duration(limit))
+			}
+		}
+	}
+	return interval
 }
 
 // publish sends to one partition after the other. Whoever consumes gets each soon.

@@ -56,6 +56,7 @@ mirror_settings() {
 
 # mirror FROM TO becomes MirrorMaker, so that a signal to this script reaches it.
 mirror() {
+	rm -f mm2.properties || exit 1 # an existing file would keep its permissions
 	# These come first, so that OLD and NEW override a bootstrap.servers in them, as they do for the tools.
 	{ mirror_settings old && mirror_settings new; } >mm2.properties || exit 1
 	cat >>mm2.properties <<END

@@ -61,7 +61,7 @@ func TestIntegrationMigrationWithSecurity(t *testing.T) {
 func TestIntegrationMigrationPassesClientSettingsToMirrorMaker(t *testing.T) {
 	const settings = "# comment \\\r\n\r\n  a=1 \\\r\n  #2\r\nb=C:\\\\\r\nbootstrap.servers=other"
 	output, _, err := runWithStubs(t, "set -e; printf %s '"+settings+`' >new.properties
-		umask 022; kafka-migrate.sh copy; cat mm2.log; ls -l mm2.properties`)
+		umask 022; touch mm2.properties; kafka-migrate.sh copy; cat mm2.log; ls -l mm2.properties`)
 	check(t, err)
 	const want = "new.a=1 \\\n#2\nnew.b=C:\\\\\nnew.bootstrap.servers=other\n"
 	rest, ok := strings.CutPrefix(output, want)

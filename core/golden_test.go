@@ -5,6 +5,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/boots"
+	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -13,11 +14,46 @@ import (
 
 func TestReleasedFormats(t *testing.T) {
 	fixtures.CheckFormats(t, "core", map[string]fixtures.Codec{
-		"checkpoint": fixtures.Wire[checkpointState],
-		"definition": fixtures.Wire[definition],
-		"lives":      fixtures.Wire[boots.Lives],
-		"packet":     recodePacket,
+		"checkpoint":   fixtures.Wire[checkpointState],
+		"definition":   fixtures.Wire[definition],
+		"lives":        fixtures.Wire[boots.Lives],
+		"packet":       recodePacket,
+		"record parts": recodeParts,
 	})
+}
+
+// goldenParts is the payloads of the journal records of type RecordPart that make up one record.
+type goldenParts [][]byte
+
+// Code implements wire.Coder.
+func (p *goldenParts) Code(c *wire.Codec) { wire.Slice(c, (*[][]byte)(p), (*wire.Codec).Bytes) }
+
+// recodeParts joins the parts as a recovery does, and encodes their headers again.
+func recodeParts(data []byte) (any, []byte, error) {
+	var parts, again goldenParts
+	if err := wire.Decode(data, &parts); err != nil {
+		return nil, nil, err
+	}
+	var partial partialRecord
+	var whole *JournalRecord
+	for _, part := range parts {
+		var err error
+		whole, err = partial.add(&JournalRecord{Type: RecordPart, Payload: wire.Pieces{part}})
+		if err != nil {
+			return nil, nil, err
+		}
+		var header partHeader
+		c := wire.Codec{Buf: part, Decoding: true}
+		header.Code(&c)
+		again = append(again, append(wire.Encode(&header), c.Buf...))
+	}
+	if whole == nil {
+		return nil, nil, wire.ErrShort
+	}
+	return struct {
+		Type    RecordType
+		Payload []byte
+	}{whole.Type, whole.Payload.Join()}, wire.Encode(&again), nil
 }
 
 // goldenPacket is a packet with one item. The item's kind decides which fields are set.
@@ -32,9 +68,11 @@ type goldenPacket struct {
 	body    []byte
 	life    boots.Life
 	version uint64
+	piece   pieces.Piece
+	ack     pieces.Ack
 }
 
-// Code spells out the version 1 layout of each item.
+// Code spells out the released layout of each item.
 func (p *goldenPacket) Code(c *wire.Codec) {
 	p.header.Code(c)
 	wire.Uint(c, &p.kind)
@@ -58,6 +96,10 @@ func (p *goldenPacket) Code(c *wire.Codec) {
 		p.life.Code(c)
 	case itemRemoved:
 		wire.Uint(c, &p.version)
+	case itemPiece:
+		p.piece.Code(c)
+	case itemPieceAck:
+		p.ack.Code(c)
 	}
 }
 

@@ -9,8 +9,9 @@ import (
 
 func TestReleasedFormats(t *testing.T) {
 	fixtures.CheckFormats(t, "node", map[string]fixtures.Codec{
-		"identity": fixtures.Wire[identity],
-		"manifest": fixtures.Wire[manifest],
+		"identity":      fixtures.Wire[identity],
+		"manifest":      fixtures.Wire[manifest],
+		"open segments": fixtures.Wire[openSegments],
 		"batch reference": func(data []byte) (any, []byte, error) {
 			var n name
 			in, out := wire.Codec{Buf: data, Decoding: true}, wire.Codec{}

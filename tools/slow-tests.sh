@@ -8,7 +8,8 @@ alternatives() { echo "$*" | tr ' ' '|'; }
 slow_computing=$(alternatives \
 	TestASeedIsTheSameRunAsInTheLibrary TestAScenarioReplaysOnARealEngine TestSeedsOnEnginesThatWriteFiles \
 	TestATapeIsARun TestDeterminism TestShrinkingKeepsTheFinding TestStrikesSpellARunOut \
-	TestContracts TestEveryFieldIsDrawn TestEveryFlip TestMillion TestScenarios TestDirectoriesUpgrade)
+	TestContracts TestEveryFieldIsDrawn TestEveryFlip TestMillion TestScenarios \
+	TestDirectoriesUpgrade TestOtherDirectoriesOpen)
 
 # These start a browser, or wait for processes and timeouts.
 slow_processes=$(alternatives \

@@ -24,13 +24,16 @@ func TestReleasedFormats(t *testing.T) {
 			again := Encode(messages, o)
 			again.StampWith(v.Base(), v.AppendTime(), v.StampFlags())
 			return struct {
-				Options    Options
-				Base       model.Offset
-				AppendTime model.Wall
-				Flags      StampFlags
-				Messages   []Message
-				Partition  model.Partition
-			}{o, v.Base(), v.AppendTime(), v.StampFlags(), messages, PartitionFor(messages[0].Key, 997)}, again, nil
+				Options                 Options
+				Base                    model.Offset
+				AppendTime              model.Wall
+				Flags                   StampFlags
+				Messages                []Message
+				Partition               model.Partition
+				Next                    model.Offset
+				IsGap, HasLogAppendTime bool
+			}{o, v.Base(), v.AppendTime(), v.StampFlags(), messages, PartitionFor(messages[0].Key, 997),
+				v.Next(), v.IsGap(), v.HasLogAppendTime()}, again, nil
 		},
 	})
 }

@@ -18,7 +18,7 @@ func TestReleasedNumbersMatchTheGoldenSamples(t *testing.T) {
 		"PartitionCommand": PartitionCommand, "PartitionCommandKind": PartitionCommandKind,
 		"PartitionSnapshot": PartitionSnapshot, "CoordinatorCommand": CoordinatorCommand,
 		"CoordinatorCommandKind": CoordinatorCommandKind, "CoordinatorSnapshot": CoordinatorSnapshot,
-		"TieredObject": TieredObject,
+		"TieredObject": TieredObject, "OpenSegments": OpenSegments,
 	}
 	type number struct {
 		format Format

@@ -1,8 +1,11 @@
 package segment
 
 import (
+	"maps"
+	"slices"
 	"testing"
 
+	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/tools/fixtures"
 )
 
@@ -23,6 +26,15 @@ func TestReleasedFormats(t *testing.T) {
 				footer         footer
 				offsets, times []entry
 			}{f, offsets, times}, f.append(appendBlocks(appendBlocks(nil, kindOffsets, offsets), kindTimes, times)), err
+		},
+		"saved indexes": func(data []byte) (any, []byte, error) {
+			var saved SavedIndexes
+			err := wire.Decode(data, &saved)
+			var indexes []index // samples record no maps
+			for _, base := range slices.Sorted(maps.Keys(saved.byBase)) {
+				indexes = append(indexes, saved.byBase[base])
+			}
+			return indexes, wire.Encode(&saved), err
 		},
 	})
 }

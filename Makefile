@@ -27,6 +27,8 @@ DIST      ?= dist
 RELEASES := $(shell cut -d ' ' -f 1 tools/released/releases.txt)
 LATEST   := $(lastword $(RELEASES))
 FROM     ?= $(LATEST)
+# Each release was compared with all earlier ones, so QUICK=1 compares only with the oldest and the newest.
+COMPARED := $(if $(filter 1,$(QUICK)),$(firstword $(RELEASES)) $(LATEST),$(RELEASES))
 
 GO ?= go
 
@@ -107,10 +109,10 @@ lint: ## run the pinned golangci-lint on the Go files added since release 0.1.0;
 compat: compat-api compat-schema compat-names ## fail if a program written against any release would break
 
 compat-api: ## compare the exported Go API with every release (apidiff)
-	sh tools/release.sh api
+	sh tools/release.sh api '$(COMPARED)'
 
 compat-schema: ## compare the protobuf schema with every release (buf breaking; needs npm)
-	sh tools/release.sh schema
+	sh tools/release.sh schema '$(COMPARED)'
 
 compat-names: ## check the released flags, routes, metrics and scenario commands (also part of make test)
 	$(GO) test -run '^TestReleased' ./cmd/tapedeck ./cmd/tapedeck-sim ./node/live ./scenarios

@@ -5,8 +5,8 @@
 #   release.sh build [N]    write bin/tapedeck-vN
 #   release.sh suite N      write bin/suite-vN, today's benchmark suite with the release's client
 #   release.sh worker N     write bin/handler-worker-vN and its .mjs, the workers of tools/handlertest with the release's clients
-#   release.sh api          fail if the exported Go API changed incompatibly since any release
-#   release.sh schema       the same for the protobuf schema (needs npm)
+#   release.sh api [LIST]   fail if the exported Go API changed incompatibly since any release, or one in LIST, such as "1 5"
+#   release.sh schema [LIST]  the same for the protobuf schema (needs npm)
 set -eu
 module=github.com/tapedeck/tapedeck
 version=${2-1}
@@ -14,7 +14,7 @@ version=${2-1}
 cd "$(dirname "$0")/.."
 root=$(pwd)
 list=tools/released/releases.txt
-versions=$(cut -d ' ' -f 1 "$list")
+versions=${2:-$(cut -d ' ' -f 1 "$list")}
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 
@@ -110,7 +110,7 @@ schema)
 	done
 	;;
 *)
-	echo "usage: release.sh commit [N] | build [N] | suite [N] | worker [N] | api | schema" >&2
+	echo "usage: release.sh commit [N] | build [N] | suite [N] | worker [N] | api [LIST] | schema [LIST]" >&2
 	exit 2
 	;;
 esac

@@ -110,7 +110,8 @@ func (m matrix) runLongFaults(t *testing.T, seeds []int, clients []string) {
 			runs[name] = slices.Concat(args, []string{"-kafka"}, clients)
 			continue
 		}
-		// The fault upgrade starts at the latest release, and rollback at the first one that served Kafka clients.
+		// The fault upgrade starts at the last release with constant leader epochs, and rollback at the first one
+		// that served Kafka clients.
 		old := "../../bin/tapedeck-v4"
 		if fault == "rollback" {
 			old = "../../bin/tapedeck-v3"

@@ -225,7 +225,13 @@ func (l *oneLost) interval(topic string) time.Duration {
 	interval := publishEvery
 	// With a small StepBytes, a read at another node takes two round trips for one message.
 	if mayReadSingly := o.Limits.StepBytes != 0 || o.Harm.MixedSettings > 0; mayReadSingly {
-		interval = max(interval, 2*roundTrip/time.Duration(len(l.acked[topic])))
+		perMessage := 2 * roundTrip
+		// Only its leader serves a compacted partition, so every message costs that much. A pull with a backlog
+		// reads one partition after the other, so more partitions do not make it faster.
+		if !o.Compacts(topic) {
+			perMessage /= time.Duration(len(l.acked[topic]))
+		}
+		interval = max(interval, perMessage)
 	}
 	if topic != o.Topics[0].Name { // only the first has subscriptions with in-flight limits
 		return interval

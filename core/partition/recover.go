@@ -27,6 +27,7 @@ type Recovery struct {
 	Issued   model.Offset // the gap starts its count here if the log is shorter
 	// EmptiedAt is where the segment files start if the replica has deleted them in order to copy others, or else 0.
 	EmptiedAt model.Offset
+	Committed model.Offset // the survivor's messages below it are known to be committed
 }
 
 // Recover makes a copy of a survivor's machine the start of a new history. It takes over a backup that has more
@@ -47,8 +48,12 @@ func Recover(m *Machine, given group.Host, r Recovery) (model.Offset, error) {
 	if r.EmptiedAt > 0 && !backupHasMore {
 		c.backup = tier.Backup{End: max(s.next, r.EmptiedAt)}
 	}
-	if backupHasMore || r.EmptiedAt > 0 {
+	if backupHasMore && r.EmptiedAt == 0 && m.hasMorePending(h, &c.backup) {
+		r.Issued = max(r.Issued, c.backup.End)
+	} else if backupHasMore || r.EmptiedAt > 0 {
+		transfers := s.outbox
 		m.replaceLog(h, &c.backup)
+		s.outbox.KeepUnfinished(&transfers, s.readStart(), r.Committed)
 	} else if r.IsNewer {
 		m.replaceLogStart(h, &c.backup)
 	}

@@ -12,9 +12,9 @@
 // free, and names the only subscription that receives the batch, if there is one (Audience).
 //
 // Invariants:
-//   - The outbox holds the batches of at most one transfer.
+//   - The outbox holds the batches of at most one transfer, or of two after a recovery.
 //   - A batch is sent only after all earlier ones to its partition are stored, so FENCED means stored.
-//   - A closed offset stays closed, unless a restore loses the offset itself.
+//   - A closed offset stays closed, unless a restore loses the offset itself, or a recovery its transfer.
 //
 // One release or redrive step transfers up to 1 MiB, or one message. A redrive step passes at most
 // 1,000 messages. Their callers limit the steps that a node runs at once.

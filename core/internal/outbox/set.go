@@ -143,6 +143,40 @@ func (s *Set) ReopenFrom(start model.Offset) {
 	s.recount()
 }
 
+// Replace makes the offsets [from, to) open or closed as they are in another set.
+func (s *Set) Replace(other *Set, from, to model.Offset) {
+	if from >= to {
+		return
+	}
+	next := Set{tail: max(s.tail, uint64(to)/wordBits+1)}
+	s.overlapping(0, from, next.addOpen)
+	other.overlapping(from, to, next.addOpen)
+	s.overlapping(to, model.Offset(next.tail*wordBits), next.addOpen)
+	next.recount()
+	*s = next
+}
+
+// addOpen opens those of the offsets [first, end) whose bits are set in a word. No later offset may be open yet.
+func (s *Set) addOpen(word, first, end uint64) bool {
+	for first < end {
+		w := first / wordBits
+		if word == allOpen && first%wordBits == 0 && end/wordBits > w {
+			s.runs = append(s.runs, run{w, end / wordBits, allOpen})
+			first = end / wordBits * wordBits
+			continue
+		}
+		count := min(end, (w+1)*wordBits) - first
+		mask := (uint64(allOpen) >> (wordBits - count)) << (first % wordBits)
+		first += count
+		if n := len(s.runs); n > 0 && s.runs[n-1].from == w {
+			s.runs[n-1].bits |= word & mask
+		} else if word&mask != 0 {
+			s.runs = append(s.runs, run{w, w + 1, word & mask})
+		}
+	}
+	return true
+}
+
 func (s *Set) recount() {
 	s.closed = s.tail*wordBits - s.Count(0, model.Offset(s.tail*wordBits))
 }

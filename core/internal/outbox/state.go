@@ -71,6 +71,18 @@ func (s *State) Restored(end model.Offset) {
 	s.Catalog = 0
 }
 
+// KeepUnfinished adapts a backup's state to a recovery whose survivor had an older one. The transfers between the two
+// may be lost with their targets, so they are undone for the offsets [from, to), and the survivor's batches are sent again.
+func (s *State) KeepUnfinished(survivor *State, from, to model.Offset) {
+	if s.Used() {
+		s.Open.Replace(&survivor.Open, from, to)
+	}
+	sameTransfer := s.Sending() && s.Epoch == survivor.Epoch
+	if !sameTransfer {
+		s.Batches = slices.Concat(survivor.Batches, s.Batches)
+	}
+}
+
 // SkipGap adapts the state to a recovery, after which the log has no messages in [from, to). to is a multiple of 64.
 func (s *State) SkipGap(from, to model.Offset) {
 	s.Open.closeEnd(from, to)

@@ -106,7 +106,8 @@ func (t *takeover) build(r Replica, loss *call.Loss, round uint64) (*history, er
 		emptiedAt, _ := r.Files()
 		replayed := m.Next()
 		loss.End, err = partition.Recover(m, next,
-			partition.Recovery{Manifest: t.manifest.data, IsNewer: backupIsNewer, Issued: loss.Issued, EmptiedAt: emptiedAt})
+			partition.Recovery{Manifest: t.manifest.data, IsNewer: backupIsNewer, Issued: loss.Issued, EmptiedAt: emptiedAt,
+				Committed: own.Committed})
 		loss.Committed = own.Committed
 		if fromBackup := m.ReadStart() < loss.End && (loss.End > replayed || own.Emptied); fromBackup {
 			loss.Committed = loss.End

@@ -36,7 +36,9 @@ func (s *Shard) Audit() *AuditReport {
 	a.Pending("segment reads", len(s.reader.reads))
 	a.Pending("requests for damaged batches", len(s.reader.fetches))
 	a.AtMost("running repairs", s.reader.runningRepairs, maxRunningRepairs)
-	a.Equal("damaged ranges", len(s.reader.ranges), audit.Sum(s.members, func(m *member) int { return m.damage.ranges }))
+	a.Equal("damaged ranges", len(s.reader.ranges), audit.Sum(s.members, func(m *member) int {
+		return len(m.damage.ranges)
+	}))
 	a.Pending("segment fsyncs", len(s.copier.syncs))
 	a.Pending("copy requests", len(s.copier.asks))
 	a.Pending("replica removals", len(s.leaving))

@@ -222,6 +222,10 @@ func (cp *copier) copied(ask uint64, resp call.Response, err *model.Error) {
 	c.ask = 0
 	was := c.at
 	r, ok := resp.(*call.ReadResult)
+	if err != nil && cp.passLostRange(m, err) {
+		cp.copyMore(m)
+		return
+	}
 	if err != nil || !ok {
 		cp.retryAt(m, cp.now.Mono.Add(helloInterval))
 		return

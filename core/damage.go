@@ -56,6 +56,8 @@ type damagedRange struct {
 	foundAt, retryAt model.Mono
 	delay            time.Duration // before the next attempt, if this one fails
 	unrepaired       bool          // it was counted and logged as such
+	lostEnd          model.Offset  // no copy of [from, lostEnd) was found; see lost_ranges.go
+	problem          string        // of the last attempt, unless that found the first batch lost
 }
 
 // damageCount is since the start.
@@ -70,8 +72,8 @@ func (sr *segmentReader) noteDamage(m *member, d *SegmentDamage) *damagedRange {
 	if m.gone || from >= end {
 		return nil
 	}
-	for _, r := range sr.ranges {
-		if r.member == m && from < r.end && r.from < end {
+	for _, r := range m.damage.ranges {
+		if from < r.end && r.from < end {
 			r.end = max(r.end, end)
 			return r
 		}
@@ -82,7 +84,7 @@ func (sr *segmentReader) noteDamage(m *member, d *SegmentDamage) *damagedRange {
 	r := &damagedRange{member: m, file: d.File, first: from, from: from, end: end, foundAt: sr.now.Mono,
 		retryAt: sr.now.Mono, delay: firstRepairDelay}
 	sr.ranges = append(sr.ranges, r)
-	m.damage.ranges++
+	m.damage.ranges = append(m.damage.ranges, r)
 	sr.damage.found++
 	sr.cfg.Probe.Hit(probe.DamageFound)
 	sr.note("group %d: segment file %s is corrupt at byte %d, offsets %d to %d: %s",
@@ -200,11 +202,16 @@ func (sr *segmentReader) fetchDamaged(r *damagedRange, d *SegmentDamage) {
 		return
 	}
 	r.stage = repairFetching
-	sr.fetch(m, r.from, copyBytes, func(run []byte, source string, err *model.Error) {
+	sr.fetch(m, r.from, d.lostEnd(), copyBytes, func(run []byte, source string, err *model.Error) {
+		if r.stage != repairFetching {
+			return
+		}
+		if err != nil {
+			sr.measureLoss(r, err)
+			return
+		}
+		r.lostEnd = 0
 		switch {
-		case r.stage != repairFetching:
-		case err != nil:
-			sr.failRepair(r, err)
 		case r.isGap && !sr.s.reserveReplicated(uint64(len(run))):
 			sr.failRepair(r, model.Errorf(model.ResourceExhausted, "the disk is nearly full"))
 		default:
@@ -228,6 +235,10 @@ func (sr *segmentReader) finishRepair(r *damagedRange) {
 
 // failRepair ends an attempt.
 func (sr *segmentReader) failRepair(r *damagedRange, err *model.Error) {
+	r.problem = err.Message
+	if err.End > r.from {
+		r.problem = ""
+	}
 	if err.Code == model.DataLoss || sr.now.Mono.Sub(r.foundAt) >= repairPatience {
 		sr.reportUnrepaired(r, err)
 	}
@@ -262,15 +273,14 @@ func (sr *segmentReader) endAttempt(r *damagedRange) {
 func (sr *segmentReader) forget(r *damagedRange) {
 	sr.endAttempt(r)
 	r.stage = repairEnded
-	r.member.damage.ranges--
-	sr.ranges = slices.DeleteFunc(sr.ranges, func(o *damagedRange) bool { return o == r })
+	isEnded := func(o *damagedRange) bool { return o == r }
+	r.member.damage.ranges = slices.DeleteFunc(r.member.damage.ranges, isEnded)
+	sr.ranges = slices.DeleteFunc(sr.ranges, isEnded)
 }
 
 // dropRepair forgets the damage of a replica that is removed.
 func (sr *segmentReader) dropRepair(m *member) {
-	for _, r := range slices.Clone(sr.ranges) {
-		if r.member == m {
-			sr.forget(r)
-		}
+	for _, r := range slices.Clone(m.damage.ranges) {
+		sr.forget(r)
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // A partition's status comes from its leader, so a damaged follower keeps reporting to that.
-// The risk ends when the reports do.
+// The risk ends when the reports do. A lost range is no risk: it is the same on all replicas, and no wait mends it.
 
 const (
 	damageReportInterval = 500 * time.Millisecond
@@ -19,8 +19,8 @@ const (
 
 // replicaDamage is a replica's knowledge of its own damage, and a leader's of its followers'.
 type replicaDamage struct {
-	ranges   int           // of segmentReader.ranges
-	running  *damagedRange // nil: none is being repaired
+	ranges   []*damagedRange // its part of segmentReader.ranges
+	running  *damagedRange   // nil: none is being repaired
 	reportAt model.Mono
 	reported map[model.NodeID]model.Mono // the last report of each follower
 }
@@ -37,7 +37,7 @@ func (sr *segmentReader) reportDamage() {
 	for _, r := range sr.ranges {
 		m := r.member
 		leader, known := m.r.LeaderNode()
-		if !known || leader == sr.cfg.Self || sr.now.Mono < m.damage.reportAt {
+		if r.isLost() || !known || leader == sr.cfg.Self || sr.now.Mono < m.damage.reportAt {
 			continue
 		}
 		m.damage.reportAt = sr.now.Mono.Add(damageReportInterval)
@@ -47,7 +47,7 @@ func (sr *segmentReader) reportDamage() {
 
 // takeDamageReport notes that a node's replica is damaged.
 func (m *member) takeDamageReport(from model.NodeID) {
-	if !slices.Contains(m.others(), from) {
+	if !slices.ContainsFunc(m.others(), func(r model.Replica) bool { return r.Node == from }) {
 		return
 	}
 	if m.damage.reported == nil {
@@ -58,7 +58,7 @@ func (m *member) takeDamageReport(from model.NodeID) {
 
 // withDamaged adds the nodes whose replicas are known to be damaged to a list.
 func (m *member) withDamaged(nodes []model.NodeID) []model.NodeID {
-	if m.damage.ranges > 0 {
+	if slices.ContainsFunc(m.damage.ranges, func(r *damagedRange) bool { return !r.isLost() }) {
 		nodes = append(nodes, m.s.cfg.Self)
 	}
 	for _, r := range m.r.Group().Replicas {

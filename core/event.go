@@ -66,7 +66,7 @@ type (
 		// Damage is what the file still lacks, if that is what Err is about. The next repair begins there.
 		Damage *SegmentDamage
 	}
-	// SegmentDamaged follows Start for each range that recovery found missing.
+	// SegmentDamaged follows Start for each range that recovery found missing, and follows SegmentMissing.
 	SegmentDamaged struct {
 		Group  model.GroupID
 		Damage SegmentDamage
@@ -110,6 +110,7 @@ type SegmentDamage struct {
 	Position int64 // byte in File at which the batch begins
 	Cause    string
 	End      model.Offset // the next offset that may be readable
+	Denied   bool         // the node may not open the file, which can be intact
 }
 
 // Recovered is a data folder's content after recovery.
@@ -206,6 +207,11 @@ type (
 		ID    uint64
 		Group model.GroupID
 	}
+	// SegmentMissing makes a store continue at To, without the batches before it: SegmentDamaged.
+	SegmentMissing struct {
+		Group model.GroupID
+		To    model.Offset
+	}
 	// SegmentRepair puts a run of batches from another copy in the place of the damaged
 	// ones from Offset on: RepairDone. With an empty run it examines the file again.
 	SegmentRepair struct {
@@ -288,22 +294,23 @@ type SegmentMark struct {
 	Start, End model.Offset
 }
 
-func (Wake) effect()          {}
-func (Send) effect()          {}
-func (JournalAppend) effect() {}
-func (JournalRoll) effect()   {}
-func (SegmentAppend) effect() {}
-func (SegmentRoll) effect()   {}
-func (SegmentDrop) effect()   {}
-func (SegmentSync) effect()   {}
-func (SegmentReset) effect()  {}
-func (SegmentRepair) effect() {}
-func (SaveScrub) effect()     {}
-func (Checkpoint) effect()    {}
-func (Read) effect()          {}
-func (ReadAt) effect()        {}
-func (Compute) effect()       {}
-func (Reply) effect()         {}
-func (Note) effect()          {}
-func (Refuse) effect()        {}
-func (Peer) effect()          {}
+func (Wake) effect()           {}
+func (Send) effect()           {}
+func (JournalAppend) effect()  {}
+func (JournalRoll) effect()    {}
+func (SegmentAppend) effect()  {}
+func (SegmentRoll) effect()    {}
+func (SegmentDrop) effect()    {}
+func (SegmentSync) effect()    {}
+func (SegmentReset) effect()   {}
+func (SegmentRepair) effect()  {}
+func (SegmentMissing) effect() {}
+func (SaveScrub) effect()      {}
+func (Checkpoint) effect()     {}
+func (Read) effect()           {}
+func (ReadAt) effect()         {}
+func (Compute) effect()        {}
+func (Reply) effect()          {}
+func (Note) effect()           {}
+func (Refuse) effect()         {}
+func (Peer) effect()           {}

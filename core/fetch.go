@@ -16,17 +16,20 @@ import (
 // damaged replicas do not wait for each other. Releases up to cluster version 4 treat them as copies.
 const fetchAsk = copyAsk | 1<<60
 
+const objectStoreSource = "the object store"
+
 type fetch struct {
 	member   *member
 	offset   model.Offset
 	maxBytes int
 	// done gets checked batches, of which the first holds offset. It gets DATA_LOSS only if every
-	// source has answered that it has no intact copy.
+	// source has answered that it has no intact copy. Its End is then lostEnd.
 	done func(run []byte, source string, err *model.Error)
 
-	tried     int  // other replicas so far
-	uncertain bool // a source that may have the batch did not supply it
-	from      model.NodeID
+	tried     int          // other replicas so far
+	doubt     string       // a source that may have the batch and did not supply it; "": there is none
+	lostEnd   model.Offset // no source so far has a batch below it; 0: one did not say
+	from      model.Replica
 	ask       uint64
 	mark      uint64 // of ask; see inTransit
 	timeoutAt model.Mono
@@ -37,15 +40,17 @@ func (sr *segmentReader) newAsk() uint64 {
 	return sr.lastAsk | fetchAsk
 }
 
-func (sr *segmentReader) fetch(m *member, offset model.Offset, maxBytes int, done func([]byte, string, *model.Error)) {
-	sr.askNext(&fetch{member: m, offset: offset, maxBytes: maxBytes, done: done})
+// fetch starts a fetch. This replica has no intact batch from offset up to lostEnd.
+func (sr *segmentReader) fetch(m *member, offset, lostEnd model.Offset, maxBytes int,
+	done func([]byte, string, *model.Error)) {
+	sr.askNext(&fetch{member: m, offset: offset, lostEnd: lostEnd, maxBytes: maxBytes, done: done})
 }
 
-// others are the nodes with the other replicas of a group.
-func (m *member) others() (out []model.NodeID) {
+// others are the replicas of a group on other nodes.
+func (m *member) others() (out []model.Replica) {
 	for _, r := range m.r.Group().Replicas {
 		if r.ID != m.r.Self() && r.Node != m.s.cfg.Self {
-			out = append(out, r.Node)
+			out = append(out, r)
 		}
 	}
 	return out
@@ -60,15 +65,18 @@ func (sr *segmentReader) askNext(f *fetch) {
 	for others := f.member.others(); f.tried < len(others); {
 		f.from = others[f.tried]
 		f.tried++
-		if !sr.s.peers.isUp(sr.s.peers.get(f.from)) {
-			f.uncertain = true
+		if sr.s.isWrittenOff(f.from) {
+			continue
+		}
+		if !sr.s.peers.isUp(sr.s.peers.get(f.from.Node)) {
+			f.doubt = "node " + string(f.from.Node) + ", which is down; start it, or drain it if it is lost"
 			continue
 		}
 		f.ask, f.mark = sr.newAsk(), 0
 		f.timeoutAt = sr.now.Mono.Add(sr.cfg.Timing.TryTimeout)
 		sr.fetches = append(sr.fetches, f)
 		sr.wakeAt(f.timeoutAt)
-		sr.s.ask(f.from, f.ask, f.member.id, sr.s.readStored(f.offset, uint32(f.maxBytes)))
+		sr.s.ask(f.from.Node, f.ask, f.member.id, sr.s.readStored(f.offset, uint32(f.maxBytes)))
 		return
 	}
 	sr.askObjectStore(f)
@@ -84,12 +92,23 @@ func (sr *segmentReader) fetched(ask uint64, resp call.Response, err *model.Erro
 	sr.fetches = slices.Delete(sr.fetches, i, i+1)
 	if result, ok := resp.(*call.ReadResult); ok && err == nil {
 		if run := intactRun(result.Run, f.offset); len(run) > 0 {
-			f.done(run, "node "+string(f.from), nil)
+			f.done(run, f.source(), nil)
 			return
 		}
 	}
-	f.uncertain = f.uncertain || err == nil || err.Code != model.DataLoss
+	f.noteFailure(f.source(), err)
 	sr.askNext(f)
+}
+
+func (f *fetch) source() string { return "node " + string(f.from.Node) }
+
+// noteFailure takes the response of a source that has supplied no batch. err may be nil.
+func (f *fetch) noteFailure(source string, err *model.Error) {
+	if err == nil || err.Code != model.DataLoss {
+		f.doubt = source
+		return
+	}
+	f.lostEnd = min(f.lostEnd, err.End)
 }
 
 // intactRun returns the intact, consecutive batches at the start of a run, if the first holds the offset.
@@ -109,7 +128,7 @@ func intactRun(run []byte, offset model.Offset) []byte {
 func (sr *segmentReader) expireFetches() {
 	var expired []*fetch
 	sr.fetches = slices.DeleteFunc(sr.fetches, func(f *fetch) bool {
-		if sr.now.Mono >= f.timeoutAt && sr.s.peers.inTransit(f.from, &f.mark) {
+		if sr.now.Mono >= f.timeoutAt && sr.s.peers.inTransit(f.from.Node, &f.mark) {
 			f.timeoutAt = sr.now.Mono.Add(helloInterval)
 		}
 		if sr.now.Mono < f.timeoutAt {
@@ -120,7 +139,7 @@ func (sr *segmentReader) expireFetches() {
 		return true
 	})
 	for _, f := range expired {
-		f.uncertain = true
+		f.doubt = f.source()
 		sr.askNext(f)
 	}
 }
@@ -133,27 +152,27 @@ func (sr *segmentReader) askObjectStore(f *fetch) {
 		return
 	}
 	if store == nil {
-		f.uncertain = true
+		f.doubt = objectStoreSource
 		f.giveUp()
 		return
 	}
 	query := tier.Query{Group: f.member.id, Log: log, From: tier.AtOffset(f.offset), MaxBytes: f.maxBytes}
 	store.Read(query, func(data []byte, err *model.Error) {
 		if run := intactRun(data, f.offset); len(run) > 0 {
-			f.done(run, "the object store", nil)
+			f.done(run, objectStoreSource, nil)
 			return
 		}
-		f.uncertain = f.uncertain || err == nil || err.Code != model.DataLoss
+		f.noteFailure(objectStoreSource, err)
 		f.giveUp()
 	})
 }
 
 func (f *fetch) giveUp() {
-	if f.uncertain {
-		f.done(nil, "", model.Errorf(model.Unavailable, "no other copy is available now"))
+	if f.doubt != "" {
+		f.done(nil, "", model.Errorf(model.Unavailable, "no other copy is available now; there may be one at %s", f.doubt))
 		return
 	}
-	f.done(nil, "", model.Errorf(model.DataLoss, "no other copy is intact"))
+	f.done(nil, "", noCopyBelow(f.lostEnd, "no other copy is intact"))
 }
 
 // serveFetch answers another replica's fetch.
@@ -161,6 +180,10 @@ func (sr *segmentReader) serveFetch(o origin, m *member, req *call.Read) {
 	p := sr.s.peers.get(o.node)
 	if _, ok := m.partition(); !ok || p == nil || len(sr.reads) >= sr.cfg.Limits.Requests {
 		sr.s.calls.replyOrigin(o, nil, model.Errorf(model.Unavailable, "node %s cannot read these batches now", sr.cfg.Self))
+		return
+	}
+	if end := m.lacksUntil(req.Offset); end > 0 {
+		sr.s.calls.replyOrigin(o, nil, noCopyBelow(end, "node %s has not copied these batches", sr.cfg.Self))
 		return
 	}
 	sr.read(storedRead{member: m, purpose: readForPeer, offset: req.Offset, maxBytes: min(int(req.MaxBytes), copyBytes),
@@ -171,6 +194,10 @@ func (sr *segmentReader) serveFetch(o origin, m *member, req *call.Read) {
 func (sr *segmentReader) answerFetch(r *storedRead, ev *ReadDone) {
 	// A restarted node counts its asks anew, and would take this for the batches of another partition.
 	if p := sr.s.peers.get(r.peer.node); p == nil || p.inc != r.peerLife {
+		return
+	}
+	if ev.Damage != nil {
+		sr.s.calls.replyOrigin(r.peer, nil, noCopyBelow(ev.Damage.lostEnd(), "%s", ev.Err.Message))
 		return
 	}
 	sr.s.work.Charge(len(ev.Data))

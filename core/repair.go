@@ -107,15 +107,17 @@ func (sr *segmentReader) readDone(ev *ReadDone) {
 
 // readElsewhere answers a read that has failed with batches from another copy. damaged may be nil.
 func (sr *segmentReader) readElsewhere(failed *ReadDone, r storedRead, damaged *damagedRange) {
-	sr.fetch(r.member, r.offset, r.maxBytes, func(run []byte, _ string, err *model.Error) {
+	sr.fetch(r.member, r.offset, failed.Damage.lostEnd(), r.maxBytes, func(run []byte, _ string, err *model.Error) {
 		if err != nil {
 			if damaged != nil && err.Code == model.DataLoss {
 				sr.reportUnrepaired(damaged, err)
 			}
 			d := failed.Damage
-			sr.endRead(&ReadDone{ID: failed.ID, Err: model.Errorf(err.Code,
+			unreadable := model.Errorf(err.Code,
 				"offsets %d to %d of this partition are corrupt on node %s (segment file %s, byte %d), and %s",
-				d.Offset, d.end()-1, sr.cfg.Self, d.File, d.Position, err.Message)})
+				d.Offset, d.end()-1, sr.cfg.Self, d.File, d.Position, err.Message)
+			unreadable.End = err.End
+			sr.endRead(&ReadDone{ID: failed.ID, Err: unreadable})
 			return
 		}
 		if r.byTime {

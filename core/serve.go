@@ -206,6 +206,7 @@ func (ct *callTable) replyRef(ref group.Ref, resp call.Response, err *model.Erro
 	ct.forgetRef(ref, o)
 	if l, ok := resp.(*call.Located); ok && err == nil {
 		l.Missing = o.member.withDamaged(ct.s.peers.missing(o.member))
+		l.Warnings = append(ct.s.reader.damageWarnings(o.member), l.Warnings...)
 	}
 	ct.replyOrigin(o, resp, err)
 }

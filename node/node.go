@@ -238,7 +238,7 @@ func (h *Host) effect(e core.Effect) {
 	case core.Refuse:
 		h.journal(journalOp{refuse: e.Cause})
 	case core.SegmentAppend, core.SegmentRoll, core.SegmentDrop, core.SegmentReset, core.SegmentSync, core.SegmentRepair,
-		core.SegmentSkip:
+		core.SegmentSkip, core.SegmentMissing:
 		h.segment(e)
 	case core.Checkpoint:
 		h.startCheckpoint(e)

@@ -66,6 +66,8 @@ func (h *Host) segment(e core.Effect) {
 		g = e.Group
 	case core.SegmentSkip:
 		g = e.Group
+	case core.SegmentMissing:
+		g = e.Group
 	case core.SegmentSync:
 		g = e.Group
 	case core.SegmentRepair:
@@ -226,6 +228,8 @@ func (st *store) carryOut(ops []core.Effect) (done int, answers []core.Event, er
 			if err == nil && placeholder.Is(op.Batch) {
 				answers = st.reportPlaceholder(answers, op.Batch)
 			}
+		case core.SegmentMissing:
+			answers, err = st.appendMissing(answers, op.To)
 		default:
 			err = st.do(op)
 		}
@@ -237,6 +241,18 @@ func (st *store) carryOut(ops []core.Effect) (done int, answers []core.Event, er
 		}
 	}
 	return done, answers, err
+}
+
+// appendMissing leaves a gap up to an offset, and adds the event that starts its repair.
+func (st *store) appendMissing(events []core.Event, to model.Offset) ([]core.Event, error) {
+	if to <= st.End() {
+		return events, nil // an earlier copy has come further
+	}
+	if err := st.AppendMissing(to); err != nil {
+		return events, err
+	}
+	gaps := st.Gaps()
+	return append(events, core.SegmentDamaged{Group: st.group, Damage: *damage(gaps[len(gaps)-1])}), nil
 }
 
 const placeholderCause = "the journal referred to a damaged batch"
@@ -339,7 +355,7 @@ func (h *Host) letGo(st *store) bool {
 				h.countQueued(op.Batch, -1)
 				continue
 			}
-		case core.SegmentRoll, core.SegmentDrop:
+		case core.SegmentRoll, core.SegmentDrop, core.SegmentMissing:
 			if reset {
 				continue
 			}
@@ -420,7 +436,8 @@ func damage(err error) *core.SegmentDamage {
 	if !errors.As(err, &d) {
 		return nil
 	}
-	return &core.SegmentDamage{Offset: d.Offset, End: d.End, File: d.File, Position: d.Position, Cause: d.Cause}
+	return &core.SegmentDamage{Offset: d.Offset, End: d.End, File: d.File, Position: d.Position, Cause: d.Cause,
+		Denied: d.Denied()}
 }
 
 // noticeRebuilt tells of indexes that were found broken. They were made anew

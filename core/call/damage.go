@@ -1,6 +1,11 @@
 package call
 
-import "github.com/tapedeck/tapedeck/core/wire"
+import (
+	"slices"
+	"strings"
+
+	"github.com/tapedeck/tapedeck/core/wire"
+)
 
 // ReportDamage tells a partition's leader that the sender's replica cannot read some of its messages.
 // The sender repeats it for as long as that is so.
@@ -11,3 +16,11 @@ func (m *ReportDamage) Kind() Kind { return kindOf(m) }
 
 // Code implements wire.Coder.
 func (*ReportDamage) Code(*wire.Codec) {}
+
+// DataLossPrefix begins the warnings of a partition that has lost messages, or may have.
+const DataLossPrefix = "data loss: "
+
+// HasDataLoss reports whether a warning begins with DataLossPrefix.
+func (p *PartitionStatus) HasDataLoss() bool {
+	return slices.ContainsFunc(p.Warnings, func(warning string) bool { return strings.HasPrefix(warning, DataLossPrefix) })
+}

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -79,7 +80,7 @@ func (g *Gateway) describePart(rq *request, id model.GroupID, locate *model.Star
 		l := resp.(*call.Located)
 		st.LogStart, st.HighWatermark, st.Bytes = l.LogStart, l.HighWatermark, l.Bytes
 		st.AtRisk = st.AtRisk || len(l.Missing) > 0
-		st.Warnings = l.Warnings
+		st.Warnings = append(st.Warnings, l.Warnings...)
 		st.LossesTolerated = g.lossesTolerated(id, l.Missing)
 		if locate != nil {
 			st.Located = new(l.Offset)
@@ -125,6 +126,11 @@ func (g *Gateway) describeCompaction(rq *request, id model.GroupID, st *call.Par
 func includeChunks(st, chunks *call.PartitionStatus) {
 	st.AtRisk = st.AtRisk || chunks.AtRisk || chunks.Err != nil
 	st.LossesTolerated = min(st.LossesTolerated, chunks.LossesTolerated)
+	for _, warning := range chunks.Warnings {
+		if strings.HasPrefix(warning, call.DataLossPrefix) {
+			st.Warnings = append(st.Warnings, warning+" (in the hidden topic of compacted messages)")
+		}
+	}
 	if st.Err != nil {
 		return
 	}

@@ -222,7 +222,7 @@ func (l *listing) read(from model.Offset) {
 		case err.Reason == model.ReasonOffsetTooOld: // a compaction has moved the messages to the end
 			l.end = err.End
 			l.read(err.Start)
-		case err.Reason == model.ReasonObjectLost && err.End > from:
+		case err.Code == model.DataLoss && err.End > from:
 			l.skip(from, err)
 		default:
 			l.g.reply(l.rq, nil, err)
@@ -242,7 +242,7 @@ func (l *listing) listLost() {
 	})
 }
 
-// skip continues after a lost object. The leader may not have missed it yet, and then reports no problem.
+// skip continues after a lost object or range. The leader may not have missed it yet, and then reports no problem.
 func (l *listing) skip(from model.Offset, lost *model.Error) {
 	askFor(l.g, l.rq, l.staging.Partitions[0], &call.ListOpen{From: from, To: lost.End}, func(o *call.OpenOffsets) {
 		if o.Count > 0 && l.out.Problem == "" {

@@ -63,7 +63,7 @@ type Error struct {
 	RetryAfter time.Duration // > 0: google.rpc.RetryInfo
 	Leader     NodeID        // NOT_LEADER: who leads, if known
 	Expected   uint64        // SEQUENCE_*: expected sequence; FENCED: current epoch or generation
-	Start, End Offset        // OFFSET_*: log start and end; OBJECT_LOST: End, if known, follows the lost offsets
+	Start, End Offset        // OFFSET_*: log start and end; DATA_LOSS: End, if known, follows the lost offsets
 	Field      string        // INVALID_ARGUMENT: the field at fault
 }
 

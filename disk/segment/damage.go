@@ -19,7 +19,22 @@ import (
 const (
 	causeMissing = "the file is missing"
 	causeForeign = "the file holds another partition's messages"
+	causeDenied  = "permission denied"
 )
+
+// causeOf describes a failure to open a file, for which isDamage is true.
+func causeOf(err error) string {
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return causeMissing
+	case errors.Is(err, fs.ErrPermission):
+		return causeDenied
+	}
+	return err.Error()
+}
+
+// Denied reports whether the process may not open the file, whose content can well be intact.
+func (d *Damaged) Denied() bool { return d.Cause == causeDenied }
 
 // FirstTimes maps offsets at which segments begin to the append times of their first batches.
 // A batch does not name its partition, so only the time shows that a file belongs to another one.
@@ -37,11 +52,7 @@ func (s *Store) openFailure(p *part, err error) error {
 	if !isDamage(err) {
 		return fmt.Errorf("open segment file for reading: %w", err)
 	}
-	damage := &Damaged{File: s.path(p), Cause: err.Error(), Offset: p.base, End: p.end}
-	if errors.Is(err, fs.ErrNotExist) {
-		damage.Cause = causeMissing
-	}
-	return damage
+	return &Damaged{File: s.path(p), Cause: causeOf(err), Offset: p.base, End: p.end}
 }
 
 // readStamp returns the stamp of a file's first batch, or nil if it is not intact.

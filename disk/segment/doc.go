@@ -80,7 +80,7 @@
 //
 // # Concurrency
 //
-// Append, Roll, Drop, Reset, Restore, Remove, Sync and Close belong to one writer. Straight and
+// Append, AppendMissing, Roll, Drop, Reset, Restore, Remove, Sync and Close belong to one writer. Straight and
 // SyncStraight belong to whoever writes the journal, beside that writer. Read, ReadAt, Scrub,
 // Gaps, Start, End, Segments, SaveIndexes and Settled may run beside both and beside each other.
 package segment

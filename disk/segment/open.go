@@ -232,7 +232,7 @@ func (o *opening) look(f *found, name string, stop model.Offset, last bool) erro
 	empty := emptyExtent(f.base)
 	file, err := o.fs.Open(name)
 	if isDamage(err) {
-		return o.keepPartial(f, empty, stop, &Damaged{File: name, Cause: err.Error()})
+		return o.keepPartial(f, empty, stop, &Damaged{File: name, Cause: causeOf(err)})
 	}
 	if err != nil {
 		return fmt.Errorf("open segment file: %w", err)

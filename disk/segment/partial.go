@@ -70,7 +70,7 @@ func (s *Store) attach(p *part) error {
 		p.truncateTo(empty, causeMissing)
 		return nil
 	case isDamage(err):
-		p.truncateTo(empty, err.Error())
+		p.truncateTo(empty, causeOf(err))
 		return nil
 	case err != nil:
 		return fmt.Errorf("open segment file: %w", err)

@@ -130,7 +130,7 @@ func (r *Releaser) fetch(h host.Group, from, to model.Offset, then func(records 
 		} else if failure == nil {
 			records, err = RecordsFrom(read.Run, from)
 		}
-		isGap := failure != nil && failure.Reason == model.ReasonObjectLost && failure.End > from
+		isGap := failure != nil && failure.Code == model.DataLoss && failure.End > from
 		if err != nil && !isGap {
 			r.readProblem = "cannot read the scheduled messages: " + err.Error()
 			r.readAt = h.Now().Add(retryPause)

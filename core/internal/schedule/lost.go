@@ -9,9 +9,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// This file handles objects of the staging log that the store has lost. Reads skip them, so that other
-// messages are still released. A gap can hold copies, and its own messages can have copies elsewhere,
-// so its offsets do not tell which messages are lost. A search pass therefore reads the whole log,
+// This file handles objects of the staging log that the store has lost, and corrupt ranges without a copy. Reads skip
+// them, so that other messages are still released. A gap can hold copies, and its own messages can have copies
+// elsewhere, so its offsets do not tell which messages are lost. A search pass therefore reads the whole log,
 // and the pending messages that it does not find are the lost ones.
 
 // gapRetryEvery is the time between two reads that test whether a lost object is back.
@@ -135,6 +135,6 @@ func (r *Releaser) lostProblem() string {
 	if lost == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%d of %d pending messages cannot be read; put the object back, or cancel them: %s",
+	return fmt.Sprintf("%d of %d pending messages cannot be read; put the object or file back, or cancel them: %s",
 		lost, r.Pending(), r.gaps[0].cause)
 }

@@ -70,6 +70,23 @@ func (m *Nemesis) damageSegments(n *world.Node, k *config.Strike) {
 	}
 }
 
+// DamageMessage corrupts four bytes of the first segment file that holds a payload, or deletes that file. It reports
+// whether there is one. It ignores the budget, so it can destroy the last copy.
+func DamageMessage(n *world.Node, payload []byte, deleteFile bool) bool {
+	for _, f := range n.Disk.Files() {
+		position := bytes.Index(n.Disk.Bytes(f.Name), payload)
+		if position < 0 || !strings.HasPrefix(f.Name, "segments/") {
+			continue
+		}
+		n.Harm.Damaged = true
+		if deleteFile {
+			return n.Disk.Delete(f.Name) == nil
+		}
+		return n.Disk.Overwrite(f.Name, int64(position), []byte("????")) == nil
+	}
+	return false
+}
+
 // isCheckpointed reports whether the offline check sees a fault. It reads only what a checkpoint
 // covers, so it could not tell when other damage is repaired.
 func isCheckpointed(n *world.Node, intact *simdisk.Disk, f segmentFault) bool {

@@ -47,6 +47,12 @@ func (s *scenario) mend(c *command) { s.node(c, c.arg("node")).Disk.Heal() }
 // damage NODE [where=PREFIX] changes durable bytes of a stopped node's folder.
 func (s *scenario) damage(c *command) {
 	n := s.down(c)
+	if c.has("payload") {
+		if !faults.DamageMessage(n, []byte(c.str("payload", "")), c.choice("file", "corrupt", "missing") == "missing") {
+			c.fail("no segment file of %s has this payload", n.ID)
+		}
+		return
+	}
 	if !faults.Corrupt(n, s.World.Harms, c.str("where", "")) {
 		c.fail("there is nothing to damage")
 	}

@@ -60,6 +60,7 @@ type node struct {
 	redrive        tapedeckv1connect.RedriveServiceClient
 	groups         tapedeckv1connect.GroupServiceClient
 	recovery       tapedeckv1connect.RecoveryServiceClient
+	accessRecovery tapedeckv1connect.AccessRecoveryServiceClient
 	groupOffsets   tapedeckv1connect.GroupOffsetServiceClient
 	tail           tapedeckv1connect.TailServiceClient
 
@@ -211,6 +212,7 @@ func (n *nodes) at(base string) *node {
 	made.schedule = tapedeckv1connect.NewScheduleServiceClient(over(plain))
 	made.redrive = tapedeckv1connect.NewRedriveServiceClient(over(plain))
 	made.recovery = tapedeckv1connect.NewRecoveryServiceClient(over(plain))
+	made.accessRecovery = tapedeckv1connect.NewAccessRecoveryServiceClient(over(plain))
 	made.groups = tapedeckv1connect.NewGroupServiceClient(over(plain))
 	made.groupOffsets = tapedeckv1connect.NewGroupOffsetServiceClient(over(plain))
 	made.tail = tapedeckv1connect.NewTailServiceClient(over(plain))

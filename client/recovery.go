@@ -7,8 +7,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/session"
 )
 
-// RecoverCluster lists the partitions and coordinators that have no quorum without the lost nodes. With r.Confirm
-// it starts to continue each from one replica, which can lose acknowledged messages. ListLosses shows the progress.
+// RecoverCluster lists the raft groups that have no quorum without the lost nodes. With r.Confirm it starts to
+// continue each from one copy, which can lose acknowledged messages. ListLosses shows the progress. Give ctx a
+// deadline of a minute or more: with an object store, the call may first watch whether the lost nodes still write.
 func (c *Client) RecoverCluster(ctx context.Context, r *tapedeckv1.RecoverClusterRequest,
 ) (*tapedeckv1.RecoverClusterResponse, error) {
 	return repeat(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.RecoverClusterResponse, error) {
@@ -28,6 +29,14 @@ func (c *Client) ListLosses(ctx context.Context) ([]*tapedeckv1.Loss, error) {
 func (c *Client) ClearLosses(ctx context.Context) error {
 	_, err := do(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.ClearLossesResponse, error) {
 		return n.recovery.ClearLosses(ctx, &tapedeckv1.ClearLossesRequest{})
+	})
+	return err
+}
+
+// ConfirmAccess ends the suspension of tokens and rules that follows a recovery from an outdated survivor.
+func (c *Client) ConfirmAccess(ctx context.Context) error {
+	_, err := do(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.ConfirmAccessResponse, error) {
+		return n.accessRecovery.ConfirmAccess(ctx, &tapedeckv1.ConfirmAccessRequest{})
 	})
 	return err
 }

@@ -56,13 +56,29 @@ func (m *member) others() (out []model.Replica) {
 	return out
 }
 
+// sources are the replicas to ask for batches. A group without a leader may be about to be recovered, which deletes
+// the replicas that nodes with an old catalog still have. So it also asks every other node, with the replica ID 0.
+func (m *member) sources() []model.Replica {
+	sources := m.others()
+	if _, hasLeader := m.r.LeaderNode(); hasLeader {
+		return sources
+	}
+	for _, p := range m.s.peers.all {
+		isAsked := slices.ContainsFunc(sources, func(r model.Replica) bool { return r.Node == p.node.ID })
+		if !isAsked && m.s.peers.isUp(p) && p.cluster == m.s.founding.Cluster {
+			sources = append(sources, model.Replica{Node: p.node.ID, Disk: p.inc.Disk})
+		}
+	}
+	return sources
+}
+
 // askNext asks the next source, or gives up.
 func (sr *segmentReader) askNext(f *fetch) {
 	if f.member.gone {
 		f.done(nil, "", model.Errorf(model.Unavailable, "the replica was removed"))
 		return
 	}
-	for others := f.member.others(); f.tried < len(others); {
+	for others := f.member.sources(); f.tried < len(others); {
 		f.from = others[f.tried]
 		f.tried++
 		if sr.s.isWrittenOff(f.from) {
@@ -96,7 +112,9 @@ func (sr *segmentReader) fetched(ask uint64, resp call.Response, err *model.Erro
 			return
 		}
 	}
-	f.noteFailure(f.source(), err)
+	if isMember := f.from.ID != 0; isMember {
+		f.noteFailure(f.source(), err)
+	}
 	sr.askNext(f)
 }
 

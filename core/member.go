@@ -172,6 +172,7 @@ func (s *Shard) addMember(d definition, l *replica.Loader) error {
 
 func (s *Shard) createMember(g model.Group, version uint64) {
 	id, _ := s.replicaHere(&g)
+	g.Founders = s.recovery.Founders(&g, id)
 	d := definition{g, version}
 	s.seen = max(s.seen, version)
 	s.journal.write(JournalRecord{Type: RecordGroup, Group: g.ID, Payload: wire.Pieces{wire.Encode(&d)}}, false)

@@ -59,6 +59,9 @@ type peer struct {
 	link  peerLink
 	reads readWindow
 
+	addedAt model.Mono // 0 if it is configured
+	sign    peerSign
+
 	hasRack bool       // in the catalog
 	absent  bool       // the catalog lists it as unreachable
 	probeAt model.Mono // the next hello while it is absent
@@ -538,7 +541,7 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec, delayed bool) {
 			s.toldRemoved(p, version)
 		}
 	case itemLost:
-		s.refused = fmt.Sprintf("%s, as node %s says", lostCause, p.node.ID)
+		s.refused = fmt.Sprintf("%s, as node %s says", LostCause, p.node.ID)
 	default:
 		c.Fail(fmt.Errorf("packet item %d %w", kind, wire.ErrNewer))
 	}
@@ -607,7 +610,7 @@ func (ps *peerSet) leaderHeard(m *member) model.Mono {
 // add makes room for a node that was not configured here. Its address is not
 // known to the host before a Peer effect tells it.
 func (ps *peerSet) add(id model.NodeID) *peer {
-	p := &peer{node: model.Node{ID: id}, later: true}
+	p := &peer{node: model.Node{ID: id}, later: true, addedAt: ps.now.Mono}
 	at, _ := ps.find(id)
 	ps.all = slices.Insert(ps.all, at, p)
 	return p

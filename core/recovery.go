@@ -10,6 +10,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/recovery"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
@@ -25,31 +26,78 @@ import (
 // recoveryAsk marks the requests of a recovery among this node's asks.
 const recoveryAsk = copyAsk | 1<<59
 
-// lostCause is the cause of a Refuse after a recovery.
-const lostCause = RemovedCause + ": a recovery has declared its data directory lost"
+// olderGatewayWait is how long a gateway of release 0.5.0 counts as waiting. It repeats a request that takes longer.
+const olderGatewayWait = 10 * time.Second
+
+// LostCause begins the cause of a Refuse after a recovery. The directory can have messages that the cluster lacks.
+const LostCause = RemovedCause + ": a recovery has declared its data directory lost"
 
 // recoveryHost implements recovery.Host.
 type recoveryHost struct{ gateHost }
 
-func (h recoveryHost) Uptime() time.Duration   { return h.s.now.Mono.Sub(h.s.started) }
-func (h recoveryHost) Disk() model.DiskID      { return h.s.self.Disk }
-func (h recoveryHost) Groups() []model.GroupID { return h.s.Replicas() }
-func (h recoveryHost) Store() *tier.Service    { return h.s.tiering.service }
-func (h recoveryHost) Warn(text string)        { h.s.note("%s", text) }
+func (h recoveryHost) Wall() model.Wall         { return h.s.clock.Steady(h.s.now) }
+func (h recoveryHost) Uptime() time.Duration    { return h.s.now.Mono.Sub(h.s.started) }
+func (h recoveryHost) Disk() model.DiskID       { return h.s.self.Disk }
+func (h recoveryHost) NextGroup() model.GroupID { return h.s.meta.NextGroup() }
+func (h recoveryHost) Groups() []model.GroupID  { return h.s.Replicas() }
+func (h recoveryHost) Store() *tier.Service     { return h.s.tiering.service }
+func (h recoveryHost) Warn(text string)         { h.s.note("%s", text) }
 
-func (h recoveryHost) Heard(n model.NodeID) (model.DiskID, bool) {
-	if n == h.s.cfg.Self {
-		return h.s.self.Disk, true
+func (h recoveryHost) Contact(n model.NodeID) call.Contact {
+	s := h.s
+	if n == s.cfg.Self {
+		return call.Contact{Node: n, Address: s.selfNode().Address, Disk: s.self.Disk}
 	}
-	p := h.s.peers.get(n)
-	if p == nil || !p.known || h.s.now.Mono.Sub(p.heard) >= recovery.Silence {
-		return 0, false
+	p := s.peers.get(n)
+	if p == nil {
+		return call.Contact{Node: n}
 	}
-	return p.inc.Disk, true
+	c := call.Contact{Node: n, Address: p.node.Address}
+	isHeard := p.known && s.now.Mono.Sub(p.heard) < recovery.Silence
+	isForeign := p.cluster != 0 && s.founding != nil && p.cluster != s.founding.Cluster
+	switch {
+	case isHeard && isForeign:
+		c.Sign = "a node of that name runs in another cluster"
+	case isHeard && p.inc.Disk != 0:
+		c.Disk, c.Empty = p.inc.Disk, p.empty
+	default:
+		c.Sign = s.peers.signOfLife(p)
+	}
+	return c
 }
 
-func (h recoveryHost) Inspect(n model.NodeID, id uint64, req *call.InspectReplicas) {
+func (h recoveryHost) Peers() (names []model.NodeID) {
+	for _, p := range h.s.peers.all {
+		names = append(names, p.node.ID)
+	}
+	return names
+}
+
+func (h recoveryHost) Connect(n model.Node) time.Duration {
+	s := h.s
+	if p := s.peers.get(n.ID); p == nil || p.node.Address == "" {
+		s.peerFound(n)
+	}
+	if p := s.peers.get(n.ID); p != nil {
+		return s.now.Mono.Sub(max(p.addedAt, s.started))
+	}
+	return h.Uptime()
+}
+
+func (h recoveryHost) Ask(n model.NodeID, id uint64, req call.Request) {
 	h.s.ask(n, id|recoveryAsk, model.MetaGroup, req)
+}
+
+func (h recoveryHost) UseVersion(v compat.Version) bool {
+	h.s.prepareUpgrade(v)
+	return h.s.useVersion(v)
+}
+
+func (h recoveryHost) Damaged() (ranges []call.DamagedRange) {
+	for _, r := range h.s.reader.ranges {
+		ranges = append(ranges, call.DamagedRange{Group: r.member.id, From: r.from, To: r.end})
+	}
+	return ranges
 }
 
 func (h recoveryHost) Propose(command call.Request, done func(call.Response, *model.Error)) {
@@ -67,26 +115,48 @@ func (h recoveryHost) Replica(g model.GroupID) recovery.Replica {
 func (h recoveryHost) serve(o origin, m *member, req call.Request) bool {
 	s := h.s
 	switch req := req.(type) {
-	case *call.InspectReplicas:
+	case *call.InspectNode:
 		resp, err := s.recovery.Inspect(req)
 		s.calls.replyOrigin(o, resp, err)
-	case *call.RecoverCluster:
+	case *call.InspectReplicas:
+		resp, err := s.recovery.InspectForOlderRelease(req)
+		s.calls.replyOrigin(o, resp, err)
+	case *call.LeadRecovery:
+		reply := h.replyLater(o)
+		s.recovery.Lead(o.node, req, func(plan *call.RecoveryPlan, err *model.Error) { reply(plan, err) })
+	case *call.RecoverCluster: // for the recorded losses, or from a gateway of release 0.5.0
 		if !m.Leading() {
 			s.calls.replyOrigin(o, nil, m.NotLeader())
 			break
 		}
-		caller := h.incarnationOf(o.node)
-		s.recovery.Handle(req, func(resp call.Response, err *model.Error) {
-			// A node that has restarted uses the same numbers for other requests.
-			if h.incarnationOf(o.node) == caller {
-				s.calls.replyOrigin(o, resp, err)
-			}
-		})
+		reply := h.replyLater(o)
+		until := s.now.Mono.Add(olderGatewayWait)
+		isWaiting := func() bool { return s.now.Mono < until }
+		s.recovery.Recover(req, isWaiting, func(status *call.RecoveryStatus, err *model.Error) { reply(status, err) })
 	default:
 		return false
 	}
 	return true
 }
+
+func (h recoveryHost) replyLater(o origin) func(call.Response, *model.Error) {
+	caller := h.incarnationOf(o.node)
+	return func(resp call.Response, err *model.Error) {
+		// A node that has restarted uses the same numbers for other requests.
+		if h.incarnationOf(o.node) == caller {
+			h.s.calls.replyOrigin(o, resp, err)
+		}
+	}
+}
+
+// Recover implements host.Node.
+func (h gateHost) Recover(req *call.RecoverCluster, isWaiting func() bool,
+	reply func(*call.RecoveryStatus, *model.Error)) {
+	h.s.recovery.Recover(req, isWaiting, reply)
+}
+
+// SignOfLife implements host.Node.
+func (h gateHost) SignOfLife(n model.NodeID) string { return recoveryHost{h}.Contact(n).Sign }
 
 func (h recoveryHost) incarnationOf(n model.NodeID) model.Incarnation {
 	if p := h.s.peers.get(n); p != nil {
@@ -99,7 +169,7 @@ func (h recoveryHost) incarnationOf(n model.NodeID) model.Incarnation {
 func (h recoveryHost) followCatalog() {
 	h.s.recovery.CatalogChanged()
 	if h.s.recovery.IsLost(h.s.self.Disk) {
-		h.s.refused = lostCause
+		h.s.refused = LostCause
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/boots"
+	"github.com/tapedeck/tapedeck/core/internal/recovery"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -59,7 +60,11 @@ func (s *Shard) toldRemoved(p *peer, version uint64) {
 		return
 	}
 	s.cfg.Probe.Hit(probe.RemovalHeard)
-	s.refused = fmt.Sprintf("%s, as node %s says", RemovedCause, p.node.ID)
+	cause := RemovedCause
+	if recovery.IsBetween(known, version) {
+		cause = LostCause // the survivors did not know of this node
+	}
+	s.refused = fmt.Sprintf("%s, as node %s says", cause, p.node.ID)
 }
 
 // RemovedCause begins the cause of a Refuse when nothing is wrong with the folder.

@@ -205,6 +205,8 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 		s.peerFound(ev.Node)
 	case PeerDown:
 		s.peerDown(ev.Peer)
+	case PeerResponds:
+		s.peers.responds(ev)
 	case JournalDone:
 		s.journal.done(ev.Upto)
 	case SegmentDone:

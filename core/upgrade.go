@@ -70,6 +70,9 @@ func (ps *peerSet) rejectNewer(p *peer, err error) bool {
 		return false
 	}
 	ps.packetsTooNew++
+	if p != nil {
+		p.sign.tooNewUntil = ps.now.Mono.Add(reachableFor)
+	}
 	if p != nil && !p.tooNew {
 		p.tooNew = true
 		ps.logError("dropping packets from node %s: %v; install the release that node %s runs",

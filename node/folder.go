@@ -45,11 +45,17 @@ const wipeAdvice = "acknowledged data may be missing, so nothing was changed: mo
 const removedAdvice = "the data directory is intact and nothing was changed: to rejoin as an empty node, " +
 	"move its contents aside"
 
+const lostAdvice = "the data directory is intact, and may have messages that the cluster has lost: " +
+	"first save them with tapedeck export; then, to rejoin as an empty node, move its contents aside"
+
 // refusal is why a folder is never to be used again.
 func refusal(cause string) *record.Refused {
 	r := &record.Refused{File: IdentityFile, Cause: cause, Advice: wipeAdvice}
 	if r.Removed = strings.HasPrefix(cause, core.RemovedCause); r.Removed {
 		r.Advice = removedAdvice
+	}
+	if strings.HasPrefix(cause, core.LostCause) {
+		r.Advice = lostAdvice
 	}
 	return r
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -64,6 +65,9 @@ type Policy struct {
 	Quotas []Quota // by principal
 	// Version is the metadata version of the last change, and Revoked that of the last revocation.
 	Version, Revoked uint64
+	// Suspended refuses all callers but the builtin ones, after a recovery has found that the policy is out of date.
+	// It needs cluster version 6, and is not part of Code.
+	Suspended bool
 }
 
 // PolicyOf returns the policy of a catalog, which may be nil.
@@ -95,13 +99,20 @@ func InvalidToken() *model.Error {
 	return model.Errorf(model.Unauthenticated, "the token is invalid or was revoked")
 }
 
-// Verify returns UNAUTHENTICATED if a caller's credential has expired or was revoked.
+// Verify returns UNAUTHENTICATED if a caller's credential has expired or was revoked, and UNAVAILABLE while the policy
+// is suspended.
 func (p Policy) Verify(c Caller, now model.Wall) *model.Error {
 	if c.Expires != 0 && now >= c.Expires {
 		return model.Errorf(model.Unauthenticated, "the token has expired")
 	}
 	if _, ok := p.Lookup(c.Token); c.Token != "" && !ok {
 		return InvalidToken()
+	}
+	if p.Suspended && c.Builtin == 0 {
+		// Clients of every release retry this reason, so they continue after the confirmation.
+		return model.Reasoned(model.Unavailable, model.ReasonNoLeader, time.Second,
+			"tokens and permissions are suspended after a recovery, until the holder of the admin token file "+
+				"reviews them and runs tapedeck cluster recover --confirm-access")
 	}
 	return nil
 }
@@ -110,6 +121,9 @@ func (p Policy) Verify(c Caller, now model.Wall) *model.Error {
 func (p Policy) RulesOf(c Caller) Rules {
 	if c.Builtin != 0 {
 		return Rules{{Principal: c.Principal, Permission: c.Builtin}}
+	}
+	if p.Suspended {
+		return nil
 	}
 	from := sort.Search(len(p.Rules), func(i int) bool { return p.Rules[i].Principal >= c.Principal })
 	to := sort.Search(len(p.Rules), func(i int) bool { return p.Rules[i].Principal > c.Principal })

@@ -71,6 +71,12 @@ func TestEveryKindRoundTrips(t *testing.T) {
 						imported.Offsets[i].Epoch = 0
 					}
 				}
+				switch m := m.(type) { // these fields travel only in LeadRecovery and RecoveryPlan
+				case *RecoverCluster:
+					m.WithoutStore = false
+				case *RecoveryStatus:
+					*m = RecoveryStatus{Planned: m.Planned, Recorded: m.Recorded, AccessSuspended: m.AccessSuspended}
+				}
 				buf := Encode([]byte("head"), m)
 				got, err := Decode(buf[4:])
 				if err != nil || !reflect.DeepEqual(got, m) {

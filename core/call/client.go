@@ -328,6 +328,8 @@ type (
 		model.Node
 		Reachable bool
 		DiskLow   bool // its disk is nearly full, as far as this node knows
+		// SignOfLife says how the address of a node that is not reachable responds, or is empty if nothing does.
+		SignOfLife string
 
 		SupportedVersion, PreparedVersion compat.Version // 0: unknown
 	}

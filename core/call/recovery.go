@@ -1,16 +1,22 @@
 package call
 
 import (
+	"strings"
+
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // RecoverCluster plans the recovery of the groups that have no quorum without the lost nodes, and with Confirm
-// starts it. Without nodes it only asks for the recorded losses. It is both a client call and a request to the
-// metadata leader, and is safe to repeat.
+// starts it. It needs no leader of the metadata, and is safe to repeat. Without nodes it only asks the metadata leader
+// for the recorded losses.
 type RecoverCluster struct {
 	Lost    []model.NodeID
 	Confirm bool
+	// WithoutStore lets the recovery go on if the object store cannot be read. It travels only in a LeadRecovery.
+	WithoutStore bool
 }
 
 func (m *RecoverCluster) client() *row { return rowOf(m) }
@@ -19,17 +25,42 @@ func (m *RecoverCluster) client() *row { return rowOf(m) }
 type RecoveryStatus struct {
 	Planned  []Loss // that Confirm would start
 	Recorded []Loss // since the last ClearLosses
+	// AccessSuspended means that tokens and rules do not work until ConfirmAccess, or would not after Confirm.
+	AccessSuspended bool
+
+	// The rest describes a plan, and travels only in a RecoveryPlan.
+	Survivors []model.NodeID // have reported their replicas
+	Refused   []model.NodeID // are named as lost, and an earlier recovery has already refused their directories
+	Damaged   []DamagedRange // of the planned partitions' survivors, where the backup cannot repair it
+	// BackupTime is the time of the newest backup that has changes which no survivor has applied, or 0.
+	BackupTime model.Wall
 }
+
+func recoveryStatusFields() tagged.Fields[any] {
+	suspended := from(func(m *RecoveryStatus) *bool { return &m.AccessSuspended })
+	return tagged.Of(tagged.Value(1, suspendedAccess, compat.V6, suspended, (*wire.Codec).Bool))
+}
+
+// The names of the losses of the metadata group.
+const (
+	MetadataLoss = "metadata"
+	// AccessLoss has the time up to which tokens, rules and push settings are known to be current.
+	AccessLoss = "access"
+	// PushLossPrefix precedes a subscription that posts nothing until its URL is set again.
+	PushLossPrefix = "push "
+)
 
 // Loss describes a group that continues, or would continue, from one replica.
 type Loss struct {
 	Group    model.GroupID
 	Kind     model.GroupKind
-	Name     string // "metadata", "coordinator N" or "TOPIC/PARTITION"
+	Name     string // "coordinator N", "TOPIC/PARTITION", or one of the names above
 	Survivor model.NodeID
 	// Replica is the surviving one. In a plan, 0 means that none has survived and that the node gets an empty one.
 	Replica model.ReplicaID
 	Empty   bool // no replica has survived
+	// WithoutStore means that the group continues without its backup, and without the messages that were only there.
+	WithoutStore bool
 
 	// A partition keeps the offsets below End, and gives new messages those from ResumeAt on. Messages from
 	// Committed on may be lost. A deposed leader can hold others in their place, up to End.
@@ -58,7 +89,10 @@ type RecoveryState struct {
 // ClearLosses is the metadata command that forgets the losses of finished recoveries.
 type ClearLosses struct{}
 
-// InspectReplicas asks a node for a ReplicaReport.
+// ConfirmAccess is the metadata command that ends the suspension of tokens and rules.
+type ConfirmAccess struct{}
+
+// InspectReplicas asks a node for a ReplicaReport. Only release 0.5.0 sends it; later ones send InspectNode.
 type InspectReplicas struct {
 	Lost       []model.NodeID
 	MapVersion uint64 // that the node must have applied
@@ -111,6 +145,9 @@ func (m *RecoveryStatus) Kind() Kind { return kindOf(m) }
 func (m *ClearLosses) Kind() Kind { return kindOf(m) }
 
 // Kind implements Request.
+func (m *ConfirmAccess) Kind() Kind { return kindOf(m) }
+
+// Kind implements Request.
 func (m *InspectReplicas) Kind() Kind { return kindOf(m) }
 
 // Kind implements Response.
@@ -140,7 +177,7 @@ func (m *RecoveryStatus) Code(c *wire.Codec) {
 func codeLoss(c *wire.Codec, l *Loss) {
 	wire.Uint(c, &l.Group)
 	wire.Uint(c, &l.Kind)
-	wire.String(c, &l.Name)
+	codeLossName(c, l)
 	wire.String(c, &l.Survivor)
 	wire.Uint(c, &l.Replica)
 	c.Bool(&l.Empty)
@@ -156,6 +193,21 @@ func codeLoss(c *wire.Codec, l *Loss) {
 	c.Bool(&l.Reported)
 }
 
+// withoutStoreSuffix stands for Loss.WithoutStore, for which the layout of cluster version 5 has no field. A cluster
+// without a quorum cannot leave that version. Release 0.5.0 keeps the suffix, and shows it as a part of the name.
+const withoutStoreSuffix = " (without the object store)"
+
+func codeLossName(c *wire.Codec, l *Loss) {
+	name := l.Name
+	if l.WithoutStore {
+		name += withoutStoreSuffix
+	}
+	wire.String(c, &name)
+	if c.Decoding {
+		l.Name, l.WithoutStore = strings.CutSuffix(name, withoutStoreSuffix)
+	}
+}
+
 // Code implements wire.Coder.
 func (m *RecoveryState) Code(c *wire.Codec) {
 	wire.Uint(c, &m.Round)
@@ -167,6 +219,9 @@ func (m *RecoveryState) Code(c *wire.Codec) {
 
 // Code implements wire.Coder.
 func (*ClearLosses) Code(*wire.Codec) {}
+
+// Code implements wire.Coder.
+func (*ConfirmAccess) Code(*wire.Codec) {}
 
 // Code implements wire.Coder.
 func (m *InspectReplicas) Code(c *wire.Codec) {

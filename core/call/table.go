@@ -295,9 +295,13 @@ func metadataRequests() []row {
 			effect: reads, repeatable: always, wait: noWait},
 		{call: is[NodeReport](), kind: 116, since: v2, response: is[Done](), fields: nodeReportFields(),
 			effect: reads, repeatable: always, wait: noWait},
-		// Every node answers this one for itself.
+		// Every node answers these for itself.
 		{call: is[InspectReplicas](), kind: 164, since: compat.V5, response: is[ReplicaReport](),
 			effect: reads, repeatable: always, wait: noWait},
+		{call: is[InspectNode](), kind: 172, since: compat.V6, response: is[NodeInspection](),
+			effect: reads, repeatable: always, wait: noWait},
+		{call: is[LeadRecovery](), kind: 174, since: compat.V6, response: is[RecoveryPlan](),
+			effect: readsIf(func(r *LeadRecovery) bool { return !r.Request.Confirm }), repeatable: always, wait: noWait},
 	}
 }
 
@@ -403,6 +407,8 @@ func metadataCommands() []row {
 		// Recovery of a lost quorum. A repeated ClearLosses could hide a later loss.
 		{call: is[ClearLosses](), kind: 163, since: compat.V5, feature: recovery, response: is[Done](),
 			effect: writes, repeatable: never, wait: noWait, access: admin},
+		{call: is[ConfirmAccess](), kind: 176, since: compat.V6, feature: suspendedAccess, response: is[Done](),
+			effect: writes, repeatable: never, wait: noWait, access: admin},
 		{call: is[DeclareLost](), kind: 166, since: compat.V5, feature: recovery, response: is[Done](),
 			effect: writes, repeatable: always, wait: noWait, access: nodesOnly},
 		{call: is[ChooseSurvivors](), kind: 167, since: compat.V5, feature: recovery, response: is[Done](),
@@ -445,8 +451,10 @@ func responses() []row {
 		{call: is[GrantWatched](), kind: 147, since: v2},
 		{call: is[Assignment](), kind: 152, since: compat.V5},
 		{call: is[WatchChanges](), kind: 155, since: compat.V5},
-		{call: is[RecoveryStatus](), kind: 162, since: compat.V5},
+		{call: is[RecoveryStatus](), kind: 162, since: compat.V5, fields: recoveryStatusFields()},
 		{call: is[ReplicaReport](), kind: 165, since: compat.V5},
+		{call: is[NodeInspection](), kind: 173, since: compat.V6},
+		{call: is[RecoveryPlan](), kind: 175, since: compat.V6},
 		{call: is[Transferred](), kind: 181, since: v3},
 		{call: is[OpenOffsets](), kind: 183, since: v3},
 		{call: is[GroupJoined](), kind: 226, since: v3},
@@ -463,4 +471,6 @@ const (
 	scheduling     = "scheduling messages"
 	consumerGroups = "using consumer groups"
 	recovery       = "recovering a lost quorum"
+
+	suspendedAccess = "suspending access after a recovery"
 )

@@ -89,6 +89,8 @@ var table = [...]struct {
 		{153, 155, V5}, // watch sessions
 		{160, 160, V3}, // OwnAncestor
 		{161, 168, V5}, // recovery of a lost quorum
+		{172, 175, V6}, // planning a recovery; see SentAtAnyVersion
+		{176, 176, V6}, // ConfirmAccess
 		{180, 184, V3}, // transfers between partitions, CreateStaging
 		{170, 171, V3}, // NackCursors with a detail, Deliver with the ends of logs
 		{200, 202, V3}, // subscriptions with push settings

@@ -241,7 +241,8 @@ func (g *Gateway) getCluster(rq *request, c *call.GetCluster) {
 	for _, n := range cat.Nodes() {
 		supported, prepared := g.node.Versions(n)
 		out.Nodes = append(out.Nodes, call.NodeStatus{Node: *n, Reachable: g.serves(n.ID),
-			DiskLow: g.h.DiskLow(n.ID), SupportedVersion: supported, PreparedVersion: prepared})
+			DiskLow: g.h.DiskLow(n.ID), SupportedVersion: supported, PreparedVersion: prepared,
+			SignOfLife: g.node.SignOfLife(n.ID)})
 	}
 	local := map[model.GroupID]call.GroupStatus{}
 	var groups []*model.Group

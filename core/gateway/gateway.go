@@ -95,6 +95,7 @@ func (g *Gateway) Request(id uint64, c call.Client, deadline model.Mono) {
 	g.requests[id] = rq
 	g.access.count(guarded, 1)
 	_, local := c.(*call.GetCluster)
+	local = local || namesLostNodes(c)
 	if needsPolicy := guarded != nil && guarded.Caller.Builtin == 0; (!local || needsPolicy) && g.h.Catalog() == nil {
 		g.waitCatalog(rq, 0, func(err *model.Error) {
 			if err != nil {
@@ -154,7 +155,8 @@ func (g *Gateway) forward(rq *request, group model.GroupID, req call.Request) {
 // dispatch runs a call if the cluster version has it.
 func (g *Gateway) dispatch(rq *request, c call.Client) {
 	feature := call.PropertiesOf(c).Feature()
-	if feature == (compat.Feature{}) { // publishes and pulls do not pay for the closure
+	// Publishes and pulls do not pay for the closure. A recovery checks the version itself, without a leader.
+	if feature == (compat.Feature{}) || namesLostNodes(c) {
 		g.handle(rq, c)
 		return
 	}
@@ -216,7 +218,7 @@ func (g *Gateway) handle(rq *request, c call.Client) {
 	case *call.GetRebalance:
 		g.forward(rq, model.MetaGroup, c)
 	case *call.RecoverCluster:
-		g.forward(rq, model.MetaGroup, c)
+		recoverCluster(g, rq, c)
 	case *call.UpgradeCluster:
 		g.upgradeCluster(rq, c)
 	case *call.GetPolicy:

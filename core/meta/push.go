@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -20,6 +21,13 @@ func (s *state) checkPushLimit(before, after model.Push) *model.Error {
 		return full("push subscriptions", maxPushSubscriptions, "delete some")
 	}
 	return nil
+}
+
+// notePushChange maintains a subscription's PushChanged.
+func (s *state) notePushChange(d *model.Subscription, before model.Push) {
+	if d.Settings.Push != before && s.clusterVersion >= compat.V6 {
+		d.PushChanged = s.version
+	}
 }
 
 // comparePush names no values, because the caller may not be allowed to see them.

@@ -37,6 +37,8 @@ var subscriptionFields = tagged.Within(func(d *model.Subscription) *model.Subscr
 	tagged.Value(5, "detached topic", compat.V2,
 		func(d *model.Subscription) *string { return &d.DetachedTopic }, wire.String),
 	tagged.Value(6, "push", compat.V3, func(d *model.Subscription) *model.Push { return &d.Settings.Push }, call.CodePush),
+	tagged.Value(7, "last change of push", compat.V6,
+		func(d *model.Subscription) *uint64 { return &d.PushChanged }, wire.Uint),
 )
 
 func codeOffsets(c *wire.Codec, offsets *[]model.Offset) {

@@ -107,11 +107,19 @@ func (s *state) isPending(loss call.Loss) bool {
 }
 
 func (s *state) clearLosses() {
-	var pending []call.Loss
+	var open []call.Loss
 	for _, loss := range s.recovery.Losses {
-		if s.isPending(loss) {
-			pending = append(pending, loss)
+		awaitsConfirmation := s.policy.Suspended && loss.Name == call.AccessLoss
+		if s.isPending(loss) || awaitsConfirmation {
+			open = append(open, loss)
 		}
 	}
-	s.recovery.Losses = pending
+	s.recovery.Losses = open
+}
+
+func (s *state) confirmAccess() {
+	if s.policy.Suspended {
+		s.policy.Suspended = false
+		s.policy.Version = s.version
+	}
 }

@@ -38,6 +38,9 @@ func (s *state) Code(c *wire.Codec) {
 		s.codeKafkaLeaders(c)
 		s.recovery.Code(c)
 	}
+	if s.clusterVersion >= compat.V6 {
+		c.Bool(&s.policy.Suspended)
+	}
 	s.codeRecords(c)
 	wire.Slice(c, &s.producers, func(c *wire.Codec, p *producer) {
 		wire.String(c, &p.name)

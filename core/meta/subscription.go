@@ -47,12 +47,14 @@ func (s *state) createSubscription(r *call.CreateSubscription) *model.Error {
 	if err := s.checkSubscriptionRoom(subscriptionBytes(settings.Filter, r.StartsAt)); err != nil {
 		return err
 	}
-	s.putSubscription(&model.Subscription{
+	d := &model.Subscription{
 		ID: s.nextSubscription, Topic: t.ID, TopicName: t.Name, Name: r.Name,
 		Start: r.Start, StartsAt: slices.Clone(r.StartsAt), Settings: settings,
 		Coordinator: s.coordinatorOf(ref), Created: s.clock,
 		Changed: s.version,
-	})
+	}
+	s.notePushChange(d, model.Push{})
+	s.putSubscription(d)
 	s.nextSubscription++
 	return nil
 }
@@ -128,6 +130,7 @@ func (s *state) updateSubscription(r *call.UpdateSubscription) *model.Error {
 	if err := s.checkSubscriptionRoom(len(set.Filter) - len(old.Settings.Filter)); err != nil {
 		return err
 	}
+	s.notePushChange(&d, old.Settings.Push)
 	s.change(d)
 	return nil
 }

@@ -26,50 +26,94 @@ type Recovery struct {
 	// Replicas are all that survive. The first becomes the only voter.
 	Replicas []model.Replica
 	Now      model.Wall
+
+	// Unconfirmed is the index of the first entry that may not have been committed, or 0 if there is none.
+	Unconfirmed uint64
+	// WithoutStore means that the cluster has a backup which cannot be read.
+	WithoutStore bool
+	// Readmitted are replicas that the catalog has dropped, and that are now the best copies of their groups.
+	Readmitted []GroupReplica
+}
+
+// GroupReplica is a replica of a group.
+type GroupReplica struct {
+	Group   model.GroupID
+	Replica model.Replica
+}
+
+// BackupCatalog decodes the catalog of a manifest.
+func BackupCatalog(manifest []byte) (model.Catalog, error) {
+	saved, err := restore(manifest)
+	if err != nil {
+		return nil, fmt.Errorf("decode the manifest: %w", err)
+	}
+	return saved, nil
 }
 
 // Recover makes a copy of a survivor's machine the start of a new history. It takes over a backup that is newer.
 func Recover(m *Machine, r Recovery) error {
 	s := m.state
+	access := accessReview{currentAt: s.clock}
 	if r.Manifest != nil {
 		saved, err := restore(r.Manifest)
 		if err != nil {
 			return fmt.Errorf("decode the manifest: %w", err)
 		}
 		if saved.version > s.version {
+			access = carryOverAccess(s, saved, r.Unconfirmed)
 			s.adopt(saved)
 		}
 	}
-	lastChange := s.clock
+	losses := append([]call.Loss{{Name: call.MetadataLoss, LastTime: s.clock, WithoutStore: r.WithoutStore}},
+		access.losses(s)...)
 	s.version = r.Version
 	s.clock = max(s.clock, r.Now)
+	if s.policy.Suspended {
+		s.policy.Version = s.version
+	}
 	s.skipIDs()
 	s.keepReplicas(r.Replicas)
+	for _, readmitted := range r.Readmitted {
+		s.readmit(readmitted)
+	}
 	s.declareLost(slices.Concat(r.LostDisks, s.unknownDisks(r)))
 	s.recovery.Round++
-	s.addLosses([]call.Loss{{Group: model.MetaGroup, Kind: model.GroupMeta, Name: "metadata",
-		Survivor: r.Replicas[0].Node, Replica: r.Replicas[0].ID,
-		LastTime: lastChange, Started: s.clock, Change: s.nextChange, Reported: true}})
-	s.nextChange++
+	for i := range losses {
+		loss := &losses[i]
+		loss.Group, loss.Kind = model.MetaGroup, model.GroupMeta
+		loss.Survivor, loss.Replica = r.Replicas[0].Node, r.Replicas[0].ID
+		loss.Started = s.clock
+		loss.Reported = true
+		loss.Change = s.nextChange
+		s.nextChange++
+	}
+	s.addLosses(losses)
 	return nil
 }
 
-// adopt replaces the state by a backup's, except for what backups leave out.
+// adopt replaces the state by a backup's, except for the producers, which backups leave out.
 func (s *state) adopt(saved *state) {
-	saved.policy, saved.origin = s.policy, s.origin
+	saved.origin = s.origin
 	producers := s.producers
 	if saved.lastProducer() > s.lastProducer() {
 		producers = append(producers, producer{epoch: model.Epoch(saved.lastProducer() - s.lastProducer())})
 	}
 	saved.producers = producers
-	for _, d := range saved.subscriptions {
-		known, ok := s.SubscriptionByID(d.ID)
-		if ok && d.Settings.Push == known.Settings.Push.ForBackup() && known.Settings.Push.URL != "" {
-			d.Settings.Push = known.Settings.Push
-		}
-	}
 	*s = *saved
 	s.reindex()
+}
+
+// readmit lists a replica in its group again, in place of any other on its node. The node would delete it otherwise.
+func (s *state) readmit(r GroupReplica) {
+	old, exists := s.Group(r.Group)
+	if !exists {
+		return
+	}
+	g := *old
+	onSameNode := func(member model.Replica) bool { return member.Node == r.Replica.Node }
+	g.Replicas = append(slices.DeleteFunc(slices.Clone(old.Replicas), onSameNode), r.Replica)
+	g.Change = model.Change{}
+	s.putGroup(&g)
 }
 
 func (s *state) skipIDs() {
@@ -111,6 +155,8 @@ func (s *state) keepReplicas(survivors []model.Replica) {
 			n = *listed
 		}
 		n.Disk = r.Disk
+		// The nodes that were to take its replicas may be the lost ones.
+		n.Draining, n.Leaving = false, false
 		s.putNode(&n)
 	}
 	s.putGroup(&g)

@@ -103,6 +103,8 @@ func (s *state) apply(req call.Request) (call.Response, *model.Error) {
 		s.reportSurvivors(r)
 	case *call.ClearLosses:
 		s.clearLosses()
+	case *call.ConfirmAccess:
+		s.confirmAccess()
 	default:
 		panic(fmt.Sprintf("meta: %T passed as a change", req))
 	}

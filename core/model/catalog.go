@@ -162,6 +162,9 @@ type Subscription struct {
 	// DetachedTopic is the current name of its topic if that is detached. TopicName is then the
 	// former name, which another topic may have taken.
 	DetachedTopic string
+	// PushChanged is the catalog version of the last change of Settings.Push, from cluster version 6 on. Backups keep
+	// it, so a recovery can tell whether a survivor's URL and secret are current.
+	PushChanged uint64
 }
 
 // Ref is how clients address it: "topic/name".

@@ -129,6 +129,12 @@ groups:
         annotations:
           summary: "{{ $labels.node }} lists {{ $value }} groups that were recovered from one replica"
           runbook: docs/operations/runbook.md#tapedeckdatamaybelost
+      - alert: TapedeckAccessSuspended
+        expr: tapedeck_access_suspended == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.node }} refuses all tokens and rules after a recovery"
+          runbook: docs/operations/runbook.md#tapedeckaccesssuspended
       - alert: TapedeckCorruptionFound
         expr: increase(tapedeck_segment_damaged_total[1h]) > 0
         labels: {severity: warning}

@@ -42,6 +42,8 @@ TapedeckClockUntrusted:
   - ['tapedeck_clock_untrusted', 0+0x200, 1+0x200]
 TapedeckDataMayBeLost:
   - ['tapedeck_recovery_losses', 0+0x200, 3+0x200]
+TapedeckAccessSuspended:
+  - ['tapedeck_access_suspended', 0+0x200, 1+0x200]
 TapedeckCorruptionFound:
   - ['tapedeck_segment_damaged_total', 5+0x200, 5+1x200]
 TapedeckCorruptionUnrepaired:

@@ -80,7 +80,10 @@ type Config struct {
 	Deliver func(from model.NodeID, packet []byte)
 	// Down says that packets from or to the peer may have been lost.
 	Down func(peer model.NodeID)
-	Log  *slog.Logger
+	// Responds, if set, is called when the way in which a peer's addresses respond changes. sign completes the
+	// sentence "this node finds that ...", and is empty if nothing accepts connections there.
+	Responds func(peer model.NodeID, sign string)
+	Log      *slog.Logger
 	// Advertise is the client address announced to peers; it may be empty.
 	Advertise string
 	// Dial opens the connections to peers. The default is TCP.
@@ -154,6 +157,7 @@ func (n *Net) SetPeer(p model.Node) {
 	q := &peer{net: n, id: p.ID, wake: make(chan struct{}, 1), address: p.Address, primary: p.Address}
 	q.ctx, q.end = context.WithCancel(n.ctx)
 	q.client = q.newStreamClient()
+	q.signs = &signs{peer: q, byAddress: map[string]string{}}
 	q.control = &peer{net: n, id: p.ID, wake: make(chan struct{}, 1), client: q.newStreamClient()}
 	n.peers[p.ID] = q
 	n.done.Go(q.run)
@@ -231,6 +235,7 @@ type peer struct {
 
 	client *http.Client
 
+	signs   *signs      // nil in the sender of control packets
 	control *peer       // the sender of control packets; nil in that sender itself
 	open    atomic.Bool // of the sender of control packets: it is connected
 
@@ -351,19 +356,22 @@ func (p *peer) run() {
 		opened := func() {
 			up = true
 			address := p.markConnected()
+			p.signs.connected()
 			stopControl = p.startControl(address)
 			if !there {
 				there = true
 				p.net.cfg.Log.Info("connected to a peer", "peer", p.id, "address", address)
 			}
 		}
+		p.signs.begin()
 		err := p.send(opened)
 		stopControl()
+		lasted := up && time.Since(began) > backoffMax
+		p.signs.end(err, lasted)
 		if p.ctx.Err() != nil {
 			return
 		}
 		p.reportAuthRefusal(err)
-		lasted := up && time.Since(began) > backoffMax
 		p.chooseAddress(!lasted)
 		if lasted {
 			// A stream that is refused looks up for a moment, too: it resets nothing.

@@ -2,6 +2,7 @@ package connectnet
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"time"
 
@@ -14,7 +15,18 @@ import (
 
 // dialer opens connections that, with TLS, can only lead to this peer.
 func (p *peer) dialer(protocol string) tlsnet.DialFunc {
-	return p.net.cfg.TLS.DialPeer(p.net.cfg.Dial, p.id, protocol)
+	dial := p.net.cfg.Dial
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
+	}
+	observed := func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err == nil && p.signs != nil {
+			p.signs.accepted()
+		}
+		return conn, err
+	}
+	return p.net.cfg.TLS.DialPeer(observed, p.id, protocol)
 }
 
 // newStreamClient returns the client for Connect streams. Each peer needs its own, because

@@ -48,10 +48,13 @@ var rpcSamples = map[string]map[string]string{
 		"ListScheduled":   `{"topic":"w"}`,
 		"CancelScheduled": `{"topic":"w","ids":["0-0-0"]}`,
 	},
-	"tapedeck.v1.TailService":        {"Tail": `{"topic":"t","earliest":{},` + largestRead + `}`},
-	"tapedeck.v1.RedriveService":     {"Redrive": `{"topic":"w"}`, "GetRedriveState": `{"topic":"t"}`},
-	"tapedeck.v1.GroupService":       {"ListGroups": `{}`, "GetGroup": `{"group":"g"}`, "DeleteGroup": `{"group":"x"}`},
-	"tapedeck.v1.RecoveryService":    {"RecoverCluster": `{"lostNodes":["x"]}`, "ListLosses": `{}`, "ClearLosses": `{}`},
+	"tapedeck.v1.TailService":     {"Tail": `{"topic":"t","earliest":{},` + largestRead + `}`},
+	"tapedeck.v1.RedriveService":  {"Redrive": `{"topic":"w"}`, "GetRedriveState": `{"topic":"t"}`},
+	"tapedeck.v1.GroupService":    {"ListGroups": `{}`, "GetGroup": `{"group":"g"}`, "DeleteGroup": `{"group":"x"}`},
+	"tapedeck.v1.RecoveryService": {"RecoverCluster": `{"lostNodes":["x"]}`, "ListLosses": `{}`, "ClearLosses": `{}`},
+
+	"tapedeck.v1.AccessRecoveryService": {"ConfirmAccess": `{}`},
+
 	"tapedeck.v1.GroupOffsetService": {"SetGroupOffsets": `{"group":"y","topic":"t","offsets":[{"offset":1}]}`},
 	"tapedeck.v1.AdminService": {
 		"CreateTopic":        `{"name":"w","replicas":1}`,

@@ -151,8 +151,9 @@ func (n *Node) start(h engine.Host) {
 		Self: cfg.ID, Peers: cfg.Peers, Log: n.log, Advertise: cfg.Advertise, Dial: cfg.Dial, TLS: n.credentials,
 		Deliver: e.Deliver, ClusterID: e.ClusterID, IsMember: e.IsMember,
 		ClientAuth: n.guard.ClientAuth, PeerRequiresAuth: n.guard.PeerRequiresAuth,
-		Claimed: func(by model.NodeID, cluster string) { e.Event(core.Claimed{By: by, Cluster: cluster}) },
-		Down:    func(peer model.NodeID) { e.Event(core.PeerDown{Peer: peer}) },
+		Claimed:  func(by model.NodeID, cluster string) { e.Event(core.Claimed{By: by, Cluster: cluster}) },
+		Down:     func(peer model.NodeID) { e.Event(core.PeerDown{Peer: peer}) },
+		Responds: func(peer model.NodeID, sign string) { e.Event(core.PeerResponds{Peer: peer, Sign: sign}) },
 	})
 	n.metrics.Watch(metrics.Sources{Engine: e, Network: n.directory.Net, Control: n.control, FS: cfg.FS,
 		Memory: cfg.Memory, Tiered: cfg.ObjectStore != nil, Log: n.log, OnCatalog: n.guard.AuditJoins})

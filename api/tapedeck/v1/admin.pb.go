@@ -3750,8 +3750,12 @@ type GetClusterResponse struct {
 	Push *NodePush `protobuf:"bytes,9,opt,name=push,proto3" json:"push,omitempty"`
 	// The length of RecoveryService.ListLosses, as far as the responding node knows it.
 	RecoveryLosses uint32 `protobuf:"varint,10,opt,name=recovery_losses,json=recoveryLosses,proto3" json:"recovery_losses,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// True while tokens and rules are suspended after a recovery; see AccessRecoveryService.
+	AccessSuspended bool `protobuf:"varint,20,opt,name=access_suspended,json=accessSuspended,proto3" json:"access_suspended,omitempty"`
+	// Set if a recovery has undone any changes of tokens, rules and push settings after this time, until ClearLosses.
+	AccessCurrentTime *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=access_current_time,json=accessCurrentTime,proto3" json:"access_current_time,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *GetClusterResponse) Reset() {
@@ -3854,6 +3858,20 @@ func (x *GetClusterResponse) GetRecoveryLosses() uint32 {
 	return 0
 }
 
+func (x *GetClusterResponse) GetAccessSuspended() bool {
+	if x != nil {
+		return x.AccessSuspended
+	}
+	return false
+}
+
+func (x *GetClusterResponse) GetAccessCurrentTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AccessCurrentTime
+	}
+	return nil
+}
+
 // DiskUsage describes the file system of a node's data directory.
 type DiskUsage struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -3934,7 +3952,9 @@ type NodeInfo struct {
 	// The node's --rack. Empty if it has none, and at cluster version 1.
 	Rack string `protobuf:"bytes,11,opt,name=rack,proto3" json:"rack,omitempty"`
 	// True if the node has been unreachable for so long that its replicas are replaced.
-	Failed        bool `protobuf:"varint,12,opt,name=failed,proto3" json:"failed,omitempty"`
+	Failed bool `protobuf:"varint,12,opt,name=failed,proto3" json:"failed,omitempty"`
+	// Set if the node is not reachable but its address responds, for example with a TLS error. Its process then runs.
+	SignOfLife    string `protobuf:"bytes,13,opt,name=sign_of_life,json=signOfLife,proto3" json:"sign_of_life,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4051,6 +4071,13 @@ func (x *NodeInfo) GetFailed() bool {
 		return x.Failed
 	}
 	return false
+}
+
+func (x *NodeInfo) GetSignOfLife() string {
+	if x != nil {
+		return x.SignOfLife
+	}
+	return ""
 }
 
 // GroupInfo is one raft group.
@@ -5064,7 +5091,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x11GetClusterRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\ridentity_only\x18\x02 \x01(\bR\fidentityOnly\x120\n" +
-	"\x14push_subscription_id\x18\x03 \x01(\x04R\x12pushSubscriptionId\"\xad\x03\n" +
+	"\x14push_subscription_id\x18\x03 \x01(\x04R\x12pushSubscriptionId\"\xa4\x04\n" +
 	"\x12GetClusterResponse\x12\x12\n" +
 	"\x04self\x18\x01 \x01(\tR\x04self\x12\x1f\n" +
 	"\vmap_version\x18\x02 \x01(\x04R\n" +
@@ -5079,12 +5106,14 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x15object_store_unusable\x18\b \x01(\bR\x13objectStoreUnusable\x12)\n" +
 	"\x04push\x18\t \x01(\v2\x15.tapedeck.v1.NodePushR\x04push\x12'\n" +
 	"\x0frecovery_losses\x18\n" +
-	" \x01(\rR\x0erecoveryLosses\"I\n" +
+	" \x01(\rR\x0erecoveryLosses\x12)\n" +
+	"\x10access_suspended\x18\x14 \x01(\bR\x0faccessSuspended\x12J\n" +
+	"\x13access_current_time\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\x11accessCurrentTime\"I\n" +
 	"\tDiskUsage\x12\x1d\n" +
 	"\n" +
 	"free_bytes\x18\x01 \x01(\x04R\tfreeBytes\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x02 \x01(\x04R\tsizeBytes\"\xde\x02\n" +
+	"size_bytes\x18\x02 \x01(\x04R\tsizeBytes\"\x80\x03\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -5098,7 +5127,9 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x10prepared_version\x18\n" +
 	" \x01(\rR\x0fpreparedVersion\x12\x12\n" +
 	"\x04rack\x18\v \x01(\tR\x04rack\x12\x16\n" +
-	"\x06failed\x18\f \x01(\bR\x06failed\"\xad\x02\n" +
+	"\x06failed\x18\f \x01(\bR\x06failed\x12 \n" +
+	"\fsign_of_life\x18\r \x01(\tR\n" +
+	"signOfLife\"\xad\x02\n" +
 	"\tGroupInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12*\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x16.tapedeck.v1.GroupKindR\x04kind\x12\x14\n" +
@@ -5363,51 +5394,52 @@ var file_tapedeck_v1_admin_proto_depIdxs = []int32{
 	44,  // 97: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
 	42,  // 98: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
 	69,  // 99: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
-	2,   // 100: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	45,  // 101: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	3,   // 102: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	6,   // 103: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	13,  // 104: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	16,  // 105: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	18,  // 106: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	20,  // 107: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	22,  // 108: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	26,  // 109: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	29,  // 110: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	31,  // 111: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	33,  // 112: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	35,  // 113: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	38,  // 114: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	40,  // 115: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	46,  // 116: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	48,  // 117: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	50,  // 118: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	52,  // 119: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	54,  // 120: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	5,   // 121: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	7,   // 122: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	14,  // 123: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	17,  // 124: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	19,  // 125: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	21,  // 126: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	23,  // 127: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	27,  // 128: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	30,  // 129: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	32,  // 130: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	34,  // 131: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	36,  // 132: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	39,  // 133: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	41,  // 134: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	47,  // 135: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	49,  // 136: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	51,  // 137: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	53,  // 138: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	55,  // 139: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	121, // [121:140] is the sub-list for method output_type
-	102, // [102:121] is the sub-list for method input_type
-	102, // [102:102] is the sub-list for extension type_name
-	102, // [102:102] is the sub-list for extension extendee
-	0,   // [0:102] is the sub-list for field type_name
+	62,  // 100: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
+	2,   // 101: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	45,  // 102: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	3,   // 103: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	6,   // 104: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	13,  // 105: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	16,  // 106: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	18,  // 107: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	20,  // 108: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	22,  // 109: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	26,  // 110: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	29,  // 111: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	31,  // 112: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	33,  // 113: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	35,  // 114: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	38,  // 115: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	40,  // 116: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	46,  // 117: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	48,  // 118: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	50,  // 119: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	52,  // 120: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	54,  // 121: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	5,   // 122: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	7,   // 123: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	14,  // 124: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	17,  // 125: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	19,  // 126: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	21,  // 127: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	23,  // 128: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	27,  // 129: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	30,  // 130: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	32,  // 131: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	34,  // 132: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	36,  // 133: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	39,  // 134: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	41,  // 135: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	47,  // 136: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	49,  // 137: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	51,  // 138: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	53,  // 139: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	55,  // 140: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	122, // [122:141] is the sub-list for method output_type
+	103, // [103:122] is the sub-list for method input_type
+	103, // [103:103] is the sub-list for extension type_name
+	103, // [103:103] is the sub-list for extension extendee
+	0,   // [0:103] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }

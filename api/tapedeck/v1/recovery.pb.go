@@ -30,9 +30,11 @@ type RecoverClusterRequest struct {
 	// The IDs of all nodes whose data directories are lost; at least one.
 	LostNodes []string `protobuf:"bytes,1,rep,name=lost_nodes,json=lostNodes,proto3" json:"lost_nodes,omitempty"`
 	// Start the recovery. Otherwise nothing changes.
-	Confirm       bool `protobuf:"varint,2,opt,name=confirm,proto3" json:"confirm,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Confirm bool `protobuf:"varint,2,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	// Go on if the object store cannot be read, and lose what only it holds.
+	WithoutObjectStore bool `protobuf:"varint,3,opt,name=without_object_store,json=withoutObjectStore,proto3" json:"without_object_store,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *RecoverClusterRequest) Reset() {
@@ -79,14 +81,27 @@ func (x *RecoverClusterRequest) GetConfirm() bool {
 	return false
 }
 
+func (x *RecoverClusterRequest) GetWithoutObjectStore() bool {
+	if x != nil {
+		return x.WithoutObjectStore
+	}
+	return false
+}
+
 type RecoverClusterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The groups that confirm would recover.
 	Planned []*Loss `protobuf:"bytes,1,rep,name=planned,proto3" json:"planned,omitempty"`
 	// As in ListLossesResponse.
-	Recorded      []*Loss `protobuf:"bytes,2,rep,name=recorded,proto3" json:"recorded,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Recorded []*Loss `protobuf:"bytes,2,rep,name=recorded,proto3" json:"recorded,omitempty"`
+	// In a plan, the nodes whose replicas were compared.
+	Survivors []string `protobuf:"bytes,3,rep,name=survivors,proto3" json:"survivors,omitempty"`
+	// In a plan, the lost nodes whose data directories an earlier recovery has already refused.
+	RefusedNodes []string `protobuf:"bytes,4,rep,name=refused_nodes,json=refusedNodes,proto3" json:"refused_nodes,omitempty"`
+	// Tokens and rules are suspended, or would be after confirm.
+	AccessSuspended bool `protobuf:"varint,5,opt,name=access_suspended,json=accessSuspended,proto3" json:"access_suspended,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RecoverClusterResponse) Reset() {
@@ -133,10 +148,33 @@ func (x *RecoverClusterResponse) GetRecorded() []*Loss {
 	return nil
 }
 
+func (x *RecoverClusterResponse) GetSurvivors() []string {
+	if x != nil {
+		return x.Survivors
+	}
+	return nil
+}
+
+func (x *RecoverClusterResponse) GetRefusedNodes() []string {
+	if x != nil {
+		return x.RefusedNodes
+	}
+	return nil
+}
+
+func (x *RecoverClusterResponse) GetAccessSuspended() bool {
+	if x != nil {
+		return x.AccessSuspended
+	}
+	return false
+}
+
 // Loss describes a group that continues, or would continue, from one replica.
 type Loss struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "TOPIC/PARTITION", "coordinator N" or "metadata".
+	// "TOPIC/PARTITION", "coordinator N" or "metadata". With the metadata come "access", whose last_change_time is the
+	// time up to which tokens, rules and push settings are known to be current, and "push TOPIC/SUBSCRIPTION" for each
+	// subscription that posts nothing until its URL is set again.
 	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// The node from which the group continues.
 	Survivor string `protobuf:"bytes,2,opt,name=survivor,proto3" json:"survivor,omitempty"`
@@ -149,7 +187,11 @@ type Loss struct {
 	// Not set in a plan.
 	StartTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
 	// The recovery has started, but the group has no leader yet.
-	Pending       bool `protobuf:"varint,7,opt,name=pending,proto3" json:"pending,omitempty"`
+	Pending bool `protobuf:"varint,7,opt,name=pending,proto3" json:"pending,omitempty"`
+	// The group continues without its backup, and without the messages that were only in the object store.
+	WithoutObjectStore bool `protobuf:"varint,20,opt,name=without_object_store,json=withoutObjectStore,proto3" json:"without_object_store,omitempty"`
+	// In a plan, the offsets before first_offset that the survivor is known to be unable to read, and the backup lacks.
+	Damaged       []*DamagedOffsets `protobuf:"bytes,21,rep,name=damaged,proto3" json:"damaged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -233,7 +275,74 @@ func (x *Loss) GetPending() bool {
 	return false
 }
 
-// LostOffsets bounds the messages that a partition may have lost. A plan leaves out what the object store adds.
+func (x *Loss) GetWithoutObjectStore() bool {
+	if x != nil {
+		return x.WithoutObjectStore
+	}
+	return false
+}
+
+func (x *Loss) GetDamaged() []*DamagedOffsets {
+	if x != nil {
+		return x.Damaged
+	}
+	return nil
+}
+
+// DamagedOffsets are those from first_offset up to but excluding end_offset.
+type DamagedOffsets struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FirstOffset   uint64                 `protobuf:"varint,1,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
+	EndOffset     uint64                 `protobuf:"varint,2,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DamagedOffsets) Reset() {
+	*x = DamagedOffsets{}
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DamagedOffsets) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DamagedOffsets) ProtoMessage() {}
+
+func (x *DamagedOffsets) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DamagedOffsets.ProtoReflect.Descriptor instead.
+func (*DamagedOffsets) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_recovery_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *DamagedOffsets) GetFirstOffset() uint64 {
+	if x != nil {
+		return x.FirstOffset
+	}
+	return 0
+}
+
+func (x *DamagedOffsets) GetEndOffset() uint64 {
+	if x != nil {
+		return x.EndOffset
+	}
+	return 0
+}
+
+// LostOffsets bounds the messages that a partition may have lost.
 type LostOffsets struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Every lost message had an offset from this one up to resume_offset.
@@ -249,7 +358,7 @@ type LostOffsets struct {
 
 func (x *LostOffsets) Reset() {
 	*x = LostOffsets{}
-	mi := &file_tapedeck_v1_recovery_proto_msgTypes[3]
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -261,7 +370,7 @@ func (x *LostOffsets) String() string {
 func (*LostOffsets) ProtoMessage() {}
 
 func (x *LostOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_recovery_proto_msgTypes[3]
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -274,7 +383,7 @@ func (x *LostOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOffsets.ProtoReflect.Descriptor instead.
 func (*LostOffsets) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_recovery_proto_rawDescGZIP(), []int{3}
+	return file_tapedeck_v1_recovery_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *LostOffsets) GetFirstOffset() uint64 {
@@ -306,7 +415,7 @@ type ListLossesRequest struct {
 
 func (x *ListLossesRequest) Reset() {
 	*x = ListLossesRequest{}
-	mi := &file_tapedeck_v1_recovery_proto_msgTypes[4]
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -318,7 +427,7 @@ func (x *ListLossesRequest) String() string {
 func (*ListLossesRequest) ProtoMessage() {}
 
 func (x *ListLossesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_recovery_proto_msgTypes[4]
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -331,19 +440,21 @@ func (x *ListLossesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLossesRequest.ProtoReflect.Descriptor instead.
 func (*ListLossesRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_recovery_proto_rawDescGZIP(), []int{4}
+	return file_tapedeck_v1_recovery_proto_rawDescGZIP(), []int{5}
 }
 
 type ListLossesResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Losses        []*Loss                `protobuf:"bytes,1,rep,name=losses,proto3" json:"losses,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Losses []*Loss                `protobuf:"bytes,1,rep,name=losses,proto3" json:"losses,omitempty"`
+	// Tokens and rules do not work until AccessRecoveryService.ConfirmAccess.
+	AccessSuspended bool `protobuf:"varint,20,opt,name=access_suspended,json=accessSuspended,proto3" json:"access_suspended,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ListLossesResponse) Reset() {
 	*x = ListLossesResponse{}
-	mi := &file_tapedeck_v1_recovery_proto_msgTypes[5]
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -355,7 +466,7 @@ func (x *ListLossesResponse) String() string {
 func (*ListLossesResponse) ProtoMessage() {}
 
 func (x *ListLossesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_recovery_proto_msgTypes[5]
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -368,7 +479,7 @@ func (x *ListLossesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLossesResponse.ProtoReflect.Descriptor instead.
 func (*ListLossesResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_recovery_proto_rawDescGZIP(), []int{5}
+	return file_tapedeck_v1_recovery_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListLossesResponse) GetLosses() []*Loss {
@@ -376,6 +487,13 @@ func (x *ListLossesResponse) GetLosses() []*Loss {
 		return x.Losses
 	}
 	return nil
+}
+
+func (x *ListLossesResponse) GetAccessSuspended() bool {
+	if x != nil {
+		return x.AccessSuspended
+	}
+	return false
 }
 
 type ClearLossesRequest struct {
@@ -386,7 +504,7 @@ type ClearLossesRequest struct {
 
 func (x *ClearLossesRequest) Reset() {
 	*x = ClearLossesRequest{}
-	mi := &file_tapedeck_v1_recovery_proto_msgTypes[6]
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -398,7 +516,7 @@ func (x *ClearLossesRequest) String() string {
 func (*ClearLossesRequest) ProtoMessage() {}
 
 func (x *ClearLossesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_recovery_proto_msgTypes[6]
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -411,7 +529,7 @@ func (x *ClearLossesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClearLossesRequest.ProtoReflect.Descriptor instead.
 func (*ClearLossesRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_recovery_proto_rawDescGZIP(), []int{6}
+	return file_tapedeck_v1_recovery_proto_rawDescGZIP(), []int{7}
 }
 
 type ClearLossesResponse struct {
@@ -422,7 +540,7 @@ type ClearLossesResponse struct {
 
 func (x *ClearLossesResponse) Reset() {
 	*x = ClearLossesResponse{}
-	mi := &file_tapedeck_v1_recovery_proto_msgTypes[7]
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -434,7 +552,7 @@ func (x *ClearLossesResponse) String() string {
 func (*ClearLossesResponse) ProtoMessage() {}
 
 func (x *ClearLossesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_recovery_proto_msgTypes[7]
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -447,21 +565,97 @@ func (x *ClearLossesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClearLossesResponse.ProtoReflect.Descriptor instead.
 func (*ClearLossesResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_recovery_proto_rawDescGZIP(), []int{7}
+	return file_tapedeck_v1_recovery_proto_rawDescGZIP(), []int{8}
+}
+
+type ConfirmAccessRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmAccessRequest) Reset() {
+	*x = ConfirmAccessRequest{}
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmAccessRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmAccessRequest) ProtoMessage() {}
+
+func (x *ConfirmAccessRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmAccessRequest.ProtoReflect.Descriptor instead.
+func (*ConfirmAccessRequest) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_recovery_proto_rawDescGZIP(), []int{9}
+}
+
+type ConfirmAccessResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmAccessResponse) Reset() {
+	*x = ConfirmAccessResponse{}
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmAccessResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmAccessResponse) ProtoMessage() {}
+
+func (x *ConfirmAccessResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_recovery_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmAccessResponse.ProtoReflect.Descriptor instead.
+func (*ConfirmAccessResponse) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_recovery_proto_rawDescGZIP(), []int{10}
 }
 
 var File_tapedeck_v1_recovery_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_recovery_proto_rawDesc = "" +
 	"\n" +
-	"\x1atapedeck/v1/recovery.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"P\n" +
+	"\x1atapedeck/v1/recovery.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x82\x01\n" +
 	"\x15RecoverClusterRequest\x12\x1d\n" +
 	"\n" +
 	"lost_nodes\x18\x01 \x03(\tR\tlostNodes\x12\x18\n" +
-	"\aconfirm\x18\x02 \x01(\bR\aconfirm\"t\n" +
+	"\aconfirm\x18\x02 \x01(\bR\aconfirm\x120\n" +
+	"\x14without_object_store\x18\x03 \x01(\bR\x12withoutObjectStore\"\xe2\x01\n" +
 	"\x16RecoverClusterResponse\x12+\n" +
 	"\aplanned\x18\x01 \x03(\v2\x11.tapedeck.v1.LossR\aplanned\x12-\n" +
-	"\brecorded\x18\x02 \x03(\v2\x11.tapedeck.v1.LossR\brecorded\"\xa6\x02\n" +
+	"\brecorded\x18\x02 \x03(\v2\x11.tapedeck.v1.LossR\brecorded\x12\x1c\n" +
+	"\tsurvivors\x18\x03 \x03(\tR\tsurvivors\x12#\n" +
+	"\rrefused_nodes\x18\x04 \x03(\tR\frefusedNodes\x12)\n" +
+	"\x10access_suspended\x18\x05 \x01(\bR\x0faccessSuspended\"\x8f\x03\n" +
 	"\x04Loss\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1a\n" +
 	"\bsurvivor\x18\x02 \x01(\tR\bsurvivor\x12\x1d\n" +
@@ -471,22 +665,33 @@ const file_tapedeck_v1_recovery_proto_rawDesc = "" +
 	"\aoffsets\x18\x05 \x01(\v2\x18.tapedeck.v1.LostOffsetsR\aoffsets\x129\n" +
 	"\n" +
 	"start_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x12\x18\n" +
-	"\apending\x18\a \x01(\bR\apending\"t\n" +
+	"\apending\x18\a \x01(\bR\apending\x120\n" +
+	"\x14without_object_store\x18\x14 \x01(\bR\x12withoutObjectStore\x125\n" +
+	"\adamaged\x18\x15 \x03(\v2\x1b.tapedeck.v1.DamagedOffsetsR\adamaged\"R\n" +
+	"\x0eDamagedOffsets\x12!\n" +
+	"\ffirst_offset\x18\x01 \x01(\x04R\vfirstOffset\x12\x1d\n" +
+	"\n" +
+	"end_offset\x18\x02 \x01(\x04R\tendOffset\"t\n" +
 	"\vLostOffsets\x12!\n" +
 	"\ffirst_offset\x18\x01 \x01(\x04R\vfirstOffset\x12\x1d\n" +
 	"\n" +
 	"end_offset\x18\x02 \x01(\x04R\tendOffset\x12#\n" +
 	"\rresume_offset\x18\x03 \x01(\x04R\fresumeOffset\"\x13\n" +
-	"\x11ListLossesRequest\"?\n" +
+	"\x11ListLossesRequest\"j\n" +
 	"\x12ListLossesResponse\x12)\n" +
-	"\x06losses\x18\x01 \x03(\v2\x11.tapedeck.v1.LossR\x06losses\"\x14\n" +
+	"\x06losses\x18\x01 \x03(\v2\x11.tapedeck.v1.LossR\x06losses\x12)\n" +
+	"\x10access_suspended\x18\x14 \x01(\bR\x0faccessSuspended\"\x14\n" +
 	"\x12ClearLossesRequest\"\x15\n" +
-	"\x13ClearLossesResponse2\xe8\x02\n" +
+	"\x13ClearLossesResponse\"\x16\n" +
+	"\x14ConfirmAccessRequest\"\x17\n" +
+	"\x15ConfirmAccessResponse2\xe8\x02\n" +
 	"\x0fRecoveryService\x12y\n" +
 	"\x0eRecoverCluster\x12\".tapedeck.v1.RecoverClusterRequest\x1a#.tapedeck.v1.RecoverClusterResponse\"\x1e\x82\xd3\xe4\x93\x02\x18:\x01*\"\x13/v1/cluster/recover\x12l\n" +
 	"\n" +
 	"ListLosses\x12\x1e.tapedeck.v1.ListLossesRequest\x1a\x1f.tapedeck.v1.ListLossesResponse\"\x1d\x82\xd3\xe4\x93\x02\x14\x12\x12/v1/cluster/losses\x90\x02\x01\x12l\n" +
-	"\vClearLosses\x12\x1f.tapedeck.v1.ClearLossesRequest\x1a .tapedeck.v1.ClearLossesResponse\"\x1a\x82\xd3\xe4\x93\x02\x14*\x12/v1/cluster/lossesB9Z7github.com/tapedeck/tapedeck/api/tapedeck/v1;tapedeckv1b\x06proto3"
+	"\vClearLosses\x12\x1f.tapedeck.v1.ClearLossesRequest\x1a .tapedeck.v1.ClearLossesResponse\"\x1a\x82\xd3\xe4\x93\x02\x14*\x12/v1/cluster/losses2\x96\x01\n" +
+	"\x15AccessRecoveryService\x12}\n" +
+	"\rConfirmAccess\x12!.tapedeck.v1.ConfirmAccessRequest\x1a\".tapedeck.v1.ConfirmAccessResponse\"%\x82\xd3\xe4\x93\x02\x1f:\x01*\"\x1a/v1/cluster/confirm-accessB9Z7github.com/tapedeck/tapedeck/api/tapedeck/v1;tapedeckv1b\x06proto3"
 
 var (
 	file_tapedeck_v1_recovery_proto_rawDescOnce sync.Once
@@ -500,36 +705,42 @@ func file_tapedeck_v1_recovery_proto_rawDescGZIP() []byte {
 	return file_tapedeck_v1_recovery_proto_rawDescData
 }
 
-var file_tapedeck_v1_recovery_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_tapedeck_v1_recovery_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_tapedeck_v1_recovery_proto_goTypes = []any{
 	(*RecoverClusterRequest)(nil),  // 0: tapedeck.v1.RecoverClusterRequest
 	(*RecoverClusterResponse)(nil), // 1: tapedeck.v1.RecoverClusterResponse
 	(*Loss)(nil),                   // 2: tapedeck.v1.Loss
-	(*LostOffsets)(nil),            // 3: tapedeck.v1.LostOffsets
-	(*ListLossesRequest)(nil),      // 4: tapedeck.v1.ListLossesRequest
-	(*ListLossesResponse)(nil),     // 5: tapedeck.v1.ListLossesResponse
-	(*ClearLossesRequest)(nil),     // 6: tapedeck.v1.ClearLossesRequest
-	(*ClearLossesResponse)(nil),    // 7: tapedeck.v1.ClearLossesResponse
-	(*timestamppb.Timestamp)(nil),  // 8: google.protobuf.Timestamp
+	(*DamagedOffsets)(nil),         // 3: tapedeck.v1.DamagedOffsets
+	(*LostOffsets)(nil),            // 4: tapedeck.v1.LostOffsets
+	(*ListLossesRequest)(nil),      // 5: tapedeck.v1.ListLossesRequest
+	(*ListLossesResponse)(nil),     // 6: tapedeck.v1.ListLossesResponse
+	(*ClearLossesRequest)(nil),     // 7: tapedeck.v1.ClearLossesRequest
+	(*ClearLossesResponse)(nil),    // 8: tapedeck.v1.ClearLossesResponse
+	(*ConfirmAccessRequest)(nil),   // 9: tapedeck.v1.ConfirmAccessRequest
+	(*ConfirmAccessResponse)(nil),  // 10: tapedeck.v1.ConfirmAccessResponse
+	(*timestamppb.Timestamp)(nil),  // 11: google.protobuf.Timestamp
 }
 var file_tapedeck_v1_recovery_proto_depIdxs = []int32{
-	2, // 0: tapedeck.v1.RecoverClusterResponse.planned:type_name -> tapedeck.v1.Loss
-	2, // 1: tapedeck.v1.RecoverClusterResponse.recorded:type_name -> tapedeck.v1.Loss
-	8, // 2: tapedeck.v1.Loss.last_change_time:type_name -> google.protobuf.Timestamp
-	3, // 3: tapedeck.v1.Loss.offsets:type_name -> tapedeck.v1.LostOffsets
-	8, // 4: tapedeck.v1.Loss.start_time:type_name -> google.protobuf.Timestamp
-	2, // 5: tapedeck.v1.ListLossesResponse.losses:type_name -> tapedeck.v1.Loss
-	0, // 6: tapedeck.v1.RecoveryService.RecoverCluster:input_type -> tapedeck.v1.RecoverClusterRequest
-	4, // 7: tapedeck.v1.RecoveryService.ListLosses:input_type -> tapedeck.v1.ListLossesRequest
-	6, // 8: tapedeck.v1.RecoveryService.ClearLosses:input_type -> tapedeck.v1.ClearLossesRequest
-	1, // 9: tapedeck.v1.RecoveryService.RecoverCluster:output_type -> tapedeck.v1.RecoverClusterResponse
-	5, // 10: tapedeck.v1.RecoveryService.ListLosses:output_type -> tapedeck.v1.ListLossesResponse
-	7, // 11: tapedeck.v1.RecoveryService.ClearLosses:output_type -> tapedeck.v1.ClearLossesResponse
-	9, // [9:12] is the sub-list for method output_type
-	6, // [6:9] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	2,  // 0: tapedeck.v1.RecoverClusterResponse.planned:type_name -> tapedeck.v1.Loss
+	2,  // 1: tapedeck.v1.RecoverClusterResponse.recorded:type_name -> tapedeck.v1.Loss
+	11, // 2: tapedeck.v1.Loss.last_change_time:type_name -> google.protobuf.Timestamp
+	4,  // 3: tapedeck.v1.Loss.offsets:type_name -> tapedeck.v1.LostOffsets
+	11, // 4: tapedeck.v1.Loss.start_time:type_name -> google.protobuf.Timestamp
+	3,  // 5: tapedeck.v1.Loss.damaged:type_name -> tapedeck.v1.DamagedOffsets
+	2,  // 6: tapedeck.v1.ListLossesResponse.losses:type_name -> tapedeck.v1.Loss
+	0,  // 7: tapedeck.v1.RecoveryService.RecoverCluster:input_type -> tapedeck.v1.RecoverClusterRequest
+	5,  // 8: tapedeck.v1.RecoveryService.ListLosses:input_type -> tapedeck.v1.ListLossesRequest
+	7,  // 9: tapedeck.v1.RecoveryService.ClearLosses:input_type -> tapedeck.v1.ClearLossesRequest
+	9,  // 10: tapedeck.v1.AccessRecoveryService.ConfirmAccess:input_type -> tapedeck.v1.ConfirmAccessRequest
+	1,  // 11: tapedeck.v1.RecoveryService.RecoverCluster:output_type -> tapedeck.v1.RecoverClusterResponse
+	6,  // 12: tapedeck.v1.RecoveryService.ListLosses:output_type -> tapedeck.v1.ListLossesResponse
+	8,  // 13: tapedeck.v1.RecoveryService.ClearLosses:output_type -> tapedeck.v1.ClearLossesResponse
+	10, // 14: tapedeck.v1.AccessRecoveryService.ConfirmAccess:output_type -> tapedeck.v1.ConfirmAccessResponse
+	11, // [11:15] is the sub-list for method output_type
+	7,  // [7:11] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_recovery_proto_init() }
@@ -543,9 +754,9 @@ func file_tapedeck_v1_recovery_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_recovery_proto_rawDesc), len(file_tapedeck_v1_recovery_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   11,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_tapedeck_v1_recovery_proto_goTypes,
 		DependencyIndexes: file_tapedeck_v1_recovery_proto_depIdxs,

@@ -57,6 +57,8 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 			if s.GetObjectStoreUnusable() {
 				state += ", CANNOT USE OBJECT STORE"
 			}
+		case n.GetSignOfLife() != "":
+			state = "NOT REACHABLE, MAY BE RUNNING"
 		case !n.GetReachable():
 			state = "NOT REACHABLE"
 		}
@@ -68,11 +70,19 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 	if err := p.table("NODE ADDRESS STATE LEADS", rows); err != nil {
 		return err
 	}
+	for _, n := range s.GetNodes() {
+		if sign := n.GetSignOfLife(); sign != "" {
+			p.facts(n.GetId(), sign)
+		}
+	}
 	if len(s.GetGroups()) == 0 {
 		p.facts("NOT READY", s.GetSelf()+" has no cluster metadata; its log says what it is waiting for")
 	}
 	if losses := s.GetRecoveryLosses(); losses > 0 {
 		p.facts("recovered groups that MAY HAVE LOST DATA (see tapedeck cluster recover)", losses)
+	}
+	if text := accessWarning(s.GetAccessSuspended(), s.GetAccessCurrentTime()); text != "" {
+		p.facts("ACCESS", text)
 	}
 	if without > 0 {
 		p.facts("groups without a known leader", without)

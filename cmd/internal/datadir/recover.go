@@ -58,16 +58,18 @@ func (c *RecoverCmd) Run(_ context.Context, std *cli.Stdio) error {
 	}
 	if !c.Yes {
 		_, err = fmt.Fprintln(std.Out,
-			"Nothing was changed. Add --yes on the survivor with the highest term, and then index.")
+			"Nothing was changed. For the whole plan, start the survivors and run: tapedeck cluster recover --lost "+
+				joinNames(c.Lost))
 		return err
 	}
 	if err := node.RequestRecovery(fs, c.Lost); err != nil {
 		return fmt.Errorf("%s: %w", c.Data, err)
 	}
 	_, err = fmt.Fprintf(std.Out,
-		"Start this node and all other survivors. It takes over the metadata unless that has a quorum\n"+
-			"or a lost node responds, and logs the outcome. Then run: tapedeck cluster recover --lost %s\n",
-		joinNames(c.Lost))
+		"Start this node and all other survivors. They take over the metadata unless that has a quorum or a lost\n"+
+			"node shows a sign of life, and this node logs the outcome. THE LOST DATA DIRECTORIES ARE THEN REFUSED FOR EVER.\n"+
+			"To cancel before the start, delete %s. After it, run: tapedeck cluster recover --lost %s\n",
+		filepath.Join(c.Data, "RECOVER"), joinNames(c.Lost))
 	return err
 }
 

@@ -76,6 +76,10 @@ type Node interface {
 	Watermarks() *watch.Table
 	// HasReplica reports whether the node runs a replica of a group.
 	HasReplica(g model.GroupID) bool
+	// Recover serves a RecoverCluster that names lost nodes, and calls reply once unless isWaiting turns false.
+	Recover(req *call.RecoverCluster, isWaiting func() bool, reply func(*call.RecoveryStatus, *model.Error))
+	// SignOfLife returns how the address of a node that is not heard responds, or "".
+	SignOfLife(n model.NodeID) string
 }
 
 // Adapter completes the host of one state machine without allocating. Its zero value is ready.
@@ -155,3 +159,8 @@ func (basicNode) DelayStart() (model.Wall, bool)             { return 0, false }
 func (basicNode) Watermarks() *watch.Table                   { return nil }
 func (basicNode) HasReplica(model.GroupID) bool              { return false }
 func (basicNode) PrepareUpgrade(compat.Version)              {}
+func (basicNode) SignOfLife(model.NodeID) string             { return "" }
+
+func (basicNode) Recover(_ *call.RecoverCluster, _ func() bool, reply func(*call.RecoveryStatus, *model.Error)) {
+	reply(nil, model.Errorf(model.Unimplemented, "this host cannot recover a quorum"))
+}

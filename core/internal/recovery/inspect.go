@@ -11,8 +11,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/subscription"
 )
 
-// Inspect answers InspectReplicas.
-func (s *Service) Inspect(req *call.InspectReplicas) (call.Response, *model.Error) {
+// Inspect answers InspectNode.
+func (s *Service) Inspect(req *call.InspectNode) (*call.NodeInspection, *model.Error) {
 	h, catalog := s.host, s.host.Catalog()
 	if catalog == nil || catalog.Version() < req.MapVersion {
 		return nil, unavailable("its metadata is behind")
@@ -20,74 +20,91 @@ func (s *Service) Inspect(req *call.InspectReplicas) (call.Response, *model.Erro
 	if h.Uptime() < Silence {
 		return nil, unavailable("it has just started")
 	}
-	report := &call.ReplicaReport{Disk: h.Disk(), Recovers: s.metadata != nil}
-	for _, n := range req.Lost {
-		if disk, heard := h.Heard(n); heard {
-			report.Heard = append(report.Heard, disk)
-		}
+	report := &call.NodeInspection{Disk: h.Disk(), Contacts: s.contacts(), Damaged: h.Damaged(),
+		Recovers: s.startup != nil}
+	if problem := s.storeProblem(); problem != nil {
+		report.StoreProblem = problem.Error()
 	}
 	for _, id := range h.Groups() {
-		if (id == model.MetaGroup) != req.Metadata {
-			continue
+		report.Copies = append(report.Copies, describe(h.Replica(id)))
+	}
+	return report, nil
+}
+
+// contacts returns the nodes that show any sign of life, including this one.
+func (s *Service) contacts() []call.Contact {
+	all := []call.Contact{s.host.Contact(s.host.Self())}
+	for _, n := range s.host.Peers() {
+		if c := s.host.Contact(n); c.Disk != 0 || c.Sign != "" {
+			all = append(all, c)
 		}
-		r := h.Replica(id)
-		g := r.Raft().Group()
-		_, hasLeader := r.Raft().LeaderNode()
-		onLostNode := func(member model.Replica) bool { return slices.Contains(req.Lost, member.Node) }
-		if req.Metadata || !hasLeader || slices.ContainsFunc(membersOf(&g), onLostNode) {
-			report.Replicas = append(report.Replicas, describe(r))
+	}
+	return all
+}
+
+// InspectForOlderRelease answers InspectReplicas, while a node of release 0.5.0 leads a recovery.
+func (s *Service) InspectForOlderRelease(req *call.InspectReplicas) (*call.ReplicaReport, *model.Error) {
+	inspection, err := s.Inspect(&call.InspectNode{MapVersion: req.MapVersion})
+	if err != nil {
+		return nil, err
+	}
+	report := &call.ReplicaReport{Disk: inspection.Disk, Recovers: inspection.Recovers}
+	for _, c := range inspection.Contacts {
+		switch {
+		case !slices.Contains(req.Lost, c.Node):
+		case c.Disk == 0:
+			return nil, respondsWithSign(s.host.Self(), c)
+		default:
+			report.Heard = append(report.Heard, c.Disk)
+		}
+	}
+	for _, c := range inspection.Copies {
+		if (c.Group == model.MetaGroup) == req.Metadata {
+			report.Replicas = append(report.Replicas, c.ReplicaState)
 		}
 	}
 	return report, nil
 }
 
-func unavailable(format string, args ...any) *model.Error {
-	err := model.Errorf(model.Unavailable, format, args...)
-	err.RetryAfter = pollEvery
-	return err
-}
-
-// membersOf returns the replicas that a group's nodes are to hold now.
-func membersOf(g *model.Group) []model.Replica {
-	var members []model.Replica
-	for _, r := range append(slices.Clip(g.Replicas), g.Change.Add) {
-		held, ok := g.On(r.Node, r.Disk)
-		if ok && !slices.Contains(members, held) {
-			members = append(members, held)
-		}
-	}
-	return members
-}
-
-func describe(r Replica) call.ReplicaState {
+func describe(r Replica) call.ReplicaCopy {
 	raft := r.Raft()
 	view := raft.View()
-	state := call.ReplicaState{Group: view.Group, Replica: view.Replica, Leads: raft.IsLeader(),
-		Term: view.Term, LastTerm: view.LastTerm, LastIndex: view.Last,
-		Voters: raft.Voters(), OutgoingVoters: raft.OutgoingVoters()}
+	c := call.ReplicaCopy{Applied: view.Applied}
+	c.ReplicaState = call.ReplicaState{
+		Group:          view.Group,
+		Replica:        view.Replica,
+		Leads:          raft.IsLeader(),
+		Term:           view.Term,
+		LastTerm:       view.LastTerm,
+		LastIndex:      view.Last,
+		Voters:         raft.Voters(),
+		OutgoingVoters: raft.OutgoingVoters(),
+	}
 	switch m := view.Machine.(type) {
 	case *partition.Machine:
-		describePartition(&state, r, m)
+		describePartition(&c, r, m)
 	case *subscription.Machine:
-		state.LastTime = subscription.LogTime(m)
+		c.LastTime = subscription.LogTime(m)
 	case *meta.Machine:
-		state.LastTime = meta.LogTime(m)
+		c.LastTime = meta.LogTime(m)
 	}
-	return state
+	return c
 }
 
-func describePartition(state *call.ReplicaState, r Replica, m *partition.Machine) {
+func describePartition(c *call.ReplicaCopy, r Replica, m *partition.Machine) {
 	emptiedAt, copying := r.Files()
-	state.Emptied, state.Copying = emptiedAt > 0, copying
-	if state.Emptied {
-		state.Committed, state.End = m.ReadStart(), m.ReadStart()
+	c.Emptied, c.Copying = emptiedAt > 0, copying
+	c.Start, c.LocalStart = m.ReadStart(), m.LocalStart()
+	if c.Emptied {
+		c.Committed, c.End = c.Start, c.Start
 		return
 	}
-	state.Committed, state.End = m.Next(), m.Next()
-	state.LastTime = m.LastAppendTime()
+	c.Committed, c.End = m.Next(), m.Next()
+	c.LastTime = m.LastAppendTime()
 	for _, e := range r.Raft().Unapplied() {
-		if v, err := batch.ParseHeader(e.Data); err == nil && v.Base() == state.End {
-			state.End, state.LastTime = v.Next(), v.AppendTime()
+		if v, err := batch.ParseHeader(e.Data); err == nil && v.Base() == c.End {
+			c.End, c.LastTime = v.Next(), v.AppendTime()
+			c.Tail = append(c.Tail, call.BatchEnd{Next: v.Next(), AppendTime: v.AppendTime()})
 		}
 	}
 }

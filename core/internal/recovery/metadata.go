@@ -1,138 +1,122 @@
 package recovery
 
 import (
-	"errors"
-	"fmt"
-	"slices"
-
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// Feature gates recoveries on the cluster version.
-var Feature = compat.Feature{Name: "recovering a lost quorum", Since: compat.V5}
-
-var errHasQuorum = errors.New("it has a quorum without the lost nodes")
-
-// metadataTakeover is the work of a node that was told to recover the metadata.
-type metadataTakeover struct {
-	service  *Service
-	lost     []model.NodeID
-	manifest manifest
-	survey   *survey // nil: none is running
-	term     uint64  // of the snapshot that is being installed; 0: none is
+// metadataCopy is the newest metadata that a node without a leader can put together from its log and the backup.
+// Nothing of it is stored before install.
+type metadataCopy struct {
+	history  *history
+	source   candidate // the node's replica
+	manifest *manifest
+	// catalogs has the newest one first, and then the node's own if that is older.
+	catalogs []model.Catalog
+	// storeProblem is why the backup is left out, or nil.
+	storeProblem error
 }
 
-// TakeOverMetadata makes this node the metadata's only voter, once it has found the lost nodes silent and no other
-// with a longer log. It logs the outcome.
-func (s *Service) TakeOverMetadata(lost []model.NodeID) {
-	s.host.Warn(fmt.Sprintf("recovering the metadata without nodes %v, unless one of them responds within %v",
-		lost, Silence))
-	s.metadata = &metadataTakeover{service: s, lost: lost}
-	s.pollSoon()
-}
-
-func (t *metadataTakeover) advance() {
-	s := t.service
-	r := s.host.Replica(model.MetaGroup)
-	if t.term != 0 && !r.Busy() {
-		s.metadata = nil
-		s.host.Warn("the metadata continues from this node alone, and may have lost changes; " +
-			"now run tapedeck cluster recover")
-		return
-	}
-	if t.term != 0 {
-		return
-	}
-	if err := t.try(r); err != nil {
-		s.metadata = nil
-		s.host.Warn(fmt.Sprintf("not recovering the metadata: %v", err))
-	}
-}
-
-// try returns an error to give up. r may be nil.
-func (t *metadataTakeover) try(r Replica) error {
-	s := t.service
-	if r == nil || r.Raft().View().Last == 0 {
-		return errors.New("this node has no copy of it")
-	}
-	if _, hasLeader := r.Raft().LeaderNode(); hasLeader {
-		return errors.New("it has a leader")
-	}
-	if s.host.Uptime() < Silence || r.Busy() || !t.manifest.load(s, model.MetaGroup, "the metadata") {
-		return nil
-	}
-	if err := Feature.Check(s.host.Catalog()); err != nil {
-		return err
-	}
-	if t.survey == nil {
-		v, err := s.newSurvey(call.InspectReplicas{Lost: t.lost, Metadata: true})
-		if err != nil {
-			return errors.New(err.Message)
-		}
-		t.survey = v
-	}
-	complete, err := t.survey.advance()
-	switch {
-	case complete && err != nil:
-		return errors.New(err.Message)
-	case complete:
-		return t.install(r)
-	case err != nil:
-		t.survey = nil
-		s.warnOfWait("the recovery of the metadata waits: " + err.Message)
-	}
-	return nil
-}
-
-func (t *metadataTakeover) install(r Replica) error {
-	h := t.service.host
-	found := t.survey.candidates()[model.MetaGroup]
-	own := candidate{ReplicaState: new(describe(r)), node: h.Self(), disk: h.Disk()}
-	others := slices.DeleteFunc(found, func(c candidate) bool { return c.node == h.Self() })
-	all := append([]candidate{own}, others...)
-	if err := t.checkOthers(all); err != nil {
-		return err
-	}
-	next, err := replay(r)
+func newMetadataCopy(r Replica, saved *manifest, storeProblem error) (*metadataCopy, error) {
+	h, err := replay(r, saved)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	recovery := meta.Recovery{Manifest: t.manifest.data, Version: next.index(t.manifest.index), Lost: t.lost,
-		LostDisks: t.survey.lostDisks}
-	if next.WallTrusted() {
-		recovery.Now = next.Wall()
+	m := &metadataCopy{history: h, manifest: saved, storeProblem: storeProblem}
+	m.source.ReplicaCopy = new(describe(r))
+	own := m.machine().Catalog()
+	m.catalogs = []model.Catalog{own}
+	if saved.data == nil || !h.backupIsNewer {
+		return m, nil
+	}
+	backup, err := meta.BackupCatalog(saved.data)
+	if err != nil {
+		return nil, err
+	}
+	if backup.Version() > own.Version() {
+		m.catalogs = []model.Catalog{backup, own}
+	}
+	return m, nil
+}
+
+func (m *metadataCopy) machine() *meta.Machine { return m.history.machine.(*meta.Machine) }
+
+// isCurrent reports whether the node's log is as it was when the copy was made.
+func (m *metadataCopy) isCurrent() bool {
+	r := m.history.replica
+	return !r.Busy() && compareLogs(candidate{ReplicaCopy: new(describe(r))}, m.source) == 0
+}
+
+// backupTime is as in RecoveryStatus.
+func (m *metadataCopy) backupTime() model.Wall {
+	if m.manifest.index > m.source.Applied {
+		return m.manifest.written
+	}
+	return 0
+}
+
+// recover turns the copy into the start of a new history, and returns its losses. survivors are the replicas of the
+// metadata, with this node's first. The catalogs are invalid afterward.
+func (m *metadataCopy) recover(survivors []candidate, lostDisks []model.DiskID, choices []choice) ([]call.Loss, error) {
+	h := m.history
+	r := meta.Recovery{
+		Version:      h.index(),
+		LostDisks:    lostDisks,
+		Unconfirmed:  m.source.Applied + 1,
+		WithoutStore: m.storeProblem != nil,
+	}
+	if h.backupIsNewer {
+		r.Manifest = m.manifest.data
+	}
+	if h.WallTrusted() {
+		r.Now = h.Wall()
+	}
+	for _, c := range survivors {
+		r.Replicas = append(r.Replicas, model.Replica{ID: c.Replica, Node: c.node, Disk: c.disk})
+	}
+	for _, c := range choices {
+		if c.isUnlisted {
+			replica := model.Replica{ID: c.survivor.Replica, Node: c.survivor.node, Disk: c.survivor.disk, Joined: true}
+			r.Readmitted = append(r.Readmitted, meta.GroupReplica{Group: c.loss.Group, Replica: replica})
+		}
+	}
+	earlier := countMetadataLosses(m.catalogs[0])
+	if err := meta.Recover(m.machine(), r); err != nil {
+		return nil, err
+	}
+	catalog := m.machine().Catalog()
+	var losses []call.Loss
+	for _, loss := range StateOf(catalog).Losses[earlier:countMetadataLosses(catalog)] {
+		loss.Started = 0
+		losses = append(losses, loss)
+	}
+	return losses, nil
+}
+
+// countMetadataLosses relies on their place: they sort first, and the newest last.
+func countMetadataLosses(c model.Catalog) (count int) {
+	for _, loss := range StateOf(c).Losses {
+		if loss.Group == model.MetaGroup {
+			count++
+		}
+	}
+	return count
+}
+
+// install makes this node the only voter of the recovered metadata, and returns the new term.
+func (m *metadataCopy) install(s *Service, survivors []candidate) (uint64, *model.Error) {
+	// The backup can be from after an upgrade that this node has missed.
+	if version := compat.Active(m.machine().Catalog()); !s.host.UseVersion(version) {
+		return 0, refused("the backup has cluster version %d; install a release that supports it", version)
 	}
 	var learners []model.ReplicaID
-	for _, c := range all {
-		recovery.Replicas = append(recovery.Replicas, model.Replica{ID: c.Replica, Node: c.node, Disk: c.disk})
-		if c.node != h.Self() {
-			learners = append(learners, c.Replica)
-		}
+	for _, c := range survivors[1:] {
+		learners = append(learners, c.Replica)
 	}
-	if err := meta.Recover(next.machine.(*meta.Machine), recovery); err != nil {
-		return err
-	}
-	t.term = nextTerm(all)
-	next.install(t.manifest.index, t.term, learners)
-	return nil
-}
-
-// checkOthers fails unless the first replica is the one to continue from.
-func (t *metadataTakeover) checkOthers(all []candidate) error {
-	if hasQuorum(all) {
-		return errHasQuorum
-	}
-	// Another node may have acted on a longer log, and would delete the replicas that this catalog lacks.
-	if longest := slices.MaxFunc(all, compareLogs); longest.node != all[0].node {
-		return fmt.Errorf("node %s has a newer copy; run tapedeck node recover there", longest.node)
-	}
-	for _, n := range t.survey.nodes {
-		if n.id != all[0].node && n.report.Recovers {
-			return fmt.Errorf("node %s was told to recover it too; run tapedeck node recover on one node only", n.id)
-		}
-	}
-	return nil
+	term := nextTerm(survivors)
+	m.history.install(term, learners)
+	s.host.Warn("the metadata continues from this node alone, and may have lost changes; see tapedeck cluster recover")
+	return term, nil
 }

@@ -1,129 +1,448 @@
 package recovery
 
 import (
+	"cmp"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// maxWaiting bounds the callers of one operation. A gateway repeats a call that takes long.
-const maxWaiting = 16
+// stage is a state in the diagram of doc.go.
+type stage uint8
 
-// operation is a RecoverCluster in progress at the metadata leader.
+const (
+	starting stage = iota // finding the leader, or reading the metadata's backup
+	surveying
+	readingBackups
+	watching
+	installing
+	proposing // DeclareLost or ChooseSurvivors
+	delegated
+)
+
+// operation is a request in progress.
 type operation struct {
-	service  *Service
-	request  call.RecoverCluster
-	waiting  []func(call.Response, *model.Error)
-	survey   *survey // nil while a command is in progress
-	round    uint64  // of the catalog when the survey began
-	declared bool    // the lost data directories are refused
+	service *Service
+	request call.LeadRecovery
+	callers []caller
+	stage   stage
+
+	delegation delegation
+	watch      storeWatch
+	resumeAt   model.Mono // the end of watching
+	term       uint64     // of the metadata that is being installed
+	// accepted is the plan with which the lost directories were refused. It is nil until then.
+	accepted *call.RecoveryStatus
+
+	pass
 }
 
-// Handle serves RecoverCluster at the metadata leader, and calls reply once.
-func (s *Service) Handle(req *call.RecoverCluster, reply func(call.Response, *model.Error)) {
-	if err := s.checkRequest(req); err != nil {
-		reply(nil, err)
-		return
-	}
-	if len(req.Lost) == 0 {
-		reply(s.status(nil), nil)
-		return
-	}
-	if o := s.operation; o != nil {
-		isRepeat := o.request.Confirm == req.Confirm && slices.Equal(o.request.Lost, req.Lost)
-		if !isRepeat || len(o.waiting) == maxWaiting {
-			reply(nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, askAgainAfter,
-				"another recovery is being planned; try again"))
+// pass is one look at the cluster.
+type pass struct {
+	manifest  manifest
+	metadata  *metadataCopy // nil if this node leads the metadata
+	round     uint64        // of the catalog when the survey began
+	survey    *survey
+	lostDisks []model.DiskID
+	refused   []model.NodeID // as in RecoveryStatus
+	survivors []candidate    // of the metadata, with this node first
+	scan      backupScan
+}
+
+func (o *operation) advance() {
+	for o.service.operation == o {
+		before := o.stage
+		if err := o.step(); err != nil {
+			o.finish(nil, err)
+		}
+		if o.stage == before {
 			return
 		}
-		o.waiting = append(o.waiting, reply)
-		return
 	}
-	s.operation = &operation{service: s, request: *req, waiting: []func(call.Response, *model.Error){reply}}
-	s.operation.startSurvey(s.host.Catalog().Version())
 }
 
-func (s *Service) checkRequest(req *call.RecoverCluster) *model.Error {
-	if req.Confirm && len(req.Lost) == 0 {
-		return model.Invalid("lost_nodes", "must name at least one node")
+// step does the work of the current stage, as far as it can without waiting.
+func (o *operation) step() *model.Error {
+	// An operator who interrupts the command does not expect it to start later.
+	if o.accepted == nil && !o.hasCaller() {
+		return o.interrupted("the request was abandoned")
 	}
-	for i, name := range req.Lost {
-		if !slices.ContainsFunc(s.host.Catalog().Nodes(), func(n *model.Node) bool { return n.ID == name }) {
-			return model.Errorf(model.NotFound, "node %.200q is not part of the cluster", name)
+	switch o.stage {
+	case starting:
+		return o.start()
+	case surveying:
+		if o.survey.advance() {
+			return o.judgeSurvey()
 		}
-		if slices.Contains(req.Lost[:i], name) {
-			return model.Invalid("lost_nodes", "has node %s twice", name)
+	case readingBackups:
+		if o.scan.advance() {
+			return o.decide()
+		}
+	case watching:
+		if o.service.host.Now() >= o.resumeAt {
+			o.stage, o.pass = starting, pass{}
+		}
+	case installing:
+		o.awaitInstallation()
+	case delegated:
+		return o.repeatDelegation()
+	case proposing:
+	}
+	return nil
+}
+
+func (o *operation) take(id uint64, resp call.Response, err *model.Error) {
+	switch o.stage {
+	case surveying:
+		o.survey.take(id, resp, err)
+	case delegated:
+		o.takeDelegated(id, resp, err)
+	default:
+	}
+}
+
+func (o *operation) start() *model.Error {
+	s, h := o.service, o.service.host
+	r := h.Replica(model.MetaGroup)
+	if r == nil {
+		return o.delegateToAnyMember()
+	}
+	leader, hasLeader := r.Raft().LeaderNode()
+	if err := Feature.Check(h.Catalog()); hasLeader && err != nil {
+		return err
+	}
+	if hasLeader && leader != h.Self() && h.Contact(leader).Disk != 0 && !slices.Contains(o.request.Request.Lost, leader) {
+		return o.delegate(leader)
+	}
+	if r.Raft().Leading() {
+		o.startSurvey(h.Catalog().Version())
+		return nil
+	}
+	// A node that has just started has not checked its store yet, and would not know of a backup.
+	if h.Uptime() < Silence {
+		return nil
+	}
+	done, storeProblem := o.manifest.try(s, model.MetaGroup)
+	if !done {
+		return nil
+	}
+	var err error
+	o.metadata, err = newMetadataCopy(r, &o.manifest, storeProblem)
+	if err != nil {
+		return refused("node %s cannot use its metadata: %v", h.Self(), err)
+	}
+	o.stage = surveying
+	o.survey = s.newSurvey(o.metadata.catalogs[0].Nodes(), 0, true)
+	return nil
+}
+
+// startSurvey is for the leader of the metadata.
+func (o *operation) startSurvey(mapVersion uint64) {
+	s, catalog := o.service, o.service.host.Catalog()
+	o.stage = surveying
+	o.pass = pass{
+		round:     StateOf(catalog).Round,
+		survey:    s.newSurvey(catalog.Nodes(), mapVersion, false),
+		lostDisks: o.lostDisks,
+	}
+	s.pollNow()
+}
+
+func (o *operation) catalogs() []model.Catalog {
+	if o.metadata != nil {
+		return o.metadata.catalogs
+	}
+	return []model.Catalog{o.service.host.Catalog()}
+}
+
+// judgeSurvey passes the request on if another node has newer metadata, and otherwise chooses the survivors.
+func (o *operation) judgeSurvey() *model.Error {
+	s, v := o.service, o.survey
+	candidates := v.candidates()
+	o.survivors = candidates[model.MetaGroup]
+	own := slices.IndexFunc(o.survivors, func(c candidate) bool { return c.node == s.host.Self() })
+	if own < 0 {
+		return unavailable("node %s is not ready; try again", s.host.Self())
+	}
+	// That node may have acted on its longer log, and would delete the replicas that this catalog lacks. It can also
+	// know of further members.
+	if newest := slices.MaxFunc(o.survivors, compareLogs); o.metadata != nil && newest.node != s.host.Self() {
+		return o.delegate(newest.node)
+	}
+	o.survivors[0], o.survivors[own] = o.survivors[own], o.survivors[0]
+
+	p := planner{
+		catalog:       o.catalogs()[0],
+		survey:        v,
+		candidates:    candidates,
+		isLost:        o.isLost,
+		usesUnlisted:  o.metadata != nil,
+		waitsForStore: s.hasBackup() && s.storeProblem() != nil,
+	}
+	if err := o.checkSurvey(&p); err != nil {
+		return err
+	}
+	choices, err := p.choose()
+	if err != nil {
+		return err
+	}
+	o.stage = readingBackups
+	o.scan = backupScan{service: s, choices: choices}
+	return nil
+}
+
+func (o *operation) isLost(disk model.DiskID) bool {
+	return slices.Contains(o.lostDisks, disk) || slices.Contains(StateOf(o.catalogs()[0]).LostDisks, disk)
+}
+
+// checkSurvey fails unless the named nodes are gone, all others have reported, and the metadata is as this node thinks.
+func (o *operation) checkSurvey(p *planner) *model.Error {
+	if Feature.Check(p.catalog) != nil {
+		return refused("%s needs cluster version %d; restore a backup instead", Feature.Name, Feature.Since)
+	}
+	if err := o.findLostDisks(); err != nil {
+		return err
+	}
+	isLostNode := func(n *surveyed) bool { return o.isLost(n.Disk) }
+	if err := o.survey.checkComplete(isLostNode); err != nil {
+		return err
+	}
+	leads, canLead := o.metadata == nil, hasQuorum(o.survivors)
+	metadata, _ := p.catalog.Group(model.MetaGroup)
+	switch missing := p.membersOf(metadata).missing; {
+	case canLead && o.request.MetadataOnly:
+		return refused("it has a quorum without the lost nodes")
+	case leads != canLead:
+		return unavailable("the leader of the metadata is changing; try again")
+	case !canLead && missing != "":
+		return p.notNamed(metadata, missing)
+	}
+	return nil
+}
+
+// findLostDisks fails at any sign that a named node's data directory lives.
+func (o *operation) findLostDisks() *model.Error {
+	// The directories are refused, and their nodes may have rejoined with new ones since.
+	if o.accepted != nil {
+		return nil
+	}
+	o.lostDisks, o.refused = nil, nil
+	declared := StateOf(o.catalogs()[0]).LostDisks
+	for _, name := range o.request.Request.Lost {
+		disks, err := o.survey.lostDisksOf(name, o.catalogs())
+		if err != nil && o.hasRejoined(name) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		o.lostDisks = append(o.lostDisks, disks...)
+		if !slices.ContainsFunc(disks, func(disk model.DiskID) bool { return !slices.Contains(declared, disk) }) {
+			o.refused = append(o.refused, name)
 		}
 	}
 	return nil
 }
 
-func (s *Service) status(planned []call.Loss) *call.RecoveryStatus {
-	catalog := s.host.Catalog()
-	status := &call.RecoveryStatus{Planned: planned, Recorded: slices.Clone(StateOf(catalog).Losses)}
-	for i := range status.Recorded {
-		status.Recorded[i].Pending = isPending(catalog, &status.Recorded[i])
+// hasRejoined reports whether a node that runs may have got its directory after a recorded recovery. The command can
+// then be repeated with the same list. The node counts as a survivor.
+func (o *operation) hasRejoined(name model.NodeID) bool {
+	catalog, report := o.catalogs()[0], o.survey.reportOf(name)
+	if o.metadata != nil || report == nil || len(StateOf(catalog).Losses) == 0 {
+		return false
 	}
-	return status
+	metadata, _ := catalog.Group(model.MetaGroup)
+	replica, isMember := metadata.On(name, report.Disk)
+	return isMember && replica.Joined
 }
 
-func (o *operation) startSurvey(mapVersion uint64) {
-	s := o.service
-	o.round = StateOf(s.host.Catalog()).Round
-	var err *model.Error
-	o.survey, err = s.newSurvey(call.InspectReplicas{Lost: o.request.Lost, MapVersion: mapVersion})
+// decide completes the plan, and then returns it or takes the next step.
+func (o *operation) decide() *model.Error {
+	// Reading many backups takes long enough for a lost node to return.
+	if err := cmp.Or(o.findLostDisks(), o.checkStore()); err != nil {
+		return err
+	}
+	plan, err := o.plan()
 	if err != nil {
-		o.finish(nil, err)
-		return
+		return err
 	}
-	s.next = s.host.Now()
-}
-
-func (o *operation) advance() {
-	s, v := o.service, o.survey
-	if v == nil {
-		return
+	if o.accepted != nil {
+		return o.chooseSurvivors(plan)
 	}
-	complete, err := v.advance()
-	var losses []call.Loss
-	if complete && err == nil {
-		losses, err = plan(s.host.Catalog(), v)
-	}
+	pause, err := o.watch.look(o.service, plan.BackupTime)
 	switch {
 	case err != nil:
-		o.finish(nil, err)
-	case !complete:
-	case !o.request.Confirm || len(losses) == 0:
-		o.finish(s.status(losses), nil)
-	case !o.declared:
-		// Until all nodes refuse the lost ones, those could return and extend a log that the plan has rejected.
-		o.declared = true
-		o.propose(&call.DeclareLost{Disks: v.lostDisks}, o.startSurvey)
-	default:
-		o.propose(&call.ChooseSurvivors{Round: o.round, Losses: losses}, func(uint64) { o.finish(s.status(nil), nil) })
+		return err
+	case pause > 0:
+		o.stage = watching
+		o.resumeAt = o.service.host.Now().Add(pause)
+		return nil
+	case o.request.Request.Confirm && len(plan.Planned) > 0:
+		return o.refuseLostDisks(plan)
 	}
+	// The plan would be out of date at once.
+	if i := slices.IndexFunc(o.survey.survivors(), isRecovering); i >= 0 && o.metadata != nil {
+		return unavailable("node %s is carrying out tapedeck node recover --yes; wait for it, or restart it to cancel that",
+			o.survey.survivors()[i].ID)
+	}
+	o.succeed(plan)
+	return nil
+}
+
+func isRecovering(n *surveyed) bool { return n.report.Recovers }
+
+// checkStore fails if the recovery would leave out a backup without the operator's consent, or one that exists.
+func (o *operation) checkStore() *model.Error {
+	problem := o.scan.problem
+	if o.metadata != nil {
+		problem = cmp.Or(o.metadata.storeProblem, problem)
+	}
+	var reading, failing *surveyed
+	for _, n := range o.survey.survivors() {
+		if n.report.StoreProblem == "" {
+			reading = n
+		} else if n.ID == o.service.host.Self() || o.scan.usesNode(n.ID) {
+			failing = n
+		}
+	}
+	hasWork := o.metadata != nil || len(o.scan.choices) > 0
+	switch {
+	case hasWork && reading != nil && failing != nil:
+		return blocked("node %s cannot read the object store, but node %s can: %s; correct that, and try again",
+			failing.ID, reading.ID, failing.report.StoreProblem)
+	case problem != nil && !o.request.Request.WithoutStore:
+		return blocked("the backup may have messages and changes that the survivors lack, but it cannot be read: %v; "+
+			"correct that, or, if the object store is lost too, run tapedeck cluster recover with --without-object-store",
+			problem)
+	}
+	return nil
+}
+
+// plan also recovers the copy of the metadata, if there is one.
+func (o *operation) plan() (*call.RecoveryStatus, *model.Error) {
+	plan := o.service.recorded()
+	plan.Refused = o.refused
+	for _, n := range o.survey.survivors() {
+		plan.Survivors = append(plan.Survivors, n.ID)
+	}
+	if m := o.metadata; m != nil {
+		plan.BackupTime = m.backupTime()
+		losses, err := m.recover(o.survivors, o.lostDisks, o.scan.choices)
+		if err != nil {
+			return nil, refused("cannot recover the metadata: %v", err)
+		}
+		plan.Planned = losses
+		plan.AccessSuspended = auth.PolicyOf(m.machine().Catalog()).Suspended
+	}
+	for _, c := range o.scan.choices {
+		plan.Planned = append(plan.Planned, c.loss)
+		plan.Damaged = append(plan.Damaged, c.damaged...)
+		plan.BackupTime = max(plan.BackupTime, c.backupTime)
+	}
+	return plan, nil
+}
+
+// refuseLostDisks takes the step that cannot be undone. Until all nodes refuse the lost ones, those could return and
+// extend a log that the plan has rejected, so the survivors are chosen only after another survey.
+func (o *operation) refuseLostDisks(plan *call.RecoveryStatus) *model.Error {
+	if shown := o.request.Shown; shown != nil {
+		if text := growth(&shown.Status, plan); text != "" {
+			return refused("nothing was changed, because the loss has grown since the plan of %s: %s; "+
+				"print the plan again, without --yes", dateOf(shown.Time), text)
+		}
+		isWithoutStore := func(l call.Loss) bool { return l.WithoutStore }
+		if plan.BackupTime > shown.Status.BackupTime && !slices.ContainsFunc(shown.Status.Planned, isWithoutStore) {
+			return writesToStore(plan.BackupTime)
+		}
+	}
+	if o.metadata == nil {
+		o.accepted = plan
+		o.propose(&call.DeclareLost{Disks: o.lostDisks}, o.startSurvey)
+		return nil
+	}
+	if !o.metadata.isCurrent() {
+		return unavailable("the metadata of node %s has just changed; try again", o.service.host.Self())
+	}
+	term, err := o.metadata.install(o.service, o.survivors)
+	if err != nil {
+		return err
+	}
+	o.accepted = plan
+	o.stage = installing
+	o.term = term
+	return nil
+}
+
+func (o *operation) awaitInstallation() {
+	h := o.service.host
+	r := h.Replica(model.MetaGroup)
+	if !r.Raft().Leading() || r.Raft().View().LastTerm < o.term {
+		return
+	}
+	if o.request.MetadataOnly {
+		o.succeed(o.service.recorded())
+		return
+	}
+	o.startSurvey(h.Catalog().Version())
+}
+
+func (o *operation) chooseSurvivors(plan *call.RecoveryStatus) *model.Error {
+	if text := growth(o.accepted, plan); text != "" {
+		return refused("the loss has grown during the recovery: %s; print the plan again, without --yes", text)
+	}
+	if len(plan.Planned) == 0 {
+		o.succeed(o.service.recorded())
+		return nil
+	}
+	o.propose(&call.ChooseSurvivors{Round: o.round, Losses: plan.Planned}, func(uint64) {
+		o.succeed(o.service.recorded())
+	})
+	return nil
 }
 
 // propose runs then with the catalog version of a command, once that is applied here.
 func (o *operation) propose(command call.Request, then func(mapVersion uint64)) {
 	h := o.service.host
-	o.survey = nil
+	o.stage = proposing
 	h.Propose(command, func(resp call.Response, err *model.Error) {
 		done, _ := resp.(*call.Done)
 		if err != nil || h.Catalog().Version() < done.MapVersion {
 			// The error of the command could claim that the call had no effect.
-			o.finish(nil, model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, pollEvery,
-				"the metadata changed during the recovery, which may have started; repeat the request"))
+			o.finish(nil, o.interrupted("the metadata changed"))
 			return
 		}
 		then(done.MapVersion)
 	})
 }
 
-func (o *operation) finish(resp call.Response, err *model.Error) {
-	o.service.operation = nil
-	for _, reply := range o.waiting {
-		reply(resp, err)
+// interrupted is the error for an operation whose outcome is unknown.
+func (o *operation) interrupted(cause string) *model.Error {
+	if !o.request.Request.Confirm {
+		return unavailable("%s; try again", cause)
+	}
+	return model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, askAgainAfter,
+		"%s; the recovery may have started, so repeat the request", cause)
+}
+
+func (o *operation) succeed(status *call.RecoveryStatus) {
+	o.finish(&call.RecoveryPlan{Status: *status, Time: o.service.host.Wall()}, nil)
+}
+
+func (o *operation) finish(plan *call.RecoveryPlan, err *model.Error) {
+	s := o.service
+	s.operation = nil
+	switch {
+	case err != nil && o.accepted != nil && o.stage != proposing:
+		err.Message = "the recovery has started, and the lost data directories are refused, but it cannot go on: " +
+			err.Message
+	case err == nil && !o.request.Request.Confirm:
+		s.shown = plan
+	case err == nil && !o.request.MetadataOnly:
+		s.shown = nil
+	}
+	for _, c := range o.callers {
+		c.reply(plan, err)
 	}
 }

@@ -9,72 +9,123 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// plan returns a loss for each partition and coordinator that has no quorum without the lost data directories.
-// The survey must be complete.
-func plan(c model.Catalog, v *survey) ([]call.Loss, *model.Error) {
-	recovering := map[model.GroupID]bool{}
-	for _, loss := range StateOf(c).Losses {
-		if isPending(c, &loss) {
-			recovering[loss.Group] = true
-		}
-	}
-	candidates := v.candidates()
-	var losses []call.Loss
-	for _, g := range c.Groups() {
-		members := countMembers(g, v)
-		switch found := candidates[g.ID]; {
-		case g.Kind == model.GroupMeta:
-		case recovering[g.ID] && members.lost == 0:
-		case len(found) < members.surviving: // a replica that knows a leader need not report
-		case hasQuorum(found):
-		case members.missing != "" && members.lost == 0: // the named nodes are not the cause
-		case members.missing != "":
-			return nil, model.Errorf(model.FailedPrecondition, "%s also had a replica in a former data directory of "+
-				"node %s; name that node too", model.GroupText(c, g), members.missing)
-		default:
-			loss, err := chooseSurvivor(c, g, found, v)
-			if err != nil {
-				return nil, err
-			}
-			losses = append(losses, loss)
-		}
-	}
-	return losses, nil
+// choice is the copy from which a partition or coordinator would continue.
+type choice struct {
+	loss       call.Loss
+	survivor   candidate // with a zero copy if there is none
+	isUnlisted bool      // the catalog has dropped the survivor, and its node has not learned that
+	damaged    []call.DamagedRange
+	backupTime model.Wall // as in RecoveryStatus
 }
 
-// memberCounts says what has become of the replicas that the catalog lists for a group.
-type memberCounts struct {
-	surviving, lost int
-	missing         model.NodeID // has one in a data directory that has not reported and is not declared lost
+// planner decides which groups need a recovery. Its survey must be complete.
+type planner struct {
+	catalog    model.Catalog
+	survey     *survey
+	candidates map[model.GroupID][]candidate
+	isLost     func(model.DiskID) bool
+	// usesUnlisted allows replicas that the catalog has dropped. Only a recovery of the metadata can list them again.
+	usesUnlisted bool
+	// waitsForStore means that recoveries which have started cannot read their backups.
+	waitsForStore bool
 }
 
-func countMembers(g *model.Group, v *survey) (counts memberCounts) {
-	for _, r := range membersOf(g) {
+// choose returns a choice for each partition and coordinator that has no quorum without the lost data directories.
+func (p *planner) choose() ([]choice, *model.Error) {
+	inProgress := map[model.GroupID]bool{}
+	for _, loss := range StateOf(p.catalog).Losses {
+		if isPending(p.catalog, &loss) {
+			inProgress[loss.Group] = loss.WithoutStore || !p.waitsForStore
+		}
+	}
+	var choices []choice
+	for _, g := range p.catalog.Groups() {
+		if g.Kind == model.GroupMeta {
+			continue
+		}
+		members := p.membersOf(g)
+		isLed := slices.ContainsFunc(members.surviving, func(c candidate) bool { return c.Leads })
+		hasOtherCause := inProgress[g.ID] || isLed || members.missing != ""
+		if hasQuorum(members.surviving) || (members.lost == 0 && hasOtherCause) {
+			continue
+		}
+		if members.missing != "" {
+			return nil, p.notNamed(g, members.missing)
+		}
+		c, err := p.chooseSurvivor(g, members.surviving)
+		if err != nil {
+			return nil, err
+		}
+		choices = append(choices, c)
+	}
+	return choices, nil
+}
+
+func (p *planner) notNamed(g *model.Group, n model.NodeID) *model.Error {
+	return refused("%s also had a replica in a former data directory of node %s; start the node with that directory, "+
+		"or name that node too", model.GroupText(p.catalog, g), n)
+}
+
+// members says what has become of the replicas that the catalog lists for a group.
+type members struct {
+	surviving []candidate
+	lost      int
+	missing   model.NodeID // has one in a data directory that has not reported and is not lost
+}
+
+func (p *planner) membersOf(g *model.Group) (m members) {
+	for _, r := range listedReplicas(g) {
+		i := slices.IndexFunc(p.candidates[g.ID], func(c candidate) bool { return c.Replica == r.ID })
 		switch {
-		case v.isLost(r.Disk):
-			counts.lost++
-		case v.survives(r.Disk):
-			counts.surviving++
+		case i >= 0:
+			m.surviving = append(m.surviving, p.candidates[g.ID][i])
+		case p.isLost(r.Disk):
+			m.lost++
+		case p.survey.survives(r.Disk):
+			m.surviving = append(m.surviving, futureReplica(g, r))
 		default:
-			counts.missing = r.Node
+			m.missing = r.Node
 		}
 	}
-	return counts
+	return m
 }
 
-// compareLogs orders replicas as raft's elections do.
+// listedReplicas returns the replicas that a group's nodes are to hold now.
+func listedReplicas(g *model.Group) []model.Replica {
+	var listed []model.Replica
+	for _, r := range append(slices.Clip(g.Replicas), g.Change.Add) {
+		held, ok := g.On(r.Node, r.Disk)
+		if ok && !slices.Contains(listed, held) {
+			listed = append(listed, held)
+		}
+	}
+	return listed
+}
+
+// futureReplica describes the replica that a node creates once it has the catalog; see replica.NewLoader.
+func futureReplica(g *model.Group, r model.Replica) candidate {
+	state := call.ReplicaState{Group: g.ID, Replica: r.ID}
+	if !r.Joined {
+		state.Term, state.LastTerm, state.LastIndex = 1, 1, 1
+		for _, id := range g.Founders {
+			state.Voters = append(state.Voters, uint64(id))
+		}
+	}
+	return candidate{&call.ReplicaCopy{ReplicaState: state, Applied: state.LastIndex}, r.Node, r.Disk}
+}
+
+// compareLogs orders replicas as raft's elections do. Of two equal logs, it prefers the one that knows more of it to
+// be committed, and so has the newer membership.
 func compareLogs(a, b candidate) int {
-	return cmp.Or(cmp.Compare(a.LastTerm, b.LastTerm), cmp.Compare(a.LastIndex, b.LastIndex))
+	return cmp.Or(cmp.Compare(a.LastTerm, b.LastTerm), cmp.Compare(a.LastIndex, b.LastIndex),
+		cmp.Compare(a.Applied, b.Applied))
 }
 
-// hasQuorum reports whether the replicas have a leader or can elect one. It goes by the membership of the longest
-// log, because the catalog can lag behind a change.
+// hasQuorum reports whether the replicas can elect a leader. It goes by the membership of the longest log, because the
+// catalog can lag behind a change. A replica that says it leads proves nothing: it may not have noticed the loss yet.
 func hasQuorum(found []candidate) bool {
 	if len(found) == 0 {
 		return false
-	}
-	if slices.ContainsFunc(found, func(r candidate) bool { return r.Leads }) {
-		return true
 	}
 	hasMajority := func(voters []uint64) bool {
 		present := 0
@@ -97,30 +148,42 @@ func nextTerm(found []candidate) uint64 {
 	return highest + lostTerms
 }
 
-func chooseSurvivor(c model.Catalog, g *model.Group, found []candidate, v *survey) (call.Loss, *model.Error) {
-	loss := call.Loss{Group: g.ID, Kind: g.Kind, Name: nameOf(c, g), Term: nextTerm(found)}
+func (p *planner) chooseSurvivor(g *model.Group, listed []candidate) (choice, *model.Error) {
+	isListed := func(c candidate) bool {
+		return slices.ContainsFunc(listed, func(l candidate) bool { return l.Replica == c.Replica })
+	}
+	found := listed
+	if p.usesUnlisted {
+		found = slices.Concat(listed, slices.DeleteFunc(slices.Clone(p.candidates[g.ID]), isListed))
+	}
+	c := choice{loss: call.Loss{Group: g.ID, Kind: g.Kind, Name: nameOf(p.catalog, g), Term: nextTerm(found)}}
 	// A replica that was still waiting for its first snapshot has nothing.
 	usable := slices.DeleteFunc(slices.Clone(found), func(r candidate) bool { return r.LastIndex == 0 })
 	if len(usable) == 0 {
-		loss.Empty = true
-		loss.Survivor = v.nodes[int(g.ID)%len(v.nodes)].id
-		return loss, nil
+		hosts := p.survey.survivors()
+		c.loss.Empty = true
+		c.loss.Survivor = hosts[int(g.ID)%len(hosts)].ID
+		c.survivor = candidate{ReplicaCopy: &call.ReplicaCopy{}}
+		return c, nil
 	}
 	withFiles := slices.DeleteFunc(slices.Clone(usable), func(r candidate) bool { return r.Emptied })
 	if len(withFiles) > 0 {
 		usable = withFiles
 	}
-	best := slices.MaxFunc(usable, func(a, b candidate) int {
-		return cmp.Or(compareLogs(a, b), cmp.Compare(a.Committed, b.Committed))
-	})
+	best := slices.MaxFunc(usable, compareLogs)
 	if best.Copying {
-		return loss, model.Errorf(model.FailedPrecondition, "node %s has an unfinished copy of %s; "+
-			"restart that node, and try again", best.node, model.GroupText(c, g))
+		return c, blocked("node %s has an unfinished copy of %s; restart that node, and try again",
+			best.node, model.GroupText(p.catalog, g))
 	}
-	loss.Survivor, loss.Replica = best.node, best.Replica
-	loss.Committed, loss.End = best.Committed, best.End
-	loss.LastTime = best.LastTime
-	return loss, nil
+	c.survivor = best
+	c.isUnlisted = !isListed(best)
+	c.loss.Survivor, c.loss.Replica = best.node, best.Replica
+	for _, r := range p.survey.reportOf(best.node).Damaged {
+		if r.Group == g.ID {
+			c.damaged = append(c.damaged, r)
+		}
+	}
+	return c, nil
 }
 
 func nameOf(c model.Catalog, g *model.Group) string {

@@ -11,164 +11,173 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-const (
-	askAgainAfter = 500 * time.Millisecond
-	surveyTimeout = 3 * time.Second
-)
+// surveyTimeout lets a node report that has just started.
+const surveyTimeout = Silence + 3*time.Second
 
-// survey collects a report from every node that survives.
+// survey collects a report from every node that can be reached, whether it is named as lost or not.
 type survey struct {
-	service   *Service
-	request   call.InspectReplicas
-	lostDisks []model.DiskID // of the named nodes
-	nodes     []surveyed     // by name
-	asks      map[uint64]int // to the index in nodes
-	askAt     model.Mono
-	deadline  model.Mono
+	service *Service
+	request call.InspectNode
+	// findsOthers adds the nodes that any other hears. The catalog of a node that does not lead can lack them.
+	findsOthers bool
+
+	nodes    []*surveyed // by name
+	asks     map[uint64]*surveyed
+	deadline model.Mono
 }
 
 type surveyed struct {
-	id      model.NodeID
-	report  *call.ReplicaReport // nil until it has responded
-	problem string
+	model.Node
+	report  *call.NodeInspection // nil until it has responded
+	problem *model.Error         // of its last response
+	askAt   model.Mono
 }
 
-// newSurvey finds the lost data directories in the catalog. It fails if a named node still runs on one.
-func (s *Service) newSurvey(req call.InspectReplicas) (*survey, *model.Error) {
-	catalog := s.host.Catalog()
-	v := &survey{service: s, request: req, asks: map[uint64]int{}, deadline: s.host.Now().Add(surveyTimeout)}
-	for _, name := range req.Lost {
-		disks := disksOf(catalog, name)
-		running, isRunning := s.host.Heard(name)
-		// A node that runs on a new directory is a survivor, and the former one is lost.
-		lost := slices.DeleteFunc(disks, func(disk model.DiskID) bool { return isRunning && disk == running })
-		if isRunning && len(lost) == 0 {
-			return nil, stillReachable(name, s.host.Self())
-		}
-		v.lostDisks = append(v.lostDisks, lost...)
+func (s *Service) newSurvey(nodes []*model.Node, mapVersion uint64, findsOthers bool) *survey {
+	v := &survey{
+		service:     s,
+		request:     call.InspectNode{MapVersion: mapVersion},
+		findsOthers: findsOthers,
+		asks:        map[uint64]*surveyed{},
 	}
-	for _, n := range catalog.Nodes() {
-		if !v.isLost(n.Disk) {
-			v.nodes = append(v.nodes, surveyed{id: n.ID})
-		}
+	v.add(model.Node{ID: s.host.Self()})
+	for _, n := range nodes {
+		v.add(*n)
 	}
-	return v, nil
+	return v
 }
 
-// disksOf returns the data directories that the catalog lists for a node or its replicas.
-func disksOf(c model.Catalog, name model.NodeID) (disks []model.DiskID) {
-	for _, n := range c.Nodes() {
-		if n.ID == name {
-			disks = append(disks, n.Disk)
-		}
+func (v *survey) find(id model.NodeID) (int, bool) {
+	return slices.BinarySearchFunc(v.nodes, id, func(n *surveyed, id model.NodeID) int { return cmp.Compare(n.ID, id) })
+}
+
+func (v *survey) add(n model.Node) {
+	if i, found := v.find(n.ID); !found {
+		v.nodes = slices.Insert(v.nodes, i, &surveyed{Node: n})
+		v.deadline = v.service.host.Now().Add(surveyTimeout)
 	}
-	for _, g := range c.Groups() {
-		for _, r := range append(slices.Clip(g.Replicas), g.Change.Add) {
-			if r.Node == name && !slices.Contains(disks, r.Disk) {
-				disks = append(disks, r.Disk)
-			}
-		}
-	}
-	return disks
 }
 
-func stillReachable(name, from model.NodeID) *model.Error {
-	return model.Errorf(model.FailedPrecondition, "node %s is not lost: node %s has reached it within the last %v",
-		name, from, Silence)
-}
-
-func (v *survey) isLost(disk model.DiskID) bool {
-	return slices.Contains(v.lostDisks, disk) || v.service.IsLost(disk)
-}
-
-// advance asks the nodes that have not responded, and reports whether all have. An error ends the survey.
-func (v *survey) advance() (complete bool, _ *model.Error) {
+// advance asks the nodes that have not responded, and reports whether the survey is over.
+func (v *survey) advance() bool {
 	s := v.service
-	if now := s.host.Now(); now >= v.askAt {
-		v.askAt = now.Add(askAgainAfter)
-		for i := range v.nodes {
-			if v.nodes[i].report == nil {
-				s.lastAsk++
-				v.asks[s.lastAsk] = i
-				s.host.Inspect(v.nodes[i].id, s.lastAsk, new(v.request))
-			}
+	known, isWaiting := len(v.nodes), false
+	for _, n := range slices.Clone(v.nodes) {
+		if n.report == nil && n.ID == s.host.Self() {
+			report, err := s.Inspect(&v.request)
+			v.record(n, report, err)
+		} else if n.report == nil {
+			isWaiting = v.askIfHeard(n) || isWaiting
 		}
 	}
-	if !slices.ContainsFunc(v.nodes, func(n surveyed) bool { return n.report == nil }) {
-		return true, v.checkSilence()
-	}
-	if s.host.Now() < v.deadline {
-		return false, nil
-	}
-	return false, v.timeoutError()
+	hasOwnReport := v.reportOf(s.host.Self()) != nil
+	isComplete := hasOwnReport && !isWaiting && len(v.nodes) == known
+	return isComplete || s.host.Now() >= v.deadline
 }
 
-// checkSilence fails if another node has heard a data directory that this one takes for lost.
-func (v *survey) checkSilence() *model.Error {
-	for _, name := range v.request.Lost {
-		disks := disksOf(v.service.host.Catalog(), name)
-		isItsLostDisk := func(disk model.DiskID) bool {
-			return slices.Contains(disks, disk) && slices.Contains(v.lostDisks, disk)
+// askIfHeard reports whether another node may still respond.
+func (v *survey) askIfHeard(n *surveyed) bool {
+	h := v.service.host
+	triedFor, contact := h.Connect(n.Node), h.Contact(n.ID)
+	switch {
+	case contact.Disk == 0:
+		return triedFor < Silence
+	case contact.Empty:
+		// It has no replica, and no catalog with which to respond.
+		n.report = &call.NodeInspection{Disk: contact.Disk}
+		return false
+	case n.problem != nil && n.problem.Code == model.Unimplemented:
+		return false
+	}
+	if h.Now() >= n.askAt {
+		n.askAt = h.Now().Add(askAgainAfter)
+		v.asks[v.service.ask(n.ID, new(v.request))] = n
+	}
+	return true
+}
+
+// take ignores a response to another request.
+func (v *survey) take(id uint64, resp call.Response, err *model.Error) {
+	if n := v.asks[id]; n != nil && n.report == nil {
+		report, _ := resp.(*call.NodeInspection)
+		v.record(n, report, err)
+		v.service.pollNow()
+	}
+}
+
+func (v *survey) record(n *surveyed, report *call.NodeInspection, err *model.Error) {
+	n.report, n.problem = report, err
+	if report == nil || !v.findsOthers {
+		return
+	}
+	for _, c := range report.Contacts {
+		if c.Disk != 0 && !c.Empty {
+			v.add(model.Node{ID: c.Node, Address: c.Address})
 		}
-		for _, n := range v.nodes {
-			if slices.ContainsFunc(n.report.Heard, isItsLostDisk) {
-				return stillReachable(name, n.id)
-			}
-		}
+	}
+}
+
+// reportOf returns nil for a node that has not reported.
+func (v *survey) reportOf(id model.NodeID) *call.NodeInspection {
+	if i, found := v.find(id); found {
+		return v.nodes[i].report
 	}
 	return nil
 }
 
-func (v *survey) timeoutError() *model.Error {
+// survivors returns the nodes that have reported any replica.
+func (v *survey) survivors() (nodes []*surveyed) {
+	for _, n := range v.nodes {
+		if n.report != nil && len(n.report.Copies) > 0 {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
+}
+
+// survives reports whether a data directory has reported.
+func (v *survey) survives(disk model.DiskID) bool {
+	return slices.ContainsFunc(v.nodes, func(n *surveyed) bool { return n.report != nil && n.report.Disk == disk })
+}
+
+// checkComplete fails unless every node that has not reported is lost.
+func (v *survey) checkComplete(isLost func(*surveyed) bool) *model.Error {
 	var waiting, silent []string
 	for _, n := range v.nodes {
-		if n.report != nil {
-			continue
-		}
-		waiting = append(waiting, fmt.Sprintf("node %s has not reported: %s", n.id, cmp.Or(n.problem, "no response")))
-		if _, heard := v.service.host.Heard(n.id); !heard {
-			silent = append(silent, string(n.id))
+		contact := v.service.host.Contact(n.ID)
+		switch {
+		case n.report != nil, isLost(n):
+		case contact.Sign != "":
+			return blocked("a better replica may be on node %s, which cannot be asked: %s; correct that, and try again",
+				n.ID, contact.Sign)
+		case contact.Disk == 0:
+			silent = append(silent, string(n.ID))
+		case n.problem == nil:
+			waiting = append(waiting, fmt.Sprintf("node %s has not reported: no response", n.ID))
+		case n.problem.Code == model.Unimplemented:
+			return runsOlderRelease(n.ID)
+		default:
+			waiting = append(waiting, fmt.Sprintf("node %s has not reported: %s", n.ID, n.problem.Message))
 		}
 	}
 	if len(silent) > 0 {
-		return model.Errorf(model.FailedPrecondition, "a better replica may be on %s, which cannot be reached; "+
+		return blocked("a better replica may be on %s, which cannot be reached; "+
 			"start every node that is not lost, and name all that are", strings.Join(silent, ", "))
 	}
-	return unavailable("%s; try again", strings.Join(waiting, "; "))
+	if len(waiting) > 0 {
+		return unavailable("%s; try again", strings.Join(waiting, "; "))
+	}
+	return nil
 }
 
-// Answer takes the response to Host.Inspect.
-func (s *Service) Answer(id uint64, resp call.Response, err *model.Error) {
-	if s.operation != nil {
-		s.operation.survey.take(id, resp, err)
-	}
-	if s.metadata != nil {
-		s.metadata.survey.take(id, resp, err)
-	}
-}
-
-// take ignores a response to another survey. v may be nil.
-func (v *survey) take(id uint64, resp call.Response, err *model.Error) {
-	if v == nil {
-		return
-	}
-	i, asked := v.asks[id]
-	if !asked {
-		return
-	}
-	if err != nil {
-		v.nodes[i].problem = err.Message
-		return
-	}
-	if report, ok := resp.(*call.ReplicaReport); ok {
-		v.nodes[i].report = report
-		v.service.next = v.service.host.Now()
-	}
+func runsOlderRelease(n model.NodeID) *model.Error {
+	return blocked("node %s runs an older release, which cannot take part in this recovery; "+
+		"restart it with the release of the other survivors, which needs no tapedeck cluster upgrade", n)
 }
 
 // candidate is a surviving replica.
 type candidate struct {
-	*call.ReplicaState
+	*call.ReplicaCopy
 	node model.NodeID
 	disk model.DiskID
 }
@@ -176,16 +185,11 @@ type candidate struct {
 // candidates returns the reported replicas of each group, in the order of their nodes.
 func (v *survey) candidates() map[model.GroupID][]candidate {
 	byGroup := map[model.GroupID][]candidate{}
-	for _, n := range v.nodes {
-		for i := range n.report.Replicas {
-			r := &n.report.Replicas[i]
-			byGroup[r.Group] = append(byGroup[r.Group], candidate{r, n.id, n.report.Disk})
+	for _, n := range v.survivors() {
+		for i := range n.report.Copies {
+			r := &n.report.Copies[i]
+			byGroup[r.Group] = append(byGroup[r.Group], candidate{r, n.ID, n.report.Disk})
 		}
 	}
 	return byGroup
-}
-
-// survives reports whether a data directory has reported.
-func (v *survey) survives(disk model.DiskID) bool {
-	return slices.ContainsFunc(v.nodes, func(n surveyed) bool { return n.report.Disk == disk })
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/core/subscription"
@@ -72,7 +71,7 @@ func (t *takeover) advance(s *Service, r Replica, loss *call.Loss, round uint64)
 			"which discards an unfinished copy", loss.Name))
 		return nil
 	}
-	if !t.manifest.load(s, loss.Group, loss.Name) {
+	if !loss.WithoutStore && !t.manifest.await(s, loss) {
 		return nil
 	}
 	t.retryAt, t.reported = now.Add(retryAfter), false
@@ -89,34 +88,28 @@ func (t *takeover) advance(s *Service, r Replica, loss *call.Loss, round uint64)
 	}
 	s.host.Warn(fmt.Sprintf("%s continues from this node alone, and may have lost changes; "+
 		"see tapedeck cluster recover", loss.Name))
-	next.install(t.manifest.index, loss.Term, nil)
+	next.install(loss.Term, nil)
 	return nil
 }
 
 // build returns the new state, and describes it in the loss.
 func (t *takeover) build(r Replica, loss *call.Loss, round uint64) (*history, error) {
-	next, err := replay(r)
+	next, err := replay(r, &t.manifest)
 	if err != nil {
 		return nil, err
 	}
-	backupIsNewer := t.manifest.index > r.Raft().View().Last
 	switch m := next.machine.(type) {
 	case *partition.Machine:
 		own := describe(r)
+		describeOffsets(loss, &own, &t.manifest)
 		emptiedAt, _ := r.Files()
-		replayed := m.Next()
-		loss.End, err = partition.Recover(m, next,
-			partition.Recovery{Manifest: t.manifest.data, IsNewer: backupIsNewer, Issued: loss.Issued, EmptiedAt: emptiedAt,
-				Committed: own.Committed})
-		loss.Committed = own.Committed
-		if fromBackup := m.ReadStart() < loss.End && (loss.End > replayed || own.Emptied); fromBackup {
-			loss.Committed = loss.End
-		}
+		loss.End, err = partition.Recover(m, next, partition.Recovery{Manifest: t.manifest.data,
+			IsNewer: next.backupIsNewer, Issued: loss.Issued, EmptiedAt: emptiedAt, Committed: own.Committed})
 		loss.ResumeAt, loss.LastTime = m.Next(), m.LastAppendTime()
 	case *subscription.Machine:
 		loss.LastTime = subscription.LogTime(m)
 		var newer []byte
-		if backupIsNewer {
+		if next.backupIsNewer {
 			newer = t.manifest.data
 			loss.LastTime = t.manifest.written
 		}
@@ -127,41 +120,4 @@ func (t *takeover) build(r Replica, loss *call.Loss, round uint64) (*history, er
 		err = subscription.Recover(m, next, newer, recoveries)
 	}
 	return next, err
-}
-
-// history is a replica's state with its whole log applied. It is the host of that copy of the machine, and keeps
-// the batches for later.
-type history struct {
-	group.Host
-	replica Replica
-	machine group.Machine
-	batches [][]byte
-}
-
-func (*history) Leading() bool            { return false }
-func (*history) SegmentRoll(model.Offset) {}
-func (*history) SegmentDrop(model.Offset) {}
-func (h *history) SegmentAppend(b []byte) { h.batches = append(h.batches, b) }
-
-// replay includes the entries that are not known to be committed: a leader acknowledges an entry before its
-// followers learn that.
-func replay(r Replica) (*history, error) {
-	h := &history{Host: r.Host(), replica: r, machine: r.NewMachine()}
-	if err := h.machine.Restore(r.Raft().Machine().Snapshot()); err != nil {
-		return nil, err
-	}
-	for _, e := range r.Raft().Unapplied() {
-		h.machine.Apply(h, e)
-	}
-	return h, nil
-}
-
-// index returns the raft index of the new history's first snapshot.
-func (h *history) index(manifestIndex uint64) uint64 {
-	return max(h.replica.Raft().View().Last, manifestIndex) + lostIndexes
-}
-
-func (h *history) install(manifestIndex, term uint64, learners []model.ReplicaID) {
-	snapshot := h.replica.Raft().ForcedSnapshot(h.index(manifestIndex), term, h.machine.Snapshot(), learners)
-	h.replica.Install(snapshot, h.machine, h.batches)
 }

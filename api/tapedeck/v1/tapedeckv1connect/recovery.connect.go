@@ -16,6 +16,8 @@ import (
 const (
 	// RecoveryServiceName is the fully-qualified name of the RecoveryService service.
 	RecoveryServiceName = "tapedeck.v1.RecoveryService"
+	// AccessRecoveryServiceName is the fully-qualified name of the AccessRecoveryService service.
+	AccessRecoveryServiceName = "tapedeck.v1.AccessRecoveryService"
 )
 
 // These constants are the procedure names of the RPCs defined in this package. They're exposed at
@@ -34,6 +36,9 @@ const (
 	// RecoveryServiceClearLossesProcedure is the procedure name of the RecoveryService's ClearLosses
 	// RPC.
 	RecoveryServiceClearLossesProcedure = "/tapedeck.v1.RecoveryService/ClearLosses"
+	// AccessRecoveryServiceConfirmAccessProcedure is the procedure name of the AccessRecoveryService's
+	// ConfirmAccess RPC.
+	AccessRecoveryServiceConfirmAccessProcedure = "/tapedeck.v1.AccessRecoveryService/ConfirmAccess"
 )
 
 var (
@@ -63,9 +68,11 @@ var (
 
 // RecoveryServiceClient is a client for the tapedeck.v1.RecoveryService service.
 type RecoveryServiceClient interface {
-	// RecoverCluster finds the groups that have no quorum without the lost nodes. With confirm it also starts
-	// their recovery, which can lose acknowledged messages, and refuses the nodes' data directories for ever.
-	// It fails if a lost node is reachable or another node is not. It is safe to repeat after any error.
+	// RecoverCluster finds the groups that have no quorum without the lost nodes, including the metadata. With confirm
+	// it also starts their recovery, which can lose acknowledged messages, and refuses the nodes' data directories for
+	// ever. It fails if a lost node shows any sign of life, if another node cannot be reached, or, with confirm, if the
+	// loss has grown since the last plan. Without a leader of the metadata, only the admin token file is accepted.
+	// It can take half a minute, and is safe to repeat after any error.
 	RecoverCluster(context.Context, *v1.RecoverClusterRequest) (*v1.RecoverClusterResponse, error)
 	// ListLosses returns the recoveries since the last ClearLosses.
 	ListLosses(context.Context, *v1.ListLossesRequest) (*v1.ListLossesResponse, error)
@@ -81,9 +88,11 @@ func NewRecoveryServiceClient(client *connect.Client) RecoveryServiceClient {
 
 // RecoveryServiceHandler is an implementation of the tapedeck.v1.RecoveryService service.
 type RecoveryServiceHandler interface {
-	// RecoverCluster finds the groups that have no quorum without the lost nodes. With confirm it also starts
-	// their recovery, which can lose acknowledged messages, and refuses the nodes' data directories for ever.
-	// It fails if a lost node is reachable or another node is not. It is safe to repeat after any error.
+	// RecoverCluster finds the groups that have no quorum without the lost nodes, including the metadata. With confirm
+	// it also starts their recovery, which can lose acknowledged messages, and refuses the nodes' data directories for
+	// ever. It fails if a lost node shows any sign of life, if another node cannot be reached, or, with confirm, if the
+	// loss has grown since the last plan. Without a leader of the metadata, only the admin token file is accepted.
+	// It can take half a minute, and is safe to repeat after any error.
 	RecoverCluster(context.Context, *v1.RecoverClusterRequest) (*v1.RecoverClusterResponse, error)
 	// ListLosses returns the recoveries since the last ClearLosses.
 	ListLosses(context.Context, *v1.ListLossesRequest) (*v1.ListLossesResponse, error)
@@ -177,6 +186,79 @@ func (h recoveryServiceHandler) clearLosses(ctx context.Context, _ connect.Spec,
 		return err
 	}
 	res, err := h.svc.ClearLosses(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+var (
+	accessRecoveryServiceConfirmAccessSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     v1.File_tapedeck_v1_recovery_proto.Services().ByName("AccessRecoveryService").Methods().ByName("ConfirmAccess"),
+			Procedure:  AccessRecoveryServiceConfirmAccessProcedure,
+		}
+	})
+)
+
+// AccessRecoveryServiceClient is a client for the tapedeck.v1.AccessRecoveryService service.
+type AccessRecoveryServiceClient interface {
+	// ConfirmAccess makes the tokens and rules work again as they are now. It needs cluster version 6, and during a
+	// suspension only the admin token file is accepted. It has no effect at other times.
+	ConfirmAccess(context.Context, *v1.ConfirmAccessRequest) (*v1.ConfirmAccessResponse, error)
+}
+
+// NewAccessRecoveryServiceClient constructs a client for the tapedeck.v1.AccessRecoveryService
+// service. Multiple service clients may share a single connect.Client.
+func NewAccessRecoveryServiceClient(client *connect.Client) AccessRecoveryServiceClient {
+	return &accessRecoveryServiceClient{client: client}
+}
+
+// AccessRecoveryServiceHandler is an implementation of the tapedeck.v1.AccessRecoveryService
+// service.
+type AccessRecoveryServiceHandler interface {
+	// ConfirmAccess makes the tokens and rules work again as they are now. It needs cluster version 6, and during a
+	// suspension only the admin token file is accepted. It has no effect at other times.
+	ConfirmAccess(context.Context, *v1.ConfirmAccessRequest) (*v1.ConfirmAccessResponse, error)
+}
+
+// RegisterAccessRecoveryServiceHandler registers svc as the tapedeck.v1.AccessRecoveryService
+// implementation on server.
+func RegisterAccessRecoveryServiceHandler(server *connect.Server, svc AccessRecoveryServiceHandler) {
+	adapter := accessRecoveryServiceHandler{svc: svc}
+	server.Register(
+		connect.Method{Spec: accessRecoveryServiceConfirmAccessSpec(), Handler: adapter.confirmAccess},
+	)
+}
+
+// UnimplementedAccessRecoveryServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedAccessRecoveryServiceHandler struct{}
+
+func (UnimplementedAccessRecoveryServiceHandler) ConfirmAccess(context.Context, *v1.ConfirmAccessRequest) (*v1.ConfirmAccessResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "tapedeck.v1.AccessRecoveryService.ConfirmAccess is not implemented")
+}
+
+type accessRecoveryServiceClient struct {
+	client *connect.Client
+}
+
+func (c *accessRecoveryServiceClient) ConfirmAccess(ctx context.Context, req *v1.ConfirmAccessRequest) (*v1.ConfirmAccessResponse, error) {
+	var res v1.ConfirmAccessResponse
+	if err := c.client.CallUnary(ctx, accessRecoveryServiceConfirmAccessSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+type accessRecoveryServiceHandler struct{ svc AccessRecoveryServiceHandler }
+
+func (h accessRecoveryServiceHandler) confirmAccess(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.ConfirmAccessRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.ConfirmAccess(ctx, &req)
 	if err != nil {
 		return err
 	}

@@ -83,6 +83,7 @@ var methodRules = map[string]struct {
 	"UpdateRebalance": {"admin", `{}`, success},
 	"RecoverCluster":  {"admin", `{"lostNodes":["x"]}`, notFound},
 	"ListLosses":      {"admin", `{}`, success},
+	"ConfirmAccess":   {"admin", `{}`, success},
 	"ClearLosses":     {"admin", `{}`, success},
 
 	"WhoAmI":           {anyPrincipal, `{}`, success},

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
@@ -211,6 +212,8 @@ func loads(to monitor.Sink, s *core.Shard) {
 		"Size of all subscriptions' filters and start offsets, as a share of their limit.")(l.SubscriptionRoomUsed)
 	to.Gauge("tapedeck_recovery_losses",
 		"Groups that were recovered from one replica, until the record is cleared.")(float64(len(s.Recovery().Losses)))
+	accessSuspended := monitor.One(auth.PolicyOf(s.Catalog()).Suspended)
+	to.Gauge("tapedeck_access_suspended", "1 while a recovery has suspended all tokens and rules.")(accessSuspended)
 	to.Gauge("tapedeck_cluster_version", "The cluster version; 0 until the node has joined.")(float64(l.ClusterVersion))
 	to.Gauge("tapedeck_cluster_version_supported",
 		"The highest cluster version that this node's release supports.")(float64(l.SupportedVersion))

@@ -214,9 +214,12 @@ func (n admin) GetCluster(
 	var topics map[model.TopicID]string
 	var unfit atomic.Bool
 	var losses atomic.Uint32
+	var access atomic.Pointer[accessStatus]
+	access.Store(&accessStatus{})
 	if n.Engine.Inspect(ctx, func(shard *core.Shard) {
 		unfit.Store(shard.Load().Unfit)
 		losses.Store(uint32(len(shard.Recovery().Losses)))
+		access.Store(accessStatusOf(shard))
 		names <- topicNames(shard.Catalog())
 	}) {
 		topics = <-names
@@ -224,6 +227,8 @@ func (n admin) GetCluster(
 	view := fromCluster(r, topics)
 	view.ObjectStoreUnusable = unfit.Load()
 	view.RecoveryLosses = losses.Load()
+	view.AccessSuspended = access.Load().suspended
+	view.AccessCurrentTime = wall(access.Load().currentAt)
 	view.Push = &tapedeckv1.NodePush{Allowlist: n.Push.Allowlist()}
 	if usage := n.Engine.DiskUsage(); usage != nil {
 		view.DiskUsage = &tapedeckv1.DiskUsage{FreeBytes: usage.FreeBytes, SizeBytes: usage.SizeBytes}

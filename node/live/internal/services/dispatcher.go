@@ -46,7 +46,7 @@ var Names = []string{tapedeckv1connect.AdminServiceName, tapedeckv1connect.PubSu
 	tapedeckv1connect.ClusterServiceName, tapedeckv1connect.AuthServiceName,
 	tapedeckv1connect.ScheduleServiceName, tapedeckv1connect.RedriveServiceName, tapedeckv1connect.GroupServiceName,
 	tapedeckv1connect.GroupOffsetServiceName, tapedeckv1connect.TailServiceName,
-	tapedeckv1connect.RecoveryServiceName}
+	tapedeckv1connect.RecoveryServiceName, tapedeckv1connect.AccessRecoveryServiceName}
 
 // Register adds Tapedeck's services to a server.
 func (d *Dispatcher) Register(server *connect.Server) {
@@ -60,6 +60,7 @@ func (d *Dispatcher) Register(server *connect.Server) {
 	tapedeckv1connect.RegisterGroupOffsetServiceHandler(server, groupService{d})
 	tapedeckv1connect.RegisterTailServiceHandler(server, tailService{d})
 	tapedeckv1connect.RegisterRecoveryServiceHandler(server, recoveryService{d})
+	tapedeckv1connect.RegisterAccessRecoveryServiceHandler(server, recoveryService{d})
 }
 
 // Call is Guard.Ask through Intercept.

@@ -1,0 +1,145 @@
+package clientcmd
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/core/call"
+)
+
+// This file prints the plans and losses of cluster recover.
+
+func showRecovery(p *printer, status *tapedeckv1.RecoverClusterResponse) error {
+	planned := status.GetPlanned()
+	losses := slices.Concat(status.GetRecorded(), planned)
+	if len(losses) > 0 {
+		if err := showLosses(p, losses, status.GetAccessSuspended()); err != nil {
+			return err
+		}
+	}
+	switch {
+	case len(planned) > 0:
+		return showPlanSummary(p, status)
+	case slices.ContainsFunc(losses, isPendingLoss):
+		return p.value(nil, "follow the recovery with: tapedeck cluster recover")
+	}
+	return p.value(nil, "all groups have a quorum without the lost nodes; replace or remove those")
+}
+
+func showPlanSummary(p *printer, status *tapedeckv1.RecoverClusterResponse) error {
+	if survivors := status.GetSurvivors(); len(survivors) > 0 {
+		p.facts("survivors", strings.Join(survivors, ", ")+
+			"; if any other node of this cluster still has its data, start it and print the plan again")
+	}
+	groups := cli.Count(len(slices.DeleteFunc(slices.Clone(status.GetPlanned()), isAboutAccess)), "group")
+	if refused := status.GetRefusedNodes(); len(refused) > 0 {
+		return p.value(nil, "an earlier recovery ALREADY REFUSES the data directories of %s for ever, so only "+
+			"tapedeck export can read them\nthis plan changed nothing more; to recover %s, add --yes",
+			strings.Join(refused, ", "), groups)
+	}
+	return p.value(nil, "nothing was changed; to recover %s and refuse the lost data directories for ever, add --yes",
+		groups)
+}
+
+func isAccessLoss(l *tapedeckv1.Loss) bool { return l.GetGroup() == call.AccessLoss }
+
+func isAboutAccess(l *tapedeckv1.Loss) bool {
+	return isAccessLoss(l) || strings.HasPrefix(l.GetGroup(), call.PushLossPrefix)
+}
+
+func showLosses(p *printer, losses []*tapedeckv1.Loss, accessSuspended bool) error {
+	var rows [][]any
+	for _, l := range losses {
+		if !isAboutAccess(l) {
+			rows = append(rows, lossRow(l))
+		}
+	}
+	if len(rows) > 0 {
+		if err := p.table("GROUP SURVIVOR LAST-CHANGE LOST-FROM END RESUMES-AT STATE", rows); err != nil {
+			return err
+		}
+	}
+	for _, l := range losses {
+		showLossDetails(p, l, accessSuspended)
+	}
+	return nil
+}
+
+func lossRow(l *tapedeckv1.Loss) []any {
+	survivor, lastChange := l.GetSurvivor(), "-"
+	if l.GetNoReplica() {
+		survivor = "none"
+	}
+	if t := l.GetLastChangeTime(); t != nil {
+		lastChange = t.AsTime().Format(time.RFC3339)
+	}
+	lostFrom, end, resumeAt := "-", "-", "-"
+	if offsets := l.GetOffsets(); offsets != nil {
+		lostFrom = strconv.FormatUint(offsets.GetFirstOffset(), 10)
+		end = strconv.FormatUint(offsets.GetEndOffset(), 10)
+	}
+	if offset := l.GetOffsets().GetResumeOffset(); offset > 0 {
+		resumeAt = strconv.FormatUint(offset, 10)
+	}
+	state := lossState(l)
+	if l.GetWithoutObjectStore() {
+		state += ", WITHOUT ITS BACKUP"
+	}
+	return []any{l.GetGroup(), survivor, lastChange, lostFrom, end, resumeAt, state}
+}
+
+func lossState(l *tapedeckv1.Loss) string {
+	switch {
+	case l.GetPending():
+		return "recovering"
+	case l.GetStartTime() == nil:
+		return "planned"
+	}
+	return "recovered"
+}
+
+// showLossDetails prints what the table has no column for.
+func showLossDetails(p *printer, l *tapedeckv1.Loss, accessSuspended bool) {
+	isPlanned := l.GetStartTime() == nil
+	for _, d := range l.GetDamaged() {
+		p.facts("DAMAGED", fmt.Sprintf("%s also loses offsets %d to %d, which its survivor cannot read",
+			l.GetGroup(), d.GetFirstOffset(), d.GetEndOffset()-1))
+	}
+	if ref, isPush := strings.CutPrefix(l.GetGroup(), call.PushLossPrefix); isPush {
+		p.facts("PUSH", ref+" posts nothing after the recovery until you set its URL and secret again, "+
+			"because the survivor's may be out of date")
+	}
+	if !isAccessLoss(l) {
+		return
+	}
+	text := accessWarning(accessSuspended, l.GetLastChangeTime())
+	if isPlanned {
+		text = "after the recovery, " + text
+	}
+	p.facts("ACCESS", text)
+}
+
+// accessWarning returns "" unless a recovery has affected tokens, rules or push settings.
+func accessWarning(suspended bool, currentAt *timestamppb.Timestamp) string {
+	if currentAt == nil && !suspended {
+		return ""
+	}
+	date := "the survivor's last change"
+	if currentAt != nil {
+		date = currentAt.AsTime().Format(time.RFC3339)
+	}
+	if suspended {
+		return "tokens and rules are SUSPENDED, because they were changed after " + date + " and those changes are " +
+			"lost; with the admin token file, review tapedeck token list and tapedeck acl list, revoke again what " +
+			"was revoked, and run tapedeck cluster recover --confirm-access"
+	}
+	return "any change of tokens, rules and push settings after " + date + " is UNDONE, and it is not known " +
+		"whether there was one; revoke again what was revoked since"
+}

@@ -1,0 +1,48 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// A peer that is not heard may still run: its packets can fail at TLS, at authentication or at their version, and its
+// process can be frozen. The status shows such signs of life, and they prevent a recovery without the peer.
+
+// PeerResponds says how a peer's address responds to the transport's connections, until the next such event. Sign
+// completes the sentence "this node finds that ...". It is empty if nothing accepts connections there.
+type PeerResponds struct {
+	Peer model.NodeID
+	Sign string
+}
+
+func (PeerResponds) event() {}
+
+// peerSign is the evidence of a peer other than its valid packets.
+type peerSign struct {
+	transport   string     // of the last PeerResponds
+	tooNewUntil model.Mono // it has lately sent a packet of a newer release
+}
+
+func (ps *peerSet) responds(ev PeerResponds) {
+	if p := ps.get(ev.Peer); p != nil {
+		p.sign.transport = ev.Sign
+	}
+}
+
+// signOfLife returns "" if nothing suggests that a silent peer runs.
+func (ps *peerSet) signOfLife(p *peer) string {
+	if ps.now.Mono < p.sign.tooNewUntil {
+		return "it sends packets of a newer release"
+	}
+	// A replacement under another name often has the address of its predecessor.
+	isSuccessor := func(other *peer) bool { return other != p && other.node.Address == p.node.Address && ps.isUp(other) }
+	isOwnAddress := func(n model.Node) bool { return n.ID == ps.cfg.Self && n.Address == p.node.Address }
+	if p.sign.transport == "" {
+		return ""
+	}
+	if slices.ContainsFunc(ps.all, isSuccessor) || slices.ContainsFunc(ps.cfg.Peers, isOwnAddress) {
+		return ""
+	}
+	return p.sign.transport
+}

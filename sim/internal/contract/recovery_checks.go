@@ -124,9 +124,12 @@ func (d *disaster) useLostNodes() {
 	if opened, ok := attempt(&call.OpenProducerCall{Name: "late"}).(*call.OpenProducerCallResult); ok {
 		d.late.producer = opened.ID
 	}
+	d.changeAccess(attempt)
 	if d.coin() {
 		d.wait(6 * time.Second) // the object store gets ahead of the survivors
+		d.access.isInBackup = true
 	}
+	attempt(&call.GetTopic{Name: "t"}) // the world notes what the backup has
 }
 
 func (d *disaster) checkLateIDs() {
@@ -136,13 +139,32 @@ func (d *disaster) checkLateIDs() {
 	d.require(d.openProducer("new").ID > d.late.producer, "a new producer reuses an ID of %+v", d.late)
 }
 
+// checkNewTopic requires that a topic works which is placed on lost nodes too.
+func (d *disaster) checkNewTopic() {
+	d.admin(&call.CreateTopic{Name: "replicated", Settings: model.TopicSettings{Replicas: 3}})
+	d.newTopicMessages++
+	q := &call.Publish{Topic: "replicated", Messages: d.messages(1)}
+	d.eventually("the new topic takes a message", func() bool {
+		r := d.try(q)
+		return r.err == nil && r.result.(*call.PublishResult).Results[0].Err == nil
+	})
+	d.require(len(d.read("replicated")) >= d.newTopicMessages, "the new topic has lost a message")
+}
+
 // stored returns the payloads of all messages of the topic.
 func (d *disaster) stored() map[call.PartitionOffset]string {
 	all := map[call.PartitionOffset]string{}
 	for p, info := range d.topic("t").Partitions {
 		q := call.Fetch{Topic: "t", Partition: model.Partition(p), Offset: info.LogStart}
 		for {
-			r := d.must(new(q)).(*call.FetchResult)
+			response := d.try(new(q))
+			if err := response.err; err != nil && err.Code == model.DataLoss && (d.damaged != "" || d.withoutStore) {
+				d.unreadable[call.PartitionOffset{Partition: q.Partition, Offset: q.Offset}] = true
+				q.Offset++
+				continue
+			}
+			d.require(response.err == nil, "the fetch at %d@%d failed: %v", p, q.Offset, response.err)
+			r := response.result.(*call.FetchResult)
 			for _, v := range r.Batches {
 				messages, err := v.Messages(world.Decompress)
 				d.require(err == nil && len(messages) > 0, "the batch at %d@%d: %v", p, v.Base(), err)
@@ -160,23 +182,44 @@ func (d *disaster) stored() map[call.PartitionOffset]string {
 	return all
 }
 
-// checkMessages requires that every acknowledged message is stored, or is within a reported loss.
+// checkMessages requires that every acknowledged message is stored, unless no survivor had it, and both the plan and
+// the report cover it.
 func (d *disaster) checkMessages() {
 	stored, groups := d.stored(), d.topic("t").Topic.Partitions
 	for _, at := range slices.SortedFunc(maps.Keys(d.acked), comparePositions) {
 		if stored[at] == d.acked[at] {
 			continue
 		}
-		i := slices.IndexFunc(d.losses, func(l call.Loss) bool {
-			return l.Group == groups[at.Partition] && l.Committed <= at.Offset && at.Offset < l.ResumeAt
-		})
-		d.require(i >= 0, "%v holds %q instead of %s; the reported losses are %+v", at, stored[at], d.acked[at], d.losses)
-		d.require(d.lagging || d.losses[i].Empty, "%v is lost although its survivor was current", at)
+		if copyAt := d.reachable[at]; copyAt != "" {
+			d.require(false, "%v holds %q instead of %s, which %s had", at, stored[at], d.acked[at], copyAt)
+		}
+		if d.unreadable[at] && d.isNearDamage(at) {
+			d.checkDamageIsReported(at, groups[at.Partition])
+			continue
+		}
+		covers := func(l call.Loss) bool {
+			return l.Group == groups[at.Partition] && l.Committed <= at.Offset && (l.Started == 0 || at.Offset < l.ResumeAt)
+		}
+		d.require(slices.ContainsFunc(d.losses, covers), "%v holds %q instead of %s; the reported losses are %+v",
+			at, stored[at], d.acked[at], d.losses)
+		d.require(slices.ContainsFunc(d.plan.Planned, covers), "%v is lost; the plan was %+v", at, d.plan.Planned)
 	}
+}
+
+// checkDamageIsReported takes an offset that fetches refuse.
+func (d *disaster) checkDamageIsReported(at call.PartitionOffset, group model.GroupID) {
+	d.eventually("the status shows the damage", func() bool { return d.topic("t").Partitions[at.Partition].HasDataLoss() })
+	covers := func(r call.DamagedRange) bool { return r.Group == group && r.From <= at.Offset && at.Offset < r.To }
+	d.require(!d.damageIsKnown || slices.ContainsFunc(d.plan.Damaged, covers),
+		"%v is damaged; the plan has only %+v", at, d.plan.Damaged)
 }
 
 // checkNewMessages requires that the consumer gets every stored message, however far it was ahead.
 func (d *disaster) checkNewMessages() {
+	if len(d.unreadable) > 0 {
+		d.publishEverywhere()
+		return // the subscription stops at the damage, as the manual says
+	}
 	for _, at := range d.publishEverywhere() {
 		d.require(!d.processed[at], "the new message %v has the offset of an earlier one", at)
 	}

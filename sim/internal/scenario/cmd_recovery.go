@@ -23,11 +23,23 @@ func (s *scenario) takeOver(c *command) {
 	}
 }
 
-// recover lost=A,B [yes=false] runs tapedeck cluster recover, and prints the losses.
+// responds NODE peer=A [error=true] makes a silent peer's address respond to the node with a TLS error, or not at all.
+func (s *scenario) responds(c *command) {
+	n, peer := s.node(c, c.arg("node")), s.node(c, c.str("peer", ""))
+	sign := ""
+	if c.choice("error", "true", "false") == "true" {
+		sign = "its address responds with a TLS error"
+	}
+	n.Responds(peer.ID, sign)
+}
+
+// recover lost=A,B [yes=false] [without_store=false] [explain=false] runs tapedeck cluster recover, and prints the losses.
 func (s *scenario) recoverCluster(c *command) {
-	const timeout = 10 * time.Second
+	const timeout = time.Minute
 	cl := s.client(c, "operator")
 	q := &call.RecoverCluster{Lost: s.lostNodes(c), Confirm: c.choice("yes", "false", "true") == "true"}
+	q.WithoutStore = c.choice("without_store", "false", "true") == "true"
+	explain := c.choice("explain", "false", "true") == "true"
 	result, err := s.askNow(cl, q, timeout)
 	isPending := func(l call.Loss) bool { return l.Pending }
 	end := s.World.Loop.Now + timeout
@@ -41,6 +53,9 @@ func (s *scenario) recoverCluster(c *command) {
 	}
 	status := result.(*call.RecoveryStatus)
 	for _, l := range slices.Concat(status.Recorded, status.Planned) {
+		if l.WithoutStore {
+			l.Name += ", without its backup,"
+		}
 		switch {
 		case l.Started == 0 && l.Kind == model.GroupPartition:
 			s.print("%s would continue on %s, and may lose offsets from %d", l.Name, l.Survivor, l.Committed)
@@ -53,5 +68,8 @@ func (s *scenario) recoverCluster(c *command) {
 		default:
 			s.print("%s continues on %s", l.Name, l.Survivor)
 		}
+	}
+	if explain && len(status.Refused) > 0 {
+		s.print("already refused: %v", status.Refused)
 	}
 }

@@ -114,6 +114,7 @@ var handlers = map[string]handler{
 
 	// cmd_recovery.go
 	"takeover": {inCluster, (*scenario).takeOver},
+	"responds": {inCluster, (*scenario).responds},
 	"recover":  {inCluster, (*scenario).recoverCluster},
 
 	// cmd_store.go

@@ -1,8 +1,10 @@
 package world
 
 import (
+	"maps"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
@@ -20,6 +22,12 @@ func (n *Node) RequestRecovery(lost []model.NodeID) error {
 	return node.RequestRecovery(n.Disk.FS(), lost)
 }
 
+// Responds models the transport's report of how a silent peer's address responds. An empty sign ends it.
+func (n *Node) Responds(peer model.NodeID, sign string) {
+	n.World.Fault(n.ID, KindNotice, "the address of %s responds: %q", peer, sign)
+	n.live(func() { n.enter(kindLane, 0, func() { n.Host.Step(core.PeerResponds{Peer: peer, Sign: sign}) }) })()
+}
+
 // forgetLostHistory lets a recovered group lack what only its lost replicas had. All invariants hold from there on.
 func (v *Invariants) forgetLostHistory(view *replica.View) {
 	history := view.Last >> historyBits
@@ -31,6 +39,8 @@ func (v *Invariants) forgetLostHistory(view *replica.View) {
 	if view.Kind == model.GroupCoordinator {
 		v.watch.ForgetCursors()
 	}
+	// The survivor can be a deposed leader, whose batches then take the place of lost ones.
+	maps.DeleteFunc(v.powerLoss.committed, func(at batchPosition, _ []uint64) bool { return at.group == view.Group })
 	delete(v.transfers, view.Group)
 	delete(v.w.Objects.partitions, view.Group)
 	if l := v.compaction.byOwner[view.Group]; l != nil {

@@ -50,6 +50,7 @@ func Recover(m *Machine, given group.Host, r Recovery) (model.Offset, error) {
 	}
 	if backupHasMore && r.EmptiedAt == 0 && m.hasMorePending(h, &c.backup) {
 		r.Issued = max(r.Issued, c.backup.End)
+		s.remote = tier.Log{} // the lost replicas have deleted objects, so the segments are uploaded again
 	} else if backupHasMore || r.EmptiedAt > 0 {
 		transfers := s.outbox
 		m.replaceLog(h, &c.backup)

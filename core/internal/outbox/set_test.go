@@ -6,6 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -19,6 +20,20 @@ func TestSkipGapClosesOnlyTheGap(t *testing.T) {
 		open := s.Open.Count(0, end+5)
 		if open != uint64(from)+5 || s.Open.Contains(from) || s.Open.Contains(end-1) || !s.Open.Contains(end) {
 			t.Errorf("after a gap from %d, %d offsets are open: %+v", from, open, s.Open)
+		}
+	}
+}
+
+func TestARecoverySendsTheSurvivorsBatchesAgain(t *testing.T) {
+	survivor := outbox.State{Batches: []call.Outgoing{{Partition: 1}}, Epoch: 1}
+	for want, saved := range map[int]outbox.State{
+		0: {Epoch: 1},                                           // they were sent
+		1: {Batches: []call.Outgoing{{Partition: 1}}, Epoch: 1}, // they are still being sent
+		2: {Batches: []call.Outgoing{{Partition: 2}}, Epoch: 2}, // others are
+	} {
+		saved.KeepUnfinished(&survivor, 0, 0)
+		if len(saved.Batches) != max(want, 1) || saved.Batches[0].Partition != 1 {
+			t.Errorf("case %d: the outbox has %+v", want, saved.Batches)
 		}
 	}
 }
@@ -64,6 +79,17 @@ func TestSetMatchesABitmap(t *testing.T) {
 				start := offset.Draw(t, "start")
 				set.ReopenFrom(start)
 				fill(start, size, false)
+			},
+			"replace": func(t *rapid.T) {
+				var other outbox.Set
+				below, single := offset.Draw(t, "below"), rapid.SliceOf(offset).Draw(t, "single")
+				other.CloseBelow(below)
+				other.Close(single)
+				from, to := offset.Draw(t, "from"), offset.Draw(t, "to")
+				set.Replace(&other, from, to)
+				for o := from; o < to; o++ {
+					closed[o] = o < below || slices.Contains(single, o)
+				}
 			},
 			"snapshot": func(t *rapid.T) {
 				var decoded outbox.Set

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tapedeck/tapedeck/disk"
+	"github.com/tapedeck/tapedeck/disk/internal/owner"
 )
 
 // Files of generations that went are written over rather than removed and made
@@ -40,7 +41,7 @@ func (e *Engine) clearSpares() error {
 	if err := os.RemoveAll(folder); err != nil {
 		return err
 	}
-	return os.Mkdir(folder, folderMode)
+	return owner.Mkdir(folder, folderMode)
 }
 
 // discard puts a file of a generation that holds nothing any more among the spares, or

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tapedeck/tapedeck/disk"
+	"github.com/tapedeck/tapedeck/disk/internal/owner"
 )
 
 // LockFile is the lock in the folder itself; hidden from ReadDir.
@@ -64,7 +65,7 @@ func Open(dir string) (*FS, error) {
 	if err := makeDurable(dir); err != nil {
 		return nil, fmt.Errorf("create data directory: %w", err)
 	}
-	lock, err := os.OpenFile(filepath.Join(dir, LockFile), os.O_RDWR|os.O_CREATE, 0o640)
+	lock, err := owner.OpenFile(filepath.Join(dir, LockFile), os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
 		return nil, fmt.Errorf("open the data directory's lock: %w", err)
 	}
@@ -196,7 +197,7 @@ func (f *FS) MkdirAll(dir string) error {
 	if err != nil {
 		return err
 	}
-	return full(os.MkdirAll(p, 0o750))
+	return full(owner.MkdirAll(p, 0o750))
 }
 
 // ReadDir implements disk.FS.

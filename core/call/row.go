@@ -112,6 +112,14 @@ var (
 	nodesOnly = constant(Access{Rule: NodesOnly})
 )
 
+// accessOfRecovery lets a monitor list the losses.
+func accessOfRecovery(c *RecoverCluster) Access {
+	if len(c.Lost) == 0 && !c.Confirm {
+		return monitor(c)
+	}
+	return admin(c)
+}
+
 func readsIf[T any](holds func(*T) bool) func(any) effect {
 	return from(func(c *T) effect {
 		if holds(c) {

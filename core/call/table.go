@@ -163,7 +163,7 @@ func forwardedCalls() []row {
 			effect: reads, repeatable: always, wait: noWait, access: monitor, audit: never},
 		{call: is[RecoverCluster](), kind: 161, since: compat.V5, feature: recovery,
 			response: is[RecoveryStatus](), result: is[RecoveryStatus](),
-			repeatable: always, wait: noWait, access: admin,
+			repeatable: always, wait: noWait, access: from(accessOfRecovery),
 			effect: readsIf(func(c *RecoverCluster) bool { return !c.Confirm }),
 			audit:  from(func(c *RecoverCluster) bool { return c.Confirm })},
 	}

@@ -61,6 +61,7 @@ func (g *Guard) CheckProcedure(ctx context.Context, procedure string, adapted bo
 		service == tapedeckv1connect.GroupServiceName, service == tapedeckv1connect.GroupOffsetServiceName,
 		service == tapedeckv1connect.TailServiceName,
 		procedure == tapedeckv1connect.ClusterServiceGetRebalanceProcedure,
+		procedure == tapedeckv1connect.RecoveryServiceListLossesProcedure,
 		procedure == tapedeckv1connect.AuthServiceWhoAmIProcedure, adapted:
 		return nil // the gateway checks the call
 	}

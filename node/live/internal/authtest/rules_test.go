@@ -82,8 +82,8 @@ var methodRules = map[string]struct {
 	"GetRebalance":    {"monitor", `{}`, success},
 	"UpdateRebalance": {"admin", `{}`, success},
 	"RecoverCluster":  {"admin", `{"lostNodes":["x"]}`, notFound},
-	"ListLosses":      {"admin", `{}`, success},
 	"ConfirmAccess":   {"admin", `{}`, success},
+	"ListLosses":      {"monitor", `{}`, success},
 	"ClearLosses":     {"admin", `{}`, success},
 
 	"WhoAmI":           {anyPrincipal, `{}`, success},

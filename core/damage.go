@@ -251,6 +251,7 @@ func (sr *segmentReader) reportUnrepaired(r *damagedRange, err *model.Error) {
 	}
 	r.unrepaired = true
 	sr.damage.unrepaired++
+	sr.saveDamage()
 	sr.cfg.Probe.Hit(probe.DamageNotRepaired)
 	sr.logError("group %d: offsets %d to %d in segment file %s were not repaired: %s",
 		r.member.id, r.from, r.end-1, r.file, err.Message)
@@ -276,6 +277,9 @@ func (sr *segmentReader) forget(r *damagedRange) {
 	isEnded := func(o *damagedRange) bool { return o == r }
 	r.member.damage.ranges = slices.DeleteFunc(r.member.damage.ranges, isEnded)
 	sr.ranges = slices.DeleteFunc(sr.ranges, isEnded)
+	if r.unrepaired {
+		sr.saveDamage()
+	}
 }
 
 // dropRepair forgets the damage of a replica that is removed.

@@ -131,6 +131,8 @@ type Recovered struct {
 	Version compat.Directory
 	// Scrub is the position of a recent SaveScrub; nil: none.
 	Scrub []byte
+	// Damage is the places of a recent SaveDamage; nil: none.
+	Damage []byte
 	// LostNodes is set at one start only, if an operator has told the node to recover the metadata without them.
 	LostNodes []model.NodeID
 }

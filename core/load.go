@@ -209,6 +209,7 @@ func (s *Shard) start(rec *Recovered) {
 	if len(rec.LostNodes) > 0 {
 		s.recovery.TakeOverMetadata(rec.LostNodes)
 	}
+	s.reader.recheckDamage(rec.Damage)
 	s.hello()
 }
 

@@ -130,3 +130,14 @@ func (sr *segmentReader) damageWarnings(m *member) (warnings []string) {
 	}
 	return warnings
 }
+
+// UnrepairedGroups returns the partitions whose replicas here have ranges that could not be repaired.
+func (s *Shard) UnrepairedGroups() map[model.GroupID]bool {
+	groups := map[model.GroupID]bool{}
+	for _, r := range s.reader.ranges {
+		if r.unrepaired {
+			groups[r.member.id] = true
+		}
+	}
+	return groups
+}

@@ -41,6 +41,7 @@ const (
 	readForScrub
 	readForRepair
 	readForPeer
+	readForRecheck
 )
 
 // storedRead is a read of segments under way.
@@ -155,6 +156,7 @@ func (sr *segmentReader) endRead(ev *ReadDone) {
 		sr.verified(r.damaged, ev)
 	case r.purpose == readForPeer:
 		sr.answerFetch(&r, ev)
+	case r.purpose == readForRecheck: // readDone has noted any damage
 	case !r.member.gone:
 		r.member.machine.ReadDone(r.member, r.id, ev.Data, ev.Err)
 		sr.s.touch(r.member)

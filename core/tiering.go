@@ -257,6 +257,7 @@ type TierStats struct {
 	UploadedBytes          uint64
 	PendingBytes           uint64 // of closed segments that wait for their upload, in partitions led here
 	BackupsBehind          int    // groups led here whose newest manifest is not current
+	LackingObjects         int    // partitions led here of which an object is known to be missing or corrupt
 	Failures               uint64 // of uploads, manifests and deletions
 	LostReads              uint64 // reads that failed with DATA_LOSS
 
@@ -279,6 +280,9 @@ func (s *Shard) Tier() TierStats {
 		}
 		if p, ok := m.partition(); ok {
 			out.PendingBytes += p.PendingUploadBytes()
+			if p.LacksObject() || (m.backup != nil && m.backup.LacksObject()) {
+				out.LackingObjects++
+			}
 		}
 		if m.backup == nil || m.backup.Covered != m.Applied() {
 			out.BackupsBehind++

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -95,8 +96,9 @@ type Load struct {
 
 	DeadLettersWritten subscription.DeadLetterCounts // by the coordinators here, since the start
 
-	DamagedRanges int           // that wait for their repair
-	ScrubAge      time.Duration // since the last complete pass ended
+	UnrepairedRanges int           // of DamagedRanges, those that Unrepaired has counted
+	DamagedRanges    int           // that wait for their repair
+	ScrubAge         time.Duration // since the last complete pass ended
 
 	WatchedPartitions int // that other nodes lead, and that requests here have lately waited for
 
@@ -115,6 +117,7 @@ func (s *Shard) Load() Load {
 		DiskLow: s.diskLow, DiskHangs: s.journal.disk.Hangs, Unfit: s.fitness.unfit, Behind: s.behind}
 	l.RecentBytes, l.ClockUntrusted = s.RecentBytes(), !s.clock.awaitsPeerClocks() && !s.clock.trusted()
 	l.DamagedRanges, l.ScrubAge = len(s.reader.ranges), s.now.Mono.Sub(s.reader.scrub.checkedAt)
+	l.UnrepairedRanges = audit.Sum(s.reader.ranges, func(r *damagedRange) int { return audit.Count(r.unrepaired) })
 	l.WatchedPartitions = s.watermarks.Watched()
 	l.PacketsTooNew = s.peers.packetsTooNew
 	l.PiecesSent = s.peers.piecesSent

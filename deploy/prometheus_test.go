@@ -172,15 +172,21 @@ func TestIntegrationAlertRules(t *testing.T) {
 	check(t, yaml.Unmarshal([]byte(readFile(t, "testdata/alerts.yml")), &cases))
 	var tests []object
 	for _, rule := range alertRules(t) {
+		if cases[rule.Alert] == nil {
+			t.Errorf("%s has no case", rule.Alert)
+		}
+	}
+	for title, all := range cases {
+		alert, _, _ := strings.Cut(title, "/")
 		var input []object
-		for _, series := range cases[rule.Alert] {
+		for _, series := range all {
 			name, labels, _ := strings.Cut(strings.TrimSuffix(series[0], "}"), "{")
 			for i, job := range []string{"tapedeck-healthy", "tapedeck-faulty"} {
 				input = append(input, object{"series": fmt.Sprintf("%s{job=%q,%s}", name, job, labels), "values": series[i+1]})
 			}
 		}
-		tests = append(tests, object{"interval": "1m", "input_series": input, "promql_expr_test": []object{{
-			"expr":      fmt.Sprintf(`count by (job, alertstate) (ALERTS{alertname=%q})`, rule.Alert),
+		tests = append(tests, object{"name": title, "interval": "1m", "input_series": input, "promql_expr_test": []object{{
+			"expr":      fmt.Sprintf(`count by (job, alertstate) (ALERTS{alertname=%q})`, alert),
 			"eval_time": "3h", "exp_samples": []object{{"labels": `{job="tapedeck-faulty",alertstate="firing"}`, "value": 1}},
 		}}})
 	}

@@ -251,7 +251,8 @@ func open(cfg Config) (*Host, error) {
 		_ = h.Close() // the first error is the one that counts
 		return nil, err
 	}
-	h.recover.Scrub = readScrubPosition(cfg.FS)
+	h.recover.Scrub = readScrubPosition(cfg.FS, ScrubFile)
+	h.recover.Damage = readScrubPosition(cfg.FS, DamageFile)
 	h.shard = core.New(cfg.Core)
 	return h, nil
 }
@@ -365,7 +366,7 @@ func KindOf(names []string) (kind FolderKind, foreign string) {
 		case plain == IdentityFile, holdsData(name):
 			return NodeFolder, ""
 		case name == mountDir, name == awsDir, plain == reserveFile, name == ScrubFile, plain == OpenSegmentsFile,
-			IsAside(name):
+			name == DamageFile, IsAside(name):
 		case foreign == "":
 			kind, foreign = ForeignFolder, name
 		}

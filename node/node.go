@@ -124,6 +124,7 @@ type Host struct {
 	manifest manifest
 	reserve  reserve
 	scrub    scrubSaver
+	damage   scrubSaver
 	identity identity // the journal lane's
 	broken   error    // the journal lane's: what ended it
 
@@ -247,7 +248,9 @@ func (h *Host) effect(e core.Effect) {
 	case core.ReadAt:
 		h.read(e.ID, e.Group, false, func(s reader) ([]byte, error) { return s.ReadAt(e.At) })
 	case core.SaveScrub:
-		h.saveScrub(e.Position)
+		h.saveScrub(&h.scrub, ScrubFile, e.Position)
+	case core.SaveDamage:
+		h.saveScrub(&h.damage, DamageFile, e.Places)
 	case core.Compute:
 		h.env.Run(Lane{Kind: LaneCompute}, func() func() {
 			e.Run()

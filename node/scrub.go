@@ -17,14 +17,18 @@ import (
 //	5 the position, as the core encodes it, and zeros
 const ScrubFile = "SCRUB"
 
+// DamageFile holds the places of ranges that could not be repaired, and is written like ScrubFile. Without it, only a
+// read or the scrub finds them again. Releases up to cluster version 5 ignore it.
+const DamageFile = "DAMAGE"
+
 const (
 	scrubFileBytes  = 128
 	scrubHeaderSize = 5
 )
 
 // readScrubPosition returns nil if there is no intact position.
-func readScrubPosition(f disk.FS) []byte {
-	file, err := f.Open(ScrubFile)
+func readScrubPosition(f disk.FS, name string) []byte {
+	file, err := f.Open(name)
 	if err != nil {
 		return nil
 	}
@@ -36,13 +40,13 @@ func readScrubPosition(f disk.FS) []byte {
 	return b[scrubHeaderSize:min(scrubHeaderSize+int(b[4]), len(b))]
 }
 
-func writeScrubPosition(f disk.FS, position []byte) error {
+func writeScrubPosition(f disk.FS, name string, position []byte) error {
 	b := make([]byte, scrubFileBytes)
 	b[4] = byte(copy(b[scrubHeaderSize:], position))
 	binary.LittleEndian.PutUint32(b, crc32.Checksum(b[4:], crcTable))
-	file, err := f.Open(ScrubFile)
+	file, err := f.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		file, err = f.Create(ScrubFile)
+		file, err = f.Create(name)
 	}
 	if err != nil {
 		return err
@@ -58,22 +62,21 @@ type scrubSaver struct {
 	failing bool   // the failure was logged
 }
 
-func (h *Host) saveScrub(position []byte) {
-	saver := &h.scrub
+func (h *Host) saveScrub(saver *scrubSaver, name string, position []byte) {
 	if saver.busy {
 		saver.next = position
 		return
 	}
 	saver.busy, saver.next = true, nil
 	h.env.Run(Lane{Kind: LaneCheckpoint}, func() func() {
-		err := writeScrubPosition(h.cfg.FS, position)
+		err := writeScrubPosition(h.cfg.FS, name, position)
 		return func() {
 			if err != nil && !saver.failing {
-				h.notice("cannot save the position of the scrub: %v", err)
+				h.notice("cannot save the position of the scrub in %s: %v", name, err)
 			}
 			saver.busy, saver.failing = false, err != nil
 			if saver.next != nil {
-				h.saveScrub(saver.next)
+				h.saveScrub(saver, name, saver.next)
 			}
 		}
 	})

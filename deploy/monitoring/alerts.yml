@@ -136,16 +136,22 @@ groups:
           summary: "{{ $labels.node }} refuses all tokens and rules after a recovery"
           runbook: docs/operations/runbook.md#tapedeckaccesssuspended
       - alert: TapedeckCorruptionFound
-        expr: increase(tapedeck_segment_damaged_total[1h]) > 0
+        # increase() misses what a start finds before the first scrape.
+        expr: >-
+          increase(tapedeck_segment_damaged_total[1h]) > 0
+          or (tapedeck_segment_damaged_total > 0 and on (job, instance) time() - process_start_time_seconds < 3600)
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} found corrupt data"
           runbook: docs/operations/runbook.md#tapedeckcorruptionfound
       - alert: TapedeckCorruptionUnrepaired
-        expr: increase(tapedeck_segment_unrepaired_total[1h]) > 0
+        # The counter is for releases up to 0.5.0, which lack the gauge.
+        expr: >-
+          tapedeck_segment_unrepaired_ranges > 0
+          or (increase(tapedeck_segment_unrepaired_total[1h]) > 0 unless tapedeck_segment_unrepaired_ranges)
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.node }} could not repair corrupt data"
+          summary: "{{ $labels.node }} has corrupt or missing data that it cannot repair"
           runbook: docs/operations/runbook.md#tapedeckcorruptionunrepaired
       - alert: TapedeckScrubOverdue
         expr: tapedeck_scrub_age_seconds > 7 * 86400
@@ -182,10 +188,10 @@ groups:
           summary: "{{ $labels.node }} has {{ $value | humanize1024 }}B to upload"
           runbook: docs/operations/runbook.md#tapedeckuploadsbehind
       - alert: TapedeckObjectLost
-        expr: increase(tapedeck_tier_lost_reads_total[1h]) > 0
+        expr: tapedeck_tier_incomplete_partitions > 0 or increase(tapedeck_tier_lost_reads_total[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.node }} read a missing or corrupt object"
+          summary: "{{ $labels.node }} found a missing or corrupt object"
           runbook: docs/operations/runbook.md#tapedeckobjectlost
   - name: tapedeck-clients
     rules:
@@ -329,13 +335,16 @@ groups:
           summary: "{{ $labels.node }} cannot confirm its permissions"
           runbook: docs/operations/runbook.md#tapedeckpermissionsstale
       - alert: TapedeckAuditRecordsLost
-        expr: increase(tapedeck_audit_write_failures_total[1h]) > 0
+        expr: tapedeck_audit_write_failing == 1 or increase(tapedeck_audit_write_failures_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} cannot write its audit log"
           runbook: docs/operations/runbook.md#tapedeckauditrecordslost
       - alert: TapedeckIssuerUnavailable
-        expr: increase(tapedeck_oidc_fetch_failures_total[10m]) > 0
+        # The counter is for releases up to 0.5.0, which lack the gauge.
+        expr: >-
+          tapedeck_oidc_fetch_failing == 1
+          or (increase(tapedeck_oidc_fetch_failures_total[10m]) > 0 unless tapedeck_oidc_fetch_failing)
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -1,4 +1,5 @@
 # For each alert: series, their healthy values and their faulty values, one per minute, in promtool's notation.
+# ALERT/CASE is a further case. The alerts are checked at minute 180.
 TapedeckNodeDown:
   - ['up', 1+0x200, 0+0x200]
 TapedeckPeerUnreachable:
@@ -46,6 +47,15 @@ TapedeckAccessSuspended:
   - ['tapedeck_access_suspended', 0+0x200, 1+0x200]
 TapedeckCorruptionFound:
   - ['tapedeck_segment_damaged_total', 5+0x200, 5+1x200]
+TapedeckCorruptionFound/at a start after a long downtime:
+  - ['tapedeck_segment_damaged_total', _x60 1+0x140, _x170 1+0x30]
+  - ['process_start_time_seconds', _x60 3600+0x140, _x170 10200+0x30]
+TapedeckCorruptionUnrepaired/for hours, unlike a range that was repaired:
+  - ['tapedeck_segment_unrepaired_total', 0+0x160 1+0x40, 0 1+0x200]
+  - ['tapedeck_segment_unrepaired_ranges', 0+0x160 1+0x5 0+0x35, 0 1+0x200]
+TapedeckCorruptionUnrepaired/after a long downtime:
+  - ['tapedeck_segment_unrepaired_total', _x170 0+0x30, _x170 1+0x30]
+  - ['tapedeck_segment_unrepaired_ranges', _x170 0+0x30, _x170 1+0x30]
 TapedeckCorruptionUnrepaired:
   - ['tapedeck_segment_unrepaired_total', 5+0x200, 5+1x200]
 TapedeckScrubOverdue:
@@ -58,6 +68,9 @@ TapedeckBackupBehind:
   - ['tapedeck_backup_age_seconds{data="cursors"}', 10+0x200, 0+60x200]
 TapedeckUploadsBehind:
   - ['tapedeck_tier_pending_bytes', 1000+0x200, 2000000000+0x200]
+TapedeckObjectLost/that nobody reads:
+  - ['tapedeck_tier_lost_reads_total', 1+0x200, 1+0x200]
+  - ['tapedeck_tier_incomplete_partitions', 1+0x30 0+0x170, 1+0x200]
 TapedeckObjectLost:
   - ['tapedeck_tier_lost_reads_total', 5+0x200, 5+1x200]
 TapedeckBacklogNearRetention:
@@ -98,8 +111,14 @@ TapedeckAuthenticationInconsistent:
   - ['tapedeck_auth_enabled{node="n2"}', 0+0x200, 1+0x200]
 TapedeckPermissionsStale:
   - ['tapedeck_auth_policy_age_seconds', 2+0x200, 90+0x200]
+TapedeckAuditRecordsLost/without further records:
+  - ['tapedeck_audit_write_failures_total', 1+0x200, 1+0x200]
+  - ['tapedeck_audit_write_failing', 1+0x30 0+0x170, 1+0x200]
 TapedeckAuditRecordsLost:
   - ['tapedeck_audit_write_failures_total', 0+0x200, 0+1x200]
+TapedeckIssuerUnavailable/with few tokens:
+  - ['tapedeck_oidc_fetch_failures_total', 1+0x200, 1+0x200]
+  - ['tapedeck_oidc_fetch_failing', 1+0x30 0+0x170, 1+0x200]
 TapedeckIssuerUnavailable:
   - ['tapedeck_oidc_fetch_failures_total', 3+0x200, 0+1x200]
 TapedeckRequestsDenied:

@@ -91,6 +91,9 @@ type Writer struct {
 // Problem returns why the group's backup is incomplete or cannot be maintained, or nil.
 func (w *Writer) Problem() error { return cmp.Or(w.lost, w.task.Err, w.collector.task.Err) }
 
+// LacksObject reports whether the last check has found an object lost, and could not upload it again.
+func (w *Writer) LacksObject() bool { return w.lost != nil }
+
 // Age returns how long the oldest change that is not in the backup has waited for this writer.
 func (w *Writer) Age() time.Duration {
 	return max(w.indexes.age(w.Service.Now()), w.closed.age(w.Service.Now()))

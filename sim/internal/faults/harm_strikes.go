@@ -320,7 +320,8 @@ func victim(n *world.Node, s *random.Stream, where string) (name string, off, si
 	files, kinds := map[string][]string{}, []string(nil)
 	for _, f := range n.Disk.Files() {
 		if f.Size > 0 && strings.HasPrefix(f.Name, where) && !strings.HasSuffix(f.Name, ".tmp") &&
-			!strings.HasPrefix(f.Name, "journal/spare/") && f.Name != node.ScrubFile && f.Name != node.OpenSegmentsFile {
+			!strings.HasPrefix(f.Name, "journal/spare/") && f.Name != node.ScrubFile && f.Name != node.OpenSegmentsFile &&
+			f.Name != node.DamageFile {
 			kind := kindOfFile(f.Name)
 			if files[kind] == nil {
 				kinds = append(kinds, kind)

@@ -29,9 +29,12 @@ func (g *Guard) register(registry prometheus.Registerer) {
 
 func (g *Guard) collect(to monitor.Sink) {
 	var age, lost, unfetched float64
+	var auditFails, issuerFails bool
 	if a := g.auth; a != nil {
 		age, lost = time.Since(*a.synced.Load()).Seconds(), float64(a.audit.Failures())
+		auditFails = a.audit.Failing()
 		if a.oidc != nil {
+			issuerFails = a.oidc.CheckFetching()
 			unfetched = float64(a.oidc.FetchFailures())
 		}
 	}
@@ -39,4 +42,7 @@ func (g *Guard) collect(to monitor.Sink) {
 	to.Gauge("tapedeck_auth_policy_age_seconds", "Time since the metadata leader confirmed this node's permissions.")(age)
 	to.Counter("tapedeck_audit_write_failures_total", "Audit records lost because the log could not be written.")(lost)
 	to.Counter("tapedeck_oidc_fetch_failures_total", "Failed attempts to get the keys of the OIDC issuer.")(unfetched)
+	to.Gauge("tapedeck_audit_write_failing", "1 if the last audit record could not be written.")(monitor.One(auditFails))
+	to.Gauge("tapedeck_oidc_fetch_failing",
+		"1 if the last attempt to get the keys of the OIDC issuer failed.")(monitor.One(issuerFails))
 }

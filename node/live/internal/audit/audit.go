@@ -47,6 +47,7 @@ type Log struct {
 	handler  slog.Handler
 	redactor Redactor
 	failures atomic.Uint64
+	failing  atomic.Bool
 
 	mu     sync.Mutex
 	counts map[Event]map[source]int
@@ -127,10 +128,15 @@ func (l *Log) Flush() (suppressed int) {
 // Failures returns the number of records that the handler could not write.
 func (l *Log) Failures() uint64 { return l.failures.Load() }
 
+// Failing reports whether the handler could not write the last record.
+func (l *Log) Failing() bool { return l.failing.Load() }
+
 func (l *Log) emit(args ...any) {
 	r := slog.NewRecord(time.Now(), slog.LevelInfo, "audit", 0)
 	r.Add(args...)
-	if l.handler.Handle(context.Background(), r) != nil {
+	err := l.handler.Handle(context.Background(), r)
+	l.failing.Store(err != nil)
+	if err != nil {
 		l.failures.Add(1)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -37,4 +38,24 @@ func TestAFloodOfCommitsHidesNoOtherChange(t *testing.T) {
 			t.Errorf("the log lacks %q", want)
 		}
 	}
+}
+
+func TestALogFailsUntilARecordIsWritten(t *testing.T) {
+	out := &fillingDisk{full: true}
+	l := New(slog.NewTextHandler(out, nil), Redactor{})
+	for _, out.full = range []bool{true, false} {
+		l.Write(Record{Event: Change})
+		if l.Failing() != out.full || l.Failures() != 1 {
+			t.Errorf("full %v: failing %v after %d failures", out.full, l.Failing(), l.Failures())
+		}
+	}
+}
+
+type fillingDisk struct{ full bool }
+
+func (d *fillingDisk) Write(b []byte) (int, error) {
+	if d.full {
+		return 0, syscall.ENOSPC
+	}
+	return len(b), nil
 }

@@ -71,6 +71,16 @@ func NewOIDC(cfg OIDCConfig, log *slog.Logger) (*OIDC, error) {
 // FetchFailures returns the number of failed attempts to get the issuer's keys.
 func (o *OIDC) FetchFailures() uint64 { return o.keys.failures.Load() }
 
+// CheckFetching reports whether the last attempt to get the issuer's keys has failed. It repeats an old attempt in the
+// background, because otherwise only a token would, and the failure could be reported for ever.
+func (o *OIDC) CheckFetching() (failing bool) {
+	set := o.keys.current.Load()
+	if set.failed && time.Now().After(set.expires) {
+		o.keys.refresh()
+	}
+	return set.failed
+}
+
 // Verify returns the caller that a token identifies. The result may come from a cache, so the
 // caller of Verify must check Expires.
 func (o *OIDC) Verify(ctx context.Context, token string, hash auth.Hash) (auth.Caller, *model.Error) {

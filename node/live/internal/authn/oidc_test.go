@@ -134,6 +134,26 @@ func TestAnUnknownKeyDuringAnOutageIsRetryable(t *testing.T) {
 	f.expect(model.Unauthenticated, nil)
 }
 
+func TestAnOutageIsReportedUntilItEndsWithoutFurtherTokens(t *testing.T) {
+	f := newFixture(t, OIDCConfig{})
+	f.keys.Store("")
+	f.expect(model.Unavailable, nil)
+	f.publish(f.jwk)
+	f.age()
+	if !f.oidc.CheckFetching() {
+		t.Error("the failure is not reported")
+	}
+	f.oidc.keys.mu.Lock()
+	attempt := f.oidc.keys.fetching
+	f.oidc.keys.mu.Unlock()
+	if attempt != nil {
+		<-attempt
+	}
+	if f.oidc.CheckFetching() {
+		t.Error("the failure is still reported")
+	}
+}
+
 func TestWithdrawnKeysExpire(t *testing.T) {
 	f := newFixture(t, OIDCConfig{})
 	f.expect(accepted, nil)

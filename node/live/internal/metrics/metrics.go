@@ -196,6 +196,8 @@ func loads(to monitor.Sink, s *core.Shard) {
 	to.Counter("tapedeck_segment_unrepaired_total",
 		"Unreadable ranges that could not be repaired.")(float64(l.Unrepaired))
 	to.Gauge("tapedeck_segment_damaged_ranges", "Unreadable ranges that wait for their repair.")(float64(l.DamagedRanges))
+	to.Gauge("tapedeck_segment_unrepaired_ranges",
+		"Unreadable ranges that have no intact copy, or whose repair keeps failing.")(float64(l.UnrepairedRanges))
 	to.Gauge("tapedeck_watched_partitions",
 		"Partitions led by other nodes for whose messages this node's requests wait.")(float64(l.WatchedPartitions))
 	to.Gauge("tapedeck_scrub_age_seconds", "Time since the background scrub last completed a pass.")(l.ScrubAge.Seconds())

@@ -99,4 +99,6 @@ func tierMetrics(to monitor.Sink, shard *core.Shard) {
 		"Failed uploads, manifests and deletions. They are retried.")(float64(s.Failures))
 	to.Counter("tapedeck_tier_lost_reads_total",
 		"Reads that failed because an object is missing or corrupt.")(float64(s.LostReads))
+	to.Gauge("tapedeck_tier_incomplete_partitions",
+		"Partitions led by this node that lack an object, or have a corrupt one.")(float64(s.LackingObjects))
 }

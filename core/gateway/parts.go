@@ -60,6 +60,7 @@ func (g *Gateway) describeParts(rq *request, t *model.Topic, locate *model.Start
 func (g *Gateway) describePart(rq *request, id model.GroupID, locate *model.Start, deadline model.Mono,
 	st *call.PartitionStatus, done func()) {
 	g.describePartition(st, st.Partition, id)
+	st.Warnings = recoveryWarnings(g.h.Catalog(), id)
 	if !g.mayLead(id) {
 		st.Err = g.noLeader(id, 0)
 		done()

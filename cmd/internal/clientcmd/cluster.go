@@ -84,6 +84,9 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 	if text := accessWarning(s.GetAccessSuspended(), s.GetAccessCurrentTime()); text != "" {
 		p.facts("ACCESS", text)
 	}
+	showGroups(p, s, "partitions with too few replicas", (*tapedeckv1.GroupInfo).GetLacksReplicas)
+	showGroups(p, s, "partitions with UNREADABLE MESSAGES on this node (see tapedeck topic get)",
+		(*tapedeckv1.GroupInfo).GetUnrepaired)
 	if without > 0 {
 		p.facts("groups without a known leader", without)
 	}
@@ -108,6 +111,23 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 		rows = append(rows, []any{g.GetId(), groupName(g), g.GetLeader(), g.GetTerm(), strings.Join(replicas, ",")})
 	}
 	return p.table("GROUP WHAT LEADER TERM REPLICAS", rows)
+}
+
+// showGroups names the first groups that have a condition, if there are any.
+func showGroups(p *printer, s *tapedeckv1.GetClusterResponse, title string, has func(*tapedeckv1.GroupInfo) bool) {
+	const maxNamed = 5
+	var names []string
+	for _, g := range s.GetGroups() {
+		if has(g) {
+			names = append(names, groupName(g))
+		}
+	}
+	if omitted := len(names) - maxNamed; omitted > 0 {
+		names = append(names[:maxNamed], fmt.Sprintf("and %d more", omitted))
+	}
+	if len(names) > 0 {
+		p.facts(title, strings.Join(names, ", "))
+	}
 }
 
 // groupName is what people call a group.

@@ -139,6 +139,11 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 		case x.GetAtRisk():
 			state = "at risk"
 		}
+		if x.GetDataLoss() && state == "ok" {
+			state = "DATA LOSS"
+		} else if x.GetDataLoss() {
+			state = "DATA LOSS, " + state
+		}
 		rows = append(rows, []any{name, x.GetLeader(), strings.Join(x.GetReplicas(), ","),
 			x.GetLogStart(), x.GetHighWatermark(), cli.Size(x.GetBytes()), state})
 	}

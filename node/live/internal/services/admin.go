@@ -212,6 +212,8 @@ func (n admin) GetCluster(
 	// The names come from this node's copy of the catalog, which is there during an outage too.
 	names := make(chan map[model.TopicID]string, 1)
 	var topics map[model.TopicID]string
+	found := make(chan groupConditions, 1)
+	var conditions groupConditions
 	var unfit atomic.Bool
 	var losses atomic.Uint32
 	var access atomic.Pointer[accessStatus]
@@ -221,10 +223,13 @@ func (n admin) GetCluster(
 		losses.Store(uint32(len(shard.Recovery().Losses)))
 		access.Store(accessStatusOf(shard))
 		names <- topicNames(shard.Catalog())
+		found <- conditionsOf(shard)
 	}) {
 		topics = <-names
+		conditions = <-found
 	}
 	view := fromCluster(r, topics)
+	conditions.mark(view.GetGroups())
 	view.ObjectStoreUnusable = unfit.Load()
 	view.RecoveryLosses = losses.Load()
 	view.AccessSuspended = access.Load().suspended

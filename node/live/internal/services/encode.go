@@ -2,6 +2,7 @@ package services
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -274,7 +275,7 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 		MaxMessageBytes: t.MaxMessageBytes, Owner: t.Owner, CreateTime: t.CreateTime,
 		MapVersion: r.Topic.MapVersion, Labels: t.Labels, ExtendedRetentionTime: t.ExtendedRetentionTime,
 		DeadLetterSources: r.DeadLetterSources, Cleanup: t.Cleanup,
-		Warnings:          append(cleanupWarnings(r), partitionWarnings(r.Partitions)...),
+		Warnings:          slices.Concat(cleanupWarnings(r), partitionWarnings(r.Partitions), scheduledWarnings(r)),
 		UnusedKafkaConfig: kafka.UnusedConfig(&r.Topic).Map(),
 		LogAppendTime:     r.Topic.Settings.TimestampType == model.LogAppendTime,
 		Durability: &tapedeckv1.Durability{
@@ -290,6 +291,7 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 			Replicas: nodeNames(p.Replicas), LogStart: uint64(p.LogStart), HighWatermark: uint64(p.HighWatermark),
 			Bytes: p.Bytes, AtRisk: p.AtRisk, Error: d.wireStatus(p.Err), OffsetAtTime: (*uint64)(p.Located),
 			Compaction: fromCompaction(r.Topic.Cleanup, p.Compaction), Tiering: fromTierStatus(p.Tier),
+			DataLoss: p.HasDataLoss(),
 		}
 	}
 	for i := range r.Partitions {

@@ -2,6 +2,7 @@ package services
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -37,6 +38,19 @@ func partitionWarnings(partitions []call.PartitionStatus) (warnings []string) {
 	}
 	if omitted := len(sources) - maxPartitionWarnings; omitted > 0 {
 		warnings = append(warnings, fmt.Sprintf("further warnings of partitions: %d", omitted))
+	}
+	return warnings
+}
+
+// scheduledWarnings returns the warnings of a topic's staging partition that add to those of its first partition.
+func scheduledWarnings(r *call.GetTopicResult) (warnings []string) {
+	if r.Scheduled == nil {
+		return nil
+	}
+	for _, warning := range r.Scheduled.Warnings {
+		if r.Scheduled.HasDataLoss() || !slices.Contains(r.Partitions[0].Warnings, warning) {
+			warnings = append(warnings, text("scheduled messages: "+warning))
+		}
 	}
 	return warnings
 }

@@ -13,7 +13,9 @@ import { Rebalance } from "./Rebalance";
 const groupStates = {
   "No quorum": "bad",
   "No leader": "bad",
+  "Unreadable messages": "warn",
   "Under-replicated": "warn",
+  "Possible data loss": "warn",
   Moving: "info",
   Healthy: "good",
 } as const;
@@ -25,7 +27,9 @@ function groupState(group: GroupInfo, down: Set<string>, self: string): GroupSta
   if (reachable * 2 <= voters.length) return "No quorum";
   // For a group on other nodes, a missing leader may only mean that they did not respond.
   if (!group.leader && voters.some((replica) => replica.node === self)) return "No leader";
-  if (reachable < voters.length) return "Under-replicated";
+  if (group.unrepaired) return "Unreadable messages";
+  if (reachable < voters.length || group.lacksReplicas) return "Under-replicated";
+  if (group.recovered) return "Possible data loss";
   return group.changing ? "Moving" : "Healthy";
 }
 
@@ -63,9 +67,10 @@ async function loadCluster(signal: AbortSignal): Promise<GetClusterResponse> {
     cluster.nodes.filter(({ id, reachable }) => reachable && hosts.has(id)),
     async ({ id: node }) => {
       const view = await client.admin.getCluster({ node }, { signal, timeoutMs: 3000 }).catch(() => undefined);
-      for (const { id, leader, term } of view?.groups ?? []) {
+      for (const { id, leader, term, unrepaired } of view?.groups ?? []) {
         const group = remote.get(id);
         if (group && leader === node && term >= group.term) Object.assign(group, { leader, term });
+        if (group && unrepaired) group.unrepaired = true;
       }
     },
   );
@@ -80,12 +85,16 @@ function summarize(cluster: GetClusterResponse) {
     .sort((a, b) => order.indexOf(a.state) - order.indexOf(b.state));
   const partitions = groups.filter((group) => group.kind === GroupKind.PARTITION);
   const unavailable = groups.filter(({ state }) => groupStates[state] === "bad").length;
-  const degraded = cluster.nodes.some((node) => !node.reachable || node.diskLow);
+  const degraded =
+    cluster.nodes.some((node) => !node.reachable || node.diskLow) ||
+    groups.some((group) => group.lacksReplicas || group.unrepaired);
   const health: [Tone, string] = unavailable
     ? ["bad", unavailable < groups.length ? "Partly unavailable" : "Unavailable"]
     : degraded
       ? ["warn", "Degraded"]
-      : ["good", "Healthy"];
+      : cluster.recoveryLosses > 0
+        ? ["warn", "Possible data loss"]
+        : ["good", "Healthy"];
   return { ...cluster, down, groups, partitions, health };
 }
 type Summary = ReturnType<typeof summarize>;
@@ -99,6 +108,7 @@ export function ClusterPage() {
         {(cluster) => (
           <>
             <Outage {...cluster} />
+            <Losses {...cluster} />
             <Totals {...cluster} />
             <Nodes {...cluster} />
             {cluster.health[0] !== "good" && <Placement {...cluster} />}
@@ -112,6 +122,32 @@ export function ClusterPage() {
 }
 
 const maxNamed = 10;
+
+function nameGroups(groups: GroupInfo[]): string {
+  const names = groups.slice(0, maxNamed).map(groupName).join(", ");
+  return groups.length > maxNamed ? `${names} and ${count(groups.length - maxNamed)} more` : names;
+}
+
+/** Says where data is or may be lost. */
+function Losses({ groups }: Summary) {
+  const recovered = groups.filter((group) => group.recovered);
+  const unrepaired = groups.filter((group) => group.unrepaired);
+  return (
+    <>
+      {recovered.length > 0 && (
+        <Notice tone="warn" title="A recovery may have lost data">
+          {nameGroups(recovered)} continued from one replica. Review the losses with{" "}
+          <code>tapedeck cluster recover</code>, and then clear them.
+        </Notice>
+      )}
+      {unrepaired.length > 0 && (
+        <Notice tone="warn" title="Corrupt messages could not be repaired">
+          {nameGroups(unrepaired)}. The page of each topic names the offsets that are lost.
+        </Notice>
+      )}
+    </>
+  );
+}
 
 /** Says what clients cannot use. */
 function Outage({ groups }: Summary) {

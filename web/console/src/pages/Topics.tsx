@@ -107,7 +107,14 @@ export function Health({ partitions }: Pick<GetTopicResponse, "partitions">) {
         {partitions.every((p) => p.error) ? "Unavailable" : "Partly unavailable"}
       </Badge>
     );
-  return partitions.some((p) => p.atRisk) ? (
+  const atRisk = partitions.some((p) => p.atRisk);
+  if (partitions.some((p) => p.dataLoss))
+    return (
+      <Badge tone="warn" title="Messages are lost or may be; the topic's page names the offsets">
+        {atRisk ? "Data loss, at risk" : "Data loss"}
+      </Badge>
+    );
+  return atRisk ? (
     <Badge tone="warn" title="Replicas are down, behind, damaged or low on disk space">
       At risk
     </Badge>

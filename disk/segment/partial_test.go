@@ -139,7 +139,7 @@ func TestAFileOfAnotherUserIsAGap(t *testing.T) {
 			s, err := Recover(files, dir, 0, 35, nil, times)
 			must(t, err)
 			gaps := s.Gaps()
-			if len(gaps) == 0 || gaps[0].File != f.Name {
+			if len(gaps) == 0 || gaps[0].File != f.Name || !gaps[0].Denied() {
 				t.Fatalf("%s: gaps %v", f.Name, gaps)
 			}
 			must(t, s.Append(make1(35, at(35), 1, 20)))

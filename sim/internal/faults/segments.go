@@ -75,9 +75,11 @@ func (m *Nemesis) damageSegments(n *world.Node, k *config.Strike) {
 func DamageMessage(n *world.Node, payload []byte, deleteFile bool) bool {
 	for _, f := range n.Disk.Files() {
 		position := bytes.Index(n.Disk.Bytes(f.Name), payload)
-		if position < 0 || !strings.HasPrefix(f.Name, "segments/") {
+		group, err := strconv.ParseUint(strings.TrimPrefix(path.Dir(f.Name), "segments/"), 10, 64)
+		if position < 0 || err != nil {
 			continue
 		}
+		n.World.Destroyed = append(n.World.Destroyed, model.GroupID(group))
 		n.Harm.Damaged = true
 		if deleteFile {
 			return n.Disk.Delete(f.Name) == nil

@@ -186,7 +186,7 @@ func (n *Node) checkRecovery(fs disk.FS) (err error) {
 
 	promised := n.promises()
 	for i := range promised.replicas {
-		if view := &promised.replicas[i]; view.Kind == model.GroupPartition {
+		if view := &promised.replicas[i]; view.Kind == model.GroupPartition && !slices.Contains(w.Destroyed, view.Group) {
 			if err := w.Invariants.powerLoss.checkMessages(fs, host.Loaded(), view.Group); err != nil {
 				return fmt.Errorf("group %d: %w", view.Group, err)
 			}

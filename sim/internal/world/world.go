@@ -41,15 +41,17 @@ type World struct {
 	request   uint64
 	checkedAt time.Duration // of the last checkTimeAdvances
 
-	replays  *random.Stream // which checkpoints are held to the live state
-	Harms    *random.Stream // what a stopped node's disk does, and when it is started again
-	Nemesis  Injector       // nil before the faults of a run begin, and in scenarios
-	retired  bool           // some node was removed for good
-	Harmed   int            // how often a copy was lost, or given up to be made anew
-	Rebuilds int            // asked for by the operator, and not answered plainly
-	Choices  config.Choices // live at the moment
-	chooser  *random.Stream
-	Founded  int // nodes that founded the cluster; the others joined
+	replays *random.Stream // which checkpoints are held to the live state
+	Harms   *random.Stream // what a stopped node's disk does, and when it is started again
+	Nemesis Injector       // nil before the faults of a run begin, and in scenarios
+	retired bool           // some node was removed for good
+	Harmed  int            // how often a copy was lost, or given up to be made anew
+	// Destroyed has the partitions of which a scenario may have damaged the last copy of a message. New replicas lack it too.
+	Destroyed []model.GroupID
+	Rebuilds  int            // asked for by the operator, and not answered plainly
+	Choices   config.Choices // live at the moment
+	chooser   *random.Stream
+	Founded   int // nodes that founded the cluster; the others joined
 	// stoppedCatalog is the newest catalog that a node had applied when it stopped.
 	stoppedCatalog model.Catalog
 	Versions       Versions

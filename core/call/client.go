@@ -280,6 +280,7 @@ type (
 		// LossesTolerated is how many more nodes can fail now without stopping the partition.
 		LossesTolerated uint32
 		Warnings        []string // see Located
+		Gaps            Gaps
 	}
 	// ListTopics lists definitions by name.
 	ListTopics struct{}
@@ -302,6 +303,7 @@ type (
 		OldestTime    model.Wall // append time at the cursor; 0: nothing unacked
 		Err           *model.Error
 		Bytes         uint64 // of all retained messages
+		Gaps          Gaps
 	}
 	// ListSubscriptions lists definitions, of one topic or all.
 	ListSubscriptions struct{ Topic string }

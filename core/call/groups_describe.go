@@ -1,6 +1,8 @@
 package call
 
 import (
+	"math"
+
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -98,12 +100,20 @@ type GroupPartition struct {
 	LocatedPosition        // the bounds of the log
 }
 
+// LagStart returns the offset from which Lag counts. Without a committed offset, that is beyond any log.
+func (p *GroupPartition) LagStart() model.Offset {
+	if p.Offset < 0 {
+		return math.MaxUint64
+	}
+	return model.Offset(p.Offset)
+}
+
 // Lag returns how many stored messages follow the committed offset, and whether that is known.
 func (p *GroupPartition) Lag() (uint64, bool) {
 	if p.Located == nil || p.Offset < 0 {
 		return 0, false
 	}
-	return uint64(p.HighWatermark - min(p.HighWatermark, max(p.LogStart, model.Offset(p.Offset)))), true
+	return p.Gaps.Count(max(p.LogStart, p.LagStart()), p.HighWatermark), true
 }
 
 // ListGroups lists the consumer groups of a cluster or a coordinator. The response is a *GroupList.

@@ -119,7 +119,13 @@ type Located struct {
 	Missing []model.NodeID
 	// Warnings describe background work that has paused or failed. They need cluster version 5.
 	Warnings []string
+	// Gaps are not sent to other nodes. A gateway adds those that it needs, and lowers HighWatermark and Offset to the
+	// start of one that ends the log.
+	Gaps Gaps
 }
+
+// LastPosition returns the highest valid position of a reader. It exceeds HighWatermark if a gap ends the log.
+func (m *Located) LastPosition() model.Offset { return m.Gaps.Skip(m.HighWatermark) }
 
 func locatedFields() tagged.Fields[any] {
 	warnings := from(func(m *Located) *[]string { return &m.Warnings })

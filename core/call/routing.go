@@ -98,7 +98,7 @@ type LocatePartitions struct {
 	// Poll is for readers, whose positions are offsets, and needs the consume permission. The response
 	// comes when a position is not at the end of its log or has failed, or after Wait.
 	// Bounds that contain the offset can be those of a leader that was deposed and has not noticed yet.
-	// Others are confirmed by a quorum.
+	// Others are confirmed by a quorum. A position in a gap that ends the log is its own high watermark.
 	Poll bool
 	Wait time.Duration
 }
@@ -113,6 +113,8 @@ type Position struct {
 	Tier      bool          // the result needs its TierStatus
 	// Known lets a poll's result leave out a position at the end of a log that has not changed.
 	Known KnownLog
+	// CountFrom, if set, asks for the Gaps from that offset on. A poll cannot have it.
+	CountFrom *model.Offset
 }
 
 // KnownLog is what an earlier poll has said of a partition. The zero value matches no log.

@@ -196,12 +196,17 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 	for i, cur := range d.Cursors {
 		p := &out.Partitions[i]
 		p.CursorState = cur
-		done := func(resp call.Response, err *model.Error) {
+		done := func(l *call.Located, err *model.Error) {
 			if p.Err = err; err == nil {
-				l := resp.(*call.Located)
 				p.HighWatermark, p.LogStart, p.Bytes = l.HighWatermark, l.LogStart, l.Bytes
-				if from := max(cur.Cursor, l.LogStart); from < l.HighWatermark {
-					p.Lag, p.OldestTime = uint64(l.HighWatermark-from), l.OldestTime
+				p.Gaps = l.Gaps
+				p.Lag = l.Gaps.Count(max(cur.Cursor, l.LogStart), l.HighWatermark)
+				if p.Lag > 0 {
+					p.OldestTime = l.OldestTime
+				}
+				// Pulls pass a gap at the end of the log, but clients subtract the cursor from the high watermark.
+				if cur.Cursor <= l.LastPosition() {
+					p.Cursor = min(cur.Cursor, l.HighWatermark)
 				}
 			}
 			if p.Lag > 0 && p.Leased == 0 && p.Waits == "" && len(d.Members) > 0 {
@@ -220,8 +225,7 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 			done(nil, g.noLeader(group, 0))
 			continue
 		}
-		req := &call.Locate{Where: model.Start{Kind: model.StartOffsets}, Offset: cur.Cursor}
-		g.ask(rq, group, req, 0, done)
+		gapFinder{g, rq, group, rq.deadline}.locateCursor(cur.Cursor, done)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/gaps"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/pull"
@@ -62,6 +63,7 @@ type Gateway struct {
 
 	pulls    pull.Service
 	lookups  timeindex.Service
+	gaps     gaps.Cache
 	access   access
 	redrives nodelimit.Budget
 

@@ -120,8 +120,9 @@ func (g *Gateway) describeGroup(rq *request, c *call.GetGroup, d *call.GroupDesc
 		t, _ := catalog.TopicByID(p.TopicID)
 		if group := t.Partitions[p.Partition]; g.mayLead(group) {
 			latest := &call.Locate{Where: model.Start{Kind: model.StartLatest}}
-			g.ask(rq, group, latest, 0, func(resp call.Response, err *model.Error) {
-				p.Located, _ = resp.(*call.Located)
+			finder := gapFinder{g, rq, group, rq.deadline}
+			finder.locateForLag(latest, p.LagStart(), func(l *call.Located, err *model.Error) {
+				p.Located = l
 				p.Err = err
 				done()
 			})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/gaps"
 	"github.com/tapedeck/tapedeck/core/internal/timeindex"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -179,25 +180,41 @@ func (l *locator) watchedBounds(p *call.Position, group model.GroupID) (watch.Vi
 	isCurrent := bounds.State == watch.Local || bounds.State == watch.Remote
 	// An offset outside the bounds goes to the leader, which confirms them with a quorum. A deposed leader
 	// would otherwise make a consumer reset an offset that its successor has served.
-	return bounds, isCurrent && bounds.Start <= p.Offset && p.Offset <= bounds.End
+	if !isCurrent || p.Offset < bounds.Start || p.Offset > bounds.End {
+		return bounds, false
+	}
+	_, isKnown := l.highWatermark(group, bounds)
+	return bounds, isKnown
+}
+
+// highWatermark returns the end that clients see. It is unknown until a call of the leader has found a gap at the end.
+func (l *locator) highWatermark(group model.GroupID, bounds watch.View) (end model.Offset, isKnown bool) {
+	if !gaps.MayEndAt(bounds.End) {
+		return bounds.End, true
+	}
+	log := gaps.Log{Start: bounds.Start, Next: bounds.End}
+	search := l.g.gaps.Search(l.g.h.Catalog(), group, log)
+	return search.Found(log).HighWatermark(log.Start, log.Next), search.NextRead(log, log.Next) == nil
 }
 
 func (l *locator) poll(i int, group model.GroupID, bounds watch.View) {
 	p := &l.c.Positions[i]
-	atEnd := p.Offset == bounds.End
-	isKnown := p.Known == call.KnownLog{Topic: l.topic.found.ID, Start: bounds.Start, End: bounds.End}
+	end, _ := l.highWatermark(group, bounds)
+	end = max(end, p.Offset) // which can be in a gap
+	atEnd := p.Offset == end
+	isKnown := p.Known == call.KnownLog{Topic: l.topic.found.ID, Start: bounds.Start, End: end}
 	if !atEnd || !isKnown {
 		result := l.result(i)
 		result.FoundTopic, result.Located = l.topic.found.ID, l.newLocated()
 		result.LeaderEpoch = l.leaderEpoch(p.Partition)
-		*result.Located = call.Located{Offset: bounds.End, LogStart: bounds.Start, HighWatermark: bounds.End}
+		*result.Located = call.Located{Offset: end, LogStart: bounds.Start, HighWatermark: end}
 	}
 	l.ready = l.ready || !atEnd
-	l.watch(i, group)
+	l.watch(i, watch.Position{Group: group, Offset: bounds.End})
 }
 
 // watch looks at a position again when its partition changes, unless the poll is about to end.
-func (l *locator) watch(i int, group model.GroupID) {
+func (l *locator) watch(i int, end watch.Position) {
 	if l.ready || l.g.h.Now() >= l.until {
 		return
 	}
@@ -205,8 +222,7 @@ func (l *locator) watch(i int, group model.GroupID) {
 		l.rq.waiter = watch.NewWaiter(l.restart)
 		l.setTimer(l.until)
 	}
-	at := watch.Position{Group: group, Offset: l.c.Positions[i].Offset}
-	if !l.g.watcher.Watch(at, l.rq.waiter, i) {
+	if !l.g.watcher.Watch(end, l.rq.waiter, i) {
 		l.restart([]int{i}) // a message has overtaken the leader's response
 	}
 }
@@ -260,11 +276,16 @@ func (l *locator) askLeader(i int) {
 		l.result(i).Timestamp = millis
 		l.located(i, group, found, err)
 	}
-	switch p.Where.Kind {
-	case model.StartTimestamp:
+	switch {
+	case p.Where.Kind == model.StartTimestamp:
 		lookup.lookUp(timeindex.AtTimestamp(p.Timestamp), lookedUp)
-	case model.StartMaxTimestamp:
+	case p.Where.Kind == model.StartMaxTimestamp:
 		lookup.lookUp(timeindex.AtMaxTimestamp(), lookedUp)
+	case p.CountFrom != nil:
+		finder := gapFinder{l.g, l.rq, group, l.rq.deadline}
+		finder.locateForLag(&p.Locate, *p.CountFrom, func(found *call.Located, err *model.Error) {
+			l.located(i, group, found, err)
+		})
 	default:
 		l.g.askUntil(l.rq, group, &p.Locate, l.rq.deadline, func(resp call.Response, err *model.Error) {
 			if !p.Tier {
@@ -293,8 +314,12 @@ func (l *locator) located(i int, group model.GroupID, resp call.Response, err *m
 	if !l.c.Poll {
 		return
 	}
-	l.ready = l.ready || found.HighWatermark != l.c.Positions[i].Offset
-	l.watch(i, group)
+	offset, last := l.c.Positions[i].Offset, found.LastPosition()
+	if offset <= last {
+		found.HighWatermark = max(found.HighWatermark, offset)
+	}
+	l.ready = l.ready || found.HighWatermark != offset
+	l.watch(i, watch.Position{Group: group, Offset: last})
 }
 
 func (l *locator) fail(i int, err *model.Error) {

@@ -89,14 +89,22 @@ func (g *Gateway) describePart(rq *request, id model.GroupID, locate *model.Star
 		if st.Leader == "" {
 			st.Leader, _ = g.h.Leader(id) // not cached, because the local replica knows it
 		}
-		g.describeTier(rq, id, deadline, st, done)
+		gapFinder{g, rq, id, deadline}.addOlder(l, l.LogStart, func(err *model.Error) {
+			st.Gaps = l.Gaps
+			if err != nil {
+				st.Warnings = append(st.Warnings, "the message count may be too high: "+err.Message)
+			}
+			g.describeTier(rq, id, deadline, st, done)
+		})
 	})
 }
 
 // askUntil is ask with a deadline that is no later than the request's. It also takes a Locate by event time.
+// The result of a Locate has the end of the log that clients see.
 func (g *Gateway) askUntil(rq *request, id model.GroupID, req call.Request, deadline model.Mono,
 	then func(call.Response, *model.Error)) {
-	if locate, ok := req.(*call.Locate); ok && locate.Where.Kind == model.StartEventTime {
+	locate, isLocate := req.(*call.Locate)
+	if isLocate && locate.Where.Kind == model.StartEventTime {
 		lookupHost{g, rq, id, deadline}.lookUp(timeindex.AtEventTime(locate.Where.Time),
 			func(found *call.Located, _ int64, err *model.Error) { then(found, err) })
 		return
@@ -104,6 +112,9 @@ func (g *Gateway) askUntil(rq *request, id model.GroupID, req call.Request, dead
 	a := g.newAsk(rq, id, req, 0)
 	a.deadline = deadline
 	a.then = then
+	if isLocate {
+		a.then = gapFinder{g, rq, id, deadline}.hideLast(then)
+	}
 	g.try(a)
 }
 

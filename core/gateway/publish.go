@@ -9,6 +9,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/gaps"
 	"github.com/tapedeck/tapedeck/core/internal/pull"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -276,12 +277,13 @@ func (g *Gateway) fetchFrom(rq *request, c *call.Fetch, asked model.Offset) {
 		req := &call.Read{Offset: c.Offset, MaxBytes: bytesOr(c.MaxBytes), MaxMessages: c.MaxMessages, Wait: wait,
 			Leader: !c.Unconfirmed, Unjoined: true, Filter: c.Filter, Matches: c.MaxMessages}
 		g.ask(rq, t.Partitions[c.Partition], req, wait, func(resp call.Response, err *model.Error) {
+			finder := gapFinder{g, rq, t.Partitions[c.Partition], rq.deadline}
 			if err != nil {
-				g.reply(rq, nil, err)
+				finder.refuseRead(c.Offset, err)
 				return
 			}
 			r := resp.(*call.ReadResult)
-			if r.IsGap() && c.Filter == "" {
+			if r.IsGap() && (c.Filter == "" || gaps.MayEndAt(r.Next)) {
 				// Clients take a response without messages for the end of the log.
 				after := *c
 				after.Offset, after.TopicID = r.Next, t.ID
@@ -309,7 +311,7 @@ func (g *Gateway) fetchFrom(rq *request, c *call.Fetch, asked model.Offset) {
 			// A replica that does not lead (any more) tells no bounds; but what it
 			// served is committed, so the end is there at least.
 			out.HighWatermark = max(out.HighWatermark, out.Next)
-			g.reply(rq, out, nil)
+			finder.replyToFetch(out, gaps.Log{Start: r.LogStart, Next: r.HighWatermark})
 		})
 	})
 }

@@ -9,12 +9,19 @@ import (
 func (g *Gateway) deleteRecords(rq *request, c *call.DeleteRecords) {
 	g.topic(rq, c.Topic, named{"partition", c.Partition}, func(t *model.Topic) {
 		group := t.Partitions[c.Partition]
-		askFor(g, rq, group, &call.Locate{Where: model.Start{Kind: model.StartLatest}}, func(l *call.Located) {
-			if c.Before > l.HighWatermark && c.Before != call.AllRecords {
+		latest := &call.Locate{Where: model.Start{Kind: model.StartLatest}}
+		g.askUntil(rq, group, latest, rq.deadline, func(resp call.Response, err *model.Error) {
+			if err != nil {
+				g.reply(rq, nil, err)
+				return
+			}
+			l := resp.(*call.Located)
+			if c.Before > l.LastPosition() && c.Before != call.AllRecords {
 				g.reply(rq, nil, model.Reasoned(model.OutOfRange, model.ReasonOffsetTooNew, 0,
 					"offset %d is beyond the end of the log, %d", c.Before, l.HighWatermark))
 				return
 			}
+			// A gap at the end stays, or the readers that wait in it would be out of range.
 			g.forward(rq, group, &call.LogStart{Offset: min(c.Before, l.HighWatermark)})
 		})
 	})

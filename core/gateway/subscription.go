@@ -190,7 +190,7 @@ func (g *Gateway) moveCursors(rq *request, c *call.Seek, s *model.Subscription, 
 
 func outside(to model.Offset, l *call.Located, p model.Partition) *model.Error {
 	reason := model.ReasonOffsetTooOld
-	if to > l.HighWatermark {
+	if to > l.LastPosition() {
 		reason = model.ReasonOffsetTooNew
 	} else if to >= l.LogStart {
 		return nil

@@ -37,7 +37,9 @@ func (g *Gateway) describeTier(rq *request, id model.GroupID, deadline model.Mon
 	g.askUntil(rq, id, &call.DescribeTier{}, deadline, func(resp call.Response, err *model.Error) {
 		if st.Err = err; err == nil {
 			st.Tier = resp.(*call.TierStatus)
-			st.HighWatermark = max(st.HighWatermark, st.Tier.TieredEnd) // which is newer
+			if isNewer := st.Tier.TieredEnd > st.Gaps.Skip(st.HighWatermark); isNewer {
+				st.HighWatermark = st.Tier.TieredEnd
+			}
 		}
 		done()
 	})

@@ -30,6 +30,9 @@ func (h lookupHost) Ask(req call.Request, then func(call.Response, *model.Error)
 	a.deadline = h.deadline
 	a.failFast = true // waiting for the object store would keep other lookups from their turn
 	a.then = then
+	if _, isLocate := req.(*call.Locate); isLocate {
+		a.then = gapFinder(h).hideLast(then)
+	}
 	h.g.try(a)
 }
 

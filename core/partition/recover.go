@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/gaps"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -17,8 +18,7 @@ import (
 // A partition that has lost its quorum cannot know which offsets it has given out, and consumers keep offsets in
 // places that the cluster cannot correct. It therefore continues after a gap that is larger than any loss.
 
-// gapUnit divides the end of every gap, and is less than its length. It is 23 days of 50,000 messages per second.
-const gapUnit model.Offset = 100_000_000_000
+const gapUnit = gaps.Unit
 
 // Recovery is the input of Recover.
 type Recovery struct {
@@ -111,6 +111,14 @@ func (s *state) activeBytes() uint64 {
 		return 0
 	}
 	return s.active().Bytes
+}
+
+// MessagesEnd returns the offset after a replica's last message, which precedes a gap at the end of its log.
+func MessagesEnd(m *Machine) model.Offset {
+	if s := &m.st; s.next == s.gapEnd {
+		return max(s.active().Base, s.readStart()) // a gap starts a segment, unless it follows another gap
+	}
+	return m.st.next
 }
 
 func (s *state) standingOf(p *producer) standing {

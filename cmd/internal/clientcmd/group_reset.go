@@ -105,14 +105,17 @@ func describeReset(req *tapedeckv1.SetGroupOffsetsRequest, topic *tapedeckv1.Get
 	}
 	for _, x := range req.GetOffsets() {
 		log, to := logs[x.GetPartition()], x.GetOffset()
-		end := max(log.GetHighWatermark(), to) // the log can have grown since it was described
+		end := log.GetHighWatermark()
+		if hasGrown := to > lastPosition(log); hasGrown {
+			end = to
+		}
 		from, old := log.GetLogStart(), "-"
 		if before := committed[x.GetPartition()]; before != nil {
 			from = min(max(from, uint64(before.GetCommittedOffset())), end)
 			old = orDash(before.CommittedOffset)
 		}
-		skipped += to - min(from, to)
-		replayed += from - min(from, to)
+		skipped += countMessages(log.GetGaps(), from, to)
+		replayed += countMessages(log.GetGaps(), to, from)
 		rows = append(rows, []any{fmt.Sprintf("%s/%d", req.GetTopic(), x.GetPartition()), old, to, end})
 	}
 	return rows, skipped, replayed

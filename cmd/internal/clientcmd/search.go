@@ -61,28 +61,28 @@ func parseTimeFlag(std *cli.Stdio, flag, text string) (at *timestamppb.Timestamp
 // offsetsAt returns each partition's offset at a time, or without one what otherwise selects.
 func (c *searchCmd) offsetsAt(ctx context.Context, cl *client.Client, at *timestamppb.Timestamp,
 	otherwise func(*tapedeckv1.PartitionInfo) uint64,
-) (offsets []uint64, err error) {
+) (offsets []uint64, t *tapedeckv1.GetTopicResponse, err error) {
 	req := &tapedeckv1.GetTopicRequest{Topic: c.Topic, Time: at}
 	if c.EventTime {
 		req.Time, req.EventTime = nil, at
 	}
-	t, err := cl.GetTopic(ctx, req)
+	t, err = cl.GetTopic(ctx, req)
 	for _, p := range t.GetPartitions() {
 		switch {
 		case c.Partition != nil && *c.Partition != p.GetPartition():
 			offsets = append(offsets, 0)
 		case p.GetError() != nil:
-			return nil, fmt.Errorf("partition %d is unavailable: %s; use --partition to search another one",
+			return nil, nil, fmt.Errorf("partition %d is unavailable: %s; use --partition to search another one",
 				p.GetPartition(), p.GetError().GetMessage())
 		case at == nil, c.EventTime && t.GetLogAppendTime(): // the lookup would pass event times that are ahead
 			offsets = append(offsets, otherwise(p))
 		case p.OffsetAtTime == nil:
-			return nil, errors.New("the node cannot look up offsets by time; upgrade it")
+			return nil, nil, errors.New("the node cannot look up offsets by time; upgrade it")
 		default:
 			offsets = append(offsets, p.GetOffsetAtTime())
 		}
 	}
-	return offsets, err
+	return offsets, t, err
 }
 
 // scanner selects the offsets to read. With --event-time, it adds the time range to the query.
@@ -106,11 +106,11 @@ func (c *searchCmd) scanner(ctx context.Context, cl *client.Client, std *cli.Std
 		q.Until = new(until.AsTime())
 		until = nil // an earlier event time can follow at any offset
 	}
-	from, err := c.offsetsAt(ctx, cl, since, (*tapedeckv1.PartitionInfo).GetLogStart)
+	from, _, err := c.offsetsAt(ctx, cl, since, (*tapedeckv1.PartitionInfo).GetLogStart)
 	if err != nil {
 		return nil, err
 	}
-	to, err := c.offsetsAt(ctx, cl, until, (*tapedeckv1.PartitionInfo).GetHighWatermark)
+	to, topic, err := c.offsetsAt(ctx, cl, until, (*tapedeckv1.PartitionInfo).GetHighWatermark)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,8 @@ func (c *searchCmd) scanner(ctx context.Context, cl *client.Client, std *cli.Std
 	}
 	s := &search.Scanner{Fetch: cl.Fetch, Topic: c.Topic}
 	for p := range min(len(from), len(to)) {
-		s.Ranges = append(s.Ranges, search.Range{Partition: uint32(p), From: from[p], To: max(from[p], to[p])})
+		s.Ranges = append(s.Ranges, search.Range{Partition: uint32(p), From: from[p], To: max(from[p], to[p]),
+			Gaps: toGaps(topic.GetPartitions()[p].GetGaps())})
 	}
 	return s, nil
 }

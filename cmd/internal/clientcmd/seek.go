@@ -101,8 +101,9 @@ func noteSeek(std *cli.Stdio, summary string, before []*tapedeckv1.SubscriptionP
 		}
 		std.Notef("partition %d: cursor %s", x.GetPartition(), transition(old, fmt.Sprint(x.GetCursor())))
 		from, to := max(p.GetCursor(), p.GetLogStart()), max(x.GetCursor(), p.GetLogStart())
-		skipped, replayed = skipped+to-min(from, to), replayed+from-min(from, to)
-		deleted += to - x.GetCursor()
+		skipped += countMessages(p.GetGaps(), from, to)
+		replayed += countMessages(p.GetGaps(), to, from)
+		deleted += countMessages(p.GetGaps(), x.GetCursor(), to)
 	}
 	if deleted > 0 {
 		std.Notef("warning: the target includes %s that the topic no longer has", cli.Count(deleted, "message"))
@@ -230,7 +231,7 @@ func previewCursor(req *tapedeckv1.SeekRequest, p *tapedeckv1.PartitionInfo, off
 		return 0, fmt.Errorf("the node did not find the time in partition %d; try again, or upgrade it", p.GetPartition())
 	case byTime:
 		return p.GetOffsetAtTime(), nil
-	case req.GetOffsets() != nil && (offset < p.GetLogStart() || offset > p.GetHighWatermark()):
+	case req.GetOffsets() != nil && (offset < p.GetLogStart() || offset > lastPosition(p)):
 		return 0, fmt.Errorf("offset %d of partition %d is out of range; %s", offset, p.GetPartition(),
 			readableOffsets(p.GetLogStart(), p.GetHighWatermark()))
 	}

@@ -84,7 +84,7 @@ func backlog(s *tapedeckv1.GetSubscriptionResponse, ends map[uint32]uint64) (n u
 		if wanted && end == 0 { // the partition had no leader at the start
 			end = x.GetHighWatermark()
 		}
-		n += end - min(end, max(x.GetCursor(), x.GetLogStart()))
+		n += countMessages(x.GetGaps(), max(x.GetCursor(), x.GetLogStart()), end)
 	}
 	return n
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // fetchMessages is the most that one request reads.
@@ -48,7 +50,13 @@ func (q *Query) Matches(m *client.Message) bool {
 type Range struct {
 	Partition uint32
 	From, To  uint64
+	Gaps      call.Gaps
 	reached   time.Time // append time of the last message read
+}
+
+// countBelow returns how many messages the range can have below an offset.
+func (r *Range) countBelow(end uint64) uint64 {
+	return r.Gaps.Count(model.Offset(r.From), model.Offset(end))
 }
 
 // Fetch is client.Client.Fetch.
@@ -72,7 +80,7 @@ type Scanner struct {
 // Left returns the number of messages that have not been read.
 func (s *Scanner) Left() (n uint64) {
 	for _, r := range s.Ranges {
-		n += r.To - r.From
+		n += r.countBelow(r.To)
 	}
 	return n
 }
@@ -114,7 +122,7 @@ func (s *Scanner) Next(ctx context.Context) (*client.Message, error) {
 		}
 	}
 	m, r := s.buffer[0], &s.Ranges[s.active]
-	s.Gaps += m.Offset - r.From
+	s.Gaps += r.countBelow(m.Offset)
 	s.buffer, r.From, r.reached = s.buffer[1:], m.Offset+1, m.AppendTime
 	if s.Messages++; s.Messages == 1 || m.AppendTime.Before(s.oldest) {
 		s.oldest = m.AppendTime
@@ -131,7 +139,7 @@ func (s *Scanner) fill(ctx context.Context, r *Range) error {
 		MaxMessages: uint32(min(r.To-r.From, fetchMessages))})
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Reason == client.ReasonOffsetTooOld && e.Start > r.From {
 		start := min(e.Start, r.To)
-		s.Deleted, r.From = s.Deleted+start-r.From, start
+		s.Deleted, r.From = s.Deleted+r.countBelow(start), start
 		return nil
 	} else if err != nil {
 		return err
@@ -141,7 +149,7 @@ func (s *Scanner) fill(ctx context.Context, r *Range) error {
 	}
 	s.buffer = slices.DeleteFunc(result.Messages, func(m *client.Message) bool { return m.Offset >= r.To })
 	if len(s.buffer) == 0 {
-		s.Gaps, r.From = s.Gaps+r.To-r.From, r.To
+		s.Gaps, r.From = s.Gaps+r.countBelow(r.To), r.To
 	}
 	return nil
 }

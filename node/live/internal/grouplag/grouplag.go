@@ -52,8 +52,10 @@ func locateTopic(ctx context.Context, submit Submit, rows []*call.GroupPartition
 		if _, ok := index[p.Partition]; !ok {
 			index[p.Partition] = len(c.Positions)
 			c.Positions = append(c.Positions, call.Position{Topic: p.Topic, Partition: p.Partition,
-				Locate: call.Locate{Where: model.Start{Kind: model.StartLatest}}})
+				Locate: call.Locate{Where: model.Start{Kind: model.StartLatest}}, CountFrom: new(p.LagStart())})
 		}
+		from := c.Positions[index[p.Partition]].CountFrom
+		*from = min(*from, p.LagStart())
 	}
 	result, err := submit(ctx, c, 0)
 	for _, p := range rows {

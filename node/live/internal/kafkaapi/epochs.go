@@ -32,7 +32,8 @@ func (r *request) offsetForLeaderEpoch(req *kmsg.OffsetForLeaderEpochRequest, re
 			case found.Err != nil:
 				out.ErrorCode = r.readCode(found.Err)
 			default:
-				out.LeaderEpoch, out.EndOffset = epochs.End(p.LeaderEpoch, found.LogStart, found.HighWatermark)
+				// A consumer in a gap would take a lower end for a truncation of the log, and reset its position.
+				out.LeaderEpoch, out.EndOffset = epochs.End(p.LeaderEpoch, found.LogStart, found.LastPosition())
 			}
 			topic.Partitions = append(topic.Partitions, out)
 		}

@@ -169,7 +169,7 @@ func watermarks(to monitor.Sink, s *core.Shard) {
 	for _, id := range s.Replicas() {
 		if p, ok := s.Replica(id).Machine().(*partition.Machine); ok && catalog != nil && count < maxWatermarks {
 			g := s.Replica(id).Group()
-			watermark(float64(p.HighWatermark()), topicName(catalog, g.Topic), fmt.Sprint(g.Partition))
+			watermark(float64(partition.MessagesEnd(p)), topicName(catalog, g.Topic), fmt.Sprint(g.Partition))
 			count++
 		}
 	}

@@ -292,6 +292,7 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 			Bytes: p.Bytes, AtRisk: p.AtRisk, Error: d.wireStatus(p.Err), OffsetAtTime: (*uint64)(p.Located),
 			Compaction: fromCompaction(r.Topic.Cleanup, p.Compaction), Tiering: fromTierStatus(p.Tier),
 			DataLoss: p.HasDataLoss(),
+			Gaps: fromGaps(p.Gaps),
 		}
 	}
 	for i := range r.Partitions {
@@ -382,7 +383,7 @@ func (d *Dispatcher) fromGetSubscription(
 		sp := &tapedeckv1.SubscriptionPartition{
 			Partition: uint32(p.Partition), Cursor: uint64(p.Cursor), HighWatermark: uint64(p.HighWatermark),
 			LogStart: uint64(p.LogStart), Lag: p.Lag, Leased: p.Leased, Owner: string(p.Owner), Error: d.wireStatus(p.Err),
-			Redeliveries: p.Returned, RedeliveryIn: span(subscription.RedeliveryIn(p.Waits)),
+			Redeliveries: p.Returned, RedeliveryIn: span(subscription.RedeliveryIn(p.Waits)), Gaps: fromGaps(p.Gaps),
 		}
 		if p.Err == nil {
 			sp.Error = d.wireStatus(deliveryError(p))
@@ -397,6 +398,13 @@ func (d *Dispatcher) fromGetSubscription(
 		}
 		out.Lag += p.Lag
 		out.Partitions = append(out.Partitions, sp)
+	}
+	return out
+}
+
+func fromGaps(gaps call.Gaps) (out []*tapedeckv1.OffsetGap) {
+	for _, gap := range gaps {
+		out = append(out, &tapedeckv1.OffsetGap{From: uint64(gap.From), To: uint64(gap.To)})
 	}
 	return out
 }

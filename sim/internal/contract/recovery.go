@@ -63,6 +63,7 @@ func lostQuorum(c *cluster) {
 
 	d.checkAccess()
 	d.checkMessages()
+	d.checkGapsHidden()
 	d.checkLateIDs()
 	d.checkNewTopic()
 	d.checkNewMessages()
@@ -71,6 +72,8 @@ func lostQuorum(c *cluster) {
 	}
 	d.returnLostNodes()
 	d.replaceLostNodes()
+	d.checkGapsHidden()
+	d.checkCompactedGaps("c")
 	d.checkMessages()
 	d.checkNewTopic()
 	d.checkNewMessages()

@@ -1,6 +1,7 @@
 import { TapedeckError, type Message, type Tail, type TailCursor } from "@tapedeck/client";
 import { useEffect, useMemo, useState, useSyncExternalStore } from "react";
 import { sum } from "../format";
+import { countMessages } from "./gaps";
 import { max, maxMergedPartitions, readPage, retainedRanges } from "./messages";
 import { client } from "./session";
 
@@ -91,7 +92,10 @@ class Feed {
       const from = offsets.get(partition) ?? 0n;
       return { partition, from, offset: this.#shows(partition) ? max(from, end - share) : end };
     });
-    const passed = sum(moved, ({ partition, from, offset }) => (this.#shows(partition) ? offset - from : 0n));
+    const { partitions } = await client.admin.getTopic({ topic: this.topic }, { signal });
+    const passed = sum(moved, ({ partition, from, offset }) =>
+      this.#shows(partition) ? countMessages(partitions[partition] ?? { gaps: [] }, from, offset) : 0n,
+    );
     const positions = new Map([...cursor.positions, ...moved].map((p) => [p.partition, p]));
     signal.throwIfAborted();
     this.#state = { messages: this.#state!.messages, skipped: this.#state!.skipped + passed };

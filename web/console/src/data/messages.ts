@@ -1,14 +1,17 @@
 import { TapedeckError, type Message, type OutgoingMessage } from "@tapedeck/client";
 import type { GetTopicResponse } from "@tapedeck/client/api";
 import { mapLimited } from "./concurrency";
+import { countMessages, endBeforeGap, type WithGaps } from "./gaps";
 import { client } from "./session";
 
 /** The offsets [from, to) of a partition. */
-export interface Range {
+export interface Range extends WithGaps {
   partition: number;
   from: bigint;
   to: bigint;
 }
+
+export const countInRange = (range: Range) => countMessages(range, range.from, range.to);
 
 /** Reports whether compaction may have removed messages, so that offsets are not a count of them. */
 export const hasGaps = (topic: GetTopicResponse) => topic.partitions.some((p) => p.compaction?.compactedEnd);
@@ -23,7 +26,7 @@ export const max = (a: bigint, b: bigint) => (a > b ? a : b);
 export function retainedRanges(topic: GetTopicResponse, partition?: number): Range[] {
   return topic.partitions
     .filter((p) => !p.error && (partition === undefined || p.partition === partition))
-    .map((p) => ({ partition: p.partition, from: p.logStart, to: p.highWatermark }));
+    .map((p) => ({ partition: p.partition, from: p.logStart, to: p.highWatermark, gaps: p.gaps }));
 }
 
 /** Makes one request for the first messages of a range. It skips what retention or compaction has deleted. */
@@ -66,19 +69,20 @@ export async function readPage(
   signal: AbortSignal,
 ) {
   const readers = ranges
-    .filter(({ from, to }) => from < to)
+    .filter((range) => countInRange(range) > 0n)
     .map((range) => ({ range: { ...range }, buffer: [] as Message[], span: 0n }));
   if (readers.length > maxMergedPartitions)
     throw new Error(`More than ${maxMergedPartitions} partitions have messages. Select one partition.`);
   let chunk = BigInt(Math.ceil(pageSize / Math.max(1, readers.length)));
   const fill = async (reader: (typeof readers)[number]) => {
     const { range } = reader;
-    while (reader.buffer.length === 0 && range.from < range.to) {
+    while (reader.buffer.length === 0 && countInRange(range) > 0n) {
       if (!newestFirst) {
         reader.buffer = await readRange(topic, range, chunk, signal);
         if (reader.buffer.length === 0) range.from = range.to;
         continue;
       }
+      range.to = endBeforeGap(range, range.to);
       // Reads only go forward, so the span of offsets before the end adapts to the density of the messages.
       const span = max(reader.span, chunk);
       const from = max(range.from, range.to - span);
@@ -105,7 +109,7 @@ export async function readPage(
     else next.range.from = message.offset + 1n;
     if (messages.push(message) < pageSize || gaps) await fill(next);
   }
-  return { messages, rest: readers.map(({ range }) => range).filter(({ from, to }) => from < to) };
+  return { messages, rest: readers.map(({ range }) => range).filter((range) => countInRange(range) > 0n) };
 }
 
 export async function publishOne(topic: string, message: OutgoingMessage) {

@@ -4,6 +4,7 @@ import { Code } from "@tapedeck/client";
 import type { ConsumerGroup, GetTopicResponse } from "@tapedeck/client/api";
 import { sum } from "../format";
 import { mapLimited } from "./concurrency";
+import { countMessages } from "./gaps";
 import { client, hasCode, queryClient } from "./session";
 
 /** A time in milliseconds and a value. Null is a gap in the chart. */
@@ -92,7 +93,8 @@ export function usePublishRate(topic: GetTopicResponse, periodMs: number) {
   const steps = topic.partitions.length > 200 ? 10 : 30; // each lookup visits every partition
   const stepMs = periodMs / steps;
   const logStart = sum(topic.partitions, (p) => p.logStart);
-  type Rate = { logStart: bigint; totals: Map<number, bigint>; samples: Sample[] };
+  const skipped = sum(topic.partitions, (p) => sum(p.gaps, ({ from, to }) => to - from));
+  type Rate = { logStart: bigint; skipped: bigint; totals: Map<number, bigint>; samples: Sample[] };
   return usePoll<Rate>(
     ["rate", String(topic.topicId), periodMs],
     Math.min(stepMs, listPollMs),
@@ -101,15 +103,17 @@ export function usePublishRate(topic: GetTopicResponse, periodMs: number) {
       // The last interval ends now and is at least half a step long.
       const last = Math.round(now / stepMs) - 1;
       const times = [...Array.from({ length: steps + 1 }, (_, i) => (last - steps + i) * stepMs), now];
-      // Offsets at past times change only through retention.
-      const known = previous?.logStart === logStart ? previous.totals : undefined;
+      // Offsets at past times change only through retention, and their counts through a new gap.
+      const known = previous?.logStart === logStart && previous.skipped === skipped ? previous.totals : undefined;
+      const countBefore = (offsets: bigint[]) =>
+        sum(topic.partitions, (p) => countMessages(p, 0n, offsets[p.partition] ?? 0n));
       const totals = await mapLimited(
         times,
-        async (time) =>
-          known?.get(time) ?? sum(await client.offsetsAt(topic.name, new Date(time), call), (offset) => offset),
+        async (time) => known?.get(time) ?? countBefore(await client.offsetsAt(topic.name, new Date(time), call)),
       );
       return {
         logStart,
+        skipped,
         totals: new Map(times.map((time, i) => [time, totals[i]!])),
         samples: times
           .slice(1)
@@ -123,5 +127,5 @@ export function usePublishRate(topic: GetTopicResponse, periodMs: number) {
 export async function recentRate(topic: string, signal: AbortSignal): Promise<number> {
   const { partitions } = await client.admin.getTopic({ topic, time: timestampFromMs(Date.now() - 60_000) }, { signal });
   if (partitions.some((p) => p.offsetAtTime === undefined)) throw new Error("A partition is unavailable.");
-  return Number(sum(partitions, (p) => p.highWatermark - p.offsetAtTime!)) / 60;
+  return Number(sum(partitions, (p) => countMessages(p, p.offsetAtTime!, p.highWatermark))) / 60;
 }

@@ -1,6 +1,6 @@
 import type { Message } from "@tapedeck/client";
 import { sum } from "../format";
-import { max, min, readBatch, type Range } from "./messages";
+import { countInRange, max, min, readBatch, type Range } from "./messages";
 import { client } from "./session";
 
 /** A message must satisfy every part that is not empty. The times are ISO 8601. */
@@ -26,7 +26,7 @@ export const maxScanBytes = 64 * 1024 * 1024;
 /** Counted for each message, so that empty ones reach the limit too. */
 const overheadBytes = 64;
 
-export const unscanned = (scan: Scan) => sum(scan.rest, ({ from, to }) => to - from);
+export const unscanned = (scan: Scan) => sum(scan.rest, countInRange);
 
 function includes(data: Uint8Array, part: Uint8Array): boolean {
   if (part.length === 0) return true;
@@ -53,9 +53,9 @@ export async function startScan(topic: string, { since, until }: Criteria, signa
     if (p.error) throw new Error(`Partition ${p.partition} is unavailable: ${p.error.message}`);
     const from = max(p.logStart, starts?.[p.partition] ?? 0n);
     const to = max(from, min(p.highWatermark, ends?.[p.partition] ?? p.highWatermark));
-    return { partition: p.partition, from, to, reached: 0 };
+    return { partition: p.partition, from, to, gaps: p.gaps, reached: 0 };
   });
-  return { matches: [], rest, total: sum(rest, ({ from, to }) => to - from) };
+  return { matches: [], rest, total: sum(rest, countInRange) };
 }
 
 /** Reads on with the partition that is furthest back in time, and reports the state after each request. */

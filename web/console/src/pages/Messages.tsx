@@ -5,7 +5,7 @@ import { ChevronLeft, ChevronRight, Pause, Play, RefreshCw } from "lucide-react"
 import { memo, useState, type ReactNode } from "react";
 import { kafkaHeaders } from "../data/headers";
 import { tailSize, useLiveMessages } from "../data/live";
-import { hasGaps, max, pageSize, readPage, retainedRanges, type Range } from "../data/messages";
+import { countInRange, hasGaps, max, pageSize, readPage, retainedRanges, type Range } from "../data/messages";
 import { client } from "../data/session";
 import { bytes, count, escapeControls, none, plural, preview, sum, time } from "../format";
 import { Dialog, Field } from "../ui/dialog";
@@ -178,7 +178,7 @@ function PagedList({ id, topic, columns, partition, from, at }: ListProps & { id
               <div className="actions">
                 <span className="muted">
                   {count(first + 1)}–{count(last)} of {hasGaps(topic) && rest.length > 0 && "at most "}
-                  {count(BigInt(last) + sum(rest, (range) => range.to - range.from))}
+                  {count(BigInt(last) + sum(rest, countInRange))}
                 </span>
                 <button
                   aria-label="Previous page"

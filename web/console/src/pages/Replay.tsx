@@ -1,6 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
 import type { GetSubscriptionResponse } from "@tapedeck/client/api";
 import { useState } from "react";
+import { countMessages, lastPosition } from "../data/gaps";
 import { max } from "../data/messages";
 import { isUnavailable } from "../data/queries";
 import { client } from "../data/session";
@@ -59,11 +60,14 @@ export function Replay({ state }: { state: GetSubscriptionResponse }) {
 
   const moves = (targets ?? []).flatMap(([partition, offset]) => {
     const p = state.partitions[partition];
-    return p ? [{ partition, cursor: max(p.cursor, p.logStart), offset: max(offset, p.logStart) }] : [];
+    return p ? [{ partition, gaps: p.gaps, cursor: max(p.cursor, p.logStart), offset: max(offset, p.logStart) }] : [];
   });
-  const repeated = sum(moves, ({ cursor, offset }) => max(0n, cursor - offset));
-  const skipped = sum(moves, ({ cursor, offset }) => max(0n, offset - cursor));
-  const deleted = sum(targets ?? [], ([p, offset]) => max(0n, (state.partitions[p]?.logStart ?? 0n) - offset));
+  const repeated = sum(moves, (move) => countMessages(move, move.offset, move.cursor));
+  const skipped = sum(moves, (move) => countMessages(move, move.cursor, move.offset));
+  const deleted = sum(targets ?? [], ([partition, offset]) => {
+    const p = state.partitions[partition];
+    return p ? countMessages(p, offset, p.logStart) : 0n;
+  });
   // A confirmation applies to one target only.
   const choice = JSON.stringify([target, at, byEventTime, offsets, snapshotName]);
   const maySkip = confirmed === choice;
@@ -179,8 +183,9 @@ export function Replay({ state }: { state: GetSubscriptionResponse }) {
 
 function offsetError(state: GetSubscriptionResponse, typed: [partition: string, offset: string][]): Error | undefined {
   for (const [partition, text] of typed) {
-    const { logStart, highWatermark } = state.partitions[Number(partition)]!;
-    if (!/^\d+$/.test(text) || BigInt(text) < logStart || BigInt(text) > highWatermark)
+    const p = state.partitions[Number(partition)]!;
+    const { logStart, highWatermark } = p;
+    if (!/^\d+$/.test(text) || BigInt(text) < logStart || BigInt(text) > lastPosition(p))
       return new Error(`The offset in partition ${partition} must be between ${logStart} and ${highWatermark}.`);
   }
 }

@@ -2,6 +2,7 @@ import { Permission, type GetGroupResponse, type PartitionInfo } from "@tapedeck
 import { useQuery } from "@tanstack/react-query";
 import { History } from "lucide-react";
 import { useState } from "react";
+import { countMessages, lastPosition } from "../data/gaps";
 import { max } from "../data/messages";
 import { client, groupPrefix, usePermission } from "../data/session";
 import { count, none, plural, sum, time } from "../format";
@@ -28,8 +29,9 @@ export function ResetOffsetsAction({ state }: Props) {
 
 const min = (a: bigint, b: bigint) => (a < b ? a : b);
 
-function offsetError({ partition, logStart, highWatermark }: PartitionInfo, text: string): string | undefined {
-  if (/^\d+$/.test(text) && BigInt(text) >= logStart && BigInt(text) <= highWatermark) return undefined;
+function offsetError(p: PartitionInfo, text: string): string | undefined {
+  const { partition, logStart, highWatermark } = p;
+  if (/^\d+$/.test(text) && BigInt(text) >= logStart && BigInt(text) <= lastPosition(p)) return undefined;
   return `The offset in partition ${partition} must be between ${logStart} and ${highWatermark}.`;
 }
 
@@ -76,9 +78,10 @@ function ResetOffsets({ state }: Props) {
     partition: p.partition,
     from: min(max(committed.get(p.partition) ?? 0n, p.logStart), p.highWatermark),
     offset: offsetIn(p),
+    gaps: p.gaps,
   }));
-  const repeated = sum(moves, ({ from, offset }) => max(0n, from - offset));
-  const skipped = sum(moves, ({ from, offset }) => max(0n, offset - from));
+  const repeated = sum(moves, (move) => countMessages(move, move.offset, move.from));
+  const skipped = sum(moves, (move) => countMessages(move, move.from, move.offset));
   // A confirmation applies to one target only.
   const choice = JSON.stringify([topic, partition, target, typed, at]);
   const maySkip = confirmed === choice;

@@ -8,6 +8,7 @@ import {
 import { Send } from "lucide-react";
 import { Link, Redirect } from "wouter";
 import { partitionError } from "../data/diagnosis";
+import { countRetained } from "../data/gaps";
 import { hasGaps, max } from "../data/messages";
 import { usePublishRate, useTopic } from "../data/queries";
 import { client } from "../data/session";
@@ -138,7 +139,7 @@ function Overview({ topic }: Props) {
   const { partitions, tiering } = topic;
   const parts = allParts(topic);
   const total = retainedMessages(topic);
-  const largest = partitions.reduce((most, p) => max(most, p.highWatermark - p.logStart), 0n);
+  const largest = partitions.reduce((most, p) => max(most, countRetained(p)), 0n);
   const skew = (Number(largest) * partitions.filter((p) => !p.error).length) / Number(total);
   return (
     <>
@@ -194,9 +195,9 @@ function Overview({ topic }: Props) {
               ) : (
                 <>
                   <td>
-                    <Bar value={p.highWatermark - p.logStart} of={largest}>
+                    <Bar value={countRetained(p)} of={largest}>
                       {p.compaction?.compactedEnd ? "≤ " : ""}
-                      {count(p.highWatermark - p.logStart)}
+                      {count(countRetained(p))}
                     </Bar>
                   </td>
                   <td className="number">{p.logStart}</td>

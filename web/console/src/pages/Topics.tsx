@@ -2,6 +2,7 @@ import { CleanupPolicy, Permission, type GetTopicResponse, type Topic } from "@t
 import { Layers, Plus } from "lucide-react";
 import { useState } from "react";
 import { Link, useLocation } from "wouter";
+import { countRetained } from "../data/gaps";
 import { hasGaps } from "../data/messages";
 import { listPollMs, recentRate, usePoll, useTopic, useTopics } from "../data/queries";
 import { client } from "../data/session";
@@ -13,8 +14,7 @@ import { PagedTable } from "../ui/table";
 import { policies, policyHint, policyNames, type PolicyName } from "./Compaction";
 import { compactionSettings } from "./EditSettings";
 
-export const retainedMessages = ({ partitions }: GetTopicResponse) =>
-  sum(partitions, (p) => p.highWatermark - p.logStart);
+export const retainedMessages = ({ partitions }: GetTopicResponse) => sum(partitions, countRetained);
 
 export const messageCount = (topic: GetTopicResponse) =>
   `${hasGaps(topic) ? "≤ " : ""}${count(retainedMessages(topic))}`;

@@ -86,6 +86,16 @@ type RecoveryState struct {
 	Losses    []Loss         // by group, and then by age
 }
 
+// RecoveredGroups counts the losses, apart from the warnings about access.
+func (m *RecoveryState) RecoveredGroups() (count int) {
+	for i := range m.Losses {
+		if loss := &m.Losses[i]; loss.Kind != model.GroupMeta || loss.Name == MetadataLoss {
+			count++
+		}
+	}
+	return count
+}
+
 // ClearLosses is the metadata command that forgets the losses of finished recoveries.
 type ClearLosses struct{}
 

@@ -740,7 +740,12 @@ type PartitionInfo struct {
 	// For the request's event_time, see SeekRequest; releases up to 97a0b851 do not report that.
 	OffsetAtTime *uint64 `protobuf:"varint,11,opt,name=offset_at_time,json=offsetAtTime,proto3,oneof" json:"offset_at_time,omitempty"`
 	// Absent if the topic is not compacted, or if error is set.
-	Compaction    *PartitionCompaction `protobuf:"bytes,12,opt,name=compaction,proto3" json:"compaction,omitempty"`
+	Compaction *PartitionCompaction `protobuf:"bytes,12,opt,name=compaction,proto3" json:"compaction,omitempty"`
+	// True if offsets are corrupt and have no intact copy, or if a recovery may have lost messages and
+	// was not cleared. The topic's warnings name the offsets.
+	DataLoss bool `protobuf:"varint,13,opt,name=data_loss,json=dataLoss,proto3" json:"data_loss,omitempty"`
+	// Subtract these from a difference of offsets to count messages.
+	Gaps          []*OffsetGap `protobuf:"bytes,14,rep,name=gaps,proto3" json:"gaps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -859,6 +864,74 @@ func (x *PartitionInfo) GetCompaction() *PartitionCompaction {
 	return nil
 }
 
+func (x *PartitionInfo) GetDataLoss() bool {
+	if x != nil {
+		return x.DataLoss
+	}
+	return false
+}
+
+func (x *PartitionInfo) GetGaps() []*OffsetGap {
+	if x != nil {
+		return x.Gaps
+	}
+	return nil
+}
+
+// OffsetGap is the offsets [from, to), which the recovery of a lost quorum has skipped. They have no messages, but
+// each is a valid position for a fetch or a seek. Until a message follows a gap, the high watermark stays before it.
+type OffsetGap struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          uint64                 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
+	To            uint64                 `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OffsetGap) Reset() {
+	*x = OffsetGap{}
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OffsetGap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OffsetGap) ProtoMessage() {}
+
+func (x *OffsetGap) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OffsetGap.ProtoReflect.Descriptor instead.
+func (*OffsetGap) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *OffsetGap) GetFrom() uint64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *OffsetGap) GetTo() uint64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
 // PartitionCompaction describes the progress of a partition's compaction.
 type PartitionCompaction struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -880,7 +953,7 @@ type PartitionCompaction struct {
 
 func (x *PartitionCompaction) Reset() {
 	*x = PartitionCompaction{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[6]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -892,7 +965,7 @@ func (x *PartitionCompaction) String() string {
 func (*PartitionCompaction) ProtoMessage() {}
 
 func (x *PartitionCompaction) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[6]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -905,7 +978,7 @@ func (x *PartitionCompaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCompaction.ProtoReflect.Descriptor instead.
 func (*PartitionCompaction) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PartitionCompaction) GetCompactedEnd() uint64 {
@@ -961,7 +1034,7 @@ type TopicTiering struct {
 
 func (x *TopicTiering) Reset() {
 	*x = TopicTiering{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[7]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -973,7 +1046,7 @@ func (x *TopicTiering) String() string {
 func (*TopicTiering) ProtoMessage() {}
 
 func (x *TopicTiering) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[7]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -986,7 +1059,7 @@ func (x *TopicTiering) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicTiering.ProtoReflect.Descriptor instead.
 func (*TopicTiering) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TopicTiering) GetLocalRetentionTime() *durationpb.Duration {
@@ -1018,7 +1091,7 @@ type PartitionTiering struct {
 
 func (x *PartitionTiering) Reset() {
 	*x = PartitionTiering{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[8]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1030,7 +1103,7 @@ func (x *PartitionTiering) String() string {
 func (*PartitionTiering) ProtoMessage() {}
 
 func (x *PartitionTiering) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[8]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1043,7 +1116,7 @@ func (x *PartitionTiering) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionTiering.ProtoReflect.Descriptor instead.
 func (*PartitionTiering) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PartitionTiering) GetLocalStart() uint64 {
@@ -1121,7 +1194,7 @@ type Durability struct {
 
 func (x *Durability) Reset() {
 	*x = Durability{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[9]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1133,7 +1206,7 @@ func (x *Durability) String() string {
 func (*Durability) ProtoMessage() {}
 
 func (x *Durability) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[9]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1146,7 +1219,7 @@ func (x *Durability) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Durability.ProtoReflect.Descriptor instead.
 func (*Durability) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Durability) GetCopiesAtAck() uint32 {
@@ -1210,7 +1283,7 @@ type ListTopicsRequest struct {
 
 func (x *ListTopicsRequest) Reset() {
 	*x = ListTopicsRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[10]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1222,7 +1295,7 @@ func (x *ListTopicsRequest) String() string {
 func (*ListTopicsRequest) ProtoMessage() {}
 
 func (x *ListTopicsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[10]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1235,7 +1308,7 @@ func (x *ListTopicsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTopicsRequest.ProtoReflect.Descriptor instead.
 func (*ListTopicsRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListTopicsRequest) GetPageSize() int32 {
@@ -1264,7 +1337,7 @@ type ListTopicsResponse struct {
 
 func (x *ListTopicsResponse) Reset() {
 	*x = ListTopicsResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[11]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1276,7 +1349,7 @@ func (x *ListTopicsResponse) String() string {
 func (*ListTopicsResponse) ProtoMessage() {}
 
 func (x *ListTopicsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[11]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1289,7 +1362,7 @@ func (x *ListTopicsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTopicsResponse.ProtoReflect.Descriptor instead.
 func (*ListTopicsResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListTopicsResponse) GetTopics() []*Topic {
@@ -1331,7 +1404,7 @@ type Topic struct {
 
 func (x *Topic) Reset() {
 	*x = Topic{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[12]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1343,7 +1416,7 @@ func (x *Topic) String() string {
 func (*Topic) ProtoMessage() {}
 
 func (x *Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[12]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1356,7 +1429,7 @@ func (x *Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Topic.ProtoReflect.Descriptor instead.
 func (*Topic) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Topic) GetName() string {
@@ -1469,7 +1542,7 @@ type UpdateTopicRequest struct {
 
 func (x *UpdateTopicRequest) Reset() {
 	*x = UpdateTopicRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[13]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1481,7 +1554,7 @@ func (x *UpdateTopicRequest) String() string {
 func (*UpdateTopicRequest) ProtoMessage() {}
 
 func (x *UpdateTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[13]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1494,7 +1567,7 @@ func (x *UpdateTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTopicRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTopicRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UpdateTopicRequest) GetTopic() string {
@@ -1564,7 +1637,7 @@ type UpdateTopicResponse struct {
 
 func (x *UpdateTopicResponse) Reset() {
 	*x = UpdateTopicResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[14]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1576,7 +1649,7 @@ func (x *UpdateTopicResponse) String() string {
 func (*UpdateTopicResponse) ProtoMessage() {}
 
 func (x *UpdateTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[14]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1589,7 +1662,7 @@ func (x *UpdateTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTopicResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTopicResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *UpdateTopicResponse) GetMapVersion() uint64 {
@@ -1618,7 +1691,7 @@ type DeleteTopicRequest struct {
 
 func (x *DeleteTopicRequest) Reset() {
 	*x = DeleteTopicRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[15]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1630,7 +1703,7 @@ func (x *DeleteTopicRequest) String() string {
 func (*DeleteTopicRequest) ProtoMessage() {}
 
 func (x *DeleteTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[15]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1643,7 +1716,7 @@ func (x *DeleteTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTopicRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTopicRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteTopicRequest) GetTopic() string {
@@ -1669,7 +1742,7 @@ type DeleteTopicResponse struct {
 
 func (x *DeleteTopicResponse) Reset() {
 	*x = DeleteTopicResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[16]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1681,7 +1754,7 @@ func (x *DeleteTopicResponse) String() string {
 func (*DeleteTopicResponse) ProtoMessage() {}
 
 func (x *DeleteTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[16]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1694,7 +1767,7 @@ func (x *DeleteTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTopicResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTopicResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteTopicResponse) GetMapVersion() uint64 {
@@ -1750,7 +1823,7 @@ type CreateSubscriptionRequest struct {
 
 func (x *CreateSubscriptionRequest) Reset() {
 	*x = CreateSubscriptionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[17]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +1835,7 @@ func (x *CreateSubscriptionRequest) String() string {
 func (*CreateSubscriptionRequest) ProtoMessage() {}
 
 func (x *CreateSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[17]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +1848,7 @@ func (x *CreateSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*CreateSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CreateSubscriptionRequest) GetTopic() string {
@@ -1964,7 +2037,7 @@ type CreateSubscriptionResponse struct {
 
 func (x *CreateSubscriptionResponse) Reset() {
 	*x = CreateSubscriptionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[18]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1976,7 +2049,7 @@ func (x *CreateSubscriptionResponse) String() string {
 func (*CreateSubscriptionResponse) ProtoMessage() {}
 
 func (x *CreateSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[18]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1989,7 +2062,7 @@ func (x *CreateSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*CreateSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CreateSubscriptionResponse) GetSubscriptionId() uint64 {
@@ -2008,7 +2081,7 @@ type GetSubscriptionRequest struct {
 
 func (x *GetSubscriptionRequest) Reset() {
 	*x = GetSubscriptionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[19]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2020,7 +2093,7 @@ func (x *GetSubscriptionRequest) String() string {
 func (*GetSubscriptionRequest) ProtoMessage() {}
 
 func (x *GetSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[19]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2033,7 +2106,7 @@ func (x *GetSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*GetSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetSubscriptionRequest) GetSubscription() string {
@@ -2097,7 +2170,7 @@ type GetSubscriptionResponse struct {
 
 func (x *GetSubscriptionResponse) Reset() {
 	*x = GetSubscriptionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[20]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2182,7 @@ func (x *GetSubscriptionResponse) String() string {
 func (*GetSubscriptionResponse) ProtoMessage() {}
 
 func (x *GetSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[20]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2195,7 @@ func (x *GetSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*GetSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetSubscriptionResponse) GetTopic() string {
@@ -2410,7 +2483,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[21]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2422,7 +2495,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[21]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2435,7 +2508,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *MemberInfo) GetId() string {
@@ -2488,7 +2561,7 @@ type SubscriptionPartition struct {
 	Cursor        uint64 `protobuf:"varint,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	HighWatermark uint64 `protobuf:"varint,3,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
 	LogStart      uint64 `protobuf:"varint,4,opt,name=log_start,json=logStart,proto3" json:"log_start,omitempty"`
-	// Messages from the cursor to the high watermark.
+	// Messages from the cursor to the high watermark, without the gaps.
 	Lag uint64 `protobuf:"varint,5,opt,name=lag,proto3" json:"lag,omitempty"`
 	// The age of the oldest unacknowledged message. Unset if there is none.
 	OldestUnackedAge *durationpb.Duration `protobuf:"bytes,6,opt,name=oldest_unacked_age,json=oldestUnackedAge,proto3" json:"oldest_unacked_age,omitempty"`
@@ -2506,14 +2579,16 @@ type SubscriptionPartition struct {
 	Redeliveries uint64 `protobuf:"varint,11,opt,name=redeliveries,proto3" json:"redeliveries,omitempty"`
 	// The remaining nack delay or backoff of the message at the cursor. Unset if there is none,
 	// while a limit or a dead letter blocks delivery, and at cluster version 1.
-	RedeliveryIn  *durationpb.Duration `protobuf:"bytes,12,opt,name=redelivery_in,json=redeliveryIn,proto3" json:"redelivery_in,omitempty"`
+	RedeliveryIn *durationpb.Duration `protobuf:"bytes,12,opt,name=redelivery_in,json=redeliveryIn,proto3" json:"redelivery_in,omitempty"`
+	// As in PartitionInfo. Those before the cursor can be missing while the object store is unavailable.
+	Gaps          []*OffsetGap `protobuf:"bytes,14,rep,name=gaps,proto3" json:"gaps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubscriptionPartition) Reset() {
 	*x = SubscriptionPartition{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[22]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2525,7 +2600,7 @@ func (x *SubscriptionPartition) String() string {
 func (*SubscriptionPartition) ProtoMessage() {}
 
 func (x *SubscriptionPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[22]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2538,7 +2613,7 @@ func (x *SubscriptionPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriptionPartition.ProtoReflect.Descriptor instead.
 func (*SubscriptionPartition) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SubscriptionPartition) GetPartition() uint32 {
@@ -2625,6 +2700,13 @@ func (x *SubscriptionPartition) GetRedeliveryIn() *durationpb.Duration {
 	return nil
 }
 
+func (x *SubscriptionPartition) GetGaps() []*OffsetGap {
+	if x != nil {
+		return x.Gaps
+	}
+	return nil
+}
+
 type ListSubscriptionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If empty, list the subscriptions of all topics.
@@ -2639,7 +2721,7 @@ type ListSubscriptionsRequest struct {
 
 func (x *ListSubscriptionsRequest) Reset() {
 	*x = ListSubscriptionsRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[23]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2651,7 +2733,7 @@ func (x *ListSubscriptionsRequest) String() string {
 func (*ListSubscriptionsRequest) ProtoMessage() {}
 
 func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[23]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2664,7 +2746,7 @@ func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsRequest.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListSubscriptionsRequest) GetTopic() string {
@@ -2700,7 +2782,7 @@ type ListSubscriptionsResponse struct {
 
 func (x *ListSubscriptionsResponse) Reset() {
 	*x = ListSubscriptionsResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[24]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2712,7 +2794,7 @@ func (x *ListSubscriptionsResponse) String() string {
 func (*ListSubscriptionsResponse) ProtoMessage() {}
 
 func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[24]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2725,7 +2807,7 @@ func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListSubscriptionsResponse) GetSubscriptions() []*Subscription {
@@ -2784,7 +2866,7 @@ type Subscription struct {
 
 func (x *Subscription) Reset() {
 	*x = Subscription{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2796,7 +2878,7 @@ func (x *Subscription) String() string {
 func (*Subscription) ProtoMessage() {}
 
 func (x *Subscription) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2809,7 +2891,7 @@ func (x *Subscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscription.ProtoReflect.Descriptor instead.
 func (*Subscription) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Subscription) GetTopic() string {
@@ -3055,7 +3137,7 @@ type UpdateSubscriptionRequest struct {
 
 func (x *UpdateSubscriptionRequest) Reset() {
 	*x = UpdateSubscriptionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3067,7 +3149,7 @@ func (x *UpdateSubscriptionRequest) String() string {
 func (*UpdateSubscriptionRequest) ProtoMessage() {}
 
 func (x *UpdateSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3080,7 +3162,7 @@ func (x *UpdateSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *UpdateSubscriptionRequest) GetSubscription() string {
@@ -3176,7 +3258,7 @@ type UpdateSubscriptionResponse struct {
 
 func (x *UpdateSubscriptionResponse) Reset() {
 	*x = UpdateSubscriptionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3188,7 +3270,7 @@ func (x *UpdateSubscriptionResponse) String() string {
 func (*UpdateSubscriptionResponse) ProtoMessage() {}
 
 func (x *UpdateSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3201,7 +3283,7 @@ func (x *UpdateSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *UpdateSubscriptionResponse) GetMapVersion() uint64 {
@@ -3220,7 +3302,7 @@ type DeleteSubscriptionRequest struct {
 
 func (x *DeleteSubscriptionRequest) Reset() {
 	*x = DeleteSubscriptionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3232,7 +3314,7 @@ func (x *DeleteSubscriptionRequest) String() string {
 func (*DeleteSubscriptionRequest) ProtoMessage() {}
 
 func (x *DeleteSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3245,7 +3327,7 @@ func (x *DeleteSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeleteSubscriptionRequest) GetSubscription() string {
@@ -3264,7 +3346,7 @@ type DeleteSubscriptionResponse struct {
 
 func (x *DeleteSubscriptionResponse) Reset() {
 	*x = DeleteSubscriptionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3276,7 +3358,7 @@ func (x *DeleteSubscriptionResponse) String() string {
 func (*DeleteSubscriptionResponse) ProtoMessage() {}
 
 func (x *DeleteSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3289,7 +3371,7 @@ func (x *DeleteSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DeleteSubscriptionResponse) GetMapVersion() uint64 {
@@ -3311,7 +3393,7 @@ type CreateSnapshotRequest struct {
 
 func (x *CreateSnapshotRequest) Reset() {
 	*x = CreateSnapshotRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3323,7 +3405,7 @@ func (x *CreateSnapshotRequest) String() string {
 func (*CreateSnapshotRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3336,7 +3418,7 @@ func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CreateSnapshotRequest) GetSubscription() string {
@@ -3362,7 +3444,7 @@ type CreateSnapshotResponse struct {
 
 func (x *CreateSnapshotResponse) Reset() {
 	*x = CreateSnapshotResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3374,7 +3456,7 @@ func (x *CreateSnapshotResponse) String() string {
 func (*CreateSnapshotResponse) ProtoMessage() {}
 
 func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3387,7 +3469,7 @@ func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CreateSnapshotResponse) GetSnapshot() *Snapshot {
@@ -3410,7 +3492,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3422,7 +3504,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3435,7 +3517,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListSnapshotsRequest) GetSubscription() string {
@@ -3470,7 +3552,7 @@ type ListSnapshotsResponse struct {
 
 func (x *ListSnapshotsResponse) Reset() {
 	*x = ListSnapshotsResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3482,7 +3564,7 @@ func (x *ListSnapshotsResponse) String() string {
 func (*ListSnapshotsResponse) ProtoMessage() {}
 
 func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3495,7 +3577,7 @@ func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListSnapshotsResponse) GetSnapshots() []*Snapshot {
@@ -3525,7 +3607,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3537,7 +3619,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3550,7 +3632,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Snapshot) GetName() string {
@@ -3584,7 +3666,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3596,7 +3678,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3609,7 +3691,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeleteSnapshotRequest) GetSubscription() string {
@@ -3634,7 +3716,7 @@ type DeleteSnapshotResponse struct {
 
 func (x *DeleteSnapshotResponse) Reset() {
 	*x = DeleteSnapshotResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3646,7 +3728,7 @@ func (x *DeleteSnapshotResponse) String() string {
 func (*DeleteSnapshotResponse) ProtoMessage() {}
 
 func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3659,7 +3741,7 @@ func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 type GetClusterRequest struct {
@@ -3678,7 +3760,7 @@ type GetClusterRequest struct {
 
 func (x *GetClusterRequest) Reset() {
 	*x = GetClusterRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3690,7 +3772,7 @@ func (x *GetClusterRequest) String() string {
 func (*GetClusterRequest) ProtoMessage() {}
 
 func (x *GetClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3703,7 +3785,7 @@ func (x *GetClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterRequest.ProtoReflect.Descriptor instead.
 func (*GetClusterRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GetClusterRequest) GetNode() string {
@@ -3748,19 +3830,20 @@ type GetClusterResponse struct {
 	ObjectStoreUnusable bool `protobuf:"varint,8,opt,name=object_store_unusable,json=objectStoreUnusable,proto3" json:"object_store_unusable,omitempty"`
 	// Unset with identity_only, and from releases up to cluster version 2.
 	Push *NodePush `protobuf:"bytes,9,opt,name=push,proto3" json:"push,omitempty"`
-	// The length of RecoveryService.ListLosses, as far as the responding node knows it.
+	// The number of groups in RecoveryService.ListLosses, as far as the responding node knows it.
 	RecoveryLosses uint32 `protobuf:"varint,10,opt,name=recovery_losses,json=recoveryLosses,proto3" json:"recovery_losses,omitempty"`
 	// True while tokens and rules are suspended after a recovery; see AccessRecoveryService.
-	AccessSuspended bool `protobuf:"varint,20,opt,name=access_suspended,json=accessSuspended,proto3" json:"access_suspended,omitempty"`
-	// Set if a recovery has undone any changes of tokens, rules and push settings after this time, until ClearLosses.
-	AccessCurrentTime *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=access_current_time,json=accessCurrentTime,proto3" json:"access_current_time,omitempty"`
+	AccessSuspended bool `protobuf:"varint,11,opt,name=access_suspended,json=accessSuspended,proto3" json:"access_suspended,omitempty"`
+	// Set if a recovery has undone whatever changed in tokens, rules and push settings after this time,
+	// until ClearLosses.
+	AccessCurrentTime *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=access_current_time,json=accessCurrentTime,proto3" json:"access_current_time,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
 
 func (x *GetClusterResponse) Reset() {
 	*x = GetClusterResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3772,7 +3855,7 @@ func (x *GetClusterResponse) String() string {
 func (*GetClusterResponse) ProtoMessage() {}
 
 func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3785,7 +3868,7 @@ func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GetClusterResponse) GetSelf() string {
@@ -3884,7 +3967,7 @@ type DiskUsage struct {
 
 func (x *DiskUsage) Reset() {
 	*x = DiskUsage{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3896,7 +3979,7 @@ func (x *DiskUsage) String() string {
 func (*DiskUsage) ProtoMessage() {}
 
 func (x *DiskUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3909,7 +3992,7 @@ func (x *DiskUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUsage.ProtoReflect.Descriptor instead.
 func (*DiskUsage) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DiskUsage) GetFreeBytes() uint64 {
@@ -3961,7 +4044,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3973,7 +4056,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3986,7 +4069,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -4099,14 +4182,20 @@ type GroupInfo struct {
 	// this.
 	Complete bool `protobuf:"varint,9,opt,name=complete,proto3" json:"complete,omitempty"`
 	// True if a replica was moved manually, so that balancing leaves the group alone.
-	Pinned        bool `protobuf:"varint,10,opt,name=pinned,proto3" json:"pinned,omitempty"`
+	Pinned bool `protobuf:"varint,10,opt,name=pinned,proto3" json:"pinned,omitempty"`
+	// True if a partition has fewer replicas than its topic's replication factor.
+	LacksReplicas bool `protobuf:"varint,11,opt,name=lacks_replicas,json=lacksReplicas,proto3" json:"lacks_replicas,omitempty"`
+	// True if RecoveryService.ListLosses lists the group, as far as the responding node knows.
+	Recovered bool `protobuf:"varint,12,opt,name=recovered,proto3" json:"recovered,omitempty"`
+	// True if the responding node's replica has corrupt or missing messages that it could not repair.
+	Unrepaired    bool `protobuf:"varint,13,opt,name=unrepaired,proto3" json:"unrepaired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupInfo) Reset() {
 	*x = GroupInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4118,7 +4207,7 @@ func (x *GroupInfo) String() string {
 func (*GroupInfo) ProtoMessage() {}
 
 func (x *GroupInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4131,7 +4220,7 @@ func (x *GroupInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupInfo.ProtoReflect.Descriptor instead.
 func (*GroupInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GroupInfo) GetId() uint64 {
@@ -4204,6 +4293,27 @@ func (x *GroupInfo) GetPinned() bool {
 	return false
 }
 
+func (x *GroupInfo) GetLacksReplicas() bool {
+	if x != nil {
+		return x.LacksReplicas
+	}
+	return false
+}
+
+func (x *GroupInfo) GetRecovered() bool {
+	if x != nil {
+		return x.Recovered
+	}
+	return false
+}
+
+func (x *GroupInfo) GetUnrepaired() bool {
+	if x != nil {
+		return x.Unrepaired
+	}
+	return false
+}
+
 // ReplicaInfo is one member of a raft group.
 type ReplicaInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4217,7 +4327,7 @@ type ReplicaInfo struct {
 
 func (x *ReplicaInfo) Reset() {
 	*x = ReplicaInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4229,7 +4339,7 @@ func (x *ReplicaInfo) String() string {
 func (*ReplicaInfo) ProtoMessage() {}
 
 func (x *ReplicaInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4242,7 +4352,7 @@ func (x *ReplicaInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaInfo.ProtoReflect.Descriptor instead.
 func (*ReplicaInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ReplicaInfo) GetId() uint64 {
@@ -4278,7 +4388,7 @@ type MovePartitionRequest struct {
 
 func (x *MovePartitionRequest) Reset() {
 	*x = MovePartitionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4290,7 +4400,7 @@ func (x *MovePartitionRequest) String() string {
 func (*MovePartitionRequest) ProtoMessage() {}
 
 func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4303,7 +4413,7 @@ func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionRequest.ProtoReflect.Descriptor instead.
 func (*MovePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *MovePartitionRequest) GetTopic() string {
@@ -4342,7 +4452,7 @@ type MovePartitionResponse struct {
 
 func (x *MovePartitionResponse) Reset() {
 	*x = MovePartitionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4354,7 +4464,7 @@ func (x *MovePartitionResponse) String() string {
 func (*MovePartitionResponse) ProtoMessage() {}
 
 func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4367,7 +4477,7 @@ func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionResponse.ProtoReflect.Descriptor instead.
 func (*MovePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 type TransferLeaderRequest struct {
@@ -4381,7 +4491,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4393,7 +4503,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4406,7 +4516,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *TransferLeaderRequest) GetTopic() string {
@@ -4438,7 +4548,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4450,7 +4560,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4463,7 +4573,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 type DrainNodeRequest struct {
@@ -4477,7 +4587,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4489,7 +4599,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4502,7 +4612,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -4527,7 +4637,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4539,7 +4649,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4552,7 +4662,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 type RemoveNodeRequest struct {
@@ -4564,7 +4674,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4576,7 +4686,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4589,7 +4699,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -4607,7 +4717,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4619,7 +4729,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4632,7 +4742,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 type RebuildNodeRequest struct {
@@ -4644,7 +4754,7 @@ type RebuildNodeRequest struct {
 
 func (x *RebuildNodeRequest) Reset() {
 	*x = RebuildNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[51]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4656,7 +4766,7 @@ func (x *RebuildNodeRequest) String() string {
 func (*RebuildNodeRequest) ProtoMessage() {}
 
 func (x *RebuildNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[51]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4669,7 +4779,7 @@ func (x *RebuildNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildNodeRequest.ProtoReflect.Descriptor instead.
 func (*RebuildNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RebuildNodeRequest) GetNode() string {
@@ -4687,7 +4797,7 @@ type RebuildNodeResponse struct {
 
 func (x *RebuildNodeResponse) Reset() {
 	*x = RebuildNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[52]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4699,7 +4809,7 @@ func (x *RebuildNodeResponse) String() string {
 func (*RebuildNodeResponse) ProtoMessage() {}
 
 func (x *RebuildNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[52]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4712,7 +4822,7 @@ func (x *RebuildNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildNodeResponse.ProtoReflect.Descriptor instead.
 func (*RebuildNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 var File_tapedeck_v1_admin_proto protoreflect.FileDescriptor
@@ -4780,7 +4890,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aD\n" +
 	"\x16UnusedKafkaConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xde\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa7\x04\n" +
 	"\rPartitionInfo\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x1a\n" +
@@ -4796,8 +4906,13 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x0eoffset_at_time\x18\v \x01(\x04H\x00R\foffsetAtTime\x88\x01\x01\x12@\n" +
 	"\n" +
 	"compaction\x18\f \x01(\v2 .tapedeck.v1.PartitionCompactionR\n" +
-	"compactionB\x11\n" +
-	"\x0f_offset_at_time\"\x85\x02\n" +
+	"compaction\x12\x1b\n" +
+	"\tdata_loss\x18\r \x01(\bR\bdataLoss\x12*\n" +
+	"\x04gaps\x18\x0e \x03(\v2\x16.tapedeck.v1.OffsetGapR\x04gapsB\x11\n" +
+	"\x0f_offset_at_time\"/\n" +
+	"\tOffsetGap\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\x04R\x02to\"\x85\x02\n" +
 	"\x13PartitionCompaction\x12#\n" +
 	"\rcompacted_end\x18\x01 \x01(\x04R\fcompactedEnd\x12'\n" +
 	"\x0fcompacted_bytes\x18\x02 \x01(\x04R\x0ecompactedBytes\x12#\n" +
@@ -4975,7 +5090,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x06static\x18\x04 \x01(\bR\x06static\x12\x16\n" +
 	"\x06leased\x18\x05 \x01(\x04R\x06leased\x12:\n" +
 	"\vstalled_for\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\n" +
-	"stalledFor\"\xea\x03\n" +
+	"stalledFor\"\x96\x04\n" +
 	"\x15SubscriptionPartition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\x04R\x06cursor\x12%\n" +
@@ -4989,7 +5104,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x05error\x18\n" +
 	" \x01(\v2\x12.google.rpc.StatusR\x05error\x12\"\n" +
 	"\fredeliveries\x18\v \x01(\x04R\fredeliveries\x12>\n" +
-	"\rredelivery_in\x18\f \x01(\v2\x19.google.protobuf.DurationR\fredeliveryIn\"l\n" +
+	"\rredelivery_in\x18\f \x01(\v2\x19.google.protobuf.DurationR\fredeliveryIn\x12*\n" +
+	"\x04gaps\x18\x0e \x03(\v2\x16.tapedeck.v1.OffsetGapR\x04gaps\"l\n" +
 	"\x18ListSubscriptionsRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
@@ -5107,8 +5223,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x04push\x18\t \x01(\v2\x15.tapedeck.v1.NodePushR\x04push\x12'\n" +
 	"\x0frecovery_losses\x18\n" +
 	" \x01(\rR\x0erecoveryLosses\x12)\n" +
-	"\x10access_suspended\x18\x14 \x01(\bR\x0faccessSuspended\x12J\n" +
-	"\x13access_current_time\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\x11accessCurrentTime\"I\n" +
+	"\x10access_suspended\x18\v \x01(\bR\x0faccessSuspended\x12J\n" +
+	"\x13access_current_time\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x11accessCurrentTime\"I\n" +
 	"\tDiskUsage\x12\x1d\n" +
 	"\n" +
 	"free_bytes\x18\x01 \x01(\x04R\tfreeBytes\x12\x1d\n" +
@@ -5129,7 +5245,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x04rack\x18\v \x01(\tR\x04rack\x12\x16\n" +
 	"\x06failed\x18\f \x01(\bR\x06failed\x12 \n" +
 	"\fsign_of_life\x18\r \x01(\tR\n" +
-	"signOfLife\"\xad\x02\n" +
+	"signOfLife\"\x92\x03\n" +
 	"\tGroupInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12*\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x16.tapedeck.v1.GroupKindR\x04kind\x12\x14\n" +
@@ -5141,7 +5257,12 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\bchanging\x18\b \x01(\bR\bchanging\x12\x1a\n" +
 	"\bcomplete\x18\t \x01(\bR\bcomplete\x12\x16\n" +
 	"\x06pinned\x18\n" +
-	" \x01(\bR\x06pinned\"K\n" +
+	" \x01(\bR\x06pinned\x12%\n" +
+	"\x0elacks_replicas\x18\v \x01(\bR\rlacksReplicas\x12\x1c\n" +
+	"\trecovered\x18\f \x01(\bR\trecovered\x12\x1e\n" +
+	"\n" +
+	"unrepaired\x18\r \x01(\bR\n" +
+	"unrepaired\"K\n" +
 	"\vReplicaInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -5220,7 +5341,7 @@ func file_tapedeck_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_tapedeck_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_tapedeck_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_tapedeck_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_tapedeck_v1_admin_proto_goTypes = []any{
 	(CleanupPolicy)(0),                 // 0: tapedeck.v1.CleanupPolicy
 	(Mode)(0),                          // 1: tapedeck.v1.Mode
@@ -5231,215 +5352,218 @@ var file_tapedeck_v1_admin_proto_goTypes = []any{
 	(*GetTopicRequest)(nil),            // 6: tapedeck.v1.GetTopicRequest
 	(*GetTopicResponse)(nil),           // 7: tapedeck.v1.GetTopicResponse
 	(*PartitionInfo)(nil),              // 8: tapedeck.v1.PartitionInfo
-	(*PartitionCompaction)(nil),        // 9: tapedeck.v1.PartitionCompaction
-	(*TopicTiering)(nil),               // 10: tapedeck.v1.TopicTiering
-	(*PartitionTiering)(nil),           // 11: tapedeck.v1.PartitionTiering
-	(*Durability)(nil),                 // 12: tapedeck.v1.Durability
-	(*ListTopicsRequest)(nil),          // 13: tapedeck.v1.ListTopicsRequest
-	(*ListTopicsResponse)(nil),         // 14: tapedeck.v1.ListTopicsResponse
-	(*Topic)(nil),                      // 15: tapedeck.v1.Topic
-	(*UpdateTopicRequest)(nil),         // 16: tapedeck.v1.UpdateTopicRequest
-	(*UpdateTopicResponse)(nil),        // 17: tapedeck.v1.UpdateTopicResponse
-	(*DeleteTopicRequest)(nil),         // 18: tapedeck.v1.DeleteTopicRequest
-	(*DeleteTopicResponse)(nil),        // 19: tapedeck.v1.DeleteTopicResponse
-	(*CreateSubscriptionRequest)(nil),  // 20: tapedeck.v1.CreateSubscriptionRequest
-	(*CreateSubscriptionResponse)(nil), // 21: tapedeck.v1.CreateSubscriptionResponse
-	(*GetSubscriptionRequest)(nil),     // 22: tapedeck.v1.GetSubscriptionRequest
-	(*GetSubscriptionResponse)(nil),    // 23: tapedeck.v1.GetSubscriptionResponse
-	(*MemberInfo)(nil),                 // 24: tapedeck.v1.MemberInfo
-	(*SubscriptionPartition)(nil),      // 25: tapedeck.v1.SubscriptionPartition
-	(*ListSubscriptionsRequest)(nil),   // 26: tapedeck.v1.ListSubscriptionsRequest
-	(*ListSubscriptionsResponse)(nil),  // 27: tapedeck.v1.ListSubscriptionsResponse
-	(*Subscription)(nil),               // 28: tapedeck.v1.Subscription
-	(*UpdateSubscriptionRequest)(nil),  // 29: tapedeck.v1.UpdateSubscriptionRequest
-	(*UpdateSubscriptionResponse)(nil), // 30: tapedeck.v1.UpdateSubscriptionResponse
-	(*DeleteSubscriptionRequest)(nil),  // 31: tapedeck.v1.DeleteSubscriptionRequest
-	(*DeleteSubscriptionResponse)(nil), // 32: tapedeck.v1.DeleteSubscriptionResponse
-	(*CreateSnapshotRequest)(nil),      // 33: tapedeck.v1.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),     // 34: tapedeck.v1.CreateSnapshotResponse
-	(*ListSnapshotsRequest)(nil),       // 35: tapedeck.v1.ListSnapshotsRequest
-	(*ListSnapshotsResponse)(nil),      // 36: tapedeck.v1.ListSnapshotsResponse
-	(*Snapshot)(nil),                   // 37: tapedeck.v1.Snapshot
-	(*DeleteSnapshotRequest)(nil),      // 38: tapedeck.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotResponse)(nil),     // 39: tapedeck.v1.DeleteSnapshotResponse
-	(*GetClusterRequest)(nil),          // 40: tapedeck.v1.GetClusterRequest
-	(*GetClusterResponse)(nil),         // 41: tapedeck.v1.GetClusterResponse
-	(*DiskUsage)(nil),                  // 42: tapedeck.v1.DiskUsage
-	(*NodeInfo)(nil),                   // 43: tapedeck.v1.NodeInfo
-	(*GroupInfo)(nil),                  // 44: tapedeck.v1.GroupInfo
-	(*ReplicaInfo)(nil),                // 45: tapedeck.v1.ReplicaInfo
-	(*MovePartitionRequest)(nil),       // 46: tapedeck.v1.MovePartitionRequest
-	(*MovePartitionResponse)(nil),      // 47: tapedeck.v1.MovePartitionResponse
-	(*TransferLeaderRequest)(nil),      // 48: tapedeck.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),     // 49: tapedeck.v1.TransferLeaderResponse
-	(*DrainNodeRequest)(nil),           // 50: tapedeck.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),          // 51: tapedeck.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),          // 52: tapedeck.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 53: tapedeck.v1.RemoveNodeResponse
-	(*RebuildNodeRequest)(nil),         // 54: tapedeck.v1.RebuildNodeRequest
-	(*RebuildNodeResponse)(nil),        // 55: tapedeck.v1.RebuildNodeResponse
-	nil,                                // 56: tapedeck.v1.GetTopicResponse.LabelsEntry
-	nil,                                // 57: tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
-	nil,                                // 58: tapedeck.v1.Topic.LabelsEntry
-	nil,                                // 59: tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	nil,                                // 60: tapedeck.v1.Subscription.LabelsEntry
-	(*durationpb.Duration)(nil),        // 61: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 62: google.protobuf.Timestamp
-	(*status.Status)(nil),              // 63: google.rpc.Status
-	(*emptypb.Empty)(nil),              // 64: google.protobuf.Empty
-	(*PushConfig)(nil),                 // 65: tapedeck.v1.PushConfig
-	(*PushSettings)(nil),               // 66: tapedeck.v1.PushSettings
-	(*PushStatus)(nil),                 // 67: tapedeck.v1.PushStatus
-	(*SeekCursor)(nil),                 // 68: tapedeck.v1.SeekCursor
-	(*NodePush)(nil),                   // 69: tapedeck.v1.NodePush
+	(*OffsetGap)(nil),                  // 9: tapedeck.v1.OffsetGap
+	(*PartitionCompaction)(nil),        // 10: tapedeck.v1.PartitionCompaction
+	(*TopicTiering)(nil),               // 11: tapedeck.v1.TopicTiering
+	(*PartitionTiering)(nil),           // 12: tapedeck.v1.PartitionTiering
+	(*Durability)(nil),                 // 13: tapedeck.v1.Durability
+	(*ListTopicsRequest)(nil),          // 14: tapedeck.v1.ListTopicsRequest
+	(*ListTopicsResponse)(nil),         // 15: tapedeck.v1.ListTopicsResponse
+	(*Topic)(nil),                      // 16: tapedeck.v1.Topic
+	(*UpdateTopicRequest)(nil),         // 17: tapedeck.v1.UpdateTopicRequest
+	(*UpdateTopicResponse)(nil),        // 18: tapedeck.v1.UpdateTopicResponse
+	(*DeleteTopicRequest)(nil),         // 19: tapedeck.v1.DeleteTopicRequest
+	(*DeleteTopicResponse)(nil),        // 20: tapedeck.v1.DeleteTopicResponse
+	(*CreateSubscriptionRequest)(nil),  // 21: tapedeck.v1.CreateSubscriptionRequest
+	(*CreateSubscriptionResponse)(nil), // 22: tapedeck.v1.CreateSubscriptionResponse
+	(*GetSubscriptionRequest)(nil),     // 23: tapedeck.v1.GetSubscriptionRequest
+	(*GetSubscriptionResponse)(nil),    // 24: tapedeck.v1.GetSubscriptionResponse
+	(*MemberInfo)(nil),                 // 25: tapedeck.v1.MemberInfo
+	(*SubscriptionPartition)(nil),      // 26: tapedeck.v1.SubscriptionPartition
+	(*ListSubscriptionsRequest)(nil),   // 27: tapedeck.v1.ListSubscriptionsRequest
+	(*ListSubscriptionsResponse)(nil),  // 28: tapedeck.v1.ListSubscriptionsResponse
+	(*Subscription)(nil),               // 29: tapedeck.v1.Subscription
+	(*UpdateSubscriptionRequest)(nil),  // 30: tapedeck.v1.UpdateSubscriptionRequest
+	(*UpdateSubscriptionResponse)(nil), // 31: tapedeck.v1.UpdateSubscriptionResponse
+	(*DeleteSubscriptionRequest)(nil),  // 32: tapedeck.v1.DeleteSubscriptionRequest
+	(*DeleteSubscriptionResponse)(nil), // 33: tapedeck.v1.DeleteSubscriptionResponse
+	(*CreateSnapshotRequest)(nil),      // 34: tapedeck.v1.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),     // 35: tapedeck.v1.CreateSnapshotResponse
+	(*ListSnapshotsRequest)(nil),       // 36: tapedeck.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),      // 37: tapedeck.v1.ListSnapshotsResponse
+	(*Snapshot)(nil),                   // 38: tapedeck.v1.Snapshot
+	(*DeleteSnapshotRequest)(nil),      // 39: tapedeck.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotResponse)(nil),     // 40: tapedeck.v1.DeleteSnapshotResponse
+	(*GetClusterRequest)(nil),          // 41: tapedeck.v1.GetClusterRequest
+	(*GetClusterResponse)(nil),         // 42: tapedeck.v1.GetClusterResponse
+	(*DiskUsage)(nil),                  // 43: tapedeck.v1.DiskUsage
+	(*NodeInfo)(nil),                   // 44: tapedeck.v1.NodeInfo
+	(*GroupInfo)(nil),                  // 45: tapedeck.v1.GroupInfo
+	(*ReplicaInfo)(nil),                // 46: tapedeck.v1.ReplicaInfo
+	(*MovePartitionRequest)(nil),       // 47: tapedeck.v1.MovePartitionRequest
+	(*MovePartitionResponse)(nil),      // 48: tapedeck.v1.MovePartitionResponse
+	(*TransferLeaderRequest)(nil),      // 49: tapedeck.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),     // 50: tapedeck.v1.TransferLeaderResponse
+	(*DrainNodeRequest)(nil),           // 51: tapedeck.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),          // 52: tapedeck.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),          // 53: tapedeck.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 54: tapedeck.v1.RemoveNodeResponse
+	(*RebuildNodeRequest)(nil),         // 55: tapedeck.v1.RebuildNodeRequest
+	(*RebuildNodeResponse)(nil),        // 56: tapedeck.v1.RebuildNodeResponse
+	nil,                                // 57: tapedeck.v1.GetTopicResponse.LabelsEntry
+	nil,                                // 58: tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
+	nil,                                // 59: tapedeck.v1.Topic.LabelsEntry
+	nil,                                // 60: tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	nil,                                // 61: tapedeck.v1.Subscription.LabelsEntry
+	(*durationpb.Duration)(nil),        // 62: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 63: google.protobuf.Timestamp
+	(*status.Status)(nil),              // 64: google.rpc.Status
+	(*emptypb.Empty)(nil),              // 65: google.protobuf.Empty
+	(*PushConfig)(nil),                 // 66: tapedeck.v1.PushConfig
+	(*PushSettings)(nil),               // 67: tapedeck.v1.PushSettings
+	(*PushStatus)(nil),                 // 68: tapedeck.v1.PushStatus
+	(*SeekCursor)(nil),                 // 69: tapedeck.v1.SeekCursor
+	(*NodePush)(nil),                   // 70: tapedeck.v1.NodePush
 }
 var file_tapedeck_v1_admin_proto_depIdxs = []int32{
-	61,  // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	61,  // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	62,  // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	62,  // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
 	4,   // 2: tapedeck.v1.CreateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
 	0,   // 3: tapedeck.v1.Cleanup.policy:type_name -> tapedeck.v1.CleanupPolicy
-	61,  // 4: tapedeck.v1.Cleanup.tombstone_retention:type_name -> google.protobuf.Duration
-	61,  // 5: tapedeck.v1.Cleanup.min_compaction_lag:type_name -> google.protobuf.Duration
-	61,  // 6: tapedeck.v1.Cleanup.max_compaction_lag:type_name -> google.protobuf.Duration
-	62,  // 7: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
-	62,  // 8: tapedeck.v1.GetTopicRequest.event_time:type_name -> google.protobuf.Timestamp
-	61,  // 9: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
-	61,  // 10: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
-	62,  // 11: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
+	62,  // 4: tapedeck.v1.Cleanup.tombstone_retention:type_name -> google.protobuf.Duration
+	62,  // 5: tapedeck.v1.Cleanup.min_compaction_lag:type_name -> google.protobuf.Duration
+	62,  // 6: tapedeck.v1.Cleanup.max_compaction_lag:type_name -> google.protobuf.Duration
+	63,  // 7: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
+	63,  // 8: tapedeck.v1.GetTopicRequest.event_time:type_name -> google.protobuf.Timestamp
+	62,  // 9: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
+	62,  // 10: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
+	63,  // 11: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
 	8,   // 12: tapedeck.v1.GetTopicResponse.partitions:type_name -> tapedeck.v1.PartitionInfo
-	12,  // 13: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
-	10,  // 14: tapedeck.v1.GetTopicResponse.tiering:type_name -> tapedeck.v1.TopicTiering
-	56,  // 15: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
-	61,  // 16: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
+	13,  // 13: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
+	11,  // 14: tapedeck.v1.GetTopicResponse.tiering:type_name -> tapedeck.v1.TopicTiering
+	57,  // 15: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
+	62,  // 16: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
 	4,   // 17: tapedeck.v1.GetTopicResponse.cleanup:type_name -> tapedeck.v1.Cleanup
 	8,   // 18: tapedeck.v1.GetTopicResponse.scheduled:type_name -> tapedeck.v1.PartitionInfo
-	57,  // 19: tapedeck.v1.GetTopicResponse.unused_kafka_config:type_name -> tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
-	63,  // 20: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
-	11,  // 21: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
-	9,   // 22: tapedeck.v1.PartitionInfo.compaction:type_name -> tapedeck.v1.PartitionCompaction
-	61,  // 23: tapedeck.v1.PartitionCompaction.stalled_for:type_name -> google.protobuf.Duration
-	61,  // 24: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
-	15,  // 25: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
-	61,  // 26: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
-	61,  // 27: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
-	62,  // 28: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
-	58,  // 29: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
-	61,  // 30: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
-	4,   // 31: tapedeck.v1.Topic.cleanup:type_name -> tapedeck.v1.Cleanup
-	61,  // 32: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	61,  // 33: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
-	4,   // 34: tapedeck.v1.UpdateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
-	64,  // 35: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
-	64,  // 36: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
-	62,  // 37: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
-	62,  // 38: tapedeck.v1.CreateSubscriptionRequest.event_time:type_name -> google.protobuf.Timestamp
-	1,   // 39: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
-	61,  // 40: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	61,  // 41: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	61,  // 42: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	61,  // 43: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	61,  // 44: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	65,  // 45: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	64,  // 46: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
-	64,  // 47: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
-	62,  // 48: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
-	62,  // 49: tapedeck.v1.GetSubscriptionResponse.event_time:type_name -> google.protobuf.Timestamp
-	1,   // 50: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
-	61,  // 51: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
-	61,  // 52: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
-	61,  // 53: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
-	61,  // 54: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
-	61,  // 55: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
-	62,  // 56: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
-	24,  // 57: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
-	25,  // 58: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
-	61,  // 59: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
-	61,  // 60: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
-	59,  // 61: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	61,  // 62: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
-	66,  // 63: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
-	67,  // 64: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
-	62,  // 65: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
-	61,  // 66: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
-	61,  // 67: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
-	61,  // 68: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
-	63,  // 69: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
-	61,  // 70: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
-	28,  // 71: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
-	64,  // 72: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
-	64,  // 73: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
-	62,  // 74: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
-	62,  // 75: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
-	1,   // 76: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
-	61,  // 77: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
-	61,  // 78: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
-	61,  // 79: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	61,  // 80: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
-	61,  // 81: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
-	62,  // 82: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	60,  // 83: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
-	61,  // 84: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
-	66,  // 85: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
-	61,  // 86: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	61,  // 87: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	61,  // 88: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	61,  // 89: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	61,  // 90: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	65,  // 91: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	37,  // 92: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
-	37,  // 93: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
-	62,  // 94: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
-	68,  // 95: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
-	43,  // 96: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
-	44,  // 97: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
-	42,  // 98: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
-	69,  // 99: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
-	62,  // 100: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
-	2,   // 101: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	45,  // 102: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	3,   // 103: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	6,   // 104: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	13,  // 105: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	16,  // 106: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	18,  // 107: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	20,  // 108: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	22,  // 109: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	26,  // 110: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	29,  // 111: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	31,  // 112: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	33,  // 113: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	35,  // 114: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	38,  // 115: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	40,  // 116: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	46,  // 117: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	48,  // 118: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	50,  // 119: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	52,  // 120: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	54,  // 121: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	5,   // 122: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	7,   // 123: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	14,  // 124: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	17,  // 125: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	19,  // 126: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	21,  // 127: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	23,  // 128: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	27,  // 129: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	30,  // 130: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	32,  // 131: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	34,  // 132: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	36,  // 133: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	39,  // 134: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	41,  // 135: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	47,  // 136: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	49,  // 137: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	51,  // 138: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	53,  // 139: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	55,  // 140: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	122, // [122:141] is the sub-list for method output_type
-	103, // [103:122] is the sub-list for method input_type
-	103, // [103:103] is the sub-list for extension type_name
-	103, // [103:103] is the sub-list for extension extendee
-	0,   // [0:103] is the sub-list for field type_name
+	58,  // 19: tapedeck.v1.GetTopicResponse.unused_kafka_config:type_name -> tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
+	64,  // 20: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
+	12,  // 21: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
+	10,  // 22: tapedeck.v1.PartitionInfo.compaction:type_name -> tapedeck.v1.PartitionCompaction
+	9,   // 23: tapedeck.v1.PartitionInfo.gaps:type_name -> tapedeck.v1.OffsetGap
+	62,  // 24: tapedeck.v1.PartitionCompaction.stalled_for:type_name -> google.protobuf.Duration
+	62,  // 25: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
+	16,  // 26: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
+	62,  // 27: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
+	62,  // 28: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
+	63,  // 29: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
+	59,  // 30: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
+	62,  // 31: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
+	4,   // 32: tapedeck.v1.Topic.cleanup:type_name -> tapedeck.v1.Cleanup
+	62,  // 33: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	62,  // 34: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	4,   // 35: tapedeck.v1.UpdateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
+	65,  // 36: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
+	65,  // 37: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
+	63,  // 38: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
+	63,  // 39: tapedeck.v1.CreateSubscriptionRequest.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 40: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
+	62,  // 41: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	62,  // 42: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	62,  // 43: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	62,  // 44: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	62,  // 45: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	66,  // 46: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	65,  // 47: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
+	65,  // 48: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
+	63,  // 49: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
+	63,  // 50: tapedeck.v1.GetSubscriptionResponse.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 51: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
+	62,  // 52: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
+	62,  // 53: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
+	62,  // 54: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
+	62,  // 55: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
+	62,  // 56: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
+	63,  // 57: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
+	25,  // 58: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
+	26,  // 59: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
+	62,  // 60: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
+	62,  // 61: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
+	60,  // 62: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	62,  // 63: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
+	67,  // 64: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
+	68,  // 65: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
+	63,  // 66: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
+	62,  // 67: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
+	62,  // 68: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
+	62,  // 69: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
+	64,  // 70: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
+	62,  // 71: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
+	9,   // 72: tapedeck.v1.SubscriptionPartition.gaps:type_name -> tapedeck.v1.OffsetGap
+	29,  // 73: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
+	65,  // 74: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
+	65,  // 75: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
+	63,  // 76: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
+	63,  // 77: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 78: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
+	62,  // 79: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
+	62,  // 80: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
+	62,  // 81: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	62,  // 82: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	62,  // 83: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
+	63,  // 84: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
+	61,  // 85: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
+	62,  // 86: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
+	67,  // 87: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
+	62,  // 88: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	62,  // 89: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	62,  // 90: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	62,  // 91: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	62,  // 92: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	66,  // 93: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	38,  // 94: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
+	38,  // 95: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
+	63,  // 96: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
+	69,  // 97: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
+	44,  // 98: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
+	45,  // 99: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
+	43,  // 100: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
+	70,  // 101: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
+	63,  // 102: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
+	2,   // 103: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	46,  // 104: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	3,   // 105: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	6,   // 106: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	14,  // 107: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	17,  // 108: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	19,  // 109: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	21,  // 110: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	23,  // 111: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	27,  // 112: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	30,  // 113: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	32,  // 114: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	34,  // 115: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	36,  // 116: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	39,  // 117: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	41,  // 118: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	47,  // 119: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	49,  // 120: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	51,  // 121: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	53,  // 122: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	55,  // 123: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	5,   // 124: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	7,   // 125: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	15,  // 126: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	18,  // 127: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	20,  // 128: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	22,  // 129: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	24,  // 130: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	28,  // 131: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	31,  // 132: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	33,  // 133: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	35,  // 134: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	37,  // 135: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	40,  // 136: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	42,  // 137: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	48,  // 138: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	50,  // 139: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	52,  // 140: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	54,  // 141: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	56,  // 142: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	124, // [124:143] is the sub-list for method output_type
+	105, // [105:124] is the sub-list for method input_type
+	105, // [105:105] is the sub-list for extension type_name
+	105, // [105:105] is the sub-list for extension extendee
+	0,   // [0:105] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }
@@ -5450,38 +5574,38 @@ func file_tapedeck_v1_admin_proto_init() {
 	file_tapedeck_v1_push_proto_init()
 	file_tapedeck_v1_types_proto_init()
 	file_tapedeck_v1_admin_proto_msgTypes[5].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[6].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[9].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[11].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[13].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[17].OneofWrappers = []any{
+	file_tapedeck_v1_admin_proto_msgTypes[7].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[10].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[12].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[14].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[18].OneofWrappers = []any{
 		(*CreateSubscriptionRequest_Earliest)(nil),
 		(*CreateSubscriptionRequest_Latest)(nil),
 		(*CreateSubscriptionRequest_Time)(nil),
 		(*CreateSubscriptionRequest_EventTime)(nil),
 	}
-	file_tapedeck_v1_admin_proto_msgTypes[20].OneofWrappers = []any{
+	file_tapedeck_v1_admin_proto_msgTypes[21].OneofWrappers = []any{
 		(*GetSubscriptionResponse_Earliest)(nil),
 		(*GetSubscriptionResponse_Latest)(nil),
 		(*GetSubscriptionResponse_Time)(nil),
 		(*GetSubscriptionResponse_EventTime)(nil),
 	}
-	file_tapedeck_v1_admin_proto_msgTypes[24].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[25].OneofWrappers = []any{
+	file_tapedeck_v1_admin_proto_msgTypes[25].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[26].OneofWrappers = []any{
 		(*Subscription_Earliest)(nil),
 		(*Subscription_Latest)(nil),
 		(*Subscription_Time)(nil),
 		(*Subscription_EventTime)(nil),
 	}
-	file_tapedeck_v1_admin_proto_msgTypes[26].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[33].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[27].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[34].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_admin_proto_rawDesc), len(file_tapedeck_v1_admin_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   58,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -189,9 +189,9 @@ type Loss struct {
 	// The recovery has started, but the group has no leader yet.
 	Pending bool `protobuf:"varint,7,opt,name=pending,proto3" json:"pending,omitempty"`
 	// The group continues without its backup, and without the messages that were only in the object store.
-	WithoutObjectStore bool `protobuf:"varint,20,opt,name=without_object_store,json=withoutObjectStore,proto3" json:"without_object_store,omitempty"`
+	WithoutObjectStore bool `protobuf:"varint,8,opt,name=without_object_store,json=withoutObjectStore,proto3" json:"without_object_store,omitempty"`
 	// In a plan, the offsets before first_offset that the survivor is known to be unable to read, and the backup lacks.
-	Damaged       []*DamagedOffsets `protobuf:"bytes,21,rep,name=damaged,proto3" json:"damaged,omitempty"`
+	Damaged       []*DamagedOffsets `protobuf:"bytes,9,rep,name=damaged,proto3" json:"damaged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -447,7 +447,7 @@ type ListLossesResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Losses []*Loss                `protobuf:"bytes,1,rep,name=losses,proto3" json:"losses,omitempty"`
 	// Tokens and rules do not work until AccessRecoveryService.ConfirmAccess.
-	AccessSuspended bool `protobuf:"varint,20,opt,name=access_suspended,json=accessSuspended,proto3" json:"access_suspended,omitempty"`
+	AccessSuspended bool `protobuf:"varint,2,opt,name=access_suspended,json=accessSuspended,proto3" json:"access_suspended,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -666,8 +666,8 @@ const file_tapedeck_v1_recovery_proto_rawDesc = "" +
 	"\n" +
 	"start_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x12\x18\n" +
 	"\apending\x18\a \x01(\bR\apending\x120\n" +
-	"\x14without_object_store\x18\x14 \x01(\bR\x12withoutObjectStore\x125\n" +
-	"\adamaged\x18\x15 \x03(\v2\x1b.tapedeck.v1.DamagedOffsetsR\adamaged\"R\n" +
+	"\x14without_object_store\x18\b \x01(\bR\x12withoutObjectStore\x125\n" +
+	"\adamaged\x18\t \x03(\v2\x1b.tapedeck.v1.DamagedOffsetsR\adamaged\"R\n" +
 	"\x0eDamagedOffsets\x12!\n" +
 	"\ffirst_offset\x18\x01 \x01(\x04R\vfirstOffset\x12\x1d\n" +
 	"\n" +
@@ -680,7 +680,7 @@ const file_tapedeck_v1_recovery_proto_rawDesc = "" +
 	"\x11ListLossesRequest\"j\n" +
 	"\x12ListLossesResponse\x12)\n" +
 	"\x06losses\x18\x01 \x03(\v2\x11.tapedeck.v1.LossR\x06losses\x12)\n" +
-	"\x10access_suspended\x18\x14 \x01(\bR\x0faccessSuspended\"\x14\n" +
+	"\x10access_suspended\x18\x02 \x01(\bR\x0faccessSuspended\"\x14\n" +
 	"\x12ClearLossesRequest\"\x15\n" +
 	"\x13ClearLossesResponse\"\x16\n" +
 	"\x14ConfirmAccessRequest\"\x17\n" +

@@ -140,6 +140,6 @@ func accessWarning(suspended bool, currentAt *timestamppb.Timestamp) string {
 			"lost; with the admin token file, review tapedeck token list and tapedeck acl list, revoke again what " +
 			"was revoked, and run tapedeck cluster recover --confirm-access"
 	}
-	return "any change of tokens, rules and push settings after " + date + " is UNDONE, and it is not known " +
-		"whether there was one; revoke again what was revoked since"
+	return "any change of tokens, rules and push settings between " + date + " and the recovery is UNDONE; " +
+		"revoke again what was revoked in that time"
 }

@@ -212,8 +212,9 @@ func loads(to monitor.Sink, s *core.Shard) {
 		"Size of the node's largest replicated state, as a share of what it can send to a peer.")(l.SnapshotRoomUsed)
 	to.Gauge("tapedeck_subscriptions_limit_used_ratio",
 		"Size of all subscriptions' filters and start offsets, as a share of their limit.")(l.SubscriptionRoomUsed)
+	recovery := s.Recovery()
 	to.Gauge("tapedeck_recovery_losses",
-		"Groups that were recovered from one replica, until the record is cleared.")(float64(len(s.Recovery().Losses)))
+		"Groups that were recovered from one replica, until the record is cleared.")(float64(recovery.RecoveredGroups()))
 	accessSuspended := monitor.One(auth.PolicyOf(s.Catalog()).Suspended)
 	to.Gauge("tapedeck_access_suspended", "1 while a recovery has suspended all tokens and rules.")(accessSuspended)
 	to.Gauge("tapedeck_cluster_version", "The cluster version; 0 until the node has joined.")(float64(l.ClusterVersion))

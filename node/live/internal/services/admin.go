@@ -220,7 +220,7 @@ func (n admin) GetCluster(
 	access.Store(&accessStatus{})
 	if n.Engine.Inspect(ctx, func(shard *core.Shard) {
 		unfit.Store(shard.Load().Unfit)
-		losses.Store(uint32(len(shard.Recovery().Losses)))
+		losses.Store(uint32(new(shard.Recovery()).RecoveredGroups()))
 		access.Store(accessStatusOf(shard))
 		names <- topicNames(shard.Catalog())
 		found <- conditionsOf(shard)

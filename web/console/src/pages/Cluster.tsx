@@ -3,7 +3,7 @@ import { Link } from "wouter";
 import { mapLimited } from "../data/concurrency";
 import { detailPollMs, listPollMs, usePoll } from "../data/queries";
 import { client } from "../data/session";
-import { bytes, count, none, plural } from "../format";
+import { bytes, count, none, plural, time } from "../format";
 import { Bar, Card, Name, Page, Stats } from "../ui/layout";
 import { Badge, Loaded, Notice, type Tone } from "../ui/status";
 import { PagedTable } from "../ui/table";
@@ -90,7 +90,7 @@ function summarize(cluster: GetClusterResponse) {
     groups.some((group) => group.lacksReplicas || group.unrepaired);
   const health: [Tone, string] = unavailable
     ? ["bad", unavailable < groups.length ? "Partly unavailable" : "Unavailable"]
-    : degraded
+    : degraded || cluster.accessSuspended
       ? ["warn", "Degraded"]
       : cluster.recoveryLosses > 0
         ? ["warn", "Possible data loss"]
@@ -129,7 +129,7 @@ function nameGroups(groups: GroupInfo[]): string {
 }
 
 /** Says where data is or may be lost. */
-function Losses({ groups }: Summary) {
+function Losses({ groups, accessSuspended, accessCurrentTime }: Summary) {
   const recovered = groups.filter((group) => group.recovered);
   const unrepaired = groups.filter((group) => group.unrepaired);
   return (
@@ -138,6 +138,18 @@ function Losses({ groups }: Summary) {
         <Notice tone="warn" title="A recovery may have lost data">
           {nameGroups(recovered)} continued from one replica. Review the losses with{" "}
           <code>tapedeck cluster recover</code>, and then clear them.
+        </Notice>
+      )}
+      {accessSuspended && (
+        <Notice tone="bad" title="Tokens and rules are suspended">
+          A recovery has lost changes to them. Review them with the admin token file, and then run{" "}
+          <code>tapedeck cluster recover --confirm-access</code>.
+        </Notice>
+      )}
+      {accessCurrentTime && !accessSuspended && (
+        <Notice tone="warn" title="A recovery may have undone revocations">
+          Any change of tokens, rules and push settings between {time(accessCurrentTime)} and the recovery is lost.
+          Revoke again what was revoked in that time.
         </Notice>
       )}
       {unrepaired.length > 0 && (
@@ -201,6 +213,13 @@ function Totals({ nodes, down, partitions, self, clusterId, clusterVersion }: Su
       {down.size > 0 && (
         <Notice tone="warn" title={`${plural(down.size, "node")} unreachable`}>
           {self} cannot reach {[...down].join(", ")}. A partition stays available while most of its replicas are up.
+          {nodes
+            .filter((node) => node.signOfLife)
+            .map((node) => (
+              <p key={node.id}>
+                {node.id} may be running: {node.signOfLife}
+              </p>
+            ))}
         </Notice>
       )}
       <Stats

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tapedeck/v1/recovery.proto.
  */
 export const file_tapedeck_v1_recovery: GenFile = /*@__PURE__*/
-  fileDesc("Chp0YXBlZGVjay92MS9yZWNvdmVyeS5wcm90bxILdGFwZWRlY2sudjEiPAoVUmVjb3ZlckNsdXN0ZXJSZXF1ZXN0EhIKCmxvc3Rfbm9kZXMYASADKAkSDwoHY29uZmlybRgCIAEoCCJhChZSZWNvdmVyQ2x1c3RlclJlc3BvbnNlEiIKB3BsYW5uZWQYASADKAsyES50YXBlZGVjay52MS5Mb3NzEiMKCHJlY29yZGVkGAIgAygLMhEudGFwZWRlY2sudjEuTG9zcyLdAQoETG9zcxINCgVncm91cBgBIAEoCRIQCghzdXJ2aXZvchgCIAEoCRISCgpub19yZXBsaWNhGAMgASgIEjQKEGxhc3RfY2hhbmdlX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKB29mZnNldHMYBSABKAsyGC50YXBlZGVjay52MS5Mb3N0T2Zmc2V0cxIuCgpzdGFydF90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdwZW5kaW5nGAcgASgIIk4KC0xvc3RPZmZzZXRzEhQKDGZpcnN0X29mZnNldBgBIAEoBBISCgplbmRfb2Zmc2V0GAIgASgEEhUKDXJlc3VtZV9vZmZzZXQYAyABKAQiEwoRTGlzdExvc3Nlc1JlcXVlc3QiNwoSTGlzdExvc3Nlc1Jlc3BvbnNlEiEKBmxvc3NlcxgBIAMoCzIRLnRhcGVkZWNrLnYxLkxvc3MiFAoSQ2xlYXJMb3NzZXNSZXF1ZXN0IhUKE0NsZWFyTG9zc2VzUmVzcG9uc2UykgIKD1JlY292ZXJ5U2VydmljZRJZCg5SZWNvdmVyQ2x1c3RlchIiLnRhcGVkZWNrLnYxLlJlY292ZXJDbHVzdGVyUmVxdWVzdBojLnRhcGVkZWNrLnYxLlJlY292ZXJDbHVzdGVyUmVzcG9uc2USUgoKTGlzdExvc3NlcxIeLnRhcGVkZWNrLnYxLkxpc3RMb3NzZXNSZXF1ZXN0Gh8udGFwZWRlY2sudjEuTGlzdExvc3Nlc1Jlc3BvbnNlIgOQAgESUAoLQ2xlYXJMb3NzZXMSHy50YXBlZGVjay52MS5DbGVhckxvc3Nlc1JlcXVlc3QaIC50YXBlZGVjay52MS5DbGVhckxvc3Nlc1Jlc3BvbnNlQjlaN2dpdGh1Yi5jb20vdGFwZWRlY2svdGFwZWRlY2svYXBpL3RhcGVkZWNrL3YxO3RhcGVkZWNrdjFiBnByb3RvMw", [file_google_protobuf_timestamp]);
+  fileDesc("Chp0YXBlZGVjay92MS9yZWNvdmVyeS5wcm90bxILdGFwZWRlY2sudjEiWgoVUmVjb3ZlckNsdXN0ZXJSZXF1ZXN0EhIKCmxvc3Rfbm9kZXMYASADKAkSDwoHY29uZmlybRgCIAEoCBIcChR3aXRob3V0X29iamVjdF9zdG9yZRgDIAEoCCKlAQoWUmVjb3ZlckNsdXN0ZXJSZXNwb25zZRIiCgdwbGFubmVkGAEgAygLMhEudGFwZWRlY2sudjEuTG9zcxIjCghyZWNvcmRlZBgCIAMoCzIRLnRhcGVkZWNrLnYxLkxvc3MSEQoJc3Vydml2b3JzGAMgAygJEhUKDXJlZnVzZWRfbm9kZXMYBCADKAkSGAoQYWNjZXNzX3N1c3BlbmRlZBgFIAEoCCKpAgoETG9zcxINCgVncm91cBgBIAEoCRIQCghzdXJ2aXZvchgCIAEoCRISCgpub19yZXBsaWNhGAMgASgIEjQKEGxhc3RfY2hhbmdlX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKB29mZnNldHMYBSABKAsyGC50YXBlZGVjay52MS5Mb3N0T2Zmc2V0cxIuCgpzdGFydF90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdwZW5kaW5nGAcgASgIEhwKFHdpdGhvdXRfb2JqZWN0X3N0b3JlGAggASgIEiwKB2RhbWFnZWQYCSADKAsyGy50YXBlZGVjay52MS5EYW1hZ2VkT2Zmc2V0cyI6Cg5EYW1hZ2VkT2Zmc2V0cxIUCgxmaXJzdF9vZmZzZXQYASABKAQSEgoKZW5kX29mZnNldBgCIAEoBCJOCgtMb3N0T2Zmc2V0cxIUCgxmaXJzdF9vZmZzZXQYASABKAQSEgoKZW5kX29mZnNldBgCIAEoBBIVCg1yZXN1bWVfb2Zmc2V0GAMgASgEIhMKEUxpc3RMb3NzZXNSZXF1ZXN0IlEKEkxpc3RMb3NzZXNSZXNwb25zZRIhCgZsb3NzZXMYASADKAsyES50YXBlZGVjay52MS5Mb3NzEhgKEGFjY2Vzc19zdXNwZW5kZWQYAiABKAgiFAoSQ2xlYXJMb3NzZXNSZXF1ZXN0IhUKE0NsZWFyTG9zc2VzUmVzcG9uc2UiFgoUQ29uZmlybUFjY2Vzc1JlcXVlc3QiFwoVQ29uZmlybUFjY2Vzc1Jlc3BvbnNlMpICCg9SZWNvdmVyeVNlcnZpY2USWQoOUmVjb3ZlckNsdXN0ZXISIi50YXBlZGVjay52MS5SZWNvdmVyQ2x1c3RlclJlcXVlc3QaIy50YXBlZGVjay52MS5SZWNvdmVyQ2x1c3RlclJlc3BvbnNlElIKCkxpc3RMb3NzZXMSHi50YXBlZGVjay52MS5MaXN0TG9zc2VzUmVxdWVzdBofLnRhcGVkZWNrLnYxLkxpc3RMb3NzZXNSZXNwb25zZSIDkAIBElAKC0NsZWFyTG9zc2VzEh8udGFwZWRlY2sudjEuQ2xlYXJMb3NzZXNSZXF1ZXN0GiAudGFwZWRlY2sudjEuQ2xlYXJMb3NzZXNSZXNwb25zZTJvChVBY2Nlc3NSZWNvdmVyeVNlcnZpY2USVgoNQ29uZmlybUFjY2VzcxIhLnRhcGVkZWNrLnYxLkNvbmZpcm1BY2Nlc3NSZXF1ZXN0GiIudGFwZWRlY2sudjEuQ29uZmlybUFjY2Vzc1Jlc3BvbnNlQjlaN2dpdGh1Yi5jb20vdGFwZWRlY2svdGFwZWRlY2svYXBpL3RhcGVkZWNrL3YxO3RhcGVkZWNrdjFiBnByb3RvMw", [file_google_protobuf_timestamp]);
 
 /**
  * @generated from message tapedeck.v1.RecoverClusterRequest
@@ -33,6 +33,13 @@ export type RecoverClusterRequest = Message<"tapedeck.v1.RecoverClusterRequest">
    * @generated from field: bool confirm = 2;
    */
   confirm: boolean;
+
+  /**
+   * Go on if the object store cannot be read, and lose what only it holds.
+   *
+   * @generated from field: bool without_object_store = 3;
+   */
+  withoutObjectStore: boolean;
 };
 
 /**
@@ -59,6 +66,27 @@ export type RecoverClusterResponse = Message<"tapedeck.v1.RecoverClusterResponse
    * @generated from field: repeated tapedeck.v1.Loss recorded = 2;
    */
   recorded: Loss[];
+
+  /**
+   * In a plan, the nodes whose replicas were compared.
+   *
+   * @generated from field: repeated string survivors = 3;
+   */
+  survivors: string[];
+
+  /**
+   * In a plan, the lost nodes whose data directories an earlier recovery has already refused.
+   *
+   * @generated from field: repeated string refused_nodes = 4;
+   */
+  refusedNodes: string[];
+
+  /**
+   * Tokens and rules are suspended, or would be after confirm.
+   *
+   * @generated from field: bool access_suspended = 5;
+   */
+  accessSuspended: boolean;
 };
 
 /**
@@ -75,7 +103,9 @@ export const RecoverClusterResponseSchema: GenMessage<RecoverClusterResponse> = 
  */
 export type Loss = Message<"tapedeck.v1.Loss"> & {
   /**
-   * "TOPIC/PARTITION", "coordinator N" or "metadata".
+   * "TOPIC/PARTITION", "coordinator N" or "metadata". With the metadata come "access", whose last_change_time is the
+   * time up to which tokens, rules and push settings are known to be current, and "push TOPIC/SUBSCRIPTION" for each
+   * subscription that posts nothing until its URL is set again.
    *
    * @generated from field: string group = 1;
    */
@@ -122,6 +152,20 @@ export type Loss = Message<"tapedeck.v1.Loss"> & {
    * @generated from field: bool pending = 7;
    */
   pending: boolean;
+
+  /**
+   * The group continues without its backup, and without the messages that were only in the object store.
+   *
+   * @generated from field: bool without_object_store = 8;
+   */
+  withoutObjectStore: boolean;
+
+  /**
+   * In a plan, the offsets before first_offset that the survivor is known to be unable to read, and the backup lacks.
+   *
+   * @generated from field: repeated tapedeck.v1.DamagedOffsets damaged = 9;
+   */
+  damaged: DamagedOffsets[];
 };
 
 /**
@@ -132,7 +176,31 @@ export const LossSchema: GenMessage<Loss> = /*@__PURE__*/
   messageDesc(file_tapedeck_v1_recovery, 2);
 
 /**
- * LostOffsets bounds the messages that a partition may have lost. A plan leaves out what the object store adds.
+ * DamagedOffsets are those from first_offset up to but excluding end_offset.
+ *
+ * @generated from message tapedeck.v1.DamagedOffsets
+ */
+export type DamagedOffsets = Message<"tapedeck.v1.DamagedOffsets"> & {
+  /**
+   * @generated from field: uint64 first_offset = 1;
+   */
+  firstOffset: bigint;
+
+  /**
+   * @generated from field: uint64 end_offset = 2;
+   */
+  endOffset: bigint;
+};
+
+/**
+ * Describes the message tapedeck.v1.DamagedOffsets.
+ * Use `create(DamagedOffsetsSchema)` to create a new message.
+ */
+export const DamagedOffsetsSchema: GenMessage<DamagedOffsets> = /*@__PURE__*/
+  messageDesc(file_tapedeck_v1_recovery, 3);
+
+/**
+ * LostOffsets bounds the messages that a partition may have lost.
  *
  * @generated from message tapedeck.v1.LostOffsets
  */
@@ -165,7 +233,7 @@ export type LostOffsets = Message<"tapedeck.v1.LostOffsets"> & {
  * Use `create(LostOffsetsSchema)` to create a new message.
  */
 export const LostOffsetsSchema: GenMessage<LostOffsets> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_recovery, 3);
+  messageDesc(file_tapedeck_v1_recovery, 4);
 
 /**
  * @generated from message tapedeck.v1.ListLossesRequest
@@ -178,7 +246,7 @@ export type ListLossesRequest = Message<"tapedeck.v1.ListLossesRequest"> & {
  * Use `create(ListLossesRequestSchema)` to create a new message.
  */
 export const ListLossesRequestSchema: GenMessage<ListLossesRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_recovery, 4);
+  messageDesc(file_tapedeck_v1_recovery, 5);
 
 /**
  * @generated from message tapedeck.v1.ListLossesResponse
@@ -188,6 +256,13 @@ export type ListLossesResponse = Message<"tapedeck.v1.ListLossesResponse"> & {
    * @generated from field: repeated tapedeck.v1.Loss losses = 1;
    */
   losses: Loss[];
+
+  /**
+   * Tokens and rules do not work until AccessRecoveryService.ConfirmAccess.
+   *
+   * @generated from field: bool access_suspended = 2;
+   */
+  accessSuspended: boolean;
 };
 
 /**
@@ -195,7 +270,7 @@ export type ListLossesResponse = Message<"tapedeck.v1.ListLossesResponse"> & {
  * Use `create(ListLossesResponseSchema)` to create a new message.
  */
 export const ListLossesResponseSchema: GenMessage<ListLossesResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_recovery, 5);
+  messageDesc(file_tapedeck_v1_recovery, 6);
 
 /**
  * @generated from message tapedeck.v1.ClearLossesRequest
@@ -208,7 +283,7 @@ export type ClearLossesRequest = Message<"tapedeck.v1.ClearLossesRequest"> & {
  * Use `create(ClearLossesRequestSchema)` to create a new message.
  */
 export const ClearLossesRequestSchema: GenMessage<ClearLossesRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_recovery, 6);
+  messageDesc(file_tapedeck_v1_recovery, 7);
 
 /**
  * @generated from message tapedeck.v1.ClearLossesResponse
@@ -221,19 +296,47 @@ export type ClearLossesResponse = Message<"tapedeck.v1.ClearLossesResponse"> & {
  * Use `create(ClearLossesResponseSchema)` to create a new message.
  */
 export const ClearLossesResponseSchema: GenMessage<ClearLossesResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_recovery, 7);
+  messageDesc(file_tapedeck_v1_recovery, 8);
 
 /**
- * RecoveryService continues partitions and coordinators from one replica after the others are lost for good.
- * Its calls need the admin permission, cluster version 5, and a leader of the metadata.
+ * @generated from message tapedeck.v1.ConfirmAccessRequest
+ */
+export type ConfirmAccessRequest = Message<"tapedeck.v1.ConfirmAccessRequest"> & {
+};
+
+/**
+ * Describes the message tapedeck.v1.ConfirmAccessRequest.
+ * Use `create(ConfirmAccessRequestSchema)` to create a new message.
+ */
+export const ConfirmAccessRequestSchema: GenMessage<ConfirmAccessRequest> = /*@__PURE__*/
+  messageDesc(file_tapedeck_v1_recovery, 9);
+
+/**
+ * @generated from message tapedeck.v1.ConfirmAccessResponse
+ */
+export type ConfirmAccessResponse = Message<"tapedeck.v1.ConfirmAccessResponse"> & {
+};
+
+/**
+ * Describes the message tapedeck.v1.ConfirmAccessResponse.
+ * Use `create(ConfirmAccessResponseSchema)` to create a new message.
+ */
+export const ConfirmAccessResponseSchema: GenMessage<ConfirmAccessResponse> = /*@__PURE__*/
+  messageDesc(file_tapedeck_v1_recovery, 10);
+
+/**
+ * RecoveryService continues raft groups from one copy after the others are lost for good. Its calls need cluster
+ * version 5, and the admin permission, or monitor for ListLosses.
  *
  * @generated from service tapedeck.v1.RecoveryService
  */
 export const RecoveryService: GenService<{
   /**
-   * RecoverCluster finds the groups that have no quorum without the lost nodes. With confirm it also starts
-   * their recovery, which can lose acknowledged messages, and refuses the nodes' data directories for ever.
-   * It fails if a lost node is reachable or another node is not. It is safe to repeat after any error.
+   * RecoverCluster finds the groups that have no quorum without the lost nodes, including the metadata. With confirm
+   * it also starts their recovery, which can lose acknowledged messages, and refuses the nodes' data directories for
+   * ever. It fails if a lost node shows any sign of life, if another node cannot be reached, or, with confirm, if the
+   * loss has grown since the last plan. Without a leader of the metadata, only the admin token file is accepted.
+   * It can take half a minute, and is safe to repeat after any error.
    *
    * @generated from rpc tapedeck.v1.RecoveryService.RecoverCluster
    */
@@ -264,4 +367,24 @@ export const RecoveryService: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_tapedeck_v1_recovery, 0);
+
+/**
+ * AccessRecoveryService ends the suspension that follows a recovery from a survivor with outdated tokens or rules.
+ *
+ * @generated from service tapedeck.v1.AccessRecoveryService
+ */
+export const AccessRecoveryService: GenService<{
+  /**
+   * ConfirmAccess makes the tokens and rules work again as they are now. It needs cluster version 6, and during a
+   * suspension only the admin token file is accepted. It has no effect at other times.
+   *
+   * @generated from rpc tapedeck.v1.AccessRecoveryService.ConfirmAccess
+   */
+  confirmAccess: {
+    methodKind: "unary";
+    input: typeof ConfirmAccessRequestSchema;
+    output: typeof ConfirmAccessResponseSchema;
+  },
+}> = /*@__PURE__*/
+  serviceDesc(file_tapedeck_v1_recovery, 1);
 

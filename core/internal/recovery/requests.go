@@ -63,12 +63,15 @@ func (s *Service) serve(req *call.LeadRecovery, c caller) {
 		s.pollNow()
 	}
 	o := s.operation
-	isRepeat := o.serves(req)
-	o.callers = slices.DeleteFunc(o.callers, func(earlier caller) bool {
-		isReplaced := isRepeat && c.node != "" && earlier.node == c.node
-		return isReplaced || !earlier.isWaiting()
-	})
-	if !isRepeat || len(o.callers) == maxCallers {
+	o.callers = slices.DeleteFunc(o.callers, func(earlier caller) bool { return !earlier.isWaiting() })
+	earlier := slices.IndexFunc(o.callers, func(earlier caller) bool { return earlier.node == c.node })
+	if o.serves(req) && c.node != "" && earlier >= 0 {
+		o.callers[earlier] = c
+		return
+	}
+	// After a change of the leader, two nodes could otherwise wait for each other.
+	mayBeCycle := c.node != "" && o.stage == delegated
+	if !o.serves(req) || mayBeCycle || len(o.callers) == maxCallers {
 		c.reply(nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, askAgainAfter,
 			"another recovery is being planned; try again"))
 		return

@@ -63,7 +63,7 @@ func lostQuorum(c *cluster) {
 
 	d.checkAccess()
 	d.checkMessages()
-	d.checkGapsHidden()
+	d.checkGaps()
 	d.checkLateIDs()
 	d.checkNewTopic()
 	d.checkNewMessages()
@@ -72,7 +72,7 @@ func lostQuorum(c *cluster) {
 	}
 	d.returnLostNodes()
 	d.replaceLostNodes()
-	d.checkGapsHidden()
+	d.checkGaps()
 	d.checkCompactedGaps("c")
 	d.checkMessages()
 	d.checkNewTopic()

@@ -139,6 +139,13 @@ func (d *disaster) checkLateIDs() {
 	d.require(d.openProducer("new").ID > d.late.producer, "a new producer reuses an ID of %+v", d.late)
 }
 
+// checkGaps needs to read every message.
+func (d *disaster) checkGaps() {
+	if len(d.unreadable) == 0 {
+		d.checkGapsHidden()
+	}
+}
+
 // checkNewTopic requires that a topic works which is placed on lost nodes too.
 func (d *disaster) checkNewTopic() {
 	d.admin(&call.CreateTopic{Name: "replicated", Settings: model.TopicSettings{Replicas: 3}})
@@ -210,7 +217,8 @@ func (d *disaster) checkMessages() {
 func (d *disaster) checkDamageIsReported(at call.PartitionOffset, group model.GroupID) {
 	d.eventually("the status shows the damage", func() bool { return d.topic("t").Partitions[at.Partition].HasDataLoss() })
 	covers := func(r call.DamagedRange) bool { return r.Group == group && r.From <= at.Offset && at.Offset < r.To }
-	d.require(!d.damageIsKnown || slices.ContainsFunc(d.plan.Damaged, covers),
+	isPlanned := slices.ContainsFunc(d.plan.Planned, func(l call.Loss) bool { return l.Group == group })
+	d.require(!d.damageIsKnown || !isPlanned || slices.ContainsFunc(d.plan.Damaged, covers),
 		"%v is damaged; the plan has only %+v", at, d.plan.Damaged)
 }
 

@@ -2,6 +2,7 @@ package contract
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -110,6 +111,8 @@ func (d *disaster) makeMistakes() {
 		}
 		d.untouched = nil
 		d.expectDamage()
+	case 4:
+		d.returnAfterPlan()
 	default:
 	}
 	if d.withoutStore {
@@ -132,6 +135,31 @@ func (d *disaster) confirmGrownLoss() {
 	d.tryRefused("a confirmation of more than the plan", q)
 	d.Objects.Down = false
 	d.wait(3 * time.Second)
+}
+
+// returnAfterPlan brings the lost nodes back after a plan, and loses them again.
+func (d *disaster) returnAfterPlan() {
+	if d.withoutStore || d.damaged != "" {
+		return
+	}
+	d.makePlan()
+	for _, n := range d.lost {
+		n.Start()
+	}
+	d.wait(3 * time.Second)
+	d.tryRefused("the return of the lost nodes", d.request(true))
+	stored := d.stored()
+	for _, at := range slices.SortedFunc(maps.Keys(d.acked), comparePositions) {
+		d.require(stored[at] == d.acked[at], "%v is lost, although no recovery has started", at)
+	}
+	d.settle()
+	for _, n := range d.lost {
+		n.Crash(config.KeepUnsynced)
+	}
+	d.untouched = nil
+	d.wait(6 * time.Second)
+	clear(d.reachable)
+	d.noteReachableCopies(nil)
 }
 
 // makePlan follows the hint to name a node that the operator did not think of.

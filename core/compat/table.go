@@ -51,7 +51,9 @@ var table = [...]struct {
 	name  string
 	known []numbers
 }{
-	Identity:        {"IDENTITY format", []numbers{{3, 3, V1}, {4, 4, V2}, {5, 5, V3}, {6, 6, V4}, {7, 7, V5}, {8, 8, V6}}},
+	Identity: {"IDENTITY format", []numbers{
+		{3, 3, V1}, {4, 4, V2}, {5, 5, V3}, {6, 6, V4}, {7, 7, V5}, {8, 8, V6},
+	}},
 	Manifest:        {"MANIFEST format", []numbers{{1, 1, V1}}},
 	Checkpoint:      {"checkpoint format", []numbers{{2, 2, V1}}},
 	JournalFrame:    {"journal frame format", []numbers{{1, 1, V1}}},

@@ -132,7 +132,8 @@ func (c *testCase) poison(s settings) {
 	}
 	letters := c.readLog(sub.GetDeadLetterTopic())
 	allowed := attempts
-	// docs/guides/dead-letters.md: "In ordered mode, a failure can use no attempt if the coordinator moves meanwhile."
+	// docs/guides/dead-letters.md: "In ordered mode, a failed attempt may go uncounted if the coordinator fails over
+	// at that time."
 	if !sub.GetKeyOrdered() {
 		allowed += c.coordinatorTerms() - c.termsAtStart
 	}

@@ -30,7 +30,8 @@ func showRecovery(p *printer, status *tapedeckv1.RecoverClusterResponse) error {
 	case slices.ContainsFunc(losses, isPendingLoss):
 		return p.value(nil, "follow the recovery with: tapedeck cluster recover")
 	}
-	return p.value(nil, "all groups have a quorum without the lost nodes; replace or remove those")
+	return p.value(nil, "all groups have a quorum without the lost nodes; "+
+		"start those with empty data directories, or remove them")
 }
 
 func showPlanSummary(p *printer, status *tapedeckv1.RecoverClusterResponse) error {

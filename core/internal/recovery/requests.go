@@ -59,7 +59,9 @@ func (s *Service) serve(req *call.LeadRecovery, c caller) {
 	}
 	if s.operation == nil {
 		s.operation = &operation{service: s, request: *req}
-		s.operation.request.Shown = s.lastShown(req.Shown)
+		if req.Request.Confirm {
+			s.operation.request.Shown = s.lastShown(req.Shown)
+		}
 		s.pollNow()
 	}
 	o := s.operation

@@ -11,8 +11,11 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// surveyTimeout lets a node report that has just started.
-const surveyTimeout = Silence + 3*time.Second
+const (
+	// surveyTimeout lets a node report that has just started, or has a slow link.
+	surveyTimeout   = Silence + 10*time.Second
+	maxAskDoublings = 3
+)
 
 // survey collects a report from every node that can be reached, whether it is named as lost or not.
 type survey struct {
@@ -30,7 +33,9 @@ type surveyed struct {
 	model.Node
 	report  *call.NodeInspection // nil until it has responded
 	problem *model.Error         // of its last response
-	askAt   model.Mono
+
+	askAt      model.Mono
+	unanswered int // requests since its last response
 }
 
 func (s *Service) newSurvey(nodes []*model.Node, mapVersion uint64, findsOthers bool) *survey {
@@ -90,7 +95,9 @@ func (v *survey) askIfHeard(n *surveyed) bool {
 		return false
 	}
 	if h.Now() >= n.askAt {
-		n.askAt = h.Now().Add(askAgainAfter)
+		// A report can be large, and further ones would queue behind it on a slow link.
+		n.askAt = h.Now().Add(askAgainAfter << min(n.unanswered, maxAskDoublings))
+		n.unanswered++
 		v.asks[v.service.ask(n.ID, new(v.request))] = n
 	}
 	return true
@@ -107,6 +114,7 @@ func (v *survey) take(id uint64, resp call.Response, err *model.Error) {
 
 func (v *survey) record(n *surveyed, report *call.NodeInspection, err *model.Error) {
 	n.report, n.problem = report, err
+	n.unanswered = 0
 	if report == nil || !v.findsOthers {
 		return
 	}

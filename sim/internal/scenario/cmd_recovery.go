@@ -33,7 +33,7 @@ func (s *scenario) responds(c *command) {
 	n.Responds(peer.ID, sign)
 }
 
-// recover lost=A,B [yes=false] [without_store=false] [explain=false] runs tapedeck cluster recover, and prints the losses.
+// recover lost=A,B [yes=false] [without_store=false] [explain=false] runs tapedeck cluster recover.
 func (s *scenario) recoverCluster(c *command) {
 	const timeout = time.Minute
 	cl := s.client(c, "operator")

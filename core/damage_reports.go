@@ -10,7 +10,8 @@ import (
 )
 
 // A partition's status comes from its leader, so a damaged follower keeps reporting to that.
-// The risk ends when the reports do. A lost range is no risk: it is the same on all replicas, and no wait mends it.
+// The risk ends when the reports do. A lost range is not reported: all replicas lack it, so it takes
+// nothing from the number of failures that the partition tolerates.
 
 const (
 	damageReportInterval = 500 * time.Millisecond

@@ -1,7 +1,6 @@
 package call
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -20,7 +19,5 @@ func (*ReportDamage) Code(*wire.Codec) {}
 // DataLossPrefix begins the warnings of a partition that has lost messages, or may have.
 const DataLossPrefix = "data loss: "
 
-// HasDataLoss reports whether a warning begins with DataLossPrefix.
-func (p *PartitionStatus) HasDataLoss() bool {
-	return slices.ContainsFunc(p.Warnings, func(warning string) bool { return strings.HasPrefix(warning, DataLossPrefix) })
-}
+// IsDataLoss reports whether a partition's warning begins with DataLossPrefix.
+func IsDataLoss(warning string) bool { return strings.HasPrefix(warning, DataLossPrefix) }

@@ -5,13 +5,16 @@ import (
 	"sort"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/recovery"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // recoveryWarnings describes the recoveries of a partition, until an operator clears them.
 func recoveryWarnings(catalog model.Catalog, id model.GroupID) (warnings []string) {
-	losses := recovery.StateOf(catalog).Losses
+	record, ok := catalog.(interface{ Recovery() call.RecoveryState })
+	if !ok {
+		return nil
+	}
+	losses := record.Recovery().Losses
 	first := sort.Search(len(losses), func(i int) bool { return losses[i].Group >= id })
 	for i := first; i < len(losses) && losses[i].Group == id; i++ {
 		offsets := fmt.Sprintf("from offset %d on", losses[i].Committed)

@@ -2,7 +2,7 @@ package gateway
 
 import (
 	"cmp"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -81,6 +81,8 @@ func (g *Gateway) describePart(rq *request, id model.GroupID, locate *model.Star
 		l := resp.(*call.Located)
 		st.LogStart, st.HighWatermark, st.Bytes = l.LogStart, l.HighWatermark, l.Bytes
 		st.AtRisk = st.AtRisk || len(l.Missing) > 0
+		// With a lost range no replica is healthy, although each still counts toward the quorum.
+		st.AtRisk = st.AtRisk || slices.ContainsFunc(l.Warnings, call.IsDataLoss)
 		st.Warnings = append(st.Warnings, l.Warnings...)
 		st.LossesTolerated = g.lossesTolerated(id, l.Missing)
 		if locate != nil {
@@ -139,7 +141,7 @@ func includeChunks(st, chunks *call.PartitionStatus) {
 	st.AtRisk = st.AtRisk || chunks.AtRisk || chunks.Err != nil
 	st.LossesTolerated = min(st.LossesTolerated, chunks.LossesTolerated)
 	for _, warning := range chunks.Warnings {
-		if strings.HasPrefix(warning, call.DataLossPrefix) {
+		if call.IsDataLoss(warning) {
 			st.Warnings = append(st.Warnings, warning+" (in the hidden topic of compacted messages)")
 		}
 	}

@@ -72,7 +72,8 @@ func (s *State) Restored(end model.Offset) {
 }
 
 // KeepUnfinished adapts a backup's state to a recovery whose survivor had an older one. The transfers between the two
-// may be lost with their targets, so they are undone for the offsets [from, to), and the survivor's batches are sent again.
+// may be lost with their targets, so they are undone for the offsets [from, to), and the survivor's batches are
+// sent again.
 func (s *State) KeepUnfinished(survivor *State, from, to model.Offset) {
 	if s.Used() {
 		s.Open.Replace(&survivor.Open, from, to)

@@ -1,5 +1,6 @@
 // Package owner creates the files and directories in a data directory. When root creates one, it gets the owner and
-// group of the directory that it is in. A command under sudo therefore leaves nothing that the node's own user cannot open.
+// group of the directory that it is in. A command under sudo therefore leaves nothing that the node's own user
+// cannot open.
 //
 // Only new entries change their owner, and only through a descriptor. Otherwise the directory's owner could take over
 // any file by linking to it.

@@ -46,7 +46,8 @@ type World struct {
 	Nemesis Injector       // nil before the faults of a run begin, and in scenarios
 	retired bool           // some node was removed for good
 	Harmed  int            // how often a copy was lost, or given up to be made anew
-	// Destroyed has the partitions of which a scenario may have damaged the last copy of a message. New replicas lack it too.
+	// Destroyed has the partitions of which a scenario may have damaged the last copy of a message.
+	// New replicas lack it too.
 	Destroyed []model.GroupID
 	Rebuilds  int            // asked for by the operator, and not answered plainly
 	Choices   config.Choices // live at the moment

@@ -291,8 +291,8 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 			Replicas: nodeNames(p.Replicas), LogStart: uint64(p.LogStart), HighWatermark: uint64(p.HighWatermark),
 			Bytes: p.Bytes, AtRisk: p.AtRisk, Error: d.wireStatus(p.Err), OffsetAtTime: (*uint64)(p.Located),
 			Compaction: fromCompaction(r.Topic.Cleanup, p.Compaction), Tiering: fromTierStatus(p.Tier),
-			DataLoss: p.HasDataLoss(),
-			Gaps: fromGaps(p.Gaps),
+			DataLoss: slices.ContainsFunc(p.Warnings, call.IsDataLoss),
+			Gaps:     fromGaps(p.Gaps),
 		}
 	}
 	for i := range r.Partitions {

@@ -48,7 +48,7 @@ func scheduledWarnings(r *call.GetTopicResult) (warnings []string) {
 		return nil
 	}
 	for _, warning := range r.Scheduled.Warnings {
-		if r.Scheduled.HasDataLoss() || !slices.Contains(r.Partitions[0].Warnings, warning) {
+		if call.IsDataLoss(warning) || !slices.Contains(r.Partitions[0].Warnings, warning) {
 			warnings = append(warnings, text("scheduled messages: "+warning))
 		}
 	}

@@ -203,7 +203,7 @@ func TestAnUpdateThatChangesNothingSaysSo(t *testing.T) {
 	s.ok("", "subscription describe orders/mail", "any", "none", "unless used")
 	s.ok("", "subscription update orders/mail --ack-deadline 2m", "subscription orders/mail changed")
 	s.ok("one\n", "pub orders", "published 1 message to")
-	s.fails("fetch orders --offset 9", "the next one gets offset")
+	s.fails("fetch orders --offset 9", "the log ends at offset")
 	s.fails("topic get order", `did you mean "orders"?`, "tapedeck topic list")
 	(shell{t, strings.Replace(s.server, "http:", "https:", 1)}).fails("topic list", "nodes serve plain HTTP")
 }

@@ -80,11 +80,11 @@ func hintFor(e *client.Error) string {
 func readableOffsets(start, end uint64) string {
 	switch {
 	case start >= end:
-		return fmt.Sprintf("there is no message to read; the next one gets offset %d", end)
+		return fmt.Sprintf("there is no message to read; the log ends at offset %d", end)
 	case start+1 == end:
-		return fmt.Sprintf("there is one message, at offset %d; the next one gets offset %d", start, end)
+		return fmt.Sprintf("there is one message, at offset %d; the log ends at offset %d", start, end)
 	}
-	return fmt.Sprintf("there are messages at offsets %d to %d; the next one gets offset %d", start, end-1, end)
+	return fmt.Sprintf("there are messages at offsets %d to %d; the log ends at offset %d", start, end-1, end)
 }
 
 // missing finds what a NOT_FOUND is about: its kind stands before its name. A

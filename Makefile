@@ -154,10 +154,10 @@ kafka-ecosystem: build ## run Spring Kafka, Debezium, Apicurio Registry and the 
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -v -run 'Ecosystem$(RUN)' . -args -full
 
-kafka-matrix: build build-releases ## run twelve Kafka clients under faults (20 minutes for the long ones): MATRIX_SEEDS=1..10; RUN=java or FAULT=upgrade limits it; KAFKA=1 runs Apache Kafka
+kafka-matrix: build build-releases ## run twelve Kafka clients under faults (over 20 minutes for the long ones): MATRIX_SEEDS=1..12; RUN=java or FAULT=upgrade limits it; KAFKA=1 runs Apache Kafka
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 0 -v -run 'TestIntegrationMatrix$$' . -args \
-		-matrix-seeds $(or $(MATRIX_SEEDS),1..10) -matrix-clients '$(RUN)' -matrix-fault '$(FAULT)' $(if $(KAFKA),-matrix-kafka)
+		-matrix-seeds $(or $(MATRIX_SEEDS),1..12) -matrix-clients '$(RUN)' -matrix-fault '$(FAULT)' $(if $(KAFKA),-matrix-kafka)
 
 kafka-migration: build ## follow the guide to moving from Kafka, and also between two Tapedeck clusters (about five minutes)
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \

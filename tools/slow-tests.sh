@@ -30,7 +30,7 @@ integration_computing="TestIntegration($(alternatives \
 outside_sample="^TestIntegration($(alternatives \
 	AddressChangesWithSecurity Compacted Scheduled \
 	ConnectResumesAfterRestart FranzGoSuite MigrationFromKafka MigrationWithSecurity \
-	RecoverTwoOfFive RecoverTwoOfThreeFromACurrentSurvivor \
+	GapOfRelease5 Recovery StreamsThroughARecovery RecoverTwoOfFive RecoverTwoOfThreeFromACurrentSurvivor \
 	ReplayApplicationBugs ReplayKafkaServiceBugs \
 	Install MacOS Prometheus))\$|$(alternatives \
 	'^TestIntegrationHealing$/^(grow|lose-rack)$' '^TestIntegrationRollingUpgrade$/^v1$')"

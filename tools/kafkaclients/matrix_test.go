@@ -32,7 +32,7 @@ const (
 
 // Each seed has one long fault, in this order. Every other round is secured.
 var (
-	longFaults      = []string{"stop", "upgrade", "store", "kill", "rollback"}
+	longFaults      = []string{"stop", "upgrade", "store", "kill", "rollback", "recover"}
 	longKafkaFaults = []string{"stop", "kill", "pause"}
 )
 

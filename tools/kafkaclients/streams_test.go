@@ -132,3 +132,43 @@ func TestIntegrationStreamsRestoresFromCompactedChangelog(t *testing.T) {
 	model.send(app.running, vocabulary)
 	app.stop()
 }
+
+// Until the last step, only one word follows the recovery, so most partitions end with its gap.
+func TestIntegrationStreamsThroughARecovery(t *testing.T) {
+	c := start(t, false)
+	c.createTopic("words", 3)
+	c.createTopic("counts", 1)
+	classPath, state := c.compileJava("testdata/streams"), t.TempDir()
+	model := &wordCounts{c: c, counts: map[string]int{}, output: updates{}}
+	var vocabulary []string
+	for i := range 20 {
+		vocabulary = append(vocabulary, fmt.Sprint("w", i))
+	}
+	app := c.startJVM(classPath, "Counter", c.bootstrap(), state)
+	model.send(app.running, vocabulary)
+	// Streams would count uncommitted words twice. It commits every 30 seconds.
+	c.eventually(app.running, func() error {
+		described := must(c.Nodes[0].Client.GetGroup(c.context(), "Counter"))
+		committed := 0
+		for _, p := range described.GetPartitions() {
+			committed += int(p.GetCommittedOffset())
+		}
+		if committed < 2*model.sent { // the words and their repartitioned copies
+			return fmt.Errorf("%d records are committed", committed)
+		}
+		return nil
+	})
+	check(t, c.CLI().RunAll(c.context(), "cluster wait"))
+
+	check(t, c.Recover(c.context(), c.Nodes[0]))
+	model.send(app.running, vocabulary[:1])
+	app.stop()
+	check(t, c.ReplaceLost(c.context(), c.Nodes[0]))
+
+	// The restore of the state reads each changelog to its end, which is before a gap or after it.
+	check(t, os.RemoveAll(state))
+	app = c.startJVM(classPath, "Counter", c.bootstrap(), state)
+	model.send(app.running, vocabulary[:1])
+	model.send(app.running, vocabulary)
+	app.stop()
+}

@@ -123,13 +123,21 @@ func (r *processRun) topics() (topics []string) {
 	return topics
 }
 
+// partitions returns the size of each client's topic.
+func (r *processRun) partitions() int {
+	if faults[r.fault].recovers {
+		return quietPartition + 1
+	}
+	return partitions
+}
+
 func (r *processRun) createTopics(ctx context.Context) error {
 	kafka, err := connectFranz()
 	if err != nil {
 		return err
 	}
 	defer kafka.Close()
-	created, err := kadm.NewClient(kafka).CreateTopics(ctx, partitions, nodeCount, nil, r.topics()...)
+	created, err := kadm.NewClient(kafka).CreateTopics(ctx, int32(r.partitions()), nodeCount, nil, r.topics()...)
 	return errors.Join(err, created.Error())
 }
 

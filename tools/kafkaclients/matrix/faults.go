@@ -25,6 +25,7 @@ type fault struct {
 	lateRoles  []string
 	upgrades   bool // the cluster starts with the old binary
 	needsStore bool
+	recovers   bool // each topic also has a quiet partition
 }
 
 var faults = map[string]fault{
@@ -33,6 +34,7 @@ var faults = map[string]fault{
 	"pause":    {inject: (*processRun).pauseNode, lateRoles: replays(1)},
 	"blackout": {inject: (*processRun).killAllNodes, lateRoles: replays(1)},
 	"store":    {inject: (*processRun).failStore, lateRoles: []string{archiveReader}, needsStore: true},
+	"recover":  {inject: (*processRun).recoverQuorum, lateRoles: replays(2), recovers: true},
 	"rollback": {inject: (*processRun).upgradeAndRollBack, lateRoles: replays(2), upgrades: true},
 	"upgrade":  {inject: (*processRun).upgradeTwice, lateRoles: replays(4), upgrades: true},
 }

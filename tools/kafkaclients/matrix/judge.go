@@ -9,8 +9,17 @@ import (
 // firstOffset is where all groups start. The record below it is read only after an offset reset.
 const firstOffset = 1
 
-// topicLog has the payloads of each partition, by offset.
-type topicLog [partitions][]string
+// topicLog has the records of each partition, in order. A recovery leaves a gap in their offsets.
+type topicLog [partitions][]entry
+
+type entry struct {
+	position
+	payload string
+}
+
+func (l *topicLog) add(at position, payload string) {
+	l[at.partition] = append(l[at.partition], entry{at, payload})
+}
 
 // violation is a broken promise, and the payload that shows it.
 type violation struct {
@@ -34,7 +43,7 @@ func judge(producers map[string]promise, o *observed, log topicLog) (violations 
 }
 
 func judgeProducer(role string, promised promise, o *observed, log topicLog) (violations []violation) {
-	var latest [partitions]position // of the previous acknowledged record
+	var latest [partitions]entry // of the previous acknowledged record
 	for number := range o.flushed[role] {
 		r := record{role, number}
 		copies := log.find(r)
@@ -57,11 +66,11 @@ func judgeProducer(role string, promised promise, o *observed, log topicLog) (vi
 			violations = append(violations, violated(r, "%q was acknowledged at offset %d, but is at %v", r, told, copies))
 		case promised.ordered:
 			previous := latest[r.partition()]
-			latest[r.partition()] = copies[len(copies)-1]
+			latest[r.partition()] = entry{copies[len(copies)-1], r.String()}
 			if latest[r.partition()].offset < previous.offset {
-				overtaken := log[previous.partition][previous.offset]
+				overtaken := previous.payload
 				violations = append(violations,
-					violated(overtaken, "reordering: %q at %v follows %q at %v", overtaken, previous, r, copies))
+					violated(overtaken, "reordering: %q at %v follows %q at %v", overtaken, previous.position, r, copies))
 			}
 		}
 	}
@@ -85,9 +94,9 @@ func hasResumed(role string, sent int, log topicLog) bool {
 
 func (l topicLog) find(r record) (copies []position) {
 	want := r.String()
-	for offset, payload := range l[r.partition()] {
-		if payload == want {
-			copies = append(copies, position{r.partition(), int64(offset)})
+	for _, e := range l[r.partition()] {
+		if e.payload == want {
+			copies = append(copies, e.position)
 		}
 	}
 	return copies
@@ -95,15 +104,15 @@ func (l topicLog) find(r record) (copies []position) {
 
 func judgeGroup(group string, reads map[position]string, log topicLog) (violations []violation) {
 	unmatched := maps.Clone(reads)
-	for partition, payloads := range log {
-		for offset, payload := range payloads {
-			at := position{int32(partition), int64(offset)}
+	for _, entries := range log {
+		for _, e := range entries {
+			at, payload := e.position, e.payload
 			read, wasRead := reads[at]
 			delete(unmatched, at)
 			switch {
-			case offset < firstOffset && wasRead:
+			case at.offset < firstOffset && wasRead:
 				violations = append(violations, violated(payload, "offset reset: group %s read %v", group, at))
-			case offset >= firstOffset && !wasRead:
+			case at.offset >= firstOffset && !wasRead:
 				violations = append(violations, violated(payload, "group %s never read %q at %v", group, payload, at))
 			case wasRead && read != payload:
 				violations = append(violations, violated(payload, "group %s read %q at %v, not %q", group, read, at, payload))

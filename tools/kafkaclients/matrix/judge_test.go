@@ -35,20 +35,23 @@ func TestIntegrationJudge(t *testing.T) {
 		{"reset", "", "read static 0 0 p -1\n", promise{}, "offset reset"},
 		{"beyond the end", "", "read static 0 1 p 0\n", promise{}, "beyond"},
 	} {
-		log := topicLog{{"p -1"}}
+		log := topicLog{{{payload: "p -1"}}}
 		for number := range strings.FieldsSeq(c.log) {
 			for _, group := range []string{dynamicGroup, staticGroup} {
 				c.output += fmt.Sprintf("read %s 0 %d p %s\n", group, len(log[0]), number)
 			}
-			log[0] = append(log[0], "p "+number)
+			log.add(position{0, int64(len(log[0]))}, "p "+number)
 		}
 		got := judge(map[string]promise{"p": c.promised}, parse(c.output), log)
 		if (len(got) == 0) != (c.want == "") || !strings.Contains(fmt.Sprint(got), c.want) {
 			t.Errorf("%s: got %v, want %q", c.name, got, c.want)
 		}
 	}
-	if got := judgeGroup("g", nil, topicLog{{"p -1", "p 0"}}); len(got) != 1 {
+	if got := judgeGroup("g", nil, topicLog{{{payload: "p -1"}, {position{0, 1}, "p 0"}}}); len(got) != 1 {
 		t.Errorf("a skipped record gives %v", got)
+	}
+	if judgeQuiet("g", quietEnd, quietReads{1: 1}, quietReads{1: 2, quietEnd: 1}) == nil {
+		t.Error("a committed record of the quiet partition may be read again")
 	}
 	if got := parse("fatal p fenced\nacked p").problems; fmt.Sprint(got) != "[fatal p fenced]" {
 		t.Errorf("a fatal error and a partial line give %q", got)

@@ -36,7 +36,7 @@ func TestIntegrationProgress(t *testing.T) {
 }
 
 func TestIntegrationArchiveMustBeRead(t *testing.T) {
-	log := topicLog{{"seed 0"}, {"seed 1"}, {"seed 2"}}
+	log := topicLog{{{position{0, 0}, "seed 0"}}, {{position{1, 0}, "seed 1"}}, {{position{2, 0}, "seed 2"}}}
 	o := newObserved()
 	o.addGroup(archiveReader)
 	for group := range o.reads {

@@ -48,7 +48,7 @@ func parseOptions(args []string) (o options, _ error) {
 	}
 	o.clients = flags.Args()
 	f, isKnown := faults[o.fault]
-	needsTapedeck := f.upgrades || f.needsStore || o.secured || slices.ContainsFunc(o.clients, isNative)
+	needsTapedeck := f.upgrades || f.needsStore || f.recovers || o.secured || slices.ContainsFunc(o.clients, isNative)
 	needsRelease := f.upgrades || slices.Contains(o.clients, releasedCLI)
 	switch {
 	case !isKnown:
@@ -58,7 +58,7 @@ func parseOptions(args []string) (o options, _ error) {
 	case o.kafka == (o.bin != ""):
 		return o, errors.New("give either -bin or -kafka")
 	case o.kafka && needsTapedeck:
-		return o, errors.New("-kafka has no upgrades, object store, security or native clients")
+		return o, errors.New("-kafka has no upgrades, recoveries, object store, security or native clients")
 	case needsRelease && o.old == "":
 		return o, errors.New("an upgrade and the client cli need -old")
 	}
@@ -97,6 +97,9 @@ func runProcesses(args []string) error {
 	r.fleet, err = newFleet(o.clients, dir)
 	if err != nil {
 		return errors.Join(err, os.Remove(dir))
+	}
+	for _, t := range r.fleet {
+		t.partitions = r.partitions()
 	}
 	r.stage = harness.New(o.bin, dir, rand.Uint64())
 	r.stage.Say("fault %s, seed %d, logs in %s", o.fault, o.seed, dir)

@@ -31,7 +31,8 @@ func seedTopic(ctx context.Context, topic string, count int) error {
 }
 
 // commitStart makes the groups of some roles start after the seed records, and at the start of the archive.
-func commitStart(ctx context.Context, n names, roles []string) error {
+func (t *trial) commitStart(ctx context.Context, roles []string) error {
+	n := t.names
 	kafka, err := connectFranz()
 	if err != nil {
 		return err
@@ -39,7 +40,7 @@ func commitStart(ctx context.Context, n names, roles []string) error {
 	defer kafka.Close()
 	for _, role := range roles {
 		var offsets kadm.Offsets
-		for partition := range int32(partitions) {
+		for partition := range int32(t.partitions) {
 			offsets.AddOffset(n.topic(), partition, firstOffset, -1)
 		}
 		if role == archiveReader {
@@ -55,7 +56,8 @@ func commitStart(ctx context.Context, n names, roles []string) error {
 }
 
 // createSubscriptions is commitStart for a native client.
-func createSubscriptions(ctx context.Context, n names, roles []string) error {
+func (t *trial) createSubscriptions(ctx context.Context, roles []string) error {
+	n := t.names
 	native, err := connectNative()
 	if err != nil {
 		return err
@@ -100,15 +102,16 @@ func readLog(ctx context.Context, topic string) (log topicLog, err error) {
 	}
 	defer native.Close()
 	for partition := range uint32(partitions) {
+		request := client.FetchRequest{Topic: topic, Partition: partition}
 		for atEnd := false; !atEnd; {
-			request := client.FetchRequest{Topic: topic, Partition: partition, Offset: uint64(len(log[partition]))}
 			page, err := native.Fetch(ctx, request)
 			if err != nil {
 				return log, err
 			}
 			for _, m := range page.Messages {
-				log[partition] = append(log[partition], string(m.Payload))
+				log.add(position{int32(partition), int64(m.Offset)}, string(m.Payload))
 			}
+			request.Offset = page.Next
 			atEnd = page.Next >= page.HighWatermark
 		}
 	}
@@ -137,7 +140,7 @@ func readKafkaLog(ctx context.Context, topic string) (log topicLog, err error) {
 			if err := fetches.Err(); err != nil {
 				return log, err
 			}
-			fetches.EachRecord(func(r *kgo.Record) { log[r.Partition] = append(log[r.Partition], string(r.Value)) })
+			fetches.EachRecord(func(r *kgo.Record) { log.add(position{r.Partition, r.Offset}, string(r.Value)) })
 		}
 	}
 	return log, nil

@@ -41,6 +41,9 @@ type trial struct {
 	exited     chan struct{} // closed when the driver has ended
 	failures   []error
 	violations []violation
+
+	partitions     int                   // of its topic
+	committedQuiet map[string]quietReads // by group, before the recovery
 }
 
 func newTrial(client, dir string) *trial {
@@ -52,6 +55,9 @@ func newTrial(client, dir string) *trial {
 		dir:       filepath.Join(dir, client),
 		parsed:    map[string]int64{},
 		exited:    make(chan struct{}),
+
+		partitions:     partitions,
+		committedQuiet: map[string]quietReads{},
 	}
 }
 
@@ -59,14 +65,14 @@ func newTrial(client, dir string) *trial {
 func (t *trial) prepare(ctx context.Context, lateRoles []string) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	if err := seedTopic(ctx, t.names.topic(), partitions); err != nil {
+	if err := seedTopic(ctx, t.names.topic(), t.partitions); err != nil {
 		return err
 	}
-	setStart := commitStart
+	setStart := t.commitStart
 	if isNative(t.client) {
-		setStart = createSubscriptions
+		setStart = t.createSubscriptions
 	}
-	if err := setStart(ctx, t.names, append([]string{dynamicMember, staticMember}, lateRoles...)); err != nil {
+	if err := setStart(ctx, append([]string{dynamicMember, staticMember}, lateRoles...)); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(t.dir, 0o755); err != nil {
@@ -185,8 +191,8 @@ func (t *trial) awaitGroups(ctx context.Context, log topicLog) error {
 // haveReadAll reports whether all groups have read the last record of each partition.
 func haveReadAll(o *observed, log topicLog) bool {
 	for _, reads := range o.reads {
-		for partition, payloads := range log {
-			if _, ok := reads[position{int32(partition), int64(len(payloads) - 1)}]; !ok {
+		for _, entries := range log {
+			if _, ok := reads[entries[len(entries)-1].position]; !ok {
 				return false
 			}
 		}

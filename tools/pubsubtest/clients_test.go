@@ -67,7 +67,7 @@ func TestIntegrationGo(t *testing.T) {
 	t.Parallel()
 	t.Run("scenario", func(t *testing.T) {
 		n := startDev(t)
-		checkScenario(t, goScenario(t, googleClient(t, n)))
+		checkScenario(t, goScenario(t, googleClient(t, n), false))
 		awaitAcknowledged(t, nativeClient(t, n))
 	})
 	t.Run("docs", func(t *testing.T) { testExample(t, "go", "go", "run") })
@@ -104,7 +104,7 @@ func testExample(t *testing.T, extension, program string, args ...string) {
 	}
 }
 
-func goScenario(t *testing.T, c *pubsub.Client) string {
+func goScenario(t *testing.T, c *pubsub.Client, pauses bool) string {
 	ctx, admin := stepContext(t), c.SubscriptionAdminClient
 	orders := createTopic(t, c, "orders")
 	createTopic(t, c, "dead")
@@ -140,6 +140,9 @@ func goScenario(t *testing.T, c *pubsub.Client) string {
 	}
 
 	liveBatch(0)
+	if pauses { // see pauseVariable
+		nextDeadLetter()
+	}
 	secondBatch := timestamppb.New(liveBatch(30))
 	marker := createSubscription(t, c, subscription("marker", "orders"))
 	snapshot := snapshotName("checkpoint")

@@ -40,7 +40,7 @@ func TestIntegrationTLS(t *testing.T) {
 	}
 
 	admin("acl", "grant", "app", "publish,consume,manage", project+".*")
-	checkScenario(t, goScenario(t, withToken(admin("token", "create", "app"))))
+	checkScenario(t, goScenario(t, withToken(admin("token", "create", "app")), false))
 
 	for name, test := range map[string]struct {
 		client *pubsub.Client

@@ -103,6 +103,9 @@ public final class Scenario {
   private void publishAndSeek() throws Exception {
     publish(0);
     report("live", 30);
+    if (System.getenv("SCENARIO_PAUSE") != null) { // see recovery_test.go
+      deadLetters.take();
+    }
     publish(30);
     final Timestamp secondBatch = report("live", 30);
     subscriptions.createSubscription(subscription(MARKER, ORDERS).build());

@@ -48,6 +48,10 @@ const nextDeadLetter = subscribe(audit);
 
 await publish(orders, 0);
 await report(nextDelivery, "live", 30);
+// See recovery_test.go.
+if (env.SCENARIO_PAUSE) {
+  (await nextDeadLetter()).ack();
+}
 // seek() sends a Date's milliseconds as microseconds, so only whole seconds are exact.
 const secondBatch = new Date((Math.floor(Date.now() / 1000) + 1) * 1000);
 while (Date.now() <= secondBatch) {

@@ -70,6 +70,8 @@ def main():
 
     publish(publisher, 0)
     report(deliveries, "live", 30)
+    if os.environ.get("SCENARIO_PAUSE"):  # see recovery_test.go
+        dead_letters.get()
     publish(publisher, 30)
     second_batch = report(deliveries, "live", 30)
     subscriber.create_subscription(name=MARKER, topic=ORDERS)

@@ -13,8 +13,8 @@ import { Rebalance } from "./Rebalance";
 const groupStates = {
   "No quorum": "bad",
   "No leader": "bad",
-  "Unreadable messages": "warn",
   "Under-replicated": "warn",
+  "Unreadable messages": "warn",
   "Possible data loss": "warn",
   Moving: "info",
   Healthy: "good",
@@ -27,8 +27,8 @@ function groupState(group: GroupInfo, down: Set<string>, self: string): GroupSta
   if (reachable * 2 <= voters.length) return "No quorum";
   // For a group on other nodes, a missing leader may only mean that they did not respond.
   if (!group.leader && voters.some((replica) => replica.node === self)) return "No leader";
-  if (group.unrepaired) return "Unreadable messages";
   if (reachable < voters.length || group.lacksReplicas) return "Under-replicated";
+  if (group.unrepaired) return "Unreadable messages";
   if (group.recovered) return "Possible data loss";
   return group.changing ? "Moving" : "Healthy";
 }
@@ -208,6 +208,7 @@ function DiskUse({ node }: { node: NodeInfo }) {
 
 function Totals({ nodes, down, partitions, self, clusterId, clusterVersion }: Summary) {
   const withTone = (tone: Tone) => count(partitions.filter(({ state }) => groupStates[state] === tone).length);
+  const underReplicated = partitions.filter(({ state }) => state === "Under-replicated");
   return (
     <>
       {down.size > 0 && (
@@ -226,7 +227,7 @@ function Totals({ nodes, down, partitions, self, clusterId, clusterVersion }: Su
         items={{
           "Nodes up": [`${nodes.length - down.size} of ${nodes.length}`, `As seen from ${self}`],
           Partitions: [count(partitions.length), `In ${plural(new Set(partitions.map(visibleTopic)).size, "topic")}`],
-          "Unavailable partitions": [withTone("bad"), `${withTone("warn")} under-replicated`],
+          "Unavailable partitions": [withTone("bad"), `${count(underReplicated.length)} under-replicated`],
           "Cluster version": [clusterVersion || none, `ID ${clusterId || none}`],
         }}
       />

@@ -22,6 +22,20 @@ func (PeerResponds) event() {}
 type peerSign struct {
 	transport   string     // of the last PeerResponds
 	tooNewUntil model.Mono // it has lately sent a packet of a newer release
+	splitUntil  model.Mono // it has lately said that this node is lost, and is itself lost to this node
+}
+
+// secondRecoverySign describes a peer that has recovered the cluster without this node, while this node has done the
+// same without it.
+const secondRecoverySign = "it has made a recovery of its own, so TWO CLUSTERS ACCEPT PUBLISHES at the same offsets; " +
+	"stop one of them, and save its messages with tapedeck export"
+
+// noteSecondRecovery stops neither side, because only the operator knows which one the applications use.
+func (ps *peerSet) noteSecondRecovery(p *peer) {
+	if ps.now.Mono >= p.sign.splitUntil {
+		ps.logError("node %s responds, but %s", p.node.ID, secondRecoverySign)
+	}
+	p.sign.splitUntil = ps.now.Mono.Add(reachableFor)
 }
 
 func (ps *peerSet) responds(ev PeerResponds) {
@@ -32,6 +46,9 @@ func (ps *peerSet) responds(ev PeerResponds) {
 
 // signOfLife returns "" if nothing suggests that a silent peer runs.
 func (ps *peerSet) signOfLife(p *peer) string {
+	if ps.now.Mono < p.sign.splitUntil {
+		return secondRecoverySign
+	}
 	if ps.now.Mono < p.sign.tooNewUntil {
 		return "it sends packets of a newer release"
 	}

@@ -43,7 +43,8 @@ func (h recoveryHost) Groups() []model.GroupID  { return h.s.Replicas() }
 func (h recoveryHost) Store() *tier.Service     { return h.s.tiering.service }
 func (h recoveryHost) Warn(text string)         { h.s.note("%s", text) }
 
-func (h recoveryHost) Contact(n model.NodeID) call.Contact {
+// Contact implements host.Node.
+func (h gateHost) Contact(n model.NodeID) call.Contact {
 	s := h.s
 	if n == s.cfg.Self {
 		return call.Contact{Node: n, Address: s.selfNode().Address, Disk: s.self.Disk}
@@ -155,9 +156,6 @@ func (h gateHost) Recover(req *call.RecoverCluster, isWaiting func() bool,
 	h.s.recovery.Recover(req, isWaiting, reply)
 }
 
-// SignOfLife implements host.Node.
-func (h gateHost) SignOfLife(n model.NodeID) string { return recoveryHost{h}.Contact(n).Sign }
-
 func (h recoveryHost) incarnationOf(n model.NodeID) model.Incarnation {
 	if p := h.s.peers.get(n); p != nil {
 		return p.inc
@@ -176,6 +174,9 @@ func (h recoveryHost) followCatalog() {
 // tellLost answers a packet from a lost data directory. items is the rest of the packet.
 func (h recoveryHost) tellLost(p *peer, to model.Incarnation, items *wire.Codec) {
 	s := h.s
+	if len(items.Buf) > 0 && items.Buf[0] == itemLost {
+		s.peers.noteSecondRecovery(p)
+	}
 	if s.now.Mono < p.toldAt {
 		return
 	}
@@ -218,7 +219,8 @@ func (v survivor) Files() (emptiedAt model.Offset, copying bool) {
 func (v survivor) Busy() bool {
 	m := v.m
 	installing := m.copying != nil && (m.copying.waiting || m.copying.from == m.s.cfg.Self)
-	return installing || m.emptying || m.r.Writing()
+	// A snapshot that was just stepped becomes a write only when the replica is drained.
+	return installing || m.emptying || m.dirty || m.r.Writing()
 }
 
 // Install is a copy whose batches are at hand.

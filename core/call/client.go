@@ -332,6 +332,8 @@ type (
 		DiskLow   bool // its disk is nearly full, as far as this node knows
 		// SignOfLife says how the address of a node that is not reachable responds, or is empty if nothing does.
 		SignOfLife string
+		// OtherDirectory means that the node runs, but not on the data directory that the catalog lists.
+		OtherDirectory bool
 
 		SupportedVersion, PreparedVersion compat.Version // 0: unknown
 	}

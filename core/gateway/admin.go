@@ -244,9 +244,10 @@ func (g *Gateway) getCluster(rq *request, c *call.GetCluster) {
 	out.MapVersion, out.ClusterVersion = cat.Version(), compat.Active(cat)
 	for _, n := range cat.Nodes() {
 		supported, prepared := g.node.Versions(n)
+		contact := g.node.Contact(n.ID)
 		out.Nodes = append(out.Nodes, call.NodeStatus{Node: *n, Reachable: g.serves(n.ID),
 			DiskLow: g.h.DiskLow(n.ID), SupportedVersion: supported, PreparedVersion: prepared,
-			SignOfLife: g.node.SignOfLife(n.ID)})
+			SignOfLife: contact.Sign, OtherDirectory: contact.Disk != 0 && contact.Disk != n.Disk})
 	}
 	local := map[model.GroupID]call.GroupStatus{}
 	var groups []*model.Group

@@ -52,14 +52,14 @@ func prepareDisaster(t *testing.T, nodes int, flags ...string) *disaster {
 	return d
 }
 
-var manualCommand = regexp.MustCompile(`(?m)^tapedeck ((?:node|cluster) recover[^#\n]*)`)
+var manualCommand = regexp.MustCompile(`(?m)^ *tapedeck (cluster recover[^#\n]*)`)
 
-// manualSteps returns the commands of the manual's section that have a prefix, for n1 as the survivor.
+// manualSteps returns the commands of the manual's page that have a prefix.
 func (d *disaster) manualSteps(prefix string) (commands []string) {
-	page := string(must(os.ReadFile("../../docs/operations/cluster.md")))
+	page := string(must(os.ReadFile("../../docs/operations/recovery.md")))
 	for _, match := range manualCommand.FindAllStringSubmatch(page, -1) {
 		if strings.HasPrefix(match[1], prefix) {
-			commands = append(commands, strings.ReplaceAll(match[1], "/var/lib/tapedeck", d.survivors[0].Data))
+			commands = append(commands, match[1])
 		}
 	}
 	if len(commands) == 0 {
@@ -70,9 +70,9 @@ func (d *disaster) manualSteps(prefix string) (commands []string) {
 
 func (d *disaster) cli() harness.CLI { return harness.NewCLI(d.Bin, d.survivors...) }
 
-// recoverMetadata needs n1 to be stopped.
+// recoverMetadata takes the first step of release 0.5.0, which needs n1 to be stopped.
 func (d *disaster) recoverMetadata() {
-	check(d.t, harness.NewCLI(d.Bin).RunAll(d.context(), d.manualSteps("node recover")...))
+	check(d.t, harness.NewCLI(d.Bin).RunAll(d.context(), "node recover --lost n2,n3 --yes --data "+d.survivors[0].Data))
 	check(d.t, d.survivors[0].Start(d.context()))
 }
 
@@ -166,8 +166,6 @@ func TestIntegrationRecoverTwoOfThreeFromACurrentSurvivor(t *testing.T) {
 	d.lost[0].Kill()
 	d.awaitAcks(recoveryPartitions)
 	d.lost[1].Kill()
-	check(t, d.survivors[0].Stop())
-	d.recoverMetadata()
 	d.recoverGroups()
 	d.replaceLostNodes()
 	if missing := d.finish(); missing > 0 {
@@ -184,6 +182,9 @@ func TestIntegrationRecoverTwoOfThreeFromALaggingSurvivor(t *testing.T) {
 		n.Kill()
 	}
 	d.recoverMetadata()
+	check(t, d.Await(d.context(), time.Minute, func(ctx context.Context) error {
+		return d.cli().ExpectOutput(ctx, d.manualSteps("cluster recover --lost")[0], "ALREADY REFUSES")
+	}))
 	d.recoverGroups()
 	if d.finish() == 0 {
 		t.Error("no message is lost, so the survivor did not lag")

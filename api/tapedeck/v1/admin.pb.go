@@ -4037,9 +4037,11 @@ type NodeInfo struct {
 	// True if the node has been unreachable for so long that its replicas are replaced.
 	Failed bool `protobuf:"varint,12,opt,name=failed,proto3" json:"failed,omitempty"`
 	// Set if the node is not reachable but its address responds, for example with a TLS error. Its process then runs.
-	SignOfLife    string `protobuf:"bytes,13,opt,name=sign_of_life,json=signOfLife,proto3" json:"sign_of_life,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SignOfLife string `protobuf:"bytes,13,opt,name=sign_of_life,json=signOfLife,proto3" json:"sign_of_life,omitempty"`
+	// True if the node runs on another data directory than disk, such as an empty one, and has not rejoined yet.
+	OtherDirectory bool `protobuf:"varint,14,opt,name=other_directory,json=otherDirectory,proto3" json:"other_directory,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *NodeInfo) Reset() {
@@ -4161,6 +4163,13 @@ func (x *NodeInfo) GetSignOfLife() string {
 		return x.SignOfLife
 	}
 	return ""
+}
+
+func (x *NodeInfo) GetOtherDirectory() bool {
+	if x != nil {
+		return x.OtherDirectory
+	}
+	return false
 }
 
 // GroupInfo is one raft group.
@@ -5229,7 +5238,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"free_bytes\x18\x01 \x01(\x04R\tfreeBytes\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x02 \x01(\x04R\tsizeBytes\"\x80\x03\n" +
+	"size_bytes\x18\x02 \x01(\x04R\tsizeBytes\"\xa9\x03\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -5245,7 +5254,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x04rack\x18\v \x01(\tR\x04rack\x12\x16\n" +
 	"\x06failed\x18\f \x01(\bR\x06failed\x12 \n" +
 	"\fsign_of_life\x18\r \x01(\tR\n" +
-	"signOfLife\"\x92\x03\n" +
+	"signOfLife\x12'\n" +
+	"\x0fother_directory\x18\x0e \x01(\bR\x0eotherDirectory\"\x92\x03\n" +
 	"\tGroupInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12*\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x16.tapedeck.v1.GroupKindR\x04kind\x12\x14\n" +

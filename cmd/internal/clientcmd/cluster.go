@@ -22,6 +22,9 @@ type clusterCommands struct {
 	Recover   clusterRecoverCmd   `cmd:"" help:"Continue from the surviving replicas after a quorum is lost for good."`
 }
 
+// otherDirectoryState follows the state of a node that cannot rejoin with a new directory, for lack of a quorum.
+const otherDirectoryState = ", WITHOUT ITS DATA DIRECTORY"
+
 type clusterStatusCmd struct {
 	Flags
 	Groups bool `help:"Also list every Raft group."`
@@ -62,6 +65,9 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 		case !n.GetReachable():
 			state = "NOT REACHABLE"
 		}
+		if n.GetOtherDirectory() {
+			state += otherDirectoryState
+		}
 		if n.GetDiskLow() {
 			state += ", DISK NEARLY FULL"
 		}
@@ -85,8 +91,7 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 		p.facts("ACCESS", text)
 	}
 	showGroups(p, s, "partitions with too few replicas", (*tapedeckv1.GroupInfo).GetLacksReplicas)
-	showGroups(p, s, "partitions with UNREADABLE MESSAGES on this node (see tapedeck topic get)",
-		(*tapedeckv1.GroupInfo).GetUnrepaired)
+	showUnreadable(p, s)
 	if without > 0 {
 		p.facts("groups without a known leader", without)
 	}
@@ -128,6 +133,11 @@ func showGroups(p *printer, s *tapedeckv1.GetClusterResponse, title string, has 
 	if len(names) > 0 {
 		p.facts(title, strings.Join(names, ", "))
 	}
+}
+
+func showUnreadable(p *printer, s *tapedeckv1.GetClusterResponse) {
+	showGroups(p, s, "partitions with UNREADABLE MESSAGES on this node (see tapedeck topic get)",
+		(*tapedeckv1.GroupInfo).GetUnrepaired)
 }
 
 // groupName is what people call a group.

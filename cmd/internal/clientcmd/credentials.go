@@ -50,6 +50,9 @@ func (f clientTLSFlags) withTLS(cfg client.Config) client.Config {
 
 // tlsHint returns advice for an error message about TLS, or "".
 func tlsHint(message string) string {
+	if strings.Contains(message, " responds with an error (") {
+		return "" // it is about the connection between two nodes
+	}
 	for _, h := range []struct{ sign, hint string }{
 		{"this node requires TLS", "use --server https://HOST:PORT --tls-ca FILE"},
 		{tlsnet.ErrPlaintext.Error(), "remove the --tls flags, or start the node with --tls-cert"},

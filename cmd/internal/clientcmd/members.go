@@ -242,6 +242,9 @@ func nodeLines(s *tapedeckv1.GetClusterResponse) []nodeLine {
 		case n.GetDraining():
 			l.State = "draining"
 		}
+		if n.GetOtherDirectory() {
+			l.State += otherDirectoryState
+		}
 		if !n.GetReachable() && n.GetId() != s.GetSelf() {
 			l.State += ", NOT REACHABLE"
 			if !n.GetLeaving() && !n.GetDraining() {

@@ -50,15 +50,14 @@ func listLosses(ctx context.Context, cl *client.Client, p *printer) error {
 	if err != nil {
 		return err
 	}
-	list := &tapedeckv1.ListLossesResponse{Losses: losses}
-	if slices.ContainsFunc(losses, isAccessLoss) {
-		cluster, err := cl.GetCluster(ctx)
-		if err != nil {
-			return err
-		}
-		list.AccessSuspended = cluster.GetAccessSuspended()
+	cluster, err := cl.GetCluster(ctx)
+	if err != nil {
+		return err
 	}
+	list := &tapedeckv1.ListLossesResponse{Losses: losses, AccessSuspended: cluster.GetAccessSuspended()}
 	return p.proto(list, func() error {
+		// Damage is no part of the record, because a file that is put back ends it.
+		defer showUnreadable(p, cluster)
 		if len(losses) == 0 {
 			return p.value(nil, "no losses are recorded")
 		}
@@ -74,7 +73,7 @@ func (c *clusterRecoverCmd) recover(ctx context.Context, cl *client.Client, p *p
 		&tapedeckv1.RecoverClusterRequest{LostNodes: c.Lost, Confirm: c.Yes, WithoutObjectStore: c.WithoutObjectStore})
 	stopProgress()
 	if c.Yes && err != nil && errors.Is(ctx.Err(), context.Canceled) {
-		return fmt.Errorf("%w; the recovery may have started, so run the command again without --yes", cli.ErrInterrupted)
+		return fmt.Errorf("%w; the recovery may have started, so repeat the command to finish it", cli.ErrInterrupted)
 	}
 	if err != nil {
 		return err
@@ -82,7 +81,7 @@ func (c *clusterRecoverCmd) recover(ctx context.Context, cl *client.Client, p *p
 	if c.Yes && !c.NoWait {
 		err = c.wait(ctx, p.std, cl, status)
 	}
-	return errors.Join(p.proto(status, func() error { return showRecovery(p, status) }), err)
+	return errors.Join(p.proto(status, func() error { return showRecovery(p, status, c.Yes) }), err)
 }
 
 func isPendingLoss(l *tapedeckv1.Loss) bool { return l.GetPending() }

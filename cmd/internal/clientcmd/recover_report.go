@@ -16,7 +16,7 @@ import (
 
 // This file prints the plans and losses of cluster recover.
 
-func showRecovery(p *printer, status *tapedeckv1.RecoverClusterResponse) error {
+func showRecovery(p *printer, status *tapedeckv1.RecoverClusterResponse, isConfirmed bool) error {
 	planned := status.GetPlanned()
 	losses := slices.Concat(status.GetRecorded(), planned)
 	if len(losses) > 0 {
@@ -29,9 +29,10 @@ func showRecovery(p *printer, status *tapedeckv1.RecoverClusterResponse) error {
 		return showPlanSummary(p, status)
 	case slices.ContainsFunc(losses, isPendingLoss):
 		return p.value(nil, "follow the recovery with: tapedeck cluster recover")
+	case isConfirmed && len(losses) > 0:
+		return p.value(nil, "the recovery has finished; start the lost nodes with empty data directories, or remove them")
 	}
-	return p.value(nil, "all groups have a quorum without the lost nodes; "+
-		"start those with empty data directories, or remove them")
+	return p.value(nil, "there is nothing to recover: all groups have a quorum without the lost nodes")
 }
 
 func showPlanSummary(p *printer, status *tapedeckv1.RecoverClusterResponse) error {

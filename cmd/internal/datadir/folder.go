@@ -248,7 +248,8 @@ func (c *VerifyCmd) Run(_ context.Context, std *cli.Stdio) error {
 			fmt.Fprintln(std.Out, "The segments were not checked because the files that describe them are damaged.")
 		}
 		return fmt.Errorf("%s found; at startup the node either repairs single batches from other replicas or rejects the "+
-			"directory; to rebuild all of its data, run: tapedeck node rebuild --data %s", cli.Count(n, "problem"), c.Data)
+			"directory; if other nodes have its replicas, you can rebuild all of its data: tapedeck node rebuild --data %s",
+			cli.Count(n, "problem"), c.Data)
 	}
 	fmt.Fprintln(std.Out, "Nothing is wrong.")
 	return nil

@@ -78,8 +78,8 @@ type Node interface {
 	HasReplica(g model.GroupID) bool
 	// Recover serves a RecoverCluster that names lost nodes, and calls reply once unless isWaiting turns false.
 	Recover(req *call.RecoverCluster, isWaiting func() bool, reply func(*call.RecoveryStatus, *model.Error))
-	// SignOfLife returns how the address of a node that is not heard responds, or "".
-	SignOfLife(n model.NodeID) string
+	// Contact returns the evidence that a node runs.
+	Contact(n model.NodeID) call.Contact
 }
 
 // Adapter completes the host of one state machine without allocating. Its zero value is ready.
@@ -159,7 +159,7 @@ func (basicNode) DelayStart() (model.Wall, bool)             { return 0, false }
 func (basicNode) Watermarks() *watch.Table                   { return nil }
 func (basicNode) HasReplica(model.GroupID) bool              { return false }
 func (basicNode) PrepareUpgrade(compat.Version)              {}
-func (basicNode) SignOfLife(model.NodeID) string             { return "" }
+func (basicNode) Contact(model.NodeID) call.Contact          { return call.Contact{} }
 
 func (basicNode) Recover(_ *call.RecoverCluster, _ func() bool, reply func(*call.RecoveryStatus, *model.Error)) {
 	reply(nil, model.Errorf(model.Unimplemented, "this host cannot recover a quorum"))

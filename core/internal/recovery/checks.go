@@ -19,6 +19,14 @@ func (o *operation) checkSurvey(p *planner) *model.Error {
 	if Feature.Check(p.catalog) != nil {
 		return refused("%s needs cluster version %d; restore a backup instead", Feature.Name, Feature.Since)
 	}
+	// The backup can be from after a recovery that has given up this very survivor.
+	for _, n := range o.survey.survivors() {
+		if slices.Contains(StateOf(p.catalog).LostDisks, n.report.Disk) {
+			return refused("the backup shows that an earlier recovery has declared the data directory of node %s lost, so "+
+				"the cluster cannot continue from it; stop that node and save its messages with tapedeck export, and "+
+				"if no other node survives, restore the backup with tapedeck restore", n.ID)
+		}
+	}
 	if err := o.findLostDisks(); err != nil {
 		return err
 	}

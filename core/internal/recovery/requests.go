@@ -37,6 +37,9 @@ func (s *Service) Recover(req *call.RecoverCluster, isWaiting func() bool,
 		return
 	}
 	replyStatus := func(plan *call.RecoveryPlan, err *model.Error) {
+		if err != nil && err.Code == model.FailedPrecondition {
+			err = refused("%s", err.Message) // a client would take the delay of blocked for advice to wait
+		}
 		if err != nil {
 			reply(nil, err)
 			return

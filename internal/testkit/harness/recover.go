@@ -12,17 +12,22 @@ const recoveryPatience = 2 * time.Minute
 
 // Recover kills all nodes but one, and continues the cluster from that survivor as an operator would.
 func (c *Cluster) Recover(ctx context.Context, survivor *Node) error {
-	return c.RecoverAsRelease5(ctx, survivor)
+	return c.confirmRecovery(ctx, survivor, c.killOthers(survivor))
 }
 
-// RecoverAsRelease5 is Recover with the only steps that release 0.5.0 has.
-func (c *Cluster) RecoverAsRelease5(ctx context.Context, survivor *Node) error {
+// killOthers returns the flags that recover without the killed nodes.
+func (c *Cluster) killOthers(survivor *Node) (flags string) {
 	var names []string
 	for _, n := range c.others(survivor) {
 		n.Kill()
 		names = append(names, n.ID)
 	}
-	flags := " --lost " + strings.Join(names, ",") + " --yes"
+	return " --lost " + strings.Join(names, ",") + " --yes"
+}
+
+// RecoverAsRelease5 is Recover with the only steps that release 0.5.0 has.
+func (c *Cluster) RecoverAsRelease5(ctx context.Context, survivor *Node) error {
+	flags := c.killOthers(survivor)
 	if err := survivor.Stop(); err != nil {
 		return err
 	}
@@ -32,6 +37,10 @@ func (c *Cluster) RecoverAsRelease5(ctx context.Context, survivor *Node) error {
 	if err := survivor.Start(ctx); err != nil {
 		return err
 	}
+	return c.confirmRecovery(ctx, survivor, flags)
+}
+
+func (c *Cluster) confirmRecovery(ctx context.Context, survivor *Node, flags string) error {
 	// The command refuses until the lost nodes have been silent for some seconds.
 	return c.Await(ctx, recoveryPatience, func(ctx context.Context) error {
 		return NewCLI(c.Bin, survivor).RunAll(ctx, "cluster recover"+flags)

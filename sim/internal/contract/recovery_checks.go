@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -215,7 +216,11 @@ func (d *disaster) checkMessages() {
 
 // checkDamageIsReported takes an offset that fetches refuse.
 func (d *disaster) checkDamageIsReported(at call.PartitionOffset, group model.GroupID) {
-	d.eventually("the status shows the damage", func() bool { return d.topic("t").Partitions[at.Partition].HasDataLoss() })
+	d.eventually("the status shows the damage", func() bool {
+		return slices.ContainsFunc(d.topic("t").Partitions[at.Partition].Warnings, func(warning string) bool {
+			return call.IsDataLoss(warning) && strings.Contains(warning, "no intact copy")
+		})
+	})
 	covers := func(r call.DamagedRange) bool { return r.Group == group && r.From <= at.Offset && at.Offset < r.To }
 	isPlanned := slices.ContainsFunc(d.plan.Planned, func(l call.Loss) bool { return l.Group == group })
 	d.require(!d.damageIsKnown || !isPlanned || slices.ContainsFunc(d.plan.Damaged, covers),

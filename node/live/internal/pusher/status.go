@@ -15,7 +15,7 @@ import (
 )
 
 // restoredText explains the state of a subscription that was restored from a backup.
-const restoredText = "restored from a backup; set the push URL and signing secret again to resume"
+const restoredText = "restored or recovered from a backup; set the push URL and signing secret again to resume"
 
 // Status describes a subscription's delivery, or returns nil if this node is not responsible for it.
 func (p *Pusher) Status(ctx context.Context, id model.SubscriptionID) *tapedeckv1.PushStatus {

@@ -418,7 +418,7 @@ func fromCluster(r *call.GetClusterResult, topics map[model.TopicID]string) *tap
 			Id: string(v.ID), Address: v.Address, Disk: uint64(v.Disk), Reachable: v.Reachable,
 			Draining: v.Draining, Leaving: v.Leaving, DiskLow: v.DiskLow, Rack: v.Rack, Failed: v.Health == model.NodeFailed,
 			SupportedVersion: uint32(v.SupportedVersion), PreparedVersion: uint32(v.PreparedVersion),
-			SignOfLife: v.SignOfLife,
+			SignOfLife: v.SignOfLife, OtherDirectory: v.OtherDirectory,
 		})
 	}
 	for i := range r.Groups {

@@ -49,6 +49,7 @@ const visibleTopic = ({ topic }: { topic: string }) => topic.replace(/:(compacte
 
 function nodeState(node: NodeInfo): [Tone, string] {
   if (!node.reachable) return ["bad", node.failed ? "Failed" : "Unreachable"];
+  if (node.otherDirectory) return ["bad", "Without its data"];
   if (node.diskLow) return ["warn", "Low disk space"];
   if (node.leaving) return ["info", "Leaving"];
   return node.draining ? ["info", "Draining"] : ["good", "Up"];
@@ -86,7 +87,7 @@ function summarize(cluster: GetClusterResponse) {
   const partitions = groups.filter((group) => group.kind === GroupKind.PARTITION);
   const unavailable = groups.filter(({ state }) => groupStates[state] === "bad").length;
   const degraded =
-    cluster.nodes.some((node) => !node.reachable || node.diskLow) ||
+    cluster.nodes.some((node) => !node.reachable || node.otherDirectory || node.diskLow) ||
     groups.some((group) => group.lacksReplicas || group.unrepaired);
   const health: [Tone, string] = unavailable
     ? ["bad", unavailable < groups.length ? "Partly unavailable" : "Unavailable"]

@@ -67,12 +67,8 @@ func (s *Search) Take(req *call.Read, resp call.Response, err *model.Error) *mod
 	if *req != s.read() {
 		return nil // another request was faster
 	}
-	if err != nil && err.Reason != model.ReasonOffsetTooOld {
-		return err
-	}
 	if err != nil {
-		s.takeLogStart(err.Start)
-		return nil
+		return s.takeRefusal(err)
 	}
 	result := resp.(*call.ReadResult)
 	if s.isBisecting {
@@ -91,14 +87,18 @@ func (s *Search) Take(req *call.Read, resp call.Response, err *model.Error) *mod
 	return nil
 }
 
-// takeLogStart follows a read of an offset that is deleted, or that only the compacted messages cover.
-func (s *Search) takeLogStart(start model.Offset) {
+// takeRefusal goes on after a read of an offset that is deleted, or that only the compacted messages cover.
+func (s *Search) takeRefusal(refusal *model.Error) *model.Error {
+	if refusal.Reason != model.ReasonOffsetTooOld {
+		return refusal
+	}
 	if !s.isBisecting {
 		s.isBisecting = true
 		s.high = s.boundary
 	}
-	s.low = min(start, s.high)
+	s.low = min(refusal.Start, s.high)
 	s.endBisection()
+	return nil
 }
 
 func (s *Search) takeCompacted(offset model.Offset, result *call.ReadResult) {

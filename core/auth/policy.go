@@ -99,8 +99,7 @@ func InvalidToken() *model.Error {
 	return model.Errorf(model.Unauthenticated, "the token is invalid or was revoked")
 }
 
-// Verify returns UNAUTHENTICATED if a caller's credential has expired or was revoked, and UNAVAILABLE while the policy
-// is suspended.
+// Verify returns UNAUTHENTICATED if a caller's credential has expired or was revoked.
 func (p Policy) Verify(c Caller, now model.Wall) *model.Error {
 	if c.Expires != 0 && now >= c.Expires {
 		return model.Errorf(model.Unauthenticated, "the token has expired")
@@ -108,13 +107,21 @@ func (p Policy) Verify(c Caller, now model.Wall) *model.Error {
 	if _, ok := p.Lookup(c.Token); c.Token != "" && !ok {
 		return InvalidToken()
 	}
-	if p.Suspended && c.Builtin == 0 {
-		// Clients of every release retry this reason, so they continue after the confirmation.
-		return model.Reasoned(model.Unavailable, model.ReasonNoLeader, time.Second,
-			"tokens and permissions are suspended after a recovery, until the holder of the admin token file "+
-				"reviews them and runs tapedeck cluster recover --confirm-access")
-	}
 	return nil
+}
+
+// SuspendedText begins the message of CheckSuspension's error.
+const SuspendedText = "tokens and permissions are suspended after a recovery"
+
+// CheckSuspension refuses a caller's request while the policy is suspended. Logins are not refused, because some
+// Kafka clients stop for good if one fails.
+func (p Policy) CheckSuspension(c Caller) *model.Error {
+	if !p.Suspended || c.Builtin != 0 {
+		return nil
+	}
+	// Clients of every release retry this reason, so they continue after the confirmation.
+	return model.Reasoned(model.Unavailable, model.ReasonNoLeader, time.Second, "%s, until the holder of the admin "+
+		"token file reviews them and runs tapedeck cluster recover --confirm-access", SuspendedText)
 }
 
 // RulesOf returns the rules that apply to a caller.

@@ -86,10 +86,14 @@ type RecoveryState struct {
 	Losses    []Loss         // by group, and then by age
 }
 
-// RecoveredGroups counts the losses, apart from the warnings about access.
+// RecoveredGroups counts the groups that have a loss. A warning about access is none.
 func (m *RecoveryState) RecoveredGroups() (count int) {
+	var counted model.GroupID
 	for i := range m.Losses {
-		if loss := &m.Losses[i]; loss.Kind != model.GroupMeta || loss.Name == MetadataLoss {
+		loss := &m.Losses[i]
+		isAboutAccess := loss.Kind == model.GroupMeta && loss.Name != MetadataLoss
+		if !isAboutAccess && loss.Group != counted {
+			counted = loss.Group
 			count++
 		}
 	}

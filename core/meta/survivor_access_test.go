@@ -73,7 +73,7 @@ func TestARecoveryFromABackupFailsClosed(t *testing.T) {
 			}
 			s := survivor.state
 			caller, _ := s.policy.Lookup(token.Hash)
-			if refusal := s.policy.Verify(caller, 0); (refusal != nil) != c.suspended {
+			if refusal := s.policy.CheckSuspension(caller); (refusal != nil) != c.suspended {
 				t.Errorf("the token gets %v", refusal)
 			}
 			if d, _ := s.Subscription("hooks/s"); d.Settings.Push.Restored != c.pushStopped {
@@ -90,7 +90,7 @@ func TestARecoveryFromABackupFailsClosed(t *testing.T) {
 			if s.clearLosses(); slices.ContainsFunc(s.recovery.Losses, isAccess) != c.suspended {
 				t.Errorf("after clearing, the losses are %+v", s.recovery.Losses)
 			}
-			if s.confirmAccess(); s.policy.Verify(caller, 0) != nil {
+			if s.confirmAccess(); s.policy.CheckSuspension(caller) != nil {
 				t.Error("the token is refused after the confirmation")
 			}
 		})

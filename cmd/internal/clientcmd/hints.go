@@ -14,6 +14,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/core/auth"
 )
 
 // explain adds to an error what a person can do about it.
@@ -45,6 +46,8 @@ func hintFor(e *client.Error) string {
 	switch {
 	case strings.Contains(e.Message, "server gave HTTP response to HTTPS client"):
 		return "nodes serve plain HTTP unless started with --tls-cert: use --server http://HOST:PORT"
+	case strings.Contains(e.Message, auth.SuspendedText):
+		return ""
 	case e.Code == connect.CodeUnauthenticated:
 		return "pass a valid token with --token-file or TAPEDECK_TOKEN, or a client certificate with --tls-cert"
 	case e.Code == connect.CodePermissionDenied:

@@ -26,7 +26,6 @@ type clusterRecoverCmd struct {
 }
 
 func (c *clusterRecoverCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
-	var err error
 	switch {
 	case len(c.Lost) > 0:
 		return c.recover(ctx, cl, p)
@@ -35,12 +34,16 @@ func (c *clusterRecoverCmd) run(ctx context.Context, cl *client.Client, p *print
 	case c.WithoutObjectStore:
 		return errors.New("--without-object-store needs --lost")
 	case c.Clear:
-		err = cl.ClearLosses(ctx)
+		if err := cl.ClearLosses(ctx); err != nil {
+			return err
+		}
 	case c.ConfirmAccess:
-		err = cl.ConfirmAccess(ctx)
-	}
-	if err != nil {
-		return err
+		if err := cl.ConfirmAccess(ctx); err != nil {
+			return err
+		}
+		return p.proto(&tapedeckv1.ConfirmAccessResponse{}, func() error {
+			return p.value(nil, "tokens and rules are in force; end the warnings with: tapedeck cluster recover --clear")
+		})
 	}
 	return listLosses(ctx, cl, p)
 }

@@ -18,6 +18,9 @@ func Check(catalog model.Catalog, caller auth.Caller, c call.Client, now model.W
 	if err := policy.Verify(caller, now); err != nil || caller.Builtin == auth.Admin {
 		return err
 	}
+	if err := policy.CheckSuspension(caller); err != nil {
+		return err
+	}
 	return checker{catalog, caller.Principal, policy.RulesOf(caller)}.call(c)
 }
 

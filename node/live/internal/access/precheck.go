@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -117,5 +118,7 @@ func (a *authenticator) currentRules(ctx context.Context, s *session, suffice fu
 		return rules, nil
 	}
 	err := a.awaitSync(ctx)
-	return a.policy.Load().RulesOf(s.Caller), err
+	policy := a.policy.Load()
+	// A suspended policy has no rules, and clients would take the denial as final.
+	return policy.RulesOf(s.Caller), cmp.Or(err, policy.CheckSuspension(s.Caller))
 }

@@ -91,11 +91,13 @@ function summarize(cluster: GetClusterResponse) {
     groups.some((group) => group.lacksReplicas || group.unrepaired);
   const health: [Tone, string] = unavailable
     ? ["bad", unavailable < groups.length ? "Partly unavailable" : "Unavailable"]
-    : degraded || cluster.accessSuspended
-      ? ["warn", "Degraded"]
-      : cluster.recoveryLosses > 0
-        ? ["warn", "Possible data loss"]
-        : ["good", "Healthy"];
+    : cluster.accessSuspended
+      ? ["bad", "Access suspended"]
+      : degraded
+        ? ["warn", "Degraded"]
+        : cluster.recoveryLosses > 0
+          ? ["warn", "Possible data loss"]
+          : ["good", "Healthy"];
   return { ...cluster, down, groups, partitions, health };
 }
 type Summary = ReturnType<typeof summarize>;

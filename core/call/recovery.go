@@ -73,7 +73,7 @@ type Loss struct {
 
 	Term     uint64       // the first raft term of the new history
 	Change   uint64       // the ID of the group's model.Change, which ends with the recovery
-	Issued   model.Offset // an Empty partition may have given out the offsets up to here, and some more
+	Issued   model.Offset // the partition may have given out the offsets up to here, and some more
 	Reported bool         // the survivor has set End, ResumeAt and LastTime
 }
 

@@ -41,6 +41,14 @@ type ReplicaCopy struct {
 	// A partition has the offsets from Start to LocalStart only in the object store.
 	Start, LocalStart model.Offset
 	Tail              []BatchEnd // a partition's batches from Committed to End
+	Compacted         CompactedLog
+}
+
+// CompactedLog describes a partition with its whole raft log applied.
+type CompactedLog struct {
+	Start, End model.Offset // it starts at Start, and is compacted up to End
+	// Its chunks are within [FirstPosition, EndPosition) of the partition that holds them.
+	FirstPosition, EndPosition model.Offset
 }
 
 // BatchEnd identifies a batch among those that different leaders have appended at an offset.
@@ -53,6 +61,9 @@ type BatchEnd struct {
 type DamagedRange struct {
 	Group    model.GroupID
 	From, To model.Offset
+	// CompactedPartition is set if these are the offsets of that partition whose chunks may be lost. Group is then the
+	// partition or the holder of its chunks, whichever is recovered.
+	CompactedPartition string
 }
 
 // LeadRecovery passes a RecoverCluster to the node with the newest metadata.
@@ -112,12 +123,17 @@ func codeReplicaCopy(c *wire.Codec, v *ReplicaCopy) {
 		wire.Uint(c, &b.Next)
 		wire.Int(c, &b.AppendTime)
 	})
+	wire.Uint(c, &v.Compacted.Start)
+	wire.Uint(c, &v.Compacted.End)
+	wire.Uint(c, &v.Compacted.FirstPosition)
+	wire.Uint(c, &v.Compacted.EndPosition)
 }
 
 func codeDamagedRange(c *wire.Codec, v *DamagedRange) {
 	wire.Uint(c, &v.Group)
 	wire.Uint(c, &v.From)
 	wire.Uint(c, &v.To)
+	wire.String(c, &v.CompactedPartition)
 }
 
 // Code implements wire.Coder.

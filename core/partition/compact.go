@@ -226,7 +226,7 @@ func (m *Machine) serveChunk(h host.Group, r *reader, chunk compaction.Chunk, fr
 	case r.locate != nil && r.locate.Where.Kind != model.StartTime && len(views) == 0:
 		m.located(h, r, r.offset, chunk.FirstTime) // a lag query can do with an estimate
 	case lost != nil || err != nil && err.Code == model.OutOfRange:
-		m.chunkLost(h, r, from, chunk.End)
+		m.chunkLost(h, r, from, chunk)
 	case err != nil:
 		m.finish(h, r, nil, err)
 	case r.locate != nil:
@@ -239,7 +239,7 @@ func (m *Machine) serveChunk(h host.Group, r *reader, chunk compaction.Chunk, fr
 }
 
 // chunkLost fails a read once a quorum has confirmed the index. A newer leader may have replaced the chunk.
-func (m *Machine) chunkLost(h host.Group, r *reader, from, to model.Offset) {
+func (m *Machine) chunkLost(h host.Group, r *reader, from model.Offset, chunk compaction.Chunk) {
 	if m.lead == nil {
 		m.finish(h, r, nil, h.NotLeader())
 		return
@@ -247,9 +247,14 @@ func (m *Machine) chunkLost(h host.Group, r *reader, from, to model.Offset) {
 	if r.lost == nil {
 		r.led = true
 		r.lost = model.Reasoned(model.DataLoss, model.ReasonObjectLost, 0,
-			"the compacted messages between offsets %d and %d are missing from the restored backup", from, to-1)
+			"the compacted messages between offsets %d and %d were lost in a restore or recovery, and others "+
+				"before offset %d may be; to go on, delete them with Kafka's DeleteRecords",
+			from, chunk.End-1, m.st.compacted.End())
 		m.index(h, r)
 		return
+	}
+	if m.lead.compactor != nil {
+		m.lead.compactor.ReportLostChunk(chunk, r.lost.Message)
 	}
 	m.finish(h, r, nil, r.lost)
 }

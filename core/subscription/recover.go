@@ -14,7 +14,8 @@ import (
 const lostGenerations = 1 << 20
 
 // Recover makes a copy of a survivor's machine the start of a new history. manifest is a backup that is newer than
-// the machine, or nil. recoveries counts this recovery and the earlier ones that the machine has missed.
+// the machine, or nil. recoveries is at least the number of recoveries so far, including any that the machine has
+// missed.
 func Recover(m *Machine, given group.Host, manifest []byte, recoveries uint64) error {
 	h, s := m.host.Of(given), &m.state
 	var saved call.CoordinatorBackup
@@ -42,7 +43,7 @@ func Recover(m *Machine, given group.Host, manifest []byte, recoveries uint64) e
 	for _, id := range s.ids() {
 		sub := s.subscriptions[id]
 		// Consumers that store their offsets use the generation as a fencing token, so it must not fall.
-		sub.generation += model.Generation(recoveries * lostGenerations)
+		sub.generation = max(sub.generation+lostGenerations, model.Generation(recoveries*lostGenerations))
 		for p := range sub.partitions {
 			// Lost dead letters have used later sequences, so their topic would take new ones for repetitions.
 			sub.partitions[p].letters = letters{}

@@ -291,11 +291,14 @@ func (x *Loss) GetDamaged() []*DamagedOffsets {
 
 // DamagedOffsets are those from first_offset up to but excluding end_offset.
 type DamagedOffsets struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	FirstOffset   uint64                 `protobuf:"varint,1,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
-	EndOffset     uint64                 `protobuf:"varint,2,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	FirstOffset uint64                 `protobuf:"varint,1,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
+	EndOffset   uint64                 `protobuf:"varint,2,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
+	// If set, these are offsets of this "TOPIC/PARTITION". Its compacted messages are kept in a second group, and may be
+	// lost because the two groups survive at different ages.
+	CompactedPartition string `protobuf:"bytes,3,opt,name=compacted_partition,json=compactedPartition,proto3" json:"compacted_partition,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *DamagedOffsets) Reset() {
@@ -340,6 +343,13 @@ func (x *DamagedOffsets) GetEndOffset() uint64 {
 		return x.EndOffset
 	}
 	return 0
+}
+
+func (x *DamagedOffsets) GetCompactedPartition() string {
+	if x != nil {
+		return x.CompactedPartition
+	}
+	return ""
 }
 
 // LostOffsets bounds the messages that a partition may have lost.
@@ -667,11 +677,12 @@ const file_tapedeck_v1_recovery_proto_rawDesc = "" +
 	"start_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x12\x18\n" +
 	"\apending\x18\a \x01(\bR\apending\x120\n" +
 	"\x14without_object_store\x18\b \x01(\bR\x12withoutObjectStore\x125\n" +
-	"\adamaged\x18\t \x03(\v2\x1b.tapedeck.v1.DamagedOffsetsR\adamaged\"R\n" +
+	"\adamaged\x18\t \x03(\v2\x1b.tapedeck.v1.DamagedOffsetsR\adamaged\"\x83\x01\n" +
 	"\x0eDamagedOffsets\x12!\n" +
 	"\ffirst_offset\x18\x01 \x01(\x04R\vfirstOffset\x12\x1d\n" +
 	"\n" +
-	"end_offset\x18\x02 \x01(\x04R\tendOffset\"t\n" +
+	"end_offset\x18\x02 \x01(\x04R\tendOffset\x12/\n" +
+	"\x13compacted_partition\x18\x03 \x01(\tR\x12compactedPartition\"t\n" +
 	"\vLostOffsets\x12!\n" +
 	"\ffirst_offset\x18\x01 \x01(\x04R\vfirstOffset\x12\x1d\n" +
 	"\n" +

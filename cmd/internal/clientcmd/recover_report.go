@@ -111,8 +111,7 @@ func lossState(l *tapedeckv1.Loss) string {
 func showLossDetails(p *printer, l *tapedeckv1.Loss, accessSuspended bool) {
 	isPlanned := l.GetStartTime() == nil
 	for _, d := range l.GetDamaged() {
-		p.facts("DAMAGED", fmt.Sprintf("%s also loses offsets %d to %d, which its survivor cannot read",
-			l.GetGroup(), d.GetFirstOffset(), d.GetEndOffset()-1))
+		p.facts("DAMAGED", damageText(l, d))
 	}
 	if ref, isPush := strings.CutPrefix(l.GetGroup(), call.PushLossPrefix); isPush {
 		p.facts("PUSH", ref+" posts nothing after the recovery until you set its URL and secret again, "+
@@ -126,6 +125,14 @@ func showLossDetails(p *printer, l *tapedeckv1.Loss, accessSuspended bool) {
 		text = "after the recovery, " + text
 	}
 	p.facts("ACCESS", text)
+}
+
+func damageText(l *tapedeckv1.Loss, d *tapedeckv1.DamagedOffsets) string {
+	offsets := fmt.Sprintf("offsets %d to %d", d.GetFirstOffset(), d.GetEndOffset()-1)
+	if partition := d.GetCompactedPartition(); partition != "" {
+		return fmt.Sprintf("%s may lose its compacted messages at %s, however old they are", partition, offsets)
+	}
+	return fmt.Sprintf("%s also loses %s, which its survivor cannot read", l.GetGroup(), offsets)
 }
 
 // accessWarning returns "" unless a recovery has affected tokens, rules or push settings.

@@ -87,6 +87,13 @@ type Compactor struct {
 
 	growth growth
 
+	// The first chunk that a read has found to be lost:
+	lost struct {
+		chunk   Chunk
+		since   model.Mono
+		problem string
+	}
+
 	// Deletion of unused chunks:
 	deleted  model.Offset // the position below which it is done
 	deleting struct {
@@ -339,6 +346,19 @@ func (c *Compactor) Applied(fits bool) {
 	}
 }
 
+// ReportLostChunk makes Status report a stall for as long as the index lists a chunk, because no pass can read it.
+func (c *Compactor) ReportLostChunk(chunk Chunk, problem string) {
+	if !c.listsLostChunk() {
+		c.lost.chunk = chunk
+		c.lost.since = c.h.Now()
+		c.lost.problem = problem
+	}
+}
+
+func (c *Compactor) listsLostChunk() bool {
+	return c.lost.problem != "" && slices.Contains(c.log.Index().Chunks, c.lost.chunk)
+}
+
 // Status describes the partition's compaction.
 func (c *Compactor) Status() *call.CompactionStatus {
 	x := c.log.Index()
@@ -346,6 +366,10 @@ func (c *Compactor) Status() *call.CompactionStatus {
 		Running: c.pass != nil, Problem: c.problem}
 	if c.waitingSince != 0 {
 		s.StalledFor = c.h.Now().Sub(c.waitingSince)
+	}
+	if c.listsLostChunk() {
+		s.Problem = c.lost.problem
+		s.StalledFor = max(s.StalledFor, c.h.Now().Sub(c.lost.since))
 	}
 	if c.pass != nil {
 		s.Percent = c.pass.percent()

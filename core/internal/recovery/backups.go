@@ -58,6 +58,7 @@ func (b *backupScan) usesNode(n model.NodeID) bool {
 
 // addBackup completes the loss as the survivor's node will.
 func (c *choice) addBackup(saved *manifest) {
+	c.hasBackup = saved.data != nil
 	if saved.index > c.survivor.Applied {
 		c.backupTime = saved.written
 	}

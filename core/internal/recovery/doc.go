@@ -13,9 +13,9 @@
 //
 // In a survey, every node that can be reached reports its replicas and what it hears of the others (inspect.go,
 // survey.go). Any sign that a lost data directory lives ends the operation (signs.go, checks.go).
-// The longest log of each group wins (plan.go), and its backup adds to that (backups.go). A recent backup is watched
-// for a while, because the lost nodes may still be writing it. A plan that loses more than the last one shown is not
-// carried out (growth.go).
+// The longest log of each group wins (plan.go), and its backup adds to that (backups.go). Compacted messages depend on
+// two groups (chunks.go). A recent backup is watched for a while, because the lost nodes may still be writing it. A
+// plan that loses more than the last one shown is not carried out (growth.go).
 //
 // Installing the metadata, or declaring, is the one step that cannot be undone: all nodes then refuse the lost data
 // directories, so the survivors' logs stand still for the second survey. The catalog records each later step. Any node

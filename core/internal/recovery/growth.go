@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -27,11 +28,13 @@ func growth(earlier, plan *call.RecoveryStatus) string {
 	}
 	for _, r := range plan.Damaged {
 		covers := func(known call.DamagedRange) bool {
-			return known.Group == r.Group && known.From <= r.From && r.To <= known.To
+			isSamePartition := known.Group == r.Group && known.CompactedPartition == r.CompactedPartition
+			return isSamePartition && known.From <= r.From && r.To <= known.To
 		}
 		if !slices.ContainsFunc(earlier.Damaged, covers) {
 			i := slices.IndexFunc(plan.Planned, func(l call.Loss) bool { return l.Group == r.Group })
-			return fmt.Sprintf("offsets %d to %d of %s are damaged", r.From, r.To-1, plan.Planned[i].Name)
+			name := cmp.Or(r.CompactedPartition, plan.Planned[i].Name)
+			return fmt.Sprintf("offsets %d to %d of %s are damaged", r.From, r.To-1, name)
 		}
 	}
 	return ""

@@ -26,7 +26,10 @@ func (s *Service) Inspect(req *call.InspectNode) (*call.NodeInspection, *model.E
 		report.StoreProblem = problem.Error()
 	}
 	for _, id := range h.Groups() {
-		report.Copies = append(report.Copies, describe(h.Replica(id)))
+		r := h.Replica(id)
+		c := describe(r)
+		c.Compacted = describeCompaction(r, &c)
+		report.Copies = append(report.Copies, c)
 	}
 	return report, nil
 }

@@ -115,7 +115,7 @@ func (m *metadataCopy) install(s *Service, survivors []candidate) (uint64, *mode
 	for _, c := range survivors[1:] {
 		learners = append(learners, c.Replica)
 	}
-	term := nextTerm(survivors)
+	term := nextTerm(m.machine().Catalog(), survivors)
 	m.history.install(term, learners)
 	s.host.Warn("the metadata continues from this node alone, and may have lost changes; see tapedeck cluster recover")
 	return term, nil

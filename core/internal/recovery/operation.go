@@ -232,6 +232,7 @@ func isRecovering(n *surveyed) bool { return n.report.Recovers }
 func (o *operation) plan() (*call.RecoveryStatus, *model.Error) {
 	plan := o.service.recorded()
 	plan.Refused = o.refused
+	plan.Damaged = lostChunks(o.catalogs()[0], o.survey.candidates(), o.scan.choices)
 	for _, n := range o.survey.survivors() {
 		plan.Survivors = append(plan.Survivors, n.ID)
 	}

@@ -15,6 +15,7 @@ type choice struct {
 	survivor   candidate // with a zero copy if there is none
 	isUnlisted bool      // the catalog has dropped the survivor, and its node has not learned that
 	damaged    []call.DamagedRange
+	hasBackup  bool
 	backupTime model.Wall // as in RecoveryStatus
 }
 
@@ -140,8 +141,10 @@ func hasQuorum(found []candidate) bool {
 	return hasMajority(longest.Voters) && (len(longest.OutgoingVoters) == 0 || hasMajority(longest.OutgoingVoters))
 }
 
-func nextTerm(found []candidate) uint64 {
-	var highest uint64
+// nextTerm returns the first term of a new history. It is above those of earlier recoveries, even if the replicas have
+// missed them.
+func nextTerm(catalog model.Catalog, found []candidate) uint64 {
+	highest := StateOf(catalog).Round * lostTerms
 	for _, r := range found {
 		highest = max(highest, r.Term)
 	}
@@ -156,7 +159,9 @@ func (p *planner) chooseSurvivor(g *model.Group, listed []candidate) (choice, *m
 	if p.usesUnlisted {
 		found = slices.Concat(listed, slices.DeleteFunc(slices.Clone(p.candidates[g.ID]), isListed))
 	}
-	c := choice{loss: call.Loss{Group: g.ID, Kind: g.Kind, Name: nameOf(p.catalog, g), Term: nextTerm(found)}}
+	c := choice{loss: call.Loss{Group: g.ID, Kind: g.Kind, Name: nameOf(p.catalog, g), Term: nextTerm(p.catalog, found)}}
+	// The survivor may have missed an earlier recovery, after which the lost replicas gave out higher offsets.
+	c.loss.Issued = StateOf(p.catalog).ResumedAt
 	// A replica that was still waiting for its first snapshot has nothing.
 	usable := slices.DeleteFunc(slices.Clone(found), func(r candidate) bool { return r.LastIndex == 0 })
 	if len(usable) == 0 {

@@ -113,11 +113,7 @@ func (t *takeover) build(r Replica, loss *call.Loss, round uint64) (*history, er
 			newer = t.manifest.data
 			loss.LastTime = t.manifest.written
 		}
-		recoveries := uint64(1)
-		if loss.Empty {
-			recoveries = round
-		}
-		err = subscription.Recover(m, next, newer, recoveries)
+		err = subscription.Recover(m, next, newer, round)
 	}
 	return next, err
 }

@@ -49,11 +49,16 @@ func (d *disaster) awaitCompaction() {
 }
 
 func (d *disaster) checkCompacted() {
+	for _, r := range d.plan.Damaged {
+		if r.CompactedPartition != "" {
+			d.must(&call.DeleteRecords{Topic: "c", Before: r.To}) // as the manual says
+		}
+	}
 	update := d.keyed("a")
 	d.must(update)
 	d.scheduleKey("scheduled after", time.Second)
 	want := []string{"a", "scheduled after"}
-	if !slices.ContainsFunc(d.losses, func(l call.Loss) bool { return l.Empty }) {
+	if !d.Objects.ChunksLost && !slices.ContainsFunc(d.losses, func(l call.Loss) bool { return l.Empty }) {
 		want = append(want, "kept", "scheduled before")
 	}
 	d.resolves(func() string {

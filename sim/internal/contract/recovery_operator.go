@@ -106,8 +106,10 @@ func (d *disaster) makeMistakes() {
 	case 3:
 		// As a StatefulSet does. The nodes wait to join.
 		for _, n := range d.lost[:1+d.rand.IntN(len(d.lostIDs()))] {
-			n.Wipe()
-			n.Start()
+			if d.isNeededForQuorum(n) {
+				n.Wipe()
+				n.Start()
+			}
 		}
 		d.untouched = nil
 		d.expectDamage()
@@ -120,6 +122,19 @@ func (d *disaster) makeMistakes() {
 		q.WithoutStore = false
 		d.tryRefused("an outage of the store", q)
 	}
+}
+
+// isNeededForQuorum reports whether a lost node could not simply be rebuilt. One that is rebuilt is no longer lost, and
+// the command rightly asks to take it off the list.
+func (d *disaster) isNeededForQuorum(n *world.Node) bool {
+	leader := d.LeaderOf(model.MetaGroup)
+	if leader == nil {
+		return true
+	}
+	isOnNode := func(r model.Replica) bool { return r.Node == n.ID }
+	return slices.ContainsFunc(leader.Host.Shard().Catalog().Groups(), func(g *model.Group) bool {
+		return d.LeaderOf(g.ID) == nil && slices.ContainsFunc(g.Replicas, isOnNode)
+	})
 }
 
 // confirmGrownLoss loses the object store between the plan and the confirmation.
@@ -172,6 +187,7 @@ func (d *disaster) makePlan() {
 	}
 	d.require(r.err == nil, "the plan failed: %v", r.err)
 	d.plan = r.result.(*call.RecoveryStatus)
+	d.NotePlan(d.plan)
 	d.requireUnchanged("a plan")
 }
 
@@ -232,7 +248,10 @@ func (d *disaster) confirm() string {
 	if r.err != nil && r.err.Code == model.FailedPrecondition {
 		// A survivor that has crashed may know less to be committed. The operator reads the plan again.
 		if again := d.await(d.send(d.anyNode(), d.request(false))); again.err == nil {
-			d.plan.Planned = append(d.plan.Planned, again.result.(*call.RecoveryStatus).Planned...)
+			plan := again.result.(*call.RecoveryStatus)
+			d.plan.Planned = append(d.plan.Planned, plan.Planned...)
+			d.plan.Damaged = append(d.plan.Damaged, plan.Damaged...)
+			d.NotePlan(plan)
 		}
 	}
 	if r.err != nil {

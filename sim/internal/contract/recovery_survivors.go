@@ -20,7 +20,7 @@ import (
 
 func (d *disaster) prepareSurvivors() {
 	d.noteQuorums()
-	switch d.rand.IntN(6) {
+	switch d.rand.IntN(7) {
 	case 0: // they are current
 	case 1:
 		d.startChanges()
@@ -32,6 +32,8 @@ func (d *disaster) prepareSurvivors() {
 		d.deposeSurvivor()
 		d.useLostNodes()
 		d.tryWhileLostNodesRun()
+	case 4:
+		d.cutOneLink()
 	default:
 		d.replaceSurvivor()
 	}
@@ -65,6 +67,20 @@ func (d *disaster) cutOffSurvivors() {
 			d.Net.CutBoth(survivor.ID, n.ID)
 		}
 	}
+}
+
+// cutOneLink leaves the survivors current in some groups and behind in others, while a topic is compacted.
+func (d *disaster) cutOneLink() {
+	d.awaitCompaction()
+	d.try(&call.TransferPartition{Topic: "c", To: d.lost[0].ID})
+	d.try(&call.TransferPartition{Topic: model.ChunkTopicName("c"), To: d.lost[1].ID})
+	d.wait(time.Second)
+	unreachable := random.Pick(d.rand, d.lost[:2]...)
+	for _, survivor := range d.survivors {
+		d.Net.CutBoth(survivor.ID, unreachable.ID)
+	}
+	d.await(d.send(d.lost[0], d.keyed("a", "a")))
+	d.wait(10 * time.Second)
 }
 
 // deposeSurvivor leaves a leader with entries that are never committed. They can outnumber those of its successors.

@@ -52,6 +52,7 @@ func (s *scenario) recoverCluster(c *command) {
 		return
 	}
 	status := result.(*call.RecoveryStatus)
+	s.World.NotePlan(status)
 	for _, l := range slices.Concat(status.Recorded, status.Planned) {
 		if l.WithoutStore {
 			l.Name += ", without its backup,"
@@ -67,6 +68,11 @@ func (s *scenario) recoverCluster(c *command) {
 			s.print("%s continues on %s, and may have lost [%d, %d)", l.Name, l.Survivor, l.Committed, l.ResumeAt)
 		default:
 			s.print("%s continues on %s", l.Name, l.Survivor)
+		}
+	}
+	for _, r := range status.Damaged {
+		if explain && r.CompactedPartition != "" {
+			s.print("%s may lose its compacted messages in [%d, %d)", r.CompactedPartition, r.From, r.To)
 		}
 	}
 	if explain && len(status.Refused) > 0 {

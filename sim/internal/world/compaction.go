@@ -77,10 +77,20 @@ func (c *compactionChecks) noteCommitted(g model.GroupID, entry []byte) {
 	}
 }
 
+// NotePlan allows the loss of chunks if the plan of a recovery has warned of it. See "Compacted topics" in
+// docs/operations/recovery.md.
+func (w *World) NotePlan(plan *call.RecoveryStatus) {
+	for _, r := range plan.Damaged {
+		if r.CompactedPartition != "" {
+			w.Objects.ChunksLost = true
+		}
+	}
+}
+
 // check runs after a replica of any partition has applied entries.
 func (c *compactionChecks) check(n *Node, view *replica.View, m *partition.Machine) {
 	// A restore imports the two groups from manifests of different times, and reports what is missing.
-	if objects := n.World.Objects; objects.RolledBack || objects.Restored {
+	if objects := n.World.Objects; objects.RolledBack || objects.Restored || objects.ChunksLost {
 		return
 	}
 	if l := c.byOwner[view.Group]; l != nil && view.Applied > l.applied {

@@ -41,6 +41,8 @@ type Objects struct {
 	Down    bool // requests fail
 	Stalled bool // requests wait
 	Damaged bool // a scenario has destroyed an object
+	// ChunksLost is set by NotePlan.
+	ChunksLost bool
 
 	RefusesPut, RefusesDelete bool
 

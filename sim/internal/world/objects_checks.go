@@ -200,7 +200,7 @@ func (b *Objects) checkResponse(request call.Client, result call.ClientResult, e
 	if err == nil || err.Reason != model.ReasonObjectLost && err.Reason != model.ReasonObjectStore {
 		return
 	}
-	if err.Reason == model.ReasonObjectLost && !b.Damaged {
+	if err.Reason == model.ReasonObjectLost && !b.Damaged && !b.ChunksLost {
 		b.w.Violate(lossIsReal, "%T failed: %v", request, err)
 	}
 	if get, ok := request.(*call.GetTopic); ok && get.Locate != nil && get.Locate.Kind == model.StartEventTime {

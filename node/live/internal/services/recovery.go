@@ -70,7 +70,8 @@ func fromRecoveryStatus(r *call.RecoveryStatus) *tapedeckv1.RecoverClusterRespon
 	}
 	for _, d := range r.Damaged {
 		loss := out.GetPlanned()[slices.IndexFunc(r.Planned, func(l call.Loss) bool { return l.Group == d.Group })]
-		loss.Damaged = append(loss.Damaged, &tapedeckv1.DamagedOffsets{FirstOffset: uint64(d.From), EndOffset: uint64(d.To)})
+		loss.Damaged = append(loss.Damaged, &tapedeckv1.DamagedOffsets{FirstOffset: uint64(d.From), EndOffset: uint64(d.To),
+			CompactedPartition: d.CompactedPartition})
 	}
 	return out
 }

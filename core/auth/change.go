@@ -156,7 +156,7 @@ func (p *Policy) grant(r Rule) *model.Error {
 	case ok:
 	case len(p.Rules) >= maxRules:
 		return limitReached(maxRules, "rules; use prefixes")
-	case len(p.RulesOf(Caller{Principal: r.Principal})) >= maxPrincipalRules:
+	case len(p.grantedTo(r.Principal)) >= maxPrincipalRules:
 		return limitReached(maxPrincipalRules, "rules for one principal; use prefixes")
 	default:
 		p.Rules = with(p.Rules, i, r)

@@ -132,8 +132,12 @@ func (p Policy) RulesOf(c Caller) Rules {
 	if p.Suspended {
 		return nil
 	}
-	from := sort.Search(len(p.Rules), func(i int) bool { return p.Rules[i].Principal >= c.Principal })
-	to := sort.Search(len(p.Rules), func(i int) bool { return p.Rules[i].Principal > c.Principal })
+	return p.grantedTo(c.Principal)
+}
+
+func (p Policy) grantedTo(principal string) Rules {
+	from := sort.Search(len(p.Rules), func(i int) bool { return p.Rules[i].Principal >= principal })
+	to := sort.Search(len(p.Rules), func(i int) bool { return p.Rules[i].Principal > principal })
 	return p.Rules[from:to:to]
 }
 

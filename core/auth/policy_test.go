@@ -94,8 +94,10 @@ func TestLimits(t *testing.T) {
 	}
 	create := Change{Op: CreateToken, Token: Token{Hash: HashOf("new"), Created: 9}}
 	for _, c := range []Change{create, {Op: GrantPermission, Rule: Rule{"p", Publish, "a"}}} {
-		if _, err := p.Apply(&c, 1); err == nil {
-			t.Errorf("%+v exceeded the limit", c)
+		for _, p.Suspended = range []bool{true, false} {
+			if _, err := p.Apply(&c, 1); err == nil {
+				t.Errorf("%+v exceeded the limit", c)
+			}
 		}
 	}
 	create.Token.Created = 10

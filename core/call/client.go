@@ -303,7 +303,7 @@ type (
 		OldestTime    model.Wall // append time at the cursor; 0: nothing unacked
 		Err           *model.Error
 		Bytes         uint64 // of all retained messages
-		Gaps          Gaps
+		Gaps          *Gaps  // nil if there are none; a slice would keep programs from comparing this type
 	}
 	// ListSubscriptions lists definitions, of one topic or all.
 	ListSubscriptions struct{ Topic string }

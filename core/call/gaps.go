@@ -34,3 +34,11 @@ func (gaps Gaps) HighWatermark(start, next model.Offset) model.Offset {
 	}
 	return next
 }
+
+// KnownGaps returns the partition's gaps, if it has any.
+func (p *SubscriptionPartition) KnownGaps() Gaps {
+	if p.Gaps == nil {
+		return nil
+	}
+	return *p.Gaps
+}

@@ -199,7 +199,9 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 		done := func(l *call.Located, err *model.Error) {
 			if p.Err = err; err == nil {
 				p.HighWatermark, p.LogStart, p.Bytes = l.HighWatermark, l.LogStart, l.Bytes
-				p.Gaps = l.Gaps
+				if len(l.Gaps) > 0 {
+					p.Gaps = new(l.Gaps)
+				}
 				p.Lag = l.Gaps.Count(max(cur.Cursor, l.LogStart), l.HighWatermark)
 				if p.Lag > 0 {
 					p.OldestTime = l.OldestTime

@@ -110,7 +110,7 @@ func (w *World) checkLag(result call.ClientResult) {
 		return
 	}
 	for _, p := range r.Partitions {
-		if from := max(p.Cursor, p.LogStart); p.Err == nil && p.Lag != p.Gaps.Count(from, p.HighWatermark) {
+		if from := max(p.Cursor, p.LogStart); p.Err == nil && p.Lag != p.KnownGaps().Count(from, p.HighWatermark) {
 			w.Violate("lag counts kept messages", "%s reports %+v", r.Subscription.Ref(), p)
 		}
 	}

@@ -22,7 +22,7 @@ func RetentionUsed(topic model.TopicSettings, partitions []call.SubscriptionPart
 			used = max(used, float64(age)/float64(cmp.Or(topic.RetentionTime, model.DefaultRetention)))
 		}
 		if topic.RetentionBytes > 0 {
-			backlog := float64(p.Bytes) * float64(p.Lag) / float64(p.Gaps.Count(p.LogStart, p.HighWatermark))
+			backlog := float64(p.Bytes) * float64(p.Lag) / float64(p.KnownGaps().Count(p.LogStart, p.HighWatermark))
 			used = max(used, backlog/float64(topic.RetentionBytes))
 		}
 	}

@@ -383,7 +383,7 @@ func (d *Dispatcher) fromGetSubscription(
 		sp := &tapedeckv1.SubscriptionPartition{
 			Partition: uint32(p.Partition), Cursor: uint64(p.Cursor), HighWatermark: uint64(p.HighWatermark),
 			LogStart: uint64(p.LogStart), Lag: p.Lag, Leased: p.Leased, Owner: string(p.Owner), Error: d.wireStatus(p.Err),
-			Redeliveries: p.Returned, RedeliveryIn: span(subscription.RedeliveryIn(p.Waits)), Gaps: fromGaps(p.Gaps),
+			Redeliveries: p.Returned, RedeliveryIn: span(subscription.RedeliveryIn(p.Waits)), Gaps: fromGaps(p.KnownGaps()),
 		}
 		if p.Err == nil {
 			sp.Error = d.wireStatus(deliveryError(p))

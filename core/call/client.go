@@ -141,6 +141,8 @@ type (
 		FlowControl FlowControl
 		// Peek makes the pull only wait. It returns without messages as soon as there are some.
 		Peek bool
+		// Client is shown with the member from cluster version 6 on.
+		Client ClientInfo
 	}
 	// PullResult holds whole batches per range; only [From, To) is delivered.
 	PullResult struct {
@@ -192,7 +194,8 @@ type (
 		// they use no attempt and have no delay.
 		Unsent bool
 		// Error says why processing failed. It is shortened as by NackError, and a dead letter carries
-		// that of its last attempt. It is dropped before cluster version 3.
+		// that of its last attempt. It is dropped before cluster version 3. With Unsent, it says that the
+		// consumer's dependency has failed, which only the diagnosis shows.
 		Error string
 		// Reject dead-letters the messages at once. It needs a dead-letter topic and cluster version 3.
 		Reject bool
@@ -304,6 +307,10 @@ type (
 		Err           *model.Error
 		Bytes         uint64 // of all retained messages
 		Gaps          *Gaps  // nil if there are none; a slice would keep programs from comparing this type
+		// Published counts the messages that were appended during Description.Health.Window. It is measured
+		// only if the oldest unacknowledged message is older than that.
+		Published      uint64
+		PublishedKnown bool
 	}
 	// ListSubscriptions lists definitions, of one topic or all.
 	ListSubscriptions struct{ Topic string }

@@ -38,6 +38,7 @@ type Grant struct {
 	Detached *Detached // if set, the request has another kind
 
 	FlowControl FlowControl // as in Pull; it needs cluster version 5
+	Client      ClientInfo  // it needs cluster version 6
 }
 
 // Granted answers Grant. With a PullSequence seen before, Ranges are those of
@@ -142,6 +143,8 @@ type NackCursors struct {
 	Unsent     bool   // see Nack; selects the kind, which needs cluster version 3
 
 	Detail *NackDetail // likewise; it has no effect with Unsent
+	// Unavailable, with Unsent, is the error of a dependency for the diagnosis. It needs cluster version 6.
+	Unavailable string
 }
 
 // ExtendLeases sets the time left for the leases up to those that hold the
@@ -196,6 +199,7 @@ type MemberState struct {
 	Partitions []model.Partition
 	Leased     uint64        // messages that are out with it
 	StalledFor time.Duration // it has held others up for so long; 0: it has not
+	Client     ClientInfo    // of its latest pull; it needs cluster version 6
 }
 
 // CursorState is one partition's.
@@ -207,6 +211,10 @@ type CursorState struct {
 	Leased    uint64 // messages delivered and not acked
 	Returned  uint64 // deliveries that ended without an ack, ever
 	Waits     string // what holds up delivery; empty: nothing, or not for long
+
+	// These need cluster version 6. Before it, the gateway derives Obstacle from Waits.
+	Obstacle Obstacle
+	Health   PartitionHealth
 }
 
 // Description answers Describe.
@@ -215,6 +223,7 @@ type Description struct {
 	ExpiresIn  time.Duration // unless somebody uses it; 0: it does not expire, or is in use
 	Members    []MemberState
 	Cursors    []CursorState
+	Health     Health // it needs cluster version 6
 }
 
 // Kinds of coordinator calls.

@@ -75,7 +75,10 @@ func grantFields() tagged.Fields[any] {
 		wire.Uint(c, &f.Buffer)
 		wire.Uint(c, &f.Concurrency)
 	}
-	return tagged.Of(tagged.Value(1, "flow control per partition", compat.V5, flow, code))
+	client := from(func(m *Grant) *ClientInfo { return &m.Client })
+	return tagged.Of(
+		tagged.Value(1, "flow control per partition", compat.V5, flow, code),
+		tagged.Value(2, diagnosing, compat.V6, client, codeClientInfo))
 }
 
 func deliverFields() tagged.Fields[any] {

@@ -72,6 +72,12 @@ func clientCalls() []row {
 		{call: is[Seek](), since: v1, result: is[SeekResult](),
 			effect: writes, wait: noWait, audit: always,
 			access: needs(auth.Manage, func(c *Seek) string { return c.Subscription })},
+		{call: is[PauseSubscription](), since: compat.V6, feature: pausing, result: is[DeliveryPaused](),
+			effect: writes, wait: noWait, audit: always,
+			access: needs(auth.Manage, func(c *PauseSubscription) string { return c.Subscription })},
+		{call: is[SkipMessage](), since: compat.V6, feature: skipping, result: is[SkipMessageResult](),
+			effect: writes, wait: noWait, audit: always,
+			access: needs(auth.Manage, func(c *SkipMessage) string { return c.Subscription })},
 		{call: is[Snapshot](), since: v1, result: is[SnapshotsResult](),
 			effect: writes, wait: noWait, audit: always,
 			access: needs(auth.Manage, func(c *Snapshot) string { return c.Subscription })},
@@ -254,7 +260,7 @@ func coordinatorRequests() []row {
 		{call: is[AckCursors](), kind: 36, since: v1, response: is[Acked](),
 			effect: writes, repeatable: always, wait: noWait, fields: ackCursorsFields()},
 		// A repeated nack without a sequence number would count two attempts. Its lease ends anyway.
-		{call: is[NackCursors](), kind: 44, since: v1, response: is[Acked](),
+		{call: is[NackCursors](), kind: 44, since: v1, response: is[Acked](), fields: nackCursorsFields(),
 			effect: writes, wait: noWait,
 			repeatable: from(func(r *NackCursors) bool { return r.Sequence != 0 }),
 			variants: []variant{
@@ -273,6 +279,11 @@ func coordinatorRequests() []row {
 			effect: updatesSession, repeatable: always, wait: noWait},
 		// A repeated seek would undo the acks that followed the first one.
 		{call: is[MoveCursors](), kind: 38, since: v1, response: is[Moved](),
+			effect: writes, repeatable: never, wait: noWait},
+		// A late repeat could undo another operator's pause or resume, or skip a message again after a seek.
+		{call: is[PauseDelivery](), kind: 156, since: compat.V6, response: is[DeliveryPaused](),
+			effect: writes, repeatable: never, wait: noWait},
+		{call: is[SkipDelivery](), kind: 158, since: compat.V6, response: is[Empty](),
 			effect: writes, repeatable: never, wait: noWait},
 		// A repeated deletion could remove a newer snapshot of the same name.
 		{call: is[KeepCursors](), kind: 46, since: v1, response: is[KeptCursors](),
@@ -441,7 +452,7 @@ func responses() []row {
 		{call: is[Delivered](), kind: 35, since: v1},
 		{call: is[Acked](), kind: 37, since: v1},
 		{call: is[Moved](), kind: 39, since: v1},
-		{call: is[Description](), kind: 43, since: v1},
+		{call: is[Description](), kind: 43, since: v1, fields: descriptionFields()},
 		{call: is[KeptCursors](), kind: 48, since: v1},
 		{call: is[ProducerOpened](), kind: 71, since: v1},
 		{call: is[Done](), kind: 73, since: v1},
@@ -451,6 +462,7 @@ func responses() []row {
 		{call: is[GrantWatched](), kind: 147, since: v2},
 		{call: is[Assignment](), kind: 152, since: compat.V5},
 		{call: is[WatchChanges](), kind: 155, since: compat.V5},
+		{call: is[DeliveryPaused](), kind: 157, since: compat.V6},
 		{call: is[RecoveryStatus](), kind: 162, since: compat.V5, fields: recoveryStatusFields()},
 		{call: is[ReplicaReport](), kind: 165, since: compat.V5},
 		{call: is[NodeInspection](), kind: 173, since: compat.V6},

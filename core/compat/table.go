@@ -89,6 +89,7 @@ var table = [...]struct {
 		{149, 150, V3}, // Read and FollowerRead with a message count
 		{151, 152, V5}, // ReportMember
 		{153, 155, V5}, // watch sessions
+		{156, 158, V6}, // pausing a subscription, skipping a message
 		{160, 160, V3}, // OwnAncestor
 		{161, 168, V5}, // recovery of a lost quorum
 		{172, 175, V6}, // planning a recovery; see SentAtAnyVersion
@@ -118,10 +119,12 @@ var table = [...]struct {
 		{1, 1, V1}, {2, 2, V2}, {3, 3, V3}, {4, 4, V4}, {5, 5, V5},
 	}},
 
-	CoordinatorCommand:     {"coordinator command format", []numbers{{5, 5, V1}}},
-	CoordinatorCommandKind: {"coordinator command", []numbers{{1, 19, V1}, {20, 23, V2}, {24, 25, V3}, {36, 40, V3}}},
+	CoordinatorCommand: {"coordinator command format", []numbers{{5, 5, V1}}},
+	CoordinatorCommandKind: {"coordinator command", []numbers{
+		{1, 19, V1}, {20, 23, V2}, {24, 25, V3}, {26, 28, V6}, {36, 40, V3},
+	}},
 	CoordinatorSnapshot: {"coordinator snapshot format", []numbers{
-		{7, 8, V1}, {9, 9, V2}, {10, 10, V3}, {11, 11, V4}, {12, 12, V5},
+		{7, 8, V1}, {9, 9, V2}, {10, 10, V3}, {11, 11, V4}, {12, 12, V5}, {13, 13, V6},
 	}},
 
 	TieredObject: {"object format", []numbers{{1, 1, V2}}},

@@ -196,6 +196,11 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 	for i, cur := range d.Cursors {
 		p := &out.Partitions[i]
 		p.CursorState = cur
+		if !d.Health.Known() {
+			p.Obstacle = call.ObstacleOf(cur.Waits)
+		}
+		// The partition is complete once its publish rate is known.
+		finish := func() { countPublished(g, rq, t, p, &d.Health, finish) }
 		done := func(l *call.Located, err *model.Error) {
 			if p.Err = err; err == nil {
 				p.HighWatermark, p.LogStart, p.Bytes = l.HighWatermark, l.LogStart, l.Bytes
@@ -229,6 +234,27 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 		}
 		gapFinder{g, rq, group, rq.deadline}.locateCursor(cur.Cursor, done)
 	}
+}
+
+// countPublished sets Published for a partition that is behind. Its rate stays unknown if the lookup fails.
+func countPublished(g *Gateway, rq *request, t *model.Topic, p *call.SubscriptionPartition, health *call.Health,
+	done func(),
+) {
+	start := health.Now - model.Wall(health.Window)
+	isBehind := p.Lag > 0 && p.OldestTime != 0 && p.OldestTime < start
+	if health.Window == 0 || !isBehind {
+		done()
+		return
+	}
+	req := &call.Locate{Where: model.Start{Kind: model.StartTime, Time: start}}
+	g.askUntil(rq, t.Partitions[p.Partition], req, rq.deadline, func(resp call.Response, err *model.Error) {
+		if err == nil {
+			first := min(resp.(*call.Located).Offset, p.HighWatermark)
+			p.Published = p.KnownGaps().Count(first, p.HighWatermark)
+			p.PublishedKnown = true
+		}
+		done()
+	})
 }
 
 // getCluster says what this node knows by itself; it needs nobody's answer. Before

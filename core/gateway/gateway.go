@@ -185,6 +185,10 @@ func (g *Gateway) handle(rq *request, c call.Client) {
 		g.extendLease(rq, c)
 	case *call.Seek:
 		g.seek(rq, c)
+	case *call.PauseSubscription:
+		pauseSubscription(g, rq, c)
+	case *call.SkipMessage:
+		skipMessage(g, rq, c)
 	case *call.LeaveSubscription:
 		g.leave(rq, c)
 	case *call.CreateSubscriptionCall:

@@ -61,11 +61,15 @@ func (g *Gateway) nack(rq *request, c *call.Nack) {
 		if !unsent && (c.Reject || c.Error != "" && v3) {
 			detail = &call.NackDetail{Error: call.NackError(c.Error), Reject: c.Reject}
 		}
+		var unavailable string
+		if unsent && compat.Active(g.h.Catalog()) >= compat.V6 {
+			unavailable = call.NackError(c.Error)
+		}
 		req := func(parts []model.Partition, ends []call.PartitionOffset) call.Request {
 			offsets, deliveries := within(parts, c.Offsets, c.Deliveries)
 			return &call.NackCursors{Target: g.targetOf(s), Member: c.Member, Generation: c.Generation,
 				Offsets: offsets, Deliveries: deliveries, Delay: c.Delay, Ends: ends,
-				Sequence: c.Sequence, Unsent: unsent && v3, Detail: detail}
+				Sequence: c.Sequence, Unsent: unsent && v3, Detail: detail, Unavailable: unavailable}
 		}
 		g.askChecked(rq, s, t, req, func(results []call.AckResult) {
 			g.reply(rq, &call.Empty{}, firstFailed(results))

@@ -52,6 +52,7 @@ func (g *Gateway) describeStoreProblem(rq *request, id model.GroupID, p *call.Su
 	g.describeTier(rq, id, rq.deadline, &st, func() {
 		if t := st.Tier; t != nil && t.Problem != "" && max(p.Cursor, p.LogStart) < t.LocalStart {
 			p.Waits = "the next messages are only in the object store: " + t.Problem
+			p.Obstacle = call.Obstacle{Kind: call.ObstacleFault}
 		}
 		done()
 	})

@@ -134,7 +134,31 @@ type SubscriptionSettings struct {
 	Filter             string
 	ExpireWhenUnusedIn time.Duration // 0: never
 	Push               Push
+
+	// These need cluster version 6.
+	CircuitBreaker Toggle
+	StuckAfter     time.Duration // 0: DefaultStuckAfter
 }
+
+// Toggle is a setting that is on or off. In a request, 0 leaves it as it is. Off is stored as 0.
+type Toggle uint8
+
+// Values of a Toggle.
+const (
+	On  Toggle = 1
+	Off Toggle = 2
+)
+
+// String returns "on" or "off".
+func (t Toggle) String() string {
+	if t == On {
+		return "on"
+	}
+	return "off"
+}
+
+// DefaultStuckAfter is how long a handler may run before the diagnosis calls it hung.
+const DefaultStuckAfter = 5 * time.Minute
 
 // In changes of a subscription 0 leaves a setting as it is; these take it away.
 const (

@@ -28,6 +28,7 @@ func (m *Machine) serveAck(h host.Group, w *wait, st *subscription, ls *leadSubs
 			result.Err = m.delivery(st).checkDelivered(want, ends)
 		}
 		if result.Err == nil {
+			m.scope(st).observeAck(h, want.ackItem)
 			w.items, w.places = append(w.items, want.ackItem), append(w.places, len(w.results))
 		}
 		w.results = append(w.results, result)
@@ -124,19 +125,28 @@ func (m *Machine) ackApplied(h host.Group, p *proposal, c *ackCommand, out outco
 		for j, place := range w.places {
 			w.results[place] = out.acks[i][j]
 		}
+		if st := m.state.subscriptions[w.id]; st != nil && st.breaker.Enabled {
+			m.scope(st).probesAcked(&c.acks[i], out.acks[i])
+			m.scope(st).syncBreaker(h)
+		}
 		m.finish(h, w, &call.Acked{Results: w.results}, nil)
 	}
 	m.flushAcks(h)
 	// What was all acked may now be given away, and there is room for more.
 	woken := map[model.SubscriptionID]bool{}
 	for _, a := range c.acks {
-		if ls := m.lead.subscriptions[a.id]; ls != nil && ls.delivery != nil && ls.delivery.awaitsMembers() {
+		if ls := m.lead.subscriptions[a.id]; ls != nil && ls.awaitsAcks() {
 			m.advance(h, a.id)
 		} else if !woken[a.id] {
 			woken[a.id] = true
 			m.wake(h, a.id)
 		}
 	}
+}
+
+// awaitsAcks reports whether an ack can make a structural command due.
+func (ls *leadSubscription) awaitsAcks() bool {
+	return ls.gate.MustClose() || (ls.delivery != nil && ls.delivery.awaitsMembers())
 }
 
 // maxDelay bounds the delay of a nack.
@@ -153,6 +163,7 @@ func (m *Machine) serveNack(h host.Group, w *wait, st *subscription, ls *leadSub
 		return
 	}
 	ls.moved(req.Member, h.Now())
+	m.scope(st).observeNack(h, req)
 	m.delivery(st).nack(h, w, req)
 }
 

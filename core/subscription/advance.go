@@ -29,6 +29,7 @@ func (m *Machine) applied(h host.Group, p *proposal, out outcome) {
 	case *passCommand:
 		m.skipApplied(h, p, c.skip.id, out)
 	case *lapseCommand:
+		m.failuresApplied(h, p, c, &out)
 		m.lapseApplied(h, p, c, out)
 	case *nackCommand:
 		if expiry, ok := c.nack.(*returnCommand); ok && len(p.waits) == 0 {
@@ -40,7 +41,16 @@ func (m *Machine) applied(h host.Group, p *proposal, out outcome) {
 	case *leaseCommand:
 		m.leaseApplied(h, p, c, out)
 	case *returnCommand:
+		if c.count {
+			m.failuresApplied(h, p, c, &out)
+		}
 		m.returnApplied(h, p, c, out)
+	case *pauseCommand:
+		m.pauseApplied(h, p, c, out)
+	case *breakerCommand:
+		m.breakerApplied(h, c)
+	case *skipMessageCommand:
+		m.skipMessageApplied(h, p, c, out)
 	case *letterCommand:
 		m.letterApplied(h, c.id, c.source, false)
 	case *letteredCommand:
@@ -61,6 +71,12 @@ func (m *Machine) applied(h host.Group, p *proposal, out outcome) {
 		}
 	case *expireCommand:
 		m.expireApplied(h, c)
+	}
+}
+
+func (m *Machine) failuresApplied(h host.Group, p *proposal, c failingCommand, out *outcome) {
+	if st := m.state.subscriptions[subscriptionOf(c)]; st != nil {
+		m.scope(st).observeFailures(h, p, c, out)
 	}
 }
 
@@ -106,6 +122,9 @@ func (m *Machine) advance(h host.Group, id model.SubscriptionID) {
 	if ls == nil {
 		return
 	}
+	if st := m.state.subscriptions[id]; st != nil {
+		m.scope(st).syncBreaker(h)
+	}
 	m.wake(h, id)
 	if st := m.state.subscriptions[id]; st != nil {
 		m.bury(h, st, ls)
@@ -143,6 +162,9 @@ func (m *Machine) structural(h host.Group, id model.SubscriptionID, ls *leadSubs
 		return &growCommand{id: id, partitions: uint32(partitionsOf(h, def))}
 	case known && def.Changed > st.changed && (st.ending || def.Settings.ExpireWhenUnusedIn > 0):
 		return &useCommand{id: id, changed: def.Changed}
+	}
+	if c := m.scope(st).controlDue(h); c != nil {
+		return c
 	}
 	// Ends go first, lest partitions go to who is about to leave. Joins go last:
 	// under a stream of them partitions must still find owners.

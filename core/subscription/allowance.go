@@ -17,7 +17,7 @@ type allowance struct {
 }
 
 func (d *orderedDelivery) allowance(m model.MemberID, t *terms) allowance {
-	a := allowance{member: d.room(m, t), reserved: math.MaxUint64}
+	a := allowance{member: min(d.room(m, t), t.quota), reserved: math.MaxUint64}
 	s, owned := d.session(m), d.ownedBy(m)
 	if s == nil || s.flow.Buffer == 0 {
 		return a

@@ -21,6 +21,7 @@ type outcome struct {
 	lapses     []*model.Error     // lapse, return: by item
 	ended      []bool             // lapse: by item; that delivery's end was counted before
 	leases     []leased           // lease: by pull
+	wasPaused  bool               // pause
 }
 
 func (v *initCommand) apply(s *state) outcome {
@@ -152,6 +153,7 @@ func (s *state) ack(a *ack, item ackItem, leases []ackedLease, limit int, partia
 	if sub.keyed && len(leases) > 0 {
 		item.ahead, ended = part.stillLeased(leases)
 	}
+	sub.succeed(item)
 	if sub.keyed {
 		err = part.ackInKeyOrder(item, apply)
 	} else {
@@ -291,29 +293,39 @@ func (s *subscription) lapse(l lapse, why reason) (ended bool, err *model.Error)
 	if !part.isAcked(l.offset) && part.attempts(l.offset) != l.before {
 		return true, nil
 	}
+	why = s.judge(place{l.partition, l.offset}, l.offset < part.exemptTo, why)
 	if !part.fail(l.offset, int(l.limit), why) {
 		return false, tooManyFailed(l.partition, l.limit)
 	}
 	return false, nil
 }
 
-// fail counts an attempt of a message that is not acked. False: there is no room.
+// fail records the failure of a message that is not acked, and counts an attempt unless it is excused.
+// False: there is no room.
 func (p *partition) fail(o model.Offset, limit int, why reason) bool {
-	i := p.failedAt(o)
-	switch {
-	case p.isAcked(o):
+	if p.isAcked(o) {
 		return true
-	case i < len(p.failed) && p.failed[i].offset == o:
-		p.failed[i].attempts += min(1, math.MaxUint32-p.failed[i].attempts)
-		p.failed[i].notBefore, p.failed[i].until = 0, 0
-	case len(p.failed) >= limit:
-		return false
-	default:
-		p.failed = slices.Insert(p.failed, i, failure{offset: o, attempts: 1})
 	}
-	p.failed[i].record(why)
+	if p.failure(o) == nil {
+		if len(p.failed) >= limit {
+			return false
+		}
+		p.failed = slices.Insert(p.failed, p.failedAt(o), failure{offset: o})
+	}
+	f := p.failure(o)
+	if why.excused {
+		f.excused += min(1, math.MaxUint32-f.excused)
+	} else {
+		f.attempts += min(1, math.MaxUint32-f.attempts)
+		f.notBefore, f.until = 0, 0
+	}
+	// A late failure must not revive a message that was given up.
+	if isGivenUp := f.cause > causeRejected && why.attempts > 0; !isGivenUp {
+		f.record(why)
+	}
 	p.returned++
 	p.extension.to = min(p.extension.to, o)
+	p.exemptTo = min(p.exemptTo, o)
 	return true
 }
 

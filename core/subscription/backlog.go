@@ -106,7 +106,8 @@ func (b *backlog) addUnordered(p *partition, n model.Partition, now model.Mono, 
 	untracked := uint64(edge-p.cursor) - p.acked.within(p.cursor, edge) - uint64(p.tracked())
 	for i := range p.failed {
 		f := &p.failed[i]
-		if _, leased := p.slotAt(f.offset); leased {
+		// An operator can skip a message that no pull has reached.
+		if _, leased := p.slotAt(f.offset); leased || f.offset >= edge {
 			continue
 		}
 		untracked--

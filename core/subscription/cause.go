@@ -1,12 +1,14 @@
 package subscription
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
@@ -19,13 +21,18 @@ const (
 	causeTimedOut
 	causeMemberLost
 	causeRejected
+
+	// From cluster version 6 on, a message can be dead-lettered without a failure.
+	causeSkipped // by an operator
+	causeBreaker // so that an open circuit breaker can try the next one
 )
 
 // causeNames are the values of AttributeCause.
-var causeNames = [...]string{"unknown", "nacked", "timed-out", "member-lost", "rejected"}
+var causeNames = [...]string{"unknown", "nacked", "timed-out", "member-lost", "rejected", "skipped",
+	"circuit-breaker"}
 
 func (k *cause) code(c *wire.Codec) {
-	if wire.Uint(c, k); c.Decoding && *k > causeRejected {
+	if wire.Uint(c, k); c.Decoding && *k > causeBreaker {
 		c.Fail(fmt.Errorf("failure cause %d is unknown to this build", *k))
 	}
 }
@@ -36,6 +43,12 @@ type reason struct {
 	text  string // the consumer's error
 	// attempts is the subscription's limit. Only messages that reach it keep the text.
 	attempts uint32
+	timed    bool // the failure's time is recorded
+	deferred bool // see failure
+
+	// Apply sets these.
+	at      model.Wall // by the age clock; 0 unless it is timed
+	excused bool       // the failure uses no attempt; see judge
 }
 
 // failingCommand is a command that can count attempts. Its apply passes the zero reason.
@@ -50,8 +63,15 @@ type reasonCommand struct {
 	why   reason
 }
 
-func (*reasonCommand) kind() kind               { return kindReason }
-func (v *reasonCommand) apply(s *state) outcome { return v.inner.applyWith(s, v.why) }
+func (*reasonCommand) kind() kind { return kindReason }
+
+func (v *reasonCommand) apply(s *state) outcome {
+	why := v.why
+	if why.timed {
+		why.at = s.clock.Aged
+	}
+	return v.inner.applyWith(s, why)
+}
 
 func (v *membersCommand) apply(s *state) outcome { return v.applyWith(s, reason{}) }
 func (v *lapseCommand) apply(s *state) outcome   { return v.applyWith(s, reason{}) }
@@ -91,11 +111,38 @@ func (m *Machine) withReason(h host.Group, c command, waits []*wait) command {
 		// A detail proves that the version is active, even if the local catalog lags.
 		why, supported = m.nackReason(h, waits[0], req.Detail), supported || req.Detail != nil
 	}
+	// A breaker proves that version 6 is active, too, and needs the limit to keep its budget.
+	st := m.state.subscriptions[subscriptionOf(inner)]
+	members, isMembers := c.(*membersCommand)
+	failsAny := !isMembers || len(members.died) > 0
+	if failsAny && st != nil && (st.breaker.Enabled || compat.Active(h.Catalog()) >= compat.V6) {
+		supported = true
+		why.timed = true
+		why.attempts = m.terms(h, st.id).attempts
+		why.deferred = len(waits) > 0 && isDeferral(waits[0].req.(*call.NackCursors))
+	}
 	if !supported {
 		return c
 	}
 	return &reasonCommand{inner, why}
 }
+
+func subscriptionOf(c failingCommand) model.SubscriptionID {
+	switch c := c.(type) {
+	case *membersCommand:
+		return c.id
+	case *lapseCommand:
+		return c.id
+	case *returnCommand:
+		return c.id
+	case *nackCommand:
+		return subscriptionOf(c.nack)
+	}
+	return 0
+}
+
+// isDeferral reports whether a nack asks for a later delivery without reporting a failure.
+func isDeferral(req *call.NackCursors) bool { return req.Delay > call.AtOnce && req.Detail == nil }
 
 // nackReason leaves the text out while the state is half full. Texts stay in the state for as long
 // as a dead-letter topic accepts nothing.
@@ -118,12 +165,19 @@ func (f *failure) record(why reason) {
 	if f.cause, f.text = why.cause, ""; f.exhausted(why.attempts) {
 		f.text = why.text
 	}
+	f.note = nil
+	f.deferred = why.deferred
+	if why.deferred {
+		f.since = 0
+	} else if f.since == 0 {
+		f.since = why.at
+	}
 }
 
 // exhausted reports whether a message must be dead-lettered under an attempt limit; 0: there is
 // no dead-letter topic. f may be nil.
 func (f *failure) exhausted(limit uint32) bool {
-	return f != nil && limit > 0 && (f.attempts >= limit || f.cause == causeRejected)
+	return f != nil && limit > 0 && (f.attempts >= limit || f.cause >= causeRejected)
 }
 
 // describe returns the value of AttributeReason.
@@ -138,6 +192,10 @@ func (f *failure) describe(limit uint32) string {
 		what = "member's session expired"
 	case causeRejected:
 		what = "rejected"
+	case causeSkipped:
+		return "skipped by " + cmp.Or(f.text, "an operator")
+	case causeBreaker:
+		return fmt.Sprintf("given up by the circuit breaker after %d failures, to try the next message", f.failures())
 	default:
 		return fmt.Sprintf("not acknowledged in %d deliveries; %d are allowed", f.attempts, limit)
 	}
@@ -175,8 +233,9 @@ func (s *subscription) codeCauses(c *wire.Codec) {
 	}
 }
 
-// DeadLetterCounts counts dead letters by cause.
-type DeadLetterCounts [len(causeNames)]uint64
+// DeadLetterCounts counts the dead letters that failed deliveries have caused. Machine.EachDeadLetterCount has
+// all causes.
+type DeadLetterCounts [causeRejected + 1]uint64
 
 // Each calls f with the name and count of every cause.
 func (c *DeadLetterCounts) Each(f func(cause string, n uint64)) {
@@ -187,7 +246,15 @@ func (c *DeadLetterCounts) Each(f func(cause string, n uint64)) {
 
 // CountDeadLetters adds the dead letters that this replica has completed as the leader.
 func (m *Machine) CountDeadLetters(counts *DeadLetterCounts) {
+	for k := range counts {
+		counts[k] += m.deadLetters[k]
+	}
+}
+
+// EachDeadLetterCount calls f with every cause, and the number of such dead letters that this replica has
+// completed as the leader.
+func (m *Machine) EachDeadLetterCount(f func(cause string, n uint64)) {
 	for k, n := range m.deadLetters {
-		counts[k] += n
+		f(causeNames[k], n)
 	}
 }

@@ -49,6 +49,11 @@ const (
 	// Cluster version 3.
 	kindReason        kind = 24
 	kindScanningLease kind = 25
+
+	// Cluster version 6.
+	kindPause       kind = 26
+	kindBreaker     kind = 27
+	kindSkipMessage kind = 28
 )
 
 // command is what an entry does to the state.
@@ -258,6 +263,12 @@ func newCommand(k kind) command {
 		return &extendCommand{}
 	case kindReason:
 		return &reasonCommand{}
+	case kindPause:
+		return &pauseCommand{}
+	case kindBreaker:
+		return &breakerCommand{}
+	case kindSkipMessage:
+		return &skipMessageCommand{}
 	}
 	return nil
 }
@@ -276,6 +287,12 @@ var commandFields = map[kind]tagged.Fields[command]{
 			(*wire.Codec).Bool),
 		tagged.List(2, "an ack that names its deliveries", compat.V5,
 			func(c command) *[]ackedLease { return &c.(*ackCommand).leases }, codeAckedLeases),
+	),
+	kindReason: tagged.Of(
+		tagged.Value(1, "the time of a failure", compat.V6,
+			func(c command) *bool { return &c.(*reasonCommand).why.timed }, (*wire.Codec).Bool),
+		tagged.Value(2, "a nack that only asks for a delay", compat.V6,
+			func(c command) *bool { return &c.(*reasonCommand).why.deferred }, (*wire.Codec).Bool),
 	),
 }
 

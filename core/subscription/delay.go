@@ -70,26 +70,32 @@ func (v *nackCommand) applyWith(s *state, why reason) outcome {
 	return out
 }
 
-// counted returns the failures for which a nack that was just applied counted an attempt.
-func (s *state) counted(nack command, out *outcome) (failures []*failure) {
-	for i, err := range out.lapses {
-		if err != nil {
-			continue
-		}
-		var f *failure
-		switch c := nack.(type) {
-		case *returnCommand:
-			f = s.subscriptions[c.id].partitions[c.items[i].partition].failure(c.items[i].offset)
-		case *lapseCommand:
-			if !out.ended[i] {
-				f = s.subscriptions[c.id].partitions[c.lapses[i].partition].failure(c.lapses[i].offset)
-			}
-		}
-		if f != nil {
+// counted returns the failures that a nack has recorded when it was just applied.
+func (s *state) counted(nack failingCommand, out *outcome) (failures []*failure) {
+	for _, at := range failedIn(nack, out) {
+		if f := s.subscriptions[subscriptionOf(nack)].partitions[at.partition].failure(at.offset); f != nil {
 			failures = append(failures, f)
 		}
 	}
 	return failures
+}
+
+// failedIn returns the messages whose deliveries a command has ended. Some of them may be acked.
+func failedIn(c command, out *outcome) (failed []place) {
+	for i, err := range out.lapses {
+		if err != nil {
+			continue
+		}
+		switch c := c.(type) {
+		case *returnCommand:
+			failed = append(failed, place{c.items[i].partition, c.items[i].offset})
+		case *lapseCommand:
+			if !out.ended[i] {
+				failed = append(failed, place{c.lapses[i].partition, c.lapses[i].offset})
+			}
+		}
+	}
+	return failed
 }
 
 func (v *extendCommand) apply(s *state) outcome {
@@ -144,7 +150,9 @@ func (m *Machine) proposeNack(h host.Group, w *wait, nack failingCommand, delay 
 }
 
 // startDelays starts the leader's timers for a nack that was just applied.
-func (m *Machine) startDelays(h host.Group, id model.SubscriptionID, nack command, out *outcome, delay time.Duration) {
+func (m *Machine) startDelays(h host.Group, id model.SubscriptionID, nack failingCommand, out *outcome,
+	delay time.Duration,
+) {
 	t := m.nackTerms(h, id, delay)
 	for _, f := range m.state.counted(nack, out) {
 		f.until = h.Now().Add(t.backoff(f.attempts))
@@ -192,6 +200,7 @@ func (m *Machine) resumeDelays(h host.Group, st *subscription) {
 		part := &st.partitions[p]
 		for i := range part.failed {
 			f := &part.failed[i]
+			f.note, f.failedProbeOf = nil, 0
 			if f.until = 0; f.notBefore != 0 {
 				f.until = m.untilAge(h, f.notBefore)
 			}

@@ -7,8 +7,10 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/internal/health"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
 // delivery is the leader's side of one subscription's mode: orderedDelivery or sharedDelivery.
@@ -58,6 +60,12 @@ type delivery interface {
 	forgetSessions()
 	// processChanged reports that another process pulls under a member's name.
 	processChanged(id model.MemberID)
+
+	// firstLease and leaseOf return the zero value if there is no such lease.
+	firstLease(p model.Partition) health.Lease
+	leaseOf(at place) health.Lease
+	// leasedEnds returns where the leases end that Apply does not know of.
+	leasedEnds() []place
 
 	memberStatus(h host.Group, mb *member) memberStatus
 	partitionStatus(p model.Partition, limited memberLimits, t *terms) partitionStatus
@@ -130,6 +138,10 @@ type terms struct {
 	member, total          uint64        // messages out at most; total 0: no limit
 	attempts               uint32        // 0: without end
 	unused                 time.Duration // after which the subscription expires; 0: never
+
+	breaker bool   // the subscription should have a circuit breaker
+	probing bool   // it is open
+	quota   uint64 // new leases that a pause or the breaker allows; see memberTerms
 }
 
 // terms reads a subscription's settings. A node may be without a catalog for a moment, when
@@ -148,6 +160,7 @@ func (m *Machine) terms(h host.Group, id model.SubscriptionID) terms {
 		minBackoff: cmp.Or(s.MinBackoff, model.DefaultMinBackoff),
 		member:     uint64(cmp.Or(s.MaxInFlightMember, model.DefaultInFlight)),
 		total:      uint64(s.MaxInFlight), attempts: s.MaxAttempts, unused: s.ExpireWhenUnusedIn,
+		breaker: s.CircuitBreaker == model.On, probing: ls.gate.Probing(), quota: breaker.Unlimited,
 	}
 	t.maxBackoff = max(t.minBackoff, cmp.Or(s.MaxBackoff, model.DefaultMaxBackoff))
 	t.session = min(max(t.session, minSessionTimeout), maxSessionTimeout)
@@ -158,11 +171,18 @@ func (m *Machine) terms(h host.Group, id model.SubscriptionID) terms {
 	return t
 }
 
-// lower is that a member takes fewer messages than the subscription allows.
-func (t *terms) lower(inFlight uint32) {
+// memberTerms returns the terms of a member's pull, which can ask for fewer messages than the subscription allows.
+func (m *Machine) memberTerms(h host.Group, st *subscription, id model.MemberID, inFlight uint32) terms {
+	t, ls := m.terms(h, st.id), m.lead.subscription(st.id)
 	if inFlight > 0 {
 		t.member = min(t.member, uint64(inFlight))
 	}
+	if st.pause.on {
+		t.quota = 0
+	} else if s := ls.sessions[id]; s != nil {
+		t.quota = ls.gate.Quota(h.Now(), s.lastProbe)
+	}
+	return t
 }
 
 // backoff is how long a message that came back this often waits.

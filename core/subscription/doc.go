@@ -22,6 +22,8 @@
 //	pass.go     what a filter does not want; delay.go  timers that survive a failover
 //	kept.go     snapshots of cursors; expire.go  subscriptions that nobody uses
 //	health.go, limits.go   what is told of members; which limit stops a partition
+//	observe.go  the facts of a diagnosis; breaker.go  the circuit breaker
+//	pause.go, skip_message.go  an operator's controls
 //	groups.go   the Kafka consumer groups that share the raft group
 //
 // It leaves the rest to the interface in delivery.go. Ordered mode implements it in:
@@ -51,14 +53,14 @@
 //     a leader that was replaced without knowing cannot hand out what is acked. So
 //     is what its memory alone refuses.
 //   - At most one structural command (Init, Grow, Drop, Members, Assign, Use,
-//     Expire) of a subscription is under way at a time; requests that need one are
+//     Expire, and what a pause or the breaker needs) of a subscription is under way at a time; requests that need one are
 //     parked and served again after it. At most one Ack entry of the group is under
 //     way; acks that come meanwhile share the next.
 //
 // # Invariants
 //
 //   - A partition has one owner, and its owner is a member. Whenever the owner
-//     changes, or a seek moves the cursor, the generation rises by one and the
+//     changes, a seek moves the cursor or a message is skipped, the generation rises by one and the
 //     partition's fence becomes the new generation: (partition, fence) names one
 //     owner for ever.
 //   - 1 <= fence <= generation.
@@ -75,6 +77,7 @@
 //     counted, in replicated state, until it is acked or a seek moves the cursor.
 //     A delivery counts one at most, in however many ways it ends at once.
 //     What was given from there on is void: it comes again in order.
+//   - A failure uses no attempt during a pause, or if the circuit breaker excuses it.
 //   - No member is given more messages than the limit, however it pulls.
 //   - A message whose attempts are used up is moved in two steps, and nothing goes
 //     out beyond it meanwhile: the entry that begins the move carries the message

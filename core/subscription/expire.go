@@ -69,10 +69,10 @@ func (s *state) use(id model.SubscriptionID) *subscription {
 }
 
 // unusedAt says how long nobody used a subscription when the age clock shows aged.
-// Whoever is a member uses it, and a dead letter on its way is still to arrive.
+// Whoever is a member uses it, and a dead letter on its way is still to arrive. A paused one waits for its operator.
 func (s *subscription) unusedAt(aged model.Wall) time.Duration {
 	moving := func(p partition) bool { return p.letters.move != nil }
-	if len(s.members) > 0 || slices.ContainsFunc(s.partitions, moving) {
+	if len(s.members) > 0 || s.pause.on || slices.ContainsFunc(s.partitions, moving) {
 		return 0
 	}
 	return time.Duration(aged - s.used)
@@ -118,7 +118,8 @@ func (m *Machine) expired(h host.Group, st *subscription, after time.Duration) b
 	if tier.SettingsOf(h.Catalog()).Restoring {
 		return false // no client can use it yet
 	}
-	return after > 0 && !st.ending && len(st.members) == 0 && h.WallTrusted() && h.Now() >= m.returned(after) &&
+	return after > 0 && !st.ending && len(st.members) == 0 && !st.pause.on && h.WallTrusted() &&
+		h.Now() >= m.returned(after) &&
 		(m.unused(h, st) >= after || m.lead.clock.Untrusted) && !slices.ContainsFunc(m.lead.acks, sameAck)
 }
 

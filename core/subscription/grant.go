@@ -42,8 +42,8 @@ func (m *Machine) serveGrant(h host.Group, w *wait, st *subscription, ls *leadSu
 		m.park(w)
 		return
 	}
-	t := m.terms(h, st.id)
-	t.lower(req.MaxInFlight)
+	ls.sessions[req.Member].client = req.Client
+	t := m.memberTerms(h, st, req.Member, req.MaxInFlight)
 	resp, err := m.delivery(st).grant(h, w, req, &t)
 	switch {
 	case err != nil:
@@ -132,8 +132,10 @@ func (m *Machine) serveWatch(h host.Group, w *wait, st *subscription, ls *leadSu
 
 // outgrown reports whether a member may read messages that its grant leaves out.
 func (m *Machine) outgrown(h host.Group, st *subscription, mb *member, req *call.WatchGrant) bool {
-	t, granted := m.terms(h, st.id), make(grantedFrom, len(req.Ranges))
-	t.lower(req.MaxInFlight)
+	t, granted := m.memberTerms(h, st, mb.id, req.MaxInFlight), make(grantedFrom, len(req.Ranges))
+	if t.quota == 0 {
+		return false
+	}
 	for _, r := range req.Ranges {
 		if granted.misses(r.Partition, r.From) {
 			granted[r.Partition] = r.From

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -61,38 +60,43 @@ func (m *Machine) finishDescribe(h host.Group, w *wait, st *subscription, ls *le
 		}
 		resp.Members = append(resp.Members, state)
 	}
+	hasHealth := compat.Active(h.Catalog()) >= compat.V6
 	for i, status := range m.partitionStatuses(h, st) {
 		p, part := model.Partition(i), &st.partitions[i]
-		resp.Cursors = append(resp.Cursors, call.CursorState{Partition: p, Cursor: part.cursor,
-			Owner: part.owner, Fence: part.fence, Leased: status.leased, Returned: part.returned,
-			Waits: cmp.Or(m.waits(h, st, ls.burials[p]), ls.describeSlowRead(h, st, p),
-				m.explain(status.limit, part, &t), describeDelay(h, part))})
+		state := call.CursorState{Partition: p, Cursor: part.cursor, Owner: part.owner, Fence: part.fence,
+			Leased: status.leased, Returned: part.returned}
+		obstacle, text := m.scope(st).obstacle(h, p, status.limit, &t)
+		if state.Waits = text; hasHealth {
+			state.Obstacle = obstacle
+		}
+		resp.Cursors = append(resp.Cursors, state)
+	}
+	if hasHealth {
+		m.scope(st).describeHealth(h, resp)
 	}
 	m.finish(h, w, resp, nil)
 }
 
-// delayPrefix begins call.CursorState.Waits while the message at the cursor waits for its
-// redelivery. The remaining time follows as text, because the response's layout is frozen.
-const delayPrefix = "redelivery in "
-
-// describeDelay reports nothing at cluster version 1, whose gateways treat any text as an error.
-func describeDelay(h host.Group, p *partition) string {
-	f := p.failure(p.cursor)
+// obstacle returns what holds up a partition's delivery, and its text for call.CursorState.Waits.
+func (s scope) obstacle(h host.Group, p model.Partition, l limit, t *terms) (call.Obstacle, string) {
+	part := &s.st.partitions[p]
+	if text := cmp.Or(s.m.waits(h, s.st, s.ls.burials[p]), s.ls.describeSlowRead(h, s.st, p)); text != "" {
+		return call.Obstacle{Kind: call.ObstacleFault}, text
+	}
+	if l != noLimit {
+		return call.Obstacle{Kind: call.ObstacleLimit, Limit: limitNames[l]}, s.m.explain(l, part, t)
+	}
+	// The gateways of cluster version 1 treat any text as an error.
+	f := part.failure(part.cursor)
 	if f == nil || f.until <= h.Now() || compat.Active(h.Catalog()) < compat.V2 {
-		return ""
+		return call.Obstacle{}, ""
 	}
-	return delayPrefix + f.until.Sub(h.Now()).String()
+	delay := f.until.Sub(h.Now())
+	return call.Obstacle{Kind: call.ObstacleDelay, Delay: delay}, call.DelayPrefix + delay.String()
 }
 
-// RedeliveryIn returns the delay that call.CursorState.Waits reports, or 0.
-func RedeliveryIn(waits string) time.Duration {
-	text, ok := strings.CutPrefix(waits, delayPrefix)
-	if !ok {
-		return 0
-	}
-	delay, _ := time.ParseDuration(text) // 0 on error
-	return delay
-}
+// RedeliveryIn returns the delay that call.CursorState.Waits reports, or 0. New code reads call.CursorState.Obstacle.
+func RedeliveryIn(waits string) time.Duration { return call.ObstacleOf(waits).Delay }
 
 // View is a subscription's replicated state, to look at: a copy.
 type View struct {

@@ -4,10 +4,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/health"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
 const (
@@ -63,6 +66,10 @@ type leadSubscription struct {
 	emptyAt      model.Mono // when a pull was last granted nothing
 
 	slowReads map[model.Partition]slowRead
+	health    health.Tracker
+	resumeAt  model.Mono // the end of a pause
+	gate      breaker.Gate
+	blocking  *place // the last probe, if it has failed again and holds up other messages
 }
 
 // session is a member's.
@@ -75,6 +82,8 @@ type session struct {
 	reports bool // it takes part in handovers, as far as this leader knows
 	// inherited: it began under an earlier leader, to which it may have reported.
 	inherited bool
+	client    call.ClientInfo // of its latest pull
+	lastProbe uint64          // see breaker.Gate.Quota
 	progress
 }
 
@@ -96,7 +105,7 @@ func newLead(h host.Group, clock logtime.Clock) *lead {
 func (l *lead) subscription(id model.SubscriptionID) *leadSubscription {
 	ls := l.subscriptions[id]
 	if ls == nil {
-		ls = &leadSubscription{sessions: map[model.MemberID]*session{}, nextDeadline: model.Never,
+		ls = &leadSubscription{sessions: map[model.MemberID]*session{}, nextDeadline: model.Never, resumeAt: model.Never,
 			burials: map[model.Partition]*burial{}}
 		l.subscriptions[id] = ls
 	}
@@ -205,7 +214,7 @@ func (m *Machine) deadline(h host.Group, st *subscription, ls *leadSubscription)
 			at = min(at, b.retryAt)
 		}
 	}
-	at = min(at, m.delivery(st).deadline(&t), m.lingerEnd(h, st, ls))
+	at = min(at, m.delivery(st).deadline(&t), m.lingerEnd(h, st, ls), ls.resumeAt, ls.gate.TripAt())
 	if st.ending && ls.ending == 0 {
 		at = min(at, ls.endAt)
 	}

@@ -12,6 +12,7 @@ type leasePlan struct {
 	terms   terms
 	now     model.Mono
 
+	allowed  uint64          // of the quota, to the pulls so far
 	wanted   uint64          // by the pulls so far
 	spans    []leaseSpan     // of the pulls so far
 	sessions map[uint64]bool // of the pulls so far; true if the pull takes a suspect
@@ -19,6 +20,12 @@ type leasePlan struct {
 
 	claimed map[place]bool                      // heads that those pulls take
 	keys    map[model.Partition]map[uint32]bool // that have an unacknowledged message or a claimed head
+}
+
+// applyQuota limits a pull to what the earlier ones have left of a quota.
+func (l *leasePlan) applyQuota(p *leasePull, quota uint64) {
+	p.messages = min(p.messages, subtractOrZero(quota, l.allowed))
+	l.allowed += p.messages
 }
 
 // add trims a pull.

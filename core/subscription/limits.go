@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -16,7 +17,7 @@ const limitGrace = time.Second
 
 // LimitPrefix begins call.CursorState.Waits when a limit stops delivery. The limit's name
 // and a colon follow.
-const LimitPrefix = "limit "
+const LimitPrefix = call.LimitPrefix
 
 // limit is a limit that can stop delivery in a partition.
 type limit int

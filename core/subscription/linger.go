@@ -46,7 +46,7 @@ func (m *Machine) linger(
 // enqueue holds a request until w.until. It is served again whenever messages may be available.
 func (m *Machine) enqueue(h host.Group, w *wait, ls *leadSubscription) {
 	m.hold(w)
-	m.requeue(h, w, ls, min(w.until, ls.delivery.nextChance(h)))
+	m.requeue(h, w, ls, min(w.until, m.nextChance(h, m.state.subscriptions[w.id])))
 }
 
 // requeue appends a held request to the queue, which is looked at again no later than at.
@@ -109,7 +109,12 @@ func (m *Machine) lingerEnd(h host.Group, st *subscription, ls *leadSubscription
 	if at == model.Never {
 		return at
 	}
-	return min(at, m.delivery(st).nextChance(h))
+	return min(at, m.nextChance(h, st))
+}
+
+// nextChance returns when the passing of time may next give a waiting pull messages.
+func (m *Machine) nextChance(h host.Group, st *subscription) model.Mono {
+	return min(m.delivery(st).nextChance(h), m.scope(st).nextQuota(h.Now()))
 }
 
 // endedStream refuses a pull of a stream whose pull before it is not known: to

@@ -43,7 +43,7 @@ type Machine struct {
 	lastAsk  uint64
 	lastSeek lastSeek
 
-	deadLetters DeadLetterCounts // completed by this replica as the leader
+	deadLetters [len(causeNames)]uint64 // completed by this replica as the leader
 
 	groups     *consumergroup.Machine
 	groupsHost groupsHost
@@ -86,6 +86,7 @@ type wait struct {
 	// session whose it is. Zero: it has not waited yet.
 	until   model.Mono
 	session uint64
+	isProbe bool  // a shared delivery that an open circuit breaker has allowed
 	queued  bool  // behind the reservations of other pulls
 	gone    bool  // cancelled or answered: whoever finds it drops it
 	said    *said // the answer, once this replica is sure that it still leads
@@ -162,6 +163,8 @@ func (m *Machine) LeaderStart(given group.Host) {
 		t := m.terms(h, id)
 		m.delivery(st).resume(h, &t)
 		m.resumeDelays(h, st)
+		ls.resumeAt = m.pauseEnd(h, st)
+		ls.gate.Sync(&st.breaker, h.Now())
 	}
 	for _, id := range m.state.ids() {
 		m.settle(h, id)
@@ -234,7 +237,14 @@ func (m *Machine) serve(h host.Group, w *wait) {
 		m.finish(h, w, nil, err)
 		return
 	}
+	if ls.health.Due(h.Now()) {
+		m.scope(st).observe(h)
+	}
 	switch req := w.req.(type) {
+	case *call.PauseDelivery:
+		m.servePause(h, w, st, req)
+	case *call.SkipDelivery:
+		m.serveSkip(h, w, st, req)
 	case *call.Grant:
 		m.serveGrant(h, w, st, ls, req)
 	case *call.WatchGrant:
@@ -295,6 +305,10 @@ func targetOf(req call.Request) *call.Target {
 	case *call.ListCursors:
 		return &req.Target
 	case *call.Describe:
+		return &req.Target
+	case *call.PauseDelivery:
+		return &req.Target
+	case *call.SkipDelivery:
 		return &req.Target
 	}
 	return nil

@@ -49,6 +49,7 @@ func (m *Machine) seekApplied(h host.Group, p *proposal, id model.SubscriptionID
 	if st := m.state.subscriptions[id]; st != nil && out.err == nil {
 		t := m.terms(h, id)
 		m.delivery(st).seeked(&t)
+		m.lead.subscription(id).health.Reset()
 	}
 	for _, w := range p.waits {
 		resp := &call.Moved{Generation: out.generation}

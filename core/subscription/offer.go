@@ -41,15 +41,24 @@ func (d *sharedDelivery) nextTurn(h host.Group, c *competing, mb memberBacklog, 
 	// A pull that got nothing tries the other order, because what came first may be unreadable.
 	t := turn{newFirst: c.overtaken%2 == 1, origin: d.next}
 	switch {
+	case d.st.breaker.Open:
+		// Probes alternate between new and old messages, and with key order go through the keys.
+		t.newFirst = t.newFirst != (d.ls.gate.ProbesSent()%2 == 0)
+		t.sweeps, t.lookAhead = true, d.st.keyed
+		t.headsOnly = b.hasHeads()
 	case len(b.suspects) > 0:
 	case !d.st.keyed:
 		t.newFirst, t.sweeps = t.newFirst != d.redelivered, true
 	case compat.Active(h.Catalog()) >= compat.V3 && d.looksAhead(c, mb, h.Now()):
 		t.lookAhead, t.sweeps = true, true
-		t.headsOnly = slices.ContainsFunc(b.partitions, func(p partitionBacklog) bool { return len(p.heads) > 0 })
+		t.headsOnly = b.hasHeads()
 		t.newFirst = !t.headsOnly || !d.headsFirst
 	}
 	return t
+}
+
+func (b *backlog) hasHeads() bool {
+	return slices.ContainsFunc(b.partitions, func(p partitionBacklog) bool { return len(p.heads) > 0 })
 }
 
 // offer returns the ranges that a session may read, without those in reserved, which may be nil.
@@ -149,7 +158,8 @@ func (d *sharedDelivery) rotate(order turn, got *leased) {
 	}
 	d.redelivered = false
 	for _, r := range got.ranges {
-		if r.Attempt == 1 {
+		isOldProbe := d.st.breaker.Open && !got.fresh // its failures have used no attempt
+		if r.Attempt == 1 && !isOldProbe {
 			continue
 		}
 		d.redelivered = !got.fresh

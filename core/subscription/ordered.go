@@ -175,7 +175,7 @@ func (d *orderedDelivery) grant(h host.Group, _ *wait, req *call.Grant, t *terms
 	for i := range owned {
 		p := owned[(first+i)%len(owned)]
 		mem := d.at(p)
-		if mem.isMoving() {
+		if !mem.mayDeliver(&d.st.partitions[p], t) {
 			continue
 		}
 		from := d.st.partitions[p].cursor
@@ -299,7 +299,7 @@ func (d *orderedDelivery) hasUngranted(h host.Group, mb *member, granted granted
 		part, mem := &d.st.partitions[p], d.at(p)
 		from := part.acked.free(max(part.cursor, mem.position))
 		room := allowed.of(mem.out(part))
-		if granted.misses(p, from) && !mem.isMoving() && mem.bound(part, from, room, h.Now(), t) > from {
+		if granted.misses(p, from) && mem.mayDeliver(part, t) && mem.bound(part, from, room, h.Now(), t) > from {
 			return true
 		}
 	}
@@ -358,9 +358,10 @@ func (d *orderedDelivery) finishDeliver(h host.Group, w *wait, req *call.Deliver
 		resp.Ranges = s.run.replay(d.st, req.Member)
 		err = checkCarried(req, resp.Ranges)
 	default:
-		t := d.m.terms(h, d.st.id)
-		t.lower(req.MaxInFlight)
-		resp.Ranges = d.record(s, req, h.Now(), &t)
+		t := d.m.memberTerms(h, d.st, req.Member, req.MaxInFlight)
+		var leased uint64
+		resp.Ranges, leased = d.record(s, req, h.Now(), &t)
+		d.delivered(h, req.Member, resp.Ranges, leased, t.probing)
 		d.m.noteLeases(h, d.ls, &t)
 	}
 	if err != nil {
@@ -377,8 +378,10 @@ func (d *orderedDelivery) finishDeliver(h host.Group, w *wait, req *call.Deliver
 	d.m.finish(h, w, resp, nil)
 }
 
-// record takes the ranges that may go out into memory.
-func (d *orderedDelivery) record(s *orderedSession, req *call.Deliver, now model.Mono, t *terms) (out []call.Range) {
+// record takes the ranges that may go out into memory. leased counts the messages that were not out yet.
+func (d *orderedDelivery) record(
+	s *orderedSession, req *call.Deliver, now model.Mono, t *terms,
+) (out []call.Range, leased uint64) {
 	allowed := d.allowance(req.Member, t)
 	reach := make(map[model.Partition]model.Offset, len(req.Ranges))
 	for _, r := range req.Ranges {
@@ -389,7 +392,8 @@ func (d *orderedDelivery) record(s *orderedSession, req *call.Deliver, now model
 		if from = max(from, part.cursor); !on && req.PullSequence != 0 {
 			from = max(from, mem.position)
 		}
-		if r.From > part.acked.free(from) || mem.isMoving() || !d.st.accepts(req.Member, req.Generation, r.Partition) {
+		leavesGap := r.From > part.acked.free(from)
+		if leavesGap || !mem.mayDeliver(part, t) || !d.st.accepts(req.Member, req.Generation, r.Partition) {
 			continue
 		}
 		r.From = part.acked.free(max(r.From, from)) // a deposed leader may have granted an earlier position
@@ -401,7 +405,9 @@ func (d *orderedDelivery) record(s *orderedSession, req *call.Deliver, now model
 		}
 		mem.delivered, mem.deliveredAt = max(mem.delivered, r.To), now
 		mem.hold(r.To, now, t.ack)
-		allowed.take(wasOut, mem.out(part)-wasOut)
+		added := mem.out(part) - wasOut
+		allowed.take(wasOut, added)
+		leased += added
 		for _, open := range part.open(r) {
 			out = part.tries(out, open)
 		}
@@ -414,7 +420,12 @@ func (d *orderedDelivery) record(s *orderedSession, req *call.Deliver, now model
 			s.run.ranges = append(s.run.ranges, recordedRange{r, d.st.partitions[r.Partition].fence})
 		}
 	}
-	return out
+	return out, leased
+}
+
+// mayDeliver reports whether a partition takes part in pulls now. A probe must not wait behind older deliveries.
+func (mem *partitionMemory) mayDeliver(part *partition, t *terms) bool {
+	return !mem.isMoving() && t.quota > 0 && (!t.probing || mem.out(part) == 0)
 }
 
 func (d *orderedDelivery) memberStatus(_ host.Group, mb *member) memberStatus {

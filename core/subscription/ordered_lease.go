@@ -15,6 +15,7 @@ import (
 type lease struct {
 	to       model.Offset
 	deadline model.Mono
+	since    model.Mono
 }
 
 // hold takes a lease on what goes out up to an end. What is out already keeps
@@ -31,7 +32,7 @@ func (mem *partitionMemory) hold(to model.Offset, now model.Mono, ack time.Durat
 		mem.leases[n-1].to = to
 		return
 	}
-	mem.leases = append(mem.leases, lease{to, deadline})
+	mem.leases = append(mem.leases, lease{to: to, deadline: deadline, since: now})
 }
 
 // void takes back what is out from an offset on.

@@ -56,7 +56,7 @@ func (s *subscription) noteNack(v *lapseCommand) (repeated, full map[model.Parti
 	more := make(map[model.Partition]int, len(v.marks))
 	limit := 0
 	for _, l := range v.lapses {
-		if s.inRange(l.partition) == nil && s.partitions[l.partition].attempts(l.offset) == 0 {
+		if s.inRange(l.partition) == nil && s.partitions[l.partition].failure(l.offset) == nil {
 			more[l.partition]++
 			limit = int(l.limit)
 		}

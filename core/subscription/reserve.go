@@ -46,7 +46,7 @@ func (d *sharedDelivery) knownEnd(p model.Partition) model.Offset {
 // mayReserve reports whether a pull qualifies for ranges, and enough unreserved messages are known.
 func (d *sharedDelivery) mayReserve(h host.Group, req *call.Grant, want uint64, b *backlog, t *terms) bool {
 	session := d.ls.sessions[req.Member].joined
-	if d.searches(b) || b.isolates(session) || req.Wait <= 0 || want == 0 ||
+	if d.searches(b) || b.isolates(session) || req.Wait <= 0 || want == 0 || want > t.quota ||
 		d.worker(req.Member).overtaken >= maxRangeLosses || h.Now() < d.rangesFrom ||
 		compat.Active(h.Catalog()) < compat.V3 {
 		return false

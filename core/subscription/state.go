@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -12,18 +13,21 @@ import (
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
+	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
 // snapshotVersion 7 had no state.dropped. timersVersion adds delays, lease extensions and
 // detached leases, and is written only if there are any. causesVersion likewise adds why attempts failed.
 // ownersVersion has the same layout, and says that the consumer groups have owners.
 // epochsVersion likewise says that their offsets have leader epochs.
+// controlsVersion adds pauses, circuit breakers, and since when messages have been failing.
 const (
 	snapshotVersion = 8
 	timersVersion   = 9
 	causesVersion   = 10
 	ownersVersion   = 11
 	epochsVersion   = 12
+	controlsVersion = 13
 )
 
 // state is what the group replicates. Subscriptions are keyed by id: one
@@ -53,6 +57,11 @@ type subscription struct {
 	used       model.Wall // by the age clock, when somebody last did
 	changed    uint64     // catalog version of the definition's last change that was taken in
 	ending     bool       // found unused for too long; whether it ends is meta's word
+
+	pause   pause
+	breaker breaker.State
+	// exemptDelivery is the last delivery before the breaker closed. Failures up to it use no attempt.
+	exemptDelivery uint64
 }
 
 // member is a consumer whose session has not ended.
@@ -86,6 +95,10 @@ type partition struct {
 	// The leader's notes in ordered mode: messages below suspectTo were in flight when a
 	// delivery ended without a nack, and those below isolateTo are delivered one at a time.
 	suspectTo, isolateTo model.Offset
+
+	// These are kept only with a circuit breaker.
+	exemptTo    model.Offset // ordered mode: like exemptDelivery, for the leases below this offset
+	succeededTo model.Offset // the end of the highest ack
 }
 
 // failure is how often a message was nacked, or its lease or its member's
@@ -98,7 +111,24 @@ type failure struct {
 	notBefore model.Wall
 	until     model.Mono
 	cause     cause  // of the last attempt
-	text      string // the consumer's error, if that attempt was the last one allowed
+	text      string // the consumer's error, if that attempt was the last one allowed; who skipped it
+
+	// These are recorded from cluster version 6 on.
+	excused  uint32     // failures that used no attempt
+	since    model.Wall // of the first failure after the last deferral, by the age clock
+	deferred bool       // the last nack asked for a delay, and reported no error
+
+	// The leader's notes.
+	note          *failureNote
+	failedProbeOf model.Wall // the opening of the breaker under which it has failed as a probe
+}
+
+// failures counts the deliveries that have failed, with or without an attempt. f may be nil.
+func (f *failure) failures() uint32 {
+	if f == nil {
+		return 0
+	}
+	return f.attempts + min(f.excused, math.MaxUint32-f.attempts)
 }
 
 // settle moves the cursor over what is acked there, and forgets what lies below.
@@ -183,7 +213,9 @@ type snapshot struct {
 // Code implements wire.Coder.
 func (v *snapshot) Code(c *wire.Codec) {
 	version := uint8(snapshotVersion)
-	if c.Decoding || v.groupEpochs {
+	if c.Decoding || slices.ContainsFunc(v.subscriptions, (*subscription).hasControls) {
+		version = controlsVersion
+	} else if v.groupEpochs {
 		version = epochsVersion
 	} else if v.groupOwners {
 		version = ownersVersion
@@ -193,8 +225,13 @@ func (v *snapshot) Code(c *wire.Codec) {
 		version = timersVersion
 	}
 	version = c.VersionFrom(7, version)
-	v.groupOwners = version >= ownersVersion
-	v.groupEpochs = version >= epochsVersion
+	if version >= controlsVersion {
+		c.Bool(&v.groupOwners)
+		c.Bool(&v.groupEpochs)
+	} else {
+		v.groupOwners = version >= ownersVersion
+		v.groupEpochs = version >= epochsVersion
+	}
 	v.clock.Code(c)
 	if version > 7 {
 		wire.Uint(c, &v.dropped)
@@ -209,6 +246,9 @@ func (v *snapshot) Code(c *wire.Codec) {
 		}
 		if version >= causesVersion {
 			(*s).codeCauses(c)
+		}
+		if version >= controlsVersion {
+			(*s).codeControls(c)
 		}
 	})
 	if version >= causesVersion {
@@ -252,6 +292,30 @@ func (s *subscription) code(c *wire.Codec) {
 	wire.Int(c, &s.used)
 	wire.Uint(c, &s.changed)
 	c.Bool(&s.ending)
+}
+
+// hasControls reports whether a snapshot of the subscription needs cluster version 6.
+func (s *subscription) hasControls() bool {
+	isNew := func(f failure) bool { return f.since != 0 || f.deferred || f.excused > 0 || f.cause > causeRejected }
+	return s.pause.on || s.breaker.Enabled ||
+		slices.ContainsFunc(s.partitions, func(p partition) bool { return slices.ContainsFunc(p.failed, isNew) })
+}
+
+// codeControls codes the fields that follow a subscription's causes in snapshot format 13.
+func (s *subscription) codeControls(c *wire.Codec) {
+	s.pause.code(c)
+	s.breaker.Code(c)
+	wire.Uint(c, &s.exemptDelivery)
+	for p := range s.partitions {
+		part := &s.partitions[p]
+		wire.Uint(c, &part.exemptTo)
+		wire.Uint(c, &part.succeededTo)
+		for i := range part.failed {
+			wire.Uint(c, &part.failed[i].excused)
+			wire.Int(c, &part.failed[i].since)
+			c.Bool(&part.failed[i].deferred)
+		}
+	}
 }
 
 // encode returns the snapshot, without consumer groups if groups is nil.
@@ -322,7 +386,8 @@ func (s *subscription) check() error {
 			return fmt.Errorf("partition %d: %w", i, err)
 		}
 		for k, f := range p.failed {
-			if k > 0 && p.failed[k-1].offset >= f.offset || p.isAcked(f.offset) || f.attempts == 0 {
+			hasReason := f.failures() > 0 || f.cause == causeSkipped
+			if k > 0 && p.failed[k-1].offset >= f.offset || p.isAcked(f.offset) || !hasReason {
 				return fmt.Errorf("partition %d: offset %d cannot have failed", i, f.offset)
 			}
 		}
@@ -359,7 +424,7 @@ func (p *partition) tries(out []call.Range, r call.Range) []call.Range {
 
 // suspect reports whether a message has one attempt left and its previous attempt ended
 // without a nack. f may be nil. After a crash or an expired lease the cause is
-// unknown, so a suspect gets its last attempt in isolation.
+// unknown, so a suspect gets its last attempt in isolation. Probes need no isolation, because they use no attempt.
 func (f *failure) suspect(t *terms) bool {
-	return f != nil && f.attempts+1 == t.attempts && f.until == 0
+	return f != nil && !t.probing && f.attempts+1 == t.attempts && f.until == 0
 }

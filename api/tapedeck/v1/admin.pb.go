@@ -1816,7 +1816,13 @@ type CreateSubscriptionRequest struct {
 	// subscription does not.
 	ExpireWhenUnusedIn *durationpb.Duration `protobuf:"bytes,17,opt,name=expire_when_unused_in,json=expireWhenUnusedIn,proto3" json:"expire_when_unused_in,omitempty"`
 	// If set, the broker posts the messages to a URL.
-	Push          *PushConfig `protobuf:"bytes,18,opt,name=push,proto3" json:"push,omitempty"`
+	Push *PushConfig `protobuf:"bytes,18,opt,name=push,proto3" json:"push,omitempty"`
+	// When different messages fail and none succeeds, deliver only occasional probes and use
+	// no attempts until one succeeds. It needs cluster version 6.
+	CircuitBreaker bool `protobuf:"varint,20,opt,name=circuit_breaker,json=circuitBreaker,proto3" json:"circuit_breaker,omitempty"`
+	// The time after which the diagnosis calls a running handler hung: 1 s to 7 days
+	// (default 5 min). It needs cluster version 6.
+	StuckAfter    *durationpb.Duration `protobuf:"bytes,21,opt,name=stuck_after,json=stuckAfter,proto3" json:"stuck_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1999,6 +2005,20 @@ func (x *CreateSubscriptionRequest) GetPush() *PushConfig {
 	return nil
 }
 
+func (x *CreateSubscriptionRequest) GetCircuitBreaker() bool {
+	if x != nil {
+		return x.CircuitBreaker
+	}
+	return false
+}
+
+func (x *CreateSubscriptionRequest) GetStuckAfter() *durationpb.Duration {
+	if x != nil {
+		return x.StuckAfter
+	}
+	return nil
+}
+
 type isCreateSubscriptionRequest_Start interface {
 	isCreateSubscriptionRequest_Start()
 }
@@ -2031,8 +2051,10 @@ func (*CreateSubscriptionRequest_EventTime) isCreateSubscriptionRequest_Start() 
 type CreateSubscriptionResponse struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	SubscriptionId uint64                 `protobuf:"varint,1,opt,name=subscription_id,json=subscriptionId,proto3" json:"subscription_id,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Consequences of the settings that may be unexpected.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateSubscriptionResponse) Reset() {
@@ -2070,6 +2092,13 @@ func (x *CreateSubscriptionResponse) GetSubscriptionId() uint64 {
 		return x.SubscriptionId
 	}
 	return 0
+}
+
+func (x *CreateSubscriptionResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type GetSubscriptionRequest struct {
@@ -2162,8 +2191,17 @@ type GetSubscriptionResponse struct {
 	// If the topic was deleted, the name under which its remaining messages are kept.
 	DeletedTopic string `protobuf:"bytes,29,opt,name=deleted_topic,json=deletedTopic,proto3" json:"deleted_topic,omitempty"`
 	// Both are set only for a push subscription.
-	Push          *PushSettings `protobuf:"bytes,30,opt,name=push,proto3" json:"push,omitempty"`
-	PushStatus    *PushStatus   `protobuf:"bytes,31,opt,name=push_status,json=pushStatus,proto3" json:"push_status,omitempty"`
+	Push           *PushSettings `protobuf:"bytes,30,opt,name=push,proto3" json:"push,omitempty"`
+	PushStatus     *PushStatus   `protobuf:"bytes,31,opt,name=push_status,json=pushStatus,proto3" json:"push_status,omitempty"`
+	CircuitBreaker bool          `protobuf:"varint,33,opt,name=circuit_breaker,json=circuitBreaker,proto3" json:"circuit_breaker,omitempty"`
+	// Unset if it has the default.
+	StuckAfter *durationpb.Duration `protobuf:"bytes,34,opt,name=stuck_after,json=stuckAfter,proto3" json:"stuck_after,omitempty"`
+	// Unset from releases before 0.6.0.
+	Diagnosis *Diagnosis `protobuf:"bytes,35,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
+	// Set while the subscription is paused.
+	Pause *Pause `protobuf:"bytes,36,opt,name=pause,proto3" json:"pause,omitempty"`
+	// Set if the subscription has a circuit breaker.
+	Breaker       *BreakerStatus `protobuf:"bytes,37,opt,name=breaker,proto3" json:"breaker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2437,6 +2475,41 @@ func (x *GetSubscriptionResponse) GetPushStatus() *PushStatus {
 	return nil
 }
 
+func (x *GetSubscriptionResponse) GetCircuitBreaker() bool {
+	if x != nil {
+		return x.CircuitBreaker
+	}
+	return false
+}
+
+func (x *GetSubscriptionResponse) GetStuckAfter() *durationpb.Duration {
+	if x != nil {
+		return x.StuckAfter
+	}
+	return nil
+}
+
+func (x *GetSubscriptionResponse) GetDiagnosis() *Diagnosis {
+	if x != nil {
+		return x.Diagnosis
+	}
+	return nil
+}
+
+func (x *GetSubscriptionResponse) GetPause() *Pause {
+	if x != nil {
+		return x.Pause
+	}
+	return nil
+}
+
+func (x *GetSubscriptionResponse) GetBreaker() *BreakerStatus {
+	if x != nil {
+		return x.Breaker
+	}
+	return nil
+}
+
 type isGetSubscriptionResponse_Start interface {
 	isGetSubscriptionResponse_Start()
 }
@@ -2476,7 +2549,14 @@ type MemberInfo struct {
 	Leased uint64 `protobuf:"varint,5,opt,name=leased,proto3" json:"leased,omitempty"`
 	// Set if the session is alive but, for longer than the ack deadline, the member has
 	// acked none of its messages or has not pulled from its partitions.
-	StalledFor    *durationpb.Duration `protobuf:"bytes,6,opt,name=stalled_for,json=stalledFor,proto3" json:"stalled_for,omitempty"`
+	StalledFor *durationpb.Duration `protobuf:"bytes,6,opt,name=stalled_for,json=stalledFor,proto3" json:"stalled_for,omitempty"`
+	// The client's address as its node sees it, its principal, and its library and version.
+	// They need cluster version 6, and are empty after a failover until the member's next pull.
+	Address       string `protobuf:"bytes,7,opt,name=address,proto3" json:"address,omitempty"`
+	Principal     string `protobuf:"bytes,8,opt,name=principal,proto3" json:"principal,omitempty"`
+	ClientVersion string `protobuf:"bytes,9,opt,name=client_version,json=clientVersion,proto3" json:"client_version,omitempty"`
+	// True if it has no partition because the topic has fewer partitions than there are members.
+	Spare         bool `protobuf:"varint,10,opt,name=spare,proto3" json:"spare,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2551,6 +2631,34 @@ func (x *MemberInfo) GetStalledFor() *durationpb.Duration {
 		return x.StalledFor
 	}
 	return nil
+}
+
+func (x *MemberInfo) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *MemberInfo) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *MemberInfo) GetClientVersion() string {
+	if x != nil {
+		return x.ClientVersion
+	}
+	return ""
+}
+
+func (x *MemberInfo) GetSpare() bool {
+	if x != nil {
+		return x.Spare
+	}
+	return false
 }
 
 // SubscriptionPartition is a subscription's state in one partition.
@@ -2859,7 +2967,10 @@ type Subscription struct {
 	// If the topic was deleted, the name under which its remaining messages are kept.
 	DeletedTopic string `protobuf:"bytes,23,opt,name=deleted_topic,json=deletedTopic,proto3" json:"deleted_topic,omitempty"`
 	// Set only for a push subscription.
-	Push          *PushSettings `protobuf:"bytes,24,opt,name=push,proto3" json:"push,omitempty"`
+	Push           *PushSettings `protobuf:"bytes,24,opt,name=push,proto3" json:"push,omitempty"`
+	CircuitBreaker bool          `protobuf:"varint,26,opt,name=circuit_breaker,json=circuitBreaker,proto3" json:"circuit_breaker,omitempty"`
+	// Unset if it has the default.
+	StuckAfter    *durationpb.Duration `protobuf:"bytes,27,opt,name=stuck_after,json=stuckAfter,proto3" json:"stuck_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3084,6 +3195,20 @@ func (x *Subscription) GetPush() *PushSettings {
 	return nil
 }
 
+func (x *Subscription) GetCircuitBreaker() bool {
+	if x != nil {
+		return x.CircuitBreaker
+	}
+	return false
+}
+
+func (x *Subscription) GetStuckAfter() *durationpb.Duration {
+	if x != nil {
+		return x.StuckAfter
+	}
+	return nil
+}
+
 type isSubscription_Start interface {
 	isSubscription_Start()
 }
@@ -3131,6 +3256,8 @@ type UpdateSubscriptionRequest struct {
 	// 0 disables expiry.
 	ExpireWhenUnusedIn *durationpb.Duration `protobuf:"bytes,11,opt,name=expire_when_unused_in,json=expireWhenUnusedIn,proto3" json:"expire_when_unused_in,omitempty"`
 	Push               *PushConfig          `protobuf:"bytes,12,opt,name=push,proto3" json:"push,omitempty"`
+	CircuitBreaker     *bool                `protobuf:"varint,13,opt,name=circuit_breaker,json=circuitBreaker,proto3,oneof" json:"circuit_breaker,omitempty"`
+	StuckAfter         *durationpb.Duration `protobuf:"bytes,14,opt,name=stuck_after,json=stuckAfter,proto3" json:"stuck_after,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -3249,9 +3376,25 @@ func (x *UpdateSubscriptionRequest) GetPush() *PushConfig {
 	return nil
 }
 
+func (x *UpdateSubscriptionRequest) GetCircuitBreaker() bool {
+	if x != nil && x.CircuitBreaker != nil {
+		return *x.CircuitBreaker
+	}
+	return false
+}
+
+func (x *UpdateSubscriptionRequest) GetStuckAfter() *durationpb.Duration {
+	if x != nil {
+		return x.StuckAfter
+	}
+	return nil
+}
+
 type UpdateSubscriptionResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	MapVersion    uint64                 `protobuf:"varint,1,opt,name=map_version,json=mapVersion,proto3" json:"map_version,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	MapVersion uint64                 `protobuf:"varint,1,opt,name=map_version,json=mapVersion,proto3" json:"map_version,omitempty"`
+	// As in CreateSubscriptionResponse.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3291,6 +3434,13 @@ func (x *UpdateSubscriptionResponse) GetMapVersion() uint64 {
 		return x.MapVersion
 	}
 	return 0
+}
+
+func (x *UpdateSubscriptionResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type DeleteSubscriptionRequest struct {
@@ -4838,7 +4988,7 @@ var File_tapedeck_v1_admin_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x17tapedeck/v1/admin.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x16tapedeck/v1/push.proto\x1a\x17tapedeck/v1/types.proto\"\x8e\x03\n" +
+	"\x17tapedeck/v1/admin.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x1atapedeck/v1/delivery.proto\x1a\x16tapedeck/v1/push.proto\x1a\x17tapedeck/v1/types.proto\"\x8e\x03\n" +
 	"\x12CreateTopicRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -5009,7 +5159,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"6\n" +
 	"\x13DeleteTopicResponse\x12\x1f\n" +
 	"\vmap_version\x18\x01 \x01(\x04R\n" +
-	"mapVersion\"\xb6\a\n" +
+	"mapVersion\"\x9b\b\n" +
 	"\x19CreateSubscriptionRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -5034,12 +5184,16 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\rmax_in_flight\x18\x0f \x01(\rR\vmaxInFlight\x12\x16\n" +
 	"\x06filter\x18\x10 \x01(\tR\x06filter\x12L\n" +
 	"\x15expire_when_unused_in\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\x12expireWhenUnusedIn\x12+\n" +
-	"\x04push\x18\x12 \x01(\v2\x17.tapedeck.v1.PushConfigR\x04pushB\a\n" +
-	"\x05start\"E\n" +
+	"\x04push\x18\x12 \x01(\v2\x17.tapedeck.v1.PushConfigR\x04push\x12'\n" +
+	"\x0fcircuit_breaker\x18\x14 \x01(\bR\x0ecircuitBreaker\x12:\n" +
+	"\vstuck_after\x18\x15 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"stuckAfterB\a\n" +
+	"\x05start\"a\n" +
 	"\x1aCreateSubscriptionResponse\x12'\n" +
-	"\x0fsubscription_id\x18\x01 \x01(\x04R\x0esubscriptionId\"<\n" +
+	"\x0fsubscription_id\x18\x01 \x01(\x04R\x0esubscriptionId\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"<\n" +
 	"\x16GetSubscriptionRequest\x12\"\n" +
-	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"\x8b\r\n" +
+	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"\x86\x0f\n" +
 	"\x17GetSubscriptionResponse\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -5084,11 +5238,17 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\rdeleted_topic\x18\x1d \x01(\tR\fdeletedTopic\x12-\n" +
 	"\x04push\x18\x1e \x01(\v2\x19.tapedeck.v1.PushSettingsR\x04push\x128\n" +
 	"\vpush_status\x18\x1f \x01(\v2\x17.tapedeck.v1.PushStatusR\n" +
-	"pushStatus\x1a9\n" +
+	"pushStatus\x12'\n" +
+	"\x0fcircuit_breaker\x18! \x01(\bR\x0ecircuitBreaker\x12:\n" +
+	"\vstuck_after\x18\" \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"stuckAfter\x124\n" +
+	"\tdiagnosis\x18# \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosis\x12(\n" +
+	"\x05pause\x18$ \x01(\v2\x12.tapedeck.v1.PauseR\x05pause\x124\n" +
+	"\abreaker\x18% \x01(\v2\x1a.tapedeck.v1.BreakerStatusR\abreaker\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
-	"\x05start\"\xe1\x01\n" +
+	"\x05start\"\xd6\x02\n" +
 	"\n" +
 	"MemberInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x127\n" +
@@ -5099,7 +5259,12 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x06static\x18\x04 \x01(\bR\x06static\x12\x16\n" +
 	"\x06leased\x18\x05 \x01(\x04R\x06leased\x12:\n" +
 	"\vstalled_for\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\n" +
-	"stalledFor\"\x96\x04\n" +
+	"stalledFor\x12\x18\n" +
+	"\aaddress\x18\a \x01(\tR\aaddress\x12\x1c\n" +
+	"\tprincipal\x18\b \x01(\tR\tprincipal\x12%\n" +
+	"\x0eclient_version\x18\t \x01(\tR\rclientVersion\x12\x14\n" +
+	"\x05spare\x18\n" +
+	" \x01(\bR\x05spare\"\x96\x04\n" +
 	"\x15SubscriptionPartition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\x04R\x06cursor\x12%\n" +
@@ -5123,7 +5288,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x19ListSubscriptionsResponse\x12?\n" +
 	"\rsubscriptions\x18\x01 \x03(\v2\x19.tapedeck.v1.SubscriptionR\rsubscriptions\x12+\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tH\x00R\rnextPageToken\x88\x01\x01B\x12\n" +
-	"\x10_next_page_token\"\x8f\n" +
+	"\x10_next_page_token\"\xf4\n" +
 	"\n" +
 	"\fSubscription\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
@@ -5156,11 +5321,14 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x05alias\x18\x15 \x01(\tR\x05alias\x12G\n" +
 	"\x12min_retention_time\x18\x16 \x01(\v2\x19.google.protobuf.DurationR\x10minRetentionTime\x12#\n" +
 	"\rdeleted_topic\x18\x17 \x01(\tR\fdeletedTopic\x12-\n" +
-	"\x04push\x18\x18 \x01(\v2\x19.tapedeck.v1.PushSettingsR\x04push\x1a9\n" +
+	"\x04push\x18\x18 \x01(\v2\x19.tapedeck.v1.PushSettingsR\x04push\x12'\n" +
+	"\x0fcircuit_breaker\x18\x1a \x01(\bR\x0ecircuitBreaker\x12:\n" +
+	"\vstuck_after\x18\x1b \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"stuckAfter\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
-	"\x05start\"\x8b\x06\n" +
+	"\x05start\"\x89\a\n" +
 	"\x19UpdateSubscriptionRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12<\n" +
 	"\fack_deadline\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\vackDeadline\x12B\n" +
@@ -5176,15 +5344,20 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x06filter\x18\n" +
 	" \x01(\tH\x04R\x06filter\x88\x01\x01\x12L\n" +
 	"\x15expire_when_unused_in\x18\v \x01(\v2\x19.google.protobuf.DurationR\x12expireWhenUnusedIn\x12+\n" +
-	"\x04push\x18\f \x01(\v2\x17.tapedeck.v1.PushConfigR\x04pushB\x18\n" +
+	"\x04push\x18\f \x01(\v2\x17.tapedeck.v1.PushConfigR\x04push\x12,\n" +
+	"\x0fcircuit_breaker\x18\r \x01(\bH\x05R\x0ecircuitBreaker\x88\x01\x01\x12:\n" +
+	"\vstuck_after\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"stuckAfterB\x18\n" +
 	"\x16_max_delivery_attemptsB\x14\n" +
 	"\x12_dead_letter_topicB\x1b\n" +
 	"\x19_max_in_flight_per_memberB\x10\n" +
 	"\x0e_max_in_flightB\t\n" +
-	"\a_filter\"=\n" +
+	"\a_filterB\x12\n" +
+	"\x10_circuit_breaker\"Y\n" +
 	"\x1aUpdateSubscriptionResponse\x12\x1f\n" +
 	"\vmap_version\x18\x01 \x01(\x04R\n" +
-	"mapVersion\"?\n" +
+	"mapVersion\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"?\n" +
 	"\x19DeleteSubscriptionRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"=\n" +
 	"\x1aDeleteSubscriptionResponse\x12\x1f\n" +
@@ -5422,8 +5595,11 @@ var file_tapedeck_v1_admin_proto_goTypes = []any{
 	(*PushConfig)(nil),                 // 66: tapedeck.v1.PushConfig
 	(*PushSettings)(nil),               // 67: tapedeck.v1.PushSettings
 	(*PushStatus)(nil),                 // 68: tapedeck.v1.PushStatus
-	(*SeekCursor)(nil),                 // 69: tapedeck.v1.SeekCursor
-	(*NodePush)(nil),                   // 70: tapedeck.v1.NodePush
+	(*Diagnosis)(nil),                  // 69: tapedeck.v1.Diagnosis
+	(*Pause)(nil),                      // 70: tapedeck.v1.Pause
+	(*BreakerStatus)(nil),              // 71: tapedeck.v1.BreakerStatus
+	(*SeekCursor)(nil),                 // 72: tapedeck.v1.SeekCursor
+	(*NodePush)(nil),                   // 73: tapedeck.v1.NodePush
 }
 var file_tapedeck_v1_admin_proto_depIdxs = []int32{
 	62,  // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
@@ -5473,107 +5649,114 @@ var file_tapedeck_v1_admin_proto_depIdxs = []int32{
 	62,  // 44: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
 	62,  // 45: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
 	66,  // 46: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	65,  // 47: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
-	65,  // 48: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
-	63,  // 49: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
-	63,  // 50: tapedeck.v1.GetSubscriptionResponse.event_time:type_name -> google.protobuf.Timestamp
-	1,   // 51: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
-	62,  // 52: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
-	62,  // 53: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
-	62,  // 54: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
-	62,  // 55: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
-	62,  // 56: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
-	63,  // 57: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
-	25,  // 58: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
-	26,  // 59: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
-	62,  // 60: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
-	62,  // 61: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
-	60,  // 62: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	62,  // 63: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
-	67,  // 64: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
-	68,  // 65: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
-	63,  // 66: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
-	62,  // 67: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
-	62,  // 68: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
-	62,  // 69: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
-	64,  // 70: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
-	62,  // 71: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
-	9,   // 72: tapedeck.v1.SubscriptionPartition.gaps:type_name -> tapedeck.v1.OffsetGap
-	29,  // 73: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
-	65,  // 74: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
-	65,  // 75: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
-	63,  // 76: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
-	63,  // 77: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
-	1,   // 78: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
-	62,  // 79: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
-	62,  // 80: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
-	62,  // 81: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	62,  // 82: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
-	62,  // 83: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
-	63,  // 84: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	61,  // 85: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
-	62,  // 86: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
-	67,  // 87: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
-	62,  // 88: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	62,  // 89: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	62,  // 90: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	62,  // 91: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	62,  // 92: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	66,  // 93: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	38,  // 94: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
-	38,  // 95: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
-	63,  // 96: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
-	69,  // 97: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
-	44,  // 98: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
-	45,  // 99: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
-	43,  // 100: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
-	70,  // 101: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
-	63,  // 102: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
-	2,   // 103: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	46,  // 104: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	3,   // 105: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	6,   // 106: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	14,  // 107: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	17,  // 108: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	19,  // 109: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	21,  // 110: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	23,  // 111: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	27,  // 112: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	30,  // 113: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	32,  // 114: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	34,  // 115: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	36,  // 116: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	39,  // 117: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	41,  // 118: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	47,  // 119: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	49,  // 120: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	51,  // 121: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	53,  // 122: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	55,  // 123: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	5,   // 124: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	7,   // 125: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	15,  // 126: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	18,  // 127: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	20,  // 128: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	22,  // 129: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	24,  // 130: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	28,  // 131: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	31,  // 132: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	33,  // 133: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	35,  // 134: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	37,  // 135: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	40,  // 136: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	42,  // 137: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	48,  // 138: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	50,  // 139: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	52,  // 140: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	54,  // 141: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	56,  // 142: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	124, // [124:143] is the sub-list for method output_type
-	105, // [105:124] is the sub-list for method input_type
-	105, // [105:105] is the sub-list for extension type_name
-	105, // [105:105] is the sub-list for extension extendee
-	0,   // [0:105] is the sub-list for field type_name
+	62,  // 47: tapedeck.v1.CreateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
+	65,  // 48: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
+	65,  // 49: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
+	63,  // 50: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
+	63,  // 51: tapedeck.v1.GetSubscriptionResponse.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 52: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
+	62,  // 53: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
+	62,  // 54: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
+	62,  // 55: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
+	62,  // 56: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
+	62,  // 57: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
+	63,  // 58: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
+	25,  // 59: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
+	26,  // 60: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
+	62,  // 61: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
+	62,  // 62: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
+	60,  // 63: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	62,  // 64: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
+	67,  // 65: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
+	68,  // 66: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
+	62,  // 67: tapedeck.v1.GetSubscriptionResponse.stuck_after:type_name -> google.protobuf.Duration
+	69,  // 68: tapedeck.v1.GetSubscriptionResponse.diagnosis:type_name -> tapedeck.v1.Diagnosis
+	70,  // 69: tapedeck.v1.GetSubscriptionResponse.pause:type_name -> tapedeck.v1.Pause
+	71,  // 70: tapedeck.v1.GetSubscriptionResponse.breaker:type_name -> tapedeck.v1.BreakerStatus
+	63,  // 71: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
+	62,  // 72: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
+	62,  // 73: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
+	62,  // 74: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
+	64,  // 75: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
+	62,  // 76: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
+	9,   // 77: tapedeck.v1.SubscriptionPartition.gaps:type_name -> tapedeck.v1.OffsetGap
+	29,  // 78: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
+	65,  // 79: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
+	65,  // 80: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
+	63,  // 81: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
+	63,  // 82: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 83: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
+	62,  // 84: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
+	62,  // 85: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
+	62,  // 86: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	62,  // 87: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	62,  // 88: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
+	63,  // 89: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
+	61,  // 90: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
+	62,  // 91: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
+	67,  // 92: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
+	62,  // 93: tapedeck.v1.Subscription.stuck_after:type_name -> google.protobuf.Duration
+	62,  // 94: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	62,  // 95: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	62,  // 96: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	62,  // 97: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	62,  // 98: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	66,  // 99: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	62,  // 100: tapedeck.v1.UpdateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
+	38,  // 101: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
+	38,  // 102: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
+	63,  // 103: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
+	72,  // 104: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
+	44,  // 105: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
+	45,  // 106: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
+	43,  // 107: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
+	73,  // 108: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
+	63,  // 109: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
+	2,   // 110: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	46,  // 111: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	3,   // 112: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	6,   // 113: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	14,  // 114: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	17,  // 115: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	19,  // 116: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	21,  // 117: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	23,  // 118: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	27,  // 119: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	30,  // 120: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	32,  // 121: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	34,  // 122: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	36,  // 123: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	39,  // 124: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	41,  // 125: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	47,  // 126: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	49,  // 127: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	51,  // 128: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	53,  // 129: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	55,  // 130: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	5,   // 131: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	7,   // 132: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	15,  // 133: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	18,  // 134: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	20,  // 135: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	22,  // 136: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	24,  // 137: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	28,  // 138: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	31,  // 139: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	33,  // 140: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	35,  // 141: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	37,  // 142: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	40,  // 143: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	42,  // 144: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	48,  // 145: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	50,  // 146: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	52,  // 147: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	54,  // 148: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	56,  // 149: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	131, // [131:150] is the sub-list for method output_type
+	112, // [112:131] is the sub-list for method input_type
+	112, // [112:112] is the sub-list for extension type_name
+	112, // [112:112] is the sub-list for extension extendee
+	0,   // [0:112] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }
@@ -5581,6 +5764,7 @@ func file_tapedeck_v1_admin_proto_init() {
 	if File_tapedeck_v1_admin_proto != nil {
 		return
 	}
+	file_tapedeck_v1_delivery_proto_init()
 	file_tapedeck_v1_push_proto_init()
 	file_tapedeck_v1_types_proto_init()
 	file_tapedeck_v1_admin_proto_msgTypes[5].OneofWrappers = []any{}

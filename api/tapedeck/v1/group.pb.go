@@ -427,7 +427,9 @@ type ConsumerGroup struct {
 	// The sum of the partitions' lags. Unset if no offset is committed, or if a partition is unavailable.
 	Lag *uint64 `protobuf:"varint,7,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
 	// The topics of GetGroupResponse.partitions, by name. Releases up to 97a0b851 do not report them.
-	Topics        []string `protobuf:"bytes,8,rep,name=topics,proto3" json:"topics,omitempty"`
+	Topics []string `protobuf:"bytes,8,rep,name=topics,proto3" json:"topics,omitempty"`
+	// What the group's commits reveal. Unset from releases before 0.6.0.
+	Diagnosis     *Diagnosis `protobuf:"bytes,9,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -518,13 +520,22 @@ func (x *ConsumerGroup) GetTopics() []string {
 	return nil
 }
 
+func (x *ConsumerGroup) GetDiagnosis() *Diagnosis {
+	if x != nil {
+		return x.Diagnosis
+	}
+	return nil
+}
+
 type GroupMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Set for a static member.
-	InstanceId    string `protobuf:"bytes,2,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
-	ClientId      string `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	Host          string `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
+	InstanceId string `protobuf:"bytes,2,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	ClientId   string `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	Host       string `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
+	// True if it has no partition because its topics have fewer partitions than there are members.
+	Spare         bool `protobuf:"varint,5,opt,name=spare,proto3" json:"spare,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -585,6 +596,13 @@ func (x *GroupMember) GetHost() string {
 		return x.Host
 	}
 	return ""
+}
+
+func (x *GroupMember) GetSpare() bool {
+	if x != nil {
+		return x.Spare
+	}
+	return false
 }
 
 type GroupPartition struct {
@@ -688,7 +706,7 @@ var File_tapedeck_v1_group_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_group_proto_rawDesc = "" +
 	"\n" +
-	"\x17tapedeck/v1/group.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x18tapedeck/v1/pubsub.proto\"w\n" +
+	"\x17tapedeck/v1/group.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1atapedeck/v1/delivery.proto\x1a\x18tapedeck/v1/pubsub.proto\"w\n" +
 	"\x16SetGroupOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x121\n" +
@@ -711,7 +729,7 @@ const file_tapedeck_v1_group_proto_rawDesc = "" +
 	"partitions\"*\n" +
 	"\x12DeleteGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\"\x15\n" +
-	"\x13DeleteGroupResponse\"\xf4\x01\n" +
+	"\x13DeleteGroupResponse\"\xaa\x02\n" +
 	"\rConsumerGroup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1e\n" +
@@ -722,14 +740,16 @@ const file_tapedeck_v1_group_proto_rawDesc = "" +
 	"\bprotocol\x18\x05 \x01(\tR\bprotocol\x12!\n" +
 	"\fmember_count\x18\x06 \x01(\rR\vmemberCount\x12\x15\n" +
 	"\x03lag\x18\a \x01(\x04H\x00R\x03lag\x88\x01\x01\x12\x16\n" +
-	"\x06topics\x18\b \x03(\tR\x06topicsB\x06\n" +
-	"\x04_lag\"o\n" +
+	"\x06topics\x18\b \x03(\tR\x06topics\x124\n" +
+	"\tdiagnosis\x18\t \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosisB\x06\n" +
+	"\x04_lag\"\x85\x01\n" +
 	"\vGroupMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vinstance_id\x18\x02 \x01(\tR\n" +
 	"instanceId\x12\x1b\n" +
 	"\tclient_id\x18\x03 \x01(\tR\bclientId\x12\x12\n" +
-	"\x04host\x18\x04 \x01(\tR\x04host\"\x95\x02\n" +
+	"\x04host\x18\x04 \x01(\tR\x04host\x12\x14\n" +
+	"\x05spare\x18\x05 \x01(\bR\x05spare\"\x95\x02\n" +
 	"\x0eGroupPartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x16\n" +
@@ -776,6 +796,7 @@ var file_tapedeck_v1_group_proto_goTypes = []any{
 	(*GroupMember)(nil),             // 9: tapedeck.v1.GroupMember
 	(*GroupPartition)(nil),          // 10: tapedeck.v1.GroupPartition
 	(*SeekOffset)(nil),              // 11: tapedeck.v1.SeekOffset
+	(*Diagnosis)(nil),               // 12: tapedeck.v1.Diagnosis
 }
 var file_tapedeck_v1_group_proto_depIdxs = []int32{
 	11, // 0: tapedeck.v1.SetGroupOffsetsRequest.offsets:type_name -> tapedeck.v1.SeekOffset
@@ -783,19 +804,20 @@ var file_tapedeck_v1_group_proto_depIdxs = []int32{
 	8,  // 2: tapedeck.v1.GetGroupResponse.group:type_name -> tapedeck.v1.ConsumerGroup
 	9,  // 3: tapedeck.v1.GetGroupResponse.members:type_name -> tapedeck.v1.GroupMember
 	10, // 4: tapedeck.v1.GetGroupResponse.partitions:type_name -> tapedeck.v1.GroupPartition
-	2,  // 5: tapedeck.v1.GroupService.ListGroups:input_type -> tapedeck.v1.ListGroupsRequest
-	4,  // 6: tapedeck.v1.GroupService.GetGroup:input_type -> tapedeck.v1.GetGroupRequest
-	6,  // 7: tapedeck.v1.GroupService.DeleteGroup:input_type -> tapedeck.v1.DeleteGroupRequest
-	0,  // 8: tapedeck.v1.GroupOffsetService.SetGroupOffsets:input_type -> tapedeck.v1.SetGroupOffsetsRequest
-	3,  // 9: tapedeck.v1.GroupService.ListGroups:output_type -> tapedeck.v1.ListGroupsResponse
-	5,  // 10: tapedeck.v1.GroupService.GetGroup:output_type -> tapedeck.v1.GetGroupResponse
-	7,  // 11: tapedeck.v1.GroupService.DeleteGroup:output_type -> tapedeck.v1.DeleteGroupResponse
-	1,  // 12: tapedeck.v1.GroupOffsetService.SetGroupOffsets:output_type -> tapedeck.v1.SetGroupOffsetsResponse
-	9,  // [9:13] is the sub-list for method output_type
-	5,  // [5:9] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	12, // 5: tapedeck.v1.ConsumerGroup.diagnosis:type_name -> tapedeck.v1.Diagnosis
+	2,  // 6: tapedeck.v1.GroupService.ListGroups:input_type -> tapedeck.v1.ListGroupsRequest
+	4,  // 7: tapedeck.v1.GroupService.GetGroup:input_type -> tapedeck.v1.GetGroupRequest
+	6,  // 8: tapedeck.v1.GroupService.DeleteGroup:input_type -> tapedeck.v1.DeleteGroupRequest
+	0,  // 9: tapedeck.v1.GroupOffsetService.SetGroupOffsets:input_type -> tapedeck.v1.SetGroupOffsetsRequest
+	3,  // 10: tapedeck.v1.GroupService.ListGroups:output_type -> tapedeck.v1.ListGroupsResponse
+	5,  // 11: tapedeck.v1.GroupService.GetGroup:output_type -> tapedeck.v1.GetGroupResponse
+	7,  // 12: tapedeck.v1.GroupService.DeleteGroup:output_type -> tapedeck.v1.DeleteGroupResponse
+	1,  // 13: tapedeck.v1.GroupOffsetService.SetGroupOffsets:output_type -> tapedeck.v1.SetGroupOffsetsResponse
+	10, // [10:14] is the sub-list for method output_type
+	6,  // [6:10] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_group_proto_init() }
@@ -803,6 +825,7 @@ func file_tapedeck_v1_group_proto_init() {
 	if File_tapedeck_v1_group_proto != nil {
 		return
 	}
+	file_tapedeck_v1_delivery_proto_init()
 	file_tapedeck_v1_pubsub_proto_init()
 	file_tapedeck_v1_group_proto_msgTypes[8].OneofWrappers = []any{}
 	file_tapedeck_v1_group_proto_msgTypes[10].OneofWrappers = []any{}

@@ -53,6 +53,25 @@ func FilterResult(policy auth.Policy, caller auth.Caller, result call.ClientResu
 			trim(&r.Partitions[i].Owner, suffix)
 			trim(&r.Description.Cursors[i].Owner, suffix)
 		}
+		filterHealth(r, suffix, policy.RulesOf(caller).Allow(auth.Consume, r.Subscription.Ref()))
+	}
+}
+
+// filterHealth hides the errors of handlers from a caller that may not consume, because they can quote messages.
+func filterHealth(r *call.GetSubscriptionResult, suffix model.MemberID, mayConsume bool) {
+	filter := func(member *model.MemberID, text *string) {
+		trim(member, suffix)
+		if !mayConsume {
+			*text = ""
+		}
+	}
+	run := &r.Description.Health.Failing
+	filter(&run.Member, &run.Error)
+	for i := range r.Partitions {
+		for _, health := range []*call.PartitionHealth{&r.Partitions[i].Health, &r.Description.Cursors[i].Health} {
+			filter(&health.Failed.Member, &health.Failed.Error)
+			trim(&health.Running.Member, suffix)
+		}
 	}
 }
 

@@ -23,6 +23,7 @@ func ScopeMember(caller auth.Caller, c call.Client, random func() uint64) (call.
 	switch v := c.(type) {
 	case *call.Pull:
 		v = new(*v)
+		v.Client.Principal = caller.Principal
 		if c, member = v, &v.Member; v.Member == "" {
 			v.Member = model.MemberID(fmt.Sprintf("m-%016x", random()))
 		}

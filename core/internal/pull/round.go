@@ -119,6 +119,9 @@ func (p *pull) startRound() {
 	if compat.Active(p.h.Catalog()) >= compat.V5 {
 		req.FlowControl = c.FlowControl
 	}
+	if compat.Active(p.h.Catalog()) >= compat.V6 {
+		req.Client = c.Client
+	}
 	p.h.Send(Call{Group: p.sub.Coordinator, Request: req, Wait: wait, Done: r.onGrant})
 }
 

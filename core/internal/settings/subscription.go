@@ -3,8 +3,10 @@ package settings
 import (
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/filter"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 type subscriptionSetting[V comparable] = setting[model.SubscriptionSettings, V]
@@ -14,6 +16,7 @@ const (
 	minBackoff, maxBackoff = time.Millisecond, time.Hour
 	maxAttempts            = 1000
 	maxInFlight            = 1_000_000
+	maxStuckAfter          = 7 * 24 * time.Hour
 )
 
 // Subscription has a row for every field of model.SubscriptionSettings except Mode and KeyOrdered, which
@@ -42,7 +45,20 @@ var Subscription = Table[model.SubscriptionSettings]{[]row[model.SubscriptionSet
 	subscriptionSetting[time.Duration]{name: "expire_when_unused_in",
 		check: between(minTimeout, model.NeverExpires), reset: model.NeverExpires,
 		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.ExpireWhenUnusedIn }},
+	subscriptionSetting[model.Toggle]{name: "circuit_breaker", check: checkToggle, reset: model.Off, optional: true,
+		tag: FirstTag, since: compat.V6, code: wire.Uint[model.Toggle],
+		field: func(s *model.SubscriptionSettings) *model.Toggle { return &s.CircuitBreaker }},
+	subscriptionSetting[time.Duration]{name: "stuck_after", check: between(minTimeout, maxStuckAfter), optional: true,
+		tag: FirstTag + 1, since: compat.V6, code: (*wire.Codec).Duration,
+		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.StuckAfter }},
 }}
+
+func checkToggle(name string, t model.Toggle) *model.Error {
+	if t != model.On {
+		return model.Invalid(name, "is %d; use on or off", uint8(t))
+	}
+	return nil
+}
 
 func between(least, most time.Duration) func(string, time.Duration) *model.Error {
 	return func(name string, d time.Duration) *model.Error {

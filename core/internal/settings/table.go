@@ -23,6 +23,9 @@ type setting[S any, V comparable] struct {
 	byDefault V
 	reset     V      // if not zero, the value with which a request stores zero
 	verb      string // formats a value; empty: %v
+	// optional lets a repeated creation that leaves the setting out match any stored value. An operator can then
+	// change it without breaking the programs that create the resource whenever they start.
+	optional bool
 
 	// The settings of cluster version 1 have a fixed position. All later ones need these columns.
 	tag   uint32
@@ -73,7 +76,7 @@ func (s setting[S, V]) fillDefault(stored *S) {
 
 func (s setting[S, V]) difference(stored, wanted *S) string {
 	is, want := *s.field(stored), *s.field(wanted)
-	if is == want {
+	if is == want || (s.optional && !s.isNamed(wanted)) {
 		return ""
 	}
 	verb := "%v"

@@ -14,7 +14,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/subscription"
+	"github.com/tapedeck/tapedeck/internal/diagnosis"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
@@ -358,7 +358,7 @@ func (d *Dispatcher) fromGetSubscription(
 		ExpireWhenUnusedIn: s.ExpireWhenUnusedIn, SubscriptionId: s.SubscriptionId, CreateTime: s.CreateTime,
 		Generation: uint64(r.Description.Generation), ExpiresIn: span(r.Description.ExpiresIn),
 		Labels: s.Labels, Alias: s.Alias, MinRetentionTime: s.MinRetentionTime, DeletedTopic: s.DeletedTopic,
-		Push: s.Push,
+		Push: s.Push, Diagnosis: fromDiagnosis(diagnosis.Of(r)),
 	}
 	switch at := s.Start.(type) {
 	case *tapedeckv1.Subscription_Latest:
@@ -383,7 +383,7 @@ func (d *Dispatcher) fromGetSubscription(
 		sp := &tapedeckv1.SubscriptionPartition{
 			Partition: uint32(p.Partition), Cursor: uint64(p.Cursor), HighWatermark: uint64(p.HighWatermark),
 			LogStart: uint64(p.LogStart), Lag: p.Lag, Leased: p.Leased, Owner: string(p.Owner), Error: d.wireStatus(p.Err),
-			Redeliveries: p.Returned, RedeliveryIn: span(subscription.RedeliveryIn(p.Waits)), Gaps: fromGaps(p.KnownGaps()),
+			Redeliveries: p.Returned, RedeliveryIn: span(p.Obstacle.Delay), Gaps: fromGaps(p.KnownGaps()),
 		}
 		if p.Err == nil {
 			sp.Error = d.wireStatus(deliveryError(p))
@@ -442,9 +442,9 @@ func fromCluster(r *call.GetClusterResult, topics map[model.TopicID]string) *tap
 
 func deliveryError(p *call.SubscriptionPartition) *model.Error {
 	switch {
-	case p.Waits == "", subscription.RedeliveryIn(p.Waits) > 0:
+	case p.Obstacle.Kind == call.NoObstacle, p.Obstacle.Kind == call.ObstacleDelay:
 		return nil
-	case !strings.HasPrefix(p.Waits, subscription.LimitPrefix):
+	case p.Obstacle.Kind != call.ObstacleLimit:
 		return model.Errorf(model.FailedPrecondition, "%s", p.Waits)
 	case p.Lag <= p.Leased:
 		return nil // the limit holds nothing back

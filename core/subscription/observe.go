@@ -1,0 +1,238 @@
+package subscription
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/health"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// This file connects core/internal/health to the coordinator, and collects the facts of a diagnosis.
+
+const (
+	// Only the first notedFailures failed messages of a partition keep a note, with at most maxNoteBytes of the error.
+	notedFailures = 16
+	maxNoteBytes  = 300
+
+	// repeatedAttempts is the count from which a diagnosis prefers a failed message to earlier ones.
+	repeatedAttempts = 3
+)
+
+// failureNote is the leader's note of a message's last failure.
+type failureNote struct {
+	member model.MemberID
+	text   string
+}
+
+func (m *Machine) scope(st *subscription) scope { return scope{m, st, m.lead.subscription(st.id)} }
+
+func (s scope) observe(h host.Group) {
+	d := s.m.delivery(s.st)
+	s.ls.health.Observe(h.Now(), len(s.st.partitions), func(p model.Partition) health.Observation {
+		part := &s.st.partitions[p]
+		return health.Observation{Completed: uint64(part.cursor) + part.ackedAhead(), First: d.firstLease(p)}
+	})
+}
+
+func (p *partition) ackedAhead() uint64 { return p.acked.within(p.cursor, noEnd) }
+
+// observeAck takes an item of an ack that is about to be proposed.
+func (s scope) observeAck(h host.Group, item ackItem) {
+	if item.void || !s.st.partitions[item.partition].acksAnything(item) {
+		return
+	}
+	s.ls.health.Succeeded(h.Now(), item.partition, item.end())
+	s.ls.health.Settled(h.Now(), s.m.delivery(s.st).leaseOf(place{item.partition, item.end() - 1}))
+}
+
+// observeNack takes a nack that is about to be proposed.
+func (s scope) observeNack(h host.Group, req *call.NackCursors) {
+	last := req.Offsets[len(req.Offsets)-1]
+	if s.st.inRange(last.Partition) != nil {
+		return
+	}
+	lease := s.m.delivery(s.st).leaseOf(place{last.Partition, last.Offset})
+	s.ls.health.Settled(h.Now(), lease)
+	if req.Unavailable != "" && lease.Holder != 0 {
+		s.ls.health.Failed(h.Now(), health.Failure{PartitionOffset: last, Member: req.Member,
+			Error: shortenError(req.Unavailable), Unavailable: true})
+	}
+}
+
+// observeFailures takes a nack or an expiry that was just applied.
+func (s scope) observeFailures(h host.Group, p *proposal, c command, out *outcome) {
+	var nack failureNote
+	if len(p.waits) > 0 {
+		req := p.waits[0].req.(*call.NackCursors)
+		nack.member = req.Member
+		if req.Detail != nil {
+			nack.text = shortenError(req.Detail.Error)
+		}
+	}
+	for _, at := range failedIn(c, out) {
+		part := &s.st.partitions[at.partition]
+		f := part.failure(at.offset)
+		if f == nil || f.deferred {
+			continue
+		}
+		note := nack
+		if first := s.ls.health.First(at.partition); note.member == "" && first.Offset == at.offset {
+			note.member = s.st.nameOf(first.Holder)
+		}
+		if part.failedAt(at.offset) < notedFailures {
+			f.note = &note
+		}
+		if len(part.failed) > notedFailures {
+			part.failed[notedFailures].note = nil
+		}
+		s.ls.health.Failed(h.Now(), health.Failure{
+			PartitionOffset: call.PartitionOffset{Partition: at.partition, Offset: at.offset},
+			Member:          note.member,
+			Error:           note.text,
+			FailingFor:      f.failingFor(s.m.state.clock.Aged),
+		})
+	}
+}
+
+func shortenError(text string) string {
+	if len(text) <= maxNoteBytes {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxNoteBytes], "") + "..."
+}
+
+// nameOf returns the member of a session, or "" if it has ended or belongs to a single pull.
+func (s *subscription) nameOf(session uint64) model.MemberID {
+	if mb := s.session(session); mb != nil {
+		return mb.id
+	}
+	return ""
+}
+
+// describeHealth adds the facts of a diagnosis to a description.
+func (s scope) describeHealth(h host.Group, d *call.Description) {
+	s.observe(h)
+	now, age := h.Now(), s.m.age(h)
+	d.Health = call.Health{
+		Now:     max(1, h.Wall()),
+		Pause:   s.m.describePause(h, s.st, s.ls),
+		Breaker: s.describeBreaker(h),
+		Failing: s.ls.health.Failing(now),
+		Window:  s.ls.health.Window(now),
+	}
+	if len(s.st.members) == 0 {
+		d.Health.UnattendedFor = time.Duration(age - s.st.used)
+	}
+	for i := range d.Members {
+		if session := s.ls.sessions[d.Members[i].ID]; session != nil {
+			d.Members[i].Client = session.client
+		}
+	}
+	for i := range d.Cursors {
+		p, part := model.Partition(i), &s.st.partitions[i]
+		facts := s.ls.health.Describe(now, p)
+		facts.AckedAhead = part.ackedAhead()
+		facts.Failed = part.describeFailed(age)
+		if facts.Running.Present {
+			facts.Running.Member = s.st.nameOf(s.ls.health.First(p).Holder)
+		}
+		if f := part.failure(part.cursor); f != nil {
+			facts.Deferred = f.deferred
+		}
+		d.Cursors[i].Health = facts
+		for _, sequence := range part.letters.next {
+			d.Health.DeadLetters += uint64(sequence.next)
+		}
+	}
+}
+
+// describeFailed returns the first message that has failed repeatedly, or else the first that has failed.
+func (p *partition) describeFailed(age model.Wall) call.FailedMessage {
+	var first, repeated *failure
+	for i := 0; i < len(p.failed) && repeated == nil; i++ {
+		f := &p.failed[i]
+		if f.deferred || f.failures() == 0 {
+			continue
+		}
+		first = cmp.Or(first, f)
+		if f.attempts >= repeatedAttempts {
+			repeated = f
+		}
+	}
+	f := cmp.Or(repeated, first)
+	if f == nil {
+		return call.FailedMessage{}
+	}
+	out := call.FailedMessage{Present: true, Offset: f.offset, Attempts: f.attempts, Cause: causeNames[f.cause]}
+	out.For = f.failingFor(age)
+	if f.note != nil {
+		out.Member, out.Error = f.note.member, f.note.text
+	}
+	return out
+}
+
+// failingFor returns 0 for a failure from before cluster version 6.
+func (f *failure) failingFor(age model.Wall) time.Duration {
+	if f.since == 0 {
+		return 0
+	}
+	return time.Duration(age - f.since)
+}
+
+func (d *orderedDelivery) firstLease(p model.Partition) health.Lease {
+	return d.leaseOf(place{p, d.st.partitions[p].cursor})
+}
+
+func (d *orderedDelivery) leaseOf(at place) health.Lease {
+	mem, part := d.at(at.partition), &d.st.partitions[at.partition]
+	owner := d.ls.sessions[part.owner]
+	if owner == nil || part.isAcked(at.offset) {
+		return health.Lease{}
+	}
+	for _, l := range mem.leases {
+		if at.offset < l.to {
+			return health.Lease{Holder: owner.joined, Offset: at.offset, Since: l.since}
+		}
+	}
+	// Only the owner's reports show what it still has from an earlier leader.
+	if at.offset >= mem.delivered && at.offset < min(mem.reportedEnd, mem.backFrom) {
+		return health.Lease{Holder: owner.joined, Offset: at.offset, Since: d.m.lead.since}
+	}
+	return health.Lease{}
+}
+
+func (d *orderedDelivery) leasedEnds() (ends []place) {
+	for i := range d.st.partitions {
+		p := model.Partition(i)
+		if end := max(d.at(p).leased, d.at(p).reportedEnd); end > d.st.partitions[i].cursor {
+			ends = append(ends, place{p, end})
+		}
+	}
+	return ends
+}
+
+func (d *sharedDelivery) firstLease(p model.Partition) health.Lease {
+	slots := d.st.partitions[p].slots
+	for i := range slots {
+		if s := &slots[i]; s.expires() {
+			return health.Lease{Holder: s.session, Offset: s.offset, Since: s.since}
+		}
+	}
+	return health.Lease{}
+}
+
+func (d *sharedDelivery) leaseOf(at place) health.Lease {
+	part := &d.st.partitions[at.partition]
+	i, tracked := part.slotAt(at.offset)
+	if !tracked || !part.slots[i].out() {
+		return health.Lease{}
+	}
+	return health.Lease{Holder: part.slots[i].session, Offset: at.offset, Since: part.slots[i].since}
+}
+
+// leasedEnds has nothing to add, because Apply knows the leases.
+func (*sharedDelivery) leasedEnds() []place { return nil }

@@ -1,0 +1,105 @@
+package subscription
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// skipMessageCommand gives up on one message, for an operator or for the circuit breaker. Unless it discards the
+// message, it only marks it as exhausted, and the usual steps then move it to the dead letters.
+type skipMessageCommand struct {
+	id      model.SubscriptionID
+	at      place
+	cause   cause // causeSkipped or causeBreaker
+	discard bool
+	by      string
+	fence   model.Generation // for the breaker, whose judgment a seek or another owner makes void
+}
+
+func (*skipMessageCommand) kind() kind { return kindSkipMessage }
+
+// Code implements wire.Coder.
+func (v *skipMessageCommand) Code(c *wire.Codec) {
+	wire.Uint(c, &v.id)
+	codePlace(c, &v.at)
+	if v.cause.code(c); v.cause <= causeRejected {
+		c.Fail(fmt.Errorf("a message cannot be skipped with cause %d", v.cause))
+	}
+	c.Bool(&v.discard)
+	wire.String(c, &v.by)
+	wire.Uint(c, &v.fence)
+}
+
+func (v *skipMessageCommand) apply(s *state) outcome {
+	sub := s.use(v.id)
+	if sub == nil {
+		return outcome{err: gone(v.id)}
+	}
+	if err := sub.inRange(v.at.partition); err != nil {
+		return outcome{err: err}
+	}
+	part, offset := &sub.partitions[v.at.partition], v.at.offset
+	if part.isAcked(offset) {
+		return outcome{err: model.Errorf(model.FailedPrecondition,
+			"offset %d of partition %d is already acknowledged or dead-lettered", offset, v.at.partition)}
+	}
+	if v.cause == causeBreaker {
+		if part.fence != v.fence || part.failure(offset) == nil || !sub.breaker.Force() {
+			return outcome{err: model.Errorf(model.Aborted, "the circuit breaker's judgment is outdated")}
+		}
+	} else {
+		sub.revoke(v.at)
+	}
+	if v.discard {
+		part.acked.add(interval{offset, offset + 1})
+		part.settle()
+		return outcome{}
+	}
+	if part.failure(offset) == nil {
+		part.failed = slices.Insert(part.failed, part.failedAt(offset), failure{offset: offset})
+	}
+	f := part.failure(offset)
+	f.cause, f.text = v.cause, v.by
+	f.notBefore, f.until = 0, 0
+	return outcome{}
+}
+
+// revoke ends a message's lease without using an attempt, so that its handler is canceled. Leases of ordered mode
+// are not replicated, so there the partition gets a new fence, as after a seek.
+func (s *subscription) revoke(at place) {
+	part := &s.partitions[at.partition]
+	if !s.shared() {
+		s.generation++
+		part.fence = s.generation
+		part.exemptTo = 0
+		return
+	}
+	if part.isLeased(at.offset) {
+		s.giveBack(at.partition, part.slotsOf(intervals{{at.offset, at.offset + 1}}), false, maxFailed, reason{})
+	}
+}
+
+func (m *Machine) serveSkip(h host.Group, w *wait, st *subscription, req *call.SkipDelivery) {
+	m.hold(w)
+	m.proposeFor(h, &skipMessageCommand{id: st.id, at: place{req.Partition, req.Offset}, cause: causeSkipped,
+		discard: req.Discard, by: req.By}, w)
+}
+
+func (m *Machine) skipMessageApplied(h host.Group, p *proposal, c *skipMessageCommand, out outcome) {
+	if c.cause != causeBreaker {
+		m.finish(h, p.waits[0], &call.Empty{}, out.err)
+		m.advance(h, c.id)
+		return
+	}
+	if out.err == nil {
+		m.lead.subscription(c.id).gate.Forced(h.Now())
+		h.Note(fmt.Sprintf("subscription %s: the circuit breaker dead-letters offset %d of partition %d to try the next "+
+			"message", m.state.subscriptions[c.id].ref, c.at.offset, c.at.partition))
+	}
+	m.structuralApplied(h, c.id)
+}

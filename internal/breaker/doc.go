@@ -1,0 +1,19 @@
+// Package breaker is the circuit breaker of a subscription. It tells an outage of the consumer, in which different
+// messages fail and none succeeds, from a poison message, which fails while others succeed.
+//
+//	closed -> open        State.Tripping has held for a second
+//	open -> recovering    a probe is acknowledged
+//	recovering -> closed  the delivery rate has doubled for about five seconds
+//
+// State is replicated: a coordinator's Apply changes it, so its rules and constants are part of cluster version 6.
+// Gate is the leader's memory, and decides when messages may be delivered. A recovering breaker is a closed State
+// whose Gate still limits the rate, so a failover ends the recovery early.
+//
+// A push worker judges HTTP outcomes by itself (internal/push), and shares the Schedule of probes.
+//
+// Invariants:
+//
+//   - Between two successes, failures and the breaker together dead-letter at most Budget messages.
+//   - While the breaker is open, no failure uses an attempt, and probes are at least a second apart.
+//   - Only a probe's success closes the breaker. Older deliveries may have succeeded before the outage began.
+package breaker

@@ -1,0 +1,171 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+)
+
+// This file finds handlers that fail or do not end.
+
+const (
+	// failingMessages is how many different messages must fail before everything counts as failing.
+	failingMessages = 3
+	// stuckAttempts is how often a message must fail before it counts as stuck.
+	stuckAttempts = 3
+	// recentFailure is how long failures count if their messages are gone, or their consumer is.
+	recentFailure = 90 * time.Second
+)
+
+func (s *subject) failing() *Diagnosis {
+	run, breaker := s.health.Failing, s.health.Breaker
+	hasFailed := slices.ContainsFunc(s.Partitions, func(p call.SubscriptionPartition) bool {
+		return p.Lag > 0 && p.Health.Failed.Present
+	})
+	isOpen := breaker.State == call.BreakerOpen && hasFailed
+	isWidespread := run.Messages >= failingMessages || run.Unavailable
+	// A single burst of failures can be followed by long jobs that succeed.
+	isLasting := run.For >= s.noticeAfter && run.For-run.LastAgo >= s.noticeAfter/2
+	isRecent := run.Messages > 0 && run.LastAgo < recentFailure
+	isCurrent := isRecent || hasFailed
+	if run.Unavailable {
+		isCurrent = s.backlog > 0
+	}
+	consumerIsGone := s.isUnattended() && s.health.UnattendedFor >= s.alarmAfter && !(s.isPush() && isRecent)
+	if isFailing := isOpen || (isWidespread && isLasting && isCurrent); !isFailing || consumerIsGone {
+		return nil
+	}
+
+	d := &Diagnosis{Cause: Failing, Alarm: true, Duration: max(run.For, breaker.OpenFor), Member: run.Member,
+		LastError: run.Error}
+	d.Summary = "Every message has been failing for " + FormatDuration(d.Duration)
+	d.Advice = "Fix the consumer or what it depends on."
+	if s.isPush() {
+		d.Advice = "Fix the push endpoint."
+	}
+	switch {
+	case isOpen:
+		s.describeOpenBreaker(d)
+	case run.Unavailable:
+		d.Advice += " Delivery resumes by itself."
+	case s.settings.MaxAttempts > 0:
+		d.Advice += fmt.Sprintf(" Messages are using up their attempts; stop that with `tapedeck subscription pause %s`.",
+			s.ref)
+	}
+	if run.Error != "" {
+		d.Summary += ", last error: " + oneLine(run.Error)
+	}
+	d.Summary = sentence(d.Summary)
+	return d
+}
+
+func (s *subject) describeOpenBreaker(d *Diagnosis) {
+	d.Summary += ", so the circuit breaker is open"
+	d.Advice += " Delivery resumes when a probe succeeds."
+	p, _ := s.worst(0, func(p *call.SubscriptionPartition) time.Duration {
+		if !p.Health.Failed.Present {
+			return 0
+		}
+		return max(1, p.Health.Failed.For)
+	})
+	d.Message = &call.PartitionOffset{Partition: p.Partition, Offset: p.Health.Failed.Offset}
+	d.Attempts = p.Health.Failed.Attempts
+	if s.health.Breaker.BudgetLeft == 0 {
+		d.Summary += " and dead-letters no more"
+	}
+	if s.health.Breaker.BudgetLeft == 0 || s.settings.MaxAttempts == 0 {
+		d.Advice += " If the messages are at fault, " + s.skipHint(*d.Message) + "."
+	}
+}
+
+func (s *subject) skipHint(m call.PartitionOffset) string {
+	command := fmt.Sprintf("tapedeck subscription skip %s %d/%d", s.ref, m.Partition, m.Offset)
+	if s.settings.MaxAttempts == 0 {
+		return "drop this one with `" + command + " --discard`"
+	}
+	return "dead-letter this one with `" + command + "`"
+}
+
+// stuck also finds a message that is only being retried.
+func (s *subject) stuck() *Diagnosis {
+	p, count := s.worst(s.alarmAfter, func(p *call.SubscriptionPartition) time.Duration {
+		if p.Health.Failed.Attempts < stuckAttempts {
+			return 0
+		}
+		return p.Health.Failed.For
+	})
+	if count == 0 {
+		return s.retrying()
+	}
+	d := failedMessage(Stuck, p)
+	d.Alarm = true
+	subject := fmt.Sprintf("Partition %d is stuck at offset %d for", p.Partition, d.Message.Offset)
+	if s.settings.KeyOrdered {
+		subject = fmt.Sprintf("A key of partition %d is stuck at offset %d for", p.Partition, d.Message.Offset)
+	} else if s.isShared() {
+		subject = fmt.Sprintf("Offset %d of partition %d has been failing for", d.Message.Offset, p.Partition)
+	}
+	d.Summary = sentence(fmt.Sprintf("%s %s%s: %s", subject, FormatDuration(d.Duration), others(count),
+		describeAttempt(&p.Health.Failed)))
+	d.Advice = "Fix the handler. If the message is at fault, " + s.skipHint(*d.Message) + "."
+	return d
+}
+
+func (s *subject) retrying() *Diagnosis {
+	p, count := s.worst(s.noticeAfter, func(p *call.SubscriptionPartition) time.Duration { return p.Health.Failed.For })
+	if count == 0 {
+		return nil
+	}
+	d := failedMessage(Retrying, p)
+	d.Summary = sentence(fmt.Sprintf("Offset %d of partition %d first failed %s ago%s: %s", d.Message.Offset, p.Partition,
+		FormatDuration(d.Duration), others(count), describeAttempt(&p.Health.Failed)))
+	return d
+}
+
+func failedMessage(cause Cause, p *call.SubscriptionPartition) *Diagnosis {
+	f := &p.Health.Failed
+	return &Diagnosis{Cause: cause, Message: &call.PartitionOffset{Partition: p.Partition, Offset: f.Offset},
+		Member: f.Member, Attempts: f.Attempts, LastError: f.Error, Duration: f.For}
+}
+
+func describeAttempt(f *call.FailedMessage) string {
+	text := fmt.Sprintf("attempt %d", f.Attempts)
+	if f.Attempts == 0 {
+		text = "a delivery that used no attempt"
+	}
+	text += on(f.Member)
+	switch {
+	case f.Error != "":
+		return text + ", last error: " + oneLine(f.Error)
+	case f.Cause == "timed-out":
+		return text + " passed the ack deadline"
+	case f.Cause == "member-lost":
+		return text + " ended when its consumer crashed or lost its session"
+	}
+	return text + " failed"
+}
+
+// hung also finds a handler that is only taking long.
+func (s *subject) hung() *Diagnosis {
+	running := func(p *call.SubscriptionPartition) time.Duration { return p.Health.Running.For }
+	p, count := s.worst(s.hungAfter, running)
+	if p == nil || running(p) < s.noticeAfter {
+		return nil
+	}
+	r := &p.Health.Running
+	d := &Diagnosis{Cause: Running, Message: &call.PartitionOffset{Partition: p.Partition, Offset: r.Offset},
+		Member: r.Member, Duration: r.For}
+	if count == 0 {
+		d.Summary = fmt.Sprintf("Offset %d of partition %d has been running for %s%s.", r.Offset, p.Partition,
+			FormatDuration(r.For), on(r.Member))
+		return d
+	}
+	d.Cause, d.Alarm = Hung, true
+	d.Summary = fmt.Sprintf("The handler of offset %d in partition %d%s does not end: running for %s%s.", r.Offset,
+		p.Partition, others(count), FormatDuration(r.For), on(r.Member))
+	d.Advice = fmt.Sprintf("Restart that consumer, or raise --stuck-after if jobs can take more than %s. "+
+		"If the message is at fault, %s.", FormatDuration(s.hungAfter), s.skipHint(*d.Message))
+	return d
+}

@@ -48,6 +48,11 @@ var rpcSamples = map[string]map[string]string{
 		"ListScheduled":   `{"topic":"w"}`,
 		"CancelScheduled": `{"topic":"w","ids":["0-0-0"]}`,
 	},
+	"tapedeck.v1.DeliveryService": {
+		"PauseSubscription":  `{"subscription":"t/x"}`,
+		"ResumeSubscription": `{"subscription":"t/s"}`,
+		"SkipMessage":        `{"subscription":"t/x","partition":0,"offset":0}`,
+	},
 	"tapedeck.v1.TailService":     {"Tail": `{"topic":"t","earliest":{},` + largestRead + `}`},
 	"tapedeck.v1.RedriveService":  {"Redrive": `{"topic":"w"}`, "GetRedriveState": `{"topic":"t"}`},
 	"tapedeck.v1.GroupService":    {"ListGroups": `{}`, "GetGroup": `{"group":"g"}`, "DeleteGroup": `{"group":"x"}`},

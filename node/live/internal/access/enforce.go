@@ -59,7 +59,7 @@ func (g *Guard) CheckProcedure(ctx context.Context, procedure string, adapted bo
 	case service == tapedeckv1connect.PubSubServiceName, service == tapedeckv1connect.AdminServiceName,
 		service == tapedeckv1connect.ScheduleServiceName, service == tapedeckv1connect.RedriveServiceName,
 		service == tapedeckv1connect.GroupServiceName, service == tapedeckv1connect.GroupOffsetServiceName,
-		service == tapedeckv1connect.TailServiceName,
+		service == tapedeckv1connect.TailServiceName, service == tapedeckv1connect.DeliveryServiceName,
 		procedure == tapedeckv1connect.ClusterServiceGetRebalanceProcedure,
 		procedure == tapedeckv1connect.RecoveryServiceListLossesProcedure,
 		procedure == tapedeckv1connect.AuthServiceWhoAmIProcedure, adapted:

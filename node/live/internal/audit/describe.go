@@ -25,6 +25,13 @@ func Describe(c call.Client) (action, detail string) {
 		return action, strings.Join(append([]string{detail}, fields("Options.", reflect.ValueOf(r.Options))...), " ")
 	case *call.ChangePolicy:
 		return describePolicyChange(&r.Change)
+	case *call.PauseSubscription:
+		if r.Resume {
+			return "ResumeSubscription", "Subscription=" + r.Subscription
+		}
+	case *call.SkipMessage: // fields would leave out partition 0 and offset 0
+		return "SkipMessage", fmt.Sprintf("Subscription=%s Message=%d/%d Discard=%t", r.Subscription, r.Partition,
+			r.Offset, r.Discard)
 	}
 	value := reflect.Indirect(reflect.ValueOf(request))
 	if call.PropertiesOf(c).Audited() {

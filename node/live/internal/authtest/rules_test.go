@@ -44,6 +44,10 @@ var methodRules = map[string]struct {
 	"LeaveSubscription": {"consume", `{"subscription":"t/s","member":"m"}`, success},
 	"Seek":              {"manage", `{"subscription":"t/x","earliest":{}}`, notFound},
 
+	"PauseSubscription":  {"manage", `{"subscription":"t/x"}`, notFound},
+	"ResumeSubscription": {"manage", `{"subscription":"t/s"}`, success},
+	"SkipMessage":        {"manage", `{"subscription":"t/x","partition":0,"offset":0}`, notFound},
+
 	"Schedule":        {"publish", `{"topic":"t","messages":[{"message":{},"delay":"9000s"}]}`, success},
 	"ListScheduled":   {"consume", `{"topic":"t"}`, success},
 	"CancelScheduled": {"publish", `{"topic":"t","ids":["0-0-0"]}`, success},

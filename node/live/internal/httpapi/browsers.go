@@ -14,6 +14,7 @@ import (
 	"github.com/rs/cors"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
 )
 
 // guardBrowsers implements Config.GuardBrowsers. CORS is not enough: a page whose own host name
@@ -68,7 +69,7 @@ func (s *Server) hostAllowed(host string) bool {
 
 // cors lets pages of the allowed origins call.
 func (s *Server) cors() *cors.Cors {
-	ownHeaders := []string{"Authorization", model.ClusterIDHeader, model.RecoveryHeader}
+	ownHeaders := []string{"Authorization", model.ClusterIDHeader, model.RecoveryHeader, clientinfo.Header}
 	// A page with tracing adds the W3C headers to every request.
 	tracingHeaders := []string{"Traceparent", "Tracestate", "Baggage"}
 	return cors.New(cors.Options{

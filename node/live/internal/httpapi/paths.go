@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 )
 
@@ -230,6 +231,7 @@ func (p *path) call(r *http.Request) (proto.Message, error) {
 	}
 	res := p.output.New().Interface()
 	ctx = context.WithValue(ctx, routeClientKey{}, r.RemoteAddr)
+	ctx = clientinfo.WithRequest(ctx, r)
 	return res, p.client.CallUnary(ctx, p.spec, req.Interface(), res)
 }
 

@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/grpcreflect/v2"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
 	"github.com/tapedeck/tapedeck/net/callnet"
 	"github.com/tapedeck/tapedeck/net/connectnet"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
@@ -133,7 +134,7 @@ func (s *Server) assemble() *http.Server {
 // frames serves the same calls over connections of their own, under the same limits.
 func (s *Server) frames() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, release := s.guard.SessionContext(r.Context())
+		ctx, release := s.guard.SessionContext(clientinfo.WithRequest(r.Context(), r))
 		defer release()
 		// A client learns of a recovery only from the headers of a new connection.
 		ctx, disconnect := context.WithCancel(ctx)

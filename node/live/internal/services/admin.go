@@ -115,7 +115,8 @@ func (n admin) CreateSubscription(
 ) (*tapedeckv1.CreateSubscriptionResponse, error) {
 	return translate(ctx, n.Dispatcher, req, toCreateSubscription,
 		func(r *call.CreateSubscriptionCallResult) *tapedeckv1.CreateSubscriptionResponse {
-			return &tapedeckv1.CreateSubscriptionResponse{SubscriptionId: uint64(r.Subscription.ID)}
+			return &tapedeckv1.CreateSubscriptionResponse{SubscriptionId: uint64(r.Subscription.ID),
+				Warnings: outageWarnings(&r.Subscription.Settings)}
 		})
 }
 
@@ -180,7 +181,10 @@ func (n admin) UpdateSubscription(
 		return nil, n.WireError(failure)
 	}
 	version, err := n.change(ctx, c)
-	return &tapedeckv1.UpdateSubscriptionResponse{MapVersion: version}, err
+	if err != nil {
+		return nil, err
+	}
+	return &tapedeckv1.UpdateSubscriptionResponse{MapVersion: version, Warnings: n.updateWarnings(ctx, c)}, nil
 }
 
 // DeleteSubscription implements AdminService.

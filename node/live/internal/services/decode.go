@@ -274,12 +274,16 @@ func toCreateSubscription(req *tapedeckv1.CreateSubscriptionRequest) (*call.Crea
 	s.DeadLetterTopic = req.GetDeadLetterTopic()
 	s.MaxInFlightMember, s.MaxInFlight = req.GetMaxInFlightPerMember(), req.GetMaxInFlight()
 	s.Filter = req.GetFilter()
+	if req.GetCircuitBreaker() {
+		s.CircuitBreaker = model.On
+	}
 	err := durations(
 		durationField{"ack_deadline", req.GetAckDeadline(), &s.AckDeadline},
 		durationField{"session_timeout", req.GetSessionTimeout(), &s.SessionTimeout},
 		durationField{"min_backoff", req.GetMinBackoff(), &s.MinBackoff},
 		durationField{"max_backoff", req.GetMaxBackoff(), &s.MaxBackoff},
 		durationField{"expire_when_unused_in", req.GetExpireWhenUnusedIn(), &s.ExpireWhenUnusedIn},
+		durationField{"stuck_after", req.GetStuckAfter(), &s.StuckAfter},
 	)
 	if err == nil {
 		s.Push, err = toPush(req.GetPush())
@@ -340,7 +344,16 @@ func toUpdateSubscription(req *tapedeckv1.UpdateSubscriptionRequest) (*call.Upda
 		durationField{"min_backoff", req.GetMinBackoff(), &s.MinBackoff},
 		durationField{"max_backoff", req.GetMaxBackoff(), &s.MaxBackoff},
 		durationField{"expire_when_unused_in", req.GetExpireWhenUnusedIn(), &s.ExpireWhenUnusedIn},
+		durationField{"stuck_after", req.GetStuckAfter(), &s.StuckAfter},
 	)
+	if req.GetStuckAfter() != nil && s.StuckAfter == 0 {
+		s.StuckAfter = model.DefaultStuckAfter // 0 would leave the setting as it is
+	}
+	if req.GetCircuitBreaker() {
+		s.CircuitBreaker = model.On
+	} else if req.CircuitBreaker != nil {
+		s.CircuitBreaker = model.Off
+	}
 	if req.GetExpireWhenUnusedIn() != nil && s.ExpireWhenUnusedIn == 0 {
 		s.ExpireWhenUnusedIn = model.NeverExpires
 	}

@@ -46,7 +46,8 @@ var Names = []string{tapedeckv1connect.AdminServiceName, tapedeckv1connect.PubSu
 	tapedeckv1connect.ClusterServiceName, tapedeckv1connect.AuthServiceName,
 	tapedeckv1connect.ScheduleServiceName, tapedeckv1connect.RedriveServiceName, tapedeckv1connect.GroupServiceName,
 	tapedeckv1connect.GroupOffsetServiceName, tapedeckv1connect.TailServiceName,
-	tapedeckv1connect.RecoveryServiceName, tapedeckv1connect.AccessRecoveryServiceName}
+	tapedeckv1connect.RecoveryServiceName, tapedeckv1connect.AccessRecoveryServiceName,
+	tapedeckv1connect.DeliveryServiceName}
 
 // Register adds Tapedeck's services to a server.
 func (d *Dispatcher) Register(server *connect.Server) {
@@ -61,6 +62,7 @@ func (d *Dispatcher) Register(server *connect.Server) {
 	tapedeckv1connect.RegisterTailServiceHandler(server, tailService{d})
 	tapedeckv1connect.RegisterRecoveryServiceHandler(server, recoveryService{d})
 	tapedeckv1connect.RegisterAccessRecoveryServiceHandler(server, recoveryService{d})
+	tapedeckv1connect.RegisterDeliveryServiceHandler(server, deliveryService{d})
 }
 
 // Call is Guard.Ask through Intercept.

@@ -330,7 +330,7 @@ func fromSubscription(s *model.Subscription) *tapedeckv1.Subscription {
 		ExpireWhenUnusedIn: span(v.ExpireWhenUnusedIn),
 		SubscriptionId:     uint64(s.ID), CreateTime: wall(s.Created),
 		Labels: s.Labels.Map(), Alias: s.Alias, MinRetentionTime: span(s.Retention), DeletedTopic: s.DetachedTopic,
-		Push: fromPush(v.Push),
+		Push: fromPush(v.Push), CircuitBreaker: v.CircuitBreaker == model.On, StuckAfter: span(v.StuckAfter),
 	}
 	switch s.Start.Kind {
 	case model.StartLatest:
@@ -358,7 +358,9 @@ func (d *Dispatcher) fromGetSubscription(
 		ExpireWhenUnusedIn: s.ExpireWhenUnusedIn, SubscriptionId: s.SubscriptionId, CreateTime: s.CreateTime,
 		Generation: uint64(r.Description.Generation), ExpiresIn: span(r.Description.ExpiresIn),
 		Labels: s.Labels, Alias: s.Alias, MinRetentionTime: s.MinRetentionTime, DeletedTopic: s.DeletedTopic,
-		Push: s.Push, Diagnosis: fromDiagnosis(diagnosis.Of(r)),
+		Push: s.Push, CircuitBreaker: s.CircuitBreaker, StuckAfter: s.StuckAfter,
+		Diagnosis: fromDiagnosis(diagnosis.Of(r)), Pause: fromPause(&r.Description.Health),
+		Breaker: fromBreaker(r.Description.Health.Breaker),
 	}
 	switch at := s.Start.(type) {
 	case *tapedeckv1.Subscription_Latest:
@@ -375,7 +377,8 @@ func (d *Dispatcher) fromGetSubscription(
 		out.Members = append(out.Members, &tapedeckv1.MemberInfo{
 			Id: string(m.ID), Static: m.Static, Partitions: numbers[uint32](m.Partitions),
 			LastSeen: timestamppb.New(now.Add(-time.Duration(m.IdleFor))),
-			Leased:   m.Leased, StalledFor: span(m.StalledFor),
+			Leased:   m.Leased, StalledFor: span(m.StalledFor), Spare: diagnosis.IsSpare(r, m),
+			Address: text(m.Client.Address), Principal: text(m.Client.Principal), ClientVersion: text(m.Client.Version),
 		})
 	}
 	for i := range r.Partitions {

@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
@@ -75,6 +76,7 @@ func (n pubsub) Pull(ctx context.Context, req *tapedeckv1.PullRequest) (*tapedec
 		MaxBytes: n.Control.ReadLimit(ctx, req.GetMaxBytes()),
 		Wait:     wait, Started: started, Unpacked: !req.GetRawBatches(), Rack: req.GetRack(), Ahead: req.GetAhead(),
 		KafkaBatches: formOf(req) == admission.RawOrKafka, FlowControl: toFlowControl(req.GetFlowControl()),
+		Client: clientinfo.Of(ctx),
 	})
 	if err != nil {
 		return nil, err

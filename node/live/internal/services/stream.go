@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
@@ -34,6 +35,7 @@ func (n pubsub) StreamPull(
 		MaxBytes:    req.GetMaxBytes(), MaxInFlight: req.GetMaxInFlight(),
 		PullSequence: max(req.GetPullSequence(), 1), Started: started,
 		Unpacked: !req.GetRawBatches(), KafkaBatches: formOf(req) == admission.RawOrKafka, Rack: req.GetRack(),
+		Client: clientinfo.Of(ctx),
 	}
 	// Clients and proxies wait for the headers, and the first response may take streamWait.
 	if err := out.SendHeaders(); err != nil {

@@ -212,7 +212,13 @@ func commitFields() tagged.Fields[any] {
 }
 
 func groupDescriptionFields() tagged.Fields[any] {
-	return tagged.Of(committedEpochs(1, func(d *GroupDescription) []GroupOffset { return d.Offsets }))
+	const name = "diagnosing a consumer group"
+	health := from(func(d *GroupDescription) *GroupHealth { return &d.Health })
+	progress := from(func(d *GroupDescription) *[]OffsetProgress { return &d.Progress })
+	return tagged.Of(
+		committedEpochs(1, func(d *GroupDescription) []GroupOffset { return d.Offsets }),
+		tagged.Value(2, name, compat.V6, health, codeGroupHealth),
+		tagged.List(3, name, compat.V6, progress, codeOffsetProgress))
 }
 
 // CodeGroupOffset codes a GroupOffset without its Epoch.

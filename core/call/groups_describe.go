@@ -84,6 +84,10 @@ type GroupDescription struct {
 	Members    []GroupMember
 	Offsets    []GroupOffset
 	Partitions []GroupPartition // those that are assigned or have an offset, by topic and number
+
+	// These need cluster version 6, and a request for members and offsets. The gateway moves Progress into Partitions.
+	Health   GroupHealth
+	Progress []OffsetProgress
 }
 
 // Code implements wire.Coder. The gateway adds Partitions.
@@ -98,6 +102,8 @@ type GroupPartition struct {
 	GroupOffset
 	Member          string // empty: not assigned
 	LocatedPosition        // the bounds of the log
+	Progress        CommitProgress
+	Backlog         GroupBacklog
 }
 
 // LagStart returns the offset from which Lag counts. Without a committed offset, that is beyond any log.

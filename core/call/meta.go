@@ -71,6 +71,9 @@ type CreateSubscription struct {
 type UpdateSubscription struct {
 	Subscription string
 	Settings     model.SubscriptionSettings
+	// KeepPushSettings, with model.NoPush, removes only the endpoint; see model.Push.WithoutEndpoint.
+	// It needs cluster version 6.
+	KeepPushSettings bool
 }
 
 // DeleteSubscription deletes definition and cursors for good.

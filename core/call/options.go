@@ -129,8 +129,9 @@ type Lookup struct {
 
 // LookupResult is the response to Lookup. Subscription is set only for an alias.
 type LookupResult struct {
-	Topic        model.Topic
-	Subscription model.Subscription
+	Topic          model.Topic
+	Subscription   model.Subscription
+	ClusterVersion compat.Version // set if the call names an alias
 }
 
 func (c *Lookup) client() *row { return rowOf(c) }

@@ -3,6 +3,9 @@ package call
 import (
 	"errors"
 
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/settings"
+	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -37,6 +40,13 @@ func PushOf(request any) model.Push {
 		return r.Settings.Push
 	}
 	return model.Push{}
+}
+
+func updateSubscriptionFields() tagged.Fields[any] {
+	asked := from(func(r *UpdateSubscription) *model.SubscriptionSettings { return &r.Settings })
+	keep := from(func(r *UpdateSubscription) *bool { return &r.KeepPushSettings })
+	return tagged.Within(asked, settings.Subscription.Tagged(),
+		tagged.Value(1, "keeping the push settings without an endpoint", compat.V6, keep, (*wire.Codec).Bool))
 }
 
 // CodePush encodes or decodes push settings.

@@ -368,7 +368,7 @@ func metadataCommands() []row {
 			}},
 		{call: is[UpdateSubscription](), kind: 68, since: v1, response: is[Done](),
 			effect: writes, repeatable: never, wait: noWait, access: custom,
-			fields: subscriptionSettings(func(r *UpdateSubscription) *model.SubscriptionSettings { return &r.Settings }),
+			fields: updateSubscriptionFields(),
 			variants: []variant{
 				variantOf(201, v3, hasPush[UpdateSubscription],
 					func() *UpdateSubscription { return &UpdateSubscription{Settings: withPush} }),

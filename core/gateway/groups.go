@@ -104,6 +104,7 @@ func (g *Gateway) describeGroup(rq *request, c *call.GetGroup, d *call.GroupDesc
 	d.Offsets = slices.DeleteFunc(d.Offsets, func(o call.GroupOffset) bool { return o.Topic == "" })
 	if c.Members && c.Offsets {
 		d.Partitions = groupPartitions(catalog, d)
+		d.Progress = nil // it can name topics that the caller may not see
 	}
 	if !c.Lag {
 		g.reply(rq, d, nil)
@@ -151,6 +152,11 @@ func groupPartitions(catalog model.Catalog, d *call.GroupDescription) (out []cal
 	}
 	for _, o := range d.Offsets {
 		row(o.Topic, o.Partition).GroupOffset = o
+	}
+	for _, p := range d.Progress {
+		if t, ok := catalog.TopicByID(p.TopicID); ok && !t.Detached {
+			row(t.Name, p.Partition).Progress = p.CommitProgress
+		}
 	}
 	consumergroup.EachAssigned(d, func(member, topic string, p model.Partition) { row(topic, p).Member = member })
 	slices.SortFunc(out, func(a, b call.GroupPartition) int {

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -25,7 +26,7 @@ func (g *Gateway) lookup(rq *request, c *call.Lookup) {
 			}
 		}
 		t, _ := catalog.TopicByID(s.Topic)
-		return &call.LookupResult{Topic: *t, Subscription: *s}, nil
+		return &call.LookupResult{Topic: *t, Subscription: *s, ClusterVersion: compat.Active(catalog)}, nil
 	}
 	reply := func(r *call.LookupResult) { g.reply(rq, r, nil) }
 	if c.Fresh {

@@ -32,6 +32,9 @@ func (s *state) notePushChange(d *model.Subscription, before model.Push) {
 
 // comparePush names no values, because the caller may not be allowed to see them.
 func comparePush(diff *differences, there, asked model.Push) {
+	if there.URL == "" {
+		there = model.Push{} // a creation cannot name the settings that wait for an endpoint
+	}
 	if there.Principal = asked.Principal; there != asked {
 		*diff = append(*diff, "push differs")
 	}
@@ -51,7 +54,7 @@ func (s *state) codePush(c *wire.Codec) {
 func withoutPushCredentials(subscriptions []*model.Subscription) []*model.Subscription {
 	subscriptions = slices.Clone(subscriptions)
 	for i, d := range subscriptions {
-		if d.Settings.Push.URL != "" {
+		if d.Settings.Push != (model.Push{}) {
 			subscriptions[i] = new(*d)
 			subscriptions[i].Settings.Push = d.Settings.Push.ForBackup()
 		}

@@ -121,6 +121,9 @@ func (s *state) updateSubscription(r *call.UpdateSubscription) *model.Error {
 	*set = withoutDeadLetters(settings.Subscription.Update(*set, asked), asked)
 	var err *model.Error
 	set.Push, err = set.Push.Patch(asked.Push)
+	if r.KeepPushSettings && asked.Push.URL == model.NoPush {
+		set.Push = old.Settings.Push.WithoutEndpoint()
+	}
 	if err := cmp.Or(err, validateTogether(*set), s.checkPushLimit(old.Settings.Push, set.Push)); err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ func carryOverAccess(own, saved *state, unconfirmed uint64) accessReview {
 	saved.policy = policy
 
 	for _, d := range saved.subscriptions {
-		if d.Settings.Push.URL == "" {
+		if d.Settings.Push == (model.Push{}) {
 			continue
 		}
 		known, isKnown := own.SubscriptionByID(d.ID)
@@ -47,7 +47,7 @@ func carryOverAccess(own, saved *state, unconfirmed uint64) accessReview {
 		}
 		if isCurrent {
 			d.Settings.Push = known.Settings.Push
-		} else {
+		} else if d.Settings.Push.URL != "" {
 			review.stoppedPush = append(review.stoppedPush, d.Ref())
 		}
 	}

@@ -17,7 +17,7 @@ const (
 	maxSecrets                     = 2
 )
 
-// Push makes the broker post a subscription's messages to an HTTP endpoint. The zero value is a pull
+// Push makes the broker post a subscription's messages to an HTTP endpoint. Without a URL it is a pull
 // subscription. In an update, zero fields keep their values. It needs cluster version 3.
 type Push struct {
 	URL         PushURL
@@ -147,7 +147,7 @@ func (p Push) Patch(update Push) (Push, *Error) {
 		return p, nil
 	case update == Push{URL: NoPush}:
 		return Push{}, nil
-	case update.URL == NoPush, update.URL == "" && p.URL == "":
+	case update.URL == NoPush, update.URL == "" && p == Push{}:
 		return p, Invalid("push.url", "is required with other push settings")
 	case update.URL != "":
 		p.URL, p.Principal, p.Restored = update.URL, update.Principal, false
@@ -157,20 +157,30 @@ func (p Push) Patch(update Push) (Push, *Error) {
 	if p.Secret = cmp.Or(update.Secret, p.Secret); p.Secret == NoSecret {
 		p.Secret = ""
 	}
-	if p.Secret == secretNotSaved && !p.Restored {
+	if p.Secret == secretNotSaved && p.URL != "" && !p.Restored {
 		return p, Invalid("push.signing_secret", "is not part of backups; set it together with the URL, or remove it")
 	}
 	return p, nil
 }
 
+// WithoutEndpoint returns what a pull subscription keeps for its next URL, from cluster version 6 on. That is
+// nothing unless there is a setting that the Pub/Sub API cannot express.
+func (p Push) WithoutEndpoint() Push {
+	hasOwnConcurrency := p.Concurrency != 0 && p.Concurrency != DefaultPushConcurrency
+	if p.Secret == "" && !hasOwnConcurrency && p.Format != PushJSON {
+		return Push{}
+	}
+	return Push{Format: p.Format, Secret: p.Secret, Concurrency: p.Concurrency}
+}
+
 // ForBackup returns the settings without credentials. A cluster that is restored from them posts
 // nothing, because it may be a test copy beside the original.
 func (p Push) ForBackup() Push {
-	if p.URL == "" {
-		return p
-	}
 	if p.Secret != "" {
 		p.Secret = secretNotSaved
+	}
+	if p.URL == "" {
+		return p
 	}
 	p.URL, p.Principal, p.Restored = p.URL.Origin(), "", true
 	return p

@@ -1,0 +1,68 @@
+package call
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+// This file has the facts from which internal/diagnosis judges a consumer group. A coordinator reports them from
+// cluster version 6 on. No duration reaches back beyond the election of its leader.
+
+// GroupHealth describes a whole consumer group.
+type GroupHealth struct {
+	Now            model.Wall    // by the coordinator's clock
+	RebalancingFor time.Duration // since it was last stable or empty
+	Awaited        string        // the first member that the rebalance waits for, if any
+}
+
+// Known reports whether the coordinator has filled in the facts.
+func (h *GroupHealth) Known() bool { return h.Now != 0 }
+
+// CommitProgress describes a group's commits in one partition.
+type CommitProgress struct {
+	// UnchangedFor is the time since the offset changed, or since a consumer returned after a long absence.
+	UnchangedFor time.Duration
+	// UnattendedFor is the time since the partition was last assigned or committed. It is 0 while it is assigned.
+	UnattendedFor time.Duration
+	// SelfAssigned means that the last commit was not a member's.
+	SelfAssigned bool
+	// The offset has advanced by Advanced during Window, which starts and ends with a commit. It ends UnchangedFor ago.
+	// Window is 0 until the leader has measured long enough.
+	Window   time.Duration
+	Advanced uint64
+}
+
+// OffsetProgress is the CommitProgress of one of GroupDescription.Offsets.
+type OffsetProgress struct {
+	TopicID   model.TopicID
+	Partition model.Partition
+	CommitProgress
+}
+
+// GroupBacklog describes the messages from a committed offset on. Only the node that serves a diagnosis looks it up.
+type GroupBacklog struct {
+	OldestTime model.Wall // the append time of the first one; 0: unknown
+	// Published counts the messages that were appended during CommitProgress.Window.
+	Published      uint64
+	PublishedKnown bool
+}
+
+func codeGroupHealth(c *wire.Codec, v *GroupHealth) {
+	wire.Int(c, &v.Now)
+	c.Duration(&v.RebalancingFor)
+	wire.String(c, &v.Awaited)
+}
+
+func codeOffsetProgress(c *wire.Codec, list *[]OffsetProgress) {
+	wire.Slice(c, list, func(c *wire.Codec, v *OffsetProgress) {
+		wire.Uint(c, &v.TopicID)
+		wire.Uint(c, &v.Partition)
+		c.Duration(&v.UnchangedFor)
+		c.Duration(&v.UnattendedFor)
+		c.Bool(&v.SelfAssigned)
+		c.Duration(&v.Window)
+		wire.Uint(c, &v.Advanced)
+	})
+}

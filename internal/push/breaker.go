@@ -5,14 +5,15 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
 const (
 	// pauseAfter is the number of consecutive endpoint failures that pauses delivery.
 	pauseAfter = 3
-	// The delay between the probes of a paused worker doubles from minPause to maxPause.
-	minPause, maxPause = 250 * time.Millisecond, 10 * time.Second
-	maxRetryAfter      = time.Minute
+	// minPause is the delay before the first probe of a paused worker.
+	minPause      = 250 * time.Millisecond
+	maxRetryAfter = time.Minute
 	// maxSuspects bounds the remembered failures. Forgetting one costs a request, but no attempt.
 	maxSuspects = 4096
 )
@@ -36,7 +37,7 @@ const (
 // Outcome is the end of a request.
 type Outcome struct {
 	Result Result
-	// Error describes a failure for the status. Detail is part of the response, for the dead letter only.
+	// Error describes a failure for the status and the diagnosis. Detail is part of the response, for the dead letter only.
 	Error, Detail string
 	// Broken, with Ambiguous, means that the connection failed before a response. The message may have crashed the
 	// endpoint, but so may a concurrent one, or the endpoint may have closed an idle connection.
@@ -47,28 +48,27 @@ type Outcome struct {
 
 // suspect is a message with an ambiguous failure.
 type suspect struct {
-	failedAt uint64 // breaker.started at its latest one
+	failedAt uint64 // endpointBreaker.started at its latest one
 	broken   bool   // it has had a broken connection
 }
 
-// breaker is a circuit breaker that tells an endpoint's failures from those of single messages.
-type breaker struct {
+// endpointBreaker is a circuit breaker that tells an endpoint's failures from those of single messages.
+type endpointBreaker struct {
 	started      uint64 // requests, which are numbered from 1
 	lastAccepted uint64 // the highest number among the accepted requests
 	suspects     map[call.PartitionOffset]suspect
 
-	failures int           // of the endpoint, since its last answer
-	pause    time.Duration // the latest delay between probes; 0: not paused
-	probeAt  model.Mono
-	probe    *Message // in flight
+	failures int              // of the endpoint, since its last answer
+	schedule breaker.Schedule // active while the worker is paused
+	probe    *Message         // in flight
 	// heldUntil is the end of the endpoint's Retry-After. No request starts before it.
 	heldUntil model.Mono
 }
 
-func (b *breaker) paused() bool { return b.pause > 0 }
+func (b *endpointBreaker) paused() bool { return b.schedule.Active() }
 
 // record takes a request's outcome and reports whether it uses an attempt of the message.
-func (b *breaker) record(now model.Mono, m *Message, o Outcome) (counts bool) {
+func (b *endpointBreaker) record(now model.Mono, m *Message, o Outcome) (counts bool) {
 	probed := b.probe == m
 	if probed {
 		b.probe = nil
@@ -82,7 +82,7 @@ func (b *breaker) record(now model.Mono, m *Message, o Outcome) (counts bool) {
 		b.failures = 0
 		// A response during a Retry-After belongs to an earlier request, so it does not show that the limit has ended.
 		if now >= b.heldUntil {
-			b.pause, b.probeAt = 0, 0
+			b.schedule = breaker.Schedule{}
 		}
 		return o.Result == Rejected
 	case Ambiguous:
@@ -100,12 +100,11 @@ func (b *breaker) record(now model.Mono, m *Message, o Outcome) (counts bool) {
 		b.failures++
 	}
 	if probed && b.paused() || !b.paused() && (b.failures >= pauseAfter || o.RetryAfter > 0) {
-		b.pause = min(max(2*b.pause, minPause), maxPause)
-		b.probeAt = now.Add(b.pause)
+		b.schedule.Postpone(now, minPause)
 	}
 	if o.RetryAfter > 0 {
 		b.heldUntil = max(b.heldUntil, now.Add(min(o.RetryAfter, maxRetryAfter)))
 	}
-	b.probeAt = max(b.probeAt, b.heldUntil)
+	b.schedule.Next = max(b.schedule.Next, b.heldUntil)
 	return counts
 }

@@ -19,7 +19,7 @@
 //     earlier ones of its key were accepted or dead-lettered.
 //   - A request starts only if the message's lease outlasts the request's timeout.
 //   - A message that was not posted, or whose failure may be the endpoint's, is returned without
-//     using an attempt.
+//     using an attempt. Only in the second case does its nack carry an error, for the diagnosis.
 //   - A broken connection uses an attempt only if the message was isolated. One isolated message is
 //     in flight at a time.
 //   - A paused worker starts one request at a time, and none during a Retry-After.

@@ -19,7 +19,7 @@ type Status struct {
 // Status returns the current status.
 func (w *Worker) Status() Status {
 	s := w.status
-	s.Paused, s.ProbeAt, s.InFlight = w.breaker.paused(), w.breaker.probeAt, w.inFlight
+	s.Paused, s.ProbeAt, s.InFlight = w.breaker.paused(), w.breaker.schedule.Next, w.inFlight
 	return s
 }
 

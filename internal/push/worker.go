@@ -60,7 +60,7 @@ type Worker struct {
 	stopping              bool
 	suspended, contended  bool // see turn.go
 
-	breaker     breaker
+	breaker     endpointBreaker
 	puller      puller
 	settlements [settleKinds]settleQueue
 	status      Status
@@ -69,7 +69,7 @@ type Worker struct {
 // New returns a worker for a subscription with push settings.
 func New(sub *model.Subscription, member model.MemberID, unpack batch.Unpack) *Worker {
 	w := &Worker{sub: *sub, member: member, unpack: unpack, busyKeys: map[string]bool{},
-		breaker: breaker{suspects: map[call.PartitionOffset]suspect{}}}
+		breaker: endpointBreaker{suspects: map[call.PartitionOffset]suspect{}}}
 	w.SetLimits(model.MaxPushConcurrency, defaultBytes)
 	return w
 }
@@ -97,7 +97,7 @@ func (w *Worker) Stopped() bool { return w.stopping && w.Quiet() }
 func (w *Worker) Poll(now model.Mono) Effects {
 	e := Effects{Wake: model.Never}
 	b := &w.breaker
-	waits := b.paused() && (now < b.probeAt || b.probe != nil || w.inFlight >= w.concurrency)
+	waits := b.paused() && (now < b.schedule.Next || b.probe != nil || w.inFlight >= w.concurrency)
 	w.ready = slices.DeleteFunc(w.ready, func(m *Message) bool {
 		unwanted := w.stopping || w.suspended || waits || m.generation < w.generation || now >= m.leased.Add(maxQueueTime)
 		if unwanted {
@@ -108,7 +108,7 @@ func (w *Worker) Poll(now model.Mono) Effects {
 	switch {
 	case w.stopping, w.suspended:
 	case waits:
-		e.wakeAt(now, b.probeAt)
+		e.wakeAt(now, b.schedule.Next)
 	case b.paused():
 		w.startProbe(now, &e)
 	default:
@@ -211,8 +211,11 @@ func (w *Worker) RequestDone(now model.Mono, m *Message, o Outcome) {
 		}
 		w.settle(nack, m, text)
 		w.giveBack(m.next)
+	case w.stopping:
+		w.giveBack(m) // the caller may have aborted the request, which says nothing about the endpoint
 	default:
-		w.giveBack(m)
+		w.settle(unsent, m, o.Error)
+		w.giveBack(m.next)
 	}
 }
 

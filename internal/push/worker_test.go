@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
 // fixture is a worker with a broker of one partition that leases in order and has no backoff.
@@ -21,7 +22,8 @@ type fixture struct {
 	acked      map[model.Offset]bool
 	attempts   map[model.Offset]int
 	posted     []model.Offset
-	concurrent []*Message // the requests of the current step
+	reported   map[model.Offset]string // the errors of unsent nacks
+	concurrent []*Message              // the requests of the current step
 	generation model.Generation
 	respond    func(model.Offset) Outcome
 	noGaps     bool // acks ahead of the cursor are refused
@@ -31,7 +33,8 @@ func newFixture(respond func(model.Offset) Outcome, keys ...string) *fixture {
 	sub := &model.Subscription{ID: 1, TopicName: "t", Name: "s",
 		Settings: model.SubscriptionSettings{KeyOrdered: true, Push: model.Push{Concurrency: 2}}}
 	return &fixture{Worker: New(sub, "push", nil), keys: keys, respond: respond, generation: model.FirstGeneration(1),
-		leased: map[model.Offset]bool{}, acked: map[model.Offset]bool{}, attempts: map[model.Offset]int{}}
+		leased: map[model.Offset]bool{}, acked: map[model.Offset]bool{}, attempts: map[model.Offset]int{},
+		reported: map[model.Offset]string{}}
 }
 
 // run advances in steps of 10 ms, which every request and call takes.
@@ -67,6 +70,8 @@ func (f *fixture) serve(q call.Client) call.ClientResult {
 		for _, at := range q.Offsets {
 			if f.leased[at.Offset] = false; !q.Unsent {
 				f.attempts[at.Offset]++
+			} else if q.Error != "" {
+				f.reported[at.Offset] = q.Error
 			}
 		}
 	case *call.Pull:
@@ -108,7 +113,7 @@ func TestOutagePausesWithoutUsingAttempts(t *testing.T) {
 			t.Errorf("result %d: status %+v, attempts %v, %d requests", result, s, f.attempts, len(f.posted))
 		}
 		f.respond = always(Accepted)
-		f.run(maxPause + time.Second)
+		f.run(breaker.MaxProbeInterval + time.Second)
 		if s := f.Status(); s.Paused || s.Failing || len(f.acked) != 5 || len(f.attempts) > 0 {
 			t.Errorf("result %d: after the outage: status %+v, acked %v, attempts %v", result, s, f.acked, f.attempts)
 		}
@@ -141,7 +146,7 @@ func TestMessageThatAlwaysTimesOutIsDeadLetteredWhileOthersSucceed(t *testing.T)
 	}
 	for _, key := range []string{"b", "c"} {
 		f.keys = append(f.keys, key)
-		f.run(maxPause + time.Second)
+		f.run(breaker.MaxProbeInterval + time.Second)
 	}
 	if f.attempts[0] != 2 || len(f.acked) != 5 {
 		t.Errorf("attempts %v, acked %v", f.attempts, f.acked)
@@ -181,10 +186,10 @@ func TestRetryAfterHoldsWhileEarlierRequestsEnd(t *testing.T) {
 
 func TestFailedProbeDoesNotShortenRetryAfter(t *testing.T) {
 	probe := &Message{}
-	b := breaker{pause: minPause, probe: probe}
+	b := endpointBreaker{schedule: breaker.Schedule{Interval: minPause}, probe: probe}
 	b.record(0, &Message{}, Outcome{Result: Unavailable, RetryAfter: maxRetryAfter})
 	b.record(0, probe, Outcome{Result: Unavailable})
-	if wait := b.probeAt.Sub(0); wait != maxRetryAfter {
+	if wait := b.schedule.Next.Sub(0); wait != maxRetryAfter {
 		t.Errorf("the next probe is in %v", wait)
 	}
 }
@@ -248,5 +253,29 @@ func TestFirstBrokenConnectionUsesNoAttempt(t *testing.T) {
 	f.run(time.Second)
 	if len(f.attempts) > 0 || len(f.acked) != 4 {
 		t.Errorf("attempts %v, acked %v", f.attempts, f.acked)
+	}
+}
+
+func TestOnlyPostedMessagesReportTheEndpointsError(t *testing.T) {
+	for _, result := range []Result{Unavailable, Ambiguous} {
+		f := newFixture(func(model.Offset) Outcome {
+			return Outcome{Result: result, Error: "HTTP 503", Detail: "a part of the body"}
+		}, "a", "a", "a")
+		f.run(time.Second)
+		if want := map[model.Offset]string{0: "HTTP 503"}; !maps.Equal(f.reported, want) {
+			t.Errorf("result %d: reported %v, want %v", result, f.reported, want)
+		}
+	}
+}
+
+func TestAbortedRequestReportsNoError(t *testing.T) {
+	f := newFixture(nil, "a")
+	f.respond = func(model.Offset) Outcome {
+		f.Stop()
+		return Outcome{Result: Unavailable, Error: "the worker stopped during the request"}
+	}
+	f.run(time.Second)
+	if len(f.posted) != 1 || len(f.reported) > 0 || f.leased[0] {
+		t.Errorf("posted %v, reported %v, leased %v", f.posted, f.reported, f.leased)
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
@@ -71,11 +73,32 @@ func (d *Dispatcher) checkPush(ctx context.Context, c call.Client) *model.Error 
 	return nil
 }
 
-// pushStatus asks every node, because one has the worker and any other may get it after a failover.
-func (d *Dispatcher) pushStatus(ctx context.Context, s *model.Subscription) *tapedeckv1.PushStatus {
-	if s.Settings.Push.URL == "" {
+// pushStatus adds the coordinator's state to the worker's. To a worker, a pause looks like an idle topic.
+func (d *Dispatcher) pushStatus(ctx context.Context, r *call.GetSubscriptionResult) *tapedeckv1.PushStatus {
+	if r.Subscription.Settings.Push.URL == "" {
 		return nil
 	}
+	status, health := d.workerStatus(ctx, &r.Subscription), &r.Description.Health
+	state := status.GetState()
+	isDelivering := state == tapedeckv1.PushState_PUSH_STATE_ACTIVE || state == tapedeckv1.PushState_PUSH_STATE_FAILING
+	hasBacklog := slices.ContainsFunc(r.Partitions, func(p call.SubscriptionPartition) bool { return p.Lag > 0 })
+	switch {
+	case state == tapedeckv1.PushState_PUSH_STATE_BLOCKED:
+		// Its reason outlasts a pause.
+	case health.Pause.Paused:
+		// PUSH_STATE_PAUSED would mean that the endpoint is down and gets probes.
+		status.State = tapedeckv1.PushState_PUSH_STATE_BLOCKED
+		status.Reason = "the subscription is paused"
+		status.NextProbeTime = nil
+	case isDelivering && hasBacklog && health.Breaker.State == call.BreakerOpen:
+		status.State = tapedeckv1.PushState_PUSH_STATE_PAUSED
+		status.NextProbeTime = timestamppb.New(time.Now().Add(health.Breaker.ProbeIn))
+	}
+	return status
+}
+
+// workerStatus asks every node, because one has the worker and any other may get it after a failover.
+func (d *Dispatcher) workerStatus(ctx context.Context, s *model.Subscription) *tapedeckv1.PushStatus {
 	timeout := pushStatusTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline)/2)

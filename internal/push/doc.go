@@ -25,5 +25,5 @@
 //   - A paused worker starts one request at a time, and none during a Retry-After.
 //
 // Three endpoint failures in a row pause the worker. The interval between its probes grows from
-// 250 ms to 10 s.
+// 250 ms to 10 s. A subscription of the Pub/Sub API also backs off after any failure (backoff.go).
 package push

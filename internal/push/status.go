@@ -19,7 +19,9 @@ type Status struct {
 // Status returns the current status.
 func (w *Worker) Status() Status {
 	s := w.status
-	s.Paused, s.ProbeAt, s.InFlight = w.breaker.paused(), w.breaker.schedule.Next, w.inFlight
+	s.Paused = w.breaker.paused() || (s.Failing && w.backoff.delay >= pausedBackoff)
+	s.ProbeAt = w.nextRequest()
+	s.InFlight = w.inFlight
 	return s
 }
 

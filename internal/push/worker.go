@@ -61,6 +61,7 @@ type Worker struct {
 	suspended, contended  bool // see turn.go
 
 	breaker     endpointBreaker
+	backoff     backoff
 	puller      puller
 	settlements [settleKinds]settleQueue
 	status      Status
@@ -70,6 +71,9 @@ type Worker struct {
 func New(sub *model.Subscription, member model.MemberID, unpack batch.Unpack) *Worker {
 	w := &Worker{sub: *sub, member: member, unpack: unpack, busyKeys: map[string]bool{},
 		breaker: endpointBreaker{suspects: map[call.PartitionOffset]suspect{}}}
+	if madeByPubSub := sub.Alias != ""; madeByPubSub {
+		w.backoff.window = firstWindow
+	}
 	w.SetLimits(model.MaxPushConcurrency, defaultBytes)
 	return w
 }
@@ -97,7 +101,8 @@ func (w *Worker) Stopped() bool { return w.stopping && w.Quiet() }
 func (w *Worker) Poll(now model.Mono) Effects {
 	e := Effects{Wake: model.Never}
 	b := &w.breaker
-	waits := b.paused() && (now < b.schedule.Next || b.probe != nil || w.inFlight >= w.concurrency)
+	awaitsResponse := b.paused() && (b.probe != nil || w.inFlight >= w.backoff.limit(w.concurrency))
+	waits := awaitsResponse || now < w.nextRequest()
 	w.ready = slices.DeleteFunc(w.ready, func(m *Message) bool {
 		unwanted := w.stopping || w.suspended || waits || m.generation < w.generation || now >= m.leased.Add(maxQueueTime)
 		if unwanted {
@@ -108,7 +113,7 @@ func (w *Worker) Poll(now model.Mono) Effects {
 	switch {
 	case w.stopping, w.suspended:
 	case waits:
-		e.wakeAt(now, b.schedule.Next)
+		e.wakeAt(now, w.nextRequest())
 	case b.paused():
 		w.startProbe(now, &e)
 	default:
@@ -121,6 +126,9 @@ func (w *Worker) Poll(now model.Mono) Effects {
 	w.flush(now, &e)
 	return e
 }
+
+// nextRequest returns the time before which failures keep the worker from starting a request.
+func (w *Worker) nextRequest() model.Mono { return max(w.breaker.schedule.Next, w.backoff.until) }
 
 func (e *Effects) wakeAt(now, at model.Mono) {
 	if at > now {
@@ -141,8 +149,13 @@ func (w *Worker) mustWait(m *Message) bool {
 }
 
 func (w *Worker) startRequests(e *Effects) {
+	if w.backoff.delay > 0 {
+		// The few requests of a backoff must not all go to one message, which would use up its attempts or,
+		// if it is at fault, hold back the others.
+		slices.SortStableFunc(w.ready, func(a, b *Message) int { return cmp.Compare(a.Attempt, b.Attempt) })
+	}
 	w.ready = slices.DeleteFunc(w.ready, func(m *Message) bool {
-		if w.inFlight >= w.concurrency || w.mustWait(m) {
+		if w.inFlight >= w.backoff.limit(w.concurrency) || w.mustWait(m) {
 			return false
 		}
 		w.start(m, e)
@@ -196,6 +209,7 @@ func (w *Worker) RequestDone(now model.Mono, m *Message, o Outcome) {
 	}
 	delete(w.busyKeys, string(m.Key))
 	counts := w.breaker.record(now, m, o)
+	w.backoff.record(now, m, o.Result, w.breaker.started, w.concurrency)
 	w.status.recordRequest(now, o)
 	switch {
 	case o.Result == Accepted:

@@ -279,3 +279,32 @@ func TestAbortedRequestReportsNoError(t *testing.T) {
 		t.Errorf("posted %v, reported %v, leased %v", f.posted, f.reported, f.leased)
 	}
 }
+
+func TestBackoffDoublesPerRoundAndShrinksWithSuccesses(t *testing.T) {
+	const concurrency = 16
+	b, started := backoff{window: concurrency}, uint64(0)
+	// round returns the delay after a full window of requests.
+	round := func(result Result) time.Duration {
+		first := started + 1
+		started += uint64(b.limit(concurrency))
+		b.until = 0
+		for request := first; request <= started; request++ {
+			b.record(0, &Message{request: request}, result, started, concurrency)
+		}
+		return b.until.Sub(0)
+	}
+	for i := range 12 {
+		want := min(100*time.Millisecond<<i, time.Minute)
+		if got := round(Rejected + Result(i%3)); got != want || b.limit(concurrency) != 1 {
+			t.Fatalf("round %d: a delay of %v and a window of %d, want %v and 1", i, got, b.window, want)
+		}
+	}
+	for _, want := range []int{2, 4, 8, 16, 16} {
+		if got := round(Accepted); got != 0 || b.limit(concurrency) != want {
+			t.Fatalf("after successes: a delay of %v and a window of %d, want none and %d", got, b.window, want)
+		}
+	}
+	if got := round(Rejected); got != minBackoff {
+		t.Errorf("the first delay after a recovery is %v", got)
+	}
+}

@@ -49,6 +49,11 @@ func (p *pushLoad) create(q *call.CreateSubscriptionCall) {
 		default:
 			p.run.checkVersion3("a push subscription")
 			p.sub = &result.(*call.CreateSubscriptionCallResult).Subscription
+			if w.Stream("push backoff").IntN(2) == 0 {
+				// Only the workers see this copy. With an alias, they back off as for the Pub/Sub API.
+				p.sub = new(*p.sub)
+				p.sub.Alias = "projects/sim/subscriptions/push"
+			}
 			p.endpoint = newEndpoint(p.run, p.sub)
 			p.assign()
 		}
@@ -184,7 +189,11 @@ const minPushRate = 4
 
 func (r *Runner) awaitPushDrained() string {
 	p, lag, asking := r.push, "not asked", false
-	return r.Eventually(r.World.Opts.Liveness, func() string {
+	patience := r.World.Opts.Liveness
+	if p.sub.Alias != "" {
+		patience += maxPushBackoff
+	}
+	return r.Eventually(patience, func() string {
 		if lag == "" {
 			return ""
 		}

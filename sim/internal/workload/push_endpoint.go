@@ -21,6 +21,9 @@ const (
 	probePushResumed = "push resumes"
 )
 
+// The range of a Pub/Sub subscription's backoff (docs/reference/pubsub.md).
+const minPushBackoff, maxPushBackoff = 100 * time.Millisecond, time.Minute
+
 // endpointMode is how the simulated endpoint treats all requests for a while.
 type endpointMode uint8
 
@@ -66,6 +69,8 @@ type senderState struct {
 	unavailable int            // consecutive refusals
 	probed      time.Duration  // the time of the latest request after three of them
 	retryAt     time.Duration  // the latest time that a Retry-After has named
+	backoffs    int            // that have begun
+	backoffEnd  time.Duration  // the earliest end of the latest one
 }
 
 func newEndpoint(r *Runner, sub *model.Subscription) *endpoint {
@@ -117,7 +122,13 @@ func (e *endpoint) post(from *senderState, m *push.Message, timeout time.Duratio
 		state.faults++
 		result = random.Pick(e.rand, push.Rejected, push.Ambiguous)
 	}
+	backoffs := from.backoffs
 	e.run.World.Loop.After(delay, func() {
+		// Requests that were in flight when a backoff began do not start another.
+		if e.sub.Alias != "" && result != push.Accepted && backoffs == from.backoffs {
+			from.backoffs++
+			from.backoffEnd = e.run.World.Loop.Now + minPushBackoff
+		}
 		i := slices.Index(from.keys, key)
 		from.inFlight, from.keys = from.inFlight-1, slices.Delete(from.keys, i, i+1)
 		e.record(from, state, result)
@@ -153,6 +164,9 @@ func (e *endpoint) checkRequest(from *senderState, m *push.Message, key partitio
 	}
 	if early := from.retryAt - w.Loop.Now; early > 0 {
 		w.Violate(pushIsBounded, "a request starts %v before the end of a Retry-After", early)
+	}
+	if early := from.backoffEnd - w.Loop.Now; early > 0 {
+		w.Violate(pushIsBounded, "a request starts %v before the end of the shortest backoff", early)
 	}
 	if from.unavailable >= 3 {
 		if e.run.probe(probePushPaused); w.Loop.Now < from.probed+200*time.Millisecond {

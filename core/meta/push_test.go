@@ -61,3 +61,76 @@ func TestBackupOmitsPushCredentialsAndRestoresStopped(t *testing.T) {
 		t.Errorf("the subscription did not resume: %v", failure)
 	}
 }
+
+func removeEndpoint() *call.UpdateSubscription {
+	update := updatePush(model.Push{URL: model.NoPush})
+	update.KeepPushSettings = true
+	return update
+}
+
+func TestRemovingOnlyTheEndpointKeepsTheOtherPushSettings(t *testing.T) {
+	m := machineAtV2(t)
+	signed := model.Push{URL: "https://a.test", Format: model.PushRaw, Secret: pushSecret, Concurrency: 3}
+	expect := func(want model.Push) {
+		t.Helper()
+		if err := m.Restore(m.Snapshot()); err != nil {
+			t.Fatal(err)
+		}
+		if d, _ := m.state.Subscription("hooks/s"); d.Settings.Push != want {
+			t.Fatalf("the settings are %+v, want %+v", d.Settings.Push, want)
+		}
+	}
+	owned := signed
+	owned.Principal = "ann"
+	applyAll(t, m, model.OK, &call.CreateTopic{Name: "hooks", Settings: model.TopicSettings{Replicas: 1}},
+		&call.SetClusterVersion{Version: compat.V5}, createPush(owned))
+	applyAll(t, m, model.FailedPrecondition, removeEndpoint(), &call.WithOptions{Request: removeEndpoint()})
+	applyAll(t, m, model.OK, &call.SetClusterVersion{Version: compat.V6}, &call.WithOptions{Request: removeEndpoint()})
+	expect(model.Push{Format: model.PushRaw, Secret: pushSecret, Concurrency: 3})
+
+	backup := m.BackupState()
+	restored, err := restore(backup)
+	if err != nil || bytes.Contains(backup, []byte("hidden")) {
+		t.Fatalf("the backup has the secret, or does not open: %v", err)
+	}
+	if _, err := restored.apply(updatePush(model.Push{URL: signed.URL})); err == nil {
+		t.Error("a restored subscription resumed without its secret")
+	}
+
+	// It is a pull subscription to a repeated creation, and its settings can be changed.
+	applyAll(t, m, model.OK, createPush(model.Push{}), updatePush(model.Push{Concurrency: 4}),
+		updatePush(model.Push{URL: signed.URL}))
+	signed.Concurrency = 4
+	expect(signed)
+
+	applyAll(t, m, model.OK, removeEndpoint(), updatePush(model.Push{URL: model.NoPush}))
+	expect(model.Push{})
+	applyAll(t, m, model.OK, updatePush(model.Push{URL: signed.URL, Format: model.PushPubSub}), removeEndpoint())
+	expect(model.Push{})
+}
+
+func TestARecoveryKeepsASecretWithoutAnEndpointOnlyIfItIsCurrent(t *testing.T) {
+	newSecret := model.Push{Secret: model.PushSecret(strings.ReplaceAll(pushSecret, "hidden", "covert"))}
+	for _, missed := range []model.Push{{}, newSecret} {
+		h, lost, survivor := newHost(), New(founding(3)), New(founding(3))
+		for _, req := range []call.Request{&call.SetClusterVersion{Version: compat.V6}, &call.CreateTopic{Name: "hooks"},
+			createPush(model.Push{URL: "https://a.test", Secret: pushSecret}), removeEndpoint()} {
+			h.must(t, lost, req)
+		}
+		if err := survivor.Restore(lost.Snapshot()); err != nil {
+			t.Fatal(err)
+		}
+		h.must(t, lost, updatePush(missed))
+		metadata, _ := survivor.state.Group(model.MetaGroup)
+		err := Recover(survivor, Recovery{Manifest: lost.BackupState(), Version: 1 << 36, Replicas: metadata.Replicas[:1]})
+		if err != nil {
+			t.Fatal(err)
+		}
+		d, _ := survivor.state.Subscription("hooks/s")
+		resumed, refusal := d.Settings.Push.Patch(model.Push{URL: "https://a.test"})
+		hasOldSecret := refusal == nil && resumed.Secret == pushSecret
+		if isCurrent := missed == (model.Push{}); hasOldSecret != isCurrent || (refusal == nil) != isCurrent {
+			t.Errorf("missed %+v: setting the URL gives %+v, %v", missed, resumed, refusal)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -45,8 +46,21 @@ func convertPush(config *pubsubpb.PushConfig, current model.Push) (model.Push, e
 		p.Format = model.PushPubSubMetadata
 	case config.GetNoWrapper() != nil:
 		p.Format = model.PushRaw
+	case config.GetWrapper() == nil && current.Format == model.PushJSON:
+		// pushProto shows this native format as no wrapper at all, so a client that writes back what it read keeps it.
+		p.Format = model.PushJSON
 	}
 	return p, nil
+}
+
+// updateOf returns the request that changes a subscription's settings. Google's way to pause push is to remove the
+// endpoint and set it again, so the settings that this API cannot restore are kept.
+func updateOf(found *call.LookupResult, settings model.SubscriptionSettings) *call.UpdateSubscription {
+	return &call.UpdateSubscription{
+		Subscription:     found.Subscription.Ref(),
+		Settings:         settings,
+		KeepPushSettings: settings.Push.URL == model.NoPush && found.ClusterVersion >= compat.V6,
+	}
 }
 
 // pushProto is empty for a restored subscription, which posts nothing until its endpoint is set again.
@@ -70,13 +84,13 @@ func (s *server) modifyPushConfig(ctx context.Context, req *pubsubpb.ModifyPushC
 	if err != nil {
 		return nil, err
 	}
-	update := &call.UpdateSubscription{Subscription: found.Subscription.Ref()}
-	if update.Settings.Push, err = convertPush(req.GetPushConfig(), found.Subscription.Settings.Push); err != nil {
+	push, err := convertPush(req.GetPushConfig(), found.Subscription.Settings.Push)
+	if err != nil {
 		return nil, err
 	}
-	if update.Settings.Push == (model.Push{}) { // nothing changes, so this needs no permission to manage
+	if push == (model.Push{}) { // nothing changes, so this needs no permission to manage
 		s.recordActivity(ctx, &found.Subscription)
 		return &emptypb.Empty{}, nil
 	}
-	return &emptypb.Empty{}, s.change(ctx, update)
+	return &emptypb.Empty{}, s.change(ctx, updateOf(found, model.SubscriptionSettings{Push: push}))
 }

@@ -83,7 +83,7 @@ func (s *server) updateSubscription(
 	if err := c.convert(sub, fields); err != nil {
 		return nil, err
 	}
-	update := &call.UpdateSubscription{Subscription: d.Ref(), Settings: c.settings}
+	update := updateOf(found, c.settings)
 	if err := s.change(ctx, &call.WithOptions{Request: update, Options: c.Options}); err != nil {
 		return nil, err
 	}

@@ -109,6 +109,9 @@ func pushStateText(s *tapedeckv1.PushStatus) string {
 // pushFacts returns the names and values that describe a push subscription.
 func pushFacts(s *tapedeckv1.GetSubscriptionResponse) []any {
 	p, status := s.GetPush(), s.GetPushStatus()
+	if p == nil && status != nil {
+		return []any{"push", "off: " + status.GetReason()}
+	}
 	if p == nil {
 		return nil
 	}

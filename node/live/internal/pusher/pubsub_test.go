@@ -7,9 +7,12 @@ import (
 	"time"
 
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/call"
 )
 
 func (in *incident) createWithPubSub(deadLetters *pubsubpb.DeadLetterPolicy) {
@@ -86,6 +89,94 @@ func TestNativePushDoesNotBackOffAfterRejections(t *testing.T) {
 		in.publish(100)
 		if posts, _ := in.watch(1500 * time.Millisecond); len(posts) != 100 {
 			in.t.Errorf("%d of 100 messages were posted", len(posts))
+		}
+	})
+}
+
+func TestPubSubPauseOfPushKeepsNativeSettings(t *testing.T) {
+	for name, setConfig := range map[string]func(*incident, *pubsubpb.PushConfig){
+		"ModifyPushConfig": func(in *incident, config *pubsubpb.PushConfig) {
+			must(in.subscriber.ModifyPushConfig(in.t.Context(),
+				&pubsubpb.ModifyPushConfigRequest{Subscription: googleSubscription, PushConfig: config}))
+		},
+		"UpdateSubscription": func(in *incident, config *pubsubpb.PushConfig) {
+			must(in.subscriber.UpdateSubscription(in.t.Context(), &pubsubpb.UpdateSubscriptionRequest{
+				Subscription: &pubsubpb.Subscription{Name: googleSubscription, PushConfig: config},
+				UpdateMask:   &fieldmaskpb.FieldMask{Paths: []string{"push_config", "retry_policy", "dead_letter_policy"}}}))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(in *incident) { pausePushThroughPubSub(in, setConfig) })
+		})
+	}
+}
+
+func pausePushThroughPubSub(in *incident, setConfig func(*incident, *pubsubpb.PushConfig)) {
+	t, ctx := in.t, in.t.Context()
+	in.createWithPubSub(nil)
+	must(in.UpdateSubscription(ctx, &tapedeckv1.UpdateSubscriptionRequest{Subscription: in.ref,
+		CircuitBreaker: new(true), StuckAfter: durationpb.New(time.Hour),
+		Push: &tapedeckv1.PushConfig{SigningSecret: new("whsec_c2lnbmluZyBzZWNyZXQgZm9yIHRlc3Rz"), Concurrency: 3,
+			Format: tapedeckv1.PushFormat_PUSH_FORMAT_JSON}}))
+	before := in.get()
+	read := func() *pubsubpb.PushConfig {
+		return must(in.subscriber.GetSubscription(ctx, &pubsubpb.GetSubscriptionRequest{Subscription: googleSubscription})).
+			GetPushConfig()
+	}
+	config := read()
+
+	setConfig(in, &pubsubpb.PushConfig{})
+	setConfig(in, nil)
+	time.Sleep(3 * time.Second)
+	in.publish(1)
+	if posts, _ := in.watch(time.Minute); len(posts) > 0 || proto.Size(read()) > 0 {
+		t.Errorf("without an endpoint: %d requests, and the configuration %v", len(posts), read())
+	}
+	if s := in.get(); s.GetPush() != nil || !strings.Contains(s.GetPushStatus().GetReason(), "signing secret") {
+		t.Errorf("without an endpoint: the settings %v and the status %v", s.GetPush(), s.GetPushStatus())
+	}
+
+	setConfig(in, config)
+	if posts, _ := in.watch(3 * time.Second); len(posts) != 1 || !posts[0].signed {
+		t.Errorf("with the endpoint again: %+v", posts)
+	}
+	after := in.get()
+	if !proto.Equal(after.GetPush(), before.GetPush()) || !after.GetCircuitBreaker() ||
+		after.GetStuckAfter().AsDuration() != time.Hour {
+		t.Errorf("the subscription was %v, and is %v", before, after)
+	}
+
+	config.Wrapper = &pubsubpb.PushConfig_PubsubWrapper_{PubsubWrapper: &pubsubpb.PushConfig_PubsubWrapper{}}
+	setConfig(in, config)
+	if format := in.get().GetPush().GetFormat(); format != tapedeckv1.PushFormat_PUSH_FORMAT_PUBSUB {
+		t.Errorf("the format is %v after a request for Google's envelope", format)
+	}
+}
+
+func TestPausedSubscriptionLooksEmptyToPubSubClients(t *testing.T) {
+	inVirtualTime(t, func(in *incident) {
+		ctx := in.t.Context()
+		created := must(in.subscriber.CreateSubscription(ctx,
+			&pubsubpb.Subscription{Name: googleSubscription, Topic: googleTopic}))
+		in.ref = "shop.orders/shop.hook"
+		in.call(&call.PauseSubscription{Subscription: in.ref})
+		in.publish(1)
+		pulled := must(in.subscriber.Pull(ctx, &pubsubpb.PullRequest{Subscription: googleSubscription, MaxMessages: 1}))
+		got := must(in.subscriber.GetSubscription(ctx, &pubsubpb.GetSubscriptionRequest{Subscription: googleSubscription}))
+		if len(pulled.GetReceivedMessages()) > 0 || !proto.Equal(got, created) {
+			in.t.Errorf("pulled %v from %v, which was %v", pulled, got, created)
+		}
+
+		stream := must(in.subscriber.StreamingPull(ctx))
+		err := stream.Send(&pubsubpb.StreamingPullRequest{Subscription: googleSubscription, StreamAckDeadlineSeconds: 10})
+		if err != nil {
+			in.t.Fatal(err)
+		}
+		paused := time.Now()
+		in.call(&call.PauseSubscription{Subscription: in.ref, For: time.Minute})
+		received := must(stream.Recv()).GetReceivedMessages()
+		if waited := time.Since(paused); len(received) != 1 || waited < time.Minute || waited > 62*time.Second {
+			in.t.Errorf("the stream received %v after %v", received, waited)
 		}
 	})
 }

@@ -76,7 +76,7 @@ func (d *Dispatcher) checkPush(ctx context.Context, c call.Client) *model.Error 
 // pushStatus adds the coordinator's state to the worker's. To a worker, a pause looks like an idle topic.
 func (d *Dispatcher) pushStatus(ctx context.Context, r *call.GetSubscriptionResult) *tapedeckv1.PushStatus {
 	if r.Subscription.Settings.Push.URL == "" {
-		return nil
+		return keptPushStatus(r.Subscription.Settings.Push)
 	}
 	status, health := d.workerStatus(ctx, &r.Subscription), &r.Description.Health
 	state := status.GetState()
@@ -95,6 +95,20 @@ func (d *Dispatcher) pushStatus(ctx context.Context, r *call.GetSubscriptionResu
 		status.NextProbeTime = timestamppb.New(time.Now().Add(health.Breaker.ProbeIn))
 	}
 	return status
+}
+
+// keptPushStatus describes the push settings of a pull subscription, or returns nil if it has none. They are not
+// among its settings, because clients take a subscription with PushSettings for one that posts.
+func keptPushStatus(p model.Push) *tapedeckv1.PushStatus {
+	if p == (model.Push{}) {
+		return nil
+	}
+	kept := fmt.Sprintf("the format and a concurrency of %d", p.Concurrency)
+	if p.Secret != "" {
+		kept = "the signing secret, " + kept
+	}
+	return &tapedeckv1.PushStatus{State: tapedeckv1.PushState_PUSH_STATE_BLOCKED,
+		Reason: "a Pub/Sub client has removed the endpoint; the next one gets " + kept}
 }
 
 // workerStatus asks every node, because one has the worker and any other may get it after a failover.

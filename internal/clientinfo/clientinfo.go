@@ -18,6 +18,9 @@ import (
 // Header names a client's library and release, such as "tapedeck-go/0.6.0". User-Agent is the fallback.
 const Header = "Tapedeck-Client"
 
+// googleHeader is its counterpart in Google's libraries, whose User-Agent often names only gRPC.
+const googleHeader = "X-Goog-Api-Client"
+
 type requestKey struct{}
 
 // WithRequest records the sender of an HTTP request for calls that do not carry its address and headers:
@@ -38,7 +41,8 @@ func Of(ctx context.Context) call.ClientInfo {
 }
 
 func describe(address string, header func(name string) string) call.ClientInfo {
-	return call.ClientInfo{Address: Clean(address), Version: Clean(cmp.Or(header(Header), header("User-Agent")))}
+	version := cmp.Or(header(Header), header(googleHeader), header("User-Agent"))
+	return call.ClientInfo{Address: Clean(address), Version: Clean(version)}
 }
 
 // Clean returns at most call.MaxClientInfoBytes of a text's printable characters, as valid UTF-8.

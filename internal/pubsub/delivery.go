@@ -15,6 +15,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
 )
 
 const (
@@ -55,7 +56,7 @@ func (s *server) pull(ctx context.Context, stream connect.ServerStream, members 
 	}
 	member, release := members.acquire(sub.ID)
 	defer release()
-	pull := &call.Pull{Subscription: sub.Ref(), Member: member, Unpacked: true,
+	pull := &call.Pull{Subscription: sub.Ref(), Member: member, Client: clientinfo.Of(ctx), Unpacked: true,
 		MaxMessages: min(uint32(req.GetMaxMessages()), maxPullMessages),
 		MaxBytes:    s.backend.ReadLimitFor(ctx, maxPullBytes),
 		Detached:    &call.Detached{Lease: cmp.Or(sub.Settings.AckDeadline, model.DefaultAckDeadline)}}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
 )
 
 const (
@@ -36,6 +37,7 @@ type pullStream struct {
 	stream connect.ServerStream
 	first  *pubsubpb.StreamingPullRequest
 	member model.MemberID
+	client call.ClientInfo
 	unsent *call.PullResult // leased, but not yet sent to the client
 
 	subscription atomic.Pointer[model.Subscription]
@@ -49,7 +51,8 @@ type pullStream struct {
 }
 
 func (s *server) streamingPull(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
-	p := &pullStream{server: s, stream: stream, first: &pubsubpb.StreamingPullRequest{}, member: randomMember("stream")}
+	p := &pullStream{server: s, stream: stream, first: &pubsubpb.StreamingPullRequest{}, member: randomMember("stream"),
+		client: clientinfo.Of(ctx)}
 	if err := p.open(ctx); err != nil {
 		return err
 	}
@@ -115,6 +118,7 @@ func (p *pullStream) deliver(ctx context.Context, sequence uint64) error {
 	}
 	p.subscription.Store(sub)
 	pull := &call.Pull{Subscription: sub.Ref(), Member: p.member, PullSequence: sequence, Unpacked: true,
+		Client:      p.client,
 		MaxMessages: maxStreamBatch, MaxBytes: s.backend.ReadLimitFor(ctx, maxPullBytes),
 		Wait:        s.backend.BoundWait(ctx, pullWait),
 		MaxInFlight: uint32(min(max(p.first.GetMaxOutstandingMessages(), 0), math.MaxUint32)),

@@ -64,7 +64,7 @@ func (w *Worker) pull(now model.Mono, messages int, e *Effects) {
 	if e.wakeAt(now, p.retry.at); p.busy || now < p.retry.at || w.room() == 0 {
 		return
 	}
-	q := &call.Pull{Subscription: w.sub.Ref(), Member: w.member, Unpacked: true, Wait: pullWait,
+	q := &call.Pull{Subscription: w.sub.Ref(), Member: w.member, Client: w.Client, Unpacked: true, Wait: pullWait,
 		MaxMessages: uint32(min(messages, w.room())), MaxBytes: uint32(min(maxPullBytes, w.maxBytes-w.heldBytes)),
 		Detached: &call.Detached{Lease: w.lease()}}
 	if w.breaker.paused() && len(w.ready) > 0 {

@@ -46,6 +46,9 @@ type Effects struct {
 
 // Worker delivers one subscription with fixed settings. To change them, stop it and start another.
 type Worker struct {
+	// Client is shown with the worker's member. The caller may set it before the first Poll.
+	Client call.ClientInfo
+
 	sub    model.Subscription
 	member model.MemberID
 	unpack batch.Unpack

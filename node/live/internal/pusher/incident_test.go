@@ -52,6 +52,7 @@ type incident struct {
 	backend    live.Backend
 	publisher  pubsubpb.PublisherClient
 	subscriber pubsubpb.SubscriberClient
+	rest       *http.Client
 	ref        string // of the subscription
 
 	mu      sync.Mutex
@@ -90,6 +91,8 @@ func inVirtualTime(t *testing.T, test func(*incident)) {
 				return process.Dial(ctx, "tcp", address)
 			})))
 		t.Cleanup(func() { _ = conn.Close() })
+		in.rest = &http.Client{Transport: &http.Transport{DialContext: process.Dial}}
+		t.Cleanup(in.rest.CloseIdleConnections)
 		in.publisher, in.subscriber = pubsubpb.NewPublisherClient(conn), pubsubpb.NewSubscriberClient(conn)
 		for _, name := range []string{googleTopic, googleDeadLetters} {
 			must(in.publisher.CreateTopic(t.Context(), &pubsubpb.Topic{Name: name}))

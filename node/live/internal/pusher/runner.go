@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/push"
+	"github.com/tapedeck/tapedeck/internal/release"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/webhook"
 )
@@ -58,6 +59,7 @@ func (r *runner) now() model.Mono { return model.Mono(time.Since(r.began)) }
 func (r *runner) run(ctx context.Context, cluster string) {
 	member := model.MemberID(fmt.Sprintf("push-%.64s", r.cfg.Engine.ID()))
 	r.worker = push.New(r.sub, member, r.cfg.Control.Decoder.Unpack)
+	r.worker.Client.Version = "tapedeck-push/" + release.Number
 	r.worker.SetLimits(r.share.connections, r.share.bytes)
 	sender, err := webhook.New(webhook.Config{Subscription: r.sub, ClusterID: cluster, Timeout: r.worker.Timeout(),
 		Connections: r.share.connections, Dial: r.cfg.Dialer.DialContext})

@@ -60,9 +60,9 @@
 // # Invariants
 //
 //   - A partition has one owner, and its owner is a member. Whenever the owner
-//     changes, a seek moves the cursor or a message is skipped, the generation rises by one and the
-//     partition's fence becomes the new generation: (partition, fence) names one
-//     owner for ever.
+//     changes, a seek moves the cursor or a message is skipped, the generation rises
+//     by one and the partition's fence becomes the new generation: (partition, fence)
+//     names one owner for ever.
 //   - 1 <= fence <= generation.
 //   - What is acked ahead of a cursor lies above it, in ranges that do not touch;
 //     none is forgotten. Of an ack that would leave too many of them, the part that

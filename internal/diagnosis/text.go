@@ -71,10 +71,3 @@ func sentence(text string) string {
 	}
 	return text + "."
 }
-
-func capitalize(text string) string {
-	if text == "" {
-		return ""
-	}
-	return strings.ToUpper(text[:1]) + text[1:]
-}

@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -116,21 +117,67 @@ func (s *subject) delayed() *Diagnosis {
 
 // limited finds a limit that holds messages back. That is an alarm only if the subscription falls behind.
 func (s *subject) limited() *Diagnosis {
+	behind := s.behind()
+	d := s.stoppedByLimit()
+	if d == nil && behind != nil {
+		d = s.slowedByLimit()
+	}
+	if d != nil && behind != nil {
+		d.Alarm, d.Rates, d.Duration = behind.Alarm, behind.Rates, behind.Duration
+		if d.Rates != nil {
+			d.Summary += "; " + d.Rates.Describe("acked")
+		}
+	}
+	if d != nil {
+		d.Summary += "."
+	}
+	return d
+}
+
+func (s *subject) stoppedByLimit() *Diagnosis {
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
 		if p.Obstacle.Kind != call.ObstacleLimit || backlogOf(p) <= p.Leased {
 			continue
 		}
-		_, explanation, _ := strings.Cut(p.Waits, ": ")
-		cause, remedy, _ := strings.Cut(explanation, "; ")
-		d := &Diagnosis{Cause: Limit, Advice: sentence(capitalize(remedy)),
-			Summary: fmt.Sprintf("The limit %s holds back partition %d: %s.", p.Obstacle.Limit, p.Partition, cause)}
-		if behind := s.behind(); behind != nil {
-			d.Alarm, d.Rates, d.Duration = behind.Alarm, behind.Rates, behind.Duration
+		d := &Diagnosis{Cause: Limit, Advice: limitAdvice[p.Obstacle.Limit],
+			Summary: fmt.Sprintf("The limit %s holds back partition %d", p.Obstacle.Limit, p.Partition)}
+		if p.Obstacle.Limit == "acked_ranges" || p.Obstacle.Limit == "coordinator_state" {
+			d.Message = &call.PartitionOffset{Partition: p.Partition, Offset: p.Cursor}
+			d.Summary += fmt.Sprintf(" until offset %d is acknowledged", p.Cursor)
 		}
 		return d
 	}
 	return nil
+}
+
+// slowedByLimit finds an in-flight limit that every ack only opens for a moment. The coordinator reports no
+// obstacle then, because deliveries continue.
+func (s *subject) slowedByLimit() *Diagnosis {
+	members := s.Description.Members
+	hasRoom := func(m call.MemberState) bool { return m.Leased < uint64(s.settings.MaxInFlightMember) }
+	var name string
+	switch {
+	case s.backlog <= s.leased:
+		return nil
+	case s.settings.MaxInFlight > 0 && s.leased >= uint64(s.settings.MaxInFlight):
+		name = "max_in_flight"
+	case s.settings.MaxInFlightMember > 0 && len(members) > 0 && !slices.ContainsFunc(members, hasRoom):
+		name = "max_in_flight_per_member"
+	default:
+		return nil
+	}
+	return &Diagnosis{Cause: Limit, Advice: limitAdvice[name],
+		Summary: fmt.Sprintf("The limit %s allows only %s in flight", name, FormatMessages(s.leased))}
+}
+
+var limitAdvice = map[string]string{
+	"max_in_flight":            "Raise --limit if handlers are idle. Otherwise, add consumers or speed up the handler.",
+	"max_in_flight_per_member": "Raise --member-limit if handlers are idle. Otherwise, add consumers.",
+	"partition_window":         "Give the consumers smaller buffers, or add partitions.",
+	"acked_ranges":             "Acknowledge or skip that message.",
+	"coordinator_state":        "Acknowledge or skip that message, or delete snapshots.",
+	"isolation":                "Messages go out one at a time after a crash or an expired lease. That ends by itself.",
 }
 
 func (s *subject) unknown() *Diagnosis {

@@ -39,6 +39,7 @@ var (
 	compactionCheck = contract{"compaction keeps the latest message of each key", compaction}
 	reclaimCheck    = contract{"compaction frees a full disk", (*cluster).compactedDisks}
 	recoveryCheck   = contract{"a recovery loses only what it reports", lostQuorum}
+	incidentCheck   = contract{"failing handlers are contained and diagnosed", failingHandlers}
 )
 
 // compactionEvery is the share of the contract numbers that also run compactionCheck.
@@ -49,6 +50,9 @@ const reclaimEvery = 11
 
 // recoveryEvery is the share of the contract numbers that also run recoveryCheck.
 const recoveryEvery = 7
+
+// incidentEvery is the share of the contract numbers that also run incidentCheck.
+const incidentEvery = 3
 
 // contracts are numbered from 1 in scenario files, so new ones go at the end, and generatedCheck takes
 // the place of any that the model or the fault run covers.
@@ -115,6 +119,9 @@ func Run(parent *world.World) {
 		}
 		if number%recoveryEvery == 0 {
 			runOne(parent, recoveryCheck)
+		}
+		if number%incidentEvery == 0 {
+			runOne(parent, incidentCheck)
 		}
 	}
 }

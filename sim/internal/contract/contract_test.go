@@ -22,6 +22,9 @@ func run(c contract, seed uint64) *world.World {
 
 func TestContracts(t *testing.T) {
 	all := append(contracts[:], modelCheck, compactionCheck, reclaimCheck, recoveryCheck)
+	for _, c := range incidents {
+		all = append(all, contract{"incident " + c.name, c.run})
+	}
 	for i, c := range all {
 		if slices.ContainsFunc(all[:i], func(earlier contract) bool { return earlier.name == c.name }) {
 			continue

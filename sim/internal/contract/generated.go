@@ -19,6 +19,9 @@ import (
 func generatedUnderFaults(c *cluster) {
 	const steps = 200
 	from := compat.V1 + compat.Version(c.rand.IntN(int(compat.Latest())))
+	if c.rand.IntN(3) == 0 {
+		from = compat.Latest() // the newest features are refused otherwise
+	}
 	c.options.Operator.Upgrade.From, c.options.Objects.Latency = from, random.Pick(c.rand, 0, 2*time.Millisecond)
 	// No exact response is expected, so the seed's remaining settings apply too.
 	seed := &c.parent.Opts
@@ -39,6 +42,9 @@ func generatedUnderFaults(c *cluster) {
 	for step := range steps {
 		n := c.Nodes[c.rand.IntN(len(c.Nodes))]
 		requests := g.Next(n.Now().Wall)
+		if c.rand.IntN(12) == 0 {
+			requests = append(requests, g.Control())
+		}
 		switch {
 		case from == compat.Latest() || c.rand.IntN(steps/12) > 0:
 		case len(c.Outdated()) > 0:

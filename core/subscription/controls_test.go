@@ -1,0 +1,265 @@
+package subscription
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/breaker"
+)
+
+// controlBench is at cluster version 6. Sessions and leases outlast a test, and dead letters are never moved.
+func controlBench(t *testing.T, partitions int, s model.SubscriptionSettings) *bench {
+	b := newBench(t, partitions)
+	b.StepDown()
+	s.SessionTimeout, s.AckDeadline, s.MinBackoff = 10*time.Minute, 10*time.Minute, time.Millisecond
+	b.Cat.Cluster, b.settings = compat.V6, s
+	b.create()
+	b.Lead()
+	return b
+}
+
+func sharedWithBreaker(attempts uint32) model.SubscriptionSettings {
+	return model.SubscriptionSettings{Mode: model.ModeShared, CircuitBreaker: model.On, MaxAttempts: attempts}
+}
+
+func (b *bench) described() *call.Description {
+	b.Helper()
+	return must[*call.Description](b, &call.Describe{Target: target()})
+}
+
+func (b *bench) wantBreaker(state call.BreakerState, budget uint32) {
+	b.Helper()
+	if got := b.described().Health.Breaker; got.State != state || got.BudgetLeft != budget {
+		b.Fatalf("the breaker is %+v; want state %d and budget %d", got, state, budget)
+	}
+}
+
+func (b *bench) attemptsOf(p model.Partition, o model.Offset) uint32 {
+	return b.machine().state.subscriptions[b.nextID].partitions[p].attempts(o)
+}
+
+func offsets(from, to model.Offset) (all []model.Offset) {
+	for o := from; o < to; o++ {
+		all = append(all, o)
+	}
+	return all
+}
+
+// trip leases offsets 0 to 19, and fails the first five.
+func (b *bench) trip() *call.Delivered {
+	d := b.draw("a", 0, 20, 100)
+	b.giveBack("a", d, 0, offsets(0, breaker.Threshold)...)
+	b.pass(time.Second)
+	b.wantBreaker(call.BreakerOpen, breaker.Budget)
+	return d
+}
+
+func (b *bench) probe() (*call.Delivered, model.Offset) {
+	b.Helper()
+	b.pass(breaker.MaxProbeInterval + time.Second)
+	d := b.draw("a", 0, 20, 100)
+	if len(gave(d)) != 1 {
+		b.Fatalf("the probe is %v", gave(d))
+	}
+	return d, gave(d)[0].offset
+}
+
+func TestAckSoonAfterFailuresKeepsTheBreakerClosed(t *testing.T) {
+	b := controlBench(t, 1, sharedWithBreaker(5))
+	d := b.draw("a", 0, 20, 100)
+	b.giveBack("a", d, 0, offsets(0, 10)...)
+	b.pass(time.Second / 2)
+	b.ackEach("a", d.Generation, 10)
+	// The same messages fail again, but a later one has succeeded.
+	b.pass(time.Second)
+	b.giveBack("a", b.draw("a", 0, 10, 20), 0, offsets(0, 10)...)
+	b.pass(time.Minute)
+	b.wantBreaker(call.BreakerClosed, breaker.Budget)
+	if got := b.attemptsOf(0, 9); got != 2 {
+		t.Fatalf("%d attempts", got)
+	}
+}
+
+func TestOlderDeliveriesAreNoProbesAndUseNoAttempt(t *testing.T) {
+	b := controlBench(t, 1, sharedWithBreaker(5))
+	old := b.trip()
+	b.ackEach("a", old.Generation, 5)
+	b.giveBack("a", old, 0, 6)
+	b.wantBreaker(call.BreakerOpen, breaker.Budget)
+
+	d, offset := b.probe()
+	b.ackEach("a", d.Generation, offset)
+	b.wantBreaker(call.BreakerRecovering, breaker.Budget)
+	b.giveBack("a", old, 0, offsets(7, 20)...)
+	b.pass(time.Minute)
+	b.wantBreaker(call.BreakerClosed, breaker.Budget)
+	if b.attemptsOf(0, 6)+b.attemptsOf(0, 19) != 0 {
+		t.Fatal("a delivery from before the opening has used an attempt")
+	}
+}
+
+func TestOlderOrderedDeliveriesUseNoAttempt(t *testing.T) {
+	const slow = breaker.Threshold // a partition whose handler outlasts the outage
+	b := controlBench(t, slow+1, model.SubscriptionSettings{CircuitBreaker: model.On, MaxAttempts: 5})
+	g := b.pull("a", 0, 3).Generation
+	nack := func(p model.Partition) {
+		must[*call.Acked](b, &call.NackCursors{Target: target(), Member: "a", Generation: g, Offsets: at(p, 0)})
+	}
+	for p := range model.Partition(slow) {
+		nack(p)
+	}
+	b.pass(time.Second)
+	b.pass(breaker.MaxProbeInterval)
+	probe := b.pull("a", 0, 3).Ranges
+	if len(probe) != 1 || probe[0].To != 1 || probe[0].Partition == slow {
+		t.Fatalf("the probe is %+v", probe)
+	}
+	b.acked("a", g, probe[0].Partition, 1, 1)
+	b.pass(time.Minute)
+	nack(slow)
+	b.pass(time.Second)
+	b.pull("a", 0, 3)
+	nack(slow)
+	if got := b.attemptsOf(slow, 0); got != 1 {
+		t.Fatalf("%d attempts; want only that of the delivery after the outage", got)
+	}
+}
+
+func TestProbesTryDifferentMessagesAndRecoveryIsGradual(t *testing.T) {
+	b := controlBench(t, 1, sharedWithBreaker(5))
+	b.trip()
+	var probed []model.Offset
+	for range 8 {
+		d, offset := b.probe()
+		if slices.Contains(probed, offset) {
+			t.Fatalf("offset %d follows the probes %v", offset, probed)
+		}
+		probed = append(probed, offset)
+		b.giveBack("a", d, 0, offset)
+		b.wantGave(b.draw("b", 0, 20, 100))
+	}
+	d, offset := b.probe()
+	b.ackEach("a", d.Generation, offset)
+	for _, want := range []int{2, 4, 8} {
+		if got := len(gave(b.draw("a", 0, 50, 100))) + len(gave(b.draw("b", 0, 50, 100))); got != want {
+			t.Fatalf("%d messages in a step; want %d", got, want)
+		}
+		b.pass(time.Second / 2)
+	}
+}
+
+func TestBudgetSurvivesAFailoverAndOnlyASuccessRefillsIt(t *testing.T) {
+	b := controlBench(t, 1, sharedWithBreaker(1))
+	d := b.draw("a", 0, 30, 100)
+	b.giveBack("a", d, 0, offsets(0, 7)...)
+	b.failover()
+	b.giveBack("a", d, 0, offsets(7, 30)...)
+	if b.attemptsOf(0, breaker.Budget-1) != 1 || b.attemptsOf(0, breaker.Budget) != 0 {
+		t.Fatal("not exactly the budget was spent")
+	}
+	b.pass(time.Second)
+	restored := New(b.config)
+	if err := restored.Restore(b.machine().Snapshot()); err != nil || restored.Hash() != b.machine().Hash() {
+		t.Fatalf("the snapshot does not load: %v", err)
+	}
+	if s := restored.state.subscriptions[b.nextID].breaker; !s.Open || s.BudgetLeft() != 0 {
+		t.Fatalf("the snapshot has the breaker %+v", s)
+	}
+	b.failover()
+	b.wantBreaker(call.BreakerOpen, 0)
+	probe, offset := b.probe()
+	b.ackEach("a", probe.Generation, offset)
+	b.wantBreaker(call.BreakerRecovering, breaker.Budget)
+}
+
+func TestTurningTheBreakerOffResumesDelivery(t *testing.T) {
+	b := controlBench(t, 1, sharedWithBreaker(5))
+	b.trip()
+	def, _ := b.Cat.SubscriptionByID(b.nextID)
+	def.Settings.CircuitBreaker = 0
+	b.machine().CatalogChanged(b.Host)
+	b.Settle()
+	if got := gave(b.draw("a", 0, 20, 100)); len(got) != 20 || b.described().Health.Breaker.State != call.BreakerOff {
+		t.Fatalf("given %v", got)
+	}
+}
+
+func TestTimedPauseSurvivesAFailoverAndExpiry(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, ExpireWhenUnusedIn: time.Minute})
+	must[*call.DeliveryPaused](b, &call.PauseDelivery{Target: target(), For: time.Minute})
+	if !must[*call.DeliveryPaused](b, &call.PauseDelivery{Target: target(), For: time.Hour, By: "ops"}).WasPaused {
+		t.Fatal("the second pause found none")
+	}
+	b.pass(10 * time.Minute)
+	b.follower.WallNow = b.WallNow
+	b.failover()
+	b.pass(49 * time.Minute)
+	want := call.Pause{Paused: true, For: 59 * time.Minute, Remaining: time.Minute, By: "ops"}
+	if got := b.described().Health.Pause; got != want {
+		t.Fatalf("got %+v, want %+v", got, want)
+	}
+	b.wantGave(b.draw("a", 0, 1, 10))
+	b.pass(time.Minute)
+	b.wantGave(b.draw("a", 0, 1, 10), got{0, 1})
+}
+
+func TestPauseStopsADeliveryThatWasAlreadyGranted(t *testing.T) {
+	for _, mode := range []model.Mode{model.ModeOrdered, model.ModeShared} {
+		b := controlBench(t, 1, model.SubscriptionSettings{Mode: mode})
+		g := b.grant("a", 0)
+		b.Call(&call.PauseDelivery{Target: target()}) // proposed, but not applied
+		b.wantGave(b.deliver("a", g.Generation, 0, span(0, 0, 5)))
+	}
+}
+
+func TestSkipAnyUnacknowledgedMessage(t *testing.T) {
+	for _, keyed := range []bool{false, true} {
+		b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, KeyOrdered: keyed, MaxAttempts: 5})
+		skip := func(o model.Offset, discard bool) *call.SkipDelivery {
+			return &call.SkipDelivery{Target: target(), PartitionOffset: call.PartitionOffset{Offset: o}, Discard: discard}
+		}
+		keys := []string{"a", "b", "c", "d", "e", "f"}
+		d := b.draw("a", 0, 2, 6, keys...)
+		must[*call.Empty](b, skip(0, true))  // leased
+		must[*call.Empty](b, skip(3, false)) // never delivered
+		must[*call.Empty](b, skip(4, true))
+		b.fails(skip(0, true), model.FailedPrecondition, "")
+		want := []got{{2, 1}, {5, 1}}
+		if keyed {
+			want = want[:1] // the key of offset 3 is unknown, so later messages wait until it is moved
+		}
+		b.wantGave(b.draw("b", 0, 9, 6, keys...), want...)
+		if r := b.ackEach("a", d.Generation, 1, 2); r.Err != nil || r.Cursor != 3 {
+			t.Fatalf("%+v", r)
+		}
+		if err := New(b.config).Restore(b.machine().Snapshot()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestSkipRevokesAnOrderedDelivery(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{})
+	g := b.pull("a", 0, 3).Generation
+	must[*call.Empty](b, &call.SkipDelivery{Target: target(), Discard: true})
+	b.fenced("a", g, 0, 3)
+	b.wantRanges(b.pull("a", 0, 3).Ranges, span(0, 1, 4))
+}
+
+// Replicas of release 0.5.0 must be able to read everything until the cluster is finalized.
+func TestNothingNeedsVersion6BeforeIt(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared})
+	b.Cat.Cluster = compat.V5
+	b.giveBack("a", b.draw("a", 0, 3, 10), time.Minute, 0)
+	d := b.described()
+	if b.machine().state.subscriptions[b.nextID].hasControls() || d.Health.Known() || d.Cursors[0].Obstacle.Kind != 0 {
+		t.Fatalf("the state or the description needs version 6: %+v", d)
+	}
+	if got := call.ObstacleOf(d.Cursors[0].Waits); got != (call.Obstacle{Kind: call.ObstacleDelay, Delay: time.Minute}) {
+		t.Fatalf("the obstacle is %+v", got)
+	}
+}

@@ -1,0 +1,120 @@
+package diagnosis
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const now = model.Wall(1000 * time.Hour)
+
+// sample has four partitions and one member. Partition 3 has a lag of 100, from offset 2 on.
+type sample struct {
+	call.GetSubscriptionResult
+	p *call.SubscriptionPartition
+}
+
+func newSample() *sample {
+	s := &sample{}
+	s.Subscription = model.Subscription{TopicName: "orders", Name: "mail"}
+	s.Description = call.Description{Members: []call.MemberState{{ID: "worker-7"}},
+		Health: call.Health{Now: now, Window: 30 * time.Second}}
+	s.Partitions = make([]call.SubscriptionPartition, 4)
+	s.p = &s.Partitions[3]
+	s.p.Partition, s.p.Cursor, s.p.Lag, s.p.Owner = 3, 2, 100, "worker-7"
+	s.waited(time.Second)
+	return s
+}
+
+func (s *sample) waited(d time.Duration) { s.p.OldestTime = now - model.Wall(d) }
+
+func (s *sample) flows(acked, published uint64) {
+	s.waited(2 * time.Minute)
+	s.p.Health.Completed, s.p.Published, s.p.PublishedKnown = acked, published, true
+}
+
+func (s *sample) fails(attempts uint32, d time.Duration, text string) {
+	s.p.Health.Failed = call.FailedMessage{Present: true, Offset: 2, Attempts: attempts, For: d, Member: "worker-7",
+		Cause: "nacked", Error: text}
+}
+
+func (s *sample) runs(d time.Duration) {
+	s.p.Leased = 1
+	s.p.Health.Running = call.RunningMessage{Present: true, Offset: 2, Member: "worker-7", For: d}
+}
+
+func TestCauses(t *testing.T) {
+	outage := call.FailureRun{Messages: 5, For: time.Minute, LastAgo: time.Second, Error: "refused"}
+	for name, c := range map[string]struct {
+		stage func(*sample)
+		cause Cause
+		alarm bool
+		says  string
+	}{
+		"healthy": {func(*sample) {}, OK, false, "keeping up"},
+		"idle":    {func(s *sample) { s.p.Lag, s.Description.Members = 0, nil }, OK, false, "No message is waiting"},
+		"stuck": {func(s *sample) { s.fails(13, 4*time.Minute, "zip code is missing") }, Stuck, true,
+			"Partition 3 is stuck at offset 2 for 4m: attempt 13 on worker-7, last error: zip code is missing. " +
+				"Fix the handler. If the message is at fault, drop this one with " +
+				"`tapedeck subscription skip orders/mail 3/2 --discard`."},
+		"error text stays on one line": {func(s *sample) { s.fails(3, time.Hour, "a\r\n\x1b[2Jb\u202e") }, Stuck, true,
+			"last error: a [2Jb."},
+		"one long backoff": {func(s *sample) { s.fails(1, time.Hour, "") }, Retrying, false, "first failed 60m ago"},
+		"long job with traffic behind it": {func(s *sample) { s.runs(4 * time.Minute); s.flows(0, 50) }, Running, false,
+			"running for 4m on worker-7"},
+		"hung": {func(s *sample) { s.runs(5 * time.Minute) }, Hung, true, "does not end"},
+		"long job that is allowed": {func(s *sample) { s.runs(time.Hour); s.Subscription.Settings.StuckAfter = 2 * time.Hour },
+			Running, false, "running for 60m"},
+		"a long job hides no stuck message": {func(s *sample) { s.runs(time.Minute); s.fails(5, time.Hour, "") }, Stuck, true,
+			"attempt 5 on worker-7 failed"},
+		"outage": {func(s *sample) { s.Description.Health.Failing = outage; s.fails(9, time.Minute, "") }, Failing, true,
+			"Every message has been failing for 60s, last error: refused."},
+		"one burst of failures": {func(s *sample) {
+			s.Description.Health.Failing = call.FailureRun{Messages: 5, For: time.Minute, LastAgo: time.Minute}
+		}, Retrying, false, "failing for 60s"},
+		"spent budget": {func(s *sample) {
+			s.Subscription.Settings.MaxAttempts = 5
+			s.Description.Health.Breaker = call.BreakerStatus{State: call.BreakerOpen, OpenFor: time.Hour}
+			s.fails(0, time.Hour, "")
+		}, Failing, true, "dead-letter this one with `tapedeck subscription skip orders/mail 3/2`"},
+		"consumer stopped during an outage": {func(s *sample) {
+			s.Description.Members, s.Description.Health.Failing = nil, outage
+			s.Description.Health.UnattendedFor = time.Hour
+			s.waited(time.Hour)
+			s.fails(9, time.Hour, "")
+		}, NoConsumer, true, "No consumer is connected, with 100 messages waiting for up to 60m."},
+		"deploy": {func(s *sample) { s.Description.Members = nil; s.flows(0, 50) }, NoConsumer, false, "No consumer"},
+		"member that does not pull": {func(s *sample) { s.waited(time.Hour); s.p.Health.IdleFor = time.Hour }, NoConsumer, true,
+			"its owner worker-7 does not pull"},
+		"member with a full buffer": {func(s *sample) {
+			s.waited(time.Hour)
+			s.p.Health.IdleFor, s.Description.Members[0].Leased = time.Hour, 1000
+		}, Behind, false, "still being measured"},
+		"too slow": {func(s *sample) { s.flows(30, 90) }, TooSlow, true,
+			"1 messages/s are acked and 3 published, so it does not catch up"},
+		"catching up": {func(s *sample) { s.flows(90, 30) }, Behind, false, "catches up in 50s"},
+		"asked for a delay": {func(s *sample) {
+			s.flows(0, 900)
+			s.p.Health.Deferred, s.p.Obstacle = true, call.Obstacle{Kind: call.ObstacleDelay, Delay: time.Hour}
+		}, Delayed, false, "as its consumer has asked"},
+		"limit": {func(s *sample) { s.flows(30, 90); s.p.Leased, s.Subscription.Settings.MaxInFlight = 1, 1 }, Limit, true,
+			"max_in_flight allows only 1 message in flight"},
+		"paused": {func(s *sample) {
+			s.fails(13, time.Hour, "")
+			s.Description.Health.Pause = call.Pause{Paused: true, For: time.Hour, By: "ops"}
+		}, Paused, true, "paused 60m ago by ops"},
+		"unavailable": {func(s *sample) { s.Partitions[0].Err = model.Errorf(model.Unavailable, "no leader") }, Blocked, true,
+			"Partition 0 is unavailable: no leader."},
+		"cluster version 5": {func(s *sample) { s.Description.Health = call.Health{} }, Unknown, false, "cluster version 6"},
+	} {
+		s := newSample()
+		c.stage(s)
+		d := Of(&s.GetSubscriptionResult)
+		if d.Cause != c.cause || d.Alarm != c.alarm || !strings.Contains(d.Summary+" "+d.Advice, c.says) {
+			t.Errorf("%s: got %v (alarm %v): %s %s", name, d.Cause, d.Alarm, d.Summary, d.Advice)
+		}
+	}
+}

@@ -20,6 +20,7 @@ func (g *consumerGroup) audit(a *audit.Report, leading bool) {
 			a.Deadline("the session of a group member", m.expires, 0)
 		}
 	}
+	a.AtMost("measured offsets of a consumer group", len(g.progress.partitions), len(g.offsets))
 	if g.State >= call.GroupCompleting {
 		a.Require("all members support the generation's protocol", g.supports(nil, g.Protocol))
 	}

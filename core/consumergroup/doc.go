@@ -7,7 +7,8 @@
 //	  +-- no members ---+   +---- join, leave, eviction ---+----------------------+
 //
 // Every change is a raft entry that is checked when it is applied, so a rebalance continues under a
-// new leader. Only timers, waiting requests and unused member IDs are in the leader's memory.
+// new leader. Only timers, waiting requests, unused member IDs and the measurements of commits
+// are in the leader's memory.
 //
 // # Invariants
 //

@@ -60,8 +60,17 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 	}
 	out := m.state.apply(&c)
 	l := m.lead
+	if l != nil && len(c.topics) > 0 {
+		for _, g := range m.state.groups {
+			g.forgetDeletedOffsets()
+		}
+	}
 	if l == nil || out.group == nil {
 		return
+	}
+	out.group.observe(h)
+	if commit, ok := c.request.(*call.CommitOffsets); ok && out.err == nil {
+		out.group.observeCommit(h.Now(), commit)
 	}
 	// Every leader counts its sequences from 1, so the origin must match too.
 	if w := l.proposed[c.sequence]; w != nil && c.origin == l.origin {
@@ -106,6 +115,7 @@ func (m *Machine) LeaderStart(h group.Host) {
 			mb.expires, mb.evicting = 0, false
 		}
 		m.watch(h, g)
+		g.observe(h)
 	}
 	m.CatalogChanged(h)
 }
@@ -117,6 +127,9 @@ func (m *Machine) LeaderStop(h group.Host) {
 		return
 	}
 	m.lead = nil
+	for _, g := range m.state.groups {
+		g.progress = progress{}
+	}
 	for _, ref := range slices.Sorted(maps.Keys(l.waits)) {
 		// The next leader may still commit an entry that this one proposed.
 		proposed := l.waits[ref].sequence != 0

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -177,6 +178,9 @@ func (m *Machine) ReadIndexDone(h group.Host, ref group.Ref) {
 		m.finish(h, w, &call.Done{}, err)
 	case *call.GetGroup:
 		described, err := m.Describe(req)
+		if err == nil && req.Members && req.Offsets && compat.Active(h.Catalog()) >= compat.V6 {
+			g.describeProgress(h, described)
+		}
 		m.finish(h, w, described, err)
 	default:
 		m.finish(h, w, &call.GroupList{Groups: m.List()}, nil)

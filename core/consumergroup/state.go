@@ -35,7 +35,9 @@ type consumerGroup struct {
 	active  model.Wall         // the clock's age at the last change
 	owner   string             // the principal that is charged for it; empty: none
 
-	timers groupTimers // the leader's memory
+	// The leader's memory.
+	timers   groupTimers
+	progress progress
 }
 
 type member struct {

@@ -9,6 +9,7 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/diagnosis"
 	"github.com/tapedeck/tapedeck/node/live/internal/grouplag"
 )
 
@@ -40,6 +41,7 @@ func (s groupService) ListGroups(
 	if err := grouplag.Locate(ctx, s.dispatcher.Call, described); err != nil {
 		return nil, s.dispatcher.WireError(err)
 	}
+	grouplag.Measure(ctx, s.dispatcher.Call, described)
 	for _, d := range described {
 		out.Groups = append(out.Groups, encodeGroup(d).GetGroup())
 	}
@@ -53,7 +55,12 @@ func (s groupService) GetGroup(ctx context.Context, req *tapedeckv1.GetGroupRequ
 	if err := model.ValidateGroupName("group", req.GetGroup()); err != nil {
 		return nil, s.dispatcher.WireError(err)
 	}
-	return respond(ctx, s.dispatcher, call.GetGroupLag(req.GetGroup()), encodeGroup)
+	d, err := askFor[*call.GroupDescription](ctx, s.dispatcher, call.GetGroupLag(req.GetGroup()))
+	if err != nil {
+		return nil, err
+	}
+	grouplag.Measure(ctx, s.dispatcher.Call, []*call.GroupDescription{d})
+	return encodeGroup(d), nil
 }
 
 // DeleteGroup implements GroupService.
@@ -118,11 +125,14 @@ func toCommit(req *tapedeckv1.SetGroupOffsetsRequest, t *model.Topic) (*call.Com
 
 func encodeGroup(d *call.GroupDescription) *tapedeckv1.GetGroupResponse {
 	group := &tapedeckv1.ConsumerGroup{Name: d.Name, State: d.State.String(), Generation: d.Generation,
-		ProtocolType: text(d.ProtocolType), Protocol: text(d.Protocol), MemberCount: uint32(len(d.Members))}
+		ProtocolType: text(d.ProtocolType), Protocol: text(d.Protocol), MemberCount: uint32(len(d.Members)),
+		Diagnosis: fromDiagnosis(diagnosis.OfGroup(d))}
+	group.Diagnosis.Member = text(group.Diagnosis.Member) // a client chooses a part of it
 	out := &tapedeckv1.GetGroupResponse{Group: group}
+	spare := diagnosis.SpareMembers(d)
 	for _, m := range d.Members {
 		out.Members = append(out.Members, &tapedeckv1.GroupMember{Id: text(m.ID), InstanceId: text(m.Instance),
-			ClientId: text(m.ClientID), Host: text(m.Host)})
+			ClientId: text(m.ClientID), Host: text(m.Host), Spare: spare[m.ID]})
 	}
 	for _, p := range d.Partitions {
 		row := &tapedeckv1.GroupPartition{Topic: p.Topic, Partition: uint32(p.Partition), Member: text(p.Member)}

@@ -1,0 +1,209 @@
+package consumergroup
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// This file measures a group's commits for internal/diagnosis. The leader keeps at most one record per stored offset.
+
+const (
+	// minWindow is the least time that a commit rate covers.
+	minWindow = 30 * time.Second
+	// A consumer that returns after this long starts with no time charged to it. The diagnosis has reported its
+	// absence by then. Shorter absences must not reset anything, or a consumer that crashes at one message again and
+	// again would never count as stuck.
+	memberAbsence, selfAssignedAbsence = time.Minute, model.DefaultStuckAfter
+)
+
+// progress is the leader's memory of a group's commits.
+type progress struct {
+	since          model.Mono // the start of the measurement
+	started        bool
+	round          uint64 // of the group, when it was last observed
+	rebalanceStart model.Mono
+	rebalancing    bool
+	partitions     map[partitionID]*partitionProgress // a missing one has seen no consumer
+}
+
+type partitionID struct {
+	topic     model.TopicID
+	partition model.Partition
+}
+
+func idOf(o *call.GroupOffset) partitionID { return partitionID{o.TopicID, o.Partition} }
+
+// commitSample is a commit that advanced an offset. A sample at any other time would make a rate depend on how often
+// the consumer commits. The zero value is none.
+type commitSample struct {
+	at     model.Mono
+	offset int64
+}
+
+type partitionProgress struct {
+	offset                 int64
+	changedAt, attendedAt  model.Mono
+	older, newer           commitSample // at least minWindow apart
+	assigned, selfAssigned bool
+}
+
+// attend notes that a consumer is there.
+func (p *partitionProgress) attend(now model.Mono, absence time.Duration) {
+	if !p.assigned && now.Sub(p.attendedAt) >= absence {
+		p.restart(now)
+	}
+	p.attendedAt = now
+}
+
+func (p *partitionProgress) restart(now model.Mono) {
+	p.changedAt = now
+	p.older, p.newer = commitSample{}, commitSample{}
+}
+
+func (p *partitionProgress) commit(now model.Mono, offset int64) {
+	if offset == p.offset {
+		return
+	}
+	if offset < p.offset || p.offset < 0 {
+		p.restart(now)
+	}
+	p.offset = offset
+	p.changedAt = now
+	if p.newer.at == 0 || now.Sub(p.newer.at) >= minWindow {
+		p.older = p.newer
+		p.newer = commitSample{now, offset}
+	}
+}
+
+// of returns the record of a stored offset.
+func (p *progress) of(o *call.GroupOffset) partitionProgress {
+	if record := p.partitions[idOf(o)]; record != nil {
+		return *record
+	}
+	return partitionProgress{offset: o.Offset, changedAt: p.since, attendedAt: p.since}
+}
+
+// track is like of, for a change of the record.
+func (p *progress) track(o *call.GroupOffset) *partitionProgress {
+	if p.partitions == nil {
+		p.partitions = map[partitionID]*partitionProgress{}
+	}
+	if p.partitions[idOf(o)] == nil {
+		p.partitions[idOf(o)] = new(p.of(o))
+	}
+	return p.partitions[idOf(o)]
+}
+
+func (g *consumerGroup) storedOffset(id partitionID) *call.GroupOffset {
+	i, found := slices.BinarySearchFunc(g.offsets, call.GroupOffset{TopicID: id.topic, Partition: id.partition},
+		compareOffsets)
+	if !found {
+		return nil
+	}
+	return &g.offsets[i]
+}
+
+// observe follows a change of the group's state.
+func (g *consumerGroup) observe(h group.Host) {
+	p, now := &g.progress, h.Now()
+	if !p.started {
+		*p = progress{since: now, started: true}
+	} else if p.round == g.round {
+		return
+	}
+	p.round = g.round
+	if g.inRebalance() && !p.rebalancing {
+		p.rebalanceStart = now
+	}
+	p.rebalancing = g.inRebalance()
+	for _, record := range p.partitions { // order: the records are independent
+		if record.assigned {
+			record.assigned = false
+			record.attendedAt = now
+		}
+	}
+	if g.State != call.GroupStable {
+		return
+	}
+	described := &call.GroupDescription{GroupSummary: g.GroupSummary, Members: g.describeMembers()}
+	EachAssigned(described, func(_, name string, partition model.Partition) {
+		topic, exists := h.Catalog().Topic(name)
+		if !exists {
+			return
+		}
+		if stored := g.storedOffset(partitionID{topic.ID, partition}); stored != nil {
+			record := p.track(stored)
+			record.attend(now, memberAbsence)
+			record.assigned = true
+		}
+	})
+}
+
+// observeCommit takes a commit that was just applied.
+func (g *consumerGroup) observeCommit(now model.Mono, req *call.CommitOffsets) {
+	if req.Delete {
+		g.forgetDeletedOffsets()
+		return
+	}
+	for i := range req.Offsets {
+		id := idOf(&req.Offsets[i])
+		stored := g.storedOffset(id)
+		isNew := g.progress.partitions[id] == nil
+		record := g.progress.track(stored)
+		record.selfAssigned = req.Member == ""
+		if isNew {
+			record.restart(now)
+			record.assigned = g.State == call.GroupStable // only members can commit then
+		}
+		record.attend(now, selfAssignedAbsence)
+		record.commit(now, stored.Offset)
+	}
+}
+
+func (g *consumerGroup) forgetDeletedOffsets() {
+	maps.DeleteFunc(g.progress.partitions, func(id partitionID, _ *partitionProgress) bool {
+		return g.storedOffset(id) == nil
+	})
+}
+
+// describeProgress adds the measurements to a description.
+func (g *consumerGroup) describeProgress(h group.Host, d *call.GroupDescription) {
+	now := h.Now()
+	d.Health.Now = max(1, h.Wall())
+	if g.inRebalance() {
+		d.Health.RebalancingFor = now.Sub(g.progress.rebalanceStart)
+		d.Health.Awaited = g.awaited()
+	}
+	d.Progress = make([]call.OffsetProgress, len(g.offsets))
+	for i := range g.offsets {
+		o := &g.offsets[i]
+		record := g.progress.of(o)
+		// A group without a protocol type has never had a member.
+		facts := call.CommitProgress{UnchangedFor: now.Sub(record.changedAt),
+			SelfAssigned: record.selfAssigned || g.ProtocolType == ""}
+		if !record.assigned {
+			facts.UnattendedFor = now.Sub(record.attendedAt)
+		}
+		if record.older.at != 0 {
+			facts.Window = record.changedAt.Sub(record.older.at)
+			facts.Advanced = uint64(record.offset - record.older.offset)
+		}
+		d.Progress[i] = call.OffsetProgress{TopicID: o.TopicID, Partition: o.Partition, CommitProgress: facts}
+	}
+}
+
+// awaited returns the first member that a rebalance waits for, or "".
+func (g *consumerGroup) awaited() string {
+	if g.State == call.GroupCompleting {
+		return g.leader
+	}
+	if absent := g.find(func(m *member) bool { return !m.joined }); absent != nil {
+		return absent.id
+	}
+	return ""
+}

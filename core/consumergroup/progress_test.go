@@ -1,0 +1,53 @@
+package consumergroup
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+)
+
+func (r *rig) commitAlone(offset int64, deletes bool) {
+	r.t.Helper()
+	c := &call.CommitOffsets{Offsets: []call.GroupOffset{{Topic: "t", TopicID: 1, Offset: offset}}, Delete: deletes}
+	c.Group, c.Generation = "g", -1
+	r.expect(c, "")
+}
+
+func (r *rig) progressIs(want call.CommitProgress) {
+	r.t.Helper()
+	g, _ := r.m.state.group("g")
+	var d call.GroupDescription
+	g.describeProgress(r.Host, &d)
+	want.SelfAssigned = true
+	if got := d.Progress[0].CommitProgress; got != want {
+		r.t.Errorf("the progress is %+v, want %+v", got, want)
+	}
+}
+
+func TestProgressStartsAnewAfterARewindOrAFailover(t *testing.T) {
+	r := newRig(t, Config{})
+	r.pass(time.Second)
+	for _, offset := range []int64{0, 100, 200, 200} {
+		r.commitAlone(offset, false)
+		r.pass(40 * time.Second)
+	}
+	r.progressIs(call.CommitProgress{UnchangedFor: 80 * time.Second, UnattendedFor: 40 * time.Second,
+		Window: 40 * time.Second, Advanced: 100})
+	r.commitAlone(50, false)
+	r.progressIs(call.CommitProgress{})
+
+	r.pass(time.Minute)
+	r.failOver()
+	r.pass(time.Second)
+	r.progressIs(call.CommitProgress{UnchangedFor: time.Second, UnattendedFor: time.Second})
+}
+
+func TestDeletedOffsetsAreNotMeasured(t *testing.T) {
+	r := newRig(t, Config{})
+	r.commitAlone(1, false)
+	r.commitAlone(0, true)
+	if g, exists := r.m.state.group("g"); !exists || len(g.progress.partitions) > 0 {
+		t.Errorf("the group exists: %t, with the records %v", exists, g.progress.partitions)
+	}
+}

@@ -1,0 +1,322 @@
+package diagnosis
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/consumergroup"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// This file diagnoses a Kafka consumer group, of which the broker sees only the members and their commits.
+
+// GroupStuckAfter is how long messages must wait for a commit before that is an alarm. Healthy consumers can commit
+// minutes apart, and Kafka's clients allow that long between two polls by default.
+const GroupStuckAfter = model.DefaultStuckAfter
+
+// OfGroup diagnoses a consumer group whose partitions have their bounds and backlogs.
+func OfGroup(d *call.GroupDescription) Diagnosis {
+	g := group{d}
+	finders := []func() *Diagnosis{g.unavailable, g.endlessRebalance, g.stuck, g.noConsumer, g.behind, g.unmeasured}
+	if !d.Health.Known() {
+		finders = []func() *Diagnosis{g.unavailable, g.beforeUpgrade, g.unmeasured}
+	}
+	var first *Diagnosis
+	for _, find := range finders {
+		found := find()
+		if found != nil && found.Alarm {
+			return *found
+		}
+		if first == nil {
+			first = found
+		}
+	}
+	if first != nil {
+		return *first
+	}
+	return g.ok()
+}
+
+// SpareMembers returns the members that have no partition because each topic has fewer partitions than there are
+// members. It reads the assignments, because Partitions lacks the topics that the caller may not see.
+func SpareMembers(d *call.GroupDescription) map[string]bool {
+	isBusy, partitions := map[string]bool{}, map[string]int{}
+	widest := 0
+	consumergroup.EachAssigned(d, func(member, topic string, _ model.Partition) {
+		isBusy[member] = true
+		partitions[topic]++
+		widest = max(widest, partitions[topic])
+	})
+	if d.State != call.GroupStable || widest == 0 || widest >= len(d.Members) {
+		return nil
+	}
+	spare := map[string]bool{}
+	for _, m := range d.Members {
+		if !isBusy[m.ID] {
+			spare[m.ID] = true
+		}
+	}
+	return spare
+}
+
+// WasBehindAtCommit reports whether a partition had old messages left at its last commit. Their age now would also
+// count the time between two commits.
+func WasBehindAtCommit(d *call.GroupDescription, p *call.GroupPartition) bool {
+	return group{d}.age(p)-p.Progress.UnchangedFor >= BehindAfter
+}
+
+// group is a consumer group under diagnosis.
+type group struct{ *call.GroupDescription }
+
+func lagOf(p *call.GroupPartition) uint64 {
+	lag, _ := p.Lag()
+	return lag
+}
+
+func (g group) lag() (total uint64) {
+	for i := range g.Partitions {
+		total += lagOf(&g.Partitions[i])
+	}
+	return total
+}
+
+// age returns how long a partition's first uncommitted message has waited.
+func (g group) age(p *call.GroupPartition) time.Duration {
+	if lagOf(p) == 0 || p.Backlog.OldestTime == 0 {
+		return 0
+	}
+	return max(1, time.Duration(g.Health.Now-p.Backlog.OldestTime))
+}
+
+// worst returns the partition with the longest positive duration, and how many have one of at least atLeast.
+func (g group) worst(atLeast time.Duration, of func(*call.GroupPartition) time.Duration) (
+	worst *call.GroupPartition, count int,
+) {
+	var longest time.Duration
+	for i := range g.Partitions {
+		d := of(&g.Partitions[i])
+		if d >= atLeast {
+			count++
+		}
+		if d > longest {
+			worst, longest = &g.Partitions[i], d
+		}
+	}
+	return worst, count
+}
+
+// patience returns how long a partition's consumer may be absent. One that assigns its own partitions shows only
+// when it commits.
+func patience(p *call.GroupPartition) time.Duration {
+	if p.Progress.SelfAssigned {
+		return GroupStuckAfter
+	}
+	return AlarmAfter
+}
+
+// absence returns how long a partition has had no consumer. A rebalance only interrupts an assignment.
+func (g group) absence(p *call.GroupPartition) time.Duration {
+	if p.Member != "" || p.Progress.UnattendedFor <= g.Health.RebalancingFor {
+		return 0
+	}
+	return p.Progress.UnattendedFor
+}
+
+func (g group) isAbandoned(p *call.GroupPartition) bool { return g.absence(p) >= patience(p) }
+
+func (g group) isRebalancing() bool {
+	return g.State == call.GroupPreparing || g.State == call.GroupCompleting
+}
+
+// describeMember returns a member's ID with its host.
+func (g group) describeMember(id string) string {
+	for _, m := range g.Members {
+		if m.ID == id && m.Host != "" {
+			return oneLine(id) + " at " + oneLine(m.Host)
+		}
+	}
+	return oneLine(id)
+}
+
+func aboutPartition(cause Cause, p *call.GroupPartition) *Diagnosis {
+	return &Diagnosis{Cause: cause, Topic: p.Topic, Member: model.MemberID(p.Member),
+		Message: &call.PartitionOffset{Partition: p.Partition, Offset: max(p.LogStart, p.Gaps.Skip(p.LagStart()))}}
+}
+
+func (g group) unavailable() *Diagnosis {
+	for i := range g.Partitions {
+		if p := &g.Partitions[i]; p.Err != nil {
+			return &Diagnosis{Cause: Blocked, Alarm: true, Advice: "Check the nodes with `tapedeck cluster status`.",
+				Summary: sentence(fmt.Sprintf("Partition %d of %s is unavailable: %s", p.Partition, p.Topic, p.Err.Message))}
+		}
+	}
+	return nil
+}
+
+// endlessRebalance has the cause Hung, because a rebalance waits for the members' handlers to end.
+func (g group) endlessRebalance() *Diagnosis {
+	if g.Health.RebalancingFor < AlarmAfter {
+		return nil
+	}
+	d := &Diagnosis{Cause: Hung, Alarm: true, Duration: g.Health.RebalancingFor, Member: model.MemberID(g.Health.Awaited),
+		Advice: "Look for members that keep restarting."}
+	d.Summary = "A rebalance has not ended for " + FormatDuration(d.Duration)
+	if d.Member != "" {
+		d.Summary += ": it waits for " + g.describeMember(g.Health.Awaited)
+		d.Advice = "Restart that consumer if it no longer polls, and look for members that keep restarting."
+	}
+	d.Summary += "."
+	return d
+}
+
+// stuck also finds a commit that is only late.
+func (g group) stuck() *Diagnosis {
+	waited := func(p *call.GroupPartition) time.Duration {
+		if g.isAbandoned(p) {
+			return 0
+		}
+		return min(g.age(p), p.Progress.UnchangedFor)
+	}
+	p, count := g.worst(GroupStuckAfter, waited)
+	if p == nil || waited(p) < AlarmAfter {
+		return nil
+	}
+	d := aboutPartition(Behind, p)
+	d.Duration = waited(p)
+	where := on(model.MemberID(g.describeMember(p.Member)))
+	if count == 0 {
+		d.Summary = fmt.Sprintf("Partition %d of %s has waited at offset %d for %s%s, with %s to commit.", p.Partition,
+			p.Topic, d.Message.Offset, FormatDuration(d.Duration), where, FormatMessages(lagOf(p)))
+		return d
+	}
+	d.Cause, d.Alarm = Stuck, true
+	d.Summary = fmt.Sprintf("Partition %d of %s is stuck at offset %d for %s%s%s: commits cannot tell whether "+
+		"its handler fails or hangs.", p.Partition, p.Topic, d.Message.Offset, FormatDuration(d.Duration), where, others(count))
+	d.Advice = "Read the consumer's log. If a message is at fault, stop the consumers and move past it with " +
+		"`tapedeck group reset`."
+	return d
+}
+
+func (g group) noConsumer() *Diagnosis {
+	waited := func(p *call.GroupPartition) time.Duration {
+		d := min(g.age(p), g.absence(p))
+		if p.Progress.SelfAssigned && d < patience(p) {
+			return 0 // its consumer may be at work
+		}
+		return d
+	}
+	p, count := g.worst(AlarmAfter, waited)
+	if p == nil {
+		return nil
+	}
+	d := aboutPartition(NoConsumer, p)
+	d.Alarm, d.Duration = count > 0, waited(p)
+	if len(g.Members) > 0 {
+		d.Summary = fmt.Sprintf("No member reads partition %d of %s%s, with %s waiting for up to %s.", p.Partition, p.Topic,
+			others(count), FormatMessages(lagOf(p)), FormatDuration(g.age(p)))
+		d.Advice = "Subscribe a consumer to that topic, or delete the group's offsets for it."
+		return d
+	}
+	oldest, _ := g.worst(0, g.age)
+	d.Summary = fmt.Sprintf("No consumer is a member or commits, with %s waiting for up to %s.", FormatMessages(g.lag()),
+		FormatDuration(g.age(oldest)))
+	d.Advice = "Start a consumer, or delete the group if nothing needs it."
+	return d
+}
+
+// behind finds a backlog of old messages, and whether it grows.
+func (g group) behind() *Diagnosis {
+	age := func(p *call.GroupPartition) time.Duration {
+		if g.isAbandoned(p) || !WasBehindAtCommit(g.GroupDescription, p) {
+			return 0
+		}
+		return g.age(p)
+	}
+	oldest, count := g.worst(BehindAfter, age)
+	if count == 0 {
+		return nil
+	}
+	var measured []*call.GroupPartition
+	for i := range g.Partitions {
+		if p := &g.Partitions[i]; age(p) > 0 && p.Backlog.PublishedKnown {
+			measured = append(measured, p)
+		}
+	}
+	d := &Diagnosis{Cause: Behind, Duration: age(oldest)}
+	extent := fmt.Sprintf("%s and %s behind", FormatMessages(g.lag()), FormatDuration(d.Duration))
+	if len(measured) == 0 {
+		d.Summary = "The group is " + extent + "; its rates are still being measured."
+		return d
+	}
+	flow := commitFlow(measured)
+	d.Rates = flow.Rates()
+	// Long jobs are committed too rarely to show their rate in one window.
+	isChronic := d.Duration >= 2*GroupStuckAfter && flow.Backlog >= minGrowth && flow.Published > flow.Acked
+	if !flow.IsGrowing() && !isChronic {
+		d.Summary = "The group is " + extent + ": " + d.Rates.Describe("committed") + "."
+		return d
+	}
+	d.Cause, d.Alarm = TooSlow, true
+	d.Summary = "The consumers are too slow, " + extent + ": " + d.Rates.Describe("committed") + "."
+	d.Advice = "Add consumers, or speed up the handler."
+	if count == 1 && len(g.Partitions) > 1 {
+		d.Advice = "Only one partition is behind: speed up the handler, or spread the keys more evenly."
+	} else if len(g.Members) >= len(g.Partitions) {
+		d.Advice = "Each partition has its own consumer already: add partitions, or speed up the handler."
+	}
+	return d
+}
+
+// commitFlow adds up partitions, each of which has its own window. Their counts are scaled to the longest.
+func commitFlow(partitions []*call.GroupPartition) Flow {
+	var flow Flow
+	for _, p := range partitions {
+		flow.Window = max(flow.Window, p.Progress.Window)
+	}
+	for _, p := range partitions {
+		scale := flow.Window.Seconds() / p.Progress.Window.Seconds()
+		committed := p.Gaps.Count(p.LagStart()-model.Offset(p.Progress.Advanced), p.LagStart())
+		flow.Acked += uint64(float64(committed) * scale)
+		flow.Published += uint64(float64(p.Backlog.Published) * scale)
+		flow.Backlog += lagOf(p)
+	}
+	return flow
+}
+
+// unmeasured finds a partition that may have a problem which its commits do not show.
+func (g group) unmeasured() *Diagnosis {
+	for i := range g.Partitions {
+		p := &g.Partitions[i]
+		hasMessages := p.Located != nil && p.HighWatermark > p.LogStart
+		if p.Offset < 0 && hasMessages {
+			return &Diagnosis{Cause: Unknown, Summary: fmt.Sprintf(
+				"Partition %d of %s has no committed offset, so its progress is unknown.", p.Partition, p.Topic)}
+		}
+		if lagOf(p) > 0 && p.Backlog.OldestTime == 0 {
+			return &Diagnosis{Cause: Unknown, Summary: fmt.Sprintf(
+				"Partition %d of %s has a lag of %s, whose age could not be read.", p.Partition, p.Topic, FormatMessages(lagOf(p)))}
+		}
+	}
+	return nil
+}
+
+func (g group) beforeUpgrade() *Diagnosis {
+	if g.lag() == 0 {
+		return nil
+	}
+	return &Diagnosis{Cause: Unknown,
+		Summary: "The lag is " + FormatMessages(g.lag()) + "; a full diagnosis needs cluster version 6.",
+		Advice:  "Upgrade all nodes, and run `tapedeck cluster upgrade`."}
+}
+
+func (g group) ok() Diagnosis {
+	d := Diagnosis{Cause: OK, Summary: "The consumers are keeping up."}
+	switch {
+	case g.isRebalancing():
+		d.Summary = "The group is rebalancing."
+	case g.lag() == 0:
+		d.Summary = "No message is waiting."
+	}
+	return d
+}

@@ -1,0 +1,105 @@
+package diagnosis
+
+import (
+	"maps"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// stuckGroup has one member, which has been at offset 2 of 100 for an hour.
+func stuckGroup() *call.GroupDescription {
+	p := call.GroupPartition{
+		GroupOffset:     call.GroupOffset{Topic: "orders", Partition: 3, Offset: 2},
+		Member:          "mail-1",
+		LocatedPosition: call.LocatedPosition{Located: &call.Located{HighWatermark: 100}},
+		Progress:        call.CommitProgress{UnchangedFor: time.Hour},
+		Backlog:         call.GroupBacklog{OldestTime: now - model.Wall(time.Hour)},
+	}
+	return &call.GroupDescription{
+		GroupSummary: call.GroupSummary{State: call.GroupStable, ProtocolType: "consumer"},
+		Members:      []call.GroupMember{{ID: "mail-1", Host: "/10.0.0.7"}},
+		Partitions:   []call.GroupPartition{p},
+		Health:       call.GroupHealth{Now: now},
+	}
+}
+
+func TestOfGroup(t *testing.T) {
+	type (
+		description = call.GroupDescription
+		partition   = call.GroupPartition
+	)
+	flows := func(p *partition, committed, published uint64) {
+		p.Offset = 60
+		p.Progress = call.CommitProgress{Window: 30 * time.Second, Advanced: committed}
+		p.Backlog = call.GroupBacklog{OldestTime: now - model.Wall(time.Minute), Published: published, PublishedKnown: true}
+	}
+	for _, c := range []struct {
+		name    string
+		change  func(*description, *partition)
+		cause   Cause
+		alarm   bool
+		summary string
+	}{
+		{"stuck", func(*description, *partition) {}, Stuck, true,
+			"Partition 3 of orders is stuck at offset 2 for 60m on mail-1 at /10.0.0.7: commits cannot tell whether"},
+		{"stuck during a short rebalance", func(d *description, p *partition) {
+			d.State, d.Health.RebalancingFor = call.GroupCompleting, time.Second
+			p.Member, p.Progress.UnattendedFor = "", time.Second
+		}, Stuck, true, "stuck at offset 2"},
+		{"stuck behind retention", func(_ *description, p *partition) { p.LogStart = 40 }, Stuck, true, "at offset 40"},
+		{"a lag of skipped offsets", func(_ *description, p *partition) { p.Gaps = call.Gaps{{From: 2, To: 100}} },
+			OK, false, "No message is waiting."},
+		{"a lag of deleted messages", func(_ *description, p *partition) { p.LogStart = 100 },
+			OK, false, "No message is waiting."},
+		{"an unavailable partition", func(_ *description, p *partition) {
+			p.LocatedPosition = call.LocatedPosition{Err: model.Errorf(model.Unavailable, "no leader")}
+		}, Blocked, true, "Partition 3 of orders is unavailable: no leader."},
+		{"a topic that no member reads", func(_ *description, p *partition) {
+			p.Member, p.Progress.UnattendedFor = "", time.Hour
+		}, NoConsumer, true, "No member reads partition 3 of orders, with 98 messages"},
+		{"catching up", func(_ *description, p *partition) { flows(p, 60, 30) }, Behind, false,
+			"2 messages/s are committed and 1 published, so it catches up in 40s."},
+		{"a commit across a recovery's gap", func(_ *description, p *partition) {
+			flows(p, 60, 30)
+			p.Gaps = call.Gaps{{From: 0, To: 45}}
+		}, TooSlow, true, "0.5 messages/s are committed and 1 published, so it does not catch up."},
+		{"no commit yet", func(_ *description, p *partition) { p.Offset = call.NoOffset }, Unknown, false,
+			"has no committed offset"},
+		{"a failed lookup", func(_ *description, p *partition) { p.Backlog = call.GroupBacklog{} }, Unknown, false,
+			"could not be read"},
+		{"an old cluster", func(d *description, _ *partition) { d.Health = call.GroupHealth{} }, Unknown, false,
+			"needs cluster version 6"},
+	} {
+		d := stuckGroup()
+		c.change(d, &d.Partitions[0])
+		if got := OfGroup(d); got.Cause != c.cause || got.Alarm != c.alarm || !strings.Contains(got.Summary, c.summary) {
+			t.Errorf("%s: %v, alarm %t: %s", c.name, got.Cause, got.Alarm, got.Summary)
+		}
+	}
+}
+
+func TestSpareMembers(t *testing.T) {
+	onePartition := []byte{0, 0, 0, 0, 0, 1, 0, 1, 't', 0, 0, 0, 1, 0, 0, 0, 0}
+	twoPartitions := []byte{0, 0, 0, 0, 0, 1, 0, 1, 't', 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 1}
+	for _, c := range []struct {
+		name       string
+		state      call.GroupState
+		assignment []byte
+		want       map[string]bool
+	}{
+		{"too few partitions", call.GroupStable, onePartition, map[string]bool{"b": true}},
+		{"an uneven assignment", call.GroupStable, twoPartitions, nil},
+		{"a member that is joining", call.GroupPreparing, onePartition, nil},
+		{"no assignments", call.GroupStable, nil, nil},
+	} {
+		d := &call.GroupDescription{GroupSummary: call.GroupSummary{State: c.state, ProtocolType: "consumer"},
+			Members: []call.GroupMember{{ID: "a", Assignment: c.assignment}, {ID: "b"}}}
+		if got := SpareMembers(d); !maps.Equal(got, c.want) {
+			t.Errorf("%s: got %v", c.name, got)
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package grouplag
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/diagnosis"
+)
+
+// measureTimeout bounds the lookups, which can need an object store that hangs.
+const measureTimeout = 2 * time.Second
+
+// Measure sets the Backlog of each located partition that has a lag. What cannot be looked up stays unknown.
+func Measure(ctx context.Context, submit Submit, groups []*call.GroupDescription) {
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+
+	ages := lookups{}
+	eachLagging(groups, func(_ *call.GroupDescription, p *call.GroupPartition) {
+		// The time at an offset in a gap would be that of the recovery.
+		first := call.Locate{Where: model.Start{Kind: model.StartOffsets}, Offset: p.Gaps.Skip(max(p.LogStart, p.LagStart()))}
+		ages.add(p, first, func(l *call.Located) { p.Backlog.OldestTime = l.OldestTime })
+	})
+	ages.run(ctx, submit)
+
+	windows := lookups{}
+	eachLagging(groups, func(g *call.GroupDescription, p *call.GroupPartition) {
+		if p.Progress.Window == 0 || !diagnosis.WasBehindAtCommit(g, p) {
+			return
+		}
+		end := g.Health.Now - model.Wall(p.Progress.UnchangedFor)
+		var from *call.Located
+		windows.add(p, atTime(end-model.Wall(p.Progress.Window)), func(l *call.Located) { from = l })
+		windows.add(p, atTime(end), func(to *call.Located) {
+			if from != nil {
+				p.Backlog.Published = p.Gaps.Count(from.Offset, to.Offset)
+				p.Backlog.PublishedKnown = true
+			}
+		})
+	})
+	windows.run(ctx, submit)
+}
+
+func eachLagging(groups []*call.GroupDescription, f func(*call.GroupDescription, *call.GroupPartition)) {
+	for _, g := range groups {
+		for i := range g.Partitions {
+			if lag, _ := g.Partitions[i].Lag(); lag > 0 && g.Health.Known() {
+				f(g, &g.Partitions[i])
+			}
+		}
+	}
+}
+
+func atTime(t model.Wall) call.Locate {
+	return call.Locate{Where: model.Start{Kind: model.StartTime, Time: t}}
+}
+
+// lookups are positions to locate, by topic.
+type lookups map[string][]lookup
+
+type lookup struct {
+	call.Position
+	found func(*call.Located)
+}
+
+// add adds a lookup. Those of one topic that succeed call found in the order of their addition.
+func (l lookups) add(p *call.GroupPartition, where call.Locate, found func(*call.Located)) {
+	position := call.Position{Topic: p.Topic, TopicID: p.TopicID, Partition: p.Partition, Locate: where}
+	l[p.Topic] = append(l[p.Topic], lookup{position, found})
+}
+
+func (l lookups) run(ctx context.Context, submit Submit) {
+	topics := slices.Collect(maps.Values(l))
+	parallel(len(topics), func(i int) {
+		for batch := range slices.Chunk(topics[i], maxLookups) {
+			locateAll(ctx, submit, batch)
+		}
+	})
+}
+
+// maxLookups bounds the positions of one call, each of which can read from a disk.
+const maxLookups = 256
+
+func locateAll(ctx context.Context, submit Submit, batch []lookup) {
+	c := &call.LocatePartitions{}
+	for _, one := range batch {
+		c.Positions = append(c.Positions, one.Position)
+	}
+	result, err := submit(ctx, c, 0)
+	if err != nil {
+		return
+	}
+	for i, located := range result.(*call.LocatePartitionsResult).Positions {
+		if located.Err == nil {
+			batch[i].found(located.Located)
+		}
+	}
+}

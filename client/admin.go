@@ -123,10 +123,12 @@ func (c *Client) CreateSubscription(ctx context.Context, r *tapedeckv1.CreateSub
 		func(ctx context.Context, n *node) (*tapedeckv1.CreateSubscriptionResponse, error) {
 			return n.admin.CreateSubscription(ctx, r)
 		})
+	create = withVersion6("the circuit breaker", r.GetCircuitBreaker(), create)
+	create = withVersion6("stuck_after", r.GetStuckAfter() != nil, create)
 	return repeat(ctx, c, session.Route{}, withVersion3("push", r.GetPush() != nil, create))
 }
 
-// GetSubscription describes a subscription: settings, members, cursors, lag.
+// GetSubscription describes a subscription: settings, members, cursors, lag, and the diagnosis.
 func (c *Client) GetSubscription(ctx context.Context, r *tapedeckv1.GetSubscriptionRequest,
 ) (*tapedeckv1.GetSubscriptionResponse, error) {
 	return query(ctx, c, session.Route{},
@@ -147,10 +149,13 @@ func (c *Client) ListSubscriptions(ctx context.Context, topic string) ([]*tapede
 // UpdateSubscription changes what the request holds and leaves the rest as it is.
 func (c *Client) UpdateSubscription(ctx context.Context, r *tapedeckv1.UpdateSubscriptionRequest,
 ) (*tapedeckv1.UpdateSubscriptionResponse, error) {
-	return do(ctx, c, session.Route{}, withVersion3("push", r.GetPush() != nil,
+	update := withVersion3("push", r.GetPush() != nil,
 		func(ctx context.Context, n *node) (*tapedeckv1.UpdateSubscriptionResponse, error) {
 			return n.admin.UpdateSubscription(ctx, r)
-		}))
+		})
+	update = withVersion6("the circuit breaker", r != nil && r.CircuitBreaker != nil, update)
+	update = withVersion6("stuck_after", r.GetStuckAfter() != nil, update)
+	return do(ctx, c, session.Route{}, update)
 }
 
 // DeleteSubscription deletes a subscription and its cursors for good.

@@ -63,6 +63,7 @@ type node struct {
 	accessRecovery tapedeckv1connect.AccessRecoveryServiceClient
 	groupOffsets   tapedeckv1connect.GroupOffsetServiceClient
 	tail           tapedeckv1connect.TailServiceClient
+	delivery       tapedeckv1connect.DeliveryServiceClient
 
 	endpoint *identity.Endpoint
 	insecure error // why the token must not be sent here
@@ -216,6 +217,7 @@ func (n *nodes) at(base string) *node {
 	made.groups = tapedeckv1connect.NewGroupServiceClient(over(plain))
 	made.groupOffsets = tapedeckv1connect.NewGroupOffsetServiceClient(over(plain))
 	made.tail = tapedeckv1connect.NewTailServiceClient(over(plain))
+	made.delivery = tapedeckv1connect.NewDeliveryServiceClient(over(plain))
 	framed := n.ownHTTP && !n.shut // a proxy may not let an upgrade through
 	if u, err := url.Parse(base); err == nil && framed && endpoint.Dials() && u.Path == "" {
 		port := u.Port()

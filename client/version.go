@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"connectrpc.com/connect/v2"
@@ -18,11 +19,14 @@ func lacksProcedure(e *Error) bool {
 }
 
 // needsVersion3 explains the error of a node whose release lacks a service.
-func needsVersion3(err error, feature string) error {
+func needsVersion3(err error, feature string) error { return needsVersion(3, err, feature) }
+
+// needsVersion is needsVersion3 for a service of any cluster version.
+func needsVersion(version int, err error, feature string) error {
 	if e, ok := errors.AsType[*Error](err); ok && lacksProcedure(e) {
 		e.Code = connect.CodeUnimplemented
-		e.Message = feature + " needs cluster version 3, but the node runs an older release; " +
-			"install this release on every node, then run: tapedeck cluster upgrade"
+		e.Message = fmt.Sprintf("%s needs cluster version %d, but the node runs an older release; "+
+			"install this release on every node, then run: tapedeck cluster upgrade", feature, version)
 	}
 	return err
 }
@@ -34,12 +38,34 @@ func withVersion3[T any](feature string, needed bool, rpc func(context.Context, 
 	if !needed {
 		return rpc
 	}
-	return func(ctx context.Context, n *node) (none T, _ error) {
+	return afterProbe(3, feature, rpc, func(ctx context.Context, n *node) error {
 		_, err := n.groups.GetGroup(ctx, &tapedeckv1.GetGroupRequest{})
-		if err != nil {
+		return err
+	})
+}
+
+// withVersion6 is withVersion3 for the settings of cluster version 6.
+func withVersion6[T any](feature string, needed bool, rpc func(context.Context, *node) (T, error),
+) func(context.Context, *node) (T, error) {
+	if !needed {
+		return rpc
+	}
+	return afterProbe(6, feature, rpc, func(ctx context.Context, n *node) error {
+		// A node refuses this as invalid before it checks permissions, so it leaves no audit record.
+		_, err := n.delivery.SkipMessage(ctx, &tapedeckv1.SkipMessageRequest{})
+		return err
+	})
+}
+
+// afterProbe makes rpc fail at a node that lacks the procedure that probe calls.
+func afterProbe[T any](version int, feature string, rpc func(context.Context, *node) (T, error),
+	probe func(context.Context, *node) error,
+) func(context.Context, *node) (T, error) {
+	return func(ctx context.Context, n *node) (none T, _ error) {
+		if err := probe(ctx, n); err != nil {
 			switch e := wrap(err); {
 			case lacksProcedure(e):
-				return none, needsVersion3(e, feature)
+				return none, needsVersion(version, e, feature)
 			case e.Code == connect.CodeUnavailable || e.Code == connect.CodeResourceExhausted:
 				return none, err // the node's release is still unknown
 			}

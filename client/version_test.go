@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect/v2"
 
@@ -103,5 +104,28 @@ func TestSettingsAreNotSentWhileTheReleaseIsUnknown(t *testing.T) {
 		&tapedeckv1.UpdateTopicRequest{Cleanup: &tapedeckv1.Cleanup{}})
 	if err == nil || node.requests.Load() != 0 {
 		t.Errorf("the node got %d updates; error: %v", node.requests.Load(), err)
+	}
+}
+
+// The fake node lacks DeliveryService, like release 0.5.0.
+func TestOlderNodeIsNotSentTheSettingsOfVersion6(t *testing.T) {
+	node := &acceptingNode{}
+	f := serveFake(t, func(f *fakeNode) handlers { node.fakeNode = f; return node })
+	c, ctx := newClient(t, f.address), t.Context()
+	var errs [7]error
+	_, errs[0] = c.CreateSubscription(ctx, &tapedeckv1.CreateSubscriptionRequest{CircuitBreaker: true})
+	_, errs[1] = c.CreateSubscription(ctx, &tapedeckv1.CreateSubscriptionRequest{StuckAfter: duration(time.Hour)})
+	_, errs[2] = c.UpdateSubscription(ctx, &tapedeckv1.UpdateSubscriptionRequest{CircuitBreaker: new(true)})
+	_, errs[3] = c.UpdateSubscription(ctx, &tapedeckv1.UpdateSubscriptionRequest{StuckAfter: duration(time.Hour)})
+	_, errs[4] = c.PauseSubscription(ctx, &tapedeckv1.PauseSubscriptionRequest{})
+	_, errs[5] = c.ResumeSubscription(ctx, &tapedeckv1.ResumeSubscriptionRequest{})
+	_, errs[6] = c.SkipMessage(ctx, &tapedeckv1.SkipMessageRequest{})
+	for i, err := range errs {
+		if err == nil || !strings.Contains(err.Error(), "needs cluster version 6") {
+			t.Errorf("request %d: %v", i, err)
+		}
+	}
+	if n := node.requests.Load(); n != 0 {
+		t.Errorf("the node got %d requests", n)
 	}
 }

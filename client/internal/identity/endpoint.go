@@ -11,6 +11,8 @@ import (
 	"connectrpc.com/connect/v2"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
+	"github.com/tapedeck/tapedeck/internal/release"
 )
 
 const (
@@ -21,6 +23,9 @@ const (
 	// after the request is canceled.
 	handshakeTimeout = time.Minute
 )
+
+// clientVersion is shown in the member list of a subscription.
+const clientVersion = "tapedeck-go/" + release.Number
 
 // Endpoint guards the requests to one address. It is safe for concurrent use.
 type Endpoint struct {
@@ -79,7 +84,7 @@ func (c *Cluster) Endpoint(base string, o Options) *Endpoint {
 
 // Header returns the headers that authenticate a request and make a node check the cluster id.
 func (e *Endpoint) Header() http.Header {
-	header := http.Header{}
+	header := http.Header{clientinfo.Header: {clientVersion}}
 	if id := e.cluster.ID(); id != "" {
 		header.Set(model.ClusterIDHeader, id)
 	}
@@ -133,6 +138,7 @@ func (e *Endpoint) Do(req *http.Request) (*http.Response, error) {
 	}
 	e.cluster.requireRecovery(req.Header)
 	e.authorize(req.Header)
+	req.Header.Set(clientinfo.Header, clientVersion)
 	res, err := e.http.Do(req)
 	e.mu.Lock()
 	if e.lastResponse = time.Now(); err != nil {

@@ -12,12 +12,13 @@ var helpTexts = map[string]string{
 		"start, and only if some peers are permanently unavailable.",
 	"cleanup_help": "What removes messages: delete (retention; the default for a new topic), compact (a later " +
 		"message with the same key) or compact,delete (both).",
-	"dev_data_help":       "Data directory (default: a temporary directory that is deleted on exit).",
-	"scrub_rate_help":     "Bytes per second that the background scrub reads to find damaged segments.",
-	"disk_high_help":      "Free disk space at which publishing resumes (default: 1.5 times --disk-low).",
-	"push_allow_help":     "Where push subscriptions may post: CIDR ranges, host names, loopback or public.",
-	"disk_low_help":       "Free disk space below which publishes are rejected (default: 256MiB).",
-	"dlq_redrive_at_help": "Republish only these messages, even if they were republished before.",
+	"dev_data_help":        "Data directory (default: a temporary directory that is deleted on exit).",
+	"scrub_rate_help":      "Bytes per second that the background scrub reads to find damaged segments.",
+	"disk_high_help":       "Free disk space at which publishing resumes (default: 1.5 times --disk-low).",
+	"push_allow_help":      "Where push subscriptions may post: CIDR ranges, host names, loopback or public.",
+	"disk_low_help":        "Free disk space below which publishes are rejected (default: 256MiB).",
+	"circuit_breaker_help": "While every message fails, deliver only probes and use no attempts (=false: off).",
+	"dlq_redrive_at_help":  "Republish only these messages, even if they were republished before.",
 	"filter_help": "Deliver only messages whose attributes match, for example attributes.region == " +
 		"\"eu\" && !has(attributes.test) || attributes.name.startsWith(\"a\").",
 	"event_time_help": "Look up the time among the messages' event times instead of their append times. A message " +

@@ -15,7 +15,7 @@ import (
 )
 
 type groupCommands struct {
-	List     groupListCmd   `cmd:"" help:"List the groups with their state and lag."`
+	List     groupListCmd   `cmd:"" help:"List the groups with their state, lag and diagnosis."`
 	Get      groupGetCmd    `cmd:"" help:"Show a group's members, offsets and lag."`
 	Describe groupGetCmd    `cmd:"" help:"Alias for get."`
 	Reset    groupResetCmd  `cmd:"" help:"Move the offsets of a group that has no members."`
@@ -76,9 +76,10 @@ func (c *groupListCmd) run(ctx context.Context, cl *client.Client, p *printer) e
 	err = p.proto(out, func() error {
 		var rows [][]any
 		for _, g := range out.GetGroups() {
-			rows = append(rows, []any{cell(g.GetName()), g.GetState(), g.GetMemberCount(), orDash(g.Lag)})
+			rows = append(rows, []any{cell(g.GetName()), g.GetState(), g.GetMemberCount(), orDash(g.Lag),
+				diagnosisCell(g.GetDiagnosis())})
 		}
-		return p.table("GROUP STATE MEMBERS LAG", rows)
+		return p.table("GROUP STATE MEMBERS LAG DIAGNOSIS", rows)
 	})
 	if err != nil {
 		return err
@@ -99,7 +100,8 @@ func (c *groupGetCmd) run(ctx context.Context, cl *client.Client, p *printer) er
 	err = p.proto(out, func() error {
 		var partitions, members [][]any
 		for _, m := range out.GetMembers() {
-			members = append(members, []any{cell(m.GetId()), cell(m.GetInstanceId()), cell(m.GetClientId()), cell(m.GetHost())})
+			members = append(members, []any{cell(m.GetId()), cell(m.GetInstanceId()), cell(m.GetClientId()), cell(m.GetHost()),
+				memberDiagnosis(out.GetGroup().GetDiagnosis(), m.GetId(), m.GetSpare())})
 		}
 		for _, row := range out.GetPartitions() {
 			name := fmt.Sprintf("%s/%d", row.GetTopic(), row.GetPartition())
@@ -110,13 +112,14 @@ func (c *groupGetCmd) run(ctx context.Context, cl *client.Client, p *printer) er
 			}
 		}
 		g := out.GetGroup()
+		printDiagnosis(p, g.GetDiagnosis())
 		err := errors.Join(p.value(nil, "group %s: %s, generation %d, assignor %s, lag %s\n",
 			cell(g.GetName()), g.GetState(), g.GetGeneration(), cell(g.GetProtocol()), orDash(g.Lag)),
 			p.table("PARTITION OFFSET END LAG MEMBER", partitions))
 		if err != nil || len(members) == 0 {
 			return err
 		}
-		return errors.Join(p.value(nil, ""), p.table("MEMBER INSTANCE CLIENT HOST", members))
+		return errors.Join(p.value(nil, ""), p.table("MEMBER INSTANCE CLIENT HOST DIAGNOSIS", members))
 	})
 	return cmp.Or(err, checkGroupComplete(out))
 }

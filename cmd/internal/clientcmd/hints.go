@@ -64,6 +64,8 @@ func hintFor(e *client.Error) string {
 		return readableOffsets(e.Start, e.End)
 	case strings.Contains(e.Message, "or pass force"):
 		return "to delete it anyway, add --force"
+	case strings.Contains(e.Message, "or pass discard"):
+		return "to drop it without a dead letter, add --discard"
 	case e.Code == connect.CodeAlreadyExists && strings.HasPrefix(e.Message, "topic "):
 		return "show its settings with: tapedeck topic get NAME; change it with: tapedeck topic update NAME"
 	case e.Code == connect.CodeAlreadyExists && strings.HasPrefix(e.Message, "subscription "):
@@ -120,10 +122,10 @@ var flagOfField = map[string]string{
 	"min_backoff": "--min-backoff", "max_backoff": "--max-backoff", "expire_when_unused_in": "--expire",
 	"max_in_flight_per_member": "--member-limit", "max_in_flight": "--limit",
 	"tombstone_retention": "--tombstone-retention", "min_compaction_lag": "--min-compaction-lag",
-	"max_compaction_lag": "--max-compaction-lag",
+	"max_compaction_lag": "--max-compaction-lag", "circuit_breaker": "--circuit-breaker", "stuck_after": "--stuck-after",
 
 	"partitions": "--partitions", "replicas": "--replicas", "owner": "--owner",
-	"start": "--from", "mode": "--mode", "filter": "--filter", "cleanup": "--cleanup",
+	"start": "--from", "mode": "--mode", "filter": "--filter", "cleanup": "--cleanup", "duration": "--for",
 }
 
 var (

@@ -38,11 +38,19 @@ func (p *printer) proto(m proto.Message, text func() error) error {
 	if !p.json {
 		return text()
 	}
+	raw, err := apiJSON(m)
+	if err != nil {
+		return err
+	}
+	return cli.WriteJSON(p.out, raw)
+}
+
+func apiJSON(m proto.Message) (json.RawMessage, error) {
 	raw, err := protojson.MarshalOptions{EmitDefaultValues: true}.Marshal(m)
 	if err != nil {
-		return fmt.Errorf("encode the response: %w", err)
+		return nil, fmt.Errorf("encode the response: %w", err)
 	}
-	return cli.WriteJSON(p.out, json.RawMessage(raw))
+	return raw, nil
 }
 
 // value prints a value as JSON, or a sentence.

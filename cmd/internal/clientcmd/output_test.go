@@ -79,22 +79,23 @@ func TestReadableKeepsTerminalsSafe(t *testing.T) {
 }
 
 func TestSubscriptionStates(t *testing.T) {
-	for text, want := range map[string]subscriptionState{
+	for text, want := range map[string][2]string{
 		`{"lag":2,"members":[{}]}`:                                {"2", "active"},
 		`{"lag":2,"members":[{},{"stalledFor":"1s"}]}`:            {"2", "stalled"},
 		`{"lag":2,"partitions":[{},{"error":{}}]}`:                {"2+", "error"},
 		`{"lag":2,"partitions":[{"error":{},"highWatermark":2}]}`: {"2", "blocked"},
 	} {
 		s := &tapedeckv1.GetSubscriptionResponse{}
-		if err := protojson.Unmarshal([]byte(text), s); err != nil || stateOf(s) != want {
-			t.Errorf("%s: got %v, %v; want %v", text, stateOf(s), err, want)
+		err := protojson.Unmarshal([]byte(text), s)
+		if lag, state := stateOf(s); err != nil || [2]string{lag, state} != want {
+			t.Errorf("%s: got %s %s, %v; want %v", text, lag, state, err, want)
 		}
 	}
-	if got := stateOf(nil); got != (subscriptionState{"", "unknown"}) {
-		t.Errorf("an unreadable subscription is %v", got)
+	if lag, state := stateOf(nil); lag != "" || state != "unknown" {
+		t.Errorf("an unreadable subscription is %s %s", lag, state)
 	}
 	for state, complete := range map[string]bool{"unknown": false, "error": false, "blocked": true, "stalled": true} {
-		err := checkStatesComplete([]subscriptionState{{"0", "idle"}, {"", state}})
+		err := checkStatesComplete([]subscriptionState{{lag: "0", state: "idle"}, {state: state}})
 		if (err == nil) != complete {
 			t.Errorf("a list with the state %s: got error %v", state, err)
 		}

@@ -103,6 +103,10 @@ func (l *lull) held(ctx context.Context) (holding, error) {
 	}
 	h := heldByOthers(s, l.me, l.ends)
 	h.stuck, h.backlog = stuck(s, l.ends), backlog(s, l.ends)
+	if s.GetPause() != nil && h.backlog > 0 {
+		h.stuck = fmt.Errorf("cannot read %s: it is paused %s\n  resume it with: tapedeck subscription resume %[1]s",
+			l.cmd.Ref, pauseText(s.GetPause()))
+	}
 	return h, nil
 }
 

@@ -23,12 +23,15 @@ import (
 
 type subscriptionCommands struct {
 	Create   subscriptionCreateCmd `cmd:"" help:"Create a subscription. Succeeds if an identical one exists."`
-	Get      subscriptionGetCmd    `cmd:"" help:"Show a subscription's settings, cursors, lag and members."`
+	Get      subscriptionGetCmd    `cmd:"" help:"Show a subscription's diagnosis, settings, cursors and members."`
 	Describe subscriptionGetCmd    `cmd:"" help:"Alias for get."`
-	List     subscriptionListCmd   `cmd:"" help:"List subscriptions with their lag and state."`
+	List     subscriptionListCmd   `cmd:"" help:"List subscriptions with their lag, state and diagnosis."`
 	Update   subscriptionUpdateCmd `cmd:"" help:"Change a subscription's settings."`
 	Delete   subscriptionDeleteCmd `cmd:"" help:"Permanently delete a subscription and its cursors."`
 	Seek     subscriptionSeekCmd   `cmd:"" help:"Move a subscription's cursors to replay or skip messages."`
+	Pause    subscriptionPauseCmd  `cmd:"" help:"Stop delivering messages; running handlers can finish."`
+	Resume   subscriptionResumeCmd `cmd:"" help:"End a pause."`
+	Skip     subscriptionSkipCmd   `cmd:"" help:"Dead-letter or discard one message, so that its partition goes on."`
 	Snapshot snapshotCommands      `cmd:"" help:"Save cursor positions under a name to seek to later."`
 }
 
@@ -49,6 +52,8 @@ type subscriptionCreateCmd struct {
 	MaxBackoff     time.Duration `help:"Maximum redelivery delay (default: 1m)."`
 	Filter         string        `help:"${filter_help}" placeholder:"TEXT" everything:"true"`
 	Expire         time.Duration `help:"Delete the subscription if unused for this long, such as 30d (0: never)."`
+	CircuitBreaker *bool         `help:"${circuit_breaker_help}"`
+	StuckAfter     time.Duration `help:"Time after which a running handler counts as hung (default: 5m)."`
 	pushFlags
 }
 
@@ -75,6 +80,8 @@ func (c *subscriptionCreateCmd) run(ctx context.Context, cl *client.Client, p *p
 	}
 	req.MaxInFlightPerMember, req.MaxInFlight = c.MemberLimit, c.Limit
 	req.Filter, req.ExpireWhenUnusedIn = c.Filter, optional(c.Expire)
+	req.CircuitBreaker = c.CircuitBreaker != nil && *c.CircuitBreaker
+	req.StuckAfter = optional(c.StuckAfter)
 	if req.Push, err = c.config(); err != nil {
 		return err
 	}
@@ -82,8 +89,24 @@ func (c *subscriptionCreateCmd) run(ctx context.Context, cl *client.Client, p *p
 	if err != nil {
 		return err
 	}
+	if c.CircuitBreaker != nil && !*c.CircuitBreaker {
+		if err := checkBreakerIsOff(ctx, cl, c.Ref); err != nil {
+			return err
+		}
+	}
+	warn(p.std, resp.GetWarnings())
 	warnOfDeadLetterTopic(ctx, cl, p.std, c.DeadLetter)
 	return p.value(resp, "subscription %s begins at %s", c.Ref, begin)
+}
+
+// checkBreakerIsOff refuses an existing subscription with a breaker. To the API, a creation without one matches it.
+func checkBreakerIsOff(ctx context.Context, cl *client.Client, ref string) error {
+	settings, err := subscriptionSettings(ctx, cl, ref)
+	if slices.Contains(settings, setting{"circuit-breaker", onOrOff(true)}) {
+		return fmt.Errorf("subscription %s exists with a circuit breaker\n"+
+			"  turn it off with: tapedeck subscription update %[1]s --circuit-breaker=false", ref)
+	}
+	return err
 }
 
 func createRequest(std *cli.Stdio, ref, from string) (*tapedeckv1.CreateSubscriptionRequest, error) {
@@ -128,6 +151,7 @@ func (c *subscriptionGetCmd) run(ctx context.Context, cl *client.Client, p *prin
 }
 
 func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) error {
+	printDiagnosis(p, s.GetDiagnosis())
 	rows := make([][]any, 0, len(s.GetPartitions()))
 	for _, x := range s.GetPartitions() {
 		state := "ok"
@@ -135,7 +159,8 @@ func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) err
 			state = x.GetError().GetMessage()
 		}
 		rows = append(rows, []any{x.GetPartition(), x.GetCursor(), x.GetHighWatermark(), x.GetLag(), x.GetLeased(),
-			x.GetRedeliveries(), ago(x.GetOldestUnackedAge()), ago(x.GetRetentionLeft()), x.GetOwner(), state})
+			x.GetRedeliveries(), ago(x.GetOldestUnackedAge()), ago(x.GetRetentionLeft()), x.GetOwner(), state,
+			partitionDiagnosis(s.GetDiagnosis(), x)})
 	}
 	mode := modeName(s.GetMode())
 	if s.GetKeyOrdered() {
@@ -156,8 +181,8 @@ func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) err
 		"members", len(s.GetMembers()), "lag", s.GetLag(), "oldest unacked", cmp.Or(ago(s.GetOldestUnackedAge()), "none"),
 		"alias", s.GetAlias(), "min retention", ago(s.GetMinRetentionTime()), "deleted topic", s.GetDeletedTopic(),
 		"labels", labelText(s.GetLabels())}
-	p.facts(append(facts, pushFacts(s)...)...)
-	if err := p.table("PARTITION CURSOR END LAG LEASED REDELIVERED OLDEST KEPT-FOR OWNER STATE", rows); err != nil {
+	p.facts(slices.Concat(facts, deliveryFacts(s), pushFacts(s))...)
+	if err := p.table("PARTITION CURSOR END LAG LEASED REDELIVERED OLDEST KEPT-FOR OWNER STATE DIAGNOSIS", rows); err != nil {
 		return err
 	}
 	if len(s.GetMembers()) == 0 {
@@ -171,9 +196,10 @@ func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) err
 			state = "stalled for " + ago(m.GetStalledFor())
 		}
 		rows = append(rows, []any{m.GetId(), moment(m.GetLastSeen()), m.GetLeased(), state,
-			strings.Trim(fmt.Sprint(m.GetPartitions()), "[]")})
+			strings.Trim(fmt.Sprint(m.GetPartitions()), "[]"), memberDiagnosis(s.GetDiagnosis(), m.GetId(), m.GetSpare()),
+			m.GetAddress(), m.GetPrincipal(), m.GetClientVersion()})
 	}
-	return p.table("MEMBER LAST-SEEN LEASED STATE PARTITIONS", rows)
+	return p.table("MEMBER LAST-SEEN LEASED STATE PARTITIONS DIAGNOSIS ADDRESS PRINCIPAL CLIENT", rows)
 }
 
 // expires says when a subscription is deleted by itself.
@@ -210,17 +236,22 @@ func (c *subscriptionListCmd) run(ctx context.Context, cl *client.Client, p *pri
 	if err != nil {
 		return err
 	}
-	return p.proto(&tapedeckv1.ListSubscriptionsResponse{Subscriptions: all}, func() error {
-		rows := make([][]any, 0, len(all))
-		states := subscriptionStates(ctx, cl, all, c.Timeout)
-		for i, s := range all {
-			rows = append(rows, []any{s.GetTopic() + "/" + s.GetName(), modeName(s.GetMode()), ago(s.GetAckDeadline()),
-				attempts(s.GetMaxDeliveryAttempts()), s.GetDeadLetterTopic(), moment(s.GetCreateTime()), s.GetFilter(),
-				states[i].lag, states[i].state})
+	states := subscriptionStates(ctx, cl, all, c.Timeout)
+	if p.json {
+		list, err := subscriptionListJSON(all, states)
+		if err != nil {
+			return err
 		}
-		err := p.table("SUBSCRIPTION MODE ACK-DEADLINE ATTEMPTS DEAD-LETTERS CREATED FILTER LAG STATE", rows)
-		return cmp.Or(err, checkStatesComplete(states))
-	})
+		return p.value(list, "")
+	}
+	rows := make([][]any, 0, len(all))
+	for i, s := range all {
+		rows = append(rows, []any{s.GetTopic() + "/" + s.GetName(), modeName(s.GetMode()), ago(s.GetAckDeadline()),
+			attempts(s.GetMaxDeliveryAttempts()), s.GetDeadLetterTopic(), moment(s.GetCreateTime()), s.GetFilter(),
+			states[i].lag, states[i].state, diagnosisCell(states[i].diagnosis)})
+	}
+	err = p.table("SUBSCRIPTION MODE ACK-DEADLINE ATTEMPTS DEAD-LETTERS CREATED FILTER LAG STATE DIAGNOSIS", rows)
+	return cmp.Or(err, checkStatesComplete(states))
 }
 
 type subscriptionUpdateCmd struct {
@@ -237,6 +268,8 @@ type subscriptionUpdateCmd struct {
 	MemberLimit    *uint32        `help:"Maximum unacknowledged messages per member (0: 10000)." placeholder:"N"`
 	Limit          *uint32        `help:"Maximum unacknowledged messages in total (0: no limit)." placeholder:"N"`
 	Expire         *time.Duration `help:"Delete the subscription if unused for this long, such as 30d (0: never)."`
+	CircuitBreaker *bool          `help:"${circuit_breaker_help}"`
+	StuckAfter     *time.Duration `help:"Time after which a running handler counts as hung (0: 5m)."`
 	pushFlags
 }
 
@@ -247,6 +280,7 @@ func (c *subscriptionUpdateCmd) run(ctx context.Context, cl *client.Client, p *p
 		MaxInFlightPerMember: c.MemberLimit, MaxInFlight: c.Limit,
 		AckDeadline: given(c.AckDeadline), SessionTimeout: given(c.SessionTimeout),
 		MinBackoff: given(c.MinBackoff), MaxBackoff: given(c.MaxBackoff), ExpireWhenUnusedIn: given(c.Expire),
+		CircuitBreaker: c.CircuitBreaker, StuckAfter: given(c.StuckAfter),
 	}
 	var err error
 	if req.Push, err = c.config(); err != nil {
@@ -262,6 +296,7 @@ func (c *subscriptionUpdateCmd) run(ctx context.Context, cl *client.Client, p *p
 		func() (proto.Message, error) {
 			resp, err := cl.UpdateSubscription(ctx, req)
 			if err == nil {
+				warn(p.std, resp.GetWarnings())
 				warnOfDeadLetterTopic(ctx, cl, p.std, req.GetDeadLetterTopic())
 			}
 			return resp, err
@@ -333,7 +368,10 @@ const (
 	stateTimeout     = 3 * time.Second
 )
 
-type subscriptionState struct{ lag, state string }
+type subscriptionState struct {
+	lag, state string
+	diagnosis  *tapedeckv1.Diagnosis
+}
 
 // The states in which a subscription's lag is missing, or lacks some partitions.
 const (
@@ -357,8 +395,12 @@ func subscriptionStates(
 			ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 			defer cancel()
 			ref := s.GetTopic() + "/" + s.GetName()
-			status, _ := cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: ref})
-			states[i] = stateOf(status)
+			status, err := cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: ref})
+			states[i].lag, states[i].state = stateOf(status)
+			states[i].diagnosis = status.GetDiagnosis()
+			if err != nil {
+				states[i].diagnosis = &tapedeckv1.Diagnosis{Summary: "The subscription cannot be read: " + err.Error()}
+			}
 		})
 	}
 	running.Wait()
@@ -366,23 +408,23 @@ func subscriptionStates(
 }
 
 // stateOf summarizes a subscription, which is nil if it could not be read.
-func stateOf(s *tapedeckv1.GetSubscriptionResponse) subscriptionState {
+func stateOf(s *tapedeckv1.GetSubscriptionResponse) (lag, state string) {
 	failed := func(p *tapedeckv1.SubscriptionPartition) bool { return p.GetError() != nil }
 	stalled := func(m *tapedeckv1.MemberInfo) bool { return m.GetStalledFor() != nil }
-	lag := fmt.Sprint(s.GetLag())
+	lag = fmt.Sprint(s.GetLag())
 	switch {
 	case s == nil:
-		return subscriptionState{"", stateUnknown}
+		return "", stateUnknown
 	case slices.ContainsFunc(s.GetPartitions(), offsetsUnknown):
-		return subscriptionState{lag + "+", stateError} // that partition's lag may be missing
+		return lag + "+", stateError // that partition's lag may be missing
 	case slices.ContainsFunc(s.GetPartitions(), failed):
-		return subscriptionState{lag, "blocked"}
+		return lag, "blocked"
 	case s.GetPush() != nil:
-		return subscriptionState{lag, "push-" + pushStateText(s.GetPushStatus())}
+		return lag, "push-" + pushStateText(s.GetPushStatus())
 	case slices.ContainsFunc(s.GetMembers(), stalled):
-		return subscriptionState{lag, "stalled"}
+		return lag, "stalled"
 	case len(s.GetMembers()) == 0:
-		return subscriptionState{lag, "idle"}
+		return lag, "idle"
 	}
-	return subscriptionState{lag, "active"}
+	return lag, "active"
 }

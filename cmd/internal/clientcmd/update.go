@@ -135,6 +135,8 @@ func subscriptionSettings(ctx context.Context, cl *client.Client, ref string) ([
 		{"member-limit", memberLimit},
 		{"limit", orNone(int(s.GetMaxInFlight()), strconv.Itoa)},
 		{"expire", orNone(s.GetExpireWhenUnusedIn().AsDuration(), input.FormatDuration)},
+		{"circuit-breaker", onOrOff(s.GetCircuitBreaker())},
+		{"stuck-after", stuckAfterText(s.GetStuckAfter())},
 	}, pushSettings(s.GetPush())...), err
 }
 

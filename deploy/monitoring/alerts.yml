@@ -1,4 +1,5 @@
 # Prometheus alert rules. Each cluster is one job. docs/operations/runbook.md has an entry for each alert.
+# They need Prometheus 2.42 or later.
 groups:
   - name: tapedeck-availability
     rules:
@@ -202,8 +203,66 @@ groups:
         annotations:
           summary: "{{ $labels.subscription }} has used {{ $value | humanizePercentage }} of its retention"
           runbook: docs/operations/runbook.md#tapedeckbacklognearretention
+      # The next five rules leave out the subscriptions that hold Pub/Sub snapshots and the progress of redrives.
+      # They outlast a coordinator failover, after which the metrics come from another node and some timers restart.
+      - alert: TapedeckSubscriptionStuck
+        # To a new coordinator, a hung handler is only "running" until stuck-after has passed again.
+        expr: >-
+          max by (job, subscription) (
+            tapedeck_subscription_alarm{cause=~"stuck|hung", subscription!~".*/(_snapshot[.].*|redrive)"} == 1
+            or (
+              tapedeck_subscription_diagnosis{cause="running", subscription!~".*/(_snapshot[.].*|redrive)"}
+              and on (job, subscription) max_over_time(tapedeck_subscription_alarm{cause="hung"}[10m]) == 1
+              unless on (job, subscription, instance) max_over_time(tapedeck_subscription_alarm{cause="hung"}[10m]) == 1
+            )
+          )
+        for: 1m
+        keep_firing_for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "A message of {{ $labels.subscription }} keeps failing, or its handler does not end"
+          runbook: docs/operations/runbook.md#tapedecksubscriptionstuck
+      - alert: TapedeckSubscriptionFailing
+        expr: max by (job, subscription) (tapedeck_subscription_alarm{cause="failing", subscription!~".*/(_snapshot[.].*|redrive)"}) == 1
+        for: 1m
+        keep_firing_for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Every message of {{ $labels.subscription }} fails"
+          runbook: docs/operations/runbook.md#tapedecksubscriptionfailing
+      - alert: TapedeckSubscriptionFallingBehind
+        # The range also bridges gaps while the alert is pending, so the condition must last about five minutes.
+        expr: >-
+          max by (job, subscription) (max_over_time(
+            tapedeck_subscription_alarm{cause=~"too_slow|limit|no_consumer|blocked", subscription!~".*/(_snapshot[.].*|redrive)"}[2m]
+          )) == 1
+        for: 7m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subscription }} is falling behind"
+          runbook: docs/operations/runbook.md#tapedecksubscriptionfallingbehind
+      - alert: TapedeckDeadLettersArriving
+        # The counter is replicated, so its series from different nodes join into one.
+        expr: >-
+          increase(
+            max by (job, subscription) (tapedeck_subscription_dead_letters_total{subscription!~".*/(_snapshot[.].*|redrive)"})[10m:15s]
+          ) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subscription }} has dead-lettered messages in the last ten minutes"
+          runbook: docs/operations/runbook.md#tapedeckdeadlettersarriving
+      - alert: TapedeckSubscriptionPausedLong
+        expr: max by (job, subscription) (tapedeck_subscription_paused_seconds{subscription!~".*/(_snapshot[.].*|redrive)"}) > 3600
+        keep_firing_for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subscription }} has been paused for more than an hour"
+          runbook: docs/operations/runbook.md#tapedecksubscriptionpausedlong
       - alert: TapedeckConsumerStalled
-        expr: max by (job, subscription) (tapedeck_subscription_stalled_members) > 0
+        # It stays silent while an alert that names the cause is pending or firing.
+        expr: >-
+          max by (job, subscription) (tapedeck_subscription_stalled_members) > 0
+          unless on (job, subscription) ALERTS{alertname=~"TapedeckSubscription(Stuck|Failing|FallingBehind)"}
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -77,6 +77,16 @@ TapedeckBacklogNearRetention:
   - ['tapedeck_subscription_retention_used_ratio', 0.5+0x200, 0.9+0x200]
 TapedeckConsumerStalled:
   - ['tapedeck_subscription_stalled_members', 0+0x200, 1+0x200]
+TapedeckSubscriptionStuck:
+  - ['tapedeck_subscription_alarm{cause="stuck"}', 0+0x200, 1+0x200]
+TapedeckSubscriptionFailing:
+  - ['tapedeck_subscription_alarm{cause="failing"}', 0+0x200, 1+0x200]
+TapedeckSubscriptionFallingBehind:
+  - ['tapedeck_subscription_alarm{cause="limit"}', 0+0x200, 1+0x200]
+TapedeckDeadLettersArriving:
+  - ['tapedeck_subscription_dead_letters_total', 5+0x200, 5+1x200]
+TapedeckSubscriptionPausedLong:
+  - ['tapedeck_subscription_paused_seconds', 0+0x150 0+60x50, 0+60x200]
 TapedeckDeadLettersBlocked:
   - ['tapedeck_dead_letters_waiting', 0+0x200, 1+0x200]
 TapedeckGroupStalled:

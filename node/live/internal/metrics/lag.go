@@ -30,6 +30,7 @@ func (m *Metrics) collectLags(to monitor.Sink) {
 			for ref := range refs {
 				if r, err := m.sources.Engine.Submit(ctx, &call.GetSubscription{Subscription: ref}, 0); err == nil {
 					m.tellLag(to, r.(*call.GetSubscriptionResult), time.Now())
+					reportDiagnosis(to, r.(*call.GetSubscriptionResult))
 				}
 			}
 		})

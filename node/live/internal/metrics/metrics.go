@@ -225,9 +225,7 @@ func loads(to monitor.Sink, s *core.Shard) {
 	to.Gauge("tapedeck_recent_bytes", "Memory used to cache recent messages and raft entries.")(float64(l.RecentBytes))
 	to.Gauge("tapedeck_dead_letters_waiting",
 		"Messages whose dead-letter topic is missing or has been unavailable for ten seconds.")(float64(l.DeadLetters))
-	letters := to.Counter("tapedeck_dead_letters_total",
-		"Messages that this node copied to a dead-letter topic, by the cause of their last failure.", "cause")
-	l.DeadLettersWritten.Each(func(cause string, n uint64) { letters(float64(n), cause) })
+	reportDeadLetters(to, s)
 	to.Gauge("tapedeck_disk_low", "1 while free disk space is too low to accept publishes.")(monitor.One(l.DiskLow))
 	to.Gauge("tapedeck_disk_hangs",
 		"1 while the disk is stalled and the node avoids leadership.")(monitor.One(l.DiskHangs))

@@ -65,7 +65,6 @@ func TestAStuckMessageIsNamedAndSkipped(t *testing.T) {
 	if !strings.HasPrefix(out, "diagnosis  stuck (ALARM): Partition 0 is stuck") || strings.Count(out, "(ALARM)") != 3 {
 		t.Errorf("the top, the partition and the member must show the alarm:\n%s", out)
 	}
-	t.Log(out)
 	s.ok("", "subscription list", "active  stuck (ALARM): Partition 0 is stuck at offset 0")
 	s.ok("", "subscription list --json", `"circuitBreaker":true`,
 		`"diagnosis":{"cause":"DIAGNOSIS_CAUSE_STUCK","alarm":true`)

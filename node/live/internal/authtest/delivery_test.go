@@ -61,8 +61,7 @@ func TestOnlyConsumersSeeAHandlersError(t *testing.T) {
 	const quote = "card 4111"
 	c := start(t, 1)
 	// One message is stuck in t/one. Three different ones fail in t/all.
-	c.grant("worker", "consume t")
-	worker := c.user("worker")
+	worker := c.user("worker", "consume t")
 	must(c.user("shop", "publish t").call("Publish", `{"topic":"t","messages":[{},{},{}]}`))
 	for name, mode := range map[string]tapedeckv1.Mode{
 		"one": tapedeckv1.Mode_MODE_ORDERED, "all": tapedeckv1.Mode_MODE_SHARED,
@@ -70,9 +69,9 @@ func TestOnlyConsumersSeeAHandlersError(t *testing.T) {
 		must(c.admin.CreateSubscription(t.Context(), &tapedeckv1.CreateSubscriptionRequest{Topic: "t", Name: name,
 			Mode: mode, StuckAfter: durationpb.New(time.Second), MaxBackoff: durationpb.New(100 * time.Millisecond)}))
 	}
-	fail := func(ref string) {
+	fail := func(ref, count string) {
 		var pulled tapedeckv1.PullResponse
-		text := must(worker.call("Pull", `{"subscription":"`+ref+`","member":"m"}`))
+		text := must(worker.call("Pull", `{"subscription":"`+ref+`","member":"m","maxMessages":`+count+`}`))
 		check(t, protojson.Unmarshal([]byte(text), &pulled), success)
 		offsets := &tapedeckv1.DeliveredOffsets{}
 		for _, m := range pulled.GetMessages() {
@@ -85,8 +84,8 @@ func TestOnlyConsumersSeeAHandlersError(t *testing.T) {
 		}
 	}
 	eventually(t, "both are alarms", func() bool {
-		fail("t/one")
-		fail("t/all")
+		fail("t/one", "1")
+		fail("t/all", "3")
 		return c.describe("t/one").GetDiagnosis().GetCause() == tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_STUCK &&
 			c.describe("t/all").GetDiagnosis().GetCause() == tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_FAILING
 	})

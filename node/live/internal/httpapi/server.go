@@ -134,8 +134,9 @@ func (s *Server) assemble() *http.Server {
 // frames serves the same calls over connections of their own, under the same limits.
 func (s *Server) frames() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, release := s.guard.SessionContext(clientinfo.WithRequest(r.Context(), r))
+		ctx, release := s.guard.SessionContext(r.Context())
 		defer release()
+		ctx = clientinfo.WithRequest(ctx, r)
 		// A client learns of a recovery only from the headers of a new connection.
 		ctx, disconnect := context.WithCancel(ctx)
 		defer disconnect()

@@ -182,7 +182,8 @@ func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) err
 		"alias", s.GetAlias(), "min retention", ago(s.GetMinRetentionTime()), "deleted topic", s.GetDeletedTopic(),
 		"labels", labelText(s.GetLabels())}
 	p.facts(slices.Concat(facts, deliveryFacts(s), pushFacts(s))...)
-	if err := p.table("PARTITION CURSOR END LAG LEASED REDELIVERED OLDEST KEPT-FOR OWNER STATE DIAGNOSIS", rows); err != nil {
+	const head = "PARTITION CURSOR END LAG LEASED REDELIVERED OLDEST KEPT-FOR OWNER STATE DIAGNOSIS"
+	if err := p.table(head, rows); err != nil {
 		return err
 	}
 	if len(s.GetMembers()) == 0 {

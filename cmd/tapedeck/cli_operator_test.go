@@ -92,7 +92,8 @@ func testErrorsNameFlags(s shell) {
 }
 
 func testListShowsLag(s shell) {
-	s.matches("subscription list logs", `(?m)^SUBSCRIPTION .* FILTER +LAG +STATE\n(?s:.*)^logs/s .* 3 +idle$`)
+	s.matches("subscription list logs",
+		`(?m)^SUBSCRIPTION .* FILTER +LAG +STATE +DIAGNOSIS\n(?s:.*)^logs/s .* 3 +idle +no-consumer`)
 }
 
 func TestOutputFlagsOfOtherToolsSuggestJSON(t *testing.T) {

@@ -68,7 +68,7 @@ func (q quietLog) requireLag(group string, want uint64) {
 	if described.Lag == nil || described.GetLag() != want {
 		q.t.Errorf("want a lag of %d: %v", want, described)
 	}
-	q.says("group list", fmt.Sprintf(`(?m)^%s .* %d *$`, group, want))
+	q.says("group list", fmt.Sprintf(`(?m)^%s +\S+ +\d+ +%d `, group, want))
 }
 
 func (q quietLog) commit(group string, offset int64) {

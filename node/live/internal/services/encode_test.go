@@ -67,6 +67,7 @@ func TestRelayRecognizesAnotherCluster(t *testing.T) {
 func TestADeadLetterThatWaitsIsThePartitionsState(t *testing.T) {
 	n := &Dispatcher{}
 	waits := call.SubscriptionPartition{CursorState: call.CursorState{Waits: "waits: for dead"}, Lag: 3}
+	waits.Obstacle.Kind = call.ObstacleFault
 	both := waits
 	both.Err = model.Errorf(model.Unavailable, "no leader")
 	got := n.fromGetSubscription(&call.GetSubscriptionResult{

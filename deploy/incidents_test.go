@@ -5,6 +5,7 @@ package deploy_test
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
@@ -23,7 +24,10 @@ func TestIntegrationSubscriptionAlerts(t *testing.T) {
 	for title, incident := range incidents {
 		var input, checks []object
 		for series, values := range incident.Series {
-			input = append(input, object{"series": "tapedeck_subscription_" + series, "values": values})
+			if !strings.HasPrefix(series, "tapedeck_") {
+				series = "tapedeck_subscription_" + series
+			}
+			input = append(input, object{"series": series, "values": values})
 		}
 		for at, alerts := range incident.Firing {
 			samples := []object{}

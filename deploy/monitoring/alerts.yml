@@ -268,6 +268,23 @@ groups:
         annotations:
           summary: "A consumer of {{ $labels.subscription }} makes no progress"
           runbook: docs/operations/runbook.md#tapedeckconsumerstalled
+      - alert: TapedeckConsumerGroupFallingBehind
+        # A group remains for 30 days after its last consumer, so only one that was recently in use lacks a consumer.
+        # The ranges of two minutes bridge gaps, so the condition must last about five minutes.
+        expr: >-
+          max by (job, group) (max_over_time(tapedeck_consumer_group_alarm{cause!="no_consumer"}[2m])) == 1
+          or (
+            max by (job, group) (max_over_time(tapedeck_consumer_group_alarm{cause="no_consumer"}[2m])) == 1
+            and (
+              max by (job, group) (max_over_time(tapedeck_consumer_group_members[1h])) > 0
+              or max by (job, group) (changes(tapedeck_consumer_group_offset[1h])) > 0
+            )
+          )
+        for: 7m
+        labels: {severity: warning}
+        annotations:
+          summary: "Consumer group {{ $labels.group }} is falling behind"
+          runbook: docs/operations/runbook.md#tapedeckconsumergroupfallingbehind
       - alert: TapedeckGroupStalled
         expr: >-
           count by (job, group) (

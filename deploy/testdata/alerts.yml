@@ -89,6 +89,8 @@ TapedeckSubscriptionPausedLong:
   - ['tapedeck_subscription_paused_seconds', 0+0x150 0+60x50, 0+60x200]
 TapedeckDeadLettersBlocked:
   - ['tapedeck_dead_letters_waiting', 0+0x200, 1+0x200]
+TapedeckConsumerGroupFallingBehind:
+  - ['tapedeck_consumer_group_alarm{cause="too_slow"}', 0+0x200, 1+0x200]
 TapedeckGroupStalled:
   - ['tapedeck_consumer_group_lag', 5+0x200, 5+0x200]
   - ['tapedeck_consumer_group_offset', 0+1x200, 7+0x200]

@@ -1,4 +1,4 @@
-# For each incident: series of tapedeck_subscription_*, with one value per minute, and all alerts that fire at some times.
+# For each incident: series of tapedeck_subscription_* unless they have a full name, with one value per minute, and all alerts that fire at some times.
 a stuck message with a stalled member pages once, through a failover:
   series:
     'alarm{cause="stuck",instance="a"}': _ 1x6 stale
@@ -54,3 +54,21 @@ internal subscriptions have no consumers:
     'alarm{cause="no_consumer",subscription="dead/redrive"}': 1x9
     'alarm{cause="no_consumer",subscription="orders/_snapshot.a"}': 1x9
   firing: {8m: []}
+a consumer group is too slow, and then its members leave:
+  series:
+    'tapedeck_consumer_group_alarm{cause="too_slow"}': 1x3 stale
+    'tapedeck_consumer_group_alarm{cause="no_consumer"}': _x4 0 1x4 stale
+    'tapedeck_consumer_group_members': 1x3 0x9
+  firing: {6m: [], 8m: [ConsumerGroupFallingBehind], 13m: []}
+a consumer that assigns its own partitions stops:
+  series:
+    'tapedeck_consumer_group_alarm{cause="no_consumer"}': _x2 1x9
+    'tapedeck_consumer_group_offset': 1 2x11
+    'tapedeck_consumer_group_members': 0x12
+  firing: {10m: [ConsumerGroupFallingBehind]}
+an abandoned consumer group is no alert:
+  series:
+    'tapedeck_consumer_group_alarm{cause="no_consumer"}': 1x12
+    'tapedeck_consumer_group_offset': 2x12
+    'tapedeck_consumer_group_members': 0x12
+  firing: {10m: []}

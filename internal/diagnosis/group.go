@@ -192,7 +192,8 @@ func (g group) stuck() *Diagnosis {
 	}
 	d.Cause, d.Alarm = Stuck, true
 	d.Summary = fmt.Sprintf("Partition %d of %s is stuck at offset %d for %s%s%s: commits cannot tell whether "+
-		"its handler fails or hangs.", p.Partition, p.Topic, d.Message.Offset, FormatDuration(d.Duration), where, others(count))
+		"its handler fails or hangs.", p.Partition, p.Topic, d.Message.Offset, FormatDuration(d.Duration), where,
+		others(count))
 	d.Advice = "Read the consumer's log. If a message is at fault, stop the consumers and move past it with " +
 		"`tapedeck group reset`."
 	return d

@@ -37,7 +37,8 @@ const (
 // Outcome is the end of a request.
 type Outcome struct {
 	Result Result
-	// Error describes a failure for the status and the diagnosis. Detail is part of the response, for the dead letter only.
+	// Error describes a failure for the status and the diagnosis.
+	// Detail is part of the response, for the dead letter only.
 	Error, Detail string
 	// Broken, with Ambiguous, means that the connection failed before a response. The message may have crashed the
 	// endpoint, but so may a concurrent one, or the endpoint may have closed an idle connection.

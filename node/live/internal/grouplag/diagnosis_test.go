@@ -93,8 +93,12 @@ func (r *rig) join() {
 	join := r.startJoin()
 	r.member = join.GroupMemberRef
 	r.member.Generation = r.call(join).(*call.GroupJoined).Generation
-	assignment := []byte{0, 0, 0, 0, 0, 1, 0, 1, 't', 0, 0, 0, 1, 0, 0, 0, 0}
-	r.call(&call.SyncGroup{GroupMemberRef: r.member, Assignments: []call.NamedBytes{{Name: join.Member, Data: assignment}}})
+	r.takePartition()
+}
+
+func (r *rig) takePartition() {
+	assignment := call.NamedBytes{Name: r.member.Member, Data: []byte{0, 0, 0, 0, 0, 1, 0, 1, 't', 0, 0, 0, 1, 0, 0, 0, 0}}
+	r.call(&call.SyncGroup{GroupMemberRef: r.member, Assignments: []call.NamedBytes{assignment}})
 }
 
 func (r *rig) leave() {
@@ -131,6 +135,16 @@ func (r *rig) expect(cause tapedeckv1.DiagnosisCause, alarm bool, summary string
 		}
 	}
 	return got
+}
+
+// expectMetric checks the only series of the group's alarm.
+func (r *rig) expectMetric(want string) {
+	r.t.Helper()
+	const name = "\ntapedeck_consumer_group_alarm"
+	metrics := must(r.client.Metrics(r.t.Context(), nodeAddress))
+	if _, rest, _ := strings.Cut(metrics, name); !strings.HasPrefix(rest, want) || strings.Contains(rest, name) {
+		r.t.Errorf("want only the alarm %s; got %.200s", want, rest)
+	}
 }
 
 // run publishes and commits some messages every five seconds.
@@ -184,8 +198,10 @@ func TestAbsentConsumerIsReportedAndGetsTimeWhenItReturns(t *testing.T) {
 		r.leave()
 		time.Sleep(50 * time.Second)
 		r.expect(noConsumer, false, "8 messages")
+		r.expectMetric(`{cause="no_consumer",group="g",node="n1"} 0`)
 		time.Sleep(11 * time.Second)
 		r.expect(noConsumer, true, "8 messages")
+		r.expectMetric(`{cause="no_consumer",group="g",node="n1"} 1`)
 		time.Sleep(5 * time.Minute)
 		r.join()
 		r.expect(behind, false, "still being measured")
@@ -234,6 +250,7 @@ func TestSlowConsumerShowsItsRates(t *testing.T) {
 		r.join()
 		r.run(2*time.Minute, 50, 25)
 		d := r.expect(tooSlow, true, "does not catch up")
+		r.expectMetric(`{cause="too_slow",group="g",node="n1"} 1`)
 		if math.Abs(d.GetAckRate()-5) > 0.1 || math.Abs(d.GetPublishRate()-10) > 1.5 {
 			r.t.Errorf("the diagnosis is %v", d)
 		}
@@ -258,8 +275,7 @@ func TestRebalanceThatDoesNotEndNamesItsMember(t *testing.T) {
 		first := *second
 		first.Member = r.member.Member
 		r.member.Generation = r.call(&first).(*call.GroupJoined).Generation
-		assignment := []byte{0, 0, 0, 0, 0, 1, 0, 1, 't', 0, 0, 0, 1, 0, 0, 0, 0}
-		r.call(&call.SyncGroup{GroupMemberRef: r.member, Assignments: []call.NamedBytes{{Name: first.Member, Data: assignment}}})
+		r.takePartition()
 		r.expect(ok, false, "No message is waiting.")
 		for _, m := range must(r.client.GetGroup(r.t.Context(), "g")).GetMembers() {
 			if m.GetSpare() != (m.GetId() == second.Member) {

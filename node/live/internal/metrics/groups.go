@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription"
+	"github.com/tapedeck/tapedeck/internal/diagnosis"
 	"github.com/tapedeck/tapedeck/node/live/internal/grouplag"
 	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
 )
@@ -62,8 +63,11 @@ func (m *Metrics) collectGroups(to monitor.Sink) {
 		}
 	}
 	_ = grouplag.Locate(ctx, m.sources.Engine.Submit, detailed) // the partitions have the errors
+	// It has a timeout of its own. One slow partition can have used up ctx, which must not clear the other groups' alarms.
+	grouplag.Measure(m.sources.Engine.Context(), m.sources.Engine.Submit, detailed)
 	for _, d := range detailed {
 		reportPartitions(to, d)
+		reportAlarm(to, d)
 		failed := slices.ContainsFunc(d.Partitions, func(p call.GroupPartition) bool { return p.Err != nil })
 		omitted += monitor.One(failed && d.State != call.GroupEmpty)
 	}
@@ -76,6 +80,13 @@ func reportMembers(to monitor.Sink, d *call.GroupDescription) {
 	to.Gauge("tapedeck_consumer_group_members", "Members of a consumer group.", "group")(float64(len(d.Members)), d.Name)
 	rebalancing := to.Gauge("tapedeck_consumer_group_rebalancing", "1 while a consumer group rebalances.", "group")
 	rebalancing(monitor.One(d.State == call.GroupPreparing || d.State == call.GroupCompleting), d.Name)
+}
+
+func reportAlarm(to monitor.Sink, d *call.GroupDescription) {
+	found := diagnosis.OfGroup(d)
+	alarm := to.Gauge("tapedeck_consumer_group_alarm", "1 while the current cause is an alarm, and otherwise 0.",
+		"group", "cause")
+	alarm(monitor.One(found.Alarm), d.Name, found.Cause.String())
 }
 
 func reportPartitions(to monitor.Sink, d *call.GroupDescription) {

@@ -170,7 +170,8 @@ func (in *incident) call(c call.Client) call.ClientResult {
 }
 
 func (in *incident) deadLetters() uint64 {
-	return in.call(&call.GetSubscription{Subscription: in.ref}).(*call.GetSubscriptionResult).Description.Health.DeadLetters
+	result := in.call(&call.GetSubscription{Subscription: in.ref}).(*call.GetSubscriptionResult)
+	return result.Description.Health.DeadLetters
 }
 
 // expect checks the diagnosis and the push state.
@@ -224,7 +225,8 @@ func TestCircuitBreakerSavesMessagesFromRejections(t *testing.T) {
 			in.t.Errorf("%d requests and %d pulls in a minute with an open breaker", len(posts), pulls)
 		}
 		s := in.expect(tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_FAILING, tapedeckv1.PushState_PUSH_STATE_PAUSED)
-		if text := s.GetDiagnosis().GetSummary(); !strings.Contains(text, "HTTP 500") || strings.Contains(text, "credential") {
+		text := s.GetDiagnosis().GetSummary()
+		if !strings.Contains(text, "HTTP 500") || strings.Contains(text, "credential") {
 			in.t.Errorf("the summary lacks the status, or quotes the URL: %s", text)
 		}
 		in.answer(http.StatusOK)

@@ -46,7 +46,7 @@ func printDiagnosis(p *printer, d *tapedeckv1.Diagnosis) {
 		return
 	}
 	p.facts("diagnosis", causeText(d)+": "+d.GetSummary(), "advice", d.GetAdvice())
-	fmt.Fprintln(p.out)
+	_, _ = fmt.Fprintln(p.out) // the error shows at the next write
 }
 
 // partitionDiagnosis returns the cause if it concerns a partition, whose STATE says only whether the broker can

@@ -1,6 +1,7 @@
 package authtest
 
 import (
+	"context"
 	"net/http"
 	"strings"
 	"testing"
@@ -144,10 +145,7 @@ func TestMembersShowTheirClient(t *testing.T) {
 	for member, noDirect := range map[string]bool{"upgraded": false, "proxied": true} {
 		cl := c.client(client.Config{Token: token, NoDirect: noDirect})
 		s := must(cl.Subscribe(t.Context(), "t/s", client.WithMember(member, false)))
-		go func() {
-			for range s.Messages(t.Context()) { //nolint:revive // it only pulls
-			}
-		}()
+		go func() { _ = s.Run(t.Context(), func(context.Context, *client.Message) error { return nil }) }()
 	}
 	var members []*tapedeckv1.MemberInfo
 	eventually(t, "all members have pulled", func() bool {

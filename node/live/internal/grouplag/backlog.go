@@ -86,17 +86,22 @@ func (l lookups) run(ctx context.Context, submit Submit) {
 const maxLookups = 256
 
 func locateAll(ctx context.Context, submit Submit, batch []lookup) {
-	c := &call.LocatePartitions{}
+	// Groups that have stopped often share an offset.
+	c, index := &call.LocatePartitions{}, map[call.Position]int{}
 	for _, one := range batch {
-		c.Positions = append(c.Positions, one.Position)
+		if _, isAsked := index[one.Position]; !isAsked {
+			index[one.Position] = len(c.Positions)
+			c.Positions = append(c.Positions, one.Position)
+		}
 	}
 	result, err := submit(ctx, c, 0)
 	if err != nil {
 		return
 	}
-	for i, located := range result.(*call.LocatePartitionsResult).Positions {
-		if located.Err == nil {
-			batch[i].found(located.Located)
+	positions := result.(*call.LocatePartitionsResult).Positions
+	for _, one := range batch {
+		if located := positions[index[one.Position]]; located.Err == nil {
+			one.found(located.Located)
 		}
 	}
 }

@@ -114,7 +114,8 @@ func TestListingGroupsAsksEachPartitionOnce(t *testing.T) {
 		lags += fmt.Sprint(g.GetLag())
 	}
 	equal(t, "lags", lags, "113113")
-	equal(t, "partitions asked", asked.Load(), 3)
+	// Each of three ends, and for the diagnosis the first message of the two partitions with a lag.
+	equal(t, "positions asked", asked.Load(), 3+2)
 }
 
 // A group whose consumers have just stopped must keep its metrics, or TapedeckGroupStalled cannot fire.

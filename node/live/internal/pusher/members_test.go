@@ -44,7 +44,11 @@ func TestMembersShowTheirClients(t *testing.T) {
 		req := must(http.NewRequest(http.MethodPost, url, strings.NewReader(`{"maxMessages":1}`)))
 		req.Header.Set("Content-Type", "application/json")
 		req.Header.Set("X-Goog-Api-Client", "gl-node/20.19.0 rest/4.0.0")
-		_ = must(in.rest.Do(req)).Body.Close()
+		resp, err := in.rest.Do(req)
+		if err != nil {
+			in.t.Fatal(err)
+		}
+		_ = resp.Body.Close()
 		in.expectMember("pubsub-pull", host, "gl-node/20.19.0 rest/4.0.0")
 
 		first := &pubsubpb.StreamingPullRequest{Subscription: googleSubscription, StreamAckDeadlineSeconds: 10}

@@ -53,9 +53,9 @@
 //     a leader that was replaced without knowing cannot hand out what is acked. So
 //     is what its memory alone refuses.
 //   - At most one structural command (Init, Grow, Drop, Members, Assign, Use,
-//     Expire, and what a pause or the breaker needs) of a subscription is under way at a time; requests that need one are
-//     parked and served again after it. At most one Ack entry of the group is under
-//     way; acks that come meanwhile share the next.
+//     Expire, and what a pause or the breaker needs) of a subscription is under way
+//     at a time; requests that need one are parked and served again after it. At most
+//     one Ack entry of the group is under way; acks that come meanwhile share the next.
 //
 // # Invariants
 //

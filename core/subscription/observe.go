@@ -58,6 +58,7 @@ func (s scope) observeNack(h host.Group, req *call.NackCursors) {
 	lease := s.m.delivery(s.st).leaseOf(place{last.Partition, last.Offset})
 	s.ls.health.Settled(h.Now(), lease)
 	if req.Unavailable != "" && lease.Holder != 0 {
+		s.ls.health.Returned(h.Now(), last.Partition)
 		s.ls.health.Failed(h.Now(), health.Failure{PartitionOffset: last, Member: req.Member,
 			Error: shortenError(req.Unavailable), Unavailable: true})
 	}
@@ -75,6 +76,7 @@ func (s scope) observeFailures(h host.Group, p *proposal, c command, out *outcom
 	}
 	for _, at := range failedIn(c, out) {
 		part := &s.st.partitions[at.partition]
+		s.ls.health.Returned(h.Now(), at.partition)
 		f := part.failure(at.offset)
 		if f == nil || f.deferred {
 			continue

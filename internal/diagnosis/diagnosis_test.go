@@ -66,7 +66,7 @@ func TestCauses(t *testing.T) {
 		"long job with traffic behind it": {func(s *sample) { s.runs(4 * time.Minute); s.flows(0, 50) }, Running, false,
 			"running for 4m on worker-7"},
 		"hung": {func(s *sample) { s.runs(5 * time.Minute) }, Hung, true, "does not end"},
-		"long job that is allowed": {func(s *sample) { s.runs(time.Hour); s.Subscription.Settings.StuckAfter = 2 * time.Hour },
+		"allowed long job": {func(s *sample) { s.runs(time.Hour); s.Subscription.Settings.StuckAfter = 2 * time.Hour },
 			Running, false, "running for 60m"},
 		"a long job hides no stuck message": {func(s *sample) { s.runs(time.Minute); s.fails(5, time.Hour, "") }, Stuck, true,
 			"attempt 5 on worker-7 failed"},
@@ -87,8 +87,8 @@ func TestCauses(t *testing.T) {
 			s.fails(9, time.Hour, "")
 		}, NoConsumer, true, "No consumer is connected, with 100 messages waiting for up to 60m."},
 		"deploy": {func(s *sample) { s.Description.Members = nil; s.flows(0, 50) }, NoConsumer, false, "No consumer"},
-		"member that does not pull": {func(s *sample) { s.waited(time.Hour); s.p.Health.IdleFor = time.Hour }, NoConsumer, true,
-			"its owner worker-7 does not pull"},
+		"member that does not pull": {func(s *sample) { s.waited(time.Hour); s.p.Health.IdleFor = time.Hour },
+			NoConsumer, true, "its owner worker-7 does not pull"},
 		"member with a full buffer": {func(s *sample) {
 			s.waited(time.Hour)
 			s.p.Health.IdleFor, s.Description.Members[0].Leased = time.Hour, 1000

@@ -33,7 +33,7 @@ func (s *subject) failing() *Diagnosis {
 	if run.Unavailable {
 		isCurrent = s.backlog > 0
 	}
-	consumerIsGone := s.isUnattended() && s.health.UnattendedFor >= s.alarmAfter && !(s.isPush() && isRecent)
+	consumerIsGone := s.isUnattended() && s.health.UnattendedFor >= s.alarmAfter && !s.isBackingOff()
 	if isFailing := isOpen || (isWidespread && isLasting && isCurrent); !isFailing || consumerIsGone {
 		return nil
 	}
@@ -59,6 +59,11 @@ func (s *subject) failing() *Diagnosis {
 	}
 	d.Summary = sentence(d.Summary)
 	return d
+}
+
+// isBackingOff reports whether a push worker may be waiting after a failure. It makes no pulls then.
+func (s *subject) isBackingOff() bool {
+	return s.isPush() && s.health.Failing.Messages > 0 && s.health.Failing.LastAgo < recentFailure
 }
 
 func (s *subject) describeOpenBreaker(d *Diagnosis) {

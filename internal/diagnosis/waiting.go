@@ -48,6 +48,9 @@ func (s *subject) blocked() *Diagnosis {
 }
 
 func (s *subject) noConsumer() *Diagnosis {
+	if s.isBackingOff() {
+		return nil
+	}
 	if !s.isUnattended() {
 		return s.notPulling()
 	}

@@ -91,7 +91,7 @@ func (t *Tracker) Observe(now model.Mono, partitions int, observe func(model.Par
 
 func (t *Tracker) update(p *partition, o Observation, changedBy model.Mono) {
 	if o != p.Observation {
-		p.changedAt = changedBy
+		p.changedAt = max(p.changedAt, changedBy)
 	}
 	if o.First != p.First {
 		p.firstSince = max(changedBy, o.First.Since)
@@ -142,6 +142,13 @@ func (t *Tracker) Settled(now model.Mono, lease Lease) {
 	if h := t.holders[lease.Holder]; h != nil {
 		h.settledAt = now
 		h.newestLease = max(h.newestLease, lease.Since)
+	}
+}
+
+// Returned notes a delivery that ended without an ack. Observe misses one that begins and ends between its calls.
+func (t *Tracker) Returned(now model.Mono, p model.Partition) {
+	if int(p) < len(t.partitions) {
+		t.partitions[p].changedAt = now
 	}
 }
 

@@ -45,8 +45,10 @@ func TestPubSubBacksOffWithoutARetryPolicy(t *testing.T) {
 			in.t.Fatalf("the message was posted %d times in 3 s", len(posts))
 		}
 		time.Sleep(65 * time.Second)
-		in.expect(tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_STUCK, tapedeckv1.PushState_PUSH_STATE_PAUSED)
-		in.watch(time.Minute)
+		for range 12 { // also between two requests, when the worker makes no pulls
+			in.expect(tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_STUCK, tapedeckv1.PushState_PUSH_STATE_PAUSED)
+			in.watch(5 * time.Second)
+		}
 		if posts, _ := in.watch(2 * time.Minute); len(posts) != 2 {
 			in.t.Errorf("%d requests in two minutes at the longest delay", len(posts))
 		}

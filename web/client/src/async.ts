@@ -1,3 +1,5 @@
+import { onAbort } from "./signal.js";
+
 /** Lets tasks wait for a change of shared state. Waiters must check their condition again in a loop. */
 export class Condition {
   readonly #waiters = new Set<() => void>();
@@ -8,12 +10,12 @@ export class Condition {
       if (signal?.aborted) return resolve();
       const wake = () => {
         clearTimeout(timer);
-        signal?.removeEventListener("abort", wake);
+        stopWatching();
         this.#waiters.delete(wake);
         resolve();
       };
       const timer = timeoutMs === undefined ? undefined : setTimeout(wake, Math.max(0, timeoutMs));
-      signal?.addEventListener("abort", wake);
+      const stopWatching = onAbort(signal, wake);
       this.#waiters.add(wake);
     });
   }
@@ -37,14 +39,14 @@ export function within<T>(
   return new Promise((resolve, reject) => {
     const cleanUp = () => {
       clearTimeout(timer);
-      signal?.removeEventListener("abort", fail);
+      stopWatching();
     };
     const fail = () => {
       cleanUp();
       reject(giveUp());
     };
     const timer = timeoutMs ? setTimeout(fail, timeoutMs) : undefined;
-    signal?.addEventListener("abort", fail);
+    const stopWatching = onAbort(signal, fail);
     Promise.resolve(promise).finally(cleanUp).then(resolve, reject);
     if (signal?.aborted) fail();
   });

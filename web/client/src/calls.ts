@@ -79,7 +79,9 @@ export class Calls {
   /** Ends a call that has failed after an abort. Its message starts again if it still counts. */
   retry(call: Call): void {
     if (call.state !== "open") return;
-    this.#member.leases.requeue(call.lease);
+    const { leases, ownership } = this.#member;
+    if (ownership.isLost(call.lease)) leases.release(call.lease);
+    else leases.requeue(call.lease);
     this.#end(call, "dropped");
   }
 
@@ -174,5 +176,5 @@ function closed(): TapedeckError {
 }
 
 function leaseLost(): TapedeckError {
-  return fenced("the message may be delivered to another member");
+  return fenced("the message was skipped, or may be delivered again");
 }

@@ -3,16 +3,21 @@ import { Code, createClient, type Client as ServiceClient } from "@connectrpc/co
 import {
   AuthService,
   ClusterService,
+  DeliveryService,
   PubSubService,
   GroupOffsetService,
   GroupService,
   RedriveService,
   ScheduleService,
   type AdminService,
+  type PauseSubscriptionResponse,
+  type ResumeSubscriptionResponse,
   type SeekResponse,
+  type SkipMessageResponse,
 } from "./api.js";
 import { Connection, type ClientOptions } from "./connection.js";
 import { integer, TapedeckError } from "./errors.js";
+import { checkFields } from "./fields.js";
 import { Message, toTimestamp } from "./message.js";
 import { Producer, type ProducerOptions } from "./producer.js";
 import { redrive, type RedriveOptions, type RedriveResult } from "./redrive.js";
@@ -39,6 +44,20 @@ export interface FetchResult {
   highWatermark: bigint;
 }
 
+export interface PauseOptions {
+  /** Resumes after this time, at most 30 days. Default: the pause lasts until `resume`. */
+  durationMs?: number;
+  signal?: AbortSignal;
+}
+
+export interface SkipOptions {
+  /** Acknowledges the message without a dead letter. Required if the subscription has no dead-letter topic. */
+  discard?: boolean;
+  signal?: AbortSignal;
+}
+
+const maxPauseMs = 30 * 86_400_000;
+
 /** A client of one cluster. It needs no closing, but its producers and subscribers do. */
 export class Client {
   readonly admin: ServiceClient<typeof AdminService>;
@@ -53,6 +72,7 @@ export class Client {
   readonly groups: ServiceClient<typeof GroupService>;
   /** The RPC that moves the offsets of a Kafka consumer group. */
   readonly groupOffsets: ServiceClient<typeof GroupOffsetService>;
+  readonly #delivery: ServiceClient<typeof DeliveryService>;
   readonly #connection: Connection;
   readonly #scheduler: Scheduler;
 
@@ -66,6 +86,7 @@ export class Client {
     this.redrives = createClient(RedriveService, this.#connection.retrying);
     this.groups = createClient(GroupService, this.#connection.retrying);
     this.groupOffsets = createClient(GroupOffsetService, this.#connection.retrying);
+    this.#delivery = createClient(DeliveryService, this.#connection.retrying);
     this.#scheduler = new Scheduler(this.#connection);
   }
 
@@ -102,6 +123,35 @@ export class Client {
   /** Moves a subscription's cursors to replay or skip messages. */
   seek(subscription: string, target: SeekTarget, options?: SeekOptions): Promise<SeekResponse> {
     return seek(this.#connection, subscription, target, options);
+  }
+
+  /**
+   * Stops new deliveries. Consumers can finish the messages that they hold, and failures use no attempts.
+   * Like `resume` and `skip`, it needs the manage permission and cluster version 6.
+   */
+  async pause(subscription: string, options: PauseOptions = {}): Promise<PauseSubscriptionResponse> {
+    checkFields(options, { owner: "pause", fields: ["durationMs", "signal"] });
+    const { durationMs, signal } = options;
+    const duration =
+      durationMs === undefined ? undefined : durationFromMs(integer("durationMs", durationMs, 1, maxPauseMs));
+    return this.#delivery.pauseSubscription({ subscription, duration }, { signal });
+  }
+
+  /** Ends a pause. It succeeds if there is none. */
+  async resume(subscription: string, options: { signal?: AbortSignal } = {}): Promise<ResumeSubscriptionResponse> {
+    checkFields(options, { owner: "resume", fields: ["signal"] });
+    return this.#delivery.resumeSubscription({ subscription }, { signal: options.signal });
+  }
+
+  /** Dead-letters one unacknowledged message, whatever its attempts. It can resolve before the dead letter is stored. */
+  async skip(
+    subscription: string,
+    { partition, offset }: { partition: number; offset: bigint },
+    options: SkipOptions = {},
+  ): Promise<SkipMessageResponse> {
+    checkFields(options, { owner: "skip", fields: ["discard", "signal"] });
+    const { discard, signal } = options;
+    return this.#delivery.skipMessage({ subscription, partition, offset, discard }, { signal });
   }
 
   /** Reads one partition without a subscription. */

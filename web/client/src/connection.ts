@@ -5,14 +5,9 @@ import { backoffMs, ranOutOfTime, sleep, within } from "./async.js";
 import { canceled, integer, invalid, notSent, TapedeckError } from "./errors.js";
 import { clusterIdHeader, recoveryHeader, withProxyErrors } from "./proxy.js";
 import { checkRequest } from "./request.js";
+import { withOwnSignal } from "./signal.js";
 import { forStream, onDataKey } from "./stream.js";
-import {
-  explainMissingService,
-  ignorableFeature,
-  requireEventTime,
-  requireVersion3,
-  usesEventTime,
-} from "./version.js";
+import { explainMissingService, releaseCheck } from "./version.js";
 
 export interface ClientOptions {
   /** URLs of one or more nodes of a cluster. The client uses one at a time, and the next after a failure. */
@@ -95,23 +90,21 @@ export class Connection {
 
   /** Sends each request once. */
   readonly #once: Transport = {
-    unary: (method, signal, limitMs, header, input, context) =>
-      this.#attempt(header, { signal, timeoutMs: limitMs }, true, async (transport, headers, timeoutMs, url) => {
-        const toError = (cause: unknown) => transportError(url, cause);
-        const feature = ignorableFeature(method, input);
-        const byEventTime = usesEventTime(input);
-        if (feature || byEventTime) {
-          const began = performance.now();
-          const call = { signal, timeoutMs, headers };
-          // A release with event times also has every feature of version 3.
-          if (byEventTime) await requireEventTime(transport, call, toError);
-          else if (feature) await requireVersion3(feature, transport, call, toError);
-          timeoutMs &&= Math.max(1, Math.ceil(timeoutMs - (performance.now() - began)));
-        }
-        return transport.unary(method, signal, timeoutMs, headers, input, context).catch((cause: unknown) => {
-          throw explainMissingService(method, toError(cause));
-        });
-      }),
+    unary: (method, callerSignal, limitMs, header, input, context) =>
+      withOwnSignal(callerSignal, (signal) =>
+        this.#attempt(header, { signal, timeoutMs: limitMs }, true, async (transport, headers, timeoutMs, url) => {
+          const toError = (cause: unknown) => transportError(url, cause);
+          const checkRelease = releaseCheck(method, input);
+          if (checkRelease) {
+            const began = performance.now();
+            await checkRelease(transport, { signal, timeoutMs, headers }, toError);
+            timeoutMs &&= Math.max(1, Math.ceil(timeoutMs - (performance.now() - began)));
+          }
+          return transport.unary(method, signal, timeoutMs, headers, input, context).catch((cause: unknown) => {
+            throw explainMissingService(method, toError(cause));
+          });
+        }),
+      ),
     stream: (method, signal, limitMs, header, input, context) =>
       this.#attempt(header, { signal, timeoutMs: limitMs }, false, (_, headers, timeoutMs, url) => {
         const fetch = forStream(withProxyErrors(url, this.#options.fetch), context?.get(onDataKey));
@@ -123,7 +116,7 @@ export class Connection {
   readonly retrying: Transport = {
     ...this.#once,
     unary: async (method, signal, timeoutMs, header, input, context) => {
-      checkRequest(method.input, input);
+      checkRequest(method, input);
       const idempotent = idempotentMethod.test(method.name);
       const waitMs = Number((input as { wait?: { seconds?: bigint } }).wait?.seconds ?? 0) * 1000;
       return this.retry((call) => this.#once.unary(method, signal, call.timeoutMs, header, input, context), {

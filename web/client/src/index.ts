@@ -1,5 +1,5 @@
 export { Code } from "@connectrpc/connect";
-export { Client, type FetchOptions, type FetchResult } from "./client.js";
+export { Client, type FetchOptions, type FetchResult, type PauseOptions, type SkipOptions } from "./client.js";
 export type { ClientOptions } from "./connection.js";
 export { TapedeckError } from "./errors.js";
 export { keyHash, partitionFor } from "./hash.js";

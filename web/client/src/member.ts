@@ -14,6 +14,7 @@ import { FlowControl } from "./flow.js";
 import { Leases, positionKey, type Lease } from "./leases.js";
 import { randomName } from "./name.js";
 import { Ownership, type Heartbeat } from "./ownership.js";
+import { clientHeaders } from "./release.js";
 
 export interface MemberOptions extends PartitionCallbackOptions {
   /** This consumer's name within the subscription. Default: a random name. */
@@ -148,10 +149,12 @@ export class Member {
     return lease;
   }
 
-  /** Reports whether a lease could end before the next regular heartbeat, and then asks for one at once. */
+  /** Reports whether a lease may have ended, or could end before the next regular heartbeat, and then asks for one at once. */
   #awaitsHeartbeat(lease: Lease): boolean {
     const { ownership } = this;
-    if (!lease.pull || now() + ownership.validForMs / 2 < ownership.unconfirmedEnd(lease)) return false;
+    if (!lease.pull) return false;
+    const hasTime = now() + ownership.validForMs / 2 < ownership.unconfirmedEnd(lease);
+    if (hasTime && !ownership.isInDoubt(lease)) return false;
     if (!this.#isHeartbeatInFlight && !ownership.needsHeartbeat) {
       ownership.needsHeartbeat = true;
       this.changed.notify();
@@ -325,7 +328,8 @@ export class Member {
       firstSentAt ??= now();
       const maxMessages = this.#maxMessages - this.leases.count;
       const maxBytes = Math.min(4 << 20, this.#maxBytes - this.leases.bytes);
-      const call = { signal, timeoutMs: pullWaitMs + this.#connection.attemptTimeoutMs * 2 ** doublings };
+      const timeoutMs = pullWaitMs + this.#connection.attemptTimeoutMs * 2 ** doublings;
+      const call = { signal, timeoutMs, headers: clientHeaders };
       const limits = { maxMessages, maxBytes, flowControl: this.#flow?.request };
       let response;
       try {

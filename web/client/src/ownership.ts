@@ -55,12 +55,14 @@ export class Ownership {
   readonly #onChange: (partition: number, isGained: boolean) => void;
   readonly #partitions = new Map<number, Partition>();
   readonly #handovers = new Map<number, Handover>();
-  /** Running messages that another member may have by now. */
+  /** Running messages that were skipped, or that another member may have by now. */
   readonly #lost = new WeakSet<Lease>();
   /** The generation of the last assignment, or 0. */
   #generation = 0n;
   /** The highest generation for which an assignment was requested or received. */
   #prompted = 0n;
+  /** The leases of this many pull responses may have ended together with an earlier one of their key. */
+  #doubtedPulls = 0;
 
   constructor(leases: Leases, onChange: (partition: number, isGained: boolean) => void) {
     this.#leases = leases;
@@ -103,19 +105,30 @@ export class Ownership {
 
   stop(lease: Lease): void {
     const partition = this.#partition(lease.message.partition);
-    if (!partition.running.delete(lease)) return;
     this.#lost.delete(lease);
+    if (!partition.running.delete(lease)) return;
     // The coordinator may be waiting for this handler.
     if (lease.generation < partition.fence && !hasStaleHandler(partition)) this.needsHeartbeat = true;
     this.#announce(partition);
   }
 
+  isLost(lease: Lease): boolean {
+    return this.#lost.has(lease);
+  }
+
+  /** Reports whether a key-ordered message must not start until a heartbeat has named it. */
+  isInDoubt({ pull }: Lease): boolean {
+    return pull !== undefined && pull.number > this.confirmedPulls && pull.number <= this.#doubtedPulls;
+  }
+
   /** Returns when a message's handler must stop. Any response can move that time in either direction. */
   deadline(lease: Lease): number {
     const partition = this.#partition(lease.message.partition);
-    if (!partition.running.has(lease)) return Infinity;
     if (this.#lost.has(lease)) return -Infinity;
+    if (!partition.running.has(lease)) return Infinity;
     if (this.#leases.ordering === "partition") {
+      // A fence is the only sign of a skip. A handler that hangs would otherwise keep blocking its partition.
+      if (lease.generation < partition.fence) return -Infinity;
       return Math.min(this.validUntil, this.#handovers.get(partition.number)?.movesAt ?? Infinity);
     }
     if (this.#leases.holds(lease)) return Math.min(this.validUntil, this.unconfirmedEnd(lease));
@@ -181,7 +194,7 @@ export class Ownership {
     else this.#assignShared(assignment, heartbeat);
   }
 
-  #assignShared({ partitions, expired }: Assignment, heartbeat: Heartbeat): void {
+  #assignShared({ partitions, expired, validFor }: Assignment, heartbeat: Heartbeat): void {
     const isKeyOrdered = this.#leases.ordering === "key";
     for (const { partition, fence } of partitions) this.fence(partition, fence);
     // After a seek, the coordinator waits for the report.
@@ -189,12 +202,21 @@ export class Ownership {
     if (expired.length === 0) return;
 
     const positions = new Set(expired.flatMap(({ partition, offsets }) => offsets.map((o) => `${partition}@${o}`)));
+    // While leases are just ending, the list lacks the later messages of their keys.
+    const isListComplete = validFor !== undefined && durationMs(validFor) > 0;
     // Only the deliveries that the heartbeat named: a message may have been delivered again since.
     for (const lease of heartbeat.leases) {
       if (!positions.has(positionKey(lease)) || !this.#leases.holds(lease)) continue;
-      // Without an order, a late ack still counts and saves a redelivery.
-      if (isKeyOrdered || this.#leases.isQueued(lease)) this.#leases.releaseFrom(lease);
+      if (!isKeyOrdered && !this.#leases.isQueued(lease)) {
+        this.#lost.add(lease); // it stays held, because without an order a late ack still counts
+      } else if (isListComplete) {
+        // After a skip, the rest of the key may have new leases already. Dropped, they would expire and use attempts.
+        this.#leases.release(lease);
+      } else {
+        this.#leases.releaseFrom(lease);
+      }
     }
+    for (const { pull } of this.#leases.all()) this.#doubtedPulls = Math.max(this.#doubtedPulls, pull?.number ?? 0);
   }
 
   #assignOrdered({ partitions, generation }: Assignment, heartbeat: Heartbeat): void {

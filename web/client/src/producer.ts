@@ -6,6 +6,7 @@ import { canceled, integer, invalid, notSent, TapedeckError } from "./errors.js"
 import { partitionFor } from "./hash.js";
 import { encodeMessage, type OutgoingMessage } from "./message.js";
 import { randomName } from "./name.js";
+import { onAbort } from "./signal.js";
 
 export interface ProducerOptions {
   /** A producer fences earlier producers of the same name. Default: a random name. */
@@ -116,7 +117,7 @@ export class Producer {
     const start = { signal, timeoutMs: connection.startTimeoutMs };
     const producer = new Producer(connection, await connection.admin.getTopic({ topic }, start), options);
     await connection.retry(() => producer.#nextEpoch(), start);
-    signal?.addEventListener("abort", producer.#abort);
+    producer.#stopWatching = onAbort(signal, producer.#abort);
     if (signal?.aborted) producer.#abort();
     return producer;
   }
@@ -191,10 +192,11 @@ export class Producer {
       await this.flush();
       throw error;
     } finally {
-      this.#options.signal?.removeEventListener("abort", this.#abort);
+      this.#stopWatching?.();
     }
   }
 
+  #stopWatching: (() => void) | undefined;
   readonly #abort = () => this.#stop(this.#options.signal);
 
   #stop(signal: AbortSignal | undefined): void {

@@ -1,5 +1,6 @@
 import type { RedriveResponse } from "./api.js";
 import type { Connection } from "./connection.js";
+import { checkFields } from "./fields.js";
 
 export interface RedriveOptions {
   /** Delivers each message only to the subscription in which it failed. */
@@ -22,8 +23,10 @@ export interface RedriveResult {
 export async function redrive(
   connection: Connection,
   topic: string,
-  { onlyFailed, to, message, onProgress, signal }: RedriveOptions = {},
+  options: RedriveOptions = {},
 ): Promise<RedriveResult> {
+  checkFields(options, { owner: "redrive", fields: ["onlyFailed", "to", "message", "onProgress", "signal"] });
+  const { onlyFailed, to, message, onProgress, signal } = options;
   const result = { redriven: 0, skipped: 0 };
   const parts = message
     ? [{ partition: message.partition, offset: message.offset }]

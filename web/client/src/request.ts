@@ -1,24 +1,64 @@
-import type { DescField, DescMessage } from "@bufbuild/protobuf";
+import type { DescField, DescMessage, DescMethod, DescOneof } from "@bufbuild/protobuf";
 import { invalid } from "./errors.js";
+import { checkFields, type Shape } from "./fields.js";
 
 const forms: Record<string, string> = {
   "google.protobuf.Duration": "a duration such as { seconds: 60n }",
   "google.protobuf.Timestamp": "a timestamp such as { seconds: 1767225600n }",
 };
+const readOnlyMethod = /^(Get.*|List.*|WhoAmI|Fetch)$/;
+const shapes = new WeakMap<DescMessage, Shape>();
 
-/** Rejects a value of another type in place of a message, which JavaScript callers can pass. */
-export function checkRequest(schema: DescMessage, request: object): void {
-  for (const field of schema.fields) {
-    if (!field.message || field.oneof || field.fieldKind === "map") continue;
-    const value = (request as Record<string, unknown>)[field.localName];
-    for (const item of field.fieldKind === "list" && Array.isArray(value) ? (value as unknown[]) : [value])
-      checkValue(field, field.message, item);
+/** Finds what JavaScript callers can pass and the encoding would drop: unknown fields, and values of another type. */
+export function checkRequest(method: DescMethod, request: object): void {
+  checkMessage(method.input, request, readOnlyMethod.test(method.name));
+}
+
+function shapeOf(schema: DescMessage): Shape {
+  let shape = shapes.get(schema);
+  if (!shape) {
+    const cases = schema.fields.flatMap(({ localName, oneof }) =>
+      oneof ? [[localName, oneof.localName] as const] : [],
+    );
+    shape = { owner: schema.name, fields: schema.members.map(({ localName }) => localName), cases: new Map(cases) };
+    shapes.set(schema, shape);
+  }
+  return shape;
+}
+
+function checkMessage(schema: DescMessage, message: object, isReadOnly: boolean): void {
+  checkFields(message, { ...shapeOf(schema), isReadOnly });
+  for (const member of schema.members) {
+    const value = (message as Record<string, unknown>)[member.localName];
+    if (value === undefined || value === null) continue;
+    if (member.kind === "oneof") {
+      checkOneof(member, value, isReadOnly);
+    } else if (member.fieldKind === "list" && Array.isArray(value)) {
+      for (const item of value) checkValue(member, item, isReadOnly);
+    } else if (member.fieldKind !== "map") {
+      checkValue(member, value, isReadOnly);
+    }
   }
 }
 
-function checkValue(field: DescField, schema: DescMessage, value: unknown): void {
-  if (value === undefined || value === null) return;
-  if (typeof value !== "object" || value instanceof Date)
-    throw invalid(field.localName, `must be ${forms[schema.typeName] ?? "an object"}`);
-  checkRequest(schema, value);
+function checkOneof(oneof: DescOneof, choice: { case?: unknown; value?: unknown }, isReadOnly: boolean): void {
+  const isUnset = typeof choice === "object" && Object.values(choice).every((part) => part === undefined);
+  if (isUnset) return;
+  const field = oneof.fields.find(({ localName }) => localName === choice.case);
+  if (!field) {
+    const cases = oneof.fields.map(({ localName }) => localName).join(", ");
+    throw invalid(oneof.localName, `must be { case, value } with one of the cases ${cases}`);
+  }
+  checkValue(field, choice.value, isReadOnly);
+}
+
+function checkValue({ localName, message: schema }: DescField, value: unknown, isReadOnly: boolean): void {
+  if (!schema || value === undefined || value === null) return;
+  const form = forms[schema.typeName];
+  // A duration such as { minutes: 5 } would count as 0.
+  const hasOtherUnits =
+    form && !("seconds" in Object(value) || "nanos" in Object(value)) && Object.keys(value).length > 0;
+  if (typeof value !== "object" || value instanceof Date || hasOtherUnits)
+    throw invalid(localName, `must be ${form ?? "an object"}`);
+  checkMessage(schema, value, isReadOnly);
 }

@@ -2,6 +2,7 @@ import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { SeekRequestSchema, SeekResponse } from "./api.js";
 import type { Connection } from "./connection.js";
 import { invalid } from "./errors.js";
+import { checkFields } from "./fields.js";
 import { toTimestamp } from "./message.js";
 
 /**
@@ -26,8 +27,10 @@ export async function seek(
   connection: Connection,
   subscription: string,
   target: SeekTarget,
-  { partitions, signal }: SeekOptions = {},
+  options: SeekOptions = {},
 ): Promise<SeekResponse> {
+  checkFields(options, { owner: "seek", fields: ["partitions", "signal"] });
+  const { partitions, signal } = options;
   const request = { subscription, partitions, target: encodeTarget(target) };
   return connection.retry((call) => connection.pubsubOnce.seek(request, call), { signal, idempotent: false });
 }

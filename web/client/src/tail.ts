@@ -6,6 +6,7 @@ import { backoffMs, sleep } from "./async.js";
 import type { Connection } from "./connection.js";
 import { integer, invalid, TapedeckError } from "./errors.js";
 import { Message, toTimestamp } from "./message.js";
+import { onAbort } from "./signal.js";
 import { onDataKey } from "./stream.js";
 import { lacksProcedure } from "./version.js";
 
@@ -161,7 +162,7 @@ export class Tail implements AsyncIterable<Message> {
     const server = this.#connection.currentServer;
     const stream = new AbortController();
     const close = () => stream.abort();
-    signal?.addEventListener("abort", close);
+    const stopWatching = onAbort(signal, close);
     let watchdog = setTimeout(close, patienceMs);
     let isWaiting = true;
     const restartWatchdog = () => {
@@ -190,7 +191,7 @@ export class Tail implements AsyncIterable<Message> {
     } finally {
       isWaiting = false;
       clearTimeout(watchdog);
-      signal?.removeEventListener("abort", close);
+      stopWatching();
       close();
     }
   }

@@ -1,18 +1,43 @@
 import type { DescMethod } from "@bufbuild/protobuf";
 import { Code, createClient, type CallOptions, type Transport } from "@connectrpc/connect";
-import { AdminService, GroupService, RedriveService, ScheduleService } from "./api.js";
+import { AdminService, DeliveryService, GroupService, RedriveService, ScheduleService } from "./api.js";
 import { TapedeckError } from "./errors.js";
 
-/** The features of cluster version 3, by the services and the request fields that older releases lack. */
-const newServices = new Map<string, string>([
-  [GroupService.typeName, "managing consumer groups"],
-  [RedriveService.typeName, "redrive"],
-  [ScheduleService.typeName, "scheduling messages"],
+interface Feature {
+  name: string;
+  clusterVersion: 3 | 6;
+}
+
+/** Features by the services and the request fields that older releases lack. */
+const newServices = new Map<string, Feature>([
+  [DeliveryService.typeName, { name: "pausing, resuming or skipping", clusterVersion: 6 }],
+  [GroupService.typeName, { name: "managing consumer groups", clusterVersion: 3 }],
+  [RedriveService.typeName, { name: "redrive", clusterVersion: 3 }],
+  [ScheduleService.typeName, { name: "scheduling messages", clusterVersion: 3 }],
 ]);
-const newFields = new Map([
-  ["cleanup", "compaction"],
-  ["push", "push"],
+/** The newest come first. */
+const newFields = new Map<string, Feature>([
+  ["circuitBreaker", { name: "the circuit breaker", clusterVersion: 6 }],
+  ["stuckAfter", { name: "stuckAfter", clusterVersion: 6 }],
+  ["cleanup", { name: "compaction", clusterVersion: 3 }],
+  ["push", { name: "push", clusterVersion: 3 }],
 ]);
+
+/** Invalid requests, without any effect, to a service that came with the cluster version. */
+const probes = {
+  3: (node: Transport, call: CallOptions) => createClient(GroupService, node).getGroup({}, call),
+  6: (node: Transport, call: CallOptions) => createClient(DeliveryService, node).skipMessage({}, call),
+};
+
+type ReleaseCheck = (node: Transport, call: CallOptions, toError: (cause: unknown) => TapedeckError) => Promise<void>;
+
+/** Returns the check that must precede a request of which an older release would ignore a part. */
+export function releaseCheck(method: DescMethod, request: object): ReleaseCheck | undefined {
+  const feature = ignorableFeature(method, request);
+  // One check is enough: event times came after version 3 and before version 6.
+  if (usesEventTime(request) && feature?.clusterVersion !== 6) return requireEventTime;
+  return feature && ((node, call, toError) => requireFeature(feature, node, call, toError));
+}
 
 /** Recognizes the response of an older release to a procedure that it does not serve. */
 export function lacksProcedure({ code, message }: TapedeckError): boolean {
@@ -21,20 +46,20 @@ export function lacksProcedure({ code, message }: TapedeckError): boolean {
   );
 }
 
-function needsVersion3(feature: string, cause: unknown): TapedeckError {
+function needsUpgrade({ name, clusterVersion }: Feature, cause: unknown): TapedeckError {
   const advice = "install this release on every node, then run: tapedeck cluster upgrade";
-  const message = `${feature} needs cluster version 3, but the node runs an older release; ${advice}`;
+  const message = `${name} needs cluster version ${clusterVersion}, but the node runs an older release; ${advice}`;
   return new TapedeckError(Code.Unimplemented, message, { cause });
 }
 
 /** Explains the error of a node whose release lacks the method's service. */
 export function explainMissingService(method: DescMethod, error: TapedeckError): TapedeckError {
   const feature = newServices.get(method.parent.typeName);
-  return feature && lacksProcedure(error) ? needsVersion3(feature, error) : error;
+  return feature && lacksProcedure(error) ? needsUpgrade(feature, error) : error;
 }
 
-/** Names the feature for which the request has a field that an older release ignores. */
-export function ignorableFeature(method: DescMethod, request: object): string | undefined {
+/** Returns the feature for which the request has a field that an older release ignores. */
+function ignorableFeature(method: DescMethod, request: object): Feature | undefined {
   for (const [field, feature] of newFields)
     if (field in method.input.field && (request as Record<string, unknown>)[field]) return feature;
   return undefined;
@@ -44,29 +69,29 @@ export function ignorableFeature(method: DescMethod, request: object): string | 
  * Fails at a node of an older release, which is recognized by a service that it lacks. It also fails, with a
  * retryable error, if the node does not respond.
  */
-export async function requireVersion3(
-  feature: string,
+async function requireFeature(
+  feature: Feature,
   node: Transport,
   call: CallOptions,
   toError: (cause: unknown) => TapedeckError,
 ): Promise<void> {
   try {
-    await createClient(GroupService, node).getGroup({}, call);
+    await probes[feature.clusterVersion](node, call);
   } catch (cause) {
     const error = toError(cause);
-    if (lacksProcedure(error)) throw needsVersion3(feature, error);
+    if (lacksProcedure(error)) throw needsUpgrade(feature, error);
     if (error.retryable) throw new TapedeckError(error.code, error.message, { ...error, cause, outcomeUnknown: false });
   }
 }
 
 /** Reports whether a request starts or seeks at an event time, which an older release would not recognize. */
-export function usesEventTime(request: object): boolean {
+function usesEventTime(request: object): boolean {
   const { start, target } = request as Record<string, { case?: string } | undefined>;
   return (start ?? target)?.case === "eventTime";
 }
 
-/** Like requireVersion3. A release with event times is recognized by how it refuses both kinds of time at once. */
-export async function requireEventTime(
+/** Like requireFeature. A release with event times is recognized by how it refuses both kinds of time at once. */
+async function requireEventTime(
   node: Transport,
   call: CallOptions,
   toError: (cause: unknown) => TapedeckError,

@@ -429,6 +429,53 @@ test("values that JavaScript callers get wrong are named", async () => {
   await expect(client.admin.getTopic({ topic, time: new Date() as never })).rejects.toThrow(/time must be a timestamp/);
 });
 
+test("a near miss of a field fails a change, and other unknown fields get one warning", async () => {
+  const { topic, subscription } = await setUp();
+  const { admin } = client;
+  const create = (fields: object) => admin.createSubscription({ topic, name: "typo", ...fields });
+  const update = (fields: object) => admin.updateSubscription({ subscription, ...fields });
+  const createTopic = (fields: object) => admin.createTopic({ name: "typo", ...fields });
+  const seek = (options: object) => client.seek(subscription, "latest", options);
+  const cases: [(fields: object) => Promise<unknown>, object, RegExp][] = [
+    [create, { maxAttempts: 5 }, /^maxAttempts is not a field of CreateSubscriptionRequest; use maxDeliveryAttempts$/],
+    [create, { dead_letter_topic: "dead" }, /use deadLetterTopic$/],
+    [create, { ackDeadlineMs: 5000 }, /use ackDeadline$/],
+    [create, { fitler: "false" }, /use filter$/],
+    [create, { latest: {} }, /use start: \{ case: "latest", value \}$/],
+    [create, { start: "latest" }, /^start must be \{ case, value \}/],
+    [create, { stuckAfter: { minutes: 5 } }, /^stuckAfter must be a duration/],
+    [create, { push: { url: `${cluster.urls[0]}/hook`, secret: "x" } }, /use signingSecret$/],
+    [update, { breaker: true }, /use circuitBreaker$/],
+    [createTopic, { replicationFactor: 1 }, /use replicas$/],
+    [createTopic, { retentionMs: 1000 }, /use retentionTime$/],
+    [(fields) => client.auth.createToken({ principal: "a", ...fields }), { expiresIn: 60 }, /use ttl$/],
+    [seek, { partition: 0 }, /use partitions$/],
+    [seek, { dryRun: true }, /always takes effect$/],
+    [(options) => client.redrive(topic, options), { toTopic: "other" }, /use to$/],
+    [(options) => client.pause(subscription, options), { duration: 1000 }, /use durationMs$/],
+  ];
+  for (const [call, fields, message] of cases)
+    await expect(call(fields)).rejects.toMatchObject({
+      code: Code.InvalidArgument,
+      message: expect.stringMatching(message),
+    });
+  expect((await admin.listSubscriptions({ topic })).subscriptions).toHaveLength(1);
+
+  const warnings: string[] = [];
+  const { warn } = console;
+  console.warn = (text: string) => warnings.push(text);
+  try {
+    for (let i = 0; i < 2; i++) await update({ team: "shop", maxInflight: 1, maxInFlight: 7, maxAttempts: undefined });
+    // Programs copy a response into a request.
+    await create({ ...(await admin.getSubscription({ subscription })), name: "copy" });
+    await createTopic({ ...(await admin.getTopic({ topic })), name: `${topic}-copy`, partitions: 1 });
+  } finally {
+    console.warn = warn;
+  }
+  expect(warnings).toHaveLength(3);
+  expect(warnings[0]).toBe("tapedeck: UpdateSubscriptionRequest ignores unknown fields: team, maxInflight");
+});
+
 test("a scheduled message is stored once although a response is lost", async () => {
   const { topic } = await setUp();
   let lost = false;

@@ -1,11 +1,13 @@
 // What the application's handlers see, against real nodes.
 
+import { getEventListeners } from "node:events";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { ConnectError, type Interceptor } from "@connectrpc/connect";
 import { expect, test } from "@playwright/test";
 import { Cluster, range, root } from "../../testing/cluster.js";
-import { Mode, type ExtendLeaseRequest } from "../src/api.js";
+import { DiagnosisCause, Mode, type ExtendLeaseRequest } from "../src/api.js";
 import { Client, Code, type Delivery } from "../src/index.js";
 
 let cluster: Cluster;
@@ -127,6 +129,108 @@ for (const [name, mode] of Object.entries(modes)) {
     expect(errors).toEqual([]);
   });
 }
+
+for (const [name, mode] of Object.entries({ ...modes, shared: { mode: Mode.SHARED } })) {
+  const quickHeartbeats = { ...mode, ackDeadline: { seconds: 2n } };
+
+  test(`${name}: a skip aborts the running handler, and the partition goes on`, async () => {
+    const { subscription, drained, deadLetters } = await setUp({ count: 3, attempts: 5 }, quickHeartbeats);
+    const seen: string[] = [];
+    const errors: unknown[] = [];
+    const subscriber = client.subscribe(subscription, { onError: (error) => errors.push(error) });
+    const done = subscriber.run(async ({ offset, attempt, signal }) => {
+      seen.push(`${offset}/${attempt}`);
+      if (offset === 0n) await aborted(signal);
+      signal.throwIfAborted();
+    });
+    await until(() => seen.length > 0);
+    await client.skip(subscription, { partition: 0, offset: 0n });
+    await drained();
+    await Promise.all([subscriber.close(), done]);
+    expect(seen).toEqual(["0/1", "1/1", "2/1"]);
+    expect(errors).toEqual([]);
+    expect(await deadLetters()).toMatchObject([{ attributes: { "tapedeck.dead-letter.cause": "skipped" } }]);
+  });
+
+  test(`${name}: a buffered message is not handled once a heartbeat has reported its skip`, async () => {
+    const { subscription, drained } = await setUp({ count: 3 }, quickHeartbeats);
+    let isSkipped = false;
+    let isReported = false;
+    const watching = intercept((next) => async (request) => {
+      const reportsSkip = isSkipped && request.method.name === "ExtendLease";
+      const response = await next(request);
+      isReported ||= reportsSkip;
+      return response;
+    });
+    const attempts: number[] = [];
+    const handled: bigint[] = [];
+    const subscriber = watching.subscribe(subscription);
+    const done = subscriber.run(async ({ offset, attempt, signal }) => {
+      if (attempts.push(attempt) === 1) await until(() => isReported);
+      signal.throwIfAborted();
+      handled.push(offset);
+    });
+    await until(() => attempts.length > 0);
+    await client.skip(subscription, { partition: 0, offset: 1n }, { discard: true });
+    isSkipped = true;
+    await drained();
+    await Promise.all([subscriber.close(), done]);
+    expect(handled).toEqual([0n, 2n]);
+    expect(new Set(attempts)).toEqual(new Set([1]));
+  });
+
+  test(`${name}: in a pause, a running handler finishes, and a failure uses no attempt`, async () => {
+    const { subscription, producer, drained, state } = await setUp({ count: 2, attempts: 1 }, quickHeartbeats);
+    const seen: string[] = [];
+    const subscriber = client.subscribe(subscription, { onError() {} });
+    const done = subscriber.run(async ({ offset, attempt, signal }) => {
+      seen.push(`${offset}/${attempt}`);
+      if (seen.length === 1) await client.pause(subscription);
+      if (seen.length === 2) throw new Error("the database is down");
+      signal.throwIfAborted();
+    });
+    await until(() => seen.length === 2);
+    await producer.publish({ key: "key-0", json: 2 });
+    await delay(400); // longer than the backoff
+    expect(seen).toEqual(["0/1", "1/1"]);
+    expect(await state()).toMatchObject({ lag: 2n, pause: {}, diagnosis: { cause: DiagnosisCause.PAUSED } });
+    expect(await client.resume(subscription)).toMatchObject({ wasPaused: true });
+    await drained();
+    await Promise.all([subscriber.close(), done]);
+    expect(seen.slice(2).sort()).toEqual(["1/1", "2/1"]);
+  });
+}
+
+test("twelve subscribers, producers, tails and calls share a signal without a warning", async () => {
+  const { topic, subscription, state } = await setUp({}, { mode: Mode.SHARED });
+  const stop = new AbortController();
+  const { signal } = stop;
+  const warnings: Error[] = [];
+  const note = (warning: Error) => warnings.push(warning);
+  process.on("warning", note);
+  const running = range(12).flatMap(() => [
+    client.subscribe(subscription, { signal }).run(() => {}),
+    client.producer(topic, { signal }),
+    client.tail(topic, { signal }).then((tail) => tail[Symbol.asyncIterator]().next()),
+    client.fetch(topic, { partition: 0, offset: 1n, waitMs: 60_000, signal }).catch(() => {}),
+  ]);
+  await until(async () => (await state()).members.length === 12);
+  expect(getEventListeners(signal, "abort")).toHaveLength(1);
+  stop.abort();
+  await Promise.all(running);
+  process.off("warning", note);
+  expect(warnings).toEqual([]);
+});
+
+test("a member shows the version of the package", async () => {
+  const { subscription, state } = await setUp({});
+  const { version } = JSON.parse(readFileSync(join(root, "web/client/package.json"), "utf8"));
+  for await (const message of client.subscribe(subscription)) {
+    expect((await state()).members).toMatchObject([{ clientVersion: `tapedeck-ts/${version}` }]);
+    message.ack();
+    break;
+  }
+});
 
 test("leaving a loop after its signal has aborted uses no attempt", async () => {
   const { subscription } = await setUp({});

@@ -54,3 +54,34 @@ for (const release of [1, 2]) {
     }
   });
 }
+
+test("a node of release 5 refuses the circuit breaker, stuckAfter, pauses and skips", async () => {
+  const cluster = new Cluster(join(root, "bin/tapedeck-v5"));
+  try {
+    await cluster.start(1);
+    const client = new Client({ servers: cluster.urls });
+    const { admin } = client;
+    await admin.createTopic({ name: "t", replicas: 1 });
+    await admin.createSubscription({ topic: "t", name: "s", circuitBreaker: false });
+    const start = { case: "eventTime", value: {} } as const;
+    const calls = [{ circuitBreaker: true }, { stuckAfter: { seconds: 60n } }].flatMap((setting) => [
+      () => admin.createSubscription({ topic: "t", name: "new", ...setting }),
+      () => admin.createSubscription({ topic: "t", name: "new", start, ...setting }),
+      () => admin.updateSubscription({ subscription: "t/s", maxInFlight: 7, ...setting }),
+    ]);
+    for (const call of [
+      ...calls,
+      () => client.pause("t/s"),
+      () => client.resume("t/s"),
+      () => client.skip("t/s", { partition: 0, offset: 0n }),
+    ]) {
+      await expect(call()).rejects.toMatchObject({
+        code: Code.Unimplemented,
+        message: expect.stringContaining("needs cluster version 6, but the node runs an older release"),
+      });
+    }
+    expect((await admin.listSubscriptions({})).subscriptions).toMatchObject([{ name: "s", maxInFlight: 0 }]);
+  } finally {
+    await cluster.stop();
+  }
+});

@@ -5,7 +5,7 @@ import { expect, type Page } from "@playwright/test";
 import { CleanupPolicy, Mode } from "../../client/src/api.js";
 import { Client } from "../../client/src/index.js";
 import { Cluster, range } from "../../testing/cluster.js";
-import { button, expectToFit, fillDialog, rows, screenshot, stat, test } from "./fixtures.js";
+import { button, expectBothWidths, expectToFit, fillDialog, rows, screenshot, stat, test } from "./fixtures.js";
 
 let cluster: Cluster;
 let client: Client;
@@ -118,7 +118,7 @@ test("browse by page, offset and time, and replay from a time", async ({ page })
   await fillDialog(page, "Create subscription", { Topic: "orders", Name: "mail" });
   await screenshot(page, "create-subscription");
   await button(page, "Create").click();
-  await expect(page.getByRole("note")).toContainText("No consumer is connected, and the backlog is 90 messages");
+  await expect(page.getByRole("note")).toContainText("No consumer is connected, with 90 messages waiting");
   await screenshot(page, "subscription-idle");
   await expect.poll(Date.now).toBeGreaterThan(boundary.getTime());
   const later = range(120).slice(90);
@@ -296,13 +296,105 @@ test("a subscription shows why it is stalled", async ({ page }) => {
   for await (const message of client.subscribe("payments/ledger", { member: "worker-1" })) {
     await expect(page.getByRole("alert")).toContainText("Member worker-1 holds 40 messages");
     message.nack({ delayMs: 600_000 });
-    await expect(page.getByRole("note")).toContainText("was nacked and will be redelivered in 9m");
+    await expect(page.getByRole("note")).toContainText("is delivered again in 9m");
     await screenshot(page, "subscription", true);
     await open(page, "/subscriptions?q=ledger");
-    await expect(rows(page)).toContainText([/Stalled|Waiting to retry/]);
+    await expect(rows(page)).toContainText([/Delayed.*as its consumer has asked/]);
     await screenshot(page, "subscriptions");
     break;
   }
+});
+
+test("see a stuck message, pause, resume and skip it", async ({ page }) => {
+  for (const name of ["crates", "crates.dead"]) await client.admin.createTopic({ name, partitions: 1 });
+  await publish("crates", range(3));
+  await open(page, "/subscriptions");
+  await fillDialog(page, "Create subscription", {
+    Topic: "crates",
+    Name: "ship",
+    "Dead-letter topic": "crates.dead",
+    "Maximum attempts": "100",
+    "Stuck after": "1s",
+  });
+  await screenshot(page, "create-subscription");
+  await button(page, "Create").click();
+  await expect(page.getByRole("note").filter({ hasText: "Check the new settings" })).toContainText("outage");
+  await expect(stat(page, "Stuck after")).toHaveText("1s");
+  await screenshot(page, "subscription-warning");
+  await button(page, "Dismiss").click();
+
+  const workers = ["worker-1", "worker-2"].map((member) => client.subscribe("crates/ship", { member, onError() {} }));
+  const running = workers.map((worker) =>
+    worker.run(({ offset }) => {
+      if (offset === 1n) throw new Error("<b>zip</b> `code` is missing");
+    }),
+  );
+  const alarm = page.getByRole("alert").filter({ hasText: "Partition 0 is stuck at offset 1" });
+  await expect(alarm).toContainText("last error: <b>zip</b> `code` is missing");
+  await expect(alarm.locator("code")).toHaveText(["tapedeck subscription skip crates/ship 0/1"]);
+  await expect(page.getByRole("region", { name: "Blocking message" })).toContainText('"id": 1');
+  await expect(page.locator(".good")).toHaveCount(0);
+  const spare = page.getByRole("region", { name: "Members" }).getByRole("row").filter({ hasText: "Spare" });
+  await expect(spare).toContainText(/127\.0\.0\.1.*tapedeck-ts\//);
+  await expectBothWidths(page, "stuck");
+  await open(page, "/subscriptions?q=crates");
+  await expect(rows(page)).toContainText([/Stuck.*Partition 0 is stuck at offset 1/]);
+  await expectBothWidths(page, "stuck-list");
+  await page.getByRole("link", { name: "crates/ship" }).click();
+
+  await fillDialog(page, "Pause", { "Resume after": "soon" });
+  await button(page, "Pause").click();
+  await expect(page.getByRole("dialog")).toContainText("Resume after must be a duration");
+  await page.getByLabel("Resume after").fill("30m");
+  await button(page, "Pause").click();
+  await expect(page.getByRole("note")).toContainText(/Delivery was paused .* resumes in (29|30)m/);
+  await expect(page.getByRole("dialog")).toHaveCount(0);
+  await expectBothWidths(page, "paused");
+  await button(page, "Resume").click();
+  await page.getByRole("dialog").getByRole("button", { name: "Resume" }).click();
+
+  await expect(alarm).toBeVisible();
+  await button(page, "Skip message").click();
+  await expect(page.getByLabel("Offset")).toHaveValue("1");
+  await screenshot(page, "skip");
+  await button(page, "Skip").click();
+  await expect(page.getByRole("note")).toContainText("No message is waiting");
+  await Promise.all([...workers.map((worker) => worker.close()), ...running]);
+  await open(page, "/dead-letters/crates.dead");
+  await expect(rows(page)).toContainText([/Skipped.*skipped by/]);
+  await screenshot(page, "skipped-letter");
+});
+
+test("a failing subscription shows its circuit breaker, and a skip without dead letters discards", async ({ page }) => {
+  await client.admin.createTopic({ name: "mails", partitions: 2 });
+  await client.admin.createSubscription({ topic: "mails", name: "send", mode: Mode.SHARED });
+  await publish("mails", range(20));
+  await open(page, "/subscriptions/mails/send");
+  await button(page, "Edit").click();
+  await page.getByRole("dialog").getByLabel("Circuit breaker").selectOption("on");
+  await button(page, "Save").click();
+  await expect(stat(page, "State")).toHaveText("Closed");
+
+  const worker = client.subscribe("mails/send", { member: "mailer", onError() {} });
+  const running = worker.run(() => Promise.reject(new Error("the mail server is down")));
+  await expect(page.getByRole("alert")).toContainText("circuit breaker is open, last error: the mail server is down");
+  await expect(stat(page, "State")).toHaveText("Open");
+  await expect(page.locator(".good")).toHaveCount(0);
+  await expectBothWidths(page, "failing");
+
+  await button(page, "Skip message").click();
+  await expect(button(page, "Discard")).toBeDisabled();
+  await page.getByLabel("Discard the message").check();
+  await button(page, "Discard").click();
+  await expect(page.getByRole("status")).toContainText("Discarded offset");
+  await client.admin.createTopic({ name: "mails.dead" });
+  await client.admin.updateSubscription({
+    subscription: "mails/send",
+    maxDeliveryAttempts: 50,
+    deadLetterTopic: "mails.dead",
+  });
+  await expect(stat(page, "Dead-letter budget")).toHaveText("10 until a message succeeds");
+  await Promise.all([worker.close(), running]);
 });
 
 test("redrive dead letters, sharing progress with the CLI", async ({ page }) => {

@@ -46,6 +46,14 @@ export async function expectToFit(page: Page): Promise<void> {
   expect.soft(problems, page.url()).toEqual([]);
 }
 
+export async function expectBothWidths(page: Page, name: string) {
+  for (const width of [375, 1280]) {
+    await page.setViewportSize({ width, height: 800 });
+    await screenshot(page, `${width}-${name}`, true);
+    await expectToFit(page);
+  }
+}
+
 export const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true }).last();
 export const rows = (page: Page) => page.locator("tbody tr");
 export const stat = (page: Page, name: string) => page.locator(`dt:text-is("${name}") + dd`);

@@ -1,8 +1,8 @@
-import { expect, type Page } from "@playwright/test";
+import { expect } from "@playwright/test";
 import kafkajs, { type Consumer } from "kafkajs";
 import { Client } from "../../client/src/index.js";
 import { Cluster, freeAddresses, range } from "../../testing/cluster.js";
-import { button, expectToFit, fillDialog, rows, screenshot, stat, test } from "./fixtures.js";
+import { button, expectBothWidths, fillDialog, rows, stat, test } from "./fixtures.js";
 
 let cluster: Cluster;
 let brokers: string[];
@@ -31,14 +31,6 @@ async function join(groupId: string, offsets: number[]): Promise<Consumer> {
   return consumer;
 }
 
-async function expectBothWidths(page: Page, name: string) {
-  for (const width of [375, 1280]) {
-    await page.setViewportSize({ width, height: 800 });
-    await screenshot(page, `${width}-${name}`, true);
-    await expectToFit(page);
-  }
-}
-
 test("consumer groups: sort, inspect, delete, and see an unavailable partition", async ({ page }) => {
   const client = new Client({ servers: cluster.urls });
   await client.admin.createTopic({ name: "orders", partitions: 3, replicas: 1 });
@@ -52,8 +44,8 @@ test("consumer groups: sort, inspect, delete, and see an unavailable partition",
   await stopped.disconnect();
 
   await page.reload();
-  await expect(rows(page).first().getByRole("cell")).toHaveText(["Stable", "RoundRobinAssigner", "1", "6"]);
-  await expect(rows(page).last().getByRole("cell")).toHaveText(["Empty", /./, "0", "24"]);
+  await expect(rows(page).first().getByRole("cell")).toHaveText(["Stable", /./, "RoundRobinAssigner", "1", "6"]);
+  await expect(rows(page).last().getByRole("cell")).toHaveText(["Empty", /./, /./, "0", "24"]);
   for (const [order, names] of Object.entries({
     Lag: [odd, billing],
     Members: [billing, odd],
@@ -89,7 +81,7 @@ test("consumer groups: sort, inspect, delete, and see an unavailable partition",
 
   await page.getByRole("link", { name: odd }).click();
   await expect(page.getByRole("heading", { level: 1 })).toHaveText(odd);
-  await expect(page.getByRole("note")).toContainText("the backlog is 24 messages");
+  await expect(page.getByRole("note")).toContainText("24 messages");
   await button(page, "Reset offsets").click();
   await expect(stat(page, "Read again")).toHaveText("6");
   await expectBothWidths(page, "group-reset");
@@ -98,7 +90,7 @@ test("consumer groups: sort, inspect, delete, and see an unavailable partition",
   await button(page, "Time").click();
   await expect(stat(page, "Read again")).toHaveText("6");
   await button(page, "Reset").click();
-  await expect(page.getByRole("note")).toContainText("the backlog is 30 messages");
+  await expect(page.getByRole("note")).toContainText("30 messages");
 
   const attributes = {
     a: "1",

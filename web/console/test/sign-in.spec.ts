@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { expect, type Page } from "@playwright/test";
-import { GetGroupResponseSchema, Permission } from "../../client/src/api.js";
+import { DiagnosisCause, GetGroupResponseSchema, Permission } from "../../client/src/api.js";
 import { Client } from "../../client/src/index.js";
 import { Cluster } from "../../testing/cluster.js";
 import { button, fillDialog, rows, screenshot, stat, test } from "./fixtures.js";
@@ -72,6 +72,25 @@ test("a subscriber needs only the consume permission on its subscription", async
   expect(await admin.admin.getSubscription({ subscription: "payroll/bank" })).toMatchObject({ lag: 0n, members: [] });
 });
 
+test("a monitor sees the diagnosis, but neither the message nor the error, and cannot pause", async ({ page }) => {
+  await admin.admin.createTopic({ name: "wages", replicas: 1 });
+  await admin.admin.createSubscription({ topic: "wages", name: "pay", stuckAfter: { seconds: 1n } });
+  await (await admin.producer("wages")).publish({ payload: "secret sum" });
+  const worker = admin.subscribe("wages/pay", { onError() {} });
+  const running = worker.run((message) => Promise.reject(new Error(message.text())));
+  await page.goto(`${cluster.urls[0]}/console/subscriptions/wages/pay`);
+  await signIn(page, (await createToken("watcher", Permission.MONITOR, "")).secret);
+  await expect(page.getByRole("alert")).toContainText("Partition 0 is stuck at offset 0");
+  await expect(page.getByRole("region", { name: "Blocking message" })).toContainText("is hidden");
+  await expect(page.getByRole("main")).not.toContainText("secret sum");
+  for (const name of ["Pause", "Skip message"]) {
+    await expect(button(page, name)).toBeDisabled();
+    await expect(button(page, name)).toHaveAttribute("title", "Requires the manage permission");
+  }
+  await screenshot(page, "stuck-hidden", true);
+  await Promise.all([worker.close(), running]);
+});
+
 test("an empty list says that permissions may hide its entries", async ({ page }) => {
   await page.goto(`${cluster.urls[0]}/console/`);
   await signIn(page, (await createToken("guest", Permission.PUBLISH, "other")).secret);
@@ -85,6 +104,21 @@ test("an empty list says that permissions may hide its entries", async ({ page }
     await page.getByRole("link", { name }).click();
     await expect(page.getByRole("heading", { name: `No visible ${items}` })).toBeVisible();
   }
+});
+
+test("a group's page shows its diagnosis as text", async ({ page }) => {
+  const diagnosis = { cause: DiagnosisCause.STUCK, alarm: true, summary: "<i>a</i> is stuck.", advice: "Restart it." };
+  const response = create(GetGroupResponseSchema, {
+    group: { state: "Stable", diagnosis },
+    members: [{ id: "m", spare: true }],
+  });
+  const body = Buffer.from(toBinary(GetGroupResponseSchema, response));
+  await page.route("**/GetGroup", (route) => route.fulfill({ contentType: "application/proto", body }));
+  await page.goto(`${cluster.urls[0]}/console/groups?name=team`);
+  await signIn(page, adminToken);
+  await expect(page.getByRole("alert")).toHaveText("Stuck. <i>a</i> is stuck.Restart it.");
+  await expect(page.locator(".good")).toHaveCount(0);
+  await expect(rows(page)).toContainText(["spare"]);
 });
 
 test("deleting a group needs a rule for groups", async ({ page }) => {

@@ -1,4 +1,11 @@
-import { Mode, PushState, type GetSubscriptionResponse, type PushStatus } from "@tapedeck/client/api";
+import {
+  DiagnosisCause,
+  Mode,
+  PushState,
+  type Diagnosis,
+  type GetSubscriptionResponse,
+  type PushStatus,
+} from "@tapedeck/client/api";
 import { duration, plural } from "../format";
 import type { Tone } from "../ui/status";
 import { isUnavailable } from "./queries";
@@ -7,6 +14,35 @@ export interface Finding {
   tone: Tone;
   label: string;
   text: string;
+  advice?: string;
+}
+
+/** The label of each cause, and its tone unless it is an alarm. */
+const causes: Partial<Record<DiagnosisCause, [label: string, Tone]>> = {
+  [DiagnosisCause.OK]: ["OK", "good"],
+  [DiagnosisCause.NO_CONSUMER]: ["No consumer", "warn"],
+  [DiagnosisCause.RETRYING]: ["Retrying", "warn"],
+  [DiagnosisCause.STUCK]: ["Stuck", "warn"],
+  [DiagnosisCause.RUNNING]: ["Running", "info"],
+  [DiagnosisCause.HUNG]: ["Hung", "warn"],
+  [DiagnosisCause.FAILING]: ["Failing", "warn"],
+  [DiagnosisCause.BEHIND]: ["Behind", "info"],
+  [DiagnosisCause.TOO_SLOW]: ["Too slow", "warn"],
+  [DiagnosisCause.PAUSED]: ["Paused", "warn"],
+  [DiagnosisCause.LIMIT]: ["At a limit", "warn"],
+  [DiagnosisCause.DELAYED]: ["Delayed", "info"],
+  [DiagnosisCause.BLOCKED]: ["Blocked", "warn"],
+};
+
+export function findingOf({ cause, alarm, summary, advice }: Diagnosis): Finding {
+  const [label, tone] = causes[cause] ?? ["Cause unknown", "info"];
+  return { tone: alarm ? "bad" : tone, label, text: summary, advice };
+}
+
+/** Reports whether the broker has found why a subscription or group is behind. */
+export function namesCause(diagnosis: Diagnosis | undefined): diagnosis is Diagnosis {
+  if (!diagnosis) return false;
+  return diagnosis.alarm || ![DiagnosisCause.OK, DiagnosisCause.UNSPECIFIED].includes(diagnosis.cause);
 }
 
 /** Returns a partition's error as a sentence that names the partition once. */
@@ -29,17 +65,29 @@ function diagnosePush({ state, reason, lastError, warnings }: PushStatus): Findi
   return findings;
 }
 
-/** Explains why a subscription does not advance, most serious cause first. */
-export function diagnose({ partitions, members, lag, mode, pushStatus }: GetSubscriptionResponse): Finding[] {
-  const findings: Finding[] = [];
+/**
+ * Explains why a subscription does not advance. The broker's diagnosis comes first if it names a cause. The states of
+ * members and partitions stand in for it otherwise, because it needs cluster version 6 and takes time to be sure.
+ */
+export function diagnose({
+  diagnosis,
+  partitions,
+  members,
+  lag,
+  mode,
+  pushStatus,
+}: GetSubscriptionResponse): Finding[] {
+  const findings: Finding[] = namesCause(diagnosis) ? [findingOf(diagnosis)] : [];
   function add<T>(tone: Tone, label: string, noun: string, [first, ...others]: T[], explain: (item: T) => string) {
     if (!first) return;
     const more = others.length > 0 ? ` This also affects ${plural(others.length, `other ${noun}`)}.` : "";
     findings.push({ tone, label, text: explain(first) + more });
   }
 
-  add("bad", "Unavailable", "partition", partitions.filter(isUnavailable), partitionError);
+  if (diagnosis?.cause !== DiagnosisCause.BLOCKED)
+    add("bad", "Unavailable", "partition", partitions.filter(isUnavailable), partitionError);
   if (pushStatus) findings.push(...diagnosePush(pushStatus));
+  if (namesCause(diagnosis)) return findings;
   add(
     "bad",
     "Stalled",
@@ -75,4 +123,10 @@ export function diagnose({ partitions, members, lag, mode, pushStatus }: GetSubs
       text: `No consumer is connected, and the backlog is ${partitions.some(isUnavailable) ? "at least " : ""}${plural(lag, "message")}.`,
     });
   return findings;
+}
+
+/** Is `diagnose`, with the broker's sentence for a healthy subscription unless a finding contradicts it. */
+export function describe(state: GetSubscriptionResponse): Finding[] {
+  const findings = diagnose(state);
+  return findings.length === 0 && state.diagnosis ? [findingOf(state.diagnosis)] : findings;
 }

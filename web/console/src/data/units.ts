@@ -53,3 +53,12 @@ export function parseCount(text: string): number {
   if (Number(text) >= 2 ** 32) throw new Error("is too large");
   return Number(text);
 }
+
+/** Parses the text of a form's field, and names the field in an error. */
+export function parseField<T>(label: string, text: string, parse: (text: string) => T): T {
+  try {
+    return parse(text.trim());
+  } catch (cause) {
+    throw new Error(`${label} ${(cause as Error).message}.`, { cause });
+  }
+}

@@ -53,13 +53,27 @@ function RedriveState({ topic, letter }: { topic: string; letter: Message }) {
   );
 }
 
+/** The causes that are somebody's decision. The consumer's error does not explain them. */
+const decisions = new Map([
+  ["skipped", "Skipped"],
+  ["circuit-breaker", "Circuit breaker"],
+]);
+
 /** The consumer's error, or else the broker's reason, cut to the column's width. The details show both in full. */
 function Cause({ letter }: { letter: Message }) {
   const shown = escapeControls(letterAttribute(letter, "error") || letterAttribute(letter, "reason"));
+  const decision = decisions.get(letterAttribute(letter, "cause"));
   return (
-    <div className="short-text" title={shown}>
-      {shown || none}
-    </div>
+    <>
+      {decision && (
+        <span className="chip info" title={escapeControls(letterAttribute(letter, "reason"))}>
+          {decision}
+        </span>
+      )}
+      <div className="short-text" title={shown}>
+        {shown || none}
+      </div>
+    </>
   );
 }
 
@@ -245,7 +259,7 @@ function RedriveOne({ letter, from }: { letter: Message; from: string }) {
   return (
     <div className="row wrap">
       <p>
-        <strong>Reason:</strong> {letterAttribute(letter, "reason")}
+        <strong>Reason:</strong> {escapeControls(letterAttribute(letter, "reason"))}
         {error && (
           <>
             <br />

@@ -9,12 +9,13 @@ import {
 import { Pencil } from "lucide-react";
 import { useState, type ReactNode } from "react";
 import { client } from "../data/session";
-import { exactBytes, exactDuration, parseBytes, parseCount, parseDuration } from "../data/units";
+import { exactBytes, exactDuration, parseBytes, parseCount, parseDuration, parseField } from "../data/units";
+import { setWarnings } from "../data/warnings";
 import { Action, Field, FormDialog } from "../ui/dialog";
 import { Notice } from "../ui/status";
 import { policies, policyHint, policyName, policyNames, type PolicyName } from "./Compaction";
 import { endpointText } from "./Push";
-import { fullName, hasFilter } from "./Subscriptions";
+import { breakerHint, defaultStuckAfter, fullName, hasFilter, stuckAfterHint } from "./Subscriptions";
 
 /** A field of an update request, as text. */
 interface Setting<T> {
@@ -76,9 +77,9 @@ function EditDialog<S extends Settings>({ name, settings, loss, save }: EditProp
   let problem = "";
   for (const [field, { label, parse }] of edited) {
     try {
-      changes[field] = parse(texts[field]!.trim());
+      changes[field] = parseField(label, texts[field]!, parse);
     } catch (error) {
-      problem ||= `${label} ${(error as Error).message}.`;
+      problem ||= (error as Error).message;
     }
   }
   const warning = loss?.(changes as Changes<S>) || "";
@@ -245,6 +246,14 @@ export function EditSubscription({ state }: { state: GetSubscriptionResponse }) 
     maxBackoff: period("Maximum backoff", state.maxBackoff),
     maxDeliveryAttempts: number("Maximum attempts", state.maxDeliveryAttempts, "0 also removes the dead-letter topic"),
     deadLetterTopic: text("Dead-letter topic", state.deadLetterTopic, "Needs maximum attempts"),
+    circuitBreaker: {
+      label: "Circuit breaker",
+      hint: breakerHint,
+      text: state.circuitBreaker ? "on" : "off",
+      options: ["off", "on"],
+      parse: (text: string) => text === "on",
+    },
+    stuckAfter: period("Stuck after", state.stuckAfter ?? defaultStuckAfter, stuckAfterHint),
     maxInFlight: number("In-flight limit", state.maxInFlight, "0 is unlimited"),
     maxInFlightPerMember: number("In-flight limit per member", state.maxInFlightPerMember, "0 is the default"),
     filter: { ...text("Filter", state.filter, "Empty for all messages"), parse: (filter: string) => filter || "true" },
@@ -272,9 +281,11 @@ export function EditSubscription({ state }: { state: GetSubscriptionResponse }) 
         name={name}
         settings={settings}
         loss={(changes) => hasFilter(changes) && "Skip the messages that the new filter excludes."}
-        save={({ pushUrl: url, ...changes }) =>
-          client.admin.updateSubscription({ subscription: name, ...changes, push: url === undefined ? url : { url } })
-        }
+        save={async ({ pushUrl: url, ...changes }) => {
+          const push = url === undefined ? url : { url };
+          const { warnings } = await client.admin.updateSubscription({ subscription: name, ...changes, push });
+          setWarnings(name, warnings);
+        }}
       />
     </EditAction>
   );

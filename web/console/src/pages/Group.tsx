@@ -1,10 +1,12 @@
 import type { GetGroupResponse, GroupPartition } from "@tapedeck/client/api";
 import { UserRound } from "lucide-react";
 import { Link } from "wouter";
+import { findingOf, namesCause } from "../data/diagnosis";
 import { max } from "../data/messages";
 import { useGroup } from "../data/queries";
 import { client } from "../data/session";
 import { count, escapeControls, none, plural, sum } from "../format";
+import { FindingNotice } from "../ui/Diagnosis";
 import { DeleteAction } from "../ui/dialog";
 import { Bar, Card, Name, Page, Stats } from "../ui/layout";
 import { Badge, current, Empty, Loaded, Notice } from "../ui/status";
@@ -61,16 +63,21 @@ export function GroupPage({ name }: { name: string }) {
 function Summary({ state: { group, members, partitions } }: Props) {
   const unavailable = partitions.filter(({ error }) => error);
   const topics = new Set(partitions.map(({ topic }) => topic));
+  const diagnosis = group?.diagnosis;
+  const isUnattended = members.length === 0 && !!group?.lag;
+  // "The consumers are keeping up" would contradict the other notices.
+  const showsDiagnosis = namesCause(diagnosis) || (unavailable.length === 0 && !isUnattended);
   return (
     <>
+      {diagnosis && showsDiagnosis && <FindingNotice finding={findingOf(diagnosis)} />}
       {unavailable[0] && (
         <Notice tone="bad" title={`${plural(unavailable.length, "partition")} unavailable`}>
           {unavailable[0].error}
         </Notice>
       )}
-      {members.length === 0 && !!group?.lag && (
+      {isUnattended && !namesCause(diagnosis) && (
         <Notice tone="warn" title="No members">
-          No consumer is in the group, and the backlog is {plural(group.lag, "message")}.
+          No consumer is in the group, and the backlog is {plural(group.lag!, "message")}.
         </Notice>
       )}
       <Stats
@@ -106,6 +113,11 @@ function Members({ state }: Props) {
                 {member.instanceId && (
                   <span className="chip plain" title={member.instanceId}>
                     static
+                  </span>
+                )}
+                {member.spare && (
+                  <span className="chip plain" title="Its topics have fewer partitions than the group has members">
+                    spare
                   </span>
                 )}
               </th>

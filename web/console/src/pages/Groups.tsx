@@ -1,8 +1,10 @@
 import type { ConsumerGroup } from "@tapedeck/client/api";
 import { UsersRound } from "lucide-react";
 import { Link } from "wouter";
+import { findingOf } from "../data/diagnosis";
 import { useGroups } from "../data/queries";
 import { count, escapeControls, none } from "../format";
+import { DiagnosisCell } from "../ui/Diagnosis";
 import { Card, Name, Page } from "../ui/layout";
 import { Badge, EmptyList, Loaded } from "../ui/status";
 import { PagedTable } from "../ui/table";
@@ -19,6 +21,7 @@ export function GroupState({ group }: { group: ConsumerGroup }) {
         Rebalancing
       </Badge>
     );
+  if (group.diagnosis?.alarm) return <Badge tone="bad">{group.state}</Badge>;
   return <Badge tone={group.state === "Stable" ? "good" : group.lag ? "warn" : "plain"}>{group.state}</Badge>;
 }
 
@@ -38,7 +41,7 @@ export function GroupList({ topic }: { topic?: string }) {
       {(groups) => (
         <Card note={topic && "The lag includes a group's other topics"} title={topic && "Consumer groups"}>
           <PagedTable
-            columns={["Name", "State", "Assignor", ">Members", ">Lag"]}
+            columns={["Name", "State", "Diagnosis", "Assignor", ">Members", ">Lag"]}
             items={groups.filter(({ topics }) => topic === undefined || topics.includes(topic))}
             search={{ label: "Filter groups", text: (group) => group.name }}
             sort={{
@@ -63,6 +66,7 @@ export function GroupList({ topic }: { topic?: string }) {
                 <td>
                   <GroupState group={group} />
                 </td>
+                <DiagnosisCell finding={group.diagnosis && findingOf(group.diagnosis)} />
                 <td className="key">{escapeControls(group.protocol) || none}</td>
                 <td className="number">{count(group.memberCount)}</td>
                 <td className="number">{group.lag === undefined ? "Unknown" : count(group.lag)}</td>

@@ -294,14 +294,27 @@ export function MessageDetails(props: BrowserProps) {
 }
 
 function Details({ topic, actions, position, onClose }: BrowserProps & { position: string; onClose: () => void }) {
+  return (
+    <Dialog title={`Message in ${topic.name}`} className="drawer" onClose={onClose}>
+      <MessageView key={topic.topicId} topic={topic.name} position={position} actions={actions} />
+    </Dialog>
+  );
+}
+
+/** Fetches and shows the message at a position of the form "partition-offset". */
+export function MessageView({
+  topic,
+  position,
+  actions,
+}: { topic: string; position: string } & Pick<BrowserProps, "actions">) {
   const query = useQuery({
-    queryKey: ["message", String(topic.topicId), position],
+    queryKey: ["message", topic, position],
     queryFn: async ({ signal }) => {
       const [, partition, offset] = /^(\d+)-(\d+)$/.exec(position) ?? [];
       const message =
         offset &&
         (
-          await client.fetch(topic.name, {
+          await client.fetch(topic, {
             partition: Number(partition),
             offset: BigInt(offset),
             maxMessages: 1,
@@ -314,29 +327,27 @@ function Details({ topic, actions, position, onClose }: BrowserProps & { positio
     gcTime: 0,
   });
   return (
-    <Dialog title={`Message in ${topic.name}`} className="drawer" onClose={onClose}>
-      <div className="body">
-        <Loaded query={query}>
-          {(message) => (
-            <>
-              {actions?.(message)}
-              <Facts
-                items={{
-                  Partition: message.partition,
-                  Offset: message.offset,
-                  "Payload size": message.tombstone ? "None: a tombstone" : bytes(message.payload.length),
-                  Key: <code>{preview(message.key, Infinity) || none}</code>,
-                  Appended: time(message.appendTime, true),
-                  "Event time": time(message.eventTime, true),
-                }}
-              />
-              <Payload data={message.payload} fileName={`${topic.name}-${position}.bin`} />
-              <Attributes attributes={message.attributes} />
-            </>
-          )}
-        </Loaded>
-      </div>
-    </Dialog>
+    <div className="body">
+      <Loaded query={query}>
+        {(message) => (
+          <>
+            {actions?.(message)}
+            <Facts
+              items={{
+                Partition: message.partition,
+                Offset: message.offset,
+                "Payload size": message.tombstone ? "None: a tombstone" : bytes(message.payload.length),
+                Key: <code>{preview(message.key, Infinity) || none}</code>,
+                Appended: time(message.appendTime, true),
+                "Event time": time(message.eventTime, true),
+              }}
+            />
+            <Payload data={message.payload} fileName={`${topic}-${position}.bin`} />
+            <Attributes attributes={message.attributes} />
+          </>
+        )}
+      </Loaded>
+    </div>
   );
 }
 

@@ -1,20 +1,32 @@
-import { Mode, Permission, type SubscriptionPartition } from "@tapedeck/client/api";
-import { Rewind, UserRound } from "lucide-react";
+import { DiagnosisCause, Mode, Permission, type MemberInfo, type SubscriptionPartition } from "@tapedeck/client/api";
+import { Lock, Rewind, UserRound } from "lucide-react";
 import { Link } from "wouter";
-import { diagnose } from "../data/diagnosis";
+import { describe, diagnose, namesCause } from "../data/diagnosis";
 import { max } from "../data/messages";
 import { isUnavailable, useSubscription, type SubscriptionState } from "../data/queries";
-import { client } from "../data/session";
-import { count, duration, labels, none, plural, sum, time } from "../format";
+import { client, usePermission } from "../data/session";
+import { setWarnings, useWarnings } from "../data/warnings";
+import { count, duration, escapeControls, labels, none, plural, sum, time } from "../format";
 import { Chart } from "../ui/Chart";
+import { FindingNotice } from "../ui/Diagnosis";
 import { Action, DeleteAction } from "../ui/dialog";
 import { Bar, Card, Facts, Name, Page, Stats } from "../ui/layout";
 import { Badge, current, Empty, Loaded, Notice } from "../ui/status";
 import { PagedTable } from "../ui/table";
+import { BreakerCard, DeliveryActions } from "./Delivery";
 import { EditSubscription } from "./EditSettings";
+import { MessageView } from "./Messages";
 import { PushCard } from "./Push";
 import { Replay } from "./Replay";
-import { fullName, hasFilter, modeName, SubscriptionStatus, topicOf, totalLag } from "./Subscriptions";
+import {
+  defaultStuckAfter,
+  fullName,
+  hasFilter,
+  modeName,
+  SubscriptionStatus,
+  topicOf,
+  totalLag,
+} from "./Subscriptions";
 
 type Props = { state: SubscriptionState };
 
@@ -36,6 +48,7 @@ export function SubscriptionPage({ name }: { name: string }) {
           with its cursors and snapshots, and stops its consumers. The topic keeps its messages.
         </p>
       </DeleteAction>
+      <DeliveryActions state={loaded} />
       <Action label="Replay" Icon={Rewind} primary needs={[Permission.MANAGE, name]}>
         <Replay state={loaded} />
       </Action>
@@ -51,11 +64,12 @@ export function SubscriptionPage({ name }: { name: string }) {
       <Loaded query={query}>
         {(state) => (
           <>
-            {diagnose(state).map(({ tone, label, text }) => (
-              <Notice key={label} tone={tone} title={label}>
-                {text}
-              </Notice>
+            {/* After a failed refresh, an old "keeping up" must not stay. */}
+            {(query.error ? diagnose(state) : describe(state)).map((finding) => (
+              <FindingNotice key={finding.label} finding={finding} />
             ))}
+            <Warnings name={name} />
+            <DiagnosedMessage state={state} />
             <Stats
               items={{
                 Lag: [totalLag(state), "Messages after the cursors"],
@@ -67,6 +81,7 @@ export function SubscriptionPage({ name }: { name: string }) {
                 Redeliveries: [count(sum(state.partitions, (p) => p.redeliveries)), "Nacks and expired leases"],
               }}
             />
+            {state.breaker && <BreakerCard state={state} breaker={state.breaker} />}
             <Card title="Lag" note="Recorded while this page is open">
               <Chart samples={state.lagHistory} unit="messages" />
             </Card>
@@ -81,12 +96,62 @@ export function SubscriptionPage({ name }: { name: string }) {
   );
 }
 
+function Warnings({ name }: { name: string }) {
+  const warnings = useWarnings(name);
+  if (warnings.length === 0) return null;
+  return (
+    <Notice tone="warn" title="Check the new settings">
+      <button className="link" onClick={() => setWarnings(name, [])}>
+        Dismiss
+      </button>
+      <ul>
+        {warnings.map((warning) => (
+          <li key={warning}>{escapeControls(warning)}</li>
+        ))}
+      </ul>
+    </Notice>
+  );
+}
+
+/** Shows the message that the diagnosis is about. */
+function DiagnosedMessage({ state }: Props) {
+  const topic = topicOf(state);
+  const mayRead = usePermission(Permission.CONSUME, topic);
+  const { partition, offset, alarm } = state.diagnosis ?? {};
+  if (partition === undefined || offset === undefined) return null;
+  const position = `${partition}-${offset}`;
+  return (
+    <Card title={alarm ? "Blocking message" : "Affected message"}>
+      {mayRead ? (
+        <MessageView key={position} topic={topic} position={position} />
+      ) : (
+        <Empty title={`Offset ${offset} of partition ${partition} is hidden`} Icon={Lock}>
+          <p>
+            Reading it requires the consume permission on <Name>{topic}</Name>.
+          </p>
+        </Empty>
+      )}
+    </Card>
+  );
+}
+
+function MemberStatus({ state, member }: Props & { member: MemberInfo }) {
+  if (member.stalledFor) return <Badge tone="bad">Stalled for {duration(member.stalledFor)}</Badge>;
+  if (member.spare)
+    return (
+      <Badge tone="plain" title="The topic has fewer partitions than the subscription has members">
+        Spare
+      </Badge>
+    );
+  return <Badge tone={state.diagnosis?.alarm ? "plain" : "good"}>Active</Badge>;
+}
+
 function Members({ state }: Props) {
   return (
     <Card title="Members">
       <PagedTable
         param="members"
-        columns={["Member", "Status", "Partitions", ">In flight", ">Last seen"]}
+        columns={["Member", "Status", "Address", "Principal", "Client", "Partitions", ">In flight", ">Last seen"]}
         items={state.members}
         empty={
           <Empty title="No consumer is connected" Icon={UserRound}>
@@ -99,15 +164,16 @@ function Members({ state }: Props) {
         {(member) => (
           <tr key={member.id}>
             <th scope="row">
-              {member.id} {member.static && <span className="chip plain">static</span>}
+              <Name>{member.id}</Name> {member.static && <span className="chip plain">static</span>}
             </th>
             <td>
-              {member.stalledFor ? (
-                <Badge tone="bad">Stalled for {duration(member.stalledFor)}</Badge>
-              ) : (
-                <Badge tone="good">Active</Badge>
-              )}
+              <MemberStatus state={state} member={member} />
             </td>
+            {[member.address, member.principal, member.clientVersion].map(escapeControls).map((text, i) => (
+              <td key={i} className="key" title={text}>
+                {text || none}
+              </td>
+            ))}
             <td className="key" title={member.partitions.join(", ")}>
               {state.mode === Mode.SHARED ? "All" : member.partitions.join(", ") || none}
             </td>
@@ -125,7 +191,21 @@ function onlyPartition(state: SubscriptionState, p: SubscriptionPartition): Subs
   const members =
     p.error || p.redeliveryIn || p.lag === 0n ? [] : state.members.filter(({ id }) => !p.owner || id === p.owner);
   const pushStatus = p.error || p.lag === 0n ? undefined : state.pushStatus;
-  return { ...state, partitions: [p], lag: p.lag, members, pushStatus };
+  const diagnosis = isAbout(state, p) ? state.diagnosis : undefined;
+  return { ...state, partitions: [p], lag: p.lag, members, pushStatus, diagnosis };
+}
+
+function isAbout({ diagnosis }: SubscriptionState, p: SubscriptionPartition): boolean {
+  if (!namesCause(diagnosis) || p.lag === 0n) return false;
+  const isGeneral = [DiagnosisCause.PAUSED, DiagnosisCause.FAILING].includes(diagnosis.cause);
+  return isGeneral || diagnosis.partition === p.partition;
+}
+
+function PartitionStatus({ state, partition }: Props & { partition: SubscriptionPartition }) {
+  const narrowed = onlyPartition(state, partition);
+  // An alarm names only the worst partition, so another one with a backlog may have the same problem.
+  const isInDoubt = state.diagnosis?.alarm && partition.lag > 0n && diagnose(narrowed).length === 0;
+  return isInDoubt ? <Badge tone="plain">Has a backlog</Badge> : <SubscriptionStatus state={narrowed} />;
 }
 
 function Partitions({ state }: Props) {
@@ -140,7 +220,7 @@ function Partitions({ state }: Props) {
           <tr key={p.partition}>
             <th scope="row">{p.partition}</th>
             <td>
-              <SubscriptionStatus state={onlyPartition(state, p)} />
+              <PartitionStatus state={state} partition={p} />
             </td>
             <td>{p.owner || none}</td>
             <td>
@@ -197,6 +277,8 @@ function Settings({ state }: Props) {
           ) : (
             "None"
           ),
+          "Circuit breaker": state.circuitBreaker ? "On" : "Off",
+          "Stuck after": duration(state.stuckAfter ?? defaultStuckAfter),
           "In-flight limit": state.maxInFlight ? count(state.maxInFlight) : "Unlimited",
           Expires: state.expireWhenUnusedIn ? `When unused for ${duration(state.expireWhenUnusedIn)}` : "Never",
           Labels: labels(state.labels),

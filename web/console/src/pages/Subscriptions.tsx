@@ -1,11 +1,15 @@
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { Mode, Permission, type GetSubscriptionResponse, type Subscription } from "@tapedeck/client/api";
 import { Plus } from "lucide-react";
 import { useState } from "react";
 import { Link, useLocation } from "wouter";
-import { diagnose } from "../data/diagnosis";
+import { describe, diagnose } from "../data/diagnosis";
 import { isUnavailable, listPollMs, useSubscription, useSubscriptions, useTopics } from "../data/queries";
 import { client } from "../data/session";
+import { parseDuration, parseField } from "../data/units";
+import { setWarnings } from "../data/warnings";
 import { count, duration, nameHint, none } from "../format";
+import { DiagnosisCell } from "../ui/Diagnosis";
 import { Action, Field, FormDialog } from "../ui/dialog";
 import { Card, Name, Page } from "../ui/layout";
 import { Badge, EmptyList, Loaded, Unknown } from "../ui/status";
@@ -18,6 +22,10 @@ export const totalLag = ({ partitions, lag }: GetSubscriptionResponse) =>
 
 /** An update removes a filter by setting it to "true". */
 export const hasFilter = ({ filter }: { filter?: string }) => !!filter && filter !== "true";
+
+export const defaultStuckAfter = durationFromMs(300_000);
+export const breakerHint = "Uses no attempts while every message fails";
+export const stuckAfterHint = "A handler that runs longer is an alarm";
 
 export function modeName({ mode, keyOrdered }: Subscription | GetSubscriptionResponse): string {
   return mode !== Mode.SHARED ? "Ordered" : keyOrdered ? "Shared, ordered by key" : "Shared";
@@ -38,7 +46,7 @@ export function SubscriptionList({ topic }: { topic?: string }) {
       {(subscriptions) => (
         <Card>
           <PagedTable
-            columns={["Name", "Status", "Mode", ">Members", ">Lag", ">Oldest unacked"]}
+            columns={["Name", "Status", "Diagnosis", "Mode", ">Members", ">Lag", ">Oldest unacked"]}
             items={subscriptions}
             search={{ label: "Filter subscriptions", text: fullName }}
             sort={{ Lag: lagOf }}
@@ -75,6 +83,7 @@ function SubscriptionRow({ subscription }: { subscription: Subscription }) {
         </Link>
       </th>
       <td>{data && !error ? <SubscriptionStatus state={data} /> : <Unknown error={error} />}</td>
+      <DiagnosisCell finding={data && !error ? describe(data)[0] : undefined} />
       <td>{modeName(subscription)}</td>
       <td className="number">{data ? count(data.members.length) : none}</td>
       <td className="number">{data ? totalLag(data) : none}</td>
@@ -84,7 +93,8 @@ function SubscriptionRow({ subscription }: { subscription: Subscription }) {
 }
 
 export function SubscriptionStatus({ state }: { state: GetSubscriptionResponse }) {
-  const [finding] = diagnose(state);
+  const findings = diagnose(state);
+  const finding = findings.find(({ tone }) => tone === "bad") ?? findings[0];
   if (finding)
     return (
       <Badge tone={finding.tone} title={finding.text}>
@@ -109,7 +119,8 @@ function CreateSubscription({ topic }: { topic?: string }) {
   const topics = useTopics().data;
   const create = async (field: (name: string) => string) => {
     const id = { topic: topic ?? field("topic"), name: field("name") };
-    await client.admin.createSubscription({
+    const stuckAfter = field("stuckAfter").trim();
+    const { warnings } = await client.admin.createSubscription({
       ...id,
       mode: field("mode") === "ordered" ? Mode.ORDERED : Mode.SHARED,
       keyOrdered: field("mode") === "key",
@@ -119,7 +130,10 @@ function CreateSubscription({ topic }: { topic?: string }) {
       deadLetterTopic,
       maxDeliveryAttempts: Number(field("attempts")),
       push: pushUrl ? { url: pushUrl, signingSecret: field("secret") } : undefined,
+      circuitBreaker: field("breaker") === "on",
+      stuckAfter: stuckAfter ? parseField("Stuck after", stuckAfter, parseDuration) : undefined,
     });
+    setWarnings(fullName(id), warnings);
     navigate(`/subscriptions/${fullName(id)}`);
     return `Created ${fullName(id)}`;
   };
@@ -174,6 +188,17 @@ function CreateSubscription({ topic }: { topic?: string }) {
         </Field>
         <Field label="Maximum attempts">
           <input name="attempts" type="number" required min={1} defaultValue={5} disabled={!deadLetterTopic} />
+        </Field>
+      </div>
+      <div className="columns">
+        <Field label="Circuit breaker" hint={breakerHint}>
+          <select name="breaker">
+            <option>off</option>
+            <option>on</option>
+          </select>
+        </Field>
+        <Field label="Stuck after" hint={stuckAfterHint}>
+          <input name="stuckAfter" placeholder={duration(defaultStuckAfter)} />
         </Field>
       </div>
       <div className="columns">

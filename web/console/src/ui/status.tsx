@@ -17,7 +17,7 @@ export function Badge({ tone, title, children }: { tone: Tone; title?: string; c
 export function Notice({ tone, title, children }: { tone: Tone; title?: string; children: ReactNode }) {
   return (
     <div className={`notice ${tone}`} role={tone === "bad" ? "alert" : "note"}>
-      {tone === "info" ? <Info /> : <TriangleAlert />}
+      {tone === "good" ? <CircleCheck /> : tone === "info" ? <Info /> : <TriangleAlert />}
       <div>
         {title && <strong>{title}. </strong>}
         {children}

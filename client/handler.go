@@ -14,8 +14,9 @@ import (
 
 // Causes with which a handler's context ends; see context.Cause.
 var (
-	// ErrLeaseLost means that another member may get the message's key: the time for a handover is up, or the
-	// subscriber has not reached its coordinator in time. An error that the handler then returns uses no attempt.
+	// ErrLeaseLost means that an operator has skipped the message, or that another member may get its key: the time
+	// for a handover is up, or the subscriber has not reached its coordinator in time. An error that the handler then
+	// returns uses no attempt.
 	ErrLeaseLost = errors.New("the message may be delivered to another member")
 	// ErrMaxExtension means that the handler has run for longer than WithMaxExtension allows.
 	ErrMaxExtension = errors.New("the handler has exceeded the limit on lease extension")

@@ -44,9 +44,15 @@ func toAssignment(a *tapedeckv1.Assignment) *call.Assignment {
 			TimeLeft:  p.GetTimeLeft().AsDuration(),
 		})
 	}
-	for _, set := range a.GetExpired() {
+	out.Expired = toPositions(a.GetExpired())
+	out.Skipped = toPositions(a.GetSkipped())
+	return out
+}
+
+func toPositions(sets []*tapedeckv1.DeliveredOffsets) (out []call.PartitionOffset) {
+	for _, set := range sets {
 		for _, offset := range set.GetOffsets() {
-			out.Expired = append(out.Expired,
+			out = append(out,
 				call.PartitionOffset{Partition: model.Partition(set.GetPartition()), Offset: model.Offset(offset)})
 		}
 	}

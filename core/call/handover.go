@@ -52,6 +52,8 @@ type Assignment struct {
 	// ValidFor counts from when the request was sent. That long, no other member gets this one's messages, except through
 	// a handover or a seek. It is 0 while leases are ending, and the request is then to be repeated.
 	ValidFor time.Duration
+	// Skipped lists the messages that an operator has recently skipped. It needs cluster version 6.
+	Skipped []PartitionOffset
 }
 
 // AssignedPartition is one partition of an Assignment.
@@ -116,6 +118,12 @@ func (m *Assignment) Code(c *wire.Codec) {
 	})
 	wire.Slice(c, &m.Expired, codePartitionOffset)
 	c.Duration(&m.ValidFor)
+}
+
+func assignmentFields() tagged.Fields[any] {
+	skipped := from(func(m *Assignment) *[]PartitionOffset { return &m.Skipped })
+	code := func(c *wire.Codec, list *[]PartitionOffset) { wire.Slice(c, list, codePartitionOffset) }
+	return tagged.Of(tagged.List(1, skipping, compat.V6, skipped, code))
 }
 
 func ackCursorsFields() tagged.Fields[any] {

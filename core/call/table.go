@@ -460,7 +460,7 @@ func responses() []row {
 		{call: is[RestoreStatus](), kind: 100, since: v2},
 		{call: is[RebalanceStatus](), kind: 120, since: v2, fields: rebalanceStatusFields()},
 		{call: is[GrantWatched](), kind: 147, since: v2},
-		{call: is[Assignment](), kind: 152, since: compat.V5},
+		{call: is[Assignment](), kind: 152, since: compat.V5, fields: assignmentFields()},
 		{call: is[WatchChanges](), kind: 155, since: compat.V5},
 		{call: is[DeliveryPaused](), kind: 157, since: compat.V6},
 		{call: is[RecoveryStatus](), kind: 162, since: compat.V5, fields: recoveryStatusFields()},

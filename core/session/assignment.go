@@ -24,6 +24,7 @@ func (c *Consumer) AssignmentChanges() []AssignmentChange {
 // assign acts on the assignment in a heartbeat's response.
 func (c *Consumer) assign(now model.Mono, a *call.Assignment) {
 	c.handlers.generation = a.Generation
+	c.handlers.skipped = a.Skipped
 	c.handlers.prompted = max(c.handlers.prompted, a.Generation)
 	if c.cfg.Shared {
 		c.assignShared(a)
@@ -140,6 +141,7 @@ func (c *Consumer) gain(p model.Partition) {
 func (c *Consumer) noteGeneration(g model.Generation) {
 	if c.cfg.Handover && g > c.handlers.prompted {
 		c.handlers.prompted = g
+		c.handlers.skipped = nil // a seek can bring them back
 		c.beatNow = true
 	}
 }

@@ -32,6 +32,7 @@ type handlers struct {
 	prompted   model.Generation // the highest one for which an assignment was requested or received
 	changes    []AssignmentChange
 	moving     []*track
+	skipped    []call.PartitionOffset // as of the last assignment
 
 	partitions map[model.Partition]*ownership
 	order      []*ownership // by first use
@@ -181,8 +182,12 @@ func (c *Consumer) Start(now model.Mono, d *Delivery) Admission {
 }
 
 // HandlerDeadline returns when the handler of a running message must stop, because another member may then get its key.
-// Any Done can move the deadline in either direction. It is Never for a message that needs no order.
+// Any Done can move the deadline in either direction. It is Never for a message that needs no order, unless an
+// operator has skipped it.
 func (c *Consumer) HandlerDeadline(d *Delivery) model.Mono {
+	if slices.Contains(c.handlers.skipped, call.PartitionOffset{Partition: d.Partition, Offset: d.Offset}) {
+		return 0
+	}
 	if !d.running {
 		return model.Never
 	}

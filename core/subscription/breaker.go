@@ -94,7 +94,7 @@ func (s *subscription) judge(at place, exempt bool, why reason) reason {
 	why.excused = !s.breaker.Fail(breaker.Failure{
 		Message:      call.PartitionOffset{Partition: at.partition, Offset: at.offset},
 		Final:        final,
-		Inconclusive: isBystander || at.offset < part.succeededTo,
+		Inconclusive: isBystander || why.deferred || at.offset < part.succeededTo,
 	})
 	return why
 }
@@ -134,7 +134,7 @@ func (s scope) controlDue(h host.Group) command {
 		return &breakerCommand{id: st.id, action: breakerEnable}
 	case !t.breaker && st.breaker.Enabled:
 		return &breakerCommand{id: st.id, action: breakerDisable}
-	case h.Now() >= gate.TripAt():
+	case gate.MustOpen(h.Now(), s.m.delivery(st).oldestLease):
 		return &breakerCommand{id: st.id, action: breakerOpen}
 	case gate.MustClose():
 		return &breakerCommand{id: st.id, action: breakerClose, leased: s.m.delivery(st).leasedEnds()}
@@ -159,7 +159,8 @@ func (s scope) forceDeadLetter(h host.Group, t *terms) command {
 	if f.failures() < t.attempts || isLeased {
 		return nil
 	}
-	return &skipMessageCommand{id: s.st.id, at: *at, cause: causeBreaker, fence: s.st.partitions[at.partition].fence}
+	return &skipMessageCommand{id: s.st.id, at: *at, cause: causeBreaker, lastError: f.lastError(),
+		fence: s.st.partitions[at.partition].fence}
 }
 
 // syncBreaker updates the leader's memory after entries that may have changed the breaker or ended probes.
@@ -245,6 +246,7 @@ func (m *Machine) breakerApplied(h host.Group, c *breakerCommand) {
 		if c.action == breakerOpen && st.breaker.Open {
 			h.Note(fmt.Sprintf("subscription %s: the circuit breaker is open, because messages fail and none succeeds", st.ref))
 		} else if c.action == breakerClose {
+			m.lead.subscription(c.id).health.Resumed(h.Now())
 			h.Info(fmt.Sprintf("subscription %s: the circuit breaker is closed, because a probe has succeeded", st.ref))
 		}
 	}

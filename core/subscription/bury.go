@@ -305,7 +305,7 @@ func letterAttributes(h host.Group, st *subscription, p model.Partition, res *ex
 	if f.cause != causeUnknown {
 		added[AttributeCause] = causeNames[f.cause]
 	}
-	if f.text != "" && f.cause != causeSkipped {
+	if f.text != "" {
 		added[AttributeError] = f.text
 	}
 	// The publisher's values would pass for the broker's.

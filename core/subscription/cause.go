@@ -165,7 +165,7 @@ func (f *failure) record(why reason) {
 	if f.cause, f.text = why.cause, ""; f.exhausted(why.attempts) {
 		f.text = why.text
 	}
-	f.note = nil
+	f.note, f.skippedBy = nil, ""
 	f.deferred = why.deferred
 	if why.deferred {
 		f.since = 0
@@ -193,7 +193,7 @@ func (f *failure) describe(limit uint32) string {
 	case causeRejected:
 		what = "rejected"
 	case causeSkipped:
-		return "skipped by " + cmp.Or(f.text, "an operator")
+		return "skipped by " + cmp.Or(f.skippedBy, "an operator")
 	case causeBreaker:
 		return fmt.Sprintf("given up by the circuit breaker after %d failures, to try the next message", f.failures())
 	default:

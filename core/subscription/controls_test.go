@@ -52,8 +52,11 @@ func offsets(from, to model.Offset) (all []model.Offset) {
 // trip leases offsets 0 to 19, and fails the first five.
 func (b *bench) trip() *call.Delivered {
 	d := b.draw("a", 0, 20, 100)
+	b.pass(time.Millisecond)
 	b.giveBack("a", d, 0, offsets(0, breaker.Threshold)...)
-	b.pass(time.Second)
+	b.pass(20 * time.Second)
+	b.wantBreaker(call.BreakerClosed, breaker.Budget) // the other handlers may still succeed
+	b.pass(10 * time.Second)
 	b.wantBreaker(call.BreakerOpen, breaker.Budget)
 	return d
 }
@@ -152,9 +155,65 @@ func TestProbesTryDifferentMessagesAndRecoveryIsGradual(t *testing.T) {
 	}
 }
 
+func TestDelaysThatWereAskedForDoNotOpenTheBreaker(t *testing.T) {
+	b := controlBench(t, 1, sharedWithBreaker(5))
+	b.giveBack("a", b.draw("a", 0, 20, 100), time.Hour, offsets(0, 20)...)
+	b.pass(time.Minute)
+	b.wantBreaker(call.BreakerClosed, breaker.Budget)
+}
+
+func TestProbesGoOnWhileEarlierOnesHang(t *testing.T) {
+	b := controlBench(t, 1, sharedWithBreaker(5))
+	b.trip()
+	for range 20 {
+		b.probe()
+	}
+	d, offset := b.probe()
+	b.ackEach("a", d.Generation, offset)
+	b.wantBreaker(call.BreakerRecovering, breaker.Budget)
+}
+
+func TestLateAckOfAProbeClosesTheBreaker(t *testing.T) {
+	b := controlBench(t, 1, sharedWithBreaker(5))
+	b.trip()
+	d, offset := b.probe()
+	b.pass(9 * time.Minute)
+	must[*call.Empty](b, &call.Heartbeat{Target: target(), Member: "a"})
+	b.pass(2 * time.Minute)
+	b.ackEach("a", d.Generation, offset)
+	b.wantBreaker(call.BreakerRecovering, breaker.Budget)
+}
+
+func TestUntriedPartitionIsProbedFirst(t *testing.T) {
+	const healthy = 8
+	b := controlBench(t, healthy+1, model.SubscriptionSettings{CircuitBreaker: model.On})
+	g := b.grant("a", 0).Generation
+	for p := range model.Partition(healthy) {
+		b.deliver("a", g, 0, span(p, 0, 1))
+		must[*call.Acked](b, &call.NackCursors{Target: target(), Member: "a", Generation: g, Offsets: at(p, 0)})
+	}
+	b.deliver("a", g, 0, span(0, 0, 1)) // it is the turn of partition 1
+	must[*call.Acked](b, &call.NackCursors{Target: target(), Member: "a", Generation: g, Offsets: at(0, 0)})
+	b.pass(time.Second)
+	b.pass(breaker.MaxProbeInterval)
+	b.wantRanges(b.pull("a", 0, 3).Ranges, span(healthy, 0, 1))
+}
+
+func TestPausedTimeIsNotHeldAgainstTheConsumers(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{})
+	b.grant("a", 0)
+	must[*call.DeliveryPaused](b, &call.PauseDelivery{Target: target()})
+	b.pass(5 * time.Minute)
+	must[*call.DeliveryPaused](b, &call.PauseDelivery{Target: target(), Resume: true})
+	if d := b.described(); d.Cursors[0].Health.IdleFor != 0 || d.Health.Window != 0 {
+		t.Fatalf("%+v", d)
+	}
+}
+
 func TestBudgetSurvivesAFailoverAndOnlyASuccessRefillsIt(t *testing.T) {
 	b := controlBench(t, 1, sharedWithBreaker(1))
-	d := b.draw("a", 0, 30, 100)
+	d := b.draw("a", 0, 31, 100)
+	b.ackEach("a", d.Generation, 30) // only the budget protects the earlier ones
 	b.giveBack("a", d, 0, offsets(0, 7)...)
 	b.failover()
 	b.giveBack("a", d, 0, offsets(7, 30)...)

@@ -64,6 +64,8 @@ type delivery interface {
 	// firstLease and leaseOf return the zero value if there is no such lease.
 	firstLease(p model.Partition) health.Lease
 	leaseOf(at place) health.Lease
+	// oldestLease returns when it began, or model.Never.
+	oldestLease() model.Mono
 	// leasedEnds returns where the leases end that Apply does not know of.
 	leasedEnds() []place
 

@@ -33,6 +33,7 @@ func (m *Machine) serveReport(h host.Group, w *wait, st *subscription, ls *leadS
 		return
 	}
 	assignment.Expired = extended.expired
+	assignment.Skipped = ls.skips.list(h.Now(), t.session)
 	if req.Extension != 0 {
 		assignment.ValidFor = min(assignment.ValidFor, req.Extension)
 	}

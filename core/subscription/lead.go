@@ -68,6 +68,7 @@ type leadSubscription struct {
 	slowReads map[model.Partition]slowRead
 	health    health.Tracker
 	resumeAt  model.Mono // the end of a pause
+	skips     recentSkips
 	gate      breaker.Gate
 	blocking  *place // the last probe, if it has failed again and holds up other messages
 }

@@ -49,7 +49,10 @@ func (m *Machine) seekApplied(h host.Group, p *proposal, id model.SubscriptionID
 	if st := m.state.subscriptions[id]; st != nil && out.err == nil {
 		t := m.terms(h, id)
 		m.delivery(st).seeked(&t)
-		m.lead.subscription(id).health.Reset()
+		ls := m.lead.subscription(id)
+		ls.health.Reset()
+		ls.gate.ForgetProbes()
+		ls.skips = recentSkips{}
 	}
 	for _, w := range p.waits {
 		resp := &call.Moved{Generation: out.generation}

@@ -138,6 +138,10 @@ func (s scope) describeHealth(h host.Group, d *call.Description) {
 		p, part := model.Partition(i), &s.st.partitions[i]
 		facts := s.ls.health.Describe(now, p)
 		facts.AckedAhead = part.ackedAhead()
+		if s.st.shared() {
+			seen := uint64(part.edge()-part.cursor) - part.acked.within(part.cursor, part.edge())
+			facts.Waiting = seen - part.leased()
+		}
 		facts.Failed = part.describeFailed(age)
 		if facts.Running.Present {
 			facts.Running.Member = s.st.nameOf(s.ls.health.First(p).Holder)
@@ -207,6 +211,16 @@ func (d *orderedDelivery) leaseOf(at place) health.Lease {
 	return health.Lease{}
 }
 
+func (d *orderedDelivery) oldestLease() model.Mono {
+	oldest := model.Never
+	for p := range d.st.partitions {
+		if lease := d.firstLease(model.Partition(p)); lease.Holder != 0 {
+			oldest = min(oldest, lease.Since)
+		}
+	}
+	return oldest
+}
+
 func (d *orderedDelivery) leasedEnds() (ends []place) {
 	for i := range d.st.partitions {
 		p := model.Partition(i)
@@ -234,6 +248,19 @@ func (d *sharedDelivery) leaseOf(at place) health.Lease {
 		return health.Lease{}
 	}
 	return health.Lease{Holder: part.slots[i].session, Offset: at.offset, Since: part.slots[i].since}
+}
+
+func (d *sharedDelivery) oldestLease() model.Mono {
+	oldest := model.Never
+	for p := range d.st.partitions {
+		slots := d.st.partitions[p].slots
+		for i := range slots {
+			if slots[i].expires() {
+				oldest = min(oldest, slots[i].since)
+			}
+		}
+	}
+	return oldest
 }
 
 // leasedEnds has nothing to add, because Apply knows the leases.

@@ -169,6 +169,9 @@ func (d *orderedDelivery) grant(h host.Group, _ *wait, req *call.Grant, t *terms
 	}
 	allowed := d.allowance(req.Member, t)
 	first, _ := slices.BinarySearch(owned, s.next)
+	if t.probing {
+		owned, first = d.probeOrder(owned, first), 0
+	}
 	if allowed.member > 0 {
 		resp.Ranges = slices.Grow(resp.Ranges, len(owned))
 	}
@@ -196,10 +199,23 @@ func (d *orderedDelivery) grant(h host.Group, _ *wait, req *call.Grant, t *terms
 		resp.Acked, r.To = d.st.partitions[p].tell(resp.Acked, r, maxTold)
 		resp.Ranges = append(resp.Ranges, r)
 	}
-	if len(resp.Ranges) > 0 {
+	if len(resp.Ranges) > 0 && !t.probing {
 		s.next = resp.Ranges[0].Partition + 1
 	}
 	return resp, nil
+}
+
+// probeOrder rotates a member's partitions, and moves those to the end whose first message has failed.
+func (d *orderedDelivery) probeOrder(owned []model.Partition, first int) []model.Partition {
+	var untried, failed []model.Partition
+	for _, p := range slices.Concat(owned[first:], owned[:first]) {
+		if part := &d.st.partitions[p]; part.failure(part.cursor) == nil {
+			untried = append(untried, p)
+		} else {
+			failed = append(failed, p)
+		}
+	}
+	return append(untried, failed...)
 }
 
 // manyMessages is what a pull brings at most that names no number.

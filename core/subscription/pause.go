@@ -80,6 +80,7 @@ func (m *Machine) pauseApplied(h host.Group, p *proposal, c *pauseCommand, out o
 		if st.pause.on && !out.wasPaused {
 			h.Info(fmt.Sprintf("subscription %s is paused", st.ref))
 		} else if !st.pause.on && out.wasPaused {
+			m.lead.subscription(c.id).health.Resumed(h.Now())
 			h.Info(fmt.Sprintf("subscription %s is resumed", st.ref))
 		}
 	}

@@ -3,6 +3,7 @@ package subscription
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
@@ -13,12 +14,13 @@ import (
 // skipMessageCommand gives up on one message, for an operator or for the circuit breaker. Unless it discards the
 // message, it only marks it as exhausted, and the usual steps then move it to the dead letters.
 type skipMessageCommand struct {
-	id      model.SubscriptionID
-	at      place
-	cause   cause // causeSkipped or causeBreaker
-	discard bool
-	by      string
-	fence   model.Generation // for the breaker, whose judgment a seek or another owner makes void
+	id        model.SubscriptionID
+	at        place
+	cause     cause // causeSkipped or causeBreaker
+	discard   bool
+	by        string
+	lastError string           // from the leader's note
+	fence     model.Generation // for the breaker, whose judgment a seek or another owner makes void
 }
 
 func (*skipMessageCommand) kind() kind { return kindSkipMessage }
@@ -32,6 +34,7 @@ func (v *skipMessageCommand) Code(c *wire.Codec) {
 	}
 	c.Bool(&v.discard)
 	wire.String(c, &v.by)
+	wire.String(c, &v.lastError)
 	wire.Uint(c, &v.fence)
 }
 
@@ -64,12 +67,13 @@ func (v *skipMessageCommand) apply(s *state) outcome {
 		part.failed = slices.Insert(part.failed, part.failedAt(offset), failure{offset: offset})
 	}
 	f := part.failure(offset)
-	f.cause, f.text = v.cause, v.by
+	f.cause, f.text = v.cause, v.lastError
+	f.skippedBy = v.by
 	f.notBefore, f.until = 0, 0
 	return outcome{}
 }
 
-// revoke ends a message's lease without using an attempt, so that its handler is canceled. Leases of ordered mode
+// revoke ends a message's lease without using an attempt, so that its member goes on. Leases of ordered mode
 // are not replicated, so there the partition gets a new fence, as after a seek.
 func (s *subscription) revoke(at place) {
 	part := &s.partitions[at.partition]
@@ -84,14 +88,57 @@ func (s *subscription) revoke(at place) {
 	}
 }
 
+// recentSkips are the messages that an operator has skipped, for the members whose handlers may still run.
+// A failover forgets them.
+type recentSkips struct {
+	messages []call.PartitionOffset
+	latest   model.Mono
+}
+
+const maxRecentSkips = 64
+
+func (r *recentSkips) add(now model.Mono, at place) {
+	if len(r.messages) == maxRecentSkips {
+		r.messages = r.messages[1:]
+	}
+	r.messages = append(r.messages, call.PartitionOffset{Partition: at.partition, Offset: at.offset})
+	r.latest = now
+}
+
+// list returns them until every member has sent a heartbeat or lost its session.
+func (r *recentSkips) list(now model.Mono, session time.Duration) []call.PartitionOffset {
+	if now > r.latest.Add(2*session) {
+		r.messages = nil
+	}
+	return slices.Clone(r.messages)
+}
+
 func (m *Machine) serveSkip(h host.Group, w *wait, st *subscription, req *call.SkipDelivery) {
+	if err := st.inRange(req.Partition); err != nil {
+		m.confirm(h, w, nil, err)
+		return
+	}
 	m.hold(w)
 	m.proposeFor(h, &skipMessageCommand{id: st.id, at: place{req.Partition, req.Offset}, cause: causeSkipped,
-		discard: req.Discard, by: req.By}, w)
+		discard: req.Discard, by: req.By, lastError: st.partitions[req.Partition].failure(req.Offset).lastError()}, w)
+}
+
+// lastError returns the handler's last error, if this leader knows it. f may be nil.
+func (f *failure) lastError() string {
+	switch {
+	case f == nil:
+		return ""
+	case f.note != nil:
+		return f.note.text
+	}
+	return f.text
 }
 
 func (m *Machine) skipMessageApplied(h host.Group, p *proposal, c *skipMessageCommand, out outcome) {
 	if c.cause != causeBreaker {
+		if out.err == nil {
+			m.lead.subscription(c.id).skips.add(h.Now(), c.at)
+		}
 		m.finish(h, p.waits[0], &call.Empty{}, out.err)
 		m.advance(h, c.id)
 		return

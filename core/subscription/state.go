@@ -111,12 +111,13 @@ type failure struct {
 	notBefore model.Wall
 	until     model.Mono
 	cause     cause  // of the last attempt
-	text      string // the consumer's error, if that attempt was the last one allowed; who skipped it
+	text      string // the consumer's error, if that attempt was the last one allowed
 
 	// These are recorded from cluster version 6 on.
-	excused  uint32     // failures that used no attempt
-	since    model.Wall // of the first failure after the last deferral, by the age clock
-	deferred bool       // the last nack asked for a delay, and reported no error
+	excused   uint32     // failures that used no attempt
+	since     model.Wall // of the first failure after the last deferral, by the age clock
+	deferred  bool       // the last nack asked for a delay, and reported no error
+	skippedBy string     // the principal, with causeSkipped
 
 	// The leader's notes.
 	note          *failureNote
@@ -314,6 +315,7 @@ func (s *subscription) codeControls(c *wire.Codec) {
 			wire.Uint(c, &part.failed[i].excused)
 			wire.Int(c, &part.failed[i].since)
 			c.Bool(&part.failed[i].deferred)
+			wire.String(c, &part.failed[i].skippedBy)
 		}
 	}
 }

@@ -1,7 +1,7 @@
 // Package breaker is the circuit breaker of a subscription. It tells an outage of the consumer, in which different
 // messages fail and none succeeds, from a poison message, which fails while others succeed.
 //
-//	closed -> open        State.Tripping has held for a second
+//	closed -> open        State.Tripping has held for a second, and older deliveries have ended or had 30 seconds
 //	open -> recovering    a probe is acknowledged
 //	recovering -> closed  the delivery rate has doubled for about five seconds
 //

@@ -2,7 +2,6 @@ package breaker
 
 import (
 	"math"
-	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -16,10 +15,13 @@ const (
 	// tripDelay leaves time for a success. Clients send nacks at once but collect acks, so a healthy consumer
 	// can report several failures in a row.
 	tripDelay = time.Second
+	// maxTripDelay bounds the wait for handlers that were already running. Bad messages fail faster than long
+	// jobs succeed.
+	maxTripDelay = 30 * time.Second
 
 	firstProbeInterval = time.Second
-	// maxProbes bounds the probes whose handlers have not ended.
-	maxProbes = 10
+	// maxProbes bounds the remembered probes. The ack of an older one does not close the breaker.
+	maxProbes = 128
 	// turnDelay is the most that a member waits for its probe, so that members take turns.
 	turnDelay = time.Second
 
@@ -36,14 +38,15 @@ const (
 type Probe struct {
 	call.PartitionOffset
 	Failures uint32 // of the message before this delivery
+	ended    bool   // its lease has, but a late ack still shows a success
 }
 
 // Gate is a leader's memory of a breaker. The zero value limits nothing.
 type Gate struct {
-	tripAt model.Mono // 0: the breaker is not tripping
+	trippingSince, tripAt model.Mono // 0: the breaker is not tripping
 
 	schedule  Schedule
-	probes    []Probe    // in flight
+	probes    []Probe    // the oldest first
 	sent      uint64     // probes, which are numbered from 1
 	forceFrom model.Mono // the opening, or the last forced dead letter
 	succeeded bool       // a probe has, so the breaker must close
@@ -67,11 +70,24 @@ func (g *Gate) Sync(s *State, now model.Mono) {
 	case !s.Tripping():
 		g.tripAt = 0
 	case g.tripAt == 0:
-		g.tripAt = now.Add(tripDelay)
+		g.trippingSince, g.tripAt = now, now.Add(tripDelay)
 	}
 }
 
-// TripAt returns when the breaker must open, or model.Never.
+// MustOpen reports whether a tripping breaker has waited long enough. oldestLease returns the start of the
+// subscription's oldest lease, or model.Never.
+func (g *Gate) MustOpen(now model.Mono, oldestLease func() model.Mono) bool {
+	if now < g.TripAt() {
+		return false
+	}
+	if now < g.trippingSince.Add(maxTripDelay) && oldestLease() < g.trippingSince {
+		g.tripAt = now.Add(tripDelay)
+		return false
+	}
+	return true
+}
+
+// TripAt returns when to call MustOpen, or model.Never.
 func (g *Gate) TripAt() model.Mono {
 	if g.tripAt == 0 {
 		return model.Never
@@ -106,7 +122,7 @@ func (g *Gate) probeAt(lastProbe uint64) model.Mono {
 func (g *Gate) Quota(now model.Mono, lastProbe uint64) uint64 {
 	switch {
 	case g.schedule.Active():
-		if now >= g.probeAt(lastProbe) && len(g.probes) < maxProbes {
+		if now >= g.probeAt(lastProbe) {
 			return 1
 		}
 		return 0
@@ -146,6 +162,9 @@ func (g *Gate) Delivered(now model.Mono, messages uint64) {
 
 // ProbeSent notes a probe and returns its number.
 func (g *Gate) ProbeSent(now model.Mono, p Probe) uint64 {
+	if len(g.probes) == maxProbes {
+		g.probes = g.probes[1:]
+	}
 	g.probes = append(g.probes, p)
 	g.schedule.Postpone(now, firstProbeInterval)
 	g.sent++
@@ -162,8 +181,17 @@ func (g *Gate) Acked(covers func(call.PartitionOffset) bool) {
 	}
 }
 
-// EndProbes forgets the probes for which hasEnded is true.
-func (g *Gate) EndProbes(hasEnded func(Probe) bool) { g.probes = slices.DeleteFunc(g.probes, hasEnded) }
+// EndProbes calls hasEnded for each probe until that has returned true.
+func (g *Gate) EndProbes(hasEnded func(Probe) bool) {
+	for i := range g.probes {
+		if p := &g.probes[i]; !p.ended {
+			p.ended = hasEnded(*p)
+		}
+	}
+}
+
+// ForgetProbes follows a seek, after which an ack of the same offset belongs to another delivery.
+func (g *Gate) ForgetProbes() { g.probes = nil }
 
 // MayForce reports whether it is time to dead-letter a message that blocks all others.
 func (g *Gate) MayForce(s *State, now model.Mono) bool {

@@ -61,6 +61,9 @@ func (s *State) Fail(f Failure) (usesAttempt bool) {
 	if !f.Final {
 		return true
 	}
+	if !f.Inconclusive && len(s.streak) >= Threshold {
+		return false // the next success, or the opening, decides
+	}
 	if s.spent >= Budget {
 		s.refused = true
 		return false

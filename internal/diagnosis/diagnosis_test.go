@@ -71,7 +71,7 @@ func TestCauses(t *testing.T) {
 		"a long job hides no stuck message": {func(s *sample) { s.runs(time.Minute); s.fails(5, time.Hour, "") }, Stuck, true,
 			"attempt 5 on worker-7 failed"},
 		"outage": {func(s *sample) { s.Description.Health.Failing = outage; s.fails(9, time.Minute, "") }, Failing, true,
-			"Every message has been failing for 60s, last error: refused."},
+			"Messages have been failing for 60s and none succeeds, last error: refused."},
 		"one burst of failures": {func(s *sample) {
 			s.Description.Health.Failing = call.FailureRun{Messages: 5, For: time.Minute, LastAgo: time.Minute}
 		}, Retrying, false, "failing for 60s"},
@@ -100,6 +100,20 @@ func TestCauses(t *testing.T) {
 			s.flows(0, 900)
 			s.p.Health.Deferred, s.p.Obstacle = true, call.Obstacle{Kind: call.ObstacleDelay, Delay: time.Hour}
 		}, Delayed, false, "as its consumer has asked"},
+		"a delay hides no slow consumer": {func(s *sample) {
+			s.flows(30, 90)
+			s.Subscription.Settings.Mode, s.p.Health.Deferred, s.p.Health.Waiting = model.ModeShared, true, 1
+		}, TooSlow, true, "too slow"},
+		"all shared messages are delayed": {func(s *sample) {
+			s.flows(0, 90)
+			s.Subscription.Settings.Mode, s.p.Health.Deferred, s.p.Health.Waiting = model.ModeShared, true, 100
+			s.p.Obstacle = call.Obstacle{Kind: call.ObstacleDelay, Delay: time.Hour}
+		}, Delayed, false, "as its consumer has asked"},
+		"probes that hang": {func(s *sample) {
+			s.Description.Health.Breaker.State = call.BreakerOpen
+			s.fails(0, time.Hour, "")
+			s.runs(time.Hour)
+		}, Hung, true, "Restart that consumer"},
 		"limit": {func(s *sample) { s.flows(30, 90); s.p.Leased, s.Subscription.Settings.MaxInFlight = 1, 1 }, Limit, true,
 			"max_in_flight allows only 1 message in flight"},
 		"paused": {func(s *sample) {

@@ -24,7 +24,10 @@ func (s *subject) failing() *Diagnosis {
 	hasFailed := slices.ContainsFunc(s.Partitions, func(p call.SubscriptionPartition) bool {
 		return p.Lag > 0 && p.Health.Failed.Present
 	})
-	isOpen := breaker.State == call.BreakerOpen && hasFailed
+	hasDeferred := slices.ContainsFunc(s.Partitions, func(p call.SubscriptionPartition) bool {
+		return p.Lag > 0 && p.Health.Deferred
+	})
+	isOpen := breaker.State == call.BreakerOpen && (hasFailed || hasDeferred)
 	isWidespread := run.Messages >= failingMessages || run.Unavailable
 	// A single burst of failures can be followed by long jobs that succeed.
 	isLasting := run.For >= s.noticeAfter && run.For-run.LastAgo >= s.noticeAfter/2
@@ -38,9 +41,13 @@ func (s *subject) failing() *Diagnosis {
 		return nil
 	}
 
+	if hung := s.hung(); hung != nil && hung.Alarm && !isRecent {
+		return nil // the handlers no longer fail, because they do not end
+	}
+
 	d := &Diagnosis{Cause: Failing, Alarm: true, Duration: max(run.For, breaker.OpenFor), Member: run.Member,
 		LastError: run.Error}
-	d.Summary = "Every message has been failing for " + FormatDuration(d.Duration)
+	d.Summary = "Messages have been failing for " + FormatDuration(d.Duration) + " and none succeeds"
 	d.Advice = "Fix the consumer or what it depends on."
 	if s.isPush() {
 		d.Advice = "Fix the push endpoint."
@@ -69,20 +76,26 @@ func (s *subject) isBackingOff() bool {
 func (s *subject) describeOpenBreaker(d *Diagnosis) {
 	d.Summary += ", so the circuit breaker is open"
 	d.Advice += " Delivery resumes when a probe succeeds."
+	isSpent := s.health.Breaker.BudgetLeft == 0
+	if isSpent {
+		d.Summary += " and dead-letters no more"
+	}
 	p, _ := s.worst(0, func(p *call.SubscriptionPartition) time.Duration {
 		if !p.Health.Failed.Present {
 			return 0
 		}
 		return max(1, p.Health.Failed.For)
 	})
+	if p == nil {
+		return
+	}
 	d.Message = &call.PartitionOffset{Partition: p.Partition, Offset: p.Health.Failed.Offset}
 	d.Attempts = p.Health.Failed.Attempts
-	if s.health.Breaker.BudgetLeft == 0 {
-		d.Summary += " and dead-letters no more"
+	d.Advice += " If the messages are at fault, " + s.skipHint(*d.Message)
+	if isSpent {
+		d.Advice += ", or all of them by turning the breaker off for a while"
 	}
-	if s.health.Breaker.BudgetLeft == 0 || s.settings.MaxAttempts == 0 {
-		d.Advice += " If the messages are at fault, " + s.skipHint(*d.Message) + "."
-	}
+	d.Advice += "."
 }
 
 func (s *subject) skipHint(m call.PartitionOffset) string {
@@ -96,7 +109,8 @@ func (s *subject) skipHint(m call.PartitionOffset) string {
 // stuck also finds a message that is only being retried.
 func (s *subject) stuck() *Diagnosis {
 	p, count := s.worst(s.alarmAfter, func(p *call.SubscriptionPartition) time.Duration {
-		if p.Health.Failed.Attempts < stuckAttempts {
+		hangsNow := p.Health.Running.Offset == p.Health.Failed.Offset && p.Health.Running.For >= s.hungAfter
+		if p.Health.Failed.Attempts < stuckAttempts || hangsNow {
 			return 0
 		}
 		return p.Health.Failed.For

@@ -50,9 +50,8 @@ func (r *Rates) Describe(verb string) string {
 
 // behind finds a backlog of old messages, and whether it grows.
 func (s *subject) behind() *Diagnosis {
-	// The age of a message that its consumer has deferred says nothing about speed.
 	age := func(p *call.SubscriptionPartition) time.Duration {
-		if p.Health.Deferred {
+		if s.isDeferred(p) {
 			return 0
 		}
 		return s.age(p)
@@ -66,7 +65,7 @@ func (s *subject) behind() *Diagnosis {
 	var undelivered uint64
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
-		if !p.PublishedKnown || p.Health.Deferred {
+		if !p.PublishedKnown || s.isDeferred(p) {
 			continue
 		}
 		all.add(p)
@@ -97,8 +96,21 @@ func (s *subject) behind() *Diagnosis {
 
 func (f *Flow) add(p *call.SubscriptionPartition) {
 	f.Acked += p.Health.Completed
-	f.Published += p.Published
+	published := p.Published
+	if p.Health.Deferred {
+		published = min(published, p.Health.Completed+undeferred(p))
+	}
+	f.Published += published
 	f.Backlog += backlogOf(p)
+}
+
+// isDeferred reports whether a partition is behind only because its consumer has asked for delays.
+func (s *subject) isDeferred(p *call.SubscriptionPartition) bool {
+	return p.Health.Deferred && (!s.isShared() || undeferred(p) < minGrowth)
+}
+
+func undeferred(p *call.SubscriptionPartition) uint64 {
+	return backlogOf(p) - min(backlogOf(p), p.Health.Waiting)
 }
 
 // isHeldUp reports whether one long job or retried message explains a partition's age.

@@ -74,7 +74,8 @@ func (s *subject) noConsumer() *Diagnosis {
 
 // notPulling finds a partition whose consumers are connected and hold no messages, but ask for none.
 func (s *subject) notPulling() *Diagnosis {
-	if s.health.Breaker.State == call.BreakerOpen || (s.isShared() && s.leased > 0) {
+	isThrottled := s.health.Breaker.State == call.BreakerOpen || s.health.Breaker.State == call.BreakerRecovering
+	if isThrottled || (s.isShared() && s.leased > 0) {
 		return nil
 	}
 	isBusy := map[string]bool{}

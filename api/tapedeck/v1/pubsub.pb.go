@@ -2287,7 +2287,9 @@ type Assignment struct {
 	Expired []*DeliveredOffsets `protobuf:"bytes,3,rep,name=expired,proto3" json:"expired,omitempty"`
 	// For this long after the request was sent, no other member gets this one's messages, except
 	// through a handover or a seek. If it is 0, leases are just ending: repeat the request.
-	ValidFor      *durationpb.Duration `protobuf:"bytes,4,opt,name=valid_for,json=validFor,proto3" json:"valid_for,omitempty"`
+	ValidFor *durationpb.Duration `protobuf:"bytes,4,opt,name=valid_for,json=validFor,proto3" json:"valid_for,omitempty"`
+	// Messages that an operator has recently skipped. Cancel their handlers.
+	Skipped       []*DeliveredOffsets `protobuf:"bytes,5,rep,name=skipped,proto3" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2346,6 +2348,13 @@ func (x *Assignment) GetExpired() []*DeliveredOffsets {
 func (x *Assignment) GetValidFor() *durationpb.Duration {
 	if x != nil {
 		return x.ValidFor
+	}
+	return nil
+}
+
+func (x *Assignment) GetSkipped() []*DeliveredOffsets {
+	if x != nil {
+		return x.Skipped
 	}
 	return nil
 }
@@ -3185,7 +3194,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\x13ExtendLeaseResponse\x127\n" +
 	"\n" +
 	"assignment\x18\x01 \x01(\v2\x17.tapedeck.v1.AssignmentR\n" +
-	"assignment\"\xdd\x01\n" +
+	"assignment\"\x96\x02\n" +
 	"\n" +
 	"Assignment\x12\x1e\n" +
 	"\n" +
@@ -3195,7 +3204,8 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"partitions\x18\x02 \x03(\v2\x1e.tapedeck.v1.AssignedPartitionR\n" +
 	"partitions\x127\n" +
 	"\aexpired\x18\x03 \x03(\v2\x1d.tapedeck.v1.DeliveredOffsetsR\aexpired\x126\n" +
-	"\tvalid_for\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\bvalidFor\"\x9b\x01\n" +
+	"\tvalid_for\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\bvalidFor\x127\n" +
+	"\askipped\x18\x05 \x03(\v2\x1d.tapedeck.v1.DeliveredOffsetsR\askipped\"\x9b\x01\n" +
 	"\x11AssignedPartition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05fence\x18\x02 \x01(\x04R\x05fence\x12\x1a\n" +
@@ -3351,41 +3361,42 @@ var file_tapedeck_v1_pubsub_proto_depIdxs = []int32{
 	29, // 33: tapedeck.v1.Assignment.partitions:type_name -> tapedeck.v1.AssignedPartition
 	22, // 34: tapedeck.v1.Assignment.expired:type_name -> tapedeck.v1.DeliveredOffsets
 	43, // 35: tapedeck.v1.Assignment.valid_for:type_name -> google.protobuf.Duration
-	43, // 36: tapedeck.v1.AssignedPartition.time_left:type_name -> google.protobuf.Duration
-	44, // 37: tapedeck.v1.SeekRequest.earliest:type_name -> google.protobuf.Empty
-	44, // 38: tapedeck.v1.SeekRequest.latest:type_name -> google.protobuf.Empty
-	41, // 39: tapedeck.v1.SeekRequest.time:type_name -> google.protobuf.Timestamp
-	31, // 40: tapedeck.v1.SeekRequest.offsets:type_name -> tapedeck.v1.SeekOffsets
-	41, // 41: tapedeck.v1.SeekRequest.event_time:type_name -> google.protobuf.Timestamp
-	32, // 42: tapedeck.v1.SeekOffsets.offsets:type_name -> tapedeck.v1.SeekOffset
-	45, // 43: tapedeck.v1.SeekResponse.cursors:type_name -> tapedeck.v1.SeekCursor
-	2,  // 44: tapedeck.v1.PubSubService.Publish:input_type -> tapedeck.v1.PublishRequest
-	5,  // 45: tapedeck.v1.PubSubService.PublishBatch:input_type -> tapedeck.v1.PublishBatchRequest
-	7,  // 46: tapedeck.v1.PubSubService.Fetch:input_type -> tapedeck.v1.FetchRequest
-	11, // 47: tapedeck.v1.PubSubService.Pull:input_type -> tapedeck.v1.PullRequest
-	16, // 48: tapedeck.v1.PubSubService.StreamPull:input_type -> tapedeck.v1.StreamPullRequest
-	17, // 49: tapedeck.v1.PubSubService.Ack:input_type -> tapedeck.v1.AckRequest
-	23, // 50: tapedeck.v1.PubSubService.Nack:input_type -> tapedeck.v1.NackRequest
-	25, // 51: tapedeck.v1.PubSubService.ExtendLease:input_type -> tapedeck.v1.ExtendLeaseRequest
-	30, // 52: tapedeck.v1.PubSubService.Seek:input_type -> tapedeck.v1.SeekRequest
-	34, // 53: tapedeck.v1.PubSubService.LeaveSubscription:input_type -> tapedeck.v1.LeaveSubscriptionRequest
-	36, // 54: tapedeck.v1.PubSubService.OpenProducer:input_type -> tapedeck.v1.OpenProducerRequest
-	3,  // 55: tapedeck.v1.PubSubService.Publish:output_type -> tapedeck.v1.PublishResponse
-	6,  // 56: tapedeck.v1.PubSubService.PublishBatch:output_type -> tapedeck.v1.PublishBatchResponse
-	8,  // 57: tapedeck.v1.PubSubService.Fetch:output_type -> tapedeck.v1.FetchResponse
-	13, // 58: tapedeck.v1.PubSubService.Pull:output_type -> tapedeck.v1.PullResponse
-	13, // 59: tapedeck.v1.PubSubService.StreamPull:output_type -> tapedeck.v1.PullResponse
-	20, // 60: tapedeck.v1.PubSubService.Ack:output_type -> tapedeck.v1.AckResponse
-	24, // 61: tapedeck.v1.PubSubService.Nack:output_type -> tapedeck.v1.NackResponse
-	27, // 62: tapedeck.v1.PubSubService.ExtendLease:output_type -> tapedeck.v1.ExtendLeaseResponse
-	33, // 63: tapedeck.v1.PubSubService.Seek:output_type -> tapedeck.v1.SeekResponse
-	35, // 64: tapedeck.v1.PubSubService.LeaveSubscription:output_type -> tapedeck.v1.LeaveSubscriptionResponse
-	37, // 65: tapedeck.v1.PubSubService.OpenProducer:output_type -> tapedeck.v1.OpenProducerResponse
-	55, // [55:66] is the sub-list for method output_type
-	44, // [44:55] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	22, // 36: tapedeck.v1.Assignment.skipped:type_name -> tapedeck.v1.DeliveredOffsets
+	43, // 37: tapedeck.v1.AssignedPartition.time_left:type_name -> google.protobuf.Duration
+	44, // 38: tapedeck.v1.SeekRequest.earliest:type_name -> google.protobuf.Empty
+	44, // 39: tapedeck.v1.SeekRequest.latest:type_name -> google.protobuf.Empty
+	41, // 40: tapedeck.v1.SeekRequest.time:type_name -> google.protobuf.Timestamp
+	31, // 41: tapedeck.v1.SeekRequest.offsets:type_name -> tapedeck.v1.SeekOffsets
+	41, // 42: tapedeck.v1.SeekRequest.event_time:type_name -> google.protobuf.Timestamp
+	32, // 43: tapedeck.v1.SeekOffsets.offsets:type_name -> tapedeck.v1.SeekOffset
+	45, // 44: tapedeck.v1.SeekResponse.cursors:type_name -> tapedeck.v1.SeekCursor
+	2,  // 45: tapedeck.v1.PubSubService.Publish:input_type -> tapedeck.v1.PublishRequest
+	5,  // 46: tapedeck.v1.PubSubService.PublishBatch:input_type -> tapedeck.v1.PublishBatchRequest
+	7,  // 47: tapedeck.v1.PubSubService.Fetch:input_type -> tapedeck.v1.FetchRequest
+	11, // 48: tapedeck.v1.PubSubService.Pull:input_type -> tapedeck.v1.PullRequest
+	16, // 49: tapedeck.v1.PubSubService.StreamPull:input_type -> tapedeck.v1.StreamPullRequest
+	17, // 50: tapedeck.v1.PubSubService.Ack:input_type -> tapedeck.v1.AckRequest
+	23, // 51: tapedeck.v1.PubSubService.Nack:input_type -> tapedeck.v1.NackRequest
+	25, // 52: tapedeck.v1.PubSubService.ExtendLease:input_type -> tapedeck.v1.ExtendLeaseRequest
+	30, // 53: tapedeck.v1.PubSubService.Seek:input_type -> tapedeck.v1.SeekRequest
+	34, // 54: tapedeck.v1.PubSubService.LeaveSubscription:input_type -> tapedeck.v1.LeaveSubscriptionRequest
+	36, // 55: tapedeck.v1.PubSubService.OpenProducer:input_type -> tapedeck.v1.OpenProducerRequest
+	3,  // 56: tapedeck.v1.PubSubService.Publish:output_type -> tapedeck.v1.PublishResponse
+	6,  // 57: tapedeck.v1.PubSubService.PublishBatch:output_type -> tapedeck.v1.PublishBatchResponse
+	8,  // 58: tapedeck.v1.PubSubService.Fetch:output_type -> tapedeck.v1.FetchResponse
+	13, // 59: tapedeck.v1.PubSubService.Pull:output_type -> tapedeck.v1.PullResponse
+	13, // 60: tapedeck.v1.PubSubService.StreamPull:output_type -> tapedeck.v1.PullResponse
+	20, // 61: tapedeck.v1.PubSubService.Ack:output_type -> tapedeck.v1.AckResponse
+	24, // 62: tapedeck.v1.PubSubService.Nack:output_type -> tapedeck.v1.NackResponse
+	27, // 63: tapedeck.v1.PubSubService.ExtendLease:output_type -> tapedeck.v1.ExtendLeaseResponse
+	33, // 64: tapedeck.v1.PubSubService.Seek:output_type -> tapedeck.v1.SeekResponse
+	35, // 65: tapedeck.v1.PubSubService.LeaveSubscription:output_type -> tapedeck.v1.LeaveSubscriptionResponse
+	37, // 66: tapedeck.v1.PubSubService.OpenProducer:output_type -> tapedeck.v1.OpenProducerResponse
+	56, // [56:67] is the sub-list for method output_type
+	45, // [45:56] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_pubsub_proto_init() }

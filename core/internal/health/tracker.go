@@ -137,6 +137,14 @@ func (t *Tracker) sample(now model.Mono) {
 // Reset forgets the measurements after a seek, which makes the earlier positions meaningless.
 func (t *Tracker) Reset() { *t = Tracker{} }
 
+// Resumed follows a time in which the broker has held messages back, which says nothing about the consumers.
+func (t *Tracker) Resumed(now model.Mono) {
+	t.sampled = 0
+	for i := range t.partitions {
+		t.partitions[i].changedAt = now
+	}
+}
+
 // Settled notes that a session has acked or nacked a message.
 func (t *Tracker) Settled(now model.Mono, lease Lease) {
 	if h := t.holders[lease.Holder]; h != nil {

@@ -73,7 +73,7 @@ func (in *incident) publishOne() call.PartitionOffset {
 func healthyConsumers(c *cluster) {
 	in := c.anyIncident(settings{CircuitBreaker: c.anyToggle()})
 	in.startConsumers(4)
-	switch c.rand.IntN(4) {
+	switch c.rand.IntN(5) {
 	case 0: // an idle topic, and then one message
 		in.wait(2 * incidentStuckAfter)
 		in.publishOne()
@@ -86,6 +86,18 @@ func healthyConsumers(c *cluster) {
 		at := in.publishOne()
 		in.handler = failOnly(behavior{takes: incidentStuckAfter - slack}, call.PartitionOffset{Offset: at.Offset + 1})
 		in.publishOne()
+	case 3: // many messages that are deferred once
+		in.handler = func(at call.PartitionOffset) behavior {
+			if in.calls[at] == 0 {
+				return behavior{delay: time.Second}
+			}
+			return behavior{}
+		}
+		in.publishNow(2 * breaker.Threshold)
+		for range 6 {
+			in.wait(time.Second)
+			in.require(in.subscription().Description.Health.Breaker.State != call.BreakerOpen, "delays open the breaker")
+		}
 	default: // a message that its consumer defers again and again
 		deferred, until := call.PartitionOffset{}, in.Loop.Now+3*incidentStuckAfter
 		in.handler = func(at call.PartitionOffset) behavior {
@@ -180,16 +192,16 @@ func outage(c *cluster) {
 	}
 
 	in.handler = succeedQuickly
-	in.allowed = append(in.allowed, diagnosis.TooSlow)
+	if !opens {
+		in.allowed = append(in.allowed, diagnosis.TooSlow) // nothing was acked during the window of the rates
+	}
 	dead := in.end(breaker.MaxProbeInterval + failoverTime + 3*slack)
 	in.require(len(dead) <= breaker.Budget, "%d dead letters in %s", len(dead), in.describe())
 }
 
 // poisonInARow looks like an outage, but the messages behind the poison must get their turn.
 func poisonInARow(c *cluster) {
-	// With this backoff, the breaker opens before the fifth message has used its last attempt.
-	s := settings{MaxAttempts: 2, MinBackoff: 2 * time.Second, CircuitBreaker: model.On,
-		Mode: random.Pick(c.rand, model.ModeOrdered, model.ModeShared)}
+	s := settings{MaxAttempts: 2, CircuitBreaker: model.On, Mode: random.Pick(c.rand, model.ModeOrdered, model.ModeShared)}
 	s.KeyOrdered = s.Mode == model.ModeShared
 	in := c.newIncident(1, 1, s)
 	var poison positions
@@ -281,7 +293,6 @@ func pausedDelivery(c *cluster) {
 	in.equal("calls of the handler during the pause", len(in.starts)-before, 0)
 
 	in.handler = succeedQuickly
-	in.allowed = []diagnosis.Cause{diagnosis.TooSlow}
 	if pause.For == 0 {
 		resumed := in.must(&call.PauseSubscription{Subscription: sub, Resume: true}).(*call.DeliveryPaused)
 		in.require(resumed.WasPaused, "the resume found no pause")

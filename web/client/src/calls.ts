@@ -80,7 +80,7 @@ export class Calls {
   retry(call: Call): void {
     if (call.state !== "open") return;
     const { leases, ownership } = this.#member;
-    if (ownership.isLost(call.lease)) leases.release(call.lease);
+    if (ownership.isSkipped(call.lease)) leases.release(call.lease);
     else leases.requeue(call.lease);
     this.#end(call, "dropped");
   }

@@ -55,8 +55,10 @@ export class Ownership {
   readonly #onChange: (partition: number, isGained: boolean) => void;
   readonly #partitions = new Map<number, Partition>();
   readonly #handovers = new Map<number, Handover>();
-  /** Running messages that were skipped, or that another member may have by now. */
+  /** Running messages that another member may have by now. */
   readonly #lost = new WeakSet<Lease>();
+  /** The positions of the messages that an operator has skipped, as of the last assignment. */
+  #skipped = new Set<string>();
   /** The generation of the last assignment, or 0. */
   #generation = 0n;
   /** The highest generation for which an assignment was requested or received. */
@@ -73,6 +75,7 @@ export class Ownership {
   noteGeneration(generation: bigint): void {
     if (generation <= this.#prompted) return;
     this.#prompted = generation;
+    this.#skipped.clear(); // a seek can bring them back
     this.needsHeartbeat = true;
   }
 
@@ -105,15 +108,15 @@ export class Ownership {
 
   stop(lease: Lease): void {
     const partition = this.#partition(lease.message.partition);
-    this.#lost.delete(lease);
     if (!partition.running.delete(lease)) return;
+    this.#lost.delete(lease);
     // The coordinator may be waiting for this handler.
     if (lease.generation < partition.fence && !hasStaleHandler(partition)) this.needsHeartbeat = true;
     this.#announce(partition);
   }
 
-  isLost(lease: Lease): boolean {
-    return this.#lost.has(lease);
+  isSkipped(lease: Lease): boolean {
+    return this.#skipped.size > 0 && this.#skipped.has(positionKey(lease));
   }
 
   /** Reports whether a key-ordered message must not start until a heartbeat has named it. */
@@ -124,11 +127,10 @@ export class Ownership {
   /** Returns when a message's handler must stop. Any response can move that time in either direction. */
   deadline(lease: Lease): number {
     const partition = this.#partition(lease.message.partition);
-    if (this.#lost.has(lease)) return -Infinity;
+    if (this.isSkipped(lease)) return -Infinity;
     if (!partition.running.has(lease)) return Infinity;
+    if (this.#lost.has(lease)) return -Infinity;
     if (this.#leases.ordering === "partition") {
-      // A fence is the only sign of a skip. A handler that hangs would otherwise keep blocking its partition.
-      if (lease.generation < partition.fence) return -Infinity;
       return Math.min(this.validUntil, this.#handovers.get(partition.number)?.movesAt ?? Infinity);
     }
     if (this.#leases.holds(lease)) return Math.min(this.validUntil, this.unconfirmedEnd(lease));
@@ -189,6 +191,7 @@ export class Ownership {
   /** Acts on a heartbeat's response. */
   assign(assignment: Assignment, heartbeat: Heartbeat): void {
     this.#generation = assignment.generation;
+    this.#skipped = positionsOf(assignment.skipped);
     if (assignment.generation > this.#prompted) this.#prompted = assignment.generation;
     if (this.#leases.ordering === "partition") this.#assignOrdered(assignment, heartbeat);
     else this.#assignShared(assignment, heartbeat);
@@ -201,15 +204,15 @@ export class Ownership {
     if (isKeyOrdered && partitions.length > 0) this.needsHeartbeat = true;
     if (expired.length === 0) return;
 
-    const positions = new Set(expired.flatMap(({ partition, offsets }) => offsets.map((o) => `${partition}@${o}`)));
+    const positions = positionsOf(expired);
     // While leases are just ending, the list lacks the later messages of their keys.
     const isListComplete = validFor !== undefined && durationMs(validFor) > 0;
     // Only the deliveries that the heartbeat named: a message may have been delivered again since.
     for (const lease of heartbeat.leases) {
       if (!positions.has(positionKey(lease)) || !this.#leases.holds(lease)) continue;
-      if (!isKeyOrdered && !this.#leases.isQueued(lease)) {
-        this.#lost.add(lease); // it stays held, because without an order a late ack still counts
-      } else if (isListComplete) {
+      // Without an order, a late ack still counts and saves a redelivery.
+      if (!isKeyOrdered && !this.#leases.isQueued(lease)) continue;
+      if (isListComplete) {
         // After a skip, the rest of the key may have new leases already. Dropped, they would expire and use attempts.
         this.#leases.release(lease);
       } else {
@@ -294,4 +297,8 @@ export class Ownership {
 function hasStaleHandler({ running, fence }: Partition): boolean {
   for (const lease of running) if (lease.generation < fence) return true;
   return false;
+}
+
+function positionsOf(sets: Assignment["expired"]): Set<string> {
+  return new Set(sets.flatMap(({ partition, offsets }) => offsets.map((offset) => `${partition}@${offset}`)));
 }

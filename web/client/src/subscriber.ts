@@ -35,10 +35,9 @@ export class Delivery extends Message {
 
   /**
    * Aborts when the work on this message should stop. If the subscription keeps an order, that is when another
-   * member may get its key: the time for a handover is up, or the session is unconfirmed or lost. In every mode,
-   * it aborts when a heartbeat reports that the message was skipped or its lease has ended. In ordered mode, that
-   * includes a seek or skip anywhere in its partition. An exception after any of these uses no attempt. It also
-   * aborts at `maxExtensionMs`, and when the subscriber leaves.
+   * member may get its key: the time for a handover is up, or the session is unconfirmed or lost. An exception
+   * after that uses no attempt. It also aborts when an operator skips the message, at `maxExtensionMs`, and when
+   * the subscriber leaves.
    */
   get signal(): AbortSignal {
     return this.#call.signal;

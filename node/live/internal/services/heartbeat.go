@@ -54,14 +54,21 @@ func fromMemberHeartbeat(r *call.MemberHeartbeatResult) *tapedeckv1.ExtendLeaseR
 			TimeLeft:  span(p.TimeLeft),
 		})
 	}
-	for i, o := range a.Expired {
-		if i == 0 || a.Expired[i-1].Partition != o.Partition {
-			out.Expired = append(out.Expired, &tapedeckv1.DeliveredOffsets{Partition: uint32(o.Partition)})
+	out.Expired = fromPositions(a.Expired)
+	out.Skipped = fromPositions(a.Skipped)
+	return &tapedeckv1.ExtendLeaseResponse{Assignment: out}
+}
+
+// fromPositions joins consecutive positions of one partition.
+func fromPositions(positions []call.PartitionOffset) (sets []*tapedeckv1.DeliveredOffsets) {
+	for i, o := range positions {
+		if i == 0 || positions[i-1].Partition != o.Partition {
+			sets = append(sets, &tapedeckv1.DeliveredOffsets{Partition: uint32(o.Partition)})
 		}
-		set := out.Expired[len(out.Expired)-1]
+		set := sets[len(sets)-1]
 		set.Offsets = append(set.Offsets, uint64(o.Offset))
 	}
-	return &tapedeckv1.ExtendLeaseResponse{Assignment: out}
+	return sets
 }
 
 func toFlowControl(f *tapedeckv1.FlowControl) call.FlowControl {

@@ -175,7 +175,8 @@ for (const [name, mode] of Object.entries({ ...modes, shared: { mode: Mode.SHARE
     isSkipped = true;
     await drained();
     await Promise.all([subscriber.close(), done]);
-    expect(handled).toEqual([0n, 2n]);
+    // In ordered mode, a skip has the partition's other unacknowledged messages delivered again.
+    expect(handled).toEqual(name === "ordered" ? [0n, 0n, 2n] : [0n, 2n]);
     expect(new Set(attempts)).toEqual(new Set([1]));
   });
 

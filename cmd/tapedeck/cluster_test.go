@@ -237,6 +237,8 @@ func subscriptionIsMeasured(t *testing.T, c *nodecmd.Cluster) {
 		"tapedeck_subscription_members 1": 1, "tapedeck_subscription_owned_partitions 2": 1,
 		"tapedeck_subscription_held_pulls 0": 1, "tapedeck_subscription_stalled_members 0": 1,
 		"tapedeck_subscription_redeliveries_total 0": 2, "tapedeck_subscription_lag 0": 1, "tapedeck_subscription_lag 3": 1,
+		"tapedeck_subscription_diagnosis 1": 1, "tapedeck_subscription_alarm 0": 1,
+		"tapedeck_subscription_breaker_open 0": 1, "tapedeck_subscription_dead_letters_total 0": 1,
 	}
 	if !maps.Equal(told, want) {
 		t.Errorf("metrics tell %v, want %v", told, want)

@@ -144,6 +144,7 @@ type PartitionHealth struct {
 	AckedAhead uint64        // messages beyond the cursor
 	Waiting    uint64        // in shared mode, messages that pulls have reached and that nobody holds
 	Completed  uint64        // messages that were acked, filtered or dead-lettered during Health.Window
+	Returned   uint64        // deliveries that ended without an ack during Health.Window
 	IdleFor    time.Duration // since the last delivery or completion, as far as this leader knows
 	// Deferred is set if the last nack of the message at the cursor has asked for a delay and reported no error.
 	Deferred bool
@@ -191,6 +192,7 @@ func codePartitionHealth(c *wire.Codec, v *PartitionHealth) {
 	wire.Uint(c, &v.AckedAhead)
 	wire.Uint(c, &v.Waiting)
 	wire.Uint(c, &v.Completed)
+	wire.Uint(c, &v.Returned)
 	c.Duration(&v.IdleFor)
 	c.Bool(&v.Deferred)
 

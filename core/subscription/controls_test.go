@@ -301,6 +301,28 @@ func TestSkipAnyUnacknowledgedMessage(t *testing.T) {
 	}
 }
 
+func TestMessageWhoseDeadLetterIsUnderWayCannotBeDiscarded(t *testing.T) {
+	c := newCemetery(t, 5)
+	c.Cat.Cluster, c.down[deadGroup] = compat.V6, true
+	must[*call.Empty](c.bench, &call.SkipDelivery{Target: target(), By: "ops"})
+	c.serve()
+	c.fails(&call.SkipDelivery{Target: target(), Discard: true}, model.FailedPrecondition, "")
+	c.down[deadGroup] = false
+	c.pass(time.Second)
+	c.serve()
+	c.wantLetters(1)
+}
+
+func TestUnattendedTimeStartsAtTheCreation(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{})
+	def, _ := b.Cat.SubscriptionByID(b.nextID)
+	def.Created = b.WallNow
+	b.pass(time.Hour)
+	if got := b.described().Health.UnattendedFor; got != time.Hour {
+		t.Fatalf("unattended for %v", got)
+	}
+}
+
 func TestSkipRevokesAnOrderedDelivery(t *testing.T) {
 	b := controlBench(t, 1, model.SubscriptionSettings{})
 	g := b.pull("a", 0, 3).Generation

@@ -34,7 +34,8 @@ func (s scope) observe(h host.Group) {
 	d := s.m.delivery(s.st)
 	s.ls.health.Observe(h.Now(), len(s.st.partitions), func(p model.Partition) health.Observation {
 		part := &s.st.partitions[p]
-		return health.Observation{Completed: uint64(part.cursor) + part.ackedAhead(), First: d.firstLease(p)}
+		counts := health.Counts{Completed: uint64(part.cursor) + part.ackedAhead(), Returned: part.returned}
+		return health.Observation{Counts: counts, First: d.firstLease(p)}
 	})
 }
 
@@ -58,7 +59,6 @@ func (s scope) observeNack(h host.Group, req *call.NackCursors) {
 	lease := s.m.delivery(s.st).leaseOf(place{last.Partition, last.Offset})
 	s.ls.health.Settled(h.Now(), lease)
 	if req.Unavailable != "" && lease.Holder != 0 {
-		s.ls.health.Returned(h.Now(), last.Partition)
 		s.ls.health.Failed(h.Now(), health.Failure{PartitionOffset: last, Member: req.Member,
 			Error: shortenError(req.Unavailable), Unavailable: true})
 	}
@@ -69,14 +69,15 @@ func (s scope) observeFailures(h host.Group, p *proposal, c command, out *outcom
 	var nack failureNote
 	if len(p.waits) > 0 {
 		req := p.waits[0].req.(*call.NackCursors)
-		nack.member = req.Member
+		if s.st.member(req.Member) != nil { // any caller can nack a detached lease
+			nack.member = req.Member
+		}
 		if req.Detail != nil {
 			nack.text = shortenError(req.Detail.Error)
 		}
 	}
 	for _, at := range failedIn(c, out) {
 		part := &s.st.partitions[at.partition]
-		s.ls.health.Returned(h.Now(), at.partition)
 		f := part.failure(at.offset)
 		if f == nil || f.deferred {
 			continue
@@ -128,6 +129,10 @@ func (s scope) describeHealth(h host.Group, d *call.Description) {
 	}
 	if len(s.st.members) == 0 {
 		d.Health.UnattendedFor = time.Duration(age - s.st.used)
+		// The coordinator learns of a subscription with its first request, which may be this one.
+		if def, ok := h.Catalog().SubscriptionByID(s.st.id); ok && s.st.joins == 0 {
+			d.Health.UnattendedFor = max(d.Health.UnattendedFor, time.Duration(h.Wall()-def.Created))
+		}
 	}
 	for i := range d.Members {
 		if session := s.ls.sessions[d.Members[i].ID]; session != nil {

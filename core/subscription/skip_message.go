@@ -51,6 +51,12 @@ func (v *skipMessageCommand) apply(s *state) outcome {
 		return outcome{err: model.Errorf(model.FailedPrecondition,
 			"offset %d of partition %d is already acknowledged or dead-lettered", offset, v.at.partition)}
 	}
+	// The dead letter may be stored already, although its topic has not said so.
+	if mv := part.letters.move; v.discard && mv != nil && !mv.void && mv.offset == offset {
+		return outcome{err: model.Errorf(model.FailedPrecondition, "offset %d of partition %d cannot be discarded, "+
+			"because its dead letter is already being written; repair the dead-letter topic, or seek past the message",
+			offset, v.at.partition)}
+	}
 	if v.cause == causeBreaker {
 		if part.fence != v.fence || part.failure(offset) == nil || !sub.breaker.Force() {
 			return outcome{err: model.Errorf(model.Aborted, "the circuit breaker's judgment is outdated")}

@@ -86,7 +86,7 @@ func TestCauses(t *testing.T) {
 			s.waited(time.Hour)
 			s.fails(9, time.Hour, "")
 		}, NoConsumer, true, "No consumer is connected, with 100 messages waiting for up to 60m."},
-		"deploy": {func(s *sample) { s.Description.Members = nil; s.flows(0, 50) }, NoConsumer, false, "No consumer"},
+		"deploy": {func(s *sample) { s.Description.Members = nil; s.flows(0, 50) }, NoConsumer, false, "was in use"},
 		"member that does not pull": {func(s *sample) { s.waited(time.Hour); s.p.Health.IdleFor = time.Hour },
 			NoConsumer, true, "its owner worker-7 does not pull"},
 		"member with a full buffer": {func(s *sample) {
@@ -95,6 +95,13 @@ func TestCauses(t *testing.T) {
 		}, Behind, false, "still being measured"},
 		"too slow": {func(s *sample) { s.flows(30, 90) }, TooSlow, true,
 			"1 messages/s are acked and 3 published, so it does not catch up"},
+		"too slow with long jobs": {func(s *sample) { s.flows(3, 30); s.runs(15 * time.Second) }, TooSlow, true, "too slow"},
+		"slowed by retries": {func(s *sample) { s.flows(6, 30); s.p.Health.Returned = 25 }, TooSlow, true,
+			"25 deliveries failed in the last 30s"},
+		"open breaker after a skip": {func(s *sample) {
+			s.Subscription.Settings.MaxAttempts = 5
+			s.Description.Health.Failing, s.Description.Health.Breaker.State = outage, call.BreakerOpen
+		}, Failing, true, "Delivery resumes by itself."},
 		"catching up": {func(s *sample) { s.flows(90, 30) }, Behind, false, "catches up in 50s"},
 		"asked for a delay": {func(s *sample) {
 			s.flows(0, 900)

@@ -55,7 +55,7 @@ func (s *subject) failing() *Diagnosis {
 	switch {
 	case isOpen:
 		s.describeOpenBreaker(d)
-	case run.Unavailable:
+	case run.Unavailable || breaker.State != call.BreakerOff:
 		d.Advice += " Delivery resumes by itself."
 	case s.settings.MaxAttempts > 0:
 		d.Advice += fmt.Sprintf(" Messages are using up their attempts; stop that with `tapedeck subscription pause %s`.",

@@ -62,13 +62,14 @@ func (s *subject) behind() *Diagnosis {
 	}
 	// steady leaves out the partitions that one message holds up, until that message is an alarm by itself.
 	all, steady := Flow{Window: s.health.Window}, Flow{Window: s.health.Window}
-	var undelivered uint64
+	var undelivered, returned uint64
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
 		if !p.PublishedKnown || s.isDeferred(p) {
 			continue
 		}
 		all.add(p)
+		returned += p.Health.Returned
 		if !s.isHeldUp(p) {
 			steady.add(p)
 		}
@@ -91,6 +92,11 @@ func (s *subject) behind() *Diagnosis {
 	d.Cause, d.Alarm = TooSlow, true
 	d.Summary = "The consumers are too slow, " + extent + ": " + d.Rates.Describe("acked") + "."
 	d.Advice = s.speedAdvice(count)
+	if returned > all.Acked {
+		d.Summary = fmt.Sprintf("Retries slow the subscription, which is %s: %d deliveries failed in the last %s, while %s.",
+			extent, returned, FormatDuration(all.Window), d.Rates.Describe("acked"))
+		d.Advice = "Find out why messages fail or pass the ack deadline. More consumers may not help."
+	}
 	return d
 }
 
@@ -115,7 +121,8 @@ func undeferred(p *call.SubscriptionPartition) uint64 {
 
 // isHeldUp reports whether one long job or retried message explains a partition's age.
 func (s *subject) isHeldUp(p *call.SubscriptionPartition) bool {
-	return p.Health.Running.For >= s.noticeAfter || p.Health.Failed.For >= s.noticeAfter
+	longest := max(p.Health.Running.For, p.Health.Failed.For)
+	return longest >= BehindAfter || (longest >= s.noticeAfter && p.Health.Completed == 0)
 }
 
 func (s *subject) speedAdvice(partitionsBehind int) string {

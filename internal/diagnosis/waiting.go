@@ -67,6 +67,11 @@ func (s *subject) noConsumer() *Diagnosis {
 		d.Summary += " for up to " + FormatDuration(s.age(oldest))
 		d.Duration = min(s.age(oldest), s.health.UnattendedFor)
 		d.Alarm = d.Duration >= s.alarmAfter
+		// A consumer that works past its ack deadline has neither a session nor a lease, but still sends acks.
+		if !d.Alarm && s.health.UnattendedFor < s.age(oldest) {
+			d.Summary += ", but the subscription was in use " + FormatDuration(s.health.UnattendedFor) + " ago"
+			d.Advice = "If a consumer is running, check that it pulls or extends its leases within the ack deadline."
+		}
 	}
 	d.Summary += "."
 	return d

@@ -27,8 +27,14 @@ type Lease struct {
 
 // Observation is the state of one partition.
 type Observation struct {
+	Counts
+	First Lease
+}
+
+// Counts are totals, of which the tracker reports the recent part.
+type Counts struct {
 	Completed uint64 // the cursor, plus the messages that are acked beyond it
-	First     Lease
+	Returned  uint64 // deliveries that ended without an ack
 }
 
 type partition struct {
@@ -37,7 +43,7 @@ type partition struct {
 	firstSince  model.Mono // when First became the first
 	overtakenAt model.Mono // when its holder had completed a later delivery; 0: it has not
 	succeededTo model.Offset
-	history     [samples]uint64 // of Completed, the oldest first
+	history     [samples]Counts // the oldest first
 }
 
 // holder is the progress of a session that holds a partition's first lease.
@@ -128,7 +134,7 @@ func (t *Tracker) sample(now model.Mono) {
 		for i := range t.partitions {
 			p := &t.partitions[i]
 			copy(p.history[:], p.history[1:])
-			p.history[samples-1] = p.Completed
+			p.history[samples-1] = p.Counts
 		}
 		t.sampled = min(t.sampled+1, samples)
 	}
@@ -153,13 +159,6 @@ func (t *Tracker) Settled(now model.Mono, lease Lease) {
 	}
 }
 
-// Returned notes a delivery that ended without an ack. Observe misses one that begins and ends between its calls.
-func (t *Tracker) Returned(now model.Mono, p model.Partition) {
-	if int(p) < len(t.partitions) {
-		t.partitions[p].changedAt = now
-	}
-}
-
 // Succeeded notes an ack of messages below an offset.
 func (t *Tracker) Succeeded(now model.Mono, p model.Partition, end model.Offset) {
 	t.lastSuccess = now
@@ -181,7 +180,12 @@ type Failure struct {
 
 // Failed notes a failure. A message that fails although others have succeeded is no sign of an outage.
 func (t *Tracker) Failed(now model.Mono, f Failure) {
-	laterSucceeded := int(f.Partition) < len(t.partitions) && f.Offset < t.partitions[f.Partition].succeededTo
+	if int(f.Partition) >= len(t.partitions) {
+		return
+	}
+	p := &t.partitions[f.Partition]
+	p.changedAt = now // no count shows a delivery that was returned unsent
+	laterSucceeded := f.Offset < p.succeededTo
 	succeededMeanwhile := t.lastSuccess != 0 && f.FailingFor >= now.Sub(t.lastSuccess)+poisonAfter
 	if (laterSucceeded || succeededMeanwhile) && !f.Unavailable {
 		return
@@ -230,7 +234,8 @@ func (t *Tracker) Describe(now model.Mono, n model.Partition) call.PartitionHeal
 	p := &t.partitions[n]
 	out := call.PartitionHealth{IdleFor: now.Sub(p.changedAt)}
 	if t.sampled == samples {
-		out.Completed = p.Completed - min(p.Completed, p.history[0])
+		out.Completed = p.Completed - min(p.Completed, p.history[0].Completed)
+		out.Returned = p.Returned - p.history[0].Returned
 	}
 	if p.First.Holder == 0 {
 		return out

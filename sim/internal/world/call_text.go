@@ -20,7 +20,7 @@ func DescribeCall(q call.Client) (name, fields string) {
 	isSeparator := func(r rune) bool { return strings.ContainsRune(" &{}[]", r) }
 	for _, item := range strings.FieldsFunc(fmt.Sprintf("%+v", v), isSeparator) {
 		field, value, _ := strings.Cut(item, ":")
-		if !slices.Contains([]string{"", "0", "0s", "false", "none", "<nil>"}, value) &&
+		if !slices.Contains([]string{"", "0", "0s", "false", "off", "none", "<nil>"}, value) &&
 			!strings.HasPrefix(value, "0x") {
 			set = append(set, words(field, '_')+"="+value)
 		}

@@ -83,6 +83,12 @@ func TestAStuckMessageIsNamedAndSkipped(t *testing.T) {
 	s.ok("", "dlq redrive dead", "sent 1 message back")
 }
 
+func TestAnUnusedSubscriptionHasMetrics(t *testing.T) {
+	s := startWithOrders(t)
+	s.ok("", "subscription create orders/mail")
+	s.hasMetrics(`subscription_diagnosis{cause="no_consumer",.*"orders/mail"} 1`, `subscription_lag{.*} [12]`)
+}
+
 func TestPauseAndResume(t *testing.T) {
 	s := startWithOrders(t)
 	s.ok("", "subscription create orders/mail")

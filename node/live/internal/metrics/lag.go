@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/subscription"
 	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
 )
 
@@ -48,14 +47,24 @@ func (m *Metrics) coordinated(ctx context.Context, to monitor.Sink) []string {
 	var refs []string
 	var partitions, omitted int
 	if !m.sources.Engine.Inspect(ctx, func(s *core.Shard) {
-		eachCoordinated(s, func(v *subscription.View) {
-			if partitions+len(v.Partitions) > maxCursors {
-				omitted++
-				return
+		catalog := s.Catalog()
+		if catalog == nil {
+			return
+		}
+		// A coordinator has no state for a subscription that nobody has used yet, although its backlog grows.
+		for _, sub := range catalog.Subscriptions() {
+			coordinator := s.Replica(sub.Coordinator)
+			topic, exists := catalog.TopicByID(sub.Topic)
+			if coordinator == nil || !coordinator.Leading() || !exists {
+				continue
 			}
-			partitions += len(v.Partitions)
-			refs = append(refs, v.Ref)
-		})
+			if partitions+len(topic.Partitions) > maxCursors {
+				omitted++
+				continue
+			}
+			partitions += len(topic.Partitions)
+			refs = append(refs, sub.Ref())
+		}
 	}) {
 		return nil
 	}

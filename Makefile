@@ -41,7 +41,7 @@ export GORACE ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure race-seeds check check-million vet house wasm lint format \
-	compat compat-api compat-schema compat-names build-tools build-releases $(RELEASES:%=build-v%) test-integration handler-runs test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
+	compat compat-api compat-schema compat-names build-tools build-releases $(RELEASES:%=build-v%) test-integration handler-runs test-incidents test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
 	test-systemd test-containers kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-tiering bench-security sqlstore stampede request-costs bench-partitions bench-sim bench-go bench-disk generate generate-check fuzz clean
 
 help: ## list the targets
@@ -140,6 +140,9 @@ test-integration: setup build build-releases race-concurrent web-test ## run the
 handler-runs: build build-releases ## check what handlers see in the Go and TypeScript clients on real nodes: RUNS=200 SEED=1 (test-integration runs one)
 	TAPEDECK_ALL_RELEASES=1 $(GO) test -tags integration -count 1 -timeout 0 -parallel 4 -v ./tools/handlertest -args \
 		-clusters 4 -runs $(or $(RUNS),200) -first-seed $(SEED)
+
+test-incidents: build ## stage failing consumers on real nodes, and an outage of five minutes (30 s in test-integration); SCREENSHOTS=DIR saves the console's pages
+	cd tools/incidenttest && sh testdata/setup-integration.sh && TAPEDECK_OUTAGE=5m $(GO) test -tags integration -count 1 -timeout 30m -v -run '$(RUN)' .
 
 test-pubsub: build ## test and lint with Google's Pub/Sub clients in four languages (part of test-integration); RUN=Python limits it
 	cd tools/pubsubtest && sh testdata/setup-integration.sh && $(GO) test -tags integration -count 1 -run '$(RUN)' .

@@ -33,4 +33,5 @@ outside_sample="^TestIntegration($(alternatives \
 	GapOfRelease5 Recovery StreamsThroughARecovery RecoverTwoOfFive RecoverTwoOfThreeFromACurrentSurvivor \
 	ReplayApplicationBugs ReplayKafkaServiceBugs \
 	Install MacOS Prometheus))\$|$(alternatives \
-	'^TestIntegrationHealing$/^(grow|lose-rack)$' '^TestIntegrationRollingUpgrade$/^v1$')"
+	'^TestIntegrationHealing$/^(grow|lose-rack)$' '^TestIntegrationRollingUpgrade$/^v1$' \
+	'^TestIntegration(Incidents|Outage)$/^(typescript|python)')"

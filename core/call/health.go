@@ -65,7 +65,7 @@ type BreakerStatus struct {
 	BudgetLeft uint32
 }
 
-// FailureRun describes the failures since the last success. Its zero value means that there are none.
+// FailureRun describes the failures since the last success. Without any, only LastAgo can be set.
 type FailureRun struct {
 	Messages uint32        // different ones; the count stops at a small limit
 	For      time.Duration // since the first failure
@@ -121,7 +121,7 @@ type FailedMessage struct {
 	Present  bool
 	Offset   model.Offset
 	Attempts uint32
-	For      time.Duration // since its first failure
+	For      time.Duration // since its first failure; after an outage, 0 until it fails again
 	// Cause says how the last attempt ended, as a dead letter's attribute does.
 	Cause string
 	// Member and Error are those of the last attempt. A failover forgets them.
@@ -148,8 +148,10 @@ type PartitionHealth struct {
 	IdleFor    time.Duration // since the last delivery or completion, as far as this leader knows
 	// Deferred is set if the last nack of the message at the cursor has asked for a delay and reported no error.
 	Deferred bool
-	Failed   FailedMessage
-	Running  RunningMessage
+	// Unblocked is set for a few seconds after a long time without a completion. The rates do not show the change yet.
+	Unblocked bool
+	Failed    FailedMessage
+	Running   RunningMessage
 }
 
 func codeClientInfo(c *wire.Codec, v *ClientInfo) {
@@ -195,6 +197,7 @@ func codePartitionHealth(c *wire.Codec, v *PartitionHealth) {
 	wire.Uint(c, &v.Returned)
 	c.Duration(&v.IdleFor)
 	c.Bool(&v.Deferred)
+	c.Bool(&v.Unblocked)
 
 	if c.Bool(&v.Failed.Present); v.Failed.Present {
 		wire.Uint(c, &v.Failed.Offset)

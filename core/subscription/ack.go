@@ -163,7 +163,7 @@ func (m *Machine) serveNack(h host.Group, w *wait, st *subscription, ls *leadSub
 		return
 	}
 	ls.moved(req.Member, h.Now())
-	m.scope(st).observeNack(h, req)
+	m.scope(st).observeNack(h, w, req)
 	m.delivery(st).nack(h, w, req)
 }
 

@@ -166,6 +166,7 @@ func (f *failure) record(why reason) {
 		f.text = why.text
 	}
 	f.note, f.skippedBy = nil, ""
+	f.lastAt = why.at
 	f.deferred = why.deferred
 	if why.deferred {
 		f.since = 0

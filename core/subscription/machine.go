@@ -86,10 +86,11 @@ type wait struct {
 	// session whose it is. Zero: it has not waited yet.
 	until   model.Mono
 	session uint64
-	isProbe bool  // a shared delivery that an open circuit breaker has allowed
-	queued  bool  // behind the reservations of other pulls
-	gone    bool  // cancelled or answered: whoever finds it drops it
-	said    *said // the answer, once this replica is sure that it still leads
+	holder  model.MemberID // of the messages of a nack, if known
+	isProbe bool           // a shared delivery that an open circuit breaker has allowed
+	queued  bool           // behind the reservations of other pulls
+	gone    bool           // cancelled or answered: whoever finds it drops it
+	said    *said          // the answer, once this replica is sure that it still leads
 	// proposed: an entry that carries its effect may be committed.
 	proposed bool
 	// results are an ack's, by partition named. Those of the entry's items, each

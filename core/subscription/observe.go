@@ -51,15 +51,19 @@ func (s scope) observeAck(h host.Group, item ackItem) {
 }
 
 // observeNack takes a nack that is about to be proposed.
-func (s scope) observeNack(h host.Group, req *call.NackCursors) {
+func (s scope) observeNack(h host.Group, w *wait, req *call.NackCursors) {
 	last := req.Offsets[len(req.Offsets)-1]
 	if s.st.inRange(last.Partition) != nil {
 		return
 	}
 	lease := s.m.delivery(s.st).leaseOf(place{last.Partition, last.Offset})
 	s.ls.health.Settled(h.Now(), lease)
+	// Any caller can nack a detached lease, under any name.
+	if w.holder = s.st.nameOf(lease.Holder); w.holder == "" && s.st.member(req.Member) != nil {
+		w.holder = req.Member
+	}
 	if req.Unavailable != "" && lease.Holder != 0 {
-		s.ls.health.Failed(h.Now(), health.Failure{PartitionOffset: last, Member: req.Member,
+		s.ls.health.Failed(h.Now(), health.Failure{PartitionOffset: last, Member: w.holder,
 			Error: shortenError(req.Unavailable), Unavailable: true})
 	}
 }
@@ -69,9 +73,7 @@ func (s scope) observeFailures(h host.Group, p *proposal, c command, out *outcom
 	var nack failureNote
 	if len(p.waits) > 0 {
 		req := p.waits[0].req.(*call.NackCursors)
-		if s.st.member(req.Member) != nil { // any caller can nack a detached lease
-			nack.member = req.Member
-		}
+		nack.member = p.waits[0].holder
 		if req.Detail != nil {
 			nack.text = shortenError(req.Detail.Error)
 		}
@@ -147,12 +149,13 @@ func (s scope) describeHealth(h host.Group, d *call.Description) {
 			seen := uint64(part.edge()-part.cursor) - part.acked.within(part.cursor, part.edge())
 			facts.Waiting = seen - part.leased()
 		}
-		facts.Failed = part.describeFailed(age)
+		facts.Failed = s.describeFailed(part, now, age)
 		if facts.Running.Present {
 			facts.Running.Member = s.st.nameOf(s.ls.health.First(p).Holder)
 		}
 		if f := part.failure(part.cursor); f != nil {
 			facts.Deferred = f.deferred
+			facts.IdleFor = min(facts.IdleFor, max(0, now.Sub(f.until))) // nobody could have pulled it during its delay
 		}
 		d.Cursors[i].Health = facts
 		for _, sequence := range part.letters.next {
@@ -162,7 +165,7 @@ func (s scope) describeHealth(h host.Group, d *call.Description) {
 }
 
 // describeFailed returns the first message that has failed repeatedly, or else the first that has failed.
-func (p *partition) describeFailed(age model.Wall) call.FailedMessage {
+func (s scope) describeFailed(p *partition, now model.Mono, age model.Wall) call.FailedMessage {
 	var first, repeated *failure
 	for i := 0; i < len(p.failed) && repeated == nil; i++ {
 		f := &p.failed[i]
@@ -179,7 +182,7 @@ func (p *partition) describeFailed(age model.Wall) call.FailedMessage {
 		return call.FailedMessage{}
 	}
 	out := call.FailedMessage{Present: true, Offset: f.offset, Attempts: f.attempts, Cause: causeNames[f.cause]}
-	out.For = f.failingFor(age)
+	out.For = s.ls.health.FailingFor(now, f.failingFor(age), time.Duration(age-f.lastAt))
 	if f.note != nil {
 		out.Member, out.Error = f.note.member, f.note.text
 	}

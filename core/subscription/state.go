@@ -121,6 +121,7 @@ type failure struct {
 
 	// The leader's notes.
 	note          *failureNote
+	lastAt        model.Wall // of the last failure, by the age clock; 0: it came with a snapshot
 	failedProbeOf model.Wall // the opening of the breaker under which it has failed as a probe
 }
 

@@ -70,7 +70,7 @@ func (s *subject) failing() *Diagnosis {
 
 // isBackingOff reports whether a push worker may be waiting after a failure. It makes no pulls then.
 func (s *subject) isBackingOff() bool {
-	return s.isPush() && s.health.Failing.Messages > 0 && s.health.Failing.LastAgo < recentFailure
+	return s.isPush() && s.health.Failing.LastAgo > 0 && s.health.Failing.LastAgo < recentFailure
 }
 
 func (s *subject) describeOpenBreaker(d *Diagnosis) {
@@ -86,7 +86,9 @@ func (s *subject) describeOpenBreaker(d *Diagnosis) {
 		}
 		return max(1, p.Health.Failed.For)
 	})
-	if p == nil {
+	// Otherwise probes reach other messages by themselves, and the hint would only tempt to drop good ones.
+	isAtDeadEnd := isSpent || (s.settings.MaxAttempts == 0 && (!s.isShared() || s.settings.KeyOrdered))
+	if p == nil || !isAtDeadEnd {
 		return
 	}
 	d.Message = &call.PartitionOffset{Partition: p.Partition, Offset: p.Health.Failed.Offset}
@@ -184,7 +186,11 @@ func (s *subject) hung() *Diagnosis {
 	d.Cause, d.Alarm = Hung, true
 	d.Summary = fmt.Sprintf("The handler of offset %d in partition %d%s does not end: running for %s%s.", r.Offset,
 		p.Partition, others(count), FormatDuration(r.For), on(r.Member))
-	d.Advice = fmt.Sprintf("Restart that consumer, or raise --stuck-after if jobs can take more than %s. "+
-		"If the message is at fault, %s.", FormatDuration(s.hungAfter), s.skipHint(*d.Message))
+	remedy := "Restart that consumer"
+	if s.isPush() {
+		remedy = "Check the push endpoint"
+	}
+	d.Advice = fmt.Sprintf("%s, or raise --stuck-after if jobs can take more than %s. "+
+		"If the message is at fault, %s.", remedy, FormatDuration(s.hungAfter), s.skipHint(*d.Message))
 	return d
 }

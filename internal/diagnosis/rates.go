@@ -122,7 +122,7 @@ func undeferred(p *call.SubscriptionPartition) uint64 {
 // isHeldUp reports whether one long job or retried message explains a partition's age.
 func (s *subject) isHeldUp(p *call.SubscriptionPartition) bool {
 	longest := max(p.Health.Running.For, p.Health.Failed.For)
-	return longest >= BehindAfter || (longest >= s.noticeAfter && p.Health.Completed == 0)
+	return p.Health.Unblocked || longest >= BehindAfter || (longest >= s.noticeAfter && p.Health.Completed == 0)
 }
 
 func (s *subject) speedAdvice(partitionsBehind int) string {

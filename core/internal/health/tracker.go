@@ -16,6 +16,12 @@ const (
 
 	// poisonAfter is how long a message must have been failing when another succeeds, to count as the cause itself.
 	poisonAfter = 5 * time.Second
+	// outageMessages is how many different messages must fail for the next success to be the end of an outage.
+	outageMessages = 3
+
+	// A partition counts as unblocked for unblockedFor, if it had completed nothing for blockedAfter.
+	blockedAfter = 20 * time.Second
+	unblockedFor = 5 * time.Second
 )
 
 // Lease is a partition's first leased message. The zero value is none.
@@ -42,6 +48,8 @@ type partition struct {
 	changedAt   model.Mono // of the observation
 	firstSince  model.Mono // when First became the first
 	overtakenAt model.Mono // when its holder had completed a later delivery; 0: it has not
+	completedAt model.Mono // when Completed last changed
+	unblockedAt model.Mono
 	succeededTo model.Offset
 	history     [samples]Counts // the oldest first
 }
@@ -61,10 +69,12 @@ type Tracker struct {
 	partitions []partition
 	holders    map[uint64]*holder
 
-	lastSuccess               model.Mono // 0: none
-	streak                    breaker.Streak
-	firstFailure, lastFailure model.Mono // since the last success; 0: none
-	failure                   Failure    // the last one
+	resumedAt    model.Mono // the end of the latest pause or outage; 0: none
+	lastSuccess  model.Mono // 0: none
+	streak       breaker.Streak
+	firstFailure model.Mono // since the last success; 0: none
+	lastFailure  model.Mono
+	failure      Failure // the last one
 }
 
 // Due reports whether Observe must precede the next request.
@@ -82,7 +92,8 @@ func (t *Tracker) Observe(now model.Mono, partitions int, observe func(model.Par
 	for i := range partitions {
 		o := observe(model.Partition(i))
 		if i == len(t.partitions) {
-			t.partitions = append(t.partitions, partition{changedAt: now})
+			t.partitions = append(t.partitions, partition{Observation: Observation{Counts: o.Counts}, changedAt: now,
+				completedAt: now})
 			t.sampled = 0 // the new partition has no history
 		}
 		t.update(&t.partitions[i], o, changedBy)
@@ -98,6 +109,12 @@ func (t *Tracker) Observe(now model.Mono, partitions int, observe func(model.Par
 func (t *Tracker) update(p *partition, o Observation, changedBy model.Mono) {
 	if o != p.Observation {
 		p.changedAt = max(p.changedAt, changedBy)
+	}
+	if o.Completed != p.Completed {
+		if p.completedAt != 0 && changedBy.Sub(p.completedAt) >= blockedAfter {
+			p.unblockedAt = changedBy
+		}
+		p.completedAt = changedBy
 	}
 	if o.First != p.First {
 		p.firstSince = max(changedBy, o.First.Since)
@@ -143,8 +160,21 @@ func (t *Tracker) sample(now model.Mono) {
 // Reset forgets the measurements after a seek, which makes the earlier positions meaningless.
 func (t *Tracker) Reset() { *t = Tracker{} }
 
-// Resumed follows a time in which the broker has held messages back, which says nothing about the consumers.
+// FailingFor returns how long a message has been failing by its own fault, given the ages of its first and last failure.
+func (t *Tracker) FailingFor(now model.Mono, first, last time.Duration) time.Duration {
+	if t.resumedAt == 0 {
+		return first
+	}
+	resumed := now.Sub(t.resumedAt)
+	if last > resumed {
+		return 0
+	}
+	return min(first, resumed)
+}
+
+// Resumed follows a pause or an outage, which says nothing about single messages or about the consumers' speed.
 func (t *Tracker) Resumed(now model.Mono) {
+	t.resumedAt = now
 	t.sampled = 0
 	for i := range t.partitions {
 		t.partitions[i].changedAt = now
@@ -161,6 +191,9 @@ func (t *Tracker) Settled(now model.Mono, lease Lease) {
 
 // Succeeded notes an ack of messages below an offset.
 func (t *Tracker) Succeeded(now model.Mono, p model.Partition, end model.Offset) {
+	if len(t.streak) >= outageMessages && now.Sub(t.firstFailure) >= poisonAfter {
+		t.Resumed(now)
+	}
 	t.lastSuccess = now
 	t.streak = t.streak[:0]
 	t.firstFailure = 0
@@ -200,8 +233,11 @@ func (t *Tracker) Failed(now model.Mono, f Failure) {
 
 // Failing describes the failures since the last success.
 func (t *Tracker) Failing(now model.Mono) call.FailureRun {
-	if t.firstFailure == 0 {
+	if t.lastFailure == 0 {
 		return call.FailureRun{}
+	}
+	if t.firstFailure == 0 {
+		return call.FailureRun{LastAgo: max(1, now.Sub(t.lastFailure))}
 	}
 	return call.FailureRun{
 		Messages:    uint32(len(t.streak)),
@@ -233,6 +269,7 @@ func (t *Tracker) First(p model.Partition) Lease {
 func (t *Tracker) Describe(now model.Mono, n model.Partition) call.PartitionHealth {
 	p := &t.partitions[n]
 	out := call.PartitionHealth{IdleFor: now.Sub(p.changedAt)}
+	out.Unblocked = p.unblockedAt != 0 && now < p.unblockedAt.Add(unblockedFor)
 	if t.sampled == samples {
 		out.Completed = p.Completed - min(p.Completed, p.history[0].Completed)
 		out.Returned = p.Returned - p.history[0].Returned

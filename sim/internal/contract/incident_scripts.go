@@ -110,8 +110,6 @@ func healthyConsumers(c *cluster) {
 		in.rate = 2
 		in.within(slack, "the diagnosis names the delay", func() bool { return in.diagnose().Cause == diagnosis.Delayed })
 		in.wait(until - in.Loop.Now)
-		// The messages behind it are old now, and are handled at once.
-		in.allowed = []diagnosis.Cause{diagnosis.TooSlow}
 	}
 	in.end(patience)
 }
@@ -192,7 +190,9 @@ func outage(c *cluster) {
 	}
 
 	in.handler = succeedQuickly
-	if !opens {
+	if opens {
+		in.allowed = []diagnosis.Cause{diagnosis.Failing} // the messages that have failed are not stuck
+	} else {
 		in.allowed = append(in.allowed, diagnosis.TooSlow) // nothing was acked during the window of the rates
 	}
 	dead := in.end(breaker.MaxProbeInterval + failoverTime + 3*slack)

@@ -155,9 +155,14 @@ function Members({ state }: Props) {
         items={state.members}
         empty={
           <Empty title="No consumer is connected" Icon={UserRound}>
-            <pre>
-              tapedeck sub <Name>{fullName(state)}</Name>
-            </pre>
+            {!state.push && (
+              <>
+                <p>This command prints the messages and acknowledges them, so no other consumer gets them:</p>
+                <pre>
+                  tapedeck sub <Name>{fullName(state)}</Name>
+                </pre>
+              </>
+            )}
           </Empty>
         }
       >

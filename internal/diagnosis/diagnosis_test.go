@@ -102,6 +102,13 @@ func TestCauses(t *testing.T) {
 			s.Subscription.Settings.MaxAttempts = 5
 			s.Description.Health.Failing, s.Description.Health.Breaker.State = outage, call.BreakerOpen
 		}, Failing, true, "Delivery resumes by itself."},
+		"push after a Retry-After": {func(s *sample) {
+			s.flows(0, 90)
+			s.Subscription.Settings.Push.URL, s.Description.Health.Failing.LastAgo = "https://example.com", 50*time.Second
+			for i := range s.Partitions {
+				s.Partitions[i].Health.IdleFor = 49 * time.Second
+			}
+		}, Retrying, false, "waits for the backoff"},
 		"catching up": {func(s *sample) { s.flows(90, 30) }, Behind, false, "catches up in 50s"},
 		"asked for a delay": {func(s *sample) {
 			s.flows(0, 900)

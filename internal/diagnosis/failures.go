@@ -73,6 +73,14 @@ func (s *subject) isBackingOff() bool {
 	return s.isPush() && s.health.Failing.LastAgo > 0 && s.health.Failing.LastAgo < recentFailure
 }
 
+// isWaitingToPush reports whether a push worker has sent nothing since a failure, as after a Retry-After.
+func (s *subject) isWaitingToPush() bool {
+	waited := s.health.Failing.LastAgo
+	wasActiveSince := func(p call.SubscriptionPartition) bool { return p.Health.IdleFor < waited-s.noticeAfter/2 }
+	return s.isBackingOff() && s.backlog > 0 && waited >= s.noticeAfter &&
+		!slices.ContainsFunc(s.Partitions, wasActiveSince)
+}
+
 func (s *subject) describeOpenBreaker(d *Diagnosis) {
 	d.Summary += ", so the circuit breaker is open"
 	d.Advice += " Delivery resumes when a probe succeeds."

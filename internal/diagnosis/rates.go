@@ -57,7 +57,7 @@ func (s *subject) behind() *Diagnosis {
 		return s.age(p)
 	}
 	oldest, count := s.worst(BehindAfter, age)
-	if count == 0 || s.isUnattended() {
+	if count == 0 || s.isUnattended() || s.isWaitingToPush() {
 		return nil
 	}
 	// steady leaves out the partitions that one message holds up, until that message is an alarm by itself.

@@ -48,6 +48,11 @@ func (s *subject) blocked() *Diagnosis {
 }
 
 func (s *subject) noConsumer() *Diagnosis {
+	if s.isWaitingToPush() {
+		waited := s.health.Failing.LastAgo
+		return &Diagnosis{Cause: Retrying, Duration: waited,
+			Summary: "A push request failed " + FormatDuration(waited) + " ago, and the next one waits for the backoff."}
+	}
 	if s.isBackingOff() {
 		return nil
 	}

@@ -19,8 +19,8 @@ import (
 )
 
 // TestIntegrationIncidents runs every incident with every kind of consumer, all at once.
+// It does not run beside the outage, because workers that lack CPU time really are too slow.
 func TestIntegrationIncidents(t *testing.T) {
-	t.Parallel()
 	var browser *process
 	if os.Getenv("SCREENSHOTS") != "" {
 		const program = "web/node_modules/.cache/screenshots.mjs"

@@ -38,7 +38,6 @@ type outage struct {
 
 // TestIntegrationOutage checks that circuit breakers survive an outage, with a crash of their coordinator in it.
 func TestIntegrationOutage(t *testing.T) {
-	t.Parallel()
 	s := startSite(t)
 	o := &outage{site: s, topic: s.createTopic(t, "orders"), began: make(chan struct{}),
 		finished: make(chan struct{})}

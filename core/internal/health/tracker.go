@@ -47,7 +47,8 @@ type partition struct {
 	Observation
 	changedAt   model.Mono // of the observation
 	firstSince  model.Mono // when First became the first
-	overtakenAt model.Mono // when its holder had completed a later delivery; 0: it has not
+	waitedUntil model.Mono // its holder's last completion of a delivery that was no later
+	overtaken   bool       // its holder has completed a later delivery
 	completedAt model.Mono // when Completed last changed
 	unblockedAt model.Mono
 	succeededTo model.Offset
@@ -118,7 +119,7 @@ func (t *Tracker) update(p *partition, o Observation, changedBy model.Mono) {
 	}
 	if o.First != p.First {
 		p.firstSince = max(changedBy, o.First.Since)
-		p.overtakenAt = 0
+		p.waitedUntil, p.overtaken = 0, false
 	}
 	p.Observation = o
 	if o.First.Holder == 0 {
@@ -133,8 +134,11 @@ func (t *Tracker) update(p *partition, o Observation, changedBy model.Mono) {
 		t.holders[o.First.Holder] = h
 	}
 	h.observedAt = t.observedAt
-	if p.overtakenAt == 0 && h.newestLease > o.First.Since {
-		p.overtakenAt = h.settledAt
+	// A consumer starts its messages roughly in the order of their delivery. While it completes earlier ones,
+	// this one may be waiting for a free handler.
+	p.overtaken = p.overtaken || h.newestLease > o.First.Since
+	if !p.overtaken {
+		p.waitedUntil = h.settledAt
 	}
 }
 
@@ -277,12 +281,7 @@ func (t *Tracker) Describe(now model.Mono, n model.Partition) call.PartitionHeal
 	if p.First.Holder == 0 {
 		return out
 	}
-	// A consumer starts its messages roughly in the order of their delivery. Until it completes a later
-	// one, this message may be waiting for a free handler.
-	started := p.overtakenAt
-	if started == 0 {
-		started = t.holders[p.First.Holder].settledAt
-	}
-	out.Running = call.RunningMessage{Present: true, Offset: p.First.Offset, For: now.Sub(max(started, p.firstSince))}
+	started := max(p.firstSince, p.waitedUntil)
+	out.Running = call.RunningMessage{Present: true, Offset: p.First.Offset, For: now.Sub(started)}
 	return out
 }

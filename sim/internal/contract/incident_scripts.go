@@ -227,8 +227,7 @@ func hungHandler(c *cluster) {
 	in.rate = random.Pick(c.rand, 0, 3)
 	in.wait(incidentStuckAfter - time.Second)
 	in.allowed = []diagnosis.Cause{diagnosis.Hung}
-	// With traffic, the consumer's other messages can hide the start until one of a later delivery is completed.
-	d := in.awaitAlarm(diagnosis.Hung, 2*slack)
+	d := in.awaitAlarm(diagnosis.Hung, slack)
 	in.require(*d.Message == hung, "the diagnosis is %+v", d)
 	if cost := in.maybeFailOver(); cost > 0 {
 		in.allowed = append(in.allowed, diagnosis.TooSlow)

@@ -286,7 +286,7 @@ func TestSkipAnyUnacknowledgedMessage(t *testing.T) {
 		must[*call.Empty](b, skip(0, true))  // leased
 		must[*call.Empty](b, skip(3, false)) // never delivered
 		must[*call.Empty](b, skip(4, true))
-		b.fails(skip(0, true), model.FailedPrecondition, "")
+		_ = b.fails(skip(0, true), model.FailedPrecondition, "")
 		want := []got{{2, 1}, {5, 1}}
 		if keyed {
 			want = want[:1] // the key of offset 3 is unknown, so later messages wait until it is moved
@@ -306,7 +306,7 @@ func TestMessageWhoseDeadLetterIsUnderWayCannotBeDiscarded(t *testing.T) {
 	c.Cat.Cluster, c.down[deadGroup] = compat.V6, true
 	must[*call.Empty](c.bench, &call.SkipDelivery{Target: target(), By: "ops"})
 	c.serve()
-	c.fails(&call.SkipDelivery{Target: target(), Discard: true}, model.FailedPrecondition, "")
+	_ = c.fails(&call.SkipDelivery{Target: target(), Discard: true}, model.FailedPrecondition, "")
 	c.down[deadGroup] = false
 	c.pass(time.Second)
 	c.serve()

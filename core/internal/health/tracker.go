@@ -164,7 +164,8 @@ func (t *Tracker) sample(now model.Mono) {
 // Reset forgets the measurements after a seek, which makes the earlier positions meaningless.
 func (t *Tracker) Reset() { *t = Tracker{} }
 
-// FailingFor returns how long a message has been failing by its own fault, given the ages of its first and last failure.
+// FailingFor returns how long a message has been failing by its own fault. It takes the ages of the message's
+// first and last failure.
 func (t *Tracker) FailingFor(now model.Mono, first, last time.Duration) time.Duration {
 	if t.resumedAt == 0 {
 		return first

@@ -24,7 +24,13 @@ func invalidRequests(c *cluster) {
 	m := c.member(sub)
 	c.equal("a message of the maximum size", m.pull(), span(0, 1))
 	state := func() string {
-		return fmt.Sprint(c.must(&call.ListTopics{}), c.must(&call.ListSubscriptions{}), c.subscription().Partitions)
+		partitions := c.subscription().Partitions
+		for i := range partitions {
+			p := &partitions[i]
+			// These measurements change with time alone.
+			p.Health.IdleFor, p.Health.Running.For, p.Published, p.PublishedKnown = 0, 0, 0, false
+		}
+		return fmt.Sprint(c.must(&call.ListTopics{}), c.must(&call.ListSubscriptions{}), partitions)
 	}
 	before := state()
 	c.invalidNames(random.Pick(c.rand, ".", "..", "a+b", "a b", "é", strings.Repeat("n", 250)))

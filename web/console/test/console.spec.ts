@@ -361,7 +361,7 @@ test("see a stuck message, pause, resume and skip it", async ({ page }) => {
   await expect(page.getByRole("note")).toContainText("No message is waiting");
   await Promise.all([...workers.map((worker) => worker.close()), ...running]);
   await open(page, "/dead-letters/crates.dead");
-  await expect(rows(page)).toContainText([/Skipped.*skipped by/]);
+  await expect(rows(page)).toContainText([/Skipped.*is missing/]);
   await screenshot(page, "skipped-letter");
 });
 
@@ -384,6 +384,9 @@ test("a failing subscription shows its circuit breaker, and a skip without dead 
 
   await button(page, "Skip message").click();
   await expect(button(page, "Discard")).toBeDisabled();
+  // In an outage, the diagnosis suggests no message.
+  await page.getByRole("dialog").getByLabel("Partition", { exact: true }).fill("0");
+  await page.getByRole("dialog").getByLabel("Offset", { exact: true }).fill("0");
   await page.getByLabel("Discard the message").check();
   await button(page, "Discard").click();
   await expect(page.getByRole("status")).toContainText("Discarded offset");

@@ -40,7 +40,7 @@ func (s *Server) observe(next connect.ServerFunc) connect.ServerFunc {
 		}
 		s.authorizeLarge(ctx, spec.Procedure)
 		t := &taken{ServerStream: stream, ctx: ctx, server: s, procedure: spec.Procedure, adapted: adapted,
-			charge: s.control.NewCharge(ctx)}
+			charge: s.control.NewCharge(ctx), mustNotRunLate: mustNotRunLate(spec)}
 		defer t.charge.Release()
 		defer t.endTurn()
 		return next(ctx, spec, t)
@@ -63,6 +63,8 @@ type taken struct {
 
 	procedure string
 	adapted   bool // the method belongs to an Adapter
+
+	mustNotRunLate bool
 
 	endUnsized func() // set once a listing has its turn
 }
@@ -114,6 +116,11 @@ func (t *taken) Receive(msg any) error {
 			return t.server.rpc.WireError(err)
 		}
 		t.endUnsized = end
+	}
+	if t.mustNotRunLate {
+		if err := t.server.checkAbandoned(t.ctx); err != nil {
+			return t.server.rpc.WireError(err)
+		}
 	}
 	return nil
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/tapedeck/tapedeck/net/callnet"
 	"github.com/tapedeck/tapedeck/net/connectnet"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
+	"github.com/tapedeck/tapedeck/node/live/internal/abandoned"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/console"
@@ -60,6 +61,7 @@ type Server struct {
 	guard   *access.Guard
 	control *admission.Control
 	metrics *metrics.Metrics
+	pauses  *abandoned.Pauses
 
 	client    *connect.Server // Tapedeck's services
 	served    *served         // the list of routes
@@ -70,7 +72,7 @@ type Server struct {
 // New returns a server for the services of d and for its peers.
 func New(cfg Config, d *services.Dispatcher) *Server {
 	s := &Server{cfg: cfg, rpc: d, engine: d.Engine, guard: d.Guard, control: d.Control, metrics: d.Metrics,
-		served: new(served), rpcRoutes: map[string]bool{}, adapted: map[string]bool{}}
+		served: new(served), rpcRoutes: map[string]bool{}, adapted: map[string]bool{}, pauses: abandoned.NewPauses()}
 	s.client = connect.NewServer(s.observe)
 	d.Register(s.client)
 	s.Server = s.assemble()
@@ -79,6 +81,7 @@ func New(cfg Config, d *services.Dispatcher) *Server {
 
 // Run serves until Shutdown or Close. Any other end fails the node.
 func (s *Server) Run() {
+	go s.pauses.Run(s.engine.Context()) // requests outlast Serve
 	listener := s.control.MeterHeaders(s.control.Conns.Listen(s.cfg.Credentials.Listen(s.cfg.Listener)))
 	if err := s.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		s.engine.Fail(fmt.Errorf("serve at %s: %w", s.cfg.Listener.Addr(), err))
@@ -88,6 +91,7 @@ func (s *Server) Run() {
 func (s *Server) connContext(ctx context.Context, conn net.Conn) context.Context {
 	socket := admission.Unmetered(conn)
 	ctx = s.control.Conns.ConnContext(tlsnet.ConnContext(ctx, socket), socket)
+	ctx = context.WithValue(ctx, socketKey{}, socket)
 	return admission.MeteredContext(ctx, conn)
 }
 
@@ -137,6 +141,7 @@ func (s *Server) frames() http.Handler {
 		ctx, release := s.guard.SessionContext(r.Context())
 		defer release()
 		ctx = clientinfo.WithRequest(ctx, r)
+		ctx = context.WithValue(ctx, socketKey{}, r.Context().Value(socketKey{}))
 		// A client learns of a recovery only from the headers of a new connection.
 		ctx, disconnect := context.WithCancel(ctx)
 		defer disconnect()

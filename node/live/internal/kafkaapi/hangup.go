@@ -3,6 +3,8 @@ package kafkaapi
 import (
 	"sync"
 	"time"
+
+	"github.com/tapedeck/tapedeck/node/live/internal/abandoned"
 )
 
 // A connection whose reader waits is checked for its client's end at doubling intervals. At the shortest one,
@@ -10,12 +12,7 @@ import (
 const firstHangUpPoll, maxHangUpPoll = 20 * time.Millisecond, 320 * time.Millisecond
 
 // clientHasLeft reports whether the client has closed the connection, even if some of its data is still unread.
-func (c *conn) clientHasLeft() bool {
-	if inMemory, ok := belowTLS(c.socket).(interface{ HungUp() bool }); ok { // it has no descriptor to poll
-		return inMemory.HungUp()
-	}
-	return hungUp(c.socket)
-}
+func (c *conn) clientHasLeft() bool { return abandoned.HungUp(c.socket) }
 
 // watchForHangUp cancels the running requests if the client leaves while the next request waits for its turn.
 // The reader does not see the end of the stream meanwhile, so they could take effect after the client has given up.

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package kafkaapi
+package abandoned
 
 import "net"
 

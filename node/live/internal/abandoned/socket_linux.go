@@ -1,4 +1,4 @@
-package kafkaapi
+package abandoned
 
 import (
 	"errors"
@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hungUp reports whether the client has closed a connection, even if data that it sent before is still unread.
+// hungUp polls the descriptor of a socket.
 func hungUp(socket net.Conn) bool {
 	withDescriptor, ok := socket.(syscall.Conn)
 	if !ok {

@@ -123,6 +123,7 @@ func ask[T any](ctx context.Context, c *Client, r session.Route, f func(context.
 ) (T, *Error) {
 	var zero T
 	var last *Error
+	unverified := false
 	began, order, asked := time.Now(), c.nodes.order(r), 0
 	for i, n := range order {
 		if ctx.Err() == nil {
@@ -138,6 +139,8 @@ func ask[T any](ctx context.Context, c *Client, r session.Route, f func(context.
 			return got, nil
 		}
 		last = wrap(err)
+		unverified = unverified || last.unverified
+		last.unverified = unverified
 		switch last.Reason {
 		case ReasonNotLeader:
 			if r.HasPartition {
@@ -193,10 +196,16 @@ func unreachable(e *Error) bool {
 	return false
 }
 
-// carry makes a session's request. A node that does not lead may send it on to the
+// carry is send with the error as a session takes it.
+func (c *Client) carry(ctx context.Context, s session.Send) (call.ClientResult, *model.Error) {
+	result, err := c.send(ctx, s)
+	return result, err.model()
+}
+
+// send makes a session's request. A node that does not lead may send it on to the
 // one that does, once: two nodes that each take the other for the leader would
 // play ball with it.
-func (c *Client) carry(ctx context.Context, s session.Send) (call.ClientResult, *model.Error) {
+func (c *Client) send(ctx context.Context, s session.Send) (call.ClientResult, *Error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Deadline)
 	defer cancel()
 	stay := true
@@ -214,9 +223,9 @@ func (c *Client) carry(ctx context.Context, s session.Send) (call.ClientResult, 
 		return result, nil
 	}
 	if ctx.Err() != nil && err.Reason == "" {
-		return nil, model.Errorf(model.DeadlineExceeded, "no response within %v", s.Deadline)
+		return nil, &Error{Code: connect.CodeDeadlineExceeded, Message: fmt.Sprintf("no response within %v", s.Deadline)}
 	}
-	return nil, err.model()
+	return nil, err
 }
 
 // do makes a call of a person's or a program's: again after refusals that a
@@ -235,9 +244,7 @@ func repeat[T any](ctx context.Context, c *Client, r session.Route, f func(conte
 			return watched(ctx, c.nodes, n, func(ctx context.Context) (T, error) { return f(ctx, n) })
 		}
 	}
-	return insist(ctx, c, r, attempt, func(err *Error) bool {
-		return err.Maybe || err.Code == connect.CodeUnavailable && err.Reason != ReasonNotSent
-	})
+	return insist(ctx, c, r, attempt, func(*Error) bool { return true })
 }
 
 func insist[T any](ctx context.Context, c *Client, r session.Route, f func(context.Context, *node) (T, error),
@@ -248,6 +255,7 @@ func insist[T any](ctx context.Context, c *Client, r session.Route, f func(conte
 		defer cancel()
 	}
 	var refusal *Error
+	began := time.Now()
 	end, _ := ctx.Deadline()
 	for attempt := 1; ; attempt++ {
 		short := time.Until(end) < shortAttempt
@@ -255,7 +263,7 @@ func insist[T any](ctx context.Context, c *Client, r session.Route, f func(conte
 		if err == nil {
 			return got, nil
 		}
-		again := err.hung || err.unverified || heals(err)
+		again := !err.endsCall() && (session.Refused(err.model()) || heals(err))
 		err.Maybe = err.Maybe || refusal != nil && refusal.Maybe // any attempt may have taken effect
 		if refusal != nil && err.Reason == "" && ctx.Err() != nil {
 			refusal.Maybe = err.Maybe
@@ -265,20 +273,17 @@ func insist[T any](ctx context.Context, c *Client, r session.Route, f func(conte
 			refusal = err
 		}
 		refusal.Maybe = err.Maybe
-		switch err.Reason {
-		case ReasonNoLeader, ReasonStaleMap, ReasonThrottled, ReasonNotLeader:
-		default:
-			if !again {
-				return got, refusal
-			}
-		}
-		ceiling := min(time.Second, 20*time.Millisecond<<min(attempt, 6))
-		wait := err.RetryAfter + time.Duration(rand.Int64N(int64(ceiling)))
-		if attempt >= 20 || time.Until(end) <= wait || !sleep(ctx, wait) {
+		// A distant deadline does not make a call wait out a long outage.
+		hasTriedEnough := attempt >= minAttempts && time.Since(began) >= c.cfg.CallTimeout
+		wait := err.backoff(attempt)
+		if !again || hasTriedEnough || time.Until(end) <= wait || !sleep(ctx, wait) {
 			return got, refusal
 		}
 	}
 }
+
+// minAttempts is how often a call is made if its deadline allows, even beyond Config.CallTimeout.
+const minAttempts = 20
 
 // A retry that has less time than shortAttempt can time out on a healthy leader.
 // Such a timeout does not replace the reason that an earlier attempt reported.

@@ -52,7 +52,7 @@ type Error struct {
 
 	leaderAddress string
 	hung          bool // the node hangs, and the call was watched for that
-	unverified    bool // the node could not report its cluster yet
+	unverified    bool // an address responded, but could not report its cluster yet
 	fromProxy     bool // the response came from something other than a node
 	cause         error
 }
@@ -72,12 +72,10 @@ func (e *Error) Error() string {
 // Unwrap gives what went wrong below, such as a connection's error.
 func (e *Error) Unwrap() error { return e.cause }
 
-// Retryable says whether the same call may succeed later, unchanged.
-func (e *Error) Retryable() bool {
-	return e.Code == connect.CodeUnavailable || e.Code == connect.CodeResourceExhausted || e.model().Retryable()
-}
-
 func (e *Error) model() *model.Error {
+	if e == nil {
+		return nil
+	}
 	return &model.Error{
 		Code: model.Code(e.Code), Reason: model.Reason(e.Reason), Message: e.Message, RetryAfter: e.RetryAfter,
 		Expected: e.Expected, Start: model.Offset(e.Start), End: model.Offset(e.End), Field: e.Field,

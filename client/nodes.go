@@ -72,6 +72,9 @@ type node struct {
 	badTill  time.Time
 	heardAt  time.Time // its last answer
 	silentAt time.Time // the last time that it did not answer
+	// responsive ends when the node is found to hang, and is then replaced.
+	responsive context.Context
+	hangs      context.CancelFunc
 
 	asking chan struct{} // a semaphore, held during a health check
 }
@@ -207,6 +210,7 @@ func (n *nodes) at(base string) *node {
 		return connect.NewClient(endpoint.Guard(t))
 	}
 	made := &node{address: base, endpoint: endpoint, insecure: insecure, asking: make(chan struct{}, 1)}
+	made.responsive, made.hangs = context.WithCancel(context.Background())
 	made.admin = tapedeckv1connect.NewAdminServiceClient(over(plain))
 	made.clusterService = tapedeckv1connect.NewClusterServiceClient(over(plain))
 	made.auth = tapedeckv1connect.NewAuthServiceClient(over(plain))
@@ -372,8 +376,16 @@ func (n *nodes) answers(ctx context.Context, x *node, within, patience time.Dura
 	}
 	resp, err := n.http.Do(req)
 	if err != nil {
-		if ctx.Err() == nil { // else it is the caller's time that is over
-			n.failed(x)
+		if ctx.Err() != nil { // it is the caller's time that is over
+			return false
+		}
+		timedOut := short.Err() != nil
+		if timedOut && n.heard(x, patience) { // the link is busy
+			return true
+		}
+		n.failed(x)
+		if timedOut && patience >= quietFor {
+			n.endWatched(x)
 		}
 		return false
 	}
@@ -389,14 +401,18 @@ func (n *nodes) answers(ctx context.Context, x *node, within, patience time.Dura
 func watched[T any](ctx context.Context, n *nodes, x *node, f func(context.Context) (T, error)) (T, error) {
 	ctx, give := context.WithCancelCause(ctx)
 	defer give(nil)
+	giveUp := func() {
+		give(&Error{Code: connect.CodeUnavailable, Message: x.address + " accepts connections but does not respond",
+			hung: true})
+	}
+	defer n.onHang(x, giveUp)()
 	watch := time.AfterFunc(quietFor, func() {
 		for n.answers(ctx, x, quietFor, quietFor) {
-			if !sleep(ctx, quietFor) {
+			if !sleep(ctx, n.untilQuiet(x)) {
 				return
 			}
 		}
-		give(&Error{Code: connect.CodeUnavailable, Message: x.address + " accepts connections but does not respond",
-			hung: true})
+		giveUp()
 	})
 	defer watch.Stop()
 	got, err := f(ctx)
@@ -405,6 +421,29 @@ func watched[T any](ctx context.Context, n *nodes, x *node, f func(context.Conte
 		err = hangs
 	}
 	return got, err
+}
+
+// untilQuiet returns the time until nothing will have come from a node for quietFor.
+func (n *nodes) untilQuiet(x *node) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return max(time.Until(x.heardAt.Add(quietFor)), quietFor/10)
+}
+
+// onHang calls f if another call finds that the node hangs. A heartbeat that began later would otherwise hold up
+// its subscriber for longer.
+func (n *nodes) onHang(x *node, f func()) (stop func() bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return context.AfterFunc(x.responsive, f)
+}
+
+// endWatched gives up all watched calls at a node.
+func (n *nodes) endWatched(x *node) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	x.hangs()
+	x.responsive, x.hangs = context.WithCancel(context.Background())
 }
 
 // mayKnowBetter says whether a node is asked as a partition's leader, or while that

@@ -103,6 +103,7 @@ type Producer struct {
 	callbacks []callback    // due, in order
 	telling   bool          // a goroutine runs callbacks
 	closed    bool
+	startErr  *Error // the last error that would end a call; see awaitReady
 }
 
 // waiting is a message without a result.
@@ -168,14 +169,16 @@ func (p *Producer) awaitReady(ctx context.Context) error {
 	for {
 		p.mu.Lock()
 		ready, err := p.s.Ready()
-		changed := p.changed
+		changed, startErr := p.changed, p.startErr
 		p.mu.Unlock()
 		if ready {
 			return nil
 		}
-		isDown := err != nil && err.Reason == session.ReasonNotSent
-		if (isDown && !waits) || (err != nil && session.Final(err)) {
+		if err != nil && session.Final(err) {
 			return fromModel(err, false)
+		}
+		if startErr != nil && !waits {
+			return fromModel(startErr.model(), false)
 		}
 		select {
 		case <-changed:
@@ -420,12 +423,15 @@ func until(now, next model.Mono) time.Duration {
 }
 
 func (p *Producer) carry(s session.Send) {
-	result, err := p.c.carry(p.ctx, s)
+	result, err := p.c.send(p.ctx, s)
 	if request, ok := s.Call.(*call.PublishBatch); ok {
 		putBatchBuffer(request.Batch)
 	}
 	p.mu.Lock()
-	p.s.Done(p.c.now(), s.ID, result, err)
+	p.s.Done(p.c.now(), s.ID, result, err.model())
+	if err != nil && err.endsCall() {
+		p.startErr = err
+	}
 	p.collect()
 	p.signal()
 	p.mu.Unlock()

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/core/session"
 )
 
 // maxReadyPause bounds the pause between two attempts to reach a cluster that is down.
@@ -26,7 +25,7 @@ func (c *Client) awaitSubscription(ctx context.Context, name string, trouble fun
 		attempt, cancel := context.WithTimeout(ctx, c.cfg.CallTimeout)
 		settings, err := c.GetSubscription(attempt, req)
 		cancel()
-		if err == nil || session.Final(wrap(err).model()) {
+		if err == nil || !wrap(err).isTransient() {
 			return settings, err
 		}
 		// An attempt that ctx has cut short says less about the outage than the one before.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -64,12 +63,11 @@ func (c *Client) StreamPull(ctx context.Context, r *tapedeckv1.StreamPullRequest
 			case err.Field == "pull_sequence" && req.GetPullSequence() > 1:
 				req.PullSequence = 1
 				continue
-			case err.Reason != string(model.ReasonStreamEnded) && !err.Retryable() && !unreachable(err):
+			case !err.isTransient():
 				yield(nil, err)
 				return
 			}
-			ceiling := min(time.Second, 20*time.Millisecond<<min(failed, 6))
-			if !sleep(ctx, err.RetryAfter+time.Duration(rand.Int64N(int64(ceiling)))) {
+			if !sleep(ctx, err.backoff(failed)) {
 				return
 			}
 		}
@@ -78,10 +76,8 @@ func (c *Client) StreamPull(ctx context.Context, r *tapedeckv1.StreamPullRequest
 
 // Ack acknowledges messages; each partition's result has an error of its own.
 func (c *Client) Ack(ctx context.Context, r *tapedeckv1.AckRequest) (*tapedeckv1.AckResponse, error) {
-	return do(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.AckResponse, error) {
-		return watched(ctx, c.nodes, n, func(ctx context.Context) (*tapedeckv1.AckResponse, error) {
-			return n.pubsub.Ack(ctx, r)
-		})
+	return repeat(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.AckResponse, error) {
+		return n.pubsub.Ack(ctx, r)
 	})
 }
 

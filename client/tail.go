@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -17,7 +16,7 @@ import (
 )
 
 // tailSilence is several times the interval at which a node responds on an idle stream.
-const tailSilence = 20 * time.Second
+const tailSilence = 15 * time.Second
 
 // Tail reads all partitions of a topic without a subscription. The cluster stores nothing about it, and it needs no
 // closing. It is not safe for concurrent use.
@@ -90,25 +89,17 @@ func (t *Tail) Messages(ctx context.Context) iter.Seq2[*Message, error] {
 				return
 			}
 			err.Maybe = false
-			if !tailRetries(err) {
+			// During an upgrade, only older nodes may be up for a while.
+			if !err.isTransient() && err.Code != connect.CodeUnimplemented {
 				yield(nil, err)
 				return
 			}
 			t.trouble(err)
-			ceiling := min(time.Second, 20*time.Millisecond<<min(failures, 6))
-			if !sleep(ctx, err.RetryAfter+rand.N(ceiling)) {
+			if !sleep(ctx, err.backoff(failures)) {
 				return
 			}
 		}
 	}
-}
-
-func tailRetries(err *Error) bool {
-	// During an upgrade, only older nodes may be up for a while.
-	isOlderNode := err.Code == connect.CodeUnimplemented
-	// A node can notice the deadline of the context just before the client does.
-	isDeadline := err.Code == connect.CodeDeadlineExceeded
-	return err.Retryable() || unreachable(err) || isOlderNode || isDeadline
 }
 
 func (t *Tail) trouble(err error) {

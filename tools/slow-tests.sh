@@ -9,7 +9,7 @@ slow_computing=$(alternatives \
 	TestASeedIsTheSameRunAsInTheLibrary TestAScenarioReplaysOnARealEngine TestSeedsOnEnginesThatWriteFiles \
 	TestATapeIsARun TestDeterminism TestShrinkingKeepsTheFinding TestStrikesSpellARunOut \
 	TestContracts TestEveryFieldIsDrawn TestEveryFlip TestMillion TestScenarios \
-	TestDirectoriesUpgrade TestOtherDirectoriesOpen)
+	TestDirectoriesUpgrade TestOtherDirectoriesOpen TestEveryEntryPointFollowsThePolicy TestABacklogCrossesAnyLinkOnce)
 
 # These start a browser, or wait for processes and timeouts.
 slow_processes=$(alternatives \
@@ -17,7 +17,8 @@ slow_processes=$(alternatives \
 	TestAnIncompleteAnswerIsPrintedAndFails TestAnUpdateThatChangesNothingSaysSo TestANodeIsNotAskedAboutItself \
 	TestCommandsAboutMembers TestCommandsAnswerAnOperator TestCommandsExplainTheTimesThatTheyRead \
 	TestCommandsOfAPersonsFirstHour TestGoClientExample TestManualExamples TestReadingACompactedTopic \
-	TestDevServesKafka TestRebalanceCommands TestThrottledProducersLeaveMemoryForOtherPrincipals)
+	TestDevServesKafka TestRebalanceCommands TestThrottledProducersLeaveMemoryForOtherPrincipals \
+	TestPubSubAndTailFollowTheRetryPolicy)
 
 slow_tests="$slow_computing|$slow_processes"
 

@@ -248,6 +248,9 @@ func (p *Producer) refusedOrOpen(now model.Mono, q *partition, b *outgoing, err 
 	b.lastErr = err
 	b.failures++
 	how := judge(err)
+	if err.Reason == model.ReasonSequenceGap || err.Reason == model.ReasonSequenceUnknown {
+		how = refused // the producer mends these itself
+	}
 	b.open = b.open || how == open
 	if err.Reason == model.ReasonSequenceUnknown && at == 0 {
 		p.pause(q) // going on in a recreated topic would put keys in the wrong partition

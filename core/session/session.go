@@ -72,7 +72,7 @@ const (
 func judge(err *model.Error) fate {
 	switch err.Reason {
 	case model.ReasonThrottled, model.ReasonDiskFull, model.ReasonNoLeader, model.ReasonStaleMap,
-		model.ReasonNotLeader, ReasonNotSent, model.ReasonSequenceGap, model.ReasonSequenceUnknown:
+		model.ReasonNotLeader, model.ReasonRestoring, ReasonNotSent:
 		return refused
 	case model.ReasonUnknownOutcome:
 		return open
@@ -81,7 +81,7 @@ func judge(err *model.Error) fate {
 	}
 	switch err.Code {
 	case model.InvalidArgument, model.NotFound, model.AlreadyExists, model.PermissionDenied,
-		model.FailedPrecondition, model.OutOfRange, model.Unimplemented, model.Unauthenticated:
+		model.FailedPrecondition, model.OutOfRange, model.Unimplemented, model.Unauthenticated, model.DataLoss:
 		return final
 	case model.ResourceExhausted:
 		return refused
@@ -91,6 +91,9 @@ func judge(err *model.Error) fate {
 
 // Final says that the same request would fail alike again.
 func Final(err *model.Error) bool { return judge(err) == final }
+
+// Refused says that the request had no effect, and that the same again may succeed.
+func Refused(err *model.Error) bool { return judge(err) == refused }
 
 // backoff draws waiting times: exponential with full jitter, on top of what the
 // broker asked for.

@@ -30,7 +30,7 @@ type ConsumerConfig struct {
 	Started model.Wall
 
 	MaxMessages uint32        // of one pull, 1,000
-	MaxBytes    uint32        // of one pull, 4 MiB
+	MaxBytes    uint32        // of one pull, 4 MiB; less on a slow link
 	Wait        time.Duration // of one pull when there is nothing, 5 s; negative: none
 	MaxBuffered int           // messages held and not yet processed, 2,000; in mode shared 5,000 at most
 	LowMark     int           // pulls again below it, half of MaxBuffered
@@ -103,6 +103,7 @@ type Delivery struct {
 // Consumer is one member of a subscription.
 type Consumer struct {
 	pullTimeout pullTimeout
+	pullSize    pullSize
 	overlap     overlap
 	heartbeat   heartbeat
 	handlers    handlers
@@ -214,7 +215,7 @@ func NewConsumer(cfg ConsumerConfig) *Consumer {
 	cfg = cfg.withDefaults()
 	return &Consumer{
 		cfg: cfg, backoff: newBackoff(cfg.MinBackoff, cfg.MaxBackoff, cfg.Seed), member: cfg.Member,
-		sequence: 1, tracks: map[model.Partition]*track{}, ackDue: model.Never,
+		sequence: 1, tracks: map[model.Partition]*track{}, ackDue: model.Never, pullSize: newPullSize(cfg.MaxBytes),
 		cancelAt: model.Never, nackings: rand.New(rand.NewPCG(cfg.Seed, 0x6e61636b)).Uint64() >> 1,
 	}
 }

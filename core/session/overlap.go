@@ -71,14 +71,14 @@ func (c *Consumer) credit() int {
 
 func (c *Consumer) newPull(sequence uint64, messages int) *call.Pull {
 	return &call.Pull{Subscription: c.cfg.Subscription, Member: c.member, Static: c.cfg.Static, PullSequence: sequence,
-		MaxMessages: uint32(messages), MaxBytes: c.cfg.MaxBytes, Wait: c.cfg.Wait, Started: c.cfg.Started,
+		MaxMessages: uint32(messages), MaxBytes: uint32(c.pullSize.limit), Wait: c.cfg.Wait, Started: c.cfg.Started,
 		FlowControl: c.flowControl()}
 }
 
 // noteBacklog sizes the next pulls by an accepted response, so that they do not reserve much more
 // than max_bytes lets them bring. On a slow link, pulls that overlap would all time out.
 func (c *Consumer) noteBacklog(now model.Mono, r *decodedPull) {
-	if r.More && now.Sub(c.pulledAt) < c.cfg.TryTimeout/(maxAhead+1) {
+	if r.More && !c.pullSize.isLinkBusy && now.Sub(c.pulledAt) < c.cfg.TryTimeout/(maxAhead+1) {
 		c.overlap.size = max(len(r.all)+len(r.all)/4, c.cfg.MaxBuffered/(maxAhead+1), 1)
 	}
 }

@@ -9,8 +9,8 @@ import (
 
 // pulled handles the outcome of the current pull.
 func (c *Consumer) pulled(now model.Mono, result call.ClientResult, err *model.Error) {
-	c.pullTimeout.end(now, err != nil)
 	r, ok := c.Decode(result).(*decodedPull)
+	c.adaptToLink(now, r, err)
 	c.overlap.size = 0
 	if c.leaving {
 		c.pull.id = 0
@@ -63,7 +63,7 @@ func (c *Consumer) pulled(now model.Mono, result call.ClientResult, err *model.E
 		c.restart, c.ousted = true, true
 	case err.Field == "pull_sequence" && c.sequence > 1:
 		c.restart = true // an earlier pull that was given up arrived late
-	case judge(err) == final || err.Code == model.DataLoss:
+	case judge(err) == final:
 		c.fatal = err
 		c.Drop()
 	case judge(err) == open:

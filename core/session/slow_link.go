@@ -39,11 +39,13 @@ func (t *pullTimeout) begin(now model.Mono, wait, base time.Duration) time.Durat
 }
 
 // end doubles the timeout after an attempt that ran out of time, and halves it after a quick success.
-func (t *pullTimeout) end(now model.Mono, failed bool) {
+func (t *pullTimeout) end(now model.Mono, failed bool) (ranOutOfTime bool) {
 	switch took := now.Sub(t.began); {
 	case failed && took >= t.limit-t.limit/10:
 		t.doublings = min(t.doublings+1, maxPullDoublings)
+		return true
 	case !failed && took < t.limit/4:
 		t.doublings = max(t.doublings-1, 0)
 	}
+	return false
 }

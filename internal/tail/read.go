@@ -14,6 +14,8 @@ const (
 	// maxRetriedReads of them are in partitions whose last read failed. Such a read is likely to hang again.
 	maxRetriedReads = 2
 	readTimeout     = 30 * time.Second
+	// firstReadBytes lets the first messages cross a slow link soon. The limit doubles with each read.
+	firstReadBytes = 128 << 10
 )
 
 // readState reads the partitions that have messages, in turns.
@@ -23,6 +25,7 @@ type readState struct {
 	retried    int // of inProgress; see maxRetriedReads
 	postponed  int // partitions
 	notBefore  model.Mono
+	maxBytes   uint32 // of a read; see firstReadBytes
 }
 
 func (s *readState) hasRoom() bool {
@@ -55,7 +58,7 @@ func (r *Reader) read(now model.Mono, e *Effects) {
 			s.retried++
 		}
 		e.start(&call.Fetch{Topic: r.cfg.Topic, TopicID: r.cfg.TopicID, Partition: p.Partition, Offset: p.Offset,
-			MaxMessages: r.cfg.MaxMessages, MaxBytes: r.cfg.MaxBytes, Filter: r.cfg.Filter,
+			MaxMessages: r.cfg.MaxMessages, MaxBytes: min(s.maxBytes, r.cfg.MaxBytes), Filter: r.cfg.Filter,
 			Unpacked: true, Unconfirmed: true}, readTimeout)
 	}
 }
@@ -136,6 +139,7 @@ func (r *Reader) deliver(now model.Mono, p *partition, read *call.FetchResult) {
 		r.pause(now, p)
 		return
 	}
+	r.reading.maxBytes = min(2*r.reading.maxBytes, r.cfg.MaxBytes)
 	r.update.Ranges = append(r.update.Ranges, wantedRanges(p.Partition, read)...)
 	p.learnBounds(read.LogStart, read.HighWatermark)
 	r.advance(p, read.Next)

@@ -120,7 +120,8 @@ func New(cfg Config) (*Reader, *model.Error) {
 	cfg.MaxMessages = cmp.Or(cfg.MaxMessages, defaultMaxMessages)
 	cfg.MaxBytes = min(cmp.Or(cfg.MaxBytes, defaultMaxBytes), model.MaxRequestBytes)
 	// A stale catalog could name a deleted topic, or lack partitions whose old messages would then count as new.
-	return &Reader{cfg: cfg, lookup: lookupState{needsFresh: cfg.TopicID == 0}}, nil
+	lookup := lookupState{needsFresh: cfg.TopicID == 0}
+	return &Reader{cfg: cfg, lookup: lookup, reading: readState{maxBytes: firstReadBytes}}, nil
 }
 
 // Partitions returns the number of partitions that the reader knows. Its memory is proportional to that.

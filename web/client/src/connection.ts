@@ -2,11 +2,12 @@ import { Code, ConnectError, createClient, type Interceptor, type Transport } fr
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { AdminService, PubSubService, RedriveService, ScheduleService, TailService } from "./api.js";
 import { backoffMs, ranOutOfTime, sleep, within } from "./async.js";
-import { canceled, integer, invalid, notSent, TapedeckError } from "./errors.js";
+import { canceled, integer, invalid, isFixedLimit, notSent, TapedeckError } from "./errors.js";
+import { NodeHealth } from "./health.js";
 import { clusterIdHeader, recoveryHeader, withProxyErrors } from "./proxy.js";
 import { checkRequest } from "./request.js";
 import { withOwnSignal } from "./signal.js";
-import { forStream, onDataKey } from "./stream.js";
+import { forStream, onDataKey, withProgress } from "./stream.js";
 import { explainMissingService, releaseCheck } from "./version.js";
 
 export interface ClientOptions {
@@ -42,6 +43,8 @@ const longAttemptMs = 120_000;
 // A replaced token that is rejected within this time was never valid.
 const quickRejectionMs = 1000;
 const idempotentMethod = /^(Get.*|List.*|WhoAmI|Fetch|Ack|ExtendLease|CreateTopic|CreateSubscription)$/;
+// Producers and subscribers number these requests, which makes them safe to repeat.
+const numberedMethod = /^(OpenProducer|Publish|Schedule|Pull|Nack|LeaveSubscription)$/;
 const loopbackHost = /^(localhost|127(\.\d+){3}|\[::1\])$/;
 // Error codes of Node.js that occur before a request is sent.
 const untrustedIssuer = /^UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT)|SELF_SIGNED_CERT|^CERT_SIGNATURE_FAILURE$/;
@@ -55,6 +58,16 @@ export interface RetryOptions {
   waitMs?: number;
   /** If false, the call is retried only after errors which prove that it had no effect. Default: true. */
   idempotent?: boolean;
+  /** Retries even at a fixed limit of the broker, as a running producer or subscriber does. Default: false. */
+  outlastsLimits?: boolean;
+}
+
+interface Node {
+  url: string;
+  transport: Transport;
+  health: NodeHealth;
+  wrongCluster: boolean;
+  failedAt: number;
 }
 
 /** The limits of one attempt. */
@@ -82,32 +95,44 @@ export class Connection {
   /** The time limit of the first calls of a producer or subscriber. */
   readonly startTimeoutMs: number;
   readonly #options: ClientOptions;
-  readonly #nodes: { url: string; transport: Transport; wrongCluster: boolean; failedAt: number }[];
+  readonly #nodes: Node[];
   #current = 0;
   #clusterId: string | undefined;
   /** The last recovery of a lost quorum that a node has reported. The lost nodes refuse requests that name it. */
   #recovery = 0n;
 
+  /** Returns a unary transport that sends each request once. It leaves a frozen node if the caller can repeat it. */
+  #unary(canRepeat: (method: string) => boolean): Transport["unary"] {
+    return (method, callerSignal, limitMs, header, input, context) => {
+      const send = async (node: Node, headers: Headers, { signal, timeoutMs }: Attempt) => {
+        const toError = (cause: unknown) => transportError(node.url, cause);
+        const checkRelease = releaseCheck(method, input);
+        if (checkRelease) {
+          const began = performance.now();
+          await checkRelease(node.transport, { signal, timeoutMs, headers }, toError);
+          timeoutMs &&= Math.max(1, Math.ceil(timeoutMs - (performance.now() - began)));
+        }
+        return node.transport.unary(method, signal, timeoutMs, headers, input, context).catch((cause: unknown) => {
+          throw explainMissingService(method, toError(cause));
+        });
+      };
+      const isWatched = this.#nodes.length > 1 && canRepeat(method.name);
+      return this.#attempt(header, { signal: callerSignal, timeoutMs: limitMs }, true, (node, headers, timeoutMs) => {
+        const request = (signal?: AbortSignal) => send(node, headers, { signal, timeoutMs });
+        return isWatched ? node.health.watch(callerSignal, request) : withOwnSignal(callerSignal, request);
+      });
+    };
+  }
+
   /** Sends each request once. */
   readonly #once: Transport = {
-    unary: (method, callerSignal, limitMs, header, input, context) =>
-      withOwnSignal(callerSignal, (signal) =>
-        this.#attempt(header, { signal, timeoutMs: limitMs }, true, async (transport, headers, timeoutMs, url) => {
-          const toError = (cause: unknown) => transportError(url, cause);
-          const checkRelease = releaseCheck(method, input);
-          if (checkRelease) {
-            const began = performance.now();
-            await checkRelease(transport, { signal, timeoutMs, headers }, toError);
-            timeoutMs &&= Math.max(1, Math.ceil(timeoutMs - (performance.now() - began)));
-          }
-          return transport.unary(method, signal, timeoutMs, headers, input, context).catch((cause: unknown) => {
-            throw explainMissingService(method, toError(cause));
-          });
-        }),
-      ),
+    unary: this.#unary((method) => idempotentMethod.test(method) || numberedMethod.test(method)),
     stream: (method, signal, limitMs, header, input, context) =>
-      this.#attempt(header, { signal, timeoutMs: limitMs }, false, (_, headers, timeoutMs, url) => {
-        const fetch = forStream(withProxyErrors(url, this.#options.fetch), context?.get(onDataKey));
+      this.#attempt(header, { signal, timeoutMs: limitMs }, false, ({ url, health }, headers, timeoutMs) => {
+        const fetch = forStream(withProxyErrors(url, this.#options.fetch), () => {
+          health.heard();
+          context?.get(onDataKey)?.();
+        });
         return this.#createTransport(url, fetch).stream(method, signal, timeoutMs, headers, input, context);
       }),
   };
@@ -119,7 +144,8 @@ export class Connection {
       checkRequest(method, input);
       const idempotent = idempotentMethod.test(method.name);
       const waitMs = Number((input as { wait?: { seconds?: bigint } }).wait?.seconds ?? 0) * 1000;
-      return this.retry((call) => this.#once.unary(method, signal, call.timeoutMs, header, input, context), {
+      const send = this.#unary(() => idempotent);
+      return this.retry((call) => send(method, signal, call.timeoutMs, header, input, context), {
         signal,
         timeoutMs: timeoutMs || undefined,
         waitMs,
@@ -149,8 +175,12 @@ export class Connection {
       if (options.token && protocol === "http:" && !loopbackHost.test(hostname) && !options.allowPlaintextToken) {
         throw invalid("token", `${url} does not use TLS; use https, or set allowPlaintextToken`);
       }
-      const transport = this.#createTransport(url, withProxyErrors(url, options.fetch));
-      return { url, transport, wrongCluster: false, failedAt: -Infinity };
+      const health = new NodeHealth(url, options.fetch, () => this.#nodes.map((node) => node.health));
+      const transport = this.#createTransport(
+        url,
+        withProgress(withProxyErrors(url, options.fetch), () => health.heard()),
+      );
+      return { url, transport, health, wrongCluster: false, failedAt: -Infinity };
     });
     if (this.#nodes.length === 0) throw invalid("servers", "needs at least one URL");
   }
@@ -163,7 +193,7 @@ export class Connection {
   /** Calls `attempt` until it succeeds. The final error has `outcomeUnknown` if any attempt had. */
   async retry<T>(
     attempt: (call: { signal?: AbortSignal; timeoutMs: number }, outcomeUnknown: boolean) => Promise<T>,
-    { signal, waitMs = 0, timeoutMs = this.timeoutMs + waitMs, idempotent = true }: RetryOptions = {},
+    { signal, waitMs = 0, timeoutMs = this.timeoutMs + waitMs, idempotent = true, outlastsLimits }: RetryOptions = {},
   ): Promise<T> {
     const deadline = performance.now() + timeoutMs;
     let attemptMs = idempotent ? this.attemptTimeoutMs + waitMs : timeoutMs;
@@ -183,7 +213,9 @@ export class Connection {
         if (ranOutOfTime(began, attemptMs) && attemptMs < longAttemptMs) attemptMs *= 2;
         if (!reported?.reason || remainingMs >= shortAttemptMs || !timedOut) reported = error;
         const delayMs = backoffMs(failures, error.retryAfterMs);
-        if (!error.retryable || (outcomeUnknown && !idempotent) || performance.now() + delayMs >= deadline) {
+        const endsAtLimit = isFixedLimit(error) && !outlastsLimits && timeoutMs !== Infinity;
+        const mayRetry = error.retryable && !endsAtLimit && (idempotent || !outcomeUnknown);
+        if (!mayRetry || performance.now() + delayMs >= deadline) {
           throw new TapedeckError(reported.code, reported.message, {
             ...reported,
             cause: reported.cause,
@@ -216,7 +248,18 @@ export class Connection {
   /** Notes that a server has failed. Concurrent failures on one server advance the index only once. */
   leave(index: number): void {
     this.#nodes[index]!.failedAt = performance.now();
-    if (this.#current === index) this.#current = (index + 1) % this.#nodes.length;
+    if (this.#current !== index) return;
+    // Errors of the other nodes during a failover must not lead back to the frozen one.
+    for (let step = 1; step <= this.#nodes.length; step++) {
+      this.#current = (index + step) % this.#nodes.length;
+      if (!this.#nodes[this.#current]!.health.seemsFrozen()) return;
+    }
+    this.#current = (index + 1) % this.#nodes.length;
+  }
+
+  /** Calls back if a server is found to be frozen, and there are others. The result cancels that. */
+  onFrozen(index: number, callback: (error: TapedeckError) => void): () => void {
+    return this.#nodes.length > 1 ? this.#nodes[index]!.health.onFrozen(callback) : () => {};
   }
 
   async #token({ signal, timeoutMs }: Attempt): Promise<string | undefined> {
@@ -236,7 +279,7 @@ export class Connection {
     header: HeadersInit | undefined,
     { signal, timeoutMs }: Attempt,
     canResend: boolean,
-    send: (transport: Transport, headers: Headers, timeoutMs: number | undefined, url: string) => Promise<T>,
+    send: (node: Node, headers: Headers, timeoutMs: number | undefined) => Promise<T>,
   ): Promise<T> {
     const deadline = timeoutMs && timeoutMs > 0 ? performance.now() + timeoutMs : undefined;
     const remainingMs = () => deadline && Math.max(1, Math.ceil(deadline - performance.now()));
@@ -248,7 +291,7 @@ export class Connection {
       if (this.#recovery > 0n) headers.set(recoveryHeader, this.#recovery.toString());
       const began = performance.now();
       try {
-        return await this.#sendToNode(signal, (transport, url) => send(transport, headers, remainingMs(), url));
+        return await this.#sendToNode(signal, (node) => send(node, headers, remainingMs()));
       } catch (error) {
         const isRejected = TapedeckError.from(error).code === Code.Unauthenticated;
         const wasNeverValid = isReplacement && performance.now() - began < quickRejectionMs;
@@ -262,12 +305,12 @@ export class Connection {
 
   async #sendToNode<T extends { header: Headers }>(
     signal: AbortSignal | undefined,
-    send: (transport: Transport, url: string) => Promise<T>,
+    send: (node: Node) => Promise<T>,
   ): Promise<T> {
     const index = this.#current;
     const node = this.#nodes[index]!;
     try {
-      const response = await send(node.transport, node.url);
+      const response = await send(node);
       this.#clusterId ??= response.header.get(clusterIdHeader) ?? undefined;
       this.#noteRecovery(response.header);
       node.wrongCluster = false;

@@ -3,6 +3,8 @@ import { BadRequestSchema, ErrorInfoSchema, RetryInfoSchema } from "./gen/google
 import type { Status } from "./gen/google/rpc/status_pb.js";
 import { durationMs } from "@bufbuild/protobuf/wkt";
 
+// docs/reference/errors.md states the retry policy. internal/testkit/linkcases tests it here and in the Go client.
+
 /** The request had no effect, and a retry may succeed. */
 const transientReasons = new Set([
   "THROTTLED",
@@ -84,6 +86,11 @@ export class TapedeckError extends Error {
     error.details = status.details.map(({ typeUrl, value }) => ({ type: typeUrl.replace(/.*\//, ""), value }));
     return TapedeckError.from(error);
   }
+}
+
+/** Reports whether an error names a limit that waiting is unlikely to lift. Overload has a reason or a retry delay. */
+export function isFixedLimit({ code, reason, retryAfterMs }: TapedeckError): boolean {
+  return code === Code.ResourceExhausted && !reason && retryAfterMs === 0;
 }
 
 export function invalid(field: string, problem: string): TapedeckError {

@@ -14,6 +14,7 @@ import { FlowControl } from "./flow.js";
 import { Leases, positionKey, type Lease } from "./leases.js";
 import { randomName } from "./name.js";
 import { Ownership, type Heartbeat } from "./ownership.js";
+import { PullSize, responseBytes } from "./pull-size.js";
 import { clientHeaders } from "./release.js";
 
 export interface MemberOptions extends PartitionCallbackOptions {
@@ -311,7 +312,7 @@ export class Member {
       rack: this.#connection.rack,
       wait: durationFromMs(pullWaitMs),
     };
-    let doublings = 0; // of the timeout, so that a large response gets through a slow link
+    const size = new PullSize();
     let pullSequence = 1n;
     let unproductive = 0;
     let firstSentAt: number | undefined; // of this sequence, whose messages a later attempt can bring
@@ -327,8 +328,8 @@ export class Member {
       const sentAt = (this.#pullSentAt = performance.now());
       firstSentAt ??= now();
       const maxMessages = this.#maxMessages - this.leases.count;
-      const maxBytes = Math.min(4 << 20, this.#maxBytes - this.leases.bytes);
-      const timeoutMs = pullWaitMs + this.#connection.attemptTimeoutMs * 2 ** doublings;
+      const maxBytes = Math.min(size.limit, this.#maxBytes - this.leases.bytes);
+      const timeoutMs = size.timeoutMs(pullWaitMs, this.#connection.attemptTimeoutMs);
       const call = { signal, timeoutMs, headers: clientHeaders };
       const limits = { maxMessages, maxBytes, flowControl: this.#flow?.request };
       let response;
@@ -337,12 +338,14 @@ export class Member {
       } catch (cause) {
         if (signal.aborted) return;
         const error = TapedeckError.from(cause);
-        if (ranOutOfTime(sentAt, call.timeoutMs)) doublings = Math.min(doublings + 1, 4);
+        const wasTooLarge = ranOutOfTime(sentAt, timeoutMs) && size.timedOut(error.reason);
+        // Only an ordered member can give up a response without using an attempt of its messages.
+        this.#restart ||= wasTooLarge && this.leases.ordering === "partition";
         this.#pullFailed(error);
         await sleep(backoffMs(++unproductive, error.retryAfterMs), signal);
         continue;
       }
-      if (performance.now() - sentAt < call.timeoutMs / 4) doublings = Math.max(doublings - 1, 0);
+      size.received(responseBytes(response), performance.now() - sentAt, timeoutMs);
       if (response.nearerAddress) this.#connection.prefer(response.nearerAddress);
       const before = this.leases.count;
       if (this.#receive(response, pullSequence, sentAt, firstSentAt)) {
@@ -518,7 +521,10 @@ export class Member {
         reject,
       };
       try {
-        await this.#connection.retry((call) => this.#connection.pubsubOnce.nack(request, call), { signal });
+        await this.#connection.retry((call) => this.#connection.pubsubOnce.nack(request, call), {
+          signal,
+          outlastsLimits: true,
+        });
       } catch (cause) {
         const error = TapedeckError.from(cause);
         if (reject && error.code === Code.FailedPrecondition && !error.reason) {

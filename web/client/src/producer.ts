@@ -374,7 +374,7 @@ export class Producer {
           this.#requestEnded.notify();
         }
       },
-      { signal, timeoutMs },
+      { signal, timeoutMs, outlastsLimits: true },
     );
   }
 

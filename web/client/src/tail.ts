@@ -163,34 +163,45 @@ export class Tail implements AsyncIterable<Message> {
     const stream = new AbortController();
     const close = () => stream.abort();
     const stopWatching = onAbort(signal, close);
-    let watchdog = setTimeout(close, patienceMs);
-    let isWaiting = true;
-    const restartWatchdog = () => {
-      clearTimeout(watchdog);
-      if (isWaiting) watchdog = setTimeout(close, patienceMs);
+    let silence: TapedeckError | undefined;
+    const giveUp = (error: TapedeckError) => {
+      silence = error;
+      close();
     };
+    const onTimeout = () =>
+      giveUp(new TapedeckError(Code.Unavailable, `the node has sent nothing for ${patienceMs} ms`));
+    let isWaiting = true;
+    let stopWatchdog = () => {};
+    const restartWatchdog = () => {
+      stopWatchdog();
+      if (!isWaiting) return;
+      const timer = setTimeout(onTimeout, patienceMs);
+      const stopHealthChecks = this.#connection.onFrozen(server, giveUp);
+      stopWatchdog = () => {
+        clearTimeout(timer);
+        stopHealthChecks();
+      };
+    };
+    restartWatchdog();
     // On a slow link, one response can outlast the watchdog. So would its retry.
     const contextValues = createContextValues().set(onDataKey, restartWatchdog);
     try {
       for await (const response of this.#connection.tailOnce.tail(request, { signal: stream.signal, contextValues })) {
         isWaiting = false; // the caller sets the pace
-        clearTimeout(watchdog);
+        stopWatchdog();
         yield response;
         isWaiting = true;
         restartWatchdog();
       }
       throw new TapedeckError(Code.Unavailable, "the stream has ended");
     } catch (cause) {
-      const isSilent = stream.signal.aborted && !signal?.aborted;
-      const error = isSilent
-        ? new TapedeckError(Code.Unavailable, `the node has sent nothing for ${patienceMs} ms`)
-        : explain(TapedeckError.from(cause));
+      const error = silence ?? explain(TapedeckError.from(cause));
       const blamesServer = error.retryable || error.code === Code.Unimplemented;
       if (blamesServer && !signal?.aborted) this.#connection.leave(server);
       throw new TapedeckError(error.code, error.message, { ...error, cause, outcomeUnknown: false });
     } finally {
       isWaiting = false;
-      clearTimeout(watchdog);
+      stopWatchdog();
       stopWatching();
       close();
     }

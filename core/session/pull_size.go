@@ -7,8 +7,8 @@ import (
 )
 
 // Leases run while a response is on its way, and none of its messages can start before the last has arrived. A consumer
-// therefore asks for as many bytes as its link carries in pullTime. It starts small, because a repeated pull returns the
-// same messages whatever its limit. One response is enough to measure a fast link, and two if its delay is long.
+// therefore asks for as many bytes as its link carries in pullTime. It starts small, because a repeated pull returns
+// the same messages whatever its limit. One response measures a fast link, and two or three one with a long delay.
 // web/client/src/pull-size.ts is the same.
 
 const (

@@ -2,7 +2,7 @@
 //
 // The kernel goes on taking requests while a process is frozen. Their clients time out, repeat them at another node
 // and go on. If the thawed node ran them, a key would read 1, 2, 3, 2, or a seek would undo a later one. A server
-// learns of a cancellation only after it has read the request, which by then has started. It must therefore check first:
+// learns of a cancellation only after it has read the request, which by then has started. So it must check first:
 //
 //   - A client of HTTP/1, Kafka or net/callnet closes the connection, which [HungUp] sees behind unread data.
 //   - A client of HTTP/2 resets the stream with a frame that can lie behind many other requests.

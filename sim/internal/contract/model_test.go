@@ -69,12 +69,20 @@ var notDrawn = map[string]string{
 	"Ack.Deliveries":            "the consumers of the client library",
 	"Pull.FlowControl":          "the consumers of the client library",
 	"MemberHeartbeat":           "the consumers of the client library",
+	"Pull.Client.":              "only the node sets it",
 	"Pull.Ahead":                "the consumers of the client library",
 	"WithOptions.Options.Alias": "subscriptions are created by their own call",
 	"CreateSubscriptionCall.Options.RemoveLabels": "the labels contract",
 
 	"CreateSubscriptionCall.Options.KafkaConfig":       "it is for topics",
 	"CreateSubscriptionCall.Options.RemoveKafkaConfig": "it is for topics",
+
+	"PauseSubscription": "the incident contract", "SkipMessage": "the incident contract",
+	"CreateSubscriptionCall.Settings.CircuitBreaker": "the incident contract",
+	"CreateSubscriptionCall.Settings.StuckAfter":     "the incident contract",
+	"UpdateSubscription.Settings.CircuitBreaker":     "Generator.Control",
+	"UpdateSubscription.Settings.StuckAfter":         "only the diagnosis reads it",
+	"UpdateSubscription.KeepPushSettings":            "the tests of the catalog",
 
 	"UpdateTopic.Settings.TimestampType": "the lookups workload",
 	"CreateTopic.Settings.TimestampType": "the comparison with Kafka",

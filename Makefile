@@ -137,8 +137,8 @@ bin/tapedeck-v%:
 test-integration: setup build build-releases race-concurrent web-test ## run the slower tests, the race detector, and the tests that need other programs; QUICK=1 runs a sample of the long suites
 	@GO='$(GO)' sh tools/integration.sh
 
-handler-runs: build build-releases ## check what handlers see in the Go and TypeScript clients on real nodes: RUNS=200 SEED=1 (test-integration runs one)
-	TAPEDECK_ALL_RELEASES=1 $(GO) test -tags integration -count 1 -timeout 0 -parallel 4 -v ./tools/handlertest -args \
+handler-runs: build build-releases ## check what handlers see in our clients and Google's on real nodes: RUNS=200 SEED=1 RUN=Pubsub (test-integration runs one)
+	TAPEDECK_ALL_RELEASES=1 $(GO) test -tags integration -count 1 -timeout 0 -parallel 4 -run '$(RUN)' -v ./tools/handlertest -args \
 		-clusters 4 -runs $(or $(RUNS),200) -first-seed $(SEED)
 
 test-incidents: build ## stage failing consumers on real nodes, and an outage of five minutes (30 s in test-integration); SCREENSHOTS=DIR saves the console's pages

@@ -37,6 +37,10 @@ bin/handler-worker: $(WEB_MODULES)
 	web/node_modules/.bin/rolldown web/testing/worker.ts -p node -o $@.mjs
 	$(GO) build -o $@ ./tools/handlertest/worker
 
+.PHONY: bin/pubsub-worker
+bin/pubsub-worker:
+	$(GO) build -C tools/pubsubtest -o "$(CURDIR)/$@" ./worker
+
 bin/handler-worker-v%: $(wildcard tools/handlertest/worker/*.go) web/testing/worker.ts | $(WEB_MODULES)
 	sh tools/release.sh worker $*
 

@@ -32,6 +32,7 @@ type testCase struct {
 	random    *rand.Rand
 	principal string
 	workers   []*worker
+	balancer  *balancer // for Google's libraries
 	// began and createdAt are Unix times in milliseconds. What a worker did before createdAt may concern an earlier topic.
 	began, createdAt int64
 
@@ -61,7 +62,12 @@ func keyOrdered() *tapedeckv1.CreateSubscriptionRequest {
 	return &tapedeckv1.CreateSubscriptionRequest{Mode: tapedeckv1.Mode_MODE_SHARED, KeyOrdered: true}
 }
 
-func (c *testCase) subscription() string { return c.topic + "/work" }
+func (c *testCase) subscription() string {
+	if c.isPubsub {
+		return fmt.Sprintf("%s/%s.work", c.topic, c.topic)
+	}
+	return c.topic + "/work"
+}
 
 func (c *testCase) createTopic(name string, partitions uint32) {
 	must(c.admin.CreateTopic(c.t.Context(), &tapedeckv1.CreateTopicRequest{Name: name, Partitions: partitions}))(c.t)
@@ -97,9 +103,15 @@ func (c *testCase) publish(keys, count int) {
 // start starts a worker. The workers of a case take turns at the run's languages.
 func (c *testCase) start(s settings) *worker {
 	language := c.languages[(len(c.workers)+len(c.topic)+int(c.seed))%len(c.languages)]
+	s.Servers = c.cluster.Addresses()
+	if c.isPubsub && s.Form == "publish" {
+		language = "go" // the checks need a producer that makes no duplicates
+	} else if c.isPubsub {
+		s.Servers = []string{c.balancer.Addr().String()}
+		s.LeaseMs = int(pubsubLease.Milliseconds())
+	}
 	s.Name = fmt.Sprintf("%s-%s%d", c.topic, language, len(c.workers))
 	s.Topic = c.topic
-	s.Servers = c.cluster.Addresses()
 	s.Concurrency = max(s.Concurrency, 1)
 	if c.cluster.Security != nil {
 		s.CA = c.cluster.Security.CAFile()

@@ -57,11 +57,19 @@ func (c *testCase) checkCalls(log []*client.Message) {
 			if m == nil && e.At < c.createdAt {
 				continue // it is from the earlier topic of this name
 			}
+			if m != nil && c.isPubsub { // that API has no positions
+				call.start.Partition, call.start.Offset = m.Partition, m.Offset
+				e = call.start
+			}
 			if m == nil || m.Partition != e.Partition || m.Offset != e.Offset || string(m.Key) != e.Key {
 				c.t.Fatalf("%s got %+v; the log has %+v", w.name, e, m)
 			}
 			isHandled[e.Payload] = isHandled[e.Payload] || call.end.Result == "succeeded"
-			if counted := w.counted(call, c.began); counted.Succeeded || counted.End > counted.Start {
+			counted := w.counted(call, c.began)
+			// After a nack, Google's libraries go on with the key's buffered messages. The nacked one keeps its place
+			// in the order, and the others must follow it again.
+			counted.Succeeded = counted.Succeeded || (c.isPubsub && call.end.Result == "failed")
+			if counted.Succeeded || counted.End > counted.Start {
 				calls = append(calls, counted)
 			}
 		}

@@ -1,6 +1,8 @@
-// Package handlertest checks what handlers see in the Go and TypeScript clients, against three real nodes.
+// Package handlertest checks what handlers see in the Go and TypeScript clients and in Google's Pub/Sub libraries,
+// against three real nodes.
 //
-// Each member and publisher is a process of its own: the program in the folder worker, or web/testing/worker.ts. A
-// worker reads its settings as JSON, and prints a line of JSON when a handler starts or ends. The cases stop, kill and
-// freeze workers, and check those lines against the topic's log. `make handler-runs` repeats them with many seeds.
+// Each member and publisher is a process of its own: the program in the folder worker, web/testing/worker.ts, or one in
+// tools/pubsubtest. A worker reads its settings as JSON, and prints a line of JSON when a handler starts or ends. The
+// cases stop, kill and freeze workers, and check those lines against the topic's log. `make handler-runs` repeats them
+// with many seeds.
 package handlertest

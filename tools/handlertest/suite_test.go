@@ -33,6 +33,8 @@ type versions struct {
 	nodes, clients int
 	// isLenient leaves out the checks that need cluster version 5 and its clients.
 	isLenient bool
+	// isPubsub replaces the members' clients by Google's libraries, which use no TLS here.
+	isPubsub bool
 }
 
 // site is a cluster and its workers' processes. It serves one run after another.
@@ -72,9 +74,13 @@ func startSite(t *testing.T, v versions) *site {
 	t.Helper()
 	s := &site{versions: v, dir: t.TempDir()}
 	stage := harness.New(binary("tapedeck", v.nodes), s.dir, rand.Uint64())
-	stage.Secured = v.clients != 1 // that release has no TLS
+	stage.Secured = v.clients != 1 && !v.isPubsub // release 1 has no TLS
 	t.Cleanup(stage.Close)
-	s.cluster = must(stage.NewCluster(3))(t)
+	var flags []string
+	if v.isPubsub {
+		flags = append(flags, "--pubsub")
+	}
+	s.cluster = must(stage.NewCluster(3, flags...))(t)
 	check(t, s.cluster.Start(t.Context()))
 	s.admin = must(client.New(s.cluster.Security.LoadConfig(s.cluster.Addresses()...)))(t)
 	t.Cleanup(s.admin.Close)
@@ -88,6 +94,11 @@ func startSite(t *testing.T, v versions) *site {
 	s.pools = map[string]*pool{
 		"go": {program: []string{worker}},
 		"ts": {program: node, idle: make(chan *process, 20)},
+	}
+	if v.isPubsub {
+		for language, program := range pubsubPrograms {
+			s.pools[language] = &pool{program: program, env: pubsubEnvironment()}
+		}
 	}
 	for language, p := range s.pools {
 		p.log = must(os.Create(filepath.Join(s.dir, language+".log")))(t)
@@ -172,33 +183,42 @@ func failOver(ctx context.Context, n *harness.Node, kind int) error {
 	return n.Start(ctx)
 }
 
-// TestIntegrationHandlers runs all cases. The seeds take turns at Go alone, TypeScript alone, and both together.
-func TestIntegrationHandlers(t *testing.T) {
-	buildWorkers(t, *clients)
+// eachRun divides the seeds of the flags among clusters.
+func eachRun(t *testing.T, v versions, play func(*testing.T, *run)) {
+	buildWorkers(t, v.clients)
 	for lane := range min(*clusters, *runs) {
 		t.Run(fmt.Sprint("cluster-", lane), func(t *testing.T) {
 			t.Parallel()
-			s := startSite(t, versions{nodes: *nodesFlag, clients: *clients})
+			s := startSite(t, v)
 			for seed := *firstSeed + lane; seed < *firstSeed+*runs; seed += *clusters {
-				r := &run{site: s, seed: uint64(seed), languages: [][]string{{"go", "ts"}, {"go"}, {"ts"}}[seed%3]}
-				t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
-					r.play(t, healthyCases)
-					r.playWithFailovers(t, churnCases)
-				})
+				t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) { play(t, &run{site: s, seed: uint64(seed)}) })
 			}
 		})
 	}
 }
 
-// TestIntegrationReleases runs the clients of release 0.4.0 with the current nodes, and the reverse. With
-// TAPEDECK_ALL_RELEASES it also runs the earlier clients. Nothing may be lost or stuck, but the handlers can overlap.
+// TestIntegrationHandlers runs all cases. The seeds take turns at Go alone, TypeScript alone, and both together.
+func TestIntegrationHandlers(t *testing.T) {
+	eachRun(t, versions{nodes: *nodesFlag, clients: *clients}, func(t *testing.T, r *run) {
+		r.languages = [][]string{{"go", "ts"}, {"go"}, {"ts"}}[r.seed%3]
+		r.play(t, healthyCases)
+		r.playWithFailovers(t, churnCases)
+	})
+}
+
+// TestIntegrationReleases runs the clients of release 0.5.0 with the current nodes, and the reverse. With
+// TAPEDECK_ALL_RELEASES it also runs earlier releases. With those, nothing may be lost or stuck, but the handlers can
+// overlap.
 func TestIntegrationReleases(t *testing.T) {
-	pairs := []versions{{clients: 4}, {nodes: 4}}
+	pairs := []versions{{clients: 5}, {nodes: 5}}
 	if os.Getenv("TAPEDECK_ALL_RELEASES") != "" {
-		pairs = append(pairs, versions{clients: 1}, versions{clients: 2}, versions{clients: 3})
+		pairs = append(pairs, versions{nodes: 4})
+		for release := 1; release < 5; release++ {
+			pairs = append(pairs, versions{clients: release})
+		}
 	}
 	for _, v := range pairs {
-		v.isLenient = true
+		v.isLenient = max(v.clients, v.nodes) < 5
 		buildWorkers(t, v.clients)
 		t.Run(fmt.Sprintf("clients-%d-nodes-%d", v.clients, v.nodes), func(t *testing.T) {
 			t.Parallel()

@@ -31,13 +31,17 @@ type settings struct {
 	// ReuseBuffers makes a publisher overwrite the memory of its last message.
 	ReuseBuffers bool
 
+	// These are for Google's libraries, which get one server. Their handlers nack a share of the messages.
+	NackPercent, LeaseMs int
+	ExactlyOnce          bool
+
 	Name, Topic, CA, TokenFile string
 	Servers                    []string
 }
 
 // event is a line of a worker's output.
 type event struct {
-	// Event is "ready", "start", "end", "published" or "exit".
+	// Event is "ready", "start", "end", "confirmed" (an exactly-once ack), "published" or "exit".
 	Event string
 	At    int64 // Unix time in milliseconds
 	Call  int
@@ -60,6 +64,7 @@ type process struct {
 // pool has the processes of one language that wait for a job.
 type pool struct {
 	program []string
+	env     []string // nil: the test's
 	idle    chan *process
 	log     *os.File // for the standard error of all
 }
@@ -71,7 +76,8 @@ func (p *pool) take(t *testing.T, ca string) *process {
 	default:
 	}
 	cmd := exec.Command(p.program[0], p.program[1:]...)
-	cmd.Env = append(os.Environ(), "SSL_CERT_FILE="+ca)
+	cmd.Env = p.env
+	cmd.Env = append(cmd.Environ(), "SSL_CERT_FILE="+ca)
 	cmd.Stderr = p.log
 	cmd.SysProcAttr = harness.ChildAttributes()
 	started := &process{cmd: cmd, input: must(cmd.StdinPipe())(t), output: bufio.NewScanner(must(cmd.StdoutPipe())(t))}

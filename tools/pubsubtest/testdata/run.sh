@@ -36,9 +36,9 @@ case "$language $action" in
 	"$dir/node_modules/.bin/eslint" --config "$dir/eslint.config.js" --max-warnings 0 .
 	;;
 "node run")
-	exec <"$3"
+	program=$(cat "$3")
 	cd "$dir"
-	exec node --input-type=module
+	exec node --input-type=module --eval "$program"
 	;;
 "java install")
 	for profile in client lint; do

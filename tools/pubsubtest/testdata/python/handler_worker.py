@@ -1,0 +1,73 @@
+"""A member of tools/handlertest that uses the official client, like the Go program in tools/pubsubtest/worker."""
+
+import itertools
+import json
+import os
+import random
+import re
+import signal
+import sys
+import threading
+import time
+from functools import partial
+
+from google.cloud import pubsub_v1
+
+calls = itertools.count(1)
+output = threading.Lock()
+
+
+def report(**event):
+    """Prints an event with its time."""
+    with output:
+        print(json.dumps({**event, "at": time.time_ns() // 1_000_000}))
+
+
+def handle(settings, message):
+    """The application's handler."""
+    call = next(calls)
+    payload = message.data.decode()
+    report(event="start", call=call, key=message.ordering_key, payload=payload)
+    time.sleep(settings["DelayMs"] / 1000)
+    if random.randrange(100) < settings["NackPercent"]:
+        report(event="end", call=call, result="failed")
+        message.nack()
+        return
+    report(event="end", call=call, result="succeeded")
+    if settings["ExactlyOnce"]:
+        message.ack_with_response().add_done_callback(partial(confirm, call, payload))
+    else:
+        message.ack()
+
+
+def confirm(call, payload, future):
+    """Reports an ack that the broker has confirmed."""
+    if future.exception() is None:
+        report(event="confirmed", call=call, payload=payload)
+
+
+def main():
+    """Consumes until SIGTERM."""
+    settings = json.loads(sys.stdin.readline())
+    endpoint = settings["Servers"][0]
+    if not re.fullmatch(r"127\.0\.0\.1:\d+", endpoint) or os.environ.get("NO_GCE_CHECK") != "true":
+        sys.exit("the server must be 127.0.0.1:PORT, and NO_GCE_CHECK must be true")
+    os.environ["PUBSUB_EMULATOR_HOST"] = endpoint
+
+    lease = settings["LeaseMs"] // 1000
+    stream = pubsub_v1.SubscriberClient().subscribe(
+        f"projects/{settings['Topic']}/subscriptions/work",
+        partial(handle, settings),
+        flow_control=pubsub_v1.types.FlowControl(
+            min_duration_per_lease_extension=lease, max_duration_per_lease_extension=lease
+        ),
+        await_callbacks_on_shutdown=True,
+    )
+    signal.signal(signal.SIGTERM, lambda *_: stream.cancel())
+    report(event="ready")
+    error = stream.exception()
+    report(event="exit", result=str(error or ""))
+
+
+if __name__ == "__main__":
+    main()
